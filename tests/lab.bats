@@ -178,10 +178,9 @@ hosts:
 }
 
 @test "play changes links as the file says, over and over, until it is killed" {
-	printf '%s\n' 'nic: 100mbit' 'hosts: 2' 'delay: 0.2ms' 'repeat: 0.4s' \
+	printf '%s\n' 'nic: 100mbit' 'hosts: 2' 'repeat: 0.4s' \
 		'changes: [{at: 0, link: h1.up, rate: 50mbit}, {at: 200ms, link: h1, rate: none}]' >mine.yaml
-	run lab up mine.yaml
-	assert_output 'lab: mine.yaml: the delays are left out: nothing here can shape them'
+	lab up mine.yaml
 	lab play 3>&- &
 	for word in 50Mbit noqueue 50Mbit noqueue; do
 		until_true shaped_as $word
@@ -193,6 +192,68 @@ hosts:
 	run lab play
 	assert_failure 1
 	assert_output "lab: the topology of lab 'pair' has no changes"
+}
+
+# Sends numbered datagrams to an echo socket on another host. Prints the share that returned, the
+# shortest round trip in ms, and whether they returned in order.
+echoes() { # FROM TO ADDRESS COUNT
+	lab exec "$2" python3 -c '
+import socket
+s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+s.setsockopt(socket.SOL_SOCKET, 33, 1 << 24)  # SO_RCVBUFFORCE
+s.bind(("", 7))
+while True:
+    s.sendto(*s.recvfrom(64))' >/dev/null 2>&1 3>&- &
+	until_true lab exec "$2" sh -c 'ss -lun | grep -q ":7 "'
+	lab exec "$1" python3 -c '
+import socket, sys, threading, time
+s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+s.setsockopt(socket.SOL_SOCKET, 33, 1 << 24)
+s.connect((sys.argv[1], 7))
+count, sent, order, times = int(sys.argv[2]), {}, [], []
+def send():
+    for i in range(1 << 30):  # the first reply beyond the count marks the end
+        sent[i] = time.monotonic()
+        s.send(b"%d" % i)
+        time.sleep(0.0005)
+threading.Thread(target=send, daemon=True).start()
+s.settimeout(60)
+while (i := int(s.recv(64))) < count:
+    order.append(i)
+    times.append(time.monotonic() - sent[i])
+print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
+}
+
+@test "delay, jitter and loss add up along a path, and packets stay in order" {
+	printf '%s\n' 'racks: {r1: [h1], r2: [h2]}' 'delay: 10ms' 'jitter: 2ms' 'loss: 5%' \
+		'overrides: {r1: {delay: 30ms}}' >mine.yaml
+	lab up mine.yaml
+	read -r share least ordered < <(echoes h1 h2 10.77.0.2 1000)
+	echo "$share returned, after at least $least ms"
+	# Four links lose 5 % each: 0.815 returns, with a standard deviation of 0.012.
+	awk -v share="$share" -v least="$least" 'BEGIN { exit !(share > 0.74 && share < 0.89 && least >= 92) }'
+	assert_equal "$ordered" True
+}
+
+@test "TCP delivers a file intact across a link with loss" {
+	printf 'hosts: 1\ndelay: 1ms\nloss: 2%%\n' >mine.yaml
+	lab up mine.yaml
+	head -c 2000000 /dev/urandom >file
+	run lab_ssh mine h1 sha256sum <file
+	assert_output "$(sha256sum <file)"
+}
+
+@test "a host behind NAT lacks its public address, and accepts only forwarded ports" {
+	printf 'hosts: 2\noverrides: {h1: {nat: forward}, h2: {nat: outbound}}\n' >mine.yaml
+	LAB_SSHD=$'Port 22\nPort 2222' lab up mine.yaml
+	for host in h1 h2; do
+		run lab_ssh mine $host ip -4 -brief address show eth0
+		assert_output --regexp ' 192.168.1.10/24 *$'
+	done
+	run lab exec h2 bash -c 'head -c 4 </dev/tcp/10.77.0.1/2222'
+	assert_output SSH-
+	run lab exec h1 timeout 1 bash -c 'head -c 4 </dev/tcp/10.77.0.2/2222'
+	assert_failure 124
 }
 
 @test "a pulled cable cuts a host off until it is plugged in again" {
@@ -302,13 +363,16 @@ hosts:
 	expect 'hosts: 2\noverrides: {h1: {home_files: {../x: y}}}' "overrides: h1: home_files: '../x' is not a path below the home"
 	expect 'racks:\n  r1: h[1-2]\n  r2: h[2-3]' "the name 'h2' is taken"
 	expect 'hosts: 2\ndelay: soon' "'soon' is not a time such as 0.2ms or 2s"
+	expect 'hosts: 2\nloss: 0.1' "'0.1' is not a percentage below 100, such as 0.1%"
+	expect 'hosts: 2\ndelay: 1ms\njitter: 2ms' "the jitter of 'h1' exceeds its delay"
+	expect 'hosts: 2\noverrides: {h1: {nat: maybe}}' "overrides: h1: nat is 'forward' or 'outbound', not 'maybe'"
 	expect 'hosts: 2\nchanges: [{at: 1s, link: h1}]' 'changes: a change is {at: TIME, link: NAME, rate: RATE}'
 	expect 'hosts: 1\nchanges: [{at: 1s, link: h2, rate: none}]' "no link 'h2'; links are ctl, h1, with .up or .down for one direction"
 	expect 'hosts: [Big_Box]' "'Big_Box' is not a name (a-z, 0-9 and -, at most 10 characters)"
 	expect 'nic: 1gbit' '0 hosts; a lab has 1 to 250'
 	expect 'network: 10.0.0.0/24\nhosts: 2' "network '10.0.0.0/24' is not a /16"
 	expect 'hosts: 2\n  nic: 1gbit' 'line 2: mapping values are not allowed here'
-	expect '' "'None' is not a mapping with the keys network, nic, uplink, delay, hosts, racks, overrides, changes, repeat"
+	expect '' "'None' is not a mapping with the keys network, nic, uplink, delay, jitter, loss, hosts, racks, overrides, changes, repeat"
 	run lab up missing.yaml
 	assert_output 'lab: missing.yaml: No such file or directory'
 	run lab frobnicate

@@ -14,6 +14,7 @@ import zlib
 
 import yaml
 
+import paths
 import processes
 from topology import LabError, Topology
 
@@ -54,6 +55,13 @@ PrintLastLog no
 Subsystem sftp internal-sftp
 """
 
+# NAT within the host: its public address is on no interface, and all such hosts have the same private one.
+PRIVATE = "192.168.1.10"
+NAT_RULES = """table ip lab {{
+chain inbound {{ type nat hook prerouting priority -100; ip daddr {public} {ports} dnat to {private}; }}
+chain outbound {{ type nat hook postrouting priority 100; oif eth0 snat to {public}; }}
+}}"""
+
 
 def call(*argv, text=None):
     """Run a command, with text on its standard input; return its output, or raise with its first complaint."""
@@ -71,7 +79,7 @@ def parallel(function, items):
 
 def greets(address):
     try:
-        with socket.create_connection((address, 22), timeout=1) as connection:
+        with socket.create_connection((address, 22), timeout=3) as connection:
             return connection.recv(4) == b"SSH-"
     except OSError:
         return False
@@ -115,6 +123,10 @@ class Cluster:
             return self.topology.network[255 * 256 + 1]
         return self.topology.network[list(self.topology.hosts).index(host) + 1]
 
+    def number(self, host: str) -> int:
+        """The last byte of a host's MAC address."""
+        return 255 if host == "ctl" else list(self.topology.hosts).index(host) + 1
+
     def end(self, link, way):
         """The namespace and interface through which packets leave for one direction of a link."""
         if link in self.topology.racks:
@@ -126,6 +138,8 @@ class Cluster:
             if not shutil.which(program):
                 raise LabError(f"'{program}' is missing (Debian: {package})")
         self.topology = Topology(topology_path)
+        if self.topology.nat and not shutil.which("nft"):
+            raise LabError("'nft' is missing (Debian: nftables)")
         if self.exists():
             raise LabError(f"lab '{self.name}' is already up; take it down with: lab down {self.name}")
         self.dir.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -152,18 +166,40 @@ class Cluster:
         for rack, parent in topology.racks.items():
             switch += [f"link add {rack}.up up master {rack} type veth peer name {rack}.down",
                        f"link set {rack}.down up master {parent}"]
+        impaired = any(map(any, topology.impairments.values()))
         for host in hosts:
-            bridge = topology.hosts.get(host, "core")
-            switch += [f"link add {host} up master {bridge} type veth peer name eth0 netns {self.netns(host)}"]
+            bridge, namespace, number = topology.hosts.get(host, "core"), self.netns(host), self.number(host)
+            switch += paths.cable(host, bridge, namespace, number) if impaired else [
+                f"link add {host} up master {bridge} type veth peer name eth0 address {paths.mac(number)} "
+                f"netns {namespace}"]
         call("ip", "-n", self.netns("sw"), "-batch", "-", text="\n".join(switch))
+        if impaired:
+            self.impair(hosts)
         parallel(self.make_nic, hosts)
         parallel(lambda link: [self.shape(link, way, rate) for way, rate in topology.rates[link].items() if rate],
                  topology.rates)
 
+    def impair(self, hosts: list) -> None:
+        table = {to: {self.number(sender): self.topology.path(sender, to) for sender in hosts if sender != to}
+                 for to in hosts}
+        netem = paths.impair(call, self.netns("sw"), table, self.dir)
+        if netem and any(link.loss for link in self.topology.impairments.values()):
+            for host in hosts:  # netem would lose all segments of an offloaded packet together
+                call("ip", "-n", self.netns(host), "link", "set", "eth0", "gso_max_segs", "1")
+
     def make_nic(self, host):
-        address = f"{self.address(host)}/{self.topology.network.prefixlen}"
-        call("ip", "-n", self.netns(host), "-batch", "-",
-             text=f"link set lo up\nlink set eth0 up\naddress add {address} brd + dev eth0\n")
+        network, nat = self.topology.network, self.topology.nat
+        address = f"{PRIVATE}/24" if host in nat else f"{self.address(host)}/{network.prefixlen}"
+        commands = ["link set lo up", "link set eth0 up", f"address add {address} brd + dev eth0"]
+        commands += [f"neigh add {self.address(other)} lladdr {paths.mac(self.number(other))} dev eth0"
+                     for other in nat if other != host]
+        if host in nat:
+            commands += [f"route add {network} dev eth0"]
+            call("ip", "netns", "exec", self.netns(host), "nft", "-f", "-", text=NAT_RULES.format(
+                public=self.address(host), private=PRIVATE, ports="tcp dport 22" if nat[host] == "outbound" else ""))
+        if os.environ.get("LAB_CONGESTION"):
+            commands += [f"route replace {network} dev eth0 congctl {os.environ['LAB_CONGESTION']}"]
+        call("ip", "-n", self.netns(host), "-batch", "-", text="\n".join(commands))
 
     def shape(self, link, way, rate):
         namespace, interface = self.end(link, way)
@@ -199,7 +235,9 @@ class Cluster:
                     if server.poll() is not None:
                         log = (self.dir / "hosts" / host / "sshd.log").read_text().splitlines()
                         raise LabError(f"{host}: did not start: {log[-1] if log else 'no message'}")
-                waiting = {host: server for host, server in waiting.items() if not greets(str(self.address(host)))}
+                with concurrent.futures.ThreadPoolExecutor(16) as pool:  # new threads inherit the namespace
+                    ready = pool.map(greets, [str(self.address(host)) for host in waiting])
+                waiting = {host: waiting[host] for host, greeted in zip(waiting, ready) if not greeted}
                 if time.monotonic() > deadline:
                     raise LabError(f"{', '.join(waiting)}: no answer from sshd in {READY_S} s")
                 time.sleep(0.01)
@@ -243,6 +281,8 @@ class Cluster:
         doc = {"network": str(topology.network), "user": "root", "identity": f"{self.dir}/id_ed25519",
                "known_hosts": f"{self.dir}/known_hosts",
                "hosts": {host: {"address": str(self.address(host)), **slots[host]} for host in topology.hosts}}
+        if topology.nat:
+            del doc["network"]
         (self.dir / "ctl").write_text(self.netns("ctl") + "\n")
         # Written last: it says that the lab is ready.
         (self.dir / "hosts.yaml").write_text(yaml.safe_dump(doc, sort_keys=False, default_flow_style=None))

@@ -42,8 +42,6 @@ def cmd_up(args):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     lab = Cluster(args.name or os.environ.get("LAB_NAME") or path.stem)
     lab.up(path)
-    if lab.topology.has_delay:
-        print(f"lab: {path}: the delays are left out: nothing here can shape them", file=sys.stderr)
 
 
 def cmd_down(args):

@@ -4,6 +4,7 @@ import difflib
 import ipaddress
 import pathlib
 import re
+from typing import NamedTuple
 
 import yaml
 
@@ -40,6 +41,25 @@ def check_seconds(text):
     return float(parts[1]) * {"us": 1e-6, "ms": 1e-3, "s": 1, "": 1, "m": 60, "min": 60, "h": 3600}[parts[2]]
 
 
+def check_loss(text: object) -> float:
+    """Return the probability for a percentage such as 0.1%."""
+    parts = re.fullmatch(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+) *%|0", str(text))
+    if not parts or float(parts[1] or 0) >= 100:
+        raise LabError(f"'{text}' is not a percentage below 100, such as 0.1%")
+    return float(parts[1] or 0) / 100
+
+
+class Impairment(NamedTuple):
+    """The effect of a link or path on each packet, in each direction: seconds and a probability."""
+
+    delay: float = 0
+    jitter: float = 0
+    loss: float = 0
+
+
+IMPAIRMENTS = {"delay": check_seconds, "jitter": check_seconds, "loss": check_loss}
+
+
 class Topology:
     """The tree of racks, the hosts on it, and what the file says of each."""
 
@@ -51,7 +71,8 @@ class Topology:
         self.home_files = {}  # host: {path below its home: text}
         self.changes = []  # (seconds, host or rack, directions, rate), in order of time
         self.repeat = None  # seconds after which the changes begin anew
-        self.has_delay = False
+        self.impairments = {}  # host, ctl or rack: that of its link
+        self.nat = {}  # host: "forward" or "outbound"
         try:
             self.read(yaml.safe_load(path.read_text()))
         except OSError as error:
@@ -63,7 +84,8 @@ class Topology:
             raise LabError(f"{path}: {error}") from error
 
     def read(self, doc):
-        check_mapping(doc, ["network", "nic", "uplink", "delay", "hosts", "racks", "overrides", "changes", "repeat"])
+        check_mapping(doc, ["network", "nic", "uplink", *IMPAIRMENTS, "hosts", "racks", "overrides", "changes",
+                            "repeat"])
         self.network = ipaddress.IPv4Network(doc.get("network", "10.77.0.0/16"))
         if self.network.prefixlen != 16:
             raise LabError(f"network '{self.network}' is not a /16")
@@ -73,14 +95,36 @@ class Topology:
             raise LabError(f"{len(self.hosts)} hosts; a lab has 1 to 250")
         for link in [*self.hosts, *self.racks]:
             self.set_rate(link, doc.get("nic" if link in self.hosts else "uplink"))
+        for host in self.hosts:
+            self.impair(host, doc)
         for name, changes in check_mapping(doc.get("overrides", {})).items():
             try:
                 self.override(name, changes)
             except LabError as error:
                 raise LabError(f"overrides: {name}: {error}") from error
-        self.has_delay |= "delay" in doc
-        check_seconds(doc.get("delay", 0))
+        for link, impairment in self.impairments.items():
+            if impairment.jitter > impairment.delay:
+                raise LabError(f"the jitter of '{link}' exceeds its delay")
         self.read_changes(doc)
+
+    def impair(self, link: str, keys: dict) -> None:
+        values = {key: check(keys[key]) for key, check in IMPAIRMENTS.items() if key in keys}
+        self.impairments[link] = self.impairments.get(link, Impairment())._replace(**values)
+
+    def links_to_core(self, host: str) -> set:
+        links = set()
+        while host != "core":
+            links.add(host)
+            host = self.hosts.get(host) or self.racks.get(host, "core")
+        return links
+
+    def path(self, sender: str, receiver: str) -> Impairment:
+        """Combine the impairments of the links between two hosts."""
+        delay, jitter, kept = 0, 0, 1
+        for link in sorted(self.links_to_core(sender) ^ self.links_to_core(receiver)):
+            its = self.impairments.get(link, Impairment())
+            delay, jitter, kept = delay + its.delay, jitter + its.jitter, kept * (1 - its.loss)
+        return Impairment(delay, jitter, 1 - kept)
 
     def read_changes(self, doc):
         self.repeat = check_seconds(doc["repeat"]) if "repeat" in doc else None
@@ -135,10 +179,13 @@ class Topology:
     def override(self, name, changes):
         if name not in self.rates:
             raise LabError("no such host or rack")
-        host_keys = ["nic", "delay", "slots", "home_files"] if name in self.hosts else ["nic"]
-        check_mapping(changes, ["uplink", "delay"] if name in self.racks else host_keys)
-        self.has_delay |= "delay" in changes
-        check_seconds(changes.get("delay", 0))
+        host_keys = ["nic", "nat", "slots", "home_files"] if name in self.hosts else ["nic"]
+        check_mapping(changes, [*(["uplink"] if name in self.racks else host_keys), *IMPAIRMENTS])
+        self.impair(name, changes)
+        if "nat" in changes:
+            if changes["nat"] not in ("forward", "outbound"):
+                raise LabError(f"nat is 'forward' or 'outbound', not '{changes['nat']}'")
+            self.nat[name] = changes["nat"]
         for key in changes.keys() & {"nic", "uplink"}:
             self.set_rate(name, changes[key])
         if "slots" in changes:

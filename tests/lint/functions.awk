@@ -50,6 +50,7 @@ function code(line,    out, c, two) {
 	return out
 }
 
+FILENAME == "tests/lab/wire.c" { next } # built on its own, without the library
 FNR == 1 { in_comment = 0 }
 
 {
