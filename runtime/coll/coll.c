@@ -14,6 +14,7 @@
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/coll_hierarchy.h"
 #include "runtime/coll/coll_shared.h"
+#include "runtime/coll/coll_tree.h"
 #include "runtime/transport/transport.h"
 
 const char *const coll_algorithm_names[] = { "auto",   "ring", "halving_doubling", "tree",
@@ -46,10 +47,12 @@ int group_index(const struct group *group, int rank)
  * others have arrived. */
 int coll_barrier(struct net *net, const struct group *group, struct error *err)
 {
-	struct coll_call call = { .group = group, .kind = COLL_BARRIER };
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_BARRIER };
 
 	if (group->count > 1 && coll_channel_serves(net, group))
 		return coll_shared_barrier(net, group, err);
+	if (coll_is_far(group)) /* one latency instead of log2(n) */
+		return coll_flat(&call, &(float){ 0 }, 0, err);
 	for (int distance = 1; distance < group->count; distance *= 2) {
 		struct net_request requests[2];
 
@@ -66,7 +69,7 @@ int coll_barrier(struct net *net, const struct group *group, struct error *err)
 /* True if bandwidth dominates, not latency. The same on all members. */
 static bool is_long(const struct group *group, size_t count)
 {
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
+	const struct coll_cost *cost = coll_cost_of(group);
 	double slice = (double)(count * sizeof(float)) / group->count;
 
 	return slice * cost->beta_s >= MEETING * cost->alpha_s;
@@ -103,21 +106,6 @@ static int ring_steps(const struct coll_call *call, float *x, size_t count, int 
 static int coll_ring(const struct coll_call *call, float *x, size_t count, struct error *err)
 {
 	return ring_steps(call, x, count, 0, 2 * (call->group->count - 1), err);
-}
-
-/* Sends all of x in one direction: to be added, or to replace the receiver's. */
-static int pass(const struct coll_call *call, int to, int from, int adds, float *x, size_t count,
-		struct error *err)
-{
-	struct coll_flow flow = { .to = to,
-				  .from = from,
-				  .x = x,
-				  .count = count,
-				  .slices = 1,
-				  .steps = 1,
-				  .adds = adds };
-
-	return coll_flow_run(call, &flow, err);
 }
 
 /* Recursive halving and doubling among the partners at `distance`, `distance` / 2, ..., 1: a
@@ -161,57 +149,16 @@ static int halving_doubling(const struct coll_call *call, float *x, size_t count
 	folded = group->count - power;
 	if (group->index >= power) {
 		partner = group->ranks[group->index - power];
-		if (pass(call, partner, COLL_NOBODY, 0, x, count, err) < 0)
+		if (coll_flow_pass(call, partner, COLL_NOBODY, 0, x, count, err) < 0)
 			return -1;
-		return pass(call, COLL_NOBODY, partner, 0, x, count, err);
+		return coll_flow_pass(call, COLL_NOBODY, partner, 0, x, count, err);
 	}
 	if (group->index < folded)
 		partner = group->ranks[group->index + power];
-	if (pass(call, COLL_NOBODY, partner, 1, x, count, err) < 0 ||
+	if (coll_flow_pass(call, COLL_NOBODY, partner, 1, x, count, err) < 0 ||
 	    halve_and_double(call, power / 2, x, count, err) < 0)
 		return -1;
-	return pass(call, partner, COLL_NOBODY, 0, x, count, err);
-}
-
-/* Binomial tree: the parent's place, counted from the root, is the child's without its lowest set
- * bit. */
-static int broadcast(const struct coll_call *call, int root, void *bytes, size_t length,
-		     struct error *err)
-{
-	const struct group *group = call->group;
-	int place = (group->index - root + group->count) % group->count, bit = 1;
-	struct net_request requests[sizeof(int) * 8];
-	size_t children = 0;
-
-	while (bit < group->count && !(place & bit))
-		bit *= 2;
-	if (place != 0) {
-		net_post_recv(call->net, group_neighbour(group, -bit), coll_tag(call), bytes,
-			      length, requests);
-		if (coll_wait(call->net, requests, 1, err) < 0)
-			return -1;
-	}
-	for (bit /= 2; bit > 0; bit /= 2)
-		if (place + bit < group->count)
-			net_post_send(call->net, group_neighbour(group, bit), coll_tag(call), bytes,
-				      length, &requests[children++]);
-	return coll_wait(call->net, requests, children, err);
-}
-
-/* The same tree, up to place 0 and down again. */
-static int tree(const struct coll_call *call, float *x, size_t count, struct error *err)
-{
-	const struct group *group = call->group;
-	int bit = 1;
-
-	for (; bit < group->count && !(group->index & bit); bit *= 2)
-		if (group->index + bit < group->count &&
-		    pass(call, COLL_NOBODY, group_neighbour(group, bit), 1, x, count, err) < 0)
-			return -1;
-	if (group->index != 0 &&
-	    pass(call, group_neighbour(group, -bit), COLL_NOBODY, 0, x, count, err) < 0)
-		return -1;
-	return broadcast(call, 0, x, count * sizeof(float), err);
+	return coll_flow_pass(call, partner, COLL_NOBODY, 0, x, count, err);
 }
 
 int coll_allreduce(struct net *net, const struct group *group, enum coll_algorithm algorithm,
@@ -219,12 +166,11 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 {
 	static int (*const run[])(const struct coll_call *, float *, size_t, struct error *) = {
 		[COLL_RING] = coll_ring, [COLL_HALVING_DOUBLING] = halving_doubling,
-		[COLL_TREE] = tree,	 [COLL_DIRECT] = coll_direct,
+		[COLL_TREE] = coll_tree, [COLL_DIRECT] = coll_direct,
 		[COLL_FLAT] = coll_flat, [COLL_HIERARCHICAL] = coll_hierarchical,
 	};
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
-	struct coll_call call;
-	int status;
+	const struct coll_cost *cost = coll_cost_of(group);
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_ALLREDUCE };
 
 	if (group->count == 1 || count == 0)
 		return 0;
@@ -236,17 +182,13 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 		algorithm = coll_cost_best(cost, group->count, count * sizeof(*x));
 	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
 		return -1;
-	call = coll_call_begin(net, group, COLL_ALLREDUCE, count);
-	status = run[algorithm](&call, x, count, err);
-	coll_call_end(&call);
-	return status;
+	return run[algorithm](&call, x, count, err);
 }
 
 int coll_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
 			struct error *err)
 {
-	struct coll_call call;
-	int status;
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_REDUCE_SCATTER };
 
 	if (group->count == 1 || count == 0)
 		return 0;
@@ -254,17 +196,16 @@ int coll_reduce_scatter(struct net *net, const struct group *group, float *x, si
 		return coll_shared_reduce_scatter(net, group, x, count, err);
 	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
 		return -1;
-	call = coll_call_begin(net, group, COLL_REDUCE_SCATTER, count);
-	status = ring_steps(&call, x, count, 0, group->count - 1, err);
-	coll_call_end(&call);
-	return status;
+	if (coll_goes_direct(group, count * sizeof(*x)))
+		return coll_direct_phases(&call, COLL_SCATTERS, x, count, err);
+	return ring_steps(&call, x, count, 0, group->count - 1, err);
 }
 
 int coll_allgather(struct net *net, const struct group *group, float *x, size_t count,
 		   struct error *err)
 {
-	int steps = group->count - 1, status;
-	struct coll_call call;
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_ALLGATHER };
+	int steps = group->count - 1;
 
 	if (group->count == 1 || count == 0)
 		return 0;
@@ -272,20 +213,7 @@ int coll_allgather(struct net *net, const struct group *group, float *x, size_t 
 		return coll_shared_allgather(net, group, x, count, err);
 	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
 		return -1;
-	call = coll_call_begin(net, group, COLL_ALLGATHER, 0);
-	status = ring_steps(&call, x, count, steps, 2 * steps, err);
-	coll_call_end(&call);
-	return status;
-}
-
-int coll_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,
-		   size_t length, struct error *err)
-{
-	struct coll_call call = { .net = net, .group = group, .kind = COLL_BROADCAST };
-
-	if (group->count == 1 || length == 0)
-		return 0;
-	if (coll_channel_serves(net, group))
-		return coll_shared_broadcast(net, group, root_index, bytes, length, err);
-	return broadcast(&call, root_index, bytes, length, err);
+	if (coll_goes_direct(group, count * sizeof(*x)))
+		return coll_direct_phases(&call, COLL_GATHERS, x, count, err);
+	return ring_steps(&call, x, count, steps, 2 * steps, err);
 }

@@ -64,6 +64,15 @@ void group_by_host(struct partition *out, const struct group *group, const struc
 int coll_allreduce(struct net *net, const struct group *group, enum coll_algorithm algorithm,
 		   float *x, size_t count, struct error *err);
 
+struct coll_span {
+	float *x;
+	size_t count;
+};
+/* Sums several vectors at the latency of one, with the bits of a coll_allreduce for each. Needs
+ * memory for a copy of all, and sends fewer than group->count floats of padding for each. */
+int coll_allreduce_many(struct net *net, const struct group *group, enum coll_algorithm algorithm,
+			const struct coll_span *spans, size_t count, struct error *err);
+
 /* Sums a piece of a vector, x[count] from its element `start` on, over the members that hold it,
  * one from each part. */
 typedef int coll_across(void *arg, const struct group *owners, size_t start, float *x, size_t count,

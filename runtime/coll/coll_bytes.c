@@ -1,6 +1,7 @@
 /* Collectives on bytes, with an individual length for each member. */
 #include "runtime/coll/coll.h"
 
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,38 +9,40 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/transport/transport.h"
 
 enum { LENGTH = sizeof(uint64_t) };
 
 /* Exchanges lengths with each member: direct small messages in one round. */
-static int swap_lengths(struct net *net, const struct group *group, const size_t *mine,
-			size_t *theirs, struct net_request *requests, struct error *err)
+static int swap_lengths(struct net *net, const struct group *group, size_t mine, size_t *theirs,
+			struct error *err)
 {
 	struct coll_call call = { .group = group, .kind = COLL_LENGTHS };
 	unsigned char *come = xcalloc((size_t)group->count, LENGTH);
+	struct net_request *requests = xcalloc(2 * (size_t)group->count, sizeof(*requests));
 	struct buf gone = { 0 };
 	size_t posted = 0;
 	struct wire wire;
 	int status;
 
-	for (int i = 0; i < group->count; i++)
-		wire_put_u64(&gone, mine[i]);
+	wire_put_u64(&gone, mine);
 	for (int i = 0; i < group->count; i++)
 		if (i != group->index)
 			net_post_recv(net, group->ranks[i], coll_tag(&call),
 				      come + (size_t)i * LENGTH, LENGTH, &requests[posted++]);
 	for (int i = 0; i < group->count; i++)
 		if (i != group->index)
-			net_post_send(net, group->ranks[i], coll_tag(&call),
-				      gone.data + (size_t)i * LENGTH, LENGTH, &requests[posted++]);
+			net_post_send(net, group->ranks[i], coll_tag(&call), gone.data, LENGTH,
+				      &requests[posted++]);
 	status = coll_wait(net, requests, posted, err);
 	wire = wire_reader(come, (size_t)group->count * LENGTH);
 	for (int i = 0; i < group->count; i++)
 		theirs[i] = (size_t)wire_get_u64(&wire);
-	theirs[group->index] = mine[group->index];
+	theirs[group->index] = mine;
 	buf_release(&gone);
+	free(requests);
 	free(come);
 	return status;
 }
@@ -62,46 +65,55 @@ static unsigned char *coll_bytes_lay_out(const struct group *group, size_t *star
 	return xmalloc(total);
 }
 
-/* Ring allgather: every rank forwards the blocks that it receives. */
-static int gather_blocks(struct net *net, const struct group *group, unsigned char *all,
-			 const size_t *starts, const size_t *lengths, struct net_request *requests,
-			 struct error *err)
+/* A block goes directly to every member, without waiting for the lengths, or else round a ring. */
+static bool is_direct(const struct group *group, size_t length)
 {
-	struct coll_call call = { .group = group, .kind = COLL_BYTES };
-	int n = group->count, rounds = n - 1, status = 0, got = 0, block;
-	struct net_request *sends = requests + rounds;
-	struct error ignored;
+	return length <= COLL_WINDOW_MAX && coll_goes_direct(group, (size_t)group->count * length);
+}
 
-	for (int i = 0; i < rounds; i++) {
-		block = (group->index - 1 - i + n) % n;
-		net_post_recv(net, group_neighbour(group, -1), coll_tag(&call), all + starts[block],
-			      lengths[block], &requests[i]);
+enum { RECEIVES, SENDS, LANES };
+
+/* Receives the blocks in the order of the ring, and forwards those that travel round it. */
+static int gather_blocks(const struct coll_call *call, unsigned char *all, const size_t *starts,
+			 const size_t *lengths, struct coll_lane *lanes, struct error *err)
+{
+	const struct group *group = call->group;
+	int n = group->count;
+
+	for (int hop = 1; hop < n; hop++) {
+		int block = (group->index - hop + n) % n;
+		int from = group_neighbour(group, is_direct(group, lengths[block]) ? -hop : -1);
+
+		net_post_recv(call->net, from, coll_tag(call), all + starts[block], lengths[block],
+			      coll_lane_next(&lanes[RECEIVES]));
 	}
-	for (; got < rounds && status == 0; got++) {
-		block = (group->index - got + n) % n;
-		net_post_send(net, group_neighbour(group, 1), coll_tag(&call), all + starts[block],
-			      lengths[block], &sends[got]);
-		status = net_wait(net, &requests[got], err);
+	for (int hop = 0; hop < n - 1; hop++) {
+		int block = (group->index - hop + n) % n;
+
+		if (!is_direct(group, lengths[block]))
+			net_post_send(call->net, group_neighbour(group, 1), coll_tag(call),
+				      all + starts[block], lengths[block],
+				      coll_lane_next(&lanes[SENDS]));
+		if (coll_lane_wait(call->net, &lanes[RECEIVES], 1, err) < 0)
+			return -1;
 	}
-	if (status == 0)
-		return coll_wait(net, sends, (size_t)rounds, err);
-	net_abort(net,
-		  err->text); /* as in coll_wait(): the remaining receives, then the sends so far */
-	net_wait_all(net, requests + got, (size_t)rounds, &ignored);
-	return -1;
+	return 0;
 }
 
 int coll_allgather_bytes(struct net *net, const struct group *group, const void *mine,
 			 size_t length, unsigned char **all, size_t *starts, size_t *lengths,
 			 struct error *err)
 {
-	struct net_request *requests = xcalloc(2 * (size_t)group->count, sizeof(*requests));
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_BYTES };
+	size_t n = (size_t)group->count;
+	struct coll_lane lanes[LANES] = { coll_lane_new(n), coll_lane_new(2 * n) };
 	unsigned char *blocks = NULL;
 	int status;
 
-	for (int i = 0; i < group->count; i++)
-		starts[i] = length; /* the same block to each */
-	status = swap_lengths(net, group, starts, lengths, requests, err);
+	for (int i = 1; i < group->count && is_direct(group, length); i++)
+		net_post_send(net, group_neighbour(group, i), coll_tag(&call), mine, length,
+			      coll_lane_next(&lanes[SENDS]));
+	status = swap_lengths(net, group, length, lengths, err);
 	if (status == 0) {
 		blocks = coll_bytes_lay_out(group, starts, lengths, err);
 		status = blocks ? 0 : -1;
@@ -109,9 +121,9 @@ int coll_allgather_bytes(struct net *net, const struct group *group, const void 
 	if (status == 0) {
 		if (length)
 			memcpy(blocks + starts[group->index], mine, length);
-		status = gather_blocks(net, group, blocks, starts, lengths, requests, err);
+		status = gather_blocks(&call, blocks, starts, lengths, lanes, err);
 	}
-	free(requests);
+	status = coll_lanes_end(net, lanes, LANES, status, err);
 	if (status < 0)
 		free(blocks);
 	else

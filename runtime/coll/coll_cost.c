@@ -1,18 +1,86 @@
 /* Cost model: predicted time of an allreduce by messages. */
 #include "runtime/coll/coll_cost.h"
 
+#include <math.h>
+
+#include "lib/base/numbers.h"
+#include "lib/base/slice.h"
 #include "lib/plan/cost_work.h"
+
+enum {
+	RECORD = 16 << 10, /* size of a TLS record, and of the shortest segment */
+	LONGEST = 8 * RECORD,
+	WINDOW_MIN = 512 << 10,
+	DEPTH_MAX = 1024
+};
+/* TCP's slow start makes the measured rate of a long path a lower bound. Too deep a pipeline costs
+ * only memory, so it is sized for this rate at least. */
+static const double FAR_BYTES_PER_S = 125e6;
 
 const struct coll_cost coll_cost_default = { .alpha_s = 50e-6,
 					     .beta_s = 1e-9,
 					     .message_s = COST_MESSAGE_S };
 
+const struct coll_cost *coll_cost_of(const struct group *group)
+{
+	return group->cost ? group->cost : &coll_cost_default;
+}
+
+bool coll_is_far(const struct group *group)
+{
+	return !coll_cost_of(group)->one_host && coll_cost_of(group)->alpha_s >= COLL_FAR_S;
+}
+
+bool coll_goes_direct(const struct group *group, size_t bytes)
+{
+	return coll_is_far(group) &&
+	       coll_cost_best(coll_cost_of(group), group->count, bytes) != COLL_RING;
+}
+
+static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
+{
+	if (cost->one_host)
+		return WINDOW_MIN;
+	return (size_t)fmin(fmax(4 * cost->alpha_s * bytes_per_s, WINDOW_MIN), COLL_WINDOW_MAX);
+}
+
+size_t coll_window(const struct group *group)
+{
+	return window_at(coll_cost_of(group), 1 / coll_cost_of(group)->beta_s);
+}
+
+static size_t in_flight(const struct coll_cost *cost)
+{
+	double least = cost->alpha_s >= COLL_FAR_S ? FAR_BYTES_PER_S : 0;
+
+	return window_at(cost, fmax(1 / cost->beta_s, least));
+}
+
+/* Short enough to overlap additions with transfers. Long enough to keep the overhead of a message
+ * below a tenth of its transfer time, and to fill the window with DEPTH_MAX messages. */
+size_t coll_segment(const struct group *group)
+{
+	const struct coll_cost *cost = coll_cost_of(group);
+	double bytes =
+		fmax(10 * cost->message_s / cost->beta_s, (double)in_flight(cost) / DEPTH_MAX);
+
+	return bytes >= LONGEST ? LONGEST : (size_t)(bytes / RECORD + 1) * RECORD;
+}
+
+size_t coll_depth(const struct group *group, size_t bytes, size_t all)
+{
+	size_t depth = slice_pieces(in_flight(coll_cost_of(group)), bytes ? bytes : 1);
+
+	return numbers_min(depth < 2 ? 2 : numbers_min(depth, DEPTH_MAX), all);
+}
+
 /* n - 1 steps that add, n - 1 that copy, with a slice each. Additions overlap with transfers. */
 double coll_cost_ring(const struct coll_cost *cost, int n, size_t bytes)
 {
 	double slice = (double)bytes / n, steps = n - 1;
+	double beta_s = cost->ring_beta_s > 0 ? cost->ring_beta_s : cost->beta_s;
 
-	return 2 * steps * (cost->alpha_s + slice * cost->beta_s);
+	return 2 * steps * (cost->alpha_s + slice * beta_s);
 }
 
 /* Two steps of n - 1 simultaneous messages, with a slice each. */
@@ -59,7 +127,28 @@ enum coll_algorithm coll_cost_best(const struct coll_cost *cost, int n, size_t b
 	double ring = coll_cost_ring(cost, n, bytes), direct = coll_cost_direct(cost, n, bytes);
 	double flat = coll_cost_flat(cost, n, bytes);
 
-	if (flat < direct && (cost->one_host || flat < ring))
+	if (flat < direct && (cost->one_host || flat < ring) && (n - 1) * bytes <= COLL_WINDOW_MAX)
 		return COLL_FLAT;
 	return cost->one_host || direct < COST_WORTH * ring ? COLL_DIRECT : COLL_RING;
+}
+
+/* The first segment passes every level; the rest follows at the rate of a node with all its
+ * children. */
+int coll_cost_fanout(const struct coll_cost *cost, int n, size_t bytes, size_t segment)
+{
+	double first = (double)numbers_min(bytes, segment), least = INFINITY;
+	int best = 1;
+
+	for (int fanout = 1; fanout < n; fanout++) {
+		double seconds = fanout * ((double)bytes - first) * cost->beta_s;
+
+		for (int position = n - 1; position > 0; position = (position - 1) / fanout)
+			seconds += cost->alpha_s + (fanout - 1) * cost->message_s +
+				   fanout * first * cost->beta_s;
+		if (seconds < least) {
+			least = seconds;
+			best = fanout;
+		}
+	}
+	return best;
 }

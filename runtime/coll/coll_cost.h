@@ -17,10 +17,30 @@ struct coll_cost {
 	double message_s; /* part of alpha_s that is a rank's own work, added for each of several
 			     simultaneous messages */
 	bool one_host;	  /* no links: all members compete for the same processors */
+	/* On long paths, beta_s is that of sending to all members at once, and this is that of
+	 * sending to one. They differ where pairs have limits of their own, or share an uplink. 0:
+	 * beta_s. */
+	double ring_beta_s;
 };
+
+#define COLL_FAR_S 4e-3 /* one-way latency from which a path counts as long */
+enum { COLL_WINDOW_MAX = 64 << 20 };
 
 /* Defaults for a local network, before any measurement. */
 extern const struct coll_cost coll_cost_default;
+const struct coll_cost *coll_cost_of(const struct group *group); /* its own, or the default */
+bool coll_is_far(const struct group *group);			 /* its slowest path is long */
+/* True if a reduce-scatter or allgather of `bytes` in all sends directly instead of in a ring. */
+bool coll_goes_direct(const struct group *group, size_t bytes);
+
+/* Sizes for pipelining, the same on all members. They never affect a result. */
+
+/* Bytes to keep in flight: twice the bandwidth-delay product, from 512 KiB to COLL_WINDOW_MAX. */
+size_t coll_window(const struct group *group);
+/* Bytes of one message of a long transfer. */
+size_t coll_segment(const struct group *group);
+/* Number of transfers of `bytes` each to keep in flight, at most `all`. */
+size_t coll_depth(const struct group *group, size_t bytes, size_t all);
 
 /* Predicted seconds for `bytes` of floats on n ranks; separate functions for tests. */
 double coll_cost_ring(const struct coll_cost *cost, int n, size_t bytes);
@@ -36,5 +56,7 @@ bool coll_cost_doubles(const struct coll_cost *cost, int n);
  * include.
  */
 enum coll_algorithm coll_cost_best(const struct coll_cost *cost, int n, size_t bytes);
+/* Number of children in the fastest tree for a broadcast in messages of `segment` bytes. */
+int coll_cost_fanout(const struct coll_cost *cost, int n, size_t bytes, size_t segment);
 
 #endif

@@ -1,10 +1,13 @@
 /*
  * Allreduce without a ring: n - 1 simultaneous messages instead of successive ones. Thakur,
  * Rabenseifner and Gropp, "Optimization of Collective Communication Operations in MPICH" (2005),
- * call the halves of `direct` pairwise exchange; here no pair waits for another.
+ * call the halves of `direct` pairwise exchange; here no pair waits for another. Each member
+ * sends to the others in turn, a segment at a time and starting with its successor, so that no
+ * receiver is the target of all at once.
  */
 #include "runtime/coll/coll_direct.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,59 +21,36 @@
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
 
-enum {
-	SEGMENT = (256 << 10) / sizeof(float), /* floats of a long slice added at a time */
-	DEPTH = 2			       /* segments in flight */
-};
-
-/* Messages of one kind, n - 1 at a time, completed in the order of posting. */
-struct lane {
-	struct net_request *requests;
-	size_t room, posted, finished;
-};
+enum { NEAR_SEGMENT = 256 << 10 }; /* bytes added at a time where latency is short */
 
 enum lane_number { GIVEN, ADDENDS, SUMS, RESULTS, LANES };
 
 /* Messages in flight, and buffers: vectors of `width` floats. */
 struct traffic {
 	const struct coll_call *call;
-	struct lane lanes[LANES];
-	float *own;	 /* a copy of this rank's vector, for coll_direct_double */
-	float *arrivals; /* follows `own`: received summands */
+	struct coll_lane lanes[LANES]; /* n - 1 messages for each segment */
+	float *own;		       /* a copy of this rank's vector, for coll_direct_double */
+	float *arrivals;	       /* follows `own`: received summands */
 	const float **addends;
-	size_t width;
+	size_t width, depth; /* depth: segments in flight */
 };
 
 static struct traffic coll_direct_begin(const struct coll_call *call, size_t width, size_t depth)
 {
 	size_t others = (size_t)call->group->count - 1;
-	struct traffic traffic = { .call = call, .width = width };
+	struct traffic traffic = { .call = call, .width = width, .depth = depth };
 
-	for (size_t i = 0; i < LANES; i++) {
-		traffic.lanes[i].room = depth * others;
-		traffic.lanes[i].requests = xcalloc(depth * others, sizeof(struct net_request));
-	}
+	for (size_t i = 0; i < LANES; i++)
+		traffic.lanes[i] = coll_lane_new(depth * others);
 	traffic.own = xmalloc((1 + depth * others) * width * sizeof(float));
 	traffic.arrivals = traffic.own + width;
 	traffic.addends = xcalloc(others + 1, sizeof(*traffic.addends));
 	return traffic;
 }
 
-/* After a failure, gets the buffers back, which an abort makes quick. */
-static int end(struct traffic *traffic, int status, struct error *err)
+static int coll_direct_end(struct traffic *traffic, int status, struct error *err)
 {
-	struct net *net = traffic->call->net;
-	struct error ignored;
-
-	if (status < 0)
-		net_abort(net, err->text);
-	for (size_t i = 0; i < LANES; i++) {
-		struct lane *lane = &traffic->lanes[i];
-
-		while (lane->finished < lane->posted)
-			net_wait(net, &lane->requests[lane->finished++ % lane->room], &ignored);
-		free(lane->requests);
-	}
+	status = coll_lanes_end(traffic->call->net, traffic->lanes, LANES, status, err);
 	free(traffic->own);
 	free(traffic->addends);
 	return status;
@@ -88,7 +68,7 @@ static float *arrival(const struct traffic *traffic, int k, int i)
 	size_t others = (size_t)traffic->call->group->count - 1;
 
 	return traffic->arrivals +
-	       ((size_t)(k % DEPTH) * others + (size_t)(i - 1)) * traffic->width;
+	       ((size_t)k % traffic->depth * others + (size_t)(i - 1)) * traffic->width;
 }
 
 /* Results have their own tag: a sum may be sent before the next summand. */
@@ -99,15 +79,14 @@ static uint64_t coll_direct_tag_of(const struct traffic *traffic, enum lane_numb
 
 	if (number == SUMS || number == RESULTS)
 		call.kind = COLL_ALLGATHER;
-	return NET_TAG_STREAM(coll_tag(&call), k % net_streams(call.net, peer));
+	return coll_segment_tag(&call, peer, (size_t)k);
 }
 
 /* Posts a message of segment k with the member i places after this one. */
 static void post(struct traffic *traffic, enum lane_number number, int k, int i, float *x,
 		 size_t count)
 {
-	struct lane *lane = &traffic->lanes[number];
-	struct net_request *request = &lane->requests[lane->posted++ % lane->room];
+	struct net_request *request = coll_lane_next(&traffic->lanes[number]);
 	int peer = traffic->call->group->ranks[member(traffic, i)];
 	uint64_t tag = coll_direct_tag_of(traffic, number, peer, k);
 
@@ -120,13 +99,8 @@ static void post(struct traffic *traffic, enum lane_number number, int k, int i,
 /* Completes the oldest n - 1 messages. */
 static int coll_direct_finish(struct traffic *traffic, enum lane_number number, struct error *err)
 {
-	struct lane *lane = &traffic->lanes[number];
-
-	for (int i = 1; i < traffic->call->group->count; i++)
-		if (net_wait(traffic->call->net, &lane->requests[lane->finished++ % lane->room],
-			     err) < 0)
-			return -1;
-	return 0;
+	return coll_lane_wait(traffic->call->net, &traffic->lanes[number],
+			      (size_t)traffic->call->group->count - 1, err);
 }
 
 /*
@@ -150,7 +124,7 @@ static void sum(struct traffic *traffic, int slice, int k, size_t skip, float *x
 struct vector {
 	float *x;
 	size_t count;
-	int segments;
+	int segments, phases;
 };
 
 /* Segment k of the slice of the member i places after this one, or of this one's (i = 0). */
@@ -170,7 +144,7 @@ static void coll_direct_scatter(struct traffic *traffic, const struct vector *ve
 	size_t length;
 	float *x;
 
-	if (k >= vector->segments)
+	if (k >= vector->segments || !(vector->phases & COLL_SCATTERS))
 		return;
 	coll_direct_segment_of(traffic, vector, k, 0, &length);
 	for (int i = 1; i < n; i++)
@@ -186,19 +160,21 @@ static int add_and_gather(struct traffic *traffic, const struct vector *vector, 
 			  struct error *err)
 {
 	int n = traffic->call->group->count, mine = traffic->call->group->index;
+	bool gathers = vector->phases & COLL_GATHERS;
 	size_t length, theirs;
 	float *own = coll_direct_segment_of(traffic, vector, k, 0, &length), *x;
 
 	if (coll_direct_finish(traffic, GIVEN, err) < 0)
 		return -1;
-	for (int i = 1; i < n; i++) {
+	for (int i = 1; i < n && gathers; i++) {
 		x = coll_direct_segment_of(traffic, vector, k, i, &theirs);
 		post(traffic, RESULTS, k, i, x, theirs);
 	}
 	if (coll_direct_finish(traffic, ADDENDS, err) < 0)
 		return -1;
-	sum(traffic, mine, k, 0, own, length);
-	for (int i = 1; i < n; i++)
+	if (vector->phases & COLL_SCATTERS)
+		sum(traffic, mine, k, 0, own, length);
+	for (int i = 1; i < n && gathers; i++)
 		post(traffic, SUMS, k, i, own, length);
 	return 0;
 }
@@ -210,32 +186,38 @@ static int gathered(struct traffic *traffic, struct error *err)
 	return coll_direct_finish(traffic, SUMS, err);
 }
 
-/* All members have the same number of segments: for the longest slice, the first one, none exceeds
- * SEGMENT. */
-int coll_direct(const struct coll_call *call, float *x, size_t count, struct error *err)
+/* All members have the same number of segments: that of the longest slice, the first one. */
+int coll_direct_phases(const struct coll_call *call, int phases, float *x, size_t count,
+		       struct error *err)
 {
-	struct vector vector = { .x = x, .count = count };
+	const struct group *group = call->group;
+	size_t segment = coll_is_far(group) ? coll_segment(group) : NEAR_SEGMENT, longest, width;
+	struct vector vector = { .x = x, .count = count, .phases = phases };
 	struct traffic traffic;
-	size_t longest, width;
-	int status = 0;
+	int depth, status = 0;
 
-	slice_start(count, (size_t)call->group->count, 0, &longest);
-	vector.segments = (int)((longest + SEGMENT - 1) / SEGMENT);
+	slice_start(count, (size_t)group->count, 0, &longest);
+	vector.segments = (int)slice_pieces(longest, segment / sizeof(*x));
 	slice_start(longest, (size_t)vector.segments, 0, &width);
-	traffic = coll_direct_begin(call, width, DEPTH);
-	for (int k = 0; k < DEPTH; k++)
+	depth = (int)coll_depth(group, ((size_t)group->count - 1) * segment,
+				(size_t)vector.segments);
+	traffic = coll_direct_begin(call, width, (size_t)depth);
+	for (int k = 0; k < depth; k++)
 		coll_direct_scatter(&traffic, &vector, k);
 	for (int k = 0; k < vector.segments && status == 0; k++) {
-		if (k >= DEPTH)
+		if (k >= depth)
 			status = gathered(&traffic, err);
 		if (status == 0)
 			status = add_and_gather(&traffic, &vector, k, err);
 		if (status == 0)
-			coll_direct_scatter(&traffic, &vector, k + DEPTH);
+			coll_direct_scatter(&traffic, &vector, k + depth);
 	}
-	while (status == 0 && traffic.lanes[RESULTS].finished < traffic.lanes[RESULTS].posted)
-		status = gathered(&traffic, err);
-	return end(&traffic, status, err);
+	return coll_direct_end(&traffic, status, err);
+}
+
+int coll_direct(const struct coll_call *call, float *x, size_t count, struct error *err)
+{
+	return coll_direct_phases(call, COLL_SCATTERS | COLL_GATHERS, x, count, err);
 }
 
 /* Exchanges whole vectors with all members at the same time. */
@@ -281,7 +263,7 @@ static int coll_direct_double(struct traffic *traffic, const float *x, size_t co
 
 int coll_flat(const struct coll_call *call, float *x, size_t count, struct error *err)
 {
-	const struct coll_cost *cost = call->group->cost ? call->group->cost : &coll_cost_default;
+	const struct coll_cost *cost = coll_cost_of(call->group);
 	int n = call->group->count, status;
 	struct traffic traffic = coll_direct_begin(call, count, 1);
 
@@ -294,5 +276,5 @@ int coll_flat(const struct coll_call *call, float *x, size_t count, struct error
 
 		sum(&traffic, slice, 0, start, x + start, length);
 	}
-	return end(&traffic, status, err);
+	return coll_direct_end(&traffic, status, err);
 }

@@ -30,19 +30,30 @@ struct coll_call {
 	struct net *net;
 	const struct group *group;
 	enum coll_kind kind;
-	float *scratch; /* receive buffer for summands; NULL if nothing is added */
-	size_t segment; /* floats; size of a part of scratch */
-	int receives;	/* number of parts */
 };
 
-struct coll_call coll_call_begin(struct net *net, const struct group *group, enum coll_kind kind,
-				 size_t count);
-void coll_call_end(struct coll_call *call);
 uint64_t coll_tag(const struct coll_call *call);
+/* The tag of segment k of a transfer with `peer`: segments alternate between connections. */
+uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k);
 
 /* As net_wait_all, but the first failure aborts the net, which ends the other waits: messages of an
  * incomplete collective would be mistaken for those of the next one. */
 int coll_wait(struct net *net, struct net_request *requests, size_t count, struct error *err);
+
+/* Up to `capacity` messages in flight, completed in the order of posting. */
+struct coll_lane {
+	struct net_request *requests;
+	size_t capacity, posted, finished;
+};
+
+struct coll_lane coll_lane_new(size_t capacity);
+struct net_request *coll_lane_next(struct coll_lane *lane); /* the caller posts it */
+/* Completes the oldest `count` messages, or all if there are fewer. */
+int coll_lane_wait(struct net *net, struct coll_lane *lane, size_t count, struct error *err);
+/* Completes all messages and releases the lanes. Aborts the net if `status` is -1 or a message
+ * fails, and then returns -1. */
+int coll_lanes_end(struct net *net, struct coll_lane *lanes, size_t count, int status,
+		   struct error *err);
 
 enum { COLL_NOBODY = -1 };
 
@@ -60,5 +71,8 @@ struct coll_flow {
 
 /* A failure aborts the net. */
 int coll_flow_run(const struct coll_call *call, const struct coll_flow *flow, struct error *err);
+/* Passes all of x in one direction: to be added (`adds` is 1), or to replace the receiver's. */
+int coll_flow_pass(const struct coll_call *call, int to, int from, int adds, float *x, size_t count,
+		   struct error *err);
 
 #endif

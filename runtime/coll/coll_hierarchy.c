@@ -214,16 +214,80 @@ int coll_allreduce_across(struct net *net, const struct group *group, float *x, 
 	return coll_allgather(net, &part, x, count, err);
 }
 
-static int allreduce(void *arg, const struct group *owners, size_t start, float *x, size_t count,
-		     struct error *err)
+/* The pieces that this rank owns, with their owners, in the order in which they are summed. */
+struct crossing {
+	struct coll_span *pieces; /* [count]; x is NULL once a piece is summed */
+	int *owners;		  /* [count * parts] */
+	size_t count;
+};
+
+static int note_piece(void *arg, const struct group *owners, size_t start, float *x, size_t count,
+		      struct error *err)
 {
-	(void)start;
-	return coll_allreduce(arg, owners, COLL_AUTO, x, count, err);
+	struct crossing *crossing = arg;
+	size_t parts = (size_t)owners->count, i = crossing->count++;
+
+	(void)start, (void)err;
+	crossing->pieces = xgrow(crossing->pieces, i, sizeof(*crossing->pieces));
+	crossing->owners = xgrow(crossing->owners, i, parts * sizeof(*crossing->owners));
+	crossing->pieces[i] = (struct coll_span){ x, count };
+	memcpy(crossing->owners + i * parts, owners->ranks, parts * sizeof(*owners->ranks));
+	return 0;
+}
+
+/* Sums all pieces with the same owners in one collective, at the position of the first of them. */
+static int cross(struct net *net, const struct group *whole, struct crossing *crossing,
+		 struct error *err)
+{
+	struct coll_span *batch = xcalloc(crossing->count, sizeof(*batch));
+	size_t parts = (size_t)coll_parts_count(whole->parts);
+	struct group owners = { .count = (int)parts, .id = whole->id, .cost = whole->cost };
+	int status = 0;
+
+	for (size_t i = 0; i < crossing->count && status == 0; i++) {
+		size_t count = 0;
+
+		owners.ranks = crossing->owners + i * parts;
+		owners.index = group_index(&owners, whole->ranks[whole->index]);
+		for (size_t k = i; k < crossing->count; k++) {
+			if (!crossing->pieces[k].x ||
+			    memcmp(crossing->owners + k * parts, owners.ranks,
+				   parts * sizeof(int)) != 0)
+				continue;
+			batch[count++] = crossing->pieces[k];
+			crossing->pieces[k].x = NULL;
+		}
+		status = coll_allreduce_many(net, &owners, COLL_AUTO, batch, count, err);
+	}
+	free(batch);
+	return status;
+}
+
+int coll_hierarchical_many(struct net *net, const struct group *group,
+			   const struct coll_span *spans, size_t count, struct error *err)
+{
+	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
+	struct crossing crossing = { 0 };
+	int status = 0;
+
+	for (size_t i = 0; i < count && status == 0; i++) {
+		status = coll_reduce_scatter(net, &part, spans[i].x, spans[i].count, err);
+		if (spans[i].count)
+			add_across(group, spans[i].x, spans[i].count, note_piece, &crossing, err);
+	}
+	if (status == 0)
+		status = cross(net, group, &crossing, err);
+	for (size_t i = 0; i < count && status == 0; i++)
+		status = coll_allgather(net, &part, spans[i].x, spans[i].count, err);
+	free(crossing.pieces);
+	free(crossing.owners);
+	return status;
 }
 
 int coll_hierarchical(const struct coll_call *call, float *x, size_t count, struct error *err)
 {
-	return coll_allreduce_across(call->net, call->group, x, count, allreduce, call->net, err);
+	return coll_hierarchical_many(call->net, call->group, &(struct coll_span){ x, count }, 1,
+				      err);
 }
 
 uint64_t coll_hierarchical_volume(const struct net *net, const struct group *group, size_t count)

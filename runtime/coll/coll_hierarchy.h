@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 struct coll_call;
+struct coll_span;
 struct error;
 struct group;
 struct net;
@@ -13,6 +14,9 @@ struct net;
 /* Requires call->group->parts. Every part makes slices of its sum, which are summed across the
  * parts, and gathers them. Parts may have different sizes. */
 int coll_hierarchical(const struct coll_call *call, float *x, size_t count, struct error *err);
+/* The same for several vectors, whose pieces cross the parts together. */
+int coll_hierarchical_many(struct net *net, const struct group *group,
+			   const struct coll_span *spans, size_t count, struct error *err);
 /* Payload bytes that this rank sends; requires group->parts. */
 uint64_t coll_hierarchical_volume(const struct net *net, const struct group *group, size_t count);
 

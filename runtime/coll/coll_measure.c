@@ -1,7 +1,8 @@
 /*
  * Measures the cost of messages on the paths of a group. All members send to the next one at the
  * same time, as in a ring: so shared resources, such as the processors of a host, are measured
- * under the load of a collective.
+ * under the load of a collective. On long paths they send to all others, which also takes every
+ * connection through TCP's slow start before the first step.
  */
 #include "runtime/coll/coll_measure.h"
 
@@ -11,10 +12,13 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/slice.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "runtime/coll/coll_channel.h"
+#include "runtime/coll/coll_direct.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/transport/transport.h"
 
@@ -25,7 +29,9 @@ enum {
 	CHAIN_TRIES = 2,
 	FIRST = 4 << 10,   /* bytes of the first large message */
 	LARGEST = 1 << 18, /* and of the last one */
-	GROWTH = 8
+	GROWTH = 8,
+	FAR_FIRST = 16 << 10, /* bytes that a member sends in the first round on long paths */
+	FAR_LARGEST = COLL_WINDOW_MAX / 4
 };
 static const double ENOUGH_S = 2e-3; /* duration of a message that shows the bandwidth */
 static const double QUICK_S = 1e-3;  /* shorter ones are repeated in a chain, as they mostly show
@@ -35,6 +41,7 @@ struct measurement {
 	struct net *net;
 	const struct group *group;
 	unsigned char *sent, *received; /* LARGEST */
+	size_t most;			/* bytes of the longest vector */
 };
 
 /* Seconds for `count` messages of `bytes` from each member to the next. */
@@ -99,6 +106,75 @@ static int best(struct measurement *m, size_t count, size_t bytes, int tries, in
 	return greatest(m, seconds, err);
 }
 
+/*
+ * Seconds in which every member sends `bytes` to each of the next `peers` members. They start up to
+ * a latency apart, which cancels out of the mean; the slowest member counts if it lags by more.
+ */
+static int spread(struct measurement *m, int peers, size_t bytes, double alpha_s, double *seconds,
+		  struct error *err)
+{
+	const struct group *group = m->group;
+	struct coll_call call = { .net = m->net, .group = group, .kind = COLL_MEASURE };
+	struct coll_lane lane = coll_lane_new(2 * (size_t)peers);
+	unsigned char *buffer = xcalloc((size_t)peers + 1, bytes);
+	float *took = xcalloc((size_t)group->count, sizeof(*took));
+	double begin = clock_now(), mean = 0, longest = 0;
+	int status;
+
+	for (int i = 1; i <= peers; i++) {
+		net_post_recv(m->net, group_neighbour(group, -i), coll_tag(&call),
+			      buffer + (size_t)i * bytes, bytes, coll_lane_next(&lane));
+		net_post_send(m->net, group_neighbour(group, i), coll_tag(&call), buffer, bytes,
+			      coll_lane_next(&lane));
+	}
+	status = coll_lanes_end(m->net, &lane, 1, 0, err);
+	took[group->index] = (float)(clock_now() - begin);
+	if (status == 0)
+		status = coll_flat(&call, took, (size_t)group->count, err);
+	for (int i = 0; i < group->count; i++) {
+		mean += took[i] / (double)group->count;
+		longest = fmax(longest, took[i]);
+	}
+	*seconds = fmax(mean, longest - alpha_s);
+	free(buffer);
+	free(took);
+	return status;
+}
+
+/*
+ * Sends more in each round, until the transfer takes two round trips or has the size of the longest
+ * vector. A round that waits for TCP's window or for a retransmission looks slow, so the fastest
+ * one counts. `ring_s` is the latency that a message to the neighbour has shown.
+ */
+static int measure_far(struct measurement *m, double ring_s, struct coll_cost *cost,
+		       struct error *err)
+{
+	int peers = m->group->count - 1;
+	size_t bytes = slice_pieces(FAR_FIRST, (size_t)peers);
+	size_t most = numbers_min(m->most, FAR_LARGEST / (size_t)peers);
+	double took, busy;
+
+	if (spread(m, peers, 0, ring_s, &took, err) < 0)
+		return -1;
+	cost->alpha_s = fmax(took, ring_s);
+	cost->beta_s = INFINITY;
+	for (;; bytes = numbers_min(bytes * (busy < cost->alpha_s ? 4 : 2), most)) {
+		if (spread(m, peers, bytes, cost->alpha_s, &took, err) < 0)
+			return -1;
+		busy = fmax(took - cost->alpha_s, cost->alpha_s / 4);
+		cost->beta_s = fmin(cost->beta_s, busy / ((double)bytes * peers));
+		if (busy >= 4 * cost->alpha_s || bytes >= most)
+			break;
+	}
+	if (peers == 1 || bytes >= m->most)
+		return 0;
+	if (spread(m, 1, bytes * (size_t)peers, cost->alpha_s, &took, err) < 0)
+		return -1;
+	/* Relative to the last round, which was as long. */
+	cost->ring_beta_s = cost->beta_s * fmax(took - cost->alpha_s, cost->alpha_s / 4) / busy;
+	return 0;
+}
+
 static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, struct error *err)
 {
 	double one, many, large;
@@ -109,13 +185,19 @@ static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, stru
 	if (best(m, 1, sizeof(float), 1, 1, &one, err) < 0 ||
 	    best(m, 1, sizeof(float), 1, 1, &one, err) < 0)
 		return -1;
+	if (one >= COLL_FAR_S && !cost->one_host) { /* unless that was a busy CPU */
+		if (best(m, 1, sizeof(float), CHAIN_TRIES, 1, &many, err) < 0)
+			return -1;
+		if (many >= COLL_FAR_S)
+			return measure_far(m, fmin(one, many), cost, err);
+	}
 	chain = one < QUICK_S ? CHAIN : 1;
 	tries = one < QUICK_S ? CHAIN_TRIES : TRIES;
 	if (best(m, 1, sizeof(float), tries, chain, &one, err) < 0 ||
 	    best(m, BURST, sizeof(float), tries, chain, &many, err) < 0 ||
 	    best(m, 1, bytes, 2, 1, &large, err) < 0)
 		return -1;
-	while (large < ENOUGH_S && bytes * GROWTH <= LARGEST) {
+	while (large < ENOUGH_S + one && bytes * GROWTH <= LARGEST) {
 		bytes *= GROWTH;
 		if (best(m, 1, bytes, 2, 1, &large, err) < 0)
 			return -1;
@@ -160,9 +242,10 @@ static void coll_measure_report(const struct coll_cost *cost, int n)
 		  cost->one_host ? "" : direct, cost->one_host ? "" : ", then a ring");
 }
 
-int coll_measure(struct net *net, struct group *group, struct coll_cost *cost, struct error *err)
+int coll_measure(struct net *net, struct group *group, size_t most, struct coll_cost *cost,
+		 struct error *err)
 {
-	struct measurement m = { .net = net, .group = group };
+	struct measurement m = { .net = net, .group = group, .most = most };
 	int status;
 
 	*cost = coll_cost_default;
@@ -172,8 +255,8 @@ int coll_measure(struct net *net, struct group *group, struct coll_cost *cost, s
 
 	m.sent = xcalloc(1, LARGEST);
 	m.received = xmalloc(LARGEST);
-	status = coll_measure_cost(&m, cost, err);
 	cost->one_host = is_one_host(net, group);
+	status = coll_measure_cost(&m, cost, err);
 	free(m.sent);
 	free(m.received);
 	if (status == 0 && group->index == 0)

@@ -9,9 +9,11 @@ struct net;
 
 /*
  * A collective: all members get the same costs, those of the slowest path. Takes a few milliseconds
- * on a local network, and about the time of two dozen small messages on slow links. Measures
- * nothing where all members share memory. Sets group->cost to `cost` in any case.
+ * on a local network, and 8 to 25 round trips on long paths: fewer the smaller `most` is, the bytes
+ * of the longest vector (SIZE_MAX: unknown). Measures nothing where all members share memory. Sets
+ * group->cost to `cost` in any case.
  */
-int coll_measure(struct net *net, struct group *group, struct coll_cost *cost, struct error *err);
+int coll_measure(struct net *net, struct group *group, size_t most, struct coll_cost *cost,
+		 struct error *err);
 
 #endif

@@ -413,7 +413,7 @@ static int coll_sparse_choose(struct net *net, const struct group *group,
 			      const struct sparse_vector *vector,
 			      enum coll_sparse_algorithm *algorithm, struct error *err)
 {
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
+	const struct coll_cost *cost = coll_cost_of(group);
 	float pairs = (float)vector->count;
 
 	if (coll_allreduce(net, group, COLL_AUTO, &pairs, 1, err) < 0)

@@ -87,7 +87,7 @@ uint64_t coll_allreduce_volume(const struct net *net, const struct group *group,
 		[COLL_DIRECT] = direct,
 		[COLL_FLAT] = flat,
 	};
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
+	const struct coll_cost *cost = coll_cost_of(group);
 
 	if (group->count == 1 || count == 0)
 		return 0;
@@ -109,7 +109,7 @@ uint64_t coll_reduce_scatter_volume(const struct group *group, size_t count)
 
 uint64_t coll_allgather_volume(const struct net *net, const struct group *group, size_t count)
 {
-	if (coll_channel_serves(net, group))
+	if (coll_channel_serves(net, group) || coll_goes_direct(group, bytes_of(count)))
 		return to_others(group, slice_bytes(group, count, 0));
 	return bytes_of(count) - slice_bytes(group, count, 1);
 }

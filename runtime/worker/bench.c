@@ -61,7 +61,7 @@ static int bench_set_up(struct bench *bench, struct error *err)
 		return -1;
 	group_by_host(&bench->by_host, &bench->world, bench->net);
 	bench->world.parts = coll_parts_new(&bench->by_host);
-	return coll_measure(bench->net, &bench->world, &bench->cost, err);
+	return coll_measure(bench->net, &bench->world, bytes, &bench->cost, err);
 }
 
 /* Runs the iterations, with a barrier before each. */

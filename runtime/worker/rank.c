@@ -208,6 +208,12 @@ static enum sync_stop stop(void *gate)
 	return gate_ends(gate) ? SYNC_END : SYNC_STOP;
 }
 
+/* Bytes of the parameters; only a script itself knows its model at first. */
+static size_t trainee_bytes(const struct trainee *trainee)
+{
+	return trainee->ops->serve ? SIZE_MAX : model_count(trainee->model) * sizeof(float);
+}
+
 static bool is_paced(const struct rank *rank)
 {
 	return PART_AS(&rank->env->job->sync, struct sync_strategy)->asynchronous;
@@ -530,7 +536,8 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 		build_groups(rank, parts);
 	else if (build_sync(rank, parts, err) < 0)
 		return -1;
-	if (coll_measure(parts->net, &parts->world, &parts->cost, err) < 0)
+	if (coll_measure(parts->net, &parts->world, trainee_bytes(parts->trainee), &parts->cost,
+			 err) < 0)
 		return -1;
 	parts->loop.world.cost = &parts->cost;
 	if (parts->shares.world && shares_agree(&parts->shares, parts->net, &parts->world, err) < 0)

@@ -110,7 +110,7 @@ static void body(int rank, struct net *net, void *arg)
 	for (int r = 0; r < world.count; r++)
 		partition.ranks[r] = r;
 	world.parts = bench->parts > 1 ? coll_parts_new(&partition) : NULL;
-	cluster_must(coll_measure(net, &world, &cost, &err), &err);
+	cluster_must(coll_measure(net, &world, SIZE_MAX, &cost, &err), &err);
 	end = clock_now() + TIME_S;
 	for (size_t step = 0; go_on(bench, net, &world, end); step++) {
 		struct rng rng = rng_make((uint64_t)rank, RNG_COMPRESS, 0, 0);

@@ -100,7 +100,7 @@ static void measure_body(int rank, struct net *net, void *arg)
 	float x = 1;
 
 	(void)arg;
-	cluster_must(coll_measure(net, &world, &measured[rank], &err), &err);
+	cluster_must(coll_measure(net, &world, SIZE_MAX, &measured[rank], &err), &err);
 	assert(world.cost == &measured[rank]);
 	cluster_must(coll_allreduce(net, &world, COLL_AUTO, &x, 1, &err), &err);
 	assert(x == (float)world.count);
