@@ -36,17 +36,17 @@ struct bell {
 enum { BELL_AWAKE, BELL_ASLEEP, BELL_RUNG };
 
 struct peer {
-	pthread_mutex_t lock; /* conns; taken before the mailbox's own */
-	struct conn **conns;  /* [streams]; NULL before the handshake */
-	atomic_uint asked;    /* bits: connections with a pending request to write */
-	struct error broke;   /* lock: reason for which a connection was suspended */
-	bool lost;	      /* lock */
+	pthread_mutex_t lock;		     /* conns; taken before the mailbox's own */
+	struct conn *conns[NET_STREAMS_MAX]; /* NULL before the handshake */
+	atomic_uint asked;		     /* bits: connections with a pending request to write */
+	struct error broke;		     /* lock: reason for which a connection was suspended */
+	bool lost;			     /* lock */
 };
 
 struct engine {
 	struct mailbox *box;
 	const struct net_env *env;
-	int streams;
+	const int *streams; /* [world] */
 	double look_s;
 	struct peer *peers; /* [world] */
 	struct bell leader, progress;
@@ -98,7 +98,7 @@ static void lose(struct engine *engine, int rank, const struct error *why)
 	log_debug("rank %d lost rank %d: %s", engine->env->rank, rank, why->text);
 	mailbox_lose(engine->box, rank, why->text);
 	engine->peers[rank].lost = true;
-	for (int number = 0; number < engine->streams; number++)
+	for (int number = 0; number < engine->streams[rank]; number++)
 		if (engine->peers[rank].conns[number])
 			conn_close(engine->peers[rank].conns[number]);
 	bell_ring(&engine->leader); /* a thread that polls the socket must close it */
@@ -111,7 +111,7 @@ static void drain(struct engine *engine, int rank, int ended)
 {
 	struct error ignored;
 
-	for (int number = 0; number < engine->streams; number++) {
+	for (int number = 0; number < engine->streams[rank]; number++) {
 		struct conn *conn = engine->peers[rank].conns[number];
 
 		while (conn && number != ended && conn_poll(conn).fd >= 0 &&
@@ -123,7 +123,7 @@ static void drain(struct engine *engine, int rank, int ended)
 /* Caller holds the peer's lock. */
 static bool has_others(const struct engine *engine, int rank, int than)
 {
-	for (int number = 0; number < engine->streams; number++) {
+	for (int number = 0; number < engine->streams[rank]; number++) {
 		const struct conn *conn = engine->peers[rank].conns[number];
 
 		if (conn && number != than && (conn_poll(conn).fd >= 0 || conn_is_suspended(conn)))
@@ -166,7 +166,7 @@ static void engine_settle(struct engine *engine, int rank)
 		bool blocked = false;
 		struct error why;
 
-		for (int number = 0; number < engine->streams; number++) {
+		for (int number = 0; number < engine->streams[rank]; number++) {
 			struct conn *conn = peer->conns[number];
 
 			if (!(asked & 1U << number) || conn_poll(conn).fd < 0)
@@ -224,7 +224,7 @@ static bool engine_prepare(struct engine *engine, struct pollfd *polls)
 		struct peer *peer = &engine->peers[rank];
 
 		pthread_mutex_lock(&peer->lock);
-		for (int number = 0; number < engine->streams; number++, polls++) {
+		for (int number = 0; number < engine->streams[rank]; number++, polls++) {
 			struct conn *conn = peer->conns[number];
 
 			*polls = conn ? conn_poll(conn) : (struct pollfd){ .fd = -1 };
@@ -263,7 +263,7 @@ static bool move_all(struct engine *engine, const struct pollfd *polls)
 		pipe_answer(engine->sleeper, engine->shared_bell);
 	polls++;
 	for (int rank = 0; rank < engine->env->world; rank++)
-		for (int number = 0; number < engine->streams; number++, polls++)
+		for (int number = 0; number < engine->streams[rank]; number++, polls++)
 			if (polls->fd >= 0)
 				moved |= engine_move_bytes(engine, rank, number, polls->revents);
 	return moved;
@@ -272,12 +272,11 @@ static bool move_all(struct engine *engine, const struct pollfd *polls)
 /* Checks all peers without sleeping. */
 static bool engine_look(struct engine *engine)
 {
-	size_t count = engine_polls(engine);
 	bool ready = engine_prepare(engine, engine->polls + 1);
 
 	engine->polls[0].fd = -1;
 	engine->favoured = 0;
-	if (poll(engine->polls, count, 0) <= 0 && !ready)
+	if (poll(engine->polls, engine_polls(engine), 0) <= 0 && !ready)
 		return false;
 	return move_all(engine, engine->polls + 1);
 }
@@ -299,7 +298,7 @@ static void sleep_and_move(struct engine *engine, double until)
 static void drive(void *arg, const struct net_request *awaited, double until)
 {
 	struct engine *engine = arg;
-	int rank = awaited->peer, number = NET_STREAM(awaited->tag) % engine->streams;
+	int rank = awaited->peer, number = NET_STREAM(awaited->tag) % engine->streams[rank];
 	double start = clock_now();
 	bool moved;
 
@@ -325,7 +324,7 @@ static void ring_leader(void *arg)
 	bell_ring(&engine->leader);
 }
 
-struct engine *engine_new(struct mailbox *box, const struct net_env *env, int streams,
+struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
 			  double look_s, struct error *err)
 {
 	struct engine *engine = xcalloc(1, sizeof(*engine));
@@ -337,13 +336,9 @@ struct engine *engine_new(struct mailbox *box, const struct net_env *env, int st
 	engine->look_s = look_s;
 	engine->leader.fd = engine->progress.fd = -1;
 	engine->peers = xcalloc((size_t)env->world, sizeof(*engine->peers));
-	for (int rank = 0; rank < env->world; rank++) {
-		struct peer *peer = &engine->peers[rank];
-
-		pthread_mutex_init(&peer->lock, NULL);
-		peer->conns = xcalloc((size_t)streams, sizeof(struct conn *));
-	}
-	engine->polls = xcalloc(engine_polls(engine), sizeof(struct pollfd));
+	for (int rank = 0; rank < env->world; rank++)
+		pthread_mutex_init(&engine->peers[rank].lock, NULL);
+	engine->polls = xcalloc(2 + (size_t)env->world * NET_STREAMS_MAX, sizeof(struct pollfd));
 	if (bell_init(&engine->leader, err) < 0 || bell_init(&engine->progress, err) < 0) {
 		engine_free(engine);
 		return NULL;
@@ -359,9 +354,8 @@ void engine_free(struct engine *engine)
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
 
-		for (int number = 0; number < engine->streams; number++)
+		for (int number = 0; number < engine->streams[rank]; number++)
 			conn_free(peer->conns[number]);
-		free(peer->conns);
 		pthread_mutex_destroy(&peer->lock);
 	}
 	file_close(&engine->leader.fd);
@@ -383,7 +377,6 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 	else if (resumes)
 		conn_keep(peer->conns[number]);
 	pthread_mutex_unlock(&peer->lock);
-	bell_ring(&engine->progress); /* it polls the new socket */
 }
 
 void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg)
@@ -455,7 +448,7 @@ bool engine_has_suspended(struct engine *engine)
 	uint64_t received;
 
 	for (int rank = 0; rank < engine->env->world; rank++)
-		for (int number = 0; number < engine->streams; number++)
+		for (int number = 0; number < engine->streams[rank]; number++)
 			if (engine_is_suspended(engine, rank, number, &received))
 				return true;
 	return false;
@@ -468,7 +461,8 @@ void engine_await(struct engine *engine, struct net_request *request)
 	if (atomic_exchange(&request->loan, NET_AWAITED) != NET_LENT)
 		return;
 	pthread_mutex_lock(&peer->lock);
-	conn_settle(peer->conns[NET_STREAM(request->tag) % engine->streams], request);
+	conn_settle(peer->conns[NET_STREAM(request->tag) % engine->streams[request->peer]],
+		    request);
 	pthread_mutex_unlock(&peer->lock);
 }
 
@@ -479,7 +473,7 @@ void engine_trim(struct engine *engine)
 
 		if (pthread_mutex_trylock(&peer->lock) != 0)
 			continue; /* a busy connection trims by itself */
-		for (int number = 0; number < engine->streams; number++)
+		for (int number = 0; number < engine->streams[rank]; number++)
 			if (peer->conns[number])
 				conn_trim(peer->conns[number]);
 		pthread_mutex_unlock(&peer->lock);
@@ -509,13 +503,17 @@ void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in
 
 void engine_push(struct engine *engine, int rank, int number)
 {
-	atomic_fetch_or(&engine->peers[rank].asked, 1U << number % engine->streams);
+	atomic_fetch_or(&engine->peers[rank].asked, 1U << number % engine->streams[rank]);
 	engine_settle(engine, rank);
 }
 
 size_t engine_polls(const struct engine *engine)
 {
-	return 2 + (size_t)(engine->env->world * engine->streams);
+	size_t count = 2;
+
+	for (int rank = 0; rank < engine->env->world; rank++)
+		count += (size_t)engine->streams[rank];
+	return count;
 }
 
 bool engine_watch(struct engine *engine, struct pollfd *polls)
@@ -548,7 +546,7 @@ static bool delivered(struct engine *engine, int rank)
 	struct peer *peer = &engine->peers[rank];
 	bool written = true, all = true;
 
-	for (int number = 0; number < engine->streams; number++) {
+	for (int number = 0; number < engine->streams[rank]; number++) {
 		struct conn *conn = peer->conns[number];
 
 		if (conn && conn_is_suspended(conn))
@@ -559,9 +557,9 @@ static bool delivered(struct engine *engine, int rank)
 			  !mailbox_has_sends(engine->box, rank, number);
 		all = all && conn_delivered(conn);
 	}
-	if (!written || (engine->streams > 1 && !all))
+	if (!written || (engine->streams[rank] > 1 && !all))
 		return false;
-	for (int number = 0; number < engine->streams; number++)
+	for (int number = 0; number < engine->streams[rank]; number++)
 		conn_end(peer->conns[number]);
 	return conn_delivered(peer->conns[0]);
 }
@@ -586,7 +584,7 @@ struct net_overhead engine_overhead(struct engine *engine)
 		struct peer *peer = &engine->peers[rank];
 
 		pthread_mutex_lock(&peer->lock);
-		for (int number = 0; number < engine->streams; number++) {
+		for (int number = 0; number < engine->streams[rank]; number++) {
 			struct net_overhead one = { 0 };
 
 			if (peer->conns[number])

@@ -21,9 +21,10 @@ struct pipe_sleeper;
 struct pollfd;
 struct stream;
 
-/* Borrows both; the mailbox must be new, and gets this engine. A waiting thread polls for look_s
- * before it sleeps. */
-struct engine *engine_new(struct mailbox *box, const struct net_env *env, int streams,
+/* Borrows all three; the mailbox must be new, and gets this engine. streams[rank] is the number of
+ * connections to a rank, final before the first poll. A waiting thread polls for look_s before it
+ * sleeps. */
+struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
 			  double look_s, struct error *err);
 void engine_free(struct engine *engine); /* may be NULL */
 

@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
 
 struct step {
@@ -192,6 +193,9 @@ enum handshake_result handshake_step(struct handshake *h, struct error *err)
 	h->events = tls_wants_write(h->stream.tls) ? POLLOUT : POLLIN;
 	if (status == 0)
 		return HANDSHAKE_GOES_ON;
+	if (h->dials && h->mine.pair_streams == 0)
+		h->mine.pair_streams =
+			tcp_path_streams(tcp_path_round_trip(h->stream.fd), h->mine.world);
 	h->secure = true;
 	return exchange(h, err);
 }

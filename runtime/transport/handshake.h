@@ -41,6 +41,7 @@ struct handshake {
 /* Borrows `setup` until the end; takes ownership of the socket. */
 struct handshake *handshake_accept(int fd, struct tls_setup *setup, const struct hello *mine,
 				   struct error *err);
+/* If mine->pair_streams is 0, the handshake sets it from the round trip. */
 struct handshake *handshake_dial(const char *address, uint16_t port, int expected,
 				 struct tls_setup *setup, const struct hello *mine,
 				 struct error *err);

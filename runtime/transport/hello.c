@@ -25,6 +25,7 @@ void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES])
 	wire_put_u32(&buf, (uint32_t)hello->world);
 	wire_put_u32(&buf, (hello->encrypt ? ENCRYPTS : 0U) | (hello->relayed ? RELAYED : 0U));
 	wire_put_u32(&buf, (uint32_t)hello->streams);
+	wire_put_u32(&buf, (uint32_t)hello->pair_streams);
 	wire_put_u32(&buf, (uint32_t)hello->stream);
 	wire_put_u64(&buf, hello->secret);
 	wire_put_u32(&buf, hello->attempt);
@@ -50,6 +51,7 @@ int hello_get(struct hello *hello, const unsigned char bytes[HELLO_BYTES], struc
 	hello->encrypt = bits & ENCRYPTS;
 	hello->relayed = bits & RELAYED;
 	hello->streams = (int)(wire_get_u32(&wire) & INT32_MAX);
+	hello->pair_streams = (int)(wire_get_u32(&wire) & INT32_MAX);
 	hello->stream = (int)(wire_get_u32(&wire) & INT32_MAX);
 	hello->secret = wire_get_u64(&wire);
 	hello->attempt = wire_get_u32(&wire);

@@ -7,7 +7,7 @@
 
 struct error;
 
-enum { HELLO_BYTES = 60, HELLO_VERSION = 5 };
+enum { HELLO_BYTES = 64, HELLO_VERSION = 6 };
 
 struct hello {
 	uint32_t version;
@@ -15,11 +15,13 @@ struct hello {
 	uint32_t view;
 	int rank, world;
 	bool encrypt;
-	int streams, stream; /* number of connections per pair of ranks, and index of this one */
-	uint64_t secret;     /* random number of the dialling rank: only it can resume */
-	uint32_t attempt;    /* to resume a connection that broke, from 1; 0: a first connection */
-	uint64_t received;   /* bytes of messages that arrived before it broke */
-	bool relayed;	     /* bytes may be lost between the two hosts (struct net_detours) */
+	int streams; /* transport.streams; 0: auto */
+	int pair_streams,
+		stream;	   /* connections of this pair, chosen by the dialler; index of this one */
+	uint64_t secret;   /* random number of the dialling rank: only it can resume */
+	uint32_t attempt;  /* to resume a connection that broke, from 1; 0: a first connection */
+	uint64_t received; /* bytes of messages that arrived before it broke */
+	bool relayed;	   /* bytes may be lost between the two hosts (struct net_detours) */
 };
 
 void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES]);

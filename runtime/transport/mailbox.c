@@ -35,7 +35,7 @@ struct outlet {
 /* The lock guards all members below, and the requests and arrivals in this mailbox. */
 struct mailbox {
 	struct net_env env;
-	int streams;
+	const int *streams; /* [world] */
 	struct mailbox_engine engine;
 	net_handler *deliver;
 	void *arg;
@@ -44,7 +44,7 @@ struct mailbox {
 		change; /* signals a completed request, unpinned bytes, a free lead, an abort */
 	pthread_cond_t news;	  /* signals an unsolicited message, a free lead, rouse, stop */
 	struct pigeonhole *holes; /* [world] */
-	struct outlet *outlets;	  /* [world * streams] */
+	struct outlet *outlets;	  /* [world * NET_STREAMS_MAX] */
 	struct lead lead;
 	struct queue told; /* unsolicited messages */
 	struct arrival *arrivals;
@@ -129,7 +129,7 @@ static void fail_all(struct mailbox *box, struct queue *queue, const char *probl
 
 static struct outlet *outlet_of(struct mailbox *box, int peer, int stream)
 {
-	return &box->outlets[peer * box->streams + stream % box->streams];
+	return &box->outlets[peer * NET_STREAMS_MAX + stream % box->streams[peer]];
 }
 
 static void fail_peer(struct mailbox *box, int peer, const char *why)
@@ -140,8 +140,8 @@ static void fail_peer(struct mailbox *box, int peer, const char *why)
 		hole->problem =
 			xasprintf("lost rank %d (%s): %s", peer, box->env.peers[peer].host, why);
 	fail_all(box, &hole->receives, hole->problem);
-	for (int stream = 0; stream < box->streams; stream++) {
-		struct outlet *outlet = outlet_of(box, peer, stream);
+	for (int stream = 0; stream < NET_STREAMS_MAX; stream++) {
+		struct outlet *outlet = &box->outlets[peer * NET_STREAMS_MAX + stream];
 
 		fail_all(box, &outlet->sends, hole->problem);
 		outlet->begun = false;
@@ -551,7 +551,8 @@ void mailbox_stop(struct mailbox *box)
 	pthread_mutex_unlock(&box->lock);
 }
 
-struct mailbox *mailbox_new(const struct net_env *env, int streams, net_handler *deliver, void *arg)
+struct mailbox *mailbox_new(const struct net_env *env, const int *streams, net_handler *deliver,
+			    void *arg)
 {
 	struct mailbox *box = xcalloc(1, sizeof(*box));
 
@@ -561,7 +562,7 @@ struct mailbox *mailbox_new(const struct net_env *env, int streams, net_handler 
 	box->deliver = deliver;
 	box->arg = arg;
 	box->holes = xcalloc((size_t)env->world, sizeof(*box->holes));
-	box->outlets = xcalloc((size_t)(env->world * streams), sizeof(*box->outlets));
+	box->outlets = xcalloc((size_t)env->world * NET_STREAMS_MAX, sizeof(*box->outlets));
 	pthread_mutex_init(&box->lock, NULL);
 	clock_cond_init(&box->change);
 	clock_cond_init(&box->news);
@@ -581,7 +582,7 @@ void mailbox_free(struct mailbox *box)
 		queue_free(&box->holes[i].kept);
 		free(box->holes[i].problem);
 	}
-	for (int i = 0; i < box->env.world * box->streams; i++)
+	for (int i = 0; i < box->env.world * NET_STREAMS_MAX; i++)
 		fail_all(box, &box->outlets[i].sends, "closed");
 	queue_free(&box->told);
 	for (struct arrival *arrival = box->arrivals; arrival; arrival = arrival->next)

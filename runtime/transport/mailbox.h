@@ -12,8 +12,9 @@
 struct mailbox;
 
 /* Borrows the pointers of env until mailbox_stop or mailbox_free, whichever comes first. There are
- * `streams` connections to each peer; the tag of a send selects one. */
-struct mailbox *mailbox_new(const struct net_env *env, int streams, net_handler *deliver,
+ * streams[peer] connections to each peer (borrowed; final before the first send to it); the tag of
+ * a send selects one. `streams` may be NULL without mailbox_post_send. */
+struct mailbox *mailbox_new(const struct net_env *env, const int *streams, net_handler *deliver,
 			    void *arg);
 void mailbox_free(struct mailbox *box); /* may be NULL */
 

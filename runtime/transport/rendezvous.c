@@ -32,7 +32,7 @@ static const double breather_s = 0.1; /* pause of accepting when descriptors hav
 
 /* A connection to be established. */
 struct way {
-	bool met, dialling;
+	bool wanted, met, dialling;
 	bool reached;		   /* a connection succeeded before */
 	bool detoured;		   /* through a port of this host, once there is one */
 	double dialled, next_dial; /* first and next attempt; 0: not yet */
@@ -52,7 +52,8 @@ struct rendezvous {
 	const struct net_detours *detours; /* NULL: none */
 	struct tls_setup *setup;
 	struct engine *engine;
-	int streams;
+	int streams;	    /* maximum for a pair */
+	int *pair_streams;  /* [world] */
 	struct hello *mine; /* [streams] */
 	int listener;	    /* -1 once no connections are expected */
 	bool stays;	    /* there are connections that can be resumed */
@@ -75,7 +76,7 @@ static bool is_resumable(const struct rendezvous *r, int rank)
 
 struct rendezvous *rendezvous_new(const struct net_env *env, const struct net_detours *detours,
 				  struct tls_setup *setup, const struct hello *mine,
-				  struct engine *engine)
+				  struct engine *engine, int *streams)
 {
 	struct rendezvous *r = xcalloc(1, sizeof(*r));
 
@@ -83,7 +84,8 @@ struct rendezvous *rendezvous_new(const struct net_env *env, const struct net_de
 	r->env = env;
 	r->detours = detours;
 	r->setup = setup;
-	r->streams = mine->streams;
+	r->streams = mine->streams ? mine->streams : NET_STREAMS_MAX;
+	r->pair_streams = streams;
 	r->mine = xcalloc((size_t)r->streams, sizeof(*r->mine));
 	for (int i = 0; i < r->streams; i++) {
 		r->mine[i] = *mine;
@@ -92,11 +94,13 @@ struct rendezvous *rendezvous_new(const struct net_env *env, const struct net_de
 	r->listener = env->listener;
 	r->deadline = clock_now() + env->timeout_s;
 	r->ways = xcalloc((size_t)(env->world * r->streams), sizeof(*r->ways));
-	r->missing = (size_t)((env->world - 1) * r->streams);
+	r->missing = (size_t)env->world - 1;
 	r->max = (size_t)(env->world * r->streams) + STRANGERS_MAX;
 	r->handshakes = xcalloc(r->max, sizeof(struct handshake *));
-	for (int rank = 0; rank < env->world; rank++)
+	for (int rank = 0; rank < env->world; rank++) {
+		r->ways[rank * r->streams].wanted = true;
 		r->stays = r->stays || is_resumable(r, rank);
+	}
 	return r;
 }
 
@@ -141,7 +145,7 @@ bool rendezvous_stays(const struct rendezvous *r)
 
 static bool way_is_due(const struct way *way)
 {
-	return (!way->met || way->resuming) && !way->dialling;
+	return way->wanted && (!way->met || way->resuming) && !way->dialling;
 }
 
 static bool is_out_of_reach(const struct way *way, double now)
@@ -253,7 +257,7 @@ static int admit(const struct rendezvous *r, const struct handshake *h, struct e
 
 	if (rank <= r->env->rank || rank >= r->env->world)
 		return error_set(err, "rank %d should not dial rank %d", rank, r->env->rank);
-	if (number >= r->streams)
+	if (number >= h->theirs.pair_streams || h->theirs.pair_streams > r->streams)
 		return error_set(err, "rank %d has no stream %d", rank, number);
 	if (r->ways[rank * r->streams + number].attempt != h->theirs.attempt)
 		return error_set(err, "rank %d has connected again", rank);
@@ -290,6 +294,21 @@ static void watch_closely(const struct rendezvous *r, int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &probe_s, sizeof(probe_s));
 }
 
+/* Opens the further connections of a pair in the way that the first one took. */
+static void set_streams(struct rendezvous *r, int rank, int streams)
+{
+	struct way *ways = &r->ways[rank * r->streams];
+
+	for (int number = r->pair_streams[rank]; number < streams; number++) {
+		ways[number].wanted = true;
+		ways[number].detoured = ways[0].detoured;
+		r->pair_streams[rank]++;
+		r->missing++;
+		if (ways[0].detoured)
+			rendezvous_ask_again(r, rank, number);
+	}
+}
+
 static void welcome(struct rendezvous *r, size_t i)
 {
 	struct handshake *h = r->handshakes[i];
@@ -304,6 +323,7 @@ static void welcome(struct rendezvous *r, size_t i)
 		log_debug("rank %d: the connection to rank %d goes on", r->env->rank, rank);
 		engine_resume(r->engine, rank, number, &h->stream, h->theirs.received);
 	} else {
+		set_streams(r, rank, (h->dials ? &h->mine : &h->theirs)->pair_streams);
 		engine_add(r->engine, rank, number, &h->stream, resumes);
 		r->missing--;
 	}
@@ -400,6 +420,7 @@ static struct handshake *rendezvous_dial(struct rendezvous *r, int rank, int num
 	struct handshake *h;
 
 	mine.relayed = way->detoured;
+	mine.pair_streams = number || way->met ? r->pair_streams[rank] : mine.streams;
 	if (way->met) {
 		mine.attempt = ++way->attempt;
 		mine.received = way->received;
@@ -517,7 +538,7 @@ static int too_late(const struct rendezvous *r, struct error *err)
 	const struct net_peer *where;
 	int i = 0, rank;
 
-	while (i / r->streams == r->env->rank || r->ways[i].met)
+	while (i / r->streams == r->env->rank || r->ways[i].met || !r->ways[i].wanted)
 		i++;
 	rank = i / r->streams;
 	where = &r->env->peers[rank];

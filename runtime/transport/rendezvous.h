@@ -20,10 +20,11 @@ struct rendezvous;
 struct tls_setup;
 
 /* Borrows all arguments until rendezvous_free, except the listening socket, which it owns. Without
- * `detours` (NULL), a peer out of reach is an error. The engine gets all connections. */
+ * `detours` (NULL), a peer out of reach is an error. The engine gets all connections, and
+ * streams[rank], initially 1, their number. */
 struct rendezvous *rendezvous_new(const struct net_env *env, const struct net_detours *detours,
 				  struct tls_setup *setup, const struct hello *mine,
-				  struct engine *engine);
+				  struct engine *engine, int *streams);
 void rendezvous_free(struct rendezvous *rendezvous); /* may be NULL */
 
 size_t rendezvous_poll_max(const struct rendezvous *rendezvous);

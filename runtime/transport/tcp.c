@@ -38,12 +38,15 @@ static const uint64_t meeting_tag = UINT64_C(1) << 62;
 struct tcp_params {
 	bool encrypt, shared_memory;
 	int relay;
-	size_t streams;
+	int streams; /* 0: auto */
 	double look_s;
 };
 
 enum relay { RELAY_NO, RELAY_AUTO };
 static const char *const relay_words[] = { "no", "auto", NULL };
+static const char *const stream_words[NET_STREAMS_MAX + 2] = { "auto", "1",  "2",  "3",	 "4",  "5",
+							       "6",    "7",  "8",  "9",	 "10", "11",
+							       "12",   "13", "14", "15", "16" };
 
 static const struct opt options[] = {
 	{ "encrypt", OPT_BOOL, offsetof(struct tcp_params, encrypt), "yes",
@@ -53,8 +56,9 @@ static const struct opt options[] = {
 	{ "relay", OPT_CHOICE, offsetof(struct tcp_params, relay), "auto",
 	  "connect hosts whose ports are closed for each other through SSH",
 	  .choices = relay_words },
-	{ "streams", OPT_COUNT, offsetof(struct tcp_params, streams), "1",
-	  "connections per pair of ranks, for networks that limit each one", 1, NET_STREAMS_MAX },
+	{ "streams", OPT_CHOICE, offsetof(struct tcp_params, streams), "auto",
+	  "connections per pair of ranks; auto: more for longer round trips",
+	  .choices = stream_words },
 	{ "look", OPT_SECONDS, offsetof(struct tcp_params, look_s), "0.1ms",
 	  "busy-wait time of a receiver before it sleeps", 0, 1 },
 	{ 0 }
@@ -66,13 +70,14 @@ struct tcp {
 	struct tls_setup *setup;
 	struct connector *connector;
 	struct hello mine;
+	int *streams; /* [world]: connections to each rank, set while connecting */
 	struct engine *engine;
 	struct host_memory *host; /* memory shared with ranks of this host, or NULL */
 	uint64_t meeting_sent;	  /* bytes of the set-up of shared memory */
 	struct pollfd *polls;
 	pthread_t progress;
 	bool running;
-	atomic_bool open, closing, aborted;
+	atomic_bool closing, aborted;
 };
 
 /* Waits for events, until `until` at most, and processes them. */
@@ -104,7 +109,7 @@ static void *progress(void *arg)
 		mailbox_rest(self->box, quiet_s);
 		tcp_turn(self, clock_now() + 60);
 	}
-	start = self->aborted || !self->open ? -resume_s : clock_now();
+	start = self->aborted ? -resume_s : clock_now();
 	while (!engine_all_delivered(self->engine) &&
 	       clock_now() < start + (engine_has_suspended(self->engine) ? resume_s : flush_s))
 		tcp_turn(self, clock_now() + glance_s);
@@ -245,23 +250,26 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 				     .rank = env->rank,
 				     .world = env->world,
 				     .encrypt = tcp_params->encrypt,
-				     .streams = (int)tcp_params->streams };
-	self->box = mailbox_new(env, self->mine.streams, deliver, arg);
+				     .streams = tcp_params->streams };
+	self->streams = xcalloc((size_t)env->world, sizeof(*self->streams));
+	for (int rank = 0; rank < env->world; rank++)
+		self->streams[rank] = 1;
+	self->box = mailbox_new(env, self->streams, deliver, arg);
 	self->setup = tls_setup_new(env->key, err);
-	self->engine = engine_new(self->box, env, self->mine.streams, tcp_params->look_s, err);
+	self->engine = engine_new(self->box, env, self->streams, tcp_params->look_s, err);
 	if (!self->setup || !self->engine ||
 	    random_bytes(&self->mine.secret, sizeof(self->mine.secret), err) < 0) {
 		file_close(&listener);
 		return -1;
 	}
-	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
 	rendezvous = rendezvous_new(env, tcp_params->relay == RELAY_AUTO ? env->detours : NULL,
-				    self->setup, &self->mine, self->engine);
+				    self->setup, &self->mine, self->engine, self->streams);
 	self->connector = connector_new(rendezvous, self->engine, self->setup, err);
-	if (!self->connector || start_progress(self, err) < 0 ||
-	    connector_wait(self->connector, err) < 0)
+	if (!self->connector || connector_wait(self->connector, err) < 0)
 		return -1;
-	self->open = true;
+	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
+	if (start_progress(self, err) < 0)
+		return -1;
 	return tcp_params->shared_memory ? share_memory(self, err) : 0;
 }
 
@@ -289,6 +297,7 @@ static void tcp_close(void *state)
 	host_free(self->host);
 	tls_setup_free(self->setup);
 	free(self->polls);
+	free(self->streams);
 }
 
 static struct net_overhead tcp_overhead(void *state)
@@ -306,7 +315,7 @@ static int tcp_streams(void *state, int peer)
 	struct tcp *self = state;
 	const struct net_shared *shared = self->host ? host_shared(self->host) : NULL;
 
-	return shared && shared->places[peer] >= 0 ? 1 : self->mine.streams;
+	return shared && shared->places[peer] >= 0 ? 1 : self->streams[peer];
 }
 
 static const struct net_shared *tcp_shared(void *state)

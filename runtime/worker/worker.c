@@ -122,6 +122,8 @@ static int allow_files(const struct control_plan *plan, struct error *err)
 
 	snprintf(what, sizeof(what), "the connections of %u rank%s", plan->ranks,
 		 plan->ranks == 1 ? "" : "s");
+	/* Requests more for further streams and concurrent attempts, without depending on it. */
+	limit_descriptors(wanted * NET_STREAMS_MAX, what, err);
 	return limit_descriptors(wanted, what, err);
 }
 

@@ -71,7 +71,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 	if (length > LARGE || claims_much(bytes, length))
 		return -1;
 	assert(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds) == 0);
-	box = mailbox_new(&env, 1, deliver, NULL);
+	box = mailbox_new(&env, (const int[]){ 1, 1 }, deliver, NULL);
 	stream_init(&stream, fds[0]);
 	stream.plain_in = stream.plain_out = true;
 	conn = conn_new(box, PEER, 0, VIEW, &stream);

@@ -103,7 +103,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 {
 	uint8_t kind = fuzz_byte(&bytes, &length);
 	bool keyed = kind & KEYED, dials = kind & DIALS;
-	struct hello mine = { HELLO_VERSION, 4711, 1, 1, 3, kind & ENCRYPT, 2, 0, 0, 0, 0 };
+	struct hello mine = { .version = HELLO_VERSION,
+			      .job = 4711,
+			      .view = 1,
+			      .rank = 1,
+			      .world = 3,
+			      .encrypt = kind & ENCRYPT,
+			      .streams = 2 };
 	enum handshake_result result = HANDSHAKE_GOES_ON;
 	struct handshake *ours;
 	struct stream other;

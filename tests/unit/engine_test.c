@@ -42,14 +42,15 @@ static void a_peer_that_has_left_gets_no_further_connection(void **state)
 {
 	const struct net_peer peers[2] = { { .host = "node0" }, { .host = "node1" } };
 	const struct net_env env = { .world = 2, .listener = -1, .peers = peers, .timeout_s = 60 };
-	struct mailbox *box = mailbox_new(&env, STREAMS, NULL, NULL);
+	const int streams[] = { 1, STREAMS };
+	struct mailbox *box = mailbox_new(&env, streams, NULL, NULL);
 	struct engine *engine;
 	struct error err;
 	char byte;
 	int late;
 
 	(void)state;
-	engine = engine_new(box, &env, STREAMS, 0, &err);
+	engine = engine_new(box, &env, streams, 0, &err);
 	assert_non_null(engine);
 	close(connect_peer(engine, 1));
 	while (mailbox_check(box, 1, &err) == 0)

@@ -14,8 +14,12 @@
 #include "runtime/transport/handshake.h"
 #include "runtime/transport/tls.h"
 
-static const struct hello mine = { HELLO_VERSION, 4711, 1, 0, 2, true, 1, 0, 0, 0, 0 };
-static const struct hello theirs = { HELLO_VERSION, 4711, 1, 1, 2, true, 1, 0, 0, 0, 0 };
+static const struct hello mine = {
+	.version = HELLO_VERSION, .job = 4711, .world = 2, .encrypt = true
+};
+static const struct hello theirs = {
+	.version = HELLO_VERSION, .job = 4711, .rank = 1, .world = 2, .encrypt = true
+};
 
 static struct handshake *answer(struct tls_setup *setup, int *other)
 {

@@ -39,9 +39,12 @@ static bool rogue_tries(struct rogue *rogue, const char *spec, double timeout_s)
 	pthread_sigmask(SIG_UNBLOCK, &pipe, NULL); /* the net has to see to it itself */
 	*rogue = (struct rogue){ .cluster = { .spec = spec, .world = 2, .timeout_s = timeout_s } };
 	cluster_prepare(c);
-	rogue->hello = (struct hello){
-		HELLO_VERSION, 4711, 1, 1, 2, strcmp(spec, "tcp") == 0, 1, 0, 0, 0, 0
-	};
+	rogue->hello = (struct hello){ .version = HELLO_VERSION,
+				       .job = 4711,
+				       .view = 1,
+				       .rank = 1,
+				       .world = 2,
+				       .encrypt = strcmp(spec, "tcp") == 0 };
 	rogue->setup = tls_setup_new(c->env[0].key, &err);
 	close(c->env[1].listener);
 	rogue->handshake =

@@ -123,7 +123,7 @@ static void another_run_is_refused_by_what_differs(void **state)
 		{ "view differs: 2 there, 1 here", "view differs: 1 there, 2 here" },
 		{ "world differs: 3 there, 2 here", "world differs: 2 there, 3 here" },
 		{ "encrypt differs: 0 there, 1 here", "encrypt differs: 1 there, 0 here" },
-		{ "streams differs: 2 there, 1 here", "streams differs: 1 there, 2 here" },
+		{ "streams differs: 2 there, 0 here", "streams differs: 0 there, 2 here" },
 	};
 
 	(void)state;

@@ -1,0 +1,39 @@
+/* Properties of the network path of a connected socket, as the kernel has measured them. */
+#include "runtime/transport/tcp_path.h"
+
+#include <linux/tcp.h>
+#include <math.h>
+#include <netinet/in.h>
+#include <stdint.h>
+#include <sys/socket.h>
+
+#include "runtime/transport/transport.h"
+
+enum { RANK_CONNECTIONS = 128 }; /* budget of a rank for all its peers */
+
+static const double target_bytes_per_s = 250e6;
+static const double window_bytes = 2.5 * (1 << 20); /* payload of Linux's 4 MiB send buffer */
+
+static struct tcp_info info_of(int fd)
+{
+	struct tcp_info info = { 0 };
+	socklen_t length = sizeof(info);
+
+	getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length);
+	return info;
+}
+
+double tcp_path_round_trip(int fd)
+{
+	uint32_t us = info_of(fd).tcpi_min_rtt;
+
+	return us == UINT32_MAX ? 0 : us * 1e-6;
+}
+
+int tcp_path_streams(double round_trip_s, int world)
+{
+	double wanted = ceil(round_trip_s * target_bytes_per_s / window_bytes);
+	int budget = RANK_CONNECTIONS / (world > 1 ? world - 1 : 1);
+
+	return (int)fmax(1, fmin(wanted, fmin(budget, NET_STREAMS_MAX)));
+}

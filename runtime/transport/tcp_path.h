@@ -1,0 +1,9 @@
+/* Properties of the network path of a connected socket, as the kernel has measured them. */
+#ifndef DSTRAIN_RUNTIME_TCP_PATH_H
+#define DSTRAIN_RUNTIME_TCP_PATH_H
+
+double tcp_path_round_trip(int fd); /* minimum in seconds; 0: unknown */
+/* Number of connections that fill a path with this round trip, for one of `world` ranks. */
+int tcp_path_streams(double round_trip_s, int world);
+
+#endif
