@@ -72,6 +72,10 @@ def call(*argv, text=None):
     return done.stdout
 
 
+def bytes_per_ms(rate: str) -> float:
+    return int(rate[:-4]) * {"k": 1e3, "m": 1e6, "g": 1e9}[rate[-4]] / 8 / 1000
+
+
 def parallel(function, items):
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(function, items))
@@ -183,9 +187,19 @@ class Cluster:
         table = {to: {self.number(sender): self.topology.path(sender, to) for sender in hosts if sender != to}
                  for to in hosts}
         netem = paths.impair(call, self.netns("sw"), table, self.dir)
-        if netem and any(link.loss for link in self.topology.impairments.values()):
-            for host in hosts:  # netem would lose all segments of an offloaded packet together
-                call("ip", "-n", self.netns(host), "link", "set", "eth0", "gso_max_segs", "1")
+        # netem would lose all segments of an offloaded packet together.
+        single = netem and any(link.loss for link in self.topology.impairments.values())
+        parallel(lambda host: self.size_packets(host, single), hosts)
+
+    def size_packets(self, host: str, single: bool) -> None:
+        """Let every connection offload a millisecond of the NIC's rate at once, as a single one would.
+
+        TCP sends small packets on slow, long connections, and the CPUs would limit the lab."""
+        rate = self.topology.rates[host].get("up")
+        size = min(max(0.9 * bytes_per_ms(rate), 4000), 65536) if rate else 65536
+        limit = "gso_max_segs 1" if single else f"gso_max_size {size:.0f}"
+        call("ip", "netns", "exec", self.netns(host), "sh", "-c",
+             f"ip link set eth0 {limit} && {{ echo 31 >/proc/sys/net/ipv4/tcp_tso_rtt_log || true; }}")
 
     def make_nic(self, host):
         network, nat = self.topology.network, self.topology.nat
@@ -205,9 +219,8 @@ class Cluster:
         namespace, interface = self.end(link, way)
         queue = "noqueue"
         if rate:
-            scale = {"k": 1e3, "m": 1e6, "g": 1e9}[rate[-4]]
             # A millisecond's worth, so that even a short message meets the rate.
-            burst = max(int(rate[:-4]) * scale / 8 / 1000, 32 * 1024)
+            burst = max(bytes_per_ms(rate), 32 * 1024)
             queue = f"tbf rate {rate} burst {burst:.0f} latency 50ms"
         call("tc", "-n", namespace, *f"qdisc replace dev {interface} root {queue}".split())
 
