@@ -2,6 +2,9 @@
 #include "runtime/transport/queue.h"
 
 #include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
 
 /* Removes the request after `before` (NULL: the first). */
 static struct net_request *take_behind(struct queue *queue, struct net_request *before)
@@ -55,4 +58,16 @@ void queue_free(struct queue *queue)
 {
 	while (queue->first)
 		free(queue_take(queue));
+}
+
+struct net_request *queue_detach(int peer, uint64_t tag, const void *bytes, size_t length)
+{
+	struct net_request *copy = xmalloc(sizeof(*copy) + length);
+
+	*copy = (struct net_request){
+		.bytes = copy + 1, .length = length, .tag = tag, .peer = peer, .detached = true
+	};
+	if (length)
+		memcpy(copy->bytes, bytes, length);
+	return copy;
 }

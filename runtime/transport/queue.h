@@ -18,4 +18,7 @@ bool queue_remove(struct queue *queue,
 		  const struct net_request *request); /* false: it was not queued */
 void queue_free(struct queue *queue);		      /* frees its requests, too */
 
+/* Returns a detached request and a copy of the bytes, in one allocation. */
+struct net_request *queue_detach(int peer, uint64_t tag, const void *bytes, size_t length);
+
 #endif

@@ -6,17 +6,19 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "runtime/transport/emulate.h"
+#include "runtime/transport/queue.h"
+#include "runtime/transport/stripe.h"
 
 struct net {
 	const struct transport *transport;
 	struct net_env env;
 	void *state;
+	struct striper *striper;
 	struct emulator *emulator; /* link emulator; NULL: none */
 
 	pthread_mutex_t serve_lock; /* guards handler and arg; held while the handler runs */
@@ -28,12 +30,6 @@ struct net {
 
 	atomic_uint_fast64_t payload_sent, payload_received, told, messages;
 	struct net_fault fault; /* set before the first message */
-};
-
-/* A message of net_tell, followed by its bytes. */
-struct tell {
-	struct net_request request;
-	unsigned char bytes[];
 };
 
 static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
@@ -72,7 +68,9 @@ struct net *net_open(const struct part *transport, const struct net_env *env, st
 	net->state = xcalloc(1, net->transport->state_size);
 	pthread_mutex_init(&net->serve_lock, NULL);
 	pthread_mutex_init(&net->abort_lock, NULL);
-	status = net->transport->open(net->state, transport->params, &net->env, deliver, net, err);
+	net->striper = striper_new(net->transport, net->state, env->world, deliver, net);
+	status = net->transport->open(net->state, transport->params, &net->env, striper_deliver,
+				      net->striper, err);
 	memory_wipe(net->env.key, sizeof(net->env.key)); /* the transport has its own copy by now */
 	if (status == 0) {
 		emulate(net);
@@ -133,7 +131,7 @@ static void send_message(struct net *net, struct net_request *request)
 	if (net->emulator && net_check(net, request->peer, &ignored) == 0)
 		emulator_send(net->emulator, net->env.rank, request);
 	else
-		net->transport->post_send(net->state, request);
+		striper_post_send(net->striper, request);
 }
 
 void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
@@ -159,7 +157,7 @@ static void post_recv(struct net *net, const struct net_request *receive,
 	check_message(net, receive->peer, receive->bytes, receive->length);
 	assert(receive->tag < NET_TAG_UNSOLICITED);
 	*request = *receive;
-	net->transport->post_recv(net->state, request);
+	striper_post_recv(net->striper, request);
 }
 
 void net_post_recv(struct net *net, int peer, uint64_t tag, void *bytes, size_t length,
@@ -195,7 +193,7 @@ static int wait_until(struct net *net, struct net_request *request, double deadl
 {
 	if (net->emulator && !request->receive)
 		return emulator_wait(net->emulator, net->env.rank, request, deadline, err);
-	if (net->transport->wait(net->state, request, deadline, err) < 0)
+	if (striper_wait(net->striper, request, deadline, err) < 0)
 		return -1;
 	if (request->receive)
 		atomic_fetch_add(&net->payload_received, request->length);
@@ -222,19 +220,11 @@ int net_wait_all(struct net *net, struct net_request *requests, size_t count, st
 static int send_detached(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 			 struct error *err)
 {
-	struct tell *tell;
-
 	check_message(net, peer, bytes, length);
 	assert(tag >= NET_TAG_UNSOLICITED);
 	if (fault_strikes(net))
 		return error_peer(err, "injected fault");
-	tell = xmalloc(sizeof(*tell) + length);
-	tell->request = (struct net_request){
-		.bytes = tell->bytes, .length = length, .tag = tag, .peer = peer, .detached = true
-	};
-	if (length)
-		memcpy(tell->bytes, bytes, length);
-	send_message(net, &tell->request);
+	send_message(net, queue_detach(peer, tag, bytes, length));
 	return 0;
 }
 
@@ -330,6 +320,7 @@ void net_close(struct net *net)
 	if (net->emulator)
 		emulator_leave(net->emulator, net->env.rank, clock_now() + net->env.timeout_s);
 	net->transport->close(net->state);
+	striper_free(net->striper);
 	pthread_mutex_destroy(&net->serve_lock);
 	pthread_mutex_destroy(&net->abort_lock);
 	free(net->why);

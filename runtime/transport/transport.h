@@ -20,13 +20,15 @@
 struct emulator;
 struct error;
 struct net;
+struct stripes;
 
 #define NET_TAG_UNSOLICITED (UINT64_C(1) << 63)
 
 /*
  * A transport may have several connections to a peer, because some networks limit each of them. A
  * tag made by NET_TAG_STREAM selects the connection of that number, modulo net_streams; all others
- * use number 0. The number is part of the tag: sender and receiver use the same one.
+ * use number 0. The number is part of the tag: sender and receiver use the same one. Long messages
+ * are striped over all connections, whatever their tag. Bits 60 to 62 of a tag are reserved.
  */
 enum { NET_STREAMS_MAX = 16 };
 #define NET_TAG_STREAM(tag, stream) ((tag) | (uint64_t)(stream) << 56)
@@ -96,6 +98,7 @@ struct net_request {
 	bool done;
 	const char *problem; /* NULL, or the error text, which is valid as long as the net */
 	_Atomic enum net_loan loan;
+	struct stripes *stripes; /* the parts of a striped message, or NULL */
 };
 
 /* Memory shared by the ranks of one host, NET_PLACE_BYTES for each of them. Zeroed initially,
