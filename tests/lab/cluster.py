@@ -212,7 +212,7 @@ class Cluster:
             call("ip", "netns", "exec", self.netns(host), "nft", "-f", "-", text=NAT_RULES.format(
                 public=self.address(host), private=PRIVATE, ports="tcp dport 22" if nat[host] == "outbound" else ""))
         if os.environ.get("LAB_CONGESTION"):
-            commands += [f"route replace {network} dev eth0 congctl {os.environ['LAB_CONGESTION']}"]
+            commands += [f"route replace {network} dev eth0 congctl lock {os.environ['LAB_CONGESTION']}"]
         call("ip", "-n", self.netns(host), "-batch", "-", text="\n".join(commands))
 
     def shape(self, link, way, rate):
@@ -221,7 +221,8 @@ class Cluster:
         if rate:
             # A millisecond's worth, so that even a short message meets the rate.
             burst = max(bytes_per_ms(rate), 32 * 1024)
-            queue = f"tbf rate {rate} burst {burst:.0f} latency 50ms"
+            depth = "50ms" if interface == "eth0" else os.environ.get("LAB_QUEUE", "50ms")
+            queue = f"tbf rate {rate} burst {burst:.0f} latency {depth}"
         call("tc", "-n", namespace, *f"qdisc replace dev {interface} root {queue}".split())
 
     def make_keys(self):
