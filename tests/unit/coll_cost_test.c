@@ -90,6 +90,35 @@ static void within_a_host_nothing_goes_round_a_ring(void **state)
 	}
 }
 
+static void the_window_covers_the_round_trip_within_its_cap(void **state)
+{
+	struct coll_cost cost = lan;
+	const struct group group = { .count = 4, .cost = &cost };
+
+	(void)state;
+	assert_int_equal(coll_window(&group), 512 << 10);
+	for (cost.alpha_s = 0.5e-3; cost.alpha_s <= 0.15; cost.alpha_s *= 2) {
+		double product = 2 * cost.alpha_s / cost.beta_s;
+		size_t segment = coll_segment(&group);
+
+		assert_true((double)coll_window(&group) >= product);
+		assert_true((double)(coll_depth(&group, segment, SIZE_MAX) * segment) >= product);
+	}
+	cost.beta_s = 1e-11;
+	assert_int_equal(coll_window(&group), COLL_WINDOW_MAX);
+	assert_int_equal(coll_depth(&group, 1 << 20, SIZE_MAX), COLL_WINDOW_MAX >> 20);
+	assert_int_not_equal(coll_cost_best(&cost, 2, COLL_WINDOW_MAX + 4), COLL_FLAT);
+}
+
+static void a_broadcast_is_a_star_for_latency_and_a_chain_for_bandwidth(void **state)
+{
+	const struct coll_cost far = { .alpha_s = 0.05, .beta_s = 8e-9 };
+
+	(void)state;
+	assert_int_equal(coll_cost_fanout(&far, 8, 1000, 1 << 16), 7);
+	assert_int_equal(coll_cost_fanout(&far, 8, 1 << 30, 1 << 16), 1);
+}
+
 static struct coll_cost measured[CLUSTER_MAX];
 
 static void measure_body(int rank, struct net *net, void *arg)
@@ -129,6 +158,8 @@ int main(void)
 		cmocka_unit_test(a_longer_way_makes_steps_dearer),
 		cmocka_unit_test(where_bytes_take_the_time_no_ring_is_left_for_a_little_latency),
 		cmocka_unit_test(within_a_host_nothing_goes_round_a_ring),
+		cmocka_unit_test(the_window_covers_the_round_trip_within_its_cap),
+		cmocka_unit_test(a_broadcast_is_a_star_for_latency_and_a_chain_for_bandwidth),
 		cmocka_unit_test(all_members_measure_the_same),
 	};
 

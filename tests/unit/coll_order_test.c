@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 
 #include "lib/base/slice.h"
+#include "lib/plan/groups.h"
 #include "lib/system/clock.h"
 #include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
@@ -115,6 +116,111 @@ static void all_that_auto_takes_adds_in_the_order_of_the_ring(void **state)
 	cluster_run("tcp encrypt=no", 5, order_body, NULL);
 }
 
+/* Costs of long paths: on the second one a ring is faster for all but short vectors. */
+static const struct coll_cost far[] = { { .alpha_s = 0.05, .beta_s = 1e-8 },
+					{ .alpha_s = 0.005, .beta_s = 1e-5, .ring_beta_s = 1e-6 } };
+
+static void far_gather_bytes(struct net *net, const struct group *group)
+{
+	size_t starts[CLUSTER_MAX], lengths[CLUSTER_MAX];
+	size_t length = group->index % 2 ? 300000 : (size_t)group->index;
+	unsigned char *mine = memset(xmalloc(length), group->index, length), *all;
+	struct error err;
+
+	cluster_must(coll_allgather_bytes(net, group, mine, length, &all, starts, lengths, &err),
+		     &err);
+	for (int i = 0; i < group->count; i++) {
+		assert(lengths[i] == (i % 2 ? 300000 : (size_t)i));
+		for (size_t at = 0; at < lengths[i]; at++)
+			assert(all[starts[i] + at] == i);
+	}
+	free(all);
+	free(mine);
+}
+
+static void broadcast_from(struct net *net, const struct group *group, int root, float *x,
+			   size_t count)
+{
+	struct error err;
+
+	fill(x, net_rank(net), count);
+	cluster_must(coll_broadcast(net, group, root, x, count * sizeof(*x), &err), &err);
+	for (size_t i = 0; i < count; i++) {
+		float wanted = element(group->ranks[root], i);
+
+		assert(memcmp(&x[i], &wanted, sizeof(wanted)) == 0);
+	}
+}
+
+static void far_body(int rank, struct net *net, void *arg)
+{
+	static const size_t sizes[] = { 2, 70001 };
+	float *x = xmalloc(sizes[1] * sizeof(*x));
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+	struct error err;
+
+	world.cost = arg;
+	for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+		for (size_t a = 0; a < ARRAY_SIZE(ordered); a++)
+			sum_all(net, &world, ordered[a], x, sizes[i]);
+		scatter_sums(net, &world, x, sizes[i]);
+		broadcast_from(net, &world, 1, x, sizes[i]);
+		cluster_must(coll_barrier(net, &world, &err), &err);
+	}
+	far_gather_bytes(net, &world);
+	free(x);
+}
+
+static void the_cost_of_long_paths_changes_no_result(void **state)
+{
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(far); i++) {
+		struct coll_cost cost = far[i];
+
+		cluster_run("inproc", 5, far_body, &cost);
+		cluster_run("tcp shared_memory=no streams=3", 3, far_body, &cost);
+	}
+}
+
+static void many_body(int rank, struct net *net, void *arg)
+{
+	static const size_t sizes[] = { 1, 0, 4099, 17, 3 };
+	enum { ALL = 4120 };
+	int ranks[CLUSTER_MAX], members[] = { 0, 3, 1, 2, 4 }, parts[] = { 2, 3 };
+	const struct partition partition = { .ranks = members, .sizes = parts, .groups = 2 };
+	struct group world = group_world(ranks, net_world(net), rank);
+	struct coll_span spans[ARRAY_SIZE(sizes)];
+	float *x = xmalloc(2 * ALL * sizeof(*x)), *singly = x + ALL;
+	struct error err;
+
+	(void)arg;
+	world.parts = coll_parts_new(&partition);
+	for (int algorithm = 0; coll_algorithm_names[algorithm]; algorithm++) {
+		for (size_t i = 0; i < ALL; i++)
+			x[i] = singly[i] = element(rank + 5 * (int)(i / 1000), i % 1000);
+		for (size_t i = 0, at = 0; i < ARRAY_SIZE(sizes); at += sizes[i++]) {
+			spans[i] = (struct coll_span){ x + at, sizes[i] };
+			cluster_must(
+				coll_allreduce(net, &world, algorithm, singly + at, sizes[i], &err),
+				&err);
+		}
+		cluster_must(
+			coll_allreduce_many(net, &world, algorithm, spans, ARRAY_SIZE(spans), &err),
+			&err);
+		for (size_t i = 0; i < ALL; i++)
+			assert(x[i] == singly[i]);
+	}
+	coll_parts_free(world.parts);
+	free(x);
+}
+
+static void vectors_summed_together_get_the_bits_of_separate_sums(void **state)
+{
+	(void)state;
+	cluster_run("tcp shared_memory=no", 5, many_body, NULL);
+}
+
 /* Ends of this process's connections through which at least `bytes` went out. */
 static int busy_connections(size_t bytes)
 {
@@ -164,20 +270,6 @@ static unsigned draw(unsigned *seed, unsigned below)
 {
 	*seed = *seed * 1103515245u + 12345u;
 	return (*seed >> 8) % below;
-}
-
-static void broadcast_from(struct net *net, const struct group *group, int root, float *x,
-			   size_t count)
-{
-	struct error err;
-
-	fill(x, net_rank(net), count);
-	cluster_must(coll_broadcast(net, group, root, x, count * sizeof(*x), &err), &err);
-	for (size_t i = 0; i < count; i++) {
-		float wanted = element(group->ranks[root], i);
-
-		assert(memcmp(&x[i], &wanted, sizeof(wanted)) == 0);
-	}
 }
 
 /* One group after another on one channel, and kinds and sizes as they come. */
@@ -349,6 +441,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(all_that_auto_takes_adds_in_the_order_of_the_ring),
+		cmocka_unit_test(the_cost_of_long_paths_changes_no_result),
+		cmocka_unit_test(vectors_summed_together_get_the_bits_of_separate_sums),
 		cmocka_unit_test(long_vectors_take_all_streams),
 		cmocka_unit_test(groups_may_follow_each_other_under_one_id),
 		cmocka_unit_test(small_sums_in_quick_succession_do_not_mix),
