@@ -20,6 +20,7 @@
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/resend.h"
 #include "runtime/transport/stream.h"
+#include "runtime/transport/tcp_path.h"
 
 enum {
 	INPUT_BYTES = FRAME_BYTES + (4 << 10), /* small, as the bytes after a header are copied */
@@ -81,6 +82,7 @@ struct conn *conn_new(struct mailbox *box, int peer, int number, uint32_t view,
 	conn->stream = *stream;
 	conn->overhead.control = stream_wire_sent(stream);
 	conn->more = true; /* TLS may have read ahead during the handshake */
+	tcp_path_tune(stream->fd);
 	return conn;
 }
 
@@ -508,6 +510,7 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	uint64_t lacks = received < conn->completed ? conn->completed - received : 0;
 
 	conn->stream = *stream;
+	tcp_path_tune(stream->fd);
 	conn->confirmed = received;
 	conn->told = conn->received;
 	conn->suspended = conn->exhausted = conn->ended = false;

@@ -26,7 +26,7 @@
 #include "runtime/transport/rendezvous.h"
 #include "runtime/transport/tls.h"
 
-static const double flush_s = 1;      /* time for posted sends at close */
+static const double flush_s = 1;      /* time without progress of posted sends at close */
 static const double resume_s = 5;     /* the same if they need a connection that broke */
 static const double glance_s = 0.002; /* interval of checks for undelivered bytes at close */
 static const double quiet_s =
@@ -97,9 +97,20 @@ static void tcp_turn(struct tcp *self, double until)
 	mailbox_deliver(self->box, false);
 }
 
+/* Bytes in the sockets of the last turn that their peers have not acknowledged. */
+static size_t unsent(const struct tcp *self)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < engine_polls(self->engine); i++)
+		bytes += self->polls[i].fd >= 0 ? sock_unsent(self->polls[i].fd) : 0;
+	return bytes;
+}
+
 static void *progress(void *arg)
 {
 	struct tcp *self = arg;
+	size_t left = 0;
 	double start;
 	sigset_t all;
 
@@ -111,8 +122,14 @@ static void *progress(void *arg)
 	}
 	start = self->aborted ? -resume_s : clock_now();
 	while (!engine_all_delivered(self->engine) &&
-	       clock_now() < start + (engine_has_suspended(self->engine) ? resume_s : flush_s))
+	       clock_now() < start + (engine_has_suspended(self->engine) ? resume_s : flush_s)) {
+		size_t before = left;
+
 		tcp_turn(self, clock_now() + glance_s);
+		left = unsent(self);
+		if (left != before && !self->aborted)
+			start = clock_now();
+	}
 	return NULL;
 }
 

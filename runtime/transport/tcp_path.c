@@ -1,6 +1,7 @@
 /* Properties of the network path of a connected socket, as the kernel has measured them. */
 #include "runtime/transport/tcp_path.h"
 
+#include <asm/socket.h>
 #include <linux/tcp.h>
 #include <math.h>
 #include <netinet/in.h>
@@ -11,6 +12,7 @@
 
 enum { RANK_CONNECTIONS = 128 }; /* budget of a rank for all its peers */
 
+static const double long_round_trip_s = 8e-3;
 static const double target_bytes_per_s = 250e6;
 static const double window_bytes = 2.5 * (1 << 20); /* payload of Linux's 4 MiB send buffer */
 
@@ -36,4 +38,18 @@ int tcp_path_streams(double round_trip_s, int world)
 	int budget = RANK_CONNECTIONS / (world > 1 ? world - 1 : 1);
 
 	return (int)fmax(1, fmin(wanted, fmin(budget, NET_STREAMS_MAX)));
+}
+
+/*
+ * CUBIC halves its window after a random loss and restarts slowly after each pause between steps;
+ * BBR does neither. BBR also paces its packets. For other algorithms any finite limit of the rate
+ * turns pacing on, without which a whole window arrives at a shallow queue at once.
+ */
+void tcp_path_tune(int fd)
+{
+	const uint32_t bytes_per_s = UINT32_MAX - 1;
+
+	if (tcp_path_round_trip(fd) >= long_round_trip_s &&
+	    setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "bbr", 3) < 0)
+		setsockopt(fd, SOL_SOCKET, SO_MAX_PACING_RATE, &bytes_per_s, sizeof(bytes_per_s));
 }

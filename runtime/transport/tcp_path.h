@@ -5,5 +5,7 @@
 double tcp_path_round_trip(int fd); /* minimum in seconds; 0: unknown */
 /* Number of connections that fill a path with this round trip, for one of `world` ranks. */
 int tcp_path_streams(double round_trip_s, int world);
+/* On a long path, selects BBR where the system permits it, and pacing otherwise. */
+void tcp_path_tune(int fd);
 
 #endif

@@ -140,8 +140,8 @@ struct transport {
 	int (*wait)(void *state, struct net_request *request, double deadline, struct error *err);
 	/* Every wait, now and later, fails with `why`. May be called during any other call. */
 	void (*abort)(void *state, const char *why);
-	/* Sends posted messages (for up to a second), ends threads, closes sockets. Also called
-	 * after a failed open and after abort. */
+	/* Sends posted messages (until they stall for a second), ends threads, closes sockets. Also
+	 * called after a failed open and after abort. */
 	void (*close)(void *state);
 	/* Optional. */
 	struct net_overhead (*overhead)(void *state);
