@@ -69,6 +69,9 @@ int ssh_start(struct ssh *ssh, const char *command, struct process *out, struct 
  * sooner than the old connection does. Blocks for a second at most. */
 bool ssh_answers(struct ssh *ssh);
 
+/* The numeric address that was dialled; "" if it is unknown or behind a jump host. Caller frees. */
+char *ssh_server_address(struct ssh *ssh);
+
 void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
 
 #endif

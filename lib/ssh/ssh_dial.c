@@ -245,3 +245,17 @@ bool ssh_answers(struct ssh *ssh)
 	close(fd);
 	return true;
 }
+
+char *ssh_server_address(struct ssh *ssh)
+{
+	struct addrinfo hints = { .ai_family = ssh->host->address_family }, *found;
+	char address[SOCK_NAME] = "";
+
+	if (!ssh->batch && !ssh_jumps(ssh->host) && !ssh->host->proxy_command &&
+	    getaddrinfo(ssh->host->address, NULL, &hints, &found) == 0) {
+		getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof(address), NULL, 0,
+			    NI_NUMERICHOST);
+		freeaddrinfo(found);
+	}
+	return xstrdup(address);
+}
