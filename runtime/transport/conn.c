@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/system/clock.h"
 #include "lib/system/sock.h"
 #include "runtime/transport/frame.h"
 #include "runtime/transport/mailbox.h"
@@ -53,6 +54,9 @@ struct conn {
 	/* If the stream is relayed: bytes that the peer has, and that it knows this side to have.
 	 */
 	uint64_t confirmed, told;
+	uint64_t stuck_at;  /* bytes that the peer had at the last resumption */
+	double stuck_since; /* time since which it has lacked the next one; 0: it lacked none */
+	double stall_s;
 
 	/* State of the message being sent. */
 	bool sending, blocked, ended;
@@ -458,8 +462,9 @@ bool conn_delivered(const struct conn *conn)
 	return sock_unsent(conn->stream.fd) == 0;
 }
 
-void conn_keep(struct conn *conn)
+void conn_keep(struct conn *conn, double stall_s)
 {
+	conn->stall_s = stall_s;
 	conn->keeps = true;
 	conn->resend.box = conn->box;
 	conn->resend.view = conn->view;
@@ -504,6 +509,17 @@ uint64_t conn_received(const struct conn *conn)
 	return conn->received;
 }
 
+/* True if the connection is resumed again and again without delivering the bytes that are due. */
+static bool conn_is_stuck(struct conn *conn, uint64_t received)
+{
+	if (received >= conn->completed + conn->sent)
+		conn->stuck_since = 0;
+	else if (received != conn->stuck_at || conn->stuck_since == 0)
+		conn->stuck_since = clock_now();
+	conn->stuck_at = received;
+	return conn->stuck_since > 0 && clock_now() >= conn->stuck_since + conn->stall_s;
+}
+
 int conn_resume(struct conn *conn, const struct stream *stream, uint64_t received,
 		struct error *err)
 {
@@ -518,6 +534,11 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	conn->overhead.control += stream_wire_sent(stream);
 	if (lacks > resend_length(&conn->resend) || received > conn->completed + conn->sent)
 		return error_set(err, "the connection broke, and bytes on the way are lost");
+	if (conn_is_stuck(conn, received))
+		return error_set(err,
+				 "new connections succeed, but no data has arrived for %.0fs; "
+				 "check the firewall and the MTU",
+				 clock_now() - conn->stuck_since);
 	conn->again = (size_t)lacks;
 	conn->sent = lacks ? 0 : (size_t)(received - conn->completed);
 	return 0;

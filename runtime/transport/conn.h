@@ -26,9 +26,10 @@ void conn_close(struct conn *conn); /* call after its loss; may be called again 
  * A connection that broke can be resumed on another stream. Before its first message: conn_keep
  * keeps the bytes that it then needs. conn_suspend ends the old stream, after reading all that has
  * arrived; false: the peer has ended the connection, or it cannot be resumed. conn_resume continues
- * it where the peer stopped reading, after `received` bytes; takes ownership of the stream.
+ * it where the peer stopped reading, after `received` bytes; takes ownership of the stream. It
+ * fails if earlier streams have delivered nothing for `stall_s`.
  */
-void conn_keep(struct conn *conn);
+void conn_keep(struct conn *conn, double stall_s);
 bool conn_suspend(struct conn *conn);
 /* After conn_suspend failed: one side has ended the connection, after its last message. */
 bool conn_has_ended(const struct conn *conn);

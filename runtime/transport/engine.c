@@ -375,7 +375,7 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 	if (peer->lost) /* an earlier connection to it has ended */
 		conn_close(peer->conns[number]);
 	else if (resumes)
-		conn_keep(peer->conns[number]);
+		conn_keep(peer->conns[number], engine->env->silence_s / 2);
 	pthread_mutex_unlock(&peer->lock);
 }
 
