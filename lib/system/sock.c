@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* accept4 */
 #include "lib/system/sock.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <limits.h>
 #include <linux/sockios.h>
@@ -220,6 +221,15 @@ size_t sock_unsent(int fd)
 void sock_end(int fd)
 {
 	shutdown(fd, SHUT_WR);
+}
+
+bool sock_is_loopback(const char *address)
+{
+	struct in6_addr raw;
+
+	if (inet_pton(AF_INET6, address, &raw) != 1)
+		return strncmp(address, "127.", 4) == 0;
+	return IN6_IS_ADDR_LOOPBACK(&raw) || (IN6_IS_ADDR_V4MAPPED(&raw) && raw.s6_addr[12] == 127);
 }
 
 char *sock_peer_name(char out[SOCK_NAME], int fd)

@@ -3,6 +3,7 @@
 #ifndef DSTRAIN_LIB_SYSTEM_SOCK_H
 #define DSTRAIN_LIB_SYSTEM_SOCK_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -15,6 +16,11 @@ enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 #define SOCK_CLOSED_ADVICE                                                                       \
 	"open the port in the firewall (transport: {port: ...} fixes it), or set `network:` to " \
 	"a network that both hosts share"
+
+/* An MTU black hole, with the size of the packets, and its remedy. */
+#define SOCK_MTU_PROBLEM "small packets arrive, but those of %u bytes are lost (an MTU black hole)"
+#define SOCK_MTU_ADVICE \
+	"lower the MTU of both hosts to that of the path, as with `ip link set DEVICE mtu 1400`"
 
 /* *port 0 means any; it becomes the actual port. */
 int sock_listen(int *out, const char *address, uint16_t *port, struct error *err);
@@ -38,6 +44,8 @@ void sock_watch(int fd, double seconds);
 double sock_silence(double outage_s);
 size_t sock_unsent(int fd); /* bytes that the peer has not acknowledged */
 void sock_end(int fd);	    /* ends writing; the peer reads end of file after the data */
+
+bool sock_is_loopback(const char *address);
 
 /* "ADDRESS:PORT", or "?" where there is none. Returns `out`. */
 char *sock_peer_name(char out[SOCK_NAME], int fd);
