@@ -1,8 +1,8 @@
 /*
  * dstrain reach: the agent that `dstrain hosts check` starts on every host; not for users. Reads
  * one line of JSON with hints on the address to listen at, prints one with this host's hardware and
- * listening address; then, for each line with an address and port, connects to it and prints the
- * result. A line with `python` asks for what scripts find here. Ends at end of file.
+ * listening address; then, for each line with `targets`, tests the paths to them and prints the
+ * results. A line with `python` asks for what scripts find here. Ends at end of file.
  */
 #define _DEFAULT_SOURCE /* _SC_PHYS_PAGES, _SC_AVPHYS_PAGES */
 #include <gnu/libc-version.h>
@@ -22,11 +22,10 @@
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/process_run.h"
-#include "lib/system/sock.h"
 #include "runtime/gpu/device.h"
 #include "runtime/worker/address.h"
+#include "runtime/worker/path_check.h"
 
-#define DIAL_S	 3.0
 #define PYTHON_S 170.0 /* a little less than the orchestrator waits */
 
 static void print(struct json *json)
@@ -73,7 +72,6 @@ static void add_facts(struct json *facts)
 	free(gpu);
 	if (statvfs("/dev/shm", &disk) == 0)
 		json_add_count(facts, "shared_bytes", (uint64_t)disk.f_blocks * disk.f_frsize);
-	json_add_real(facts, "wall_s", clock_wall());
 }
 
 /* The socket stays open until the process ends. */
@@ -84,36 +82,17 @@ static int listen_as(const struct json *wanted, struct json *facts, struct error
 				       .network = json_get_text(wanted, "network"),
 				       .reached_by = reached,
 				       .loopback_allowed =
-					       json_get_bool(wanted, "loopback_allowed", false) };
+					       json_get_bool(wanted, "loopback_allowed", false),
+				       .dialled = json_get_text(wanted, "dialled"),
+				       .towards = json_get_text(wanted, "towards") };
 	char *address = address_pick(&hints, err);
-	uint16_t port = 0;
-	int listener, status = -1;
+	int status = address ? path_check_listen(address, facts, err) : -1;
 
-	if (address)
-		status = sock_listen(&listener, address, &port, err);
-	if (status == 0) {
-		json_add_text(facts, "address", address);
-		json_add_count(facts, "port", port);
-	}
+	if (status == 0)
+		json_add_text(facts, "public_address", address_public(&hints, address));
 	free(address);
 	free(reached);
 	return status;
-}
-
-static void dial(const struct json *to)
-{
-	double began = clock_now();
-	struct json *answer = json_object_new();
-	struct error err;
-	int fd;
-
-	if (sock_connect(&fd, json_get_text(to, "address"), (uint16_t)json_get_count(to, "port", 0),
-			 began + DIAL_S, &err) < 0)
-		json_add_text(answer, "problem", err.text);
-	else
-		close(fd);
-	json_add_real(answer, "seconds", clock_now() - began);
-	print(answer);
 }
 
 /* Prints one line, the last one, whatever PyTorch may print before. */
@@ -185,12 +164,13 @@ static void report_script(const struct json *request)
 
 static int reach_main(const struct flags *flags)
 {
-	struct json *line = reach_read_line();
-	struct json *facts = json_object_new();
+	struct json *facts = json_object_new(), *line;
 	struct error err;
 
 	(void)flags;
 	add_facts(facts);
+	line = reach_read_line();
+	json_add_real(facts, "wall_s", clock_wall());
 	if (!line || !json_get_text(line, "network") || !json_get_text(line, "data_addr"))
 		json_add_text(facts, "problem", "invalid request");
 	else if (listen_as(line, facts, &err) < 0)
@@ -198,8 +178,8 @@ static int reach_main(const struct flags *flags)
 	print(facts);
 	json_free(line);
 	while ((line = reach_read_line())) {
-		if (json_get_text(line, "address"))
-			dial(line);
+		if (json_get(line, "targets"))
+			print(path_check_dial(json_get(line, "targets")));
 		else if (json_get_text(line, "python"))
 			report_script(line);
 		json_free(line);

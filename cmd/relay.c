@@ -1,7 +1,7 @@
 /*
  * dstrain relay: one end, on a host, of a connection that goes through the orchestrator; not for
  * users. It says that it is there, reads a line, "listen" or "connect ADDRESS PORT", answers with a
- * port or "connected", and from then on copies between its streams and the connection.
+ * port or "ready", and from then on copies between its streams and the connection.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -46,18 +46,20 @@ static int relay_accept(int *fd, struct error *err)
 	return *fd < 0 ? error_set(err, "the rank did not connect") : 0;
 }
 
+/* Connects only when the first bytes arrive, as the rank limits the time of a handshake. */
 static int relay_connect(int *fd, const char *request, struct error *err)
 {
+	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
 	unsigned port = 0;
 	char address[64];
 
 	if (sscanf(request, "connect %63s %5u", address, &port) != 2)
 		return error_set(err, "invalid request");
-	if (sock_connect(fd, address, (uint16_t)port, clock_now() + patience_s, err) < 0)
-		return -1;
-	printf("connected\n");
+	printf("ready\n");
 	fflush(stdout);
-	return 0;
+	if (poll(&input, 1, (int)(patience_s * 1000)) == 0)
+		return error_set(err, "the rank did not connect");
+	return sock_connect(fd, address, (uint16_t)port, clock_now() + patience_s, err);
 }
 
 static void unblock(int fd)

@@ -97,13 +97,13 @@ open_ports() { # HOST
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set transport.timeout=1000s \
 		--set transport.relay=no
 	took=$((SECONDS - began))
-	checked=$(user hosts check --hosts hosts.yaml | grep ^problem)
+	checked=$(user hosts check --hosts hosts.yaml | grep ^warning)
 	open_ports h1
 	assert_failure 3
 	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no answer; "
 	assert_output --partial "; $advice"
 	[ $took -lt 500 ] || fail "it took $took s"
-	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: no answer; fix: $advice" <<<"$checked")" 3
+	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: no answer; a run needs the slower relay through this machine; fix: $advice" <<<"$checked")" 3
 }
 
 no_relays() {

@@ -15,8 +15,10 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/addresses.h"
 #include "lib/orchestrator/host_session.h"
 #include "lib/orchestrator/provision.h"
 #include "lib/system/clock.h"
@@ -26,12 +28,15 @@
 #include "lib/system/stop.h"
 
 #define ANSWER_S      10.0  /* time limit for a line of `dstrain reach` */
+#define PATHS_S	      20.0  /* the same for a test of paths */
 #define PYTHON_S      180.0 /* the same for Python, which may load PyTorch from a slow disk */
 #define OLDEST_PYTHON "3.9" /* that the module dstrain works with, like the next */
 #define OLDEST_TORCH  "1.13"
 #define CLOCK_S	      5.0 /* warns about a larger offset between clocks */
 #define DISK_BYTES    1e9
 #define SHARED_BYTES  128e6 /* room for the messages of a few ranks */
+
+enum { PEERS_AT_ONCE = 32 }; /* that each host dials */
 
 /* A host under examination. */
 struct checked {
@@ -41,7 +46,17 @@ struct checked {
 	struct json *facts; /* its first line; NULL: the check could not run */
 };
 
+/* The result of dialling one host from another. */
+struct path {
+	const char *address; /* borrowed from the facts; NULL: not tested */
+	char *problem;	     /* NULL: none */
+	bool black_hole;     /* only full-size packets are lost */
+	double seconds;	     /* to connect */
+};
+
 struct checks {
+	const struct host_sessions *sessions;
+	struct path *paths;    /* [count * count], from * count + to */
 	struct checked *hosts; /* [count] */
 	size_t count;
 	struct findings *out;
@@ -201,7 +216,7 @@ static void examine(struct checks *checks, struct checked *checked)
 			"%s", problem);
 }
 
-/* Sends a host a line of JSON: first hints on its own address, then one line per peer to connect
+/* Sends a host a line of JSON: first hints on its own address, then the peers to connect
  * to. */
 static void send_line(struct checked *checked, const struct json *line)
 {
@@ -213,52 +228,139 @@ static void send_line(struct checked *checked, const struct json *line)
 	buf_release(&text);
 }
 
-static void tell_self(struct checked *checked, bool loopback_allowed)
+static void tell_self(const struct checks *checks, size_t i)
 {
+	struct checked *checked = &checks->hosts[i];
 	struct json *line = json_object_new();
 
 	json_add_text(line, "network", checked->host->network ? checked->host->network : "");
 	json_add_text(line, "data_addr", checked->host->data_addr ? checked->host->data_addr : "");
-	json_add_bool(line, "loopback_allowed", loopback_allowed);
+	json_add_text(line, "dialled", addresses_dialled(checks->sessions, i));
+	json_add_text(line, "towards", addresses_towards(checks->sessions, i));
+	json_add_bool(line, "loopback_allowed", checks->count == 1);
 	send_line(checked, line);
 	json_free(line);
 }
 
-static void judge_reach(struct checks *checks, struct checked *from, const struct checked *to)
+/* Lists a host's addresses in the order of preference; returns their number. */
+static size_t addresses_of(const struct checked *checked, const char *out[2])
 {
-	const char *address = json_get_text(to->facts, "address");
-	struct json *line = json_object_new(), *answer;
-	const char *problem;
+	out[0] = checked->facts ? json_get_text(checked->facts, "address") : NULL;
+	out[1] = out[0] ? json_get_text(checked->facts, "public_address") : NULL;
+	return !out[0] ? 0 : out[1] && out[1][0] ? 2 : 1;
+}
 
-	json_add_text(line, "address", address);
-	json_add_count(line, "port", json_get_count(to->facts, "port", 0));
-	send_line(from, line);
+/* Asks host i to dial the hosts from `first` to before `end` places after it. */
+static void ask_paths(const struct checks *checks, size_t i, size_t first, size_t end)
+{
+	struct json *line = json_object_new(), *targets = json_array_new();
+
+	for (size_t step = first; step < end; step++) {
+		const struct checked *to = &checks->hosts[(i + step) % checks->count];
+		const char *addresses[2];
+
+		for (size_t k = 0; k < addresses_of(to, addresses); k++) {
+			struct json *target = json_object_new();
+
+			json_add_text(target, "address", addresses[k]);
+			json_add_count(target, "port", json_get_count(to->facts, "port", 0));
+			json_add_text(target, "token", json_get_text(to->facts, "token"));
+			json_add(targets, NULL, target);
+		}
+	}
+	json_add(line, "targets", targets);
+	send_line(&checks->hosts[i], line);
 	json_free(line);
-	answer = doctor_read_answer(from, ANSWER_S);
-	problem = answer ? json_get_text(answer, "problem") : "no answer";
-	if (problem)
-		doctor_add(checks, from->host, FINDING_PROBLEM, SOCK_CLOSED_ADVICE,
-			   "cannot reach '%s' at %s: %s", to->host->name, address, problem);
-	else
-		doctor_add(checks, from->host, FINDING_OK, NULL, "reaches '%s' at %s in %.1f ms",
-			   to->host->name, address, 1e3 * json_get_real(answer, "seconds", 0));
-	json_free(answer);
 }
 
-static bool can_listen(const struct checked *checked)
+/* Keeps the first address that works, or else an MTU black hole, or else the last failure. */
+static void note_path(struct path *path, const char *address, const struct json *result)
 {
-	return checked->facts && json_get_text(checked->facts, "address");
+	const char *problem = result ? json_get_text(result, "problem") : "no answer";
+
+	if (path->address && (!path->problem || (path->black_hole && problem)))
+		return;
+	free(path->problem);
+	*path = (struct path){ .address = address,
+			       .problem = problem ? xstrdup(problem) : NULL,
+			       .black_hole = result && json_get_count(result, "mtu", 0) > 0,
+			       .seconds = result ? json_get_real(result, "seconds", 0) : 0 };
 }
 
+static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
+{
+	struct json *results = doctor_read_answer(&checks->hosts[i], PATHS_S);
+	size_t count = results ? json_size(results) : 0, next = 0;
+
+	for (size_t step = first; step < end; step++) {
+		size_t to = (i + step) % checks->count;
+		const char *addresses[2];
+
+		for (size_t k = 0; k < addresses_of(&checks->hosts[to], addresses); k++, next++)
+			note_path(&checks->paths[i * checks->count + to], addresses[k],
+				  next < count ? json_at(results, next) : NULL);
+	}
+	json_free(results);
+}
+
+/* A run needs only one of the two directions, and uses the relay without any. */
+static void judge_path(struct checks *checks, size_t i, size_t k)
+{
+	const struct path *path = &checks->paths[i * checks->count + k];
+	const struct path *back = &checks->paths[k * checks->count + i];
+	const struct host *from = checks->hosts[i].host;
+	const char *to = checks->hosts[k].host->name;
+
+	if (!path->problem)
+		doctor_add(checks, from, FINDING_OK, NULL, "reaches '%s' at %s in %.1f ms", to,
+			   path->address, 1e3 * path->seconds);
+	else if (path->black_hole)
+		doctor_add(checks, from, FINDING_PROBLEM, SOCK_MTU_ADVICE, "to '%s' at %s, %s", to,
+			   path->address, path->problem);
+	else if (back->address && !back->problem)
+		doctor_add(checks, from, FINDING_OK, NULL,
+			   "is dialled by '%s', which accepts no connection at %s", to,
+			   path->address);
+	else
+		doctor_add(checks, from, FINDING_WARNING, SOCK_CLOSED_ADVICE,
+			   "cannot reach '%s' at %s: %s; a run needs the slower relay through this "
+			   "machine",
+			   to, path->address, path->problem);
+}
+
+static void examine_paths(struct checks *checks)
+{
+	size_t count = checks->count;
+
+	checks->paths = xcalloc(count * count, sizeof(*checks->paths));
+	for (size_t first = 1; first < count && !stop_signal(); first += PEERS_AT_ONCE) {
+		size_t end = numbers_min(first + PEERS_AT_ONCE, count);
+
+		for (size_t i = 0; i < count; i++)
+			if (checks->hosts[i].facts)
+				ask_paths(checks, i, first, end);
+		for (size_t i = 0; i < count && !stop_signal(); i++)
+			if (checks->hosts[i].facts)
+				read_paths(checks, i, first, end);
+	}
+	for (size_t i = 0; i < count * count; i++)
+		if (checks->paths[i].address)
+			judge_path(checks, i / count, i % count);
+	for (size_t i = 0; i < count * count; i++)
+		free(checks->paths[i].problem);
+	free(checks->paths);
+}
+
+/* Asks one host at a time, so that its clock is read just before its answer arrives. */
 static void examine_all(struct checks *checks)
 {
-	for (size_t i = 0; i < checks->count; i++)
-		if (checks->hosts[i].process.ops && !stop_signal())
-			examine(checks, &checks->hosts[i]);
-	for (size_t i = 0; i < checks->count; i++)
-		for (size_t k = 0; k < checks->count && !stop_signal(); k++)
-			if (i != k && checks->hosts[i].facts && can_listen(&checks->hosts[k]))
-				judge_reach(checks, &checks->hosts[i], &checks->hosts[k]);
+	for (size_t i = 0; i < checks->count && !stop_signal(); i++) {
+		if (!checks->hosts[i].process.ops)
+			continue;
+		tell_self(checks, i);
+		examine(checks, &checks->hosts[i]);
+	}
+	examine_paths(checks);
 }
 
 /* Compares the first two numbers of versions such as "2.15.0+cu130". */
@@ -357,14 +459,15 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,
 	      const struct json *script, struct findings *out)
 {
-	struct checks checks = { .count = hosts->count, .out = out };
 	struct host_sessions sessions = { 0 };
+	struct checks checks = { .sessions = &sessions, .count = hosts->count, .out = out };
 	int *status = xcalloc(hosts->count, sizeof(*status));
 	struct error *errors = xcalloc(hosts->count, sizeof(*errors));
 	size_t problems = 0;
 
 	checks.hosts = xcalloc(hosts->count, sizeof(*checks.hosts));
 	host_sessions_open(&sessions, hosts, files, width, status, errors);
+	addresses_resolve(&sessions, width);
 	for (size_t i = 0; i < hosts->count; i++) {
 		struct checked *checked = &checks.hosts[i];
 
@@ -376,8 +479,6 @@ size_t doctor(const struct hosts *hosts, const struct provision_files *files, si
 		if (status[i] < 0)
 			doctor_add(&checks, checked->host, FINDING_PROBLEM, NULL, "%s",
 				   errors[i].text);
-		else
-			tell_self(checked, hosts->count == 1);
 	}
 	examine_all(&checks);
 	if (script && !stop_signal())

@@ -28,9 +28,9 @@ struct findings {
 
 /*
  * Connects to every host, sends this program there, runs it as `dstrain reach`, and lets all pairs
- * of hosts connect to each other at the addresses that a run would use. Blocks: up to 10 s for each
- * pair that cannot connect, one after the other. A signal (stop.h) ends it early. Returns the
- * number of problems. Call it from the main thread.
+ * of hosts connect to each other at the addresses that a run would use, with full-size packets.
+ * Blocks: up to 10 s for every 32 hosts if pairs cannot connect. A signal (stop.h) ends it early.
+ * Returns the number of problems. Call it from the main thread.
  *
  * `script` (NULL: none) is an object with `python`, the program that runs a script unless the host
  * has another, and `paths`, an array of files that the script reads, and that are here.

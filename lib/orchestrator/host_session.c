@@ -309,6 +309,8 @@ void host_sessions_release(struct host_sessions *sessions)
 		process_release(&sessions->entries[i].shell);
 		ssh_close(sessions->entries[i].ssh);
 		free(sessions->entries[i].cache_dir);
+		free(sessions->entries[i].address);
+		free(sessions->entries[i].relayed);
 	}
 	free(sessions->entries);
 	*sessions = (struct host_sessions){ 0 };

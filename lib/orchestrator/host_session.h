@@ -19,6 +19,8 @@ struct host_session {
 	struct ssh *ssh;			 /* NULL for a local host, like the next */
 	const struct provision_program *program; /* that runs there; borrowed from its files */
 	char *cache_dir;			 /* NULL for a local host */
+	char *address; /* at which SSH dialled it; NULL before addresses_resolve */
+	char *relayed; /* hosts that it has reached through the relay, see relay.c; may be NULL */
 	struct process shell; /* as in struct provisioned; for the first program */
 	/* DSTRAIN_RUN in the environment of programs on remote hosts, unset in that of local ones;
 	 * borrowed, may be NULL. */

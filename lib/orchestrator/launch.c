@@ -19,6 +19,7 @@
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_config.h"
+#include "lib/orchestrator/addresses.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/control_server.h"
 #include "lib/orchestrator/heartbeat.h"
@@ -36,7 +37,6 @@
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/process.h"
-#include "lib/system/sock.h"
 #include "lib/system/stop.h"
 
 enum { FAILURES_TOLD = 20, ANSWER_MS = 500 };
@@ -55,6 +55,7 @@ struct start {
 	struct control_plan plan;    /* common to all workers; texts borrowed */
 	size_t told;
 	struct relays *relays; /* NULL: all ranks reach each other */
+	char *relayed;	       /* of the last plan that was filled in */
 	bool lost;	       /* hosts failed, and the run can go on without them */
 	bool fresh;	       /* workers have to be started */
 };
@@ -106,6 +107,7 @@ static void *launch_set_up(void *arg)
 
 	setup->failed = host_sessions_open(&setup->start->sessions, launch->hosts, launch->files,
 					   launch->fanout, setup->status, setup->errors);
+	addresses_resolve(&setup->start->sessions, launch->fanout);
 	file_close(&setup->done[1]);
 	return NULL;
 }
@@ -355,8 +357,7 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	struct start *start = arg;
 	const struct channel *channel = &start->channels[i];
 	const struct host *host = channel->host;
-	const char *cache_dir =
-		start->sessions.entries[host - start->launch->hosts->entries].cache_dir;
+	size_t index = (size_t)(host - start->launch->hosts->entries);
 
 	*plan = start->plan;
 	plan->first_rank = channel->first_rank;
@@ -366,7 +367,11 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 		plan->host_first += (uint32_t)before->slots;
 	plan->network = text_or_empty(host->network);
 	plan->data_addr = text_or_empty(host->data_addr);
-	plan->cache_dir = text_or_empty(cache_dir);
+	plan->dialled = text_or_empty(addresses_dialled(&start->sessions, index));
+	plan->towards = text_or_empty(addresses_towards(&start->sessions, index));
+	free(start->relayed);
+	plan->relayed = start->relayed = relays_used(&start->sessions, index);
+	plan->cache_dir = text_or_empty(start->sessions.entries[index].cache_dir);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
 }
@@ -377,26 +382,18 @@ static struct host_session *session_of(struct start *start, const struct channel
 }
 
 static int detour(void *arg, const struct channel *from, const struct channel *to,
-		  const struct control_address *address, uint16_t *port, struct error *err)
+		  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+		  struct error *err)
 {
 	struct start *start = arg;
-	bool first = !start->relays;
-	double delay_s;
+	const struct relay_request request = { .from = session_of(start, from),
+					       .to = session_of(start, to),
+					       .address = address,
+					       .lost_mtu = lost_mtu };
 
-	if (first)
+	if (!start->relays)
 		start->relays = relays_new();
-	if (relays_add(start->relays, session_of(start, from), session_of(start, to),
-		       address->address, address->port, port, &delay_s, err) < 0)
-		return error_prefix(err, "'%s' cannot reach '%s' at %s, port %u, nor through SSH",
-				    from->host->name, to->host->name, address->address,
-				    address->port);
-	(first ? log_warn : log_info)(
-		"'%s' cannot reach '%s' at %s, port %u: they are connected through this machine, "
-		"by SSH, which adds %.1f ms to a round trip, and is as fast as this machine's "
-		"network%s%s",
-		from->host->name, to->host->name, address->address, address->port, delay_s * 1e3,
-		first ? "; for direct connections " : "", first ? SOCK_CLOSED_ADVICE : "");
-	return 0;
+	return relays_add(start->relays, &request, port, err);
 }
 
 /* The `owner` of struct control_plan; the caller frees it. */
@@ -517,6 +514,7 @@ static void release(struct start *start)
 	for (size_t i = 0; i < start->channel_count; i++)
 		channel_close(&start->channels[i]);
 	host_sessions_release(&start->sessions);
+	free(start->relayed);
 	free(start->rundir);
 	free(start->plan.owner);
 	free(start->plan.paths);

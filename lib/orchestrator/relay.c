@@ -12,17 +12,23 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/host_session.h"
+#include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/pump.h"
+#include "lib/system/sock.h"
 
-static const double patience_s = 20; /* for an answer of a program */
+enum { LINE_BYTES = 128 };
+
+static const double patience_s = 20; /* for the answers of a program */
 
 struct relay {
 	struct relay *next;
@@ -71,12 +77,12 @@ void relays_free(struct relays *relays)
 }
 
 /* Reads a line of the program; byte by byte, as bytes of the connection may follow. */
-static int relay_hear(struct process *end, char *line, size_t size, struct error *err)
+static int relay_hear(struct process *end, char line[LINE_BYTES], double deadline,
+		      struct error *err)
 {
-	double deadline = clock_now() + patience_s;
 	size_t length = 0;
 
-	while (length + 1 < size) {
+	while (length + 1 < LINE_BYTES) {
 		struct pollfd polls[] = { { .fd = end->out, .events = POLLIN },
 					  { .fd = end->err, .events = POLLIN } };
 		ssize_t got;
@@ -93,7 +99,7 @@ static int relay_hear(struct process *end, char *line, size_t size, struct error
 		length += got == 1;
 		if (got == 1)
 			continue;
-		got = read(end->err, line, size - 1); /* it has failed, and says why */
+		got = read(end->err, line, LINE_BYTES - 1); /* it has failed, and says why */
 		line[got > 0 ? got : 0] = '\0';
 		line[strcspn(line, "\n")] = '\0';
 		return error_set(err, "%s", line[0] ? line : "ended early");
@@ -103,20 +109,21 @@ static int relay_hear(struct process *end, char *line, size_t size, struct error
 
 /* Starts the program, and sends it the request; *seconds: until the answer. */
 static int relay_begin(struct process *end, struct host_session *session, const char *request,
-		       char answer[128], double *seconds, struct error *err)
+		       char answer[LINE_BYTES], double *seconds, struct error *err)
 {
-	double begin;
+	double begin, deadline;
 
 	if (host_session_start(session, "relay", end, err) < 0)
 		return -1;
+	deadline = clock_now() + patience_s;
 	do /* a login shell may say something before */
-		if (relay_hear(end, answer, 128, err) < 0)
+		if (relay_hear(end, answer, deadline, err) < 0)
 			return error_prefix(err, "%s", session->host->name);
 	while (strcmp(answer, "relay") != 0);
 	begin = clock_now();
 	if (file_write_all(end->in, request, strlen(request)) < 0)
 		return error_set(err, "%s: %s", session->host->name, strerror(errno));
-	if (relay_hear(end, answer, 128, err) < 0)
+	if (relay_hear(end, answer, deadline, err) < 0)
 		return error_prefix(err, "%s", session->host->name);
 	*seconds = clock_now() - begin;
 	return 0;
@@ -149,29 +156,109 @@ static int relay_start(struct relay *relay, struct error *err)
 	return status ? error_set(err, "cannot start a thread: %s", strerror(status)) : 0;
 }
 
-int relays_add(struct relays *relays, struct host_session *from, struct host_session *to,
-	       const char *address, uint16_t port, uint16_t *local_port, double *delay_s,
+/* session->relayed has each name between two newlines. */
+static bool has_relayed(const struct host_session *from, const struct host_session *to)
+{
+	char *entry;
+	bool found;
+
+	if (!from->relayed)
+		return false;
+	entry = xasprintf("\n%s\n", to->host->name);
+	found = strstr(from->relayed, entry) != NULL;
+	free(entry);
+	return found;
+}
+
+static bool is_relayed(const struct host_session *a, const struct host_session *b)
+{
+	return has_relayed(a, b) || has_relayed(b, a);
+}
+
+static void relay_remember(struct host_session *from, const struct host_session *to)
+{
+	char *names = xasprintf("%s%s\n", from->relayed ? from->relayed : "\n", to->host->name);
+
+	free(from->relayed);
+	from->relayed = names;
+}
+
+char *relays_used(const struct host_sessions *sessions, size_t i)
+{
+	struct buf flags = { 0 };
+	char *text;
+
+	for (size_t k = 0; k < sessions->count; k++) {
+		bool used = is_relayed(&sessions->entries[i], &sessions->entries[k]);
+
+		for (size_t slot = 0; slot < sessions->entries[k].host->slots; slot++)
+			buf_add(&flags, used ? "1" : "0", 1);
+	}
+	text = xstrdup(buf_text(&flags));
+	buf_release(&flags);
+	return text;
+}
+
+/* The reason for which the hosts have no direct connection. */
+static struct error relay_reason(const struct relay_request *request)
+{
+	const char *from = request->from->host->name, *to = request->to->host->name;
+	const struct control_address *at = request->address;
+	struct error why;
+
+	if (request->lost_mtu)
+		error_set(&why, "between '%s' and '%s', " SOCK_MTU_PROBLEM, from, to,
+			  request->lost_mtu);
+	else
+		error_set(&why, "'%s' cannot reach '%s' at %s%s%s, port %u", from, to, at->address,
+			  at->public_address[0] ? " or " : "", at->public_address, at->port);
+	return why;
+}
+
+static void relay_log(const struct relay_request *request, bool first, double delay_s)
+{
+	struct error why = relay_reason(request);
+	const char *advice = request->lost_mtu ? SOCK_MTU_ADVICE : SOCK_CLOSED_ADVICE;
+	bool warns = first || request->lost_mtu;
+
+	(warns ? log_warn : log_info)("%s: they are connected through this machine, by SSH, which "
+				      "adds %.1f ms to a round "
+				      "trip, and is as fast as this machine's network%s%s",
+				      why.text, delay_s * 1e3,
+				      warns ? "; for direct connections " : "",
+				      warns ? advice : "");
+}
+
+int relays_add(struct relays *relays, const struct relay_request *request, uint16_t *port,
 	       struct error *err)
 {
 	struct relay *relay = xcalloc(1, sizeof(*relay));
-	char *request = xasprintf("connect %s %u\n", address, port), answer[128];
+	char *connect =
+		xasprintf("connect %s %u\n", request->address->address, request->address->port);
 	double there = 0, here = 0;
 	uint64_t opened = 0;
+	char answer[LINE_BYTES];
 	int status = -1;
 
 	relay->stop = relays->stop;
-	if (relay_begin(&relay->ends[1], to, request, answer, &there, err) == 0 &&
-	    relay_begin(&relay->ends[0], from, "listen\n", answer, &here, err) == 0 &&
+	if (relay_begin(&relay->ends[1], request->to, connect, answer, &there, err) == 0 &&
+	    relay_begin(&relay->ends[0], request->from, "listen\n", answer, &here, err) == 0 &&
 	    units_count(&opened, answer, err) == 0)
 		status = relay_start(relay, err);
-	free(request);
+	free(connect);
 	if (status < 0) {
+		struct error why = relay_reason(request);
+
 		relay_free(relay);
-		return -1;
+		return error_prefix(err, "%s, and the relay through SSH failed", why.text);
+	}
+	if (!is_relayed(request->from, request->to)) {
+		relay_log(request, !relays->first, there + here);
+		relay_remember(request->from, request->to);
+		relay_remember(request->to, request->from); /* a local session lasts one view */
 	}
 	relay->next = relays->first;
 	relays->first = relay;
-	*local_port = (uint16_t)opened;
-	*delay_s = there + here;
+	*port = (uint16_t)opened;
 	return 0;
 }

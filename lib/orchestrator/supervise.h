@@ -81,7 +81,8 @@ struct supervise {
 	/* Connects the worker of a channel to a rank whose port is closed for it, by a local port;
 	 * NULL: cannot. */
 	int (*detour)(void *arg, const struct channel *from, const struct channel *to,
-		      const struct control_address *address, uint16_t *port, struct error *err);
+		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+		      struct error *err);
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
 	bool orphans;	   /* workers that hear nothing for long leave their view by themselves */
 	struct buf report; /* out: details of a failure, for the user */

@@ -332,11 +332,11 @@ static void fail_between(struct watch *w, struct channel *channel, const struct 
 	watch_fail(w);
 }
 
-/* A rank cannot reach another one: a port of its host will lead there. */
+/* A rank cannot reach another one: forwards its report, or makes a port of its host lead there. */
 static int take_detour(struct watch *w, struct channel *channel, const struct control_frame *frame,
 		       struct error *err)
 {
-	const struct channel *to = w->s->channels;
+	struct channel *to = w->s->channels;
 	uint16_t port = 0;
 	uint64_t way;
 	int status;
@@ -347,15 +347,22 @@ static int take_detour(struct watch *w, struct channel *channel, const struct co
 		return error_set(err, "asked for a way to rank %u", (unsigned)(way >> 32));
 	while (way >> 32 >= to->first_rank + to->ranks)
 		to++;
+	if ((uint16_t)(way >> 16) == CONTROL_DETOUR_REPORT) {
+		control_put_number(&to->out, CONTROL_DETOUR, (unsigned)(way >> 32),
+				   (uint64_t)frame->rank << 32 | (uint32_t)way);
+		return 0;
+	}
 	heartbeat_away(w->s->heartbeat); /* this takes round trips */
-	status = w->s->detour(w->s->arg, channel, to, &w->seats[way >> 32].address, &port, err);
+	status = w->s->detour(w->s->arg, channel, to, &w->seats[way >> 32].address, (uint16_t)way,
+			      &port, err);
 	heartbeat_back(w->s->heartbeat);
 	if (status < 0 && w->s->elastic)
 		fail_between(w, channel, err);
 	else if (status < 0)
 		watch_fail_here(w, err);
 	else
-		control_put_number(&channel->out, CONTROL_DETOUR, frame->rank, way | port);
+		control_put_number(&channel->out, CONTROL_DETOUR, frame->rank,
+				   way >> 16 << 16 | port);
 	return 0;
 }
 

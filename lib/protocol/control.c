@@ -65,6 +65,9 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, host_ranks),
 	FIELD(control_plan, network),
 	FIELD(control_plan, data_addr),
+	FIELD(control_plan, dialled),
+	FIELD(control_plan, towards),
+	FIELD(control_plan, relayed),
 	FIELD(control_plan, cache_dir),
 	FIELD(control_plan, loopback_allowed),
 	FIELD(control_plan, owner),
@@ -90,6 +93,7 @@ static const struct field address_fields[] = {
 	FIELD(control_address, host),
 	FIELD(control_address, address),
 	FIELD(control_address, port),
+	FIELD(control_address, public_address),
 	{ 0 },
 };
 

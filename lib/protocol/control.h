@@ -64,11 +64,16 @@ enum control_type {
 	CONTROL_BREAK, /* u64 step: leave this view there; UINT64_MAX: at once, as a peer is lost */
 	CONTROL_ABORT, /* empty: end now */
 
-	/* both ways: a worker asks for a detour around closed ports, and gets its port on the host.
-	 * u64: bits 0 to 15: the port, 16 to 31: the connection, 32 to 47: the peer */
+	/* both ways: a worker asks for a relay, and gets its port on the host. u64: bits 0 to 15:
+	 * the port, or in the request the size of lost packets; 16 to 31: the connection; 32 to 47:
+	 * the peer */
 	CONTROL_DETOUR,
 	CONTROL_TYPES
 };
+
+/* As the connection of CONTROL_DETOUR: the rank cannot dial the peer, to which this is forwarded.
+ */
+enum { CONTROL_DETOUR_REPORT = 0xffff };
 
 struct control_frame {
 	enum control_type type;
@@ -107,8 +112,10 @@ struct control_plan {
 	uint32_t host_first, host_ranks;	 /* ranks on its host, with those of others */
 	unsigned char key[CONTROL_KEY_BYTES];
 	char *network, *data_addr; /* "" if not given */
-	char *cache_dir;	   /* data files are CACHE/data/DIGEST; "" on this machine */
-	char **paths, **digests;   /* [files] of data files, as the recipe names them */
+	char *dialled, *towards;   /* as in struct address_hints */
+	char *relayed;	 /* for each rank, '1' if its host needed the relay to this one, else '0' */
+	char *cache_dir; /* data files are CACHE/data/DIGEST; "" on this machine */
+	char **paths, **digests; /* [files] of data files, as the recipe names them */
 	uint32_t files;
 	bool loopback_allowed; /* all ranks are on one machine */
 	char *owner; /* "USER@MACHINE JOB PID": job of that user's queue, or "-"; orchestrator */
@@ -124,8 +131,9 @@ struct control_plan {
 };
 
 struct control_address {
-	char *host, *address; /* owned */
+	char *host, *address; /* owned, like public_address */
 	uint16_t port;
+	char *public_address; /* as in struct net_peer; "": none */
 };
 
 struct control_ready {

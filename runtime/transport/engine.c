@@ -433,13 +433,13 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 	bell_ring(&engine->progress);
 }
 
-void engine_give_up(struct engine *engine, int rank, int number)
+void engine_give_up(struct engine *engine, int rank, int number, const struct error *why)
 {
 	struct peer *peer = &engine->peers[rank];
 
 	pthread_mutex_lock(&peer->lock);
 	if (conn_is_suspended(peer->conns[number]))
-		lose(engine, rank, &peer->broke);
+		lose(engine, rank, why ? why : &peer->broke);
 	pthread_mutex_unlock(&peer->lock);
 }
 

@@ -46,7 +46,8 @@ bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *recei
 /* Takes ownership of the stream. `received`: bytes of messages that have arrived at the peer. */
 void engine_resume(struct engine *engine, int rank, int number, struct stream *stream,
 		   uint64_t received);
-void engine_give_up(struct engine *engine, int rank, int number);
+/* `why` may be NULL, for the error that broke the connection. */
+void engine_give_up(struct engine *engine, int rank, int number, const struct error *why);
 bool engine_has_suspended(struct engine *engine);
 void engine_trim(struct engine *engine); /* returns memory of idle connections; call it at times */
 

@@ -1,8 +1,9 @@
 /*
  * From a socket to an authenticated stream of a known rank. The dialling side sends its hello
- * together with the end of TLS's handshake, and the other one answers with its own. Before plain
- * bytes, each also acknowledges: neither side writes while it waits for an answer, so that no older
- * bytes are in flight when a direction switches.
+ * together with the end of TLS's handshake, and the other one answers with its own. A full-size
+ * packet of padding follows each hello, so that a path with an MTU black hole is never used. Then
+ * both sides acknowledge. Neither side writes while it waits for an answer, so that no older bytes
+ * are in flight when a direction switches to plain bytes.
  */
 #include "runtime/transport/handshake.h"
 
@@ -13,28 +14,36 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/clock.h"
 #include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
 
+enum message { HELLO, PADDING, ACKNOWLEDGEMENT };
+
 struct step {
-	bool sends, hello; /* else it receives; a hello, else one byte */
-	bool last;	   /* last message of its direction before plain bytes */
+	enum message message;
+	bool sends; /* else it receives */
+	bool last;  /* last message of its direction before plain bytes */
 };
 
 static const struct step dialling[] = {
-	{ .sends = true, .hello = true },
-	{ .hello = true, .last = true },
-	{ .sends = true, .last = true },
-	{ 0 },
+	{ .message = HELLO, .sends = true },
+	{ .message = PADDING, .sends = true },
+	{ .message = HELLO },
+	{ .message = PADDING, .last = true },
+	{ .message = ACKNOWLEDGEMENT, .sends = true, .last = true },
+	{ .message = ACKNOWLEDGEMENT },
 };
 static const struct step accepting[] = {
-	{ .hello = true },
-	{ .sends = true, .hello = true, .last = true },
-	{ .last = true },
-	{ .sends = true },
+	{ .message = HELLO },
+	{ .message = PADDING },
+	{ .message = HELLO, .sends = true },
+	{ .message = PADDING, .sends = true, .last = true },
+	{ .message = ACKNOWLEDGEMENT, .last = true },
+	{ .message = ACKNOWLEDGEMENT, .sends = true },
 };
 
-enum { HELLOS = 2 }; /* steps until both sides have a hello */
+static const double stall_s = 1.5; /* a packet that is missing for this long was lost repeatedly */
 
 static const unsigned char acknowledgement = 'A';
 
@@ -84,13 +93,15 @@ struct handshake *handshake_dial(const char *address, uint16_t port, int expecte
 /* Transfers the bytes of one step: 1 complete, 0 not yet, -1 lost. */
 static int handshake_move(struct handshake *h, const struct step *step, struct error *err)
 {
-	size_t length = step->hello ? HELLO_BYTES : 1;
+	size_t length = step->message == HELLO ? HELLO_BYTES : 1;
 
+	if (step->message == PADDING)
+		length = step->sends ? h->mine.padding : h->theirs.padding;
 	if (step->sends && h->done == 0) {
-		if (step->hello)
+		if (step->message == HELLO)
 			hello_put(&h->mine, h->message);
 		else
-			h->message[0] = acknowledgement;
+			memset(h->message, acknowledgement, length);
 	}
 	while (h->done < length) {
 		struct iovec part = { h->message + h->done, length - h->done };
@@ -109,10 +120,7 @@ static int handshake_move(struct handshake *h, const struct step *step, struct e
  * cannot resume the connection. */
 static void answer_attempt(struct handshake *h)
 {
-	struct error ignored; /* the next step compares them again */
-
-	if (h->resume && hello_match(&h->mine, &h->theirs, &ignored) == 0 &&
-	    h->resume(h->arg, &h->theirs, &h->mine.received) == 0)
+	if (h->resume && h->resume(h->arg, &h->theirs, &h->mine.received) == 0)
 		h->mine.attempt = h->theirs.attempt;
 }
 
@@ -128,6 +136,22 @@ static int handshake_compare(const struct handshake *h, struct error *err)
 	return 0;
 }
 
+static int take_hello(struct handshake *h, struct error *err)
+{
+	struct error ignored; /* the accepting side compares them again after its own hello */
+
+	if (hello_get(&h->theirs, h->message, err) < 0)
+		return -1;
+	if (h->theirs.padding > sizeof(h->message))
+		return error_set(err, "does not speak dstrain's protocol");
+	if (h->dials && handshake_compare(h, err) < 0)
+		return -1;
+	h->greeted = hello_match(&h->mine, &h->theirs, &ignored) == 0;
+	if (h->greeted && !h->dials && h->theirs.attempt)
+		answer_attempt(h);
+	return 0;
+}
+
 /* Checks the message received; switches to plain bytes after the last message of a direction. */
 static int handshake_finish_step(struct handshake *h, const struct step *step, struct error *err)
 {
@@ -138,28 +162,27 @@ static int handshake_finish_step(struct handshake *h, const struct step *step, s
 			stream_plain_out(&h->stream);
 		/* Only here, as the dialling side has this one's hello by now, and can report the
 		 * mismatch, too. */
-		return step->hello && !h->dials ? handshake_compare(h, err) : 0;
+		return step->message == HELLO && !h->dials ? handshake_compare(h, err) : 0;
 	}
-	if (!step->hello && h->message[0] != acknowledgement)
+	if (step->message == ACKNOWLEDGEMENT && h->message[0] != acknowledgement)
 		return error_set(err, "does not speak dstrain's protocol");
-	if (step->hello && hello_get(&h->theirs, h->message, err) < 0)
+	if (step->message == HELLO && take_hello(h, err) < 0)
 		return -1;
-	if (step->hello && h->dials && handshake_compare(h, err) < 0)
-		return -1;
-	if (step->hello && !h->dials && h->theirs.attempt)
-		answer_attempt(h);
 	return turns ? stream_plain_in(&h->stream, err) : 0;
 }
 
 static enum handshake_result exchange(struct handshake *h, struct error *err)
 {
 	const struct step *steps = h->dials ? dialling : accepting;
-	size_t count = h->mine.encrypt ? HELLOS : ARRAY_SIZE(dialling);
 
-	for (; h->step < count; h->step++, h->done = 0) {
+	for (; h->step < ARRAY_SIZE(dialling); h->step++, h->done = 0) {
 		const struct step *step = &steps[h->step];
-		int moved = handshake_move(h, step, err);
+		int moved;
 
+		h->ready = h->gated && step->sends && step->message == ACKNOWLEDGEMENT;
+		if (h->ready)
+			return HANDSHAKE_GOES_ON;
+		moved = handshake_move(h, step, err);
 		h->events = step->sends ? POLLOUT : POLLIN;
 		if (moved == 0)
 			return HANDSHAKE_GOES_ON;
@@ -168,8 +191,31 @@ static enum handshake_result exchange(struct handshake *h, struct error *err)
 							      : HANDSHAKE_BROKEN;
 		if (handshake_finish_step(h, step, err) < 0)
 			return HANDSHAKE_REFUSED;
+		h->progressed = clock_now();
 	}
 	return HANDSHAKE_DONE;
+}
+
+/* Completes the hello with what the kernel has learned about the path. Segments larger than jumbo
+ * frames belong to the loopback interface, which needs no test. */
+static void describe_path(struct handshake *h)
+{
+	unsigned segment = tcp_path_segment(h->stream.fd);
+
+	h->mine.padding = segment <= sizeof(h->message) ? (uint16_t)segment : 0;
+	if (h->dials && h->mine.pair_streams == 0)
+		h->mine.pair_streams =
+			tcp_path_streams(tcp_path_round_trip(h->stream.fd), h->mine.world);
+}
+
+bool handshake_is_stalled(const struct handshake *h)
+{
+	const struct step *step = &(h->dials ? dialling : accepting)[h->step];
+
+	if (h->step == 0 || h->step == ARRAY_SIZE(dialling) || !h->mine.padding ||
+	    clock_now() < h->progressed + stall_s)
+		return false;
+	return step->message == PADDING || sock_unsent(h->stream.fd) >= h->mine.padding;
 }
 
 enum handshake_result handshake_step(struct handshake *h, struct error *err)
@@ -193,9 +239,8 @@ enum handshake_result handshake_step(struct handshake *h, struct error *err)
 	h->events = tls_wants_write(h->stream.tls) ? POLLOUT : POLLIN;
 	if (status == 0)
 		return HANDSHAKE_GOES_ON;
-	if (h->dials && h->mine.pair_streams == 0)
-		h->mine.pair_streams =
-			tcp_path_streams(tcp_path_round_trip(h->stream.fd), h->mine.world);
+	if (!h->secure)
+		describe_path(h);
 	h->secure = true;
 	return exchange(h, err);
 }

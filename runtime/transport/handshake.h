@@ -10,6 +10,8 @@
 #include "runtime/transport/hello.h"
 #include "runtime/transport/stream.h"
 
+enum { HANDSHAKE_PADDING_MAX = 9216 }; /* covers jumbo frames */
+
 enum handshake_result {
 	HANDSHAKE_GOES_ON,
 	HANDSHAKE_DONE,
@@ -24,18 +26,23 @@ typedef int handshake_resume(void *arg, const struct hello *theirs, uint64_t *re
 struct handshake {
 	struct hello mine;
 	struct stream stream;
-	struct hello theirs; /* valid once done */
+	struct hello theirs; /* valid once `greeted` */
 	char name[SOCK_NAME];
 	double deadline;
 	bool dials;
 	int expected; /* expected rank, if this side dials */
 	bool connected, secure;
+	bool greeted; /* the peer's hello has arrived, and belongs to this run */
+	/* While the caller keeps `gated` set, the handshake stops before its acknowledgement, which
+	 * commits this side to the connection, and sets `ready`. */
+	bool gated, ready;
 	handshake_resume *resume; /* NULL: refused; for the accepting side */
 	void *arg;
 	short events; /* events to poll for */
 
+	double progressed; /* time at which the last step ended */
 	size_t step, done; /* index of the step, and its bytes so far */
-	unsigned char message[HELLO_BYTES];
+	unsigned char message[HANDSHAKE_PADDING_MAX];
 };
 
 /* Borrows `setup` until the end; takes ownership of the socket. */
@@ -48,6 +55,8 @@ struct handshake *handshake_dial(const char *address, uint16_t port, int expecte
 /* Called after one of the events. On HANDSHAKE_DONE the caller takes handshake->stream, and resets
  * it with stream_init(&handshake->stream, -1). */
 enum handshake_result handshake_step(struct handshake *handshake, struct error *err);
+/* True if small packets have arrived, but the full-size ones do not. */
+bool handshake_is_stalled(const struct handshake *handshake);
 void handshake_free(struct handshake *handshake);
 
 #endif

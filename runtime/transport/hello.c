@@ -11,7 +11,7 @@
 
 static const uint32_t magic = 0x54535344; /* "DSST" */
 
-enum { ENCRYPTS = 1, RELAYED = 2 }; /* bits */
+enum { ENCRYPTS = 1, RELAYED = 2, PUBLIC = 4 }; /* bits */
 
 void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES])
 {
@@ -23,13 +23,15 @@ void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES])
 	wire_put_u32(&buf, hello->view);
 	wire_put_u32(&buf, (uint32_t)hello->rank);
 	wire_put_u32(&buf, (uint32_t)hello->world);
-	wire_put_u32(&buf, (hello->encrypt ? ENCRYPTS : 0U) | (hello->relayed ? RELAYED : 0U));
+	wire_put_u32(&buf, (hello->encrypt ? ENCRYPTS : 0U) | (hello->relayed ? RELAYED : 0U) |
+				   (hello->public ? PUBLIC : 0U));
 	wire_put_u32(&buf, (uint32_t)hello->streams);
 	wire_put_u32(&buf, (uint32_t)hello->pair_streams);
 	wire_put_u32(&buf, (uint32_t)hello->stream);
 	wire_put_u64(&buf, hello->secret);
 	wire_put_u32(&buf, hello->attempt);
 	wire_put_u64(&buf, hello->received);
+	wire_put_u16(&buf, hello->padding);
 	assert(buf.length == HELLO_BYTES);
 	memcpy(out, buf.data, HELLO_BYTES);
 	buf_release(&buf);
@@ -50,12 +52,14 @@ int hello_get(struct hello *hello, const unsigned char bytes[HELLO_BYTES], struc
 	bits = wire_get_u32(&wire);
 	hello->encrypt = bits & ENCRYPTS;
 	hello->relayed = bits & RELAYED;
+	hello->public = bits & PUBLIC;
 	hello->streams = (int)(wire_get_u32(&wire) & INT32_MAX);
 	hello->pair_streams = (int)(wire_get_u32(&wire) & INT32_MAX);
 	hello->stream = (int)(wire_get_u32(&wire) & INT32_MAX);
 	hello->secret = wire_get_u64(&wire);
 	hello->attempt = wire_get_u32(&wire);
 	hello->received = wire_get_u64(&wire);
+	hello->padding = wire_get_u16(&wire);
 	return 0;
 }
 

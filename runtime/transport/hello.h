@@ -7,7 +7,7 @@
 
 struct error;
 
-enum { HELLO_BYTES = 64, HELLO_VERSION = 6 };
+enum { HELLO_BYTES = 66, HELLO_VERSION = 6 };
 
 struct hello {
 	uint32_t version;
@@ -18,10 +18,12 @@ struct hello {
 	int streams; /* transport.streams; 0: auto */
 	int pair_streams,
 		stream;	   /* connections of this pair, chosen by the dialler; index of this one */
-	uint64_t secret;   /* random number of the dialling rank: only it can resume */
+	uint64_t secret;   /* random number of the rank: only it can resume */
 	uint32_t attempt;  /* to resume a connection that broke, from 1; 0: a first connection */
 	uint64_t received; /* bytes of messages that arrived before it broke */
 	bool relayed;	   /* bytes may be lost between the two hosts (struct net_detours) */
+	bool public;	   /* the dialler used net_peer.public_address */
+	uint16_t padding;  /* bytes that follow the hello, to test full-size packets */
 };
 
 void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES]);

@@ -1,8 +1,7 @@
 /*
- * Connects a rank to its peers: connects to the lower ranks, with retries until they are up, and
- * accepts the higher ones. Later it resumes connections that broke while both hosts live, in the
- * same direction. Strangers are refused; they can neither block nor delay it for long. For one
- * thread; never blocks.
+ * Connects a rank to its peers, and resumes connections that break while both hosts live; route.h
+ * has the policy for each peer. Strangers are refused; they can neither block nor delay it for
+ * long. For one thread; never blocks.
  */
 #ifndef DSTRAIN_RUNTIME_RENDEZVOUS_H
 #define DSTRAIN_RUNTIME_RENDEZVOUS_H
@@ -10,21 +9,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct engine;
 struct error;
-struct hello;
-struct net_detours;
-struct net_env;
 struct pollfd;
 struct rendezvous;
-struct tls_setup;
+struct route_env;
 
-/* Borrows all arguments until rendezvous_free, except the listening socket, which it owns. Without
- * `detours` (NULL), a peer out of reach is an error. The engine gets all connections, and
- * streams[rank], initially 1, their number. */
-struct rendezvous *rendezvous_new(const struct net_env *env, const struct net_detours *detours,
-				  struct tls_setup *setup, const struct hello *mine,
-				  struct engine *engine, int *streams);
+/* Copies `shared`, and borrows its pointers until rendezvous_free. Owns the listening socket. */
+struct rendezvous *rendezvous_new(const struct route_env *shared);
 void rendezvous_free(struct rendezvous *rendezvous); /* may be NULL */
 
 size_t rendezvous_poll_max(const struct rendezvous *rendezvous);

@@ -24,6 +24,7 @@
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/pipe.h"
 #include "runtime/transport/rendezvous.h"
+#include "runtime/transport/route.h"
 #include "runtime/transport/tls.h"
 
 static const double flush_s = 1;      /* time without progress of posted sends at close */
@@ -279,8 +280,13 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 		file_close(&listener);
 		return -1;
 	}
-	rendezvous = rendezvous_new(env, tcp_params->relay == RELAY_AUTO ? env->detours : NULL,
-				    self->setup, &self->mine, self->engine, self->streams);
+	rendezvous = rendezvous_new(&(struct route_env){
+		.net = env,
+		.may_relay = tcp_params->relay == RELAY_AUTO && env->detours && env->detours->ask,
+		.setup = self->setup,
+		.mine = self->mine,
+		.engine = self->engine,
+		.streams = self->streams });
 	self->connector = connector_new(rendezvous, self->engine, self->setup, err);
 	if (!self->connector || connector_wait(self->connector, err) < 0)
 		return -1;

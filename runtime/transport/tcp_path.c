@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
+#include "lib/system/sock.h"
 #include "runtime/transport/transport.h"
 
 enum { RANK_CONNECTIONS = 128 }; /* budget of a rank for all its peers */
@@ -30,6 +31,29 @@ double tcp_path_round_trip(int fd)
 	uint32_t us = info_of(fd).tcpi_min_rtt;
 
 	return us == UINT32_MAX ? 0 : us * 1e-6;
+}
+
+unsigned tcp_path_segment(int fd)
+{
+	return info_of(fd).tcpi_snd_mss;
+}
+
+unsigned tcp_path_mtu(int fd)
+{
+	struct tcp_info info = info_of(fd);
+
+	/* The peer's MTU may limit segments to less than this host has advertised. */
+	return info.tcpi_pmtu -
+	       (info.tcpi_advmss > info.tcpi_snd_mss ? info.tcpi_advmss - info.tcpi_snd_mss : 0);
+}
+
+void tcp_path_watch(int fd, double seconds)
+{
+	const int probe_s = 2;
+
+	sock_watch(fd, seconds);
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &probe_s, sizeof(probe_s));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &probe_s, sizeof(probe_s));
 }
 
 int tcp_path_streams(double round_trip_s, int world)

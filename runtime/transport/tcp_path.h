@@ -3,6 +3,10 @@
 #define DSTRAIN_RUNTIME_TCP_PATH_H
 
 double tcp_path_round_trip(int fd); /* minimum in seconds; 0: unknown */
+unsigned tcp_path_segment(int fd);  /* payload bytes of a full-size packet; 0: unknown */
+unsigned tcp_path_mtu(int fd);	    /* size of that packet with its headers */
+/* As sock_watch, with frequent probes, so that both sides notice a break at about the same time. */
+void tcp_path_watch(int fd, double seconds);
 /* Number of connections that fill a path with this round trip, for one of `world` ranks. */
 int tcp_path_streams(double round_trip_s, int world);
 /* On a long path, selects BBR where the system permits it, and pacing otherwise. */

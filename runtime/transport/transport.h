@@ -40,19 +40,25 @@ enum { NET_KEY_BYTES = 32 };
 
 /* Address of a rank for its peers. */
 struct net_peer {
-	const char *host;    /* name for messages: "node3" */
-	const char *address; /* numeric; "" for transports without one */
+	const char *host;	    /* name for messages: "node3" */
+	const char *address;	    /* that it listens on, numeric; "" for transports without one */
+	const char *public_address; /* that NAT may forward to `address`; NULL: none */
 	uint16_t port;
+	bool was_relayed; /* its host needed the relay before: direct attempts end sooner */
 };
 
-/*
- * Ways to peers whose ports are closed for this rank. The transport asks for connection `number` to
- * a peer; at some time the owner stores a port of this host that leads there, for one connection.
- */
+/* The orchestrator's help with peers that this rank cannot dial. Neither function may block. */
 struct net_detours {
-	void (*ask)(void *arg, int peer, int number); /* must not block */
+	/* Requests a relay for connection `number`. At some time the owner stores a port of this
+	 * host in `ports` that leads to the peer, for one connection. `lost_mtu`: size of packets
+	 * that the direct path has lost, or 0. NULL: there is no relay. */
+	void (*ask)(void *arg, int peer, int number, unsigned lost_mtu);
+	/* Sets this rank's entry in the peer's `reported`: its direct attempts have failed. NULL:
+	 * only the higher rank of a pair dials. */
+	void (*report)(void *arg, int peer);
 	void *arg;
 	_Atomic uint16_t *ports; /* [world * NET_STREAMS_MAX]; 0: none yet */
+	_Atomic bool *reported;	 /* [world] */
 };
 
 /* Called on the progress thread; must not block, post requests and wait for them, or keep

@@ -1,9 +1,10 @@
-/* Chooses the address of this host at which peers connect. */
+/* Chooses the address that this host listens on, and the one at which NAT forwards to it. */
 #define _DEFAULT_SOURCE /* getifaddrs */
 #include "runtime/worker/address.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
+#include <net/if.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/sock.h"
 
 struct network {
 	int family;
@@ -79,61 +81,6 @@ static char *pick_within(const struct network *network, struct buf *seen)
 	return picked;
 }
 
-static bool is_loopback(const char *address)
-{
-	struct in6_addr raw;
-
-	if (inet_pton(AF_INET6, address, &raw) != 1)
-		return strncmp(address, "127.", 4) == 0;
-	return IN6_IS_ADDR_LOOPBACK(&raw) || (IN6_IS_ADDR_V4MAPPED(&raw) && raw.s6_addr[12] == 127);
-}
-
-static char *from_network(const char *text, struct error *err)
-{
-	struct network network;
-	struct buf seen = { 0 };
-	char *picked;
-
-	if (parse_network(&network, text) < 0) {
-		error_set(err, "invalid network '%s'; write it as 10.0.0.0/24", text);
-		return NULL;
-	}
-	picked = pick_within(&network, &seen);
-	if (!picked)
-		error_set(err, "no address within network '%s'; this host has %s", text,
-			  buf_text(&seen));
-	buf_release(&seen);
-	return picked;
-}
-
-char *address_pick(const struct address_hints *hints, struct error *err)
-{
-	char *picked;
-
-	if (hints->data_addr[0])
-		picked = xstrdup(hints->data_addr);
-	else if (hints->network[0])
-		picked = from_network(hints->network, err);
-	else if (hints->loopback_allowed)
-		picked = xstrdup("127.0.0.1");
-	else if (hints->reached_by[0])
-		picked = xstrdup(hints->reached_by);
-	else {
-		error_set(err, "other hosts need an address of this one; set `network:` or "
-			       "`data_addr:` in the hosts file");
-		return NULL;
-	}
-	if (picked && is_loopback(picked) && !hints->loopback_allowed) {
-		error_set(err,
-			  "'%s' is a loopback address, which other hosts cannot reach; set "
-			  "`network:` or `data_addr:` of this host in the hosts file",
-			  picked);
-		free(picked);
-		return NULL;
-	}
-	return picked;
-}
-
 /* Our end of the route to a numeric address; "": there is none. */
 static char *address_towards(const char *address)
 {
@@ -155,6 +102,152 @@ static char *address_towards(const char *address)
 		close(fd);
 	freeaddrinfo(to);
 	return xstrdup(text);
+}
+
+static bool is_given(const char *hint)
+{
+	return hint && hint[0];
+}
+
+static bool is_within(const char *address, const char *network_text)
+{
+	const struct addrinfo hints = { .ai_flags = AI_NUMERICHOST };
+	struct network network;
+	struct addrinfo *found;
+	bool inside;
+
+	if (!is_given(address) || parse_network(&network, network_text) < 0 ||
+	    getaddrinfo(address, NULL, &hints, &found) != 0)
+		return false;
+	inside = found->ai_family == network.family && within(found->ai_addr, &network);
+	freeaddrinfo(found);
+	return inside;
+}
+
+/* True for the ranges that hosts behind NAT have: RFC 1918, RFC 6598 and RFC 4193. */
+static bool is_private(const char *address)
+{
+	static const char *const ranges[] = { "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16",
+					      "100.64.0.0/10", "fc00::/7" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++)
+		if (is_within(address, ranges[i]))
+			return true;
+	return false;
+}
+
+static bool can_bind(const char *address)
+{
+	struct error ignored;
+	uint16_t port = 0;
+	int fd;
+
+	return sock_listen(&fd, address, &port, &ignored) == 0 && close(fd) == 0;
+}
+
+/* The IPv4 address of the first interface that is up and not the loopback; else 127.0.0.1. */
+static char *from_first_interface(void)
+{
+	char text[INET6_ADDRSTRLEN] = "127.0.0.1";
+	struct ifaddrs *all = NULL, *at;
+
+	if (getifaddrs(&all) < 0)
+		return xstrdup(text);
+	for (at = all; at; at = at->ifa_next)
+		if (at->ifa_addr && at->ifa_addr->sa_family == AF_INET &&
+		    (at->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP)
+			break;
+	if (at)
+		inet_ntop(AF_INET, raw_address(at->ifa_addr), text, sizeof(text));
+	freeifaddrs(all);
+	return xstrdup(text);
+}
+
+/* The first usable one of the routes to a remote host, the SSH client and the default gateway. */
+static char *from_routes(const struct address_hints *hints)
+{
+	/* Addresses reserved for documentation, which only a default route covers. */
+	char *choices[] = { address_towards(is_given(hints->towards) ? hints->towards : ""),
+			    xstrdup(hints->reached_by), address_towards("192.0.2.1"),
+			    address_towards("2001:db8::1") };
+	char *picked = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(choices); i++)
+		if (!picked && choices[i][0] && !sock_is_loopback(choices[i]))
+			picked = choices[i];
+		else
+			free(choices[i]);
+	return picked ? picked : from_first_interface();
+}
+
+static char *from_network(const struct address_hints *hints, struct error *err)
+{
+	struct network network;
+	struct buf seen = { 0 };
+	char *picked;
+
+	if (parse_network(&network, hints->network) < 0) {
+		error_set(err, "invalid network '%s'; write it as 10.0.0.0/24", hints->network);
+		return NULL;
+	}
+	picked = pick_within(&network, &seen);
+	if (!picked && (is_within(hints->dialled, hints->network) ||
+			is_within(hints->data_addr, hints->network)))
+		picked = from_routes(hints); /* the network has its public address */
+	if (!picked)
+		error_set(err, "no address within network '%s'; this host has %s", hints->network,
+			  buf_text(&seen));
+	buf_release(&seen);
+	return picked;
+}
+
+static int check_picked(const struct address_hints *hints, const char *picked, struct error *err)
+{
+	if (hints->data_addr[0] && strcmp(picked, hints->data_addr) != 0 && !is_private(picked))
+		return error_set(
+			err,
+			"cannot listen on '%s', which is on no interface, and '%s' is not a "
+			"private address behind NAT; correct `data_addr:` in the hosts file",
+			hints->data_addr, picked);
+	if (sock_is_loopback(picked) && !hints->loopback_allowed &&
+	    (hints->data_addr[0] || hints->network[0]))
+		return error_set(
+			err,
+			"'%s' is a loopback address, which other hosts cannot reach; change "
+			"`network:` or `data_addr:` of this host in the hosts file",
+			picked);
+	return 0;
+}
+
+char *address_pick(const struct address_hints *hints, struct error *err)
+{
+	char *picked;
+
+	if (hints->data_addr[0] &&
+	    (sock_is_loopback(hints->data_addr) || can_bind(hints->data_addr)))
+		picked = xstrdup(hints->data_addr);
+	else if (hints->network[0])
+		picked = from_network(hints, err);
+	else if (hints->loopback_allowed && !hints->data_addr[0])
+		picked = xstrdup("127.0.0.1");
+	else
+		picked = from_routes(hints);
+	if (picked && check_picked(hints, picked, err) < 0) {
+		free(picked);
+		return NULL;
+	}
+	return picked;
+}
+
+const char *address_public(const struct address_hints *hints, const char *picked)
+{
+	const char *public = hints->data_addr[0] ? hints->data_addr : hints->dialled;
+
+	if (!is_given(public) || hints->loopback_allowed || strcmp(public, picked) == 0)
+		return "";
+	if (!hints->data_addr[0] && hints->network[0] && !is_within(public, hints->network))
+		return "";
+	return public;
 }
 
 /* SSH_CONNECTION is "client-address port server-address port". srun only tells its own address. */

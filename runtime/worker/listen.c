@@ -3,11 +3,13 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
+#include "lib/system/sock.h"
 #include "runtime/train/job.h"
 #include "runtime/train/outbox.h"
 #include "runtime/transport/transport.h"
@@ -35,6 +37,26 @@ static int listen_in_range(const struct job *job, const char *address, uint16_t 
 		    : -1;
 }
 
+/* Launched programs listen on all addresses, and connect to the one reported without any relay. */
+static char *listen_address(const struct job *job, const struct address_hints *hints,
+			    struct error *err)
+{
+	const struct transport *transport = PART_AS(&job->transport, struct transport);
+	char *address = transport->listen ? address_pick(hints, err) : xstrdup("");
+
+	if (!address || !job_launches(job))
+		return address;
+	if (hints->data_addr[0]) {
+		free(address);
+		return xstrdup(hints->data_addr);
+	}
+	if (hints->loopback_allowed || !sock_is_loopback(address))
+		return address;
+	free(address);
+	error_set(err, "this host has only a loopback address, which other hosts cannot reach");
+	return NULL;
+}
+
 int listen_all(const struct control_plan *plan, struct rank *ranks, const struct job *job,
 	       struct outbox *outbox, struct error *err)
 {
@@ -43,13 +65,18 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 	struct address_hints hints = { .data_addr = plan->data_addr,
 				       .network = plan->network,
 				       .reached_by = reached,
-				       .loopback_allowed = plan->loopback_allowed };
-	char *address = transport->listen ? address_pick(&hints, err) : xstrdup("");
+				       .loopback_allowed = plan->loopback_allowed,
+				       .dialled = plan->dialled,
+				       .towards = plan->towards };
+	char *address = listen_address(job, &hints, err);
+	char *public = xstrdup(address ? address_public(&hints, address) : "");
 	int status = address ? 0 : -1;
 
 	for (uint32_t i = 0; i < plan->ranks && status == 0; i++) {
 		char nobody[] = "";
-		struct control_address at = { .host = nobody, .address = address };
+		struct control_address at = { .host = nobody,
+					      .address = address,
+					      .public_address = public };
 		struct buf frame = { 0 };
 
 		ranks[i].listener = -1;
@@ -63,6 +90,27 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 		buf_release(&frame);
 	}
 	free(address);
+	free(public);
 	free(reached);
 	return status;
+}
+
+struct net_peer *listen_peers(const struct control_plan *plan,
+			      const struct control_address *addresses)
+{
+	struct net_peer *peers = xcalloc(plan->world, sizeof(*peers));
+	size_t flags = strlen(plan->relayed);
+
+	for (uint32_t i = 0; i < plan->world; i++) {
+		const struct control_address *at = &addresses[i];
+
+		peers[i] = (struct net_peer){ .host = at->host,
+					      .address = at->address,
+					      .public_address = at->public_address[0]
+									? at->public_address
+									: NULL,
+					      .port = at->port,
+					      .was_relayed = i < flags && plan->relayed[i] == '1' };
+	}
+	return peers;
 }

@@ -112,25 +112,6 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best, own, err);
 }
 
-/* Asks the orchestrator for a way to a peer whose port is closed. */
-static void ask_detour(void *arg, int peer, int number)
-{
-	const struct rank *rank = arg;
-	struct buf frame = { 0 };
-
-	control_put_number(&frame, CONTROL_DETOUR, rank->rank,
-			   (uint64_t)peer << 32 | (uint64_t)number << 16);
-	outbox_send(rank->env->outbox, &frame);
-}
-
-void rank_take_detour(struct rank *rank, uint64_t answer)
-{
-	uint64_t peer = answer >> 32, number = answer >> 16 & UINT16_MAX;
-
-	if (rank->detours.ports && peer < rank->env->plan->world && number < NET_STREAMS_MAX)
-		rank->detours.ports[peer * NET_STREAMS_MAX + number] = (uint16_t)answer;
-}
-
 struct net *rank_connect(struct rank *rank, struct error *err)
 {
 	const struct job *job = rank->env->job;
@@ -143,8 +124,7 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 			       .listener = rank->listener,
 			       .peers = rank->env->peers,
 			       .hub = rank->env->hub,
-			       /* NCCL makes its own connections. */
-			       .detours = transport->nccl ? NULL : &rank->detours,
+			       .detours = &rank->detours,
 			       /* The orchestrator detects dead workers: wait for living ones
 				* without a limit. */
 			       .timeout_s = INFINITY,
@@ -152,9 +132,8 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 						 sock_silence(plan->patience_s)) };
 	struct net *net;
 
-	rank->detours = (struct net_detours){ .ask = ask_detour, .arg = rank };
-	rank->detours.ports =
-		xcalloc((size_t)env.world * NET_STREAMS_MAX, sizeof(*rank->detours.ports));
+	if (transport->nccl) /* NCCL makes its own connections, which cannot use the relay */
+		rank->detours.ask = NULL;
 	memcpy(env.key, rank->key, sizeof(env.key));
 	memory_wipe(rank->key, sizeof(rank->key));
 	net = net_open(&job->transport, &env, err);

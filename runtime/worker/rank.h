@@ -47,9 +47,7 @@ struct rank {
 	/* Takes the files to restore from READY until START; NULL: there is none yet. */
 	struct checkpoint_reader *_Atomic reader;
 	pthread_t thread;
-	/* Ways around closed ports, from the orchestrator. Its `ports` last until the process ends.
-	 */
-	struct net_detours detours;
+	struct net_detours detours; /* see detours.h */
 	atomic_int program; /* pid of its program, if that is a process of its own; 0: none */
 
 	/* For the next view. */
@@ -73,8 +71,6 @@ void rank_keep(struct rank *rank, double deadline);
 
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */
 struct net *rank_connect(struct rank *rank, struct error *err);
-/* Takes the orchestrator's answer to a request for a way around closed ports. */
-void rank_take_detour(struct rank *rank, uint64_t answer);
 /* Reports READY, and blocks until START. For ranks that do not train. */
 void rank_await_start(const struct rank *rank);
 void rank_done(const struct rank *rank,

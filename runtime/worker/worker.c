@@ -39,6 +39,7 @@
 #include "runtime/transport/emulate.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/cache.h"
+#include "runtime/worker/detours.h"
 #include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
 #include "runtime/worker/launch.h"
@@ -182,17 +183,11 @@ static void wait_start(void *arg)
 
 static struct net_peer *wait_peers(struct worker *worker)
 {
-	struct net_peer *peers = xcalloc(worker->plan.world, sizeof(*peers));
-
 	pthread_mutex_lock(&worker->lock);
 	while (!worker->peers)
 		pthread_cond_wait(&worker->changed, &worker->lock);
-	for (uint32_t i = 0; i < worker->plan.world; i++)
-		peers[i] = (struct net_peer){ .host = worker->peers[i].host,
-					      .address = worker->peers[i].address,
-					      .port = worker->peers[i].port };
 	pthread_mutex_unlock(&worker->lock);
-	return peers;
+	return listen_peers(&worker->plan, worker->peers);
 }
 
 /* The hub of ranks that are threads of this process, with the emulated links of the recipe. */
@@ -342,6 +337,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		activity_computes(&worker->ranks[i].activity, 0);
 		gate_init(&worker->ranks[i].gate, (size_t)worker->plan.start_step);
 		state_lock_init(&worker->ranks[i].state);
+		detours_init(&worker->ranks[i], worker->plan.world);
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
 	renewal_plan(&worker->renewal, worker->ranks, worker->plan.ranks);
@@ -381,9 +377,11 @@ static int worker_take_detour(struct worker *worker, const struct control_frame 
 	struct rank *rank = find_rank(worker, frame->rank);
 	uint64_t answer;
 
+	if (!worker->planned) /* it has left the view meanwhile */
+		return 0;
 	if (!rank || control_get_number(&answer, frame, err) < 0)
 		return rank ? -1 : error_set(err, "a detour for rank %u", frame->rank);
-	rank_take_detour(rank, answer);
+	detours_take(rank, worker->plan.world, answer);
 	return 0;
 }
 

@@ -345,12 +345,14 @@ static void plan_of(void *arg, size_t channel, struct control_plan *plan)
 }
 
 static int detour(void *arg, const struct channel *from, const struct channel *to,
-		  const struct control_address *address, uint16_t *port, struct error *err)
+		  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+		  struct error *err)
 {
 	(void)arg;
 	(void)from;
 	(void)to;
 	(void)address;
+	(void)lost_mtu;
 	(void)err;
 	*port = 1;
 	return 0;

@@ -268,7 +268,7 @@ static void *relay_main(void *arg)
 	return NULL;
 }
 
-static void relay_ask(void *arg, int peer, int number)
+static void relay_ask(void *arg, int peer, int number, unsigned lost_mtu)
 {
 	struct relays *relays = arg;
 	struct relay *relay = xcalloc(1, sizeof(*relay));
@@ -276,6 +276,7 @@ static void relay_ask(void *arg, int peer, int number)
 	pthread_t thread;
 	struct error err;
 
+	assert(lost_mtu == 0);
 	relay->relays = relays;
 	relay->most = relays->cuts-- > 0 ? 3 << 20 : SIZE_MAX;
 	cluster_must(sock_listen(&relay->ends[0], "127.0.0.1", &port, &err), &err);
@@ -303,7 +304,8 @@ static void bytes_that_a_relay_has_lost_are_sent_again(void **state)
 	memcpy(seen, c.peers, sizeof(seen));
 	relays.to = seen[0].port;
 	seen[0].port = ntohs(closed.sin_port);
-	relays.detours = (struct net_detours){ relay_ask, &relays, relays.ports };
+	relays.detours =
+		(struct net_detours){ .ask = relay_ask, .arg = &relays, .ports = relays.ports };
 	c.env[0].silence_s = c.env[1].silence_s = 60;
 	c.env[1].peers = seen;
 	c.env[1].detours = &relays.detours;

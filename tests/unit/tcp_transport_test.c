@@ -456,12 +456,9 @@ static void change_rank(struct cluster *c, struct opener *openers, int what)
 
 static void a_rank_is_let_in_once(void **state)
 {
-	struct clash clash = { "tcp",
-			       3,
-			       change_rank,
-			       0,
-			       { "rank 1 is already connected", "rank 2 (node2) did not connect",
-				 "rank 2 (node2) did not connect" } };
+	struct clash clash = {
+		"tcp", 3, change_rank, 0, { "rank 1 is already connected", " within ", " within " }
+	};
 	struct opener openers[3];
 
 	(void)state;

@@ -1,0 +1,14 @@
+/* A rank's requests for the orchestrator's help with peers that it cannot dial. */
+#ifndef DSTRAIN_RUNTIME_WORKER_DETOURS_H
+#define DSTRAIN_RUNTIME_WORKER_DETOURS_H
+
+#include <stdint.h>
+
+struct rank;
+
+/* Sets up rank->detours, whose arrays last until the process ends. */
+void detours_init(struct rank *rank, uint32_t world);
+/* Takes the number of a CONTROL_DETOUR message, which may arrive before the rank connects. */
+void detours_take(struct rank *rank, uint32_t world, uint64_t message);
+
+#endif
