@@ -322,7 +322,7 @@ static void judge_path(struct checks *checks, size_t i, size_t k)
 			   "is dialled by '%s', which accepts no connection at %s", to,
 			   path->address);
 	else
-		doctor_add(checks, from, FINDING_WARNING, SOCK_CLOSED_ADVICE,
+		doctor_add(checks, from, FINDING_PROBLEM, SOCK_CLOSED_ADVICE,
 			   "cannot reach '%s' at %s: %s; a run needs the slower relay through this "
 			   "machine",
 			   to, path->address, path->problem);
