@@ -69,17 +69,24 @@ struct coll_span {
 	size_t count;
 };
 /* Sums several vectors at the latency of one, with the bits of a coll_allreduce for each. Needs
- * memory for a copy of all, and sends fewer than group->count floats of padding for each. */
+ * memory for a copy of up to COLL_WINDOW_MAX bytes, and sends fewer than group->count floats of
+ * padding for each vector. */
 int coll_allreduce_many(struct net *net, const struct group *group, enum coll_algorithm algorithm,
 			const struct coll_span *spans, size_t count, struct error *err);
+/* The same for coll_reduce_scatter and coll_allgather. */
+int coll_reduce_scatter_many(struct net *net, const struct group *group,
+			     const struct coll_span *spans, size_t count, struct error *err);
+int coll_allgather_many(struct net *net, const struct group *group, const struct coll_span *spans,
+			size_t count, struct error *err);
 
-/* Sums a piece of a vector, x[count] from its element `start` on, over the members that hold it,
- * one from each part. */
-typedef int coll_across(void *arg, const struct group *owners, size_t start, float *x, size_t count,
-			struct error *err);
-/* COLL_HIERARCHICAL with `across` as the sum across the parts, which must be set. */
-int coll_allreduce_across(struct net *net, const struct group *group, float *x, size_t count,
-			  coll_across *across, void *arg, struct error *err);
+/* Receives a piece x[count] of a span, to be summed over its owners, one from each part. */
+typedef void coll_across(void *arg, const struct group *owners, float *x, size_t count);
+/* COLL_HIERARCHICAL in two halves; group->parts must be set. The first sums within the parts, and
+ * calls `across` for this rank's pieces. Their sums must be complete before the second half. */
+int coll_across_begin(struct net *net, const struct group *group, const struct coll_span *spans,
+		      size_t count, coll_across *across, void *arg, struct error *err);
+int coll_across_end(struct net *net, const struct group *group, const struct coll_span *spans,
+		    size_t count, struct error *err);
 int coll_parts_count(const struct coll_parts *parts); /* NULL: one part */
 
 /* The slice (lib/base/slice.h) of this rank in x[count] becomes the sum; the rest of x is scratch

@@ -153,9 +153,9 @@ static struct group owners_of(const struct group *whole, size_t start, size_t co
 	return owners;
 }
 
-/* Sums the pieces that this rank owns, one after the other. */
-static int add_across(const struct group *group, float *x, size_t count, coll_across *across,
-		      void *arg, struct error *err)
+/* Passes the pieces that this rank owns to `across`, in the order of their rounds. */
+static void add_across(const struct group *group, float *x, size_t count, coll_across *across,
+		       void *arg)
 {
 	const struct pieces *pieces = pieces_of(group->parts, count);
 
@@ -167,11 +167,9 @@ static int add_across(const struct group *group, float *x, size_t count, coll_ac
 			if (pieces->rounds[i] != round)
 				continue;
 			owners = owners_of(group, start, count);
-			if (owners.index >= 0 &&
-			    across(arg, &owners, start, x + start, end - start, err) < 0)
-				return -1;
+			if (owners.index >= 0)
+				across(arg, &owners, x + start, end - start);
 		}
-	return 0;
 }
 
 struct coll_parts *coll_parts_new(const struct partition *partition)
@@ -203,15 +201,25 @@ int coll_parts_count(const struct coll_parts *parts)
 	return parts ? parts->partition->groups : 1;
 }
 
-int coll_allreduce_across(struct net *net, const struct group *group, float *x, size_t count,
-			  coll_across *across, void *arg, struct error *err)
+int coll_across_begin(struct net *net, const struct group *group, const struct coll_span *spans,
+		      size_t count, coll_across *across, void *arg, struct error *err)
 {
 	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
 
-	if (coll_reduce_scatter(net, &part, x, count, err) < 0 ||
-	    add_across(group, x, count, across, arg, err) < 0)
+	if (coll_reduce_scatter_many(net, &part, spans, count, err) < 0)
 		return -1;
-	return coll_allgather(net, &part, x, count, err);
+	for (size_t i = 0; i < count; i++)
+		if (spans[i].count)
+			add_across(group, spans[i].x, spans[i].count, across, arg);
+	return 0;
+}
+
+int coll_across_end(struct net *net, const struct group *group, const struct coll_span *spans,
+		    size_t count, struct error *err)
+{
+	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
+
+	return coll_allgather_many(net, &part, spans, count, err);
 }
 
 /* The pieces that this rank owns, with their owners, in the order in which they are summed. */
@@ -221,18 +229,15 @@ struct crossing {
 	size_t count;
 };
 
-static int note_piece(void *arg, const struct group *owners, size_t start, float *x, size_t count,
-		      struct error *err)
+static void note_piece(void *arg, const struct group *owners, float *x, size_t count)
 {
 	struct crossing *crossing = arg;
 	size_t parts = (size_t)owners->count, i = crossing->count++;
 
-	(void)start, (void)err;
 	crossing->pieces = xgrow(crossing->pieces, i, sizeof(*crossing->pieces));
 	crossing->owners = xgrow(crossing->owners, i, parts * sizeof(*crossing->owners));
 	crossing->pieces[i] = (struct coll_span){ x, count };
 	memcpy(crossing->owners + i * parts, owners->ranks, parts * sizeof(*owners->ranks));
-	return 0;
 }
 
 /* Sums all pieces with the same owners in one collective, at the position of the first of them. */
@@ -266,19 +271,13 @@ static int cross(struct net *net, const struct group *whole, struct crossing *cr
 int coll_hierarchical_many(struct net *net, const struct group *group,
 			   const struct coll_span *spans, size_t count, struct error *err)
 {
-	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
 	struct crossing crossing = { 0 };
-	int status = 0;
+	int status = coll_across_begin(net, group, spans, count, note_piece, &crossing, err);
 
-	for (size_t i = 0; i < count && status == 0; i++) {
-		status = coll_reduce_scatter(net, &part, spans[i].x, spans[i].count, err);
-		if (spans[i].count)
-			add_across(group, spans[i].x, spans[i].count, note_piece, &crossing, err);
-	}
 	if (status == 0)
 		status = cross(net, group, &crossing, err);
-	for (size_t i = 0; i < count && status == 0; i++)
-		status = coll_allgather(net, &part, spans[i].x, spans[i].count, err);
+	if (status == 0)
+		status = coll_across_end(net, group, spans, count, err);
 	free(crossing.pieces);
 	free(crossing.owners);
 	return status;

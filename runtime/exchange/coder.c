@@ -20,6 +20,12 @@
 
 enum { OF_ALL, EXACT, FIRST_RULE }; /* indices of the schemes of a coder */
 
+/* A piece whose encoding depends on all of its values. */
+struct measure {
+	size_t offset, count;
+	double norm;
+};
+
 struct coder {
 	struct coder_env env;
 	struct coder_span whole;  /* the only span, if env has none */
@@ -29,9 +35,10 @@ struct coder {
 	struct scheme *schemes; /* [scheme_count]: of all tensors, of uncompressed ones, of rules */
 	size_t scheme_count;
 	struct scheme **scheme_of; /* [span_count] */
-	float *sizes;		   /* [span_count] maximum sizes agreed on for the current vector */
-	double *norms;		   /* [span_count] norms of the current vector */
-	float *states;		   /* [state_count]; NULL: none */
+	struct measure *measures;  /* [measure_count] pieces of the current vectors */
+	float *sizes;		   /* [measure_count] their maximum sizes over all ranks */
+	size_t measure_count;
+	float *states; /* [state_count]; NULL: none */
 	size_t state_count;
 	size_t step;
 	bool begun;		     /* a step has begun, with its first vector */
@@ -102,8 +109,6 @@ struct coder *coder_new(const struct coder_env *env)
 	coder->spans = xcalloc(coder->env.span_count, sizeof(*coder->spans));
 	for (size_t i = 0; i < coder->env.span_count; i++)
 		add_span(coder, &coder->env.spans[i]);
-	coder->sizes = xcalloc(coder->span_count, sizeof(*coder->sizes));
-	coder->norms = xcalloc(coder->span_count, sizeof(*coder->norms));
 	return coder;
 }
 
@@ -118,7 +123,7 @@ void coder_free(struct coder *coder)
 	free(coder->scheme_of);
 	free(coder->spans);
 	free(coder->sizes);
-	free(coder->norms);
+	free(coder->measures);
 	free(coder->states);
 	free(coder);
 }
@@ -310,17 +315,25 @@ static struct compress_input input_of(const struct coder *coder, size_t span,
 				      const struct coder_piece *piece, const float *x)
 {
 	uint64_t which = (uint64_t)coder->env.rank << 40 | piece->span->offset;
-
-	return (struct compress_input){
+	struct compress_input input = {
 		.x = x,
 		.count = piece->count,
 		.first = piece->offset - piece->span->offset,
 		.rng = rng_make(coder->env.seed, RNG_COMPRESS, which, coder->step),
 		.state = coder->scheme_of[span]->state,
-		.size = coder->sizes[span],
-		.norm = coder->norms[span],
 		.link = coder->env.link.bytes_per_s > 0 ? &coder->env.link : NULL,
 	};
+
+	for (size_t i = 0; i < coder->measure_count; i++) {
+		const struct measure *measure = &coder->measures[i];
+
+		if (piece->offset >= measure->offset &&
+		    piece->offset < measure->offset + measure->count) {
+			input.size = coder->sizes[i];
+			input.norm = measure->norm;
+		}
+	}
+	return input;
 }
 
 /* Encodes a piece of a sum; returns whether it has another encoding than messages. */
@@ -384,28 +397,44 @@ size_t coder_encode_sum(struct coder *coder, size_t offset, const float *x, size
 	return bytes;
 }
 
-float *coder_measure(struct coder *coder, size_t offset, const float *x, size_t count,
-		     size_t *spans)
+void coder_clear_sizes(struct coder *coder)
 {
-	size_t span = 0, first = 0, end = 0;
+	coder->measure_count = 0;
+}
+
+bool coder_measure(struct coder *coder, size_t offset, const float *x, size_t count)
+{
 	struct coder_piece piece;
+	bool sized = false;
 
-	while (coder_next(coder, offset, count, &span, &piece)) {
+	for (size_t span = 0; coder_next(coder, offset, count, &span, &piece);) {
 		const float *part = x + (piece.offset - offset);
+		struct measure measure = { .offset = piece.offset, .count = piece.count };
+		float size = 0;
 
+		if (!piece.compressor->spent && piece.vote != VOTE_SIZED)
+			continue;
 		if (piece.compressor->spent) { /* one message for its privacy, in any number of
 						  slices */
 			scheme_count_message(coder->scheme_of[span - 1]);
-			coder->norms[span - 1] = sqrt(cpu_sum_squares(part, piece.count));
+			measure.norm = sqrt(cpu_sum_squares(part, piece.count));
 		}
-		if (piece.vote != VOTE_SIZED)
-			continue;
-		coder->sizes[span - 1] = piece.compressor->size(piece.params, part, piece.count);
-		first = end ? first : span - 1;
-		end = span;
+		if (piece.vote == VOTE_SIZED) {
+			size = piece.compressor->size(piece.params, part, piece.count);
+			sized = true;
+		}
+		coder->measures = xgrow(coder->measures, coder->measure_count, sizeof(measure));
+		coder->sizes = xgrow(coder->sizes, coder->measure_count, sizeof(size));
+		coder->measures[coder->measure_count] = measure;
+		coder->sizes[coder->measure_count++] = size;
 	}
-	*spans = end - first;
-	return end ? coder->sizes + first : NULL;
+	return sized;
+}
+
+float *coder_sizes(struct coder *coder, size_t *count)
+{
+	*count = coder->measure_count;
+	return coder->sizes;
 }
 
 static int decode_piece(const struct coder_piece *piece, const struct coded *payload, float scale,

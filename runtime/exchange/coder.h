@@ -87,12 +87,13 @@ size_t coder_sum_bound(const struct coder *coder, size_t offset, size_t count);
 size_t coder_encode_sum(struct coder *coder, size_t offset, const float *x, size_t count,
 			unsigned char *out, struct error *err);
 /*
- * Called before any part of block[offset ..), stored at x, is encoded, for votes that depend on the
- * maximum size of a tensor over all ranks: returns this rank's sizes, [*spans], for the caller to
- * replace; NULL: there are none.
+ * Records the norms and sizes of block[offset ..), stored at x, before any part of it is encoded.
+ * Returns true if votes depend on the maximum size over all ranks. The caller then replaces the new
+ * entries of coder_sizes, which has [*count] entries since coder_clear_sizes.
  */
-float *coder_measure(struct coder *coder, size_t offset, const float *x, size_t count,
-		     size_t *spans);
+bool coder_measure(struct coder *coder, size_t offset, const float *x, size_t count);
+float *coder_sizes(struct coder *coder, size_t *count);
+void coder_clear_sizes(struct coder *coder);
 /* Adds scale * the message's values to y[count], which is block[offset ..). The message is not
  * trusted: -1 and err if encode cannot have written it; y is then undefined. */
 int coder_decode(const struct coder *coder, const unsigned char *message, size_t length,

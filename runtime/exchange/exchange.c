@@ -7,11 +7,15 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange_way.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
+
+/* Typical seconds to encode and decode one float. */
+static const double CODING_S = 4e-9;
 
 /* Names of enum feedback, after "auto". */
 static const char *const feedbacks[] = { "auto",     "none", "classic", "momentum-corrected",
@@ -80,10 +84,8 @@ struct exchange *exchange_new(const struct exchange_env *env)
 	exchange->acts_alone = exchange->has_momentum || has_votes(exchange);
 	exchange->factors = exchange_factors_new(exchange);
 	exchange->numbers = xcalloc(4 * (size_t)net_world(env->net), sizeof(size_t));
-	for (int k = 0; k < EXCHANGE_DEPTH; k++) {
-		exchange->slices[k] = coll_round_new(net_world(env->net));
-		exchange->sums[k] = coll_round_new(net_world(env->net));
-	}
+	exchange->pipeline = pipeline_new(exchange, net_world(env->net));
+	exchange->agreement = coll_round_new(net_world(env->net));
 	return exchange;
 }
 
@@ -91,10 +93,8 @@ void exchange_free(struct exchange *exchange)
 {
 	if (!exchange)
 		return;
-	for (int k = 0; k < EXCHANGE_DEPTH; k++) {
-		coll_round_free(exchange->slices[k]);
-		coll_round_free(exchange->sums[k]);
-	}
+	pipeline_free(exchange->pipeline);
+	coll_round_free(exchange->agreement);
 	exchange_factors_free(exchange->factors);
 	residual_free(exchange->residual);
 	coder_free(exchange->coder);
@@ -132,15 +132,6 @@ int64_t exchange_saved(const struct exchange *exchange)
 	return exchange->saved;
 }
 
-static int sum_opaque(struct exchange *exchange, const struct vector *vector, struct error *err)
-{
-	bool in_parts = exchange->env.algorithm == COLL_HIERARCHICAL &&
-			coll_parts_count(vector->group->parts) > 1;
-
-	return in_parts ? exchange_across(exchange, vector, err)
-			: exchange_messages(exchange, vector, err);
-}
-
 /*
  * Clips this rank's gradient before it is accumulated: Lin et al., "Deep gradient compression",
  * section 3.2, where the threshold of one of n ranks is smaller by sqrt(n). Skips running
@@ -164,66 +155,121 @@ static void clip(const struct exchange *exchange, const struct vector *vector, d
 				  (float)(most / sqrt(squares)), piece.count);
 }
 
-/* `own` times the vector is this rank's own mean gradient, if the vector is its part of the sum. */
-static int sum_lossy(struct exchange *exchange, const struct vector *vector, double own,
+/* `own` times a vector is this rank's own mean gradient, if the vector is its part of the sum. */
+static int sum_lossy(struct exchange *exchange, const struct exchange_batch *batch, double own,
 		     struct error *err)
 {
-	int ranks = vector->group->count;
-	struct vector run;
-	size_t span = 0;
+	const struct vector *lossy = batch->lossy, *end = lossy + batch->lossy_count;
+	int ranks = lossy->group->count;
+	size_t floats = 0;
 
-	if (exchange->env.params.clip > 0)
-		clip(exchange, vector, own);
-	coder_begin(exchange->coder, vector->step, own, vector->offset, vector->x, vector->count);
-	if (exchange->factors && exchange_factors(exchange, vector, NULL, err) < 0)
+	for (const struct vector *v = lossy; v < end; v++) {
+		assert(v->offset <= exchange->env.count &&
+		       v->count <= exchange->env.count - v->offset);
+		if (exchange->env.params.clip > 0)
+			clip(exchange, v, own);
+		coder_begin(exchange->coder, v->step, own, v->offset, v->x, v->count);
+		floats += v->count;
+	}
+	for (size_t i = 0; i < batch->exact_count; i++)
+		floats += batch->exact[i].count;
+	exchange_count_dense(exchange, lossy->group, floats);
+	if (exchange_batch(exchange, batch, err) < 0)
 		return -1;
-	while (exchange_next_opaque(exchange, vector, &span, &run))
-		if (sum_opaque(exchange, &run, err) < 0)
-			return -1;
-	coder_end(exchange->coder, ranks, own / ranks, vector->offset, vector->x, vector->count);
+	exchange_count_sent(exchange);
+	for (const struct vector *v = lossy; v < end; v++)
+		coder_end(exchange->coder, ranks, own / ranks, v->offset, v->x, v->count);
 	return 0;
 }
 
-static int sum(struct exchange *exchange, const struct vector *vector, double own,
-	       struct error *err)
+/* Splits `all` at bounds[0 .. count], which descend, and sums each part. */
+static int sum(struct exchange *exchange, const struct vector *all, const size_t *bounds,
+	       size_t count, double own, struct error *err)
 {
 	const struct exchange_env *env = &exchange->env;
+	struct exchange_batch batch = { 0 };
+	int status;
 
-	if (vector->count == 0 || (vector->group->count == 1 && !exchange->acts_alone))
+	if (all->count == 0 || (all->group->count == 1 && !exchange->acts_alone))
 		return 0;
-	if (!exchange->has_momentum &&
-	    !coder_is_lossy(exchange->coder, vector->offset, vector->count))
-		return coll_allreduce(env->net, vector->group, env->algorithm, vector->x,
-				      vector->count, err);
-	assert(vector->offset <= env->count && vector->count <= env->count - vector->offset);
-	exchange_count_dense(exchange, vector);
-	if (sum_lossy(exchange, vector, own, err) < 0)
+	batch.lossy = xcalloc(count, sizeof(*batch.lossy));
+	batch.exact = xcalloc(count, sizeof(*batch.exact));
+	for (size_t i = 0; i < count; i++) {
+		struct vector part =
+			exchange_part(all, bounds[i + 1] - all->offset, bounds[i] - bounds[i + 1]);
+
+		if (exchange->has_momentum ||
+		    coder_is_lossy(exchange->coder, part.offset, part.count))
+			batch.lossy[batch.lossy_count++] = part;
+		else
+			batch.exact[batch.exact_count++] = (struct coll_span){ part.x, part.count };
+	}
+	status = batch.lossy_count ? sum_lossy(exchange, &batch, own, err)
+				   : coll_allreduce_many(env->net, all->group, env->algorithm,
+							 batch.exact, batch.exact_count, err);
+	free(batch.lossy);
+	free(batch.exact);
+	return status;
+}
+
+static int mean(struct exchange *exchange, const struct vector *all, const size_t *bounds,
+		size_t count, struct error *err)
+{
+	if (sum(exchange, all, bounds, count, 1, err) < 0)
 		return -1;
-	exchange_count_sent(exchange);
+	cpu_scale(all->x, 1 / (float)all->group->count, all->count);
+	if (coder_is_lossy(exchange->coder, all->offset, all->count))
+		coder_count_votes(exchange->coder, all->offset, all->x, all->count);
 	return 0;
+}
+
+static struct vector vector_of(const struct group *group, size_t step,
+			       const struct buckets *buckets)
+{
+	size_t start = buckets_start(buckets);
+
+	return (struct vector){ group, step, start, buckets->block + start,
+				buckets_end(buckets) - start };
 }
 
 int exchange_sum(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
 		 float *x, size_t count, struct error *err)
 {
-	struct vector vector = {
-		.group = group, .step = step, .offset = offset, .x = x, .count = count
-	};
+	struct vector vector = { group, step, offset, x, count };
 
-	return sum(exchange, &vector, group->count, err);
+	return sum(exchange, &vector, (size_t[]){ offset + count, offset }, 1, group->count, err);
 }
 
 int exchange_mean(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
 		  float *x, size_t count, struct error *err)
 {
-	struct vector vector = {
-		.group = group, .step = step, .offset = offset, .x = x, .count = count
-	};
+	struct vector vector = { group, step, offset, x, count };
 
-	if (sum(exchange, &vector, 1, err) < 0)
-		return -1;
-	cpu_scale(x, 1 / (float)group->count, count);
-	if (coder_is_lossy(exchange->coder, offset, count))
-		coder_count_votes(exchange->coder, offset, x, count);
-	return 0;
+	return mean(exchange, &vector, (size_t[]){ offset + count, offset }, 1, err);
+}
+
+int exchange_sum_buckets(struct exchange *exchange, const struct group *group, size_t step,
+			 const struct buckets *buckets, struct error *err)
+{
+	struct vector all = vector_of(group, step, buckets);
+
+	return sum(exchange, &all, buckets->bounds, buckets->count, group->count, err);
+}
+
+int exchange_mean_buckets(struct exchange *exchange, const struct group *group, size_t step,
+			  const struct buckets *buckets, struct error *err)
+{
+	struct vector all = vector_of(group, step, buckets);
+
+	return mean(exchange, &all, buckets->bounds, buckets->count, err);
+}
+
+double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost)
+{
+	size_t count = exchange->env.count;
+
+	if (!exchange_is_lossy(exchange))
+		return sizeof(float) * cost->beta_s;
+	return CODING_S +
+	       (double)coder_bound(exchange->coder, 0, count) / (double)count * cost->beta_s;
 }

@@ -2,10 +2,10 @@
  * Compressed collectives: error feedback, encoding, communication, decoding. Vectors are ranges of
  * a block of `count` floats (all parameters or gradients), identified by their offset.
  *
- * Payloads that cannot be added in flight are summed in one of three ways, chosen by the cost of
- * the group's messages: an allgather of whole vectors; a compressed reduce-scatter and allgather,
- * where the owner of each slice adds the messages and encodes the sum (with more bits than the
- * slices had, see runtime/compress/sums.h); or an exact sum of index-value pairs
+ * Payloads that cannot be added in flight are summed in one of three ways, chosen by the sizes
+ * of the messages and of the group: an allgather of whole vectors; a compressed reduce-scatter and
+ * allgather, where the owner of each slice adds the messages and encodes the sum (with more bits
+ * than the slices had, see runtime/compress/sums.h); or an exact sum of index-value pairs
  * (runtime/coll/coll_sparse.h). All members decode the same bytes in the same order, and so have
  * the same bits. With hierarchical sums, this happens among the ranks that hold a piece of their
  * part's sum, and floats are exchanged within the parts.
@@ -27,6 +27,7 @@
 #include "lib/config/opt.h"
 #include "runtime/coll/coll.h"
 #include "runtime/compress/compress.h"
+#include "runtime/exchange/buckets.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/exchange/state_array.h"
 
@@ -76,6 +77,15 @@ int exchange_sum(struct exchange *exchange, const struct group *group, size_t st
 		 float *x, size_t count, struct error *err);
 int exchange_mean(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
 		  float *x, size_t count, struct error *err);
+
+/* The same for several buckets at once, with the bits of one call for each bucket. The buckets wait
+ * for the network's latency together. */
+int exchange_sum_buckets(struct exchange *exchange, const struct group *group, size_t step,
+			 const struct buckets *buckets, struct error *err);
+int exchange_mean_buckets(struct exchange *exchange, const struct group *group, size_t step,
+			  const struct buckets *buckets, struct error *err);
+/* Estimated seconds to compress and send one float of the block; the same on all ranks. */
+double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost);
 
 /* True if results differ from the exact ones. */
 bool exchange_is_lossy(const struct exchange *exchange);

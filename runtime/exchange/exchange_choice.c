@@ -1,11 +1,20 @@
-/* Chooses the collective for a compressed vector by predicted time, from values that all members
- * know. */
+/*
+ * Chooses the collective for a compressed vector by its predicted time on a reference network. The
+ * collectives round and add differently, so the choice must not depend on the measured network: a
+ * run would otherwise change its results when it is repeated or resumed.
+ */
 #include <math.h>
 
+#include "lib/plan/cost_work.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/exchange/exchange_way.h"
 #include "runtime/exchange/residual.h"
+
+/* Changing these figures changes the results of stored runs. */
+static const struct coll_cost REFERENCE = { .alpha_s = 50e-6,
+					    .beta_s = 1e-9,
+					    .message_s = COST_MESSAGE_S };
 
 /* Seconds to decode a coordinate of a sparse payload. */
 static const double DECODE_S = 12e-9;
@@ -45,7 +54,7 @@ enum exchange_collective exchange_choose(const struct exchange *exchange,
 					 const struct vector *vector)
 {
 	const struct group *group = vector->group;
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
+	const struct coll_cost *cost = &REFERENCE;
 	double bytes = (double)coder_bound(exchange->coder, vector->offset, vector->count);
 	double sums = (double)coder_sum_bound(exchange->coder, vector->offset, vector->count);
 	size_t most = coder_chosen(exchange->coder, vector->offset, vector->count);
@@ -61,21 +70,4 @@ enum exchange_collective exchange_choose(const struct exchange *exchange,
 	if (most < vector->count && sparse < gather && sparse < owners)
 		return EXCHANGE_SPARSE;
 	return owners < gather ? EXCHANGE_OWNERS : EXCHANGE_GATHER;
-}
-
-int exchange_messages(struct exchange *exchange, const struct vector *vector, struct error *err)
-{
-	static int (*const run[])(struct exchange *, const struct vector *, struct error *) = {
-		[EXCHANGE_GATHER] = exchange_gather,
-		[EXCHANGE_OWNERS] = exchange_owners,
-		[EXCHANGE_SPARSE] = exchange_sparse,
-	};
-	enum exchange_collective way = exchange->env.params.collective;
-
-	if (way == EXCHANGE_AUTO)
-		way = exchange_choose(exchange, vector);
-	if (run[way](exchange, vector, err) < 0)
-		return -1;
-	coder_count_votes(exchange->coder, vector->offset, vector->x, vector->count);
-	return 0;
 }

@@ -83,26 +83,22 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 	const struct exchange_codec codec = {
 		.arg = x, .extra = EXCHANGE_FACTOR, .encode = send_off, .decode = add_difference
 	};
-
-	return exchange_gather_by(exchange, &codec, difference, difference->x, err);
-}
-
-/* The same for a vector whose matrices may have low-rank factors. */
-static int sum_all(struct exchange *exchange, const struct vector *difference, float *x,
-		   struct error *err)
-{
+	struct transfer *transfers = NULL;
+	size_t count = 0;
 	struct vector run;
-	size_t span = 0;
+	int status = 0;
 
-	coder_begin(exchange->coder, difference->step, 1, 0, difference->x, difference->count);
-	if (exchange->factors && exchange_factors(exchange, difference, x, err) < 0)
-		return -1;
-	while (exchange_next_opaque(exchange, difference, &span, &run))
-		if (sum_differences(exchange, &run, x, err) < 0)
-			return -1;
-	coder_end(exchange->coder, difference->group->count, 1.0 / difference->group->count, 0,
-		  difference->x, difference->count);
-	return 0;
+	for (size_t span = 0; exchange_next_opaque(exchange, difference, &span, &run); count++) {
+		transfers = xgrow(transfers, count, sizeof(*transfers));
+		transfers[count] = (struct transfer){ .sum = run, .due = run };
+		exchange_gather_by(exchange, &codec, &transfers[count]);
+	}
+	if (pipeline_start(exchange->pipeline, transfers, count, false, err) < 0 ||
+	    exchange_factors(exchange, difference, 1, x, err) < 0 ||
+	    pipeline_finish(exchange->pipeline, err) < 0)
+		status = exchange_give_up(exchange, err);
+	free(transfers);
+	return status;
 }
 
 int exchange_average(struct exchange *exchange, const struct group *group, size_t step, float *x,
@@ -120,9 +116,11 @@ int exchange_average(struct exchange *exchange, const struct group *group, size_
 	difference.x = exchange->difference;
 	for (size_t i = 0; i < count; i++)
 		difference.x[i] = x[i] - reference[i];
-	exchange_count_dense(exchange, &difference);
-	if (sum_all(exchange, &difference, x, err) < 0)
+	exchange_count_dense(exchange, group, count);
+	coder_begin(exchange->coder, step, 1, 0, difference.x, count);
+	if (sum_differences(exchange, &difference, x, err) < 0)
 		return -1;
+	coder_end(exchange->coder, group->count, 1.0 / group->count, 0, difference.x, count);
 	exchange_count_sent(exchange);
 	cpu_scale(difference.x, 1 / (float)group->count, count);
 	cpu_add(x, difference.x, count);

@@ -1,9 +1,9 @@
 /*
  * Sums of matrices as low-rank products P Q^T: PowerSGD (Vogels, Karimireddy and Jaggi, NeurIPS
  * 2019, algorithms 1 and 2). P = sum_i M_i Q with the previous step's Q, then orthonormalised; Q =
- * sum_i M_i^T P; the sum is P Q^T, of which rank i has contributed P (M_i^T P)^T. Each vector takes
- * two allreduces, of all its P and of all its Q. Uncompressed tensors, vectors and small matrices
- * are part of the first one.
+ * sum_i M_i^T P; the sum is P Q^T, of which rank i has contributed P (M_i^T P)^T. A batch of
+ * vectors takes two allreduces, of all its P and of all its Q. Uncompressed tensors, vectors and
+ * small matrices are part of the first one.
  *
  * All decisions follow from sums alone, by arithmetic that is the same on all processors, so that
  * all ranks have the same bits.
@@ -19,6 +19,7 @@
 /* One piece of a vector being summed. */
 struct term {
 	struct coder_piece piece;
+	size_t vector;		    /* index in the batch */
 	size_t rows, columns, rank; /* rank 0: summed without factors */
 	float *x;		    /* destination of the sum */
 	float *due;		    /* this rank's summand */
@@ -33,7 +34,7 @@ struct factors {
 	size_t *start_of; /* [span_count] offset of each matrix in `start` */
 	size_t start_count;
 
-	struct term *terms; /* [span_count] pieces of the vector, [count] of them */
+	struct term *terms; /* [count] pieces of the vectors */
 	size_t count;
 	float *sums; /* [room] memory of the terms: all left, all right, all own */
 	size_t room, lefts, rights;
@@ -91,7 +92,6 @@ struct factors *exchange_factors_new(const struct exchange *exchange)
 
 	factors->seed = exchange->env.coder.seed;
 	factors->start_of = xcalloc(count, sizeof(*factors->start_of));
-	factors->terms = xcalloc(count, sizeof(*factors->terms));
 	while (coder_next(exchange->coder, 0, exchange->env.count, &span, &piece)) {
 		size_t rank = exchange_factors_rank_of(&piece);
 
@@ -152,6 +152,11 @@ bool exchange_next_opaque(const struct exchange *exchange, const struct vector *
 	return run->count > 0;
 }
 
+static size_t left_count(const struct term *term)
+{
+	return term->rank ? term->rank * term->rows : term->piece.count;
+}
+
 static void exchange_factors_make_room(struct factors *factors)
 {
 	size_t wanted = factors->lefts + 2 * factors->rights;
@@ -176,21 +181,21 @@ static void exchange_factors_lay_out(struct factors *factors)
 		term->left = left;
 		term->right = right;
 		term->own = right + factors->rights;
-		left += term->rank ? term->rank * term->rows : term->piece.count;
+		left += left_count(term);
 		right += term->rank * term->columns;
 	}
 }
 
 /* Collects the pieces of the vector that are not in messages. */
 static void collect(struct factors *factors, const struct exchange *exchange,
-		    const struct vector *vector)
+		    const struct vector *vector, size_t index)
 {
 	struct coder_piece piece;
 	size_t span = 0;
 
-	factors->count = factors->lefts = factors->rights = 0;
 	while (coder_next(exchange->coder, vector->offset, vector->count, &span, &piece)) {
 		struct term term = { .piece = piece,
+				     .vector = index,
 				     .rank = exchange_factors_rank_of(&piece),
 				     .x = vector->x + (piece.offset - vector->offset) };
 
@@ -202,11 +207,11 @@ static void collect(struct factors *factors, const struct exchange *exchange,
 		}
 		if (factors->start)
 			term.start = factors->start + factors->start_of[span - 1];
-		factors->lefts += term.rank ? term.rank * term.rows : piece.count;
+		factors->lefts += left_count(&term);
 		factors->rights += term.rank * term.columns;
+		factors->terms = xgrow(factors->terms, factors->count, sizeof(term));
 		factors->terms[factors->count++] = term;
 	}
-	exchange_factors_lay_out(factors);
 }
 
 /* P = M Q, with the previous step's Q. */
@@ -227,7 +232,7 @@ static void start_cold(const struct factors *factors, const struct term *term, s
 	low_rank_left(term->left, term->own, term->due, term->rank, term->rows, term->columns);
 }
 
-static int exchange_factors_begin(struct exchange *exchange, const struct vector *vector, bool cold,
+static int exchange_factors_begin(struct exchange *exchange, size_t step, bool cold,
 				  struct error *err)
 {
 	struct factors *factors = exchange->factors;
@@ -240,15 +245,38 @@ static int exchange_factors_begin(struct exchange *exchange, const struct vector
 				 : residual_due(exchange->residual, piece->offset, term->x,
 						piece->count);
 		if (coder_check(exchange->coder, piece, term->due, err) < 0)
-			return exchange_give_up(exchange, err);
+			return -1;
 		if (!term->rank)
 			memcpy(term->left, term->due, piece->count * sizeof(*term->left));
 		else if (cold)
-			start_cold(factors, term, vector->step);
+			start_cold(factors, term, step);
 		else
 			start_warm(term);
 	}
 	return 0;
+}
+
+/* Sums all P, or all Q. The order of additions depends on the position in a span, so each vector
+ * has its own span, whatever the batch. */
+static int sum_factors(struct exchange *exchange, const struct group *group, bool right,
+		       struct error *err)
+{
+	const struct factors *factors = exchange->factors;
+	struct coll_span *spans = xcalloc(factors->count, sizeof(*spans));
+	size_t count = 0;
+	int status;
+
+	for (size_t i = 0; i < factors->count; i++) {
+		const struct term *term = &factors->terms[i];
+
+		if (i == 0 || term->vector != term[-1].vector)
+			spans[count++].x = right ? term->right : term->left;
+		spans[count - 1].count += right ? term->rank * term->columns : left_count(term);
+	}
+	status = coll_allreduce_many(exchange->env.net, group, exchange->env.algorithm, spans,
+				     count, err);
+	free(spans);
+	return status;
 }
 
 static int exchange_factors_add_up(struct exchange *exchange, const struct group *group,
@@ -261,8 +289,7 @@ static int exchange_factors_add_up(struct exchange *exchange, const struct group
 	for (size_t i = 0; i < factors->count; i++)
 		count += factors->terms[i].piece.count;
 	coder_count(exchange->coder, (factors->lefts + factors->rights) * sizeof(float), count);
-	if (coll_allreduce(exchange->env.net, group, exchange->env.algorithm, factors->sums,
-			   factors->lefts, err) < 0)
+	if (sum_factors(exchange, group, false, err) < 0)
 		return -1;
 	for (size_t i = 0; i < factors->count; i++) {
 		const struct term *term = &factors->terms[i];
@@ -273,8 +300,7 @@ static int exchange_factors_add_up(struct exchange *exchange, const struct group
 				       term->columns);
 	}
 	memcpy(right, own, factors->rights * sizeof(*right));
-	return coll_allreduce(exchange->env.net, group, exchange->env.algorithm, right,
-			      factors->rights, err);
+	return sum_factors(exchange, group, true, err);
 }
 
 /* Subtracts this rank's contribution from `from`, which may be NULL, and stores the sum. */
@@ -312,17 +338,22 @@ static void keep_starts(const struct factors *factors, const struct term *term, 
 	}
 }
 
-int exchange_factors(struct exchange *exchange, const struct vector *vector, float *weights,
-		     struct error *err)
+int exchange_factors(struct exchange *exchange, const struct vector *vectors, size_t count,
+		     float *weights, struct error *err)
 {
 	struct factors *factors = exchange->factors;
 	float *from = weights ? weights : residual_owed(exchange->residual);
 
-	collect(factors, exchange, vector);
+	if (!factors)
+		return 0;
+	factors->count = factors->lefts = factors->rights = 0;
+	for (size_t i = 0; i < count; i++)
+		collect(factors, exchange, &vectors[i], i);
 	if (factors->count == 0)
 		return 0;
-	if (exchange_factors_begin(exchange, vector, weights, err) < 0 ||
-	    exchange_factors_add_up(exchange, vector->group, err) < 0)
+	exchange_factors_lay_out(factors);
+	if (exchange_factors_begin(exchange, vectors->step, weights, err) < 0 ||
+	    exchange_factors_add_up(exchange, vectors->group, err) < 0)
 		return -1;
 	for (size_t i = 0; i < factors->count; i++) {
 		const struct term *term = &factors->terms[i];
@@ -331,7 +362,7 @@ int exchange_factors(struct exchange *exchange, const struct vector *vector, flo
 		if (weights)
 			continue;
 		residual_settled(exchange->residual, term->piece.offset, term->piece.count);
-		keep_starts(factors, term, vector->step);
+		keep_starts(factors, term, vectors->step);
 	}
 	return 0;
 }

@@ -7,62 +7,57 @@
 #include "runtime/exchange/residual.h"
 
 /* Encodes a segment, and sends it to all members. */
-static int exchange_gather_begin(struct exchange *exchange, const struct exchange_codec *codec,
-				 const struct vector *due, size_t k, struct error *err)
+static int exchange_gather_begin(struct exchange *exchange, const struct segment *segment,
+				 struct error *err)
 {
-	const struct group *group = due->group;
-	struct coll_round *round = exchange->sums[k % EXCHANGE_DEPTH];
+	const struct exchange_codec *codec = segment->transfer->arg;
+	struct vector due = exchange_segment(&segment->transfer->due, segment);
+	const struct group *group = due.group;
 	size_t *most = exchange->numbers, length;
 
 	for (int i = 0; i < group->count; i++)
-		most[i] = codec->extra + coder_bound(exchange->coder, due->offset, due->count);
-	coll_round_begin(round, exchange->env.net, group,
-			 exchange_way(group, (size_t)group->count * most[0]), k, most, most);
-	length =
-		codec->encode(exchange, due, codec->arg, coll_round_room(round, group->index), err);
+		most[i] = codec->extra + coder_bound(exchange->coder, due.offset, due.count);
+	coll_round_begin(segment->round, exchange->env.net, group,
+			 exchange_way(segment, (size_t)group->count * most[0]), segment->number,
+			 most, most);
+	length = codec->encode(exchange, &due, codec->arg,
+			       coll_round_room(segment->round, group->index), err);
 	if (length == 0)
 		return -1;
-	coll_round_send(round, group->index, length);
+	coll_round_send(segment->round, group->index, length);
 	return 0;
 }
 
 /* Decodes all members' messages of a segment, in the group's order. */
-static int exchange_gather_finish(struct exchange *exchange, const struct exchange_codec *codec,
-				  const struct vector *sum, size_t k, struct error *err)
+static int exchange_gather_finish(struct exchange *exchange, const struct segment *segment,
+				  struct error *err)
 {
-	const struct group *group = sum->group;
-	struct coll_round *round = exchange->sums[k % EXCHANGE_DEPTH];
+	const struct exchange_codec *codec = segment->transfer->arg;
+	struct vector sum = exchange_segment(&segment->transfer->sum, segment);
 
-	memset(sum->x, 0, sum->count * sizeof(*sum->x));
-	for (int i = 0; i < group->count; i++) {
+	memset(sum.x, 0, sum.count * sizeof(*sum.x));
+	for (int i = 0; i < sum.group->count; i++) {
 		size_t length;
-		const unsigned char *message = coll_round_take(round, i, &length, err);
+		const unsigned char *message = coll_round_take(segment->begun, i, &length, err);
 
 		if (!message ||
-		    codec->decode(exchange, sum, group->ranks[i], message, length, err) < 0)
+		    codec->decode(exchange, &sum, sum.group->ranks[i], message, length, err) < 0)
 			return -1;
 	}
-	return coll_round_end(round, err);
+	return coll_round_end(segment->begun, err);
 }
 
-int exchange_gather_by(struct exchange *exchange, const struct exchange_codec *codec,
-		       const struct vector *due, float *sums, struct error *err)
+void exchange_gather_by(const struct exchange *exchange, const struct exchange_codec *codec,
+			struct transfer *transfer)
 {
-	size_t segments = slice_pieces(due->count, EXCHANGE_SEGMENT);
-	struct vector segment, all = *due;
+	const struct vector *due = &transfer->due;
 
-	all.x = sums;
-	for (size_t k = 0; k <= segments; k++) {
-		segment = exchange_segment(due, segments, k);
-		if (k < segments && exchange_gather_begin(exchange, codec, &segment, k, err) < 0)
-			return exchange_give_up(exchange, err);
-		if (k == 0)
-			continue;
-		segment = exchange_segment(&all, segments, k - 1);
-		if (exchange_gather_finish(exchange, codec, &segment, k - 1, err) < 0)
-			return exchange_give_up(exchange, err);
-	}
-	return 0;
+	transfer->segments = slice_pieces(due->count, EXCHANGE_SEGMENT);
+	transfer->bytes = (size_t)(due->group->count - 1) *
+			  coder_bound(exchange->coder, due->offset, due->count);
+	transfer->stages[0] = exchange_gather_begin;
+	transfer->stages[1] = exchange_gather_finish;
+	transfer->arg = codec;
 }
 
 static size_t exchange_gather_encode(struct exchange *exchange, const struct vector *due, void *arg,
@@ -85,14 +80,10 @@ static int exchange_gather_decode(struct exchange *exchange, const struct vector
 			       err);
 }
 
-int exchange_gather(struct exchange *exchange, const struct vector *vector, struct error *err)
+void exchange_gather(const struct exchange *exchange, struct transfer *transfer)
 {
 	static const struct exchange_codec codec = { .encode = exchange_gather_encode,
 						     .decode = exchange_gather_decode };
-	struct vector due = *vector;
 
-	due.x = residual_due(exchange->residual, vector->offset, vector->x, vector->count);
-	if (exchange_agree(exchange, vector, due.x, err) < 0)
-		return exchange_give_up(exchange, err);
-	return exchange_gather_by(exchange, &codec, &due, vector->x, err);
+	exchange_gather_by(exchange, &codec, transfer);
 }

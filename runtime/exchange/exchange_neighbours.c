@@ -16,9 +16,7 @@ struct talk {
 	struct exchange *exchange;
 	const struct exchange_edges *edges;
 	const struct exchange_told *told;
-	struct vector all;
 	bool exact;
-	size_t segments;
 };
 
 /* Number of riders in segment k: all are in the first one. */
@@ -54,13 +52,14 @@ static size_t write_message(const struct talk *talk, const struct vector *segmen
 	return length ? ahead + length : 0;
 }
 
-static int exchange_neighbours_begin(const struct talk *talk, size_t k, struct error *err)
+static int exchange_neighbours_begin(struct exchange *exchange, const struct segment *segment,
+				     struct error *err)
 {
-	struct exchange *exchange = talk->exchange;
-	const struct group *group = talk->all.group;
-	struct vector segment = exchange_segment(&talk->all, talk->segments, k);
-	struct coll_round *round = exchange->slices[k % EXCHANGE_DEPTH];
-	size_t most = bound_of(talk, &segment, k), length;
+	const struct talk *talk = segment->transfer->arg;
+	struct vector due = exchange_segment(&segment->transfer->due, segment);
+	const struct group *group = due.group;
+	struct coll_round *round = segment->round;
+	size_t k = segment->index, most = bound_of(talk, &due, k), length;
 	size_t *in = exchange->numbers, *out = in + group->count;
 
 	for (int i = 0; i < group->count; i++) {
@@ -69,9 +68,10 @@ static int exchange_neighbours_begin(const struct talk *talk, size_t k, struct e
 		in[i] = other && talk->edges->weight[i] != 0 ? most : 0;
 		out[i] = other && talk->edges->to[i] ? most : 0;
 	}
-	coll_round_begin(round, exchange->env.net, group, COLL_EACH_ITS_OWN, k, in, out);
+	coll_round_begin(round, exchange->env.net, group, COLL_EACH_ITS_OWN, segment->number, in,
+			 out);
 	exchange_make_room(exchange, most);
-	length = write_message(talk, &segment, k, exchange->message, err);
+	length = write_message(talk, &due, k, exchange->message, err);
 	if (length == 0)
 		return -1;
 	for (int i = 0; i < group->count; i++) {
@@ -79,8 +79,8 @@ static int exchange_neighbours_begin(const struct talk *talk, size_t k, struct e
 			continue;
 		memcpy(coll_round_room(round, i), exchange->message, length);
 		coll_round_send(round, i, length);
-		exchange->saved += (int64_t)(riders_in(talk, k) + segment.count * sizeof(float)) -
-				   (int64_t)length;
+		exchange->saved +=
+			(int64_t)(riders_in(talk, k) + due.count * sizeof(float)) - (int64_t)length;
 	}
 	return 0;
 }
@@ -119,15 +119,17 @@ static void add_own(const struct talk *talk, const struct vector *sum, size_t k,
 		riders[r] += weight * talk->told->riders[r];
 }
 
-static int exchange_neighbours_finish(const struct talk *talk, size_t k, struct error *err)
+static int exchange_neighbours_finish(struct exchange *exchange, const struct segment *segment,
+				      struct error *err)
 {
-	const struct group *group = talk->all.group;
-	struct coll_round *round = talk->exchange->slices[k % EXCHANGE_DEPTH];
-	struct vector all = talk->all, sum;
+	const struct talk *talk = segment->transfer->arg;
+	struct vector sum = exchange_segment(&segment->transfer->sum, segment);
+	const struct group *group = sum.group;
+	struct coll_round *round = segment->begun;
 	float riders[RIDERS] = { 0 };
+	size_t k = segment->index;
 
-	all.x = talk->told->sum;
-	sum = exchange_segment(&all, talk->segments, k);
+	(void)exchange;
 	for (int i = 0; i < group->count; i++) {
 		const unsigned char *message;
 		size_t length;
@@ -149,25 +151,29 @@ int exchange_neighbours(struct exchange *exchange, const struct group *group, si
 			const struct exchange_edges *edges, const struct exchange_told *told,
 			struct error *err)
 {
-	struct talk talk = {
-		.exchange = exchange,
-		.edges = edges,
-		.told = told,
-		.all = { .group = group, .step = step, .x = told->x, .count = exchange->env.count },
-		.exact = told->exact || !exchange_is_lossy(exchange),
-		.segments = slice_pieces(exchange->env.count, EXCHANGE_SEGMENT)
+	struct talk talk = { .exchange = exchange,
+			     .edges = edges,
+			     .told = told,
+			     .exact = told->exact || !exchange_is_lossy(exchange) };
+	size_t count = exchange->env.count, targets = 0;
+	struct transfer transfer = {
+		.sum = { .group = group, .step = step, .x = told->sum, .count = count },
+		.due = { .group = group, .step = step, .x = told->x, .count = count },
+		.segments = slice_pieces(count, EXCHANGE_SEGMENT),
+		.stages = { exchange_neighbours_begin, exchange_neighbours_finish },
+		.arg = &talk,
 	};
 
 	assert(told->rider_count <= RIDERS);
+	for (int i = 0; i < group->count; i++)
+		targets += edges->to[i];
+	transfer.bytes = targets * bound_of(&talk, &transfer.due, 0);
 	if (!talk.exact && !exchange->sent)
 		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
 	if (!talk.exact)
-		coder_begin(exchange->coder, step, 1, 0, told->x, talk.all.count);
-	for (size_t k = 0; k <= talk.segments; k++) {
-		if (k < talk.segments && exchange_neighbours_begin(&talk, k, err) < 0)
-			return exchange_give_up(exchange, err);
-		if (k > 0 && exchange_neighbours_finish(&talk, k - 1, err) < 0)
-			return exchange_give_up(exchange, err);
-	}
+		coder_begin(exchange->coder, step, 1, 0, told->x, count);
+	if (pipeline_start(exchange->pipeline, &transfer, 1, false, err) < 0 ||
+	    pipeline_finish(exchange->pipeline, err) < 0)
+		return exchange_give_up(exchange, err);
 	return 0;
 }

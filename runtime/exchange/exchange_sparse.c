@@ -1,64 +1,114 @@
-/* Sparse compressed sums: index-value pairs of the sent coordinates, added exactly in flight. */
+/*
+ * Sparse compressed sums: index-value pairs of the sent coordinates, added exactly in flight. The
+ * vectors of a batch are concatenated for one allreduce, whose order of additions is the same for
+ * every index.
+ */
 #include "runtime/exchange/exchange_way.h"
 
+#include <stdint.h>
 #include <string.h>
 
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
+#include "runtime/device/cpu.h"
 #include "runtime/exchange/residual.h"
 
-/* Decodes the message as pairs. */
-static int exchange_sparse_read_pairs(struct exchange *exchange, const struct vector *vector,
-				      size_t length, struct error *err)
+/* Encodes a vector, and appends its pairs to exchange->pairs. */
+static int exchange_sparse_append(struct exchange *exchange, const struct vector *due,
+				  struct error *err)
 {
-	size_t offset = vector->offset, count = vector->count;
-	struct sparse_vector *to = &exchange->pairs;
+	struct sparse_vector *all = &exchange->pairs;
+	struct coder *coder = exchange->coder;
 	struct compress_pairs pairs;
+	size_t length;
 
-	sparse_vector_reserve(to, coder_chosen(exchange->coder, offset, count));
-	pairs = (struct compress_pairs){ .indices = to->indices, .values = to->values };
-	if (coder_pairs(exchange->coder, exchange->message, length, offset, count, &pairs, err) < 0)
+	exchange_make_room(exchange, coder_bound(coder, due->offset, due->count));
+	length = coder_encode(coder, due->offset, due->x, due->count, exchange->message, err);
+	sparse_vector_reserve(all, all->count + coder_chosen(coder, due->offset, due->count));
+	pairs = (struct compress_pairs){ .indices = all->indices + all->count,
+					 .values = all->values + all->count };
+	if (length == 0 ||
+	    residual_settle(exchange->residual, coder, exchange->message, length, due->offset,
+			    due->count, err) < 0 ||
+	    coder_pairs(coder, exchange->message, length, due->offset, due->count, &pairs, err) < 0)
 		return -1;
-	to->space = count;
-	to->count = pairs.count;
+	for (size_t i = 0; i < pairs.count; i++)
+		pairs.indices[i] += (uint32_t)all->space;
+	all->count += pairs.count;
+	all->space += due->count;
 	return 0;
 }
 
-/* Chooses by the schemes' number of pairs if that is fixed; otherwise the members have to agree on
- * it. */
-static enum coll_sparse_algorithm algorithm_of(const struct exchange *exchange,
-					       const struct vector *vector)
+/* Stores the coordinates of `all` from `start` on in the vector. */
+static void exchange_sparse_store(const struct sparse_vector *all, size_t start,
+				  const struct vector *sum)
 {
-	const struct group *group = vector->group;
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
-	size_t chosen = coder_chosen(exchange->coder, vector->offset, vector->count);
+	size_t end;
 
-	if (chosen == vector->count)
+	memset(sum->x, 0, sum->count * sizeof(*sum->x));
+	if (sparse_vector_is_dense(all)) {
+		cpu_add(sum->x, all->values + start, sum->count);
+		return;
+	}
+	end = sparse_vector_find(all, start + sum->count);
+	for (size_t i = sparse_vector_find(all, start); i < end; i++)
+		sum->x[all->indices[i] - start] += all->values[i];
+}
+
+/* Chooses by the schemes' number of pairs if that is fixed; otherwise the members have to agree on
+ * it. All algorithms give the same bits. */
+static enum coll_sparse_algorithm algorithm_of(const struct group *group, size_t space,
+					       size_t chosen)
+{
+	const struct coll_cost *cost = coll_cost_of(group);
+
+	if (chosen == space)
 		return COLL_SPARSE_AUTO;
-	return coll_sparse_cost(cost, group->count, COLL_SPARSE_AUTO, vector->count, (double)chosen)
+	return coll_sparse_cost(cost, group->count, COLL_SPARSE_AUTO, space, (double)chosen)
 		.algorithm;
 }
 
-int exchange_sparse(struct exchange *exchange, const struct vector *vector, struct error *err)
+/* Sums as many of the transfers as 32-bit indices can address, and sets *done to their number. */
+static int exchange_sparse_sum(struct exchange *exchange, const struct transfer *transfers,
+			       size_t count, size_t *done, struct error *err)
 {
-	float *x = residual_due(exchange->residual, vector->offset, vector->x, vector->count);
-	size_t length;
+	const struct group *group = transfers->sum.group;
+	struct sparse_vector *all = &exchange->pairs;
+	size_t chosen = 0, start = 0, end = 0;
 
-	if (exchange_agree(exchange, vector, x, err) < 0)
-		return -1;
+	all->space = all->count = 0;
+	for (; end < count && (!end || all->space + transfers[end].due.count <= UINT32_MAX);
+	     end++) {
+		const struct vector *due = &transfers[end].due;
+
+		if (transfers[end].segments)
+			continue;
+		chosen += coder_chosen(exchange->coder, due->offset, due->count);
+		if (exchange_sparse_append(exchange, due, err) < 0)
+			return -1;
+	}
+	*done = end;
+	if (all->space == 0)
+		return 0;
 	if (!exchange->sparse)
 		exchange->sparse = coll_sparse_new();
-	exchange_make_room(exchange, coder_bound(exchange->coder, vector->offset, vector->count));
-	length = coder_encode(exchange->coder, vector->offset, x, vector->count, exchange->message,
-			      err);
-	if (length == 0 ||
-	    residual_settle(exchange->residual, exchange->coder, exchange->message, length,
-			    vector->offset, vector->count, err) < 0 ||
-	    exchange_sparse_read_pairs(exchange, vector, length, err) < 0 ||
-	    coll_sparse_allreduce(exchange->sparse, exchange->env.net, vector->group,
-				  algorithm_of(exchange, vector), &exchange->pairs, err) < 0)
+	if (coll_sparse_allreduce(exchange->sparse, exchange->env.net, group,
+				  algorithm_of(group, all->space, chosen), all, err) < 0)
 		return -1;
-	memset(vector->x, 0, vector->count * sizeof(*vector->x));
-	sparse_vector_add_to(&exchange->pairs, vector->x);
+	for (size_t i = 0; i < end; i++) {
+		if (transfers[i].segments)
+			continue;
+		exchange_sparse_store(all, start, &transfers[i].sum);
+		start += transfers[i].sum.count;
+	}
+	return 0;
+}
+
+int exchange_sparse(struct exchange *exchange, const struct transfer *transfers, size_t count,
+		    struct error *err)
+{
+	for (size_t i = 0, done; i < count; i += done)
+		if (exchange_sparse_sum(exchange, transfers + i, count - i, &done, err) < 0)
+			return -1;
 	return 0;
 }

@@ -10,13 +10,12 @@
 #include "runtime/coll/coll_volume.h"
 #include "runtime/transport/transport.h"
 
-void exchange_count_dense(struct exchange *exchange, const struct vector *vector)
+void exchange_count_dense(struct exchange *exchange, const struct group *group, size_t count)
 {
 	const struct exchange_env *env = &exchange->env;
 
 	exchange->saved += (int64_t)(net_payload_sent(env->net) +
-				     coll_allreduce_volume(env->net, vector->group, env->algorithm,
-							   vector->count));
+				     coll_allreduce_volume(env->net, group, env->algorithm, count));
 }
 
 void exchange_count_sent(struct exchange *exchange)
@@ -34,19 +33,22 @@ struct vector exchange_part(const struct vector *of, size_t start, size_t count)
 	return part;
 }
 
-struct vector exchange_segment(const struct vector *vector, size_t segments, size_t k)
+struct vector exchange_segment(const struct vector *vector, const struct segment *segment)
 {
-	size_t count, start = slice_start(vector->count, segments, k, &count);
+	size_t count, start;
 
+	start = slice_start(vector->count, segment->transfer->segments, segment->index, &count);
 	return exchange_part(vector, start, count);
 }
 
-enum coll_way exchange_way(const struct group *group, size_t bytes)
+enum coll_way exchange_way(const struct segment *segment, size_t bytes)
 {
-	const struct coll_cost *cost = group->cost ? group->cost : &coll_cost_default;
+	const struct group *group = segment->transfer->sum.group;
+	const struct coll_cost *cost = coll_cost_of(group);
 
-	return coll_cost_best(cost, group->count, bytes) == COLL_RING ? COLL_SAME_RING
-								      : COLL_SAME_DIRECT;
+	return segment->may_forward && coll_cost_best(cost, group->count, bytes) == COLL_RING
+		       ? COLL_SAME_RING
+		       : COLL_SAME_DIRECT;
 }
 
 int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
@@ -54,20 +56,15 @@ int exchange_decode(struct exchange *exchange, int rank, const unsigned char *me
 {
 	if (coder_decode(exchange->coder, message, length, 1, offset, y, count, err) == 0)
 		return 0;
-	for (int k = 0; k < EXCHANGE_DEPTH; k++) {
-		coll_round_flush(exchange->slices[k]);
-		coll_round_flush(exchange->sums[k]);
-	}
+	pipeline_flush(exchange->pipeline);
 	return error_prefix(err, "rank %d", rank);
 }
 
 int exchange_give_up(struct exchange *exchange, const struct error *err)
 {
 	net_abort(exchange->env.net, err->text);
-	for (int k = 0; k < EXCHANGE_DEPTH; k++) {
-		coll_round_abandon(exchange->slices[k]);
-		coll_round_abandon(exchange->sums[k]);
-	}
+	pipeline_abandon(exchange->pipeline);
+	coll_round_abandon(exchange->agreement);
 	return -1;
 }
 

@@ -4,9 +4,9 @@
 
 #include <stddef.h>
 
-#include "runtime/coll/coll_round.h"
 #include "runtime/coll/sparse_vector.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/exchange/pipeline.h"
 
 struct coll_sparse;
 struct factors;
@@ -14,11 +14,9 @@ struct residual;
 
 /*
  * Vectors are split into segments of at most EXCHANGE_SEGMENT elements, whose pieces of tensors are
- * encoded separately: some are encoded and decoded while others are in flight. With n members, each
- * of EXCHANGE_DEPTH segments needs memory for n messages in either direction, and for as many sums:
- * at most EXCHANGE_DEPTH * 3 n * coder_bound of a segment, for vectors of any length.
+ * encoded separately. Results depend on this size.
  */
-enum { EXCHANGE_SEGMENT = 64 << 10, EXCHANGE_DEPTH = 2 };
+enum { EXCHANGE_SEGMENT = 64 << 10 };
 
 struct exchange {
 	struct exchange_env env;
@@ -34,31 +32,24 @@ struct exchange {
 	bool acts_alone;   /* even a group of one changes its vector, by votes or momentum */
 	struct coll_sparse *sparse; /* NULL until needed */
 	struct sparse_vector pairs;
-	struct coll_round *slices[EXCHANGE_DEPTH], *sums[EXCHANGE_DEPTH];
+	struct pipeline *pipeline;
+	struct coll_round *agreement;
 	int64_t saved; /* bytes: see exchange_saved */
 };
 
-/* One vector of a step: block[offset .. offset + count). */
-struct vector {
-	const struct group *group;
-	size_t step, offset;
-	float *x;
-	size_t count;
-};
-
-/* Count the traffic of a vector, before and after its exchange. */
-void exchange_count_dense(struct exchange *exchange, const struct vector *vector);
+/* Count the traffic for `count` floats, before and after their exchange. */
+void exchange_count_dense(struct exchange *exchange, const struct group *group, size_t count);
 void exchange_count_sent(struct exchange *exchange);
 
 /* Grows exchange->message to at least `bytes`. */
 void exchange_make_room(struct exchange *exchange, size_t bytes);
-/* exchange_segment: segment k of `segments`; exchange_part: the part of `of` that starts at element
- * `start`. */
-struct vector exchange_segment(const struct vector *vector, size_t segments, size_t k);
+/* The part of the vector that starts at element `start`. */
 struct vector exchange_part(const struct vector *of, size_t start, size_t count);
+/* The part of the vector that belongs to the segment. */
+struct vector exchange_segment(const struct vector *vector, const struct segment *segment);
 /* Path of an allgather with `bytes` of all members together: a ring if it is not slower, since it
  * crosses shared links least often. */
-enum coll_way exchange_way(const struct group *group, size_t bytes);
+enum coll_way exchange_way(const struct segment *segment, size_t bytes);
 /* Adds a peer's message to y. */
 int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
 		    size_t length, size_t offset, float *y, size_t count, struct error *err);
@@ -77,10 +68,10 @@ struct exchange_codec {
 		      const unsigned char *message, size_t length, struct error *err);
 };
 
-/* An allgather of compressed vectors: encodes due->x and sets sums[] to the sum of all decoded
- * messages; both may use the same memory. */
-int exchange_gather_by(struct exchange *exchange, const struct exchange_codec *codec,
-		       const struct vector *due, float *sums, struct error *err);
+/* Sets up the transfer as an allgather whose messages are written and read by the codec, which is
+ * borrowed until the pipeline has finished. */
+void exchange_gather_by(const struct exchange *exchange, const struct exchange_codec *codec,
+			struct transfer *transfer);
 
 /*
  * Encodes a difference, of weights for example: a payload after a factor, which minimises the error
@@ -96,9 +87,9 @@ int exchange_decode_difference(const struct exchange *exchange, const struct vec
 			       const unsigned char *message, size_t length, float weight,
 			       struct error *err);
 
-/* For votes that depend on the maximum size over all ranks: the members agree on it. x is the
- * vector as it will be encoded. */
-int exchange_agree(struct exchange *exchange, const struct vector *vector, const float *x,
+/* Measures transfers[count], which have one group, for the coder. The members agree on the maximum
+ * sizes if votes depend on them. */
+int exchange_agree(struct exchange *exchange, const struct transfer *transfers, size_t count,
 		   struct error *err);
 
 /* The next run of contiguous tensors that are sent in messages, after *span, which is 0 initially;
@@ -111,27 +102,34 @@ struct factors *exchange_factors_new(const struct exchange *exchange);
 size_t exchange_factors_state(struct factors *factors, struct state_array *arrays);
 void exchange_factors_free(struct factors *factors); /* may be NULL */
 /*
- * Sums the tensors with low-rank factors, and uncompressed ones beside them. With `weights` [count
- * of the block], which are being averaged by differences, subtracts this rank's contribution from
- * them; without (NULL), from the residual, and keeps the factors for the next step.
+ * Sums the tensors of vectors[count] that have low-rank factors, and their uncompressed tensors;
+ * does nothing if no scheme has factors. With `weights` [count of the block], which are being
+ * averaged by differences, subtracts this rank's contribution from them; without (NULL), from the
+ * residual, and keeps the factors for the next step.
  */
-int exchange_factors(struct exchange *exchange, const struct vector *vector, float *weights,
-		     struct error *err);
+int exchange_factors(struct exchange *exchange, const struct vector *vectors, size_t count,
+		     float *weights, struct error *err);
 
-/* vector->x becomes the sum. */
-int exchange_messages(struct exchange *exchange, const struct vector *vector,
-		      struct error *err); /* the cheapest of the following, or the configured one */
-int exchange_across(struct exchange *exchange, const struct vector *vector,
-		    struct error *err); /* messages across the group's parts only */
-int exchange_gather(struct exchange *exchange, const struct vector *vector,
-		    struct error *err); /* allgather of whole vectors */
-int exchange_owners(struct exchange *exchange, const struct vector *vector,
-		    struct error *err); /* slices to their owners, sums to all */
-int exchange_sparse(struct exchange *exchange, const struct vector *vector,
-		    struct error *err); /* index-value pairs, added in flight */
-
-/* The cheapest of these for the group's messages: the same on all members. */
+/* Set up a transfer for the pipeline: an allgather of whole vectors; slices to their owners, and
+ * sums to all. */
+void exchange_gather(const struct exchange *exchange, struct transfer *transfer);
+void exchange_owners(const struct exchange *exchange, struct transfer *transfer);
+/* Sums the transfers without segments as index-value pairs. All have one group. */
+int exchange_sparse(struct exchange *exchange, const struct transfer *transfers, size_t count,
+		    struct error *err);
+/* The collective for `collective: auto`. Depends only on the recipe and the size of the group. */
 enum exchange_collective exchange_choose(const struct exchange *exchange,
 					 const struct vector *vector);
+
+/* Parts of one array that are summed together, in one group and step. */
+struct exchange_batch {
+	struct vector *lossy;	 /* [lossy_count] */
+	struct coll_span *exact; /* [exact_count] uncompressed vectors */
+	size_t lossy_count, exact_count;
+};
+
+/* Replaces each vector by its sum. At least one is lossy. A failure aborts the net. */
+int exchange_batch(struct exchange *exchange, const struct exchange_batch *batch,
+		   struct error *err);
 
 #endif

@@ -17,13 +17,11 @@ static int bsp_init(void *memory, const void *params, const struct sync_env *env
 	return 0;
 }
 
-static int bsp_gradients(void *memory, size_t step, size_t offset, float *grad, size_t count,
-			 struct error *err)
+static int bsp_gradients(void *memory, size_t step, const struct buckets *batch, struct error *err)
 {
 	struct state *state = memory;
 
-	return exchange_sum(state->env.exchange, state->env.summing, step, offset, grad, count,
-			    err);
+	return exchange_sum_buckets(state->env.exchange, state->env.summing, step, batch, err);
 }
 
 const struct sync_strategy sync_bsp = {

@@ -78,17 +78,19 @@ static int fedchain_average(void *memory, size_t step, const float *weight, stru
 	return round_begin(memory, step, weight, err);
 }
 
-static int fedchain_gradients(void *memory, size_t step, size_t offset, float *grad, size_t count,
+static int fedchain_gradients(void *memory, size_t step, const struct buckets *batch,
 			      struct error *err)
 {
 	const struct state *state = memory;
 	const struct sync_env *env = &state->round.env;
+	size_t start = buckets_start(batch);
 
 	if (state->switched == 0)
 		return 0;
 	if (env->share || env->samples)
-		cpu_scale(grad, (float)sync_part(env, env->world), count);
-	return exchange_mean(env->exchange, env->world, step, offset, grad, count, err);
+		cpu_scale(batch->block + start, (float)sync_part(env, env->world),
+			  buckets_end(batch) - start);
+	return exchange_mean_buckets(env->exchange, env->world, step, batch, err);
 }
 
 /* Uses the samples of the next steps, on which no rank has trained recently. */

@@ -33,16 +33,16 @@ static int fedprox_init(void *memory, const void *params, const struct sync_env 
 	return round_init(&state->round, &given->round, env, err);
 }
 
-static int fedprox_gradients(void *memory, size_t step, size_t offset, float *grad, size_t count,
+static int fedprox_gradients(void *memory, size_t step, const struct buckets *batch,
 			     struct error *err)
 {
 	const struct state *state = memory;
-	const float *weight = state->round.weight + offset, *model = state->round.model + offset;
+	const float *weight = state->round.weight, *model = state->round.model;
 
 	(void)step;
 	(void)err;
-	for (size_t i = 0; i < count; i++)
-		grad[i] += state->mu * (weight[i] - model[i]);
+	for (size_t i = buckets_start(batch); i < buckets_end(batch); i++)
+		batch->block[i] += state->mu * (weight[i] - model[i]);
 	return 0;
 }
 

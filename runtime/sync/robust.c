@@ -146,19 +146,21 @@ static int robust_mix(struct state *state, float *grad, size_t count, struct err
 	return coll_allgather(state->env.net, world, grad, count, err);
 }
 
-/* Rules that choose among gradients need them whole, and so wait for the last bucket. */
-static int robust_gradients(void *memory, size_t step, size_t offset, float *grad, size_t count,
+/* Rules that choose among gradients need them whole, and so wait for the last batch. The other
+ * rules treat each coordinate alone. */
+static int robust_gradients(void *memory, size_t step, const struct buckets *batch,
 			    struct error *err)
 {
 	struct state *state = memory;
+	size_t start = buckets_start(batch), count = buckets_end(batch) - start;
 
 	(void)step;
 	if (aggregate_chooses(state->aggregate)) {
-		if (offset > 0)
+		if (start > 0)
 			return 0;
 		count = state->env.count;
 	}
-	if (robust_mix(state, grad, count, err) == 0)
+	if (robust_mix(state, batch->block + start, count, err) == 0)
 		return 0;
 	net_abort(state->env.net, err->text);
 	coll_round_abandon(state->round);

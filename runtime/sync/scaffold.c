@@ -53,16 +53,16 @@ static int scaffold_init(void *memory, const void *params, const struct sync_env
 	return 0;
 }
 
-static int scaffold_gradients(void *memory, size_t step, size_t offset, float *grad, size_t count,
+static int scaffold_gradients(void *memory, size_t step, const struct buckets *batch,
 			      struct error *err)
 {
 	struct state *state = memory;
-	const float *own = state->own + offset, *all = state->all + offset;
-	float *sum = state->sum + offset;
+	const float *own = state->own, *all = state->all;
+	float *sum = state->sum, *grad = batch->block;
 
 	(void)step;
 	(void)err;
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = buckets_start(batch); i < buckets_end(batch); i++) {
 		sum[i] += grad[i];
 		grad[i] += all[i] - own[i];
 	}

@@ -129,7 +129,7 @@ static int pieces_agree(const struct checkpoint_pieces *pieces, uint64_t count, 
 	int status;
 
 	rates[pieces->world->index] = own_rate(pieces);
-	status = coll_allgather(pieces->net, pieces->world, rates, world, err);
+	status = coll_allreduce(pieces->net, pieces->world, COLL_AUTO, rates, world, err);
 	if (status == 0) {
 		checkpoint_pieces_share(rates, world, count, agreed + files);
 		status = coll_broadcast(pieces->net, pieces->world, 0, agreed,

@@ -11,16 +11,10 @@ enum { BLOCK = SPACING > 1 ? 1200 : 3000, STEPS = SPACING > 1 ? 8 : 20 };
 /* What the ranks of all runs share. */
 struct trial {
 	const struct part *compressor;
-	const struct coll_cost *cost; /* of the group */
 	struct exchange_params params;
 	_Atomic uint64_t digest;     /* of the results; the first rank says what it must be */
 	uint64_t debts[CLUSTER_MAX]; /* of residuals, by rank */
 };
-
-/* Of these, one makes slices go to owners, one everything to everybody, and one spares messages. */
-static const struct coll_cost slow_bytes = { .alpha_s = 1e-9, .beta_s = 1e-6 };
-static const struct coll_cost many_messages = { .alpha_s = 1, .beta_s = 1e-12, .message_s = 1 };
-static const struct coll_cost slow_messages = { .alpha_s = 1, .beta_s = 1e-12 };
 
 static const struct coder_span spans[] = { { "first", 0, 700, .rows = 25 },
 					   { "second", 700, 1 },
@@ -80,7 +74,6 @@ static void sums_body(int rank, struct net *net, void *arg)
 	float *x = xmalloc(BLOCK * sizeof(*x));
 	uint64_t digest = DIGEST_START;
 
-	world.cost = trial->cost;
 	assert(!exchange_residual(exchange) == !has_feedback(trial));
 	for (size_t step = 0; step < STEPS; step++) {
 		exchange_step(exchange, &world, step, x);
@@ -178,62 +171,60 @@ static void whole_messages_and_pairs_leave_the_same_debts(void **state)
 	}
 }
 
-/* What is chosen for a vector of a scheme on n ranks. */
+/* The collectives chosen for a scheme in a group of `ranks`. */
 struct choice {
-	struct trial trial;
-	enum exchange_collective way;
+	const char *scheme;
+	enum feedback feedback;
+	int ranks;
+	const char *expected; /* gather, owners or sparse, for 2^10, 2^14, 2^18 and 2^22 floats */
 };
 
 static void choice_body(int rank, struct net *net, void *arg)
 {
-	struct choice *choice = arg;
-	struct exchange *exchange = open_exchange(&choice->trial, net);
-	int ranks[CLUSTER_MAX];
-	struct group world = group_world(ranks, net_world(net), rank);
-	struct vector vector = { .group = &world, .count = BLOCK };
+	static const struct coll_cost costs[] = { { .alpha_s = 1e-9, .beta_s = 1e-6 },
+						  { .alpha_s = 1, .beta_s = 1e-12 },
+						  { .alpha_s = 1, .message_s = 1 } };
+	const struct choice *choice = arg;
+	struct part part = part_default(&compressors, choice->scheme);
+	struct exchange_env env = { .net = net,
+				    .params = { .feedback = 1 + (int)choice->feedback },
+				    .count = 1 << 22,
+				    .coder = { .compressor = &part } };
+	struct exchange *exchange = exchange_new(&env);
 
-	world.cost = choice->trial.cost;
-	if (rank == 0)
-		choice->way = exchange_choose(exchange, &vector);
+	(void)rank;
+	for (size_t i = 0; i < ARRAY_SIZE(costs); i++)
+		for (size_t k = 0; choice->expected[k]; k++) {
+			struct group group = { .count = choice->ranks, .cost = &costs[i] };
+			struct vector vector = { .group = &group, .count = (size_t)1024 << 4 * k };
+
+			assert("agos"[exchange_choose(exchange, &vector)] == choice->expected[k]);
+		}
 	exchange_free(exchange);
-}
-
-static enum exchange_collective way_with(enum feedback feedback, const char *name, int n,
-					 const struct coll_cost *cost)
-{
-	struct part part = part_default(&compressors, name);
-	struct choice choice = { .trial = { .compressor = &part,
-					    .cost = cost,
-					    .params = { .feedback = 1 + (int)feedback } } };
-
-	cluster_run("inproc", n, choice_body, &choice);
 	part_release(&part);
-	return choice.way;
 }
 
-static enum exchange_collective way_of(const char *name, int n, const struct coll_cost *cost)
+/* Stored runs resume with the same bits only as long as these choices stay. */
+static void the_collective_follows_from_sizes_and_not_from_the_network(void **state)
 {
-	return way_with(FEEDBACK_CLASSIC, name, n, cost);
-}
+	static struct choice choices[] = {
+		{ "fp16", FEEDBACK_NONE, 2, "gggg" },
+		{ "fp16", FEEDBACK_NONE, 8, "gooo" },
+		{ "qsgd", FEEDBACK_NONE, 4, "ggoo" },
+		{ "qsgd", FEEDBACK_NONE, 32, "gooo" },
+		{ "sign", FEEDBACK_NONE, 4, "gggo" },
+		{ "topk", FEEDBACK_CLASSIC, 4, "gggo" },
+		{ "topk", FEEDBACK_CLASSIC, 32, "ggoo" },
+		{ "cat", FEEDBACK_CLASSIC, 8, "gooo" },
+		/* Without feedback, the coordinates that an owner drops would be lost. */
+		{ "topk", FEEDBACK_NONE, 32, "gggg" },
+		{ "threshold", FEEDBACK_NONE, 8, "gggg" },
+		{ "cat", FEEDBACK_NONE, 8, "gggg" },
+	};
 
-static void the_way_follows_from_what_messages_cost(void **state)
-{
 	(void)state;
-	assert_int_equal(way_of("fp16", 8, &slow_messages), EXCHANGE_GATHER);
-	assert_int_equal(way_of("fp16", 8, &slow_bytes), EXCHANGE_OWNERS);
-	assert_int_equal(way_of("fp16", 2, &slow_bytes), EXCHANGE_GATHER);
-	assert_int_equal(way_of("topk", 8, &slow_messages), EXCHANGE_GATHER);
-	assert_int_equal(way_of("topk", 8, &slow_bytes), EXCHANGE_OWNERS);
-	assert_int_equal(way_of("cat", 8, &slow_bytes), EXCHANGE_OWNERS);
-	assert_int_equal(way_of("topk", 8, &many_messages), EXCHANGE_SPARSE);
-	assert_int_equal(way_of("randk", 8, &many_messages), EXCHANGE_SPARSE);
-	/* What an owner left out of a sum would be lost. */
-	assert_int_equal(way_with(FEEDBACK_NONE, "fp16", 8, &slow_bytes), EXCHANGE_OWNERS);
-	assert_int_equal(way_with(FEEDBACK_NONE, "topk", 8, &slow_bytes), EXCHANGE_SPARSE);
-	assert_int_equal(way_with(FEEDBACK_NONE, "threshold", 8, &slow_bytes), EXCHANGE_GATHER);
-	assert_int_equal(way_with(FEEDBACK_NONE, "cat", 8, &slow_bytes), EXCHANGE_GATHER);
-	/* Nobody knows how many. */
-	assert_int_equal(way_of("threshold", 8, &many_messages), EXCHANGE_GATHER);
+	for (size_t i = 0; i < ARRAY_SIZE(choices); i++)
+		cluster_run("inproc", 1, choice_body, &choices[i]);
 }
 
 static void mean_body(int rank, struct net *net, void *arg)
@@ -554,7 +545,7 @@ int main(void)
 		cmocka_unit_test(
 			every_scheme_sums_alike_on_all_ranks_and_with_feedback_loses_nothing),
 		cmocka_unit_test(whole_messages_and_pairs_leave_the_same_debts),
-		cmocka_unit_test(the_way_follows_from_what_messages_cost),
+		cmocka_unit_test(the_collective_follows_from_sizes_and_not_from_the_network),
 		cmocka_unit_test(signs_with_feedback_lose_nothing),
 		cmocka_unit_test(a_mean_is_the_sum_divided_by_the_ranks),
 		cmocka_unit_test(averages_by_differences_come_together_at_the_mean),

@@ -4,7 +4,6 @@
 #include <math.h>
 #include <stdatomic.h>
 
-#include "runtime/coll/coll_cost.h"
 #include "runtime/compress/compress.h"
 #include "runtime/compress/rules.h"
 #include "runtime/device/low_rank.h"
@@ -34,7 +33,6 @@ struct trial {
 	struct part part;
 	struct compress_rules rules;
 	struct exchange_params params;
-	const struct coll_cost *cost;
 	const float *wanted; /* [BLOCK] the sum; NULL: nothing */
 	double rest;	     /* squares that are missed of it at least */
 	_Atomic uint64_t digest;
@@ -102,7 +100,6 @@ static struct member *join(struct trial *trial, struct net *net, int rank)
 	m->net = net;
 	m->exchange = open_exchange(trial, net);
 	m->world = group_world(m->ranks, net_world(net), rank);
-	m->world.cost = trial->cost;
 	return m;
 }
 
@@ -323,15 +320,12 @@ static void mixed_body(int rank, struct net *net, void *arg)
 
 static void schemes_of_messages_go_along_and_nothing_is_lost(void **state)
 {
-	static const struct coll_cost slow_bytes = { .alpha_s = 1e-9, .beta_s = 1e-6 };
-	static const struct coll_cost slow_messages = { .alpha_s = 1, .beta_s = 1e-12 };
-
 	(void)state;
 	for (int world = 2; world <= 3; world++) {
 		struct trial by_all = open_mixed("2"), by_owners = by_all;
 
-		by_all.cost = &slow_messages;
-		by_owners.cost = &slow_bytes;
+		by_all.params.collective = EXCHANGE_GATHER;
+		by_owners.params.collective = EXCHANGE_OWNERS;
 		cluster_run_every(world, 0, mixed_body, &by_all);
 		cluster_run_every(world, 0, mixed_body, &by_owners);
 		close_trial(&by_all);

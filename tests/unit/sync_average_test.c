@@ -47,14 +47,12 @@ static int witness_average(void *state, size_t step, const float *weight, struct
 	return notes->fail ? error_set(err, "the average failed by test") : 0;
 }
 
-static int witness_gradients(void *state, size_t step, size_t offset, float *grad, size_t count,
+static int witness_gradients(void *state, size_t step, const struct buckets *batch,
 			     struct error *err)
 {
 	struct notes *notes = *(struct notes **)state;
 
-	(void)offset;
-	(void)grad;
-	(void)count;
+	(void)batch;
 	(void)err;
 	assert(notes->step == step);
 	notes->buckets++;

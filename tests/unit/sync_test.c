@@ -46,14 +46,15 @@ static int witness_init(void *state, const void *params, const struct sync_env *
 	return given->fail ? error_set(err, "init failed by test") : 0;
 }
 
-static int witness_gradients(void *state, size_t step, size_t offset, float *grad, size_t count,
+static int witness_gradients(void *state, size_t step, const struct buckets *batch,
 			     struct error *err)
 {
 	struct notes *notes = ((struct witness *)state)->notes;
+	size_t offset = buckets_start(batch), count = buckets_end(batch) - offset;
 	int status = 0;
 
 	for (size_t i = 0; i < count; i++)
-		grad[i] += (float)(step + 1);
+		batch->block[offset + i] += (float)(step + 1);
 	pthread_mutex_lock(&notes->lock);
 	assert(notes->buckets < MOST);
 	notes->offsets[notes->buckets] = offset;

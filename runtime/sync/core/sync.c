@@ -1,7 +1,8 @@
 /*
  * Runs a strategy for a rank. The training thread divides the gradients of backward into buckets,
- * which depend only on the order and sizes of its calls; one communication thread passes them to
- * the strategy in that order, after the weights that the step began with.
+ * which depend only on the order and sizes of its calls, and groups them into batches, which depend
+ * on the network. One communication thread passes the batches to the strategy in that order, after
+ * the weights that the step began with.
  */
 #include "runtime/sync/core/sync.h"
 
@@ -15,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
+#include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/pace.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/transport/transport.h"
@@ -53,6 +55,7 @@ struct sync {
 
 	/* Used by the training thread alone. */
 	size_t final; /* grad[final .. count) is */
+	size_t batch; /* minimum floats of a batch */
 	float scale;  /* factor on gradients */
 	bool begun;   /* the strategy has seen the initial weights */
 	double waited_s;
@@ -65,8 +68,10 @@ struct sync {
 	const float *weight; /* waiting to be averaged; NULL: none */
 	float *grad;
 	size_t step;
-	size_t *bounds;	       /* bucket i is grad[bounds[i + 1] .. bounds[i]) */
-	size_t cut, exchanged; /* numbers of buckets */
+	size_t *bounds;		   /* bucket i is grad[bounds[i + 1] .. bounds[i]) */
+	size_t *firsts;		   /* batch k has the buckets firsts[k] .. firsts[k + 1] - 1 */
+	size_t cut;		   /* number of buckets */
+	size_t batches, exchanged; /* numbers of batches */
 	bool stop, failed;
 	struct error problem; /* the first error, if failed */
 	struct sync_times times;
@@ -82,10 +87,10 @@ static int exchange_next(struct sync *sync, double *took_s, struct error *err)
 	if (sync->weight) {
 		status = strategy->average(sync->state, sync->step, sync->weight, err);
 	} else {
-		size_t offset = sync->bounds[sync->exchanged + 1];
+		const size_t *first = sync->firsts + sync->exchanged;
+		struct buckets batch = { sync->grad, sync->bounds + *first, first[1] - *first };
 
-		status = strategy->gradients(sync->state, sync->step, offset, sync->grad + offset,
-					     sync->bounds[sync->exchanged] - offset, err);
+		status = strategy->gradients(sync->state, sync->step, &batch, err);
 	}
 	*took_s = clock_now() - begin;
 	return status;
@@ -93,7 +98,7 @@ static int exchange_next(struct sync *sync, double *took_s, struct error *err)
 
 static bool is_done(const struct sync *sync)
 {
-	return !sync->weight && sync->exchanged == sync->cut;
+	return !sync->weight && sync->exchanged == sync->batches;
 }
 
 /* Caller holds the lock. Keeps the first error. */
@@ -267,6 +272,7 @@ int sync_new(struct sync **out, const struct part *strategy, const struct sync_p
 		sync->mean = xaligned(env->count * sizeof(*sync->mean));
 	sync->bucket = params->bucket_bytes / sizeof(float);
 	sync->bounds = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->bounds));
+	sync->firsts = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->firsts));
 	pthread_mutex_init(&sync->lock, NULL);
 	pthread_cond_init(&sync->changed, NULL);
 	sync->clock[0] = (float)env->budget.first;
@@ -276,7 +282,7 @@ int sync_new(struct sync **out, const struct part *strategy, const struct sync_p
 		sync_free(sync);
 		return -1;
 	}
-	sync_weigh_steps(sync, env);
+	sync_weigh_steps(sync, &own);
 	if (start_thread(sync, err) < 0) {
 		sync_free(sync);
 		return -1;
@@ -295,7 +301,7 @@ void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 	sync->grad = grad;
 	sync->step = step;
 	sync->bounds[0] = sync->count;
-	sync->cut = sync->exchanged = 0;
+	sync->cut = sync->batches = sync->exchanged = 0;
 	sync->times =
 		(struct sync_times){ .exposed_s = sync->waited_s, .waited_s = sync->waited_s };
 	pthread_cond_broadcast(&sync->changed);
@@ -304,7 +310,18 @@ void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 		memcpy(sync->before, weight, sync->count * sizeof(*weight));
 	velocity_begin(sync->velocity, sync->pace ? sync_progress(sync) : step, weight);
 	sync->final = sync->count;
+	sync->batch = batch_floats(&sync->env, sync->bucket);
 	sync->waited_s = 0;
+}
+
+/* Caller holds the lock. Ends a bucket at `offset`, and its batch if that is large enough. */
+static void end_bucket(struct sync *sync, size_t offset)
+{
+	sync->bounds[++sync->cut] = offset;
+	if (offset > 0 && sync->bounds[sync->firsts[sync->batches]] - offset < sync->batch)
+		return;
+	sync->firsts[++sync->batches] = sync->cut;
+	pthread_cond_broadcast(&sync->changed);
 }
 
 void sync_ready(struct sync *sync, size_t offset, size_t count)
@@ -317,10 +334,8 @@ void sync_ready(struct sync *sync, size_t offset, size_t count)
 		return;
 	pthread_mutex_lock(&sync->lock);
 	if (offset < sync->bounds[sync->cut] &&
-	    (offset == 0 || sync->bounds[sync->cut] - offset >= sync->bucket)) {
-		sync->bounds[++sync->cut] = offset;
-		pthread_cond_broadcast(&sync->changed);
-	}
+	    (offset == 0 || sync->bounds[sync->cut] - offset >= sync->bucket))
+		end_bucket(sync, offset);
 	pthread_mutex_unlock(&sync->lock);
 }
 
@@ -537,6 +552,7 @@ void sync_free(struct sync *sync)
 	free(sync->mean);
 	free(sync->before);
 	free(sync->bounds);
+	free(sync->firsts);
 	free(sync->state);
 	free(sync);
 }

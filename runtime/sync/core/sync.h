@@ -11,6 +11,7 @@
 #include "lib/config/registry.h"
 #include "lib/protocol/drift.h"
 #include "runtime/coll/coll.h"
+#include "runtime/exchange/buckets.h"
 #include "runtime/exchange/state_array.h"
 
 struct buf;
@@ -109,11 +110,11 @@ struct sync_strategy {
 	void (*foresee)(const void *params, struct plan_env *env);
 
 	int (*init)(void *state, const void *params, const struct sync_env *env, struct error *err);
-	/* Optional. After backward, on the communication thread, once per bucket and in the same
-	 * order on all ranks: grad[count] at `offset` of the block. This rank's gradient is already
-	 * scaled so that the sum over ranks is that of the mean loss, unless `own_samples`. */
-	int (*gradients)(void *state, size_t step, size_t offset, float *grad, size_t count,
-			 struct error *err);
+	/* Optional. During backward, on the communication thread, once per batch of buckets and in
+	 * the same order on all ranks. Batches depend on the network, so results must not depend on
+	 * them. This rank's gradient is already scaled so that the sum over ranks is that of the
+	 * mean loss, unless `own_samples`. */
+	int (*gradients)(void *state, size_t step, const struct buckets *batch, struct error *err);
 	/* Optional. On the communication thread, from before forward of a step until sync_gradients
 	 * returns: the weights that the step begins with, read-only. */
 	int (*average)(void *state, size_t step, const float *weight, struct error *err);
