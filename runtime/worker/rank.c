@@ -161,6 +161,9 @@ static void build_groups(struct rank *rank, struct parts *parts)
 	parts->by_part = coll_parts_new(
 		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
 	parts->world.parts = parts->by_part;
+	parts->cost =
+		coll_cost_default; /* measured later; subgroups copy the pointer before that */
+	parts->world.cost = &parts->cost;
 }
 
 /* The slowest outgoing link of this rank's host, if links are known. */
