@@ -81,7 +81,7 @@ int digest_hmac(unsigned char out[DIGEST_HMAC], const void *key, size_t key_leng
 	return count == DIGEST_HMAC ? 0 : -1;
 }
 
-int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err)
+int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struct error *err)
 {
 	FILE *file = fopen(path, "rbe");
 	EVP_MD_CTX *sum;
@@ -93,7 +93,7 @@ int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
 	sum = digest_start();
 	chunk = xmalloc(CHUNK);
-	while ((got = fread(chunk, 1, CHUNK, file)) > 0)
+	for (; (got = fread(chunk, 1, length < CHUNK ? length : CHUNK, file)) > 0; length -= got)
 		EVP_DigestUpdate(sum, chunk, got);
 	if (ferror(file)) {
 		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
@@ -104,6 +104,11 @@ int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err)
 	free(chunk);
 	fclose(file);
 	return status;
+}
+
+int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err)
+{
+	return digest_prefix(hex, path, UINT64_MAX, err);
 }
 
 int random_bytes(void *out, size_t length, struct error *err)

@@ -3,6 +3,7 @@
 #define DSTRAIN_LIB_SYSTEM_DIGEST_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct error;
 
@@ -11,6 +12,8 @@ enum { DIGEST_HEX = 65 }; /* 64 hex digits and a NUL */
 /* SHA-256. */
 void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length);
 int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err);
+/* The same for the first `length` bytes of a file, or for all if it is shorter. */
+int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struct error *err);
 /* SHA-256 in base64, as content security policies have it. */
 enum { DIGEST_BASE64 = 45 };
 void digest_base64(char text[DIGEST_BASE64], const void *bytes, size_t length);

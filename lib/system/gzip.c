@@ -106,3 +106,22 @@ void gzip_pack(struct buf *out, const void *bytes, size_t length)
 	deflateEnd(&stream);
 	buf_add(out, "", 0);
 }
+
+void gzip_deflate(struct buf *out, const void *bytes, size_t length)
+{
+	uLongf packed = compressBound(length);
+	int status =
+		compress2((Bytef *)buf_reserve(out, packed), &packed, bytes, length, Z_BEST_SPEED);
+
+	assert(status == Z_OK);
+	(void)status;
+	out->length += packed;
+	buf_add(out, "", 0);
+}
+
+int gzip_inflate(void *out, size_t length, const void *packed, size_t packed_length)
+{
+	uLongf got = length;
+
+	return uncompress(out, &got, packed, packed_length) == Z_OK && got == length ? 0 : -1;
+}

@@ -17,4 +17,9 @@ void gzip_close(struct gzip *file); /* may be NULL */
 /* Appends a gzip file of the bytes, compressed quickly. */
 void gzip_pack(struct buf *out, const void *bytes, size_t length);
 
+/* Appends the bytes as a zlib stream, compressed quickly. */
+void gzip_deflate(struct buf *out, const void *bytes, size_t length);
+/* The reverse; -1 unless the stream holds exactly `length` bytes. */
+int gzip_inflate(void *out, size_t length, const void *packed, size_t packed_length);
+
 #endif
