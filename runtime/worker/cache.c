@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -24,11 +25,23 @@
 
 enum { COPY_BYTES = 1 << 30 };
 
+/* Locks a file against removal by uploads of newer versions, until this process ends. The mapping
+ * keeps the lock without using up a descriptor. */
+static void hold(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0)
+		(void)mmap(NULL, 1, PROT_NONE, MAP_SHARED, fd, 0);
+	file_close(&fd);
+}
+
 /* A cached file that does not match its digest would train something else. */
 static int check_cached(const char *path, const char *digest, struct error *err)
 {
 	char is[DIGEST_HEX];
 
+	hold(path);
 	if (digest_file(is, path, err) < 0)
 		return -1;
 	if (strcmp(is, digest) == 0)

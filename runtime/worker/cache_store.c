@@ -1,0 +1,351 @@
+/* The data files of an upload in this host's cache directory. */
+#define _DEFAULT_SOURCE /* flock */
+#include "runtime/worker/cache_store.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/protocol/block.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+
+enum {
+	DIGITS = DIGEST_HEX - 1,
+	CLAIMS = 256, /* files locked at once; each takes a descriptor */
+	COPY_BYTES = 1 << 30,
+};
+
+static const double abandoned_s = 7 * 24 * 3600;
+static const double hung_s = 4 * BLOCK_STALL_S; /* NFS caches file times for up to 60 s */
+
+static bool starts_with_digest(const char *text)
+{
+	return text && strspn(text, "0123456789abcdef") == DIGITS;
+}
+
+static DIR *open_folder(const struct cache_store *store, const char *name)
+{
+	char *path = path_join(store->directory, name);
+	DIR *folder = opendir(path);
+
+	free(path);
+	return folder;
+}
+
+/* Returns the next name that starts with a digest and a dot; NULL at the end. */
+static const char *next_name(DIR *folder)
+{
+	const struct dirent *entry;
+
+	while (folder && (entry = readdir(folder)))
+		if (starts_with_digest(entry->d_name) && entry->d_name[DIGITS] == '.')
+			return entry->d_name;
+	if (folder)
+		closedir(folder);
+	return NULL;
+}
+
+/* Without locks in the file system, writers of one file store the same bytes at the same offsets,
+ * which is harmless. */
+static bool try_lock(int fd)
+{
+	return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
+
+/* Returns false if the file stays because a process may use it. */
+static bool remove_unused(const char *path)
+{
+	int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	bool gone = fd < 0 ? errno == ENOENT : flock(fd, LOCK_EX | LOCK_NB) == 0 && !unlink(path);
+
+	file_close(&fd);
+	return gone;
+}
+
+static void remove_abandoned(const struct cache_store *store)
+{
+	DIR *folder = open_folder(store, "data");
+
+	for (const char *name; (name = next_name(folder));) {
+		char *path = xasprintf("%s/data/%s", store->directory, name);
+		struct stat about;
+
+		if (stat(path, &about) == 0 && clock_wall() > (double)about.st_mtime + abandoned_s)
+			remove_unused(path);
+		free(path);
+	}
+}
+
+static char *record_path(const struct cache_store *store, const char *origin, const char *digest)
+{
+	return xasprintf("%s/origins/%s.%s", store->directory, origin, digest);
+}
+
+static int add_file(struct cache_store *store, const struct json *entry, struct error *err)
+{
+	const char *digest = json_get_text(entry, "digest");
+	const char *origin = json_get_text(entry, "origin");
+	struct cache_file *file = &store->files[store->count];
+	char *record;
+	int status = 0;
+
+	if (!starts_with_digest(digest) || !starts_with_digest(origin))
+		return error_set(err, "received an invalid list of files");
+	store->count++;
+	memcpy(file->digest, digest, DIGITS);
+	memcpy(file->origin, origin, DIGITS);
+	file->path = xasprintf("%s/data/%s", store->directory, file->digest);
+	file->partial_path = xasprintf("%s.part", file->path);
+	file->bytes = json_get_count(entry, "bytes", 0);
+	file->partial = -1;
+	record = record_path(store, file->origin, file->digest);
+	if (mkdir(record, 0700) < 0 && errno != EEXIST)
+		status = error_set(err, "cannot make '%s': %s; " CACHE_ADVICE, record,
+				   strerror(errno));
+	free(record);
+	return status;
+}
+
+int cache_store_open(struct cache_store *store, const char *directory, const struct json *files,
+		     struct error *err)
+{
+	char *origins = path_join(directory, "origins");
+	int status = json_size(files) ? dir_make(origins, err) : 0;
+
+	free(origins);
+	store->directory = xstrdup(directory);
+	store->files = xcalloc(json_size(files), sizeof(*store->files));
+	remove_abandoned(store);
+	for (size_t i = 0; i < json_size(files) && status == 0; i++)
+		status = add_file(store, json_at(files, i), err);
+	return status;
+}
+
+static void unclaim(struct cache_file *file)
+{
+	int fd = atomic_exchange(&file->partial, -1);
+
+	file_close(&fd);
+}
+
+static void discard(struct cache_file *file)
+{
+	file->held = 0;
+	unlink(file->partial_path);
+	unclaim(file);
+}
+
+static bool find_complete(struct cache_file *file)
+{
+	struct stat about;
+
+	file->complete = stat(file->path, &about) == 0 && (uint64_t)about.st_size == file->bytes;
+	if (file->complete)
+		file->held = file->bytes;
+	return file->complete;
+}
+
+static int watch_writer(struct cache_file *file, const struct stat *about, struct error *err)
+{
+	double stamp = (double)about->st_mtim.tv_sec + (double)about->st_mtim.tv_nsec * 1e-9;
+
+	if (stamp != file->stamp)
+		file->stamp_changed = clock_now();
+	file->stamp = stamp;
+	if (clock_now() < file->stamp_changed + hung_s)
+		return 0;
+	return error_set(err,
+			 "another process has locked '%s' and made no progress for %g seconds; "
+			 "end it, or remove the file",
+			 file->partial_path, hung_s);
+}
+
+static int claim(struct cache_file *file, struct error *err)
+{
+	int fd = open(file->partial_path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	struct stat opened = { 0 }, named;
+	bool locked;
+
+	if (fd < 0)
+		return error_set(err, "cannot write '%s': %s; " CACHE_ADVICE, file->partial_path,
+				 strerror(errno));
+	locked = try_lock(fd);
+	/* The previous writer may have renamed or removed the file since it was opened. */
+	if (fstat(fd, &opened) < 0 || !locked || stat(file->partial_path, &named) < 0 ||
+	    named.st_ino != opened.st_ino) {
+		close(fd);
+		return watch_writer(file, &opened, err);
+	}
+	file->partial = fd;
+	file->held = (uint64_t)opened.st_size;
+	if (file->held > file->bytes)
+		discard(file);
+	else if (find_complete(file) && unlink(file->partial_path) == 0)
+		unclaim(file);
+	return 0;
+}
+
+int cache_store_claim(struct cache_store *store, struct error *err)
+{
+	size_t claimed = 0;
+
+	for (size_t i = 0; i < store->count && claimed < CLAIMS; i++) {
+		struct cache_file *file = &store->files[i];
+
+		if (file->partial < 0 && !find_complete(file) && claim(file, err) < 0)
+			return -1;
+		claimed += file->partial >= 0;
+	}
+	return 0;
+}
+
+void cache_store_unclaim(struct cache_store *store)
+{
+	for (size_t i = 0; i < store->count; i++)
+		if (store->files[i].partial >= 0 && store->files[i].held == 0)
+			discard(&store->files[i]);
+		else
+			unclaim(&store->files[i]);
+}
+
+void cache_store_touch(const struct cache_store *store)
+{
+	for (size_t i = 0; i < store->count; i++)
+		if (store->files[i].partial >= 0)
+			utimensat(AT_FDCWD, store->files[i].partial_path, NULL, 0);
+}
+
+static bool is_current(const struct cache_store *store, const char *digest)
+{
+	for (size_t i = 0; i < store->count; i++)
+		if (strcmp(store->files[i].digest, digest) == 0)
+			return true;
+	return false;
+}
+
+static struct json *version_new(const struct cache_store *store, size_t file, const char *digest)
+{
+	char *path = xasprintf("%s/data/%s", store->directory, digest);
+	struct json *version = json_object_new();
+	struct error ignored;
+	uint64_t bytes = 0;
+
+	file_size(&bytes, path, &ignored);
+	json_add_count(version, "file", file);
+	json_add_text(version, "digest", digest);
+	json_add_count(version, "bytes", bytes);
+	free(path);
+	return version;
+}
+
+struct json *cache_store_versions(const struct cache_store *store)
+{
+	struct json *versions = json_array_new();
+	DIR *folder = open_folder(store, "origins");
+
+	for (const char *name; (name = next_name(folder));) {
+		const char *digest = name + DIGITS + 1;
+		size_t i = 0;
+
+		while (i < store->count && strncmp(store->files[i].origin, name, DIGITS) != 0)
+			i++;
+		if (i < store->count && starts_with_digest(digest) && !is_current(store, digest))
+			json_add(versions, NULL, version_new(store, i, digest));
+	}
+	return versions;
+}
+
+/* A copy that ends early is still a valid beginning. */
+void cache_store_extend(const struct cache_store *store, struct cache_file *file,
+			const char *digest)
+{
+	char *path = xasprintf("%s/data/%s", store->directory, digest);
+	int from = open(path, O_RDONLY | O_CLOEXEC);
+	off_t offset = (off_t)file->held;
+
+	if (from >= 0 && file->partial >= 0 && lseek(file->partial, offset, SEEK_SET) == offset)
+		while (sendfile(file->partial, from, &offset, COPY_BYTES) > 0)
+			file->held = (uint64_t)offset;
+	file_close(&from);
+	free(path);
+}
+
+static size_t count_origins(const struct cache_store *store, const char *digest)
+{
+	DIR *folder = open_folder(store, "origins");
+	size_t count = 0;
+
+	for (const char *name; (name = next_name(folder));)
+		count += strcmp(name + DIGITS + 1, digest) == 0;
+	return count;
+}
+
+void cache_store_remove(const struct cache_store *store, const struct cache_file *file,
+			const char *digest)
+{
+	char *record = record_path(store, file->origin, digest);
+	char *path = xasprintf("%s/data/%s", store->directory, digest);
+	char *partial = xasprintf("%s.part", path);
+
+	if (file_exists(record) &&
+	    (count_origins(store, digest) > 1 || (remove_unused(path) && remove_unused(partial))))
+		rmdir(record);
+	free(partial);
+	free(path);
+	free(record);
+}
+
+static int fail_to_write(struct cache_file *file, struct error *err)
+{
+	int reason = errno;
+	char *folder = xstrndup(file->path, strlen(file->path) - DIGITS);
+	struct statvfs disk = { 0 };
+
+	discard(file);
+	statvfs(folder, &disk);
+	free(folder);
+	return error_set(err,
+			 "cannot write '%s': %s; it needs %llu bytes, and %llu are free there; "
+			 "make room there, or " CACHE_ADVICE,
+			 file->path, strerror(reason), (unsigned long long)file->bytes,
+			 (unsigned long long)disk.f_bavail * disk.f_frsize);
+}
+
+int cache_file_append(struct cache_file *file, const void *bytes, size_t length, struct error *err)
+{
+	if (lseek(file->partial, (off_t)file->held, SEEK_SET) < 0 ||
+	    file_write_all(file->partial, bytes, length) < 0)
+		return fail_to_write(file, err);
+	file->held += length;
+	return 0;
+}
+
+int cache_file_verify(struct cache_file *file, struct error *err)
+{
+	char digest[DIGEST_HEX];
+
+	if (digest_file(digest, file->partial_path, err) < 0 && !find_complete(file))
+		return -1;
+	if (!file->complete && strcmp(digest, file->digest) != 0) {
+		discard(file);
+		return 0;
+	}
+	if (!file->complete && rename(file->partial_path, file->path) < 0 && !find_complete(file))
+		return fail_to_write(file, err);
+	file->complete = true;
+	unclaim(file);
+	return 1;
+}
