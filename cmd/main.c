@@ -43,6 +43,7 @@ const struct command *const commands[] = {
 	&orphan_command,
 	&adopt_command,
 	&owner_command,
+	&cache_command,
 	&reach_command,
 	&relay_command,
 	NULL,
