@@ -466,6 +466,11 @@ int ssh_connect(struct ssh **out, const struct host *host, struct error *err)
 	return ssh_connect_unless(out, host, NULL, err);
 }
 
+bool ssh_is_builtin(const struct ssh *ssh)
+{
+	return !ssh->master && !ssh->batch;
+}
+
 void ssh_close(struct ssh *ssh)
 {
 	if (!ssh)

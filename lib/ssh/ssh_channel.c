@@ -1,7 +1,10 @@
 /* A command or tunnel within an SSH session, advanced a step at a time by the session's pump. */
+#define _DEFAULT_SOURCE /* struct tcp_info */
 #include "lib/ssh/ssh_channel.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +22,8 @@ enum {
 	PIECE_BYTES = 32768,
 	OUTGOING_BYTES = 256 << 10, /* further data stays in the local sockets */
 	ROUND_PIECES = 16,	    /* pieces of a channel before the next one's turn */
+	NEAR_MICROSECONDS = 10000,
+	FAR_WINDOW_BYTES = 4 << 20,
 };
 
 static void close_stream(struct ssh_stream *stream)
@@ -90,6 +95,18 @@ static int ssh_channel_refuse(struct ssh_channel *channel, const char *what)
 	return 0;
 }
 
+/* The server may send one window per round trip. On a long path the window matches Linux's largest
+ * send buffer. More would not help, and sshd's CPU time grows with the square of the window. */
+static unsigned window_bytes(const struct ssh *ssh)
+{
+	struct tcp_info path;
+	socklen_t length = sizeof(path);
+	bool near = getsockopt(ssh->fd, IPPROTO_TCP, TCP_INFO, &path, &length) == 0 &&
+		    path.tcpi_rtt < NEAR_MICROSECONDS;
+
+	return near ? LIBSSH2_CHANNEL_WINDOW_DEFAULT : FAR_WINDOW_BYTES;
+}
+
 static int step_open(struct ssh_channel *channel)
 {
 	LIBSSH2_SESSION *session = channel->ssh->session;
@@ -99,7 +116,9 @@ static int step_open(struct ssh_channel *channel)
 		channel->remote = libssh2_channel_direct_tcpip_ex(session, channel->target,
 								  channel->port, "127.0.0.1", 0);
 	else
-		channel->remote = libssh2_channel_open_session(session);
+		channel->remote =
+			libssh2_channel_open_ex(session, "session", strlen("session"),
+						window_bytes(channel->ssh), PIECE_BYTES, NULL, 0);
 	rc = channel->remote ? 0 : libssh2_session_last_errno(session);
 	if (rc == LIBSSH2_ERROR_CHANNEL_FAILURE)
 		return ssh_channel_refuse(channel, channel->kind == SSH_CHANNEL_TUNNEL
