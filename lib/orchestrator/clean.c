@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/host_session.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/process_run.h"
 
@@ -17,16 +18,13 @@ enum { ANSWER_S = 120 };
 static const char marker[] = "dstrain-clean";
 
 /*
- * Script for the host. Its variables `dry` and `force`, 0 or 1, are set before it. Prints a line
- * for each item: kind, KiB, name. sshd starts a worker in a session of its own; if the session's
- * leader is gone or a child of init, the connection is gone, and so is the run. A process is killed
- * only if it still executes our file and has the same start time.
+ * Script for the host. The variables `dry` and `force` (0 or 1) and `c`, the cache, are set before
+ * it. Prints a line for each item: kind, KiB, name. sshd starts a worker in a session of its own;
+ * if the session's leader is gone or a child of init, the connection is gone, and so is the run. A
+ * process is killed only if it still executes our file and has the same start time.
  */
 static const char script[] =
 	"umask 077\n"
-	"c=$XDG_CACHE_HOME\n"
-	"case $c in /*) ;; *) c=$HOME/.cache ;; esac\n"
-	"c=$c/dstrain\n"
 	"u=$(id -u)\n"
 	"echo dstrain-clean\n"
 	"real=$(cd -P \"$c\" 2>/dev/null && pwd) || real=$c\n"
@@ -147,6 +145,7 @@ int clean_host(const struct host *host, const struct clean_order *order, struct 
 	int status;
 
 	*out = (struct clean_result){ 0 };
+	host_cache_script(host, "c", &text);
 	buf_addf(&text, "dry=%d force=%d\n%s", order->dry, order->force, script);
 	status =
 		host->local ? ask_here(&text, &answer, err) : ask_remote(host, &text, &answer, err);

@@ -2,7 +2,6 @@
 #define _DEFAULT_SOURCE /* strsep */
 #include "lib/orchestrator/host_session.h"
 
-#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,12 +10,12 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/provision.h"
 #include "lib/orchestrator/provision_program.h"
+#include "lib/orchestrator/upload.h"
+#include "lib/orchestrator/upload_sources.h"
 #include "lib/ssh/ssh.h"
-#include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -29,23 +28,26 @@
 struct opening {
 	struct host_sessions *sessions;
 	const struct provision_files *files;
-	pthread_mutex_t lock;
-	double shown; /* lock: when progress was last shown */
 };
 
-static void show_sent(void *arg, const struct host *host, uint64_t sent, uint64_t bytes)
+/* hosts_options.c allows no quotes in `env`. A relative path is invalid by the XDG specification.
+ */
+void host_cache_script(const struct host *host, const char *variable, struct buf *script)
 {
-	struct opening *opening = arg;
-	char sent_text[32], bytes_text[32];
+	static const char name[] = "XDG_CACHE_HOME=";
 
-	pthread_mutex_lock(&opening->lock);
-	if (clock_now() > opening->shown + 1 || sent == bytes) {
-		opening->shown = clock_now();
-		log_info("%s: %s of %s sent", host->name,
-			 units_show_bytes(sent_text, sizeof(sent_text), (double)sent),
-			 units_show_bytes(bytes_text, sizeof(bytes_text), (double)bytes));
+	for (size_t i = 0; i < host->env_count; i++) {
+		if (strncmp(host->env[i], name, strlen(name)) != 0)
+			continue;
+		if (host->env[i][strlen(name)] != '/')
+			log_warn("%s: ignoring %s; give an absolute path", host->name,
+				 host->env[i]);
+		buf_addf(script, "export '%s'\n", host->env[i]);
 	}
-	pthread_mutex_unlock(&opening->lock);
+	buf_addf(script,
+		 "case $XDG_CACHE_HOME in /*) %s=$XDG_CACHE_HOME/dstrain ;;\n"
+		 "*) %s=$HOME/.cache/dstrain ;; esac\n",
+		 variable, variable);
 }
 
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
@@ -86,20 +88,57 @@ static int open_one(void *arg, size_t i, struct error *err)
 {
 	struct opening *opening = arg;
 	struct host_session *session = &opening->sessions->entries[i];
-	struct provision_progress progress = { .sent = show_sent, .arg = opening };
-	struct provisioned there;
 
 	if (session->host->local || session->ssh)
 		return 0;
 	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
-	    provision_host(session->ssh, session->host, opening->files, &progress, &there, err) < 0)
+	    provision_query(session, opening->files, err) < 0)
 		return -1;
-	session->program = there.program;
-	session->cache_dir = there.cache_dir;
-	session->shell = there.shell;
 	if (opening->sessions->again && session->rundir)
 		end_earlier(session);
 	return 0;
+}
+
+static void session_release(struct host_session *session)
+{
+	process_release(&session->shell);
+	ssh_close(session->ssh);
+	free(session->cache_dir);
+	free(session->address);
+	free(session->relayed);
+}
+
+/* Uploads to a joining host, with a second session to a host that has the files. */
+static void upload_to_joiner(struct upload *joiner)
+{
+	struct upload_sources *sources = joiner->files->sources;
+	struct host host;
+	struct host_session pair[2] = { joiner->sessions[0], { .host = &host } };
+	struct error errors[2] = { 0 };
+	int status[2] = { 0 };
+	struct upload upload = { .sessions = pair,
+				 .count = 1,
+				 .files = joiner->files,
+				 .width = 2,
+				 .stop = joiner->stop,
+				 .status = status,
+				 .errors = errors,
+				 .joins = true };
+
+	if (upload_sources_join(sources, pair[0].host, &host, upload.stop)) {
+		if (ssh_connect_unless(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
+		    provision_query(&pair[1], upload.files, &errors[1]) == 0 &&
+		    !pair[1].lacks_program && !pair[1].lacks_data)
+			upload.count = 2;
+		else
+			upload_sources_remove(sources, &host);
+	}
+	upload_program(&upload);
+	upload_data(&upload);
+	session_release(&pair[1]);
+	joiner->sessions[0] = pair[0];
+	joiner->status[0] = status[0];
+	joiner->errors[0] = errors[0];
 }
 
 size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
@@ -107,17 +146,37 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			  struct error *errors)
 {
 	struct opening opening = { .sessions = out, .files = files };
-	size_t failed;
+	struct upload upload = { .count = hosts->count,
+				 .files = files,
+				 .width = width,
+				 .status = status,
+				 .errors = errors };
+	size_t failed = 0;
 
 	if (!out->entries)
 		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
 	out->count = hosts->count;
-	out->stop = out->stop ? out->stop : stop_flag();
+	upload.stop = out->stop = out->stop ? out->stop : stop_flag();
+	upload.sessions = out->entries;
 	for (size_t i = 0; i < hosts->count; i++)
 		out->entries[i].host = &hosts->entries[i];
-	pthread_mutex_init(&opening.lock, NULL);
-	failed = fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
-	pthread_mutex_destroy(&opening.lock);
+	if (!out->joins)
+		upload_sources_begin(files->sources);
+	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	if (!out->joins) {
+		upload_program(&upload);
+		upload_data(&upload);
+	} else if (status[0] == 0 && (out->entries->lacks_program || out->entries->lacks_data)) {
+		upload_to_joiner(&upload);
+	} else {
+		upload_sources_begin(files->sources);
+	}
+	for (size_t i = 0; i < hosts->count; i++) {
+		if (status[i] == 0 && out->entries[i].ssh)
+			upload_sources_add(files->sources, &hosts->entries[i]);
+		failed += status[i] < 0;
+	}
+	upload_sources_end(files->sources);
 	return failed;
 }
 
@@ -305,13 +364,8 @@ void host_sessions_tidy(const struct host_sessions *sessions, const char *mark, 
 
 void host_sessions_release(struct host_sessions *sessions)
 {
-	for (size_t i = 0; i < sessions->count; i++) {
-		process_release(&sessions->entries[i].shell);
-		ssh_close(sessions->entries[i].ssh);
-		free(sessions->entries[i].cache_dir);
-		free(sessions->entries[i].address);
-		free(sessions->entries[i].relayed);
-	}
+	for (size_t i = 0; i < sessions->count; i++)
+		session_release(&sessions->entries[i]);
 	free(sessions->entries);
 	*sessions = (struct host_sessions){ 0 };
 }

@@ -4,9 +4,11 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "lib/system/process.h"
 
+struct buf;
 struct error;
 struct host;
 struct hosts;
@@ -21,7 +23,11 @@ struct host_session {
 	char *cache_dir;			 /* NULL for a local host */
 	char *address; /* at which SSH dialled it; NULL before addresses_resolve */
 	char *relayed; /* hosts that it has reached through the relay, see relay.c; may be NULL */
-	struct process shell; /* as in struct provisioned; for the first program */
+	/* A shell there that waits for a line of input, which it runs: this saves the first program
+	 * a channel. Zeroed if the host lacked the program. */
+	struct process shell;
+	bool lacks_program, lacks_data, has_gzip, has_openssl; /* see provision_query */
+	uint64_t sent; /* bytes of files from this machine, after compression */
 	/* DSTRAIN_RUN in the environment of programs on remote hosts, unset in that of local ones;
 	 * borrowed, may be NULL. */
 	const char *mark;
@@ -35,6 +41,7 @@ struct host_sessions {
 	/* in: the run may have been on these hosts before; on those that are connected anew, what
 	 * it has left running is killed, as marked by `rundir` and the host's name */
 	bool again;
+	bool joins; /* in: the only host joins a run, whose other hosts can pass the files on */
 };
 
 /*
@@ -46,11 +53,13 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			  const struct provision_files *files, size_t width, int *status,
 			  struct error *errors);
 
+/* Appends shell commands that set `variable` to the host's cache directory. */
+void host_cache_script(const struct host *host, const char *variable, struct buf *script);
 /* Kills the programs there that have this "NAME=value" in their environment, except `spared`: pids
  * with a space after each. */
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err);
-/* Starts this program there, as `dstrain COMMAND`. Call it from the main thread. */
+/* Starts this program there, as `dstrain COMMAND`; on a local host only from the main thread. */
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err);
 /* After the run `mark`: removes its copies of the user's directory from remote hosts (see

@@ -1,5 +1,4 @@
-/* Provisions a host: sends the program and the data files, unless their digests are already
- * there. */
+/* The files that a run needs on its hosts, and the query for those that a host has already. */
 #include "lib/orchestrator/provision.h"
 
 #include <errno.h>
@@ -12,8 +11,12 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/host_session.h"
 #include "lib/orchestrator/provision_program.h"
+#include "lib/orchestrator/upload_sources.h"
+#include "lib/orchestrator/upload_versions.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -28,6 +31,8 @@ static void push(struct provision_files *files, const struct provision_file *fil
 {
 	files->entries = xrealloc(files->entries, files->count + 1, sizeof(*files->entries));
 	files->entries[files->count++] = *file;
+	if (file->digest[0])
+		upload_versions_pin(files, file->digest);
 }
 
 void provision_add_part(struct provision_files *files, const char *path, struct buf *part)
@@ -69,7 +74,7 @@ int provision_add_file(struct provision_files *files, const char *path, bool tra
 	for (size_t i = 1; i < files->count; i++)
 		if (strcmp(files->entries[i].path, path) == 0)
 			return 0;
-	if (travel && digest_file(file.digest, path, err) < 0)
+	if (travel && digest_prefix(file.digest, path, file.bytes, err) < 0)
 		return -1;
 	file.path = xstrdup(path);
 	push(files, &file);
@@ -79,7 +84,7 @@ int provision_add_file(struct provision_files *files, const char *path, bool tra
 int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
 		      struct error *err)
 {
-	struct provision_files files = { 0 };
+	struct provision_files files = { .sources = upload_sources_new() };
 	int status = add_program(&files, travel, err);
 
 	for (size_t i = 0; i < count && status == 0; i++)
@@ -111,42 +116,25 @@ void provision_files_release(struct provision_files *files)
 	if (files->programs)
 		provision_programs_release(files->programs);
 	free(files->programs);
+	upload_sources_free(files->sources);
+	if (files->pins > 0)
+		close(files->pins);
 	*files = (struct provision_files){ 0 };
 }
 
-/* State of a host before anything is sent. */
-struct there {
-	struct provision_program *program; /* that runs there */
-	char *directory;		   /* path of the cache */
-	bool *present;			   /* [files->count] */
-	bool unpacks;			   /* it has gzip */
-	const struct buf *packed;	   /* the compressed program, to be sent; or NULL */
-};
-
-/* Path of file i below the cache directory; caller frees. */
-static char *provision_place_of(const struct provision_files *files, size_t i,
-				const struct there *there)
-{
-	return i == 0 ? xasprintf("bin/%s/dstrain", there->program->digest)
-		      : xasprintf("data/%s", files->entries[i].digest);
-}
-
 /*
- * Script that prints the machine, its glibc, the directory, the program that it needs, and a line
- * for each complete file, in one round trip. Where all is there, it starts few programs: with many
- * hosts on few processors they are a good part of a start. Then it waits for a command, which gets
- * its environment as it was, hence the names of variables. The shell reads the braces as a whole
- * before it runs them, so that it takes no input of the command.
+ * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
+ * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
+ * processors they are a good part of a start. Then it waits for a command, which gets its
+ * environment as it was, hence the names of variables. The shell reads the braces as a whole before
+ * it runs them, so that it takes no input of the command.
  */
-static void write_query(const struct provision_files *files, struct buf *script)
+static void write_query(const struct host *host, const struct provision_files *files,
+			struct buf *script)
 {
-	buf_addf(script,
-		 "{\n"
-		 "dstrain_c=$XDG_CACHE_HOME\n"
-		 "case $dstrain_c in /*) ;; *) dstrain_c=$HOME/.cache ;; esac\n"
-		 "dstrain_c=$dstrain_c/dstrain dstrain_n=0\n"
-		 "echo %s\n",
-		 marker);
+	buf_addf(script, "{\n");
+	host_cache_script(host, "dstrain_c", script);
+	buf_addf(script, "echo %s\n", marker);
 	provision_programs_ask(files->programs, script);
 	buf_addf(script,
 		 "printf '%%s\\n' \"$dstrain_c\" \"$dstrain_p\"\n"
@@ -154,23 +142,24 @@ static void write_query(const struct provision_files *files, struct buf *script)
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
 		 "{ [ -d \"$dstrain_c/bin/$dstrain_p\" ] && [ -d \"$dstrain_c/data\" ]; } ||\n"
 		 "(umask 077; mkdir -p \"$dstrain_c/bin/$dstrain_p\" \"$dstrain_c/data\") || {\n"
-		 "echo make it writable, or set XDG_CACHE_HOME there to a writable directory >&2\n"
+		 "echo 'make it writable, or " CACHE_ADVICE "' >&2\n"
 		 "exit 1\n"
 		 "}\n"
 		 "command -v gzip >/dev/null && echo gzip\n"
-		 "have() { [ -f \"$dstrain_c/$2\" ] && [ $(wc -c <\"$dstrain_c/$2\") -eq $3 ] &&\n"
-		 "echo have $1 && dstrain_n=$((dstrain_n + 1)); }\n"
-		 "have 0 bin/$dstrain_p/dstrain $dstrain_b\n");
+		 "command -v openssl >/dev/null && echo openssl\n"
+		 "have() { [ -f \"$dstrain_c/$1\" ] && [ $(wc -c <\"$dstrain_c/$1\") -eq $2 ]; }\n"
+		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
 	for (size_t i = 1; i < files->count; i++)
-		buf_addf(script, "have %zu data/%s %llu\n", i, files->entries[i].digest,
+		buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
 			 (unsigned long long)files->entries[i].bytes);
 	buf_addf(script,
-		 "[ $dstrain_n -eq %zu ] || { echo end; exit 0; }\n"
+		 "true || echo lacks data\n"
+		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
 		 "echo %s\n"
 		 "IFS= read -r dstrain_c && eval \"$dstrain_c\"\n"
 		 "exit\n"
 		 "}\n",
-		 files->count, ready);
+		 ready);
 }
 
 /* Cuts the next line off *text, in place; NULL at the end. */
@@ -191,8 +180,7 @@ static int check_directory(const struct host *host, const char *path, struct err
 	if (path[0] == '/' && !strpbrk(path, "'\"\\!`$"))
 		return 0;
 	return error_set(err,
-			 "%s: its cache directory '%s' is not a plain absolute path; set "
-			 "XDG_CACHE_HOME there",
+			 "%s: its cache directory '%s' is not a plain absolute path; " CACHE_ADVICE,
 			 host->name, path);
 }
 
@@ -215,10 +203,12 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 	return 0;
 }
 
-static int provision_read_answer(const struct host *host, const struct provision_files *files,
-				 char *text, struct there *there, struct error *err)
+static int provision_read_answer(struct host_session *session, const struct provision_files *files,
+				 char *text, struct error *err)
 {
+	const struct host *host = session->host;
 	struct provision_answer answer = { 0 };
+	const struct provision_program *program;
 	const char *path;
 	bool whole = false, gpus = false;
 	char *line;
@@ -229,153 +219,49 @@ static int provision_read_answer(const struct host *host, const struct provision
 	answer.digest = next_line(&text);
 	if (!answer.digest)
 		return error_set(err, "%s: incomplete answer", host->name);
-	there->program = provision_programs_chosen(files->programs, host, &answer, err);
-	if (!there->program || check_directory(host, path, err) < 0)
+	program = provision_programs_chosen(files->programs, host, &answer, err);
+	if (!program || check_directory(host, path, err) < 0)
 		return -1;
 	while ((line = next_line(&text))) {
-		size_t i;
-
-		if (sscanf(line, "have %zu", &i) == 1 && i < files->count)
-			there->present[i] = true;
-		there->unpacks |= strcmp(line, "gzip") == 0;
+		session->lacks_program |= strcmp(line, "lacks program") == 0;
+		session->lacks_data |= strcmp(line, "lacks data") == 0;
+		session->has_gzip |= strcmp(line, "gzip") == 0;
+		session->has_openssl |= strcmp(line, "openssl") == 0;
 		gpus |= strcmp(line, "gpu") == 0;
 		whole = strcmp(line, "end") == 0 || strcmp(line, ready) == 0;
 	}
 	if (!whole)
 		return error_set(err, "%s: incomplete answer", host->name);
-	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, there->program) &&
+	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, program) &&
 	    check_gpus(host, files, &answer, err) < 0)
 		return -1;
-	there->directory = xstrdup(path);
+	session->program = program;
+	session->cache_dir = xstrdup(path);
 	return 0;
 }
 
-static int query(struct ssh *ssh, const struct host *host, const struct provision_files *files,
-		 struct there *there, struct process *shell, struct error *err)
+int provision_query(struct host_session *session, const struct provision_files *files,
+		    struct error *err)
 {
 	struct buf script = { 0 }, answer = { 0 };
 	struct ssh_command command = { .marker = marker,
 				       .timeout_s = QUERY_S,
 				       .stop = stop_flag(),
 				       .ready = ready,
-				       .running = shell };
+				       .running = &session->shell };
 	int status;
 
-	write_query(files, &script);
+	write_query(session->host, files, &script);
 	command.input = script.data;
 	command.input_length = script.length;
-	status = ssh_run(ssh, &command, &answer, err);
+	status = ssh_run(session->ssh, &command, &answer, err);
 	if (status == 0) {
 		buf_add(&answer, "", 0);
-		status = provision_read_answer(host, files, answer.data, there, err);
+		status = provision_read_answer(session, files, answer.data, err);
 		if (status < 0)
-			process_release(shell);
+			process_release(&session->shell);
 	}
 	buf_release(&script);
 	buf_release(&answer);
-	return status;
-}
-
-/* Sums up the sent bytes of one host for the progress callback. */
-struct tally {
-	const struct provision_progress *progress;
-	const struct host *host;
-	uint64_t before, bytes;
-};
-
-static void provision_report(void *arg, uint64_t sent, uint64_t size)
-{
-	const struct tally *tally = arg;
-
-	(void)size;
-	if (tally->progress && tally->progress->sent)
-		tally->progress->sent(tally->progress->arg, tally->host, tally->before + sent,
-				      tally->bytes);
-}
-
-/* Bytes of file i on the way to a host. */
-static uint64_t provision_travelling(const struct provision_files *files, size_t i,
-				     const struct there *there)
-{
-	if (i > 0)
-		return files->entries[i].bytes;
-	return there->packed ? there->packed->length : there->program->bytes;
-}
-
-/* Upload of file i, without its remote path. */
-static struct ssh_upload provision_upload(const struct provision_files *files, size_t i,
-					  const struct there *there)
-{
-	const struct provision_file *file = &files->entries[i];
-	const struct provision_program *program = there->program;
-	const struct buf *content = i > 0 ? &file->content : &program->content;
-
-	return (struct ssh_upload){
-		.local_path = i > 0 ? file->path : program->path,
-		.content = i == 0 && there->packed ? there->packed
-			   : content->length	   ? content
-						   : NULL,
-		.unpacked = i == 0 && there->packed ? program->bytes : 0,
-		.executable = i == 0,
-	};
-}
-
-static int send_missing(struct ssh *ssh, const struct provision_files *files,
-			const struct there *there, struct tally *tally, struct error *err)
-{
-	int status = 0;
-
-	for (size_t i = 0; i < files->count && status == 0; i++) {
-		char *place = provision_place_of(files, i, there),
-		     *path = path_join(there->directory, place);
-		struct ssh_upload upload = provision_upload(files, i, there);
-
-		upload.remote_path = path;
-		upload.progress = provision_report;
-		upload.arg = tally;
-		if (!there->present[i]) {
-			status = ssh_upload(ssh, &upload, err);
-			tally->before += provision_travelling(files, i, there);
-		}
-		free(path);
-		free(place);
-	}
-	return status;
-}
-
-/* Files with equal contents are sent once. */
-static bool is_repeated(const struct provision_files *files, size_t i)
-{
-	for (size_t k = 0; k < i; k++)
-		if (strcmp(files->entries[k].digest, files->entries[i].digest) == 0)
-			return true;
-	return false;
-}
-
-int provision_host(struct ssh *ssh, const struct host *host, const struct provision_files *files,
-		   const struct provision_progress *progress, struct provisioned *out,
-		   struct error *err)
-{
-	struct there there = { .present = xcalloc(files->count, sizeof(bool)) };
-	struct tally tally = { .progress = progress, .host = host };
-	struct process shell;
-	int status = query(ssh, host, files, &there, &shell, err);
-
-	if (status == 0 && !there.present[0] && there.unpacks) {
-		there.packed = provision_program_packed(there.program, err);
-		status = there.packed ? 0 : -1;
-	}
-	for (size_t i = 0; i < files->count && status == 0; i++) {
-		there.present[i] |= is_repeated(files, i);
-		if (!there.present[i])
-			tally.bytes += provision_travelling(files, i, &there);
-	}
-	if (status == 0)
-		status = send_missing(ssh, files, &there, &tally, err);
-	if (status == 0)
-		*out = (struct provisioned){ there.program, there.directory, tally.bytes, shell };
-	else
-		free(there.directory);
-	free(there.present);
 	return status;
 }

@@ -1,5 +1,4 @@
-/* Provisions a host: sends the program and the data files, unless their digests are already
- * there. */
+/* The files that a run needs on its hosts, and the query for those that a host has already. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_PROVISION_H
 #define DSTRAIN_LIB_ORCHESTRATOR_PROVISION_H
 
@@ -8,11 +7,14 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
-#include "lib/system/process.h"
 
 struct error;
-struct host;
-struct ssh;
+struct host_session;
+struct links;
+struct upload_sources;
+
+#define PROVISION_CHANGED \
+	"'%s' has changed since the run started; restore it, or start the run again"
 
 /* A file that workers need. */
 struct provision_file {
@@ -30,6 +32,10 @@ struct provision_files {
 	size_t count;
 	struct provision_programs *programs; /* for hosts; NULL if none is sent */
 	bool uses_gpus, needs_gpus;	     /* the workers do, where there are any */
+	const struct links *links; /* between hosts, as far as known; borrowed, may be NULL */
+	const char *ports;	   /* transport.port; borrowed, may be NULL */
+	struct upload_sources *sources;
+	int pins; /* descriptor of upload_versions_pin, if positive */
 };
 
 /* This program (/proc/self/exe) and the given files; a missing one is an error. Digests are
@@ -53,29 +59,13 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 
 bool provision_has_directory(const struct provision_files *files);
 
-struct provision_progress {
-	/* Called from the host's thread; `sent` of the `bytes` for this host. May be NULL. */
-	void (*sent)(void *arg, const struct host *host, uint64_t sent, uint64_t bytes);
-	void *arg;
-};
-
-struct provisioned {
-	const struct provision_program *program; /* that of the files that runs there */
-	char *cache_dir;			 /* absolute path there; caller frees */
-	uint64_t sent;				 /* bytes */
-	/* A shell there that waits for a line of input, which it runs: this saves a channel and a
-	 * round trip. Only if no file was missing; else zeroed. The caller releases it. */
-	struct process shell;
-};
-
 /*
- * Sends missing files to the host's cache directory (${XDG_CACHE_HOME:-~/.cache}/dstrain there):
- * bin/DIGEST/dstrain and data/DIGEST. The program is one that runs there; a host for which there is
- * none gets nothing. It is sent compressed to hosts that have gzip.
+ * Asks a connected host for its cache directory (${XDG_CACHE_HOME:-~/.cache}/dstrain there), the
+ * program that runs there, and whether it has bin/DIGEST/dstrain and every data/DIGEST. Fills in
+ * the session. A host for which there is no program is left unchanged.
  */
-int provision_host(struct ssh *ssh, const struct host *host, const struct provision_files *files,
-		   const struct provision_progress *progress, struct provisioned *out,
-		   struct error *err);
+int provision_query(struct host_session *session, const struct provision_files *files,
+		    struct error *err);
 void provision_files_release(struct provision_files *files);
 
 #endif

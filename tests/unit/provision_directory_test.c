@@ -1,5 +1,5 @@
 /* A user's directory arrives on a host as it is here, once, and is laid out for each run. */
-#include "tests/unit/sshd.h"
+#include "tests/unit/provisioned.h"
 
 #include <pthread.h>
 
@@ -16,19 +16,17 @@ struct there {
 static void send_directory(struct there *there, const char *path)
 {
 	struct host host = make_host("h", server_port);
-	struct ssh *ssh = connect_to(&host);
-	struct provisioned got;
+	struct host_sessions got = { 0 };
 	struct error err;
 	size_t count;
 
 	*there = (struct there){ 0 };
 	if (provision_collect(&there->files, NULL, 0, true, &err) < 0 ||
 	    provision_add_directory(&there->files, path, "train.py", &err) < 0 ||
-	    provision_host(ssh, &host, &there->files, NULL, &got, &err) < 0)
+	    provision(&got, &host, &there->files, &err) < 0)
 		fail_msg("%s", err.text);
-	there->plan.cache_dir = got.cache_dir;
-	there->sent = got.sent;
-	process_release(&got.shell);
+	there->plan.cache_dir = xstrdup(got.entries->cache_dir);
+	there->sent = got.entries->sent;
 	count = there->files.count;
 	there->plan.files = (uint32_t)count - 1;
 	there->plan.paths = xcalloc(count, sizeof(char *));
@@ -37,7 +35,7 @@ static void send_directory(struct there *there, const char *path)
 		there->plan.paths[i - 1] = there->files.entries[i].path;
 		there->plan.digests[i - 1] = there->files.entries[i].digest;
 	}
-	ssh_close(ssh);
+	host_sessions_release(&got);
 	host_release(&host);
 }
 
@@ -91,8 +89,7 @@ static void a_change_sends_little_again(void **state)
 
 	(void)state;
 	shell("mkdir -p many/sub && cd many && for i in $(seq 300); do "
-	      "head -c 100000 /dev/zero | tr '\\0' \"$((i %% 10))\" >sub/$i; done; echo 1 "
-	      ">train.py");
+	      "head -c 100000 /dev/urandom >sub/$i; done; echo 1 >train.py");
 	send_directory(&there, "many");
 	whole = there.sent;
 	assert_true(whole > 30000000);
@@ -199,7 +196,7 @@ static void a_link_to_what_a_host_lacks_is_said_there(void **state)
 	there_release(&there);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_directory_arrives_as_it_is_here),
@@ -209,6 +206,7 @@ int main(void)
 		cmocka_unit_test(a_link_to_what_a_host_lacks_is_said_there),
 	};
 
+	play_agent(argc, argv);
 	if (!file_exists("/usr/sbin/sshd")) {
 		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
 		return 0;

@@ -1,8 +1,11 @@
 /* Hosts get what they lack, once, or say why they cannot. */
-#include "tests/unit/sshd.h"
+#include "tests/unit/provisioned.h"
 
 #include <signal.h>
 
+#include "lib/base/json.h"
+#include "lib/orchestrator/upload_agent.h"
+#include "lib/orchestrator/upload_feed.h"
 #include "lib/system/stop.h"
 
 /* The shell takes none of the command's input, and leaves its environment as it was. */
@@ -30,12 +33,11 @@ static void must_run_a_line(struct process *shell)
 static void a_host_is_provisioned_once(void **state)
 {
 	struct host host = make_host("h", server_port);
-	struct ssh *ssh = connect_to(&host);
 	char *paths[] = { xasprintf("%s/id_rsa", directory), xasprintf("%s/copy", directory),
 			  xasprintf("%s/id_rsa.pub", directory) };
 	struct provision_files files = { 0 };
 	char here[DIGEST_HEX], *program, *copy;
-	struct provisioned there;
+	struct host_sessions there = { 0 };
 	struct error err;
 
 	(void)state;
@@ -44,36 +46,33 @@ static void a_host_is_provisioned_once(void **state)
 	if (provision_collect(&files, paths, 3, true, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_int_equal(files.count, 4); /* the same bytes under two names travel once */
-	if (provision_host(ssh, &host, &files, NULL, &there, &err) < 0)
+	if (provision(&there, &host, &files, &err) < 0)
 		fail_msg("%s", err.text);
 	/* The program travels without debug information, and compressed. */
-	assert_true(there.sent > files.entries[1].bytes + files.entries[3].bytes);
-	assert_true(there.sent < files.entries[0].bytes);
-	program = xasprintf("%s/bin/%s/dstrain", there.cache_dir, files.entries[0].digest);
-	copy = xasprintf("%s/data/%s", there.cache_dir, files.entries[1].digest);
+	assert_true(there.entries->sent > files.entries[1].bytes + files.entries[3].bytes);
+	assert_true(there.entries->sent < files.entries[0].bytes);
+	program = xasprintf("%s/bin/%s/dstrain", there.entries->cache_dir, files.entries[0].digest);
+	copy = xasprintf("%s/data/%s", there.entries->cache_dir, files.entries[1].digest);
 	assert_int_equal(access(program, X_OK), 0);
 	assert_int_equal(digest_file(here, program, &err), 0);
 	assert_string_equal(here, files.entries[0].digest);
 	shell("LD_TRACE_LOADED_OBJECTS=1 %s >/dev/null", program); /* it is loaded, not run */
-	free(there.cache_dir);
-	assert_int_equal(provision_host(ssh, &host, &files, NULL, &there, &err), 0);
-	assert_int_equal(there.sent, 0);
-	free(there.cache_dir);
-	must_run_a_line(&there.shell);
+	assert_int_equal(provision(&there, &host, &files, &err), 0);
+	assert_int_equal(there.entries->sent, 0);
+	must_run_a_line(&there.entries->shell);
 	shell("truncate -s 10 %s", copy);
-	assert_int_equal(provision_host(ssh, &host, &files, NULL, &there, &err), 0);
-	assert_int_equal(there.sent, files.entries[1].bytes);
-	assert_null(there.shell.ops); /* only where nothing was missing */
+	assert_int_equal(provision(&there, &host, &files, &err), 0);
+	assert_in_range(there.entries->sent, files.entries[1].bytes / 2,
+			files.entries[1].bytes + 24);
 	assert_int_equal(digest_file(here, copy, &err), 0);
 	assert_string_equal(here, files.entries[1].digest);
-	free(there.cache_dir);
 	free(program);
 	free(copy);
 	provision_files_release(&files);
 	assert_int_equal(provision_collect(&files, (char *[]){ directory }, 1, true, &err), -1);
 	for (int i = 0; i < 3; i++)
 		free(paths[i]);
-	ssh_close(ssh);
+	host_sessions_release(&there);
 	host_release(&host);
 }
 
@@ -81,10 +80,9 @@ static void a_host_without_gzip_gets_the_program_as_it_is(void **state)
 {
 	struct provision_files files = { 0 };
 	char *lines, *program, here[DIGEST_HEX];
-	struct provisioned there;
+	struct host_sessions there = { 0 };
 	struct process other;
 	struct host host;
-	struct ssh *ssh;
 	struct error err;
 
 	(void)state;
@@ -95,19 +93,17 @@ static void a_host_without_gzip_gets_the_program_as_it_is(void **state)
 	lines = xasprintf("ForceCommand PATH=%s/few /bin/sh -c \"$SSH_ORIGINAL_COMMAND\"",
 			  directory);
 	host = make_host("h", start_server(&other, lines));
-	ssh = connect_to(&host);
 	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
-	if (provision_host(ssh, &host, &files, NULL, &there, &err) < 0)
+	if (provision(&there, &host, &files, &err) < 0)
 		fail_msg("%s", err.text);
-	assert_int_equal(there.sent, files.entries[0].bytes);
-	program = xasprintf("%s/bin/%s/dstrain", there.cache_dir, files.entries[0].digest);
+	assert_int_equal(there.entries->sent, files.entries[0].bytes);
+	program = xasprintf("%s/bin/%s/dstrain", there.entries->cache_dir, files.entries[0].digest);
 	assert_int_equal(digest_file(here, program, &err), 0);
 	assert_string_equal(here, files.entries[0].digest);
 	provision_files_release(&files);
 	free(program);
 	free(lines);
-	free(there.cache_dir);
-	ssh_close(ssh);
+	host_sessions_release(&there);
 	host_release(&host);
 	process_release(&other);
 }
@@ -150,26 +146,135 @@ static void a_host_that_cannot_be_provisioned_says_why(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		struct process other;
 		struct host host = make_host("h", start_server(&other, cases[i].lines));
-		struct ssh *ssh = connect_to(&host);
-		struct provisioned there;
+		struct host_sessions there = { 0 };
 
-		assert_int_equal(provision_host(ssh, &host, &files, NULL, &there, &err), -1);
+		assert_int_equal(provision(&there, &host, &files, &err), -1);
 		if (!strstr(err.text, cases[i].says))
 			fail_msg("no '%s' in: %s", cases[i].says, err.text);
-		ssh_close(ssh);
+		host_sessions_release(&there);
 		host_release(&host);
 		process_release(&other);
 	}
 	provision_files_release(&files);
 }
 
+static void a_file_that_changes_before_its_upload_is_refused(void **state)
+{
+	static const char *const edits[] = { "echo 2,2 >", "echo 1 >" };
+	struct host host = make_host("h", server_port);
+	char *path = xasprintf("%s/table", directory);
+	struct host_sessions there = { 0 };
+	struct error err;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(edits); i++) {
+		struct provision_files files = { 0 };
+
+		shell("echo 1,1 >%s", path);
+		assert_int_equal(provision_collect(&files, &path, 1, true, &err), 0);
+		shell("%s%s", edits[i], path);
+		assert_int_equal(provision(&there, &host, &files, &err), -1);
+		assert_non_null(strstr(err.text, "/table' has changed since the run started"));
+		shell("[ ! -e %s/data/%s ]", there.entries->cache_dir, files.entries[1].digest);
+		provision_files_release(&files);
+	}
+	host_sessions_release(&there);
+	host_release(&host);
+	free(path);
+}
+
+static struct json *parse(char *text)
+{
+	struct error err;
+	struct json *json = json_parse(text, strlen(text), &err);
+
+	assert_non_null(json);
+	free(text);
+	return json;
+}
+
+static double feed_began;
+
+/* Stops the agent, and reports 1.5 MB per round trip until a second channel has opened its pipe. */
+static int play_long_link(void *feed, const struct json *beat, struct error *err)
+{
+	const struct json *pipe = json_at(json_get(beat, "pipes"), 0);
+	double rtt_s, measured;
+	char *opened;
+	int status;
+
+	if (!pipe)
+		return 0;
+	kill((pid_t)json_get_count(pipe, "pid", 0), SIGSTOP);
+	clock_sleep(0.2);
+	upload_feed_beat(feed, beat, err);
+	measured = clock_now();
+	rtt_s = measured - feed_began;
+	opened =
+		xasprintf("[ $(ls -l /proc/[0-9]*/fd 2>/dev/null | grep -cF 'pipe:[%llu]') -gt 2 ]",
+			  json_get_count(pipe, "inode", 0));
+	while (system(opened) != 0 && clock_now() < measured + 20) {
+		struct json *fast = parse(xasprintf("{\"received\": %.0f}",
+						    1.5e6 * (clock_now() - measured) / rtt_s));
+
+		upload_feed_beat(feed, fast, err);
+		json_free(fast);
+		clock_sleep(0.05);
+	}
+	status = system(opened) == 0 ? 0 : -1;
+	kill((pid_t)json_get_count(pipe, "pid", 0), SIGCONT);
+	free(opened);
+	return status;
+}
+
+static void a_file_arrives_in_order_over_several_channels(void **state)
+{
+	struct host host = make_host("h", server_port);
+	char *path = xasprintf("%s/large", directory);
+	struct json *request =
+		parse(xstrdup("{\"do\": \"transfer\", \"files\": [0], \"offsets\": [0]}"));
+	struct provision_files files = { 0 };
+	struct host_sessions there = { 0 };
+	struct upload_agent agent = { .stop = stop_flag() };
+	struct upload_feed *feed;
+	struct error err;
+	const char *digest;
+
+	(void)state;
+	shell("head -c 30000000 /dev/urandom >%s", path);
+	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
+	assert_int_equal(provision(&there, &host, &files, &err), 0);
+	assert_int_equal(provision_add_file(&files, path, true, &err), 0);
+	digest = files.entries[1].digest;
+	agent.session = there.entries;
+	assert_int_equal(
+		upload_agent_open(&agent,
+				  parse(xasprintf("{\"key\": \"%s\", \"ports\": \"\", \"files\": "
+						  "[{\"digest\": \"%s\", \"origin\": \"%s\", "
+						  "\"bytes\": 30000000}]}",
+						  digest, digest, digest)),
+				  &err),
+		0);
+	upload_agent_send(&agent, json_clone(request));
+	feed_began = clock_now();
+	feed = upload_feed_start(&agent, &files, request);
+	assert_int_equal(upload_agent_await(&agent, play_long_link, feed, &err), 0);
+	upload_feed_end(feed, false);
+	shell("cmp %s %s/data/%s", path, there.entries->cache_dir, digest);
+	upload_agent_release(&agent);
+	host_sessions_release(&there);
+	provision_files_release(&files);
+	host_release(&host);
+	json_free(request);
+	free(path);
+}
+
 /* The last test: a signal that came stays. */
 static void a_signal_ends_an_upload(void **state)
 {
 	struct host host = make_host("h", server_port);
-	struct ssh *ssh = connect_to(&host);
 	struct provision_files files = { 0 };
-	struct provisioned there = { 0 };
+	struct host_sessions there = { 0 };
 	struct error err;
 
 	(void)state;
@@ -177,23 +282,25 @@ static void a_signal_ends_an_upload(void **state)
 	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
 	stop_install(false);
 	raise(SIGTERM);
-	assert_int_equal(provision_host(ssh, &host, &files, NULL, &there, &err), -1);
-	assert_string_equal(err.text, "h: interrupted");
-	assert_null(there.cache_dir);
+	assert_int_equal(provision(&there, &host, &files, &err), -1);
+	assert_string_equal(err.text, "interrupted");
 	provision_files_release(&files);
-	ssh_close(ssh);
+	host_sessions_release(&there);
 	host_release(&host);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_host_is_provisioned_once),
 		cmocka_unit_test(a_host_without_gzip_gets_the_program_as_it_is),
 		cmocka_unit_test(a_host_that_cannot_be_provisioned_says_why),
+		cmocka_unit_test(a_file_that_changes_before_its_upload_is_refused),
+		cmocka_unit_test(a_file_arrives_in_order_over_several_channels),
 		cmocka_unit_test(a_signal_ends_an_upload),
 	};
 
+	play_agent(argc, argv);
 	if (!file_exists("/usr/sbin/sshd")) {
 		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
 		return 0;

@@ -21,7 +21,6 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_config.h"
-#include "lib/orchestrator/provision.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
