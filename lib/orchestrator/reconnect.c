@@ -61,7 +61,7 @@ static void tell_owner(void *arg, const char *why)
 static bool attempt(struct reconnect *reconnect)
 {
 	const struct hosts hosts = { .entries = &reconnect->host, .count = 1 };
-	struct host_sessions sessions = { .stop = &reconnect->stop };
+	struct host_sessions sessions = { .stop = &reconnect->stop, .joins = true };
 	struct error err;
 	int status = 0;
 	bool answers =
