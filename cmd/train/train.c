@@ -116,6 +116,8 @@ int train_files(struct train *train, struct error *err)
 		if (fields[i] != &job->script.file) /* it is in the directory */
 			paths[wanted++] = *fields[i];
 	status = provision_collect(&train->files, paths, wanted, travels(train), err);
+	train->files.links = &train->plan.rank_plan.links;
+	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
 	if (status == 0)
