@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
@@ -54,6 +55,7 @@ static void add_facts(struct json *facts)
 	struct error why;
 	size_t gpus;
 	char *gpu = device_find(&gpus);
+	char *cache = cache_path("data", "", &why);
 	const char *home = getenv("HOME");
 	uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
 
@@ -63,13 +65,14 @@ static void add_facts(struct json *facts)
 	json_add_count(facts, "cores", (uint64_t)sysconf(_SC_NPROCESSORS_ONLN));
 	json_add_count(facts, "memory_bytes", (uint64_t)sysconf(_SC_PHYS_PAGES) * page);
 	json_add_count(facts, "available_bytes", (uint64_t)sysconf(_SC_AVPHYS_PAGES) * page);
-	if (statvfs(home ? home : "/", &disk) == 0)
+	if ((cache && statvfs(cache, &disk) == 0) || statvfs(home ? home : "/", &disk) == 0)
 		json_add_count(facts, "disk_bytes", (uint64_t)disk.f_bavail * disk.f_frsize);
 	json_add_count(facts, "gpus", gpus);
 	json_add_text(facts, "gpu", gpu);
 	if (device_fails(&why))
 		json_add_text(facts, "gpu_problem", why.text);
 	free(gpu);
+	free(cache);
 	if (statvfs("/dev/shm", &disk) == 0)
 		json_add_count(facts, "shared_bytes", (uint64_t)disk.f_blocks * disk.f_frsize);
 }

@@ -21,6 +21,7 @@
 #include "lib/orchestrator/addresses.h"
 #include "lib/orchestrator/host_session.h"
 #include "lib/orchestrator/provision.h"
+#include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
@@ -132,7 +133,7 @@ static void add_silence(struct checks *checks, struct checked *checked)
 	said[strcspn(said, "\r\n")] = '\0';
 	doctor_add(checks, checked->host, FINDING_PROBLEM,
 		   strstr(said, "ermission denied")
-			   ? "let XDG_CACHE_HOME there name a directory that is not mounted noexec"
+			   ? "if the cache is mounted noexec, " CACHE_ADVICE
 			   : NULL,
 		   "dstrain does not run there: %s", said[0] ? said : "no error message");
 }
