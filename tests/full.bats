@@ -35,7 +35,8 @@ assert_full() { # PLACE BYTES
 	assert_failure 1
 	assert_equal "$(grep -c 'error:' <<<"$stderr")" 1
 	run grep error: <<<"$stderr"
-	assert_output --regexp "h2: (cat|gzip): .*No space left on device; it needs $2 bytes, and [0-9]+ are free there; make room there, or set XDG_CACHE_HOME \(writing '/root/.cache/dstrain/$1[^']*': exit status 1\)"
+	assert_output --regexp "h2: .*No space left on device; it needs $2 bytes, and [0-9]+ are free there; make room there, or move the cache with env: .XDG_CACHE_HOME"
+	assert_output --partial "'/root/.cache/dstrain/$1"
 	[[ $output =~ and\ ([0-9]+)\ are\ free ]]
 	[ "${BASH_REMATCH[1]}" -lt "$2" ]
 }

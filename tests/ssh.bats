@@ -244,7 +244,7 @@ waits_for_h2() {
 	assert_failure 1
 	assert_output --partial 'h1: '
 	assert_output --partial '/root/.cache'
-	assert_output --partial 'make it writable, or set XDG_CACHE_HOME there'
+	assert_output --partial 'make it writable, or move the cache with env: {XDG_CACHE_HOME'
 }
 
 @test "another dstrain on the host is refused with both versions" {
