@@ -49,6 +49,21 @@ void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length)
 	digest_finish(sum, hex);
 }
 
+struct digest *digest_begin(void)
+{
+	return (struct digest *)digest_start();
+}
+
+void digest_add(struct digest *digest, const void *bytes, size_t length)
+{
+	EVP_DigestUpdate((EVP_MD_CTX *)digest, bytes, length);
+}
+
+void digest_end(struct digest *digest, char hex[DIGEST_HEX])
+{
+	digest_finish((EVP_MD_CTX *)digest, hex);
+}
+
 void digest_base64(char text[DIGEST_BASE64], const void *bytes, size_t length)
 {
 	EVP_MD_CTX *sum = digest_start();

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct digest;
 struct error;
 
 enum { DIGEST_HEX = 65 }; /* 64 hex digits and a NUL */
@@ -14,6 +15,10 @@ void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length);
 int digest_file(char hex[DIGEST_HEX], const char *path, struct error *err);
 /* The same for the first `length` bytes of a file, or for all if it is shorter. */
 int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struct error *err);
+/* The same in steps. digest_end frees the state. */
+struct digest *digest_begin(void);
+void digest_add(struct digest *digest, const void *bytes, size_t length);
+void digest_end(struct digest *digest, char hex[DIGEST_HEX]);
 /* SHA-256 in base64, as content security policies have it. */
 enum { DIGEST_BASE64 = 45 };
 void digest_base64(char text[DIGEST_BASE64], const void *bytes, size_t length);
