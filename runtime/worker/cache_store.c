@@ -134,10 +134,20 @@ int cache_store_open(struct cache_store *store, const char *directory, const str
 	return status;
 }
 
+static void drop_sum(struct cache_file *file)
+{
+	char unused[DIGEST_HEX];
+
+	if (file->sum)
+		digest_end(file->sum, unused);
+	file->sum = NULL;
+}
+
 static void unclaim(struct cache_file *file)
 {
 	int fd = atomic_exchange(&file->partial, -1);
 
+	drop_sum(file);
 	file_close(&fd);
 }
 
@@ -276,6 +286,7 @@ void cache_store_extend(const struct cache_store *store, struct cache_file *file
 	int from = open(path, O_RDONLY | O_CLOEXEC);
 	off_t offset = (off_t)file->held;
 
+	drop_sum(file);
 	if (from >= 0 && file->partial >= 0 && lseek(file->partial, offset, SEEK_SET) == offset)
 		while (sendfile(file->partial, from, &offset, COPY_BYTES) > 0)
 			file->held = (uint64_t)offset;
@@ -329,7 +340,11 @@ int cache_file_append(struct cache_file *file, const void *bytes, size_t length,
 	if (lseek(file->partial, (off_t)file->held, SEEK_SET) < 0 ||
 	    file_write_all(file->partial, bytes, length) < 0)
 		return fail_to_write(file, err);
+	if (file->held == 0 && !file->sum)
+		file->sum = digest_begin();
 	file->held += length;
+	if (file->sum)
+		digest_add(file->sum, bytes, length);
 	return 0;
 }
 
@@ -337,8 +352,11 @@ int cache_file_verify(struct cache_file *file, struct error *err)
 {
 	char digest[DIGEST_HEX];
 
-	if (digest_file(digest, file->partial_path, err) < 0 && !find_complete(file))
+	if (file->sum)
+		digest_end(file->sum, digest);
+	else if (digest_file(digest, file->partial_path, err) < 0 && !find_complete(file))
 		return -1;
+	file->sum = NULL;
 	if (!file->complete && strcmp(digest, file->digest) != 0) {
 		discard(file);
 		return 0;

@@ -24,6 +24,7 @@ struct cache_file {
 	uint64_t bytes;
 	_Atomic uint64_t held; /* bytes that are here; other threads read it */
 	bool complete;
+	struct digest *sum; /* of the held bytes, if this claim wrote them all; else NULL */
 	atomic_int partial; /* descriptor of the partial file, if this process locked it; or -1 */
 	/* While another process writes the file: its modification time, and when that changed. */
 	double stamp, stamp_changed;
