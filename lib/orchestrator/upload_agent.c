@@ -17,6 +17,7 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/sock.h"
 
 enum { GLANCE_MS = 100, ERRORS_BYTES = 400 };
 
@@ -154,24 +155,26 @@ int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg,
 /* Addresses end up in scripts for other hosts, so only numeric ones pass. */
 static void add_address(struct json *addresses, const char *address)
 {
-	const char *first = json_text(json_at(addresses, 0));
-
+	for (size_t i = 0; address && i < json_size(addresses); i++)
+		if (strcmp(json_text(json_at(addresses, i)), address) == 0)
+			return;
 	if (address && address[0] && !address[strspn(address, "0123456789abcdefABCDEF.:")] &&
-	    strncmp(address, "127.", 4) != 0 && strcmp(address, "::1") != 0 &&
-	    !(first && strcmp(first, address) == 0))
+	    !sock_is_loopback(address))
 		json_add_text(addresses, NULL, address);
 }
 
-/* Behind NAT, the address that SSH dialled differs from the one that the host listens on. */
+/* Behind NAT, `data_addr` or the address that SSH dialled differs from the one that the host
+ * listens on. */
 static struct json *peer_new(const struct upload_agent *agent, uint64_t id)
 {
 	struct json *peer = json_object_new(), *addresses = json_array_new();
 	uint64_t port = json_get_count(agent->reply, "port", 0);
+	const char *data_addr = agent->session->host->data_addr;
 	char *dialled = ssh_server_address(agent->session->ssh);
 
 	if (port) {
 		add_address(addresses, json_get_text(agent->reply, "address"));
-		add_address(addresses, dialled);
+		add_address(addresses, data_addr ? data_addr : dialled);
 	}
 	json_add_count(peer, "id", id);
 	json_add(peer, "addresses", addresses);
