@@ -2,21 +2,18 @@
  * connections and never while sleeping. Only the leader reads; every thread may write. */
 #include "runtime/transport/engine.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/transport/bell.h"
 #include "runtime/transport/conn.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/pipe.h"
@@ -26,14 +23,6 @@ enum {
 	FAVOUR_BYTES = 256 << 10, /* from the awaited peer, before a check of the others */
 	FAVOUR_TURN = 16 << 10,	  /* minimum charge for a turn */
 };
-
-/* Wakes a thread that sleeps in poll. A ring before it sleeps prevents the sleep. */
-struct bell {
-	int fd; /* an eventfd */
-	atomic_int state;
-};
-
-enum { BELL_AWAKE, BELL_ASLEEP, BELL_RUNG };
 
 struct peer {
 	pthread_mutex_t lock;		     /* conns; taken before the mailbox's own */
@@ -57,40 +46,6 @@ struct engine {
 	void *arg;
 	size_t favoured; /* used by the leader alone: bytes since the last check of all peers */
 };
-
-static int bell_init(struct bell *bell, struct error *err)
-{
-	bell->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	return bell->fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
-}
-
-static void bell_ring(struct bell *bell)
-{
-	const uint64_t one = 1;
-
-	if (atomic_exchange(&bell->state, BELL_RUNG) == BELL_ASLEEP &&
-	    write(bell->fd, &one, sizeof(one)) < 0)
-		log_debug("cannot wake a thread: %s", strerror(errno));
-}
-
-/* Called before poll. False: it was rung already. */
-static bool bell_sleep(struct bell *bell, struct pollfd *poll)
-{
-	int awake = BELL_AWAKE;
-
-	*poll = (struct pollfd){ .fd = bell->fd, .events = POLLIN };
-	return atomic_compare_exchange_strong(&bell->state, &awake, BELL_ASLEEP);
-}
-
-/* Called after poll, and before checking for work. */
-static void bell_quiet(struct bell *bell, const struct pollfd *poll)
-{
-	uint64_t rings;
-
-	if (poll->revents && read(bell->fd, &rings, sizeof(rings)) < 0)
-		log_debug("cannot read an eventfd: %s", strerror(errno));
-	atomic_store(&bell->state, BELL_AWAKE);
-}
 
 /* Caller holds the peer's lock. */
 static void lose(struct engine *engine, int rank, const struct error *why)
