@@ -39,14 +39,14 @@ bool coll_goes_direct(const struct group *group, size_t bytes)
 
 static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
 {
-	if (cost->one_host)
-		return WINDOW_MIN;
-	return (size_t)fmin(fmax(4 * cost->alpha_s * bytes_per_s, WINDOW_MIN), COLL_WINDOW_MAX);
+	return cost->one_host ? 0 : (size_t)fmin(4 * cost->alpha_s * bytes_per_s, COLL_WINDOW_MAX);
 }
 
 size_t coll_window(const struct group *group)
 {
-	return window_at(coll_cost_of(group), 1 / coll_cost_of(group)->beta_s);
+	size_t window = window_at(coll_cost_of(group), 1 / coll_cost_of(group)->beta_s);
+
+	return window < WINDOW_MIN ? WINDOW_MIN : window;
 }
 
 static size_t in_flight(const struct coll_cost *cost)
@@ -70,8 +70,20 @@ size_t coll_segment(const struct group *group)
 size_t coll_depth(const struct group *group, size_t bytes, size_t all)
 {
 	size_t depth = slice_pieces(in_flight(coll_cost_of(group)), bytes ? bytes : 1);
+	size_t least = bytes <= LONGEST ? 4 : 2;
 
-	return numbers_min(depth < 2 ? 2 : numbers_min(depth, DEPTH_MAX), all);
+	return numbers_min(depth < least ? least : numbers_min(depth, DEPTH_MAX), all);
+}
+
+/* Queues often hold 50 ms of traffic, which at 10 Mbit/s is less than the initial windows of five
+ * connections. The limit still lets a single connection fill the link. */
+size_t coll_incast_limit(double alpha_s, double bytes_per_s, int n)
+{
+	const double queue_s = 0.02, slow_bytes_per_s = 30e6, least = 4000;
+
+	if (n < 4 || bytes_per_s > slow_bytes_per_s)
+		return 0;
+	return (size_t)fmax(bytes_per_s * fmax(queue_s / (n - 1), 4 * alpha_s), least);
 }
 
 /* n - 1 steps that add, n - 1 that copy, with a slice each. Additions overlap with transfers. */

@@ -37,6 +37,9 @@ bool coll_goes_direct(const struct group *group, size_t bytes);
 
 /* Bytes to keep in flight: twice the bandwidth-delay product, from 512 KiB to COLL_WINDOW_MAX. */
 size_t coll_window(const struct group *group);
+/* Bytes that each of n - 1 senders may have in flight to one receiver, so that together they do not
+ * overflow a shallow queue on a slow link with short latency. 0: no limit is needed. */
+size_t coll_incast_limit(double alpha_s, double bytes_per_s, int n);
 /* Bytes of one message of a long transfer. */
 size_t coll_segment(const struct group *group);
 /* Number of transfers of `bytes` each to keep in flight, at most `all`. */

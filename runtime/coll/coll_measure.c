@@ -33,14 +33,15 @@ enum {
 	FAR_FIRST = 16 << 10, /* bytes that a member sends in the first round on long paths */
 	FAR_LARGEST = COLL_WINDOW_MAX / 4
 };
-static const double ENOUGH_S = 2e-3; /* duration of a message that shows the bandwidth */
-static const double QUICK_S = 1e-3;  /* shorter ones are repeated in a chain, as they mostly show
-					when a neighbour began */
+static const double ENOUGH_S = 10e-3; /* duration of a message that shows the bandwidth */
+static const double QUICK_S = 1e-3;   /* shorter ones are repeated in a chain, as they mostly show
+					 when a neighbour began */
 
 struct measurement {
 	struct net *net;
 	const struct group *group;
 	unsigned char *sent, *received; /* LARGEST */
+	double own_s;			/* this member's result in the last call of best() */
 	size_t most;			/* bytes of the longest vector */
 };
 
@@ -103,6 +104,7 @@ static int best(struct measurement *m, size_t count, size_t bytes, int tries, in
 		}
 		*seconds = fmin(*seconds, sum / chain);
 	}
+	m->own_s = *seconds;
 	return greatest(m, seconds, err);
 }
 
@@ -175,6 +177,21 @@ static int measure_far(struct measurement *m, double ring_s, struct coll_cost *c
 	return 0;
 }
 
+/* Paces senders by the receive window. The limit follows the fastest link, which must not suffer.
+ */
+static int limit_incast(struct measurement *m, const struct coll_cost *cost, size_t bytes,
+			struct error *err)
+{
+	double fastest = (double)bytes / fmax(m->own_s - cost->alpha_s, 1e-9);
+
+	if (!coll_incast_limit(cost->alpha_s, 1 / cost->beta_s, m->group->count))
+		return 0;
+	if (greatest(m, &fastest, err) < 0)
+		return -1;
+	net_limit_incoming(m->net, coll_incast_limit(cost->alpha_s, fastest, m->group->count));
+	return 0;
+}
+
 static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, struct error *err)
 {
 	double one, many, large;
@@ -205,7 +222,7 @@ static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, stru
 	cost->alpha_s = one;
 	cost->message_s = fmin(fmax(many - one, 0) / (BURST - 1), one);
 	cost->beta_s = fmax(large - one, 1e-9) / (double)bytes;
-	return 0;
+	return cost->one_host ? 0 : limit_incast(m, cost, bytes, err);
 }
 
 static bool is_one_host(const struct net *net, const struct group *group)

@@ -35,6 +35,7 @@ struct conn {
 	struct stream stream;
 	int peer, number;
 	uint32_t view;
+	size_t window; /* limit of the receive window; 0: none */
 	uint64_t payload_sent;
 	struct net_overhead overhead; /* control: bytes of the handshakes */
 
@@ -527,6 +528,7 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 
 	conn->stream = *stream;
 	tcp_path_tune(stream->fd);
+	conn_limit(conn, conn->window);
 	conn->confirmed = received;
 	conn->told = conn->received;
 	conn->suspended = conn->exhausted = conn->ended = false;
@@ -542,6 +544,13 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	conn->again = (size_t)lacks;
 	conn->sent = lacks ? 0 : (size_t)(received - conn->completed);
 	return 0;
+}
+
+void conn_limit(struct conn *conn, size_t bytes)
+{
+	conn->window = bytes;
+	if (bytes && conn->stream.fd >= 0)
+		tcp_path_limit(conn->stream.fd, bytes);
 }
 
 void conn_trim(struct conn *conn)

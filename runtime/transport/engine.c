@@ -435,6 +435,19 @@ void engine_trim(struct engine *engine)
 	}
 }
 
+void engine_limit(struct engine *engine, size_t bytes)
+{
+	for (int rank = 0; rank < engine->env->world; rank++) {
+		struct peer *peer = &engine->peers[rank];
+
+		pthread_mutex_lock(&peer->lock);
+		for (int number = 0; number < engine->streams[rank]; number++)
+			if (peer->conns[number])
+				conn_limit(peer->conns[number], bytes);
+		pthread_mutex_unlock(&peer->lock);
+	}
+}
+
 void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int bell)
 {
 	engine->shared_bell = bell;

@@ -341,6 +341,13 @@ static int tcp_streams(void *state, int peer)
 	return shared && shared->places[peer] >= 0 ? 1 : self->streams[peer];
 }
 
+static void tcp_limit(void *state, size_t bytes)
+{
+	struct tcp *self = state;
+
+	engine_limit(self->engine, bytes);
+}
+
 static const struct net_shared *tcp_shared(void *state)
 {
 	struct tcp *self = state;
@@ -359,7 +366,7 @@ static int tcp_check(void *state, int peer, struct error *err)
 	.state_size = sizeof(struct tcp), .listen = tcp_listen, .open = tcp_open,                 \
 	.post_send = tcp_post_send, .post_recv = tcp_post_recv, .wait = tcp_wait,                 \
 	.abort = tcp_abort, .close = tcp_close, .overhead = tcp_overhead, .streams = tcp_streams, \
-	.shared = tcp_shared, .check = tcp_check
+	.limit = tcp_limit, .shared = tcp_shared, .check = tcp_check
 
 const struct transport transport_tcp = {
 	.entry = { .name = "tcp",

@@ -77,3 +77,11 @@ void tcp_path_tune(int fd)
 	    setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "bbr", 3) < 0)
 		setsockopt(fd, SOL_SOCKET, SO_MAX_PACING_RATE, &bytes_per_s, sizeof(bytes_per_s));
 }
+
+/* The kernel overrides TCP_WINDOW_CLAMP when it tunes the buffer, but not a fixed buffer size. */
+void tcp_path_limit(int fd, size_t bytes)
+{
+	int size = (int)fmin((double)bytes, INT32_MAX);
+
+	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
+}

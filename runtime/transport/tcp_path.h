@@ -2,6 +2,8 @@
 #ifndef DSTRAIN_RUNTIME_TCP_PATH_H
 #define DSTRAIN_RUNTIME_TCP_PATH_H
 
+#include <stddef.h>
+
 double tcp_path_round_trip(int fd); /* minimum in seconds; 0: unknown */
 unsigned tcp_path_segment(int fd);  /* payload bytes of a full-size packet; 0: unknown */
 unsigned tcp_path_mtu(int fd);	    /* size of that packet with its headers */
@@ -11,5 +13,7 @@ void tcp_path_watch(int fd, double seconds);
 int tcp_path_streams(double round_trip_s, int world);
 /* On a long path, selects BBR where the system permits it, and pacing otherwise. */
 void tcp_path_tune(int fd);
+/* Limits the receive window, and with it the bytes that the peer can have in any queue. */
+void tcp_path_limit(int fd, size_t bytes);
 
 #endif

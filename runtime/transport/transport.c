@@ -107,6 +107,12 @@ double net_timeout(const struct net *net)
 	return net->env.timeout_s;
 }
 
+void net_limit_incoming(struct net *net, size_t bytes)
+{
+	if (net->transport->limit)
+		net->transport->limit(net->state, bytes);
+}
+
 static void check_message(const struct net *net, int peer, const void *bytes, size_t length)
 {
 	assert(peer >= 0 && peer < net->env.world && peer != net->env.rank);

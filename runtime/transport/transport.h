@@ -153,6 +153,8 @@ struct transport {
 	struct net_overhead (*overhead)(void *state);
 	/* Optional: number of connections to `peer`; constant from open to close. */
 	int (*streams)(void *state, int peer);
+	/* Optional: see net_limit_incoming. */
+	void (*limit)(void *state, size_t bytes);
 	/* Optional, both or neither. Memory shared with other ranks of this host, or NULL; constant
 	 * from open to close. */
 	const struct net_shared *(*shared)(void *state);
@@ -177,6 +179,8 @@ int net_world(const struct net *net);
 const char *net_host(const struct net *net, int rank);
 int net_streams(const struct net *net, int peer); /* 1 .. NET_STREAMS_MAX, the same for both */
 double net_timeout(const struct net *net);	  /* maximum seconds of a wait */
+/* Limits the bytes that each connection may have in flight towards this rank. */
+void net_limit_incoming(struct net *net, size_t bytes);
 
 /* Initialises `request`; a zero-length message is allowed (bytes may then be NULL). */
 void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,

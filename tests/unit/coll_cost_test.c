@@ -119,6 +119,18 @@ static void a_broadcast_is_a_star_for_latency_and_a_chain_for_bandwidth(void **s
 	assert_int_equal(coll_cost_fanout(&far, 8, 1 << 30, 1 << 16), 1);
 }
 
+static void senders_on_a_slow_link_share_a_shallow_queue(void **state)
+{
+	const double slow = 10e6 / 8;
+
+	(void)state;
+	assert_in_range(7 * coll_incast_limit(100e-6, slow, 8), 7 * 2 * 1448, 0.05 * slow);
+	assert_true((double)coll_incast_limit(3e-3, slow, 64) >=
+		    6e-3 * slow); /* a ring is not slowed */
+	assert_int_equal(coll_incast_limit(100e-6, slow, 2), 0);
+	assert_int_equal(coll_incast_limit(100e-6, 100 * slow, 8), 0);
+}
+
 static struct coll_cost measured[CLUSTER_MAX];
 
 static void measure_body(int rank, struct net *net, void *arg)
@@ -160,6 +172,7 @@ int main(void)
 		cmocka_unit_test(within_a_host_nothing_goes_round_a_ring),
 		cmocka_unit_test(the_window_covers_the_round_trip_within_its_cap),
 		cmocka_unit_test(a_broadcast_is_a_star_for_latency_and_a_chain_for_bandwidth),
+		cmocka_unit_test(senders_on_a_slow_link_share_a_shallow_queue),
 		cmocka_unit_test(all_members_measure_the_same),
 	};
 
