@@ -29,9 +29,9 @@
 static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1, classes: 2}\n"
 			     "model: {preset: softmax}\n"
 			     "train: {batch: 10000000}\n"
-			     "transport: {streams: 2, look: 0s}\n";
+			     "transport: {look: 0s}\n";
 
-/* Default time limit: a constant, and a part for each host. */
+/* Default time limit on a fast local network: a constant, and a part for each host. */
 #define FEW_S  3.5
 #define HOST_S 1.0
 
@@ -160,6 +160,7 @@ static int probe_prepare(struct probe *probe, struct error *err)
 		.fanout = flags->fanout,
 		.params = { .seconds = flags->probe_s > 0 ? flags->probe_s
 							  : FEW_S + HOST_S * (double)probe->ranks,
+			    .adaptive = flags->probe_s == 0,
 			    .bytes = (double)flags->probe_bytes,
 			    .precision = LINKS_PRECISION,
 			    .concurrent = flags->concurrent,
@@ -219,8 +220,14 @@ static void probe_print_json(const struct probe *probe, int status, const char *
 	json_add_count(spent, "flows", report->flows);
 	json_add_real(spent, "bytes", report->bytes);
 	json_add(json, "spent", spent);
-	if (report->has_links)
+	if (report->has_links) {
+		json_add(json, "streams",
+			 survey_streams_json(report->streams, report->links.hosts));
 		json_add(json, "unsure", links_unsure_json(&report->links));
+		json_add(json, "unmeasured",
+			 links_unmeasured_json(&report->links, report->streams));
+		json_add_bool(json, "segments_complete", report->searched);
+	}
 	if (probe->flags->against && report->has_links)
 		json_add(json, "changes", links_changes_json(&probe->before, &report->links));
 	output_json(json);
@@ -237,12 +244,12 @@ static void probe_print_text(const struct probe *probe, const char *why)
 
 	if (!report->has_links)
 		return;
-	links_table_pairs(&report->links, flags->verbose);
+	links_table_pairs(&report->links, report->streams, flags->verbose);
 	heat_map_print(&report->links, terminal_width(STDOUT_FILENO), style.reset[0], &map);
 	printf("\n%s\n", buf_text(&map));
 	if (!flags->pairs_only && !why)
-		links_table_segments(&report->links);
-	links_table_unsure(&report->links);
+		links_table_segments(&report->links, report->searched);
+	links_table_unsure(&report->links, report->streams);
 	if (flags->against)
 		links_table_changes(&probe->before, &report->links);
 	printf("%zu flows in %zu steps, %.1f s, %s%s\n", report->flows, report->steps,
@@ -271,6 +278,15 @@ static int save(const struct probe *probe, const char *why, struct error *err)
 	return status;
 }
 
+static size_t count_measured(const struct survey_report *report)
+{
+	size_t hosts = report->has_links ? report->links.hosts : 0, count = 0;
+
+	for (size_t i = 0; i < hosts * hosts; i++)
+		count += report->streams[i] > 0;
+	return count;
+}
+
 /* Saves and prints the result; after a signal only the error. Returns the exit status. */
 static int report_result(const struct probe *probe, enum supervise_end end, const struct error *why)
 {
@@ -283,7 +299,11 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 	}
 	if (end == SUPERVISE_ABORTED)
 		return status;
-	if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {
+	if (end == SUPERVISE_DONE && count_measured(&probe->launched.report) == 0) {
+		log_error("no rate was measured within the limit; increase or omit --seconds and "
+			  "--bytes");
+		status = EXIT_FAILED;
+	} else if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}

@@ -65,6 +65,37 @@ json() {
 	json out '[s for s in d["segments"] if s["bytes_per_s"] * 8e-6 < 30 and len(s["from"]) == 2]'
 }
 
+@test "a round trip of 100 ms is measured at the link's rate" {
+	printf '%s\n' 'hosts: 2' 'nic: 100mbit' 'delay: 25ms' >far.yaml
+	./dstrain probe --emulate far.yaml --quiet --json >out
+	json out '50 < mbit("h1", "h2") < 150 and 50 < mbit("h2", "h1") < 150'
+	json out 'd["streams"] == [[0, 1], [1, 0]] and d["unmeasured"] == [] and d["segments_complete"]'
+}
+
+@test "links that the time limit left out are listed, and nothing is claimed about segments" {
+	printf '%s\n' 'hosts: 4' 'nic: 10mbit' 'delay: 25ms' >far.yaml
+	run -0 ./dstrain probe --emulate far.yaml --quiet --seconds 4
+	assert_line --regexp '^h[1-4] +h[1-4] +[0-9.]+ +- +-$'
+	assert_line --partial 'not measured, needs more time (--seconds): h1 to h'
+	assert_line --partial 'the search for shared segments is incomplete'
+}
+
+@test "a probe that measures no rate exits with 1 and keeps the saved file" {
+	printf '%s\n' 'hosts: 2' 'delay: 25ms' >far.yaml
+	echo earlier >links.json
+	run -1 ./dstrain probe --emulate far.yaml --seconds 0.2 --save links.json
+	assert_output --partial 'no rate was measured within the limit; increase or omit --seconds'
+	refute_output --partial 'no shared segment'
+	assert_equal "$(cat links.json)" earlier
+}
+
+@test "the number of streams is reported" {
+	run -0 ./dstrain probe -H local:2 --seconds 1 --quiet --set transport.shared_memory=no \
+		--set transport.streams=3
+	assert_line --index 0 --regexp ' streams$'
+	assert_line --regexp '^local/0 +local/1 .* 3$'
+}
+
 @test "a dry run says what it would take, and starts nothing" {
 	run -0 ./dstrain probe -H nowhere1,nowhere2,nowhere3 --dry-run
 	assert_output --regexp '^3 hosts: [0-9]+ flows in [0-9]+ steps, about [0-9.]+s; [0-9.]+ [KMG]iB if links carry 1 Gbit/s$'

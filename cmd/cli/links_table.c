@@ -28,8 +28,10 @@ static double mbit(double bytes_per_s)
 	return bytes_per_s * 8e-6;
 }
 
-static void add_pair(struct table *table, const struct links *links, size_t from, size_t to)
+/* `streams` is NULL if the table has no such column. */
+static void add_pair(struct table *table, const struct links *links, const int *streams, size_t at)
 {
+	size_t from = at / links->hosts, to = at % links->hosts;
 	const struct link_pair *pair = links_pair(links, from, to);
 
 	table_add(table, "%s", links->names[from]);
@@ -37,14 +39,8 @@ static void add_pair(struct table *table, const struct links *links, size_t from
 	add_number(table, pair->rtt_s * 1e3, 3);
 	add_number(table, mbit(pair->bytes_per_s), 1);
 	add_number(table, pair->spread * 100, 1);
-}
-
-static struct table new_table(void)
-{
-	struct table table = { .align = "llrrr" };
-
-	table_head(&table, (const char *const[]){ "from", "to", "rtt ms", "Mbit/s", "+-%", NULL });
-	return table;
+	if (streams)
+		add_number(table, streams[at] ? (double)streams[at] : (double)NAN, 0);
 }
 
 static int by_rate(const void *a, const void *b)
@@ -56,7 +52,7 @@ static int by_rate(const void *a, const void *b)
 }
 
 /* Adds the slowest pairs, the median and the fastest, of those that are known. */
-static void add_extremes(struct table *table, const struct links *links)
+static void add_extremes(struct table *table, const struct links *links, const int *streams)
 {
 	const struct link_pair **pairs = xcalloc(links->hosts * links->hosts, sizeof(*pairs));
 	size_t count = 0;
@@ -69,23 +65,30 @@ static void add_extremes(struct table *table, const struct links *links)
 		size_t at = (size_t)(pairs[i] - links->pairs);
 
 		if (i < EXTREMES || i == count / 2 || i + 1 == count)
-			add_pair(table, links, at / links->hosts, at % links->hosts);
+			add_pair(table, links, streams, at);
 	}
 	free(pairs);
 }
 
-void links_table_pairs(const struct links *links, bool all)
+void links_table_pairs(const struct links *links, const int *streams, bool all)
 {
-	struct table table = new_table();
+	struct table table = { 0 };
+	bool several = false;
 
+	for (size_t i = 0; i < links->hosts * links->hosts; i++)
+		several |= streams[i] > 1;
+	table.align = several ? "llrrrr" : "llrrr";
+	streams = several ? streams : NULL;
+	table_head(&table, (const char *const[]){ "from", "to", "rtt ms", "Mbit/s", "+-%",
+						  several ? "streams" : NULL, NULL });
 	if (all || links->hosts <= SMALL) {
 		for (size_t i = 0; i < links->hosts * links->hosts; i++)
 			if (i % (links->hosts + 1) != 0)
-				add_pair(&table, links, i / links->hosts, i % links->hosts);
+				add_pair(&table, links, streams, i);
 	} else {
 		printf("the %d slowest pairs, the median and the fastest; --verbose shows all\n",
 		       EXTREMES);
-		add_extremes(&table, links);
+		add_extremes(&table, links, streams);
 	}
 	output_table(&table);
 	table_release(&table);
@@ -111,14 +114,10 @@ static char *name_side(const struct links *links, const bool *side)
 	return buf_take(&text);
 }
 
-void links_table_segments(const struct links *links)
+static void print_segments(const struct links *links)
 {
 	struct table table = { .align = "lrrll" };
 
-	if (links->segment_count == 0) {
-		printf("no shared segment limits these flows\n");
-		return;
-	}
 	table_head(&table, (const char *const[]){ "segment", "Mbit/s", "+-%", "from", "to", NULL });
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
@@ -136,27 +135,49 @@ void links_table_segments(const struct links *links)
 	table_release(&table);
 }
 
+void links_table_segments(const struct links *links, bool complete)
+{
+	if (links->segment_count > 0)
+		print_segments(links);
+	if (!complete)
+		printf("the search for shared segments is incomplete, needs more time "
+		       "(--seconds)\n");
+	else if (links->segment_count == 0)
+		printf("no shared segment limits these flows\n");
+}
+
 static bool is_unsure(double rate, double spread)
 {
 	return isfinite(rate) && !(spread <= LINKS_PRECISION);
 }
 
+static void add_pair_json(struct json *list, const struct links *links, size_t at)
+{
+	struct json *entry = json_object_new();
+
+	json_add_text(entry, "from", links->names[at / links->hosts]);
+	json_add_text(entry, "to", links->names[at % links->hosts]);
+	json_add(list, NULL, entry);
+}
+
+struct json *links_unmeasured_json(const struct links *links, const int *streams)
+{
+	struct json *list = json_array_new();
+
+	for (size_t i = 0; i < links->hosts * links->hosts; i++)
+		if (i % (links->hosts + 1) != 0 && streams[i] == 0)
+			add_pair_json(list, links, i);
+	return list;
+}
+
 struct json *links_unsure_json(const struct links *links)
 {
 	struct json *list = json_array_new();
-	size_t hosts = links->hosts;
 
-	for (size_t i = 0; i < hosts * hosts; i++) {
-		struct json *entry;
-
-		if (i % (hosts + 1) == 0 ||
-		    !is_unsure(links->pairs[i].bytes_per_s, links->pairs[i].spread))
-			continue;
-		entry = json_object_new();
-		json_add_text(entry, "from", links->names[i / hosts]);
-		json_add_text(entry, "to", links->names[i % hosts]);
-		json_add(list, NULL, entry);
-	}
+	for (size_t i = 0; i < links->hosts * links->hosts; i++)
+		if (i % (links->hosts + 1) != 0 &&
+		    is_unsure(links->pairs[i].bytes_per_s, links->pairs[i].spread))
+			add_pair_json(list, links, i);
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
 		struct json *entry;
@@ -170,21 +191,47 @@ struct json *links_unsure_json(const struct links *links)
 	return list;
 }
 
-void links_table_unsure(const struct links *links)
+enum doubt { DOUBT_NONE, DOUBT_UNKNOWN, DOUBT_ESTIMATED, DOUBT_IMPRECISE };
+
+static enum doubt doubt_of(const struct link_pair *pair, int streams)
 {
-	size_t hosts = links->hosts, pairs = 0, segments = 0;
+	if (streams == 0)
+		return isfinite(pair->bytes_per_s) ? DOUBT_ESTIMATED : DOUBT_UNKNOWN;
+	return is_unsure(pair->bytes_per_s, pair->spread) ? DOUBT_IMPRECISE : DOUBT_NONE;
+}
+
+/* "h1 to h2, h1 to h3 and 14 more". */
+static struct buf name_pairs(const struct links *links, const int *streams, enum doubt doubt)
+{
+	size_t hosts = links->hosts, pairs = 0;
 	struct buf names = { 0 };
 
-	for (size_t i = 0; i < hosts * hosts; i++) {
-		if (i % (hosts + 1) == 0 ||
-		    !is_unsure(links->pairs[i].bytes_per_s, links->pairs[i].spread))
-			continue;
-		if (pairs++ < NAMED)
+	for (size_t i = 0; i < hosts * hosts; i++)
+		if (i % (hosts + 1) != 0 && doubt_of(&links->pairs[i], streams[i]) == doubt &&
+		    pairs++ < NAMED)
 			buf_addf(&names, "%s%s to %s", pairs > 1 ? ", " : "",
 				 links->names[i / hosts], links->names[i % hosts]);
-	}
 	if (pairs > NAMED)
 		buf_addf(&names, " and %zu more", pairs - NAMED);
+	return names;
+}
+
+static void print_names(const char *title, struct buf names)
+{
+	if (names.length)
+		printf("%s: %s\n", title, buf_text(&names));
+	buf_release(&names);
+}
+
+void links_table_unsure(const struct links *links, const int *streams)
+{
+	struct buf names = name_pairs(links, streams, DOUBT_IMPRECISE);
+	size_t segments = 0;
+
+	print_names("not measured, needs more time (--seconds)",
+		    name_pairs(links, streams, DOUBT_UNKNOWN));
+	print_names("not measured, estimated from similar pairs",
+		    name_pairs(links, streams, DOUBT_ESTIMATED));
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
 

@@ -8,12 +8,16 @@
 
 struct json;
 
+/* `streams` [hosts * hosts] is the number of streams of each pair, or 0 if it was not measured. */
+
 /* Prints a row for every pair; for more than a few hosts, unless `all`, only the extremes. */
-void links_table_pairs(const struct links *links, bool all);
-void links_table_segments(const struct links *links);
-/* Prints the links whose interval is wider than LINKS_PRECISION or unknown, if there are any. */
+void links_table_pairs(const struct links *links, const int *streams, bool all);
+/* `complete`: the search for segments was completed. */
+void links_table_segments(const struct links *links, bool complete);
+/* Prints the links that were not measured, or whose interval is wider than LINKS_PRECISION. */
 #define LINKS_PRECISION 0.05
-void links_table_unsure(const struct links *links);
+void links_table_unsure(const struct links *links, const int *streams);
+struct json *links_unmeasured_json(const struct links *links, const int *streams);
 struct json *links_unsure_json(const struct links *links);
 /* Prints the changes since `before`, or that there are none. */
 void links_table_changes(const struct links *before, const struct links *links);

@@ -11,6 +11,10 @@
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
+/* Framing and the acknowledgements of other flows lower all readings of a link alike, so repeated
+ * readings do not narrow an interval below this. */
+#define LEAST_SPREAD 0.03
+
 /* A stage, with an estimate of its steps. */
 struct stage {
 	bool (*plan)(struct survey *survey);
@@ -76,10 +80,14 @@ static double settle_steps(const struct survey *survey)
 }
 
 static const struct stage stages[] = {
-	{ survey_pings, rounds_steps, false },	     { survey_climb, few_steps, false },
-	{ survey_rounds, flow_rounds_steps, false }, { survey_levels, few_steps, false },
-	{ survey_segments, segments_steps, true },   { survey_nics, few_steps, true },
-	{ survey_blocks, few_steps, true },	     { survey_search, search_steps, true },
+	{ survey_pings, rounds_steps, false },
+	{ survey_climb, few_steps, false },
+	{ survey_rounds, flow_rounds_steps, false },
+	{ survey_levels, few_steps, false },
+	{ survey_segments, segments_steps, true },
+	{ survey_blocks, few_steps, true },
+	{ survey_nics, few_steps, true },
+	{ survey_search, search_steps, true },
 	{ survey_settle, settle_steps, false },
 };
 
@@ -142,6 +150,9 @@ struct survey *survey_new(const char *const *names, size_t hosts,
 	survey->measured = xcalloc(hosts * hosts, sizeof(*survey->measured));
 	for (size_t i = 0; i < hosts * hosts; i++)
 		survey->measured[i].best = survey->measured[i].hint = NAN;
+	survey->streams = xcalloc(hosts * hosts, sizeof(*survey->streams));
+	survey->sites = xcalloc(hosts, sizeof(*survey->sites));
+	survey->limit_s = params->seconds;
 	survey->silent = xcalloc(hosts, sizeof(*survey->silent));
 	survey->at_once = hosts > 3 ? hosts / 2 : 1;
 	if (params->concurrent && params->concurrent < survey->at_once)
@@ -153,19 +164,40 @@ struct survey *survey_new(const char *const *names, size_t hosts,
 	return survey;
 }
 
-/* Takes rates that were not read without competing flows, or not at all, from the model. */
+/* Takes rates that were not read without competing flows, or not at all, from the model. In a
+ * wide-area network, only a reading between the same two sites supports such an estimate. */
 static void infer_pairs(struct survey *survey)
 {
 	for (int from = 0; from < (int)survey->hosts; from++)
 		for (int to = 0; to < (int)survey->hosts; to++) {
 			struct link_pair *pair = links_pair(&survey->links, from, to);
+			const struct measured *measured = survey_measured(survey, from, to);
 			double rate = fmin(links_pair(&survey->model, from, to)->bytes_per_s,
 					   survey_room(survey, from, to));
 
-			if (survey_works(survey, from, to) && rate < 1e15 &&
-			    !survey_measured(survey, from, to)->settled)
+			if (!survey_works(survey, from, to) || rate >= SURVEY_UNKNOWN ||
+			    measured->settled)
+				continue;
+			if (!survey_is_wide(survey))
+				pair->bytes_per_s = rate;
+			else if (measured->count == 0 &&
+				 isfinite(survey_site_rate(survey, from, to)))
+				pair->bytes_per_s = fmin(rate, survey_site_rate(survey, from, to));
+			else if (measured->count > 0 && isnan(pair->spread))
 				pair->bytes_per_s = rate;
 		}
+}
+
+/* One flow over a long path may not fill a NIC, whose capacity is then only a lower bound. */
+static bool is_untested_nic(const struct survey *survey, size_t segment)
+{
+	return segment < 2 * survey->hosts && survey->hosts > 2 && survey_is_wide(survey) &&
+	       survey->nics.most[segment % 2][segment / 2] == 0;
+}
+
+static double widened(double spread)
+{
+	return spread < LEAST_SPREAD ? LEAST_SPREAD : spread; /* keeps NAN */
 }
 
 /* Copies the segments of the model to the result. */
@@ -173,6 +205,8 @@ static void survey_finish(struct survey *survey)
 {
 	survey->ended = true;
 	infer_pairs(survey);
+	for (size_t i = 0; i < survey->hosts * survey->hosts; i++)
+		survey->links.pairs[i].spread = widened(survey->links.pairs[i].spread);
 	for (size_t i = 0; i < survey->model.segment_count; i++) {
 		const struct link_segment *found = &survey->model.segments[i];
 		struct link_segment *segment;
@@ -181,10 +215,21 @@ static void survey_finish(struct survey *survey)
 		    (survey->params.pairs_only && i >= 2 * survey->hosts))
 			continue;
 		segment = links_add_segment(&survey->links, found->name, found->bytes_per_s);
-		segment->spread = found->spread;
+		segment->spread = is_untested_nic(survey, i) ? NAN : widened(found->spread);
 		memcpy(segment->from, found->from, survey->hosts * sizeof(bool));
 		memcpy(segment->to, found->to, survey->hosts * sizeof(bool));
 	}
+}
+
+/* A test of a segment whose steps are done is evaluated even if the time is up. */
+static bool may_plan(struct survey *survey, const struct stage *stage)
+{
+	if (!stage->contends || survey->hosts < 3)
+		return !survey_time_is_up(survey, 1) &&
+		       !(stage->contends && survey->params.pairs_only);
+	return !survey->params.pairs_only &&
+	       (!survey_must_stop(survey, 1) ||
+		(stage->plan == survey_segments && survey->test.kind != TEST_NONE));
 }
 
 static void survey_plan(struct survey *survey)
@@ -194,8 +239,7 @@ static void survey_plan(struct survey *survey)
 		size_t first = survey->trial_count;
 
 		survey_model(survey);
-		if (!(stage->contends && survey->params.pairs_only) &&
-		    !survey_time_is_up(survey, 1) && stage->plan(survey)) {
+		if (may_plan(survey, stage) && stage->plan(survey)) {
 			survey->batch = first;
 			continue;
 		}
@@ -212,11 +256,13 @@ bool survey_next(struct survey *survey, struct survey_step *step)
 {
 	if (survey->taken == survey->trial_count)
 		survey_plan(survey);
+	survey_set_limit(survey);
 	if (survey->taken < survey->trial_count && !survey_is_over(survey)) {
 		*step = survey->trials[survey->taken].step;
 		return true;
 	}
 	if (!survey->ended) {
+		survey->cut_short |= survey->hosts > 2 && survey->stage + 1 < ARRAY_SIZE(stages);
 		survey_model(survey);
 		survey_finish(survey);
 	}
@@ -225,10 +271,14 @@ bool survey_next(struct survey *survey, struct survey_step *step)
 
 void survey_take(struct survey *survey, const struct survey_result *results)
 {
+	struct trial *trial = &survey->trials[survey->taken];
+
 	assert(survey->taken < survey->trial_count);
-	survey_note(survey, &survey->trials[survey->taken], results);
-	survey->done_s += survey->trials[survey->taken].cost_s;
-	survey->guessed_s += survey->trials[survey->taken].cost_s;
+	survey_note(survey, trial, results);
+	if (trial->step.kind == SURVEY_PING) /* its round trips were unknown until now */
+		survey_estimate(survey, trial);
+	survey->done_s += trial->cost_s;
+	survey->guessed_s += trial->cost_s;
 	survey->taken++;
 }
 
@@ -244,6 +294,18 @@ void survey_clock(struct survey *survey, double seconds, double bytes)
 const struct links *survey_links(const struct survey *survey)
 {
 	return &survey->links;
+}
+
+const int *survey_streams(const struct survey *survey)
+{
+	return survey->streams;
+}
+
+bool survey_searched(const struct survey *survey)
+{
+	if (survey->hosts == 2 && !(survey->streams[1] && survey->streams[2]))
+		return false; /* two hosts have no search: their segments are their two rates */
+	return survey->ended && !survey->cut_short && !survey->params.pairs_only;
 }
 
 struct survey_cost survey_cost(const struct survey *survey, double bytes_per_s, double rtt_s)
@@ -284,8 +346,8 @@ double survey_left(const struct survey *survey)
 	for (size_t i = survey->stage + 1; i < ARRAY_SIZE(stages); i++)
 		if (!(stages[i].contends && survey->params.pairs_only))
 			left += each * stages[i].steps(survey);
-	if (survey->params.seconds > 0)
-		left = fmin(left, fmax(survey->params.seconds - survey->done_s, 0));
+	if (survey->limit_s > 0)
+		left = fmin(left, fmax(survey->limit_s - survey->done_s, 0));
 	return survey->ended ? 0 : left;
 }
 
@@ -307,6 +369,8 @@ void survey_free(struct survey *survey)
 	free(survey->suspects);
 	free(survey->trials);
 	free(survey->measured);
+	free(survey->streams);
+	free(survey->sites);
 	free(survey->silent);
 	free(survey->levels.cluster);
 	free(survey->levels.doubtful);

@@ -15,6 +15,7 @@ struct survey;
 
 struct survey_params {
 	double seconds;	   /* approximate time limit; 0: none */
+	bool adaptive;	   /* `seconds` is for a fast local network, and grows for others */
 	double bytes;	   /* approximate limit of bytes sent; 0: none */
 	double precision;  /* 95 % interval of a rate, relative: 0.05 */
 	size_t concurrent; /* limit of concurrent flows; 0: none */
@@ -44,6 +45,7 @@ struct survey_step {
 struct survey_result {
 	double rtt_s, rtt_min_s;    /* round trip of a SURVEY_PING step */
 	double bytes_per_s, spread; /* rate within the window; spread as in struct link_pair */
+	int streams;		    /* connections that a flow uses */
 };
 
 /* Params and names [hosts] are copied. */
@@ -59,6 +61,11 @@ void survey_clock(struct survey *survey, double seconds, double bytes);
 /* Results so far, complete or not. Borrowed; includes segments once survey_next has returned
  * false. */
 const struct links *survey_links(const struct survey *survey);
+/* Number of streams of each pair, [hosts * hosts]. 0: the pair was not measured, and its rate is
+ * either unknown or estimated from similar pairs. Borrowed. */
+const int *survey_streams(const struct survey *survey);
+/* True if the search for shared segments was completed, within the limits of time and bytes. */
+bool survey_searched(const struct survey *survey);
 
 /* Estimated cost of a new survey, for rates of about `bytes_per_s` and round trips of `rtt_s`. */
 struct survey_cost {

@@ -1,5 +1,7 @@
-/* Candidate clusters from the order of the hosts, which are usually listed rack by rack. */
+/* Candidate clusters from the order of the hosts, which are usually listed rack by rack, and from
+ * the clusters that are proven. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/survey/survey_inside.h"
@@ -38,12 +40,59 @@ void survey_suspect_siblings(struct survey *survey, size_t number)
 		suspect_block(survey, first, size, kind);
 }
 
+/* The hosts outside all proven clusters are probably a cluster, too, once they are few enough. */
+void survey_suspect_rest(struct survey *survey, size_t number)
+{
+	bool *rest = xcalloc(survey->hosts, sizeof(*rest));
+	size_t size = 0;
+
+	for (size_t host = 0; host < survey->hosts; host++) {
+		rest[host] = true;
+		for (size_t i = 0; i < survey->suspect_count; i++)
+			if (survey->suspects[i].proven && survey->suspects[i].members[host])
+				rest[host] = false;
+		size += rest[host];
+	}
+	if (size < 2 * survey->suspects[number].size)
+		survey_suspect(survey, rest, SUSPECT_GUESSED);
+	free(rest);
+}
+
+static bool has_segment(const struct survey *survey, const bool *members, enum survey_way way)
+{
+	for (size_t s = 2 * survey->hosts; s < survey->model.segment_count; s++) {
+		const struct link_segment *segment = &survey->model.segments[s];
+
+		if (!memcmp(way == SURVEY_UP ? segment->from : segment->to, members, survey->hosts))
+			return true;
+	}
+	return false;
+}
+
+/* Most uplinks are symmetric, and other segments may have hidden one direction from its test. */
+bool survey_suspect_again(struct survey *survey)
+{
+	for (size_t i = 0; i < survey->suspect_count; i++) {
+		struct suspect *suspect = &survey->suspects[i];
+
+		if (suspect->kind != SUSPECT_SLOW || !suspect->proven || suspect->retried)
+			continue;
+		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+			if (!has_segment(survey, suspect->members, way)) {
+				suspect->tried[way] = TEST_SPREAD;
+				suspect->retried = true;
+				return true;
+			}
+	}
+	return false;
+}
+
 /* Tests the first half, third and so on of the hosts, for the largest that shares an uplink. */
 bool survey_blocks(struct survey *survey)
 {
 	struct blocks *blocks = &survey->blocks;
 
-	if (survey->hosts < 4 || survey_time_is_up(survey, survey->passes == 0 ? 0.6 : 0.95))
+	if (survey->hosts < 4 || survey_must_stop(survey, survey->passes == 0 ? 0.6 : 0.95))
 		return false;
 	if (survey->passes++ == 0)
 		blocks->size = survey->hosts;

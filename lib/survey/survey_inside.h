@@ -9,6 +9,8 @@
 enum { SURVEY_LARGE = 24 }; /* hosts, above which only some pairs are measured */
 #define SURVEY_FULL    0.85 /* fraction of the expected rate that counts as full, given noise */
 #define SURVEY_DEFICIT 0.90 /* a sum below this fraction of the expected one falls short */
+#define SURVEY_FAR_S   0.01 /* round trip from which a pair is far apart */
+#define SURVEY_UNKNOWN 1e15 /* rate in the model of a pair without any estimate */
 
 struct flow_net;
 
@@ -16,6 +18,7 @@ struct flow_net;
 struct trial {
 	struct survey_step step; /* owns its flows */
 	double *rates;		 /* [count]; NAN: unknown */
+	bool repeated;		 /* by the search for segments */
 	double cost_s;		 /* estimated duration */
 };
 
@@ -49,6 +52,7 @@ struct suspect {
 	bool *members; /* [hosts], owned */
 	size_t size;
 	bool proven;		     /* in at least one direction */
+	bool retried;		     /* its other direction */
 	unsigned tried[SURVEY_WAYS]; /* bits of enum segment_test_kind */
 };
 
@@ -84,6 +88,7 @@ struct segment_test {
 	size_t segment;		 /* segment of the model that others may join */
 	size_t tail;		 /* flows of candidate members, the last ones */
 	unsigned short_count, fine_count;
+	bool evident;	/* the last trial fell too short to need a slow repetition */
 	double sums[8]; /* sums of the trials that fell short */
 };
 
@@ -115,6 +120,7 @@ struct search {
 	enum search_phase phase;
 	struct survey_flow *flows; /* [count] a set that is short, owned; the first `fixed` are
 				    * needed for that */
+	size_t earlier;		   /* number of steps before the search */
 	size_t count, fixed;
 	size_t low, high, tested; /* numbers of them that are too few, enough, under test */
 	bool again;		  /* repeats the same set */
@@ -139,6 +145,9 @@ struct survey {
 	unsigned version;     /* version of the model's segments */
 	double noise;	      /* relative standard deviation of a reading; 0: unknown */
 	struct measured *measured; /* [hosts * hosts] */
+	int *streams;		   /* [hosts * hosts] as of survey_streams */
+	int *sites;		   /* [hosts] first host of its site, in a wide-area network */
+	double longest_rtt_s;	   /* longest minimum round trip of any pair */
 	unsigned *silent;	   /* [hosts] failures since its last success */
 
 	struct trial *trials;
@@ -147,7 +156,8 @@ struct survey {
 	double spent_s, done_s, spent_bytes; /* requested steps, completed ones, requested bytes */
 	double guessed_s;		     /* estimated time of completed steps */
 	double slower;			     /* actual / estimated time */
-	bool ended;
+	double limit_s, least_s;	     /* time limit, 0: none; minimum of an adaptive limit */
+	bool ended, cut_short;		     /* cut_short: a limit ended the search for segments */
 
 	size_t at_once; /* flows */
 	double ceiling; /* total bytes per second that the measuring itself can reach */
@@ -184,8 +194,26 @@ uint64_t survey_draw(struct survey *survey, uint64_t bound);
 void survey_shuffle(struct survey *survey, int *items, size_t count);
 /* Hosts that respond, in random order: hosts[*count], caller frees. */
 int *survey_alive_hosts(struct survey *survey, size_t *count);
+/* Chooses random flows [hosts + 1] that overfill no known segment. Returns their number. */
+size_t survey_random_flows(struct survey *survey, struct survey_flow *flows);
+/* The same, but takes the flows of the earlier step that fell most short, each step only once. */
+size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_flow *flows);
+void survey_estimate(struct survey *survey, struct trial *trial); /* sets its cost */
+void survey_set_limit(struct survey *survey); /* updates an adaptive time limit */
+/* Raises an adaptive limit to a multiple of the time so far, to follow up a finding. */
+void survey_extend(struct survey *survey, double factor);
 bool survey_time_is_up(const struct survey *survey, double part); /* including queued steps */
-bool survey_is_over(const struct survey *survey);		  /* including completed steps */
+/* The same, for a stage of the search for segments, which then counts as incomplete. */
+bool survey_must_stop(struct survey *survey, double part);
+bool survey_is_over(const struct survey *survey); /* including completed steps */
+
+/* survey_sites.c: wide-area networks. */
+bool survey_is_far(const struct survey *survey, int from, int to);
+bool survey_is_wide(const struct survey *survey); /* has far pairs, and is not large */
+/* True if flows[count] may share a suspected uplink or downlink with one of the flows before it. */
+bool survey_may_compete(const struct survey *survey, const struct survey_flow *flows, size_t count);
+/* Highest reading from the site of one host to the site of the other; NAN: none. */
+double survey_site_rate(const struct survey *survey, int from, int to);
 
 /* survey_pairs.c: readings, and the rates of pairs and NICs derived from them. */
 struct measured *survey_measured(const struct survey *survey, int from, int to);
@@ -215,6 +243,10 @@ double survey_plateau(double *values, size_t count);
 /* survey_segments.c: tests of suspected clusters. */
 /* Adds a suspect. Returns false if it is known already, or cannot be a cluster. */
 bool survey_suspect(struct survey *survey, const bool *members, enum suspect_kind kind);
+/* Schedules a second test of a cluster that is proven in only one direction. False: none is left.
+ */
+bool survey_suspect_again(struct survey *survey);
+void survey_suspect_rest(struct survey *survey, size_t suspect);
 void survey_suspect_siblings(struct survey *survey, size_t suspect);
 void survey_join(struct survey *survey, size_t segment, enum survey_way way, const bool *joining);
 size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_way way,
@@ -235,6 +267,7 @@ bool survey_pings(struct survey *survey);
 bool survey_climb(struct survey *survey); /* number of concurrent flows */
 void survey_climb_again(struct survey *survey);
 bool survey_rounds(struct survey *survey);
+bool survey_sites(struct survey *survey); /* replaces survey_rounds in a wide-area network */
 bool survey_levels(struct survey *survey);
 bool survey_segments(struct survey *survey);
 bool survey_nics(struct survey *survey);

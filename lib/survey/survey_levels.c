@@ -68,7 +68,7 @@ static void read_trials(const struct survey *survey, struct between *between)
 {
 	const struct levels *levels = &survey->levels;
 
-	for (size_t t = survey->batch; t < survey->trial_count; t++) {
+	for (size_t t = survey_is_wide(survey) ? 0 : survey->batch; t < survey->trial_count; t++) {
 		const struct trial *trial = &survey->trials[t];
 
 		for (size_t i = 0; i < trial->step.count; i++) {
@@ -386,5 +386,6 @@ bool survey_levels(struct survey *survey)
 	find_bests(&between);
 	more = levels->count > 1 && ascend(survey, &between);
 	between_release(&between);
-	return more && add_rounds(survey);
+	/* The pairs of a wide-area network were read with few competing flows, and are reused. */
+	return more && (survey_is_wide(survey) || add_rounds(survey));
 }

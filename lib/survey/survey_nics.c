@@ -118,10 +118,11 @@ static bool add_step(struct survey *survey, bool *queued[SURVEY_WAYS])
 
 /* Records the sum of a host's flows. A small gain over one flow may be noise, so the lower result
  * of two tests counts. Returns true if another test is needed. */
-static bool note_sum(struct survey *survey, int host, enum survey_way way, double sum)
+static bool note_sum(struct survey *survey, int host, enum survey_way way, double sum,
+		     double single)
 {
 	struct nic_tests *nics = &survey->nics;
-	double *most = &nics->most[way][host], nic = survey_nic(survey, host, way);
+	double *most = &nics->most[way][host];
 	bool *again = &nics->again[way][host];
 
 	if (*again) {
@@ -129,21 +130,23 @@ static bool note_sum(struct survey *survey, int host, enum survey_way way, doubl
 		*again = false;
 		return false;
 	}
-	*again = sum > 1.1 * nic && sum < 1.5 * nic && sum > *most;
+	*again = sum > 1.1 * single && sum < 1.5 * single && sum > *most;
 	*most = fmax(*most, sum);
 	return *again;
 }
 
-static void judge_host(struct survey *survey, int host, enum survey_way way, double sum,
-		       double expected, size_t count)
+/* `single` is the rate of the fastest of the flows alone. */
+static void judge_host(struct survey *survey, int host, enum survey_way way, struct sums sums,
+		       double single)
 {
 	struct nic_tests *nics = &survey->nics;
 	bool *done = &nics->done[way][host];
-	double nic = survey_nic(survey, host, way);
+	size_t count = sums.flows;
 
-	if (note_sum(survey, host, way, sum))
+	if (note_sum(survey, host, way, sums.got, single))
 		return;
-	if (sum < SURVEY_FULL * expected || expected < 1.1 * nic || count < nics->fan[way][host]) {
+	if (sums.got < SURVEY_FULL * sums.expected || sums.got < 1.1 * single ||
+	    count < nics->fan[way][host]) {
 		*done = true;
 		return;
 	}
@@ -156,8 +159,8 @@ static void judge_trial(struct survey *survey, const struct trial *trial)
 {
 	for (int host = 0; host < (int)survey->hosts; host++)
 		for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
-			double sum = 0, expected = 0;
-			size_t count = 0;
+			struct sums sums = { 0 };
+			double single = 0;
 
 			for (size_t i = 0; i < trial->step.count; i++) {
 				const struct survey_flow *flow = &trial->step.flows[i];
@@ -166,12 +169,13 @@ static void judge_trial(struct survey *survey, const struct trial *trial)
 
 				if (end != host || isnan(trial->rates[i]))
 					continue;
-				sum += trial->rates[i];
-				expected += alone(survey, host, other, way);
-				count++;
+				sums.got += trial->rates[i];
+				sums.expected += alone(survey, host, other, way);
+				sums.flows++;
+				single = fmax(single, alone(survey, host, other, way));
 			}
-			if (count > 1)
-				judge_host(survey, host, way, sum, expected, count);
+			if (sums.flows > 1)
+				judge_host(survey, host, way, sums, single);
 		}
 }
 
@@ -180,11 +184,13 @@ bool survey_nics(struct survey *survey)
 	bool *queued[SURVEY_WAYS], more = true;
 	size_t before = survey->trial_count;
 
-	if (survey->hosts < 3 || survey_time_is_up(survey, 0.8))
+	if (survey->hosts < 3)
 		return false;
 	if (survey->passes++ > 0)
 		for (size_t t = survey->batch; t < survey->trial_count; t++)
 			judge_trial(survey, &survey->trials[t]);
+	if (survey_must_stop(survey, 0.8))
+		return false;
 	for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
 		queued[way] = xcalloc(survey->hosts, sizeof(bool));
 	while (more)

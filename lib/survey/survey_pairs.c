@@ -16,8 +16,10 @@ enum { TRIES = 2, SILENT = 6 }; /* failures after which a pair, or a host, is ex
  * empirical Bayes methods", 2004): the common variance counts as PRIOR earlier observations.
  */
 enum { PRIOR = 8 };
-#define USUAL 0.025 /* relative standard deviation of a reading on idle hosts */
-#define ALIKE 0.12  /* readings further from the value were disturbed */
+#define USUAL	  0.025 /* relative standard deviation of a reading on idle hosts */
+#define ALIKE	  0.12	/* readings further from the value were disturbed */
+#define FAR_ALIKE 0.3	/* the same for pairs that are far apart */
+#define FAR_NOISE 0.02	/* standard deviation of their readings that no window shows */
 
 /* Student's t for 95 %, two-sided, from 8 degrees of freedom. */
 static double student(double freedom)
@@ -106,6 +108,7 @@ static void note_ping(struct survey *survey, const struct survey_flow *flow,
 		pair->rtt_s = result->rtt_s;
 		pair->rtt_min_s = result->rtt_min_s;
 	}
+	survey->longest_rtt_s = fmax(survey->longest_rtt_s, result->rtt_min_s);
 }
 
 static void note_flow(struct survey *survey, const struct survey_flow *flow,
@@ -118,6 +121,7 @@ static void note_flow(struct survey *survey, const struct survey_flow *flow,
 	reading = &measured->readings[measured->count++];
 	*reading = (struct reading){ result->bytes_per_s, result->spread, survey->taken };
 	measured->failures = 0;
+	survey->streams[(size_t)flow->from * survey->hosts + (size_t)flow->to] = result->streams;
 	measured->best = fmax(measured->best, result->bytes_per_s);
 	if (!measured->settled)
 		links_pair(&survey->links, flow->from, flow->to)->bytes_per_s = measured->best;
@@ -161,36 +165,47 @@ static int falling(const void *a, const void *b)
 	return (x < y) - (x > y);
 }
 
-/* Median of the readings close to the highest, as the highest itself has the largest noise. */
-double survey_plateau(double *rates, size_t count)
+/* Median of the readings within the fraction `band` of the highest, which has the largest noise. */
+static double plateau(double *rates, size_t count, double band)
 {
 	size_t top = 0;
 
 	if (count == 0)
 		return NAN;
 	qsort(rates, count, sizeof(*rates), falling);
-	while (top < count && rates[top] >= rates[0] * 0.88)
+	while (top < count && rates[top] >= rates[0] * (1 - band))
 		top++;
 	return (rates[(top - 1) / 2] + rates[top / 2]) / 2;
 }
 
-/* Highest rate of a host over one flow. */
+double survey_plateau(double *rates, size_t count)
+{
+	return plateau(rates, count, ALIKE);
+}
+
+/* Highest rate of a host over one flow. If that is to a far host, it has the interval of the pair.
+ */
 static double most_alone(const struct survey *survey, int host, enum survey_way way, double *spread)
 {
 	double *rates = xcalloc(survey->hosts, sizeof(*rates)), most;
+	const struct link_pair *fastest = NULL;
 	size_t count = 0;
 
 	for (int other = 0; other < (int)survey->hosts; other++) {
 		int from = way == SURVEY_UP ? host : other, to = way == SURVEY_UP ? other : host;
 		const struct measured *measured = survey_measured(survey, from, to);
+		const struct link_pair *pair = links_pair(&survey->links, from, to);
 
-		if (measured->count > 0)
-			rates[count++] = measured->settled
-						 ? links_pair(&survey->links, from, to)->bytes_per_s
-						 : measured->best;
+		if (measured->count == 0)
+			continue;
+		rates[count++] = measured->settled ? pair->bytes_per_s : measured->best;
+		if (!fastest || pair->bytes_per_s > fastest->bytes_per_s)
+			fastest = pair;
 	}
 	most = survey_plateau(rates, count);
 	*spread = survey_interval(survey, rates, count, most);
+	if (fastest && fastest->rtt_min_s >= SURVEY_FAR_S)
+		*spread = fastest->spread;
 	free(rates);
 	return most;
 }
@@ -302,6 +317,19 @@ static bool survey_pairs_agree(const struct survey *survey, int from, int to, co
 	return agreeing >= needed;
 }
 
+/* Interval of the steadiest reading of about this rate, narrowed by the number of such readings. */
+static double steadiest(const struct measured *measured, double rate)
+{
+	double least = INFINITY, alike = 0;
+
+	for (unsigned i = 0; i < measured->count; i++)
+		if (fabs(measured->readings[i].bytes_per_s / rate - 1) <= ALIKE) {
+			least = fmin(least, measured->readings[i].spread);
+			alike++;
+		}
+	return alike > 0 ? least / sqrt(alike) : 0;
+}
+
 /* Rate of a pair: the median of the high readings without competing flows, as low ones were
  * disturbed. Until they agree, the limit of its path. */
 static bool judge_alone(const struct survey *survey, int from, int to, double *rate, double *spread)
@@ -322,10 +350,81 @@ static bool judge_alone(const struct survey *survey, int from, int to, double *r
 		most = fmax(most_room(survey, from, to), *rate);
 		if (known)
 			most = fmin(most, *rate * (1 + half));
-		*spread = (most / *rate - (1 - half)) / 2;
+		*spread = fmax((most / *rate - (1 - half)) / 2, steadiest(measured, *rate));
 	}
 	free(rates);
 	*rate = fmin(*rate, 1.02 * survey_room(survey, from, to)); /* higher values are noise */
+	return known;
+}
+
+/* True if no other flow of the step was between hosts that are far apart. */
+static bool was_only_far(const struct survey *survey, const struct reading *reading)
+{
+	const struct survey_step *step = &survey->trials[reading->trial].step;
+	size_t far = 0;
+
+	for (size_t i = 0; i < step->count; i++)
+		far += survey_is_far(survey, step->flows[i].from, step->flows[i].to);
+	return far == 1;
+}
+
+/* Copies the readings without competing flows, and returns their number. On a long path, congestion
+ * control recovers slowly from competition, so low readings after it are omitted as well. */
+static size_t far_readings(const struct survey *survey, int from, int to, struct reading *usable)
+{
+	const struct measured *measured = survey_measured(survey, from, to);
+	double least = 0;
+	size_t count = 0;
+
+	for (unsigned i = 0; i < measured->count; i++) {
+		const struct reading *reading = &measured->readings[i];
+
+		if (was_crowded(survey, reading, from, to))
+			least = count ? usable[0].bytes_per_s * (1 - fmax(usable[0].spread, AGREE))
+				      : 0;
+		else if (reading->bytes_per_s >= least)
+			usable[count++] = *reading;
+	}
+	if (count > 1 && usable[0].trial == measured->readings[0].trial &&
+	    usable[0].bytes_per_s < (1 - AGREE) * usable[1].bytes_per_s)
+		usable[0] = usable[--count]; /* the first flow was still in slow start */
+	return count;
+}
+
+/*
+ * Rate of a pair that is far apart. Such pairs have rates of their own, so the NICs do not narrow
+ * the interval, and each has its own noise, mostly from lost packets. A reading is confirmed by the
+ * limit of the path, by a second reading, or by the absence of other long flows.
+ */
+static bool judge_far(const struct survey *survey, int from, int to, double *rate, double *spread)
+{
+	const struct measured *measured = survey_measured(survey, from, to);
+	struct reading *usable = xcalloc(measured->count + 1, sizeof(*usable));
+	double *rates = xcalloc(measured->count + 1, sizeof(*rates));
+	double room = survey_room(survey, from, to), within = 0, between = 0, alike = 0;
+	size_t count = far_readings(survey, from, to, usable);
+	bool known = false;
+
+	for (size_t i = 0; i < count; i++)
+		rates[i] = usable[i].bytes_per_s;
+	*rate = plateau(rates, count, FAR_ALIKE);
+	for (size_t i = 0; i < count; i++) {
+		double off = usable[i].bytes_per_s / *rate - 1;
+
+		if (fabs(off) > FAR_ALIKE)
+			continue;
+		within += usable[i].spread * usable[i].spread / 4 + FAR_NOISE * FAR_NOISE;
+		between += off * off;
+		known = known || alike > 0 || was_only_far(survey, &usable[i]);
+		alike++;
+	}
+	free(usable);
+	free(rates);
+	/* The variance within the windows counts as two degrees of freedom. */
+	*spread = count ? 2.2 * sqrt((2 * within / alike + between) / (alike + 1) / alike) : NAN;
+	known = known || *rate * (1 + fmax(*spread, AGREE)) >= room;
+	if (!known && isfinite(room))
+		*spread = room / *rate - 1;
 	return known;
 }
 
@@ -338,7 +437,7 @@ static double assumed(const struct survey *survey, int from, int to)
 	if (isnan(rate))
 		rate = fmin(survey_nic(survey, from, SURVEY_UP),
 			    survey_nic(survey, to, SURVEY_DOWN));
-	return isfinite(rate) ? rate : 1e15;
+	return isfinite(rate) ? rate : SURVEY_UNKNOWN;
 }
 
 /* True if a pair has no new readings, as most pairs of many hosts. */
@@ -361,22 +460,30 @@ static void model_pair(struct survey *survey, int from, int to)
 		return;
 	measured->judged = measured->count;
 	measured->version = survey->version;
-	measured->settled = judge_alone(survey, from, to, &alone, &spread);
+	measured->settled = survey_is_far(survey, from, to)
+				    ? judge_far(survey, from, to, &alone, &spread)
+				    : judge_alone(survey, from, to, &alone, &spread);
 	model->bytes_per_s = measured->settled ? alone : assumed(survey, from, to);
 	known->bytes_per_s = measured->settled ? alone : measured->best;
 	known->spread = spread;
 }
 
-void survey_model(struct survey *survey)
+static void model_nics(struct survey *survey)
 {
 	for (int host = 0; host < (int)survey->hosts; host++)
 		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
 			model_nic(survey, host, way);
+}
+
+void survey_model(struct survey *survey)
+{
+	model_nics(survey);
 	for (int from = 0; from < (int)survey->hosts; from++)
 		for (int to = 0; to < (int)survey->hosts; to++)
 			if (from != to)
 				model_pair(survey, from, to);
 	survey_note_noise(survey);
+	model_nics(survey); /* includes the new rates of the pairs */
 }
 
 void survey_remodel(struct survey *survey)

@@ -96,21 +96,30 @@ size_t *survey_shifts(size_t parties, size_t *count)
 	return shifts;
 }
 
+/* The first round shows whether round trips are long. If so, all other pairs follow at once. */
 bool survey_pings(struct survey *survey)
 {
-	size_t hosts = survey->hosts, rounds = hosts + hosts % 2 - 1, apart = 1;
+	size_t hosts = survey->hosts, rounds = hosts + hosts % 2 - 1, apart = 1, count = 0;
+	bool together = survey_is_wide(survey) && !survey->params.concurrent;
 	struct survey_flow *flows;
 
-	if (survey->passes++ > 0)
+	if (survey->passes++ > 1)
 		return false;
 	while (hosts > SURVEY_LARGE && rounds / apart > SURVEY_LARGE)
 		apart++;
-	flows = xcalloc(hosts, sizeof(*flows));
-	for (size_t round = 0; round < rounds && !survey_time_is_up(survey, 0.25); round += apart) {
-		size_t count = survey_rounds_meet(survey, round, flows);
-
-		add_parts(survey, SURVEY_PING, flows, count, survey->at_once, "round trips");
+	if (survey->passes == 1)
+		rounds = 1;
+	flows = xcalloc(together ? hosts * hosts : hosts, sizeof(*flows));
+	for (size_t round = survey->passes == 1 ? 0 : apart; round < rounds; round += apart) {
+		count += survey_rounds_meet(survey, round, flows + count);
+		if (together)
+			continue;
+		if (hosts <= SURVEY_LARGE || !survey_time_is_up(survey, 0.25))
+			add_parts(survey, SURVEY_PING, flows, count, survey->at_once,
+				  "round trips");
+		count = 0;
 	}
+	survey_add(survey, SURVEY_PING, flows, count, "round trips");
 	free(flows);
 	return true;
 }
@@ -219,6 +228,8 @@ bool survey_climb(struct survey *survey)
 	struct ladder *ladder = &survey->ladder;
 	size_t most = survey->at_once, room;
 
+	if (survey_is_wide(survey))
+		return false;
 	if (survey->passes++ == 0) {
 		add_rung(survey, most);
 		return survey->hosts > 1;
@@ -272,6 +283,8 @@ bool survey_rounds(struct survey *survey)
 	size_t count, before = survey->trial_count;
 	size_t *shifts;
 
+	if (survey_is_wide(survey))
+		return survey_sites(survey);
 	if (survey->passes++ > 0)
 		return false;
 	if (survey->hosts <= SURVEY_LARGE) {

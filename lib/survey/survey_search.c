@@ -10,7 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/survey/survey_inside.h"
 
-enum { BARREN = 6, SLOW_PAIRS = 3, APART = 6 };
+enum { BARREN = 6, SLOW_PAIRS = 3 };
 
 /* True if a flow that no known segment limits, or the sum of these, falls short. */
 static bool falls_short(struct survey *survey, const struct trial *trial)
@@ -41,36 +41,19 @@ static bool survey_search_ask(struct survey *survey, const struct survey_flow *f
 	return survey_add(survey, SURVEY_FLOWS, flows, count, "further shared links") > 0;
 }
 
-/* Queues a random set of flows that overfills no known segment. No host is in it twice, except that
- * of few hosts some both send and receive. */
+/* Queues a set of flows: in turn one that fell short before the search, and a random one. */
 static bool hunt(struct survey *survey)
 {
 	struct search *search = &survey->search;
-	size_t senders, receivers, count = 0;
-	int *from = survey_alive_hosts(survey, &senders),
-	    *to = survey_alive_hosts(survey, &receivers);
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 
 	search->phase = SEARCH_HUNT;
 	search->again = false;
 	search->flows = xrealloc(search->flows, survey->hosts + 1, sizeof(*search->flows));
-	for (size_t i = 0; i < senders && count < survey->at_once; i++)
-		for (size_t j = 0; j < receivers; j++) {
-			search->flows[count] = (struct survey_flow){ from[i], to[j] };
-			if (survey->hosts >= APART && (busy[from[i]] || busy[to[j]]))
-				continue;
-			if (!survey_works(survey, from[i], to[j]) ||
-			    survey_crowded(survey, search->flows, count + 1, count, SURVEY_NONE))
-				continue;
-			busy[from[i]] = busy[to[j]] = true;
-			count++;
-			break;
-		}
-	search->count = count;
-	free(busy);
-	free(from);
-	free(to);
-	return count > 1 && survey_search_ask(survey, search->flows, count);
+	search->count =
+		search->clean % 2 ? 0 : survey_short_flows(survey, search->earlier, search->flows);
+	if (search->count == 0)
+		search->count = survey_random_flows(survey, search->flows);
+	return search->count > 1 && survey_search_ask(survey, search->flows, search->count);
 }
 
 static unsigned hunts_needed(const struct survey *survey)
@@ -460,6 +443,7 @@ static bool begin_members(struct survey *survey, enum survey_way way)
 {
 	struct search *search = &survey->search;
 
+	survey_extend(survey, 1.5);
 	search->phase = SEARCH_MEMBERS;
 	search->way = way;
 	search->members = xrealloc(search->members, survey->hosts, sizeof(bool));
@@ -530,6 +514,7 @@ static bool more(struct survey *survey)
 	search->clean = 0;
 	survey->suspects[search->suspect].tried[!search->way] = TEST_SPREAD;
 	survey_suspect_siblings(survey, search->suspect);
+	survey_suspect_rest(survey, search->suspect);
 	return survey_segments(survey) || hunt(survey);
 }
 
@@ -591,9 +576,10 @@ bool survey_search(struct survey *survey)
 	};
 
 	if (survey->hosts < 3 ||
-	    survey_time_is_up(survey, survey->search.phase == SEARCH_HUNT ? 0.7 : 0.95))
+	    survey_must_stop(survey, survey->search.phase == SEARCH_HUNT ? 0.7 : 0.95))
 		return false;
-	if (survey->passes++ == 0)
-		return hunt(survey);
-	return phases[survey->search.phase](survey);
+	if (survey->passes++ > 0)
+		return phases[survey->search.phase](survey);
+	survey->search.earlier = survey->trial_count;
+	return hunt(survey);
 }

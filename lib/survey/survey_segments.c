@@ -293,6 +293,7 @@ static void count_short(struct survey *survey)
 			test->sums[test->short_count++ % ARRAY_SIZE(test->sums)] = got;
 		else
 			test->fine_count++;
+		test->evident = survey_is_wide(survey) && got < 0.75 * least(survey, trial);
 	}
 }
 
@@ -368,7 +369,9 @@ static bool undecided(const struct survey *survey)
 	switch (test->kind == TEST_JOIN ? SUSPECT_SLOW : survey->suspects[test->suspect].kind) {
 	case SUSPECT_GUESSED: return test->fine_count == 0 && test->short_count < 3;
 	case SUSPECT_FOUND: return test->fine_count == 0 && test->short_count < 5;
-	default: return test->short_count == test->fine_count;
+	default:
+		return test->short_count < (test->evident ? 1 : 2) &&
+		       test->fine_count <= test->short_count;
 	}
 }
 
@@ -412,6 +415,7 @@ static bool conclude(struct survey *survey)
 					   survey_plateau(test->sums, test->short_count));
 	suspect->tried[test->way] = TEST_SPREAD | TEST_ALL;
 	suspect->proven = true;
+	survey_extend(survey, suspect->kind == SUSPECT_FOUND ? 2 : 1.25);
 	if (suspect->kind == SUSPECT_GUESSED && survey_segments_start(survey, TEST_HALVES, 4))
 		return true;
 	return next_join(survey, 0);
@@ -441,8 +445,12 @@ static bool next_suspect(struct survey *survey, enum segment_test_kind kind, enu
 		survey->suspects[best].tried[way] |= kind;
 		test->suspect = best;
 		test->way = way;
-		if (survey_segments_start(survey, kind, 2))
-			return true;
+		if (!survey_segments_start(survey, kind, survey_is_wide(survey) ? 1 : 2))
+			continue;
+		if (survey->trials[survey->trial_count - 1].step.count ==
+		    survey->suspects[best].size)
+			survey->suspects[best].tried[way] |= TEST_ALL;
+		return true;
 	}
 }
 
@@ -464,7 +472,7 @@ bool survey_segments(struct survey *survey)
 		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
 			if (next_suspect(survey, kind, way))
 				return true;
-	return false;
+	return survey_suspect_again(survey) && survey_segments(survey);
 }
 
 /* Sums of the flows over a segment, measured and expected. */

@@ -43,7 +43,8 @@ static size_t pack(const struct survey *survey, struct candidate *waiting, size_
 			    !busy[candidate.flow.to];
 
 		flows[count] = candidate.flow;
-		fits = fits && !survey_crowded(survey, flows, count + 1, count, SURVEY_NONE);
+		fits = fits && !survey_crowded(survey, flows, count + 1, count, SURVEY_NONE) &&
+		       !(survey_is_wide(survey) && survey_may_compete(survey, flows, count));
 		if (fits && survey->passes > 1 && survey->hosts <= SURVEY_LARGE &&
 		    doubtful(survey, &candidate.flow))
 			fits = in_doubt++ == 0;

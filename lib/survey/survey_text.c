@@ -14,6 +14,7 @@ void survey_params_print(const struct survey_params *params, size_t hosts, struc
 	struct json *json = json_object_new(), *groups = json_array_new();
 
 	json_add_real(json, "seconds", params->seconds);
+	json_add_bool(json, "adaptive", params->adaptive);
 	json_add_real(json, "bytes", params->bytes);
 	json_add_real(json, "precision", params->precision);
 	json_add_count(json, "concurrent", params->concurrent);
@@ -36,6 +37,7 @@ int survey_params_parse(struct survey_params *params, char **groups, size_t host
 	*params = (struct survey_params){
 		.seconds = json_get_real(json, "seconds", 0),
 		.bytes = json_get_real(json, "bytes", 0),
+		.adaptive = json_get_bool(json, "adaptive", false),
 		.precision = json_get_real(json, "precision", 0.05),
 		.concurrent = json_get_count(json, "concurrent", 0),
 		.pairs_only = json_get_bool(json, "pairs_only", false),
@@ -77,8 +79,35 @@ size_t *survey_slots_parse(const char *text, size_t hosts)
 	return slots;
 }
 
+struct json *survey_streams_json(const int *streams, size_t hosts)
+{
+	struct json *rows = json_array_new();
+
+	for (size_t from = 0; from < hosts; from++) {
+		struct json *row = json_array_new();
+
+		for (size_t to = 0; to < hosts; to++)
+			json_add_count(row, NULL, (uint64_t)streams[from * hosts + to]);
+		json_add(rows, NULL, row);
+	}
+	return rows;
+}
+
+static int *parse_streams(const struct json *rows, size_t hosts)
+{
+	int *streams = xcalloc(hosts * hosts, sizeof(*streams));
+
+	for (size_t from = 0; rows && from < hosts && from < json_size(rows); from++) {
+		const struct json *row = json_at(rows, from);
+
+		for (size_t to = 0; to < hosts && to < json_size(row); to++)
+			streams[from * hosts + to] = (int)json_count(json_at(row, to), 0);
+	}
+	return streams;
+}
+
 void survey_report_print(const struct survey_report *report, const struct links *links,
-			 struct buf *out)
+			 const int *streams, struct buf *out)
 {
 	struct json *json = json_object_new();
 
@@ -90,8 +119,11 @@ void survey_report_print(const struct survey_report *report, const struct links 
 	json_add_real(json, "bytes", report->bytes);
 	if (report->outline)
 		json_add_text(json, "outline", report->outline);
-	if (links)
+	json_add_bool(json, "searched", report->searched);
+	if (links) {
 		json_add(json, "links", links_json(links));
+		json_add(json, "streams", survey_streams_json(streams, links->hosts));
+	}
 	json_print(json, 0, out);
 	json_free(json);
 }
@@ -116,10 +148,13 @@ int survey_report_parse(struct survey_report *out, const char *text, struct erro
 		.flows = json_get_count(json, "flows", 0),
 		.bytes = json_get_real(json, "bytes", 0),
 		.has_links = links,
+		.searched = json_get_bool(json, "searched", false),
 		.outline = outline ? xstrdup(outline) : NULL,
 	};
 	if (links)
 		status = links_from_json(&out->links, links, err);
+	if (links && status == 0)
+		out->streams = parse_streams(json_get(json, "streams"), out->links.hosts);
 	if (status < 0) {
 		out->has_links = false;
 		survey_report_release(out);
@@ -132,6 +167,7 @@ void survey_report_release(struct survey_report *report)
 {
 	free(report->why);
 	free(report->outline);
+	free(report->streams);
 	if (report->has_links)
 		links_release(&report->links);
 	*report = (struct survey_report){ 0 };

@@ -10,6 +10,7 @@
 
 struct buf;
 struct error;
+struct json;
 
 /* Prints the parameters of a survey of `hosts` hosts, for control_plan.probe. */
 void survey_params_print(const struct survey_params *params, size_t hosts, struct buf *out);
@@ -30,12 +31,16 @@ struct survey_report {
 	double bytes;	       /* payload sent so far */
 	bool has_links;	       /* only some reports have them */
 	struct links links;    /* results so far; owned */
+	int *streams;	       /* [hosts * hosts] as of survey_streams, with the links; owned */
+	bool searched;	       /* as of survey_searched */
 	char *outline;	       /* tensors of a script that was tried, owned; NULL: unknown */
 };
 
-/* `links` may be NULL. */
+/* A row for each sender. Caller frees. */
+struct json *survey_streams_json(const int *streams, size_t hosts);
+/* `links` and `streams` replace those of the report. If `links` is NULL, both are omitted. */
 void survey_report_print(const struct survey_report *report, const struct links *links,
-			 struct buf *out);
+			 const int *streams, struct buf *out);
 int survey_report_parse(struct survey_report *out, const char *text, struct error *err);
 void survey_report_release(struct survey_report *report);
 

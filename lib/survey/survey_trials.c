@@ -7,25 +7,33 @@
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
-#define OVERHEAD_S 0.09 /* start and end of a step's flows, agreement of the ranks */
-#define PING_S	   0.02
+#define OVERHEAD_S   0.09 /* start and end of a step's flows, agreement of the ranks */
+#define PING_S	     0.02
+#define WINDOW_BYTES 1e5 /* at least: on a slower link, single packets matter */
+#define LOCAL_STEP_S 0.2 /* duration of a step on a fast local network, at most */
+#define HOST_MOST_S  6.0 /* adaptive time limit for each host, at most */
 
-/* About the time that a flow takes to reach its rate. A precision of 3 % takes longer on a slow
- * link, though in fewer packets: 60 ms at 100 Mbit/s, 30 ms at 1 Gbit/s. */
+/* Round trips of a step apart from its window. The first flow of a pair is in slow start longer. */
+enum { PING_TRIPS = 4, FLOW_TRIPS = 8, SLOW_START_TRIPS = 7 };
+enum { APART = 6 }; /* number of hosts from which none has to both send and receive */
+
+/* A precision of 3 % takes longer on a slow link, though in fewer packets: 60 ms at 100 Mbit/s,
+ * 30 ms at 1 Gbit/s. A lost packet delays delivery by a round trip, so a window spans several. */
 double survey_window(double bytes_per_s, double rtt_s)
 {
 	double rate = isfinite(bytes_per_s) && bytes_per_s > 0 ? bytes_per_s : 6e6;
 	double window = 0.06 * pow(12.5e6 / rate, 0.35);
 
-	window = fmin(fmax(window, 0.03), 0.5);
-	return isfinite(rtt_s) ? fmax(window, 4 * rtt_s) : window;
+	window = fmin(fmax(fmax(window, WINDOW_BYTES / rate), 0.03), 1.5);
+	return isfinite(rtt_s) ? fmax(window, fmax(4 * rtt_s, fmin(12 * rtt_s, 0.6))) : window;
 }
 
 double survey_step_cost(const struct survey_step *step, double rtt_s)
 {
-	double trips = isfinite(rtt_s) ? 10 * rtt_s : 0;
+	double trip = isfinite(rtt_s) ? rtt_s : 0;
 
-	return (step->kind == SURVEY_PING ? PING_S : OVERHEAD_S) + trips + step->seconds;
+	return step->seconds + (step->kind == SURVEY_PING ? PING_S + PING_TRIPS * trip
+							  : OVERHEAD_S + FLOW_TRIPS * trip);
 }
 
 static double slowest(const struct survey *survey, const struct trial *trial)
@@ -36,7 +44,7 @@ static double slowest(const struct survey *survey, const struct trial *trial)
 		const struct survey_flow *flow = &trial->step.flows[i];
 		double rate = links_pair(&survey->model, flow->from, flow->to)->bytes_per_s;
 
-		if (rate > 0)
+		if (rate > 0 && rate < SURVEY_UNKNOWN)
 			least = fmin(least, rate);
 	}
 	return least;
@@ -48,12 +56,23 @@ static double longest_trip(const struct survey *survey, const struct survey_step
 
 	for (size_t i = 0; i < step->count; i++) {
 		const struct survey_flow *flow = &step->flows[i];
-		double rtt = links_pair(&survey->links, flow->from, flow->to)->rtt_s;
+		double rtt = links_pair(&survey->links, flow->from, flow->to)->rtt_min_s;
 
-		if (rtt > longest)
-			longest = rtt;
+		longest = fmax(longest, isnan(rtt) ? survey->longest_rtt_s : rtt);
 	}
 	return longest;
+}
+
+void survey_estimate(struct survey *survey, struct trial *trial)
+{
+	const struct survey_step *step = &trial->step;
+	double rtt_s = longest_trip(survey, step);
+	bool first = false;
+
+	for (size_t i = 0; i < step->count && step->kind == SURVEY_FLOWS; i++)
+		first |=
+			survey_measured(survey, step->flows[i].from, step->flows[i].to)->count == 0;
+	trial->cost_s = survey_step_cost(step, rtt_s) + (first ? SLOW_START_TRIPS * rtt_s : 0);
 }
 
 size_t survey_add(struct survey *survey, enum survey_kind kind, const struct survey_flow *flows,
@@ -72,11 +91,13 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 	}
 	survey->trials = xgrow(survey->trials, survey->trial_count, sizeof(*survey->trials));
 	trial = &survey->trials[survey->trial_count++];
-	*trial = (struct trial){ { kind, kept, n, 0.02, why }, xcalloc(n, sizeof(double)), 0 };
+	*trial = (struct trial){
+		{ kind, kept, n, 0.02, why }, xcalloc(n, sizeof(double)), false, 0
+	};
 	if (kind == SURVEY_FLOWS)
 		trial->step.seconds =
 			survey_window(slowest(survey, trial), longest_trip(survey, &trial->step));
-	trial->cost_s = survey_step_cost(&trial->step, longest_trip(survey, &trial->step));
+	survey_estimate(survey, trial);
 	survey->spent_s += trial->cost_s * survey->slower;
 	return n;
 }
@@ -150,12 +171,113 @@ int *survey_alive_hosts(struct survey *survey, size_t *count)
 	return hosts;
 }
 
+/* True if an earlier flow is the reverse of flows[count]. Each would delay the other's requests. */
+static bool has_reverse(const struct survey_flow *flows, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (flows[i].from == flows[count].to && flows[i].to == flows[count].from)
+			return true;
+	return false;
+}
+
+/* No host has two flows, except that of few hosts on a local network some both send and receive. */
+size_t survey_random_flows(struct survey *survey, struct survey_flow *flows)
+{
+	size_t senders, receivers, count = 0;
+	int *from = survey_alive_hosts(survey, &senders),
+	    *to = survey_alive_hosts(survey, &receivers);
+	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	bool apart = survey->hosts >= APART || survey_is_wide(survey);
+
+	for (size_t i = 0; i < senders && count < survey->at_once; i++)
+		for (size_t j = 0; j < receivers; j++) {
+			flows[count] = (struct survey_flow){ from[i], to[j] };
+			if (apart && (busy[from[i]] || busy[to[j]]))
+				continue;
+			if (!survey_works(survey, from[i], to[j]) || has_reverse(flows, count) ||
+			    survey_crowded(survey, flows, count + 1, count, SURVEY_NONE))
+				continue;
+			busy[from[i]] = busy[to[j]] = true;
+			count++;
+			break;
+		}
+	free(busy);
+	free(from);
+	free(to);
+	return count;
+}
+
+/* Ratio of the measured to the expected sum; 1 if a known segment limits a flow. */
+static double yield(struct survey *survey, const struct trial *trial)
+{
+	const struct survey_step *step = &trial->step;
+	struct sums sums;
+
+	if (step->kind != SURVEY_FLOWS || step->count < 2 || step->count > survey->at_once)
+		return 1;
+	sums = survey_sums(survey, trial);
+	for (size_t i = 0; i < step->count && sums.got < sums.expected; i++)
+		if (survey_crowded(survey, step->flows, step->count, i, SURVEY_NONE))
+			return 1;
+	return sums.got / sums.expected;
+}
+
+size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_flow *flows)
+{
+	struct trial *worst = NULL;
+	double least = SURVEY_DEFICIT;
+
+	for (size_t t = 0; t < trials; t++) {
+		double its = survey->trials[t].repeated ? 1 : yield(survey, &survey->trials[t]);
+
+		if (its < least) {
+			least = its;
+			worst = &survey->trials[t];
+		}
+	}
+	if (!worst)
+		return 0;
+	worst->repeated = true;
+	memcpy(flows, worst->step.flows, worst->step.count * sizeof(*flows));
+	return worst->step.count;
+}
+
+/* An adaptive limit allows about as many steps as on a fast local network, up to a maximum. */
+void survey_set_limit(struct survey *survey)
+{
+	double seconds = survey->params.seconds, rate = 0, scale;
+	struct survey_step step = { .kind = SURVEY_FLOWS };
+
+	if (!survey->params.adaptive || seconds == 0)
+		return;
+	for (size_t i = 0; i < survey->hosts * survey->hosts; i++)
+		rate = fmax(rate, survey->measured[i].best);
+	step.seconds = survey_window(rate, survey->longest_rtt_s);
+	scale = survey_step_cost(&step, survey->longest_rtt_s) / LOCAL_STEP_S;
+	survey->limit_s = fmin(scale * seconds, HOST_MOST_S * (double)survey->hosts);
+	survey->limit_s = fmax(survey->limit_s, fmax(seconds, survey->least_s));
+}
+
+void survey_extend(struct survey *survey, double factor)
+{
+	survey->least_s = fmax(survey->least_s,
+			       fmin(factor * survey->spent_s, HOST_MOST_S * (double)survey->hosts));
+}
+
 bool survey_time_is_up(const struct survey *survey, double part)
 {
 	const struct survey_params *params = &survey->params;
 
-	return (params->seconds > 0 && survey->spent_s >= part * params->seconds) ||
+	return (survey->limit_s > 0 && survey->spent_s >= part * survey->limit_s) ||
 	       (params->bytes > 0 && survey->spent_bytes >= part * params->bytes);
+}
+
+bool survey_must_stop(struct survey *survey, double part)
+{
+	bool stop = survey_time_is_up(survey, part);
+
+	survey->cut_short |= stop;
+	return stop;
 }
 
 /* True unless at least half of the next step fits into the limits. */
@@ -164,6 +286,6 @@ bool survey_is_over(const struct survey *survey)
 	const struct survey_params *params = &survey->params;
 	double next = survey->trials[survey->taken].cost_s * survey->slower;
 
-	return (params->seconds > 0 && survey->done_s + next / 2 >= params->seconds) ||
+	return (survey->limit_s > 0 && survey->done_s + next / 2 >= survey->limit_s) ||
 	       (params->bytes > 0 && survey->spent_bytes >= params->bytes);
 }

@@ -13,12 +13,14 @@
 #include "lib/system/clock.h"
 #include "runtime/probe/probe_crew.h"
 #include "runtime/probe/probe_pace.h"
-#include "runtime/probe/probe_tally.h"
 #include "runtime/transport/transport.h"
 
-enum { SLOTS = 64, WORD = 8 };	     /* messages in flight; bytes of a request */
-enum { TRIPS = 4, TRIP_BYTES = 64 }; /* initially, to measure the round-trip time of an idle path */
-enum { PINGS = 50, PINGS_LEAST = 5 }; /* per step */
+enum { SLOTS = PROBE_SLOTS, WORD = 8 }; /* messages in flight; bytes of a request */
+enum { TRIPS = 3, TRIP_BYTES = 64 };	/* to measure a round trip that no ping has measured */
+enum { PINGS = 50 };			/* per step, at most */
+#define PINGS_LEAST_S 0.2		/* time in which up to PINGS_LEAST pings are sent */
+enum { PINGS_LEAST = 5 };
+enum { UNSTRIPED = 256 << 10 }; /* the transport spreads longer messages over all streams */
 enum { TAG_DATA = 1, TAG_WISH, TAG_PING, TAG_PONG };
 
 static uint64_t probe_flow_tag_of(const struct probe_flow *flow, uint64_t kind)
@@ -26,7 +28,7 @@ static uint64_t probe_flow_tag_of(const struct probe_flow *flow, uint64_t kind)
 	uint64_t tag =
 		kind << 52 | (uint64_t)(flow->step & 0xffffff) << 24 | (flow->number & 0xffffff);
 
-	return NET_TAG_STREAM(tag, kind != TAG_DATA);
+	return NET_TAG_STREAM(tag, flow->stream);
 }
 
 /* Ring buffer of messages in flight. */
@@ -35,11 +37,6 @@ struct ring {
 	unsigned char words[SLOTS][WORD]; /* contents of the requests */
 	size_t posted, done;
 };
-
-static struct net_request *ring_first(struct ring *ring)
-{
-	return &ring->requests[ring->done % SLOTS];
-}
 
 /* Frees a slot for one more message. */
 static int ring_slot(struct ring *ring, struct net *net, size_t *slot, struct error *err)
@@ -65,10 +62,11 @@ static int ring_finish(struct ring *ring, struct net *net, struct error *err)
 struct receiver {
 	struct probe_flow *flow;
 	struct probe_pace pace;
-	struct probe_tally tally;
 	struct ring in, wishes;
-	double asked[SLOTS]; /* time of the request */
-	size_t under_way;    /* bytes in flight */
+	struct {
+		double at, bytes;
+	} asked[SLOTS];	  /* time of each request, and the bytes received until then */
+	size_t under_way; /* bytes in flight */
 	unsigned char *bytes;
 };
 
@@ -100,7 +98,8 @@ static int probe_flow_ask(struct receiver *r, uint32_t count, size_t length, str
 	for (uint32_t i = 0; i < count; i++) {
 		size_t slot = r->in.posted++ % SLOTS;
 
-		r->asked[slot] = clock_now();
+		r->asked[slot].at = clock_now();
+		r->asked[slot].bytes = flow->bytes;
 		net_post_recv(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_DATA),
 			      r->bytes, length, &r->in.requests[slot]);
 	}
@@ -111,86 +110,77 @@ static int probe_flow_ask(struct receiver *r, uint32_t count, size_t length, str
 /* Requests as many messages as fit in the window. */
 static int fill_window(struct receiver *r, struct error *err)
 {
-	size_t length = probe_pace_chunk(&r->pace);
+	bool several = net_streams(r->flow->site->net, r->flow->peer) > 1;
+	size_t length =
+		numbers_min(probe_pace_chunk(&r->pace), several ? UNSTRIPED : PROBE_CHUNK_MOST);
 	size_t slots = SLOTS - (r->in.posted - r->in.done);
-	size_t room = r->pace.window > (double)r->under_way
-			      ? (size_t)(r->pace.window - (double)r->under_way) / length
-			      : 0;
+	size_t room = (size_t)ceil(fmax(r->pace.window - (double)r->under_way, 0) / (double)length);
 
-	if (r->under_way == 0 && room == 0)
-		room = 1;
-	if (room == 1 && (double)r->under_way > r->pace.window / 2)
+	if (room == 1 && r->under_way >= 6 * length)
 		return 0; /* waits to request two at a time */
 	if (room > slots)
 		room = slots;
 	return room ? probe_flow_ask(r, (uint32_t)room, length, err) : 0;
 }
 
-static int probe_flow_take(struct receiver *r, double *now, double *rtt, size_t *length,
-			   struct error *err)
-{
-	struct net_request *first = ring_first(&r->in);
-
-	*length = first->length;
-	if (net_wait(r->flow->site->net, first, err) < 0)
-		return -1;
-	*now = clock_now();
-	*rtt = *now - r->asked[r->in.done++ % SLOTS];
-	r->under_way -= *length;
-	r->flow->bytes += (double)*length;
-	return 0;
-}
-
-/* Measures the round-trip time before a queue builds up. The first trip includes the start of the
- * other end. */
-static int try_path(struct receiver *r, struct error *err)
-{
-	double *least = &r->flow->site->rtt_least[r->flow->peer], now, rtt;
+/* A received message. */
+struct delivery {
+	double at, rtt_s;
+	double delivered; /* bytes received since its request */
 	size_t length;
+};
 
-	for (int i = 0; i < TRIPS; i++) {
-		if (probe_flow_ask(r, 1, TRIP_BYTES, err) < 0 ||
-		    probe_flow_take(r, &now, &rtt, &length, err) < 0)
-			return -1;
-		if (i > 0)
-			*least = fmin(*least, rtt);
-	}
-	probe_pace_begin(&r->pace, clock_now(), *least);
+static int probe_flow_take(struct receiver *r, struct delivery *got, struct error *err)
+{
+	size_t slot = r->in.done % SLOTS;
+
+	got->length = r->in.requests[slot].length;
+	if (net_wait(r->flow->site->net, &r->in.requests[slot], err) < 0)
+		return -1;
+	r->in.done++;
+	r->under_way -= got->length;
+	r->flow->bytes += (double)got->length;
+	got->at = clock_now();
+	got->rtt_s = got->at - r->asked[slot].at;
+	got->delivered = r->flow->bytes - r->asked[slot].bytes;
 	return 0;
 }
 
-static void probe_flow_note(struct receiver *r, double now, size_t length, enum probe_phase phase)
+/* Sets the first window. Measures the round trip of the idle path if no ping has. */
+static int begin_pace(struct receiver *r, struct error *err)
 {
 	struct probe_flow *flow = r->flow;
+	const struct probe_path *path = &flow->site->paths[flow->peer];
+	struct delivery got;
 
-	if (!flow->up && (probe_pace_is_up(&r->pace, now) || phase != PROBE_RISE))
-		flow->reached(flow, PROBE_RISE);
-	if (phase == PROBE_RISE || flow->measured || !probe_tally_add(&r->tally, now, length))
-		return;
-	flow->result.bytes_per_s = probe_tally_rate(&r->tally);
-	flow->result.spread = probe_tally_spread(&r->tally);
-	flow->reached(flow, PROBE_MEASURE);
+	flow->rtt_min_s = path->rtt_min_s;
+	for (int i = 0; i < TRIPS && isinf(path->rtt_min_s); i++) {
+		if (probe_flow_ask(r, 1, TRIP_BYTES, err) < 0 || probe_flow_take(r, &got, err) < 0)
+			return -1;
+		flow->rtt_min_s = fmin(flow->rtt_min_s, got.rtt_s);
+	}
+	probe_pace_begin(&r->pace, clock_now(), flow->rtt_min_s, path->bytes_per_s,
+			 net_streams(flow->site->net, flow->peer));
+	return 0;
 }
 
 static int probe_flow_receive_bytes(struct receiver *r, struct error *err)
 {
-	struct probe_flow *flow = r->flow;
-	enum probe_phase phase;
-	double now, rtt;
-	size_t length;
+	struct delivery got;
 
-	if (try_path(r, err) < 0)
+	if (begin_pace(r, err) < 0)
 		return -1;
-	while ((phase = flow->phase(flow->arg)) != PROBE_END) {
-		if (fill_window(r, err) < 0 || probe_flow_take(r, &now, &rtt, &length, err) < 0)
+	do {
+		if (fill_window(r, err) < 0 || probe_flow_take(r, &got, err) < 0)
 			return -1;
-		probe_pace_arrived(&r->pace, now, length, rtt);
-		probe_flow_note(r, now, length, phase);
-	}
+		probe_pace_arrived(&r->pace, got.at, got.length, got.delivered, got.rtt_s);
+	} while (r->flow->arrived(r->flow, got.at, got.length));
+	if (wish(r, 0, 0, err) < 0)
+		return -1;
 	while (r->in.done < r->in.posted)
-		if (probe_flow_take(r, &now, &rtt, &length, err) < 0)
+		if (probe_flow_take(r, &got, err) < 0)
 			return -1;
-	return wish(r, 0, 0, err);
+	return 0;
 }
 
 int probe_flow_receive(struct probe_flow *flow, struct error *err)
@@ -200,9 +190,7 @@ int probe_flow_receive(struct probe_flow *flow, struct error *err)
 	int status;
 
 	r->flow = flow;
-	r->tally.seconds = flow->seconds;
 	r->bytes = xmalloc(PROBE_CHUNK_MOST);
-	flow->result.rtt_s = flow->result.rtt_min_s = NAN;
 	status = probe_flow_receive_bytes(r, err);
 	if (status < 0)
 		net_abort(flow->site->net, err->text); /* no requests are posted after the waits */
@@ -214,15 +202,22 @@ int probe_flow_receive(struct probe_flow *flow, struct error *err)
 	return status;
 }
 
+static int receive_word(struct probe_flow *flow, uint64_t kind, unsigned char *word,
+			struct error *err)
+{
+	struct net_request request;
+
+	net_post_recv(flow->site->net, flow->peer, probe_flow_tag_of(flow, kind), word, WORD,
+		      &request);
+	return net_wait(flow->site->net, &request, err);
+}
+
 static int hear_wish(struct probe_flow *flow, uint32_t *count, uint32_t *length, struct error *err)
 {
 	unsigned char word[WORD];
-	struct net_request request;
 	struct wire wire;
 
-	net_post_recv(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_WISH), word, WORD,
-		      &request);
-	if (net_wait(flow->site->net, &request, err) < 0)
+	if (receive_word(flow, TAG_WISH, word, err) < 0)
 		return -1;
 	wire = wire_reader(word, WORD);
 	*count = wire_get_u32(&wire);
@@ -259,61 +254,58 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 	return status;
 }
 
-/* Sends a word and receives it back. `more`: further ones follow. */
-static int round_trip(struct probe_flow *flow, unsigned char more, struct error *err)
+static int send_ping(struct probe_flow *flow, uint64_t kind, double value, struct error *err)
 {
-	struct net_request requests[2];
-	unsigned char back;
+	struct net_request request;
+	struct buf word = { 0 };
+	int status;
 
-	net_post_recv(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_PONG), &back, 1,
-		      &requests[0]);
-	net_post_send(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_PING), &more, 1,
-		      &requests[1]);
-	return net_wait_all(flow->site->net, requests, 2, err);
+	wire_put_f64(&word, value);
+	net_post_send(flow->site->net, flow->peer, probe_flow_tag_of(flow, kind), word.data, WORD,
+		      &request);
+	status = net_wait(flow->site->net, &request, err);
+	buf_release(&word);
+	return status;
 }
 
+/* A ping carries 0; the last one has no reply, and carries the minimum round-trip time. */
 int probe_ping(struct probe_flow *flow, struct error *err)
 {
-	double trips[PINGS], began = clock_now(), at, *least = &flow->site->rtt_least[flow->peer];
+	double trips[PINGS + 1], began = clock_now();
+	unsigned char word[WORD];
 	size_t count = 0;
 
-	flow->result.bytes_per_s = flow->result.spread = NAN;
-	/* The first one has cold caches, and a peer that has not started. */
-	if (round_trip(flow, 1, err) < 0)
-		return -1;
-	while (count < PINGS && (count < PINGS_LEAST || clock_now() < began + flow->seconds)) {
-		at = clock_now();
-		if (round_trip(flow, 1, err) < 0)
+	while (count <= PINGS &&
+	       (count < 3 ||
+		clock_now() < began + (count <= PINGS_LEAST ? PINGS_LEAST_S : flow->seconds))) {
+		double at = clock_now();
+
+		if (send_ping(flow, TAG_PING, 0, err) < 0 ||
+		    receive_word(flow, TAG_PONG, word, err) < 0)
 			return -1;
 		trips[count++] = clock_now() - at;
 		if (clock_now() < at + flow->seconds / PINGS)
 			clock_sleep(at + flow->seconds / PINGS - clock_now());
 	}
-	if (round_trip(flow, 0, err) < 0)
-		return -1;
-	flow->result.rtt_s = numbers_median(trips, count);
-	flow->result.rtt_min_s = trips[0];
-	*least = fmin(*least, trips[0]);
-	flow->reached(flow, PROBE_MEASURE);
-	return 0;
+	/* The first trip includes the start of the peer, so the longest one is dropped. */
+	numbers_sort(trips, count--);
+	flow->rtt_s = trips[(count - 1) / 2];
+	flow->rtt_min_s = trips[0];
+	return send_ping(flow, TAG_PING, flow->rtt_min_s, err);
 }
 
 int probe_pong(struct probe_flow *flow, struct error *err)
 {
-	unsigned char more = 1;
+	unsigned char word[WORD];
 
-	while (more) {
-		struct net_request request;
+	while (receive_word(flow, TAG_PING, word, err) == 0) {
+		struct wire wire = wire_reader(word, WORD);
 
-		net_post_recv(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_PING), &more,
-			      1, &request);
-		if (net_wait(flow->site->net, &request, err) < 0)
-			return -1;
-		net_post_send(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_PONG), &more,
-			      1, &request);
-		if (net_wait(flow->site->net, &request, err) < 0)
-			return -1;
+		flow->rtt_min_s = wire_get_f64(&wire);
+		if (flow->rtt_min_s > 0)
+			return 0;
+		if (send_ping(flow, TAG_PONG, 0, err) < 0)
+			break;
 	}
-	flow->reached(flow, PROBE_MEASURE);
-	return 0;
+	return -1;
 }

@@ -3,29 +3,22 @@
 #define DSTRAIN_RUNTIME_PROBE_PROBE_FLOW_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
-
-#include "lib/survey/survey.h"
 
 struct error;
 struct probe_site;
 
-/* Phases of a flow, as requested by the crew and as reached. */
-enum probe_phase { PROBE_RISE, PROBE_MEASURE, PROBE_END };
-
+/* One end of a ping, or of one stream of a flow. */
 struct probe_flow {
 	const struct probe_site *site;
-	int peer;
+	int peer, stream;
 	uint32_t step, number;
-	double seconds; /* duration of the window, or of the pings */
-	/* Called by the thread: phase() returns the phase that is requested now, reached() reports
-	 * progress. */
-	enum probe_phase (*phase)(void *arg);
-	void (*reached)(struct probe_flow *flow, enum probe_phase phase);
-	void *arg;
-	bool up, measured;	     /* set by `reached` */
-	struct survey_result result; /* valid once measured */
-	double bytes;		     /* total bytes received */
+	double seconds; /* duration of the pings */
+	/* A receiver calls this for each message. It ends the stream when the result is false. */
+	bool (*arrived)(struct probe_flow *flow, double now, size_t bytes);
+	double rtt_s, rtt_min_s; /* out: of pings; a receiver sets the minimum before `arrived` */
+	double bytes;		 /* out: total bytes received */
 };
 
 int probe_flow_send(struct probe_flow *flow, struct error *err);

@@ -1,88 +1,60 @@
 /*
- * Congestion window of a flow: the bytes in flight. It doubles while there is no queue; then it
- * follows FAST TCP (Wei, Jin, Low and Hegde, IEEE/ACM Transactions on Networking 14(6), 2006,
- * equation 6): w <- w baseRTT / RTT + alpha, where alpha is the queue that the flow maintains.
- * Flows that share a link have the same alpha, apart from a part proportional to their rate, and so
- * about equal rates.
+ * Window of one stream of a flow. As in BBR (Cardwell et al., "BBR: Congestion-Based Congestion
+ * Control", ACM Queue 14(5), 2016), it is a multiple of the highest recent delivery rate times the
+ * round trip of the idle path. It grows faster than TCP's slow start, and it covers the round trip
+ * for which a lost packet delays delivery, so that the transport alone determines the rate.
  */
 #include "runtime/probe/probe_pace.h"
 
 #include <math.h>
 
-#define EPOCH_S	 0.005
-#define QUEUE_S	 0.02 /* seconds of queue at the flow's own rate: busy processors delay as much */
-#define ENOUGH_S 0.25 /* seconds and round trips (ENOUGH_TRIPS) for a flow to reach its rate */
+#define EPOCH_S	      0.005
+#define QUEUE_S	      0.02 /* seconds of queue at the stream's rate: busy CPUs delay as much */
+#define FIRST_BYTES_S 7e5  /* rate that the first window allows on a long path */
 
-enum { QUEUE_BYTES = 8 << 10, FIRST_WINDOW = 16 << 10, WINDOW_MOST = 256 << 20 };
-enum { CHUNKS_PER_WINDOW = 8, CHUNKS_PER_EPOCH = 4, ENOUGH_TRIPS = 20 };
+enum { QUEUE_BYTES = 8 << 10 };	  /* of all streams together */
+enum { FIRST_WINDOW = 16 << 10 }; /* of each stream; exceeds TCP's initial window */
 
-void probe_pace_begin(struct probe_pace *pace, double now, double rtt_least)
+void probe_pace_begin(struct probe_pace *pace, double now, double rtt_least, double bytes_per_s,
+		      int streams)
 {
-	*pace = (struct probe_pace){ .window = FIRST_WINDOW,
+	double window =
+		fmax(FIRST_WINDOW, fmax(FIRST_BYTES_S, 2 * bytes_per_s) * rtt_least / streams);
+
+	*pace = (struct probe_pace){ .window = window,
 				     .rtt_least = rtt_least,
-				     .growing = true,
-				     .began = now,
-				     .epoch_began = now };
+				     .streams = streams,
+				     .epoch_began = now,
+				     .targets = { window } };
 }
 
-static void end_epoch(struct probe_pace *pace, double now)
+void probe_pace_arrived(struct probe_pace *pace, double now, size_t bytes, double delivered,
+			double rtt_s)
 {
-	double rate = pace->bytes / (now - pace->epoch_began);
-	double rtt = pace->rtt_sum / (double)pace->chunks;
-	double alpha = QUEUE_BYTES + rate * QUEUE_S;
+	double gain = rtt_s < 1.5 * pace->rtt_least ? 3 : 2; /* 3 until a queue forms */
+	double target = (double)QUEUE_BYTES / pace->streams +
+			delivered / rtt_s * (gain * pace->rtt_least + QUEUE_S);
 
-	if (pace->growing && pace->window - rate * pace->rtt_least > alpha)
-		pace->growing = false;
-	if (pace->growing)
-		pace->window *= 2;
-	else
-		pace->window = (pace->window + pace->window * pace->rtt_least / rtt + alpha) / 2;
-	pace->window = fmin(pace->window, WINDOW_MOST);
-	pace->rates[pace->epochs++ % PROBE_EPOCHS] = rate;
-	pace->epoch_began = now;
-	pace->bytes = pace->rtt_sum = 0;
-	pace->chunks = 0;
-}
-
-void probe_pace_arrived(struct probe_pace *pace, double now, size_t bytes, double rtt_s)
-{
-	pace->bytes += (double)bytes;
-	pace->rtt_sum += rtt_s;
-	pace->chunks++;
 	pace->rtt_least = fmin(pace->rtt_least, rtt_s);
-	if (pace->chunks >= CHUNKS_PER_EPOCH &&
-	    now > pace->epoch_began + fmax(EPOCH_S, pace->rtt_least))
-		end_epoch(pace, now);
-}
-
-/* True if the newer half of the epochs has the same rate as the older one. */
-static bool is_level(const struct probe_pace *pace)
-{
-	double older = 0, newer = 0;
-
-	for (size_t i = 0; i < PROBE_EPOCHS; i++) {
-		double rate = pace->rates[(pace->epochs + i) % PROBE_EPOCHS];
-
-		if (i < PROBE_EPOCHS / 2)
-			older += rate;
-		else
-			newer += rate;
+	if (now > pace->epoch_began + fmax(EPOCH_S, pace->rtt_least)) {
+		pace->targets[1] = pace->targets[0];
+		pace->targets[0] = 0;
+		pace->epoch_began = now;
 	}
-	return fabs(newer - older) < 0.1 * older;
-}
-
-bool probe_pace_is_up(const struct probe_pace *pace, double now)
-{
-	if (now > pace->began + ENOUGH_S + ENOUGH_TRIPS * pace->rtt_least)
-		return true;
-	return !pace->growing && pace->epochs > PROBE_EPOCHS + 2 && is_level(pace);
+	pace->targets[0] = fmax(pace->targets[0], target);
+	/* A token bucket passes its first bytes at once, and a window for that rate would take long
+	 * to drain. Growth is therefore limited per message, and slower on a short path. */
+	pace->window += (double)bytes * fmin(2, rtt_s / EPOCH_S);
+	pace->window = fmin(pace->window, fmax(pace->targets[0], pace->targets[1]));
+	pace->window = fmin(pace->window, (double)PROBE_SLOTS * PROBE_CHUNK_MOST);
 }
 
 size_t probe_pace_chunk(const struct probe_pace *pace)
 {
+	double chunks = fmax(8.0 / pace->streams, 4); /* per window, at least */
 	size_t chunk = PROBE_CHUNK_LEAST;
 
-	while (chunk < PROBE_CHUNK_MOST && 2 * (double)chunk * CHUNKS_PER_WINDOW <= pace->window)
+	while (chunk < PROBE_CHUNK_MOST && 2 * (double)chunk * chunks <= pace->window)
 		chunk *= 2;
 	return chunk;
 }

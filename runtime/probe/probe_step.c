@@ -1,8 +1,7 @@
 /*
- * A measurement step of a survey, on all ranks. Rank 0 sends commands: BEGIN with the flows,
- * MEASURE when every receiver has reported that its flows are up to speed, END when all have
- * reported their results. No commands are sent within the measurement window; and flows continue
- * until every window is closed, so that all of them compete in each.
+ * A measurement step of a survey, on all ranks. Rank 0 sends BEGIN with the flows, and END when
+ * every receiver has reported that its rates are ready. Each rate is that of the window before END,
+ * so all flows compete in every window. The reports of the results are the barrier between steps.
  */
 #include "runtime/probe/probe_step.h"
 
@@ -19,12 +18,11 @@
 #include "runtime/probe/probe_pace.h"
 #include "runtime/transport/transport.h"
 
-enum word { WORD_BEGIN = 1, WORD_MEASURE, WORD_END, WORD_DISMISS };
-enum { WORD_BYTES = 20, FLOW_BYTES = 8, RESULT_BYTES = 32, TOTAL_BYTES = 8 };
+enum word { WORD_BEGIN = 1, WORD_END, WORD_DISMISS };
+enum { WORD_BYTES = 20, FLOW_BYTES = 8, RESULT_BYTES = 36, TOTAL_BYTES = 8 };
 
-static const uint64_t TAG_WORD = NET_TAG_STREAM(UINT64_C(8) << 52, 1),
-		      TAG_FLOWS = NET_TAG_STREAM(UINT64_C(9) << 52, 1),
-		      TAG_REPORT = NET_TAG_STREAM(UINT64_C(10) << 52, 1);
+static const uint64_t TAG_WORD = UINT64_C(8) << 52, TAG_FLOWS = UINT64_C(9) << 52,
+		      TAG_REPORT = UINT64_C(10) << 52;
 
 void probe_team_begin(struct probe_team *team)
 {
@@ -34,22 +32,15 @@ void probe_team_begin(struct probe_team *team)
 	for (size_t i = 0; i < PROBE_CHUNK_MOST / sizeof(*noise); i++)
 		noise[i] = rng_u64(&rng, i);
 	team->noise = noise;
-	team->rtt_least = xcalloc((size_t)net_world(team->net), sizeof(*team->rtt_least));
+	team->paths = xcalloc((size_t)net_world(team->net), sizeof(*team->paths));
 	for (int i = 0; i < net_world(team->net); i++)
-		team->rtt_least[i] = INFINITY;
+		team->paths[i].rtt_min_s = INFINITY;
 }
 
 void probe_team_release(struct probe_team *team)
 {
 	free(team->noise);
-	free(team->rtt_least);
-}
-
-static struct probe_site site_of(const struct probe_team *team)
-{
-	return (struct probe_site){ .net = team->net,
-				    .noise = team->noise,
-				    .rtt_least = team->rtt_least };
+	free(team->paths);
 }
 
 /* Sends the same command to all ranks. */
@@ -170,14 +161,14 @@ static int probe_step_report(const struct probe_team *team, const struct buf *te
 	return net_wait(team->net, &request, err);
 }
 
+/* Reports the bytes received by this rank, and the results that it measured. */
 static int report_results(const struct probe_team *team, const struct survey_step *step,
-			  const struct probe_crew *crew, struct error *err)
+			  const struct survey_result *results, double bytes, struct error *err)
 {
-	struct survey_result *results = xcalloc(step->count, sizeof(*results));
 	struct buf text = { 0 };
 	int status;
 
-	probe_crew_results(crew, results);
+	wire_put_f64(&text, bytes);
 	for (size_t i = 0; i < step->count; i++) {
 		if (probe_crew_judge(step, i) != net_rank(team->net))
 			continue;
@@ -185,18 +176,18 @@ static int report_results(const struct probe_team *team, const struct survey_ste
 		wire_put_f64(&text, results[i].rtt_min_s);
 		wire_put_f64(&text, results[i].bytes_per_s);
 		wire_put_f64(&text, results[i].spread);
+		wire_put_u32(&text, (uint32_t)results[i].streams);
 	}
 	status = probe_step_report(team, &text, err);
 	buf_release(&text);
-	free(results);
 	return status;
 }
 
-static int gather_results(const struct probe_team *team, const struct survey_step *step, int rank,
+static int gather_results(struct probe_team *team, const struct survey_step *step, int rank,
 			  struct survey_result *results, struct error *err)
 {
-	size_t length = judged_by(step, rank) * RESULT_BYTES;
-	unsigned char *bytes = xmalloc(length + 1);
+	size_t length = TOTAL_BYTES + judged_by(step, rank) * RESULT_BYTES;
+	unsigned char *bytes = xmalloc(length);
 	struct wire wire;
 
 	if (probe_step_receive(team, rank, TAG_REPORT, bytes, length, err) < 0) {
@@ -204,6 +195,7 @@ static int gather_results(const struct probe_team *team, const struct survey_ste
 		return -1;
 	}
 	wire = wire_reader(bytes, length);
+	team->bytes += wire_get_f64(&wire);
 	for (size_t i = 0; i < step->count; i++) {
 		if (probe_crew_judge(step, i) != rank)
 			continue;
@@ -211,71 +203,58 @@ static int gather_results(const struct probe_team *team, const struct survey_ste
 		results[i].rtt_min_s = wire_get_f64(&wire);
 		results[i].bytes_per_s = wire_get_f64(&wire);
 		results[i].spread = wire_get_f64(&wire);
+		results[i].streams = (int)wire_get_u32(&wire);
 	}
 	free(bytes);
 	return 0;
 }
 
-/* Gathers the bytes received by each rank; also a barrier. */
-static int gather_bytes(const struct probe_team *team, double *bytes, struct error *err)
+/* Blocks until the rates of all flows are ready. Only receivers report that. */
+static int await_rates(const struct probe_team *team, const struct survey_step *step,
+		       struct probe_crew *crew, struct error *err)
 {
-	for (int i = 1; i < net_world(team->net); i++) {
-		unsigned char text[TOTAL_BYTES];
-		struct wire wire = wire_reader(text, sizeof(text));
+	int rank = net_rank(team->net);
+	struct buf ready = { 0 };
 
-		if (probe_step_receive(team, i, TAG_REPORT, text, sizeof(text), err) < 0)
-			return -1;
-		*bytes += wire_get_f64(&wire);
-	}
-	return 0;
-}
-
-static int report_bytes(const struct probe_team *team, double bytes, struct error *err)
-{
-	struct buf text = { 0 };
-	int status;
-
-	wire_put_f64(&text, bytes);
-	status = probe_step_report(team, &text, err);
-	buf_release(&text);
-	return status;
-}
-
-static int lead(struct probe_team *team, const struct survey_step *step, struct probe_crew *crew,
-		struct survey_result *results, struct error *err)
-{
-	double none = 0;
-
-	if (step->kind == SURVEY_FLOWS &&
-	    (probe_crew_wait_up(crew, err) < 0 || gather_bytes(team, &none, err) < 0 ||
-	     say(team, WORD_MEASURE, NULL, err) < 0))
+	if (probe_crew_wait_ready(crew, err) < 0)
 		return -1;
-	if (probe_crew_measure(crew, err) < 0)
+	if (rank > 0 && judged_by(step, rank) > 0 && probe_step_report(team, &ready, err) < 0)
 		return -1;
-	probe_crew_results(crew, results);
+	if (rank > 0)
+		return expect(team, WORD_END, err);
 	for (int i = 1; i < net_world(team->net); i++)
-		if (gather_results(team, step, i, results, err) < 0)
+		if (judged_by(step, i) > 0 &&
+		    probe_step_receive(team, i, TAG_REPORT, NULL, 0, err) < 0)
 			return -1;
 	return say(team, WORD_END, NULL, err);
+}
+
+/* Runs this rank's part of a step. Outputs as of probe_crew_end. */
+static int run_step(struct probe_team *team, const struct survey_step *step,
+		    struct survey_result *results, double *bytes, struct error *err)
+{
+	struct probe_site site = { .net = team->net, .noise = team->noise, .paths = team->paths };
+	struct probe_crew *crew = probe_crew_begin(&site, step, ++team->steps);
+	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, crew, err) : 0;
+	struct error later;
+
+	if (status < 0)
+		net_abort(team->net, err->text);
+	return probe_crew_end(crew, results, bytes, status ? &later : err) < 0 ? -1 : status;
 }
 
 int probe_team_lead(struct probe_team *team, const struct survey_step *step,
 		    struct survey_result *results, struct error *err)
 {
-	struct probe_site site = site_of(team);
-	struct probe_crew *crew;
-	struct error later;
-	int status;
+	int status = say(team, WORD_BEGIN, step, err);
 
-	if (say(team, WORD_BEGIN, step, err) < 0)
-		return -1;
-	crew = probe_crew_begin(&site, step, ++team->steps);
-	status = lead(team, step, crew, results, err);
+	if (status == 0)
+		status = run_step(team, step, results, &team->bytes, err);
+	for (int i = 1; i < net_world(team->net) && status == 0; i++)
+		status = gather_results(team, step, i, results, err);
 	if (status < 0)
 		net_abort(team->net, err->text);
-	if (probe_crew_end(crew, &team->bytes, status ? &later : err) < 0)
-		status = -1;
-	return status < 0 ? -1 : gather_bytes(team, &team->bytes, err);
+	return status;
 }
 
 int probe_team_dismiss(struct probe_team *team, struct error *err)
@@ -283,35 +262,20 @@ int probe_team_dismiss(struct probe_team *team, struct error *err)
 	return say(team, WORD_DISMISS, NULL, err);
 }
 
-static int probe_step_follow(const struct probe_team *team, const struct survey_step *step,
-			     struct probe_crew *crew, struct error *err)
-{
-	if (step->kind == SURVEY_FLOWS &&
-	    (probe_crew_wait_up(crew, err) < 0 || report_bytes(team, 0, err) < 0 ||
-	     expect(team, WORD_MEASURE, err) < 0))
-		return -1;
-	if (probe_crew_measure(crew, err) < 0 || report_results(team, step, crew, err) < 0)
-		return -1;
-	return expect(team, WORD_END, err);
-}
-
 static int take_part(struct probe_team *team, struct survey_step *step, struct error *err)
 {
-	struct probe_site site = site_of(team);
-	struct probe_crew *crew;
-	struct error later;
+	struct survey_result *results;
 	double bytes = 0;
 	int status;
 
 	if (hear_flows(team, step, err) < 0)
 		return -1;
-	crew = probe_crew_begin(&site, step, ++team->steps);
-	status = probe_step_follow(team, step, crew, err);
-	if (status < 0)
-		net_abort(team->net, err->text);
-	if (probe_crew_end(crew, &bytes, status ? &later : err) < 0)
-		status = -1;
-	return status < 0 ? -1 : report_bytes(team, bytes, err);
+	results = xcalloc(step->count, sizeof(*results));
+	status = run_step(team, step, results, &bytes, err);
+	if (status == 0)
+		status = report_results(team, step, results, bytes, err);
+	free(results);
+	return status;
 }
 
 int probe_team_follow(struct probe_team *team, struct error *err)

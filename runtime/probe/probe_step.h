@@ -8,12 +8,13 @@
 
 struct error;
 struct net;
+struct probe_path;
 
 /* Zeroed, except `net`, before probe_team_begin. */
 struct probe_team {
 	struct net *net;
 	void *noise;
-	double *rtt_least;
+	struct probe_path *paths;
 	uint32_t steps; /* number of steps so far */
 	double bytes;	/* received by all flows, as known to rank 0 */
 };

@@ -1,80 +1,159 @@
-/* Bytes received within a window of time. Rates are computed from one arrival to a later one, so
- * that partial messages at either end of an interval do not count. */
+/* Bytes that a flow received within a sliding window of time. Rates are computed from one arrival
+ * to a later one, so that partial messages at either end of an interval do not count. */
 #include "runtime/probe/probe_tally.h"
 
 #include <math.h>
+#include <string.h>
 
-bool probe_tally_add(struct probe_tally *tally, double now, size_t bytes)
+#define WARM_UP_S 0.025 /* precedes the window; at least one round trip */
+#define SETTLE_S  0.25	/* plus SETTLE_TRIPS round trips: maximum time before the window */
+#define SLOW_S	  3.0	/* duration that suffices however few bytes arrive */
+#define LONG_S	  0.01	/* round trip of a long path */
+#define PRECISE	  0.1	/* interval of a steady rate on a long path, at most */
+#define STEADY	  0.1	/* relative difference between the rates of the window's halves */
+
+enum { PARTS = 20, SETTLE_TRIPS = 15, MESSAGES_PER_STREAM = 5, LEAST_BYTES = 96 << 10 };
+/* New connections pause at false plateaus while the receiver's TCP window opens. */
+enum { COLD_TRIPS = 8 };
+
+static struct probe_mark mean_of(const struct probe_mark *marks, size_t count)
 {
-	double part = tally->seconds / PROBE_PARTS, began;
+	struct probe_mark mean = { 0 };
 
-	if (tally->count == 0) {
-		tally->marks[tally->count++].at = now;
-		return false;
+	for (size_t i = 0; i < count; i++) {
+		mean.at += marks[i].at / (double)count;
+		mean.bytes += marks[i].bytes / (double)count;
 	}
-	began = tally->marks[0].at;
-	tally->bytes += (double)bytes;
-	/* The interval of the last mark is over. */
-	if (floor((now - began) / part) >
-		    floor((tally->marks[tally->count - 1].at - began) / part) &&
-	    tally->count <= PROBE_PARTS) {
-		tally->marks[tally->count].at = now;
-		tally->marks[tally->count++].bytes = tally->bytes;
-	}
-	return tally->count > 1 && now >= began + tally->seconds;
+	return mean;
 }
 
-/* The slope of a least-squares line through the marks: a receiver that slept gets the messages
- * meanwhile all at once, and a window that ends there would have another rate. */
-double probe_tally_rate(const struct probe_tally *tally)
+/* Slope of the least-squares line through the marks. A receiver that slept gets the delayed
+ * messages all at once, so the first and the last mark alone would give a wrong rate. */
+static double slope(const struct probe_mark *marks, size_t count)
 {
-	double at = 0, bytes = 0, square = 0, product = 0;
-	size_t count = tally->count;
+	struct probe_mark mean = mean_of(marks, count);
+	double square = 0, product = 0;
 
 	for (size_t i = 0; i < count; i++) {
-		at += tally->marks[i].at / (double)count;
-		bytes += tally->marks[i].bytes / (double)count;
-	}
-	for (size_t i = 0; i < count; i++) {
-		double off = tally->marks[i].at - at;
+		double off = marks[i].at - mean.at;
 
 		square += off * off;
-		product += off * (tally->marks[i].bytes - bytes);
+		product += off * (marks[i].bytes - mean.bytes);
 	}
 	return product / square;
 }
 
-/* Student's t for 95 %, two-sided, by degrees of freedom. */
-static double student(size_t freedom)
+/*
+ * Standard error of the slope, from the residuals. Late messages that catch up leave uncorrelated
+ * residuals, and hardly affect the slope. A rate that wanders leaves residuals with a positive
+ * autocorrelation r. The usual factor for that, sqrt((1 + r) / (1 - r)), is too small for a random
+ * walk; its square covers one.
+ */
+static double spread_of(const struct probe_mark *marks, size_t count)
 {
-	static const double t[] = {
-		INFINITY, 12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26
-	};
+	double freedom = (double)count - 2, rate = slope(marks, count), before = 0;
+	double times = 0, square = 0, product = 0, r;
+	struct probe_mark mean = mean_of(marks, count);
 
-	return freedom < sizeof(t) / sizeof(t[0]) ? t[freedom] : 1.96 + 2.6 / (double)freedom;
+	if (count < 4)
+		return 1;
+	for (size_t i = 0; i < count; i++) {
+		double at = marks[i].at - mean.at;
+		double residual = marks[i].bytes - mean.bytes - rate * at;
+
+		times += at * at;
+		square += residual * residual;
+		product += residual * before;
+		before = residual;
+	}
+	r = square > 0 ? fmin(fmax(product / square, 0), 0.7) : 0;
+	/* The first factor approximates Student's t. */
+	return (1.96 + 3.5 / freedom) * sqrt(square / freedom / times) * (1 + r) / (1 - r) / rate;
+}
+
+/* True if the marks from `first` on are enough for a window. */
+static bool fills_window(const struct probe_tally *tally, size_t first)
+{
+	const struct probe_mark *from = &tally->marks[first], *to = &tally->marks[tally->count - 1];
+	size_t messages = MESSAGES_PER_STREAM * (size_t)tally->streams;
+	double seconds = to->at - from->at;
+
+	return seconds >= tally->seconds &&
+	       (seconds >= SLOW_S || (to->bytes - from->bytes >= LEAST_BYTES &&
+				      to->messages - from->messages >= messages));
+}
+
+static bool is_warm(const struct probe_tally *tally, size_t mark)
+{
+	double trips = tally->cold ? COLD_TRIPS : 1;
+
+	return tally->marks[mark].at >= tally->began + fmax(WARM_UP_S, trips * tally->rtt_s);
+}
+
+/* First mark of the window. On a long path, lost packets make messages arrive in bursts several
+ * round trips apart, so the window starts earlier if that gives a narrower interval. */
+static size_t window_start(const struct probe_tally *tally)
+{
+	size_t first = tally->count - 1, best;
+	double least;
+
+	while (first > 0 && !fills_window(tally, first))
+		first--;
+	best = first;
+	least = spread_of(tally->marks + first, tally->count - first);
+	while (tally->rtt_s >= LONG_S && least > PRECISE / 2 && first > 0 &&
+	       is_warm(tally, --first)) {
+		double spread = spread_of(tally->marks + first, tally->count - first);
+
+		if (spread < least) {
+			least = spread;
+			best = first;
+		}
+	}
+	return best;
+}
+
+static bool is_steady(const struct probe_tally *tally)
+{
+	size_t first = window_start(tally), count = tally->count - first, half = count / 2;
+	const struct probe_mark *marks = tally->marks + first;
+	double older;
+
+	if (count < 5 || !is_warm(tally, first) || !fills_window(tally, first))
+		return false;
+	older = slope(marks, half + 1);
+	return fabs(slope(marks + half, count - half) - older) < STEADY * older &&
+	       (tally->rtt_s < LONG_S || spread_of(marks, count) < PRECISE);
+}
+
+bool probe_tally_add(struct probe_tally *tally, double now, size_t bytes)
+{
+	double settled;
+
+	if (tally->count == 0)
+		tally->began = now;
+	tally->total.at = now;
+	tally->total.bytes += (double)bytes;
+	tally->total.messages++;
+	if (tally->count > 0 && now < tally->marks[tally->count - 1].at + tally->seconds / PARTS)
+		return false;
+	if (tally->count == PROBE_MARKS)
+		memmove(tally->marks, tally->marks + 1, --tally->count * sizeof(*tally->marks));
+	tally->marks[tally->count++] = tally->total;
+	settled = tally->began + SETTLE_S + SETTLE_TRIPS * tally->rtt_s + tally->seconds;
+	return is_steady(tally) || now > settled + (fills_window(tally, 0) ? 0 : SLOW_S);
+}
+
+double probe_tally_rate(const struct probe_tally *tally)
+{
+	size_t first = window_start(tally);
+
+	return slope(tally->marks + first, tally->count - first);
 }
 
 double probe_tally_spread(const struct probe_tally *tally)
 {
-	size_t count = tally->count - 1;
-	double rate = probe_tally_rate(tally), off[PROBE_PARTS], square = 0, beside = 0, likeness;
-	double mean = (tally->marks[count].at - tally->marks[0].at) / (double)count;
+	size_t first = window_start(tally);
 
-	if (count < 3)
-		return 1;
-	for (size_t i = 0; i < count; i++) {
-		/* Intervals differ in length: deviations are weighted by duration. */
-		off[i] = (tally->marks[i + 1].bytes - tally->marks[i].bytes -
-			  rate * (tally->marks[i + 1].at - tally->marks[i].at)) /
-			 mean;
-		square += off[i] * off[i];
-		beside += i ? off[i] * off[i - 1] : 0;
-	}
-	if (square == 0)
-		return 0;
-	/* First-order autocorrelation r makes n samples worth n (1 - r) / (1 + r): more than n if a
-	 * delay in one interval is made up for in the next. */
-	likeness = fmin(fmax(beside / square, -0.6), 0.8);
-	return student(count - 1) * sqrt(square / (double)(count - 1) / (double)count) *
-	       sqrt((1 + likeness) / (1 - likeness)) / rate;
+	return spread_of(tally->marks + first, tally->count - first);
 }

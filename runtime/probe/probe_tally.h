@@ -1,27 +1,36 @@
-/* Bytes received within a window of time: the rate, and its confidence interval. */
+/* Bytes that a flow received within a sliding window of time: the rate, and its confidence
+ * interval. */
 #ifndef DSTRAIN_RUNTIME_PROBE_PROBE_TALLY_H
 #define DSTRAIN_RUNTIME_PROBE_PROBE_TALLY_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { PROBE_PARTS = 20 }; /* number of intervals of a window */
+enum { PROBE_MARKS = 128 };
 
-/* Zeroed, except `seconds`. */
+/* Totals at the arrival of a message. */
+struct probe_mark {
+	double at, bytes;
+	size_t messages;
+};
+
+/* Zeroed, except for the first four fields. */
 struct probe_tally {
-	double seconds; /* duration of the window */
-	double bytes;	/* since its start */
-	struct {
-		double at, bytes;
-	} marks[PROBE_PARTS + 1]; /* the first one is its start */
+	double seconds; /* duration of the window; longer if that has too few bytes */
+	double rtt_s;	/* round-trip time of the idle path */
+	int streams;
+	bool cold;    /* the connections have carried no flow yet */
+	double began; /* first arrival */
+	struct probe_mark total;
+	struct probe_mark marks[PROBE_MARKS]; /* [count] the latest, oldest first */
 	size_t count;
 };
 
-/* Adds a message. The first one only starts the window. True: the window is over. */
+/* Adds a message. Returns true if the rate is ready: it was steady throughout the window, or has
+ * had enough time to settle. */
 bool probe_tally_add(struct probe_tally *tally, double now, size_t bytes);
 double probe_tally_rate(const struct probe_tally *tally); /* bytes per second */
-/* Half of the 95 % confidence interval of the mean, relative to it; autocorrelated intervals count
- * for less, anticorrelated ones for more. 1: too few intervals. */
+/* Half of the 95 % confidence interval of the rate, relative to it. 1: too few messages. */
 double probe_tally_spread(const struct probe_tally *tally);
 
 #endif

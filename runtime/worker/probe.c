@@ -108,11 +108,12 @@ static void probe_report(struct probe *probe, const char *why)
 	report->done_s = now - probe->began;
 	report->left_s = why ? survey_left(probe->survey) : 0;
 	report->bytes = probe->team.bytes;
+	report->searched = survey_searched(probe->survey);
 	if (links)
 		links_copy(&known, survey_links(probe->survey));
 	if (links && probe->compute_s)
 		tell_compute(&known, probe->compute_s);
-	survey_report_print(report, links ? &known : NULL, &text);
+	survey_report_print(report, links ? &known : NULL, survey_streams(probe->survey), &text);
 	if (links)
 		probe->links_due = now + LINKS_S + LINKS_BYTES_S * (double)text.length;
 	control_put_survey(&frame, 0, buf_text(&text));

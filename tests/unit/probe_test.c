@@ -43,6 +43,7 @@ static void lead(struct probe_team *team, enum survey_kind kind, bool star)
 		} else {
 			assert(results[i].bytes_per_s > 1000 && results[i].bytes_per_s < 1e12);
 			assert(results[i].spread >= 0);
+			assert(results[i].streams == net_streams(team->net, 1));
 		}
 	}
 }
@@ -68,24 +69,22 @@ static void a_step_measures_every_flow_on_every_transport(void **state)
 {
 	(void)state;
 	cluster_run_every(WORLD, 0, body, NULL);
-	cluster_run("tcp streams=2", WORLD, body, NULL);
+	cluster_run("tcp streams=3 shared_memory=no", WORLD, body, NULL);
 }
 
 /* Messages of 1000 bytes every 10 ms; the receiver sleeps from 95 ms to 145 ms. */
 static void a_rate_is_that_of_the_link_also_when_the_receiver_sleeps(void **state)
 {
-	struct probe_tally tally = { .seconds = 1 };
-	bool over = false;
+	struct probe_tally tally = { .seconds = 1, .streams = 1 };
 
 	(void)state;
-	for (int i = 0; !over; i++) {
+	for (int i = 0; i <= 100; i++) {
 		double at = i * 0.01;
 
-		assert_true(i < 200);
-		over = probe_tally_add(&tally, at > 0.095 && at < 0.145 ? 0.145 : at, 1000);
+		probe_tally_add(&tally, at > 0.095 && at < 0.145 ? 0.145 : at, 1000);
 	}
 	assert_true(fabs(probe_tally_rate(&tally) / 1e5 - 1) < 0.02);
-	assert_true(probe_tally_spread(&tally) > 0.01 && probe_tally_spread(&tally) < 0.1);
+	assert_true(probe_tally_spread(&tally) > 0.001 && probe_tally_spread(&tally) < 0.1);
 }
 
 static void a_rate_that_wanders_is_less_sure_than_one_that_jitters(void **state)
@@ -107,39 +106,89 @@ static void few_messages_say_nothing_of_how_sure_they_are(void **state)
 
 	(void)state;
 	assert_false(probe_tally_add(&tally, 5, 1000));
-	assert_true(probe_tally_add(&tally, 5.2, 1000));
-	assert_true(fabs(probe_tally_rate(&tally) - 5000) < 1e-3);
+	assert_true(probe_tally_add(&tally, 10, 1000));
+	assert_true(fabs(probe_tally_rate(&tally) - 200) < 1e-3);
 	assert_true(probe_tally_spread(&tally) == 1);
 }
 
-/* A link of so many bytes per second and so long a trip: what is under way beyond that queues. */
-static void ride(struct probe_pace *pace, double rate, double trip, double seconds)
+/* Feeds a tally on a path of 100 ms with messages every 5 ms, at the rates (MB/s) of successive
+ * round trips; the last `period` of them repeat. Returns the rate once the tally is ready. */
+static double rate_when_ready(const double *rates, size_t count, size_t period, bool cold)
 {
-	double now = 1;
+	struct probe_tally tally = { .seconds = 0.4, .rtt_s = 0.1, .streams = 1, .cold = cold };
 
-	probe_pace_begin(pace, now, trip);
-	while (now < 1 + seconds && !probe_pace_is_up(pace, now)) {
-		size_t chunk = probe_pace_chunk(pace);
-		double rtt = fmax(trip, pace->window / rate);
+	for (size_t i = 0; i < 1000; i++) {
+		size_t trip = i / 20 < count ? i / 20 : count - period + (i / 20 - count) % period;
 
-		now += (double)chunk * rtt / pace->window;
-		probe_pace_arrived(pace, now, chunk, rtt);
+		if (probe_tally_add(&tally, (double)i * 5e-3, (size_t)(rates[trip] * 5e3)))
+			return probe_tally_rate(&tally) * 1e-6;
 	}
+	return NAN;
 }
 
-static void the_window_fills_the_path_and_little_more(void **state)
+static void a_pause_in_slow_start_is_not_the_rate(void **state)
 {
-	static const double rates[] = { 1e6, 12e6, 120e6, 1.2e9 }, trips[] = { 1e-4, 1e-2, 0.1 };
+	static const double rates[] = { 1, 2, 4, 4, 4, 4, 4, 4, 8, 12 };
+
+	(void)state;
+	assert_true(fabs(rate_when_ready(rates, ARRAY_SIZE(rates), 1, true) - 12) < 0.6);
+}
+
+static void bursts_after_lost_packets_lengthen_the_window(void **state)
+{
+	static const double rates[] = { 0.5, 2, 6, 11, 7, 3.5 };
+
+	(void)state;
+	assert_true(fabs(rate_when_ready(rates, 6, 6, false) - 5) < 0.5);
+}
+
+/* Runs a stream for `trips` round trips over a link with a first-in, first-out queue. Returns the
+ * rate of the last message. */
+static double ride(struct probe_pace *pace, double rate, double rtt_s, double trips)
+{
+	struct {
+		double asked, arrives, before;
+		size_t bytes;
+	} ring[PROBE_SLOTS];
+	double now = 0, link_free = 0, requested = 0, received = 0, last = 0;
+	size_t posted = 0, done = 0;
+
+	probe_pace_begin(pace, now, rtt_s, 0, 1);
+	while (now < 0.1 + trips * rtt_s) {
+		for (; requested - received < pace->window && posted - done < PROBE_SLOTS;
+		     posted++) {
+			size_t bytes = probe_pace_chunk(pace), slot = posted % PROBE_SLOTS;
+
+			link_free = fmax(link_free, now + rtt_s) + (double)bytes / rate;
+			ring[slot].asked = now;
+			ring[slot].arrives = link_free;
+			ring[slot].before = received;
+			ring[slot].bytes = bytes;
+			requested += (double)bytes;
+		}
+		size_t slot = done++ % PROBE_SLOTS;
+
+		now = ring[slot].arrives;
+		received += (double)ring[slot].bytes;
+		last = (received - ring[slot].before) / (now - ring[slot].asked);
+		probe_pace_arrived(pace, now, ring[slot].bytes, received - ring[slot].before,
+				   now - ring[slot].asked);
+	}
+	return last;
+}
+
+static void the_window_fills_the_path_within_twelve_round_trips(void **state)
+{
+	static const double rates[] = { 125e3, 1e6, 12e6, 120e6, 1.2e9 };
+	static const double trips[] = { 1e-4, 1e-2, 0.05, 0.3 };
 
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(rates); i++)
 		for (size_t j = 0; j < ARRAY_SIZE(trips); j++) {
 			struct probe_pace pace;
 
-			ride(&pace, rates[i], trips[j], 30);
-			assert_true(pace.window > rates[i] * trips[j]);
-			assert_true(pace.window < rates[i] * (2 * trips[j] + 0.05) + 65536);
-			assert_true((double)probe_pace_chunk(&pace) * 2 <= pace.window);
+			assert_true(ride(&pace, rates[i], trips[j], 12) > 0.95 * rates[i]);
+			assert_true(pace.window < rates[i] * (3 * trips[j] + 0.02) + 16384);
 		}
 }
 
@@ -149,7 +198,9 @@ int main(void)
 		cmocka_unit_test(a_rate_is_that_of_the_link_also_when_the_receiver_sleeps),
 		cmocka_unit_test(a_rate_that_wanders_is_less_sure_than_one_that_jitters),
 		cmocka_unit_test(few_messages_say_nothing_of_how_sure_they_are),
-		cmocka_unit_test(the_window_fills_the_path_and_little_more),
+		cmocka_unit_test(a_pause_in_slow_start_is_not_the_rate),
+		cmocka_unit_test(bursts_after_lost_packets_lengthen_the_window),
+		cmocka_unit_test(the_window_fills_the_path_within_twelve_round_trips),
 		cmocka_unit_test(a_step_measures_every_flow_on_every_transport),
 	};
 

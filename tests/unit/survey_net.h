@@ -22,6 +22,7 @@ struct net_sim {
 	struct rng rng;
 	uint64_t drawn;
 	double noise, outliers; /* part of a reading; how often one is hit */
+	double spread;		/* interval that a reading reports, as a multiple of the noise */
 	double low;		/* part by which all readings are less */
 	double unfair;		/* standard deviation of the logarithm of a flow's share */
 	double all;		/* bytes per second of all flows at once: the machine's own limit */
@@ -48,6 +49,7 @@ static inline void net_init(struct net_sim *net, size_t hosts, uint64_t seed)
 	*net = (struct net_sim){ .rng = rng_make(seed, RNG_DATA, hosts, 0),
 				 .noise = 0.025,
 				 .outliers = 0.005,
+				 .spread = 1,
 				 .unfair = 0.8,
 				 .all = INFINITY,
 				 .overhead_s = 0.09 };
@@ -215,17 +217,17 @@ static inline void net_measure(struct net_sim *net, const struct survey_step *st
 			noise *= 0.5 + 0.3 * net_uniform(net);
 		results[i] = (struct survey_result){ pair->rtt_s * (1 + 0.1 * net_uniform(net)),
 						     pair->rtt_s, rates[i] * noise * (1 - net->low),
-						     0.03 };
+						     net->spread * net->noise, 1 };
 		if (net->dead[from] || net->dead[to])
-			results[i] = (struct survey_result){ NAN, NAN, NAN, NAN };
+			results[i] = (struct survey_result){ NAN, NAN, NAN, NAN, 0 };
 	}
 	for (size_t i = 0; i < step->count; i++)
 		net->bytes += step->kind == SURVEY_FLOWS ? rates[i] * (step->seconds + 0.05) : 0;
 	net->steps++;
 	net->flows += step->count;
 	net->most_at_once = step->count > net->most_at_once ? step->count : net->most_at_once;
-	net->seconds +=
-		step->seconds + 10 * rtt + (step->kind == SURVEY_FLOWS ? net->overhead_s : 0.02);
+	net->seconds += step->seconds +
+			(step->kind == SURVEY_FLOWS ? net->overhead_s + 14 * rtt : 0.02 + 4 * rtt);
 	free(weights);
 	free(rates);
 }

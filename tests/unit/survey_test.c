@@ -456,6 +456,23 @@ static void many_hosts_take_few_steps(void **state)
 	net_release(&net);
 }
 
+/* Hosts that are not listed rack by rack take longer than the limit for a local network. */
+static void an_adaptive_limit_lets_the_search_finish(void **state)
+{
+	struct layout layout = four_racks;
+	struct survey_params params = { .seconds = 19.5, .adaptive = true };
+	struct net_sim net;
+	struct links links;
+
+	(void)state;
+	layout.shuffled = true;
+	links = survey_of(&layout, &params, -1, &net);
+	assert_int_equal(missing_segments(&net, &links), 0);
+	assert_int_equal(false_segments(&net, &links), 0);
+	links_release(&links);
+	net_release(&net);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -471,6 +488,7 @@ int main(void)
 		cmocka_unit_test(no_more_flows_at_once_than_allowed),
 		cmocka_unit_test(the_cost_is_told_before),
 		cmocka_unit_test(many_hosts_take_few_steps),
+		cmocka_unit_test(an_adaptive_limit_lets_the_search_finish),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
