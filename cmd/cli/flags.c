@@ -155,7 +155,7 @@ static const struct flag table[] = {
 	  "FILE" },
 	{ FLAG_PROBE,
 	  { "seconds", OPT_SECONDS, TO(probe_s), "0s",
-	    "approximate duration; default: 4s, and 1s for each host", .min = 0, .max = 86400 },
+	    "approximate time limit; default: depends on hosts and links", .min = 0, .max = 86400 },
 	  "TIME" },
 	{ FLAG_PROBE,
 	  { "bytes", OPT_BYTES, TO(probe_bytes), "0",
