@@ -85,12 +85,14 @@ static int repeat(struct bench *bench, uint64_t iterations, struct error *err)
 /* Warms up; rank 0 then decides the number of iterations for all. */
 static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *err)
 {
+	uint64_t given = wanted(bench)->iterations;
+	uint64_t warm_up = given && given / 2 < WARM_UP ? (given + 1) / 2 : WARM_UP;
 	double fastest = SIZE_S, took;
 	struct buf word = { 0 };
 	struct wire wire;
 	int status = 0;
 
-	for (int i = 0; i < WARM_UP && status == 0; i++) {
+	for (uint64_t i = 0; i < warm_up && status == 0; i++) {
 		took = clock_now();
 		status = repeat(bench, 1, err);
 		took = clock_now() - took;
@@ -100,8 +102,8 @@ static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *
 	*iterations = fastest * MOST <= SIZE_S ? MOST : (uint64_t)(SIZE_S / fastest);
 	if (*iterations < LEAST)
 		*iterations = LEAST;
-	if (wanted(bench)->iterations)
-		*iterations = wanted(bench)->iterations;
+	if (given)
+		*iterations = given;
 	wire_put_u64(&word, *iterations);
 	if (status == 0)
 		status = coll_broadcast(bench->net, &bench->world, 0, word.data, word.length, err);
