@@ -1,4 +1,4 @@
-// MPI_Allreduce, measured. usage: mpirun ... peer_mpi ITERATIONS BYTES...
+// MPI_Allreduce, measured. usage: mpirun ... peer_mpi ITERATIONS LIMIT_S BYTES...
 #include <mpi.h>
 
 #include "tests/bench/peer.hh"
@@ -10,6 +10,7 @@ int main(int argc, char **argv)
 	MPI_Init(&argc, &argv);
 	MPI_Comm_rank(MPI_COMM_WORLD, &peer.rank);
 	MPI_Comm_size(MPI_COMM_WORLD, &peer.world);
+	peer.limit_s = std::stoi(argv[2]);
 	peer.barrier = [] { MPI_Barrier(MPI_COMM_WORLD); };
 	peer.gather = [&](std::vector<double> &mine) {
 		std::vector<double> all(mine.size() * peer.world);
@@ -18,7 +19,7 @@ int main(int argc, char **argv)
 			      MPI_DOUBLE, MPI_COMM_WORLD);
 		return all;
 	};
-	for (int i = 2; i < argc; i++) {
+	for (int i = 3; i < argc; i++) {
 		std::vector<float> x(std::stoul(argv[i]) / sizeof(float));
 
 		measure(peer, "mpi", x, std::stoi(argv[1]), [&] {
