@@ -76,15 +76,18 @@ static bool rundir_is_empty(const char *path)
 	return empty;
 }
 
-/* True for a run that ended before its first step, and has no results. */
+/* True for a run that ended before its first step, and has no results. The lock distinguishes it
+ * from a directory in which the user keeps a recipe. */
 static bool untrained(const char *path)
 {
 	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
+	char *lock_file = path_join(path, "lock");
 	struct error ignored;
 	uint64_t bytes = 0;
-	bool empty =
-		file_exists(recipe) && (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0);
+	bool empty = file_exists(recipe) && file_exists(lock_file) &&
+		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0);
 
+	free(lock_file);
 	free(recipe);
 	free(metrics);
 	return empty;
@@ -154,18 +157,13 @@ bool rundir_launches(const char *path)
 	return launches;
 }
 
-static int make_given(struct rundir *rundir, const char *path, struct error *err)
+/* Sets the reason why a new run cannot use the directory. Returns -1. */
+static int refuse(const char *path, struct error *err)
 {
-	char *recipe;
-	int status;
+	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
 
-	if (dir_make(path, err) < 0)
-		return -1;
-	status = take_dir(rundir, path, err);
-	if (status <= 0)
-		return status;
-	recipe = path_join(path, "recipe.yaml");
-	if (!file_exists(recipe))
+	if (!file_exists(recipe) ||
+	    !(file_exists(metrics) || rundir_in_use(path) || has_checkpoint(path)))
 		error_set(err, "'%s' is not empty; choose another directory", path);
 	else if (rundir_in_use(path))
 		error_set(err, "'%s' is in use by another dstrain", path);
@@ -177,8 +175,47 @@ static int make_given(struct rundir *rundir, const char *path, struct error *err
 			  "'%s' has a run without a checkpoint to resume from; choose another "
 			  "directory, or remove it",
 			  path);
+	free(metrics);
 	free(recipe);
 	return -1;
+}
+
+int rundir_check_free(const char *path, struct error *err)
+{
+	return !file_exists(path) || (is_free(path) && !rundir_in_use(path)) ? 0
+									     : refuse(path, err);
+}
+
+static int make_given(struct rundir *rundir, const char *path, struct error *err)
+{
+	int status = dir_make(path, err) < 0 ? -1 : take_dir(rundir, path, err);
+
+	return status <= 0 ? status : refuse(path, err);
+}
+
+/* Stores the creator in the lock file, the only file that an unused directory may have. */
+static int record_creator(const struct rundir *rundir, struct error *err)
+{
+	const char *creator = getenv(RUNDIR_CREATOR);
+
+	if (ftruncate(rundir->lock, 0) < 0 ||
+	    (creator && file_write_all(rundir->lock, creator, strlen(creator)) < 0) ||
+	    (creator && fsync(rundir->lock) < 0))
+		return error_set(err, "cannot write '%s/lock': %s", rundir->path, strerror(errno));
+	return 0;
+}
+
+bool rundir_created_by(const char *path, const char *creator)
+{
+	char *lock_file = path_join(path, "lock");
+	struct buf text = { 0 };
+	struct error ignored;
+	bool same = file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
+		    strcmp(buf_text(&text), creator) == 0;
+
+	buf_release(&text);
+	free(lock_file);
+	return same;
 }
 
 int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err)
@@ -186,6 +223,8 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 	struct rundir rundir = { .lock = -1 };
 	int status = path ? make_given(&rundir, path, err) : make_named(&rundir, name, err);
 
+	if (status == 0)
+		status = record_creator(&rundir, err);
 	if (status == 0) {
 		char *logs = rundir_file(&rundir, "logs");
 		char *checkpoints = rundir_file(&rundir, "checkpoints");

@@ -8,6 +8,9 @@
 struct buf;
 struct error;
 
+/* Environment variable with which the queue marks the directory of a new run as that of a job. */
+#define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
+
 /* Locked against a second dstrain as long as it is open. Zeroed is valid. */
 struct rundir {
 	char *path;
@@ -17,6 +20,10 @@ struct rundir {
 /* Makes `path`, or, if that is NULL, "runs/NAME", "runs/NAME-2", ... whichever is free. An empty
  * directory is free, and so is that of a run that ended before its first step. */
 int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err);
+/* Returns -1 if rundir_create would refuse `path` because of its contents. Changes nothing. */
+int rundir_check_free(const char *path, struct error *err);
+/* True if RUNDIR_CREATOR had this value when the run in `path` was created. */
+bool rundir_created_by(const char *path, const char *creator);
 /* Opens the directory of an earlier run. */
 int rundir_open(struct rundir *out, const char *path, struct error *err);
 /* True if another dstrain has it open. */

@@ -58,6 +58,8 @@ static void a_directory_with_something_in_it_is_not_taken(void **state)
 	assert_int_equal(rundir_create(&run, "full", "x", &err), -1);
 	assert_string_equal(err.text, "'full' is not empty; choose another directory");
 	assert_int_equal(file_write("full/recipe.yaml", "", 0, &err), 0);
+	assert_int_equal(rundir_check_free("full", &err), -1); /* a user's recipe, not a run */
+	assert_string_equal(err.text, "'full' is not empty; choose another directory");
 	assert_int_equal(file_write("full/metrics.jsonl", "{}", 2, &err), 0);
 	assert_int_equal(rundir_create(&run, "full", "x", &err), -1);
 	assert_string_equal(err.text, "'full' has a run without a checkpoint to resume from; "
