@@ -109,3 +109,55 @@ add_once() { # NAME
 	run queue
 	assert_output --regexp ' \?\[1mno such data\?\[0m$'
 }
+
+@test "add refuses a run directory that has files or belongs to another job" {
+	mkdir -p results project/logs
+	touch results/thesis.txt project/recipe.yaml project/logs/mine.log
+	for dir in results project; do
+		run queue add recipe.yaml --run-dir "$dir"
+		assert_failure 2
+		assert_output --partial "'$dir' is not empty; choose another directory"
+	done
+	run ./dstrain run recipe.yaml --run-dir project
+	assert_failure
+	assert [ -e project/logs/mine.log ]
+	queue add --quiet --hosts local:2 -- sh -c 'until [ -e go ]; do sleep 0.1; done'
+	queue add recipe.yaml --quiet --run-dir out
+	run queue add recipe.yaml --run-dir out
+	assert_failure 2
+	assert_output --partial "'out' is the run directory of job 2"
+	touch go
+	wait_for 60 are "done done"
+	wait_for 10 nothing_runs
+}
+
+@test "a job neither removes nor resumes what appears in its run directory after the add" {
+	queue add --quiet --hosts local:2 -- sh -c 'until [ -e go ]; do sleep 0.1; done'
+	queue add recipe.yaml --quiet --run-dir results
+	queue add recipe.yaml --quiet --run-dir other
+	mkdir results
+	touch results/thesis.txt results/metrics.jsonl
+	./dstrain run recipe.yaml --quiet --run-dir other --set train.epochs=1
+	before=$(find results other -type f -exec cksum {} + | sort)
+	touch go
+	wait_for 60 are "done failed failed"
+	queue resume 2 3
+	wait_for 60 are "done failed failed"
+	run queue --json
+	assert_line --partial "results' is not empty"
+	assert_equal "$(find results other -type f -exec cksum {} + | sort)" "$before"
+	wait_for 10 nothing_runs
+}
+
+@test "a job that restarts without a checkpoint removes only its own results" {
+	queue add recipe.yaml --quiet --run-dir out --set train.optimizer.lr=1e30
+	wait_for 60 are failed
+	echo "first start" | tee out/notes.txt >>out/metrics.jsonl
+	queue resume 1
+	wait_for 60 are failed
+	run queue --json
+	refute_output --partial "choose another"
+	assert_equal "$(cat out/notes.txt)" "first start"
+	refute grep "first start" out/metrics.jsonl
+	wait_for 10 nothing_runs
+}

@@ -18,6 +18,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/rundir.h"
 #include "lib/queue/job_queue.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -60,11 +61,10 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 }
 
 /* The job runs in the environment and directory of this command, whoever starts it. */
-static int add_place(struct adding *adding, struct error *err)
+static void add_place(struct adding *adding)
 {
 	struct buf *environment = &adding->files[ENVIRONMENT].content;
 	char *here = path_absolute("."), *end = strrchr(here, '/');
-	const char *run_dir = adding->flags->run_dir;
 
 	for (char **variable = environ; *variable; variable++)
 		buf_add(environment, *variable, strlen(*variable) + 1);
@@ -74,18 +74,33 @@ static int add_place(struct adding *adding, struct error *err)
 	free(here);
 	if (adding->flags->notify)
 		json_add_text(adding->facts, "notify", adding->flags->notify);
-	if (run_dir) {
-		char *path = path_absolute(run_dir), *recipe = path_join(path, "recipe.yaml");
-		bool taken = file_exists(recipe);
+}
 
-		json_add_text(adding->facts, "run_dir", path);
-		free(recipe);
-		free(path);
-		if (taken && !adding->name)
-			return error_set(err, "'%s' has a run already; choose another directory",
-					 run_dir);
+/* Adds --run-dir. It must be free, except for a sweep, which resumes its earlier runs. */
+static int add_run_dir(struct adding *adding, const struct job_queue *queue, struct error *err)
+{
+	const char *run_dir = adding->flags->run_dir;
+	char *path;
+	int status;
+
+	json_add_bool(adding->facts, "new_run", !adding->name);
+	if (!run_dir)
+		return 0;
+	path = path_absolute(run_dir);
+	json_add_text(adding->facts, "run_dir", path);
+	status = adding->name ? 0 : rundir_check_free(run_dir, err);
+	for (size_t i = 0; !adding->name && status == 0 && i < queue->count; i++) {
+		const struct queue_job *job = &queue->jobs[i];
+		const char *other = json_get_text(job->facts, "run_dir");
+
+		if (other && strcmp(other, path) == 0 && !queue_job_is_over(job))
+			status = error_set(err,
+					   "'%s' is the run directory of job %u; choose another "
+					   "directory",
+					   run_dir, job->id);
 	}
-	return 0;
+	free(path);
+	return status;
 }
 
 /* Reads the hosts, once, as they may come from a pipe, and the range of ranks. */
@@ -322,7 +337,8 @@ int queue_add_run(struct job_queue *queue, const struct flags *flags, const char
 	struct error err;
 
 	if (status == EXIT_DONE) {
-		if (add_place(&adding, &err) < 0)
+		add_place(&adding);
+		if (!command && add_run_dir(&adding, queue, &err) < 0)
 			status = output_failure(EXIT_USAGE, &err);
 		else if (job_queue_add(queue, adding.facts, adding.files, FILES, id, &err) < 0)
 			status = output_failure(EXIT_FAILED, &err);

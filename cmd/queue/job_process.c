@@ -20,6 +20,7 @@
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/orchestrator/collect.h"
+#include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/protocol/control.h"
 #include "lib/queue/job_queue.h"
@@ -102,17 +103,34 @@ static void add_flag(struct words *words, const char *flag, const char *value)
 	add_word(words, value);
 }
 
-/* Command line of the run: from its newest checkpoint, or, without one, anew. */
-static int make_run(struct words *words, const struct job_queue *queue, const struct queue_job *job,
-		    struct error *err)
+/* Removes the results of a start that saved no checkpoint, so that `dstrain run` accepts the
+ * directory again. Any other file may be the user's, and stays. */
+static void clear_results(const char *dir)
+{
+	static const char *const names[] = { "metrics.jsonl", "ranks.jsonl", RUN_RESULT,
+					     "checkpoints", "logs" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		char *path = path_join(dir, names[i]);
+
+		remove(path); /* a directory only if it is empty */
+		free(path);
+	}
+}
+
+/* Builds the command line that resumes the job's run, or starts it if it has no checkpoint. If the
+ * directory has other contents, `dstrain run` refuses it. */
+static void make_run(struct words *words, const struct job_queue *queue,
+		     const struct queue_job *job, const char *job_key)
 {
 	char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
 	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
-	bool resumes = has_checkpoint(job->run_dir);
-	int status = 0;
+	bool ours = rundir_created_by(job->run_dir, job_key);
+	bool resumes = has_checkpoint(job->run_dir) &&
+		       (ours || !json_get_bool(job->facts, "new_run", false));
 
-	if (!resumes && job->starts > 1 && file_exists(job->run_dir))
-		status = dir_remove(job->run_dir, err); /* an earlier start's, without results */
+	if (ours && !resumes && !rundir_in_use(job->run_dir))
+		clear_results(job->run_dir);
 	add_word(words, "/proc/self/exe");
 	add_word(words, resumes ? "resume" : "run");
 	add_word(words, resumes ? job->run_dir : recipe);
@@ -124,7 +142,6 @@ static int make_run(struct words *words, const struct job_queue *queue, const st
 	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
 	free(hosts);
 	free(recipe);
-	return status;
 }
 
 /* Locks the slots of this machine for a command, which has no workers to do so. */
@@ -167,30 +184,33 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job, s
 	char *number = xasprintf("DSTRAIN_QUEUE_JOB=%u", job->id);
 	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
-	char *const variables[] = { number, place, NULL };
+	char *job_key = xasprintf("%u@%.6f", job->id, job->came);
+	char *creator = xasprintf(RUNDIR_CREATOR "=%s", job_key);
+	char *const variables[] = { number, place, creator, NULL };
 	struct words words = { 0 };
 	struct process process = { 0 };
-	int status = 0;
+	int status;
 
 	for (size_t i = 0; i < json_size(command); i++)
 		add_word(&words, json_text(json_at(command, i)));
 	if (command)
 		lock_slots(job);
 	else
-		status = make_run(&words, queue, job, err);
-	if (status == 0)
-		status = process_start_joining(&process,
-					       &(struct process_joining){ .argv = words.list,
-									  .environment = variables,
-									  .directory = directory,
-									  .passed = -1 },
-					       err);
+		make_run(&words, queue, job, job_key);
+	status = process_start_joining(&process,
+				       &(struct process_joining){ .argv = words.list,
+								  .environment = variables,
+								  .directory = directory,
+								  .passed = -1 },
+				       err);
 	if (status == 0)
 		status = await_end(&process);
 	process_release(&process);
 	while (words.count)
 		free(words.list[--words.count]);
 	free(words.list);
+	free(creator);
+	free(job_key);
 	free(place);
 	free(hosts);
 	free(number);
