@@ -13,6 +13,8 @@
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
+enum { NAME_WIDTH = 10 }; /* of the longest command name */
+
 /* Wraps a paragraph at the terminal's width, as a table of one cell. */
 static void print_paragraph(const char *text)
 {
@@ -23,22 +25,50 @@ static void print_paragraph(const char *text)
 	table_release(&table);
 }
 
-void help_overview(void)
+/* Returns the heading of the group that begins with this command, or NULL. */
+static const char *heading_before(const struct command *command)
+{
+	static const struct {
+		const struct command *first;
+		const char *heading;
+	} groups[] = {
+		{ &init_command, "Train" },
+		{ &ps_command, "Monitor and control runs" },
+		{ &report_command, "Use the results" },
+		{ &hosts_command, "Manage hosts and networks" },
+		{ &list_command, "Other commands" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
+		if (groups[i].first == command)
+			return groups[i].heading;
+	return NULL;
+}
+
+static void print_summary(const struct command *command)
 {
 	struct table table = { .align = "ll", .indent = 2, .width = terminal_width(STDOUT_FILENO) };
 
-	print_paragraph("dstrain trains a model on this machine or on many hosts over SSH.");
-	printf("\nUsage: dstrain COMMAND [FLAGS]\n\nCommands:\n");
-	for (size_t i = 0; commands[i]; i++) {
-		if (commands[i]->hidden)
-			continue;
-		table_add(&table, "%s%s%s", commands[i]->name, commands[i]->operands[0] ? " " : "",
-			  commands[i]->operands);
-		table_add(&table, "%s", commands[i]->summary);
-	}
+	table_add(&table, "%-*s", NAME_WIDTH, command->name);
+	table_add(&table, "%s", command->summary);
 	output_table(&table);
-	printf("\nSee `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.\n");
 	table_release(&table);
+}
+
+void help_overview(void)
+{
+	print_paragraph("dstrain trains a model on this machine or on many hosts over SSH.");
+	printf("\nUsage: dstrain COMMAND [FLAGS]\n");
+	for (size_t i = 0; commands[i]; i++) {
+		const char *heading = heading_before(commands[i]);
+
+		if (heading)
+			printf("\n%s:\n", heading);
+		if (!commands[i]->hidden)
+			print_summary(commands[i]);
+	}
+	printf("\n");
+	print_paragraph("See `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.");
 }
 
 void help_command(const struct command *command)

@@ -214,7 +214,7 @@ static int queue_main(const struct flags *flags)
 
 const struct command queue_command = {
 	.name = "queue",
-	.operands = "[add RECIPE | add -- COMMAND... | rm | pause | resume | top JOB...]",
+	.operands = "[add|rm|pause|resume|top ...]",
 	.most = SIZE_MAX,
 	.operand_kind = OPERAND_WORD,
 	.words = words,
@@ -222,10 +222,12 @@ const struct command queue_command = {
 		 FLAG_NOTIFY | FLAG_JSON,
 	.summary = "Let many jobs share the same hosts",
 	.details =
-		"Without a word, lists the jobs: why each one waits, its slot time so far, the "
-		"time that is left, and the expected end. `add` checks a recipe and returns; the "
-		"job starts as soon as there are slots for it. With --ranks 1..8, it grows into "
-		"free slots, and shrinks or pauses for jobs that have had less. The queue goes on "
-		"after you log out; after a reboot, with the next `dstrain queue`.",
+		"With no subcommand, lists the jobs: why each one waits, its slot time so far, its "
+		"remaining time, and its expected end. `add RECIPE` or `add -- COMMAND...` checks "
+		"a "
+		"job and returns; the job starts as soon as slots are free. With --ranks 1..8, it "
+		"grows into free slots, and shrinks or pauses for jobs that have had less. `rm`, "
+		"`pause`, `resume` and `top` take job numbers. The queue continues after you log "
+		"out; after a reboot, the next `dstrain queue` restarts it.",
 	.run = queue_main,
 };

@@ -14,7 +14,7 @@ setup() {
 
 # The commands as the overview has them.
 commands() {
-	"$DSTRAIN" --help | awk '/^Commands:/ { on = 1; next } /^$/ { on = 0 } on && /^  [a-z]/ { print $1 }'
+	"$DSTRAIN" --help | awk '/^  [a-z]/ { print $1 }'
 }
 
 # The flags of a command as its help has them, without dashes.
@@ -28,33 +28,8 @@ on_a_terminal() {
 
 @test "the overview names all commands but the internal one" {
 	run commands
-	assert_output "init
-run
-sweep
-resume
-probe
-plan
-ps
-status
-logs
-attach
-report
-compare
-stop
-resize
-queue
-simulate
-check
-hosts
-list
-bench
-ckpt
-eval
-predict
-export
-sample
-clean
-completion"
+	assert_equal "$(xargs <<<"$output")" "init check run resume sweep queue ps status logs attach resize stop \
+report compare ckpt eval predict sample export hosts probe plan bench clean list simulate completion"
 }
 
 @test "help is asked for in three ways, and goes to standard output" {
@@ -90,11 +65,26 @@ completion"
 	done
 }
 
-@test "help fits into the width of the terminal" {
+@test "the overview has groups and one line for each command, within 45 lines" {
+	run --keep-empty-lines "$DSTRAIN" --help
+	assert [ "${#lines[@]}" -le 45 ]
+	assert_line "Train:"
+	assert_line "  run         Train the model of a recipe"
+	refute_line --regexp '^   '
+}
+
+@test "every help page fits into 80 columns, or into the terminal" {
+	local pages page width
+
+	pages=$(for command in "" $(commands); do echo "$DSTRAIN $command --help;"; done)
+	while read -r page; do
+		width=$(eval "$page" | wc -L)
+		[ "$width" -le 80 ] || fail "$page $width columns"
+	done <<<"$pages"
 	for width in 60 100; do
-		run on_a_terminal "stty cols $width; $DSTRAIN run --help"
+		run on_a_terminal "stty cols $width; $pages"
 		assert_success
-		assert [ "$(tr -d '\r' <<<"$output" | wc -L)" -le "$width" ]
+		assert_equal "$(tr -d '\r' <<<"$output" | grep -E "^.{$width}.")" ""
 	done
 }
 

@@ -27,7 +27,7 @@ has() { # PAGE WORD
 }
 
 commands() {
-	"$DSTRAIN" --help | awk '/^Commands:/ { on = 1; next } /^$/ { on = 0 } on && /^  [a-z]/ { print $1 }'
+	"$DSTRAIN" --help | awk '/^  [a-z]/ { print $1 }'
 }
 
 # Prints "SECTION.KEY" for every option of the registries, or the bare names of their entries.
