@@ -148,3 +148,28 @@ is() { # EXPRESSION, of awk
 	run planned --set sync.strategy=ds_sync # of two ranks
 	assert_success
 }
+
+@test "every lab topology can be emulated and planned" {
+	for file in "$BATS_TEST_DIRNAME"/lab/topologies/*.yaml; do
+		./dstrain check recipe.yaml --emulate "$file"
+		grep -q '^nic:' "$file" || continue # a plan needs rates
+		./dstrain plan recipe.yaml --links "$file"
+	done
+}
+
+@test "keys of the lab that are not modelled are reported in one line" {
+	local warning="warning: only the rates and delays of a topology are modelled; ignoring"
+
+	printf '%s\n' 'nic: 100mbit' 'delay: 1ms' 'loss: 0.05%' 'racks: {r1: 2}' \
+		'overrides: {r1: {delay: 1ms, jitter: 0.1ms}, h2: {nat: outbound, loss: 0}}' >net.yaml
+	for words in "run recipe.yaml --set train.steps=2 --emulate" "plan recipe.yaml --links"; do
+		# shellcheck disable=SC2086 # words
+		run ./dstrain $words net.yaml
+		assert_success
+		assert_equal "$(grep -o "$warning.*" <<<"$output")" "$warning jitter, loss, nat"
+	done
+	printf '%s\n' 'nic: 100mbit' 'hosts: 2' 'loss: 0%' 'jitter: 0ms' >net.yaml
+	run ./dstrain plan recipe.yaml --links net.yaml
+	assert_success
+	refute_output --partial "$warning"
+}

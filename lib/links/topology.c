@@ -2,11 +2,14 @@
 #include "lib/links/topology.h"
 
 #include <math.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
+#include "lib/system/log.h"
 
 static bool is_in(const struct topology *t, int node, int ancestor)
 {
@@ -96,6 +99,21 @@ static void make_script(const struct topology *t, struct links_script *script, s
 			script->slots[host++] = t->nodes[i].slots;
 }
 
+static void warn_extras(const struct topology *t)
+{
+	static const char *const names[] = { "jitter", "loss", "nat", "the link of 'ctl'" };
+	static atomic_flag warned = ATOMIC_FLAG_INIT; /* a command loads its file several times */
+	struct buf list = { 0 };
+
+	for (size_t i = 0; i < TOPOLOGY_EXTRAS; i++)
+		if (t->has_extra[i])
+			buf_addf(&list, "%s%s", list.length ? ", " : "", names[i]);
+	if (list.length && !atomic_flag_test_and_set(&warned))
+		log_warn("only the rates and delays of a topology are modelled; ignoring %s",
+			 buf_text(&list));
+	buf_release(&list);
+}
+
 void topology_links(const struct topology *topology, struct links *out, struct links_script *script)
 {
 	size_t(*numbers)[2] = xcalloc(topology->count, sizeof(*numbers));
@@ -111,6 +129,7 @@ void topology_links(const struct topology *topology, struct links *out, struct l
 	links_init(out, names, count);
 	add_segments(topology, out, hosts, numbers);
 	set_delays(topology, out, hosts);
+	warn_extras(topology);
 	if (script)
 		make_script(topology, script, numbers);
 	free(numbers);

@@ -16,6 +16,9 @@ extern const char *const topology_way_names[2];
 
 enum { TOPOLOGY_CORE = -1 };
 
+/* Properties of a lab that links cannot express. */
+enum topology_extra { TOPOLOGY_JITTER, TOPOLOGY_LOSS, TOPOLOGY_NAT, TOPOLOGY_CTL, TOPOLOGY_EXTRAS };
+
 /* A host or a rack, and its link towards the core. */
 struct topology_node {
 	char *name; /* owned */
@@ -37,6 +40,7 @@ struct topology {
 	struct topology_node *nodes; /* racks before their members; owned */
 	size_t count, hosts;
 	bool has_delay, has_slots;
+	bool has_extra[TOPOLOGY_EXTRAS];
 	struct topology_change *changes; /* in order of time; owned */
 	size_t change_count;
 	double repeat_s;
@@ -46,7 +50,7 @@ struct topology {
 int topology_read(struct topology *out, const char *text, size_t length, const char *name,
 		  struct problems *problems, struct error *err);
 /* Makes links with hosts in the order of the nodes, and a segment for each way that has a rate, now
- * or later. `script` may be NULL. */
+ * or later. `script` may be NULL. Warns about the extras, once per process. */
 void topology_links(const struct topology *topology, struct links *out,
 		    struct links_script *script);
 void topology_release(struct topology *topology);

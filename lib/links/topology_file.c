@@ -307,6 +307,57 @@ static bool read_seconds(struct reading *r, const char *key, double *seconds)
 	return false;
 }
 
+/* Checks a percentage such as "0.05%". Only 0 may lack the sign: 0.1 could also mean 10 %. */
+static void read_loss(struct reading *r, const struct setting *entry)
+{
+	const char *text = entry->kind == SETTING_SCALAR ? entry->values[0] : "";
+	size_t digits = strspn(text, "0123456789.");
+	const char *unit = text + digits + strspn(text + digits, " ");
+	char *number = xstrndup(text, digits);
+	struct error ignored;
+	double percent;
+
+	if (units_real(&percent, number, &ignored) == 0 && percent < 100 &&
+	    (strcmp(unit, "%") == 0 || strcmp(text, "0") == 0))
+		r->out->has_extra[TOPOLOGY_LOSS] |= percent > 0;
+	else
+		problems_add(&r->problems, entry->value_place,
+			     "invalid loss '%s'; use a percentage below 100, such as 0.1%%", text);
+	free(number);
+}
+
+static void read_nat(struct reading *r, const struct setting *entry)
+{
+	const char *text = entry->kind == SETTING_SCALAR ? entry->values[0] : "";
+
+	r->out->has_extra[TOPOLOGY_NAT] = true;
+	if (strcmp(text, "forward") != 0 && strcmp(text, "outbound") != 0)
+		problems_add(&r->problems, entry->value_place,
+			     "invalid nat '%s'; use 'forward' or 'outbound'", text);
+}
+
+/* Checks and notes the keys that only the lab applies, at the top level and in overrides. */
+static void read_extras(struct reading *r)
+{
+	for (size_t i = 0; i < r->all->count; i++) {
+		const struct setting *entry = &r->all->entries[i];
+		const char *key = entry->key;
+		double jitter_s;
+
+		r->out->has_extra[TOPOLOGY_CTL] |= is_below(key, "overrides.ctl");
+		if (is_below(key, "overrides")) {
+			key = strchr(key + strlen("overrides."), '.');
+			key = key ? key + 1 : "";
+		}
+		if (strcmp(key, "jitter") == 0 && read_seconds(r, entry->key, &jitter_s))
+			r->out->has_extra[TOPOLOGY_JITTER] |= jitter_s > 0;
+		else if (strcmp(key, "loss") == 0)
+			read_loss(r, entry);
+		else if (strcmp(key, "nat") == 0)
+			read_nat(r, entry);
+	}
+}
+
 static void read_defaults(struct reading *r)
 {
 	double nic[2] = { NAN, NAN }, uplink[2] = { NAN, NAN }, delay = 0;
@@ -339,11 +390,12 @@ static void read_slots(struct reading *r, const char *key, struct topology_node 
 			     SLOTS_MAX);
 }
 
-/* Reads the overrides of a host or rack. Other keys of the test lab are ignored. */
+/* Reads the overrides of a host or rack. */
 static void read_override(struct reading *r, const struct setting *entry)
 {
-	static const char *const host_keys[] = { "nic", "delay", "slots", "home_files" };
-	static const char *const rack_keys[] = { "uplink", "delay" };
+	static const char *const host_keys[] = { "nic", "delay", "jitter",    "loss",
+						 "nat", "slots", "home_files" };
+	static const char *const rack_keys[] = { "uplink", "delay", "jitter", "loss" };
 	char *name = last_part(entry->key);
 	int number = find_node(r, name);
 	struct topology_node *node = number < 0 ? NULL : &r->out->nodes[number];
@@ -472,14 +524,16 @@ static void read_changes(struct reading *r)
 
 static void read_tree(struct reading *r)
 {
-	static const char *const keys[] = { "network", "nic",	    "uplink",  "delay", "hosts",
-					    "racks",   "overrides", "changes", "repeat" };
+	static const char *const keys[] = { "network",	 "nic",	    "uplink", "delay",
+					    "jitter",	 "loss",    "hosts",  "racks",
+					    "overrides", "changes", "repeat" };
 
 	check_keys(r, "", keys, ARRAY_SIZE(keys));
 	topology_file_read_hosts(r);
 	read_racks(r);
 	read_defaults(r);
 	read_overrides(r);
+	read_extras(r);
 	read_changes(r);
 	if (r->out->hosts == 0 && r->problems.count == 0)
 		problems_add(&r->problems, (struct place){ .file = r->file },

@@ -186,6 +186,13 @@ static void every_mistake_of_a_topology_has_its_place(void **state)
 	       "links:3:7: the name 'h2' is already in use\n");
 	expect("hosts: 2\noverrides: {h9: {nic: 1gbit}, h1: {uplink: 1gbit}}\n",
 	       "links:2:13: no host or rack 'h9'\nlinks:2:36: unknown key 'uplink'\n");
+	expect("hosts: 2\njitter: some\n", "links:2:9: 'some' is not a time such as 2s or 5m\n");
+	expect("hosts: 2\nloss: 0.1\n",
+	       "links:2:7: invalid loss '0.1'; use a percentage below 100, such as 0.1%\n");
+	expect("hosts: 2\noverrides: {h1: {loss: 100%}}\n",
+	       "links:2:24: invalid loss '100%'; use a percentage below 100, such as 0.1%\n");
+	expect("hosts: 2\noverrides: {h1: {nat: yes}}\n",
+	       "links:2:23: invalid nat 'yes'; use 'forward' or 'outbound'\n");
 	expect("hosts: 2\ndelay: soon\n", "links:2:8: 'soon' is not a time such as 2s or 5m\n");
 	expect("hosts: 5000\n", "links:1:8: more than 4096 hosts\n");
 	expect("hosts: h[1-99999999999]\n", "links:1:8: more than 4096 hosts\n");
