@@ -231,20 +231,25 @@ static void name_hosts(struct table *table, struct links *links)
 				     "'%s' is not in the first line", table->rows[i].cells[0].text);
 }
 
-/* Finds the four columns of a table of pairs; false for a matrix. */
+/* Finds the columns of a table of pairs, and reports missing ones. Returns false for a matrix,
+ * which has at most two of their names. */
 static bool find_pair_columns(const struct table *table, size_t column[PAIR_COLUMNS])
 {
-	for (size_t i = 0; i < PAIR_COLUMNS; i++) {
-		const struct row *header = &table->rows[0];
+	const struct row *header = &table->rows[0];
+	size_t found = 0;
 
+	for (size_t i = 0; i < PAIR_COLUMNS; i++) {
 		column[i] = 0;
 		while (column[i] < header->count &&
 		       !suggest_same(header->cells[column[i]].text, pair_header[i]))
 			column[i]++;
-		if (column[i] == header->count)
-			return false;
+		found += column[i] < header->count;
 	}
-	return true;
+	for (size_t i = 0; found > 2 && i < PAIR_COLUMNS; i++)
+		if (column[i] == header->count)
+			problems_add(table->problems, links_file_place_of(table, header, 0),
+				     "missing column '%s'", pair_header[i]);
+	return found > 2;
 }
 
 /* Takes the names of the hosts in the order of their first rows. */
@@ -267,10 +272,14 @@ static void name_regions(const struct table *table, const size_t *column, struct
 	free(names);
 }
 
-/* A row is for both directions; its delay is the round-trip time. */
+/* A row is for both directions, unless the reverse one has a row, too. Its delay is the round-trip
+ * time. */
 static void links_file_read_pairs(struct table *table, const size_t *column, struct links *links)
 {
+	bool *given; /* [hosts * hosts] */
+
 	name_regions(table, column, links);
+	given = xcalloc(links->hosts * links->hosts, sizeof(*given));
 	for (size_t i = 1; i < table->count; i++) {
 		const struct row *row = &table->rows[i];
 		size_t a, b;
@@ -288,12 +297,19 @@ static void links_file_read_pairs(struct table *table, const size_t *column, str
 				     "not another region, or more than %d", LINKS_HOSTS);
 			continue;
 		}
+		if (given[a * links->hosts + b])
+			problems_add(table->problems, links_file_place_of(table, row, 0),
+				     "a second row from '%s' to '%s'; keep only one",
+				     links->names[a], links->names[b]);
+		given[a * links->hosts + b] = true;
 		put_rtt_ms(links_pair(links, a, b),
 			   links_file_read_number(table, row, column[2], 0));
 		put_gbps(links_pair(links, a, b),
 			 links_file_read_number(table, row, column[3], DBL_MIN));
-		*links_pair(links, b, a) = *links_pair(links, a, b);
+		if (!given[b * links->hosts + a])
+			*links_pair(links, b, a) = *links_pair(links, a, b);
 	}
+	free(given);
 }
 
 static int read_rtts(struct links *links, const char *path, struct problems *problems,
@@ -351,7 +367,8 @@ static int read_table(struct links *out, const char *text, const char *path, con
 	int status;
 
 	if (pairs) {
-		links_file_read_pairs(&table, column, &links);
+		if (found.count == 0)
+			links_file_read_pairs(&table, column, &links);
 	} else if (table.count && table.rows[0].count > LINKS_HOSTS) {
 		problems_add(&found, (struct place){ .file = path }, "more than %d hosts",
 			     LINKS_HOSTS);

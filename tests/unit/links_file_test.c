@@ -285,6 +285,14 @@ static void rows_of_pairs_hold_both_ways(void **state)
 	assert_near(rtt(links, "Oregon", "Virginia"), 0.067);
 	assert_true(isnan(rtt(links, "Oregon", "Ohio")));
 	outcome_release(&o);
+	load_text(&o, "region_a,region_b,delay_ms,bandwidth_gbps\nA,B,9,2\nB,A,9,0.5\n");
+	assert_rate(must(&o), "A", "B", 2e9 / 8);
+	assert_rate(must(&o), "B", "A", 0.5e9 / 8);
+	outcome_release(&o);
+	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,B,9,2\nA,B,9,3\n",
+	       "links:3:1: a second row from 'A' to 'B'; keep only one\n");
+	expect("region_a,region_b,delay_ms\nA,B,9\n",
+	       "links:1:1: missing column 'bandwidth_gbps'\n");
 }
 
 /* All of them mean the same as the first. */
