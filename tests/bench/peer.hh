@@ -28,10 +28,10 @@ inline double now()
 }
 
 // Times one allreduce after a barrier. SIGALRM ends the process if it exceeds the time limit.
-inline double timed(Peer &peer, const std::function<void()> &allreduce)
+inline double timed(Peer &peer, unsigned limit_s, const std::function<void()> &allreduce)
 {
 	peer.barrier();
-	alarm(peer.limit_s);
+	alarm(limit_s);
 	double began = now();
 	allreduce();
 	double took = now() - began;
@@ -48,7 +48,7 @@ inline double check(Peer &peer, std::vector<float> &x, const std::function<void(
 
 	for (size_t i = 0; i < x.size(); i++)
 		x[i] = static_cast<float>(i % 97 + peer.rank);
-	mine[0] = timed(peer, allreduce);
+	mine[0] = timed(peer, 2 * peer.limit_s, allreduce); // TCP may still be in slow start
 	for (size_t i = 0; i < x.size(); i++)
 		mine[1] += x[i] != static_cast<float>(peer.world * (i % 97) +
 						      peer.world * (peer.world - 1) / 2);
@@ -75,7 +75,7 @@ inline void measure(Peer &peer, const char *name, std::vector<float> &x, int ite
 
 	std::fill(x.begin(), x.end(), 0.0F);
 	for (int i = 0; i < runs; i++)
-		took.push_back(timed(peer, allreduce));
+		took.push_back(timed(peer, peer.limit_s, allreduce));
 	took.erase(took.begin(), took.end() - iterations);
 	all = peer.gather(took);
 	if (peer.rank != 0)
