@@ -110,15 +110,16 @@ static const struct field ready_fields[] = {
 };
 
 static const struct field step_fields[] = {
-	FIELD(control_step, step),	 FIELD(control_step, loss_sum),
-	FIELD(control_step, lr),	 FIELD(control_step, gradient_norm),
-	FIELD(control_step, correct),	 FIELD(control_step, count),
-	FIELD(control_step, data_s),	 FIELD(control_step, compute_s),
-	FIELD(control_step, comm_s),	 FIELD(control_step, exposed_comm_s),
-	FIELD(control_step, step_s),	 FIELD(control_step, level),
-	FIELD(control_step, epsilon),	 FIELD(control_step, best.by),
-	FIELD(control_step, best.step),	 FIELD(control_step, best.value),
-	FIELD(control_step, best.since), { 0 },
+	FIELD(control_step, step),	  FIELD(control_step, loss_sum),
+	FIELD(control_step, lr),	  FIELD(control_step, gradient_norm),
+	FIELD(control_step, correct),	  FIELD(control_step, count),
+	FIELD(control_step, data_s),	  FIELD(control_step, compute_s),
+	FIELD(control_step, comm_s),	  FIELD(control_step, exposed_comm_s),
+	FIELD(control_step, step_s),	  FIELD(control_step, level),
+	FIELD(control_step, epsilon),	  FIELD(control_step, best.by),
+	FIELD(control_step, best.step),	  FIELD(control_step, best.value),
+	FIELD(control_step, best.since),  FIELD(control_step, queued_s),
+	FIELD(control_step, queued_from), { 0 },
 };
 
 static const struct field chunk_fields[] = {

@@ -159,6 +159,8 @@ struct control_step {
 	double loss_sum, lr, gradient_norm;
 	uint64_t correct, count;
 	double data_s, compute_s, comm_s, exposed_comm_s, step_s;
+	double queued_s;      /* longest queueing delay of a message to this rank */
+	uint32_t queued_from; /* sender of that message */
 	struct traffic traffic;
 	double level;	/* level of an adaptive compressor; 0: none */
 	double epsilon; /* privacy loss of differentially private messages so far; 0: none */

@@ -44,6 +44,7 @@ void metrics_other(struct metrics *metrics)
 void metrics_start(struct metrics *metrics)
 {
 	metrics->start = net_payload_sent(metrics->net);
+	net_watch_queues(metrics->net);
 }
 
 /* Traffic since the previous record. */
@@ -88,7 +89,10 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 		.drift = sync_drift(metrics->sync),
 	};
 	struct buf frame = { 0 };
+	int sender;
 
+	record.queued_s = net_queue_delay(metrics->net, &sender);
+	record.queued_from = (uint32_t)sender;
 	control_put_step(&frame, CONTROL_STEP, metrics->rank, &record);
 	outbox_send(metrics->outbox, &frame);
 }

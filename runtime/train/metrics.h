@@ -16,7 +16,7 @@ struct trainee_test;
 
 struct metrics {
 	struct outbox *outbox; /* borrowed, as all below */
-	const struct net *net;
+	struct net *net;
 	struct sync *sync;
 	const struct exchange *exchange;
 	unsigned rank;

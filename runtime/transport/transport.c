@@ -6,13 +6,19 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/queue.h"
+#include "runtime/transport/queue_delay.h"
 #include "runtime/transport/stripe.h"
+
+#define TIMESTAMP_TAG (NET_TAG_UNSOLICITED | UINT64_C(1) << 55)
 
 struct net {
 	const struct transport *transport;
@@ -20,6 +26,8 @@ struct net {
 	void *state;
 	struct striper *striper;
 	struct emulator *emulator; /* link emulator; NULL: none */
+	struct queue_delay *queue_delay;
+	atomic_bool timestamps; /* set by net_watch_queues */
 
 	pthread_mutex_t serve_lock; /* guards handler and arg; held while the handler runs */
 	net_handler *handler;
@@ -36,6 +44,12 @@ static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t
 {
 	struct net *net = arg;
 
+	if (tag == NET_TAG_STREAM(TIMESTAMP_TAG, NET_STREAM(tag))) {
+		struct wire wire = wire_reader(bytes, length);
+
+		queue_delay_add(net->queue_delay, peer, wire_get_f64(&wire), clock_now());
+		return;
+	}
 	pthread_mutex_lock(&net->serve_lock);
 	if (net->handler)
 		net->handler(net->arg, peer, tag, bytes, length);
@@ -66,6 +80,7 @@ struct net *net_open(const struct part *transport, const struct net_env *env, st
 	net->transport = PART_AS(transport, struct transport);
 	net->env = *env;
 	net->state = xcalloc(1, net->transport->state_size);
+	net->queue_delay = queue_delay_new(env->world);
 	pthread_mutex_init(&net->serve_lock, NULL);
 	pthread_mutex_init(&net->abort_lock, NULL);
 	net->striper = striper_new(net->transport, net->state, env->world, deliver, net);
@@ -140,6 +155,44 @@ static void send_message(struct net *net, struct net_request *request)
 		striper_post_send(net->striper, request);
 }
 
+static bool is_remote(const struct net *net, int peer)
+{
+	return strcmp(net_host(net, peer), net_host(net, net->env.rank)) != 0;
+}
+
+static void send_timestamp(struct net *net, int peer, int stream)
+{
+	struct buf now = { 0 };
+
+	wire_put_f64(&now, clock_now());
+	atomic_fetch_add(&net->told, now.length);
+	send_message(net, queue_detach(peer, NET_TAG_STREAM(TIMESTAMP_TAG, stream), now.data,
+				       now.length));
+	buf_release(&now);
+}
+
+/* Follows some messages to other hosts with a timestamp, on the same connection. */
+static void sample_queue(struct net *net, int peer, uint64_t tag)
+{
+	if (net->timestamps && is_remote(net, peer) &&
+	    queue_delay_is_due(net->queue_delay, peer, clock_now()))
+		send_timestamp(net, peer, NET_STREAM(tag));
+}
+
+/* The first timestamp finds the link idle, and gives the peer its base delay. */
+void net_watch_queues(struct net *net)
+{
+	for (int peer = 0; peer < net->env.world; peer++)
+		if (is_remote(net, peer))
+			send_timestamp(net, peer, 0);
+	net->timestamps = true;
+}
+
+double net_queue_delay(struct net *net, int *peer)
+{
+	return queue_delay_take(net->queue_delay, peer);
+}
+
 void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 		   struct net_request *request)
 {
@@ -155,6 +208,7 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 	}
 	atomic_fetch_add(&net->payload_sent, length);
 	send_message(net, request);
+	sample_queue(net, peer, tag);
 }
 
 static void post_recv(struct net *net, const struct net_request *receive,
@@ -231,6 +285,7 @@ static int send_detached(struct net *net, int peer, uint64_t tag, const void *by
 	if (fault_strikes(net))
 		return error_peer(err, "injected fault");
 	send_message(net, queue_detach(peer, tag, bytes, length));
+	sample_queue(net, peer, tag);
 	return 0;
 }
 
@@ -329,6 +384,7 @@ void net_close(struct net *net)
 	striper_free(net->striper);
 	pthread_mutex_destroy(&net->serve_lock);
 	pthread_mutex_destroy(&net->abort_lock);
+	queue_delay_free(net->queue_delay);
 	free(net->why);
 	free(net->state);
 	free(net);

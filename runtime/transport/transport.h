@@ -218,6 +218,12 @@ int net_shared_use(struct net *net, size_t sent, size_t received, struct error *
 int net_check(struct net *net, int peer, struct error *err);
 int net_check_all(struct net *net, struct error *err); /* net_check for every peer */
 
+/* Starts to send timestamps, from which peers on other hosts measure queueing delays. */
+void net_watch_queues(struct net *net);
+/* Longest queueing delay of a message to this rank since the last call; sets *peer to its sender.
+ */
+double net_queue_delay(struct net *net, int *peer);
+
 void net_abort(struct net *net, const char *why); /* `why` is copied; the first call counts */
 struct net_bytes net_bytes(const struct net *net);
 uint64_t net_payload_sent(const struct net *net); /* as in net_bytes, but cheap */
