@@ -1,9 +1,15 @@
 /* Measures the computation of a training step. */
 #include "runtime/train/calibrate.h"
 
+#include <math.h>
+
 #include "lib/base/numbers.h"
+#include "lib/links/links.h"
+#include "lib/plan/plan.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 #include "runtime/data/data.h"
+#include "runtime/train/job.h"
 #include "runtime/train/trainee.h"
 
 /* Warm-up steps run with cold caches. */
@@ -58,4 +64,57 @@ int calibrate(const struct trainee_env *env, double *step_s, char **outline, str
 	}
 	trainee_free(trainee);
 	return status;
+}
+
+int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,
+		  struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	struct dataset train = { 0 }, none = { 0 };
+	struct trainee_env env = { .job = job,
+				   .train = &train,
+				   .test = &none,
+				   .world = (unsigned)world,
+				   .ranks_here = ranks_here,
+				   .quiet = true };
+	int status =
+		format ? format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err)
+		       : 0;
+
+	if (status == 0)
+		status = calibrate(&env, step_s, NULL, err);
+	dataset_release(&train);
+	return status;
+}
+
+double calibrate_crowding(size_t ranks_here)
+{
+	return fmax((double)ranks_here / (double)limit_processors(), 1);
+}
+
+/* Compute time of a rank without faults; 0: unknown. */
+static double compute_of_rank(const struct plan_env *env, int rank)
+{
+	const double *of_hosts = env->links->compute_s;
+
+	if (!isnan(env->compute_s))
+		return env->compute_s;
+	return of_hosts ? fmax(of_hosts[env->host_of[rank]], 0) : 0;
+}
+
+void calibrate_faults(struct plan_env *env, const struct job *job)
+{
+	double mean_s = 0, longest_s[MOST] = { 0 };
+
+	for (int rank = 0; rank < env->world; rank++) {
+		struct fault fault =
+			fault_of_rank(&job->fault, job->params.seed, (unsigned)rank, 1);
+		double own_s = compute_of_rank(env, rank);
+
+		for (size_t step = 0; step < MOST; step++)
+			longest_s[step] = fmax(longest_s[step], fault_lasts(&fault, step, own_s));
+	}
+	for (size_t step = 0; step < MOST; step++)
+		mean_s += longest_s[step] / MOST;
+	env->compute_s = mean_s;
 }

@@ -9,11 +9,21 @@ struct cost_codec;
 struct error;
 struct job;
 struct model;
+struct plan_env;
 struct trainee_env;
 
 /* Trains for a moment without other ranks, and discards the result. *step_s: median duration of a
  * step. *outline (NULL: not wanted): that of the trainee, which the caller frees. */
 int calibrate(const struct trainee_env *env, double *step_s, char **outline, struct error *err);
+
+/* The same for one of `world` ranks of a job, on this machine; loads the training data. */
+int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,
+		  struct error *err);
+/* Factor by which computation slows down if `ranks_here` ranks share the CPUs of this machine. */
+double calibrate_crowding(size_t ranks_here);
+/* Extends the compute time of `env` by the delays that the job injects: fault.compute and
+ * stragglers. */
+void calibrate_faults(struct plan_env *env, const struct job *job);
 
 /*
  * Compresses and decompresses synthetic gradients of the model's size for a moment, on `ranks_here`

@@ -10,7 +10,6 @@
 #include "lib/base/memory.h"
 #include "lib/plan/cost.h"
 #include "lib/system/clock.h"
-#include "lib/system/limit.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/model/model.h"
@@ -118,8 +117,8 @@ static bool is_codec(const struct coder *coder, size_t count)
 void calibrate_codec(struct cost_codec *out, const struct job *job, const struct model *model,
 		     size_t steps, size_t ranks_here)
 {
-	size_t whole = model_count(model), processors = limit_processors();
-	double crowd = fmax((double)ranks_here / (double)processors, 1);
+	size_t whole = model_count(model);
+	double crowd = calibrate_crowding(ranks_here);
 	struct coder_env env = { .compressor = &job->compressor,
 				 .rules = &job->compress_rules,
 				 .seed = job->params.seed,
