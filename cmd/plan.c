@@ -21,7 +21,6 @@
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/train/calibrate.h"
-#include "runtime/train/trainee.h"
 
 enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
 
@@ -46,34 +45,11 @@ static bool links_tell_compute(const struct links *links)
 	return false;
 }
 
-/* Measures a rank's compute time on this machine, beside as many others as the first host has. */
-static int measure_compute(struct planning *planning, const struct job *job, struct error *err)
-{
-	const struct data_format *format = PART_AS(&job->data, struct data_format);
-	struct dataset train = { 0 }, none = { 0 };
-	struct trainee_env env = { .job = job,
-				   .train = &train,
-				   .test = &none,
-				   .world = (unsigned)planning->env.world,
-				   .ranks_here = planning->slots[0],
-				   .quiet = true };
-	int status =
-		format ? format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err)
-		       : 0;
-
-	if (status == 0)
-		status = calibrate(&env, &planning->env.compute_s, NULL, err);
-	planning->measured = status == 0;
-	dataset_release(&train);
-	return status;
-}
-
 static int judge_recipe(struct planning *planning, struct job_load *load, struct error *err)
 {
 	const struct job *job = &load->job;
 	size_t world = (size_t)planning->env.world;
 	struct model *model;
-	int status = 0;
 
 	if (job_load_fits(load, world, err) < 0 || job_load_build(load, world, &model, err) < 0)
 		return -1;
@@ -83,9 +59,13 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 	calibrate_codec(&planning->env.codec, job, model, load->steps,
 			job->params.emulate ? world : planning->slots[0]);
 	model_free(model);
-	if (isnan(planning->env.compute_s) && !links_tell_compute(&planning->links))
-		status = measure_compute(planning, job, err);
-	return status;
+	planning->measured =
+		isnan(planning->env.compute_s) && !links_tell_compute(&planning->links);
+	if (planning->measured &&
+	    calibrate_job(job, world, planning->slots[0], &planning->env.compute_s, err) < 0)
+		return -1;
+	calibrate_faults(&planning->env, job);
+	return 0;
 }
 
 static int read_recipe(struct planning *planning, const char *path)

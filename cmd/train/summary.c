@@ -101,7 +101,11 @@ static void print_plan(struct table *table, const struct json *plan)
 	table_add(table, "plan");
 	table_add(table, "%s", json_get_text(plan, "name"));
 	table_add(table, "step");
-	if (isnan(measured))
+	if (isnan(predicted) && isnan(measured))
+		table_add(table, "not predicted");
+	else if (isnan(predicted))
+		table_add(table, "%.3g s measured, not predicted", measured);
+	else if (isnan(measured))
 		table_add(table, "%.3g s predicted", predicted);
 	else
 		table_add(table, "%.3g s predicted, %.3g s measured", predicted, measured);

@@ -1,6 +1,7 @@
 /* Links of a run before it starts: read from a file or the emulated network. */
 #include "cmd/train/train_links.h"
 
+#include <math.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +30,7 @@ static bool is_file(const char *links)
 	return strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0;
 }
 
-/* Emulated links need no measuring. */
+/* Emulated links are measured only on request. */
 enum train_links train_links_source(const struct train *train)
 {
 	const char *links = job_of(train)->plan.links;
@@ -38,6 +39,8 @@ enum train_links train_links_source(const struct train *train)
 		return TRAIN_LINKS_NONE;
 	if (strcmp(links, "auto") == 0 && !job_wants_plan(job_of(train)))
 		return TRAIN_LINKS_NONE;
+	if (strcmp(links, "probe") == 0 && hosts_slots(&train->hosts) > 1)
+		return TRAIN_LINKS_PROBE;
 	return is_file(links) || is_emulated(train) ? TRAIN_LINKS_FILE : TRAIN_LINKS_PROBE;
 }
 
@@ -96,6 +99,71 @@ int train_links_read(struct train *train, struct error *err)
 	links_release(&all);
 	problems_release(&problems);
 	return status;
+}
+
+/* Names the hosts, and sets the host of each rank. */
+static int find_hosts(struct train *train, struct links *hosts, struct error *err)
+{
+	const struct job_params *params = &job_of(train)->params;
+	int **host_of = &train->plan.rank_plan.host_of;
+	const char **names;
+
+	if (is_emulated(train))
+		return emulator_network(hosts, host_of, (int)hosts_slots(&train->hosts),
+					params->emulate, params->emulate_rtt, err);
+	names = xcalloc(train->hosts.count, sizeof(*names));
+	for (size_t i = 0; i < train->hosts.count; i++)
+		names[i] = train->hosts.entries[i].name;
+	links_init(hosts, names, train->hosts.count);
+	*host_of = rank_plan_host_of(&train->hosts);
+	free(names);
+	return 0;
+}
+
+/* Copies the measurements of each host's first rank, `first` [hosts]; -1: the host has no rank. */
+static void copy_measured(struct links *links, const struct links *measured, const int *first)
+{
+	for (size_t a = 0; a < links->hosts; a++)
+		for (size_t b = 0; b < links->hosts; b++)
+			if (first[a] >= 0 && first[b] >= 0)
+				*links_pair(links, a, b) =
+					*links_pair(measured, first[a], first[b]);
+	for (size_t s = 0; s < measured->segment_count; s++) {
+		const struct link_segment *from = &measured->segments[s];
+		struct link_segment *to = links_add_segment(links, from->name, from->bytes_per_s);
+
+		to->spread = from->spread;
+		for (size_t h = 0; h < links->hosts; h++) {
+			to->from[h] = first[h] >= 0 && from->from[first[h]];
+			to->to[h] = first[h] >= 0 && from->to[first[h]];
+		}
+	}
+	if (!measured->compute_s)
+		return;
+	links->compute_s = xcalloc(links->hosts, sizeof(*links->compute_s));
+	for (size_t h = 0; h < links->hosts; h++)
+		links->compute_s[h] = first[h] >= 0 ? measured->compute_s[first[h]] : NAN;
+}
+
+int train_links_measured(struct train *train, const struct links *measured, struct error *err)
+{
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
+	struct links hosts;
+	int *first;
+
+	if (find_hosts(train, &hosts, err) < 0)
+		return -1;
+	links_init(&rank_plan->links, (const char *const *)hosts.names, hosts.hosts);
+	first = xcalloc(hosts.hosts, sizeof(*first));
+	for (size_t h = 0; h < hosts.hosts; h++)
+		first[h] = -1;
+	for (size_t i = measured ? measured->hosts : 0; i-- > 0;)
+		first[is_emulated(train) ? (size_t)rank_plan->host_of[i] : i] = (int)i;
+	if (measured)
+		copy_measured(&rank_plan->links, measured, first);
+	links_release(&hosts);
+	free(first);
+	return 0;
 }
 
 bool train_links_known(struct train *train)

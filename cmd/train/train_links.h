@@ -6,6 +6,7 @@
 
 struct buf;
 struct error;
+struct links;
 struct train;
 
 enum train_links { TRAIN_LINKS_NONE, TRAIN_LINKS_FILE, TRAIN_LINKS_PROBE };
@@ -14,6 +15,9 @@ enum train_links train_links_source(const struct train *train);
 /* Reads the links from a file or the emulated network into the rank plan, in the order of the
  * hosts, with the host of each rank. An error is the user's. */
 int train_links_read(struct train *train, struct error *err);
+/* The same from the result of a probe, which has a rank per host, or all ranks of an emulated
+ * network. NULL: nothing was measured. */
+int train_links_measured(struct train *train, const struct links *measured, struct error *err);
 /* The same from the links that were measured before; false if those of a host are missing. */
 bool train_links_known(struct train *train);
 /* The same from the file `name` of the run directory. */

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/system/log.h"
 #include "runtime/sync/auto.h"
 #include "runtime/train/calibrate.h"
 
@@ -67,6 +68,25 @@ static int ask_job(struct train *train, struct plan_env *env)
 	return 0;
 }
 
+/* Adds the computation on this machine to the predictions. The plans are ranked before, so that
+ * timing cannot change the result of a run on a given emulated network. */
+static void add_emulated_compute(const struct train *train, const struct plan_env *env,
+				 struct plan_list *list)
+{
+	const struct job *job = &train->load->job;
+	size_t world = (size_t)env->world;
+	struct plan_env measured = *env;
+	struct error ignored; /* training reports it */
+
+	if (env->links->compute_s || job->script.file ||
+	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
+		return;
+	measured.compute_s *= calibrate_crowding(world);
+	calibrate_faults(&measured, job);
+	for (size_t i = 0; i < list->count; i++)
+		plan_set_compute(&list->plans[i], &measured);
+}
+
 /* plan.json: the chosen plan in full, and the key figures of the other candidates. */
 static struct json *record_of(const struct plan_list *list, const struct plan *chosen,
 			      const char *why)
@@ -101,6 +121,8 @@ static char *reason(const struct plan_list *list, const struct plan *chosen)
 	const struct plan *rival = rival_of(list, chosen);
 	struct buf text = { 0 };
 
+	if (isnan(chosen->step_s))
+		return xasprintf("%s, without a prediction", chosen->name);
 	buf_addf(&text, "%s, predicted %.3g s per step, bottleneck %s", chosen->name,
 		 chosen->step_s, chosen->bottleneck);
 	if (rival)
@@ -125,6 +147,22 @@ static int go_without(struct train *train, const char *why)
 	return EXIT_DONE;
 }
 
+/* Records that there is no plan, so that a resumed run does not look for one. */
+static void record_none(struct train_plan *plan)
+{
+	plan->record = json_object_new();
+	json_add_text(plan->record, "kind", no_plan);
+	json_add_text(plan->record, "why", plan->why);
+}
+
+static int give_up_plan(struct train *train, const char *why)
+{
+	int status = go_without(train, why);
+
+	record_none(&train->plan);
+	return status;
+}
+
 /* No candidate fits the recipe, which is an error if the recipe asks for a planned order. */
 static int find_none(struct train *train)
 {
@@ -144,9 +182,7 @@ static int find_none(struct train *train)
 	plan->why = xasprintf(
 		"none supports sync.strategy '%s' with sync.allreduce '%s'; ranks keep their order",
 		strategy, sums);
-	plan->record = json_object_new();
-	json_add_text(plan->record, "kind", no_plan);
-	json_add_text(plan->record, "why", plan->why);
+	record_none(plan);
 	return EXIT_DONE;
 }
 
@@ -187,12 +223,46 @@ static int choose_from(struct train *train, const struct plan_list *list)
 	plan_copy(&plan->rank_plan.plan, chosen);
 	plan->why = reason(list, chosen);
 	plan->record = record_of(list, chosen, plan->why);
-	judge_compression(plan, job, list, chosen);
+	if (!isnan(chosen->step_s))
+		judge_compression(plan, job, list, chosen);
 	if (plan->compression)
 		json_add_text(plan->record, "compression", plan->compression);
 	if (is_chosen_by_plan(job))
 		job_load_settle(train->load, chosen, chosen->compressed || !plan_first(list, true));
 	return EXIT_DONE;
+}
+
+/* Without any rate, strategy auto becomes its default, and other strategies get their plan for
+ * equal links, which predicts nothing. */
+static int choose_unmeasured(struct train *train, struct plan_list *list)
+{
+	if (is_chosen_by_plan(&train->load->job)) {
+		log_warn("no link was measured, so the default strategy is used; to plan, use "
+			 "--links FILE or raise plan.probe_seconds");
+		return give_up_plan(train, "no link was measured");
+	}
+	log_warn("no link was measured, so the plan assumes equal links; for a better plan, use "
+		 "--links FILE or raise plan.probe_seconds");
+	for (size_t i = 0; i < list->count; i++) {
+		struct plan *plan = &list->plans[i];
+
+		plan->step_s = plan->comm_s = NAN;
+		free(plan->bottleneck);
+		plan->bottleneck = xstrdup("unknown");
+	}
+	return choose_from(train, list);
+}
+
+static int choose(struct train *train, struct plan_list *list)
+{
+	if (list->unmeasured > 0 && list->unmeasured == list->pairs)
+		return choose_unmeasured(train, list);
+	if (list->unmeasured > 0)
+		log_warn("%zu of %zu links were not measured; the plan assumes that they are as "
+			 "slow "
+			 "as the slowest measured link",
+			 list->unmeasured, list->pairs);
+	return choose_from(train, list);
 }
 
 int train_plan_choose(struct train *train)
@@ -201,8 +271,8 @@ int train_plan_choose(struct train *train)
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	struct plan_env env = { .links = &rank_plan->links,
 				.world = (int)hosts_slots(&train->hosts),
-				.compute_s = NAN,
-				.search_s = SEARCH_S };
+				.search_s = SEARCH_S,
+				.assumes_links = true };
 	struct plan_list list = { 0 };
 	struct error err;
 	int status;
@@ -211,13 +281,20 @@ int train_plan_choose(struct train *train)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
 						 : "there is one host");
+	if (train->plan.source == TRAIN_LINKS_PROBE && !job->data.entry && !train->load->outline &&
+	    hosts_remote(&train->hosts)) /* the script may not run on this machine */
+		return give_up_plan(train, "the script's model was not measured");
 	status = ask_job(train, &env);
 	if (status != 0)
 		return status;
 	env.host_of = rank_plan->host_of;
+	env.compute_s = NAN;
+	calibrate_faults(&env, job);
 	if (plan_build(&list, &env, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	status = choose_from(train, &list);
+	if (job->params.emulate)
+		add_emulated_compute(train, &env, &list);
+	status = choose(train, &list);
 	plan_list_release(&list);
 	return status;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/probe_launch.h"
@@ -18,39 +19,58 @@
 
 #define PRECISION 0.05
 
-/* Copies the hosts with one slot each, as hosts are measured. Their other fields are borrowed. */
-static struct hosts one_each(const struct hosts *hosts)
+/* Copies the hosts, with one slot each unless the network is emulated: all of its hosts are then
+ * slots of this machine. Their other fields are borrowed. */
+static struct hosts hosts_to_probe(const struct train *train)
 {
+	const struct hosts *hosts = &train->hosts;
 	struct hosts copy = { .entries = xcalloc(hosts->count, sizeof(*copy.entries)),
 			      .count = hosts->count };
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		copy.entries[i] = hosts->entries[i];
-		copy.entries[i].slots = 1;
+		if (!train->load->job.params.emulate)
+			copy.entries[i].slots = 1;
 	}
 	return copy;
+}
+
+/* True if training can follow a probe that ended this way. Workers that could not even start and
+ * connect would fail in the same way again. */
+static bool allows_training(const struct survey_report *report, enum supervise_end end)
+{
+	bool began = report->why || report->has_links;
+
+	return end == SUPERVISE_DONE ||
+	       (began && (end == SUPERVISE_FAILED || end == SUPERVISE_LOST));
 }
 
 static int take_links(struct train *train, struct probe_launch *probe, enum supervise_end end,
 		      const struct error *why)
 {
+	struct survey_report *report = &probe->report;
+	struct error err;
+
 	if (end == SUPERVISE_LOST && train->elastic) {
 		log_warn("%s", why->text);
 		return EXIT_LOST;
 	}
-	if (end != SUPERVISE_DONE) {
+	if (!allows_training(report, end)) {
 		log_error("%s", why->text);
 		fputs(buf_text(&probe->failures), stderr);
 		train_give_up(train, end, why);
 		return train_exit_status(end);
 	}
-	train->plan.rank_plan.links = probe->report.links;
-	probe->report.links = (struct links){ 0 };
-	train->load->outline = probe->report.outline;
-	probe->report.outline = NULL;
-	train->plan.rank_plan.host_of = rank_plan_host_of(&train->hosts);
-	log_info("the links between %zu hosts were measured in %.1f s", train->hosts.count,
-		 probe->report.done_s);
+	if (train_links_measured(train, report->has_links ? &report->links : NULL, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	train->load->outline = report->outline;
+	report->outline = NULL;
+	if (end == SUPERVISE_DONE)
+		log_info("the links between %zu hosts were measured in %.1f s",
+			 train->plan.rank_plan.links.hosts, report->done_s);
+	else
+		log_warn("measuring the links failed: %s; continuing with the results so far",
+			 why->text);
 	return EXIT_DONE;
 }
 
@@ -72,8 +92,8 @@ int train_probe(struct train *train)
 {
 	const struct flags *flags = train->flags;
 	const struct job *job = &train->load->job;
-	struct hosts hosts = one_each(&train->hosts);
-	size_t *slots = xcalloc(hosts.count, sizeof(*slots));
+	struct hosts hosts = hosts_to_probe(train);
+	size_t *slots = xcalloc(hosts_slots(&hosts), sizeof(*slots));
 	struct buf recipe = { 0 };
 	struct probe_launch probe = {
 		.hosts = &hosts,
@@ -91,8 +111,8 @@ int train_probe(struct train *train)
 	enum supervise_end end;
 	int status;
 
-	for (size_t i = 0; i < hosts.count; i++)
-		slots[i] = train->hosts.entries[i].slots;
+	for (size_t i = 0; i < hosts_slots(&hosts); i++)
+		slots[i] = job->params.emulate ? 1 : train->hosts.entries[i].slots;
 	train_open(train);
 	probe.server = train->server;
 	probe.elastic = train->elastic ? elastic_hooks(train->elastic) : NULL;

@@ -25,6 +25,16 @@ double plan_bsp_overlap(double bytes, double bucket_bytes)
 	return bucket_bytes < bytes ? (1 - bucket_bytes / bytes) * 2 / 3 : 0;
 }
 
+void plan_set_compute(struct plan *plan, const struct plan_env *env)
+{
+	double overlap = plan->kind == PLAN_DS_SYNC ? env->ds_overlap : env->bsp_overlap;
+	double exposed = plan->step_s - plan->compute_s - plan->codec_s;
+
+	exposed = fmin(exposed, fmax(plan->comm_s - overlap * env->compute_s, plan->tail_s));
+	plan->compute_s = env->compute_s;
+	plan->step_s = plan->compute_s + plan->codec_s + exposed;
+}
+
 struct json *plan_json(const struct plan *plan)
 {
 	struct json *json = json_object_new();

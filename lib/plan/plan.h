@@ -30,6 +30,7 @@ struct plan {
 	struct schedule schedule; /* bsp: a single phase, one group unless hierarchical */
 	double step_s, compute_s; /* predicted */
 	double comm_s;		  /* total communication; step_s includes only the exposed part */
+	double tail_s;		  /* part of comm_s that no computation can hide */
 	double codec_s;		  /* encoding and decoding, all of it exposed */
 	int exact_after;	  /* steps; 1 for bsp; 0: never */
 	double distance;	  /* consensus distance: schedule_distance */
@@ -58,6 +59,7 @@ struct plan_env {
 	double search_s;    /* time limit of the local search; 0: enumeration alone. A search within
 			       the limit is deterministic */
 	uint64_t seed;
+	bool assumes_links; /* if no rate is known, plans for equal links instead of failing */
 };
 
 /* Sorted by step_s; never empty. The first is the choice: a flat dense ring, unless another plan is
@@ -65,6 +67,7 @@ struct plan_env {
 struct plan_list {
 	struct plan *plans;
 	size_t count;
+	size_t pairs, unmeasured; /* ordered pairs of hosts; those planned with an assumed rate */
 };
 int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err);
 void plan_list_release(struct plan_list *list);
@@ -72,6 +75,9 @@ void plan_list_release(struct plan_list *list);
 /* bsp_overlap for gradients of `bytes` exchanged in buckets during the backward pass, two thirds of
  * the compute time: all buckets except the last can hide. */
 double plan_bsp_overlap(double bytes, double bucket_bytes);
+
+/* Updates the prediction for env->compute_s, which is at least the plan's compute time. */
+void plan_set_compute(struct plan *plan, const struct plan_env *env);
 
 /* Advice about a host that computes, sends or receives much more slowly than the others, which no
  * grouping avoids, if it dominates the time of `chosen`. NULL: none. Caller frees. */

@@ -17,6 +17,9 @@
 /* Required advantage of other plans over a ring. */
 static const double WORTH = 1.05;
 
+/* Rate of all links if none is known. It only ranks the plans for a uniform network. */
+static const double ASSUMED_BYTES_PER_S = 12.5e6;
+
 /* Fraction of the search time for the order of the ring. */
 static const double RING_PART = 0.3;
 
@@ -158,25 +161,36 @@ static bool *hosts_here(const struct plan_env *env)
 	return here;
 }
 
-/* Sets unknown rates to the lowest known one. False if no rate is known, although there are several
- * hosts. */
-static bool complete(struct links *links, double *rates, const struct plan_env *env)
+/* Copies the links, with the lowest known rate and the longest known round trip for pairs that lack
+ * them. Counts the pairs without a rate. */
+static void complete(struct links *links, struct plan_draft *draft)
 {
-	size_t n = env->links->hosts, unknown = 0;
-	double slowest = INFINITY;
+	const struct plan_env *env = draft->env;
+	size_t n = env->links->hosts;
+	double slowest = INFINITY, longest = NAN, *rates = draft->rates;
 	bool *here = hosts_here(env);
 
 	links_copy(links, env->links);
-	for (size_t i = 0; i < n * n; i++)
-		if (here[i / n] && here[i % n]) {
-			unknown += isnan(rates[i]);
-			slowest = fmin(slowest, rates[i]);
-		}
-	for (size_t i = 0; i < n * n; i++)
-		if (isnan(rates[i]))
-			links->pairs[i].bytes_per_s = rates[i] = slowest;
+	for (size_t i = 0; i < n * n; i++) {
+		if (!here[i / n] || !here[i % n] || i / n == i % n)
+			continue;
+		draft->out->pairs++;
+		draft->out->unmeasured += isnan(rates[i]);
+		slowest = fmin(slowest, rates[i]);
+		longest = fmax(longest, links->pairs[i].rtt_s);
+	}
+	if (draft->out->unmeasured == draft->out->pairs)
+		slowest = ASSUMED_BYTES_PER_S;
+	for (size_t i = 0; i < n * n; i++) {
+		struct link_pair *pair = &links->pairs[i];
+
+		if (!isnan(rates[i]))
+			continue;
+		pair->bytes_per_s = rates[i] = slowest;
+		if (isnan(pair->rtt_s) && isnan(pair->rtt_min_s))
+			pair->rtt_s = longest;
+	}
 	free(here);
-	return unknown == 0 || isfinite(slowest);
 }
 
 /* Compute time of the slowest host, relative to the median. */
@@ -226,7 +240,8 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 
 	assert(env->world > 0);
 	*out = (struct plan_list){ 0 };
-	if (!complete(&links, draft.rates, env)) {
+	complete(&links, &draft);
+	if (out->unmeasured > 0 && out->unmeasured == out->pairs && !env->assumes_links) {
 		links_release(&links);
 		free(draft.rates);
 		return error_set(err, "no rate between two of the hosts is known; measure them "

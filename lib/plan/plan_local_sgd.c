@@ -27,6 +27,7 @@ void plan_add_local_sgd(struct plan_draft *draft)
 		.step_s = draft->compute_s + cost.seconds / period,
 		.compute_s = draft->compute_s,
 		.comm_s = cost.seconds / period,
+		.tail_s = cost.seconds / period,
 		.exact_after = period,
 		.bytes_sent = cost.bytes_sent / period,
 		.bottleneck = plan_bottleneck(&draft->cost, &cost),
