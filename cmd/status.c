@@ -27,7 +27,22 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 	table_add(table, "%s", units_show_seconds(text, sizeof(text), seconds));
 }
 
-static void add_training(struct table *table, const struct json *facts)
+/* Shows the recent speed of an active run, and the mean speed of a run that has ended. */
+static void add_speed(struct table *table, const struct json *facts, bool live)
+{
+	double mean = json_get_real(facts, "samples_per_s", 0);
+	const char *slow = json_get_text(facts, "slow");
+
+	table_add(table, "speed");
+	table_add(table, "%.0f samples/s",
+		  live ? json_get_real(facts, "recent_samples_per_s", mean) : mean);
+	if (slow) {
+		table_add(table, "warning");
+		table_add(table, "%s", slow);
+	}
+}
+
+static void add_training(struct table *table, const struct json *facts, bool live)
 {
 	double loss = json_get_real(facts, "loss", NAN);
 	double accuracy = json_get_real(facts, "accuracy", NAN);
@@ -59,8 +74,7 @@ static void add_training(struct table *table, const struct json *facts)
 		table_add(table, "R2");
 		table_add(table, "%.3f", r2);
 	}
-	table_add(table, "speed");
-	table_add(table, "%.0f samples/s", json_get_real(facts, "samples_per_s", 0));
+	add_speed(table, facts, live);
 	add_seconds(table, facts, "elapsed_s", "trained for");
 	if (json_get_count(facts, "checkpoint_step", 0)) {
 		table_add(table, "last checkpoint");
@@ -84,7 +98,7 @@ static void print_run(const struct run *run)
 	}
 	table_add(&table, "started");
 	table_add(&table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
-	add_training(&table, run->facts);
+	add_training(&table, run->facts, run->live);
 	if (run->live)
 		add_seconds(&table, run->facts, "left_s", "left");
 	output_table(&table);

@@ -400,6 +400,16 @@ int train_plan_restore(struct train *train, struct error *err)
 	return status;
 }
 
+/* Other strategies take only the links or the order of ranks from a plan. */
+const struct plan *train_plan_prediction(const struct train *train)
+{
+	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+	bool sums = PART_AS(&train->load->job.sync, struct sync_strategy)->only_sums;
+
+	return rank_plan->world && (sums || rank_plan->plan.kind == PLAN_DS_SYNC) ? &rank_plan->plan
+										  : NULL;
+}
+
 void train_plan_release(struct train_plan *plan)
 {
 	rank_plan_release(&plan->rank_plan);

@@ -34,6 +34,8 @@ int train_plan_make(struct train *train);
 int train_plan_renew(struct train *train);
 /* Reads the plan of the run directory instead. */
 int train_plan_restore(struct train *train, struct error *err);
+/* The plan, if it predicts the steps of the run's strategy; else NULL. */
+const struct plan *train_plan_prediction(const struct train *train);
 void train_plan_release(struct train_plan *plan);
 
 #endif

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -18,10 +17,10 @@
 #include "lib/orchestrator/control_server.h"
 #include "lib/orchestrator/rank_times.h"
 #include "lib/orchestrator/rundir.h"
+#include "lib/orchestrator/speed.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "lib/system/terminal.h"
 
 #define LIVE_S	    0.1 /* seconds between two updates of the live line */
 #define PLAIN_S	    10.0
@@ -41,6 +40,7 @@ struct record {
 struct progress {
 	struct progress_env env;
 	struct rank_times *rank_times; /* NULL without a run directory */
+	struct speed *speed;
 	struct record *records;
 	size_t record_count;
 	struct progress_totals totals;
@@ -48,7 +48,7 @@ struct progress {
 	double *step_s;
 	double began, shown, told, rated, checked, epoch_loss;
 	uint64_t epoch_samples;
-	uint64_t here_samples, rated_bytes;
+	uint64_t rated_bytes;
 	uint64_t labels; /* targets of one sample */
 	double rate_bytes_per_s;
 	uint32_t gpus;	/* ranks that compute on one */
@@ -62,15 +62,6 @@ struct progress {
 	struct class_report classes;
 };
 
-static bool line_is_shown; /* the terminal's cursor is on a live line */
-
-void progress_hide(void)
-{
-	if (line_is_shown)
-		fputs("\r\033[K", stderr);
-	line_is_shown = false;
-}
-
 struct progress *progress_open(const struct progress_env *env)
 {
 	struct progress *progress = xcalloc(1, sizeof(*progress));
@@ -79,6 +70,7 @@ struct progress *progress_open(const struct progress_env *env)
 	progress->totals.last_loss = NAN;
 	progress->totals.best = env->best;
 	progress->totals.step = progress->totals.start_step = env->start_step;
+	progress->speed = speed_new(env->world, env->hosts, env->plan);
 	if (env->rundir)
 		progress->rank_times =
 			rank_times_open(env->rundir, env->hosts, env->world, env->start_step);
@@ -139,6 +131,7 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 			 "or use group_norm",
 			 ready->sums_s);
 	progress->began = progress->shown = progress->rated = clock_now();
+	speed_start(progress->speed, progress->began);
 }
 
 double progress_elapsed(const struct progress *progress)
@@ -268,13 +261,6 @@ static int write_eval(struct progress *progress, const struct progress_eval *eva
 	return write_row(progress, json, err);
 }
 
-static double samples_per_s(const struct progress *progress)
-{
-	double seconds = clock_now() - progress->began;
-
-	return seconds > 0 ? (double)progress->here_samples / seconds : 0;
-}
-
 static uint64_t epochs(const struct progress *progress)
 {
 	return epoch_of(progress, progress->totals.steps);
@@ -309,9 +295,8 @@ static void measure_rate(struct progress *progress)
 static void progress_draw(const struct progress *progress, struct buf *full, struct buf *narrow)
 {
 	const struct progress_totals *t = &progress->totals;
-	double seconds = clock_now() - progress->began;
-	double done = (double)(t->step - progress->env.start_step);
-	double left = done > 0 ? seconds / done * (double)(t->steps - t->step) : 0;
+	double steps_per_s = speed_steps_per_s(progress->speed);
+	double left = steps_per_s > 0 ? (double)(t->steps - t->step) / steps_per_s : 0;
 	char rate_text[32], left_text[32], ratio_text[32], drift_text[112];
 
 	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
@@ -330,21 +315,12 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 	}
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
-	buf_addf(full, "  %.0f samples/s  %s%s%s  left %s", samples_per_s(progress), rate_text,
-		 ratio_text[0] ? "  " : "", ratio_text, left_text);
+	buf_addf(full, "  %.0f samples/s  %s%s%s  left %s", speed_samples_per_s(progress->speed),
+		 rate_text, ratio_text[0] ? "  " : "", ratio_text, left_text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
 	/* The least important figures come last. */
-	buf_addf(narrow, " left %s %.0f/s %s %s", left_text, samples_per_s(progress), rate_text,
-		 ratio_text);
-}
-
-void progress_show(const char *full, const char *narrow)
-{
-	size_t width = terminal_width(STDERR_FILENO) - 1;
-
-	/* A line that wraps could not be rewritten. */
-	fprintf(stderr, "\r\033[K%.*s", (int)width, strlen(full) > width ? narrow : full);
-	line_is_shown = true;
+	buf_addf(narrow, " left %s %.0f/s %s %s", left_text, speed_samples_per_s(progress->speed),
+		 rate_text, ratio_text);
 }
 
 void progress_server(const struct progress *progress, struct control_server *server)
@@ -387,7 +363,7 @@ static void show_step(struct progress *progress)
 			     (unsigned long long)progress->totals.step,
 			     (unsigned long long)progress->totals.steps,
 			     units_show_loss(loss, sizeof(loss), progress->totals.last_loss),
-			     samples_per_s(progress));
+			     speed_samples_per_s(progress->speed));
 		progress->shown = clock_now();
 	}
 }
@@ -414,7 +390,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	traffic_add(&t->traffic, &sum.traffic);
 	t->epsilon = sum.epsilon;
 	progress->drift = sum.drift;
-	progress->here_samples += sum.count / progress->labels;
+	speed_step(progress->speed, sum.count / progress->labels, clock_now());
 	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));
 	progress->step_s[t->step_count++] = sum.step_s;
 	t->step_s = progress->step_s;
@@ -475,7 +451,7 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 			     (unsigned long long)eval->epoch, (unsigned long long)epochs(progress),
 			     units_show_loss(loss[0], sizeof(loss[0]), eval->train_loss),
 			     units_show_loss(loss[1], sizeof(loss[1]), eval->loss), accuracy, worst,
-			     samples_per_s(progress));
+			     speed_samples_per_s(progress->speed));
 		progress->shown = progress->told = clock_now();
 	}
 	return write_eval(progress, eval, &sum.traffic, err);
@@ -541,6 +517,8 @@ int progress_settle(struct progress *progress, uint64_t step, struct error *err)
 int progress_step(struct progress *progress, unsigned rank, const struct control_step *step,
 		  struct error *err)
 {
+	if (rank < progress->env.world)
+		speed_add(progress->speed, rank, step);
 	if (progress->rank_times && rank < progress->env.world)
 		rank_times_add(progress->rank_times, rank, step);
 	if (progress->asynchronous && rank < progress->env.world) {
@@ -565,12 +543,20 @@ int progress_classes(struct progress *progress, uint64_t step, const struct clas
 	return class_report_take(&progress->classes, step, part, err);
 }
 
+void progress_checkpoint(struct progress *progress)
+{
+	speed_exempt(progress->speed);
+}
+
 struct progress_totals progress_totals(const struct progress *progress)
 {
 	struct progress_totals totals = progress->totals;
 
 	totals.here_s = progress->began > 0 ? clock_now() - progress->began : 0;
 	totals.elapsed_s = progress->env.elapsed_s + totals.here_s;
+	totals.recent_steps_per_s = speed_steps_per_s(progress->speed);
+	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
+	totals.slow = speed_warning(progress->speed);
 	totals.classes = &progress->classes;
 	return totals;
 }
@@ -582,6 +568,7 @@ void progress_close(struct progress *progress)
 	progress_hide();
 	log_before_line(NULL);
 	rank_times_close(progress->rank_times);
+	speed_free(progress->speed);
 	for (size_t i = 0; i < progress->record_count; i++)
 		free(progress->records[i].parts);
 	free(progress->records);

@@ -18,6 +18,7 @@ struct error;
 struct json;
 struct control_server;
 struct metrics;
+struct plan;
 struct progress;
 struct rundir;
 
@@ -27,6 +28,7 @@ struct progress_env {
 	uint32_t world;
 	uint32_t most; /* ranks that the run could have, which the live line shows; 0: as many */
 	const char *const *hosts; /* [world] host of each rank; NULL: unknown */
+	const struct plan *plan;  /* predicts the step time; NULL: none */
 	bool live;		  /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		  /* neither live nor plain lines */
 	uint64_t start_step;	  /* done before */
@@ -50,6 +52,8 @@ struct progress_totals {
 	uint64_t start_step; /* done before this attempt, as env->start_step */
 	double elapsed_s;    /* over all resumes */
 	double here_s;	     /* since the start of this attempt */
+	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
+	const char *slow; /* warning while steps are slow, else NULL; valid until the next step */
 	double last_loss;
 	double epsilon; /* privacy loss over all resumes; 0: no private messages */
 	const struct progress_eval *evals; /* [eval_count], owned by the progress */
@@ -81,6 +85,8 @@ void progress_add_r2(struct json *to, const struct progress_eval *eval); /* if i
 /* A rank's part of an evaluation by class, before its progress_eval. */
 int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
 		     struct error *err);
+/* Notes that a part of a checkpoint arrived. Steps may be slow meanwhile without a warning. */
+void progress_checkpoint(struct progress *progress);
 double progress_elapsed(const struct progress *progress);
 /* The best evaluation up to a step. */
 struct best progress_best(const struct progress *progress, uint64_t step);

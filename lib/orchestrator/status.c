@@ -9,7 +9,7 @@
 
 void status_add_totals(struct json *to, const struct progress_totals *t)
 {
-	uint64_t per_epoch = t->steps_per_epoch, here = t->step - t->start_step;
+	uint64_t per_epoch = t->steps_per_epoch;
 
 	if (t->command) {
 		json_add_text(to, "command", t->command);
@@ -31,9 +31,12 @@ void status_add_totals(struct json *to, const struct progress_totals *t)
 	traffic_add_json(to, &t->traffic);
 	if (t->epsilon > 0)
 		json_add_real(to, "epsilon_spent", t->epsilon);
-	if (here && t->step <= t->steps)
-		json_add_real(to, "left_s",
-			      t->here_s / (double)here * (double)(t->steps - t->step));
+	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
+		json_add_real(to, "recent_samples_per_s", t->recent_samples_per_s);
+		json_add_real(to, "left_s", (double)(t->steps - t->step) / t->recent_steps_per_s);
+	}
+	if (t->slow)
+		json_add_text(to, "slow", t->slow);
 }
 
 void status_add_rank(struct json *ranks, uint32_t rank, const struct channel *channel,
