@@ -44,6 +44,7 @@ static struct progress *open_progress(struct train *train, struct error *err)
 				    .elapsed_s = train->restore.elapsed_s };
 	struct progress *progress = NULL;
 
+	env.plan = train_plan_prediction(train);
 	if (train->restore.best.by == (uint32_t)params->best)
 		env.best = train->restore.best;
 	metrics_close(train->metrics, NULL); /* an earlier attempt's */

@@ -401,6 +401,7 @@ static void add_totals(struct elastic *elastic, const struct attempt *attempt)
 		now.here_s += all->here_s;
 		traffic_add(&now.traffic, &all->traffic);
 	}
+	now.slow = NULL; /* it is the attempt's */
 	*all = now;
 	if (attempt->launched.supervise.stepped > 0)
 		elastic->stepped = attempt->launched.supervise.stepped;

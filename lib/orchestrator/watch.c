@@ -276,6 +276,7 @@ static int take_file(struct watch *w, const struct control_frame *frame, struct 
 
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
+	progress_checkpoint(w->s->progress);
 	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
 	memcpy(bytes, chunk.bytes, chunk.length);
 	chunk.bytes = bytes;
