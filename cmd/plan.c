@@ -56,6 +56,7 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 	if (!model)
 		return 0; /* reported with the recipe's other problems */
 	job_foresee(job, (double)model_count(model) * sizeof(float), &planning->env);
+	calibrate_buckets(&planning->env, job, model);
 	calibrate_codec(&planning->env.codec, job, model, load->steps,
 			job->params.emulate ? world : planning->slots[0]);
 	model_free(model);

@@ -137,13 +137,16 @@ is() { # EXPRESSION, of awk
 	assert_line --regexp 'plan: halving_doubling, given order, predicted .* s per step'
 	run planned --set sync.allreduce=flat
 	assert_success
-	assert_line --partial "plan: none supports sync.strategy 'bsp' with sync.allreduce 'flat'; ranks keep their order"
+	assert_line --regexp 'plan: flat, given order, predicted .* s per step'
+	run planned --set sync.allreduce=tree --hosts local:2
+	assert_success
+	assert_line --partial "plan: none supports sync.strategy 'bsp' with sync.allreduce 'tree'; ranks keep their order"
 	run ./dstrain resume run --set train.steps=6
 	assert_success
 	assert_line --partial "plan: none, as before"
-	run planned --set sync.allreduce=flat --set sync.order=planned
+	run planned --set sync.allreduce=tree --hosts local:2 --set sync.order=planned
 	assert_failure 2
-	assert_output --partial "no plan supports sync.strategy 'bsp' with sync.allreduce 'flat'; set sync.order=given"
+	assert_output --partial "no plan supports sync.strategy 'bsp' with sync.allreduce 'tree'; set sync.order=given"
 	printf 'nic: 50mbit\nhosts: 2\n' >net.yaml
 	run planned --set sync.strategy=ds_sync # of two ranks
 	assert_success

@@ -80,3 +80,19 @@ emulated() { # [FLAGS]
 	assert_line --regexp "^warning +steps take .* as long as predicted: the link .*'h2'.* is slow"
 	assert_equal "$(grep -c "warning: steps take .* the link .*'h2'" run/logs/orchestrator.log)" 1
 }
+
+@test "on long links, plans predict the default allreduce and the saving of each compressor" {
+	printf 'nic: 20mbit\nhosts: 5\ndelay: 25ms\n' >net.yaml
+	local model=(--set 'model.hidden=[512,512]')
+	for scheme in qsgd topk powersgd; do
+		./dstrain plan recipe.yaml --links net.yaml "${model[@]}" --set compress=$scheme --json >result.json
+		assert_regex "$(json result.json 'it["codec"]["verdict"]')" "with $scheme makes a step [0-9.]+ ms shorter"
+	done
+	# Few bytes: one delay of 50 ms, where a ring needs eight.
+	emulated --links net.yaml --dry-run --json >result.json
+	assert_equal "$(json result.json 'it["plan"]["kind"], round(it["plan"]["comm_s"], 2)')" "('flat', 0.05)"
+	# The ranks follow the plan's figures: each sends its whole vector to the four others.
+	emulated --links net.yaml --json >result.json
+	assert_equal "$(json result.json 'it["payload_sent"] // (4 * 5 * 4 * it["parameters"])')" 4
+	assert_equal "$(json run/plan.json 'round(it["alpha_s"], 2)')" 0.05
+}

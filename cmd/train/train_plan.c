@@ -63,6 +63,7 @@ static int ask_job(struct train *train, struct plan_env *env)
 	if (!model)
 		return EXIT_USAGE; /* reported with the recipe's other problems */
 	job_foresee(job, (double)model_count(model) * sizeof(float), env);
+	calibrate_buckets(env, job, model);
 	calibrate_codec(&env->codec, job, model, train->load->steps, ranks_here(train));
 	model_free(model);
 	return 0;
@@ -82,6 +83,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
 		return;
 	measured.compute_s *= calibrate_crowding(world);
+	measured.bsp_overlap = plan_bsp_overlap(env->bytes, env->bucket_bytes);
 	calibrate_faults(&measured, job);
 	for (size_t i = 0; i < list->count; i++)
 		plan_set_compute(&list->plans[i], &measured);

@@ -8,14 +8,54 @@
 #include "lib/base/memory.h"
 #include "lib/plan/cost_stage.h"
 
-struct cost cost_ring(const struct cost_env *env, const struct partition *partition)
+/* Runs an allreduce of `bytes` in each group. Returns the bytes that a rank sends. */
+static double run_allreduce(struct cost_total *total, const struct partition *groups,
+			    enum cost_algorithm algorithm, double bytes)
+{
+	int size = cost_largest_group(groups);
+	double slice = bytes / size, segment = cost_segment(&total->env->measured);
+
+	switch (algorithm) {
+	case COST_FLAT: cost_run_pairs(total, groups, bytes); return (size - 1) * bytes;
+	case COST_DIRECT:
+		cost_run_phases(total, groups, (struct cost_phases){ slice, slice, segment });
+		break;
+	case COST_RING:
+		cost_add_rings(total, groups, 2, bytes);
+		cost_run_stage(total);
+		break;
+	}
+	return 2 * (size - 1) * slice;
+}
+
+static struct cost cost_of(const struct cost_env *env, const struct partition *partition,
+			   enum cost_algorithm algorithm)
 {
 	struct cost_total total = cost_total_new(env, partition->groups, env->world);
-	int size = cost_largest_group(partition);
+	double sent = run_allreduce(&total, partition, algorithm, env->bytes);
 
-	cost_add_rings(&total, partition, 2, env->bytes);
-	cost_run_stage(&total);
-	return cost_total_end(&total, 2.0 * (size - 1) / size * env->bytes);
+	return cost_total_end(&total, sent);
+}
+
+struct cost cost_ring(const struct cost_env *env, const struct partition *partition)
+{
+	return cost_of(env, partition, COST_RING);
+}
+
+struct cost cost_direct(const struct cost_env *env, const struct partition *partition)
+{
+	return cost_of(env, partition, COST_DIRECT);
+}
+
+struct cost cost_flat(const struct cost_env *env, const struct partition *partition)
+{
+	return cost_of(env, partition, COST_FLAT);
+}
+
+struct cost cost_auto(const struct cost_env *env, const struct partition *partition)
+{
+	return cost_of(env, partition,
+		       cost_choose(&env->measured, cost_largest_group(partition), env->bytes));
 }
 
 void cost_ring_bytes(const struct cost_env *env, const struct partition *partition, double *seconds)
@@ -142,14 +182,13 @@ struct cost cost_hierarchical(const struct cost_env *env, const struct partition
 	int size = cost_largest_group(partition), groups = partition->groups;
 	struct partition rings = cost_across_groups(partition);
 	struct cost_total total = cost_total_new(env, 1, size * groups);
-	double slice = env->bytes / size;
+	double slice = env->bytes / size, across;
 
 	cost_add_rings(&total, partition, 1, env->bytes);
 	cost_run_stage(&total);
-	cost_add_rings(&total, &rings, 2, slice);
-	cost_run_stage(&total);
+	across = run_allreduce(&total, &rings, cost_choose(&env->measured, groups, slice), slice);
 	cost_add_rings(&total, partition, 1, env->bytes);
 	cost_run_stage(&total);
 	partition_release(&rings);
-	return cost_total_end(&total, 2 * (size - 1) * slice + 2.0 * (groups - 1) / groups * slice);
+	return cost_total_end(&total, 2 * (size - 1) * slice + across);
 }

@@ -17,7 +17,8 @@ enum cost_way {
 	COST_CHOSEN, /* the cheapest for the group */
 	COST_GATHER, /* allgather of whole payloads */
 	COST_OWNERS, /* slices to their owners, whose sums go to all */
-	COST_SPARSE  /* chosen coordinates as pairs, which are merged */
+	COST_SPARSE, /* chosen coordinates as pairs, which are merged */
+	COST_FACTORS /* an allreduce of left factors (ratio), then of right factors (sum_ratio) */
 };
 
 /* Ratio of a compressor, and its speed on one core. */
@@ -31,14 +32,29 @@ struct cost_codec {
 	double bucket_bytes; /* float32 bytes per exchange; 0: the whole vector */
 };
 
+/* Algorithms among which `allreduce: auto` chooses. */
+enum cost_algorithm { COST_RING, COST_DIRECT, COST_FLAT };
+
+/* Latency from which ranks take the network's figures from the plan. Their own short measurement is
+ * noisy on such links; on shorter ones it also covers their CPUs, but only a ring. */
+#define COST_KNOWN_S 1e-3
+
+/* Figures of the network by which ranks choose algorithms and batches. */
+struct cost_measured {
+	double alpha_s;		    /* latency of a message */
+	double beta_s, ring_beta_s; /* seconds per byte sent to all others, and to the next rank */
+};
+
 /* Ranks on hosts. All borrowed. */
 struct cost_env {
 	const struct links *links;
 	struct flow_net *net; /* flow model of `links` */
+	const double *rates;  /* plan_rates of `links`, for speed; may be NULL */
 	const int *host_of;   /* [world] */
 	int world;
 	double bytes; /* size of the vector */
 	struct cost_codec codec;
+	struct cost_measured measured;
 	bool brief; /* computes the seconds without the bottleneck, in half the time */
 };
 
@@ -55,12 +71,15 @@ struct cost {
 
 /* An allreduce in each group with these algorithms. A group of one costs nothing. */
 struct cost cost_ring(const struct cost_env *env, const struct partition *partition);
+struct cost cost_direct(const struct cost_env *env, const struct partition *partition);
+struct cost cost_flat(const struct cost_env *env, const struct partition *partition);
+struct cost cost_auto(const struct cost_env *env, const struct partition *partition);
 struct cost cost_halving_doubling(const struct cost_env *env, const struct partition *partition);
 struct cost cost_tree(const struct cost_env *env, const struct partition *partition);
 /* seconds[groups]: transfer time in each group's ring, without the latency of its rounds. */
 void cost_ring_bytes(const struct cost_env *env, const struct partition *partition,
 		     double *seconds);
-/* Reduce-scatter within each group, a ring allreduce across for each slice, allgather within. */
+/* Reduce-scatter within each group, an allreduce across for each slice, allgather within. */
 struct cost cost_hierarchical(const struct cost_env *env, const struct partition *partition);
 
 /* The same for compressed payloads, which cannot be added in transit; CHOSEN: the cheapest way. */
@@ -70,5 +89,14 @@ struct cost cost_opaque(const struct cost_env *env, const struct partition *part
 struct cost cost_across(const struct cost_env *env, const struct partition *partition);
 /* Differences to a reference, sent by each member to all others. */
 struct cost cost_differences(const struct cost_env *env, const struct partition *partition);
+
+/* Computes the figures for all ranks, in the order of the single group `all`. */
+struct cost_measured cost_measure(const struct cost_env *env, const struct partition *all);
+/* The algorithm that n ranks choose for an allreduce of `bytes`; not always the fastest. */
+enum cost_algorithm cost_choose(const struct cost_measured *measured, int n, double bytes);
+/* Bytes of one message of a pipelined transfer. */
+double cost_segment(const struct cost_measured *measured);
+/* Number of successive exchanges in which a step sends its `buckets` of gradients. */
+int cost_batches(const struct cost_env *env, bool compressed, int buckets, double bucket_bytes);
 
 #endif

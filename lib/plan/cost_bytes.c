@@ -26,28 +26,6 @@ static double owners_codec_s(const struct cost_codec *codec, int n, double bytes
 	return bytes * (codec->encode_s + decoded * codec->decode_s);
 }
 
-/* Latency and rate of messages around a ring: ranks base their choice on these alone. */
-static struct cost_pace pace_of(const struct cost_env *env, const struct partition *rings)
-{
-	struct cost_env brief = *env;
-	struct cost_total total;
-	struct cost_pace pace = { .n = cost_largest_group(rings) };
-	const int *ranks = rings->ranks;
-	struct cost ring;
-
-	brief.brief = true;
-	total = cost_total_new(&brief, 1, rings->groups * pace.n);
-	for (int i = 0; i < pace.n; i++)
-		pace.alpha_s =
-			fmax(pace.alpha_s, cost_latency(env, env->host_of[ranks[i]],
-							env->host_of[ranks[(i + 1) % pace.n]]));
-	cost_add_gathers(&total, rings, 1);
-	cost_run_stage(&total);
-	ring = cost_total_end(&total, 0);
-	pace.beta_s = (ring.seconds - ring.latency_s) / fmax(pace.n - 1, 1);
-	return pace;
-}
-
 /* Latency of simultaneous messages to all others. */
 static double latency_s(const struct cost_pace *pace)
 {
@@ -80,8 +58,10 @@ static enum cost_way cost_bytes_choose(const struct cost_env *env, const struct 
 	if (codec->way != COST_CHOSEN)
 		return codec->way;
 	if (codec->chosen > 0) {
-		gather += n * bytes * codec->decode_s;
-		owners += 2 * bytes * codec->decode_s;
+		double decode_s = codec->chosen * bytes / sizeof(float) * COST_DECODE_S;
+
+		gather += n * decode_s;
+		owners = codec->feedback ? owners + 2 * decode_s : INFINITY;
 		sparse = cost_sparse_seconds(codec, pace, bytes);
 	}
 	if (sparse < gather && sparse < owners)
@@ -89,30 +69,21 @@ static enum cost_way cost_bytes_choose(const struct cost_env *env, const struct 
 	return owners < gather ? COST_OWNERS : COST_GATHER;
 }
 
-/* True if the allgather of sums uses a ring, not direct messages. */
-static bool has_ring(const struct cost_env *env, const struct cost_pace *pace)
-{
-	double n = pace->n, bytes = fmin(bucket_of(env) / n, SEGMENT) * n * sum_ratio(&env->codec);
-	double sent = (n - 1) * bytes / n, once = latency_s(pace);
-	double ring = 2 * ((n - 1) * pace->alpha_s + sent * pace->beta_s);
-	double direct = 2 * (once + sent * pace->beta_s) + sent * COST_ADD_S;
-	double flat = once + n * sent * (pace->beta_s + COST_ADD_S);
-
-	return direct >= COST_WORTH * ring && (flat >= direct || flat >= ring);
-}
-
-/* Slices go to their owners, then the encoded sums to all. */
+/* Slices go to their owners, then the encoded sums to all: directly, or around a ring. */
 static void run_owners(struct cost_total *total, const struct cost_env *env,
-		       const struct partition *groups, const struct cost_pace *pace)
+		       const struct partition *groups, int n)
 {
-	double slice = env->bytes / pace->n, sum = slice * sum_ratio(&env->codec);
+	const struct cost_codec *codec = &env->codec;
+	double slice = env->bytes / n, segment = fmin(bucket_of(env) / n, SEGMENT);
+	struct cost_phases phases = { slice * codec->ratio, slice * sum_ratio(codec),
+				      segment * codec->ratio };
 
-	cost_run_pairs(total, groups, slice * env->codec.ratio);
-	if (!has_ring(env, pace)) {
-		cost_run_pairs(total, groups, sum);
+	if (cost_choose(&env->measured, n, n * segment * sum_ratio(codec)) != COST_RING) {
+		cost_run_phases(total, groups, phases);
 		return;
 	}
-	cost_add_gathers(total, groups, sum);
+	cost_run_pairs(total, groups, phases.first);
+	cost_add_gathers(total, groups, phases.second);
 	cost_run_stage(total);
 }
 
@@ -122,17 +93,17 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 {
 	int n = cost_largest_group(groups);
 	double payload = env->bytes * env->codec.ratio;
-	struct cost_pace pace;
+	struct cost_pace measured = { n, env->measured.alpha_s, env->measured.beta_s };
+	struct cost_pace reference = { n, COST_REFERENCE_ALPHA_S, COST_REFERENCE_BETA_S };
 
 	if (n == 1)
 		return (struct cost){ 0 };
-	pace = pace_of(env, groups);
 	if (way == COST_CHOSEN)
-		way = cost_bytes_choose(env, &pace);
+		way = cost_bytes_choose(env, &reference);
 	if (way == COST_SPARSE)
-		return cost_run_sparse(total, env, groups, &pace);
+		return cost_run_sparse(total, env, groups, &measured);
 	if (way == COST_OWNERS) {
-		run_owners(total, env, groups, &pace);
+		run_owners(total, env, groups, n);
 		return (struct cost){ .bytes_sent = (n - 1) / (double)n *
 						    (payload + env->bytes * sum_ratio(&env->codec)),
 				      .codec_s = owners_codec_s(&env->codec, n, env->bytes) };
@@ -142,13 +113,37 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 			      .codec_s = gather_codec_s(&env->codec, n, env->bytes) };
 }
 
+typedef struct cost cost_allreduce(const struct cost_env *env, const struct partition *partition);
+
+/* Low-rank factors are added in transit, by two allreduces of float32. */
+static struct cost cost_factors(const struct cost_env *env, const struct partition *partition,
+				cost_allreduce *allreduce)
+{
+	struct cost_env of_left = *env, of_right = *env;
+	struct cost cost, right;
+
+	of_left.bytes *= env->codec.ratio;
+	of_right.bytes *= env->codec.sum_ratio;
+	cost = allreduce(&of_left, partition);
+	right = of_right.bytes > 0 ? allreduce(&of_right, partition) : (struct cost){ 0 };
+	cost.seconds += right.seconds;
+	cost.latency_s += right.latency_s;
+	cost.bytes_sent += right.bytes_sent;
+	cost.codec_s = env->bytes * (env->codec.encode_s + env->codec.decode_s);
+	return cost;
+}
+
 struct cost cost_opaque(const struct cost_env *env, const struct partition *partition,
 			enum cost_way way)
 {
-	struct cost_total total = cost_total_new(env, partition->groups, env->world);
-	struct cost own = cost_bytes_run(&total, env, partition, way);
-	struct cost cost = cost_total_end(&total, own.bytes_sent);
+	struct cost_total total;
+	struct cost own, cost;
 
+	if (env->codec.way == COST_FACTORS)
+		return cost_factors(env, partition, cost_auto);
+	total = cost_total_new(env, partition->groups, env->world);
+	own = cost_bytes_run(&total, env, partition, way);
+	cost = cost_total_end(&total, own.bytes_sent);
 	cost.codec_s = own.codec_s;
 	return cost;
 }
@@ -175,7 +170,8 @@ static int slices_of_one(const struct partition *partition, int slices)
 	return most;
 }
 
-struct cost cost_across(const struct cost_env *env, const struct partition *partition)
+static struct cost cost_messages_across(const struct cost_env *env,
+					const struct partition *partition)
 {
 	int size = cost_largest_group(partition);
 	struct partition rings = cost_across_groups(partition);
@@ -194,4 +190,10 @@ struct cost cost_across(const struct cost_env *env, const struct partition *part
 	cost = cost_total_end(&total, 2 * (size - 1) * of_slice.bytes + own.bytes_sent);
 	cost.codec_s = own.codec_s * slices_of_one(partition, size);
 	return cost;
+}
+
+struct cost cost_across(const struct cost_env *env, const struct partition *partition)
+{
+	return env->codec.way == COST_FACTORS ? cost_factors(env, partition, cost_hierarchical)
+					      : cost_messages_across(env, partition);
 }

@@ -139,13 +139,12 @@ struct cost cost_run_sparse(struct cost_total *total, const struct cost_env *env
 			    const struct partition *groups, const struct cost_pace *pace)
 {
 	const struct cost_codec *codec = &env->codec;
-	double bytes = env->bytes, bucket = codec->bucket_bytes > 0 ? codec->bucket_bytes : bytes;
+	double bytes = env->bytes;
 	int n = pace->n;
 	bool split;
 	struct cost cost = { 0 };
 
-	bucket = fmin(bucket, bytes);
-	split = split_seconds(codec, pace, bucket) < doubling_seconds(codec, pace, bucket);
+	split = split_seconds(codec, pace, bytes) < doubling_seconds(codec, pace, bytes);
 	cost.bytes_sent =
 		split ? run_split(total, env, groups, n) : run_doubling(total, env, groups, n);
 	cost.codec_s = bytes * (codec->encode_s + (1 + codec->feedback) * codec->decode_s) +

@@ -32,6 +32,7 @@ struct cost_total cost_total_new(const struct cost_env *env, int groups, int hop
 		.latency = xcalloc(count, sizeof(double)),
 		.stage_seconds = xcalloc(count, sizeof(double)),
 		.stage_latency = xcalloc(count, sizeof(double)),
+		.stage_least = xcalloc(count, sizeof(double)),
 		.cost = { .limit = FLOW_BY_MOST },
 	};
 }
@@ -128,8 +129,9 @@ void cost_run_stage(struct cost_total *total)
 	total->longest_s = fmax(total->longest_s, longest);
 	for (int g = 0; g < total->groups; g++) {
 		total->seconds[g] += total->stage_seconds[g];
-		total->latency[g] += total->stage_latency[g];
-		total->stage_seconds[g] = total->stage_latency[g] = 0;
+		total->latency[g] += fmax(total->stage_latency[g],
+					  total->stage_least[g] - total->stage_seconds[g]);
+		total->stage_seconds[g] = total->stage_latency[g] = total->stage_least[g] = 0;
 	}
 	stage->count = stage->hop_count = 0;
 }
@@ -156,6 +158,7 @@ struct cost cost_total_end(struct cost_total *total, double bytes_sent)
 	free(total->latency);
 	free(total->stage_seconds);
 	free(total->stage_latency);
+	free(total->stage_least);
 	return cost;
 }
 
@@ -164,22 +167,39 @@ void cost_wait_for(struct cost_total *total, int group, double latency)
 	total->stage_latency[group] = fmax(total->stage_latency[group], latency);
 }
 
-/* Latency of a ring of s ranks with `passes` times s - 1 rounds. A slice travels from rank to rank,
- * each of which waits for it. The slowest path has each hop `passes` times, except for the `passes`
- * successive hops with the lowest latency. */
-static double ring_latency(const struct cost_total *total, const struct flow *flow, int passes)
+/* Rate of a hop without other traffic; NAN: no limit. */
+static double rate_of(const struct cost_env *env, struct flow_hop hop)
 {
-	double sum = 0, least = INFINITY;
+	return env->rates ? env->rates[(size_t)hop.from * env->links->hosts + (size_t)hop.to]
+			  : links_rate(env->links, hop.from, hop.to);
+}
+
+/*
+ * Adds the latency of a ring with `passes` times s - 1 rounds. Segments are pipelined, so the links
+ * are busy while others travel, and only one delay and the ranks' own work add to the transfer
+ * time. But the ring takes at least as long as a segment needs for all rounds, followed by the rest
+ * of its slice. Over successive steps, each hop counts equally often.
+ */
+static void add_ring_latency(struct cost_total *total, int group, const struct flow *flow,
+			     int passes)
+{
+	const struct cost_env *env = total->env;
+	double size = (double)flow->count, rounds = passes * (size - 1);
+	double slice = flow->bytes / rounds, segment = fmin(slice, cost_segment(&env->measured));
+	double delay_s = 0, byte_s = 0, slowest_s = 0;
 
 	for (size_t i = 0; i < flow->count; i++) {
-		double run = 0;
+		struct flow_hop hop = flow->hops[i];
+		double own_s = fmax(1 / rate_of(env, hop), 0);
 
-		for (int j = 0; j < passes; j++)
-			run += hop_latency(total->env, flow->hops[(i + j) % flow->count]);
-		least = fmin(least, run);
-		sum += run; /* includes each hop `passes` times */
+		delay_s += hop_latency(env, hop) / size;
+		byte_s += own_s / size;
+		slowest_s = fmax(slowest_s, own_s);
 	}
-	return sum - least;
+	cost_wait_for(total, group, delay_s + (rounds - 1) * MESSAGE_S);
+	total->stage_least[group] =
+		fmax(total->stage_least[group],
+		     rounds * (delay_s + segment * byte_s) + (slice - segment) * slowest_s);
 }
 
 /* Adds a ring whose hops carry `bytes` each. */
@@ -193,7 +213,7 @@ static void add_ring(struct cost_total *total, int group, const int *ranks, int 
 	flow = add_flow(total, group, bytes);
 	for (int i = 0; i < size; i++)
 		add_hop(total, flow, ranks[i], ranks[(i + 1) % size]);
-	cost_wait_for(total, group, ring_latency(total, flow, passes));
+	add_ring_latency(total, group, flow, passes);
 }
 
 void cost_add_rings(struct cost_total *total, const struct partition *rings, int passes,

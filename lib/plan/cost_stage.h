@@ -21,6 +21,7 @@ struct cost_total {
 	struct cost_stage stage;
 	double *seconds, *latency;	       /* [groups] */
 	double *stage_seconds, *stage_latency; /* [groups] of this stage */
+	double *stage_least;		       /* [groups] lower bound of its whole duration */
 	double longest_s;		       /* longest stage so far */
 	struct cost cost;
 };
@@ -46,7 +47,15 @@ void cost_run_stage(struct cost_total *total);
 /* Runs a stage of its own, an all-to-all within each group with messages of `bytes`. */
 void cost_run_pairs(struct cost_total *total, const struct partition *groups, double bytes);
 
-/* Measurements of a ring of n ranks, on which they base their choice of algorithm. */
+/* Two all-to-all phases, of which the second forwards each segment of the first as it arrives. */
+struct cost_phases {
+	double first, second; /* bytes between two ranks */
+	double segment;	      /* bytes of one message */
+};
+void cost_run_phases(struct cost_total *total, const struct partition *groups,
+		     struct cost_phases phases);
+
+/* The network for which n ranks choose an algorithm. */
 struct cost_pace {
 	int n;
 	double alpha_s, beta_s; /* latency of a message; seconds per byte */

@@ -6,7 +6,15 @@
 #define COST_ADD_S     0.15e-9 /* adding a byte to another */
 #define COST_MESSAGE_S 5e-6    /* each further one of several simultaneous messages */
 #define COST_PACK_S    18e-9   /* packing and unpacking an index-value pair */
+#define COST_DECODE_S  12e-9   /* decoding a coordinate of a sparse payload */
 #define COST_MERGE_S   5e-9    /* merging it with others */
+
+#define COST_WINDOW_MAX (64 << 20) /* most bytes that a flat allreduce may receive */
+
+/* The network for which the collective of a compressor is chosen, whatever the real one is.
+ * Changing these figures, or COST_DECODE_S, changes the results of stored runs. */
+#define COST_REFERENCE_ALPHA_S 50e-6
+#define COST_REFERENCE_BETA_S  1e-9
 
 /* Another algorithm is chosen if it takes less than this fraction of a ring's time. A ring crosses
  * a shared link once in each direction, direct messages once for each pair, which this model does

@@ -13,6 +13,7 @@ static const char *const kind_names[] = {
 	[PLAN_RING] = "ring",	    [PLAN_HALVING_DOUBLING] = "halving_doubling",
 	[PLAN_TREE] = "tree",	    [PLAN_HIERARCHICAL] = "hierarchical",
 	[PLAN_DS_SYNC] = "ds_sync", [PLAN_LOCAL_SGD] = "local_sgd",
+	[PLAN_DIRECT] = "direct",   [PLAN_FLAT] = "flat",
 };
 
 const char *plan_kind_name(enum plan_kind kind)
@@ -51,6 +52,11 @@ struct json *plan_json(const struct plan *plan)
 	json_add_real(json, "contraction_per_s", plan->contraction_per_s);
 	json_add_real(json, "bytes_sent", plan->bytes_sent);
 	json_add_text(json, "bottleneck", plan->bottleneck);
+	if (plan->network.alpha_s > 0) {
+		json_add_real(json, "alpha_s", plan->network.alpha_s);
+		json_add_real(json, "beta_s", plan->network.beta_s);
+		json_add_real(json, "ring_beta_s", plan->network.ring_beta_s);
+	}
 	json_add(json, "schedule", schedule_json(&plan->schedule));
 	return json;
 }
@@ -74,6 +80,12 @@ static char *copied_text(const struct json *json, const char *key)
 	return xstrdup(text ? text : "");
 }
 
+static bool is_usable(const struct cost_measured *network)
+{
+	return network->alpha_s > 0 && network->beta_s > 0 && network->ring_beta_s > 0 &&
+	       isfinite(network->alpha_s + network->beta_s + network->ring_beta_s);
+}
+
 int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 {
 	struct plan plan = { .step_s = json_get_real(json, "step_s", NAN),
@@ -90,6 +102,11 @@ int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 		return -1;
 	if (schedule_from_json(&plan.schedule, json_get(json, "schedule"), err) < 0)
 		return error_prefix(err, "plan");
+	plan.network = (struct cost_measured){ json_get_real(json, "alpha_s", 0),
+					       json_get_real(json, "beta_s", 0),
+					       json_get_real(json, "ring_beta_s", 0) };
+	if (!is_usable(&plan.network))
+		plan.network = (struct cost_measured){ 0 };
 	plan.exact_after = schedule_exact_after(&plan.schedule);
 	if (plan.kind == PLAN_HIERARCHICAL)
 		plan.exact_after = 1;

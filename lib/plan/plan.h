@@ -16,6 +16,8 @@ struct links;
 
 enum plan_kind {
 	PLAN_RING,	       /* bsp on a ring of all ranks, in a given or in the best order */
+	PLAN_DIRECT,	       /* bsp; slices go directly to their owners and back */
+	PLAN_FLAT,	       /* bsp; every rank sends its whole vector to all others */
 	PLAN_HALVING_DOUBLING, /* bsp; ranks in the best order */
 	PLAN_TREE,
 	PLAN_HIERARCHICAL, /* bsp; within groups, then across them */
@@ -26,6 +28,7 @@ enum plan_kind {
 struct plan {
 	enum plan_kind kind;
 	bool compressed; /* compressed messages; if hierarchical, only those across groups */
+	bool automatic;	 /* bsp runs this algorithm with `allreduce: auto`, in this order */
 	char *name;	 /* "ring, given order", "ds_sync 2x2x2, rack-major"; owned */
 	struct schedule schedule; /* bsp: a single phase, one group unless hierarchical */
 	double step_s, compute_s; /* predicted */
@@ -37,7 +40,8 @@ struct plan {
 	double contraction_per_s; /* decrease of ln(distance from the mean) per second; INFINITY:
 				     exact in every step */
 	double bytes_sent;	  /* maximum of a rank per step; mean over the phases */
-	char *bottleneck;	  /* "rack1.up, 200 Mbit/s, crossed by 2 flows"; owned */
+	struct cost_measured network; /* for the choices of ranks; zero: they measure it */
+	char *bottleneck;	      /* "rack1.up, 200 Mbit/s, crossed by 2 flows"; owned */
 };
 
 struct plan_env {
@@ -47,6 +51,8 @@ struct plan_env {
 	double bytes;	  /* size of the parameters */
 	double compute_s; /* computation of a step; NAN: that of the slowest host in links, or 0 */
 	double bsp_overlap, ds_overlap; /* fraction of compute_s that can hide communication */
+	int buckets;			/* of bsp's gradients; 0: unknown */
+	double bucket_bytes;		/* their minimum size */
 	int consensus_period;		/* steps within which averages become exact, if possible */
 	bool momentum;			/* ds_sync averages it, too: twice the bytes */
 	/*
@@ -62,8 +68,8 @@ struct plan_env {
 	bool assumes_links; /* if no rate is known, plans for equal links instead of failing */
 };
 
-/* Sorted by step_s; never empty. The first is the choice: a flat dense ring, unless another plan is
- * better by 5 %; ties go to the shorter period. */
+/* Sorted by step_s; never empty. The first is the choice: the dense plan of `allreduce: auto`,
+ * unless another plan is better by 5 %; ties go to the shorter period. */
 struct plan_list {
 	struct plan *plans;
 	size_t count;
@@ -83,7 +89,7 @@ void plan_set_compute(struct plan *plan, const struct plan_env *env);
  * grouping avoids, if it dominates the time of `chosen`. NULL: none. Caller frees. */
 char *plan_advice(const struct plan_env *env, const struct plan *chosen);
 
-/* First plan that is compressed, or first that is not; NULL: none. */
+/* First plan that can be chosen and is compressed, or is not; NULL: none. */
 const struct plan *plan_first(const struct plan_list *list, bool compressed);
 /* Cost or saving of compression: "compressing with qsgd would make a step 3.2 ms longer here (codec
  * 5.1 ms, saves 1.9 ms on the wire)", with "makes" if `done`. Caller frees. */

@@ -18,9 +18,11 @@ static struct cost cost_chosen(const struct cost_env *env, const struct partitio
 	return cost_opaque(env, partition, COST_CHOSEN);
 }
 
-enum { RING, HALVING_DOUBLING, TREE, HIERARCHICAL, OPAQUE, ACROSS };
+enum { RING, DIRECT, FLAT, HALVING_DOUBLING, TREE, HIERARCHICAL, OPAQUE, ACROSS };
 static const struct way ways[] = {
 	[RING] = { PLAN_RING, cost_ring, false, "" },
+	[DIRECT] = { PLAN_DIRECT, cost_direct, false, "" },
+	[FLAT] = { PLAN_FLAT, cost_flat, false, "" },
 	[HALVING_DOUBLING] = { PLAN_HALVING_DOUBLING, cost_halving_doubling, false, "" },
 	[TREE] = { PLAN_TREE, cost_tree, false, "" },
 	[HIERARCHICAL] = { PLAN_HIERARCHICAL, cost_hierarchical, false, "" },
@@ -28,14 +30,56 @@ static const struct way ways[] = {
 	[ACROSS] = { PLAN_HIERARCHICAL, cost_across, true, ", compressed across" },
 };
 
+static int batches_of(const struct plan_draft *draft, const struct way *way)
+{
+	return cost_batches(&draft->cost, way->compressed, draft->env->buckets,
+			    draft->env->bucket_bytes);
+}
+
+/* Cost of a step, whose batches of buckets are exchanged one after the other. */
+static struct cost step_cost(const struct plan_draft *draft, const struct way *way,
+			     const struct partition *groups, bool brief)
+{
+	struct cost_env env = draft->cost;
+	int batches = batches_of(draft, way);
+	struct cost cost;
+
+	env.brief = brief;
+	env.bytes /= batches;
+	cost = way->cost(&env, groups);
+	cost.seconds *= batches;
+	cost.latency_s *= batches;
+	cost.bytes_sent *= batches;
+	cost.codec_s *= batches;
+	return cost;
+}
+
+static bool is_automatic(const struct plan_draft *draft, const struct way *way,
+			 const struct partition *all)
+{
+	static const int chosen[] = {
+		[COST_RING] = RING, [COST_DIRECT] = DIRECT, [COST_FLAT] = FLAT
+	};
+	struct cost_measured measured;
+
+	if (way->compressed || way->kind > PLAN_FLAT)
+		return way == &ways[OPAQUE];
+	measured = cost_measure(&draft->cost, all);
+	return way == &ways[chosen[cost_choose(&measured, draft->env->world,
+					       draft->cost.bytes / batches_of(draft, way))]];
+}
+
 /* Takes ownership of the schedule; `of` becomes part of the plan's name. */
 static void add_bsp(struct plan_draft *draft, const struct way *way, struct schedule schedule,
 		    const char *of)
 {
-	struct cost cost = way->cost(&draft->cost, &schedule.phase[0]);
-	double exposed = plan_exposed(draft, cost.seconds, draft->env->bsp_overlap);
+	struct cost cost = step_cost(draft, way, &schedule.phase[0], false);
+	double last_batch_s = draft->env->buckets > 0 ? cost.seconds / batches_of(draft, way) : 0;
+	double exposed =
+		fmax(plan_exposed(draft, cost.seconds, draft->env->bsp_overlap), last_batch_s);
 	struct plan plan = { .kind = way->kind,
 			     .compressed = way->compressed,
+			     .automatic = is_automatic(draft, way, &schedule.phase[0]),
 			     .name = xasprintf("%s, %s%s", plan_kind_name(way->kind), of,
 					       way->suffix),
 			     .schedule = schedule,
@@ -43,6 +87,7 @@ static void add_bsp(struct plan_draft *draft, const struct way *way, struct sche
 			     .codec_s = cost.codec_s,
 			     .compute_s = draft->compute_s,
 			     .comm_s = cost.seconds,
+			     .tail_s = last_batch_s,
 			     .exact_after = 1,
 			     .contraction_per_s = INFINITY,
 			     .bytes_sent = cost.bytes_sent,
@@ -51,8 +96,8 @@ static void add_bsp(struct plan_draft *draft, const struct way *way, struct sche
 	plan_list_add(draft->out, &plan);
 }
 
-static void add_flat(struct plan_draft *draft, const struct way *way,
-		     const struct plan_order *order)
+static void add_ordered(struct plan_draft *draft, const struct way *way,
+			const struct plan_order *order)
 {
 	add_bsp(draft, way, schedule_flat(draft->env->world, order->ranks), order->name);
 }
@@ -60,16 +105,13 @@ static void add_flat(struct plan_draft *draft, const struct way *way,
 static double seconds_of(const struct plan_draft *draft, const struct way *way,
 			 const struct partition *groups)
 {
-	struct cost_env env = draft->cost;
-	struct cost cost;
+	struct cost cost = step_cost(draft, way, groups, true);
 
-	env.brief = true;
-	cost = way->cost(&env, groups);
 	return cost.seconds + cost.codec_s;
 }
 
-static double flat_seconds(const struct plan_draft *draft, const struct way *way,
-			   const struct plan_order *order)
+static double ordered_seconds(const struct plan_draft *draft, const struct way *way,
+			      const struct plan_order *order)
 {
 	struct partition all = partition_flat(draft->env->world, order->ranks);
 	double seconds = seconds_of(draft, way, &all);
@@ -84,9 +126,9 @@ static void add_rings(struct plan_draft *draft, const struct way *way)
 	const struct plan_order *given = &draft->orders[ORDER_GIVEN];
 	const struct plan_order *best = &draft->orders[ORDER_BEST];
 
-	add_flat(draft, way, given);
-	if (flat_seconds(draft, way, best) * PLAN_TIE < flat_seconds(draft, way, given))
-		add_flat(draft, way, best);
+	add_ordered(draft, way, given);
+	if (ordered_seconds(draft, way, best) * PLAN_TIE < ordered_seconds(draft, way, given))
+		add_ordered(draft, way, best);
 }
 
 /* Adds the algorithm in its best order, and in the given one, which a recipe may ask for. */
@@ -100,15 +142,15 @@ static void add_rounds(struct plan_draft *draft, const struct way *way)
 
 		if (!draft->orders[o].ranks)
 			continue;
-		seconds = flat_seconds(draft, way, &draft->orders[o]);
+		seconds = ordered_seconds(draft, way, &draft->orders[o]);
 		if (seconds < least) {
 			least = seconds;
 			best = o;
 		}
 	}
-	add_flat(draft, way, &draft->orders[best]);
+	add_ordered(draft, way, &draft->orders[best]);
 	if (best != ORDER_GIVEN)
-		add_flat(draft, way, &draft->orders[ORDER_GIVEN]);
+		add_ordered(draft, way, &draft->orders[ORDER_GIVEN]);
 }
 
 static struct schedule schedule_of_one(int world, struct partition phase)
@@ -171,9 +213,12 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 void plan_add_bsp(struct plan_draft *draft, bool compressed)
 {
 	add_rings(draft, &ways[compressed ? OPAQUE : RING]);
+	if (draft->env->world > 1 && !compressed)
+		add_ordered(draft, &ways[FLAT], &draft->orders[ORDER_GIVEN]);
 	if (draft->env->world <= 2)
 		return;
 	if (!compressed) {
+		add_ordered(draft, &ways[DIRECT], &draft->orders[ORDER_GIVEN]);
 		add_rounds(draft, &ways[HALVING_DOUBLING]);
 		add_rounds(draft, &ways[TREE]);
 	}

@@ -9,12 +9,13 @@
 #include "lib/base/numbers.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
+#include "lib/plan/cost_work.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/plan_draft.h"
 #include "lib/plan/plan_search.h"
 #include "lib/system/clock.h"
 
-/* Required advantage of other plans over a ring. */
+/* Required advantage of other plans over the default algorithm. */
 static const double WORTH = 1.05;
 
 /* Rate of all links if none is known. It only ranks the plans for a uniform network. */
@@ -65,6 +66,14 @@ static void search_ring(struct plan_draft *draft)
 	};
 }
 
+static void measure(struct plan_draft *draft, const int *order)
+{
+	struct partition all = partition_flat(draft->env->world, order);
+
+	draft->cost.measured = cost_measure(&draft->cost, &all);
+	partition_release(&all);
+}
+
 static void find_orders(struct plan_draft *draft)
 {
 	int world = draft->env->world, *given = xcalloc((size_t)world, sizeof(*given));
@@ -72,6 +81,7 @@ static void find_orders(struct plan_draft *draft)
 	for (int i = 0; i < world; i++)
 		given[i] = i;
 	draft->orders[ORDER_GIVEN] = (struct plan_order){ "given order", given };
+	measure(draft, given);
 	if (draft->layout.racks > 0) {
 		draft->orders[ORDER_MAJOR] =
 			(struct plan_order){ "rack-major", draft->layout.major };
@@ -87,30 +97,31 @@ static int period(const struct plan *plan)
 	return plan->exact_after > 0 ? plan->exact_after : plan->schedule.phases;
 }
 
-static bool is_ring(const struct plan *plan)
+/* Periodic averaging is faster on any network, so its period is the user's choice. A flat allreduce
+ * of a large model needs too much memory. */
+static bool may_win(const struct plan *plan, bool defaults_only)
 {
-	return plan->kind == PLAN_RING && !plan->compressed;
-}
-
-/* Periodic averaging is faster on any network, so its period is the user's choice. */
-static bool may_win(const struct plan *plan, bool rings_only)
-{
-	return rings_only ? is_ring(plan) : plan->kind != PLAN_LOCAL_SGD;
+	if (defaults_only)
+		return plan->automatic && !plan->compressed;
+	if (plan->kind == PLAN_FLAT)
+		return plan->automatic || plan->bytes_sent <= COST_WINDOW_MAX;
+	return plan->kind != PLAN_LOCAL_SGD;
 }
 
 /* Index of the fastest plan; ties go to the earliest consensus. */
-static size_t fastest(const struct plan_list *list, bool rings_only)
+static size_t fastest(const struct plan_list *list, bool defaults_only)
 {
-	size_t best = 0; /* the first is a ring */
+	size_t best = list->count;
 	double most;
 
-	for (size_t i = 1; i < list->count; i++)
-		if (may_win(&list->plans[i], rings_only) &&
-		    list->plans[i].step_s < list->plans[best].step_s)
+	for (size_t i = 0; i < list->count; i++)
+		if (may_win(&list->plans[i], defaults_only) &&
+		    (best == list->count || list->plans[i].step_s < list->plans[best].step_s))
 			best = i;
+	assert(best < list->count);
 	most = list->plans[best].step_s * PLAN_TIE;
 	for (size_t i = 0; i < list->count; i++)
-		if (may_win(&list->plans[i], rings_only) && list->plans[i].step_s <= most &&
+		if (may_win(&list->plans[i], defaults_only) && list->plans[i].step_s <= most &&
 		    period(&list->plans[i]) < period(&list->plans[best]))
 			best = i;
 	return best;
@@ -128,11 +139,11 @@ static int by_seconds(const void *left, const void *right)
 /* Sorts by step time, with the choice first. */
 static void rank_plans(struct plan_list *list)
 {
-	size_t ring = fastest(list, true), best = fastest(list, false);
+	size_t usual = fastest(list, true), best = fastest(list, false);
 	struct plan first;
 
-	if (list->plans[ring].step_s < list->plans[best].step_s * WORTH)
-		best = ring;
+	if (list->plans[usual].step_s < list->plans[best].step_s * WORTH)
+		best = usual;
 	first = list->plans[best];
 	list->plans[best] = list->plans[0];
 	list->plans[0] = first;
@@ -221,7 +232,23 @@ static struct cost_codec codec_of(const struct plan_env *env)
 
 	codec.encode_s *= slow;
 	codec.decode_s *= slow;
+	if (env->buckets > 0)
+		codec.bucket_bytes = env->bytes / env->buckets;
 	return codec;
+}
+
+/* Passes the figures of long links on to the ranks, unless some are only assumed. */
+static void set_networks(const struct plan_draft *draft)
+{
+	if (draft->cost.measured.alpha_s < COST_KNOWN_S || draft->out->unmeasured > 0)
+		return;
+	for (size_t i = 0; i < draft->out->count; i++) {
+		struct plan *plan = &draft->out->plans[i];
+
+		plan->network = plan->kind == PLAN_RING && !plan->compressed
+					? cost_measure(&draft->cost, &plan->schedule.phase[0])
+					: draft->cost.measured;
+	}
 }
 
 int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err)
@@ -247,6 +274,7 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 		return error_set(err, "no rate between two of the hosts is known; measure them "
 				      "with `dstrain probe`");
 	}
+	draft.cost.rates = draft.rates;
 	draft.cost.net = flow_net_new(&links);
 	draft.layout = plan_layout_new(&links, env->host_of, env->world);
 	find_orders(&draft);
@@ -262,6 +290,7 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 	for (size_t i = 0; i < out->count; i++)
 		if (out->plans[i].kind == PLAN_DS_SYNC || out->plans[i].kind == PLAN_LOCAL_SGD)
 			out->plans[i].distance = schedule_distance(&out->plans[i].schedule);
+	set_networks(&draft);
 	rank_plans(out);
 	free(draft.orders[ORDER_GIVEN].ranks);
 	free(draft.orders[ORDER_BEST].ranks);

@@ -9,7 +9,8 @@
 const struct plan *plan_first(const struct plan_list *list, bool compressed)
 {
 	for (size_t i = 0; i < list->count; i++)
-		if (list->plans[i].compressed == compressed)
+		if (list->plans[i].compressed == compressed &&
+		    list->plans[i].kind != PLAN_LOCAL_SGD)
 			return &list->plans[i];
 	return NULL;
 }

@@ -125,7 +125,7 @@ static void consider(struct choice *choice, struct plan_shape shape, const struc
 static struct cost whole_cost(const struct choice *choice, const struct cost_env *env,
 			      const struct partition *phase)
 {
-	return choice->compressed ? cost_differences(env, phase) : cost_ring(env, phase);
+	return choice->compressed ? cost_differences(env, phase) : cost_auto(env, phase);
 }
 
 static struct phase_cost phase_cost(const struct choice *choice, const struct partition *phase)

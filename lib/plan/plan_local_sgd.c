@@ -19,7 +19,7 @@ void plan_add_local_sgd(struct plan_draft *draft)
 	const struct plan_order *order = &draft->orders[ORDER_BEST];
 	int period = draft->env->consensus_period;
 	struct partition all = partition_flat(draft->env->world, order->ranks);
-	struct cost cost = cost_ring(&draft->cost, &all);
+	struct cost cost = cost_auto(&draft->cost, &all);
 	struct plan plan = {
 		.kind = PLAN_LOCAL_SGD,
 		.name = xasprintf("local_sgd, every %d steps", period),

@@ -20,6 +20,8 @@ static const struct way {
 	enum coll_algorithm allreduce;
 } ways[] = {
 	{ PLAN_RING, "bsp", COLL_RING },
+	{ PLAN_DIRECT, "bsp", COLL_DIRECT },
+	{ PLAN_FLAT, "bsp", COLL_FLAT },
 	{ PLAN_HALVING_DOUBLING, "bsp", COLL_HALVING_DOUBLING },
 	{ PLAN_TREE, "bsp", COLL_TREE },
 	{ PLAN_HIERARCHICAL, "bsp", COLL_HIERARCHICAL },
@@ -47,13 +49,13 @@ static bool chooses(const struct sync_wish *wish)
 }
 
 /* Compressed messages have one allreduce algorithm, apart from the hierarchical one. */
-static enum coll_algorithm allreduce_of(const struct sync_wish *wish, const struct plan *plan)
+static bool runs_algorithm(const struct sync_wish *wish, const struct plan *plan)
 {
 	enum coll_algorithm allreduce = (enum coll_algorithm)wish->params->allreduce;
 
 	if (allreduce == COLL_AUTO || (plan->compressed && allreduce != COLL_HIERARCHICAL))
-		return COLL_RING;
-	return allreduce;
+		return plan->automatic;
+	return way_of(plan)->allreduce == allreduce;
 }
 
 static bool follows(const struct sync_wish *wish, const struct plan *plan)
@@ -73,7 +75,7 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 	if (params->order == SYNC_ORDER_GIVEN && plan->kind != PLAN_HIERARCHICAL &&
 	    !plan_is_in_given_order(plan))
 		return false;
-	return way->allreduce == allreduce_of(wish, plan);
+	return runs_algorithm(wish, plan);
 }
 
 const struct plan *sync_choose(const struct plan_list *list, const struct sync_wish *wish)
@@ -125,7 +127,10 @@ void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps)
 	settings_set(recipe, "sync.strategy", way->strategy, place);
 	if (!plan)
 		return;
-	settings_set(recipe, "sync.allreduce", coll_algorithm_names[way->allreduce], place);
+	settings_set(recipe, "sync.allreduce",
+		     coll_algorithm_names[plan->compressed && plan->automatic ? COLL_AUTO
+									      : way->allreduce],
+		     place);
 	settings_set(recipe, "sync.order", "planned", place);
 	if (!keeps) {
 		settings_remove(recipe, "compress");

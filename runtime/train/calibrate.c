@@ -9,6 +9,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 #include "runtime/data/data.h"
+#include "runtime/model/model.h"
 #include "runtime/train/job.h"
 #include "runtime/train/trainee.h"
 
@@ -87,6 +88,23 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 	return status;
 }
 
+void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model)
+{
+	size_t count, end = model_count(model);
+	const struct tensor *tensors = model_tensors(model, &count);
+
+	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
+	env->buckets = 1;
+	for (size_t i = count; i-- > 1;) {
+		/* A layer's bias is ready together with the weights before it. */
+		if (tensors[i].shape.rank < 2 ||
+		    (end - tensors[i].offset) * sizeof(float) < job->sync_params.bucket_bytes)
+			continue;
+		env->buckets++;
+		end = tensors[i].offset;
+	}
+}
+
 double calibrate_crowding(size_t ranks_here)
 {
 	return fmax((double)ranks_here / (double)limit_processors(), 1);
@@ -104,17 +122,20 @@ static double compute_of_rank(const struct plan_env *env, int rank)
 
 void calibrate_faults(struct plan_env *env, const struct job *job)
 {
-	double mean_s = 0, longest_s[MOST] = { 0 };
+	double real_s = 0, mean_s = 0, longest_s[MOST] = { 0 };
 
 	for (int rank = 0; rank < env->world; rank++) {
 		struct fault fault =
 			fault_of_rank(&job->fault, job->params.seed, (unsigned)rank, 1);
 		double own_s = compute_of_rank(env, rank);
 
+		real_s = fmax(real_s, own_s);
 		for (size_t step = 0; step < MOST; step++)
 			longest_s[step] = fmax(longest_s[step], fault_lasts(&fault, step, own_s));
 	}
 	for (size_t step = 0; step < MOST; step++)
 		mean_s += longest_s[step] / MOST;
 	env->compute_s = mean_s;
+	if (mean_s > real_s && env->bsp_overlap > 0) /* the delay precedes only the last bucket */
+		env->bsp_overlap = 1 - (1 - env->bsp_overlap) * real_s / mean_s;
 }

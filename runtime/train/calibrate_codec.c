@@ -8,8 +8,11 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/plan/cost.h"
 #include "lib/system/clock.h"
+#include "runtime/device/cpu.h"
+#include "runtime/device/low_rank.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/model/model.h"
@@ -99,19 +102,70 @@ static double chosen_part(const struct trial *trial)
 	return chosen < trial->count ? (double)chosen / (double)trial->count : 0;
 }
 
-/* True if a coder makes all messages that are not float32. */
-static bool is_codec(const struct coder *coder, size_t count)
+static bool has_payload(const struct coder *coder, size_t count, enum payload payload)
 {
 	struct coder_piece piece;
-	bool opaque = false;
 	size_t span = 0;
 
-	while (coder_next(coder, 0, count, &span, &piece)) {
-		if (piece.compressor->payload == PAYLOAD_FACTORS)
-			return false;
-		opaque |= piece.compressor->payload == PAYLOAD_OPAQUE;
+	while (coder_next(coder, 0, count, &span, &piece))
+		if (piece.compressor->payload == payload)
+			return true;
+	return false;
+}
+
+/* Seconds per element of the products that a step computes for a matrix. */
+static double factors_seconds(size_t rank, size_t rows, size_t columns, uint64_t seed)
+{
+	size_t count = rows * columns;
+	float *x = xaligned((2 * count + rank * (rows + columns)) * sizeof(float));
+	float *due = x + count, *left = due + count, *right = left + rank * rows;
+	double least = INFINITY;
+
+	calibrate_codec_fill(x, 2 * count + rank * (rows + columns), seed);
+	for (size_t round = 0; round < ROUNDS; round++) {
+		double begun = clock_now();
+
+		cpu_add(due, x, count);
+		low_rank_left(left, right, due, rank, rows, columns);
+		low_rank_orthonormalise(left, rank, rows);
+		low_rank_right(right, left, due, rank, rows, columns);
+		low_rank_subtract(due, left, right, rank, rows, columns);
+		low_rank_expand(x, left, right, rank, rows, columns);
+		least = fmin(least, clock_now() - begun);
 	}
-	return opaque;
+	free(x);
+	return least / (double)count;
+}
+
+/* Tensors without factors are summed together with the left factors. The speed is measured on the
+ * largest matrix. */
+static void calibrate_factors(struct cost_codec *out, const struct coder *coder, size_t whole,
+			      uint64_t seed)
+{
+	size_t span = 0, largest = 0, its_rank = 0, its_columns = 0;
+	struct coder_piece piece;
+
+	out->way = COST_FACTORS;
+	while (coder_next(coder, 0, whole, &span, &piece)) {
+		size_t rows = piece.span->rows, columns = rows ? piece.count / rows : 0;
+		size_t rank = rows && piece.compressor->payload == PAYLOAD_FACTORS
+				      ? piece.compressor->rank(piece.params, rows, columns)
+				      : 0;
+
+		out->ratio += (double)(rank ? rank * rows : piece.count) / (double)whole;
+		out->sum_ratio += (double)(rank * columns) / (double)whole;
+		if (rank == 0 || piece.count <= largest)
+			continue;
+		largest = piece.count;
+		its_rank = rank;
+		its_columns = columns;
+	}
+	if (largest > 0) {
+		size_t rows = numbers_min(largest, COUNT_MOST) / its_columns + its_rank;
+
+		out->encode_s = out->decode_s =
+			factors_seconds(its_rank, rows, its_columns, seed) / (2 * sizeof(float));
+	}
 }
 
 void calibrate_codec(struct cost_codec *out, const struct job *job, const struct model *model,
@@ -126,11 +180,16 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 				 .steps = steps };
 	struct trial trial = { .count = whole < COUNT_MOST ? whole : COUNT_MOST };
 	struct coder_span *spans = job_spans(model, &env.span_count);
+	bool factors, opaque;
 
 	*out = (struct cost_codec){ 0 };
 	env.spans = spans;
 	trial.coder = coder_new(&env);
-	if (is_codec(trial.coder, whole)) {
+	factors = has_payload(trial.coder, whole, PAYLOAD_FACTORS);
+	opaque = has_payload(trial.coder, whole, PAYLOAD_OPAQUE);
+	if (factors && !opaque)
+		calibrate_factors(out, trial.coder, whole, job->params.seed);
+	if (opaque && !factors) {
 		trial.x = xaligned(trial.count * sizeof(float));
 		trial.y = xaligned(trial.count * sizeof(float));
 		trial.message = xmalloc(coder_bound(trial.coder, 0, trial.count) +
@@ -139,13 +198,13 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 		if (coder_bound(trial.coder, 0,
 				trial.count)) /* rules may select factors for all tensors */
 			calibrate_codec_run(&trial, out);
-		out->encode_s *= crowd;
-		out->decode_s *= crowd;
 		out->feedback = looks_back(job);
 		out->chosen = chosen_part(&trial);
 		out->way = ways[job->exchange_params.collective];
 		out->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	}
+	out->encode_s *= crowd;
+	out->decode_s *= crowd;
 	free(trial.x);
 	free(trial.y);
 	free(trial.message);

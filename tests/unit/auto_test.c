@@ -19,7 +19,9 @@ static const int planned[WORLD] = { 0, 2, 1, 3 };
 /* Plans in the order of their predicted time; only what a choice depends on. */
 static struct plan plan_of(enum plan_kind kind, const int *order)
 {
-	return (struct plan){ .kind = kind, .schedule = schedule_flat(WORLD, order) };
+	return (struct plan){ .kind = kind,
+			      .automatic = kind == PLAN_RING,
+			      .schedule = schedule_flat(WORLD, order) };
 }
 
 struct recipe {
@@ -75,7 +77,7 @@ static void a_recipe_follows_the_first_plan_of_its_kind(void **state)
 {
 	struct plan plans[] = { plan_of(PLAN_TREE, planned), plan_of(PLAN_RING, planned),
 				plan_of(PLAN_HALVING_DOUBLING, planned), plan_of(PLAN_RING, NULL) };
-	struct plan_list list = { plans, ARRAY_SIZE(plans) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
 
 	(void)state;
 	assert_ptr_equal(choice("auto", &list), &plans[0]);
@@ -87,10 +89,26 @@ static void a_recipe_follows_the_first_plan_of_its_kind(void **state)
 		schedule_release(&plans[i].schedule);
 }
 
+static void the_default_allreduce_follows_the_plan_that_ranks_would_choose(void **state)
+{
+	struct plan plans[] = { plan_of(PLAN_FLAT, NULL), plan_of(PLAN_RING, NULL),
+				plan_of(PLAN_DIRECT, NULL) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
+
+	(void)state;
+	plans[1].automatic = false;
+	plans[2].automatic = true;
+	assert_ptr_equal(choice("bsp", &list), &plans[2]);
+	assert_ptr_equal(choice("{allreduce: ring}", &list), &plans[1]);
+	assert_ptr_equal(choice("{allreduce: flat}", &list), &plans[0]);
+	for (size_t i = 0; i < list.count; i++)
+		schedule_release(&plans[i].schedule);
+}
+
 static void a_given_order_follows_no_other(void **state)
 {
 	struct plan plans[] = { plan_of(PLAN_RING, planned), plan_of(PLAN_RING, NULL) };
-	struct plan_list list = { plans, ARRAY_SIZE(plans) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
 
 	(void)state;
 	assert_ptr_equal(choice("bsp", &list), &plans[1]);
@@ -106,7 +124,7 @@ static void a_given_order_follows_no_other(void **state)
 static void groups_are_for_the_strategy_that_has_them(void **state)
 {
 	struct plan plans[] = { plan_of(PLAN_DS_SYNC, NULL), plan_of(PLAN_RING, NULL) };
-	struct plan_list list = { plans, ARRAY_SIZE(plans) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
 
 	(void)state;
 	assert_ptr_equal(choice("ds_sync", &list), &plans[0]);
@@ -125,7 +143,7 @@ static void what_is_to_travel_is_the_recipes_unless_the_plan_chooses(void **stat
 {
 	struct plan plans[] = { plan_of(PLAN_HIERARCHICAL, planned), plan_of(PLAN_RING, planned),
 				plan_of(PLAN_RING, planned), plan_of(PLAN_HIERARCHICAL, planned) };
-	struct plan_list list = { plans, ARRAY_SIZE(plans) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
 
 	(void)state;
 	plans[0].compressed = plans[2].compressed = true;
@@ -223,6 +241,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_recipe_follows_the_first_plan_of_its_kind),
+		cmocka_unit_test(the_default_allreduce_follows_the_plan_that_ranks_would_choose),
 		cmocka_unit_test(a_given_order_follows_no_other),
 		cmocka_unit_test(groups_are_for_the_strategy_that_has_them),
 		cmocka_unit_test(what_is_to_travel_is_the_recipes_unless_the_plan_chooses),

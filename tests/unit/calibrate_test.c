@@ -109,7 +109,11 @@ static void a_codec_is_what_the_scheme_does(void **state)
 	assert_false(codec_of("{scheme: topk, feedback: none}", 1).feedback);
 	assert_true(codec_of("{scheme: qsgd, feedback: classic}", 1).feedback);
 	assert_true(codec_of("none", 1).ratio <= 0);
-	assert_true(codec_of("powersgd", 1).ratio <= 0); /* which sends no messages of a coder */
+	/* Rank 4: factors of the 1000 x 64 matrix; the other 3002 parameters are sent whole. */
+	codec = codec_of("powersgd", 1);
+	assert_int_equal(codec.way, COST_FACTORS);
+	assert_true(codec.ratio + codec.sum_ratio > 0.108 && codec.ratio + codec.sum_ratio < 0.11);
+	assert_true(codec.encode_s > 0);
 }
 
 static void ranks_that_share_processors_wait_for_each_other(void **state)

@@ -24,12 +24,17 @@ static void assert_near(double value, double expected)
 
 static struct cost_env env_of(const struct links *links)
 {
-	return (struct cost_env){ .links = links,
-				  .net = flow_net_new(links),
-				  .host_of = self,
-				  .world = (int)links->hosts,
-				  .bytes = 8e6,
-				  .codec = eighth };
+	struct partition all = partition_flat((int)links->hosts, NULL);
+	struct cost_env env = { .links = links,
+				.net = flow_net_new(links),
+				.host_of = self,
+				.world = (int)links->hosts,
+				.bytes = 8e6,
+				.codec = eighth };
+
+	env.measured = cost_measure(&env, &all);
+	partition_release(&all);
+	return env;
 }
 
 static double wire_s(struct cost cost)
@@ -114,6 +119,7 @@ static void few_bytes_go_to_everybody_and_many_to_owners(void **state)
 	assert_near(cost_opaque(&env, &all, COST_OWNERS).latency_s,
 		    MESSAGE_S + 6 * MORE_S + 7 * MESSAGE_S); /* sums on a ring */
 	set_rtt(&links, 0.1);
+	env.measured = cost_measure(&env, &all);
 	assert_near(cost_opaque(&env, &all, COST_CHOSEN).seconds,
 		    cost_opaque(&env, &all, COST_OWNERS).seconds);
 	env.codec.bucket_bytes = 4e4;
@@ -162,6 +168,29 @@ static void pairs_are_added_up_by_doubling_or_by_owners(void **state)
 	links_release(&links);
 }
 
+static void low_rank_factors_take_two_allreduces(void **state)
+{
+	static const size_t sizes[] = { 4 };
+	struct links links = racks_of(sizes, 1, 1e6, 0);
+	struct partition all = partition_flat(4, NULL);
+	struct cost_env env;
+	struct cost cost;
+
+	(void)state;
+	set_rtt(&links, 0.2);
+	env = env_of(&links);
+	env.codec.way = COST_FACTORS;
+	env.codec.ratio = 0.002;
+	env.codec.sum_ratio = 0.001;
+	cost = cost_opaque(&env, &all, COST_CHOSEN);
+	assert_near(cost.bytes_sent, 3 * (16e3 + 8e3)); /* both are flat */
+	assert_near(cost.seconds, 2 * (0.1 + MESSAGE_S + 2 * MORE_S) + 3 * (16e3 + 8e3) / 1e6);
+	assert_near(cost.codec_s, 8e6 * 4e-9);
+	partition_release(&all);
+	flow_net_free(env.net);
+	links_release(&links);
+}
+
 static void pairs_of_any_number_of_ranks_are_added_up(void **state)
 {
 	static const size_t sizes[] = { 7 };
@@ -173,6 +202,7 @@ static void pairs_of_any_number_of_ranks_are_added_up(void **state)
 
 	(void)state;
 	set_rtt(&links, 0.001); /* at which two rounds of few bytes would be better */
+	env.measured = cost_measure(&env, &all);
 	env.codec.chosen = 0.0005;
 	env.codec.ratio = 0.001;
 	cost = cost_opaque(&env, &all, COST_SPARSE);
@@ -250,6 +280,7 @@ int main(void)
 		cmocka_unit_test(across_groups_a_slice_of_each_rank_is_compressed),
 		cmocka_unit_test(few_bytes_go_to_everybody_and_many_to_owners),
 		cmocka_unit_test(pairs_are_added_up_by_doubling_or_by_owners),
+		cmocka_unit_test(low_rank_factors_take_two_allreduces),
 		cmocka_unit_test(pairs_of_any_number_of_ranks_are_added_up),
 		cmocka_unit_test(messages_of_all_to_all_take_what_the_flow_model_says),
 	};

@@ -102,7 +102,7 @@ static void bytes_sent_are_those_of_the_algorithm(void **state)
 }
 
 /* A slice passes s - 1 ranks twice: it waits for all hops twice but for two that adjoin. */
-static void latency_of_a_ring_is_that_of_its_longest_way(void **state)
+static void a_ring_pays_the_delay_of_every_round_unless_it_is_pipelined(void **state)
 {
 	static const size_t sizes[] = { 4 };
 	struct links links = racks_of(sizes, 1, 1e9, 0);
@@ -115,11 +115,51 @@ static void latency_of_a_ring_is_that_of_its_longest_way(void **state)
 	assert_near(cost_ring(&env, &all).latency_s, 6 * (0.005 + MESSAGE_S));
 	links_pair(&links, 1, 2)->rtt_s = 0.100;
 	cost = cost_ring(&env, &all);
-	assert_near(cost.latency_s, 2 * 0.050 + 4 * 0.005 + 6 * MESSAGE_S);
+	assert_near(cost.latency_s, 6 * ((0.050 + 3 * 0.005) / 4 + MESSAGE_S));
 	assert_true(cost.seconds > cost.latency_s);
+	env.bytes = 1e9; /* pipelined: the links are busy while segments travel */
+	assert_near(cost_ring(&env, &all).seconds, 1.5 + (0.050 + 3 * 0.005) / 4 + 6 * MESSAGE_S);
 	partition_release(&all);
 	flow_net_free(env.net);
 	links_release(&links);
+}
+
+static void direct_and_flat_wait_for_the_pair_that_finishes_last(void **state)
+{
+	static const size_t sizes[] = { 4 };
+	const double more_s = MESSAGE_S + 2 * 5e-6;
+	struct links links = racks_of(sizes, 1, 3e6, 0);
+	struct cost_env env = env_of(&links, 4e3);
+	struct partition all = partition_flat(4, NULL);
+
+	(void)state;
+	set_rtt(&links, 0.2);
+	env.measured = cost_measure(&env, &all);
+	assert_near(cost_flat(&env, &all).seconds, 0.1 + more_s + 4e-3);
+	assert_near(cost_direct(&env, &all).seconds, 2 * (0.1 + more_s + 1e-3));
+	assert_int_equal(cost_choose(&env.measured, 4, 4e3), COST_FLAT);
+	assert_int_equal(cost_choose(&env.measured, 4, 1e6), COST_DIRECT);
+	assert_int_equal(cost_choose(&env.measured, 4, 1e8), COST_RING);
+	env.bytes = 4e6; /* the second phase begins while the first is still being sent */
+	assert_near(cost_direct(&env, &all).seconds, 0.1 + more_s + 2);
+	*links_pair(&links, 0, 1) = (struct link_pair){ .rtt_s = 0, .bytes_per_s = 1e4 };
+	env.bytes = 4e3; /* a slow pair without delay */
+	assert_near(cost_flat(&env, &all).seconds, more_s + 0.4);
+	partition_release(&all);
+	flow_net_free(env.net);
+	links_release(&links);
+}
+
+static void buckets_are_sent_together_on_long_links(void **state)
+{
+	struct cost_env env = { .world = 4, .bytes = 8e6, .measured = { 50e-6, 1e-8, 1e-8 } };
+
+	(void)state;
+	assert_int_equal(cost_batches(&env, false, 8, 1e6), 8);
+	env.measured.alpha_s = 0.009;
+	assert_int_equal(cost_batches(&env, false, 8, 1e6), 2);
+	env.measured.alpha_s = 0.1;
+	assert_int_equal(cost_batches(&env, false, 8, 1e6), 1);
 }
 
 static void rounds_of_halving_and_of_trees_follow_each_other(void **state)
@@ -217,7 +257,9 @@ int main(void)
 		cmocka_unit_test(groups_across_an_oversubscribed_core_are_as_slow_as_the_core),
 		cmocka_unit_test(a_ring_that_crosses_the_uplink_twice_takes_twice_as_long),
 		cmocka_unit_test(bytes_sent_are_those_of_the_algorithm),
-		cmocka_unit_test(latency_of_a_ring_is_that_of_its_longest_way),
+		cmocka_unit_test(a_ring_pays_the_delay_of_every_round_unless_it_is_pipelined),
+		cmocka_unit_test(direct_and_flat_wait_for_the_pair_that_finishes_last),
+		cmocka_unit_test(buckets_are_sent_together_on_long_links),
 		cmocka_unit_test(rounds_of_halving_and_of_trees_follow_each_other),
 		cmocka_unit_test(hierarchical_takes_its_three_stages_in_turn),
 		cmocka_unit_test(what_stays_on_a_host_is_free),

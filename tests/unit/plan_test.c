@@ -118,9 +118,9 @@ static void assert_plan(const struct plan *plan, const struct plan_env *env)
 	assert_reads_back(plan);
 }
 
-static bool is_dense_ring(const struct plan *plan)
+static bool is_default(const struct plan *plan)
 {
-	return plan->kind == PLAN_RING && !plan->compressed;
+	return plan->automatic && !plan->compressed;
 }
 
 static void assert_list(const struct plan_list *list, const struct plan_env *env)
@@ -131,12 +131,12 @@ static void assert_list(const struct plan_list *list, const struct plan_env *env
 		assert_plan(&list->plans[i], env);
 		if (i >= 2)
 			assert_true(list->plans[i].step_s >= list->plans[i - 1].step_s);
-		if (!is_dense_ring(chosen) && is_dense_ring(&list->plans[i]))
+		if (!is_default(chosen) && is_default(&list->plans[i]))
 			assert_true(chosen->step_s * 1.04 <= list->plans[i].step_s);
-		else if (list->plans[i].kind != PLAN_LOCAL_SGD)
+		else if (list->plans[i].kind != PLAN_LOCAL_SGD && list->plans[i].kind != PLAN_FLAT)
 			assert_true(chosen->step_s <= list->plans[i].step_s * 1.0501);
 	}
-	assert_true(chosen->step_s <= given->step_s * (1 + 1e-9));
+	assert_true(chosen->step_s <= given->step_s * 1.0501);
 }
 
 static double pick(const struct draw *draw, uint64_t which, double least, double most)
