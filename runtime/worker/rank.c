@@ -183,6 +183,17 @@ static struct compress_link link_of(const struct rank *rank)
 				       .bytes_per_s = links_rate(&rank_plan->links, from, to) };
 }
 
+/* On long links, the plan knows the network better than a short measurement does. */
+static void take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
+{
+	if (!rank_plan || rank_plan->plan.network.alpha_s == 0)
+		return;
+	cost->alpha_s = rank_plan->plan.network.alpha_s;
+	cost->beta_s = rank_plan->plan.network.beta_s;
+	cost->ring_beta_s = rank_plan->plan.network.ring_beta_s;
+	cost->message_s = coll_cost_default.message_s;
+}
+
 static enum sync_stop stop(void *gate)
 {
 	if (!gate_closes(gate))
@@ -521,6 +532,7 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 	if (coll_measure(parts->net, &parts->world, trainee_bytes(parts->trainee), &parts->cost,
 			 err) < 0)
 		return -1;
+	take_planned_cost(rank->env->rank_plan, &parts->cost);
 	parts->loop.world.cost = &parts->cost;
 	if (parts->shares.world && shares_agree(&parts->shares, parts->net, &parts->world, err) < 0)
 		return -1;
