@@ -12,12 +12,9 @@
 #include "runtime/exchange/residual.h"
 
 /* Changing these figures changes the results of stored runs. */
-static const struct coll_cost REFERENCE = { .alpha_s = 50e-6,
-					    .beta_s = 1e-9,
+static const struct coll_cost REFERENCE = { .alpha_s = COST_REFERENCE_ALPHA_S,
+					    .beta_s = COST_REFERENCE_BETA_S,
 					    .message_s = COST_MESSAGE_S };
-
-/* Seconds to decode a coordinate of a sparse payload. */
-static const double DECODE_S = 12e-9;
 
 /* Latency of n - 1 simultaneous messages. */
 static double latency_s(const struct coll_cost *cost, double n)
@@ -28,13 +25,14 @@ static double latency_s(const struct coll_cost *cost, double n)
 /* Allgather of whole messages. */
 static double gather_s(const struct coll_cost *cost, double n, double bytes, double chosen)
 {
-	return latency_s(cost, n) + (n - 1) * bytes * cost->beta_s + n * chosen * DECODE_S;
+	return latency_s(cost, n) + (n - 1) * bytes * cost->beta_s + n * chosen * COST_DECODE_S;
 }
 
 /* Reduce-scatter of slices and allgather of sums, `bytes` of both. */
 static double owners_s(const struct coll_cost *cost, double n, double bytes, double chosen)
 {
-	return 2 * latency_s(cost, n) + (n - 1) * bytes / n * cost->beta_s + 2 * chosen * DECODE_S;
+	return 2 * latency_s(cost, n) + (n - 1) * bytes / n * cost->beta_s +
+	       2 * chosen * COST_DECODE_S;
 }
 
 /* Without error feedback, an owner would drop most of a sparse sum once more, and unbiased values
