@@ -2,6 +2,7 @@
 #include "runtime/coll/coll_cost.h"
 
 #include <math.h>
+#include <stdint.h>
 
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
@@ -73,6 +74,16 @@ size_t coll_depth(const struct group *group, size_t bytes, size_t all)
 	size_t least = bytes <= LONGEST ? 4 : 2;
 
 	return numbers_min(depth < least ? least : numbers_min(depth, DEPTH_MAX), all);
+}
+
+size_t coll_streams(const struct group *group, size_t bytes, int peers)
+{
+	const struct coll_cost *cost = coll_cost_of(group);
+	double unacknowledged = fmin((double)bytes, (double)in_flight(cost) / peers);
+
+	if (cost->stream_bytes == 0)
+		return SIZE_MAX;
+	return (size_t)fmax(ceil(unacknowledged / cost->stream_bytes), 1);
 }
 
 /* Queues often hold 50 ms of traffic, which at 10 Mbit/s is less than the initial windows of five

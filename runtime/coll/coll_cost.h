@@ -21,6 +21,7 @@ struct coll_cost {
 	 * sending to one. They differ where pairs have limits of their own, or share an uplink. 0:
 	 * beta_s. */
 	double ring_beta_s;
+	double stream_bytes; /* the least net_stream_bytes of the members; 0: use all connections */
 };
 
 #define COLL_FAR_S 4e-3 /* one-way latency from which a path counts as long */
@@ -40,6 +41,8 @@ size_t coll_window(const struct group *group);
 /* Bytes that each of n - 1 senders may have in flight to one receiver, so that together they do not
  * overflow a shallow queue on a slow link with short latency. 0: no limit is needed. */
 size_t coll_incast_limit(double alpha_s, double bytes_per_s, int n);
+/* Number of connections to use for `bytes` to each of `peers` peers, if there are as many. */
+size_t coll_streams(const struct group *group, size_t bytes, int peers);
 /* Bytes of one message of a long transfer. */
 size_t coll_segment(const struct group *group);
 /* Number of transfers of `bytes` each to keep in flight, at most `all`. */

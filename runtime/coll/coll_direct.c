@@ -32,13 +32,14 @@ struct traffic {
 	float *own;		       /* a copy of this rank's vector, for coll_direct_double */
 	float *arrivals;	       /* follows `own`: received summands */
 	const float **addends;
+	size_t streams;
 	size_t width, depth; /* depth: segments in flight */
 };
 
 static struct traffic coll_direct_begin(const struct coll_call *call, size_t width, size_t depth)
 {
 	size_t others = (size_t)call->group->count - 1;
-	struct traffic traffic = { .call = call, .width = width, .depth = depth };
+	struct traffic traffic = { .call = call, .width = width, .depth = depth, .streams = 1 };
 
 	for (size_t i = 0; i < LANES; i++)
 		traffic.lanes[i] = coll_lane_new(depth * others);
@@ -79,7 +80,7 @@ static uint64_t coll_direct_tag_of(const struct traffic *traffic, enum lane_numb
 
 	if (number == SUMS || number == RESULTS)
 		call.kind = COLL_ALLGATHER;
-	return coll_segment_tag(&call, peer, (size_t)k);
+	return coll_segment_tag(&call, peer, (size_t)k, traffic->streams);
 }
 
 /* Posts a message of segment k with the member i places after this one. */
@@ -202,6 +203,7 @@ int coll_direct_phases(const struct coll_call *call, int phases, float *x, size_
 	depth = (int)coll_depth(group, ((size_t)group->count - 1) * segment,
 				(size_t)vector.segments);
 	traffic = coll_direct_begin(call, width, (size_t)depth);
+	traffic.streams = coll_streams(group, longest * sizeof(*x), group->count - 1);
 	for (int k = 0; k < depth; k++)
 		coll_direct_scatter(&traffic, &vector, k);
 	for (int k = 0; k < vector.segments && status == 0; k++) {

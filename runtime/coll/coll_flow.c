@@ -24,7 +24,7 @@ struct work {
 	int segments;
 	struct coll_lane lanes[LANES];
 	float *scratch; /* a segment of `width` floats for each posted receive */
-	size_t width;
+	size_t width, streams;
 };
 
 struct piece {
@@ -37,9 +37,10 @@ uint64_t coll_tag(const struct coll_call *call)
 	return (uint64_t)call->group->id << 8 | call->kind;
 }
 
-uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k)
+uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k, size_t streams)
 {
-	return NET_TAG_STREAM(coll_tag(call), k % (size_t)net_streams(call->net, peer));
+	return NET_TAG_STREAM(coll_tag(call),
+			      k % numbers_min(streams, (size_t)net_streams(call->net, peer)));
 }
 
 int coll_wait(struct net *net, struct net_request *requests, size_t count, struct error *err)
@@ -125,9 +126,10 @@ static void post_send(struct work *work, int item)
 	struct piece piece = piece_of(work, item);
 
 	if (work->flow->to != COLL_NOBODY)
-		net_post_send(work->call->net, work->flow->to,
-			      coll_segment_tag(work->call, work->flow->to, (size_t)item), piece.x,
-			      piece.count * sizeof(float), coll_lane_next(&work->lanes[SENDS]));
+		net_post_send(
+			work->call->net, work->flow->to,
+			coll_segment_tag(work->call, work->flow->to, (size_t)item, work->streams),
+			piece.x, piece.count * sizeof(float), coll_lane_next(&work->lanes[SENDS]));
 }
 
 static void post_receive(struct work *work, int item)
@@ -135,10 +137,11 @@ static void post_receive(struct work *work, int item)
 	struct piece piece = piece_of(work, item + work->segments);
 
 	if (work->flow->from != COLL_NOBODY)
-		net_post_recv(work->call->net, work->flow->from,
-			      coll_segment_tag(work->call, work->flow->from, (size_t)item),
-			      landing(work, item), piece.count * sizeof(float),
-			      coll_lane_next(&work->lanes[RECEIVES]));
+		net_post_recv(
+			work->call->net, work->flow->from,
+			coll_segment_tag(work->call, work->flow->from, (size_t)item, work->streams),
+			landing(work, item), piece.count * sizeof(float),
+			coll_lane_next(&work->lanes[RECEIVES]));
 }
 
 /* Waits until the item is received and sent, and adds it. */
@@ -162,6 +165,7 @@ int coll_flow_run(const struct coll_call *call, const struct coll_flow *flow, st
 	slice_start(flow->count, flow->slices, 0, &longest);
 	work.segments = longest > segment ? (int)slice_pieces(longest, segment) : 1;
 	work.width = numbers_min(longest, segment);
+	work.streams = coll_streams(call->group, longest * sizeof(float), 1);
 	items = flow->steps * work.segments;
 	/* Item k + segments may be sent once item k is finished. */
 	sends = (int)coll_depth(call->group, segment * sizeof(float), (size_t)work.segments);

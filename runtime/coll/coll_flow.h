@@ -33,8 +33,9 @@ struct coll_call {
 };
 
 uint64_t coll_tag(const struct coll_call *call);
-/* The tag of segment k of a transfer with `peer`: segments alternate between connections. */
-uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k);
+/* The tag of segment k of a transfer with `peer`: segments alternate between up to `streams`
+ * connections (coll_streams). */
+uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k, size_t streams);
 
 /* As net_wait_all, but the first failure aborts the net, which ends the other waits: messages of an
  * incomplete collective would be mistaken for those of the next one. */

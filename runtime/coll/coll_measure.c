@@ -23,10 +23,9 @@
 #include "runtime/transport/transport.h"
 
 enum {
-	TRIES = 4, /* the fastest counts: others may have been disturbed */
-	BURST = 8, /* simultaneous messages */
-	CHAIN = 8, /* successive ones: each waits for the neighbour's last one */
-	CHAIN_TRIES = 2,
+	TRIES = 2,	   /* the fastest counts: others may have been disturbed */
+	BURST = 8,	   /* simultaneous messages */
+	CHAIN = 8,	   /* successive ones: each waits for the neighbour's last one */
 	FIRST = 4 << 10,   /* bytes of the first large message */
 	LARGEST = 1 << 18, /* and of the last one */
 	GROWTH = 8,
@@ -34,8 +33,7 @@ enum {
 	FAR_LARGEST = COLL_WINDOW_MAX / 4
 };
 static const double ENOUGH_S = 10e-3; /* duration of a message that shows the bandwidth */
-static const double QUICK_S = 1e-3;   /* shorter ones are repeated in a chain, as they mostly show
-					 when a neighbour began */
+static const double QUICK_S = 1e-3;   /* latency above which chains are shorter */
 
 struct measurement {
 	struct net *net;
@@ -88,7 +86,8 @@ static int greatest(struct measurement *m, double *number, struct error *err)
 	return 0;
 }
 
-/* The minimum over some tries of the mean over a chain, on the slowest member. */
+/* The minimum over some tries of the mean over a chain, on the slowest member. A member that starts
+ * late finds its message waiting, so the minimum of single short messages would be too small. */
 static int best(struct measurement *m, size_t count, size_t bytes, int tries, int chain,
 		double *seconds, struct error *err)
 {
@@ -146,19 +145,23 @@ static int spread(struct measurement *m, int peers, size_t bytes, double alpha_s
 /*
  * Sends more in each round, until the transfer takes two round trips or has the size of the longest
  * vector. A round that waits for TCP's window or for a retransmission looks slow, so the fastest
- * one counts. `ring_s` is the latency that a message to the neighbour has shown.
+ * one counts.
  */
-static int measure_far(struct measurement *m, double ring_s, struct coll_cost *cost,
-		       struct error *err)
+static int measure_far(struct measurement *m, struct coll_cost *cost, struct error *err)
 {
 	int peers = m->group->count - 1;
 	size_t bytes = slice_pieces(FAR_FIRST, (size_t)peers);
 	size_t most = numbers_min(m->most, FAR_LARGEST / (size_t)peers);
-	double took, busy;
+	double took, busy, per_byte = 1 / (double)net_stream_bytes(m->net);
 
-	if (spread(m, peers, 0, ring_s, &took, err) < 0)
+	if (greatest(m, &per_byte, err) < 0)
 		return -1;
-	cost->alpha_s = fmax(took, ring_s);
+	cost->stream_bytes = 1 / per_byte;
+	/* The first exchange aligns the members for the second. */
+	if (spread(m, peers, 0, INFINITY, &took, err) < 0 ||
+	    spread(m, peers, 0, INFINITY, &cost->alpha_s, err) < 0)
+		return -1;
+	cost->alpha_s = fmin(cost->alpha_s, took);
 	cost->beta_s = INFINITY;
 	for (;; bytes = numbers_min(bytes * (busy < cost->alpha_s ? 4 : 2), most)) {
 		if (spread(m, peers, bytes, cost->alpha_s, &took, err) < 0)
@@ -172,8 +175,7 @@ static int measure_far(struct measurement *m, double ring_s, struct coll_cost *c
 		return 0;
 	if (spread(m, 1, bytes * (size_t)peers, cost->alpha_s, &took, err) < 0)
 		return -1;
-	/* Relative to the last round, which was as long. */
-	cost->ring_beta_s = cost->beta_s * fmax(took - cost->alpha_s, cost->alpha_s / 4) / busy;
+	cost->ring_beta_s = fmax(took - cost->alpha_s, cost->alpha_s / 4) / ((double)bytes * peers);
 	return 0;
 }
 
@@ -196,22 +198,21 @@ static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, stru
 {
 	double one, many, large;
 	size_t bytes = FIRST;
-	int chain, tries;
+	int chain;
 
 	/* The first message has cold caches and a sleeping peer. */
 	if (best(m, 1, sizeof(float), 1, 1, &one, err) < 0 ||
 	    best(m, 1, sizeof(float), 1, 1, &one, err) < 0)
 		return -1;
 	if (one >= COLL_FAR_S && !cost->one_host) { /* unless that was a busy CPU */
-		if (best(m, 1, sizeof(float), CHAIN_TRIES, 1, &many, err) < 0)
+		if (best(m, 1, sizeof(float), 1, 2, &many, err) < 0)
 			return -1;
 		if (many >= COLL_FAR_S)
-			return measure_far(m, fmin(one, many), cost, err);
+			return measure_far(m, cost, err);
 	}
-	chain = one < QUICK_S ? CHAIN : 1;
-	tries = one < QUICK_S ? CHAIN_TRIES : TRIES;
-	if (best(m, 1, sizeof(float), tries, chain, &one, err) < 0 ||
-	    best(m, BURST, sizeof(float), tries, chain, &many, err) < 0 ||
+	chain = one < QUICK_S ? CHAIN : CHAIN / 2;
+	if (best(m, 1, sizeof(float), TRIES, chain, &one, err) < 0 ||
+	    best(m, BURST, sizeof(float), TRIES, chain, &many, err) < 0 ||
 	    best(m, 1, bytes, 2, 1, &large, err) < 0)
 		return -1;
 	while (large < ENOUGH_S + one && bytes * GROWTH <= LARGEST) {

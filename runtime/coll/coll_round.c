@@ -6,7 +6,9 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "runtime/coll/coll.h"
+#include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/transport/transport.h"
 
@@ -54,7 +56,9 @@ static uint64_t tag_to(const struct coll_round *round, int peer)
 	struct coll_call call = { .group = round->group,
 				  .kind = round->way == COLL_EACH_ITS_OWN ? COLL_SLICES
 									  : COLL_SUMS };
-	size_t streams = (size_t)net_streams(round->net, peer);
+	size_t wanted = coll_streams(round->group, SIZE_MAX,
+				     round->way == COLL_SAME_RING ? 1 : round->group->count - 1);
+	size_t streams = numbers_min(wanted, (size_t)net_streams(round->net, peer));
 
 	return NET_TAG_STREAM(coll_tag(&call) | (uint64_t)(uint16_t)round->number << 32,
 			      round->number % streams);

@@ -53,6 +53,7 @@ static int pass_down(const struct coll_call *call, struct node node, unsigned ch
 {
 	size_t segment = coll_segment(call->group), segments = slice_pieces(length, segment);
 	size_t depth = coll_depth(call->group, segment, segments), start, part;
+	size_t streams = coll_streams(call->group, length, 1);
 	struct coll_lane lanes[] = { coll_lane_new(depth),
 				     coll_lane_new(depth * (size_t)node.count) };
 	struct coll_lane *in = &lanes[0], *out = &lanes[1];
@@ -61,7 +62,7 @@ static int pass_down(const struct coll_call *call, struct node node, unsigned ch
 	for (size_t k = 0; k < segments && status == 0; k++) {
 		while (node.parent != COLL_NOBODY && in->posted < segments &&
 		       in->posted < k + depth) {
-			uint64_t tag = coll_segment_tag(call, node.parent, in->posted);
+			uint64_t tag = coll_segment_tag(call, node.parent, in->posted, streams);
 
 			start = slice_start(length, segments, in->posted, &part);
 			net_post_recv(call->net, node.parent, tag, bytes + start, part,
@@ -73,8 +74,8 @@ static int pass_down(const struct coll_call *call, struct node node, unsigned ch
 		start = slice_start(length, segments, k, &part);
 		for (int i = 0; i < node.count && status == 0; i++)
 			net_post_send(call->net, node.children[i],
-				      coll_segment_tag(call, node.children[i], k), bytes + start,
-				      part, coll_lane_next(out));
+				      coll_segment_tag(call, node.children[i], k, streams),
+				      bytes + start, part, coll_lane_next(out));
 	}
 	free(node.children);
 	return coll_lanes_end(call->net, lanes, ARRAY_SIZE(lanes), status, err);

@@ -35,6 +35,7 @@ struct conn {
 	struct stream stream;
 	int peer, number;
 	uint32_t view;
+	bool tuned;    /* result of tcp_path_tune */
 	size_t window; /* limit of the receive window; 0: none */
 	uint64_t payload_sent;
 	struct net_overhead overhead; /* control: bytes of the handshakes */
@@ -87,7 +88,7 @@ struct conn *conn_new(struct mailbox *box, int peer, int number, uint32_t view,
 	conn->stream = *stream;
 	conn->overhead.control = stream_wire_sent(stream);
 	conn->more = true; /* TLS may have read ahead during the handshake */
-	tcp_path_tune(stream->fd);
+	conn->tuned = tcp_path_tune(stream->fd);
 	return conn;
 }
 
@@ -544,6 +545,11 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	conn->again = (size_t)lacks;
 	conn->sent = lacks ? 0 : (size_t)(received - conn->completed);
 	return 0;
+}
+
+bool conn_is_tuned(const struct conn *conn)
+{
+	return conn->tuned;
 }
 
 void conn_limit(struct conn *conn, size_t bytes)

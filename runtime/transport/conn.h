@@ -40,6 +40,7 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 		struct error *err);
 /* Ends the use of a lent request's bytes, as their owner waits for that. */
 void conn_settle(struct conn *conn, const struct net_request *request);
+bool conn_is_tuned(const struct conn *conn);	  /* false: a long path without BBR */
 void conn_limit(struct conn *conn, size_t bytes); /* of the receive window, also after resuming */
 void conn_trim(struct conn *conn); /* returns memory of bytes that the peer has received */
 

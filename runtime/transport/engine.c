@@ -435,6 +435,18 @@ void engine_trim(struct engine *engine)
 	}
 }
 
+bool engine_is_tuned(struct engine *engine)
+{
+	bool tuned = true;
+
+	for (struct peer *peer = engine->peers; peer < engine->peers + engine->env->world; peer++) {
+		pthread_mutex_lock(&peer->lock);
+		tuned = tuned && (!peer->conns[0] || conn_is_tuned(peer->conns[0]));
+		pthread_mutex_unlock(&peer->lock);
+	}
+	return tuned;
+}
+
 void engine_limit(struct engine *engine, size_t bytes)
 {
 	for (int rank = 0; rank < engine->env->world; rank++) {

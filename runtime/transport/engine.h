@@ -49,6 +49,7 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 /* `why` may be NULL, for the error that broke the connection. */
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why);
 bool engine_has_suspended(struct engine *engine);
+bool engine_is_tuned(struct engine *engine);		/* conn_is_tuned for all peers */
 void engine_limit(struct engine *engine, size_t bytes); /* conn_limit for all connections */
 void engine_trim(struct engine *engine); /* returns memory of idle connections; call it at times */
 

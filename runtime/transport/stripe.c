@@ -20,9 +20,8 @@
 #include "runtime/transport/queue.h"
 
 enum {
-	HEADER = 19,	     /* length, serial number and padding to an unusual size */
+	HEADER = 19,	     /* length, serial number, parts and padding to an unusual size */
 	UNSPLIT = 256 << 10, /* the longest message that travels whole */
-	PART = 64 << 10	     /* the shortest part */
 };
 static const uint64_t PART_TAG = UINT64_C(1) << 61, SERIALS = UINT64_C(1) << 48;
 
@@ -51,11 +50,18 @@ struct striper {
 struct header {
 	size_t length;
 	uint64_t serial;
+	size_t parts;
 };
 
 static int streams_to(const struct striper *striper, int peer)
 {
 	return striper->transport->streams ? striper->transport->streams(striper->state, peer) : 1;
+}
+
+size_t striper_part_bytes(const struct striper *striper)
+{
+	return striper->transport->stream_bytes ? striper->transport->stream_bytes(striper->state)
+						: NET_STREAM_BYTES;
 }
 
 static bool is_striped(const struct striper *striper, int peer, size_t length)
@@ -67,8 +73,9 @@ static struct header header_get(const void *bytes)
 {
 	struct wire wire = wire_reader(bytes, HEADER);
 	size_t length = (size_t)wire_get_u64(&wire);
+	uint64_t serial = wire_get_u64(&wire) % SERIALS;
 
-	return (struct header){ length, wire_get_u64(&wire) % SERIALS };
+	return (struct header){ length, serial, (size_t)wire_get_u8(&wire) % NET_STREAMS_MAX + 1 };
 }
 
 static void header_put(unsigned char *bytes, struct header header)
@@ -77,21 +84,21 @@ static void header_put(unsigned char *bytes, struct header header)
 
 	wire_put_u64(&out, header.length);
 	wire_put_u64(&out, header.serial);
+	wire_put_u8(&out, (uint8_t)(header.parts - 1));
 	memcpy(bytes, out.data, out.length);
 	buf_release(&out);
 }
 
 /* Fills in the requests for the parts of a message; returns their number. */
-static size_t split(const struct striper *striper, const struct net_request *whole,
-		    struct header header, struct net_request parts[NET_STREAMS_MAX])
+static size_t split(const struct net_request *whole, struct header header,
+		    struct net_request parts[NET_STREAMS_MAX])
 {
-	size_t streams = (size_t)streams_to(striper, whole->peer);
-	size_t count = numbers_min(slice_pieces(header.length, PART), streams);
+	size_t count = header.parts;
 	uint64_t tag = (whole->tag & NET_TAG_UNSOLICITED) | PART_TAG | header.serial;
 
 	for (size_t i = 0; i < count; i++) {
 		parts[i] = (struct net_request){
-			.tag = NET_TAG_STREAM(tag, (header.serial + i) % streams),
+			.tag = NET_TAG_STREAM(tag, i),
 			.peer = whole->peer,
 			.receive = whole->receive,
 		};
@@ -120,12 +127,14 @@ void striper_post_send(struct striper *striper, struct net_request *request)
 	}
 	stripes = request->stripes = xcalloc(1, sizeof(*stripes));
 	header.serial = atomic_fetch_add(&striper->serial, 1) % SERIALS;
+	header.parts = numbers_min(slice_pieces(header.length, striper_part_bytes(striper)),
+				   (size_t)streams_to(striper, request->peer));
 	header_put(stripes->header, header);
 	stripes->head = (struct net_request){ .bytes = stripes->header,
 					      .length = HEADER,
 					      .tag = request->tag,
 					      .peer = request->peer };
-	stripes->count = split(striper, request, header, stripes->parts);
+	stripes->count = split(request, header, stripes->parts);
 	post(striper, &stripes->head, request->detached);
 	for (size_t i = 0; i < stripes->count; i++)
 		post(striper, &stripes->parts[i], request->detached);
@@ -164,7 +173,7 @@ static int expect_parts(struct striper *striper, struct net_request *request, st
 				  request->peer, header.length, request->up_to ? "at most " : "",
 				  request->length);
 	request->length = header.length;
-	stripes->count = striped ? split(striper, request, header, stripes->parts) : 0;
+	stripes->count = striped ? split(request, header, stripes->parts) : 0;
 	for (size_t i = 0; i < stripes->count; i++)
 		striper->transport->post_recv(striper->state, &stripes->parts[i]);
 	return 0;
@@ -209,7 +218,7 @@ static bool reassemble(struct striper *striper, const struct net_request *head)
 	struct net_request parts[NET_STREAMS_MAX], *found[NET_STREAMS_MAX];
 	struct header header = header_get(head->bytes);
 	struct buf whole = { 0 };
-	size_t count = split(striper, head, header, parts);
+	size_t count = split(head, header, parts);
 
 	for (size_t i = 0; i < count; i++)
 		if (!(found[i] = find_part(inbox, &parts[i])))

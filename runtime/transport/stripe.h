@@ -13,7 +13,8 @@ struct striper;
 /* Borrows the open transport's state. Must exist before a message can arrive. */
 struct striper *striper_new(const struct transport *transport, void *state, int world,
 			    net_handler *deliver, void *arg);
-void striper_free(struct striper *striper); /* after the transport is closed */
+void striper_free(struct striper *striper);		  /* after the transport is closed */
+size_t striper_part_bytes(const struct striper *striper); /* net_stream_bytes */
 
 /* These wrap the operations of the transport. */
 void striper_post_send(struct striper *striper, struct net_request *request);

@@ -25,6 +25,7 @@
 #include "runtime/transport/pipe.h"
 #include "runtime/transport/rendezvous.h"
 #include "runtime/transport/route.h"
+#include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
 
 static const double flush_s = 1;      /* time without progress of posted sends at close */
@@ -72,6 +73,7 @@ struct tcp {
 	struct connector *connector;
 	struct hello mine;
 	int *streams; /* [world]: connections to each rank, set while connecting */
+	size_t stream_bytes;
 	struct engine *engine;
 	struct host_memory *host; /* memory shared with ranks of this host, or NULL */
 	uint64_t meeting_sent;	  /* bytes of the set-up of shared memory */
@@ -290,6 +292,11 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 	self->connector = connector_new(rendezvous, self->engine, self->setup, err);
 	if (!self->connector || connector_wait(self->connector, err) < 0)
 		return -1;
+	/* BBR is fastest on the fewest connections whose send buffers suffice: the slowest of many
+	 * short flows delays a collective. CUBIC and limits per flow need all connections. */
+	self->stream_bytes = !tcp_params->streams && engine_is_tuned(self->engine)
+				     ? TCP_PATH_WINDOW
+				     : NET_STREAM_BYTES;
 	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
 	if (start_progress(self, err) < 0)
 		return -1;
@@ -341,6 +348,11 @@ static int tcp_streams(void *state, int peer)
 	return shared && shared->places[peer] >= 0 ? 1 : self->streams[peer];
 }
 
+static size_t tcp_stream_bytes(void *state)
+{
+	return ((struct tcp *)state)->stream_bytes;
+}
+
 static void tcp_limit(void *state, size_t bytes)
 {
 	struct tcp *self = state;
@@ -366,7 +378,8 @@ static int tcp_check(void *state, int peer, struct error *err)
 	.state_size = sizeof(struct tcp), .listen = tcp_listen, .open = tcp_open,                 \
 	.post_send = tcp_post_send, .post_recv = tcp_post_recv, .wait = tcp_wait,                 \
 	.abort = tcp_abort, .close = tcp_close, .overhead = tcp_overhead, .streams = tcp_streams, \
-	.limit = tcp_limit, .shared = tcp_shared, .check = tcp_check
+	.stream_bytes = tcp_stream_bytes, .limit = tcp_limit, .shared = tcp_shared,               \
+	.check = tcp_check
 
 const struct transport transport_tcp = {
 	.entry = { .name = "tcp",

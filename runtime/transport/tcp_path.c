@@ -15,7 +15,6 @@ enum { RANK_CONNECTIONS = 128 }; /* budget of a rank for all its peers */
 
 static const double long_round_trip_s = 8e-3;
 static const double target_bytes_per_s = 250e6;
-static const double window_bytes = 2.5 * (1 << 20); /* payload of Linux's 4 MiB send buffer */
 
 static struct tcp_info info_of(int fd)
 {
@@ -58,7 +57,7 @@ void tcp_path_watch(int fd, double seconds)
 
 int tcp_path_streams(double round_trip_s, int world)
 {
-	double wanted = ceil(round_trip_s * target_bytes_per_s / window_bytes);
+	double wanted = ceil(round_trip_s * target_bytes_per_s / TCP_PATH_WINDOW);
 	int budget = RANK_CONNECTIONS / (world > 1 ? world - 1 : 1);
 
 	return (int)fmax(1, fmin(wanted, fmin(budget, NET_STREAMS_MAX)));
@@ -69,13 +68,15 @@ int tcp_path_streams(double round_trip_s, int world)
  * BBR does neither. BBR also paces its packets. For other algorithms any finite limit of the rate
  * turns pacing on, without which a whole window arrives at a shallow queue at once.
  */
-void tcp_path_tune(int fd)
+bool tcp_path_tune(int fd)
 {
 	const uint32_t bytes_per_s = UINT32_MAX - 1;
 
-	if (tcp_path_round_trip(fd) >= long_round_trip_s &&
-	    setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "bbr", 3) < 0)
-		setsockopt(fd, SOL_SOCKET, SO_MAX_PACING_RATE, &bytes_per_s, sizeof(bytes_per_s));
+	if (tcp_path_round_trip(fd) < long_round_trip_s ||
+	    setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "bbr", 3) == 0)
+		return true;
+	setsockopt(fd, SOL_SOCKET, SO_MAX_PACING_RATE, &bytes_per_s, sizeof(bytes_per_s));
+	return false;
 }
 
 /* The kernel overrides TCP_WINDOW_CLAMP when it tunes the buffer, but not a fixed buffer size. */
@@ -83,5 +84,6 @@ void tcp_path_limit(int fd, size_t bytes)
 {
 	int size = (int)fmin((double)bytes, INT32_MAX);
 
-	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
+	if (tcp_path_round_trip(fd) < long_round_trip_s)
+		setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
 }

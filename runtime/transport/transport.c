@@ -122,6 +122,11 @@ double net_timeout(const struct net *net)
 	return net->env.timeout_s;
 }
 
+size_t net_stream_bytes(const struct net *net)
+{
+	return striper_part_bytes(net->striper);
+}
+
 void net_limit_incoming(struct net *net, size_t bytes)
 {
 	if (net->transport->limit)

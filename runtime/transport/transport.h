@@ -30,7 +30,7 @@ struct stripes;
  * use number 0. The number is part of the tag: sender and receiver use the same one. Long messages
  * are striped over all connections, whatever their tag. Bits 60 to 62 of a tag are reserved.
  */
-enum { NET_STREAMS_MAX = 16 };
+enum { NET_STREAMS_MAX = 16, NET_STREAM_BYTES = 64 << 10 /* default of net_stream_bytes */ };
 #define NET_TAG_STREAM(tag, stream) ((tag) | (uint64_t)(stream) << 56)
 #define NET_STREAM(tag)		    ((int)((tag) >> 56 & (NET_STREAMS_MAX - 1)))
 
@@ -153,6 +153,8 @@ struct transport {
 	struct net_overhead (*overhead)(void *state);
 	/* Optional: number of connections to `peer`; constant from open to close. */
 	int (*streams)(void *state, int peer);
+	/* Optional: see net_stream_bytes. Constant from open to close. */
+	size_t (*stream_bytes)(void *state);
 	/* Optional: see net_limit_incoming. */
 	void (*limit)(void *state, size_t bytes);
 	/* Optional, both or neither. Memory shared with other ranks of this host, or NULL; constant
@@ -179,6 +181,8 @@ int net_world(const struct net *net);
 const char *net_host(const struct net *net, int rank);
 int net_streams(const struct net *net, int peer); /* 1 .. NET_STREAMS_MAX, the same for both */
 double net_timeout(const struct net *net);	  /* maximum seconds of a wait */
+/* Bytes in flight to a peer that justify one more of its connections. */
+size_t net_stream_bytes(const struct net *net);
 /* Limits the bytes that each connection may have in flight towards this rank. */
 void net_limit_incoming(struct net *net, size_t bytes);
 
