@@ -411,6 +411,12 @@ static void add_totals(struct elastic *elastic, const struct attempt *attempt)
 	}
 }
 
+/* True if the run has made no progress for as long as the user's patience. */
+static bool is_overdue(const struct elastic *elastic)
+{
+	return clock_now() >= elastic->advanced + train_patience(elastic->train);
+}
+
 /* Returns true if another attempt continues the training. */
 static bool goes_on(struct elastic *elastic, struct attempt *attempt)
 {
@@ -430,7 +436,7 @@ static bool goes_on(struct elastic *elastic, struct attempt *attempt)
 		return false;
 	if (attempt->end != SUPERVISE_LOST)
 		return true;
-	if (clock_now() >= elastic->advanced + train_patience(elastic->train))
+	if (is_overdue(elastic))
 		return false;
 	owner = owners_reason(&elastic->members, &elastic->train->hosts);
 	if (!owner) { /* else it was told, and its workers were late to leave */
@@ -536,9 +542,9 @@ int elastic_run(struct elastic *elastic)
 {
 	struct train *train = elastic->train;
 	struct attempt attempt = { 0 };
-	struct error err = { "" };
+	struct error err = { "hosts were lost during every measurement of the links" };
 	enum supervise_end end;
-	int status;
+	int status = EXIT_DONE;
 
 	train_open(train);
 	control_resize(train->server, elastic_resize, elastic);
@@ -548,35 +554,29 @@ int elastic_run(struct elastic *elastic)
 	elastic->totals.last_loss = NAN;
 	take_over(elastic);
 	ask_owners(elastic);
-	for (;;) {
-		end = gather(elastic, &err);
-		if (end != SUPERVISE_DONE) {
-			status = save_kept(elastic, &attempt);
-			if (status == EXIT_DONE)
-				status = finish(elastic, &attempt, end, &err);
+	for (int failures = 0; (end = gather(elastic, &err)) == SUPERVISE_DONE;) {
+		status = prepare(elastic);
+		if (status == EXIT_LOST) {
+			status = EXIT_DONE;
+			if (++failures < 3 || !is_overdue(elastic))
+				continue;
+			end = SUPERVISE_LOST;
 			break;
 		}
-		status = prepare(elastic);
-		if (status == EXIT_LOST)
-			continue;
-		if (status == EXIT_DONE)
-			status = train_view(elastic, &attempt);
-		if (status != EXIT_DONE)
+		if (status != EXIT_DONE || (status = train_view(elastic, &attempt)) != EXIT_DONE)
 			break;
 		if (!goes_on(elastic, &attempt)) {
 			end = attempt.end;
 			err = attempt.err;
-			status = end == SUPERVISE_LOST || end == SUPERVISE_STOPPED
-					 ? save_kept(elastic, &attempt)
-					 : EXIT_DONE;
-			if (stop_signal() && end == SUPERVISE_LOST &&
-			    elastic->saved >= elastic->totals.step)
-				end = SUPERVISE_STOPPED;
-			if (status == EXIT_DONE)
-				status = finish(elastic, &attempt, end, &err);
 			break;
 		}
 	}
+	if (status == EXIT_DONE && (end == SUPERVISE_LOST || end == SUPERVISE_STOPPED))
+		status = save_kept(elastic, &attempt);
+	if (stop_signal() && end == SUPERVISE_LOST && elastic->saved >= elastic->totals.step)
+		end = SUPERVISE_STOPPED;
+	if (status == EXIT_DONE)
+		status = finish(elastic, &attempt, end, &err);
 	views_tidy(&elastic->views, train);
 	orphans_end(train);
 	attempt_release(&attempt);
