@@ -39,6 +39,12 @@ enum { WAITING_BYTES = 1 << 16, MOST_BYTES = 1 << 20 };
 #define KILL_S	   0.75 /* time for hosts to kill workers that do not react */
 #define KILL_WIDTH 64	/* hosts at once */
 
+/* A command takes round trips to open its channel, to start and to end. */
+static double kill_time(const struct channel *channel)
+{
+	return KILL_S + 4 * ssh_round_trip(channel->ssh);
+}
+
 int channel_open(struct channel *channel, const char *log_path, struct error *err)
 {
 	channel->heard = clock_now();
@@ -326,7 +332,7 @@ static uint64_t remote_kills(const struct channel *channel)
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._@:-";
 	const char *path = channel->hello.kills_file;
 	char *script = xasprintf("grep \"^%s\" %s", LIMIT_KILLS_KEY, path);
-	struct ssh_command command = { .command = script, .timeout_s = KILL_S };
+	struct ssh_command command = { .command = script, .timeout_s = kill_time(channel) };
 	unsigned long long kills = UINT64_MAX;
 	struct buf output = { 0 };
 	struct error err;
@@ -362,7 +368,7 @@ static int kill_remote(void *arg, size_t i, struct error *err)
 	const struct killing *killing = (const struct killing *)arg + i;
 	const struct channel *channel = killing->channel;
 	char *variable = xasprintf("DSTRAIN_RUN=%s", channel->mark);
-	int status = host_kill(channel->ssh, variable, killing->spared, KILL_S, err);
+	int status = host_kill(channel->ssh, variable, killing->spared, kill_time(channel), err);
 
 	free(variable);
 	return status;

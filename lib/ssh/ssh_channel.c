@@ -95,14 +95,21 @@ static int ssh_channel_refuse(struct ssh_channel *channel, const char *what)
 	return 0;
 }
 
+double ssh_round_trip(const struct ssh *ssh)
+{
+	struct tcp_info path = { 0 };
+	socklen_t length = sizeof(path);
+
+	getsockopt(ssh->fd, IPPROTO_TCP, TCP_INFO, &path, &length);
+	return path.tcpi_rtt * 1e-6;
+}
+
 /* The server may send one window per round trip. On a long path the window matches Linux's largest
  * send buffer. More would not help, and sshd's CPU time grows with the square of the window. */
 static unsigned window_bytes(const struct ssh *ssh)
 {
-	struct tcp_info path;
-	socklen_t length = sizeof(path);
-	bool near = getsockopt(ssh->fd, IPPROTO_TCP, TCP_INFO, &path, &length) == 0 &&
-		    path.tcpi_rtt < NEAR_MICROSECONDS;
+	double round_trip_s = ssh_round_trip(ssh);
+	bool near = round_trip_s > 0 && round_trip_s < NEAR_MICROSECONDS * 1e-6;
 
 	return near ? LIBSSH2_CHANNEL_WINDOW_DEFAULT : FAR_WINDOW_BYTES;
 }
