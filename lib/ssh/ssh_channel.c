@@ -15,6 +15,7 @@
 #include <libssh2.h>
 
 #include "lib/base/memory.h"
+#include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/file.h"
 
