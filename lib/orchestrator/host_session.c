@@ -160,6 +160,8 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 	upload.sessions = out->entries;
 	for (size_t i = 0; i < hosts->count; i++)
 		out->entries[i].host = &hosts->entries[i];
+	if (!files) /* all hosts are local */
+		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
 	if (!out->joins)
 		upload_sources_begin(files->sources);
 	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
