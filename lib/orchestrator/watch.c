@@ -538,7 +538,10 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 			 (const char *)frame->payload);
 		return 0;
 	case CONTROL_OWNER: return take_owner(w, channel, frame);
-	case CONTROL_STATE: return straggler_take(&w->straggler, frame, channel->host->name, err);
+	case CONTROL_STATE: /* measurements have no steps to wait for */
+		return w->s->measured
+			       ? 0
+			       : straggler_take(&w->straggler, frame, channel->host->name, err);
 	case CONTROL_DONE:
 		w->done += !seat->done;
 		seat->done = true;
