@@ -96,3 +96,18 @@ emulated() { # [FLAGS]
 	assert_equal "$(json result.json 'it["payload_sent"] // (4 * 5 * 4 * it["parameters"])')" 4
 	assert_equal "$(json run/plan.json 'round(it["alpha_s"], 2)')" 0.05
 }
+
+@test "a strategy that the plan does not model gets no prediction, also after a resume" {
+	printf 'nic: 100mbit\nhosts: 4\n' >net.yaml
+	run emulated --links net.yaml --set sync=diloco
+	assert_success
+	assert_line --regexp 'plan: .*, without a prediction$'
+	assert_line --regexp '^step .* measured, not predicted$'
+	rm -r run
+	emulated --links net.yaml --set sync=ds_sync
+	run ./dstrain resume run --set sync=local_sgd --set train.steps=12
+	assert_success
+	assert_line --partial "plan: only the order of ranks as before"
+	assert_line --regexp '^plan +local_sgd$'
+	assert_line --regexp '^step .* measured, not predicted$'
+}

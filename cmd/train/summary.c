@@ -238,13 +238,18 @@ static double measured_step(const struct progress_totals *totals, size_t period)
 	return median;
 }
 
-static struct json *plan_result(const struct plan *plan, const struct progress_totals *totals)
+/* The period of a strategy without a prediction is unknown, so all its steps are averaged. */
+static struct json *plan_result(const struct summary *summary, const struct progress_totals *totals)
 {
+	const struct plan *plan = summary->plan;
+	const char *other = summary->strategy;
+	size_t period =
+		other && totals->step_count ? totals->step_count : (size_t)plan->schedule.phases;
 	struct json *json = json_object_new();
 
-	json_add_text(json, "name", plan->name);
-	json_add_real(json, "predicted_s", plan->step_s);
-	json_add_real(json, "measured_s", measured_step(totals, (size_t)plan->schedule.phases));
+	json_add_text(json, "name", other && plan->kind == PLAN_DS_SYNC ? other : plan->name);
+	json_add_real(json, "predicted_s", other ? NAN : plan->step_s);
+	json_add_real(json, "measured_s", measured_step(totals, period));
 	return json;
 }
 
@@ -323,7 +328,7 @@ struct json *summary_json(const struct summary *summary)
 	if (totals->classes)
 		class_report_result(totals->classes, json);
 	if (summary->plan)
-		json_add(json, "plan", plan_result(summary->plan, totals));
+		json_add(json, "plan", plan_result(summary, totals));
 	return json;
 }
 

@@ -23,6 +23,7 @@ struct summary {
 	struct progress_totals totals;
 	size_t patience;	 /* as in the recipe: evaluations that may have ended training */
 	const struct plan *plan; /* NULL: none */
+	const char *strategy;	 /* its name if the plan does not predict its steps, else NULL */
 	double started;		 /* start of this attempt, since 1970 */
 	int exit_status;
 };

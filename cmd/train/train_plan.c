@@ -118,12 +118,22 @@ static const struct plan *rival_of(const struct plan_list *list, const struct pl
 	return NULL;
 }
 
-static char *reason(const struct plan_list *list, const struct plan *chosen)
+/* Other strategies take only the links or the order of ranks from a plan. */
+static bool predicts(const struct plan *plan, const struct job *job)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+
+	if (plan->kind == PLAN_DS_SYNC)
+		return strategy->wants_plan || strategy->chosen_by_plan;
+	return strategy->only_sums || strategy->chosen_by_plan;
+}
+
+static char *reason(const struct plan_list *list, const struct plan *chosen, const struct job *job)
 {
 	const struct plan *rival = rival_of(list, chosen);
 	struct buf text = { 0 };
 
-	if (isnan(chosen->step_s))
+	if (isnan(chosen->step_s) || !predicts(chosen, job))
 		return xasprintf("%s, without a prediction", chosen->name);
 	buf_addf(&text, "%s, predicted %.3g s per step, bottleneck %s", chosen->name,
 		 chosen->step_s, chosen->bottleneck);
@@ -223,7 +233,7 @@ static int choose_from(struct train *train, const struct plan_list *list)
 		return find_none(train);
 	plan->rank_plan.world = (int)hosts_slots(&train->hosts);
 	plan_copy(&plan->rank_plan.plan, chosen);
-	plan->why = reason(list, chosen);
+	plan->why = reason(list, chosen, job);
 	plan->record = record_of(list, chosen, plan->why);
 	if (!isnan(chosen->step_s))
 		judge_compression(plan, job, list, chosen);
@@ -374,7 +384,12 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	if (train_links_restore(train, links_name, err) < 0)
 		return -1;
 	rank_plan->world = (int)world;
-	train->plan.why = xasprintf("%s, as before", rank_plan->plan.name);
+	if (rank_plan->plan.kind == PLAN_DS_SYNC && !predicts(&rank_plan->plan, &train->load->job))
+		train->plan.why =
+			xasprintf("only the order of ranks as before, because sync.strategy is %s",
+				  train->load->job.sync.entry->name);
+	else
+		train->plan.why = xasprintf("%s, as before", rank_plan->plan.name);
 	return 0;
 }
 
@@ -402,14 +417,12 @@ int train_plan_restore(struct train *train, struct error *err)
 	return status;
 }
 
-/* Other strategies take only the links or the order of ranks from a plan. */
 const struct plan *train_plan_prediction(const struct train *train)
 {
 	const struct rank_plan *rank_plan = &train->plan.rank_plan;
-	bool sums = PART_AS(&train->load->job.sync, struct sync_strategy)->only_sums;
 
-	return rank_plan->world && (sums || rank_plan->plan.kind == PLAN_DS_SYNC) ? &rank_plan->plan
-										  : NULL;
+	return rank_plan->world && predicts(&rank_plan->plan, &train->load->job) ? &rank_plan->plan
+										 : NULL;
 }
 
 void train_plan_release(struct train_plan *plan)

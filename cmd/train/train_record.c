@@ -77,6 +77,7 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	summary->hosts = train->hosts.count;
 	summary->world = hosts_slots(&train->hosts);
 	summary->plan = train->plan.rank_plan.world ? &train->plan.rank_plan.plan : NULL;
+	summary->strategy = train_plan_prediction(train) ? NULL : train->load->job.sync.entry->name;
 	summary->started = train->started;
 	summary->patience = train->load->job.params.patience;
 	summary->exit_status = train_exit_status(summary->end);
