@@ -97,7 +97,7 @@ open_ports() { # HOST
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set transport.timeout=1000s \
 		--set transport.relay=no
 	took=$((SECONDS - began))
-	checked=$(user hosts check --hosts hosts.yaml | grep ^warning)
+	checked=$(user hosts check --hosts hosts.yaml | grep ^problem)
 	open_ports h1
 	assert_failure 3
 	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no answer; "
