@@ -72,7 +72,7 @@ bool ssh_answers(struct ssh *ssh);
 /* The numeric address that was dialled; "" if it is unknown or behind a jump host. Caller frees. */
 char *ssh_server_address(struct ssh *ssh);
 double ssh_round_trip(const struct ssh *ssh); /* seconds to the next hop; 0: unknown */
-bool ssh_is_builtin(const struct ssh *ssh); /* libssh2 connects, not another program */
+bool ssh_is_builtin(const struct ssh *ssh);   /* libssh2 connects, not another program */
 
 void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
 
