@@ -70,7 +70,7 @@ s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null
 }
 
 @test "stopping, aborting or killing one never touches the other" {
-	begin one 40
+	begin one 40 --grace 5m --set fault.compute=2ms
 	one=$pid
 	begin two 40
 	kill -INT $pid
@@ -89,7 +89,7 @@ s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null
 	until_true has_steps one $(($(grep -c step one/metrics.jsonl) + 40))
 	kill -INT $one
 	assert_ends $one 130
-	grep -q 'stopped after step' one.out
+	grep -q 'stopped after step' one.out || fail "$(cat one.out)"
 	grep -c '"kind":"step"' one/metrics.jsonl >steps
 	assert_equal "$(find one/checkpoints -name "step-$(cat steps)")" "one/checkpoints/step-$(cat steps)"
 }
