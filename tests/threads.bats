@@ -44,8 +44,9 @@ for line in open(sys.argv[1] + "/metrics.jsonl"):
 	done
 }
 
+# Short sums can have the same order in both libraries, as they do with AVX-512.
 @test "with OpenBLAS, threads and a resumed run give the same weights bit for bit" {
-	local flags=(--quiet --set data.features=300 --set 'model.hidden=[256, 100]' --set train.batch=400)
+	local flags=(--quiet --set data.features=1100 --set 'model.hidden=[256, 100]' --set train.batch=400)
 
 	export DSTRAIN_OPENBLAS=yes
 	./dstrain run recipe.yaml "${flags[@]}" --run-dir one --set train.steps=40
