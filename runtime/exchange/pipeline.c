@@ -54,7 +54,6 @@ static int pipeline_advance(struct pipeline *pipeline, size_t stage, struct erro
 		.begun = stage > 0 ? round_of(pipeline, position, stage - 1) : NULL,
 		.may_forward = !pipeline->mixed,
 	};
-	pipeline_stage *run;
 
 	while (cursor->index == pipeline->transfers[cursor->transfer].segments) {
 		cursor->transfer++;
@@ -62,8 +61,9 @@ static int pipeline_advance(struct pipeline *pipeline, size_t stage, struct erro
 	}
 	segment.transfer = &pipeline->transfers[cursor->transfer];
 	segment.index = cursor->index++;
-	run = segment.transfer->stages[stage];
-	return run ? run(pipeline->exchange, &segment, err) : 0;
+	if (!segment.transfer->stages[stage])
+		return 0;
+	return segment.transfer->stages[stage](pipeline->exchange, &segment, err);
 }
 
 /* At tick t, stage s handles segment t - s * depth. */
