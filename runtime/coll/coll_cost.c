@@ -17,6 +17,7 @@ enum {
 /* TCP's slow start makes the measured rate of a long path a lower bound. Too deep a pipeline costs
  * only memory, so it is sized for this rate at least. */
 static const double FAR_BYTES_PER_S = 125e6;
+static const double WAKE_S = 1.5e-3; /* a rank may wait this long for a CPU */
 
 const struct coll_cost coll_cost_default = { .alpha_s = 50e-6,
 					     .beta_s = 1e-9,
@@ -40,7 +41,9 @@ bool coll_goes_direct(const struct group *group, size_t bytes)
 
 static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
 {
-	return cost->one_host ? 0 : (size_t)fmin(4 * cost->alpha_s * bytes_per_s, COLL_WINDOW_MAX);
+	double latency_s = fmax(cost->alpha_s, WAKE_S);
+
+	return cost->one_host ? 0 : (size_t)fmin(4 * latency_s * bytes_per_s, COLL_WINDOW_MAX);
 }
 
 size_t coll_window(const struct group *group)
@@ -90,7 +93,7 @@ size_t coll_streams(const struct group *group, size_t bytes, int peers)
  * connections. The limit still lets a single connection fill the link. */
 size_t coll_incast_limit(double alpha_s, double bytes_per_s, int n)
 {
-	const double queue_s = 0.02, slow_bytes_per_s = 30e6, least = 4000;
+	const double queue_s = 0.02, slow_bytes_per_s = 20e6, least = 4000;
 
 	if (n < 4 || bytes_per_s > slow_bytes_per_s)
 		return 0;

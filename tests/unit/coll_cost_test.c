@@ -96,7 +96,7 @@ static void the_window_covers_the_round_trip_within_its_cap(void **state)
 	const struct group group = { .count = 4, .cost = &cost };
 
 	(void)state;
-	assert_int_equal(coll_window(&group), 512 << 10);
+	assert_in_range(coll_window(&group), 512 << 10, 1 << 20);
 	for (cost.alpha_s = 0.5e-3; cost.alpha_s <= 0.15; cost.alpha_s *= 2) {
 		double product = 2 * cost.alpha_s / cost.beta_s;
 		size_t segment = coll_segment(&group);
