@@ -426,7 +426,7 @@ void route_connected(struct route *route, struct handshake *h)
 	if (route_is_resumable(route))
 		tcp_path_watch(h->stream.fd, route->env->net->silence_s / 2);
 	if (c->established) {
-		log_debug("rank %d: the connection to rank %d goes on", h->mine.rank, route->rank);
+		log_debug("rank %d: the connection to rank %d resumed", h->mine.rank, route->rank);
 		engine_resume(engine, route->rank, number, &h->stream, h->theirs.received);
 	} else {
 		engine_add(engine, route->rank, number, &h->stream, route_is_resumable(route));

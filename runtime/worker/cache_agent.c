@@ -257,7 +257,7 @@ static int do_transfer(struct agent *agent, const struct json *request, struct e
 	return status < 0 ? -1 : verify_all(agent, files, err);
 }
 
-/* Of the hosts that share a cache, only the one that writes a file touches its other versions. */
+/* In a shared cache, only the host that writes a file touches its other versions. */
 static void do_update(struct agent *agent, const struct json *versions, const char *action)
 {
 	for (size_t i = 0; i < json_size(versions); i++) {
