@@ -1,0 +1,61 @@
+/* The files that a run reads, identified by content, and their history in RUN/inputs.json. */
+#ifndef DSTRAIN_LIB_ORCHESTRATOR_INPUTS_H
+#define DSTRAIN_LIB_ORCHESTRATOR_INPUTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/system/digest.h"
+
+struct error;
+
+#define INPUTS_FILE "inputs.json"
+
+struct input_file {
+	char *key;  /* recipe key, such as "data.train"; the files of a list share it */
+	char *path; /* used in messages only: a moved file is the same input */
+	uint64_t bytes;
+	char digest[DIGEST_HEX];
+};
+
+/* Zeroed is valid and empty. */
+struct inputs {
+	uint64_t from_step; /* number of steps completed before these files were first used */
+	struct input_file *files;
+	size_t count;
+};
+
+/* Hashes a file and appends it. */
+int inputs_add(struct inputs *inputs, const char *key, const char *path, struct error *err);
+/* Appends a copy of `file`, whose digest is known. */
+void inputs_append(struct inputs *inputs, const struct input_file *file);
+/* Compares the contents and the order of the files whose key is `key` or lies below it: "data"
+ * includes "data.train", and "" includes all. If they differ, returns true and names the first such
+ * file in `change`: "'/data/t.csv' (data.train) has changed". */
+bool inputs_differ(const struct inputs *before, const struct inputs *now, const char *key,
+		   struct error *change);
+/* True if a file of `key`, or of a key below it, has this digest. NULL matches any digest. */
+bool inputs_have(const struct inputs *inputs, const char *key, const char *digest);
+void inputs_release(struct inputs *inputs);
+
+/* The inputs of a run, oldest first. A run of an earlier release has none. Zeroed is valid. */
+struct input_history {
+	struct inputs *versions;
+	size_t count;
+};
+
+/* Reads the versions that the checkpoint of `step` was trained on; UINT64_MAX reads all. A missing
+ * file gives an empty history. */
+int input_history_read(struct input_history *out, const char *run_dir, uint64_t step,
+		       struct error *err);
+/* Returns the newest version, or NULL if the history is empty. */
+const struct inputs *input_history_last(const struct input_history *history);
+/* Appends a copy of `inputs`. If the newest version has the same contents, only updates its paths.
+ */
+void input_history_add(struct input_history *history, const struct inputs *inputs);
+int input_history_write(const struct input_history *history, const char *run_dir,
+			struct error *err);
+void input_history_release(struct input_history *history);
+
+#endif

@@ -1,0 +1,126 @@
+/* SHA-256 of a user's files, cached by their metadata. */
+#include "lib/system/digest_cache.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+
+enum { CACHED_BYTES = 1 << 20, ENTRY_BYTES = 256, NANO = 1000000000 };
+
+/* Timestamp granularity: one kernel tick, or up to 2 s on file systems without fractions. */
+static const double fine_tick_s = 0.011, coarse_tick_s = 2;
+
+int file_stamp_read(struct file_stamp *out, const char *path, struct error *err)
+{
+	struct stat about;
+
+	if (stat(path, &about) < 0)
+		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	if (!S_ISREG(about.st_mode))
+		return error_set(err, "'%s' is not a regular file", path);
+	*out = (struct file_stamp){
+		.device = about.st_dev,
+		.inode = about.st_ino,
+		.bytes = (uint64_t)about.st_size,
+		.mtime_ns = (uint64_t)about.st_mtim.tv_sec * NANO + (uint64_t)about.st_mtim.tv_nsec,
+		.ctime_ns = (uint64_t)about.st_ctim.tv_sec * NANO + (uint64_t)about.st_ctim.tv_nsec,
+	};
+	return 0;
+}
+
+bool file_stamp_equal(const struct file_stamp *a, const struct file_stamp *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+/* A second write within the tick of the last write would leave the stamp unchanged, so the file is
+ * read only after that tick. */
+static void await_next_tick(const struct file_stamp *stamp)
+{
+	double tick_s = stamp->ctime_ns % NANO ? fine_tick_s : coarse_tick_s;
+	double age_s = clock_wall() - (double)stamp->ctime_ns / NANO;
+
+	if (fabs(age_s) < tick_s)
+		clock_sleep(tick_s - age_s);
+}
+
+/* The cache has one entry per inode. Returns NULL for a file that is not cached. */
+static char *entry_path(const struct file_stamp *stamp)
+{
+	char *name = xasprintf("%" PRIx64 "-%" PRIx64, stamp->device, stamp->inode);
+	struct error ignored;
+	char *path = stamp->bytes < CACHED_BYTES ? NULL : cache_path("digests", name, &ignored);
+
+	free(name);
+	return path;
+}
+
+/* An entry is this text followed by the digest. */
+static char *entry_key(const struct file_stamp *stamp)
+{
+	return xasprintf("%" PRIu64 " %" PRIu64 " %" PRIu64 " ", stamp->bytes, stamp->mtime_ns,
+			 stamp->ctime_ns);
+}
+
+static bool entry_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
+{
+	char *path = entry_path(stamp), *key = entry_key(stamp);
+	size_t length = strlen(key);
+	struct buf entry = { 0 };
+	struct error ignored;
+	bool found = path && file_read(&entry, path, ENTRY_BYTES, &ignored) == 0 &&
+		     entry.length == length + DIGEST_HEX - 1 &&
+		     strncmp(buf_text(&entry), key, length) == 0;
+
+	if (found)
+		memcpy(hex, buf_text(&entry) + length, DIGEST_HEX);
+	buf_release(&entry);
+	free(key);
+	free(path);
+	return found;
+}
+
+/* Failure only costs time later. */
+static void entry_write(const char hex[DIGEST_HEX], const struct file_stamp *stamp)
+{
+	char *path = entry_path(stamp), *key = entry_key(stamp);
+	char *entry = xasprintf("%s%s", key, hex);
+	char *folder = path ? xstrndup(path, (size_t)(strrchr(path, '/') - path)) : NULL;
+	struct error ignored;
+
+	if (path && dir_make(folder, &ignored) == 0)
+		file_write_unsynced(path, entry, strlen(entry), &ignored);
+	free(folder);
+	free(entry);
+	free(key);
+	free(path);
+}
+
+int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *path,
+		  struct error *err)
+{
+	struct file_stamp after;
+
+	if (file_stamp_read(stamp, path, err) < 0)
+		return -1;
+	if (entry_read(hex, stamp))
+		return 0;
+	await_next_tick(stamp);
+	if (digest_file(hex, path, err) < 0 || file_stamp_read(&after, path, err) < 0)
+		return -1;
+	if (!file_stamp_equal(stamp, &after))
+		return error_set(err, "'%s' changed while it was read; wait until it is complete",
+				 path);
+	entry_write(hex, stamp);
+	return 0;
+}
