@@ -43,6 +43,8 @@ static const struct flag table[] = {
 	{ FLAG_SET,
 	  { "set", OPT_TEXT, TO(set), "", "override a key of the recipe; repeatable" },
 	  "KEY=VALUE" },
+	{ FLAG_CHANGES, SWITCH("allow-changes", allow_changes,
+			       "accept input files that have changed since the run started") },
 	{ FLAG_EMULATE,
 	  { "emulate", OPT_TEXT, TO(emulate), "",
 	    "emulate a network on this machine: a topology, links.json or a table of rates" },

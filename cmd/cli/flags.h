@@ -45,6 +45,7 @@ struct command;
 #define FLAG_COMPARE  (UINT64_C(1) << 31)
 #define FLAG_SIMULATE (UINT64_C(1) << 33)
 #define FLAG_SWEEP    (UINT64_C(1) << 34)
+#define FLAG_CHANGES  (UINT64_C(1) << 35)
 
 /* Values of the flags, or their defaults. Texts that were not given are NULL. */
 struct flags {
@@ -73,7 +74,7 @@ struct flags {
 	double orphans_s;	      /* 0: workers end with the orchestrator */
 	bool dry_run, json, print, markdown, force, yes, detach, now, follow, launch;
 	bool probabilities, keep, skip_bad;
-	bool parallel;
+	bool parallel, allow_changes;
 	bool quiet, verbose, help, version;
 	char *output, *sort;
 	char *policy, *stretch, *lent; /* of simulate, as the next */
