@@ -5,10 +5,19 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The parentheses make a suggested command that was cut a syntax error, not another command. */
+static void mark_truncated(struct error *err)
+{
+	static const char mark[] = "... (truncated)";
+
+	memcpy(err->text + sizeof(err->text) - sizeof(mark), mark, sizeof(mark));
+}
+
 __attribute__((format(printf, 3, 0))) static void
 error_fill(struct error *err, enum error_kind kind, const char *format, va_list args)
 {
-	vsnprintf(err->text, sizeof(err->text), format, args);
+	if (vsnprintf(err->text, sizeof(err->text), format, args) >= (int)sizeof(err->text))
+		mark_truncated(err);
 	err->kind = kind;
 }
 
@@ -36,12 +45,14 @@ int error_prefix(struct error *err, const char *format, ...)
 {
 	struct error old = *err;
 	va_list args;
-	size_t used;
+	size_t used, left;
 
 	va_start(args, format);
 	error_fill(err, old.kind, format, args);
 	va_end(args);
 	used = strlen(err->text);
-	snprintf(err->text + used, sizeof(err->text) - used, ": %s", old.text);
+	left = sizeof(err->text) - used;
+	if (snprintf(err->text + used, left, ": %s", old.text) >= (int)left)
+		mark_truncated(err);
 	return -1;
 }

@@ -45,6 +45,21 @@ size_t utf8_put(unsigned char out[4], uint32_t code)
 	return bytes;
 }
 
+size_t utf8_printable(const char *text, size_t length)
+{
+	size_t at = 0;
+
+	while (at < length) {
+		uint32_t code;
+		size_t bytes = utf8_next((const unsigned char *)text + at, length - at, &code);
+
+		if (!bytes || code < ' ' || (code >= 0x7f && code < 0xa0))
+			break;
+		at += bytes;
+	}
+	return at;
+}
+
 void utf8_mask_controls(char *text)
 {
 	for (unsigned char *at = (unsigned char *)text; *at; at++) {

@@ -11,6 +11,8 @@ enum { UTF8_MOST = 0x10ffff }; /* the largest code point */
  * it is invalid. */
 size_t utf8_next(const unsigned char *text, size_t length, uint32_t *code);
 size_t utf8_put(unsigned char out[4], uint32_t code); /* its length */
+/* Length of the longest prefix that is valid UTF-8 without control characters (C0, DEL, C1). */
+size_t utf8_printable(const char *text, size_t length);
 /* Replaces control characters, which a terminal would obey: white space by ' ', others by '?'. */
 void utf8_mask_controls(char *text);
 
