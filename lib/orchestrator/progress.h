@@ -55,16 +55,20 @@ struct progress_totals {
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
 	const char *slow; /* warning while steps are slow, else NULL; valid until the next step */
 	double last_loss;
-	double epsilon; /* privacy loss over all resumes; 0: no private messages */
-	const struct progress_eval *evals; /* [eval_count], owned by the progress */
+	double epsilon;		     /* privacy loss over all resumes; 0: no private messages */
+	struct progress_eval *evals; /* [eval_count], owned by the progress */
 	size_t eval_count;
 	struct best best;		    /* of all evaluations, over all resumes */
 	const struct class_report *classes; /* likewise owned; NULL: unknown */
-	const double
-		*step_s; /* [step_count] of the steps since the start of this attempt; likewise */
+	double *step_s; /* [step_count] durations of the latest attempt's steps; likewise */
 	size_t step_count;
 	const char *command; /* launched instead of training: only it and the times are known */
 };
+
+/* Adds the next attempt of an elastic run to `all`, which starts zeroed and owns copies of all that
+ * it points to. Ignores an attempt that never began to train. */
+void progress_totals_merge(struct progress_totals *all, const struct progress_totals *next);
+void progress_totals_release(struct progress_totals *all); /* only for merged totals */
 
 struct progress *progress_open(const struct progress_env *env);
 /* A rank is ready: notes its GPU, and the versions that its script runs with. */
