@@ -51,7 +51,6 @@ struct elastic {
 	uint64_t furthest;
 	uint64_t saved;		       /* step of the newest checkpoint */
 	struct progress_totals totals; /* of all attempts */
-	struct progress_eval *evals;   /* its own, which `totals` borrows */
 };
 
 /* True while further hosts may soon be ready. */
@@ -373,36 +372,13 @@ static enum supervise_end gather(struct elastic *elastic, struct error *err)
 	return SUPERVISE_DONE;
 }
 
-/* Evaluations after the checkpoint that an attempt began with are done again. */
-static void add_evals(struct elastic *elastic, const struct progress_totals *now)
-{
-	size_t count = elastic->totals.eval_count;
-
-	while (count > 0 && elastic->evals[count - 1].step > now->start_step)
-		count--;
-	elastic->evals = xrealloc(elastic->evals, count + now->eval_count, sizeof(*elastic->evals));
-	if (now->eval_count)
-		memcpy(&elastic->evals[count], now->evals, now->eval_count * sizeof(*now->evals));
-	elastic->totals.eval_count = count + now->eval_count;
-}
-
 static void add_totals(struct elastic *elastic, const struct attempt *attempt)
 {
 	struct progress_totals now = attempt_totals(attempt), *all = &elastic->totals;
 
 	if (now.here_s == 0)
 		return;
-	add_evals(elastic, &now);
-	now.evals = elastic->evals;
-	now.eval_count = all->eval_count;
-	if (elastic->change_count > 1) {
-		now.start_step = all->start_step;
-		now.samples_seen += all->samples_seen;
-		now.here_s += all->here_s;
-		traffic_add(&now.traffic, &all->traffic);
-	}
-	now.slow = NULL; /* it is the attempt's */
-	*all = now;
+	progress_totals_merge(all, &now);
 	if (attempt->launched.supervise.stepped > 0)
 		elastic->stepped = attempt->launched.supervise.stepped;
 	if (all->step > elastic->furthest) {
@@ -491,8 +467,6 @@ static int finish(struct elastic *elastic, struct attempt *attempt, enum supervi
 /* Returns an exit status: whether the view was launched at all. */
 static int train_view(struct elastic *elastic, struct attempt *attempt)
 {
-	elastic->totals.step_s = NULL; /* it was the attempt's */
-	elastic->totals.step_count = 0;
 	attempt_release(attempt);
 	elastic->train->saved_step = elastic->saved;
 	elastic->views.failures++; /* until it trains */
@@ -593,7 +567,7 @@ void elastic_free(struct elastic *elastic)
 	for (size_t i = 0; i < elastic->change_count; i++)
 		json_free(elastic->changes[i]);
 	free(elastic->changes);
-	free(elastic->evals);
+	progress_totals_release(&elastic->totals);
 	free(elastic->why);
 	free(elastic);
 }
