@@ -1,11 +1,7 @@
 /* Removal takes only what is proven to be dstrain's. */
 #define _GNU_SOURCE /* unshare */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "tests/unit/unit.h"
 
-#include <cmocka.h>
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
