@@ -21,7 +21,7 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-enum { RENEW_S = 5, ATTEMPTS = 6, WORD = 40, LINE = 1024, START_FIELD = 22 };
+enum { ATTEMPTS = 6, WORD = 40, LINE = 1024, START_FIELD = 22 };
 
 #define RETRY_S 0.01
 #define POLL_S	0.1
@@ -191,12 +191,11 @@ static bool await_holder(struct lock_holder *out, enum flock_state state, const 
 static void *renew_lease(void *arg)
 {
 	struct lock *lock = arg;
-	struct timespec next;
 
 	pthread_mutex_lock(&lock->mutex);
 	while (!lock->released) {
-		clock_gettime(CLOCK_MONOTONIC, &next);
-		next.tv_sec += RENEW_S;
+		struct timespec next = clock_timespec(clock_now() + LOCK_RENEW_S);
+
 		if (pthread_cond_timedwait(&lock->wake, &lock->mutex, &next) == ETIMEDOUT)
 			futimens(lock->record_fd, NULL);
 	}
@@ -207,14 +206,10 @@ static void *renew_lease(void *arg)
 /* The thread blocks all signals, which are the caller's to handle. */
 static void start_renewing(struct lock *lock)
 {
-	pthread_condattr_t attributes;
 	sigset_t all, before;
 
 	pthread_mutex_init(&lock->mutex, NULL);
-	pthread_condattr_init(&attributes);
-	pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-	pthread_cond_init(&lock->wake, &attributes);
-	pthread_condattr_destroy(&attributes);
+	clock_cond_init(&lock->wake);
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	lock->renewing = pthread_create(&lock->thread, NULL, renew_lease, lock) == 0;

@@ -14,7 +14,7 @@ struct lock;
 /* Suffix of the record. Its one line is: pid, start time, boot ID, pid namespace, host name. */
 #define LOCK_RECORD ".holder"
 
-enum { LOCK_LEASE_S = 60, LOCK_HOST_BYTES = 65 };
+enum { LOCK_RENEW_S = 5, LOCK_LEASE_S = 60, LOCK_HOST_BYTES = 65 };
 
 struct lock_holder {
 	char host[LOCK_HOST_BYTES]; /* "" if there is no record, as with earlier releases */

@@ -1,4 +1,5 @@
 /* Creates marked directories, and removes directory trees that are proven to be dstrain's. */
+#define _GNU_SOURCE /* FNM_EXTMATCH */
 #include "lib/system/owned.h"
 
 #include <assert.h>
@@ -56,7 +57,7 @@ static bool has_mark(DIR *dir, const char *mark)
 
 static bool is_listed(const char *const *names, const char *name)
 {
-	while (names && *names && fnmatch(*names, name, 0) != 0)
+	while (names && *names && fnmatch(*names, name, FNM_EXTMATCH) != 0)
 		names++;
 	return !names || *names;
 }
@@ -153,6 +154,20 @@ bool owned_is_marked(const char *path, const char *kind)
 		closedir(dir);
 	free(mark);
 	return marked;
+}
+
+bool owned_has_others(const char *path, const char *const *names)
+{
+	DIR *dir = open_directory(AT_FDCWD, path);
+	const char *entry;
+
+	if (!dir)
+		return true;
+	while ((entry = next_entry(dir)))
+		if (strncmp(entry, OWNED_MARK, strlen(OWNED_MARK)) != 0 && !is_listed(names, entry))
+			break;
+	closedir(dir);
+	return entry != NULL;
 }
 
 static int keep_unproven(const char *path, struct error *err)

@@ -10,7 +10,8 @@
 struct error;
 
 /* The mark is an empty file with this name followed by the kind of directory, such as "job". */
-#define OWNED_MARK ".dstrain-owned-"
+#define OWNED_MARK   ".dstrain-owned-"
+#define OWNED_NUMBER "+([0-9])" /* in a pattern: a decimal number */
 
 /*
  * Creates `path` (mode 0700, without parents) and marks it. Accepts an existing directory that is
@@ -19,6 +20,8 @@ struct error;
 int owned_create(const char *path, const char *kind, struct error *err);
 /* True if `path` is a directory, not a symbolic link, and has the mark. */
 bool owned_is_marked(const char *path, const char *kind);
+/* True unless `path` is a directory whose entries are all marks or match `names`, as below. */
+bool owned_has_others(const char *path, const char *const *names);
 
 /*
  * Removes the directory `path`. Never follows a symbolic link or enters a mount point.
