@@ -125,6 +125,14 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line "lint: 1 checks, 7 problems; see .github/CONTRIBUTING.md"
 }
 
+@test "functions: recursive removal is allowed only in owned.c" {
+	write lib/links/links.c 'nftw(a);' 'run("rm -f -r x");' 'unlinkat(a, b, AT_REMOVEDIR);' 'run("rm -f x");'
+	write runtime/train/x.py 'shutil.rmtree(a)'
+	write lib/system/owned.c 'unlinkat(a, b, AT_REMOVEDIR);'
+	finds functions "lib/links/links.c:2: recursive removal needs proof of ownership"
+	assert_line --partial "4 problems"
+}
+
 @test "functions: at home they are welcome" {
 	write lib/base/memory.c "p = malloc(1);"
 	write lib/system/clock.c "clock_gettime(id, &now);"

@@ -17,9 +17,11 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
 
 #define PLACE	"/tmp"
 #define PREFIX	"dstrain-login-"
+#define KIND	"login"
 #define YOUNG_S 60 /* before that, its process may not have locked it yet */
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -29,15 +31,26 @@ static int open_directory(const char *path)
 	return open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
+/* Earlier releases wrote no mark, and only the control socket and the pinned host key. */
+static void remove_directory(const char *path)
+{
+	static const char *const unmarked[] = { "s", "pin", NULL };
+	struct error ignored;
+
+	if (owned_is_marked(path, KIND))
+		owned_remove(path, KIND, NULL, &ignored);
+	else
+		owned_remove(path, NULL, unmarked, &ignored);
+}
+
 static void remove_if_left(const char *path)
 {
 	int fd = open_directory(path);
 	struct stat about;
-	struct error ignored;
 
 	if (fd >= 0 && fstat(fd, &about) == 0 && about.st_uid == geteuid() &&
 	    (double)about.st_mtime + YOUNG_S < clock_wall() && flock(fd, LOCK_EX | LOCK_NB) == 0)
-		dir_remove(path, &ignored);
+		remove_directory(path);
 	file_close(&fd);
 }
 
@@ -65,6 +78,10 @@ int ssh_directory_make(struct ssh_directory *out, struct error *err)
 	if (!mkdtemp(path))
 		return error_set(err, "cannot make a directory in '" PLACE "': %s",
 				 strerror(errno));
+	if (owned_create(path, KIND, err) < 0) {
+		rmdir(path);
+		return -1;
+	}
 	out->path = xstrdup(path);
 	out->lock = open_directory(path);
 	if (out->lock >= 0)
@@ -74,11 +91,9 @@ int ssh_directory_make(struct ssh_directory *out, struct error *err)
 
 void ssh_directory_remove(struct ssh_directory *directory)
 {
-	struct error ignored;
-
 	if (!directory->path)
 		return;
-	dir_remove(directory->path, &ignored);
+	remove_directory(directory->path);
 	file_close(&directory->lock);
 	free(directory->path);
 	*directory = (struct ssh_directory){ 0 };

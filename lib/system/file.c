@@ -1,10 +1,8 @@
-/* Reads and writes whole files; makes and removes directories. */
-#define _XOPEN_SOURCE 700 /* nftw */
+/* Reads and writes whole files; creates directories. */
 #include "lib/system/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -112,7 +110,7 @@ static int sync_parent(const char *path, struct error *err)
 static int replace(const char *path, const void *bytes, size_t length, mode_t mode, bool sync,
 		   struct error *err)
 {
-	char *temporary = xasprintf("%s.tmp", path);
+	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
 	int status = 0;
 
@@ -187,21 +185,6 @@ int dir_make(const char *path, struct error *err)
 		status = error_set(err, "'%s' is not a directory", path);
 	free(copy);
 	return status;
-}
-
-static int remove_one(const char *path, const struct stat *about, int type, struct FTW *at)
-{
-	(void)about;
-	(void)type;
-	(void)at;
-	return remove(path);
-}
-
-int dir_remove(const char *path, struct error *err)
-{
-	if (nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS) < 0 && errno != ENOENT)
-		return error_set(err, "cannot remove '%s': %s", path, strerror(errno));
-	return 0;
 }
 
 char *path_join(const char *dir, const char *name)

@@ -1,4 +1,4 @@
-/* Reads and writes whole files; makes and removes directories. */
+/* Reads and writes whole files; creates directories. */
 #ifndef DSTRAIN_LIB_SYSTEM_FILE_H
 #define DSTRAIN_LIB_SYSTEM_FILE_H
 
@@ -8,6 +8,9 @@
 
 struct buf;
 struct error;
+
+/* Suffix of a file while it is being written. Users have files of their own that end in ".tmp". */
+#define FILE_TEMPORARY ".dstrain.tmp"
 
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err); /* appends */
 /* Replaces a file atomically: temporary name, fsync, rename, fsync of the directory. Others cannot
@@ -24,11 +27,10 @@ uint64_t file_number(const char *path, const char *key);
 void file_close(int *fd); /* sets it to -1, which is allowed as input */
 int file_size(uint64_t *out, const char *path, struct error *err); /* regular files only */
 bool file_exists(const char *path);
-int dir_make(const char *path, struct error *err);   /* with parents, mode 0700; existing is fine */
-int file_sync(const char *path, struct error *err);  /* a file or a directory */
-int dir_remove(const char *path, struct error *err); /* with everything below it */
-char *path_join(const char *dir, const char *name);  /* caller frees, as the next */
-char *path_absolute(const char *path);		     /* from the working directory */
+int dir_make(const char *path, struct error *err);  /* with parents, mode 0700; existing is fine */
+int file_sync(const char *path, struct error *err); /* a file or a directory */
+char *path_join(const char *dir, const char *name); /* caller frees, as the next */
+char *path_absolute(const char *path);		    /* from the working directory */
 
 char *path_expand(const char *path); /* "~/x" */
 /* Finds a program in `dirs`, which are separated as in $PATH; NULL if none has it. */

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "lib/checkpoint/manifest.h"
+#include "tests/unit/remove_tree.h"
 
 static struct fuzz_file file;
 static char dir[] = "/tmp/dstrain-fuzz-XXXXXX";
@@ -13,7 +14,7 @@ static void remove_dir(void)
 {
 	struct error err;
 
-	(void)dir_remove(dir, &err);
+	(void)remove_tree(dir, &err);
 }
 
 int LLVMFuzzerInitialize(int *argc, char ***argv)

@@ -11,6 +11,7 @@ BEGIN {
 	rule("rand srand random srandom drand48", "^$", "use runtime/device/rng.h")
 	rule("sprintf vsprintf strcpy strncpy strcat strncat gets strtok tmpnam mktemp alloca",
 	     "^$", "use a bounded form")
+	rule("nftw ftw fts_open", "^$", "remove trees with lib/system/owned.h")
 	rule("system popen", "^tests/", "use lib/system/process.h")
 	rule("printf vprintf puts putchar", "^(cmd|tests)/", "only cmd/ prints results")
 	rule("exit", "^(cmd|tests)/|^lib/base/memory\\.c$", "return -1 and fill struct error")

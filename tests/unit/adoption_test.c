@@ -17,6 +17,7 @@
 #include "lib/orchestrator/survivors.h"
 #include "lib/system/file.h"
 #include "tests/unit/fake_worker.h"
+#include "tests/unit/remove_tree.h"
 
 enum { GARBAGE = CONTROL_TYPES, ENDED, ANSWERS };
 
@@ -62,7 +63,7 @@ static void only_a_report_of_kept_state_makes_a_survivor(void **state)
 	assert_int_equal(adoption_run(&survivors, &hosts, NULL, 1), 1);
 	assert_int_equal(survivors_step(&survivors, &hosts), 7);
 	survivors_release(&survivors);
-	dir_remove(directory, &err);
+	remove_tree(directory, &err);
 }
 
 int main(int argc, char **argv)

@@ -12,6 +12,7 @@
 #include "runtime/train/checkpoint_sender.h"
 #include "runtime/train/outbox.h"
 #include "tests/unit/cluster.h"
+#include "tests/unit/remove_tree.h"
 
 enum { WORLD = 4, ARRAYS = 3, STEPS = 3, READ_BYTES = 1 << 16 };
 
@@ -146,7 +147,7 @@ static void the_files_are_those_of_one_sender(void **state)
 	for (size_t i = 0; i < STEPS; i++)
 		manifest_release(&found[i]);
 	collect_release(&save.collect);
-	assert_int_equal(dir_remove(dir, &err), 0);
+	assert_int_equal(remove_tree(dir, &err), 0);
 	free(save.x);
 }
 

@@ -9,6 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
+#include "tests/unit/remove_tree.h"
 
 /* FIPS 180-4 example, and the digest of nothing. */
 static void known_digests_come_out(void **state)
@@ -44,7 +45,7 @@ static void a_file_digests_as_its_bytes_do(void **state)
 	bytes[length - 1] ^= 1;
 	digest_bytes(of_bytes, bytes, length);
 	assert_string_not_equal(of_file, of_bytes);
-	assert_int_equal(dir_remove(directory, &err), 0);
+	assert_int_equal(remove_tree(directory, &err), 0);
 	free(path);
 	free(bytes);
 }

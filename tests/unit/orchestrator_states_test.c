@@ -34,6 +34,7 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "tests/unit/fake_worker.h"
+#include "tests/unit/remove_tree.h"
 
 enum { WORLD = 2, AT_ONCE = 200, STEPS = 100, LIMIT_S = 300 };
 
@@ -550,7 +551,7 @@ static void everything_has_its_answer_in_each_state(void **state)
 			    expected ? expected : '0', result->why.text);
 		wrong++;
 	}
-	dir_remove(root, &err);
+	remove_tree(root, &err);
 	assert_int_equal(wrong, 0);
 }
 

@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/system/file.h"
+#include "tests/unit/remove_tree.h"
 
 static char scratch[] = "/tmp/dstrain-test-XXXXXX";
 
@@ -23,7 +24,7 @@ static inline int scratch_remove(void **state)
 	struct error err;
 
 	(void)state;
-	return chdir("/") == 0 ? dir_remove(scratch, &err) : -1;
+	return chdir("/") == 0 ? remove_tree(scratch, &err) : -1;
 }
 
 /* A new file each time, not flushed as file_write does: tests write thousands. */

@@ -26,6 +26,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "tests/unit/remove_tree.h"
 
 static char directory[] = "/tmp/dstrain-ssh-XXXXXX";
 
@@ -216,7 +217,7 @@ static inline int tear_down(void **state)
 
 	(void)state;
 	process_release(&server);
-	return chdir("/") == 0 ? dir_remove(directory, &err) : -1;
+	return chdir("/") == 0 ? remove_tree(directory, &err) : -1;
 }
 
 #endif
