@@ -7,15 +7,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/orchestrator/checkpoint_removal.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/owned.h"
 
 static char *step_dir(const char *dir, uint64_t step)
 {
@@ -45,14 +46,6 @@ static void pending_release(struct collect_pending *pending)
 	free(pending->dir);
 }
 
-/* Makes no parents: a run directory that was removed is not created again. */
-static int make_dir(const char *dir, struct error *err)
-{
-	if (mkdir(dir, 0700) < 0)
-		return error_set(err, "cannot create directory '%s': %s", dir, strerror(errno));
-	return 0;
-}
-
 static struct collect_pending *collect_begin(struct collect *collect, uint64_t step,
 					     struct error *err)
 {
@@ -62,7 +55,8 @@ static struct collect_pending *collect_begin(struct collect *collect, uint64_t s
 	if (pending)
 		return pending;
 	dir = temporary_dir(collect->dir, step);
-	if (dir_remove(dir, err) < 0 || make_dir(dir, err) < 0) {
+	/* Creates no parents: a run directory that was removed is not created again. */
+	if (checkpoint_remove(dir, err) < 0 || owned_create(dir, CHECKPOINT_KIND, err) < 0) {
 		free(dir);
 		return NULL;
 	}
@@ -214,9 +208,12 @@ static uint64_t *list_steps(const char *dir, char *to_name(const char *dir, uint
 	*count = 0;
 	while (open && (entry = readdir(open))) {
 		uint64_t step = step_of(entry->d_name, to_name);
+		char *path = path_join(dir, entry->d_name);
+		bool listed = step && !checkpoint_is_pruned(path);
 		size_t at = *count;
 
-		if (!step)
+		free(path);
+		if (!listed)
 			continue;
 		steps = xrealloc(steps, ++*count, sizeof(*steps));
 		for (; at > 0 && steps[at - 1] < step; at--)
@@ -228,36 +225,37 @@ static uint64_t *list_steps(const char *dir, char *to_name(const char *dir, uint
 	return steps;
 }
 
-/* Renames a checkpoint to its temporary name before removing it, so that a partial removal does not
- * look like a damaged checkpoint. */
-static int discard(const struct collect *collect, uint64_t step, struct error *err)
+/* Returns false if the directory is not proven to be a checkpoint of dstrain's, and stays. */
+static bool prune_step(const struct collect *collect, uint64_t step)
 {
 	char *dir = step_dir(collect->dir, step), *temporary = temporary_dir(collect->dir, step);
-	int status = dir_remove(temporary, err);
+	bool owned = checkpoint_is_owned(dir);
+	struct error err;
 
-	if (status == 0 && rename(dir, temporary) < 0)
-		status = error_set(err, "cannot rename '%s': %s", dir, strerror(errno));
-	if (status == 0)
-		status = dir_remove(temporary, err);
+	if (owned && checkpoint_prune(dir, temporary, &err) != 0)
+		log_warn("%s", err.text);
+	else if (!owned && step > collect->reported_step)
+		log_warn("kept '%s': it is a link, or has no valid manifest", dir);
 	free(dir);
 	free(temporary);
-	return status;
+	return owned;
 }
 
 /* Removes old checkpoints except the best once the new one is on disk. Later steps are damaged ones
  * of an earlier attempt, and do not count. */
-static void prune(const struct collect *collect)
+static void prune(struct collect *collect)
 {
 	size_t count, kept = 0;
 	uint64_t *steps = list_steps(collect->dir, step_dir, &count);
-	struct error err;
+	uint64_t reported = collect->reported_step;
 
 	for (size_t i = 0; i < count; i++) {
 		kept += steps[i] <= collect->last_step;
 		if (kept > collect->keep && steps[i] != collect->likeness.best.step &&
-		    discard(collect, steps[i], &err) < 0)
-			log_warn("%s", err.text);
+		    !prune_step(collect, steps[i]) && steps[i] > reported)
+			reported = steps[i];
 	}
+	collect->reported_step = reported;
 	free(steps);
 }
 
@@ -270,7 +268,7 @@ void collect_remove_stale(struct collect *collect)
 	for (size_t i = 0; i < count; i++) {
 		char *dir = temporary_dir(collect->dir, steps[i]);
 
-		if (!collect_find(collect, steps[i]) && dir_remove(dir, &err) < 0)
+		if (!collect_find(collect, steps[i]) && checkpoint_remove(dir, &err) < 0)
 			log_warn("%s", err.text);
 		free(dir);
 	}
@@ -301,9 +299,7 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 	if (status == 0)
 		status = manifest_write(&manifest, pending->dir, err);
 	if (status == 0)
-		status = dir_remove(final, err); /* left by an earlier attempt at the same step */
-	if (status == 0 && rename(pending->dir, final) < 0)
-		status = error_set(err, "cannot rename to '%s': %s", final, strerror(errno));
+		status = checkpoint_install(pending->dir, final, err);
 	if (status == 0)
 		status = file_sync(collect->dir, err);
 	if (status == 0)
@@ -338,7 +334,7 @@ void collect_abandon(struct collect *collect)
 	while (collect->pending_count > 0) {
 		struct collect_pending *pending = &collect->pending[--collect->pending_count];
 
-		dir_remove(pending->dir, &ignored);
+		checkpoint_remove(pending->dir, &ignored);
 		pending_release(pending);
 	}
 }

@@ -39,8 +39,9 @@ struct collect {
 	size_t keep;
 	struct collect_pending *pending;
 	size_t pending_count;
-	uint64_t last_step;  /* step of the newest complete checkpoint; 0: none yet */
-	uint64_t last_bytes; /* size of the newest one collected here; 0: none yet */
+	uint64_t last_step;	/* step of the newest complete checkpoint; 0: none yet */
+	uint64_t last_bytes;	/* size of the newest one collected here; 0: none yet */
+	uint64_t reported_step; /* newest step that pruning has kept with a warning */
 };
 
 /* Removes incomplete checkpoints of a killed dstrain; no other process may be collecting. */

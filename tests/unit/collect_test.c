@@ -12,6 +12,8 @@
 #include "lib/orchestrator/collect.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
+#include "tests/unit/remove_tree.h"
 
 static char root[] = "/tmp/collect_test.XXXXXX";
 
@@ -31,7 +33,7 @@ static int empty_root(void **state)
 {
 	char *dir = path_join(root, "checkpoints");
 	struct error err;
-	int status = dir_remove(dir, &err);
+	int status = remove_tree(dir, &err);
 
 	(void)state;
 	free(dir);
@@ -460,6 +462,71 @@ static void a_directory_that_cannot_be_written_is_named(void **state)
 	free(blocked);
 }
 
+static void put_file(unsigned step, const char *name)
+{
+	char *dir = path_of(step, ""), *path = path_of(step, name);
+	struct error err;
+
+	assert_int_equal(dir_make(dir, &err), 0);
+	assert_int_equal(file_write(path, "mine", 4, &err), 0);
+	free(path);
+	free(dir);
+}
+
+static void remove_mark(unsigned step)
+{
+	char *path = path_of(step, OWNED_MARK "checkpoint");
+
+	assert_int_equal(unlink(path), 0);
+	free(path);
+}
+
+static void pruning_keeps_the_files_of_users(void **state)
+{
+	struct collect collect = new_collect(1, 1);
+	struct collect_found *found;
+	size_t count;
+
+	(void)state;
+	save(&collect, 10);
+	put_file(10, "rank-0.pt"); /* a name of ours, but not in this manifest */
+	save(&collect, 20);
+	assert_true(is_there(10, "rank-0.pt"));
+	assert_false(is_there(10, "model.safetensors"));
+	found = collect_list(collect.dir, &count);
+	assert_int_equal(count, 1);
+	collect_found_free(found, count);
+
+	put_file(20, "loss.png");
+	save(&collect, 20); /* as after a resume from an earlier step */
+	assert_newest(20);
+	assert_true(is_there(20, "loss.png"));
+	collect_release(&collect);
+}
+
+static void pruning_needs_a_mark_or_a_manifest(void **state)
+{
+	struct collect collect = new_collect(1, 3);
+	char *link = path_of(20, ""), *archive = path_join(collect.dir, "archive");
+
+	(void)state;
+	put_file(5, "model.safetensors");
+	save(&collect, 10);
+	remove_mark(10); /* as earlier releases wrote it */
+	save(&collect, 20);
+	assert_int_equal(rename(link, archive), 0);
+	assert_int_equal(symlink("archive", link), 0);
+	save(&collect, 30);
+	put_file(30, "manifest.json");
+	collect.keep = 1;
+	save(&collect, 40);
+	assert_true(is_there(5, "model.safetensors") && is_there(20, "model.safetensors"));
+	assert_false(is_there(10, "") || is_there(30, ""));
+	collect_release(&collect);
+	free(archive);
+	free(link);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -473,6 +540,8 @@ int main(void)
 		cmocka_unit_test_teardown(leftovers_of_an_earlier_try_go_with_the_next_checkpoint,
 					  empty_root),
 		cmocka_unit_test_teardown(only_the_newest_are_kept, empty_root),
+		cmocka_unit_test_teardown(pruning_keeps_the_files_of_users, empty_root),
+		cmocka_unit_test_teardown(pruning_needs_a_mark_or_a_manifest, empty_root),
 		cmocka_unit_test_teardown(skipped_ones_do_not_count_as_kept, empty_root),
 		cmocka_unit_test_teardown(every_kind_of_damage_is_skipped_with_its_reason,
 					  empty_root),
