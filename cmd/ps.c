@@ -14,13 +14,15 @@ static void ps_add_row(struct table *table, const struct run *run)
 	unsigned long long steps = json_get_count(run->facts, "steps", 0);
 
 	table_add(table, "%s", run->name);
-	table_add(table, "%s", run_state(run));
+	table_add(table, "%s", run_is_orphaned(run) ? "orphaned" : run_state(run));
 	if (steps)
 		table_add(table, "%llu/%llu", json_get_count(run->facts, "step", 0), steps);
 	else
 		table_add(table, "-");
 	table_add(table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
-	if (run->live)
+	if (run_remote_host(run))
+		table_add(table, "on %s", run_remote_host(run));
+	else if (run->live)
 		table_add(table, "%llu", json_get_count(run->facts, "pid", 0));
 	else
 		table_add(table, "-");

@@ -53,7 +53,8 @@ static int say_end(const struct run *run, const struct flags *flags, bool asked)
 	if (is_state(run, "killed")) {
 		char *remedy = run_remedy(run);
 
-		log_error("'%s' is not active: its orchestrator was killed; %s", run->dir, remedy);
+		log_error("'%s' %s: its orchestrator was killed; %s", run->dir,
+			  run_is_orphaned(run) ? "cannot be stopped yet" : "is not active", remedy);
 		free(remedy);
 		return EXIT_FAILED;
 	}

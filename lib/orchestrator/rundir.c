@@ -1,79 +1,71 @@
 /* The directory of a run. */
-#define _DEFAULT_SOURCE /* flock */
 #include "lib/orchestrator/rundir.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/config/recipe.h"
 #include "lib/orchestrator/collect.h"
-#include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
 
-enum { GLANCES = 5 };
-
-#define GLANCE_S 0.01
-
-/* Retries for a moment, as rundir_in_use takes the lock briefly, too. */
-static int lock_patiently(int fd)
+/* Returns 1, as `lock` does. */
+static int refuse_in_use(const char *path, struct error *err)
 {
-	int status = flock(fd, LOCK_EX | LOCK_NB);
+	struct lock_holder holder;
 
-	for (int i = 0; i < GLANCES && status < 0 && errno == EWOULDBLOCK; i++) {
-		clock_sleep(GLANCE_S);
-		status = flock(fd, LOCK_EX | LOCK_NB);
-	}
-	return status;
+	if (rundir_holder(path, &holder) && holder.foreign)
+		error_set(err, "'%s' is in use by another dstrain on host '%s'", path, holder.host);
+	else
+		error_set(err, "'%s' is in use by another dstrain", path);
+	return 1;
 }
 
 /* Returns 0 with the lock; 1 with err if another dstrain has it; -1 if it cannot be locked. */
 static int lock(struct rundir *rundir, struct error *err)
 {
-	char *path = rundir_file(rundir, "lock");
-	int status = 0;
+	char *path = rundir_file(rundir, RUNDIR_LOCK);
+	int status = lock_take(&rundir->lock, path, err);
 
-	if (rundir->lock >= 0)
-		close(rundir->lock);
-	rundir->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (rundir->lock < 0) {
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	} else if (lock_patiently(rundir->lock) < 0) {
-		status = errno == EWOULDBLOCK ? 1 : -1;
-		if (status > 0)
-			error_set(err, "'%s' is in use by another dstrain", rundir->path);
-		else
-			error_set(err, "cannot lock '%s': %s", path, strerror(errno));
-	}
 	free(path);
-	return status;
+	if (status == 0 && !lock_has_flock(rundir->lock))
+		log_warn("the file system of '%s' does not support locks; using a lease, which "
+			 "expires %d s after a crash",
+			 rundir->path, LOCK_LEASE_S);
+	return status > 0 ? refuse_in_use(rundir->path, err) : status;
 }
 
-/* True if the directory has no files except our lock. */
+/* True if the directory has no files except our lock. `path` may be a symbolic link. */
 static bool rundir_is_empty(const char *path)
 {
-	static const char *const allowed[] = { ".", "..", "lock" };
-	DIR *dir = opendir(path);
-	struct dirent *entry;
-	bool empty = dir != NULL;
+	static const char *const allowed[] = { RUNDIR_LOCK, RUNDIR_LOCK LOCK_RECORD, NULL };
+	char *inside = path_join(path, ".");
+	bool empty = !owned_has_others(inside, allowed);
 
-	while (empty && (entry = readdir(dir))) {
-		empty = false;
-		for (size_t i = 0; i < ARRAY_SIZE(allowed); i++)
-			empty |= strcmp(entry->d_name, allowed[i]) == 0;
-	}
-	if (dir)
-		closedir(dir);
+	free(inside);
 	return empty;
+}
+
+static bool has_checkpoint(const char *path)
+{
+	char *checkpoints = path_join(path, "checkpoints");
+	size_t count;
+	struct collect_found *found = collect_list(checkpoints, &count);
+	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
+
+	collect_found_free(found, count);
+	free(checkpoints);
+	return finished;
 }
 
 /* True for a run that ended before its first step, and has no results. The lock distinguishes it
@@ -81,11 +73,12 @@ static bool rundir_is_empty(const char *path)
 static bool untrained(const char *path)
 {
 	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
-	char *lock_file = path_join(path, "lock");
+	char *lock_file = path_join(path, RUNDIR_LOCK);
 	struct error ignored;
 	uint64_t bytes = 0;
 	bool empty = file_exists(recipe) && file_exists(lock_file) &&
-		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0);
+		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
+		     !has_checkpoint(path);
 
 	free(lock_file);
 	free(recipe);
@@ -103,11 +96,13 @@ static int take_dir(struct rundir *rundir, const char *path, struct error *err)
 {
 	int status;
 
-	free(rundir->path);
+	rundir_release(rundir);
 	rundir->path = xstrdup(path);
 	if (mkdir(path, 0700) < 0 && errno != EEXIST)
 		return error_set(err, "cannot create directory '%s': %s", path, strerror(errno));
 	if (!is_free(path))
+		return 1;
+	if (rundir_in_use(path)) /* does not wait for a lease */
 		return 1;
 	status = lock(rundir, err);
 	/* Checks again under the lock: another dstrain may have used it until just now. */
@@ -130,30 +125,40 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 	return error_set(err, "too many runs named '%s' in 'runs'", name);
 }
 
-static bool has_checkpoint(const char *path)
+/* Leaves `recipe` empty if it cannot be read. */
+static void read_recipe(struct settings *recipe, const char *path)
 {
-	char *checkpoints = path_join(path, "checkpoints");
-	size_t count;
-	struct collect_found *found = collect_list(checkpoints, &count);
-	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
+	char *file = path_join(path, "recipe.yaml");
+	struct problems problems = { 0 };
+	struct error ignored;
 
-	collect_found_free(found, count);
-	free(checkpoints);
-	return finished;
+	if (recipe_load(recipe, file, &problems, &ignored) < 0)
+		settings_release(recipe);
+	problems_release(&problems);
+	free(file);
+}
+
+char *rundir_name(const char *path)
+{
+	struct settings recipe = { 0 };
+	const struct setting *setting;
+	char *name;
+
+	read_recipe(&recipe, path);
+	setting = settings_find(&recipe, "name");
+	name = setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
+	settings_release(&recipe);
+	return name;
 }
 
 bool rundir_launches(const char *path)
 {
-	char *file = path_join(path, "recipe.yaml");
 	struct settings recipe = { 0 };
-	struct problems problems = { 0 };
-	struct error ignored;
-	bool launches = recipe_load(&recipe, file, &problems, &ignored) == 0 &&
-			settings_has(&recipe, "launch");
+	bool launches;
 
+	read_recipe(&recipe, path);
+	launches = settings_has(&recipe, "launch");
 	settings_release(&recipe);
-	problems_release(&problems);
-	free(file);
 	return launches;
 }
 
@@ -166,10 +171,10 @@ static int refuse(const char *path, struct error *err)
 	    !(file_exists(metrics) || rundir_in_use(path) || has_checkpoint(path)))
 		error_set(err, "'%s' is not empty; choose another directory", path);
 	else if (rundir_in_use(path))
-		error_set(err, "'%s' is in use by another dstrain", path);
+		refuse_in_use(path, err);
 	else if (has_checkpoint(path) || rundir_launches(path))
 		error_set(err, "'%s' is not empty; to go on with it: dstrain resume %s", path,
-			  path);
+			  shell_path(path).text);
 	else
 		error_set(err,
 			  "'%s' has a run without a checkpoint to resume from; choose another "
@@ -190,24 +195,27 @@ static int make_given(struct rundir *rundir, const char *path, struct error *err
 {
 	int status = dir_make(path, err) < 0 ? -1 : take_dir(rundir, path, err);
 
-	return status <= 0 ? status : refuse(path, err);
+	if (status <= 0)
+		return status;
+	rundir_release(rundir);
+	return refuse(path, err);
 }
 
 /* Stores the creator in the lock file, the only file that an unused directory may have. */
 static int record_creator(const struct rundir *rundir, struct error *err)
 {
 	const char *creator = getenv(RUNDIR_CREATOR);
+	int fd = lock_fd(rundir->lock);
 
-	if (ftruncate(rundir->lock, 0) < 0 ||
-	    (creator && file_write_all(rundir->lock, creator, strlen(creator)) < 0) ||
-	    (creator && fsync(rundir->lock) < 0))
+	if (ftruncate(fd, 0) < 0 ||
+	    (creator && (file_write_all(fd, creator, strlen(creator)) < 0 || fsync(fd) < 0)))
 		return error_set(err, "cannot write '%s/lock': %s", rundir->path, strerror(errno));
 	return 0;
 }
 
 bool rundir_created_by(const char *path, const char *creator)
 {
-	char *lock_file = path_join(path, "lock");
+	char *lock_file = path_join(path, RUNDIR_LOCK);
 	struct buf text = { 0 };
 	struct error ignored;
 	bool same = file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
@@ -220,7 +228,9 @@ bool rundir_created_by(const char *path, const char *creator)
 
 int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err)
 {
-	struct rundir rundir = { .lock = -1 };
+	static const char *const old_logs[] = { "orchestrator.log", "rank-" OWNED_NUMBER ".log",
+						NULL };
+	struct rundir rundir = { 0 };
 	int status = path ? make_given(&rundir, path, err) : make_named(&rundir, name, err);
 
 	if (status == 0)
@@ -229,7 +239,7 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 		char *logs = rundir_file(&rundir, "logs");
 		char *checkpoints = rundir_file(&rundir, "checkpoints");
 
-		status = dir_remove(logs, err) < 0 || dir_make(logs, err) < 0 ||
+		status = owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
 					 dir_make(checkpoints, err) < 0
 				 ? -1
 				 : 0;
@@ -245,7 +255,7 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 
 int rundir_open(struct rundir *out, const char *path, struct error *err)
 {
-	struct rundir rundir = { .path = xstrdup(path), .lock = -1 };
+	struct rundir rundir = { .path = xstrdup(path) };
 	char *recipe = rundir_file(&rundir, "recipe.yaml");
 	char *logs = rundir_file(&rundir, "logs");
 	int status = 0;
@@ -265,28 +275,46 @@ int rundir_open(struct rundir *out, const char *path, struct error *err)
 	return status == 0 ? 0 : -1;
 }
 
-/* Tests with a shared lock, which several processes may hold. */
+int rundir_reset(const struct rundir *rundir, struct error *err)
+{
+	static const char *const results[] = { "@(metrics|ranks).jsonl", "metrics.prom",
+					       "@(result|links|plan).json", "pool.yaml", NULL };
+	char *inside = rundir_file(rundir, ".");
+	int status = owned_remove(inside, NULL, results, err);
+
+	free(inside);
+	return status < 0 ? -1 : 0;
+}
+
+bool rundir_holder(const char *path, struct lock_holder *holder)
+{
+	char *name = path_join(path, RUNDIR_LOCK);
+	bool held = lock_is_held(name, holder);
+
+	free(name);
+	return held;
+}
+
 bool rundir_in_use(const char *path)
 {
-	char *name = path_join(path, "lock");
-	int fd = open(name, O_RDONLY | O_CLOEXEC);
-	bool locked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-
-	file_close(&fd);
-	free(name);
-	return locked;
+	return rundir_holder(path, NULL);
 }
 
 int rundir_check(const struct rundir *rundir, struct error *err)
 {
-	char *path = rundir_file(rundir, "lock");
+	char *path = rundir_file(rundir, RUNDIR_LOCK);
 	struct stat ours, there;
-	bool gone = fstat(rundir->lock, &ours) == 0 &&
+	bool gone = rundir->lock && fstat(lock_fd(rundir->lock), &ours) == 0 &&
 		    (stat(path, &there) < 0
 			     ? errno == ENOENT || errno == ENOTDIR
 			     : there.st_dev != ours.st_dev || there.st_ino != ours.st_ino);
 
 	free(path);
+	if (!gone && rundir->lock && lock_is_lost(rundir->lock))
+		return error_set(err,
+				 "another dstrain took over '%s' after this run's lease expired; "
+				 "nothing more can be saved there",
+				 rundir->path);
 	return gone ? error_set(err,
 				"the run directory '%s' was removed or renamed during the run; "
 				"nothing more can be saved there",
@@ -353,7 +381,7 @@ char *rundir_id(const struct rundir *rundir)
 {
 	struct stat file = { 0 };
 
-	fstat(rundir->lock, &file); /* it is never written to */
+	fstat(lock_fd(rundir->lock), &file); /* it is never written to */
 	return xasprintf("%llx-%llx-%llx-%lx", (unsigned long long)file.st_dev,
 			 (unsigned long long)file.st_ino, (unsigned long long)file.st_mtim.tv_sec,
 			 (unsigned long)file.st_mtim.tv_nsec);
@@ -361,8 +389,7 @@ char *rundir_id(const struct rundir *rundir)
 
 void rundir_release(struct rundir *rundir)
 {
-	if (rundir->lock > 0)
-		close(rundir->lock);
+	lock_release(rundir->lock);
 	free(rundir->path);
 	*rundir = (struct rundir){ 0 };
 }

@@ -7,6 +7,10 @@
 
 struct buf;
 struct error;
+struct lock;
+struct lock_holder;
+
+#define RUNDIR_LOCK "lock" /* its modification time is the creation time of the run */
 
 /* Environment variable with which the queue marks the directory of a new run as that of a job. */
 #define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
@@ -14,7 +18,7 @@ struct error;
 /* Locked against a second dstrain as long as it is open. Zeroed is valid. */
 struct rundir {
 	char *path;
-	int lock; /* descriptor; -1 or 0: none */
+	struct lock *lock;
 };
 
 /* Makes `path`, or, if that is NULL, "runs/NAME", "runs/NAME-2", ... whichever is free. An empty
@@ -26,11 +30,18 @@ int rundir_check_free(const char *path, struct error *err);
 bool rundir_created_by(const char *path, const char *creator);
 /* Opens the directory of an earlier run. */
 int rundir_open(struct rundir *out, const char *path, struct error *err);
-/* True if another dstrain has it open. */
+/* Removes the results of a run without checkpoints, so that rundir_create accepts the directory
+ * again. All other files stay. */
+int rundir_reset(const struct rundir *rundir, struct error *err);
+/* True if another dstrain has it open, on any host. */
 bool rundir_in_use(const char *path);
+bool rundir_holder(const char *path, struct lock_holder *holder); /* the same, with the process */
+/* Name in the recipe of the run; NULL if there is none. Caller frees. */
+char *rundir_name(const char *path);
 /* True if its run launches programs of the user's, which need no checkpoint to start again. */
 bool rundir_launches(const char *path);
-/* Returns -1 if it was removed or renamed: files written to its path would not belong to it. */
+/* Returns -1 if it was removed, renamed or taken over: files written to its path would not belong
+ * to it. */
 int rundir_check(const struct rundir *rundir, struct error *err);
 char *rundir_file(const struct rundir *rundir, const char *name); /* caller frees */
 int rundir_write(const struct rundir *rundir, const char *name, const void *bytes, size_t length,

@@ -7,14 +7,17 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/control_client.h"
@@ -22,6 +25,8 @@
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
+#include "lib/system/log.h"
 #include "lib/system/stop.h"
 
 enum { NAME_BYTES = 24 };
@@ -120,8 +125,21 @@ static struct json *entry_of(const char *dir)
 	return json ? json : json_object_new();
 }
 
+/* Unix sockets do not cross machines. The pid is left out: here it would name another process. */
+static struct json *remote_status(const char *dir, const struct lock_holder *holder)
+{
+	struct json *entry = entry_of(dir), *status = json_object_new();
+
+	json_add_text(status, "state", "remote");
+	json_add_text(status, "machine", holder->host);
+	if (json_get(entry, "started"))
+		json_add_real(status, "started", json_get_real(entry, "started", 0));
+	json_free(entry);
+	return status;
+}
+
 /* Status from the orchestrator, or only the state if it does not answer. */
-static struct json *ask_status(const char *dir)
+static struct json *ask_status(const char *dir, const struct lock_holder *holder)
 {
 	struct json *question = control_client_question("status"), *answer = NULL;
 	struct error ignored;
@@ -134,6 +152,8 @@ static struct json *ask_status(const char *dir)
 		control_client_close(&client);
 	}
 	json_free(question);
+	if (!open && holder->foreign)
+		return remote_status(dir, holder);
 	if (!answer) {
 		answer = entry_of(dir);
 		json_add_text(answer, "state", open ? "silent" : "starting");
@@ -145,27 +165,57 @@ int run_ask(const struct run *run, const struct json *question, struct control_c
 	    struct error *err)
 {
 	double deadline = clock_now() + LISTEN_S;
+	struct lock_holder holder;
 
 	while (control_client_open(client, run->dir, question, err) < 0) {
-		if (stop_signal() || !rundir_in_use(run->dir) || clock_now() >= deadline)
+		if (stop_signal() || !rundir_holder(run->dir, &holder) || clock_now() >= deadline)
 			return -1;
+		if (holder.foreign)
+			return error_set(err, "it is running on host '%s'; use this command there",
+					 holder.host);
 		clock_sleep(LISTEN_LOOK_S);
 	}
 	return 0;
 }
 
+/* Modification time of a file in a run directory; 0 if there is none. */
+static double file_time(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+	struct stat about = { 0 };
+
+	stat(path, &about);
+	free(path);
+	return (double)about.st_mtim.tv_sec + (double)about.st_mtim.tv_nsec * 1e-9;
+}
+
+/* A killed orchestrator died within one interval after the last renewal of its lock. */
+static bool has_orphans(const char *dir)
+{
+	char *path = path_join(dir, RUN_ORPHANS);
+	struct json *record = read_object(path);
+	double wait_s = record ? json_get_real(record, "orphans_s", 0) : 0;
+
+	json_free(record);
+	free(path);
+	return wait_s > 0 &&
+	       clock_wall() < file_time(dir, RUNDIR_LOCK LOCK_RECORD) + LOCK_RENEW_S + wait_s;
+}
+
 void run_look(struct run *run)
 {
 	char *result = path_join(run->dir, RUN_RESULT);
+	struct lock_holder holder;
 
 	json_free(run->facts);
-	run->facts = NULL;
-	run->live = rundir_in_use(run->dir);
-	run->facts = run->live ? ask_status(run->dir) : read_object(result);
+	run->live = rundir_holder(run->dir, &holder);
+	run->facts = run->live ? ask_status(run->dir, &holder) : read_object(result);
 	if (!run->facts) {
 		run->facts = entry_of(run->dir);
-		if (!json_get_text(run->facts, "state"))
+		if (!json_get_text(run->facts, "state")) {
 			json_add_text(run->facts, "state", "killed");
+			json_add_bool(run->facts, "orphaned", has_orphans(run->dir));
+		}
 	}
 	json_add_text(run->facts, "name", run->name);
 	json_add_text(run->facts, "run_dir", run->dir);
@@ -179,6 +229,16 @@ const char *run_state(const struct run *run)
 	return state ? state : "unknown";
 }
 
+const char *run_remote_host(const struct run *run)
+{
+	return strcmp(run_state(run), "remote") == 0 ? json_get_text(run->facts, "machine") : NULL;
+}
+
+bool run_is_orphaned(const struct run *run)
+{
+	return json_get_bool(run->facts, "orphaned", false);
+}
+
 char *run_remedy(const struct run *run)
 {
 	char *checkpoints = path_join(run->dir, "checkpoints"), *remedy;
@@ -186,12 +246,16 @@ char *run_remedy(const struct run *run)
 	struct error why;
 	char *newest = collect_newest(checkpoints, &manifest, &why);
 
-	if (newest || rundir_launches(run->dir))
-		remedy = xasprintf("go on with: dstrain resume %s", run->dir);
+	if (run_is_orphaned(run))
+		remedy =
+			xasprintf("its workers are waiting; take them over with: dstrain attach %s",
+				  shell_path(run->dir).text);
+	else if (newest || rundir_launches(run->dir))
+		remedy = xasprintf("go on with: dstrain resume %s", shell_path(run->dir).text);
 	else
 		remedy =
 			xasprintf("%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",
-				  why.text, run->dir);
+				  why.text, shell_path(run->dir).text);
 	manifest_release(&manifest);
 	free(newest);
 	free(checkpoints);
@@ -243,12 +307,14 @@ static bool list_entry(const struct json *entry, const char *host, struct run **
 {
 	const char *dir = json_get_text(entry, "run_dir");
 	const char *machine = json_get_text(entry, "machine");
+	bool elsewhere = machine && strcmp(machine, host) != 0; /* with a shared home directory */
+	struct lock_holder holder;
 	struct run run;
 
-	if (machine && strcmp(machine, host) != 0)
-		return true; /* several machines may share a home directory */
+	if (elsewhere && !(dir && rundir_holder(dir, &holder) && holder.foreign))
+		return true;
 	if (!dir || !look_at(&run, dir))
-		return false;
+		return elsewhere;
 	*runs = xrealloc(*runs, *count + 1, sizeof(**runs));
 	(*runs)[(*count)++] = run;
 	return true;
@@ -281,10 +347,10 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 	}
 	host = host_name();
 	while (dir && (file = readdir(dir))) {
-		const char *end = strrchr(file->d_name, '.');
+		size_t digits = strspn(file->d_name, "0123456789abcdef");
 		char *path = path_join(registry, file->d_name);
 
-		if (end && strcmp(end, ".json") == 0)
+		if (digits == NAME_BYTES && strcmp(file->d_name + digits, ".json") == 0)
 			list_file(path, host, out, count);
 		free(path);
 	}
@@ -304,21 +370,79 @@ void runs_free(struct run *runs, size_t count)
 	free(runs);
 }
 
-static int find_by_name(struct run *out, const char *word, struct error *err)
+/* Returns the number of `entry` if it is NAME-NUMBER, as rundir_create names later runs; else 0. */
+static unsigned sequence_number(const char *entry, const char *name)
+{
+	size_t length = strlen(name);
+	unsigned number = 0;
+	int end = 0;
+
+	if (strncmp(entry, name, length) != 0 ||
+	    sscanf(entry + length, "-%9u%n", &number, &end) != 1)
+		return 0;
+	return entry[length + (size_t)end] ? 0 : number;
+}
+
+/* Finds the newest of the runs NAME-2, NAME-3, ... in `parent` that were created after `since`.
+ * The recipe's name is checked, because "gpt-2" need not be a second run of "gpt". */
+static unsigned find_newer(const char *parent, const char *name, double since)
+{
+	DIR *dir = opendir(parent);
+	const struct dirent *entry;
+	unsigned newest = 0;
+
+	while (dir && (entry = readdir(dir))) {
+		unsigned number = sequence_number(entry->d_name, name);
+		char *path = path_join(parent, entry->d_name), *its_name = NULL;
+		double created = number ? file_time(path, RUNDIR_LOCK) : 0;
+
+		if (created > since || (created == since && number > newest))
+			its_name = rundir_name(path);
+		if (number && its_name && strcmp(its_name, name) == 0) {
+			newest = number;
+			since = created;
+		}
+		free(its_name);
+		free(path);
+	}
+	if (dir)
+		closedir(dir);
+	return newest;
+}
+
+/* `dir` is the directory that the run name `word` has resolved to. */
+static void warn_if_older(const char *dir, const char *word)
+{
+	char *parent = xstrndup(dir, (size_t)(strrchr(dir, '/') - dir));
+	unsigned newer = find_newer(parent, word, file_time(dir, RUNDIR_LOCK));
+
+	if (newer)
+		log_warn("'%s' refers to '%s', but the newest run of that name is '%s/%s-%u'", word,
+			 dir, parent, word, newer);
+	free(parent);
+}
+
+/* A run of this machine hides those of the same name on other machines. */
+static bool has_local(const struct run *runs, size_t count, const char *name)
+{
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(runs[i].name, name) == 0 && !run_remote_host(&runs[i]))
+			return true;
+	return false;
+}
+
+static int find_registered(struct run *out, const char *word, struct error *err)
 {
 	struct buf places = { 0 };
 	struct run *runs;
 	size_t count, found = 0, last = 0;
-	char *here = path_join("runs", word);
-	bool is_here = !strchr(word, '/') && look_at(out, here);
+	bool local;
 
-	free(here);
-	if (is_here) /* it comes before those of other directories */
-		return 0;
 	if (strchr(word, '/') || runs_list(&runs, &count, err) < 0)
 		return error_set(err, "'%s' is not a run directory: it has no recipe.yaml", word);
+	local = has_local(runs, count, word);
 	for (size_t i = 0; i < count; i++) {
-		if (strcmp(runs[i].name, word) != 0)
+		if (strcmp(runs[i].name, word) != 0 || (local && run_remote_host(&runs[i])))
 			continue;
 		buf_addf(&places, "%s'%s'", found++ ? ", " : "", runs[i].dir);
 		last = i;
@@ -335,6 +459,19 @@ static int find_by_name(struct run *out, const char *word, struct error *err)
 	buf_release(&places);
 	runs_free(runs, count);
 	return found == 1 ? 0 : -1;
+}
+
+/* A run in ./runs comes before those of other directories. */
+static int find_by_name(struct run *out, const char *word, struct error *err)
+{
+	char *here = path_join("runs", word);
+	bool is_here = !strchr(word, '/') && look_at(out, here);
+	int status = is_here ? 0 : find_registered(out, word, err);
+
+	if (status == 0)
+		warn_if_older(is_here ? here : out->dir, word);
+	free(here);
+	return status;
 }
 
 int run_find(struct run *out, const char *word, struct error *err)

@@ -19,22 +19,26 @@ struct run {
 	bool live;  /* its orchestrator is running */
 	/*
 	 * Facts as in status.h: "state" and often more. "starting", "probing" (the links, before it
-	 * trains), "training", "stopping" and "silent" (does not answer) are live; "done",
-	 * "stopped", "aborted", "failed", "lost" and "killed" (with its orchestrator) are not.
+	 * trains), "training", "stopping", "silent" (does not answer) and "remote" (on another
+	 * machine that shares the directory) are live; "done", "stopped", "aborted", "failed",
+	 * "lost" and "killed" (with its orchestrator) are not.
 	 */
 	struct json *facts;
 };
 
-#define RUN_RESULT "result.json" /* in the run directory: the facts of an ended run */
+#define RUN_RESULT  "result.json"  /* in the run directory: the facts of an ended run */
+#define RUN_ORPHANS "orphans.json" /* there too, until a run with --orphans ends */
 
 /* Registers a run; called by the orchestrator, which has the lock on `dir`. `result` is NULL, or
  * the result of the run if `dir` has no room for it. */
 int runs_enter(const char *dir, const struct json *result, struct error *err);
-/* Lists all registered runs, oldest first; removes those whose directory is gone. */
+/* Lists the runs of this machine and the active runs of others, oldest first; unregisters those
+ * whose directory is gone. */
 int runs_list(struct run **out, size_t *count, struct error *err);
 void runs_free(struct run *runs, size_t count);
 
-/* Finds a run by its directory, or by the name of a registered run. */
+/* Finds a run by its directory, or by the name of a registered run. Warns if there is a newer run
+ * of that name. */
 int run_find(struct run *out, const char *word, struct error *err);
 /* The same without its facts: returns the directory as given, or that of the name (caller
  * frees). */
@@ -45,6 +49,9 @@ void run_look(struct run *run); /* updates `live` and `facts` */
 int run_ask(const struct run *run, const struct json *question, struct control_client *client,
 	    struct error *err);
 const char *run_state(const struct run *run);
+const char *run_remote_host(const struct run *run); /* NULL unless the state is "remote" */
+/* True for a killed run whose workers may still be waiting for another orchestrator. */
+bool run_is_orphaned(const struct run *run);
 /* Remedy for a killed run, which depends on its checkpoints. Caller frees. */
 char *run_remedy(const struct run *run);
 /* Waits for the end of the run; false if it has not ended after `seconds`. */

@@ -12,7 +12,10 @@
 #include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/system/file.h"
+#include "tests/unit/remove_tree.h"
 #include "tests/unit/scratch.h"
+
+#define ENTRY "0123456789abcdef0123456" /* all but the last digit of a name in the registry */
 
 /* A run directory that is known, and locked. */
 static struct rundir begin(const char *path)
@@ -82,7 +85,7 @@ static void names_are_found_where_they_are_unambiguous(void **state)
 	assert_int_equal(run_find(&run, "here/same", &err), 0);
 	run_release(&run);
 	rundir_release(&second);
-	assert_int_equal(dir_remove("there", &err), 0);
+	assert_int_equal(remove_tree("there", &err), 0);
 	assert_int_equal(run_find(&run, "same", &err), 0);
 	assert_true(run.live && run.dir[0] == '/' && strcmp(run.name, "same") == 0);
 	run_release(&run);
@@ -103,16 +106,19 @@ static void those_of_other_machines_and_nonsense_do_not_count(void **state)
 	(void)state;
 	assert_int_equal(runs_list(&runs, &before, &err), 0);
 	runs_free(runs, before);
-	assert_int_equal(
-		file_write("state/dstrain/runs/a.json", elsewhere, strlen(elsewhere), &err), 0);
-	assert_int_equal(file_write("state/dstrain/runs/b.json", "x", 1, &err), 0);
-	assert_int_equal(file_write("state/dstrain/runs/c.json", "{}", 2, &err), 0);
+	assert_int_equal(file_write("state/dstrain/runs/" ENTRY "a.json", elsewhere,
+				    strlen(elsewhere), &err),
+			 0);
+	assert_int_equal(file_write("state/dstrain/runs/" ENTRY "b.json", "x", 1, &err), 0);
+	assert_int_equal(file_write("state/dstrain/runs/" ENTRY "c.json", "{}", 2, &err), 0);
+	write_text("state/dstrain/runs/notes.json", "{}");
 	assert_int_equal(runs_list(&runs, &count, &err), 0);
 	assert_int_equal(count, before);
 	runs_free(runs, count);
-	assert_true(file_exists("state/dstrain/runs/a.json"));
-	assert_false(file_exists("state/dstrain/runs/b.json"));
-	assert_false(file_exists("state/dstrain/runs/c.json"));
+	assert_true(file_exists("state/dstrain/runs/" ENTRY "a.json"));
+	assert_true(file_exists("state/dstrain/runs/notes.json"));
+	assert_false(file_exists("state/dstrain/runs/" ENTRY "b.json"));
+	assert_false(file_exists("state/dstrain/runs/" ENTRY "c.json"));
 }
 
 /* A registry of our own. */
