@@ -16,6 +16,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/clean.h"
 #include "lib/system/fanout.h"
+#include "lib/system/lock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
@@ -27,12 +28,38 @@ struct cleaning {
 	struct error *errors;
 };
 
+static size_t count_kind(const struct clean_result *result, enum clean_kind kind)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < result->count; i++)
+		count += result->items[i].kind == kind;
+	return count;
+}
+
 static int clean_remote(void *arg, size_t i, struct error *err)
 {
 	struct cleaning *cleaning = arg;
 	const struct host *host = &cleaning->hosts->entries[i];
 
 	return host->local ? 0 : clean_host(host, &cleaning->order, &cleaning->results[i], err);
+}
+
+/* Each host removes the leases of its own killed workers, but a host that shares the cache may have
+ * seen them first. */
+static void retry_leased(struct cleaning *cleaning)
+{
+	for (size_t i = 0; i < cleaning->hosts->count && !stop_signal(); i++) {
+		struct clean_result *result = &cleaning->results[i];
+
+		if (cleaning->order.dry || !count_kind(result, CLEAN_LEASE))
+			continue;
+		clean_result_release(result);
+		cleaning->status[i] = clean_host(&cleaning->hosts->entries[i], &cleaning->order,
+						 result, &cleaning->errors[i]);
+		if (result->busy)
+			return;
+	}
 }
 
 static void clean_all(struct cleaning *cleaning, size_t width)
@@ -46,15 +73,7 @@ static void clean_all(struct cleaning *cleaning, size_t width)
 			cleaning->status[i] =
 				clean_host(&hosts->entries[i], &cleaning->order,
 					   &cleaning->results[i], &cleaning->errors[i]);
-}
-
-static size_t count_kind(const struct clean_result *result, enum clean_kind kind)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < result->count; i++)
-		count += result->items[i].kind == kind;
-	return count;
+	retry_leased(cleaning);
 }
 
 static void add_count(struct buf *out, const struct clean_result *result, enum clean_kind kind,
@@ -84,26 +103,50 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	else
 		printf("%s: %s %s, %s\n", name, cleaning->order.dry ? "would remove" : "removed",
 		       list.data, units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
+	for (size_t k = 0; k < result->count; k++)
+		if (result->items[k].kind == CLEAN_KEPT)
+			log_info("%s: kept '%s': it may not be dstrain's", name,
+				 result->items[k].what);
 	buf_release(&list);
 }
 
 static void say_busy(const struct cleaning *cleaning, size_t i)
 {
 	const struct clean_result *result = &cleaning->results[i];
+	const char *name = cleaning->hosts->entries[i].name;
+	bool explained = count_kind(result, CLEAN_BUSY) + count_kind(result, CLEAN_ORPHAN) > 0;
 
-	for (size_t k = 0; k < result->count; k++)
-		if (result->items[k].kind == CLEAN_BUSY)
+	for (size_t k = 0; k < result->count; k++) {
+		const struct clean_item *item = &result->items[k];
+
+		if (item->kind == CLEAN_BUSY)
 			log_error("%s: a run is active: %s; nothing was removed; stop the run, or "
 				  "use --force",
-				  cleaning->hosts->entries[i].name, result->items[k].what);
+				  name, item->what);
+		if (item->kind == CLEAN_ORPHAN)
+			log_error("%s: a worker is waiting for `dstrain attach`: %s; nothing was "
+				  "removed; take the run over and stop it, or use --force",
+				  name, item->what);
+		if (item->kind == CLEAN_LEASE && !explained)
+			log_error("%s: the cache is shared and in use by %s; nothing was removed; "
+				  "stop that run, wait %d s if it has crashed, or use --force",
+				  name, item->what, LOCK_LEASE_S);
+		explained |= item->kind == CLEAN_LEASE;
+	}
 }
 
 static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 {
 	static const char *const kinds[CLEAN_KINDS] = {
-		[CLEAN_PROGRAM] = "program",   [CLEAN_DATA] = "data",
-		[CLEAN_SNAPSHOT] = "snapshot", [CLEAN_SOCKET] = "socket",
-		[CLEAN_WORKER] = "worker",     [CLEAN_BUSY] = "busy worker"
+		[CLEAN_PROGRAM] = "program",
+		[CLEAN_DATA] = "data",
+		[CLEAN_SNAPSHOT] = "snapshot",
+		[CLEAN_SOCKET] = "socket",
+		[CLEAN_WORKER] = "worker",
+		[CLEAN_BUSY] = "busy worker",
+		[CLEAN_ORPHAN] = "waiting worker",
+		[CLEAN_LEASE] = "lease",
+		[CLEAN_KEPT] = "kept",
 	};
 	const struct clean_result *result = &cleaning->results[i];
 	struct json *json = json_object_new(), *items = json_array_new();
@@ -162,7 +205,7 @@ static int clean_report(const struct cleaning *cleaning, bool json)
 static bool found_any(const struct cleaning *cleaning)
 {
 	for (size_t i = 0; i < cleaning->hosts->count; i++)
-		if (cleaning->results[i].count)
+		if (cleaning->results[i].count > count_kind(&cleaning->results[i], CLEAN_KEPT))
 			return true;
 	return false;
 }
@@ -247,7 +290,8 @@ const struct command clean_command = {
 	.flags = FLAG_HOSTS | FLAG_FANOUT | FLAG_DRY_RUN | FLAG_JSON | FLAG_CLEAN,
 	.summary = "Remove files and processes that runs left on hosts",
 	.details = "Removes cached copies of dstrain and of data files, stale sockets, and "
-		   "orphaned workers. A host with an active run is left unchanged unless --force "
-		   "ends that run. Asks first on a terminal.",
+		   "workers whose run is gone. Files that dstrain did not create are kept. A host "
+		   "whose cache is in use is left unchanged without --force. Asks first on a "
+		   "terminal.",
 	.run = clean,
 };

@@ -16,6 +16,9 @@ enum clean_kind {
 	CLEAN_SOCKET,	/* stale socket, without a listener */
 	CLEAN_WORKER,	/* orphaned worker: its run is gone */
 	CLEAN_BUSY,	/* a worker of an active run: its host is left unchanged */
+	CLEAN_ORPHAN,	/* the same for a worker that waits for another orchestrator */
+	CLEAN_LEASE,	/* the same for a worker on another host that shares the cache */
+	CLEAN_KEPT,	/* a file in the cache that is not proven to be dstrain's */
 	CLEAN_KINDS
 };
 
@@ -40,8 +43,8 @@ struct clean_order {
 
 /*
  * Runs one script on the host, over SSH or, for a local one, with /bin/sh here (from the main
- * thread only). The script touches only files below our paths, and processes that execute our file,
- * by their start time. Needs no installation on the host.
+ * thread only). The script touches only files that dstrain created, and processes that execute
+ * our file, by their start time. Needs no installation on the host.
  */
 int clean_host(const struct host *host, const struct clean_order *order, struct clean_result *out,
 	       struct error *err);

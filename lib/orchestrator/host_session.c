@@ -19,6 +19,7 @@
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/owned.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
 
@@ -49,6 +50,21 @@ void host_cache_script(const struct host *host, const char *variable, struct buf
 		 "*) %s=$HOME/.cache/dstrain ;; esac\n",
 		 variable, variable);
 }
+
+/*
+ * The counterpart of owned_remove for hosts, where dstrain may be missing or unable to run. Copies
+ * of earlier releases have a lock file instead of the mark. /proc/self/mountinfo also lists bind
+ * mounts, which `rm --one-file-system` would enter.
+ */
+const char host_work_script[] =
+	"is_hex() { case $1 in *[!0-9a-f]*) false ;; *) [ ${#1} -ge $2 ] ;; esac; }\n"
+	"is_work() { work_id=${1##*/}; work_id=${work_id%%.*}\n"
+	"case ${1##*/} in *.*[!0-9]*) return 1 ;; esac\n"
+	"[ -d \"$1\" ] && [ ! -L \"$1\" ] && is_hex \"$work_id\" 16 || return 1\n"
+	"[ -f \"$1/" OWNED_MARK "work\" ] || [ -f \"${1%/*}/$work_id.lock\" ] || return 1\n"
+	"work_path=$(cd -P \"$1\" && pwd) && ! sed 's/\\\\040/ /g' /proc/self/mountinfo |\n"
+	"grep -qF -e \" $work_path/\" -e \" $work_path \"; }\n"
+	"remove_work() { is_work \"$1\" && rm -rf \"$1\"; }\n";
 
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err)
@@ -308,7 +324,8 @@ struct tidying {
 };
 
 /* Compiled modules of Python are no results. Hosts with a common home directory may do this at the
- * same time: the lock goes last, and without it nothing is removed. */
+ * same time: the lock goes last, and without it nothing is removed. -cnewer also finds
+ * files that were moved or unpacked there with old times; BusyBox lacks it. */
 static int tidy_one(void *arg, size_t i, struct error *err)
 {
 	struct tidying *tidying = arg;
@@ -320,15 +337,18 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 	if (!session->ssh || !ssh_answers(session->ssh))
 		return 0;
 	buf_addf(&script,
-		 "echo dstrain-tidy\n"
+		 "echo dstrain-tidy\n%s"
 		 "d=\"%s/work/%s\"\n"
 		 "n=0\n"
 		 "if [ -d \"$d\" ]; then\n"
 		 "[ -e \"$d.lock\" ] || exit 0\n"
-		 "n=$(find \"$d\" -type f -newer \"$d.lock\" ! -name \"*.pyc\" | wc -l)\n"
+		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\"; }\n"
+		 "n=$({ new -cnewer 2>/dev/null || new -newer || echo; } | wc -l)\n"
 		 "fi\n"
-		 "if [ $n -gt 0 ]; then echo $n; else rm -rf \"$d\" \"$d\".*; fi\n",
-		 session->cache_dir, tidying->mark);
+		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
+		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
+		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
+		 host_work_script, session->cache_dir, tidying->mark);
 	command.input = script.data;
 	command.input_length = script.length;
 	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);

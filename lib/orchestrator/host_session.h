@@ -55,6 +55,9 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 
 /* Appends shell commands that set `variable` to the host's cache directory. */
 void host_cache_script(const struct host *host, const char *variable, struct buf *script);
+/* Shell functions for a copy of a program's directory in the cache: `is_work DIR` checks that
+ * dstrain created it and that nothing is mounted in it; `remove_work DIR` removes it only then. */
+extern const char host_work_script[];
 /* Kills the programs there that have this "NAME=value" in their environment, except `spared`: pids
  * with a space after each. */
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,

@@ -21,6 +21,7 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "runtime/worker/cache_lease.h"
 
 enum {
 	DIGITS = DIGEST_HEX - 1,
@@ -65,14 +66,24 @@ static bool try_lock(int fd)
 	return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
 }
 
-/* Returns false if the file stays because a process may use it. */
+/* Returns false if the file stays because a process may use it. flock protects the files of earlier
+ * releases, which have no leases. */
 static bool remove_unused(const char *path)
 {
 	int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-	bool gone = fd < 0 ? errno == ENOENT : flock(fd, LOCK_EX | LOCK_NB) == 0 && !unlink(path);
+	bool gone = fd < 0 ? errno == ENOENT : try_lock(fd) && !unlink(path);
 
 	file_close(&fd);
 	return gone;
+}
+
+/* Earlier releases gave partial files a suffix of 16 random digits. */
+static bool is_partial(const char *name)
+{
+	const char *suffix = name + DIGITS + 1;
+
+	return strcmp(suffix, "part") == 0 ||
+	       (strspn(suffix, "0123456789abcdef") == 16 && !suffix[16]);
 }
 
 static void remove_abandoned(const struct cache_store *store)
@@ -81,10 +92,14 @@ static void remove_abandoned(const struct cache_store *store)
 
 	for (const char *name; (name = next_name(folder));) {
 		char *path = xasprintf("%s/data/%s", store->directory, name);
+		char *digest = xstrndup(name, DIGITS);
 		struct stat about;
 
-		if (stat(path, &about) == 0 && clock_wall() > (double)about.st_mtime + abandoned_s)
+		if (is_partial(name) && stat(path, &about) == 0 &&
+		    clock_wall() > (double)about.st_mtime + abandoned_s &&
+		    !cache_lease_covers(store->directory, digest))
 			remove_unused(path);
+		free(digest);
 		free(path);
 	}
 }
@@ -111,6 +126,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	file->partial_path = xasprintf("%s.part", file->path);
 	file->bytes = json_get_count(entry, "bytes", 0);
 	file->partial = -1;
+	cache_lease_add(file->digest);
 	record = record_path(store, file->origin, file->digest);
 	if (mkdir(record, 0700) < 0 && errno != EEXIST)
 		status = error_set(err, "cannot make '%s': %s; " CACHE_ADVICE, record,
@@ -312,7 +328,8 @@ void cache_store_remove(const struct cache_store *store, const struct cache_file
 	char *partial = xasprintf("%s.part", path);
 
 	if (file_exists(record) &&
-	    (count_origins(store, digest) > 1 || (remove_unused(path) && remove_unused(partial))))
+	    (count_origins(store, digest) > 1 || (!cache_lease_covers(store->directory, digest) &&
+						  remove_unused(path) && remove_unused(partial))))
 		rmdir(record);
 	free(partial);
 	free(path);
