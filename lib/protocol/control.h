@@ -22,7 +22,7 @@ enum { CONTROL_VERSION = 2, CONTROL_LARGEST = 1 << 24, CONTROL_CHUNK = 1 << 18 }
 enum { CONTROL_KEY_BYTES = 32 };
 
 /* On each host, of all users: a file "0", "1", ... for each slot, which its worker has locked
- * (flock). It holds a line with the owner of struct control_plan and the number of the rank's GPU.
+ * (flock). Its line has the owner of struct control_plan, the rank's GPU number and "host=NAME".
  * $DSTRAIN_SLOTS replaces the directory. */
 #define CONTROL_SLOTS_DIR "/tmp/dstrain-slots"
 

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/memory.h"
@@ -17,11 +18,13 @@
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/train/outbox.h"
 
 enum { SLOTS = 1024, TEXT = 512, LOOKS = 3, USERS = 8 };
 
-#define LOOK_S 0.005 /* a queue that counts the locks holds each for an instant */
+#define HOST_FIELD " host="
+#define LOOK_S	   0.005 /* a queue that counts the locks holds each for an instant */
 
 /* Other runs' locks, by their owners. */
 struct others {
@@ -62,15 +65,28 @@ static int open_slot(int directory, unsigned slot)
 	return fd;
 }
 
-static bool slot_lock_try(int fd)
+/* Returns 0, or an errno value: EWOULDBLOCK if the slot is taken. */
+static int slot_lock_try(int fd)
 {
-	int status = flock(fd, LOCK_EX | LOCK_NB);
-
-	for (int i = 1; i < LOOKS && status < 0; i++) {
+	for (int i = 1; flock(fd, LOCK_EX | LOCK_NB) < 0; i++) {
+		if (errno != EWOULDBLOCK || i == LOOKS)
+			return errno;
 		clock_sleep(LOOK_S);
-		status = flock(fd, LOCK_EX | LOCK_NB);
 	}
-	return status == 0;
+	return 0;
+}
+
+/* The directory may be on a file system that several hosts share. Earlier releases name no host. */
+static bool is_of_other_host(const char *line)
+{
+	const char *host = strstr(line, HOST_FIELD);
+	struct utsname here;
+
+	if (!host || uname(&here) < 0)
+		return false;
+	host += strlen(HOST_FIELD);
+	return strncmp(host, here.nodename, strlen(here.nodename)) != 0 ||
+	       host[strlen(here.nodename)] != '\n';
 }
 
 static void add_user(struct others *others, const char *name)
@@ -93,7 +109,8 @@ static void note_other(struct others *others, int fd, const struct control_plan 
 	ssize_t length = pread(fd, text, sizeof(text) - 1, 0);
 	size_t own = strcspn(plan->owner, " ");
 
-	if (length <= 0 || strncmp(text, plan->owner, strlen(plan->owner)) == 0)
+	if (length <= 0 || strncmp(text, plan->owner, strlen(plan->owner)) == 0 ||
+	    is_of_other_host(text))
 		return;
 	text[strcspn(text, " ")] = '\0';
 	if (!plan->cache_dir[0] && strlen(text) == own && strncmp(text, plan->owner, own) == 0)
@@ -102,11 +119,12 @@ static void note_other(struct others *others, int fd, const struct control_plan 
 	add_user(others, text[0] ? text : "another user");
 }
 
-/* Writes the owner, and the GPU that rank i of this host would use. */
+/* Writes the owner, the GPU that rank i of this host would use, and the host. */
 static void write_line(int fd, const struct control_plan *plan, unsigned i)
 {
 	const char *given = getenv("CUDA_VISIBLE_DEVICES");
 	unsigned count = 1, gpu = i;
+	struct utsname here;
 	char *line;
 
 	for (const char *at = given; at && *at; at++)
@@ -115,7 +133,8 @@ static void write_line(int fd, const struct control_plan *plan, unsigned i)
 		given = strchr(given, ',') + 1;
 	if (given && sscanf(given, "%u", &gpu) != 1)
 		gpu = UINT_MAX; /* none */
-	line = xasprintf("%s %u\n", plan->owner, gpu);
+	uname(&here);
+	line = xasprintf("%s %u" HOST_FIELD "%s\n", plan->owner, gpu, here.nodename);
 	if (ftruncate(fd, 0) == 0)
 		file_write_all(fd, line, strlen(line));
 	free(line);
@@ -143,11 +162,19 @@ void slot_lock_take(const struct control_plan *plan, struct outbox *outbox)
 	uint32_t taken = 0;
 
 	for (unsigned slot = 0; directory >= 0 && slot < SLOTS && taken < plan->ranks; slot++) {
-		int fd = open_slot(directory, slot);
+		int fd = open_slot(directory, slot), reason;
 
 		if (fd < 0)
 			continue;
-		if (slot_lock_try(fd)) {
+		reason = slot_lock_try(fd);
+		if (reason && reason != EWOULDBLOCK) {
+			log_warn("cannot lock slots: %s; other runs will not see this one; set "
+				 "DSTRAIN_SLOTS to a local directory",
+				 strerror(reason));
+			close(fd);
+			break;
+		}
+		if (!reason) {
 			write_line(fd, plan, plan->first_rank - plan->host_first + taken);
 			taken++; /* the descriptor stays open as long as this process */
 			continue;
