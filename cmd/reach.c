@@ -22,6 +22,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
+#include "lib/system/limit.h"
 #include "lib/system/process_run.h"
 #include "runtime/gpu/device.h"
 #include "runtime/worker/address.h"
@@ -57,14 +58,15 @@ static void add_facts(struct json *facts)
 	char *gpu = device_find(&gpus);
 	char *cache = cache_path("data", "", &why);
 	const char *home = getenv("HOME");
-	uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
+	struct limit_memory memory = limit_memory();
 
 	uname(&system);
 	json_add_text(facts, "machine", system.machine);
+	json_add_text(facts, "node", system.nodename);
 	json_add_text(facts, "glibc", library_possible() ? gnu_get_libc_version() : NULL);
-	json_add_count(facts, "cores", (uint64_t)sysconf(_SC_NPROCESSORS_ONLN));
-	json_add_count(facts, "memory_bytes", (uint64_t)sysconf(_SC_PHYS_PAGES) * page);
-	json_add_count(facts, "available_bytes", (uint64_t)sysconf(_SC_AVPHYS_PAGES) * page);
+	json_add_count(facts, "cores", limit_processors());
+	json_add_count(facts, "memory_bytes", memory.bytes);
+	json_add_count(facts, "available_bytes", memory.available_bytes);
 	if ((cache && statvfs(cache, &disk) == 0) || statvfs(home ? home : "/", &disk) == 0)
 		json_add_count(facts, "disk_bytes", (uint64_t)disk.f_bavail * disk.f_frsize);
 	json_add_count(facts, "gpus", gpus);

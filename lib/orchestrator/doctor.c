@@ -352,6 +352,43 @@ static void examine_paths(struct checks *checks)
 	free(checks->paths);
 }
 
+/* Hosts behind different NAT routers may have the same private address, so the public one counts
+ * where there is one. */
+static const char *outer_address(const struct checked *checked)
+{
+	const char *addresses[2];
+	size_t count = addresses_of(checked, addresses);
+
+	return count ? addresses[count - 1] : NULL;
+}
+
+static bool is_other_machine(const struct checked *a, const struct checked *b)
+{
+	const char *one = json_get_text(a->facts, "node"), *two = json_get_text(b->facts, "node");
+
+	return one && two && strcmp(one, two) != 0;
+}
+
+static void judge_address(struct checks *checks, size_t i)
+{
+	const struct checked *checked = &checks->hosts[i];
+	const char *address = outer_address(checked);
+
+	for (size_t k = 0; address && k < i; k++) {
+		const char *other = outer_address(&checks->hosts[k]);
+
+		if (!other || strcmp(address, other) != 0)
+			continue;
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   is_other_machine(checked, &checks->hosts[k])
+				   ? "set `network:` or `data_addr:` of this host in the hosts file"
+				   : "if both are one machine, list it once with all its slots",
+			   "has the same address as '%s': %s", checks->hosts[k].host->name,
+			   address);
+		return;
+	}
+}
+
 /* Asks one host at a time, so that its clock is read just before its answer arrives. */
 static void examine_all(struct checks *checks)
 {
@@ -360,6 +397,7 @@ static void examine_all(struct checks *checks)
 			continue;
 		tell_self(checks, i);
 		examine(checks, &checks->hosts[i]);
+		judge_address(checks, i);
 	}
 	examine_paths(checks);
 }
