@@ -72,12 +72,13 @@ int segment_make(int *fd, int count, struct error *err)
 
 int segment_map(struct segment *out, int fd, int count, struct error *err)
 {
+	int seals = fcntl(fd, F_GET_SEALS); /* vm.memfd_noexec makes the kernel add F_SEAL_EXEC */
 	size_t size = size_for(count);
 	struct stat about;
 	void *bytes;
 
-	if (fstat(fd, &about) < 0 || (size_t)about.st_size != size ||
-	    fcntl(fd, F_GET_SEALS) != SEALS)
+	if (fstat(fd, &about) < 0 || (size_t)about.st_size != size || seals < 0 ||
+	    (seals & SEALS) != SEALS)
 		return error_set(err, "received a descriptor that is not the shared memory");
 	bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
