@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,9 +13,14 @@
 #include "cmd/cli/cmd.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/process_run.h"
 
 enum { READ_BYTES = 4096 };
+
+#define LOGIND_S 2.0
 
 static volatile pid_t child;
 static int word_to_parent = -1;
@@ -73,6 +79,61 @@ static void become_alone(int word)
 	closefrom(STDERR_FILENO + 2); /* also where Linux has no close_range */
 }
 
+/* Applies KillExcludeUsers, KillOnlyUsers and KillUserProcesses as logind.conf(5) describes. */
+static bool logind_kills(const char *user)
+{
+	char shell[] = "/bin/sh", flag[] = "-c",
+	     query[] = "exec busctl get-property org.freedesktop.login1 /org/freedesktop/login1 "
+		       "org.freedesktop.login1.Manager KillExcludeUsers KillOnlyUsers "
+		       "KillUserProcesses";
+	char *argv[] = { shell, flag, query, NULL }, *quoted = xasprintf("\"%s\"", user);
+	struct buf answer = { 0 };
+	struct error ignored;
+	bool answered = process_run(argv, LOGIND_S, &answer, &ignored) == 0;
+	char *rest;
+	const char *excluded, *only;
+	bool kills;
+
+	buf_add(&answer, "", 0);
+	rest = answered ? answer.data : NULL;
+	excluded = strsep(&rest, "\n");
+	only = strsep(&rest, "\n");
+	if (!rest || strstr(excluded, quoted) || (!strchr(excluded, '"') && !strcmp(user, "root")))
+		kills = false;
+	else
+		kills = strchr(only, '"') ? strstr(only, quoted) != NULL
+					  : !strcmp(rest, "b true\n");
+	buf_release(&answer);
+	free(quoted);
+	return kills;
+}
+
+/* Lingering protects a process only after it has left the scope of the login session. */
+static bool outlives_session(const char *user)
+{
+	char *linger = path_join("/var/lib/systemd/linger", user);
+	struct buf groups = { 0 };
+	struct error ignored;
+	bool safe = file_exists(linger) &&
+		    file_read(&groups, "/proc/self/cgroup", 1 << 20, &ignored) == 0 &&
+		    !strstr(buf_text(&groups), "/session-");
+
+	buf_release(&groups);
+	free(linger);
+	return safe;
+}
+
+static void warn_about_logout(void)
+{
+	const char *user = getenv("LOGNAME");
+
+	if (getenv("XDG_SESSION_ID") && user && !outlives_session(user) && logind_kills(user))
+		log_warn("systemd-logind will kill this run when you log out "
+			 "(KillUserProcesses=yes); "
+			 "run `loginctl enable-linger`, and start dstrain with "
+			 "`systemd-run --user --scope`");
+}
+
 int detach_fork(int *status, char **run_dir, struct error *err)
 {
 	sigset_t all, before;
@@ -80,6 +141,7 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 	int ends[2];
 
 	*run_dir = NULL;
+	warn_about_logout();
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return error_set(err, "cannot make a pipe: %s", strerror(errno));
 	sigfillset(&all);
