@@ -21,6 +21,7 @@ from topology import LabError, Topology
 NETNS = pathlib.Path("/run/netns")
 SSHD = "/usr/sbin/sshd"
 READY_S = 60  # how long the ssh servers may take to answer
+MARK = ".dstrain-owned-lab"
 KILL_S = 60  # how long killed processes may take to vanish
 PACKAGES = {"ip": "iproute2", "tc": "iproute2", "unshare": "util-linux", "nsenter": "util-linux",
             "ssh-keygen": "openssh-client", SSHD: "openssh-server"}
@@ -150,6 +151,7 @@ class Cluster:
         if self.dir.parent.stat().st_uid != os.geteuid():
             raise LabError(f"{self.dir.parent} belongs to another user")
         self.dir.mkdir(mode=0o700)
+        (self.dir / MARK).touch()
         os.umask(0o022)  # sshd refuses a home that others may write to
         try:
             shutil.copy(topology_path, self.dir / "topology.yaml")
@@ -312,6 +314,8 @@ class Cluster:
     def down(self):
         if not self.exists():
             raise LabError(f"lab '{self.name}' is not up")
+        if self.dir.exists() and any(self.dir.iterdir()) and not (self.dir / MARK).exists():
+            raise LabError(f"{self.dir} was not created by lab; nothing was removed")
         ours = {processes.netns_id(NETNS / name) for name in self.namespaces()} - {None}
         if processes.netns_id("/proc/self/ns/net") in ours:
             raise LabError(f"lab '{self.name}' cannot be taken down from inside itself")

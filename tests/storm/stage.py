@@ -76,6 +76,10 @@ class Stage:
     def __init__(self, program, directory):
         self.dir = directory
         self.dir.mkdir(parents=True, exist_ok=True)
+        mark = self.dir / ".dstrain-owned-storm"
+        if any(self.dir.iterdir()) and not mark.exists():
+            raise SystemExit(f"{self.dir} is not empty and was not created by these tests; choose another --dir")
+        mark.touch()
         os.environ.setdefault("LAB_DIR", str(self.dir / "labs"))
         self.lab = cluster.Cluster(f"storm-{os.getpid()}")
         self.program = self.dir / "dstrain"
