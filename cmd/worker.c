@@ -2,11 +2,13 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "cmd/commands.h"
 #include "lib/base/error.h"
 #include "lib/system/log.h"
+#include "runtime/worker/cache_lease.h"
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/worker.h"
 
@@ -33,6 +35,7 @@ static int worker(const struct flags *flags)
 	struct orphan_terms terms = terms_of(flags);
 
 	ignore_signals();
+	cache_lease_take(getenv("DSTRAIN_RUN"));
 	worker_main(STDIN_FILENO, STDOUT_FILENO, &terms, false);
 }
 
@@ -42,8 +45,11 @@ static int orphan(const struct flags *flags)
 	struct error ignored;
 
 	ignore_signals();
-	if (orphan_wait(&terms, &ignored) < 0)
+	cache_lease_take(getenv("DSTRAIN_RUN"));
+	if (orphan_wait(&terms, &ignored) < 0) {
+		cache_lease_end();
 		return EXIT_FAILED;
+	}
 	worker_main(STDIN_FILENO, STDOUT_FILENO, &terms, true);
 }
 

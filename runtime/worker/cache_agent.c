@@ -18,6 +18,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/worker/cache_lease.h"
 #include "runtime/worker/cache_link.h"
 #include "runtime/worker/cache_peer.h"
 #include "runtime/worker/cache_store.h"
@@ -47,6 +48,7 @@ struct agent {
 static _Noreturn void agent_exit(struct agent *agent, int status)
 {
 	cache_store_unclaim(&agent->store);
+	cache_lease_end();
 	_exit(status);
 }
 
@@ -376,6 +378,7 @@ _Noreturn void cache_agent_main(void)
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* the write fails instead */
+	cache_lease_take("upload");
 	pthread_mutex_init(&agent.output, NULL);
 	if (pthread_create(&beats, NULL, beat_main, &agent) != 0) {
 		log_error("cannot start a thread");

@@ -39,6 +39,7 @@
 #include "runtime/transport/emulate.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/cache.h"
+#include "runtime/worker/cache_lease.h"
 #include "runtime/worker/detours.h"
 #include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
@@ -328,6 +329,8 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		return -1;
 	worker->planned = true;
 	show_job(worker->plan.job);
+	for (uint32_t i = 0; i < worker->plan.files; i++)
+		cache_lease_add(worker->plan.digests[i]);
 	slot_lock_take(&worker->plan, worker->outbox);
 	worker->ranks = xcalloc(worker->plan.ranks, sizeof(*worker->ranks));
 	for (uint32_t i = 0; i < worker->plan.ranks; i++) {
@@ -458,7 +461,7 @@ static int worker_take(struct worker *worker, const struct control_frame *frame,
 	case CONTROL_LAST: return take_until(worker, frame, err);
 	case CONTROL_BREAK: return take_break(worker, frame, err);
 	case CONTROL_BEAT: return 0;
-	case CONTROL_ABORT: _exit(1);
+	case CONTROL_ABORT: cache_lease_end(); _exit(1);
 	default:
 		return error_set(err,
 				 "received control message of type %d, which is not for a worker",
@@ -493,6 +496,7 @@ static void worker_leave(struct worker *worker)
 	pthread_mutex_unlock(&worker->lock);
 	if (ended)
 		fork_server_end(&worker->forks);
+	cache_lease_end();
 	_exit(ended ? 0 : 1);
 }
 
