@@ -158,7 +158,7 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	return status;
 }
 
-/* Removes a run that ended before its first checkpoint. Others stay, even if their checkpoints are
+/* Resets a run that ended before its first checkpoint. Others stay, even if their checkpoints are
  * damaged: then the new run refuses their directory. */
 static int clear_failed(const struct sweep_run *run, struct error *err)
 {
@@ -172,7 +172,7 @@ static int clear_failed(const struct sweep_run *run, struct error *err)
 		status = rundir_open(&rundir, run->dir, err); /* fails if it is in use */
 		collect_found_free(collect_list(checkpoints, &count), count);
 		if (status == 0 && !count)
-			status = dir_remove(run->dir, err);
+			status = rundir_reset(&rundir, err);
 		rundir_release(&rundir);
 	}
 	free(recipe);
