@@ -29,6 +29,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/owned.h"
 #include "lib/system/stop.h"
 
 #define VIEW	 "view.json"
@@ -363,6 +364,8 @@ static void forget_environment(const struct job_queue *queue, const struct queue
 /* Removes jobs that are over for long. */
 static void tidy(struct job_queue *queue)
 {
+	static const char *const job_files[] = { "@(recipe|hosts|all-hosts).yaml", "environment",
+						 "lock", "log", NULL };
 	struct keeping keeping = { queue, clock_wall() };
 	struct error err;
 	bool old = false;
@@ -377,7 +380,7 @@ static void tidy(struct job_queue *queue)
 			continue;
 		old = true;
 		dir = job_queue_file(queue, job->id, "");
-		if (file_exists(dir) && dir_remove(dir, &err) < 0)
+		if (owned_remove(dir, NULL, job_files, &err) != 0)
 			log_warn("%s", err.text);
 		free(dir);
 	}
