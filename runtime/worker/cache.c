@@ -20,6 +20,7 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
 #include "runtime/data/mapped.h"
 #include "runtime/train/job.h"
 
@@ -170,7 +171,7 @@ static const char *name_within(const char *directory, const char *path)
 static int unpack_all(const char *copy, const struct control_plan *plan, const char *directory,
 		      struct error *err)
 {
-	int status = dir_make(copy, err);
+	int status = owned_create(copy, "work", err);
 
 	for (uint32_t i = 0; i < plan->files && status == 0; i++) {
 		const char *name = name_within(directory, plan->paths[i]);
@@ -197,7 +198,7 @@ static int make_copy(const char *copy, const struct control_plan *plan, const ch
 
 	if (status == 0 && rename(own, copy) < 0 && !file_exists(copy))
 		status = error_set(err, "cannot make '%s': %s", copy, strerror(errno));
-	dir_remove(own, &ignored);
+	owned_remove(own, "work", NULL, &ignored);
 	free(own);
 	return status;
 }
