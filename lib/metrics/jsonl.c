@@ -62,7 +62,7 @@ static bool scan(FILE *in, FILE *out, uint64_t last, off_t *end)
 /* Replaces the file by the lines that stay. */
 static int rewrite(FILE *in, const char *path, uint64_t last)
 {
-	char *temporary = xasprintf("%s.tmp", path);
+	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	FILE *out = fopen(temporary, "we");
 	int status = out ? 0 : -1;
 	off_t end;

@@ -81,7 +81,7 @@ static void add_end(const struct prometheus *p, const struct json *result, struc
 /* Replaces the file, so that no reader sees half of it. node_exporter is another user. */
 static int replace(struct prometheus *p, const struct json *result, struct error *err)
 {
-	char *temporary = xasprintf("%s.tmp", p->path);
+	char *temporary = xasprintf("%s" FILE_TEMPORARY, p->path);
 	FILE *file = fopen(temporary, "we");
 	struct buf text = { 0 };
 	int status = -1;

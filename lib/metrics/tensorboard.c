@@ -228,7 +228,7 @@ static char *next_path(const struct metrics_env *env)
 	while (dir && (entry = readdir(dir))) {
 		if (sscanf(entry->d_name, PREFIX "%llu", &time) != 1)
 			continue;
-		if (env->start_step == 0)
+		if (env->start_step == 0 && strcmp(strrchr(entry->d_name, '.'), ".dstrain") == 0)
 			unlinkat(dirfd(dir), entry->d_name, 0);
 		else if (time > last)
 			last = time;

@@ -33,7 +33,10 @@ static int open_address(struct sockaddr_un *at, const char *dir, const char *nam
 /* Other users cannot connect: the file's mode is set before the socket listens. */
 static int listen_at(int fd, int place, const char *name, const struct sockaddr_un *at)
 {
-	unlinkat(place, name, 0);
+	struct stat old;
+
+	if (fstatat(place, name, &old, AT_SYMLINK_NOFOLLOW) == 0 && S_ISSOCK(old.st_mode))
+		unlinkat(place, name, 0);
 	if (bind(fd, (const struct sockaddr *)at, sizeof(*at)) < 0 ||
 	    fchmodat(place, name, 0600, 0) < 0)
 		return -1;

@@ -107,6 +107,12 @@ static bool map_copy(const struct copy *copy, struct unpacked *out)
 	return true;
 }
 
+static bool is_copy(const char *name)
+{
+	return strncmp(name, prefix, strlen(prefix)) == 0 &&
+	       strspn(name + strlen(prefix), "0123456789abcdef-") > BOOT_BYTES;
+}
+
 /* Removes copies of earlier boots, and all if there are many. */
 static void remove_old(const struct copy *copy, const char *boot)
 {
@@ -116,11 +122,11 @@ static void remove_old(const struct copy *copy, const char *boot)
 	size_t count = 0;
 
 	while (dir && (entry = readdir(dir)))
-		count += strncmp(entry->d_name, prefix, strlen(prefix)) == 0;
+		count += is_copy(entry->d_name);
 	if (dir)
 		rewinddir(dir);
 	while (dir && (entry = readdir(dir)))
-		if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0 &&
+		if (is_copy(entry->d_name) &&
 		    (count >= COPIES || strncmp(entry->d_name, boot, strlen(boot)) != 0))
 			unlinkat(copy->dir, entry->d_name, 0);
 	if (dir)

@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/file.h"
 #include "runtime/onnx/graph.pb-c.h"
 
 /* ONNX 1.12, of 2022, has these. */
@@ -294,7 +295,7 @@ int graph_write(const struct graph *graph, const char *path, struct error *err)
 	if ((double)onnx__model__get_packed_size(&graph->model) > LARGEST_BYTES)
 		return error_set(err, "the model takes more than the 2 GB that a file of ONNX "
 				      "can have");
-	temporary = xasprintf("%s.tmp", path);
+	temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	sink.file = fopen(temporary, "we");
 	status = sink.file ? 0 : -1;
 	if (sink.file) {
