@@ -92,6 +92,11 @@ static void print_run(const struct run *run)
 	table_add(&table, "%s", run->dir);
 	table_add(&table, "state");
 	table_add(&table, "%s", run_state(run));
+	if (run_remote_host(run)) {
+		table_add(&table, "host");
+		table_add(&table, "%s (run `dstrain status` there for details)",
+			  run_remote_host(run));
+	}
 	if (error) {
 		table_add(&table, "why");
 		table_add(&table, "%s", error);
