@@ -14,18 +14,17 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/orchestrator/adoption.h"
+#include "lib/orchestrator/runs.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-#define RECORD "orphans.json"
-
 enum { RECORD_BYTES = 1 << 16, MARK = 16 };
 
 bool orphans_read(struct orphans *out, const char *run_dir)
 {
-	char *path = xasprintf("%s/%s", run_dir, RECORD);
+	char *path = xasprintf("%s/%s", run_dir, RUN_ORPHANS);
 	struct buf text = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
@@ -64,7 +63,7 @@ static void orphans_record(const struct train *train, const char *run)
 	json_add_text(json, "ranks", train->flags->ranks);
 	json_add_real(json, "orphans_s", train->flags->orphans_s);
 	json_print(json, 2, &text);
-	if (rundir_write(&train->rundir, RECORD, text.data, text.length, &err) < 0)
+	if (rundir_write(&train->rundir, RUN_ORPHANS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	json_free(json);
@@ -95,7 +94,7 @@ size_t orphans_begin(const struct train *train, struct survivors *survivors,
 
 void orphans_end(const struct train *train)
 {
-	char *path = rundir_file(&train->rundir, RECORD);
+	char *path = rundir_file(&train->rundir, RUN_ORPHANS);
 
 	unlink(path);
 	free(path);
