@@ -29,7 +29,8 @@ int flock(int fd, int operation)
 
 static void set_age(const char *path, time_t seconds)
 {
-	struct timespec times[2] = { { time(NULL) - seconds, 0 }, { time(NULL) - seconds, 0 } };
+	time_t then = (time_t)clock_wall() - seconds;
+	struct timespec times[2] = { { then, 0 }, { then, 0 } };
 
 	assert_int_equal(utimensat(AT_FDCWD, path, times, 0), 0);
 }
