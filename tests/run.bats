@@ -14,7 +14,7 @@ images=/usr/share/datasets/fashion-mnist
 	run ls -A run/checkpoints
 	assert_output $'step-60\nstep-64'
 	run ls -A run/checkpoints/step-64
-	assert_output $'manifest.json\nmodel.safetensors\noptimizer.safetensors'
+	assert_output $'.dstrain-owned-checkpoint\nmanifest.json\nmodel.safetensors\noptimizer.safetensors'
 	run ls run/logs
 	assert_output $'orchestrator.log\nrank-0.log\nrank-1.log'
 	run ./dstrain check run/recipe.yaml

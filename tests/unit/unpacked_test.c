@@ -135,7 +135,7 @@ static void half_a_copy_and_those_of_another_boot_are_removed(void **state)
 	half = xasprintf("%s.half", path);
 	assert_int_equal(rename(path, half), 0);
 	assert_int_equal(truncate(half, 10), 0);
-	fclose(fopen("dstrain/data/unpacked-0-1-2", "w"));
+	fclose(fopen("dstrain/data/unpacked-00000000-0000-0000-0000-000000000000-1-2", "w"));
 	must_map();
 	free(copy_path(&count));
 	assert_int_equal(count, 1);
