@@ -165,3 +165,8 @@ drop_large_packets() { # HOST FROM
 	assert_equal $status 3
 	grep -q "those of 1500 bytes are lost" run.out || fail "$(cat run.out)"
 }
+
+@test "hosts check warns about two hosts with the same address" {
+	run user hosts check --hosts h1,10.77.0.1
+	assert_line --regexp "^warning 10.77.0.1: has the same address as 'h1': 10.77.0.1; "
+}

@@ -21,7 +21,8 @@ build_noflock() {
 @test "from another machine, commands name the host of a run and leave it running" {
 	unshare --uts --mount true || skip 'needs root and namespaces (missing hardware)'
 	build_noflock
-	begin 1 "${endless[@]}" --set fault.compute=100ms
+	DSTRAIN_SLOTS=$PWD/slots begin 1 "${endless[@]}" --set fault.compute=100ms
+	grep -q " host=$(hostname)$" slots/0
 	mv run/socket socket # a Unix socket does not cross machines
 	run -0 elsewhere ./dstrain status run
 	assert_line --regexp "^host +$(hostname) "
