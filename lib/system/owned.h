@@ -29,7 +29,7 @@ bool owned_has_others(const char *path, const char *const *names);
  * `kind`: the directory must have this mark. NULL only if the caller has other proof that dstrain
  * wrote `names` there, such as a manifest.
  *
- * `names`: NULL-terminated fnmatch(3) patterns of the entries to remove, relative to `path`; all
+ * `names`: NULL-terminated FNM_EXTMATCH patterns of the entries to remove, relative to `path`; all
  * other entries stay. `*` also matches '/', and a subdirectory is entered only if it matches, as in
  * { "logs", "logs/rank-*.log", NULL }. Pass names wherever users may add files of their own. NULL
  * removes everything and requires `kind`.
