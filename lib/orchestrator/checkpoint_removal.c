@@ -130,26 +130,26 @@ static int move_file(const char *from_dir, const char *to_dir, const char *name,
 }
 
 /* Moves the files into a directory that has files of the user's; the manifest comes last. */
-static int merge(const char *temporary, const char *dir, struct error *err)
+static int merge(const struct manifest *manifest, const char *temporary, const char *dir,
+		 struct error *err)
 {
-	struct manifest manifest = { 0 };
 	char *note = path_join(dir, PRUNED);
-	int status = manifest_parse(&manifest, temporary, err);
+	int status = 0;
 
-	for (size_t i = 0; i < manifest.file_count && status == 0; i++)
-		status = move_file(temporary, dir, manifest.files[i].name, err);
+	for (size_t i = 0; i < manifest->file_count && status == 0; i++)
+		status = move_file(temporary, dir, manifest->files[i].name, err);
 	if (status == 0)
 		status = move_file(temporary, dir, MANIFEST, err);
 	if (status == 0) {
 		unlink(note);
 		status = file_sync(dir, err);
 	}
-	manifest_release(&manifest);
 	free(note);
 	return status;
 }
 
-int checkpoint_install(const char *temporary, const char *dir, struct error *err)
+int checkpoint_install(const struct manifest *manifest, const char *temporary, const char *dir,
+		       struct error *err)
 {
 	struct stat about;
 	int status;
@@ -160,5 +160,5 @@ int checkpoint_install(const char *temporary, const char *dir, struct error *err
 	status = checkpoint_remove(dir, err);
 	if (status < 0)
 		return -1;
-	return status == 0 ? move(temporary, dir, err) : merge(temporary, dir, err);
+	return status == 0 ? move(temporary, dir, err) : merge(manifest, temporary, dir, err);
 }

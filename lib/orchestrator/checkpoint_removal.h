@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 struct error;
+struct manifest;
 
 #define CHECKPOINT_KIND "checkpoint" /* of its ownership mark */
 
@@ -20,6 +21,7 @@ int checkpoint_remove(const char *dir, struct error *err);
 int checkpoint_prune(const char *dir, const char *temporary, struct error *err);
 /* Gives the complete checkpoint in `temporary` the name `dir`, and replaces any checkpoint there.
  */
-int checkpoint_install(const char *temporary, const char *dir, struct error *err);
+int checkpoint_install(const struct manifest *manifest, const char *temporary, const char *dir,
+		       struct error *err);
 
 #endif

@@ -299,7 +299,7 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 	if (status == 0)
 		status = manifest_write(&manifest, pending->dir, err);
 	if (status == 0)
-		status = checkpoint_install(pending->dir, final, err);
+		status = checkpoint_install(&manifest, pending->dir, final, err);
 	if (status == 0)
 		status = file_sync(collect->dir, err);
 	if (status == 0)
