@@ -14,6 +14,7 @@
 #include "cmd/train/recipe_path.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
@@ -252,20 +253,12 @@ static void read_flags(struct job_load *load, const struct flags *flags)
 /* Text of a launched command, as for a shell, in one line. */
 static char *describe_command(const struct opt_texts *command)
 {
-	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-				    "_./+-=:,@%";
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < command->count; i++) {
-		const char *word = command->values[i];
-		bool quoted = !word[0] || strspn(word, plain) < strlen(word);
-
-		buf_addf(&text, "%s%s%s%s", i ? " " : "", quoted ? "'" : "", word,
-			 quoted ? "'" : "");
+		buf_addf(&text, "%s", i ? " " : "");
+		shell_add_word(&text, command->values[i]);
 	}
-	for (size_t i = 0; i < text.length; i++)
-		if (text.data[i] == '\n' || text.data[i] == '\t')
-			text.data[i] = ' ';
 	return buf_take(&text);
 }
 
