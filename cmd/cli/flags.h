@@ -73,7 +73,7 @@ struct flags {
 	double patience_s;	      /* 0: not given */
 	double orphans_s;	      /* 0: workers end with the orchestrator */
 	bool dry_run, json, print, markdown, force, yes, detach, now, follow, launch;
-	bool probabilities, keep, skip_bad;
+	bool probabilities, keep, raw, skip_bad;
 	bool parallel, allow_changes;
 	bool quiet, verbose, help, version;
 	char *output, *sort;
