@@ -218,6 +218,12 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 	return NULL;
 }
 
+static void mark_boolean(struct setting *setting, const struct opt *row, const void *params)
+{
+	setting->boolean = true;
+	setting->truth = *(const bool *)((const char *)params + row->offset);
+}
+
 void opt_read(const struct opt *table, struct settings *given, const char *prefix, void *params,
 	      struct settings *resolved, struct problems *problems)
 {
@@ -228,6 +234,8 @@ void opt_read(const struct opt *table, struct settings *given, const char *prefi
 
 		if (setting && parse(row, setting, params, &err) < 0)
 			problems_add(problems, setting->value_place, "%s: %s", key, err.text);
+		else if (setting && row->type == OPT_BOOL)
+			mark_boolean(settings_find(resolved, key), row, params);
 		free(key);
 	}
 }

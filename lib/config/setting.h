@@ -31,6 +31,7 @@ struct setting {
 	size_t count;
 	struct place place, value_place; /* places of the key and of the value */
 	bool used;			 /* an option table asked for it */
+	bool boolean, truth; /* opt_read has resolved it as a boolean, with this value */
 };
 
 struct settings {
