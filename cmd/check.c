@@ -1,4 +1,5 @@
 /* dstrain check: reports all problems of a recipe, or prints it with every default. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,9 @@ static void check_add_value(struct json *to, const char *key, const char *text)
 	uint64_t count;
 	double real;
 
-	if (units_count(&count, text, &err) == 0)
+	if (text[0] == '0' && isalnum((unsigned char)text[1])) /* a name such as 007 */
+		json_add_text(to, key, text);
+	else if (units_count(&count, text, &err) == 0 && count <= INT64_MAX)
 		json_add_count(to, key, count);
 	else if (units_real(&real, text, &err) == 0)
 		json_add_real(to, key, real);
@@ -40,6 +43,8 @@ static void add_setting(struct json *to, const char *key, const struct setting *
 		for (size_t i = 0; i < setting->count; i++)
 			check_add_value(list, NULL, setting->values[i]);
 		json_add(to, key, list);
+	} else if (setting->boolean) {
+		json_add_bool(to, key, setting->truth);
 	} else if (setting->kind == SETTING_SCALAR) {
 		check_add_value(to, key, setting->values[0]);
 	}
