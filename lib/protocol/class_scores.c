@@ -95,7 +95,7 @@ char *class_name(const struct json *names, size_t class)
 	const struct json *name = json_at(names, class);
 	const char *text = name ? json_text(name) : NULL;
 
-	return text ? xstrdup(text) : xasprintf("%.9g", json_number(name, (double)class));
+	return text ? xstrdup(text) : xasprintf("%.0f", json_number(name, (double)class));
 }
 
 char *class_show(char out[CLASS_TEXT], const char *name)
