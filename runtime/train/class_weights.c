@@ -1,6 +1,7 @@
 /* Weights of classes in the training loss. */
 #include "runtime/train/class_weights.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -110,6 +111,29 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 	return -1;
 }
 
+/* Finds the class called `name`, or else the only class of equal value: 1 also names "1.0".
+ * Returns `classes` if there is none. */
+static size_t weighted_class(const struct json *names, size_t classes, const char *name)
+{
+	size_t found = classes, equal = 0;
+	struct error ignored;
+	double wanted, value;
+
+	for (size_t i = 0; i < classes; i++) {
+		char *known = class_name(names, i);
+		bool same = strcmp(known, name) == 0;
+
+		if (units_real(&wanted, name, &ignored) == 0 &&
+		    units_real(&value, known, &ignored) == 0 && value == wanted &&
+		    fabs(value) < 1e15)
+			found = equal++ ? classes : i;
+		free(known);
+		if (same)
+			return i;
+	}
+	return found;
+}
+
 /* Classes without a weight of their own have 1. */
 static int take_given(struct class_weights *out, const struct opt_texts *texts, struct error *err)
 {
@@ -117,7 +141,7 @@ static int take_given(struct class_weights *out, const struct opt_texts *texts, 
 	const struct json *names = json_get(json_get(train->schema, "label"), "classes");
 
 	for (size_t i = 0; i < texts->count; i++) {
-		size_t length, class = 0;
+		size_t length, class;
 		double weight;
 		char *name;
 		int status = parse_weight(texts->values[i], &length, &weight, err);
@@ -125,14 +149,7 @@ static int take_given(struct class_weights *out, const struct opt_texts *texts, 
 		if (status < 0)
 			return -1;
 		name = xstrndup(texts->values[i], length);
-		for (; class < train->classes; class ++) {
-			char *known = class_name(names, class);
-			bool same = strcmp(known, name) == 0;
-
-			free(known);
-			if (same)
-				break;
-		}
+		class = weighted_class(names, train->classes, name);
 		if (class == train->classes)
 			status = refuse_class(train, names, name, err);
 		else
