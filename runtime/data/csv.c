@@ -82,9 +82,9 @@ static const struct opt csv_options[] = {
 	{ "omit", OPT_TEXTS, ROW(frame.omit), "", "columns to ignore" },
 	{ "vocabulary", OPT_COUNT, ROW(vocabulary), "100000",
 	  "maximum vocabulary size of texts: the most frequent words", .min = 1, .max = 1 << 24 },
-	{ "version", OPT_COUNT, ROW(frame.version), "2",
+	{ "version", OPT_COUNT, ROW(frame.version), "3",
 	  "version of the rules for names, classes and numbers; a run keeps its own", .min = 1,
-	  .max = 2, .was = "1" },
+	  .max = 3, .was = "1" },
 	{ 0 }
 };
 
@@ -194,15 +194,15 @@ static void note_absent(struct tables *tables)
 	static const char *const absent[] = { "na", "n/a", "none", "-" };
 	const struct label_classes *classes = &tables->classes;
 
-	for (size_t i = 0; classes->names && i < classes->count; i++)
+	for (size_t i = 0; classes->kind == LABEL_WORDS && i < classes->count; i++)
 		for (size_t k = 0; k < ARRAY_SIZE(absent); k++)
-			if (strcasecmp(classes->names[i], absent[k]) == 0)
+			if (strcasecmp(classes->entries[i].text, absent[k]) == 0)
 				buf_addf(&tables->notes,
 					 "'%s': column %zu has the label '%s', which counts as a "
 					 "class; if it means that the label is missing, leave the "
 					 "field empty\n",
 					 tables->train.path, frame_label(&tables->train) + 1,
-					 classes->names[i]);
+					 classes->entries[i].text);
 }
 
 static void note_alike(struct tables *tables, const char *const *words, size_t count, size_t column)
@@ -215,24 +215,39 @@ static void note_alike(struct tables *tables, const char *const *words, size_t c
 			 tables->train.path, column + 1, one, other);
 }
 
+static void note_spellings(struct tables *tables)
+{
+	const struct label_classes *classes = &tables->classes;
+	const struct frame *train = &tables->train;
+	char *where = xasprintf("'%s': column %zu", train->path, frame_label(train) + 1);
+	const char **words = xcalloc(classes->count, sizeof(*words));
+
+	label_classes_note(classes, train->labels, train->count, where, &tables->notes);
+	for (size_t i = 0; i < classes->count; i++)
+		words[i] = classes->entries[i].text;
+	if (classes->kind == LABEL_WORDS)
+		note_alike(tables, words, classes->count, frame_label(train));
+	free(words);
+	free(where);
+}
+
 /* Finds the classes. */
 static int learn_labels(struct tables *tables, struct error *err)
 {
 	const struct csv_params *params = tables->params;
 	const struct frame *train = &tables->train;
-	bool counted = params->classes || params->frame.version == 1;
+	struct label_rules rules = { .counted = params->classes || params->frame.version == 1,
+				     .classes = params->classes,
+				     .as_text = params->frame.version >= 3 };
 	size_t at;
 
 	if (params->task == TASK_REGRESS)
 		return 0;
-	if (label_classes_find(&tables->classes, train->labels, train->count, counted,
-			       params->classes, &at, err) < 0)
+	if (label_classes_find(&tables->classes, train->labels, train->count, rules, &at, err) < 0)
 		return blame_label(train, at, err);
 	note_classes(tables);
 	note_absent(tables);
-	if (tables->classes.names)
-		note_alike(tables, tables->classes.names, tables->classes.count,
-			   frame_label(train));
+	note_spellings(tables);
 	return 0;
 }
 

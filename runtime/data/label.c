@@ -1,17 +1,20 @@
 /* Mapping of class labels, read as texts, to class numbers. */
 #include "runtime/data/label.h"
 
+#include <ctype.h>
 #include <math.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/numbers.h"
 #include "lib/base/units.h"
 #include "runtime/data/numeral.h"
+#include "runtime/data/vocabulary.h"
 
 enum { MOST_CLASSES = 1 << 20, LOOKED = 100 };
 
@@ -51,18 +54,48 @@ static bool is_number(const char *label)
 	return units_real(&value, label, &ignored) == 0;
 }
 
-/* The number of classes is one more than the largest label. */
-static int count_numbers(struct label_classes *out, char *const *labels, size_t count, size_t *at,
-			 struct error *err)
+bool label_is_code(const char *label)
 {
-	size_t number;
+	const char *digits = label + (*label == '+' || *label == '-');
+	struct error ignored;
+	double value;
 
-	for (*at = 0; *at < count; ++*at) {
+	return units_real(&value, label, &ignored) == 0 &&
+	       ((digits[0] == '0' && isalnum((unsigned char)digits[1])) || fabs(value) >= 1e15);
+}
+
+bool label_is_json_number(const char *label)
+{
+	char *list = xasprintf("[%s]", label);
+	struct error ignored;
+	struct json *json = json_parse(list, strlen(list), &ignored);
+	double value = json_size(json) == 1 ? json_number(json_at(json, 0), NAN) : NAN;
+
+	json_free(json);
+	free(list);
+	return value == floor(value) && !label_is_code(label) && !strpbrk(label, " \t\r\n");
+}
+
+/* The number of classes is `wanted`, or one more than the largest label. */
+static int count_numbers(struct label_classes *out, char *const *labels, size_t count,
+			 size_t wanted, size_t *at, struct error *err)
+{
+	struct error ignored;
+	size_t number = 0;
+
+	out->count = wanted;
+	for (*at = 0; !wanted && *at < count; ++*at) {
 		if (class_number(labels[*at], MOST_CLASSES, &number, err) < 0)
 			return -1;
 		if (number >= out->count)
 			out->count = number + 1;
 	}
+	out->entries = xcalloc(out->count, sizeof(*out->entries));
+	for (size_t i = 0; i < out->count; i++)
+		out->entries[i].value = (double)i;
+	for (size_t i = count; i-- > 0;) /* label_number reports invalid labels */
+		if (class_number(labels[i], out->count, &number, &ignored) == 0)
+			out->entries[number].text = labels[i];
 	return 0;
 }
 
@@ -80,41 +113,61 @@ static int whole_number(const char *label, double *out, struct error *err)
 	return 0;
 }
 
-static int find_values(struct label_classes *out, char *const *labels, size_t count, size_t *at,
-		       struct error *err)
+static int read_class(const struct label_classes *classes, const char *label,
+		      struct label_class *out, struct error *err)
 {
-	out->values = xcalloc(count, sizeof(*out->values));
-	for (*at = 0; *at < count; ++*at)
-		if (whole_number(labels[*at], &out->values[*at], err) < 0)
-			return -1;
-	numbers_sort(out->values, count);
-	for (size_t i = 0; i < count; i++)
-		if (i == 0 || out->values[i] != out->values[out->count - 1])
-			out->values[out->count++] = out->values[i];
+	*out = (struct label_class){ .text = label, .by_text = true };
+	if (classes->kind == LABEL_WORDS)
+		return 0;
+	out->by_text = classes->as_text && label_is_code(label);
+	return whole_number(label, &out->value, err);
+}
+
+static int compare_classes(const void *first, const void *second)
+{
+	const struct label_class *a = first, *b = second;
+
+	if (a->value != b->value)
+		return a->value < b->value ? -1 : 1;
+	return a->by_text && b->by_text ? strcmp(a->text, b->text) : b->by_text - a->by_text;
+}
+
+static struct label_class *find_class(const struct label_classes *classes,
+				      const struct label_class *class)
+{
+	return bsearch(class, classes->entries, classes->count, sizeof(*class), compare_classes);
+}
+
+static int check_word(const struct label_classes *classes, const char *label, struct error *err)
+{
+	if (label_missing(label))
+		return refuse_missing(label, err);
+	if (!classes->as_text && is_number(label))
+		return error_set(err, "label '%s' is a number, but others are words", label);
 	return 0;
 }
 
-static int by_name(const void *a, const void *b)
+static int find_distinct(struct label_classes *out, char *const *labels, size_t count, size_t *at,
+			 struct error *err)
 {
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
+	struct label_class *all = xcalloc(count, sizeof(*all));
 
-static int find_words(struct label_classes *out, char *const *labels, size_t count, size_t *at,
-		      struct error *err)
-{
-	out->names = xcalloc(count, sizeof(*out->names));
-	for (*at = 0; *at < count; ++*at) {
-		if (label_missing(labels[*at]))
-			return refuse_missing(labels[*at], err);
-		if (is_number(labels[*at]))
-			return error_set(err, "label '%s' is a number, but others are words",
-					 labels[*at]);
-		out->names[*at] = labels[*at];
-	}
-	qsort(out->names, count, sizeof(*out->names), by_name);
+	for (*at = 0; *at < count; ++*at)
+		if ((out->kind == LABEL_WORDS && check_word(out, labels[*at], err) < 0) ||
+		    read_class(out, labels[*at], &all[*at], err) < 0) {
+			free(all);
+			return -1;
+		}
+	out->entries = xcalloc(count, sizeof(*out->entries));
+	memcpy(out->entries, all, count * sizeof(*all));
+	qsort(out->entries, count, sizeof(*all), compare_classes);
 	for (size_t i = 0; i < count; i++)
-		if (i == 0 || strcmp(out->names[i], out->names[out->count - 1]) != 0)
-			out->names[out->count++] = out->names[i];
+		if (i == 0 || compare_classes(&out->entries[i], &out->entries[out->count - 1]) != 0)
+			out->entries[out->count++] = out->entries[i];
+	for (size_t i = count; i-- > 0;) /* qsort is not stable */
+		find_class(out, &all[i])->text = all[i].text;
+	out->entries = xrealloc(out->entries, out->count, sizeof(*out->entries));
+	free(all);
 	return 0;
 }
 
@@ -122,7 +175,7 @@ static int find_words(struct label_classes *out, char *const *labels, size_t cou
 static int refuse_class(const struct label_classes *classes, char *const *labels, size_t wanted,
 			size_t *at, struct error *err)
 {
-	for (*at = 0; strcmp(labels[*at], classes->names[wanted]) != 0;)
+	for (*at = 0; strcmp(labels[*at], classes->entries[wanted].text) != 0;)
 		++*at;
 	return error_set(err, "label '%s' is one of %zu classes, but data.classes is %zu",
 			 labels[*at], classes->count, wanted);
@@ -138,21 +191,81 @@ static bool are_numbers(char *const *labels, size_t count)
 	return 2 * numbers > looked || (2 * numbers == looked && is_number(labels[0]));
 }
 
-int label_classes_find(struct label_classes *out, char *const *labels, size_t count, bool counted,
-		       size_t classes, size_t *at, struct error *err)
+/* True for classes such as 1, 2 and 3+. A word among missing values or among many fractions is an
+ * error in a numeric column. */
+static bool are_mixed(char *const *labels, size_t count)
 {
-	*out = (struct label_classes){ 0 };
-	*at = 0;
-	if (!are_numbers(labels, count)) {
-		if (find_words(out, labels, count, at, err) < 0)
-			return -1;
-		return classes && out->count > classes ? refuse_class(out, labels, classes, at, err)
-						       : 0;
+	struct vocabulary distinct = { 0 };
+	bool word = false, fraction = false, many;
+	struct error ignored;
+
+	for (size_t i = 0; i < count; i++) {
+		double value;
+
+		if (units_real(&value, labels[i], &ignored) == 0)
+			fraction = fraction || value != floor(value);
+		else
+			word = word || !numeral_missing(labels[i]);
 	}
-	if (!counted)
-		return find_values(out, labels, count, at, err);
-	out->count = classes;
-	return classes ? 0 : count_numbers(out, labels, count, at, err);
+	for (size_t i = 0; word && fraction && i < count; i++)
+		vocabulary_add(&distinct, labels[i], strlen(labels[i]));
+	many = label_classes_many(distinct.count, count);
+	vocabulary_release(&distinct);
+	return word && !many;
+}
+
+int label_classes_find(struct label_classes *out, char *const *labels, size_t count,
+		       struct label_rules rules, size_t *at, struct error *err)
+{
+	bool words = !are_numbers(labels, count) ||
+		     (rules.as_text && !rules.counted && are_mixed(labels, count));
+
+	*out = (struct label_classes){ .kind = words	       ? LABEL_WORDS
+					       : rules.counted ? LABEL_COUNTED
+							       : LABEL_NUMBERS,
+				       .as_text = rules.as_text };
+	if (out->kind == LABEL_COUNTED)
+		return count_numbers(out, labels, count, rules.classes, at, err);
+	if (find_distinct(out, labels, count, at, err) < 0)
+		return -1;
+	if (rules.classes && out->count > rules.classes)
+		return refuse_class(out, labels, rules.classes, at, err);
+	return 0;
+}
+
+static void note_mixed(const struct label_classes *classes, const char *where, struct buf *notes)
+{
+	const char *number = NULL, *word = NULL;
+
+	for (size_t i = classes->count; i-- > 0;)
+		*(is_number(classes->entries[i].text) ? &number : &word) = classes->entries[i].text;
+	if (number && word)
+		buf_addf(notes,
+			 "%s has both numbers and words, such as '%s' and '%s'; each distinct text "
+			 "is a class\n",
+			 where, number, word);
+}
+
+void label_classes_note(const struct label_classes *classes, char *const *labels, size_t count,
+			const char *where, struct buf *notes)
+{
+	struct error ignored;
+	float number;
+
+	if (classes->kind == LABEL_WORDS) {
+		note_mixed(classes, where, notes);
+		return;
+	}
+	for (size_t i = 0; i < count && label_number(classes, labels[i], &number, &ignored) == 0;
+	     i++) {
+		const char *first = classes->entries[(size_t)number].text;
+
+		if (strcmp(first, labels[i]) == 0)
+			continue;
+		buf_addf(notes, "%s has '%s' and '%s', which count as one class\n", where, first,
+			 labels[i]);
+		return;
+	}
 }
 
 bool label_classes_many(size_t classes, size_t samples)
@@ -164,34 +277,29 @@ bool label_classes_many(size_t classes, size_t samples)
 int label_number(const struct label_classes *classes, const char *label, float *out,
 		 struct error *err)
 {
-	const void *found = NULL;
-	size_t number;
-	double value;
+	struct label_class class;
+	size_t number = 0;
 
-	if (classes->names) {
-		found = bsearch(&label, classes->names, classes->count, sizeof(*classes->names),
-				by_name);
-		number = (size_t)((const char *const *)found - classes->names);
-	} else if (classes->values) {
-		if (whole_number(label, &value, err) < 0)
-			return -1;
-		found = bsearch(&value, classes->values, classes->count, sizeof(value),
-				numbers_compare);
-		number = (size_t)((const double *)found - classes->values);
-	} else {
+	if (classes->kind == LABEL_COUNTED) {
 		if (class_number(label, classes->count, &number, err) < 0)
 			return -1;
-		found = label;
+	} else {
+		const struct label_class *found;
+
+		if (read_class(classes, label, &class, err) < 0)
+			return -1;
+		found = find_class(classes, &class);
+		if (!found)
+			return error_set(err, "label '%s' does not occur in the training data",
+					 label);
+		number = (size_t)(found - classes->entries);
 	}
-	if (!found)
-		return error_set(err, "label '%s' does not occur in the training data", label);
 	*out = (float)number;
 	return 0;
 }
 
 void label_classes_release(struct label_classes *classes)
 {
-	free(classes->names);
-	free(classes->values);
+	free(classes->entries);
 	*classes = (struct label_classes){ 0 };
 }

@@ -302,6 +302,17 @@ static int check_words(const struct libsvm *train, struct error *err)
 	return 0;
 }
 
+/* The format defines labels as numbers, so "+1" is 1. Only codes need their text. */
+static struct label_rules libsvm_label_rules(const struct libsvm_params *params,
+					     const struct libsvm *train)
+{
+	struct label_rules rules = { .counted = params->classes > 0, .classes = params->classes };
+
+	for (size_t i = 0; i < train->count && !rules.as_text; i++)
+		rules.as_text = label_is_code(train->labels[i]);
+	return rules;
+}
+
 static int libsvm_take_labels(const struct libsvm_params *params, const struct libsvm *file,
 			      const struct libsvm *train, struct dataset *out, struct error *err)
 {
@@ -311,9 +322,9 @@ static int libsvm_take_labels(const struct libsvm_params *params, const struct l
 	size_t at;
 
 	if (classify && label_classes_find(&classes, train->labels, train->count,
-					   params->classes > 0, params->classes, &at, err) < 0)
+					   libsvm_label_rules(params, train), &at, err) < 0)
 		status = libsvm_blame(train, at, err);
-	else if (classes.names)
+	else if (classes.kind == LABEL_WORDS)
 		status = check_words(train, err);
 	if (status == 0 && file == train && !params->classes &&
 	    label_classes_many(classes.count, train->count))

@@ -11,6 +11,7 @@
 #include "lib/base/suggest.h"
 #include "runtime/data/dialect.h"
 #include "runtime/data/header.h"
+#include "runtime/data/label.h"
 #include "runtime/data/numeral.h"
 #include "runtime/data/spelling.h"
 #include "runtime/data/text_file.h"
@@ -130,6 +131,7 @@ static void count_value(struct column_profile *column, const char *cell, size_t 
 		column->missing++;
 	} else if (!isnan(value)) {
 		column->numbers++;
+		column->codes = column->codes || label_is_code(cell);
 		column->whole = column->whole && value == floor(value);
 	} else {
 		column->dates += numeral_is_date(cell);

@@ -20,6 +20,7 @@ struct column_profile {
 	size_t distinct;		/* values of the sampled records */
 	size_t dates;			/* words that are dates */
 	bool person;			/* has several records of one patient or the like */
+	bool codes;			/* has numbers with leading zeros or over 15 digits */
 	bool whole;			/* all numbers are */
 	const char *odd; /* the first word, if most values are numbers, and its line */
 	size_t odd_line;

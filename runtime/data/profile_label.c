@@ -31,6 +31,8 @@ bool profile_classifies(const struct profile *profile)
 {
 	const struct column_profile *label = &profile->columns[profile->label];
 
+	if (label->whole && label->codes && !label_classes_many(label->distinct, label->numbers))
+		return true;
 	return label->words > 0 || is_class(label);
 }
 

@@ -1,7 +1,9 @@
 /* Mapping of samples to model inputs, and of labels to outputs, as the model's file records it. */
 #include "runtime/data/schema.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -70,18 +72,34 @@ static void add_numbers(const struct schema *schema, struct json *list)
 	}
 }
 
+/* True if the values of the classes would not reproduce their labels. */
+static bool needs_texts(const struct label_classes *classes)
+{
+	for (size_t i = 0; classes->as_text && i < classes->count; i++) {
+		const struct label_class *class = &classes->entries[i];
+		char plain[32];
+
+		snprintf(plain, sizeof(plain), "%.15g", class->value);
+		if (class->text && strcmp(class->text, plain) != 0)
+			return true;
+	}
+	return classes->kind == LABEL_WORDS;
+}
+
 /* `outputs`: those of the model; classes without a sample have no name, but a number. */
 static void add_classes(struct json *label, const struct label_classes *classes, size_t outputs)
 {
 	struct json *list = json_array_new();
+	bool texts = needs_texts(classes);
 
 	for (size_t i = 0; i < classes->count || i < outputs; i++) {
 		if (i >= classes->count)
 			json_add_count(list, NULL, i);
-		else if (classes->names)
-			json_add_text(list, NULL, classes->names[i]);
+		else if (texts && classes->entries[i].text)
+			json_add_text(list, NULL, classes->entries[i].text);
 		else
-			json_add_real(list, NULL, classes->values ? classes->values[i] : (double)i);
+			json_add_real(list, NULL,
+				      classes->entries ? classes->entries[i].value : (double)i);
 	}
 	json_add(label, "classes", list);
 }

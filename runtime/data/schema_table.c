@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
+#include "lib/base/units.h"
 #include "runtime/data/frame.h"
 #include "runtime/data/record.h"
 
@@ -143,15 +144,21 @@ static int check_words(const struct schema_table *table, struct error *err)
 	return 0;
 }
 
+/* Adds the text of each class, and the plain spelling of its value. */
 static void add_labels(struct schema_table *table, const struct json *classes)
 {
 	for (size_t i = 0; i < json_size(classes); i++) {
-		const struct json *class = json_at(classes, i);
+		const char *text = json_text(json_at(classes, i));
+		double value = json_number(json_at(classes, i), 0);
+		struct error ignored;
 		char number[NUMBER];
 
-		snprintf(number, sizeof(number), "%.15g", json_number(class, 0));
-		vocabulary_add(&table->labels, json_text(class) ? json_text(class) : number,
-			       strlen(json_text(class) ? json_text(class) : number));
+		if (text)
+			vocabulary_add(&table->labels, text, strlen(text));
+		if (text && units_real(&value, text, &ignored) < 0)
+			continue;
+		snprintf(number, sizeof(number), "%.15g", value);
+		vocabulary_add(&table->labels, number, strlen(number));
 	}
 }
 

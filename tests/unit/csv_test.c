@@ -165,8 +165,7 @@ static void class_numbers_are_checked(void **state)
 	refuses_text("1,0\n1,1.5\n", "",
 		     "rows.csv:2: column 2: label '1.5' is not a whole number; for regression set "
 		     "data.task: regress");
-	refuses_text("1,0\n1,cat\n", "", "rows.csv:2: column 2: label 'cat' is not a number");
-	refuses_text("1,cat\n1,0\n", "",
+	refuses_text("1,cat\n1,0\n", "version=2",
 		     "rows.csv:2: column 2: label '0' is a number, but others are words");
 	refuses_text("a,b\n1,cat\n1,\n", "",
 		     "rows.csv:3: column 2 ('b'): the label is missing; see data.missing");
