@@ -1,7 +1,9 @@
 /* dstrain predict: a trained model's answers for new samples, on this machine. */
 #include "runtime/train/predict.h"
+#include "lib/base/shell.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,13 +16,15 @@
 /* Why writing ended; 0: it has not. */
 struct output {
 	int failure;
+	bool terminal; /* writes through stdout, which masks control characters */
 };
 
 static bool print_lines(void *arg, const char *text, size_t length)
 {
 	struct output *output = arg;
 
-	if (file_write_all(STDOUT_FILENO, text, length) == 0)
+	if (output->terminal ? fwrite(text, 1, length, stdout) == length
+			     : file_write_all(STDOUT_FILENO, text, length) == 0)
 		return true;
 	output->failure = errno;
 	return false;
@@ -29,13 +33,14 @@ static bool print_lines(void *arg, const char *text, size_t length)
 static int print_predictions(const struct trained *trained, const struct job *job,
 			     const struct flags *flags, struct error *err)
 {
-	struct output output = { 0 };
+	struct output output = { .terminal = isatty(STDOUT_FILENO) };
 	struct error ignored;
 	uint64_t bytes;
 	struct predict predict = { .path = flags->operand_count > 1 ? flags->operands[1] : "-",
 				   .json = flags->json,
 				   .probabilities = flags->probabilities,
 				   .keep = flags->keep,
+				   .raw = flags->raw,
 				   .skips = flags->skip_bad,
 				   .say = print_lines,
 				   .arg = &output };
@@ -47,7 +52,7 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 				 strerror(output.failure));
 	if (predict.labelled && file_size(&bytes, predict.path, &ignored) == 0)
 		log_info("the file has labels, too: `dstrain eval %s --data %s` compares them",
-			 flags->operands[0], predict.path);
+			 shell_path(flags->operands[0]).text, shell_path(predict.path).text);
 	return 0;
 }
 
@@ -67,6 +72,8 @@ const struct command predict_command = {
 	.details = "RUN is as for `dstrain eval`; the training data are not needed. FILE has new "
 		   "samples in the format of the training data, with or without labels; a table's "
 		   "columns may be in any order. Without FILE, samples come from standard input, "
-		   "and are answered as they come. Prints CSV, or JSON lines with --json.",
+		   "and are answered as they come. Prints CSV, or JSON lines with --json. "
+		   "In CSV, an apostrophe precedes cells that a spreadsheet would evaluate as "
+		   "formulas, unless --raw is given.",
 	.run = predict,
 };

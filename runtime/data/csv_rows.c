@@ -6,13 +6,13 @@
 
 #include <float.h>
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/csv_look.h"
+#include "runtime/data/csv_writer.h"
 #include "runtime/data/frame.h"
 #include "runtime/data/record.h"
 #include "runtime/data/rows.h"
@@ -46,6 +46,7 @@ struct csv_rows {
 	struct text_stream stream;
 	struct schema_table table;
 	struct csv_form form;
+	char **keys; /* [form.width] unique names of the kept columns; NULL: none are kept */
 	enum decimal decimal;
 	bool decided;	 /* numbers have shown the decimal separator */
 	struct buf text; /* not yet parsed */
@@ -104,6 +105,9 @@ void csv_rows_close(struct rows_reader *reader)
 	free(r->told);
 	buf_release(&r->text);
 	buf_release(&r->base.names);
+	for (size_t i = 0; r->keys && i < r->form.width; i++)
+		free(r->keys[i]);
+	free(r->keys);
 	csv_form_release(&r->form);
 	schema_table_release(&r->table);
 	text_stream_release(&r->stream);
@@ -114,19 +118,16 @@ void csv_rows_close(struct rows_reader *reader)
 static void keep(const struct csv_rows *r, const struct record_reader *record, struct rows *rows)
 {
 	size_t number = rows->data.count + rows->bad_count;
-	char name[32];
 
 	for (size_t i = 0; i < r->form.width; i++) {
 		const char *text = i < record->count ? record->fields[i] : "";
 
 		if (r->env.keep == ROWS_KEEP_CSV) {
-			record_put_field(&rows->kept, text);
+			csv_writer_cell(r->env.writer, text, &rows->kept);
 			buf_add(&rows->kept, ",", 1);
 			continue;
 		}
-		snprintf(name, sizeof(name), "column %zu", i + 1);
-		json_print_text(r->form.names && r->form.names[i][0] ? r->form.names[i] : name,
-				&rows->kept);
+		json_print_text(r->keys[i], &rows->kept);
 		buf_add(&rows->kept, ": ", 2);
 		json_print_text(text, &rows->kept);
 		buf_add(&rows->kept, ", ", 2);
@@ -332,6 +333,24 @@ static size_t cut_slices(struct csv_rows *r, size_t *count)
 	return (size_t)(at - start);
 }
 
+/* In CSV the first column may stay unnamed, as pandas writes its index. */
+static void name_kept_columns(struct csv_rows *r)
+{
+	bool csv = r->env.keep == ROWS_KEEP_CSV;
+
+	r->keys = xcalloc(r->form.width, sizeof(*r->keys));
+	for (size_t i = 0; i < r->form.width; i++) {
+		bool named = r->form.names && (r->form.names[i][0] || (csv && i == 0));
+
+		r->keys[i] = named ? xstrdup(r->form.names[i]) : xasprintf("column %zu", i + 1);
+	}
+	csv_writer_unique(r->env.writer, r->keys, r->form.width, r->env.reserved);
+	for (size_t i = 0; csv && i < r->form.width; i++) {
+		csv_writer_cell(r->env.writer, r->keys[i], &r->base.names);
+		buf_add(&r->base.names, ",", 1);
+	}
+}
+
 /* Finds the form of the table once its first lines are there. */
 static int begin(struct csv_rows *r, struct error *err)
 {
@@ -340,13 +359,8 @@ static int begin(struct csv_rows *r, struct error *err)
 	if (csv_look(&r->form, &r->text, &r->table, r->params, name, err) < 0)
 		return -1;
 	r->base.labelled = r->form.labelled;
-	for (size_t i = 0; r->env.keep == ROWS_KEEP_CSV && i < r->form.width; i++) {
-		char number[32];
-
-		snprintf(number, sizeof(number), "column %zu", i + 1);
-		record_put_field(&r->base.names, r->form.names ? r->form.names[i] : number);
-		buf_add(&r->base.names, ",", 1);
-	}
+	if (r->env.keep)
+		name_kept_columns(r);
 	buf_consume(&r->text, r->form.start);
 	r->lines = r->form.lines;
 	r->decimal = (enum decimal)r->params->decimal;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 
@@ -153,23 +152,6 @@ void record_release(struct record_reader *reader)
 	free(reader->fields);
 	reader->fields = NULL;
 	reader->count = reader->room = 0;
-}
-
-void record_put_field(struct buf *out, const char *text)
-{
-	size_t length = strlen(text);
-
-	if (text[strcspn(text, ",;\"\r\n\t")] == '\0') {
-		buf_add(out, text, length);
-		return;
-	}
-	buf_add(out, "\"", 1);
-	for (const char *quote; (quote = strchr(text, '"')); text = quote + 1) {
-		buf_add(out, text, (size_t)(quote - text));
-		buf_add(out, "\"\"", 2);
-	}
-	buf_add(out, text, strlen(text));
-	buf_add(out, "\"", 1);
 }
 
 bool record_is_empty(const struct record_reader *reader)

@@ -5,7 +5,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct buf;
 struct error;
 
 struct record {
@@ -32,7 +31,5 @@ int record_next(struct record_reader *reader, struct error *err);
 /* True if all of its fields are: spreadsheets write such records below a table. */
 bool record_is_empty(const struct record_reader *reader);
 void record_release(struct record_reader *reader);
-/* Appends a field of a record with commas, in quotes if it needs them. */
-void record_put_field(struct buf *out, const char *text);
 
 #endif

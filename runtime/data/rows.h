@@ -9,8 +9,10 @@
 #include "lib/base/error.h"
 #include "runtime/data/data.h"
 
+struct csv_writer;
 struct json;
 struct thread_pool;
+struct vocabulary;
 
 /* Consecutive records of the input. */
 struct rows {
@@ -33,7 +35,9 @@ struct rows_env {
 	const struct json *schema;   /* of the model's file */
 	const struct dataset *about; /* from schema_describe */
 	enum rows_keep keep;
-	bool skips; /* goes on after invalid records */
+	struct csv_writer *writer;	   /* writes the kept columns */
+	const struct vocabulary *reserved; /* names that kept columns must not have */
+	bool skips;			   /* goes on after invalid records */
 	struct thread_pool *pool;
 };
 

@@ -9,37 +9,59 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "runtime/data/record.h"
+#include "runtime/data/csv_writer.h"
+#include "runtime/data/label.h"
 
-/* Numbers of classes are printed as such: 3, not 3.0 or "3". */
-static char *class_name(const struct json *class, bool json)
+/* Numeric classes are whole numbers: 3, not 3.0. */
+static char *class_text(const struct json *class)
 {
-	const char *name = json_text(class);
-	struct buf out = { 0 };
-
-	if (!name)
-		buf_addf(&out, "%.15g", json_number(class, 0));
-	else if (json)
-		json_print_text(name, &out);
-	else
-		record_put_field(&out, name);
-	return buf_take(&out);
+	return json_text(class) ? xstrdup(json_text(class))
+				: xasprintf("%.0f", json_number(class, 0));
 }
 
-static char *class_key(const struct json *class, bool json)
+static void quote_json(char **text)
 {
-	struct buf name = { 0 }, out = { 0 };
+	struct buf quoted = { 0 };
 
-	if (json_text(class))
-		buf_addf(&name, "%s%s", json ? "" : "probability_", json_text(class));
-	else
-		buf_addf(&name, "%s%.15g", json ? "" : "probability_", json_number(class, 0));
-	if (json)
-		json_print_text(buf_text(&name), &out);
-	else
-		record_put_field(&out, buf_text(&name));
-	buf_release(&name);
-	return buf_take(&out);
+	json_print_text(*text, &quoted);
+	free(*text);
+	*text = buf_take(&quoted);
+}
+
+/* True if JSON can represent every class as a number, exactly as it is written. */
+static bool are_json_numbers(const struct json *classes)
+{
+	for (size_t i = 0; i < json_size(classes); i++) {
+		const char *text = json_text(json_at(classes, i));
+
+		if (text && !label_is_json_number(text))
+			return false;
+	}
+	return true;
+}
+
+static void name_classes(struct answer *out, const struct json *classes)
+{
+	bool numbers = are_json_numbers(classes);
+
+	out->names = xcalloc(out->classes, sizeof(*out->names));
+	out->keys = xcalloc(out->classes, sizeof(*out->keys));
+	for (size_t i = 0; i < out->classes; i++) {
+		out->names[i] = class_text(json_at(classes, i));
+		out->keys[i] = xasprintf("%s%s", out->json ? "" : "probability_", out->names[i]);
+	}
+	if (out->all)
+		csv_writer_unique(out->writer, out->keys, out->classes, &(struct vocabulary){ 0 });
+	for (size_t i = 0; out->json && i < out->classes; i++) {
+		if (!numbers)
+			quote_json(&out->names[i]);
+		quote_json(&out->keys[i]);
+	}
+}
+
+static void answer_add_column(struct answer *out, const char *name)
+{
+	vocabulary_add(&out->columns, name, strlen(name));
 }
 
 void answer_begin(struct answer *out, const struct json *label)
@@ -47,12 +69,14 @@ void answer_begin(struct answer *out, const struct json *label)
 	const struct json *classes = json_get(label, "classes");
 
 	out->classes = json_size(classes);
-	out->names = xcalloc(out->classes, sizeof(*out->names));
-	out->keys = xcalloc(out->classes, sizeof(*out->keys));
-	for (size_t i = 0; i < out->classes; i++) {
-		out->names[i] = class_name(json_at(classes, i), out->json);
-		out->keys[i] = class_key(json_at(classes, i), out->json);
-	}
+	name_classes(out, classes);
+	answer_add_column(out, "prediction");
+	if (out->classes)
+		answer_add_column(out, out->margins ? "margin" : "probability");
+	if (out->all && out->json)
+		answer_add_column(out, "probabilities");
+	for (size_t i = 0; out->all && !out->json && i < out->classes; i++)
+		answer_add_column(out, out->keys[i]);
 	out->shift = json_get_real(label, "shift", 0);
 	out->scale = json_get_real(label, "scale", 1);
 }
@@ -65,19 +89,17 @@ void answer_release(struct answer *answer)
 	}
 	free(answer->names);
 	free(answer->keys);
+	vocabulary_release(&answer->columns);
 	*answer = (struct answer){ 0 };
 }
 
 void answer_header(const struct answer *answer, const struct buf *kept, struct buf *out)
 {
 	buf_add(out, kept->data, kept->length);
-	buf_addf(out, "prediction%s",
-		 answer->classes == 0 ? ""
-		 : answer->margins    ? ",margin"
-				      : ",probability");
-	for (size_t i = 0; answer->all && i < answer->classes; i++)
-		buf_addf(out, ",%s", answer->keys[i]);
-	buf_add(out, "\n", 1);
+	for (size_t i = 0; i < answer->columns.count; i++) {
+		csv_writer_cell(answer->writer, answer->columns.words[i].text, out);
+		buf_add(out, i + 1 < answer->columns.count ? "," : "\n", 1);
+	}
 }
 
 static void put_text(struct buf *out, const char *text)
@@ -162,7 +184,10 @@ static void put_class(const struct answer *answer, const struct scores *scores, 
 {
 	bool json = answer->json;
 
-	put_text(out, answer->names[scores->best]);
+	if (json)
+		put_text(out, answer->names[scores->best]);
+	else
+		csv_writer_cell(answer->writer, answer->names[scores->best], out);
 	put_text(out, !json ? "," : answer->margins ? ", \"margin\": " : ", \"probability\": ");
 	if (answer->margins)
 		put_value(out, margin(scores));
@@ -205,12 +230,10 @@ bool answer_add(const struct answer *answer, const char *kept, size_t length, co
 void answer_add_nothing(const struct answer *answer, const char *kept, size_t length,
 			struct buf *out)
 {
-	size_t fields = answer->classes == 0 ? 1 : answer->all ? 2 + answer->classes : 2;
-
 	put_text(out, answer->json ? "{" : "");
 	buf_add(out, kept, length);
 	put_text(out, answer->json ? "\"prediction\": null}" : "");
-	for (size_t i = 1; !answer->json && i < fields; i++)
+	for (size_t i = 1; !answer->json && i < answer->columns.count; i++)
 		put_text(out, ",");
 	put_text(out, "\n");
 }

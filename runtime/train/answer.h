@@ -5,21 +5,26 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "runtime/data/vocabulary.h"
+
 struct buf;
+struct csv_writer;
 struct json;
 
 /* Zeroed is valid. */
 struct answer {
 	bool json;
-	bool all;     /* the probability of every class */
-	bool margins; /* see model_has_margins */
+	bool all;		   /* the probability of every class */
+	bool margins;		   /* see model_has_margins */
+	struct csv_writer *writer; /* borrowed; raw for JSON */
 	size_t classes;
-	char **names; /* [classes] as they are printed */
-	char **keys;  /* [classes] names of their probabilities */
+	char **names; /* [classes] text of each class; for JSON, its value */
+	char **keys;  /* [classes] unique names of their probabilities; for JSON, quoted */
+	struct vocabulary columns; /* CSV columns or JSON keys of a prediction, in order */
 	double shift, scale;
 };
 
-/* `label`: that of the schema. `out` has json, all and margins set. */
+/* `label`: that of the schema. `out` has json, all, margins and writer set. */
 void answer_begin(struct answer *out, const struct json *label);
 /* Names of the columns in CSV. `kept`: those of the input, before ours. */
 void answer_header(const struct answer *answer, const struct buf *kept, struct buf *out);

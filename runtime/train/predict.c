@@ -9,6 +9,7 @@
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/input.h"
 #include "lib/system/log.h"
+#include "runtime/data/csv_writer.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
 #include "runtime/device/thread_pool.h"
@@ -27,6 +28,8 @@ struct predictor {
 	const struct rows_source *source;
 	struct rows_reader *reader;
 	struct answer answer;
+	struct csv_writer writer;
+	bool escape_reported;
 	struct batch batch; /* with room for `most` samples */
 	uint32_t *index;
 	size_t most;
@@ -110,6 +113,8 @@ static int predict_open(struct predictor *p, const struct job *job, const char *
 	struct frozen *frozen = &p->frozen;
 	struct rows_env env = { .path = predict->path,
 				.about = &frozen->train,
+				.writer = &p->writer,
+				.reserved = &p->answer.columns,
 				.skips = predict->skips };
 
 	if (find_source(p, job, err) < 0 || predict_schema(&p->schema, model, err) < 0 ||
@@ -119,7 +124,9 @@ static int predict_open(struct predictor *p, const struct job *job, const char *
 	make_room(p, shape_count(&frozen->train.shape));
 	if (frozen_build(frozen, job, p->most, model, err) < 0)
 		return -1;
+	p->writer.raw = predict->raw || predict->json;
 	p->answer = (struct answer){ .json = predict->json,
+				     .writer = &p->writer,
 				     .all = predict->probabilities,
 				     .margins = model_has_margins(frozen->model) };
 	if (p->answer.all && (p->answer.margins || !frozen->train.classes))
@@ -293,6 +300,15 @@ static int say_header(const struct predictor *p)
 	return status;
 }
 
+static void report_escape(struct predictor *p)
+{
+	if (!p->writer.escaped || p->escape_reported)
+		return;
+	p->escape_reported = true;
+	log_warn("cells that a spreadsheet would evaluate as formulas are prefixed with an "
+		 "apostrophe; use --raw or --json for the exact text");
+}
+
 static int predict_all(struct predictor *p, struct error *err)
 {
 	bool begun = false;
@@ -309,6 +325,7 @@ static int predict_all(struct predictor *p, struct error *err)
 		begun = true;
 		for (size_t i = 0; got > 0 && status == 0 && i < count; i++)
 			status = predict_rows(p, &rows[i], err);
+		report_escape(p);
 	} while (got > 0 && status == 0);
 	p->predict->labelled = status == 0 && p->reader->labelled;
 	return status < 0 ? -1 : 0;

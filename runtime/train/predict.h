@@ -12,6 +12,7 @@ struct json;
 struct predict {
 	const char *path;   /* of the samples; "-": standard input */
 	bool json;	    /* JSON lines, else CSV */
+	bool raw;	    /* CSV cells that look like formulas are not escaped */
 	bool probabilities; /* of all classes */
 	bool keep;	    /* the samples' own columns, too */
 	bool skips;	    /* an invalid record has an empty answer, and does not end the rest */

@@ -1,4 +1,5 @@
 /* Predictions as lines of text, in CSV and JSON. */
+#include "runtime/data/csv_writer.h"
 #include "tests/unit/unit.h"
 
 #include <math.h>
@@ -17,6 +18,7 @@ static void assert_line(struct answer answer, const char *label, const float *ou
 	struct error err;
 	struct json *json = json_parse(label, strlen(label), &err);
 
+	answer.writer = &(struct csv_writer){ .raw = answer.json };
 	answer_begin(&answer, json);
 	assert_true(answer_add(&answer, "", 0, outputs, count, &line));
 	assert_string_equal(buf_text(&line), expected);
