@@ -33,6 +33,7 @@ struct source {
 struct sources {
 	struct source *entries;
 	size_t count;
+	bool terminal; /* stdout is a terminal */
 };
 
 static void add_source(struct sources *sources, char *path, char *prefix)
@@ -85,7 +86,39 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 	return status;
 }
 
-static void print_lines(struct source *source, bool all)
+/* Length of the control sequence (ECMA-48 CSI) at `text`, such as a colour; 0: none. */
+static size_t sequence_length(const char *text, size_t length)
+{
+	size_t at = 2;
+
+	if (length < 3 || text[0] != '\033' || text[1] != '[')
+		return 0;
+	while (at < length && text[at] >= ' ' && text[at] < '@')
+		at++;
+	return at < length && text[at] >= '@' && text[at] <= '~' ? at + 1 : 0;
+}
+
+/* Prints the last state of a line that a progress bar has redrawn, without control sequences. */
+static void print_for_terminal(const char *line, size_t length)
+{
+	struct buf shown = { 0 };
+	bool redrawn = false;
+
+	for (size_t at = 0, skip; at < length; at += skip ? skip : 1) {
+		skip = sequence_length(line + at, length - at);
+		if (line[at] == '\r') {
+			redrawn = true;
+		} else if (!skip) {
+			buf_consume(&shown, redrawn ? shown.length : 0);
+			buf_add(&shown, line + at, 1);
+			redrawn = false;
+		}
+	}
+	fwrite(buf_text(&shown), 1, shown.length, stdout);
+	buf_release(&shown);
+}
+
+static void print_lines(struct source *source, bool all, bool terminal)
 {
 	char *end;
 
@@ -94,7 +127,10 @@ static void print_lines(struct source *source, bool all)
 		size_t length = end ? (size_t)(end - source->line.data) : source->line.length;
 
 		fputs(source->prefix, stdout);
-		fwrite(source->line.data, 1, length, stdout);
+		if (terminal)
+			print_for_terminal(source->line.data, length);
+		else
+			fwrite(source->line.data, 1, length, stdout);
 		fputc('\n', stdout);
 		buf_consume(&source->line, end ? length + 1 : length);
 	}
@@ -113,9 +149,9 @@ static void print_new(struct sources *sources, bool all)
 		       (got = read(source->fd, buf_reserve(&source->line, READ_BYTES),
 				   READ_BYTES)) > 0) {
 			source->line.length += (size_t)got;
-			print_lines(source, false);
+			print_lines(source, false, sources->terminal);
 		}
-		print_lines(source, all);
+		print_lines(source, all, sources->terminal);
 	}
 	fflush(stdout);
 }
@@ -149,7 +185,7 @@ static int logs_follow(struct sources *sources, const char *dir, struct error *e
 static int print_logs(const struct run *run, const struct flags *flags)
 {
 	const char *only = flags->operand_count > 1 ? flags->operands[1] : NULL;
-	struct sources sources = { 0 };
+	struct sources sources = { .terminal = isatty(STDOUT_FILENO) };
 	int status = EXIT_DONE;
 	struct error err;
 

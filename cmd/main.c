@@ -9,6 +9,7 @@
 #include "cmd/help.h"
 #include "lib/base/json.h"
 #include "lib/system/log.h"
+#include "lib/system/terminal.h"
 
 /* In the order of --help; cmd/help.c names the first command of each group. */
 const struct command *const commands[] = {
@@ -64,7 +65,7 @@ static int main_run(const struct command *command, int argc, char **argv)
 	else if (flags.version)
 		printf("dstrain %s\n", DSTRAIN_VERSION);
 	else {
-		log_level_set(flags.quiet ? LOG_ERROR : flags.verbose ? LOG_DEBUG : LOG_INFO);
+		log_level_set(flags.quiet ? LOG_WARN : flags.verbose ? LOG_DEBUG : LOG_INFO);
 		status = command->run(&flags);
 	}
 	flags_release(&flags, command);
@@ -109,6 +110,7 @@ int main(int argc, char **argv)
 	int status;
 
 	hold_streams();
+	terminal_protect();
 	json_start();
 	status = dispatch(argc, argv);
 

@@ -214,23 +214,36 @@ static void print_real(double value, struct buf *out)
 	buf_addf(out, "%s%s", text, strpbrk(text, ".e") ? "" : ".0");
 }
 
+/* Length of the control character at `text`, whose last byte is its code point; 0: none. */
+static size_t control_length(const char *text)
+{
+	const unsigned char *at = (const unsigned char *)text;
+
+	if (at[0] == 0xc2)
+		return at[1] >= 0x80 && at[1] < 0xa0 ? 2 : 0;
+	return at[0] < ' ' || at[0] == 0x7f;
+}
+
+/* DEL and C1 are escaped too, so that JSON is exact on a terminal. */
 void json_print_text(const char *text, struct buf *out)
 {
 	const char *special = text;
 
 	buf_add(out, "\"", 1);
 	for (;; text = ++special) {
-		while ((unsigned char)*special >= ' ' && *special != '"' && *special != '\\')
+		while (!control_length(special) && *special != '"' && *special != '\\')
 			special++;
 		buf_add(out, text, (size_t)(special - text));
 		if (!*special)
 			break;
-		if (*special == '\n')
+		if (*special == '\n') {
 			buf_add(out, "\\n", 2);
-		else if ((unsigned char)*special < ' ')
-			buf_addf(out, "\\u%04x", (unsigned)*special);
-		else
+		} else if (control_length(special)) {
+			special += control_length(special) - 1;
+			buf_addf(out, "\\u%04x", (unsigned char)*special);
+		} else {
 			buf_addf(out, "\\%c", *special);
+		}
 	}
 	buf_add(out, "\"", 1);
 }

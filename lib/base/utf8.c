@@ -2,6 +2,7 @@
 #include "lib/base/utf8.h"
 
 #include <stdbool.h>
+#include <string.h>
 
 static const uint32_t least[] = { 0, 0, 0x80, 0x800, 0x10000 }; /* by length */
 
@@ -62,12 +63,8 @@ size_t utf8_printable(const char *text, size_t length)
 
 void utf8_mask_controls(char *text)
 {
-	for (unsigned char *at = (unsigned char *)text; *at; at++) {
-		if (*at >= '\t' && *at <= '\r')
-			*at = ' ';
-		else if (*at < ' ' || *at == 0x7f)
-			*at = '?';
-		else if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
-			at[0] = at[1] = '?';
-	}
+	char *end = text + strlen(text);
+
+	while ((text += utf8_printable(text, (size_t)(end - text))) < end)
+		*text = *text >= '\t' && *text <= '\r' ? ' ' : '?';
 }

@@ -13,7 +13,8 @@ size_t utf8_next(const unsigned char *text, size_t length, uint32_t *code);
 size_t utf8_put(unsigned char out[4], uint32_t code); /* its length */
 /* Length of the longest prefix that is valid UTF-8 without control characters (C0, DEL, C1). */
 size_t utf8_printable(const char *text, size_t length);
-/* Replaces control characters, which a terminal would obey: white space by ' ', others by '?'. */
+/* Replaces white space by ' ', and each byte of other control characters and of invalid UTF-8 by
+ * '?'. */
 void utf8_mask_controls(char *text);
 
 #endif

@@ -28,13 +28,16 @@ static void __attribute__((format(printf, 4, 0)))
 line(enum log_level level, const char *word, void (*also)(const char *text), const char *format,
      va_list args)
 {
+	static const char cut[] = "... (truncated)"; /* a syntax error in a suggested command */
 	char text[2048];
 	int used;
 
 	if (level > shown)
 		return;
 	used = snprintf(text, sizeof(text), "dstrain: %s", word);
-	vsnprintf(text + used, sizeof(text) - (size_t)used, format, args);
+	used += vsnprintf(text + used, sizeof(text) - (size_t)used, format, args);
+	if (used >= (int)sizeof(text))
+		memcpy(text + sizeof(text) - sizeof(cut), cut, sizeof(cut));
 	if (clear_line)
 		clear_line();
 	fprintf(stderr, "%s\n", text); /* one call, so that lines of threads do not mix */

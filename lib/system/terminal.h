@@ -1,4 +1,4 @@
-/* Capabilities of a file descriptor's terminal. */
+/* Capabilities of a terminal, and its protection from control characters in untrusted text. */
 #ifndef DSTRAIN_LIB_SYSTEM_TERMINAL_H
 #define DSTRAIN_LIB_SYSTEM_TERMINAL_H
 
@@ -9,14 +9,25 @@ enum terminal_color { COLOR_AUTO, COLOR_ALWAYS, COLOR_NEVER };
 
 extern const char *const terminal_color_names[]; /* NULL-terminated, for --color */
 
-/* Escape sequences, or empty texts where there is no colour. */
+/* Escape sequences for terminal_print_styled; empty where there is no colour. */
 struct style {
-	const char *bold, *red, *green, *yellow, *reset;
+	const char *bold, *red, *green, *yellow;
 };
 
 bool terminal_rewrites(int fd); /* a terminal, and not a dumb one: a line can be erased */
 size_t terminal_width(int fd);	/* columns; 80 if it is no terminal or does not say */
 /* COLOR_AUTO: a terminal that is not "dumb", and NO_COLOR is unset or empty. */
 struct style terminal_style(int fd, enum terminal_color color);
+
+/*
+ * Replaces stderr, and stdout if it is a terminal, with streams that print '?' for control
+ * characters other than tab and newline, and for invalid UTF-8. Call it once, before any output.
+ */
+void terminal_protect(void);
+/* Writes the program's own escape sequences to STDOUT_FILENO or STDERR_FILENO, unmasked and in
+ * order with the stream. `text` must not contain untrusted text. */
+void terminal_write_trusted(int fd, const char *text);
+/* Prints `text` on stdout in a style of struct style. */
+void terminal_print_styled(const char *style, const char *text);
 
 #endif
