@@ -212,18 +212,19 @@ static void print_verdicts(const struct survey *survey, const struct flags *flag
 		const struct checkpoint *entry = &survey->entries[i];
 		const char *problem = buf_text(&entry->problems);
 
-		if (!entry->problem_count && !flags->quiet)
-			printf("%sok%s      %s: %zu files, %s\n", style.green, style.reset,
-			       ckpt_name_of(entry), entry->manifest.file_count,
+		if (!entry->problem_count && !flags->quiet) {
+			terminal_print_styled(style.green, "ok");
+			printf("      %s: %zu files, %s\n", ckpt_name_of(entry),
+			       entry->manifest.file_count,
 			       units_show_bytes(text, sizeof(text),
 						(double)manifest_bytes(&entry->manifest)));
+		}
 		for (; *problem; problem += strspn(problem, "\n")) {
 			int length = (int)strcspn(problem, "\n");
 
-			printf("%s%s%s %s: %.*s\n",
-			       entry->found.unfinished ? style.yellow : style.red,
-			       entry->found.unfinished ? "warning" : "problem", style.reset,
-			       ckpt_name_of(entry), length, problem);
+			terminal_print_styled(entry->found.unfinished ? style.yellow : style.red,
+					      entry->found.unfinished ? "warning" : "problem");
+			printf(" %s: %.*s\n", ckpt_name_of(entry), length, problem);
 			problem += length;
 		}
 	}

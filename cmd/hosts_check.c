@@ -116,11 +116,13 @@ static void print_findings(const struct findings *findings, const struct flags *
 
 	for (size_t i = 0; i < findings->count; i++) {
 		const struct finding *finding = &findings->entries[i];
+		char level[16];
 
 		if ((flags->quiet || findings->scripts) && finding->level == FINDING_OK)
 			continue;
-		printf("%s%-7s%s %s: %s", colors[finding->level], level_names[finding->level],
-		       style.reset, finding->host, finding->text);
+		snprintf(level, sizeof(level), "%-7s", level_names[finding->level]);
+		terminal_print_styled(colors[finding->level], level);
+		printf(" %s: %s", finding->host, finding->text);
 		printf(finding->fix ? "; fix: %s\n" : "\n", finding->fix);
 	}
 }

@@ -38,8 +38,9 @@ static void print_entries(const struct registry *registry)
 static void print_overview(const struct style *style)
 {
 	for (size_t i = 0; job_registries[i]; i++) {
-		printf("%s%s%s%s\n", i ? "\n" : "", style->bold, job_registries[i]->category,
-		       style->reset);
+		printf("%s", i ? "\n" : "");
+		terminal_print_styled(style->bold, job_registries[i]->category);
+		printf("\n");
 		print_entries(job_registries[i]);
 	}
 	printf("\nSee `dstrain list CATEGORY` for the options of each.\n");
@@ -81,7 +82,8 @@ static void print_category(const struct registry *registry, const struct style *
 
 		if (i && (entry->options || registry->entries[i - 1]->options))
 			printf("\n");
-		printf("%s%s%s  %s\n", style->bold, entry->name, style->reset, entry->summary);
+		terminal_print_styled(style->bold, entry->name);
+		printf("  %s\n", entry->summary);
 		print_options(entry->options);
 	}
 	if (section && section->options) {

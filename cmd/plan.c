@@ -208,17 +208,18 @@ static void plan_print_table(const struct planning *planning)
 	struct style style = terminal_style(STDOUT_FILENO, planning->flags->color);
 	struct table table = { .align = coded ? "lrrrrrrl" : "lrrrrrl" };
 	struct buf out = { 0 };
-	const char *choice;
-	size_t length;
+	char *choice, *rest;
 
 	table_head(&table, coded ? coded_head : head);
 	for (size_t i = 0; i < planning->list.count; i++)
 		plan_add_row(&table, &planning->list.plans[i], coded);
 	table_print(&table, &out);
-	choice = strchr(buf_text(&out), '\n') + 1;
-	length = strcspn(choice, "\n");
-	printf("%.*s%s%.*s%s%s", (int)(choice - out.data), out.data, style.bold, (int)length,
-	       choice, style.reset, choice + length);
+	choice = strchr(out.data, '\n') + 1;
+	rest = strchr(choice, '\n');
+	*rest++ = '\0';
+	printf("%.*s", (int)(choice - out.data), out.data);
+	terminal_print_styled(style.bold, choice);
+	printf("\n%s", rest);
 	buf_release(&out);
 	table_release(&table);
 }

@@ -245,8 +245,10 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	if (!report->has_links)
 		return;
 	links_table_pairs(&report->links, report->streams, flags->verbose);
-	heat_map_print(&report->links, terminal_width(STDOUT_FILENO), style.reset[0], &map);
-	printf("\n%s\n", buf_text(&map));
+	heat_map_print(&report->links, terminal_width(STDOUT_FILENO), style.bold[0], &map);
+	printf("\n");
+	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
+	printf("\n");
 	if (!flags->pairs_only && !why)
 		links_table_segments(&report->links, report->searched);
 	links_table_unsure(&report->links, report->streams);

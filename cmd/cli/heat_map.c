@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/utf8.h"
 #include "lib/links/links.h"
 
 enum { SHADES = 10, LABEL = 16, CELL_MOST = 3 };
@@ -55,7 +56,10 @@ static void add_head(const struct links *links, size_t cell, size_t label, struc
 static void heat_map_add_row(const struct links *links, size_t from, double most, size_t cell,
 			     size_t label, bool color, struct buf *out)
 {
+	size_t start = out->length;
+
 	buf_addf(out, "%3zu %-*.*s ", from + 1, (int)label, (int)label, links->names[from]);
+	utf8_mask_controls(out->data + start);
 	for (size_t to = 0; to < links->hosts; to++) {
 		double rate = links_pair(links, from, to)->bytes_per_s;
 		size_t shade = isfinite(rate) && from != to ? shade_of(rate, most) : SHADES;

@@ -11,7 +11,7 @@ static bool line_is_shown; /* the terminal's cursor is on a live line */
 void progress_hide(void)
 {
 	if (line_is_shown)
-		fputs("\r\033[K", stderr);
+		terminal_write_trusted(STDERR_FILENO, "\r\033[K");
 	line_is_shown = false;
 }
 
@@ -20,6 +20,7 @@ void progress_show(const char *full, const char *narrow)
 	size_t width = terminal_width(STDERR_FILENO) - 1;
 
 	/* A line that wraps could not be rewritten. */
-	fprintf(stderr, "\r\033[K%.*s", (int)width, strlen(full) > width ? narrow : full);
+	terminal_write_trusted(STDERR_FILENO, "\r\033[K");
+	fprintf(stderr, "%.*s", (int)width, strlen(full) > width ? narrow : full);
 	line_is_shown = true;
 }
