@@ -15,163 +15,178 @@
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
+#include "lib/links/link_unit.h"
+#include "lib/links/sheet.h"
 #include "lib/links/topology.h"
 #include "lib/system/decode.h"
 #include "lib/system/log.h"
 
 enum { FILE_BYTES = 256 << 20 };
 
-static const double bytes_per_gbit = 1e9 / 8, s_per_ms = 1e-3;
+/* Units of a matrix that states none. */
+static const struct {
+	const char *values, *name;
+	double factor;
+} default_units[] = {
+	[LINK_RATE] = { "rates", "Gbit/s", 1e9 / 8 }, [LINK_TIME] = { "round trips", "ms", 1e-3 }
+};
 
-/* Lines of cells between commas, semicolons or tabs. */
-struct cell {
-	const char *text;
-	int column;
-};
-struct row {
-	struct cell *cells;
-	size_t count;
-	int line;
-};
-struct table {
-	char *text; /* cells point into it */
-	const char *path;
-	struct row *rows;
-	size_t count;
-	struct problems *problems;
-};
+enum { PAIR_A, PAIR_B, PAIR_DELAY, PAIR_BANDWIDTH, PAIR_COLUMNS };
 
 static const char *const pair_header[] = { "region_a", "region_b", "delay_ms", "bandwidth_gbps" };
 
-enum { PAIR_COLUMNS = ARRAY_SIZE(pair_header) };
+/* A unit may follow these names. */
+static const char *const pair_stems[PAIR_COLUMNS][4] = {
+	[PAIR_DELAY] = { "delay", "rtt", "latency" },
+	[PAIR_BANDWIDTH] = { "bandwidth", "rate", "throughput" },
+};
 
-static char *links_file_skip_blanks(char *text)
+/* Meaning of the numbers in a column. */
+struct scale {
+	enum link_quantity quantity;
+	double factor; /* of numbers without a unit; 0: they are an error */
+};
+
+/* Returns bytes per second or seconds; NAN for an empty cell, or after reporting. A unit in the
+ * cell overrides that of the column. */
+static double read_quantity(struct sheet *sheet, const struct sheet_row *row, size_t cell,
+			    struct scale scale)
 {
-	return text + strspn(text, " ");
-}
-
-/* Ends the cell at `text`, which may be quoted. Returns the start of the next one, NULL after the
- * last. */
-static char *cut_cell(char **text, char separator)
-{
-	char *start = links_file_skip_blanks(*text),
-	     *quote = *start == '"' ? strchr(start + 1, '"') : NULL;
-	char *next, *end;
-
-	if (quote &&
-	    strchr((char[]){ separator, '\r', '\0' }, *links_file_skip_blanks(quote + 1))) {
-		*text = start + 1;
-		*quote = '\0';
-		next = links_file_skip_blanks(quote + 1);
-		return *next == separator ? next + 1 : NULL;
-	}
-	next = strchr(start, separator);
-	end = next ? next : start + strlen(start);
-	while (end > start && isspace((unsigned char)end[-1]))
-		end--;
-	*text = start;
-	*end = '\0';
-	return next ? next + 1 : NULL;
-}
-
-/* Ignores the separators that spreadsheets write for empty cells at the end of lines and of the
- * file. */
-static void links_file_add_row(struct table *table, char *line, int number, char separator)
-{
-	size_t most = table->count ? table->rows[0].count : SIZE_MAX, used = 0;
-	struct row row = { .line = number };
-
-	for (char *text = line, *next; text; text = next) {
-		next = cut_cell(&text, separator);
-		row.cells = xgrow(row.cells, row.count, sizeof(*row.cells));
-		row.cells[row.count++] = (struct cell){ text, (int)(text - line) + 1 };
-		used = text[0] ? row.count : used;
-	}
-	while (row.count > used && (row.count > most || table->count == 0 || used == 0))
-		row.count--;
-	if (row.count == 0) {
-		free(row.cells);
-		return;
-	}
-	if (table->count == 1 && table->rows[0].count == 1) /* a title */
-		free(table->rows[--table->count].cells);
-	table->rows = xgrow(table->rows, table->count, sizeof(*table->rows));
-	table->rows[table->count++] = row;
-}
-
-static bool is_blank(const char *line)
-{
-	return line[strspn(line, " \t\r")] == '\0' || line[0] == '#';
-}
-
-static struct table table_read(const char *text, const char *path, struct problems *problems)
-{
-	struct table table = { .text = xstrdup(text), .path = path, .problems = problems };
-	char *line = table.text, separator = '\0';
-	int number = 1;
-
-	for (char *next; line; line = next, number++) {
-		next = strchr(line, '\n');
-		if (next)
-			*next++ = '\0';
-		if (is_blank(line))
-			continue;
-		if (!separator && strncasecmp(line, "sep=", 4) == 0) { /* a hint for spreadsheets */
-			separator = line[4];
-			continue;
-		}
-		if (!separator)
-			separator = strchr(line, '\t') ? '\t' : strchr(line, ';') ? ';' : ',';
-		links_file_add_row(&table, line, number, separator);
-	}
-	return table;
-}
-
-static void table_release(struct table *table)
-{
-	for (size_t i = 0; i < table->count; i++)
-		free(table->rows[i].cells);
-	free(table->rows);
-	free(table->text);
-}
-
-static struct place links_file_place_of(const struct table *table, const struct row *row,
-					size_t cell)
-{
-	return (struct place){ table->path, row->line, row->cells[cell].column };
-}
-
-/* NAN for an empty cell, or after reporting. */
-static double links_file_read_number(struct table *table, const struct row *row, size_t cell,
-				     double least)
-{
-	const char *text = row->cells[cell].text;
+	const char *text = row->cells[cell].text, *unit = text + strspn(text, "0123456789.+-eE");
+	char *digits = xstrndup(text, (size_t)(unit - text));
+	struct place place = sheet_place(sheet, row, cell);
+	double value = NAN, least = scale.quantity == LINK_RATE ? DBL_MIN : 0;
 	struct error err;
-	double value = NAN;
+	int found = units_real(&value, digits, &err) == 0 && value >= least;
 
+	free(digits);
 	if (text[0] == '\0')
 		return NAN;
-	if (units_real(&value, text, &err) < 0 || value < least) {
-		problems_add(table->problems, links_file_place_of(table, row, cell),
+	if (found && unit[0])
+		found = link_unit_parse(&scale.factor, unit, scale.quantity, &err);
+	if (found > 0 && scale.factor && isfinite(value * scale.factor))
+		return value * scale.factor;
+	if (found < 0)
+		problems_add(sheet->problems, place, "%s", err.text);
+	else if (found && !scale.factor)
+		problems_add(sheet->problems, place,
+			     "'%s' has no unit; add one, such as %s, to it or to its heading", text,
+			     default_units[scale.quantity].name);
+	else
+		problems_add(sheet->problems, place,
 			     strchr(text, ',') ? "'%s' has a comma; write decimals with a point"
 					       : "'%s' is not a number above 0",
 			     text);
-		return NAN;
+	return NAN;
+}
+
+static void put_quantity(struct link_pair *pair, enum link_quantity quantity, double value)
+{
+	if (quantity == LINK_RATE)
+		pair->bytes_per_s = value;
+	else
+		pair->rtt_s = pair->rtt_min_s = value;
+}
+
+/* Returns the unit that titles and comments state, which must agree with `factor`, if that is not
+ * 0. */
+static double unit_of_notes(struct sheet *sheet, enum link_quantity quantity, double factor)
+{
+	struct error err;
+
+	for (size_t i = 0; i < sheet->note_count; i++)
+		if (link_unit_find(&factor, sheet->notes[i].text, quantity, &err) < 0)
+			problems_add(sheet->problems,
+				     (struct place){ sheet->path, sheet->notes[i].line, 1 }, "%s",
+				     err.text);
+	return factor;
+}
+
+/* Reads the unit in the corner cell. Refuses a corner such as "packets/s" or "100 Mbit/s", and
+ * that of a matrix of the other quantity. */
+static double unit_of_corner(struct sheet *sheet, enum link_quantity quantity)
+{
+	const char *text = sheet->rows[0].cells[0].text, *slash = strrchr(text, '/');
+	struct place place = sheet_place(sheet, &sheet->rows[0], 0);
+	double factor = 0, other = 0;
+	struct error err;
+
+	if (link_unit_find(&factor, text, quantity, &err) < 0)
+		problems_add(sheet->problems, place, "%s", err.text);
+	else if (!factor &&
+		 (link_unit_find(&other, text, quantity == LINK_RATE ? LINK_TIME : LINK_RATE,
+				 &err) < 0 ||
+		  other || (slash && link_unit_parse(&other, slash + 1, LINK_TIME, &err) > 0)))
+		problems_add(sheet->problems, place, "'%s' is not a unit of %s, such as %s", text,
+			     default_units[quantity].values, default_units[quantity].name);
+	return factor;
+}
+
+/* Removes a unit in brackets from the end of a host name, and returns it; 0: there is none. */
+static double cut_unit(struct sheet *sheet, const struct sheet_row *row, size_t cell,
+		       enum link_quantity quantity)
+{
+	char *name = row->cells[cell].text, *bracket = name + strcspn(name, "([");
+	double factor = 0;
+	struct error err;
+
+	/* "Ohio (US)" is a name, not microseconds. */
+	if (link_unit_find(&factor, bracket, quantity, &err) < 0)
+		problems_add(sheet->problems, sheet_place(sheet, row, cell), "%s", err.text);
+	while (factor && bracket > name && bracket[-1] == ' ')
+		bracket--;
+	if (factor)
+		*bracket = '\0';
+	return factor;
+}
+
+static bool has_bare_number(const struct sheet *sheet, size_t column)
+{
+	struct error ignored;
+	double value;
+
+	for (size_t i = 1; i < sheet->count; i++)
+		if (column < sheet->rows[i].count &&
+		    units_real(&value, sheet->rows[i].cells[column].text, &ignored) == 0)
+			return true;
+	return false;
+}
+
+static bool has_cell_with_unit(const struct sheet *sheet)
+{
+	for (size_t i = 1; i < sheet->count; i++)
+		for (size_t j = 1; j < sheet->rows[i].count; j++) {
+			const char *text = sheet->rows[i].cells[j].text;
+
+			if (isdigit((unsigned char)text[0]) && strpbrk(text, "bBsS"))
+				return true;
+		}
+	return false;
+}
+
+/* Returns the unit of each column of a matrix, and strips it from the names. The default applies
+ * only if the file states no unit anywhere. Caller frees. */
+static double *matrix_units(struct sheet *sheet, enum link_quantity quantity)
+{
+	const struct sheet_row *header = &sheet->rows[0];
+	double *factors = xcalloc(header->count, sizeof(*factors));
+	double common = unit_of_notes(sheet, quantity, unit_of_corner(sheet, quantity));
+	bool stated = common || has_cell_with_unit(sheet), bare = false;
+
+	for (size_t j = 1; j < header->count; j++) {
+		double own = cut_unit(sheet, header, j, quantity);
+
+		factors[j] = own ? own : common;
+		stated = stated || own;
+		bare = bare || has_bare_number(sheet, j);
 	}
-	return value;
-}
-
-/* Stores a number of a matrix in a pair. */
-typedef void put_number(struct link_pair *pair, double value);
-
-static void put_gbps(struct link_pair *pair, double value)
-{
-	pair->bytes_per_s = value * bytes_per_gbit;
-}
-
-static void put_rtt_ms(struct link_pair *pair, double value)
-{
-	pair->rtt_s = pair->rtt_min_s = value * s_per_ms;
+	if (!stated && bare && sheet->problems->count == 0)
+		log_info("%s: no unit is stated; reading %s in %s (write the unit in the first "
+			 "cell)",
+			 sheet->path, default_units[quantity].values, default_units[quantity].name);
+	for (size_t j = 1; !stated && j < header->count; j++)
+		factors[j] = default_units[quantity].factor;
+	return factors;
 }
 
 /* Like links_find, but ignores case. */
@@ -184,36 +199,10 @@ static size_t find_host(const struct links *links, const char *name)
 	return host;
 }
 
-/* Rows send, columns receive. Names that are not in the links are skipped. */
-static void read_matrix(struct table *table, struct links *links, put_number *put, double least)
-{
-	const struct row *header = &table->rows[0];
-	size_t *columns = xcalloc(header->count, sizeof(*columns));
-
-	for (size_t j = 1; j < header->count; j++)
-		columns[j] = find_host(links, header->cells[j].text);
-	for (size_t i = 1; i < table->count; i++) {
-		const struct row *row = &table->rows[i];
-		size_t from = find_host(links, row->cells[0].text);
-
-		if (row->count != header->count)
-			problems_add(
-				table->problems, links_file_place_of(table, row, row->count - 1),
-				"%zu cells; the first line has %zu", row->count, header->count);
-		for (size_t j = 1; row->count == header->count && j < row->count; j++) {
-			double value = links_file_read_number(table, row, j, least);
-
-			if (from < links->hosts && columns[j] < links->hosts && from != columns[j])
-				put(links_pair(links, from, columns[j]), value);
-		}
-	}
-	free(columns);
-}
-
 /* Takes the names of the hosts from the first line of a matrix. */
-static void name_hosts(struct table *table, struct links *links)
+static void name_hosts(struct sheet *sheet, struct links *links)
 {
-	const struct row *header = &table->rows[0];
+	const struct sheet_row *header = &sheet->rows[0];
 	const char **names = xcalloc(header->count, sizeof(*names));
 
 	for (size_t j = 1; j < header->count; j++)
@@ -222,45 +211,116 @@ static void name_hosts(struct table *table, struct links *links)
 	free(names);
 	for (size_t j = 0; j < links->hosts; j++)
 		if (!links->names[j][0] || find_host(links, links->names[j]) != j)
-			problems_add(table->problems, links_file_place_of(table, header, j + 1),
+			problems_add(sheet->problems, sheet_place(sheet, header, j + 1),
 				     "the name '%s' is empty or a duplicate", links->names[j]);
-	for (size_t i = 1; i < table->count; i++)
-		if (find_host(links, table->rows[i].cells[0].text) == links->hosts)
-			problems_add(table->problems,
-				     links_file_place_of(table, &table->rows[i], 0),
-				     "'%s' is not in the first line", table->rows[i].cells[0].text);
+	for (size_t i = 1; i < sheet->count; i++)
+		if (find_host(links, sheet->rows[i].cells[0].text) == links->hosts)
+			problems_add(sheet->problems, sheet_place(sheet, &sheet->rows[i], 0),
+				     "'%s' is not in the first line", sheet->rows[i].cells[0].text);
+}
+
+/* Rows send, columns receive. A matrix of rates names the hosts; in one of round trips, other names
+ * are skipped. */
+static void read_matrix(struct sheet *sheet, struct links *links, enum link_quantity quantity)
+{
+	const struct sheet_row *header = &sheet->rows[0];
+	size_t *columns = xcalloc(header->count, sizeof(*columns));
+	double *factors = matrix_units(sheet, quantity);
+
+	if (quantity == LINK_RATE)
+		name_hosts(sheet, links);
+	for (size_t j = 1; j < header->count; j++)
+		columns[j] = find_host(links, header->cells[j].text);
+	for (size_t i = 1; i < sheet->count; i++) {
+		const struct sheet_row *row = &sheet->rows[i];
+		size_t from = find_host(links, row->cells[0].text);
+
+		if (row->count != header->count)
+			problems_add(sheet->problems, sheet_place(sheet, row, row->count - 1),
+				     "%zu cells; the first line has %zu", row->count,
+				     header->count);
+		for (size_t j = 1; row->count == header->count && j < row->count; j++) {
+			double value = read_quantity(sheet, row, j,
+						     (struct scale){ quantity, factors[j] });
+
+			if (from < links->hosts && columns[j] < links->hosts && from != columns[j])
+				put_quantity(links_pair(links, from, columns[j]), quantity, value);
+		}
+	}
+	free(factors);
+	free(columns);
+}
+
+/* The text after the name of a pair column in `heading`; NULL: it is another column. */
+static const char *pair_unit(const char *heading, size_t which)
+{
+	struct error ignored;
+	double factor;
+
+	for (const char *const *stem = pair_stems[which]; *stem; stem++) {
+		const char *rest = heading + strnlen(heading, strlen(*stem));
+
+		if (strncasecmp(heading, *stem, strlen(*stem)) == 0 &&
+		    (!rest[0] || link_unit_parse(&factor, rest, LINK_TIME, &ignored) != 0))
+			return rest;
+	}
+	return NULL;
+}
+
+/* Prefers the documented name. Returns header->count if the column is missing. */
+static size_t find_pair_column(const struct sheet_row *header, size_t which)
+{
+	size_t column = 0;
+
+	for (size_t i = 0; i < header->count; i++)
+		if (suggest_same(header->cells[i].text, pair_header[which]))
+			return i;
+	while (column < header->count && !pair_unit(header->cells[column].text, which))
+		column++;
+	return column;
+}
+
+static struct scale pair_scale(struct sheet *sheet, const size_t *column, size_t which)
+{
+	const struct sheet_row *header = &sheet->rows[0];
+	struct scale scale = { which == PAIR_DELAY ? LINK_TIME : LINK_RATE, 0 };
+	struct error err;
+
+	if (link_unit_parse(&scale.factor, pair_unit(header->cells[column[which]].text, which),
+			    scale.quantity, &err) < 0)
+		problems_add(sheet->problems, sheet_place(sheet, header, column[which]), "%s",
+			     err.text);
+	scale.factor = unit_of_notes(sheet, scale.quantity, scale.factor);
+	return scale;
 }
 
 /* Finds the columns of a table of pairs, and reports missing ones. Returns false for a matrix,
  * which has at most two of their names. */
-static bool find_pair_columns(const struct table *table, size_t column[PAIR_COLUMNS])
+static bool find_pair_columns(const struct sheet *sheet, size_t column[PAIR_COLUMNS])
 {
-	const struct row *header = &table->rows[0];
+	const struct sheet_row *header = &sheet->rows[0];
 	size_t found = 0;
 
 	for (size_t i = 0; i < PAIR_COLUMNS; i++) {
-		column[i] = 0;
-		while (column[i] < header->count &&
-		       !suggest_same(header->cells[column[i]].text, pair_header[i]))
-			column[i]++;
+		column[i] = find_pair_column(header, i);
 		found += column[i] < header->count;
 	}
 	for (size_t i = 0; found > 2 && i < PAIR_COLUMNS; i++)
 		if (column[i] == header->count)
-			problems_add(table->problems, links_file_place_of(table, header, 0),
+			problems_add(sheet->problems, sheet_place(sheet, header, 0),
 				     "missing column '%s'", pair_header[i]);
 	return found > 2;
 }
 
 /* Takes the names of the hosts in the order of their first rows. */
-static void name_regions(const struct table *table, const size_t *column, struct links *links)
+static void name_regions(const struct sheet *sheet, const size_t *column, struct links *links)
 {
-	const char **names = xcalloc(2 * table->count, sizeof(*names));
+	const char **names = xcalloc(2 * sheet->count, sizeof(*names));
 	size_t count = 0;
 
-	for (size_t i = 1; i < table->count; i++)
-		for (size_t side = 0; side < 2 && column[side] < table->rows[i].count; side++) {
-			const char *name = table->rows[i].cells[column[side]].text;
+	for (size_t i = 1; i < sheet->count; i++)
+		for (size_t side = 0; side < 2 && column[side] < sheet->rows[i].count; side++) {
+			const char *name = sheet->rows[i].cells[column[side]].text;
 			size_t known = 0;
 
 			while (known < count && strcasecmp(names[known], name) != 0)
@@ -274,38 +334,42 @@ static void name_regions(const struct table *table, const size_t *column, struct
 
 /* A row is for both directions, unless the reverse one has a row, too. Its delay is the round-trip
  * time. */
-static void links_file_read_pairs(struct table *table, const size_t *column, struct links *links)
+static void links_file_read_pairs(struct sheet *sheet, const size_t *column, struct links *links)
 {
+	struct scale delay = pair_scale(sheet, column, PAIR_DELAY);
+	struct scale bandwidth = pair_scale(sheet, column, PAIR_BANDWIDTH);
 	bool *given; /* [hosts * hosts] */
 
-	name_regions(table, column, links);
+	if (sheet->problems->count)
+		return;
+	name_regions(sheet, column, links);
 	given = xcalloc(links->hosts * links->hosts, sizeof(*given));
-	for (size_t i = 1; i < table->count; i++) {
-		const struct row *row = &table->rows[i];
+	for (size_t i = 1; i < sheet->count; i++) {
+		const struct sheet_row *row = &sheet->rows[i];
 		size_t a, b;
 
-		if (row->count != table->rows[0].count || !row->cells[column[0]].text[0] ||
-		    !row->cells[column[1]].text[0]) {
-			problems_add(table->problems, links_file_place_of(table, row, 0),
+		if (row->count != sheet->rows[0].count || !row->cells[column[PAIR_A]].text[0] ||
+		    !row->cells[column[PAIR_B]].text[0]) {
+			problems_add(sheet->problems, sheet_place(sheet, row, 0),
 				     "not two regions, a delay and a bandwidth");
 			continue;
 		}
-		a = find_host(links, row->cells[column[0]].text);
-		b = find_host(links, row->cells[column[1]].text);
+		a = find_host(links, row->cells[column[PAIR_A]].text);
+		b = find_host(links, row->cells[column[PAIR_B]].text);
 		if (a == b || a == links->hosts || b == links->hosts) {
-			problems_add(table->problems, links_file_place_of(table, row, column[1]),
+			problems_add(sheet->problems, sheet_place(sheet, row, column[PAIR_B]),
 				     "not another region, or more than %d", LINKS_HOSTS);
 			continue;
 		}
 		if (given[a * links->hosts + b])
-			problems_add(table->problems, links_file_place_of(table, row, 0),
+			problems_add(sheet->problems, sheet_place(sheet, row, 0),
 				     "a second row from '%s' to '%s'; keep only one",
 				     links->names[a], links->names[b]);
 		given[a * links->hosts + b] = true;
-		put_rtt_ms(links_pair(links, a, b),
-			   links_file_read_number(table, row, column[2], 0));
-		put_gbps(links_pair(links, a, b),
-			 links_file_read_number(table, row, column[3], DBL_MIN));
+		put_quantity(links_pair(links, a, b), LINK_TIME,
+			     read_quantity(sheet, row, column[PAIR_DELAY], delay));
+		put_quantity(links_pair(links, a, b), LINK_RATE,
+			     read_quantity(sheet, row, column[PAIR_BANDWIDTH], bandwidth));
 		if (!given[b * links->hosts + a])
 			*links_pair(links, b, a) = *links_pair(links, a, b);
 	}
@@ -318,18 +382,17 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 	size_t column[PAIR_COLUMNS];
 	struct problems found = { 0 };
 	struct buf text = { 0 };
-	struct table table;
+	struct sheet sheet;
 	int status = decode_file(&text, path, FILE_BYTES, err);
 
 	if (status < 0)
 		return -1;
-	table = table_read(buf_text(&text), path, &found);
-	if (table.count == 0 || find_pair_columns(&table, column))
-		problems_add(&found, (struct place){ .file = path },
-			     "no matrix of round trips in milliseconds");
+	sheet = sheet_read(buf_text(&text), path, &found);
+	if (sheet.count == 0 || find_pair_columns(&sheet, column))
+		problems_add(&found, (struct place){ .file = path }, "no matrix of round trips");
 	else
-		read_matrix(&table, links, put_rtt_ms, 0);
-	table_release(&table);
+		read_matrix(&sheet, links, LINK_TIME);
+	sheet_release(&sheet);
 	buf_release(&text);
 	return problems_move(problems, &found, path, err);
 }
@@ -360,25 +423,24 @@ static int read_table(struct links *out, const char *text, const char *path, con
 		      struct problems *problems, struct error *err)
 {
 	struct problems found = { 0 };
-	struct table table = table_read(text, path, &found);
+	struct sheet sheet = sheet_read(text, path, &found);
 	struct links links = { 0 };
 	size_t column[PAIR_COLUMNS];
-	bool pairs = table.count && find_pair_columns(&table, column);
+	bool pairs = sheet.count && find_pair_columns(&sheet, column);
 	int status;
 
 	if (pairs) {
 		if (found.count == 0)
-			links_file_read_pairs(&table, column, &links);
-	} else if (table.count && table.rows[0].count > LINKS_HOSTS) {
+			links_file_read_pairs(&sheet, column, &links);
+	} else if (sheet.count && sheet.rows[0].count > LINKS_HOSTS) {
 		problems_add(&found, (struct place){ .file = path }, "more than %d hosts",
 			     LINKS_HOSTS);
-	} else if (table.count) {
-		name_hosts(&table, &links);
-		read_matrix(&table, &links, put_gbps, DBL_MIN);
+	} else if (sheet.count) {
+		read_matrix(&sheet, &links, LINK_RATE);
 	}
 	if (links.hosts == 0 && found.count == 0)
 		problems_add(&found, (struct place){ .file = path }, "no hosts in it");
-	table_release(&table);
+	sheet_release(&sheet);
 	status = problems_move(problems, &found, path, err);
 	if (status == 0 && rtt_path && pairs)
 		status = error_set(
@@ -440,6 +502,8 @@ int links_load(struct links *out, struct links_script *script, const char *path,
 	line = first_line(buf_text(&text));
 	if (is_table(line) && line[0] != '{') {
 		status = read_table(out, text.data, path, rtt_path, problems, err);
+		if (script)
+			script->table = true;
 	} else if (rtt_path) {
 		status = error_set(err, "'%s' is only for a matrix of rates, and '%s' is none",
 				   rtt_path, path);
@@ -459,4 +523,37 @@ void links_script_release(struct links_script *script)
 	free(script->events);
 	free(script->slots);
 	*script = (struct links_script){ 0 };
+}
+
+/* True if exactly the cells on one side of the diagonal are known. */
+static bool is_triangular(const struct links *links)
+{
+	bool upper = links->hosts > 2 && !isnan(links_pair(links, 0, 1)->bytes_per_s);
+
+	for (size_t a = 0; a < links->hosts; a++)
+		for (size_t b = 0; b < links->hosts; b++)
+			if (a != b &&
+			    !isnan(links_pair(links, a, b)->bytes_per_s) != (upper == (a < b)))
+				return false;
+	return links->hosts > 2;
+}
+
+int links_check_rated(const struct links *links, struct error *err)
+{
+	if (links->hosts < 2 || is_triangular(links))
+		return 0;
+	for (size_t host = 0; host < links->hosts; host++) {
+		bool to = false, from = false;
+
+		for (size_t other = 0; other < links->hosts; other++) {
+			to = to || !isnan(links_pair(links, other, host)->bytes_per_s);
+			from = from || !isnan(links_pair(links, host, other)->bytes_per_s);
+		}
+		if (!to || !from)
+			return error_set(
+				err,
+				"no rate %s '%s' is known; add its rates, or leave the host out",
+				to ? "from" : "to", links->names[host]);
+	}
+	return 0;
 }

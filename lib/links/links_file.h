@@ -1,8 +1,8 @@
 /*
  * Reads links from files: links.json as `dstrain probe --save` writes it; a topology such as the
  * lab's (YAML: nic, uplink, hosts or racks, overrides; delay; changes over time); a matrix of rates
- * in Gbit/s (CSV, row sends, column receives), with a matrix of round trips in milliseconds beside
- * it; or rows region_a,region_b,delay_ms,bandwidth_gbps.
+ * (CSV, row sends, column receives), with an optional matrix of round trips; or rows
+ * region_a,region_b,delay_ms,bandwidth_gbps. Tables may state other units than Gbit/s and ms.
  */
 #ifndef DSTRAIN_LIB_LINKS_LINKS_FILE_H
 #define DSTRAIN_LIB_LINKS_LINKS_FILE_H
@@ -26,6 +26,7 @@ struct links_script {
 	size_t count;
 	double repeat_s; /* period of the events; 0: no repetition */
 	size_t *slots;	 /* [hosts] ranks on each; NULL: not in the file, one each; owned */
+	bool table;	 /* the file is a CSV table */
 };
 
 /*
@@ -36,5 +37,7 @@ struct links_script {
 int links_load(struct links *out, struct links_script *script, const char *path,
 	       const char *rtt_path, struct problems *problems, struct error *err);
 void links_script_release(struct links_script *script);
+/* Fails if no rate to a host, or none from it, is known. Accepts a triangular matrix. */
+int links_check_rated(const struct links *links, struct error *err);
 
 #endif

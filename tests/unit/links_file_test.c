@@ -334,6 +334,104 @@ static void tables_may_come_from_a_spreadsheet(void **state)
 	       "links:2:4: '1,5' has a comma; write decimals with a point\n");
 }
 
+static void a_matrix_is_read_in_the_unit_that_it_states(void **state)
+{
+	static const struct {
+		const char *text;
+		double rate; /* from a to b */
+	} cases[] = {
+		{ "Mbit/s,a,b\na,,94\nb,93,\n", 94e6 / 8 },
+		{ "from/to (Mb/s),a,b\na,,94\nb,93,\n", 94e6 / 8 },
+		{ "iperf3 Mbits/sec,a,b\na,,94\nb,93,\n", 94e6 / 8 },
+		{ "bandwidth_mbps,a,b\na,,94\nb,93,\n", 94e6 / 8 },
+		{ "MBps,a,b\na,,94\nb,93,\n", 94e6 },
+		{ "GiB/s,a,b\na,,2\nb,1,\n", 0x1p31 },
+		{ "bytes_per_s,a,b\na,,94\nb,93,\n", 94 },
+		{ "Rates in megabytes per second,,\nx,a,b\na,,94\nb,93,\n", 94e6 },
+		{ "# kbit/s, with 64 MB messages on 10 Gbit/s NICs\nx,a,b\na,,94\nb,93,\n",
+		  94e3 / 8 },
+		{ "x,a [Gbit/s],b (MB/s)\na,,94\nb,1,\n", 94e6 },
+		{ "x,a,b\na,,94 Mbit/s\nb,1gbit,\n", 94e6 / 8 },
+		{ "Gbit/s,a,b\na,,94Mbps\nb,1,\n", 94e6 / 8 },
+		{ "# Bob's 100 Mbit/s switch in GB and the US\nx,a,b\na,,0.094\nb,1,\n", 94e6 / 8 },
+	};
+	struct outcome o;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		load_text(&o, cases[i].text);
+		assert_rate(must(&o), "a", "b", cases[i].rate);
+		outcome_release(&o);
+	}
+}
+
+static void round_trips_and_pairs_are_read_in_their_units(void **state)
+{
+	static const char *const rtts[] = {
+		"rtt_us,a,b\na,,2500\n",
+		"RTT (\xc2\xb5s),a,b\na,,2500\n",
+		"seconds,a,b\na,,0.0025\n",
+		"x,a,b\na,,2500 us\n",
+		"# round trips in s\nx,a,b\na,,0.0025\n",
+		"# us-east and the US, rates in Mbit/s\nx,a,b\na,,2.5\n",
+	};
+	static const char *const pairs[] = {
+		"region_a,region_b,delay_us,bandwidth_mbps\na,b,2500,800\n",
+		"region_a,region_b,delay_ms,bandwidth_GBps\na,b,2.5,0.1\n",
+		"Region A,Region B,RTT (s),Throughput in MB/s\na,b,0.0025,100\n",
+		"region_a,region_b,latency,bandwidth\na,b,2.5ms,800 Mbit/s\n",
+	};
+	struct outcome o;
+
+	(void)state;
+	write_text("rates", "Gbit/s,a,b\na,,1\nb,1,\n");
+	for (size_t i = 0; i < ARRAY_SIZE(rtts); i++) {
+		write_text("rtts", rtts[i]);
+		load(&o, "rates", "rtts");
+		assert_near(rtt(must(&o), "a", "b"), 2.5e-3);
+		outcome_release(&o);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(pairs); i++) {
+		load_text(&o, pairs[i]);
+		assert_rate(must(&o), "a", "b", 1e8);
+		assert_near(rtt(&o.links, "a", "b"), 2.5e-3);
+		outcome_release(&o);
+	}
+}
+
+static void an_unclear_unit_is_refused(void **state)
+{
+	(void)state;
+	expect("mb/s,a,b\na,,1\n", "links:1:1: the unit 'mb/s' is unclear; write it like Mbit/s "
+				   "for bits or MB/s for bytes\n");
+	expect("MB,a,b\na,,1\n", "links:1:1: the unit 'MB' is unclear; write it like Mbit/s for "
+				 "bits or MB/s for bytes\n");
+	expect("Mo/s,a,b\na,,1\n", "links:1:1: 'Mo/s' is not a unit of rates, such as Gbit/s\n");
+	expect("rtt_ms,a,b\na,,1\n",
+	       "links:1:1: 'rtt_ms' is not a unit of rates, such as Gbit/s\n");
+	expect("x,a,b\na,,1 ms\n", "links:2:4: 'ms' is not a unit of rate\n");
+	expect("# in MB/s\nMbit/s,a,b\na,,1\n",
+	       "links:1:1: the unit 'MB/s' contradicts another in the file; keep one\n");
+	expect("x,a,b\na,,94 Mbit/s\nb,93,\n",
+	       "links:3:3: '93' has no unit; add one, such as Gbit/s, to it or to its heading\n");
+	expect("region_a,region_b,delay,bandwidth_gbps\na,b,1,1\n",
+	       "links:2:5: '1' has no unit; add one, such as ms, to it or to its heading\n");
+}
+
+static void a_host_without_rates_is_found_unless_the_matrix_is_triangular(void **state)
+{
+	struct outcome o;
+
+	(void)state;
+	load_text(&o, "Gbit/s,a,b,c\na,,1,\nb,1,,\nc,1,1,\n");
+	assert_int_equal(links_check_rated(must(&o), &o.err), -1);
+	assert_non_null(strstr(o.err.text, "no rate to 'c'"));
+	outcome_release(&o);
+	load_text(&o, "Gbit/s,a,b,c\na,,1,2\nb,,,3\nc,,,\n");
+	assert_int_equal(links_check_rated(must(&o), &o.err), 0);
+	outcome_release(&o);
+}
+
 static void every_mistake_of_a_table_has_its_place(void **state)
 {
 	struct outcome o;
@@ -414,6 +512,10 @@ int main(void)
 		cmocka_unit_test(round_trips_beside_a_matrix_are_found_by_name),
 		cmocka_unit_test(rows_of_pairs_hold_both_ways),
 		cmocka_unit_test(tables_may_come_from_a_spreadsheet),
+		cmocka_unit_test(a_matrix_is_read_in_the_unit_that_it_states),
+		cmocka_unit_test(round_trips_and_pairs_are_read_in_their_units),
+		cmocka_unit_test(an_unclear_unit_is_refused),
+		cmocka_unit_test(a_host_without_rates_is_found_unless_the_matrix_is_triangular),
 		cmocka_unit_test(every_mistake_of_a_table_has_its_place),
 		cmocka_unit_test(links_json_is_read_and_its_mistakes_name_the_file),
 	};
