@@ -128,6 +128,8 @@ static int read_links(struct planning *planning)
 			all = (struct links){ 0 };
 		}
 	}
+	if (status == 0 && script.table && links_check_rated(&planning->links, &err) < 0)
+		status = error_prefix(&err, "%s", flags->links);
 	fputs(buf_text(&problems.text), stderr);
 	if (status < 0)
 		output_failure(EXIT_USAGE, &err);
