@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/ssh/ssh_key.h"
 #include "lib/ssh/ssh_session.h"
 
@@ -248,13 +249,15 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 			 "servers refuse; use another one: ssh-keygen -t ed25519",
 			 LIBSSH2_VERSION);
 	if (login->encrypted)
-		buf_addf(&text, "; unlock the key with: ssh-add %s", login->encrypted);
+		buf_addf(&text, "; unlock the key with: ssh-add %s",
+			 shell_path(login->encrypted).text);
 	else if (!login->tried.length)
 		buf_addf(&text, "; make one with: ssh-keygen -t ed25519 && ssh-copy-id -p %u %s@%s",
-			 (unsigned)host->port, host->user, host->address);
+			 (unsigned)host->port, shell_quote(host->user).text,
+			 shell_quote(host->address).text);
 	else
 		buf_addf(&text, "; see what ssh says: ssh -v -p %u %s@%s", (unsigned)host->port,
-			 host->user, host->address);
+			 shell_quote(host->user).text, shell_quote(host->address).text);
 	error_set(err, "%s", buf_text(&text));
 	buf_release(&text);
 	return -1;

@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/ssh/ssh_session.h"
@@ -297,23 +298,9 @@ static int say_changed(const struct known_key *known, const char *name,
 	return error_set(err,
 			 "its host key has CHANGED: it is %s %s now, not the one in '%s' line %d; "
 			 "this may be a man-in-the-middle attack; if the host was reinstalled, "
-			 "remove the old key with: ssh-keygen -f '%s' -R '%s'",
-			 shown->type, shown->fingerprint, known->file, known->line, known->file,
-			 name);
-}
-
-/* Quotes a path for a shell, which still expands "~/". */
-static char *quoted_path(const char *path)
-{
-	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-				    "0123456789/._-+:@,%=";
-	bool home = strncmp(path, "~/", 2) == 0;
-
-	const char *rest = home ? path + 2 : path;
-
-	if (rest[strspn(rest, plain)] == '\0' || strchr(rest, '\''))
-		return xstrdup(path);
-	return xasprintf("%s'%s'", home ? "~/" : "", rest);
+			 "remove the old key with: ssh-keygen -f %s -R %s",
+			 shown->type, shown->fingerprint, known->file, known->line,
+			 shell_path(known->file).text, shell_quote(name).text);
 }
 
 /* Shell command that accepts the key. */
@@ -323,17 +310,19 @@ static char *accept_command(const struct host *host, const struct shown_key *sho
 	const char *kind = strstr(shown->type, "ed25519") ? "ed25519"
 			   : strstr(shown->type, "ecdsa") ? "ecdsa"
 							  : "rsa";
-	char *rename, *command, *quoted;
+	bool home = strncmp(file, "~/", 2) == 0; /* unquoted, so that the shell expands it */
+	char *rename, *command;
 
 	if (host->proxy_jump)
 		return xasprintf("ssh -o StrictHostKeyChecking=accept-new -J %s -p %u %s@%s true",
-				 host->proxy_jump, (unsigned)host->port, host->user, host->address);
-	rename = host->host_key_alias ? xasprintf(" | sed 's/^[^ ]*/%s/'", host->host_key_alias)
+				 shell_quote(host->proxy_jump).text, (unsigned)host->port,
+				 shell_quote(host->user).text, shell_quote(host->address).text);
+	rename = host->host_key_alias ? xasprintf(" | sed 's/^[^ ]*/'%s/",
+						  shell_quote(host->host_key_alias).text)
 				      : xstrdup("");
-	quoted = quoted_path(file);
-	command = xasprintf("ssh-keyscan -t %s -p %u %s%s >> %s", kind, (unsigned)host->port,
-			    host->address, rename, quoted);
-	free(quoted);
+	command = xasprintf("ssh-keyscan -t %s -p %u %s%s >> %s%s", kind, (unsigned)host->port,
+			    shell_quote(host->address).text, rename, home ? "~/" : "",
+			    shell_quote(home ? file + 2 : file).text);
 	free(rename);
 	return command;
 }
