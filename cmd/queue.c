@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
@@ -167,7 +168,8 @@ static void suggest_command(const char *file)
 	else if (end && strcmp(end, ".sh") == 0)
 		before = "sh ";
 	if (before)
-		log_info("to add a program, not a recipe: dstrain queue add -- %s%s", before, file);
+		log_info("to add a program, not a recipe: dstrain queue add -- %s%s", before,
+			 shell_path(file).text);
 }
 
 static int add_job(struct job_queue *queue, const struct flags *flags)
