@@ -19,6 +19,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/system/digest.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -145,7 +146,7 @@ static void say_address(const struct server *server, unsigned port)
 	fflush(stdout);
 	log_info("open this address in a browser here; from another machine, first: ssh -L "
 		 "%u:127.0.0.1:%u %s; Ctrl-C ends the server, not the run",
-		 port, port, machine);
+		 port, port, shell_quote(machine).text);
 }
 
 static int serve_until_signal(struct server *server, struct evhttp *http, uint16_t port,

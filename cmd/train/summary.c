@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/shell.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/orchestrator/class_report.h"
@@ -343,7 +344,8 @@ static void tell_launched(const struct json *result, bool failed)
 		log_info("stopped before the processes started");
 	else if (ran > 0)
 		log_info("%s after %s; to start the command again: dstrain resume %s",
-			 failed ? "ended" : "stopped", time, json_get_text(result, "run_dir"));
+			 failed ? "ended" : "stopped", time,
+			 shell_path(json_get_text(result, "run_dir")).text);
 }
 
 void summary_tell(const struct json *result)
@@ -365,8 +367,8 @@ void summary_tell(const struct json *result)
 		log_info("stopped before the first step");
 	else if (!error)
 		log_info("stopped after step %llu; go on with: dstrain resume %s",
-			 json_get_count(result, "step", 0), path);
+			 json_get_count(result, "step", 0), shell_path(path).text);
 	else if (saved)
 		log_info("the checkpoint of step %llu is kept; go on with: dstrain resume %s",
-			 saved, path);
+			 saved, shell_path(path).text);
 }
