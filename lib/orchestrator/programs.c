@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/orchestrator/control_server.h"
@@ -44,7 +45,8 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 	if (programs->live)
 		log_before_line(progress_hide);
 	log_info("%u process%s: %s", count, count == 1 ? "" : "es", programs->command);
-	log_info("to see the output: dstrain logs %s --follow", programs->rundir->path);
+	log_info("to see the output: dstrain logs %s --follow",
+		 shell_path(programs->rundir->path).text);
 	return status;
 }
 
