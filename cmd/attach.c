@@ -11,6 +11,7 @@
 #include "cmd/train/summary.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/shell.h"
 #include "lib/orchestrator/control_client.h"
 #include "lib/orchestrator/progress.h"
 #include "lib/orchestrator/runs.h"
@@ -123,7 +124,7 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 		status = show_result(w.result, flags);
 		json_free(w.result);
 	} else if (stop_signal()) {
-		log_info("the run goes on; to stop it: dstrain stop %s", run->dir);
+		log_info("the run goes on; to stop it: dstrain stop %s", shell_path(run->dir).text);
 		status = 128 + stop_signal();
 	} else if (run_await_end(run, LEAVE_S)) {
 		status = show_end(run, flags);

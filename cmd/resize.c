@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/orchestrator/control_client.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/system/clock.h"
@@ -68,7 +69,7 @@ static int resize(const struct flags *flags)
 	if (!run.live) {
 		log_error("'%s' is not active; to go on with other hosts: dstrain resume %s "
 			  "--hosts ...",
-			  run.dir, run.dir);
+			  run.dir, shell_path(run.dir).text);
 	} else if (!(answer = ask_to_resize(&run, flags, &err))) {
 		log_error("cannot resize '%s': %s", run.dir, err.text);
 	} else {
@@ -76,7 +77,7 @@ static int resize(const struct flags *flags)
 			output_json(answer);
 		log_info("the run goes on with them as soon as they are ready; see: dstrain status "
 			 "%s",
-			 run.dir);
+			 shell_path(run.dir).text);
 		json_free(answer);
 		status = EXIT_DONE;
 	}

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/hosts/allocation.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/system/file.h"
@@ -187,13 +188,14 @@ static void say_complete(const struct train *train)
 			 "train.patience=MORE",
 			 (unsigned long long)summary.totals.step,
 			 (unsigned long long)train->restore.best.since,
-			 best_names[train->restore.best.by], train->rundir.path);
+			 best_names[train->restore.best.by], shell_path(train->rundir.path).text);
 		return;
 	}
 	log_info("already complete: %llu steps are done, the recipe asks for %llu; to continue "
 		 "training: dstrain resume %s --set train.%s=MORE",
 		 (unsigned long long)summary.totals.step, (unsigned long long)summary.totals.steps,
-		 train->rundir.path, train->load->job.params.steps ? "steps" : "epochs");
+		 shell_path(train->rundir.path).text,
+		 train->load->job.params.steps ? "steps" : "epochs");
 }
 
 /* True if flags ask for a new plan; otherwise the run's plan stays. */
@@ -286,7 +288,7 @@ static int find_checkpoint(struct train *train, struct error *err)
 	if (train->restore_dir)
 		return 0;
 	return error_set(err, "%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",
-			 why.text, train->rundir.path);
+			 why.text, shell_path(train->rundir.path).text);
 }
 
 /* Launched programs have their own checkpoints, if any. */

@@ -20,6 +20,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/control_server.h"
@@ -42,7 +43,7 @@ static void say_detached(const struct flags *flags, const char *run_dir)
 		printf("%s\n", run_dir);
 	log_info("the run has begun and goes on by itself; watch it: dstrain attach %s; stop it: "
 		 "dstrain stop %s",
-		 run_dir, run_dir);
+		 shell_path(run_dir).text, shell_path(run_dir).text);
 	json_free(json);
 }
 

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/config/difference.h"
 
 enum { VALUE_BYTES = 40 }; /* in names, where the end of a path says most */
@@ -70,7 +71,8 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, key_length);
 	if (settings_find(grid, key)) {
-		error_set(err, "%s is set twice; several values: --set %s=A,B", key, key);
+		error_set(err, "%s is set twice; several values: --set %s=A,B", key,
+			  shell_quote(key).text);
 		free(key);
 		return -1;
 	}
