@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/notes.h"
@@ -192,9 +193,10 @@ static void print_result(const struct init *init, const char *samples)
 	if (draft->target)
 		printf("the label is column %s: %s; to predict another: --label COLUMN\n",
 		       draft->target, draft->reason);
-	printf("next: dstrain run %s\n", init->recipe);
+	printf("next: dstrain run %s\n", shell_path(init->recipe).text);
 	if (draft->target)
-		printf("then: dstrain predict %s FILE, with new samples\n", init->name);
+		printf("then: dstrain predict %s FILE, with new samples\n",
+		       shell_path(init->name).text);
 }
 
 static void init_print_json(const struct init *init)

@@ -146,6 +146,13 @@ on_a_terminal() {
 	run env PATH="$PWD:$PATH" sh -c "$(cut -d '`' -f 2 said)"
 	assert_success
 	assert_output --partial "100.00 %"
+	run train --run-dir "$dir"
+	assert_failure
+	run env PATH="$PWD:$PATH" sh -c "dstrain resume ${output##*dstrain resume } --set train.epochs=4"
+	assert_success
+	cp t.csv ./'-new data.csv'
+	run env PATH="$PWD:$PATH" sh -c "$(./dstrain init ./'-new data.csv' | sed -n 's/^next: //p')"
+	assert_success
 }
 
 @test "init takes numbers with leading zeros for classes" {
