@@ -61,8 +61,8 @@ is() { # EXPRESSION, of awk
 }
 
 @test "tables of clouds are networks, too" {
-	printf 'x,a,b\na,,0.02\nb,0.04,\n' >rates.csv
-	printf 'x,b,a,c\na,20,,1\nb,,20,1\n' >rtt.csv
+	printf 'Gbit/s,a,b\na,,0.02\nb,0.04,\n' >rates.csv
+	printf 'ms,b,a,c\na,20,,1\nb,,20,1\n' >rtt.csv
 	run seconds rates.csv 64K
 	assert_success
 	is "$output > 0.015"
