@@ -115,6 +115,12 @@ void json_add_bool(struct json *to, const char *key, bool value)
 	json_add(to, key, outside(json_boolean(value)));
 }
 
+void json_copy_member(struct json *to, const struct json *from, const char *key)
+{
+	if (json_get(from, key))
+		json_add(to, key, json_clone(json_get(from, key)));
+}
+
 const struct json *json_get(const struct json *json, const char *key)
 {
 	return (const struct json *)json_object_get(inside(json), key);

@@ -28,6 +28,8 @@ void json_add_text(struct json *to, const char *key, const char *text); /* NULL 
 void json_add_count(struct json *to, const char *key, uint64_t value);
 void json_add_real(struct json *to, const char *key, double value); /* not finite: null */
 void json_add_bool(struct json *to, const char *key, bool value);
+/* Adds a copy of a member of `from` (may be NULL), if it has that member. */
+void json_copy_member(struct json *to, const struct json *from, const char *key);
 
 /* Borrowed from `json`; NULL, 0, fallback or false if there is no such member of that type. */
 const struct json *json_get(const struct json *json, const char *key);
