@@ -46,7 +46,7 @@ static void evaluate_many(const struct loss_call *call, struct score *score)
 			rival = j != target && z[j] > z[rival] ? j : rival;
 		miss = 1 + (double)z[rival] - z[target];
 		score->loss_sum += miss < 0 ? 0 : miss;
-		score->correct += z[target] > z[rival];
+		score->correct += z[target] > z[rival] || (z[target] == z[rival] && target < rival);
 		if (!gradient)
 			continue;
 		memset(gradient, 0, outputs * sizeof(*gradient));
