@@ -2,6 +2,7 @@
 #include "lib/protocol/class_scores.h"
 
 #include <assert.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,13 +10,18 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
+
+/* Margins this close are tied: rounding makes equal samples differ by their position in a batch. */
+#define TIE 1e-6
 
 enum {
 	ARRAYS = 3,	    /* actual, predicted, correct */
 	MATRIX_MOST = 2000, /* classes of a confusion matrix: 32 MB */
 	PRINTED_MOST = 100,
+	MARGINS_MOST = 1 << 20, /* in one message: 9 MB */
 };
 
 void class_scores_new(struct class_scores *out, size_t classes, bool confusion)
@@ -35,6 +41,7 @@ void class_scores_clear(struct class_scores *scores)
 {
 	size_t classes = scores->classes;
 
+	scores->margin_count = 0;
 	if (classes)
 		memset(scores->actual, 0, ARRAYS * classes * sizeof(*scores->actual));
 	if (scores->confusion)
@@ -51,6 +58,12 @@ void class_scores_note(struct class_scores *scores, size_t actual, size_t predic
 		scores->confusion[actual * scores->classes + predicted]++;
 }
 
+void class_scores_note_margin(struct class_scores *scores, struct class_margin margin)
+{
+	scores->margins = xgrow(scores->margins, scores->margin_count, sizeof(margin));
+	scores->margins[scores->margin_count++] = margin;
+}
+
 int class_scores_add(struct class_scores *sum, const struct class_scores *part, struct error *err)
 {
 	if (sum->classes == 0)
@@ -60,6 +73,8 @@ int class_scores_add(struct class_scores *sum, const struct class_scores *part, 
 				 sum->classes);
 	for (size_t i = 0; i < ARRAYS * sum->classes; i++)
 		sum->actual[i] += part->actual[i];
+	for (size_t i = 0; i < part->margin_count; i++)
+		class_scores_note_margin(sum, part->margins[i]);
 	return 0;
 }
 
@@ -67,14 +82,22 @@ void class_scores_release(struct class_scores *scores)
 {
 	free(scores->actual);
 	free(scores->confusion);
+	free(scores->margins);
 	*scores = (struct class_scores){ 0 };
 }
 
 void class_scores_put(struct buf *out, const struct class_scores *scores)
 {
+	size_t margins = scores->margin_count <= MARGINS_MOST ? scores->margin_count : 0;
+
 	wire_put_u32(out, (uint32_t)scores->classes);
 	for (size_t i = 0; i < ARRAYS * scores->classes; i++)
 		wire_put_u64(out, scores->actual[i]);
+	wire_put_u32(out, (uint32_t)margins);
+	for (size_t i = 0; i < margins; i++) {
+		wire_put_f64(out, scores->margins[i].margin);
+		wire_put_u8(out, scores->margins[i].positive);
+	}
 }
 
 struct class_scores class_scores_get(struct wire *wire)
@@ -87,6 +110,12 @@ struct class_scores class_scores_get(struct wire *wire)
 	class_scores_new(&scores, wire->failed ? 0 : classes, false);
 	for (size_t i = 0; i < ARRAYS * scores.classes; i++)
 		scores.actual[i] = wire_get_u64(wire);
+	for (uint32_t left = wire_get_u32(wire); left > 0 && !wire->failed; left--) {
+		struct class_margin margin = { .margin = wire_get_f64(wire) };
+
+		margin.positive = wire_get_u8(wire) != 0;
+		class_scores_note_margin(&scores, margin);
+	}
 	return scores;
 }
 
@@ -185,6 +214,46 @@ void class_scores_add_means(struct json *to, const struct class_scores *scores)
 	}
 	if (occur > 0)
 		add_ratios(to, precision / occur, recall / occur, f1 / occur);
+}
+
+/* The Mann-Whitney statistic of sorted margins: the share of (negative, positive) pairs that are
+ * in order, where a tie counts half. */
+static double ordered_share(const double *negative, size_t negatives, const double *positive,
+			    size_t positives)
+{
+	size_t below = 0, up_to = 0;
+	double pairs = 0;
+
+	for (size_t i = 0; i < positives; i++) {
+		double slack = TIE * fmax(1, fabs(positive[i]));
+
+		while (below < negatives && negative[below] < positive[i] - slack)
+			below++;
+		while (up_to < negatives && negative[up_to] <= positive[i] + slack)
+			up_to++;
+		pairs += (double)(below + up_to) / 2;
+	}
+	return pairs / ((double)negatives * (double)positives);
+}
+
+double class_scores_roc_auc(const struct class_scores *scores)
+{
+	size_t count = scores->margin_count, negatives = 0, positives = 0;
+	double *sorted, auc = NAN;
+
+	if (scores->classes != 2 || count != scores->actual[0] + scores->actual[1])
+		return NAN;
+	sorted = xcalloc(count, sizeof(*sorted));
+	for (size_t i = 0; i < count && !isnan(scores->margins[i].margin); i++)
+		sorted[scores->margins[i].positive ? count - ++positives : negatives++] =
+			scores->margins[i].margin;
+	if (negatives && positives && negatives + positives == count) {
+		numbers_sort(sorted, negatives);
+		numbers_sort(sorted + negatives, positives);
+		auc = ordered_share(sorted, negatives, sorted + negatives, positives);
+	}
+	free(sorted);
+	return auc;
 }
 
 struct json *class_scores_confusion(const struct class_scores *scores)

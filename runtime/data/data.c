@@ -40,17 +40,30 @@ double dataset_loss_scale(const struct dataset *dataset)
 	return dataset->target_scale > 0 ? dataset->target_scale * dataset->target_scale : 1;
 }
 
+/* MSE on `test` of always predicting the mean label of `source`, in stored units. */
+static double constant_loss(const struct dataset *source, const struct dataset *test)
+{
+	double sum = 0, squares = 0;
+
+	if (!source->targets || !test->targets || test->count == 0)
+		return NAN;
+	for (size_t i = 0; i < source->count; i++)
+		sum += source->targets[i];
+	for (size_t i = 0; i < test->count; i++)
+		squares += pow(test->targets[i] - sum / (double)source->count, 2);
+	return squares / (double)test->count;
+}
+
 double dataset_mean_loss(const struct dataset *train, const struct dataset *test)
 {
-	double mean = 0, squares = 0;
+	return train->classes ? NAN : constant_loss(train, test) * dataset_loss_scale(train);
+}
 
-	if (train->classes || !train->targets || !test->targets || test->count == 0)
+double dataset_label_variance(const struct dataset *train, const struct dataset *test)
+{
+	if (train->classes || test->count < 2)
 		return NAN;
-	for (size_t i = 0; i < train->count; i++)
-		mean += train->targets[i] / (double)train->count;
-	for (size_t i = 0; i < test->count; i++)
-		squares += pow(test->targets[i] - mean, 2);
-	return squares / (double)test->count * dataset_loss_scale(train);
+	return constant_loss(test, test) * dataset_loss_scale(train);
 }
 
 void dataset_release(struct dataset *dataset)

@@ -95,6 +95,8 @@ double dataset_loss_scale(const struct dataset *dataset);
 /* Baseline: the loss of always predicting the mean of `train`, in the label's unit; NAN:
  * classes. */
 double dataset_mean_loss(const struct dataset *train, const struct dataset *test);
+/* Variance of regression labels, in the label's unit; NAN: classes, or fewer than two samples. */
+double dataset_label_variance(const struct dataset *train, const struct dataset *test);
 void dataset_release(struct dataset *dataset);
 /* Adds a file of samples, for formats. Takes ownership of *file; `start` (within it) is the sample
  * number `first`. */

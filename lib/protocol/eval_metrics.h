@@ -1,0 +1,34 @@
+/* Metrics of one evaluation, defined as in scikit-learn. Runs and `dstrain eval` both use them. */
+#ifndef DSTRAIN_LIB_PROTOCOL_EVAL_METRICS_H
+#define DSTRAIN_LIB_PROTOCOL_EVAL_METRICS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct class_scores;
+struct json;
+
+/* Totals over the evaluation set. Losses are in the unit of the labels. */
+struct eval_sums {
+	bool validation; /* these data also select the model */
+	uint64_t samples;
+	double loss;	       /* mean */
+	double accuracy;       /* NAN: regression */
+	double label_variance; /* NAN: not a regression, or a single sample */
+	double mean_loss;      /* MSE of predicting the training mean; NAN: not a regression */
+	size_t majority_class;
+	double majority_accuracy;	    /* NAN: no classes */
+	const struct class_scores *classes; /* may be NULL */
+	const struct json *names;	    /* of the classes; NULL: they are numbered */
+};
+
+/* Coefficient of determination. Constant labels give 1 if the MSE is 0, and otherwise 0. */
+double eval_r2(double mse, double label_variance);
+const char *eval_split(bool validation); /* "validation" or "test" */
+bool eval_is_validation(const struct json *metrics);
+/* Adds `split`, `samples`, `loss` and `accuracy`, and where they apply `r2`, `rmse`,
+ * `baseline_rmse`, `roc_auc`, `majority_class`, `majority_accuracy` and `beats_baseline`. */
+void eval_metrics_add(struct json *to, const struct eval_sums *sums);
+
+#endif
