@@ -36,6 +36,8 @@ char *best_show(char out[BEST_TEXT], const struct best *best)
 
 	if (best->by == BEST_ACCURACY)
 		snprintf(out, BEST_TEXT, "accuracy %.2f %%", 100 * best->value);
+	else if (best->legacy_r2)
+		snprintf(out, BEST_TEXT, "MSE %.4f times the baseline's", 1 - best->value);
 	else if (best->by == BEST_R2)
 		snprintf(out, BEST_TEXT, "R2 %.4f", best->value);
 	else
@@ -53,6 +55,8 @@ void best_add_json(struct json *to, const struct best *best)
 	json = json_object_new();
 	json_add_text(json, "by", best_names[best->by]);
 	json_add_real(json, "value", best->value);
+	if (best->by == BEST_R2)
+		json_add_bool(json, "standard_r2", !best->legacy_r2);
 	json_add_count(json, "step", best->step);
 	json_add_count(json, "evaluations_since", best->since);
 	json_add(to, "best", json);
@@ -69,5 +73,6 @@ struct best best_get_json(const struct json *from)
 	for (uint32_t i = 0; by && best_names[i]; i++)
 		if (strcmp(by, best_names[i]) == 0)
 			best.by = i;
+	best.legacy_r2 = best.by == BEST_R2 && !json_get_bool(json, "standard_r2", false);
 	return best.by && best.step && !isnan(best.value) ? best : (struct best){ 0 };
 }

@@ -19,6 +19,8 @@ struct best {
 	uint64_t step;	/* of the best evaluation; 0: there was none */
 	double value;	/* an accuracy is a fraction */
 	uint64_t since; /* evaluations in a row that were not better */
+	/* The value is from a version that measured R2 against the mean of the training labels. */
+	bool legacy_r2;
 };
 
 /* Takes the next evaluation; true if it is as good as all before: of equal ones, the model that was

@@ -83,6 +83,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, best.step),
 	FIELD(control_plan, best.value),
 	FIELD(control_plan, best.since),
+	FIELD(control_plan, best.legacy_r2),
 	FIELD(control_plan, elastic),
 	FIELD(control_plan, run),
 	FIELD(control_plan, orphans_s),
@@ -98,15 +99,25 @@ static const struct field address_fields[] = {
 };
 
 static const struct field ready_fields[] = {
-	FIELD(control_ready, parameters),      FIELD(control_ready, samples),
-	FIELD(control_ready, test_samples),    FIELD(control_ready, steps),
-	FIELD(control_ready, steps_per_epoch), FIELD(control_ready, loss),
-	FIELD(control_ready, accuracy),	       FIELD(control_ready, labels),
-	FIELD(control_ready, asynchronous),    FIELD(control_ready, sums_s),
-	FIELD(control_ready, mean_loss),       FIELD(control_ready, majority_accuracy),
-	FIELD(control_ready, majority_class),  FIELD(control_ready, classes),
-	FIELD(control_ready, notes),	       FIELD(control_ready, device),
-	FIELD(control_ready, software),	       { 0 },
+	FIELD(control_ready, parameters),
+	FIELD(control_ready, samples),
+	FIELD(control_ready, test_samples),
+	FIELD(control_ready, steps),
+	FIELD(control_ready, steps_per_epoch),
+	FIELD(control_ready, loss),
+	FIELD(control_ready, accuracy),
+	FIELD(control_ready, labels),
+	FIELD(control_ready, asynchronous),
+	FIELD(control_ready, sums_s),
+	FIELD(control_ready, mean_loss),
+	FIELD(control_ready, majority_accuracy),
+	FIELD(control_ready, majority_class),
+	FIELD(control_ready, classes),
+	FIELD(control_ready, notes),
+	FIELD(control_ready, device),
+	FIELD(control_ready, software),
+	FIELD(control_ready, label_variance),
+	{ 0 },
 };
 
 static const struct field step_fields[] = {

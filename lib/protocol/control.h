@@ -152,6 +152,8 @@ struct control_ready {
 	double majority_accuracy;
 	uint64_t majority_class;
 	char *classes; /* names, a JSON array; owned, "": numbers; rank 0 knows them */
+	/* Variance of the test labels; NAN: classification. */
+	double label_variance;
 };
 
 struct control_step {

@@ -275,6 +275,7 @@ static void builtin_describe(struct trainee *trainee, const struct trainee_env *
 	trainee->classes = evaluate_classes(env->train);
 	trainee->majority = majority_of(env->train, env->test);
 	trainee->mean_loss = dataset_mean_loss(env->train, env->test);
+	trainee->label_variance = dataset_label_variance(env->train, env->test);
 	trainee->loss_scale = dataset_loss_scale(env->train);
 	trainee->schema = env->train->schema;
 }

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "lib/protocol/eval_metrics.h"
 #include "runtime/coll/coll.h"
 #include "runtime/model/batch.h"
 #include "runtime/train/job.h"
@@ -24,8 +25,8 @@ static int check_figure(enum best_by by, const struct trainee *trainee, struct e
 		return error_set(err,
 				 "checkpoint.best: accuracy is for classes, and this model "
 				 "predicts values; use loss%s",
-				 trainee->mean_loss > 0 ? " or r2" : "");
-	if (by == BEST_R2 && !(trainee->mean_loss > 0))
+				 isnan(trainee->mean_loss) ? "" : " or r2");
+	if (by == BEST_R2 && isnan(trainee->mean_loss))
 		return error_set(err, "checkpoint.best: r2 is not known for this model; use %s",
 				 trainee->accuracy ? "accuracy or loss" : "loss");
 	return 0;
@@ -37,37 +38,42 @@ int early_stop_new(struct early_stop *out, const struct job_params *params,
 	*out = (struct early_stop){ .best = { .by = (uint32_t)params->best },
 				    .patience = params->patience,
 				    .loss_scale = trainee->loss_scale,
-				    .mean_loss = trainee->mean_loss };
+				    .label_variance = trainee->label_variance };
 	if (params->best == BEST_NONE)
 		return 0;
 	if (before->by == out->best.by)
 		out->best = *before;
+	if (out->best.legacy_r2) {
+		out->best.value =
+			eval_r2((1 - before->value) * trainee->mean_loss, trainee->label_variance);
+		out->best.legacy_r2 = false;
+	}
 	return check_figure((enum best_by)params->best, trainee, err);
 }
 
-/* Adds in the order of the ranks, and takes scale and baseline from rank 0, so that all ranks
+/* Adds in the order of the ranks, and takes scale and variance from rank 0, so that all ranks
  * compute the same number. */
 static double figure_of(enum best_by by, const unsigned char *all, const size_t *starts,
 			const size_t *lengths, int count)
 {
-	double loss = 0, correct = 0, samples = 0, scale = 1, mean = NAN;
+	double loss = 0, correct = 0, samples = 0, scale = 1, variance = NAN;
 
 	for (int i = 0; i < count; i++) {
 		struct wire wire = wire_reader(all + starts[i], lengths[i]);
-		double own_scale, own_mean;
+		double own_scale, own_variance;
 
 		loss += wire_get_f64(&wire);
 		correct += (double)wire_get_u64(&wire);
 		samples += (double)wire_get_u64(&wire);
 		own_scale = wire_get_f64(&wire);
-		own_mean = wire_get_f64(&wire);
+		own_variance = wire_get_f64(&wire);
 		scale = i ? scale : own_scale;
-		mean = i ? mean : own_mean;
+		variance = i ? variance : own_variance;
 	}
 	if (by == BEST_ACCURACY)
 		return correct / samples;
 	loss = loss * scale / samples;
-	return by == BEST_LOSS ? loss : 1 - loss / mean;
+	return by == BEST_LOSS ? loss : eval_r2(loss, variance);
 }
 
 int early_stop_judge(struct early_stop *stop, struct net *net, const struct group *world,
@@ -87,7 +93,7 @@ int early_stop_judge(struct early_stop *stop, struct net *net, const struct grou
 	wire_put_u64(&mine, own->correct);
 	wire_put_u64(&mine, own->count);
 	wire_put_f64(&mine, stop->loss_scale);
-	wire_put_f64(&mine, stop->mean_loss);
+	wire_put_f64(&mine, stop->label_variance);
 	status = coll_allgather_bytes(net, world, mine.data, mine.length, &all, starts, lengths,
 				      err);
 	if (status == 0) {

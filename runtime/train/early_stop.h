@@ -18,9 +18,9 @@ struct trainee;
 struct early_stop {
 	struct best best;
 	size_t patience;
-	double loss_scale, mean_loss; /* as of the trainee */
-	bool better, ends;	      /* verdict on the last evaluation */
-	bool fresh;		      /* no checkpoint has recorded it yet */
+	double loss_scale, label_variance; /* as of the trainee */
+	bool better, ends;		   /* verdict on the last evaluation */
+	bool fresh;			   /* no checkpoint has recorded it yet */
 };
 
 /* `before`: of the checkpoint to resume from. Fails if the data have no such figure. */

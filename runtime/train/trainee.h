@@ -125,6 +125,7 @@ struct trainee {
 	size_t classes;		   /* that have scores of their own; 0: none */
 	struct majority majority;  /* baseline of the accuracy */
 	double mean_loss;	   /* as dataset_mean_loss */
+	double label_variance;	   /* as dataset_label_variance */
 	double loss_scale;	   /* factor from the training loss to the reported one */
 	const struct json *schema; /* inputs and outputs of the model; NULL: unknown */
 	char *device;		   /* owned; "": the processor */

@@ -337,6 +337,7 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 				       .sums_s = (double)model_sums(trainee->model) *
 						 parts->cost.alpha_s,
 				       .mean_loss = trainee->mean_loss,
+				       .label_variance = trainee->label_variance,
 				       .majority_accuracy = trainee->majority.accuracy,
 				       .majority_class = trainee->majority.class };
 	struct buf frame = { 0 }, classes = { 0 };
