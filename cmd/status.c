@@ -6,8 +6,10 @@
 
 #include "cmd/cli/moment.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/scores.h"
 #include "cmd/commands.h"
 #include "cmd/train/changes.h"
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/table.h"
@@ -31,11 +33,20 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 static void add_speed(struct table *table, const struct json *facts, bool live)
 {
 	double mean = json_get_real(facts, "samples_per_s", 0);
+	double speed = live ? json_get_real(facts, "recent_samples_per_s", mean) : mean;
+	double tokens = json_get_real(facts, "tokens_per_s", 0);
+	unsigned long long start = json_get_count(facts, "start_step", 0);
+	struct buf text = { 0 };
 	const char *slow = json_get_text(facts, "slow");
 
+	buf_addf(&text, "%.0f samples/s", speed);
+	if (tokens > 0)
+		buf_addf(&text, ", %.0f tokens/s", tokens * speed / mean);
+	if (!live && start)
+		buf_addf(&text, " since step %llu", start);
 	table_add(table, "speed");
-	table_add(table, "%.0f samples/s",
-		  live ? json_get_real(facts, "recent_samples_per_s", mean) : mean);
+	table_add(table, "%s", buf_text(&text));
+	buf_release(&text);
 	if (slow) {
 		table_add(table, "warning");
 		table_add(table, "%s", slow);
@@ -45,8 +56,7 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 static void add_training(struct table *table, const struct json *facts, bool live)
 {
 	double loss = json_get_real(facts, "loss", NAN);
-	double accuracy = json_get_real(facts, "accuracy", NAN);
-	double r2 = json_get_real(facts, "r2", NAN);
+	const struct json *model = json_get(facts, "model");
 	char text[32];
 
 	if (json_get(facts, "command")) {
@@ -66,13 +76,11 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 		table_add(table, "loss");
 		table_add(table, "%s", units_show_loss(text, sizeof(text), loss));
 	}
-	if (!isnan(accuracy)) {
-		table_add(table, "accuracy");
-		table_add(table, "%.2f %%", 100 * accuracy);
-	}
-	if (!isnan(r2)) {
-		table_add(table, "R2");
-		table_add(table, "%.3f", r2);
+	if (model) {
+		table_add(table, "evaluation");
+		table_add(table, "%s, at step %llu", json_get_text(model, "checkpoint"),
+			  json_get_count(model, "step", 0));
+		scores_add_rows(table, model, "test loss");
 	}
 	add_speed(table, facts, live);
 	add_seconds(table, facts, "elapsed_s", "trained for");

@@ -148,7 +148,7 @@ steps_of() { # DIR
 
 # Prints metrics.jsonl without times, and without the figures of ranks' own weights at the end.
 losses() { # DIR
-	sed -E 's/,"(samples_per_s|elapsed_s)".*//; s/,"worst_[a-z]+":[^,}]+//g' "$1/metrics.jsonl"
+	sed -E 's/,"(samples_per_s|elapsed_s)".*//; s/,"(worst_[a-z]+|train_loss)":[^,}]+//g' "$1/metrics.jsonl"
 }
 
 # Succeeds if ranks went at their own pace, which no two runs have in common.

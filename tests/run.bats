@@ -51,15 +51,16 @@ images=/usr/share/datasets/fashion-mnist
 	train
 	python3 - run/metrics.jsonl <<-'END'
 		import json, math, sys
-		step = ("kind step epoch loss lr gradient_norm samples_per_s step_s data_s compute_s comm_s "
-		        "exposed_comm_s bytes_sent payload_sent header_sent control_sent payload_fp32 "
-		        "compression_ratio elapsed_s").split()
-		judged = "accuracy majority_accuracy precision recall f1".split()
+		step = ("kind step epoch loss lr gradient_norm samples_per_s epoch_loss epoch_targets step_s "
+		        "data_s compute_s comm_s exposed_comm_s bytes_sent payload_sent header_sent control_sent "
+		        "payload_fp32 compression_ratio elapsed_s").split()
+		judged = ("train_loss split samples loss accuracy majority_class majority_accuracy beats_baseline "
+		          "precision recall f1").split()
 		lines = [json.loads(line) for line in open(sys.argv[1])]
 		steps = [l for l in lines if l["kind"] == "step"]
 		evals = [l for l in lines if l["kind"] == "eval"]
 		assert all(list(l) == step for l in steps), steps[0]
-		assert all(list(l) == step[:4] + judged + step[12:] for l in evals), evals[0]
+		assert all(list(l) == step[:3] + judged + step[14:] for l in evals), evals[0]
 		assert [l["step"] for l in steps] == list(range(1, 65))
 		assert [(l["step"], l["epoch"]) for l in evals] == [(32, 1), (64, 2)]
 		assert [l["epoch"] for l in steps] == [1] * 32 + [2] * 32
@@ -387,7 +388,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 		'format: csv, train: t.csv, test: t2.csv, classes: 3' 'format: libsvm, train: t.svm, classes: 3'; do
 		printf 'data: {%s}\nmodel: softmax\ntrain: {batch: 2, epochs: 1}\n' "$data" >w.yaml
 		./dstrain check w.yaml 2>&1 | grep warning: >checked
-		./dstrain run w.yaml 2>&1 | grep warning: >ran
+		./dstrain run w.yaml 2>&1 | grep warning: | grep -v 'baseline\|imbalanced' >ran
 		diff checked ran
 		grep "no training sample has label 0, but labels count from 0: there are 3 classes" ran
 	done

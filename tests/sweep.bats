@@ -12,7 +12,7 @@ load dstrain
 	assert_line --index 0 --regexp '^best +run +train.steps +lr +checkpoint.best +state +steps +time +loss +test loss +accuracy +sent'
 	assert_line --index 1 --regexp '^\* +b +0 +0\.1 +accuracy +done '
 	assert_line --index 2 --regexp '^ +a +4 +1e-4 +none +done +4 '
-	[[ $stderr == "dstrain: best: b, accuracy "* ]]
+	[[ $stderr == "dstrain: best: b, validation accuracy "* ]]
 	run --separate-stderr ./dstrain compare a b --sort train.optimizer.lr --markdown
 	assert_line --index 1 --regexp '^\|---'
 	assert_line --index 2 --partial '| a |'

@@ -70,7 +70,7 @@ void class_table_print(const struct json *classes, const struct json *means)
 		table_add(&table, "%s", head[i]);
 	for (size_t i = 0; i < shown; i++)
 		class_table_add(&table, order[i], mistakes);
-	table_add(&table, "mean");
+	table_add(&table, "macro average");
 	table_add(&table, "%s", "");
 	add_ratios(&table, means);
 	if (mistakes)

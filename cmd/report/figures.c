@@ -5,15 +5,13 @@
 
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/protocol/eval_metrics.h"
 
-/* The fact itself, or what the last record of metrics.jsonl has, as of a killed run. */
-static double fact(const struct subject *subject, const char *key, const struct json *record,
-		   const char *record_key)
+static double fact(const struct subject *subject, const char *key)
 {
-	double value = json_get_real(subject->run.facts, key, NAN);
-
-	return isnan(value) && record ? json_get_real(record, record_key, NAN) : value;
+	return json_get_real(subject->run.facts, key, NAN);
 }
 
 static void figure_add(struct figure **at, const char *label, const char *format, ...)
@@ -40,33 +38,67 @@ static void figure_add_real(struct figure **at, const char *label, double value,
 		figure_add(at, label, "%.*f%s", decimals, value, unit);
 }
 
+/* Each score has a figure for either split, so that all runs have the same labels. */
+static void add_scores(struct figure **at, const struct json *model)
+{
+	static const struct {
+		const char *key, *test, *validation, *unit;
+		double factor;
+		int decimals;
+	} scores[] = {
+		{ "accuracy", "Accuracy", "Validation accuracy", " %", 100, 2 },
+		{ "roc_auc", "ROC AUC", "Validation ROC AUC", "", 1, 4 },
+		{ "r2", "R²", "Validation R²", "", 1, 3 },
+		{ "rmse", "RMSE", "Validation RMSE", "", 1, 4 },
+		{ "loss", "Test loss", "Validation loss", "", 1, 4 },
+	};
+	bool validation = eval_is_validation(model);
+
+	for (size_t i = 0; i < ARRAY_SIZE(scores); i++) {
+		double value = scores[i].factor * json_get_real(model, scores[i].key, NAN);
+
+		figure_add_real(at, scores[i].test, validation ? NAN : value, scores[i].decimals,
+				scores[i].unit);
+		figure_add_real(at, scores[i].validation, validation ? value : NAN,
+				scores[i].decimals, scores[i].unit);
+	}
+}
+
 static void add_results(struct figure **at, const struct subject *subject)
 {
-	const struct metrics_reader *metrics = &subject->metrics;
-	double accuracy = fact(subject, "accuracy", metrics->last_eval, "accuracy");
+	const struct json *model = subject_model(subject);
 
-	figure_add_real(at, "Accuracy", 100 * accuracy, 2, " %");
-	if (metrics->best_accuracy > accuracy)
-		figure_add(at, "Best accuracy", "%.2f %% at step %llu",
-			   100 * metrics->best_accuracy, (unsigned long long)metrics->best_step);
+	add_scores(at, model);
+	if (model)
+		figure_add(at, "Model", "%s, step %llu", json_get_text(model, "checkpoint"),
+			   json_get_count(model, "step", 0));
 	else
-		figure_add(at, "Best accuracy", "%s", "");
+		figure_add(at, "Model", "%s", "");
 	figure_add_real(at, "Majority baseline",
-			100 * json_get_real(subject->run.facts, "majority_accuracy", NAN), 2, " %");
-	figure_add_real(at, "R²", fact(subject, "r2", metrics->last_eval, "r2"), 3, "");
-	figure_add_real(at, "Test loss", fact(subject, "test_loss", metrics->last_eval, "loss"), 4,
-			"");
-	figure_add_real(at, "Training loss", fact(subject, "loss", metrics->last_step, "loss"), 4,
-			"");
+			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
+	figure_add_real(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN), 4, "");
+	figure_add(at, "Beats baseline", "%s",
+		   json_get_bool(model, "beats_baseline", true) ? "" : "no");
+	figure_add_real(at, "Training loss", fact(subject, "loss"), 4, "");
+}
+
+/* The speed of a resumed run covers only its latest attempt. */
+static void add_rate(struct figure **at, const char *label, const struct subject *subject,
+		     const char *key)
+{
+	unsigned long long start = json_get_count(subject->run.facts, "start_step", 0);
+	double speed = fact(subject, key);
+	char since[40] = "";
+
+	if (start)
+		snprintf(since, sizeof(since), " since step %llu", start);
+	figure_add_real(at, label, speed > 0 ? speed : NAN, speed < 10 ? 2 : 0, since);
 }
 
 static void add_cost(struct figure **at, const struct subject *subject)
 {
-	const struct json *last = subject->metrics.last_step;
-	double seconds = fact(subject, "elapsed_s", last, "elapsed_s");
-	double steps = fact(subject, "step", last, "step");
+	double seconds = fact(subject, "elapsed_s"), steps = fact(subject, "step");
 	double planned = json_get_real(subject->run.facts, "steps", NAN);
-	double speed = fact(subject, "samples_per_s", last, "samples_per_s");
 	double ratio = json_get_real(subject->run.facts, "compression_ratio", 1);
 	char text[64] = "", less[48] = "";
 
@@ -77,7 +109,8 @@ static void add_cost(struct figure **at, const struct subject *subject)
 		figure_add(at, "Steps", "%.0f of %.0f", steps, planned);
 	else
 		figure_add_real(at, "Steps", steps > 0 ? steps : NAN, 0, "");
-	figure_add_real(at, "Samples/s", speed > 0 ? speed : NAN, speed < 10 ? 2 : 0, "");
+	add_rate(at, "Samples/s", subject, "samples_per_s");
+	add_rate(at, "Tokens/s", subject, "tokens_per_s");
 	text[0] = '\0';
 	if (subject->metrics.sent > 0)
 		units_show_bytes(text, sizeof(text), subject->metrics.sent);

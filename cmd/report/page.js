@@ -33,17 +33,24 @@ function addCurves(grid, title, series, key, options) {
 			{ lines, axis: AXES[state.axis], ...options });
 }
 
+/* Name of the evaluation data: validation data if they selected the model. */
+function splitOf(runs) {
+	const count = runs.filter(run => run.validation).length;
+
+	return count === 0 ? 'Test' : count === runs.length ? 'Validation' : 'Validation or test';
+}
+
 /* Training and test loss share a chart if there is only one run. */
 function addLoss(grid) {
 	const { runs } = state.report, options = { show: short, log: state.log };
 
 	if (runs.length > 1) {
-		addCurves(grid, 'Test loss', 'evals', 'loss', options);
+		addCurves(grid, `${splitOf(runs)} loss`, 'evals', 'loss', options);
 		addCurves(grid, 'Training loss', 'steps', 'loss', options);
 		return;
 	}
 	const lines = [lineOf(runs[0].steps, 'loss', { name: 'training', ...look(0) }),
-		lineOf(runs[0].evals, 'loss', { name: 'test', dots: true, ...look(1), dash: '' })].filter(Boolean);
+		lineOf(runs[0].evals, 'loss', { name: splitOf(runs).toLowerCase(), dots: true, ...look(1), dash: '' })].filter(Boolean);
 
 	if (lines.some(line => line.x.length > 1))
 		curves(grid, 'Loss', thinned(runs, 'steps', 'steps'), { lines, axis: AXES[state.axis], ...options });
@@ -57,12 +64,12 @@ function addClasses(grid, run) {
 	const shown = classes.length > CLASSES_SHOWN ? [...classes].sort((a, b) => a.f1 - b.f1).slice(0, CLASSES_SHOWN) : classes;
 
 	if (shown.length)
-		bars(grid, 'F1 by class', 'Harmonic mean of precision and recall on the test data.' +
+		bars(grid, 'F1 by class', `Harmonic mean of precision and recall on the ${splitOf([run]).toLowerCase()} data.` +
 			(shown.length < classes.length ? ` Shown are the ${CLASSES_SHOWN} lowest of ${classes.length} classes.` : ''), { show: percent,
 			rows: shown.map(each => ({ name: String(each.class), parts: [{ name: 'F1', fill: 'c2', value: each.f1 }],
 				more: [{ name: 'precision', value: each.precision === null ? '–' : percent(each.precision) },
 					{ name: 'recall', value: each.recall === null ? '–' : percent(each.recall) },
-					{ name: 'test samples', value: whole(each.count) }] })) });
+					{ name: 'samples', value: whole(each.count) }] })) });
 }
 
 /* Bars of the time, and of the data, until each run first reaches what all of them reach. */
@@ -275,8 +282,8 @@ function draw() {
 		addChoices(charts);
 		const grid = section(charts);
 
-		addCurves(grid, 'Test accuracy', 'evals', 'accuracy', { show: percent });
-		addCurves(grid, 'R² on the test data', 'evals', 'r2', { show: short });
+		addCurves(grid, `${splitOf(runs)} accuracy`, 'evals', 'accuracy', { show: percent });
+		addCurves(grid, `${splitOf(runs)} R²`, 'evals', 'r2', { show: short });
 		addLoss(grid);
 		addRace(grid);
 		if (runs.length === 1)

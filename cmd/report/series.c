@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/orchestrator/result.h"
 
 enum { MEMBERS = 200 }; /* changes of ranks to list */
 
@@ -137,15 +138,32 @@ static void series_add(struct series *series, const struct series_column *table,
 /* Takes ownership of the record. */
 static void reader_take_eval(struct metrics_reader *reader, struct json *record)
 {
-	double accuracy = json_get_real(record, "accuracy", 0);
-
+	result_upgrade_row(record, false);
 	series_add(&reader->evals, eval_columns, record, reader->sent);
-	if (accuracy > reader->best_accuracy) {
-		reader->best_accuracy = accuracy;
-		reader->best_step = json_get_count(record, "step", 0);
+	if (json_get_bool(record, "best", true)) {
+		json_free(reader->model);
+		reader->model = result_model(record, json_get(record, "best") != NULL);
 	}
 	json_free(reader->last_eval);
 	reader->last_eval = record;
+}
+
+/* Takes ownership of the record. Earlier versions wrote no `epoch_loss`, but their rate times the
+ * duration of a step is the number of its targets. */
+static void reader_take_step(struct metrics_reader *reader, struct json *record)
+{
+	double targets =
+		json_get_real(record, "samples_per_s", NAN) * json_get_real(record, "step_s", NAN);
+
+	series_add(&reader->steps, step_columns, record, reader->sent);
+	if (json_get_count(record, "epoch", 0) != json_get_count(reader->last_step, "epoch", 0))
+		reader->loss_sum = reader->targets = 0;
+	reader->loss_sum += json_get_real(record, "loss", NAN) * targets;
+	reader->targets += targets;
+	if (!json_get(record, "epoch_loss"))
+		json_add_real(record, "epoch_loss", reader->loss_sum / reader->targets);
+	json_free(reader->last_step);
+	reader->last_step = record;
 }
 
 static void reader_take(struct metrics_reader *reader, const char *line, size_t length)
@@ -157,9 +175,7 @@ static void reader_take(struct metrics_reader *reader, const char *line, size_t 
 	if (kind)
 		reader->sent += json_get_real(record, "bytes_sent", 0);
 	if (kind && strcmp(kind, "step") == 0) {
-		series_add(&reader->steps, step_columns, record, reader->sent);
-		json_free(reader->last_step);
-		reader->last_step = record;
+		reader_take_step(reader, record);
 	} else if (kind && strcmp(kind, "eval") == 0) {
 		reader_take_eval(reader, record);
 	} else if (kind && strcmp(kind, "members") == 0 && json_size(reader->members) < MEMBERS) {
@@ -300,6 +316,7 @@ void metrics_reader_release(struct metrics_reader *reader)
 	free(reader->evals.points);
 	json_free(reader->last_step);
 	json_free(reader->last_eval);
+	json_free(reader->model);
 	json_free(reader->members);
 	free(reader->last_line);
 	free(reader->path);

@@ -34,8 +34,8 @@ struct metrics_reader {
 	struct series steps, evals;
 	struct json *last_step, *last_eval; /* records; NULL: none */
 	struct json *members;		    /* the latest changes of ranks, an array; NULL: none */
-	double best_accuracy;		    /* of an evaluation; 0: none */
-	uint64_t best_step;
+	struct json *model;		    /* see result_model; NULL: no evaluation */
+	double loss_sum, targets;	    /* over the steps of the last step's epoch */
 };
 
 /* Reads the lines that were added since the last call. A missing file has none. */

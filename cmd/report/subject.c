@@ -1,6 +1,7 @@
 /* A run that is reported, with all that its directory tells. */
 #include "cmd/report/subject.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/system/file.h"
 
 /* Facts that the page draws. Paths and process ids of this machine stay out of it. */
@@ -42,6 +44,33 @@ static char *subject_label(const struct subject *subjects, size_t count, size_t 
 	return xstrdup(start);
 }
 
+static void complete_fact(struct json *to, const char *key, const struct json *row,
+			  const char *row_key)
+{
+	if (isnan(json_get_real(to, key, NAN)) && json_get(row, row_key))
+		json_add(to, key, json_clone(json_get(row, row_key)));
+}
+
+/* Reads new rows of metrics.jsonl, and takes from them what the result lacks: a killed run has no
+ * result. */
+static void read_metrics(struct subject *subject)
+{
+	const struct metrics_reader *metrics = &subject->metrics;
+	struct json *to = subject->run.facts;
+
+	metrics_reader_go_on(&subject->metrics);
+	complete_fact(to, "step", metrics->last_step, "step");
+	complete_fact(to, "elapsed_s", metrics->last_step, "elapsed_s");
+	complete_fact(to, "samples_per_s", metrics->last_step, "samples_per_s");
+	complete_fact(to, "tokens_per_s", metrics->last_step, "tokens_per_s");
+	complete_fact(to, "loss", metrics->last_step, "epoch_loss");
+	complete_fact(to, "test_loss", metrics->last_eval, "loss");
+	complete_fact(to, "accuracy", metrics->last_eval, "accuracy");
+	complete_fact(to, "r2", metrics->last_eval, "r2");
+	if (!json_get(to, "model") && metrics->model)
+		json_add(to, "model", json_clone(metrics->model));
+}
+
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,
 		  struct error *err)
 {
@@ -53,7 +82,7 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 				return error_set(err, "'%s' and '%s' are the same run", words[k],
 						 words[i]);
 		subjects[i].metrics.path = path_join(subjects[i].run.dir, "metrics.jsonl");
-		metrics_reader_go_on(&subjects[i].metrics);
+		read_metrics(&subjects[i]);
 		read_recipe(&subjects[i]);
 	}
 	for (size_t i = 0; i < count; i++)
@@ -64,7 +93,12 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 void subject_refresh(struct subject *subject)
 {
 	run_look(&subject->run);
-	metrics_reader_go_on(&subject->metrics);
+	read_metrics(subject);
+}
+
+const struct json *subject_model(const struct subject *subject)
+{
+	return json_get(subject->run.facts, "model");
 }
 
 static void add_if(struct json *to, const char *key, struct json *value)
@@ -97,6 +131,7 @@ struct json *subject_json(const struct subject *subject)
 
 	json_add_text(json, "name", subject->label);
 	json_add_bool(json, "live", subject->run.live);
+	json_add_bool(json, "validation", eval_is_validation(subject_model(subject)));
 	json_add_text(json, "error", json_get_text(subject->run.facts, "error"));
 	for (size_t i = 0; i < ARRAY_SIZE(facts); i++)
 		json_add_real(json, facts[i], json_get_real(subject->run.facts, facts[i], 0));

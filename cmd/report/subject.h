@@ -25,11 +25,13 @@ struct subject {
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,
 		  struct error *err);
 void subject_refresh(struct subject *subject); /* a live run goes on */
+/* Scores of the model that eval, predict and export use; NULL: it was not evaluated. */
+const struct json *subject_model(const struct subject *subject);
 struct json *subject_json(const struct subject *subject);
 void subjects_free(struct subject *subjects, size_t count);
 
 /* Key figures of all runs: the same labels in the same order for each, "" where one has none. */
-enum { FIGURES = 13, FIGURE_TEXT = 200 };
+enum { FIGURES = 23, FIGURE_TEXT = 200 };
 struct figure {
 	const char *label;
 	char text[FIGURE_TEXT];

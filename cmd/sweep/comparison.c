@@ -18,12 +18,14 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/config/difference.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/system/log.h"
 
 /* Texts and values by run. */
 struct column {
 	const char *name;
-	const char *key; /* whole, of the recipe; NULL: a result */
+	const char *
+		key; /* another name for --sort, such as the whole key of the recipe; may be NULL */
 	char **texts;
 	double *values; /* to sort by, the least first; NAN: unknown */
 };
@@ -33,6 +35,7 @@ struct comparison {
 	size_t count;
 	struct settings keys; /* that differ; values[i] is the text of run i */
 	bool held_out;	      /* the test samples are a part of data.train that the seed draws */
+	size_t validated, tested; /* number of runs with validation scores, and with test scores */
 	enum best_by by;
 	size_t best; /* run; `count`: none */
 	struct column *columns;
@@ -94,6 +97,12 @@ static void find_best(struct comparison *c)
 {
 	struct best best = { .by = c->by = outcome_choose(c->runs, c->count) };
 
+	for (size_t i = 0; i < c->count; i++) {
+		const struct json *model = subject_model(&c->runs[i]);
+
+		c->validated += eval_is_validation(model);
+		c->tested += model && !eval_is_validation(model);
+	}
 	for (size_t i = 0; c->by != BEST_NONE && i < c->count; i++)
 		best_take(&best, i + 1, outcome_value(&c->runs[i], c->by));
 	c->best = best.step ? best.step - 1 : c->count;
@@ -115,7 +124,9 @@ static void say_best(const struct comparison *c)
 		return;
 	}
 	best.value = outcome_value(&c->runs[c->best], c->by);
-	log_info("best: %s, %s", c->runs[c->best].label, best_show(text, &best));
+	log_info("best: %s, %s%s", c->runs[c->best].label,
+		 eval_is_validation(subject_model(&c->runs[c->best])) ? "validation " : "",
+		 best_show(text, &best));
 	for (size_t i = 0; i < count; i++)
 		if (settings_find(&c->keys, keys[i])) {
 			log_warn("%s differs, so that not all runs had the same test data",
@@ -139,12 +150,14 @@ static struct column *add_column(struct comparison *c, const char *name, const c
 
 static void add_outcome(struct comparison *c, const struct outcome *outcome)
 {
+	const char *name = outcome->score && c->validated && !c->tested ? outcome->validation_name
+									: outcome->name;
 	struct column *column = NULL;
 	char text[OUTCOME_TEXT];
 
 	for (size_t i = 0; i < c->count; i++)
 		if (!isnan(outcome_of(&c->runs[i], outcome)) && !column)
-			column = add_column(c, outcome->name, NULL);
+			column = add_column(c, name, outcome->name);
 	for (size_t i = 0; column && i < c->count; i++) {
 		double value = outcome_of(&c->runs[i], outcome);
 
@@ -154,22 +167,42 @@ static void add_outcome(struct comparison *c, const struct outcome *outcome)
 	}
 }
 
-/* Adds a column for runs that keep the checkpoint of their best evaluation. */
+/* 0: the run's model is its last one. */
+static unsigned long long best_step(const struct subject *run)
+{
+	const char *checkpoint = json_get_text(subject_model(run), "checkpoint");
+
+	return checkpoint && strcmp(checkpoint, "best") == 0
+		       ? json_get_count(subject_model(run), "step", 0)
+		       : 0;
+}
+
+/* Adds a column for runs whose scores are those of their best checkpoint, not of the last step. */
 static void add_kept(struct comparison *c)
 {
 	struct column *column = NULL;
-	char text[BEST_TEXT];
 
 	for (size_t i = 0; i < c->count; i++)
-		if (best_get_json(c->runs[i].run.facts).step && !column)
+		if (best_step(&c->runs[i]) && !column)
 			column = add_column(c, "best checkpoint", NULL);
 	for (size_t i = 0; column && i < c->count; i++) {
-		struct best best = best_get_json(c->runs[i].run.facts);
+		unsigned long long step = best_step(&c->runs[i]);
 
-		column->values[i] = best.step ? (double)best.step : NAN;
-		column->texts[i] = best.step ? xasprintf("%s, step %llu", best_show(text, &best),
-							 (unsigned long long)best.step)
-					     : xstrdup("-");
+		column->values[i] = step ? (double)step : NAN;
+		column->texts[i] = step ? xasprintf("step %llu", step) : xstrdup("-");
+	}
+}
+
+/* Labels each run, as the headings cannot where some have validation and others test scores. */
+static void add_splits(struct comparison *c)
+{
+	struct column *column = add_column(c, "split", NULL);
+
+	for (size_t i = 0; i < c->count; i++) {
+		const char *split = json_get_text(subject_model(&c->runs[i]), "split");
+
+		column->values[i] = NAN;
+		column->texts[i] = xstrdup(split ? split : "-");
 	}
 }
 
@@ -191,7 +224,7 @@ static bool has_values(const struct setting *key)
 /* Short, unless a result has that name. */
 static const char *heading_of(const struct comparison *c, const char *key)
 {
-	static const char *const taken[] = { "best", "run", "state" };
+	static const char *const taken[] = { "best", "run", "state", "split" };
 	const char *name = settings_short_key(&c->keys, key);
 
 	for (size_t i = 0; i < ARRAY_SIZE(taken); i++)
@@ -247,6 +280,8 @@ static void add_columns(struct comparison *c)
 	for (const struct outcome *outcome = outcomes; outcome->name; outcome++)
 		add_outcome(c, outcome);
 	add_kept(c);
+	if (c->validated && c->tested)
+		add_splits(c);
 }
 
 /* Values come before texts. */
@@ -283,7 +318,7 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 		const struct column *column = &c->columns[i];
 
 		if (suggest_same(column->name, word) ||
-		    (column->key && strcmp(column->key, word) == 0)) {
+		    (column->key && suggest_same(column->key, word))) {
 			sort_by(c, column);
 			buf_release(&known);
 			return 0;
@@ -337,13 +372,18 @@ static struct json *run_json(const struct comparison *c, size_t i)
 	for (const struct outcome *outcome = outcomes; outcome->name; outcome++) {
 		double value = outcome_of(run, outcome);
 
+		if (!outcome->fact)
+			continue;
+		if (outcome->score) /* as in the result, this key holds the last evaluation */
+			value = json_get_real(run->run.facts, outcome->fact, NAN);
 		if (outcome->counts && !isnan(value))
 			json_add_count(json, outcome->fact, (uint64_t)value);
 		else
 			json_add_real(json, outcome->fact, value);
 	}
-	if (json_get(run->run.facts, "best"))
-		json_add(json, "best", json_clone(json_get(run->run.facts, "best")));
+	json_copy_member(json, subject_model(run), "split");
+	json_copy_member(json, run->run.facts, "model");
+	json_copy_member(json, run->run.facts, "best");
 	return json;
 }
 

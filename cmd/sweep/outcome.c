@@ -20,34 +20,36 @@ static char *show_percent(char *out, size_t size, double value)
 	return out;
 }
 
-static char *show_r2(char *out, size_t size, double value)
+static char *show_ratio(char *out, size_t size, double value)
 {
 	snprintf(out, size, "%.4f", value);
 	return out;
 }
 
-enum { STEPS, TIME, LOSS, TEST_LOSS, ACCURACY, R2 };
+enum { STEPS, TIME, LOSS, TEST_LOSS, ACCURACY, ROC_AUC, R2, SENT };
 
 const struct outcome outcomes[] = {
-	[STEPS] = { "steps", "step", "step", false, false, true, show_count },
-	[TIME] = { "time", "elapsed_s", "elapsed_s", false, false, false, units_show_seconds },
-	[LOSS] = { "loss", "loss", "loss", false, false, false, units_show_loss },
-	[TEST_LOSS] = { "test loss", "test_loss", "loss", true, false, false, units_show_loss },
-	[ACCURACY] = { "accuracy", "accuracy", "accuracy", true, true, false, show_percent },
-	[R2] = { "R2", "r2", "r2", true, true, false, show_r2 },
-	{ "sent", "bytes_sent", NULL, false, false, true, units_show_bytes },
+	[STEPS] = { "steps", .fact = "step", .counts = true, .show = show_count },
+	[TIME] = { "time", .fact = "elapsed_s", .show = units_show_seconds },
+	[LOSS] = { "loss", .fact = "loss", .show = units_show_loss },
+	[TEST_LOSS] = { "test loss", "validation loss", "test_loss", "loss",
+			.show = units_show_loss },
+	[ACCURACY] = { "accuracy", "validation accuracy", "accuracy", "accuracy", .grows = true,
+		       .show = show_percent },
+	[ROC_AUC] = { "ROC AUC", "validation ROC AUC", NULL, "roc_auc", .grows = true,
+		      .show = show_ratio },
+	[R2] = { "R2", "validation R2", "r2", "r2", .grows = true, .show = show_ratio },
+	[SENT] = { "sent", .fact = "bytes_sent", .counts = true, .show = units_show_bytes },
 	{ 0 },
 };
 
 double outcome_of(const struct subject *run, const struct outcome *outcome)
 {
-	const struct json *record =
-		outcome->evaluated ? run->metrics.last_eval : run->metrics.last_step;
-	double value = json_get_real(run->run.facts, outcome->fact, NAN);
-
-	if (isnan(value) && !outcome->record_key)
-		return run->metrics.sent > 0 ? run->metrics.sent : NAN;
-	return isnan(value) && record ? json_get_real(record, outcome->record_key, NAN) : value;
+	if (outcome->score)
+		return json_get_real(subject_model(run), outcome->score, NAN);
+	if (outcome == &outcomes[SENT] && run->metrics.sent > 0) /* the result covers one attempt */
+		return run->metrics.sent;
+	return json_get_real(run->run.facts, outcome->fact, NAN);
 }
 
 static const struct outcome *row_of(enum best_by by)
@@ -57,9 +59,7 @@ static const struct outcome *row_of(enum best_by by)
 
 double outcome_value(const struct subject *run, enum best_by by)
 {
-	struct best best = best_get_json(run->run.facts);
-
-	return best.step && best.by == by ? best.value : outcome_of(run, row_of(by));
+	return outcome_of(run, row_of(by));
 }
 
 static bool all_have(const struct subject *runs, size_t count, enum best_by by)

@@ -13,18 +13,20 @@ enum { OUTCOME_TEXT = 64 };
 
 /* A figure, as a row of `outcomes`. */
 struct outcome {
-	const char *name;	/* as a heading: "test loss" */
-	const char *fact;	/* in result.json, and the key in our JSON */
-	const char *record_key; /* in metrics.jsonl, of a run without a result */
-	bool evaluated;		/* that is in the record of an evaluation, not of a step */
-	bool grows;		/* more is better */
-	bool counts;		/* a whole number */
+	const char *name;	     /* as a heading: "test loss" */
+	const char *validation_name; /* the heading for validation data; NULL: not a score */
+	const char *fact;	     /* in result.json, and the key in our JSON; NULL: none */
+	const char *score;	     /* in the result's `model`; NULL: not a score */
+	bool grows;		     /* more is better */
+	bool counts;		     /* a whole number */
 	char *(*show)(char *out, size_t size, double value);
 };
 
 extern const struct outcome outcomes[]; /* ends with name NULL */
 
-double outcome_of(const struct subject *run, const struct outcome *outcome); /* NAN: unknown */
+/* Scores are those of the model that the run leaves; the rest covers the whole run. NAN: unknown.
+ */
+double outcome_of(const struct subject *run, const struct outcome *outcome);
 
 /* The figure that all these runs can be compared by; BEST_NONE: they have no results in common. */
 enum best_by outcome_choose(const struct subject *runs, size_t count);

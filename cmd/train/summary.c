@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/scores.h"
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -15,10 +17,13 @@
 #include "lib/base/shell.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/class_report.h"
+#include "lib/orchestrator/result.h"
+#include "lib/orchestrator/runs.h"
 #include "lib/orchestrator/status.h"
 #include "lib/plan/plan.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 
 enum { MOST_ROWS = 100 };
@@ -58,8 +63,10 @@ static bool has_worst(const struct json *evals)
 }
 
 /* Prints evenly spaced evaluations and the last one. */
-static void print_evals(const struct json *evals, const char *dir)
+static void print_evals(const struct json *result)
 {
+	const struct json *evals = json_get(result, "evaluations");
+	const char *loss = eval_is_validation(result) ? "validation loss" : "test loss";
 	bool worst = evals && has_worst(evals);
 	const char *quality = json_get(json_at(evals, 0), "r2") ? "R2" : "accuracy";
 	struct table table = { .align = worst ? "rrrrrrr" : "rrrrrr" };
@@ -67,11 +74,10 @@ static void print_evals(const struct json *evals, const char *dir)
 
 	if (!evals)
 		return;
-	table_head(&table,
-		   worst ? (const char *const[]){ "epoch", "step", "train loss", "test loss",
-						  quality, "seconds", "worst rank", NULL }
-			 : (const char *const[]){ "epoch", "step", "train loss", "test loss",
-						  quality, "seconds", NULL });
+	table_head(&table, worst ? (const char *const[]){ "epoch", "step", "train loss", loss,
+							  quality, "seconds", "worst rank", NULL }
+				 : (const char *const[]){ "epoch", "step", "train loss", loss,
+							  quality, "seconds", NULL });
 	for (size_t i = (count - 1) % every; i < count; i += every) {
 		const struct json *eval = json_at(evals, i);
 
@@ -87,7 +93,7 @@ static void print_evals(const struct json *evals, const char *dir)
 	output_table(&table);
 	if (every > 1)
 		printf("%zu of %zu evaluations; all are in %s/metrics.jsonl\n",
-		       (count + every - 1) / every, count, dir);
+		       (count + every - 1) / every, count, json_get_text(result, "run_dir"));
 	printf("\n");
 	table_release(&table);
 }
@@ -121,11 +127,14 @@ static void print_traffic(struct table *table, const struct json *result)
 {
 	double ratio = json_get_real(result, "compression_ratio", NAN);
 	double bits = json_get_real(result, "bits_per_coordinate", 8 * sizeof(float));
-	char sent[32], payload[32], header[32], control[32];
+	unsigned long long start = json_get_count(result, "start_step", 0);
+	char sent[32], payload[32], header[32], control[32], since[40] = "";
 
+	if (start)
+		snprintf(since, sizeof(since), " since step %llu", start);
 	table_add(table, "sent");
-	table_add(table, "%s: payload %s, headers %s, control %s",
-		  show_bytes(sent, sizeof(sent), result, "bytes_sent"),
+	table_add(table, "%s%s: payload %s, headers %s, control %s",
+		  show_bytes(sent, sizeof(sent), result, "bytes_sent"), since,
 		  show_bytes(payload, sizeof(payload), result, "payload_sent"),
 		  show_bytes(header, sizeof(header), result, "header_sent"),
 		  show_bytes(control, sizeof(control), result, "control_sent"));
@@ -155,21 +164,53 @@ static void print_launched(const struct json *result)
 	table_release(&table);
 }
 
-static void print_best(struct table *table, const struct json *result)
+/* Steps and time cover the whole run; the speed covers the steps since it was resumed. */
+static void print_trained(struct table *table, const struct json *result)
+{
+	unsigned long long step = json_get_count(result, "step", 0),
+			   start = json_get_count(result, "start_step", 0);
+	struct buf speed = { 0 };
+	char time[32];
+
+	buf_addf(&speed, "%.0f samples/s", json_get_real(result, "samples_per_s", 0));
+	if (json_get(result, "tokens_per_s"))
+		buf_addf(&speed, ", %.0f tokens/s", json_get_real(result, "tokens_per_s", 0));
+	table_add(table, "trained");
+	table_add(table, "%llu steps in %s%s%s", step,
+		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),
+		  start ? " in total" : ", ", start ? "" : buf_text(&speed));
+	if (start) {
+		table_add(table, "resumed");
+		table_add(table, "from step %llu: %llu steps in %s, %s", start,
+			  step > start ? step - start : 0,
+			  units_show_seconds(time, sizeof(time),
+					     json_get_real(result, "since_start_s", 0)),
+			  buf_text(&speed));
+	}
+	buf_release(&speed);
+}
+
+/* Prints the model that eval, predict and export use, with its scores. */
+static void print_model(struct table *table, const struct json *result)
 {
 	struct best best = best_get_json(result);
-	char text[BEST_TEXT];
+	const char *by = best.by == BEST_R2 ? "R2" : best_names[best.by];
 
-	if (best.step == 0)
-		return;
 	if (json_get_bool(result, "early_stop", false)) {
 		table_add(table, "ended early");
 		table_add(table, "%llu evaluations without a better %s (train.patience)",
-			  (unsigned long long)best.since,
-			  best.by == BEST_R2 ? "R2" : best_names[best.by]);
+			  (unsigned long long)best.since, by);
 	}
-	table_add(table, "best");
-	table_add(table, "%s, at step %llu", best_show(text, &best), (unsigned long long)best.step);
+	if (best.step) {
+		table_add(table, "best");
+		table_add(table, "step %llu, by validation %s; the scores below are of this model",
+			  (unsigned long long)best.step, by);
+	}
+	scores_add_rows(table, json_get(result, "model"), "test loss");
+	table_add(table, "model file");
+	table_add(table, "%s/checkpoints/step-%llu/model.safetensors",
+		  json_get_text(result, "run_dir"),
+		  best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
 }
 
 void summary_print(const struct json *result)
@@ -178,14 +219,13 @@ void summary_print(const struct json *result)
 			   hosts = json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
 	double epsilon = json_get_real(result, "epsilon_spent", 0);
-	struct best best = best_get_json(result);
-	char time[32], class[CLASS_TEXT];
+	char time[32];
 
 	if (json_get(result, "command")) {
 		print_launched(result);
 		return;
 	}
-	print_evals(json_get(result, "evaluations"), json_get_text(result, "run_dir"));
+	print_evals(result);
 	if (json_get_count(result, "parameters", 0) == 0) { /* a process group */
 		table_add(&table, "trained");
 		table_add(&table, "by the script itself, in %s, on %llu rank%s",
@@ -200,27 +240,14 @@ void summary_print(const struct json *result)
 	table_add(&table, "%llu parameters, %llu rank%s on %llu host%s",
 		  json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
 		  hosts == 1 ? "" : "s");
-	table_add(&table, "trained");
-	table_add(&table, "%llu steps in %s, %.0f samples/s", json_get_count(result, "step", 0),
-		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),
-		  json_get_real(result, "samples_per_s", 0));
+	print_trained(&table, result);
 	print_plan(&table, json_get(result, "plan"));
 	print_traffic(&table, result);
 	if (epsilon > 0) {
 		table_add(&table, "privacy");
 		table_add(&table, "epsilon %.3g spent, at the delta of the recipe", epsilon);
 	}
-	if (json_get(result, "majority_class")) {
-		table_add(&table, "baseline");
-		table_add(&table, "accuracy %.2f %%, by always saying '%s'",
-			  100 * json_get_real(result, "majority_accuracy", NAN),
-			  class_show(class, json_get_text(result, "majority_class")));
-	}
-	print_best(&table, result);
-	table_add(&table, "model file");
-	table_add(&table, "%s/checkpoints/step-%llu/model.safetensors",
-		  json_get_text(result, "run_dir"),
-		  best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
+	print_model(&table, result);
 	output_table(&table);
 	table_release(&table);
 }
@@ -298,6 +325,22 @@ static void add_best(struct json *json, const struct summary *summary)
 				      best_ends(best, summary->patience));
 }
 
+static void add_classes(struct json *json, const struct progress_totals *totals)
+{
+	struct json *means;
+
+	json_copy_member(json, totals->model, "majority_class");
+	json_copy_member(json, totals->model, "majority_accuracy");
+	if (!totals->classes)
+		return;
+	means = json_object_new();
+	json_copy_member(means, totals->model, "precision");
+	json_copy_member(means, totals->model, "recall");
+	json_copy_member(means, totals->model, "f1");
+	json_add(json, "class_means", means);
+	json_add(json, "classes", json_clone(totals->classes));
+}
+
 struct json *summary_json(const struct summary *summary)
 {
 	const struct progress_totals *totals = &summary->totals;
@@ -326,11 +369,37 @@ struct json *summary_json(const struct summary *summary)
 	if (totals->eval_count)
 		json_add(json, "evaluations", evaluations(totals));
 	add_best(json, summary);
-	if (totals->classes)
-		class_report_result(totals->classes, json);
+	add_classes(json, totals);
 	if (summary->plan)
 		json_add(json, "plan", plan_result(summary, totals));
 	return json;
+}
+
+static bool is_done(const struct json *result)
+{
+	const char *state = json_get_text(result, "state");
+
+	return state && strcmp(state, end_name(SUPERVISE_DONE)) == 0;
+}
+
+struct json *summary_of_complete(const struct summary *summary)
+{
+	char *path = path_join(summary->rundir, RUN_RESULT);
+	struct json *stored = NULL;
+	struct buf text = { 0 };
+	struct error ignored;
+
+	if (file_read(&text, path, SIZE_MAX, &ignored) == 0)
+		stored = json_parse(buf_text(&text), text.length, &ignored);
+	buf_release(&text);
+	free(path);
+	if (!is_done(stored) || json_get_count(stored, "step", 0) != summary->totals.step) {
+		json_free(stored);
+		return summary_json(summary);
+	}
+	result_upgrade(stored, summary->rundir);
+	json_add_text(stored, "run_dir", summary->rundir);
+	return stored;
 }
 
 /* Launched programs keep checkpoints of their own. */
@@ -350,14 +419,15 @@ static void tell_launched(const struct json *result, bool failed)
 
 void summary_tell(const struct json *result)
 {
-	const char *state = json_get_text(result, "state"),
-		   *path = json_get_text(result, "run_dir");
+	const char *path = json_get_text(result, "run_dir");
 	const char *error = json_get_text(result, "error"),
 		   *report = json_get_text(result, "report");
 	unsigned long long saved = json_get_count(result, "checkpoint_step", 0);
 
-	if (strcmp(state, "done") == 0)
+	if (is_done(result)) {
+		scores_warn(json_get(result, "model"));
 		return;
+	}
 	if (error)
 		log_error("%s", error);
 	fputs(report ? report : "", stderr);

@@ -29,9 +29,13 @@ struct summary {
 };
 
 struct json *summary_json(const struct summary *summary); /* caller frees */
+/* For a run with nothing left to train: its stored result, or summary_json if it has none that is
+ * complete at this step. Caller frees. */
+struct json *summary_of_complete(const struct summary *summary);
 /* Prints the result of summary_json. */
 void summary_print(const struct json *result);
-/* Logs why the run ended early, and how to continue it. */
+/* Logs why the run ended early, and how to continue it. Of a complete run, warns if the model
+ * does not beat the baseline. */
 void summary_tell(const struct json *result);
 
 #endif

@@ -13,9 +13,11 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/metrics/metrics.h"
-#include "lib/orchestrator/class_report.h"
 #include "lib/orchestrator/control_server.h"
+#include "lib/orchestrator/evaluations.h"
+#include "lib/orchestrator/history.h"
 #include "lib/orchestrator/rank_times.h"
+#include "lib/orchestrator/result.h"
 #include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/speed.h"
 #include "lib/protocol/control.h"
@@ -46,8 +48,8 @@ struct progress {
 	struct progress_totals totals;
 	struct progress_eval *evals;
 	double *step_s;
-	double began, shown, told, rated, checked, epoch_loss;
-	uint64_t epoch_samples;
+	double began, shown, told, rated, checked;
+	uint64_t loss_epoch; /* epoch that totals.epoch_loss belongs to */
 	uint64_t rated_bytes;
 	uint64_t labels; /* targets of one sample */
 	double rate_bytes_per_s;
@@ -55,11 +57,10 @@ struct progress {
 	char *gpu;	/* name of the first; owned */
 	char *software; /* of the first rank with a script; NULL: none */
 	bool accuracy;
-	double mean_loss;  /* loss of always predicting the mean; NAN: classification */
 	bool asynchronous; /* a step is any group of as many reports as there are ranks */
 	uint64_t reports;
 	struct drift drift; /* drift of the last step */
-	struct class_report classes;
+	struct evaluations evaluations;
 };
 
 struct progress *progress_open(const struct progress_env *env)
@@ -70,6 +71,8 @@ struct progress *progress_open(const struct progress_env *env)
 	progress->totals.last_loss = NAN;
 	progress->totals.best = env->best;
 	progress->totals.step = progress->totals.start_step = env->start_step;
+	progress->totals.validation =
+		env->best.by != BEST_NONE || (env->rundir && result_in_sweep(env->rundir->path));
 	progress->speed = speed_new(env->world, env->hosts, env->plan);
 	if (env->rundir)
 		progress->rank_times =
@@ -83,7 +86,7 @@ void progress_rank(struct progress *progress, uint32_t rank, const struct contro
 {
 	progress->gpus += ready->device[0] != '\0';
 	if (rank == 0)
-		class_report_name(&progress->classes, ready);
+		evaluations_name(&progress->evaluations, ready);
 	if (ready->device[0] && !progress->gpu)
 		progress->gpu = xstrdup(ready->device);
 	if (ready->software[0] && !progress->software) {
@@ -94,6 +97,20 @@ void progress_rank(struct progress *progress, uint32_t rank, const struct contro
 			 "version",
 			 rank, ready->software);
 	}
+}
+
+/* Continues the epoch's mean loss, and keeps the scores of a model that was evaluated earlier. */
+static void restore_history(struct progress *progress)
+{
+	struct history history = history_read(progress->env.rundir->path, progress->env.best.step);
+
+	progress->loss_epoch = json_get_count(history.last_step, "epoch", 0);
+	progress->totals.epoch_loss = json_get_real(history.last_step, "epoch_loss", NAN);
+	progress->totals.epoch_targets = json_get_count(history.last_step, "epoch_targets", 0);
+	if (history.model)
+		evaluations_restore(&progress->evaluations, history.model,
+				    progress->env.best.step > 0);
+	history_release(&history);
 }
 
 void progress_begin(struct progress *progress, const struct control_ready *ready)
@@ -116,12 +133,14 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 	if (progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
 			 progress->gpu);
-	class_report_say(&progress->classes);
+	evaluations_begin(&progress->evaluations, ready, progress->totals.validation);
+	if (progress->env.rundir && progress->env.start_step > 0)
+		restore_history(progress);
 	progress->totals.steps = ready->steps;
 	progress->totals.steps_per_epoch = ready->steps_per_epoch;
 	progress->totals.parameters = ready->parameters;
 	progress->accuracy = ready->accuracy;
-	progress->mean_loss = ready->mean_loss > 0 ? ready->mean_loss : NAN;
+	progress->totals.tokens_per_sample = ready->labels > 1 ? ready->labels : 0;
 	progress->asynchronous = ready->asynchronous;
 	progress->drift = drift_none();
 	progress->labels = ready->labels ? ready->labels : 1;
@@ -210,7 +229,11 @@ static int write_step(struct progress *progress, const struct control_step *sum,
 	json_add_real(json, "loss", sum->loss_sum / (double)sum->count);
 	json_add_real(json, "lr", sum->lr);
 	json_add_real(json, "gradient_norm", sum->gradient_norm);
-	json_add_real(json, "samples_per_s", (double)sum->count / sum->step_s);
+	json_add_real(json, "samples_per_s", (double)(sum->count / progress->labels) / sum->step_s);
+	if (progress->totals.tokens_per_sample)
+		json_add_real(json, "tokens_per_s", (double)sum->count / sum->step_s);
+	json_add_real(json, "epoch_loss", progress->totals.epoch_loss);
+	json_add_count(json, "epoch_targets", progress->totals.epoch_targets);
 	json_add_real(json, "step_s", sum->step_s);
 	json_add_real(json, "data_s", sum->data_s);
 	json_add_real(json, "compute_s", sum->compute_s);
@@ -228,34 +251,12 @@ static int write_step(struct progress *progress, const struct control_step *sum,
 	return write_row(progress, json, err);
 }
 
-void progress_add_worst(struct json *to, const struct progress_eval *eval)
-{
-	if (!isnan(eval->worst_loss))
-		json_add_real(to, "worst_loss", eval->worst_loss);
-	if (!isnan(eval->worst_accuracy))
-		json_add_real(to, "worst_accuracy", eval->worst_accuracy);
-}
-
-void progress_add_r2(struct json *to, const struct progress_eval *eval)
-{
-	if (!isnan(eval->r2))
-		json_add_real(to, "r2", eval->r2);
-}
-
 static int write_eval(struct progress *progress, const struct progress_eval *eval,
 		      const struct traffic *traffic, struct error *err)
 {
-	struct json *json = json_object_new();
+	struct json *json =
+		evaluations_finish(&progress->evaluations, eval, progress->totals.validation);
 
-	json_add_text(json, "kind", "eval");
-	json_add_count(json, "step", eval->step);
-	json_add_count(json, "epoch", eval->epoch);
-	json_add_real(json, "loss", eval->loss);
-	json_add_real(json, "accuracy", eval->accuracy);
-	progress_add_r2(json, eval);
-	progress_add_worst(json, eval);
-	class_report_add(&progress->classes, eval->step,
-			 eval->best.by == BEST_NONE || eval->best.step == eval->step, json);
 	traffic_add_json(json, traffic);
 	json_add_real(json, "elapsed_s", eval->elapsed_s);
 	return write_row(progress, json, err);
@@ -368,6 +369,19 @@ static void show_step(struct progress *progress)
 	}
 }
 
+/* Keeps the mean and not the sum, so that a resumed run continues it exactly from the last row. */
+static void add_to_epoch(struct progress *progress, const struct control_step *sum)
+{
+	struct progress_totals *t = &progress->totals;
+	uint64_t epoch = epoch_of(progress, sum->step);
+	uint64_t before = epoch == progress->loss_epoch ? t->epoch_targets : 0;
+	double loss_sum = sum->loss_sum + (before ? t->epoch_loss * (double)before : 0);
+
+	progress->loss_epoch = epoch;
+	t->epoch_targets = before + sum->count;
+	t->epoch_loss = loss_sum / (double)t->epoch_targets;
+}
+
 static int progress_finish_step(struct progress *progress, const struct record *record,
 				struct error *err)
 {
@@ -378,12 +392,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 		return 0;
 	if (sum.count == 0)
 		return error_set(err, "step %llu had no samples", (unsigned long long)sum.step);
-	if ((sum.step - 1) % t->steps_per_epoch == 0) {
-		progress->epoch_loss = 0;
-		progress->epoch_samples = 0;
-	}
-	progress->epoch_loss += sum.loss_sum;
-	progress->epoch_samples += sum.count;
+	add_to_epoch(progress, &sum);
 	t->step = sum.step;
 	t->last_loss = sum.loss_sum / (double)sum.count;
 	t->samples_seen += sum.count / progress->labels;
@@ -426,16 +435,19 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	*eval = (struct progress_eval){
 		.step = sum.step,
 		.epoch = epoch_of(progress, sum.step),
-		.train_loss = progress->epoch_loss / (double)progress->epoch_samples,
+		.train_loss = progress->totals.epoch_targets ? progress->totals.epoch_loss : NAN,
 		.loss = sum.loss_sum / (double)sum.count,
 		.accuracy = progress->accuracy ? (double)sum.correct / (double)sum.count : NAN,
-		.r2 = 1 - sum.loss_sum / (double)sum.count / progress->mean_loss,
+		.r2 = progress->accuracy ? NAN
+					 : eval_r2(sum.loss_sum / (double)sum.count,
+						   progress->evaluations.constants.label_variance),
 		.elapsed_s = progress_elapsed(progress),
 		.worst_loss = sum.drift.worst_loss,
 		.worst_accuracy = progress->accuracy ? sum.drift.worst_accuracy : NAN,
 		.best = record->parts[0].best,
 	};
 	progress->totals.best = eval->best;
+	progress->totals.validation |= eval->best.by != BEST_NONE;
 	if (is_told(progress, sum.step)) {
 		char accuracy[48] = "", worst[48] = "", loss[2][32];
 
@@ -447,9 +459,10 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 		if (!isnan(eval->worst_accuracy))
 			snprintf(worst, sizeof(worst), " (%.2f %% on the worst rank)",
 				 100 * eval->worst_accuracy);
-		log_progress("epoch %llu/%llu: loss %s, test loss %s%s%s, %.0f samples/s",
+		log_progress("epoch %llu/%llu: loss %s, %s loss %s%s%s, %.0f samples/s",
 			     (unsigned long long)eval->epoch, (unsigned long long)epochs(progress),
 			     units_show_loss(loss[0], sizeof(loss[0]), eval->train_loss),
+			     eval_split(progress->totals.validation),
 			     units_show_loss(loss[1], sizeof(loss[1]), eval->loss), accuracy, worst,
 			     speed_samples_per_s(progress->speed));
 		progress->shown = progress->told = clock_now();
@@ -540,7 +553,7 @@ int progress_eval(struct progress *progress, unsigned rank, const struct control
 int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
 		     struct error *err)
 {
-	return class_report_take(&progress->classes, step, part, err);
+	return evaluations_add_classes(&progress->evaluations, step, part, err);
 }
 
 void progress_checkpoint(struct progress *progress)
@@ -557,7 +570,8 @@ struct progress_totals progress_totals(const struct progress *progress)
 	totals.recent_steps_per_s = speed_steps_per_s(progress->speed);
 	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
 	totals.slow = speed_warning(progress->speed);
-	totals.classes = &progress->classes;
+	totals.model = progress->evaluations.model;
+	totals.classes = progress->evaluations.classes;
 	return totals;
 }
 
@@ -573,7 +587,7 @@ void progress_close(struct progress *progress)
 		free(progress->records[i].parts);
 	free(progress->records);
 	free(progress->evals);
-	class_report_release(&progress->classes);
+	evaluations_release(&progress->evaluations);
 	free(progress->step_s);
 	free(progress->gpu);
 	free(progress->software);

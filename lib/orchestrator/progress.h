@@ -10,7 +10,6 @@
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/traffic.h"
 
-struct class_report;
 struct class_scores;
 struct control_ready;
 struct control_step;
@@ -45,7 +44,7 @@ struct progress_eval {
 	struct best best;		   /* of all evaluations up to this one */
 };
 
-/* Figures of a run so far. */
+/* Figures of a run so far. samples_seen, traffic and evals cover the steps after start_step. */
 struct progress_totals {
 	uint64_t step, steps, steps_per_epoch, samples_seen, parameters;
 	struct traffic traffic;
@@ -54,12 +53,16 @@ struct progress_totals {
 	double here_s;	     /* since the start of this attempt */
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
 	const char *slow; /* warning while steps are slow, else NULL; valid until the next step */
-	double last_loss;
-	double epsilon;		     /* privacy loss over all resumes; 0: no private messages */
+	uint64_t tokens_per_sample; /* 0: the samples are not token sequences */
+	double last_loss;	    /* of the last batch */
+	double epoch_loss;	    /* mean over the targets of the last step's epoch so far */
+	uint64_t epoch_targets;	    /* their number; 0: epoch_loss is unknown */
+	bool validation; /* the test data select the checkpoint, or the winner of a sweep */
+	double epsilon;	 /* privacy loss over all resumes; 0: no private messages */
 	struct progress_eval *evals; /* [eval_count], owned by the progress */
 	size_t eval_count;
-	struct best best;		    /* of all evaluations, over all resumes */
-	const struct class_report *classes; /* likewise owned; NULL: unknown */
+	struct best best;	      /* of all evaluations, over all resumes */
+	struct json *model, *classes; /* as in struct evaluations; likewise owned */
 	double *step_s; /* [step_count] durations of the latest attempt's steps; likewise */
 	size_t step_count;
 	const char *command; /* launched instead of training: only it and the times are known */

@@ -1,8 +1,24 @@
-/* Adds up the totals of consecutive attempts of a run. */
+/* Totals of a run and their evaluations, over consecutive attempts. */
+#include <math.h>
 #include <stdlib.h>
 
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/orchestrator/progress.h"
+
+void progress_add_worst(struct json *to, const struct progress_eval *eval)
+{
+	if (!isnan(eval->worst_loss))
+		json_add_real(to, "worst_loss", eval->worst_loss);
+	if (!isnan(eval->worst_accuracy))
+		json_add_real(to, "worst_accuracy", eval->worst_accuracy);
+}
+
+void progress_add_r2(struct json *to, const struct progress_eval *eval)
+{
+	if (!isnan(eval->r2))
+		json_add_real(to, "r2", eval->r2);
+}
 
 /* Evaluations after the step that an attempt started from are repeated by that attempt. */
 static void merge_evals(struct progress_totals *sum, const struct progress_totals *before,
@@ -21,6 +37,7 @@ static void merge_evals(struct progress_totals *sum, const struct progress_total
 void progress_totals_merge(struct progress_totals *all, const struct progress_totals *next)
 {
 	struct progress_totals sum = *next;
+	const struct json *classes = next->classes;
 
 	if (next->here_s == 0)
 		return;
@@ -34,6 +51,11 @@ void progress_totals_merge(struct progress_totals *all, const struct progress_to
 	sum.step_s = xcalloc(next->step_count, sizeof(*sum.step_s));
 	for (size_t i = 0; i < next->step_count; i++)
 		sum.step_s[i] = next->step_s[i];
+	sum.model = next->model ? json_clone(next->model) : NULL;
+	if (!classes &&
+	    json_get_count(all->model, "step", 0) == json_get_count(sum.model, "step", 0))
+		classes = all->classes;
+	sum.classes = classes ? json_clone(classes) : NULL;
 	progress_totals_release(all);
 	*all = sum;
 }
@@ -42,5 +64,7 @@ void progress_totals_release(struct progress_totals *all)
 {
 	free(all->evals);
 	free(all->step_s);
+	json_free(all->model);
+	json_free(all->classes);
 	*all = (struct progress_totals){ 0 };
 }

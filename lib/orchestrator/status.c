@@ -1,15 +1,19 @@
 /* Status of a run as members of a JSON object. */
 #include "lib/orchestrator/status.h"
 
+#include <math.h>
+
 #include "lib/base/json.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/progress.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/system/clock.h"
 
 void status_add_totals(struct json *to, const struct progress_totals *t)
 {
 	uint64_t per_epoch = t->steps_per_epoch;
+	double samples_per_s = t->here_s > 0 ? (double)t->samples_seen / t->here_s : 0;
 
 	if (t->command) {
 		json_add_text(to, "command", t->command);
@@ -20,13 +24,21 @@ void status_add_totals(struct json *to, const struct progress_totals *t)
 	json_add_count(to, "steps", t->steps);
 	json_add_count(to, "epoch", per_epoch && t->step ? (t->step - 1) / per_epoch + 1 : 0);
 	json_add_count(to, "epochs", per_epoch && t->steps ? (t->steps - 1) / per_epoch + 1 : 0);
-	json_add_real(to, "loss", t->last_loss);
+	json_add_real(to, "loss", t->epoch_targets ? t->epoch_loss : NAN);
+	json_add_real(to, "batch_loss", t->last_loss);
 	if (t->eval_count) {
+		json_add_text(to, "split", eval_split(t->validation));
 		json_add_real(to, "test_loss", t->evals[t->eval_count - 1].loss);
 		json_add_real(to, "accuracy", t->evals[t->eval_count - 1].accuracy);
 		progress_add_r2(to, &t->evals[t->eval_count - 1]);
 	}
-	json_add_real(to, "samples_per_s", t->here_s > 0 ? (double)t->samples_seen / t->here_s : 0);
+	if (t->model)
+		json_add(to, "model", json_clone(t->model));
+	json_add_count(to, "start_step", t->start_step);
+	json_add_real(to, "since_start_s", t->here_s);
+	json_add_real(to, "samples_per_s", samples_per_s);
+	if (t->tokens_per_sample)
+		json_add_real(to, "tokens_per_s", samples_per_s * (double)t->tokens_per_sample);
 	json_add_real(to, "elapsed_s", t->elapsed_s);
 	traffic_add_json(to, &t->traffic);
 	if (t->epsilon > 0)

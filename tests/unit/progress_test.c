@@ -40,7 +40,8 @@ static struct progress *open_at(uint64_t start_step)
 							  .steps = STEPS,
 							  .steps_per_epoch = PER_EPOCH,
 							  .loss = loss,
-							  .accuracy = true });
+							  .accuracy = true,
+							  .mean_loss = NAN });
 	return progress;
 }
 
@@ -421,6 +422,40 @@ static void a_file_that_cannot_be_written_is_named(void **state)
 	assert_non_null(strstr(err.text, "'/proc/no/metrics.jsonl'"));
 }
 
+static struct progress_totals attempt_of(struct progress *progress, uint64_t from, uint64_t to)
+{
+	struct progress_totals totals;
+
+	for (uint64_t step = from + 1; step <= to; step++)
+		for (unsigned rank = 0; rank < WORLD; rank++)
+			report(progress, rank, step);
+	totals = progress_totals(progress);
+	totals.here_s = 2;
+	return totals;
+}
+
+static void merged_totals_count_a_repeated_evaluation_once(void **state)
+{
+	static const uint64_t spans[][2] = { { 1, 6 }, { 4, 7 } };
+	struct progress_totals all = { 0 };
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(spans); i++) {
+		struct progress *progress = open_at(spans[i][0]);
+		struct progress_totals next = attempt_of(progress, spans[i][0], spans[i][1]);
+
+		progress_totals_merge(&all, &next);
+		close_all(progress);
+	}
+	progress_totals_merge(&all, &(struct progress_totals){ 0 });
+	assert_true(all.start_step == 1 && all.step == 7 && all.here_s == 4);
+	assert_int_equal(all.samples_seen, 8 * 33);
+	assert_int_equal(all.eval_count, 2);
+	assert_true(all.evals[0].step == 3 && all.evals[1].step == 6);
+	assert_int_equal(json_get_count(all.model, "step", 0), 6);
+	progress_totals_release(&all);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -432,6 +467,8 @@ int main(void)
 			remove_metrics),
 		cmocka_unit_test_teardown(epochs_end_where_their_last_step_is, remove_metrics),
 		cmocka_unit_test_teardown(the_totals_are_what_all_lines_say, remove_metrics),
+		cmocka_unit_test_teardown(merged_totals_count_a_repeated_evaluation_once,
+					  remove_metrics),
 		cmocka_unit_test_teardown(going_on_drops_what_is_done_again, remove_metrics),
 		cmocka_unit_test_teardown(going_on_keeps_the_file_with_the_steps_before,
 					  remove_metrics),

@@ -1,0 +1,16 @@
+/* Prints the scores of a model. `scores` has the members that eval_metrics_add writes; NULL: none.
+ */
+#ifndef DSTRAIN_CMD_CLI_SCORES_H
+#define DSTRAIN_CMD_CLI_SCORES_H
+
+struct json;
+struct table;
+
+/* Adds a label and a value for each of loss, accuracy, ROC AUC, R2, RMSE and the baseline that is
+ * known. Labels start with the name of the split, except on test data, where `test_loss` is the
+ * label of the loss. */
+void scores_add_rows(struct table *table, const struct json *scores, const char *test_loss);
+/* Warns if the model is not significantly better than the baseline. */
+void scores_warn(const struct json *scores);
+
+#endif
