@@ -111,7 +111,7 @@ samples() { # COUNT SEED
 		assert eval["classes"][1]["recall"] == d / (c + d) > 0.5, eval
 	END
 	run ./dstrain eval run
-	assert_line --regexp "^baseline +[0-9.]+ %, by always saying 'no'$"
+	assert_line --regexp "^baseline +accuracy [0-9.]+ % \(majority class 'no'\)$"
 	assert_line --regexp '^yes +[0-9]+ +[0-9.]+ % +[0-9.]+ % +[0-9.]+ %'
 }
 

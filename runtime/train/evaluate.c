@@ -6,6 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/system/log.h"
 #include "runtime/data/data.h"
 #include "runtime/data/loader.h"
@@ -32,9 +33,16 @@ static void note_predictions(struct model *model, const struct batch *batch,
 	size_t count;
 	const float *outputs = model_outputs(model, &count);
 
-	for (size_t i = 0; i < batch->count; i++, outputs += count)
-		class_scores_note(classes, (size_t)batch->targets[i],
-				  count == 1 ? outputs[0] > 0 : largest_of(outputs, count));
+	for (size_t i = 0; i < batch->count; i++, outputs += count) {
+		size_t actual = (size_t)batch->targets[i];
+		double margin = count == 1 ? outputs[0] : (double)outputs[1] - outputs[0];
+
+		class_scores_note(classes, actual,
+				  count == 1 ? margin > 0 : largest_of(outputs, count));
+		if (classes->classes == 2)
+			class_scores_note_margin(classes,
+						 (struct class_margin){ margin, actual == 1 });
+	}
 }
 
 struct score evaluate(struct model *model, const float *weight, struct loader *loader, size_t first,
@@ -145,8 +153,8 @@ static int evaluate_builtin(struct evaluation *out, const struct job *job, const
 		out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0,
 				      parts.test.count, &out->classes);
 		out->score.loss_sum *= dataset_loss_scale(&frozen->train);
-		out->r2 = 1 - out->score.loss_sum / (double)out->score.count /
-				      dataset_mean_loss(&frozen->train, &parts.test);
+		out->mean_loss = dataset_mean_loss(&frozen->train, &parts.test);
+		out->label_variance = dataset_label_variance(&frozen->train, &parts.test);
 		log_warn_lines(parts.test.notes);
 		status = 0;
 	}
@@ -168,7 +176,7 @@ static int evaluate_script(struct evaluation *out, const struct job *job, const 
 	*out = (struct evaluation){ .samples = trainee->test_samples,
 				    .parameters = model_count(trainee->model),
 				    .accuracy = trainee->accuracy,
-				    .r2 = NAN,
+				    .mean_loss = NAN,
 				    .majority = { .accuracy = NAN } };
 	test.count = out->samples;
 	if (trainee->test_samples == 0)
@@ -189,6 +197,37 @@ int evaluate_file(struct evaluation *out, const struct job *job, const char *pat
 	if (!job->data.entry)
 		return evaluate_script(out, job, path, err);
 	return evaluate_builtin(out, job, path, err);
+}
+
+void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation)
+{
+	const struct class_scores *classes = &evaluation->classes;
+	double count = (double)evaluation->score.count;
+	struct eval_sums sums = {
+		.validation = validation,
+		.samples = evaluation->samples,
+		.loss = evaluation->score.loss_sum / count,
+		.accuracy = evaluation->accuracy ? (double)evaluation->score.correct / count : NAN,
+		.label_variance = evaluation->label_variance,
+		.mean_loss = evaluation->mean_loss,
+		.majority_class = evaluation->majority.class,
+		.majority_accuracy = evaluation->majority.accuracy,
+		.classes = classes,
+		.names = evaluation->names,
+	};
+	struct json *means, *confusion;
+
+	json_add_count(json, "parameters", evaluation->parameters);
+	eval_metrics_add(json, &sums);
+	if (classes->classes == 0)
+		return;
+	means = json_object_new();
+	class_scores_add_means(means, classes);
+	json_add(json, "class_means", means);
+	json_add(json, "classes", class_scores_json(classes, evaluation->names));
+	confusion = class_scores_confusion(classes);
+	if (confusion)
+		json_add(json, "confusion", confusion);
 }
 
 void evaluation_release(struct evaluation *evaluation)

@@ -26,8 +26,8 @@ size_t evaluate_classes(const struct dataset *train);
 struct evaluation {
 	size_t samples, parameters;
 	struct score score;
-	bool accuracy; /* classification, for which accuracy is defined */
-	double r2;     /* coefficient of determination R^2; NAN: classification */
+	bool accuracy;			  /* classification, for which accuracy is defined */
+	double mean_loss, label_variance; /* as in struct eval_sums */
 	struct class_scores classes;
 	struct json *names;	  /* of the classes, owned; NULL: they have numbers */
 	struct majority majority; /* baseline of the accuracy */
@@ -37,6 +37,8 @@ struct evaluation {
  * the weights from the safetensors file at `path`. */
 int evaluate_file(struct evaluation *out, const struct job *job, const char *path,
 		  struct error *err);
+/* Adds all metrics, as `dstrain eval --json` prints them. */
+void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation);
 void evaluation_release(struct evaluation *evaluation); /* also after a failure */
 
 #endif
