@@ -21,6 +21,7 @@
 #include "lib/checkpoint/manifest.h"
 #include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/control_client.h"
+#include "lib/orchestrator/result.h"
 #include "lib/orchestrator/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -217,6 +218,7 @@ void run_look(struct run *run)
 			json_add_bool(run->facts, "orphaned", has_orphans(run->dir));
 		}
 	}
+	result_upgrade(run->facts, run->dir);
 	json_add_text(run->facts, "name", run->name);
 	json_add_text(run->facts, "run_dir", run->dir);
 	free(result);
