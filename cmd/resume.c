@@ -177,7 +177,7 @@ static void say_complete(const struct train *train)
 	};
 
 	if (train->flags->json) {
-		struct json *json = summary_json(&summary);
+		struct json *json = summary_of_complete(&summary);
 
 		output_json(json);
 		json_free(json);
