@@ -44,7 +44,7 @@ static void say_best(const struct manifest *manifest)
 	char text[BEST_TEXT];
 
 	if (manifest->best.step == manifest->step)
-		log_info("step %llu has the best result on test data, %s",
+		log_info("step %llu has the best validation score, %s",
 			 (unsigned long long)manifest->step, best_show(text, &manifest->best));
 }
 

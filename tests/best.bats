@@ -36,7 +36,7 @@ ended_well() {
 	run --separate-stderr ./dstrain eval run --json
 	assert_success
 	assert_output --partial "\"step\": $best,"
-	assert_regex "$stderr" "step $best has the best result on test data, loss "
+	assert_regex "$stderr" "step $best has the best validation score, loss "
 	run ./dstrain ckpt list run
 	assert_line --regexp "^ *$best .*the best: loss "
 	run ./dstrain resume run
