@@ -184,6 +184,14 @@ static const struct flag table[] = {
 	  { "notify", OPT_TEXT, TO(notify), "",
 	    "run this command once the run has ended, however it did" },
 	  "COMMAND" },
+	{ FLAG_AFTER,
+	  { "after", OPT_TEXT, TO(after), "",
+	    "start once these jobs have succeeded, such as 3 or 3,5-7; repeatable" },
+	  "JOBS" },
+	{ FLAG_RETRIES,
+	  { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
+	    .min = 0, .max = 1e6 },
+	  "COUNT" },
 	{ FLAG_STOP,
 	  { "grace", OPT_SECONDS, TO(stop_grace_s), "0s",
 	    "time to save a checkpoint; default: the run's --grace" },
@@ -311,7 +319,7 @@ static void report_unknown(struct reading *r, const char *name)
 static void set_flag(struct reading *r, const struct flag *flag, const char *value)
 {
 	struct setting *entry;
-	char *key;
+	char *key, *text;
 
 	if (!value && flag->opt.type == OPT_BOOL)
 		value = "yes";
@@ -329,9 +337,12 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 		return;
 	}
 	key = flags_name_of(flag);
+	entry = flag->member == FLAG_AFTER ? settings_find(&r->given, key) : NULL;
+	text = entry ? xasprintf("%s,%s", entry->values[0], value) : xstrdup(value);
 	settings_remove(&r->given, key);
 	entry = settings_add(&r->given, key, SETTING_SCALAR, place);
-	setting_add_value(entry, value, strlen(value));
+	setting_add_value(entry, text, strlen(text));
+	free(text);
 	free(key);
 }
 

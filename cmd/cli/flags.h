@@ -46,6 +46,8 @@ struct command;
 #define FLAG_SIMULATE (UINT64_C(1) << 33)
 #define FLAG_SWEEP    (UINT64_C(1) << 34)
 #define FLAG_CHANGES  (UINT64_C(1) << 35)
+#define FLAG_AFTER    (UINT64_C(1) << 40)
+#define FLAG_RETRIES  (UINT64_C(1) << 41)
 
 /* Values of the flags, or their defaults. Texts that were not given are NULL. */
 struct flags {
@@ -69,6 +71,8 @@ struct flags {
 	double temperature;
 	size_t begin_bytes, end_bytes, factor, iters;
 	char *notify;
+	char *after; /* all values of --after, separated by commas */
+	size_t retries;
 	double grace_s, stop_grace_s; /* stop_grace_s 0: not given */
 	double patience_s;	      /* 0: not given */
 	double orphans_s;	      /* 0: workers end with the orchestrator */
