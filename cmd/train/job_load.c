@@ -19,6 +19,7 @@
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/sync/auto.h"
 #include "runtime/train/trainee.h"
 #include "runtime/transport/emulate.h"
@@ -104,7 +105,8 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 	size_t count;
 	char **paths;
 
-	if (row->type == OPT_PATHS && setting) /* a script's recipe lacks some rows */
+	/* A script's recipe lacks some rows. */
+	if (row->type == OPT_PATHS && setting && !load->deferred)
 		file_pattern_expand((struct opt_texts *)(void *)((char *)params + row->offset),
 				    setting, setting->value_place.file);
 	paths = opt_files(row, params, &count);
@@ -113,8 +115,10 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 
 		look_beside(&paths[i], setting->value_place.file);
 		absolute = path_absolute(paths[i]);
-		if (!load->alone && row->type == OPT_PATHS && file_pattern_is(paths[i]) &&
-		    !file_exists(paths[i]))
+		if (load->deferred && !file_exists(paths[i]))
+			log_info("%s: '%s' will be looked up when the job starts", key, paths[i]);
+		else if (!load->alone && row->type == OPT_PATHS && file_pattern_is(paths[i]) &&
+			 !file_exists(paths[i]))
 			problems_add(&load->problems, setting->value_place,
 				     "%s: no file matches '%s'", key, paths[i]);
 		else if (!load->alone && file_size(&bytes, paths[i], &err) < 0)

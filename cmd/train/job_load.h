@@ -16,6 +16,7 @@ struct job_load {
 	bool trained;		  /* in: a checkpoint exists (job_begun) */
 	bool recorded;		  /* in: the recipe is that of a run directory */
 	bool alone;		  /* in: files that the recipe names need not exist */
+	bool deferred;		  /* in: files may appear later; patterns are not expanded yet */
 	bool allocated;		  /* in: the hosts of a batch job are the default */
 	struct settings given;	  /* the recipe with --set, --hosts, --data and --links */
 	struct settings resolved; /* the same with every default: itself a recipe */
