@@ -15,8 +15,10 @@
 #include "lib/base/shell.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
+#include "lib/queue/job_ids.h"
 #include "lib/queue/job_queue.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 
 static const char *const words[] = { "add", "rm", "pause", "resume", "top", "serve", NULL };
 
@@ -42,22 +44,6 @@ static const struct {
 	{ "status", "dstrain queue" },	       { "ls", "dstrain queue" },
 };
 
-static struct queue_job *find_job(const struct job_queue *queue, const char *word,
-				  struct error *err)
-{
-	struct queue_job *job = NULL;
-	uint64_t id;
-
-	if (units_count(&id, word, err) == 0 && id <= UINT32_MAX)
-		job = job_queue_find(queue, (unsigned)id);
-	if (!job || job->state == QUEUE_REMOVED) {
-		error_set(err, "no job '%s' in the queue; see the numbers in `dstrain queue`",
-			  word);
-		return NULL;
-	}
-	return job;
-}
-
 static int check_change(const struct change *change, const struct queue_job *job, struct error *err)
 {
 	if (job->state == QUEUE_DONE && strcmp(change->word, "rm") != 0)
@@ -76,44 +62,74 @@ static int check_change(const struct change *change, const struct queue_job *job
 	return 0;
 }
 
+/* Skips the jobs of a range to which the change does not apply. */
+static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
+		       const struct change *change, const struct flags *flags, struct error *err)
+{
+	size_t kept = 0;
+
+	for (size_t i = 1; i < flags->operand_count; i++)
+		if (job_ids_parse(ids, queue, flags->operands[i], err) < 0)
+			return -1;
+	for (size_t i = 0; i < ids->count; i++)
+		if (check_change(change, job_queue_find(queue, ids->entries[i].id), err) == 0)
+			ids->entries[kept++] = ids->entries[i];
+		else if (ids->entries[i].named)
+			return -1;
+	ids->count = kept;
+	return kept ? 0 : -1;
+}
+
+/* Holds the journal's lock throughout, so that no selected job starts in between. */
 static int change_jobs(struct job_queue *queue, const struct change *change,
 		       const struct flags *flags)
 {
+	struct job_ids ids = { 0 };
+	int status = EXIT_DONE;
 	struct error err;
+	size_t done = 0;
 
-	for (size_t i = 1; i < flags->operand_count; i++) {
-		const struct queue_job *job = find_job(queue, flags->operands[i], &err);
-
-		if (!job || check_change(change, job, &err) < 0)
-			return output_failure(EXIT_USAGE, &err);
-	}
-	for (size_t i = 1; i < flags->operand_count; i++) {
-		const struct queue_job *job = find_job(queue, flags->operands[i], &err);
-
-		if (job_queue_note(queue, change->event, job->id, NULL, &err) < 0)
-			return output_failure(EXIT_FAILED, &err);
-		log_info("job %u, %s, %s", job->id, job->name, change->said);
-	}
-	return job_queue_read(queue, &err) < 0 ? output_failure(EXIT_FAILED, &err) : EXIT_DONE;
+	if (journal_lock(&queue->journal, &err) < 0 || job_queue_read(queue, &err) < 0)
+		status = EXIT_FAILED;
+	else if (select_jobs(&ids, queue, change, flags, &err) < 0)
+		status = EXIT_USAGE;
+	while (status == EXIT_DONE && done < ids.count)
+		if (job_queue_note(queue, change->event, ids.entries[done].id, NULL, &err) < 0)
+			status = EXIT_FAILED;
+		else
+			done++;
+	journal_unlock(&queue->journal);
+	for (size_t i = 0; i < done; i++)
+		log_info("job %u, %s, %s", ids.entries[i].id,
+			 job_queue_find(queue, ids.entries[i].id)->name, change->said);
+	job_ids_release(&ids);
+	return status == EXIT_DONE ? status : output_failure(status, &err);
 }
 
-/* For the queue itself: the process of a job. */
-static int run_job_process(struct job_queue *queue, const struct flags *flags)
+/* For the queue itself: the process of a job. It reads only the events of that job. */
+static int run_job_process(const struct flags *flags)
 {
+	struct job_queue queue;
 	uint64_t id, start;
 	struct error err;
+	int status;
 
 	if (units_count(&id, flags->operands[1], &err) < 0 ||
 	    units_count(&start, flags->operands[2], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	return job_process_run(queue, (unsigned)id, (unsigned)start);
+	if (job_queue_open(&queue, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	queue.journal.only = (unsigned)id;
+	status = job_process_run(&queue, (unsigned)id, (unsigned)start);
+	job_queue_release(&queue);
+	return status;
 }
 
 static bool has_flags_of_add(const struct flags *flags)
 {
 	return flags->hosts || flags->ranks || flags->run_dir || flags->set_count ||
 	       flags->emulate || flags->links || flags->notify || flags->patience_s > 0 ||
-	       flags->orphans_s > 0;
+	       flags->orphans_s > 0 || flags->after || flags->retries;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -181,14 +197,20 @@ static int add_job(struct job_queue *queue, const struct flags *flags)
 	return status;
 }
 
-static int run_word(struct job_queue *queue, const struct flags *flags)
+static int run_word(struct job_queue *queue, const char *word, const struct flags *flags)
 {
-	const char *word = flags->operand_count ? flags->operands[0] : "";
+	struct error err;
 
 	for (size_t i = 0; i < ARRAY_SIZE(changes); i++)
 		if (strcmp(changes[i].word, word) == 0)
 			return change_jobs(queue, &changes[i], flags);
-	return strcmp(word, "add") == 0 ? add_job(queue, flags) : queue_list(queue, flags);
+	if (strcmp(word, "add") == 0)
+		return add_job(queue, flags);
+	if (strcmp(word, "job") == 0)
+		return run_job_process(flags);
+	if (job_queue_read(queue, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	return strcmp(word, "serve") == 0 ? queue_serve(queue) : queue_list(queue, flags);
 }
 
 static int queue_main(const struct flags *flags)
@@ -202,14 +224,9 @@ static int queue_main(const struct flags *flags)
 		return output_failure(EXIT_USAGE, &err);
 	if (job_queue_open(&queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	if (strcmp(word, "serve") == 0) {
-		status = queue_serve(&queue);
-	} else if (strcmp(word, "job") == 0) {
-		status = run_job_process(&queue, flags);
-	} else {
-		status = run_word(&queue, flags);
-		queue_serve_start(&queue); /* as after a reboot */
-	}
+	status = run_word(&queue, word, flags);
+	if (strcmp(word, "serve") != 0 && !stop_signal()) /* not during a shutdown */
+		queue_serve_start(&queue);
 	job_queue_release(&queue);
 	return status;
 }
@@ -221,15 +238,16 @@ const struct command queue_command = {
 	.operand_kind = OPERAND_WORD,
 	.words = words,
 	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR |
-		 FLAG_NOTIFY | FLAG_JSON,
+		 FLAG_NOTIFY | FLAG_AFTER | FLAG_RETRIES | FLAG_JSON,
 	.summary = "Let many jobs share the same hosts",
 	.details =
 		"With no subcommand, lists the jobs: why each one waits, its slot time so far, its "
 		"remaining time, and its expected end. `add RECIPE` or `add -- COMMAND...` checks "
-		"a "
-		"job and returns; the job starts as soon as slots are free. With --ranks 1..8, it "
-		"grows into free slots, and shrinks or pauses for jobs that have had less. `rm`, "
-		"`pause`, `resume` and `top` take job numbers. The queue continues after you log "
+		"a job, prints its ID and returns; the job starts as soon as slots are free and "
+		"the jobs of --after have succeeded. With --ranks 1..8, it grows into free slots, "
+		"and shrinks or pauses for jobs that have had less. `rm`, `pause`, `resume` and "
+		"`top` take job IDs and ranges, such as 3 5-9. The queue continues after you log "
 		"out; after a reboot, the next `dstrain queue` restarts it.",
+	.publishes = true, /* jobs inherit the umask; the queue sets the modes of its own files */
 	.run = queue_main,
 };

@@ -2,20 +2,7 @@
 # Many jobs on the same machines. With hosts: queue_hosts.bats
 # shellcheck disable=SC2154 # names of dstrain.bash
 
-load dstrain
-
-queue() {
-	DSTRAIN_SLOTS=$PWD/slots ./dstrain queue "$@" 3>&- # others may use this machine
-}
-
-# Succeeds if the jobs have these states, by number. Any such command starts the queue again.
-are() { # STATES...
-	local states
-
-	sleep 0.1
-	states=$(queue --json | sed -n 's/.*"state": "\(.*\)",/\1/p' | xargs)
-	[ "$states" = "$*" ]
-}
+load queue
 
 @test "two recipes wait for a command, follow one another, and leave nothing behind" {
 	# shellcheck disable=SC2016 # expanded by the inner shell
@@ -121,7 +108,7 @@ add_once() { # NAME
 	run ./dstrain run recipe.yaml --run-dir project
 	assert_failure
 	assert [ -e project/logs/mine.log ]
-	queue add --quiet --hosts local:2 -- sh -c 'until [ -e go ]; do sleep 0.1; done'
+	add_gate --hosts local:2
 	queue add recipe.yaml --quiet --run-dir out
 	run queue add recipe.yaml --run-dir out
 	assert_failure 2
@@ -132,7 +119,7 @@ add_once() { # NAME
 }
 
 @test "a job neither removes nor resumes what appears in its run directory after the add" {
-	queue add --quiet --hosts local:2 -- sh -c 'until [ -e go ]; do sleep 0.1; done'
+	add_gate --hosts local:2
 	queue add recipe.yaml --quiet --run-dir results
 	queue add recipe.yaml --quiet --run-dir other
 	mkdir results
@@ -160,4 +147,114 @@ add_once() { # NAME
 	assert_equal "$(cat out/notes.txt)" "first start"
 	refute grep "first start" out/metrics.jsonl
 	wait_for 10 nothing_runs
+}
+
+@test "a paused job does not resume another run that has replaced its own" {
+	queue add recipe.yaml --quiet --run-dir out --retries 1 "${endless[@]}"
+	wait_for 60 are training
+	queue pause 1
+	wait_for 60 are paused
+	mv out moved
+	./dstrain run recipe.yaml --quiet --run-dir out --set train.epochs=1
+	before=$(find out -type f -exec cksum {} + | sort)
+	queue resume 1
+	wait_for 60 are failed
+	assert_equal "$(find out -type f -exec cksum {} + | sort)" "$before"
+	mv out other
+	mv moved out
+	queue resume 1
+	wait_for 60 are training
+	assert grep -q "resuming from step" state/dstrain/queue/jobs/1/log
+	queue rm 1
+	wait_for 60 are
+}
+
+@test "rm, pause and resume take ranges and lists" {
+	add_gate
+	for _ in 2 3 4 5 6; do queue add --quiet -- true; done
+	wait_for 20 are running waiting waiting waiting waiting waiting
+	queue pause 1-3 # skips the running command
+	queue rm 4
+	assert are running paused paused waiting waiting
+	for bad in 5-2 1- x 2,,3 99999999999; do
+		run queue rm 2 "$bad"
+		assert_failure 2
+		assert_output --partial "expected an ID or a range"
+	done
+	run queue rm 2 7-9
+	assert_failure 2
+	assert_output --partial "no job '7-9' in the queue"
+	queue rm 3..5,6
+	assert are running paused
+	queue rm 1-999
+	wait_for 20 are
+}
+
+@test "a job gets the nice value, limits, umask and program of its own add" {
+	# shellcheck disable=SC2016 # expanded by the job
+	local report='echo $(nice) $(ulimit -n) $(umask) $(readlink /proc/$PPID/exe) >"$0"' first second
+
+	mkdir new
+	cp dstrain new
+	(
+		ulimit -n 200
+		umask 077
+		renice -n 3 "$BASHPID"
+		add_gate
+		queue add --quiet -- sh -c "$report" restricted
+		echo "$(nice) 200 0077 $PWD/dstrain" >expected
+	)
+	wait_for 20 are running waiting
+	first=$(holder_of serve.lock)
+	umask 002
+	DSTRAIN_SLOTS=$PWD/slots new/dstrain queue add --quiet -- sh -c "$report" plain 3>&-
+	second=$(wait_for 20 holder_of serve.lock)
+	assert [ "$first" != "$second" ] # the first server could not have raised its limits
+	touch go
+	wait_for 20 are "done done done"
+	assert_equal "$(cat restricted)" "$(cat expected)"
+	assert_equal "$(cat plain)" "$(nice) $(ulimit -n) 0002 $PWD/new/dstrain"
+}
+
+# Claims of another user's queue, as lib/queue/machines.c stores them.
+@test "a start respects a claim made since the last query, and gives a waiting user a turn" {
+	add_gate --hosts local:2 --ranks 1
+	wait_for 20 are running
+	assert [ -d "$(echo slots/claim,1,0,*)" ]
+	mkdir slots/claim,2,0,1,expired@host "slots/claim,1,0,$EPOCHSECONDS,ada@host"
+	sleep 1.1 # a start accepts an answer that is one second old
+	queue add --quiet --hosts local:2 --ranks 1 -- touch ran
+	wait_for 20 eval 'job_field 2 why | grep "in use by ada@host, 1 slot$"'
+	mkdir "slots/claim,0,1,$EPOCHSECONDS,ada@host"
+	queue pause 2
+	rmdir slots/claim,1,0,*,ada@host
+	queue add --quiet --after 1 -- touch ran
+	sleep 1.1
+	touch go
+	wait_for 20 eval "job_field 3 why | grep \"another user's turn\""
+	refute [ -e ran ]
+	rmdir slots/claim,*,ada@host
+	wait_for 20 are "done paused done"
+	wait_for 10 nothing_runs
+	assert_equal "$(echo slots/claim*)" slots/claim,2,0,1,expired@host
+}
+
+# tests/old_queue was written by release ad9e374. Its directory was replaced by @DIR@, and its logs
+# and environments were removed.
+@test "a journal of an earlier release opens whole, and its jobs run and resume" {
+	local journal=state/dstrain/queue/journal.jsonl
+
+	mkdir -p state/dstrain runs
+	cp -r "$BATS_TEST_DIRNAME/old_queue/queue" state/dstrain
+	cp -r "$BATS_TEST_DIRNAME/old_queue/run" runs/paused
+	# Jobs that ended more than a day ago are not listed.
+	sed -i -E "s#@DIR@#$PWD#g; s/\"at\":[0-9]+/\"at\":$((EPOCHSECONDS - 60))/" $journal
+	wait_for 60 are "done failed paused done done paused"
+	assert_equal "$(job_field 2 why)" "no input"
+	touch fixed
+	queue resume 2 3 6
+	wait_for 60 are "done done done done done done"
+	assert_equal "$(cat command.txt)" ran
+	assert grep -q "resuming from step 21" state/dstrain/queue/jobs/3/log
+	assert_equal "$(member runs/paused step) $(member runs/waiting step) $(member runs/held step)" "300 20 20"
 }

@@ -57,3 +57,38 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 	queue rm 1
 	until_true eval '! says small queue'
 }
+
+@test "two queues that start jobs at the same time never share a slot" {
+	local step='mkdir inside || touch shared; sleep 0.3; rmdir inside; echo >>ran'
+
+	queue add --quiet --hosts hosts.yaml -- sh -c "$step" &
+	other add --quiet --hosts hosts.yaml -- sh -c "$step"
+	wait $!
+	until_true says ' done ' queue
+	until_true says ' done ' other
+	assert_equal "$(wc -l <ran)" 2
+	refute [ -e shared ]
+}
+
+@test "a launched program on hosts is retried only after its old workers have ended" {
+	local worker
+
+	cat >launch.yaml <<-'END'
+		name: launched
+		launch: {command: [sh, -c, 'mkdir /tmp/first || exit 0; sleep 1000']}
+	END
+	mkdir program
+	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config queue add launch.yaml --quiet --hosts h1 \
+		--set launch.directory=program --retries 1 --run-dir out
+	until_true lab exec h1 test -e /tmp/first
+	worker=$(workers_on h1)
+	# shellcheck disable=SC2086 # a list of pids
+	lab exec h1 kill -STOP $worker
+	kill -9 "$("$DSTRAIN" status out --json | sed -nE 's/^  "pid": ([0-9]+),/\1/p')"
+	until_true says 'waits for the workers of its last attempt on h1' queue --json
+	says '"attempts": 1' queue --json
+	# shellcheck disable=SC2086
+	lab exec h1 kill -CONT $worker
+	until_true says ' done ' queue
+	says '"attempts": 2' queue --json
+}

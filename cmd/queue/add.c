@@ -9,7 +9,8 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
-#include "cmd/queue/serve.h"
+#include "cmd/queue/server_lock.h"
+#include "cmd/queue/spawn.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/members.h"
@@ -19,11 +20,13 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/rundir.h"
+#include "lib/queue/job_ids.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/process_limits.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-enum { RECIPE, ALL_HOSTS, ENVIRONMENT, FILES };
+enum { RECIPE, ALL_HOSTS, ENVIRONMENT, LIMITS, FILES };
 enum { NAME = 24 }; /* longest word beside a command's name */
 
 extern char **environ;
@@ -60,12 +63,20 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 	hosts_print(hosts, &adding->files[ALL_HOSTS].content);
 }
 
-/* The job runs in the environment and directory of this command, whoever starts it. */
+/* The job gets the program, environment, limits and directory of this command, whoever starts it.
+ */
 static void add_place(struct adding *adding)
 {
 	struct buf *environment = &adding->files[ENVIRONMENT].content;
 	char *here = path_absolute("."), *end = strrchr(here, '/');
+	char *program = spawn_own_path();
+	struct json *limits = process_limits_of(0);
 
+	json_print(limits, 0, &adding->files[LIMITS].content);
+	json_free(limits);
+	if (program)
+		json_add_text(adding->facts, "program", program);
+	free(program);
 	for (char **variable = environ; *variable; variable++)
 		buf_add(environment, *variable, strlen(*variable) + 1);
 	if (end && end > here && strcmp(end, "/.") == 0)
@@ -77,7 +88,7 @@ static void add_place(struct adding *adding)
 }
 
 /* Adds --run-dir. It must be free, except for a sweep, which resumes its earlier runs. */
-static int add_run_dir(struct adding *adding, const struct job_queue *queue, struct error *err)
+static int add_run_dir(struct adding *adding, struct job_queue *queue, struct error *err)
 {
 	const char *run_dir = adding->flags->run_dir;
 	char *path;
@@ -89,6 +100,8 @@ static int add_run_dir(struct adding *adding, const struct job_queue *queue, str
 	path = path_absolute(run_dir);
 	json_add_text(adding->facts, "run_dir", path);
 	status = adding->name ? 0 : rundir_check_free(run_dir, err);
+	if (status == 0 && job_queue_read(queue, err) < 0)
+		status = -1;
 	for (size_t i = 0; !adding->name && status == 0 && i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
 		const char *other = json_get_text(job->facts, "run_dir");
@@ -101,6 +114,38 @@ static int add_run_dir(struct adding *adding, const struct job_queue *queue, str
 	}
 	free(path);
 	return status;
+}
+
+/* Adds --after and --retries. */
+static int add_chain(struct adding *adding, struct job_queue *queue, struct error *err)
+{
+	const struct flags *flags = adding->flags;
+	struct job_ids ids = { 0 };
+	struct json *after;
+
+	if (flags->retries)
+		json_add_count(adding->facts, "retries", flags->retries);
+	if (!flags->after)
+		return 0;
+	if (job_queue_read(queue, err) < 0)
+		return -1;
+	if (job_ids_parse(&ids, queue, flags->after, err) < 0) {
+		job_ids_release(&ids);
+		return error_prefix(err, "--after");
+	}
+	after = json_array_new();
+	for (size_t i = 0; i < ids.count; i++) {
+		const struct queue_job *other = job_queue_find(queue, ids.entries[i].id);
+
+		if (other->state == QUEUE_FAILED || other->blocker)
+			log_warn("job %u has failed or is blocked; the new job waits until it "
+				 "succeeds",
+				 other->id);
+		json_add_count(after, NULL, other->id);
+	}
+	json_add(adding->facts, "after", after);
+	job_ids_release(&ids);
+	return 0;
 }
 
 /* Reads the hosts, once, as they may come from a pipe, and the range of ranks. */
@@ -149,12 +194,14 @@ static void add_links(struct json *facts, const char *links)
 	free(path);
 }
 
-/* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. */
+/* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. Launched
+ * programs cannot be resized. */
 static void add_run(struct adding *adding, const struct train *train)
 {
 	const struct job_load *load = train->load;
 	bool emulated = load->job.params.emulate != NULL;
-	bool elastic = !emulated && (adding->flags->ranks || hosts_remote(&train->hosts));
+	bool elastic = !emulated && !job_launches(&load->job) &&
+		       (adding->flags->ranks || hosts_remote(&train->hosts));
 
 	json_add_text(adding->facts, "name", adding->name ? adding->name : load->job.params.name);
 	json_add_text(adding->facts, "recipe", adding->flags->operands[1]);
@@ -186,10 +233,16 @@ static int check_hosts(struct train *train, struct error *err)
 	return job_load_fits(train->load, hosts_slots(&train->hosts), err);
 }
 
+/* The model cannot be checked against data files that an earlier job may still replace. */
+static bool has_deferred_data(const struct job_load *load)
+{
+	return load->deferred && settings_has(&load->given, "data.train");
+}
+
 /* Checks the recipe with its hosts. Returns an exit status. */
 static int take_recipe(struct adding *adding)
 {
-	struct job_load load = { .allocated = true };
+	struct job_load load = { .allocated = true, .deferred = adding->flags->after != NULL };
 	struct train train = { .flags = adding->flags, .load = &load };
 	int status = EXIT_USAGE;
 	struct error err;
@@ -198,7 +251,7 @@ static int take_recipe(struct adding *adding)
 		if (read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
 		    check_hosts(&train, &err) < 0)
 			output_failure(EXIT_USAGE, &err);
-		else if (job_load_has_model(&load, adding->range.most))
+		else if (has_deferred_data(&load) || job_load_has_model(&load, adding->range.most))
 			status = EXIT_DONE;
 	}
 	if (status == EXIT_DONE)
@@ -251,8 +304,8 @@ static int take_command(struct adding *adding)
 	if (flags->set_count || flags->run_dir || flags->emulate || flags->links ||
 	    flags->patience_s > 0 || flags->orphans_s > 0) {
 		json_free(words);
-		log_error("a command takes only --hosts, --ranks and --notify, before `--`; its "
-			  "own flags stand behind it");
+		log_error("a command takes only --hosts, --ranks, --after, --retries and --notify "
+			  "before `--`; put its own flags after `--`");
 		return EXIT_USAGE;
 	}
 	for (size_t i = 1; i < flags->operand_count; i++)
@@ -281,10 +334,9 @@ static void tell_reboot(const struct job_queue *queue)
 {
 	const char *state = getenv("XDG_STATE_HOME");
 	struct buf line = { 0 };
-	char program[4096] = "";
+	char *program = server_is_active(queue) ? NULL : spawn_own_path();
 
-	if (readlink("/proc/self/exe", program, sizeof(program) - 1) <= 0 ||
-	    queue_serve_is_active(queue))
+	if (!program)
 		return;
 	if (state) {
 		buf_addf(&line, "XDG_STATE_HOME=");
@@ -296,12 +348,11 @@ static void tell_reboot(const struct job_queue *queue)
 		 "`crontab -e`: @reboot %s queue serve",
 		 buf_text(&line));
 	buf_release(&line);
+	free(program);
 }
 
 static void tell(struct job_queue *queue, const struct flags *flags, unsigned id)
 {
-	const struct queue_job *job = job_queue_find(queue, id);
-
 	if (flags->json) {
 		struct json *json = json_object_new();
 
@@ -311,9 +362,8 @@ static void tell(struct job_queue *queue, const struct flags *flags, unsigned id
 	} else {
 		printf("%u\n", id);
 	}
-	log_info("job %u, %s, is in the queue, and goes on if you log out; see: dstrain queue", id,
-		 job ? job->name : "");
-	if (job && queue_job_command(job)) {
+	log_info("job %u is in the queue, and continues if you log out; see: dstrain queue", id);
+	if (flags->plain_count < 2) {
 		char *path = job_queue_file(queue, id, "log");
 
 		log_info("its output will be in %s", path);
@@ -330,17 +380,23 @@ int queue_add_run(struct job_queue *queue, const struct flags *flags, const char
 		.facts = journal_event("add", 0),
 		.files = { { .name = "recipe.yaml" },
 			   { .name = "all-hosts.yaml" },
-			   { .name = "environment" } },
+			   { .name = "environment" },
+			   { .name = PROCESS_LIMITS_FILE } },
 	};
 	bool command = flags->plain_count < 2;
-	int status = command ? take_command(&adding) : take_recipe(&adding);
 	struct error err;
+	int status;
 
+	if (add_chain(&adding, queue, &err) < 0)
+		status = output_failure(EXIT_USAGE, &err);
+	else
+		status = command ? take_command(&adding) : take_recipe(&adding);
 	if (status == EXIT_DONE) {
 		add_place(&adding);
 		if (!command && add_run_dir(&adding, queue, &err) < 0)
 			status = output_failure(EXIT_USAGE, &err);
-		else if (job_queue_add(queue, adding.facts, adding.files, FILES, id, &err) < 0)
+		else if (server_retire(queue, flags->after || flags->retries, &err) < 0 ||
+			 job_queue_add(queue, adding.facts, adding.files, FILES, id, &err) < 0)
 			status = output_failure(EXIT_FAILED, &err);
 	}
 	for (size_t i = 0; i < FILES; i++)

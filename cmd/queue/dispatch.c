@@ -1,18 +1,14 @@
 /* Carries out the decisions of a queue: an event first, then what it says. */
-#define _GNU_SOURCE /* POSIX_SPAWN_SETSID */
 #include "cmd/queue/dispatch.h"
 
-#include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
-#include "cmd/queue/job_process.h"
 #include "cmd/queue/live.h"
+#include "cmd/queue/spawn.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -23,68 +19,15 @@
 #include "lib/queue/gpus.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
+#include "lib/queue/queue_lock.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
 #include "lib/system/log.h"
 
-enum { WORDS = 8, NAMES = 10000 };
+#define FRESH_S 1.0 /* a start relies on no answer from longer before its decision */
 
-/* Variables of a file that has a NUL after each; NULL: ours. They point into `text`. */
-static char **read_environment(struct buf *text, const char *path)
-{
-	struct error ignored;
-	char **variables;
-	size_t count = 0;
-
-	if (!path || file_read(text, path, SIZE_MAX / 2, &ignored) < 0)
-		return NULL;
-	for (size_t i = 0; i < text->length; i++)
-		count += text->data[i] == '\0';
-	variables = xcalloc(count + 1, sizeof(*variables));
-	count = 0;
-	for (size_t at = 0; at < text->length; at += strlen(text->data + at) + 1)
-		variables[count++] = text->data + at;
-	return variables;
-}
-
-int dispatch_spawn(char *const words[], const char *log, const char *environment, struct error *err)
-{
-	char program[] = "/proc/self/exe", name[] = "dstrain", command[] = "queue";
-	char *argv[WORDS + 3] = { name, command };
-	struct buf text = { 0 };
-	char **variables = read_environment(&text, environment);
-	posix_spawn_file_actions_t files;
-	posix_spawnattr_t attributes;
-	sigset_t none, usual;
-	pid_t pid = -1;
-	int failure;
-
-	for (size_t i = 0; i < WORDS && words[i]; i++)
-		argv[i + 2] = words[i];
-	sigemptyset(&none);
-	sigfillset(&usual);
-	posix_spawnattr_init(&attributes);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK |
-						      POSIX_SPAWN_SETSIGDEF);
-	posix_spawnattr_setsigmask(&attributes, &none);
-	posix_spawnattr_setsigdefault(&attributes, &usual);
-	posix_spawn_file_actions_init(&files);
-	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log ? log : "/dev/null",
-					 O_WRONLY | O_APPEND | (log ? O_CREAT : 0), 0600);
-	posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-	posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-	failure = posix_spawn(&pid, program, &files, &attributes, argv,
-			      variables ? variables : environ);
-	if (failure)
-		pid = error_set(err, "cannot start `dstrain queue %s`: %s", words[0],
-				strerror(failure));
-	posix_spawn_file_actions_destroy(&files);
-	posix_spawnattr_destroy(&attributes);
-	free(variables);
-	buf_release(&text);
-	return pid;
-}
+enum { NAMES = 10000 };
 
 /* Writes the hosts with the slots that the job has; NULL: failed. Caller frees the path. */
 static char *write_hosts(const struct job_queue *queue, const struct queue_job *job,
@@ -177,15 +120,28 @@ static struct json *new_event(const struct decision *decision, size_t i, const c
 	return event;
 }
 
-/* Writes the event and applies it to the queue. The job stays at its place. */
+/* Writes the event and applies it to the queue. Returns NULL without writing if the job has changed
+ * since the decision, for example because it has ended or was removed. */
 static struct queue_job *note(const struct dispatch_env *env, size_t i, struct json *event)
 {
+	struct job_queue *queue = env->queue;
+	const struct queue_job before = queue->jobs[i];
+	struct queue_job *job = NULL;
 	struct error err;
-	int status = journal_add(&env->queue->journal, event, &err);
+	int status = journal_lock(&queue->journal, &err);
 
+	if (status == 0)
+		status = job_queue_read(queue, &err);
+	if (status >= 0)
+		job = job_queue_find(queue, before.id);
+	if (job && (job->state != before.state || job->held != before.held))
+		job = NULL;
+	if (job)
+		status = journal_add(&queue->journal, event, &err);
+	journal_unlock(&queue->journal);
 	json_free(event);
-	if (status == 0 && job_queue_read(env->queue, &err) >= 0)
-		return &env->queue->jobs[i];
+	if (status >= 0 && job_queue_read(queue, &err) >= 0)
+		return job ? job_queue_find(queue, before.id) : NULL;
 	log_error("%s", err.text);
 	return NULL;
 }
@@ -195,14 +151,13 @@ static void dispatch_start(const struct dispatch_env *env, const struct decision
 {
 	struct queue_job *job = &env->queue->jobs[i];
 	struct json *event = new_event(decision, i, "start");
-	char number[16], start[16], word[] = "job";
-	char *const words[] = { word, number, start, NULL };
-	char *dir, *log, *environment, *hosts;
 	struct live *live = lives_get(env->lives, job->id);
 	struct error err;
+	char *hosts;
 
 	if (!queue_job_command(job)) {
-		dir = choose_dir(env->queue, job);
+		char *dir = choose_dir(env->queue, job);
+
 		json_add_text(event, "run_dir", dir);
 		free(dir);
 	}
@@ -210,22 +165,16 @@ static void dispatch_start(const struct dispatch_env *env, const struct decision
 	if (!job)
 		return;
 	log_info("job %u, %s: starts; ranks: %zu", job->id, job->name, queue_job_slots(job));
-	snprintf(number, sizeof(number), "%u", job->id);
-	snprintf(start, sizeof(start), "%u", job->starts);
-	log = job_queue_file(env->queue, job->id, "log");
-	environment = job_queue_file(env->queue, job->id, "environment");
 	hosts = write_hosts(env->queue, job, &err);
 	live->trains = live->stopping = false;
 	live->resized = live->looked = live->since = 0;
-	live->process = hosts ? dispatch_spawn(words, log, environment, &err) : 0;
+	live->process = hosts ? spawn_job(env->queue, job, &err) : 0;
 	if (live->process <= 0) {
 		live->process = 0;
 		log_error("cannot start job %u: %s", job->id, err.text);
 		job_queue_note(env->queue, "interrupted", job->id, err.text, &err);
 	}
 	free(hosts);
-	free(environment);
-	free(log);
 }
 
 static void dispatch_resize(const struct dispatch_env *env, const struct decision *decision,
@@ -262,11 +211,28 @@ static void dispatch_yield(const struct dispatch_env *env, const struct decision
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job)
 {
 	struct live *live = lives_get(env->lives, job->id);
+	char *path;
+	bool held;
 
 	if (live->process && waitpid(live->process, NULL, WNOHANG) == 0)
 		return true;
 	live->process = 0;
-	return job_process_pid(env->queue, job->id) != 0;
+	if (job->state != QUEUE_RUNNING && !job->stops)
+		return false;
+	path = job_queue_file(env->queue, job->id, QUEUE_JOB_LOCK);
+	held = lock_is_held(path, NULL);
+	free(path);
+	return held;
+}
+
+/* Returns false if the job's process does not run on this machine, or not yet. */
+static bool stop_command(const struct job_queue *queue, const struct queue_job *job)
+{
+	char *path = job_queue_file(queue, job->id, QUEUE_JOB_LOCK);
+	int pid = queue_lock_local_pid(path);
+
+	free(path);
+	return pid && kill(pid, SIGTERM) == 0;
 }
 
 void dispatch_stop(const struct dispatch_env *env)
@@ -274,16 +240,34 @@ void dispatch_stop(const struct dispatch_env *env)
 	for (size_t i = 0; i < env->queue->count; i++) {
 		const struct queue_job *job = &env->queue->jobs[i];
 		struct live *live = job->stops ? lives_get(env->lives, job->id) : NULL;
-		int pid;
 
-		if (!live || live->stopping)
-			continue;
-		pid = queue_job_command(job) ? job_process_pid(env->queue, job->id) : 0;
-		live->stopping = pid ? kill(pid, SIGTERM) == 0 : live_stop(job) == 0;
+		if (live && !live->stopping)
+			live->stopping = queue_job_command(job) ? stop_command(env->queue, job)
+								: live_stop(job) == 0;
 	}
 }
 
-/* True if no other job still uses the slots that this one is to get. */
+/* True if the job's new machines have answered since it was chosen. Otherwise requests that. */
+static bool are_fresh(const struct dispatch_env *env, const struct decision *decision, size_t i)
+{
+	const struct queue_job *job = &env->queue->jobs[i];
+	struct live *live = lives_get(env->lives, job->id);
+	bool fresh = true;
+
+	live->chosen = live->chosen > 0 ? live->chosen : clock_now();
+	for (size_t k = 0; k < job->host_count; k++) {
+		struct machine *machine = machines_find(decision->machines, job->hosts[k].machine);
+
+		if (decision->jobs[i].slots[k] <= job->hosts[k].has ||
+		    machine->asked > live->chosen - FRESH_S)
+			continue;
+		machine->needed = machine->asked;
+		fresh = false;
+	}
+	return fresh;
+}
+
+/* True if this queue has claimed the slots that the job is to get, and no other job uses them. */
 static bool are_free(const struct dispatch_env *env, const struct decision *decision, size_t i)
 {
 	const struct queue_job *job = &env->queue->jobs[i];
@@ -307,7 +291,8 @@ static bool are_free(const struct dispatch_env *env, const struct decision *deci
 					return false;
 			}
 		}
-		if (used > machine_usable(machine))
+		if (used > machine_usable(machine) ||
+		    (used > machine->granted && decision->jobs[i].slots[k] > job->hosts[k].has))
 			return false;
 	}
 	return true;
@@ -332,11 +317,15 @@ void dispatch(const struct dispatch_env *env, const struct decision *decision)
 			const struct queue_job *job = &env->queue->jobs[i];
 			const struct decision_job *wanted = &decision->jobs[i];
 			size_t slots = decision_slots(decision, i), has = queue_job_slots(job);
-			bool grows;
+			bool grows = false;
+			bool changes = !wanted->fixed && !queue_job_is_over(job) &&
+				       is_changed(job, wanted->slots, &grows);
 
-			if (wanted->fixed || queue_job_is_over(job) ||
-			    !is_changed(job, wanted->slots, &grows) || grows != growth ||
-			    (grows && !are_free(env, decision, i)))
+			if (!grows)
+				lives_get(env->lives, job->id)->chosen = 0;
+			if (!changes || grows != growth ||
+			    (grows &&
+			     (!are_free(env, decision, i) || !are_fresh(env, decision, i))))
 				continue;
 			if (!has)
 				dispatch_start(env, decision, i);

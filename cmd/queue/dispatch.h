@@ -6,7 +6,6 @@
 #include <stddef.h>
 
 struct decision;
-struct error;
 struct job_queue;
 struct lives;
 struct queue_job;
@@ -16,11 +15,7 @@ struct dispatch_env {
 	struct lives *lives;
 };
 
-/* Starts `dstrain queue WORDS...` in a session of its own, with its output in `log` (NULL: none),
- * and the environment in a file (NULL: ours). Returns its pid; -1: it did not start. */
-int dispatch_spawn(char *const words[], const char *log, const char *environment,
-		   struct error *err);
-/* True if the process of a running job exists, or is about to. */
+/* True if the process of a running job exists, or is about to. Reaps a process that has ended. */
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job);
 /* Sends requests to stop that have not arrived yet. */
 void dispatch_stop(const struct dispatch_env *env);

@@ -1,17 +1,15 @@
 /* The process of a job. */
-#define _DEFAULT_SOURCE /* flock */
 #include "cmd/queue/job_process.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/queue/job_run.h"
+#include "cmd/queue/leftovers.h"
 #include "cmd/train/notify.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -19,129 +17,46 @@
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_config.h"
-#include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/protocol/control.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/process_limits.h"
+#include "lib/queue/queue_lock.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
 #include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
 #include "runtime/worker/slot_lock.h"
 
 #define LOOK_S	 0.1
-#define LOCK_S	 2.0 /* `serve` tests the lock, and holds it for an instant */
-#define RETRY_S	 0.01
-#define PID	 "pid " /* in the file that it locks */
-#define CLOSED_S 10.0	/* a command has so long to end after SIGTERM */
+#define LOCK_S	 2.0	    /* the previous attempt may still hold the lock for an instant */
+#define CLOSED_S 10.0	    /* a command has so long to end after SIGTERM */
+#define END_FILE "end.json" /* copy of the last "end" event */
 
-enum { NUMBER = 32, TAIL = 2048, STOPPED = 128 + SIGTERM };
+enum { TAIL = 2048, STOPPED = 128 + SIGTERM };
 
-/* Locks the job's file; -1: another process has it. */
-static int take_lock(const struct job_queue *queue, unsigned id)
+static struct json *read_json(const char *path)
 {
-	char *path = job_queue_file(queue, id, "lock"), pid[NUMBER];
-	double deadline = clock_now() + LOCK_S;
-	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	struct buf text = { 0 };
+	struct json *json = NULL;
+	struct error ignored;
 
-	while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0) {
-		if (clock_now() >= deadline)
-			file_close(&fd);
-		clock_sleep(RETRY_S);
-	}
-	snprintf(pid, sizeof(pid), PID "%d\n", (int)getpid());
-	if (fd >= 0 && (ftruncate(fd, 0) < 0 || file_write_all(fd, pid, strlen(pid)) < 0))
-		log_warn("cannot write '%s': %s", path, strerror(errno));
+	if (path && file_read(&text, path, SIZE_MAX / 2, &ignored) == 0)
+		json = json_parse(text.data, text.length, &ignored);
+	buf_release(&text);
+	return json;
+}
+
+static struct json *read_job_file(const struct job_queue *queue, unsigned id, const char *name)
+{
+	char *path = job_queue_file(queue, id, name);
+	struct json *json = read_json(path);
+
 	free(path);
-	return fd;
-}
-
-int job_process_pid(const struct job_queue *queue, unsigned id)
-{
-	char *path = job_queue_file(queue, id, "lock");
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	bool locked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0;
-	uint64_t pid = locked ? file_number(path, PID) : 0;
-
-	file_close(&fd);
-	free(path);
-	return pid <= INT32_MAX ? (int)pid : 0;
-}
-
-static bool has_checkpoint(const char *dir)
-{
-	char *checkpoints = path_join(dir, "checkpoints");
-	size_t count;
-	struct collect_found *found = collect_list(checkpoints, &count);
-	bool finished = count > 0 && !found[0].unfinished;
-
-	collect_found_free(found, count);
-	free(checkpoints);
-	return finished;
-}
-
-struct words {
-	char **list; /* NULL-terminated */
-	size_t count;
-};
-
-static void add_word(struct words *words, const char *word)
-{
-	words->list = xrealloc(words->list, words->count + 2, sizeof(*words->list));
-	words->list[words->count++] = xstrdup(word);
-	words->list[words->count] = NULL;
-}
-
-/* Adds a flag with a value, unless that is NULL. */
-static void add_flag(struct words *words, const char *flag, const char *value)
-{
-	if (!value)
-		return;
-	add_word(words, flag);
-	add_word(words, value);
-}
-
-/* Removes the results of a start that saved no checkpoint, so that `dstrain run` accepts the
- * directory again. Any other file may be the user's, and stays. */
-static void clear_results(const char *dir)
-{
-	static const char *const names[] = { "metrics.jsonl", "ranks.jsonl", RUN_RESULT,
-					     "checkpoints", "logs" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		char *path = path_join(dir, names[i]);
-
-		remove(path); /* a directory only if it is empty */
-		free(path);
-	}
-}
-
-/* Builds the command line that resumes the job's run, or starts it if it has no checkpoint. If the
- * directory has other contents, `dstrain run` refuses it. */
-static void make_run(struct words *words, const struct job_queue *queue,
-		     const struct queue_job *job, const char *job_key)
-{
-	char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
-	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
-	bool ours = rundir_created_by(job->run_dir, job_key);
-	bool resumes = has_checkpoint(job->run_dir) &&
-		       (ours || !json_get_bool(job->facts, "new_run", false));
-
-	if (ours && !resumes && !rundir_in_use(job->run_dir))
-		clear_results(job->run_dir);
-	add_word(words, "/proc/self/exe");
-	add_word(words, resumes ? "resume" : "run");
-	add_word(words, resumes ? job->run_dir : recipe);
-	add_flag(words, "--run-dir", resumes ? NULL : job->run_dir);
-	if (!json_get_bool(job->facts, "emulated", false))
-		add_flag(words, "--hosts", hosts);
-	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
-	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
-	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
-	free(hosts);
-	free(recipe);
+	return json;
 }
 
 /* Locks the slots of this machine for a command, which has no workers to do so. */
@@ -159,13 +74,12 @@ static void lock_slots(const struct queue_job *job)
 	free(here);
 }
 
-static int await_end(struct process *process)
+static void await_end(struct process *process, struct process_status *status)
 {
-	struct process_status status;
 	double deadline = 0;
 	int signal;
 
-	while (process_wait(process, clock_now() + LOOK_S, &status) == 0) {
+	while (process_wait(process, clock_now() + LOOK_S, status) == 0) {
 		while ((signal = stop_take())) {
 			process_kill(process, signal);
 			deadline = deadline > 0 ? deadline : clock_now() + CLOSED_S;
@@ -173,44 +87,39 @@ static int await_end(struct process *process)
 		if (deadline > 0 && clock_now() > deadline)
 			process_kill(process, SIGKILL);
 	}
-	return status.exited ? status.code : 128 + status.signal;
 }
 
-/* Returns the exit status of the job's run or command. */
-static int run_job(const struct job_queue *queue, const struct queue_job *job, struct error *err)
+/* Runs the job's command or orchestrator to its end. Returns -1 if it cannot start. */
+static int run_job(const struct job_queue *queue, const struct queue_job *job,
+		   struct process_status *end, struct error *err)
 {
-	const struct json *command = queue_job_command(job);
-	const char *directory = json_get_text(job->facts, "directory");
 	char *number = xasprintf("DSTRAIN_QUEUE_JOB=%u", job->id);
 	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
-	char *job_key = xasprintf("%u@%.6f", job->id, job->came);
-	char *creator = xasprintf(RUNDIR_CREATOR "=%s", job_key);
-	char *const variables[] = { number, place, creator, NULL };
-	struct words words = { 0 };
+	char *key = queue_job_key(job), *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
+	char *const variables[] = { number, place, mark, NULL };
+	struct process_joining program = { .environment = variables,
+					   .directory = json_get_text(job->facts, "directory"),
+					   .passed = -1 };
 	struct process process = { 0 };
+	char **words;
 	int status;
 
-	for (size_t i = 0; i < json_size(command); i++)
-		add_word(&words, json_text(json_at(command, i)));
-	if (command)
+	/* The next orchestrator adopts orphaned workers, with their weights. */
+	if (job->starts > 1 && !job_run_has_orphans(job))
+		leftovers_kill(mark);
+	if (queue_job_command(job))
 		lock_slots(job);
-	else
-		make_run(&words, queue, job, job_key);
-	status = process_start_joining(&process,
-				       &(struct process_joining){ .argv = words.list,
-								  .environment = variables,
-								  .directory = directory,
-								  .passed = -1 },
-				       err);
+	program.argv = words = job_run_prepare(queue, job);
+	status = process_start_joining(&process, &program, err);
 	if (status == 0)
-		status = await_end(&process);
+		await_end(&process, end);
 	process_release(&process);
-	while (words.count)
-		free(words.list[--words.count]);
-	free(words.list);
-	free(creator);
-	free(job_key);
+	for (size_t i = 0; words[i]; i++)
+		free(words[i]);
+	free(words);
+	free(mark);
+	free(key);
 	free(place);
 	free(hosts);
 	free(number);
@@ -240,13 +149,8 @@ static char *last_line(const struct job_queue *queue, const struct queue_job *jo
 static struct json *result_of(const struct queue_job *job)
 {
 	char *path = job->run_dir ? path_join(job->run_dir, RUN_RESULT) : NULL;
-	struct buf text = { 0 };
-	struct json *result = NULL;
-	struct error ignored;
+	struct json *result = job_run_is_own(job) ? read_json(path) : NULL;
 
-	if (path && file_read(&text, path, SIZE_MAX / 2, &ignored) == 0)
-		result = json_parse(text.data, text.length, &ignored);
-	buf_release(&text);
 	free(path);
 	if (result)
 		return result;
@@ -275,39 +179,122 @@ static void tell_end(struct job_queue *queue, unsigned id)
 	json_free(result);
 }
 
-static int keep(struct job_queue *queue, const struct queue_job *job)
+/* True if an earlier attempt completed the job's run, and was killed before it recorded that. */
+static bool is_complete(const struct queue_job *job)
 {
-	struct json *event;
-	struct error err = { .text = "" };
-	unsigned id = job->id;
-	int status = job->stops ? STOPPED : run_job(queue, job, &err);
-	char *why = status ? err.text[0] ? xstrdup(err.text) : last_line(queue, job) : NULL;
+	struct json *result = job->starts > 1 && job->run_dir ? result_of(job) : NULL;
+	const char *state = json_get_text(result, "state");
+	bool complete =
+		state && strcmp(state, "done") == 0 && json_get_bool(job->facts, "new_run", false);
 
-	event = journal_event("end", id);
-	json_add_count(event, "status", status < 0 ? EXIT_FAILED : (uint64_t)status);
+	json_free(result);
+	return complete;
+}
+
+/* Makes one attempt, and returns its "end" event. */
+static struct json *make_attempt(const struct job_queue *queue, const struct queue_job *job)
+{
+	struct process_status end = { .exited = true, .code = job->stops ? STOPPED : EXIT_DONE };
+	struct json *event;
+	struct error err;
+	char *why = NULL;
+
+	if (!job->stops && !is_complete(job) && run_job(queue, job, &end, &err) < 0) {
+		end.code = EXIT_FAILED;
+		why = xstrdup(err.text);
+	} else if (!end.exited) {
+		end.code = 128 + end.signal;
+		why = xasprintf("its %s was killed by signal %d (%s)",
+				queue_job_command(job) ? "command" : "orchestrator", end.signal,
+				strsignal(end.signal));
+	} else if (end.code) {
+		why = last_line(queue, job);
+	}
+	event = journal_event("end", job->id);
+	json_add_count(event, "attempt", job->starts);
+	json_add_count(event, "status", (uint64_t)end.code);
+	if (why && !*why) {
+		free(why);
+		why = xasprintf("exit status %d", end.code);
+	}
 	if (why)
 		json_add_text(event, "why", why);
+	if (!end.exited && job_run_has_orphans(job))
+		json_add_bool(event, "orphans", true);
+	free(why);
+	return event;
+}
+
+/* Saves the event in the job's directory first, so that it survives a failed journal write. */
+static void record_end(struct job_queue *queue, unsigned id, const struct json *event)
+{
+	char *path = job_queue_file(queue, id, END_FILE);
+	struct buf text = { 0 };
+	struct error err;
+
+	json_print(event, 0, &text);
+	if (file_write_unsynced(path, text.data, text.length, &err) < 0)
+		log_warn("%s", err.text);
 	if (journal_add(&queue->journal, event, &err) < 0)
 		log_error("%s", err.text);
-	json_free(event);
-	free(why);
-	tell_end(queue, id);
-	return status;
+	buf_release(&text);
+	free(path);
+}
+
+static struct lock *lock_job(const struct job_queue *queue, unsigned id, double wait_s)
+{
+	char *path = job_queue_file(queue, id, QUEUE_JOB_LOCK);
+	struct lock *lock = queue_lock_take(path, wait_s);
+
+	free(path);
+	return lock;
 }
 
 int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 {
-	int lock = take_lock(queue, id), status = EXIT_DONE;
+	const struct queue_job *job = NULL;
+	struct json *limits, *event = NULL;
+	struct lock *lock;
+	struct error err;
+	int status;
+
+	stop_install(true);
+	limits = read_job_file(queue, id, PROCESS_LIMITS_FILE);
+	process_limits_apply(limits);
+	json_free(limits);
+	lock = lock_job(queue, id, LOCK_S);
+	/* Reads again, as an earlier process may have ended the attempt. */
+	if (lock && job_queue_read(queue, &err) >= 0)
+		job = job_queue_find(queue, id);
+	if (job && job->state == QUEUE_RUNNING && job->starts == start) {
+		event = make_attempt(queue, job);
+		record_end(queue, id, event);
+		tell_end(queue, id);
+	}
+	lock_release(lock);
+	status = (int)json_get_count(event, "status", EXIT_DONE);
+	json_free(event);
+	return status;
+}
+
+void job_process_recover(struct job_queue *queue, unsigned id)
+{
+	struct lock *lock = lock_job(queue, id, 0); /* a late process will find its attempt ended */
 	const struct queue_job *job = NULL;
 	struct error err;
 
-	if (lock < 0)
-		return EXIT_DONE;
-	stop_install(true);
-	if (job_queue_read(queue, &err) >= 0) /* again: an earlier process may have ended it */
+	if (lock && job_queue_read(queue, &err) >= 0)
 		job = job_queue_find(queue, id);
-	if (job && job->state == QUEUE_RUNNING && job->starts == start)
-		status = keep(queue, job);
-	file_close(&lock);
-	return status;
+	if (job && (job->state == QUEUE_RUNNING || job->stops)) {
+		struct json *end = read_job_file(queue, id, END_FILE);
+		int status = json_get_count(end, "attempt", 0) == job->starts
+				     ? journal_add(&queue->journal, end, &err)
+				     : job_queue_note(queue, "interrupted", id,
+						      "its process was gone", &err);
+
+		if (status < 0)
+			log_error("%s", err.text);
+		json_free(end);
+	}
+	lock_release(lock);
 }

@@ -6,9 +6,10 @@
 struct job_queue;
 
 /* Runs the job to its end; `start` is the number of the start that it is for: another one, or a
- * second process for the same, does nothing. Returns an exit status. */
+ * second process for the same, does nothing. Reads the queue. Returns an exit status. */
 int job_process_run(struct job_queue *queue, unsigned id, unsigned start);
-/* Pid of the job's process; 0: it has none. */
-int job_process_pid(const struct job_queue *queue, unsigned id);
+/* Ends the attempt of a job whose process is gone: with its saved result if it has one, and
+ * otherwise as interrupted. Invalidates pointers to jobs. */
+void job_process_recover(struct job_queue *queue, unsigned id);
 
 #endif

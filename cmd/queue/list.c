@@ -12,6 +12,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/queue/live.h"
 #include "cmd/queue/serve.h"
+#include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
@@ -31,7 +32,7 @@ static const char *state_of(const struct queue_job *job, const struct json *view
 	case QUEUE_DONE: return "done";
 	case QUEUE_FAILED: return "failed";
 	case QUEUE_REMOVED: return "stopping";
-	case QUEUE_WAITING: return job->held ? "paused" : "waiting";
+	case QUEUE_WAITING: return job->held ? "paused" : job->blocker ? "blocked" : "waiting";
 	case QUEUE_RUNNING: break;
 	}
 	if (queue_job_command(job))
@@ -46,14 +47,40 @@ static bool is_listed(const struct queue_job *job)
 	return !queue_job_is_over(job) || job->changed > clock_wall() - SHOWN_S;
 }
 
-static const char *why_of(const struct queue_job *job, const struct json *view)
+static char *explain_dependency(const struct job_queue *queue, const struct queue_job *job)
+{
+	const struct queue_job *other =
+		job_queue_find(queue, job->blocker ? job->blocker : job->pending);
+
+	if (!other || other->state == QUEUE_REMOVED)
+		return xasprintf("depends on job %u, which was removed; this job will never start",
+				 job->blocker);
+	if (job->blocker)
+		return xasprintf(
+			"depends on job %u, which failed; to retry: dstrain queue resume %u",
+			other->id, other->id);
+	return xasprintf("waits for job %u, %s%s", other->id, other->name,
+			 other->held ? ", which is paused" : "");
+}
+
+/* Caller frees. */
+static char *why_of(const struct job_queue *queue, const struct queue_job *job,
+		    const struct json *view)
 {
 	const char *why = queue_job_is_over(job) ? NULL : json_get_text(view, "why");
+	double delay_s = job->retry_at - clock_wall();
 
 	if (job->state == QUEUE_WAITING && job->held)
-		return "to go on: dstrain queue resume";
+		return xasprintf("to continue: dstrain queue resume %u", job->id);
+	if (job->state == QUEUE_WAITING && job->pending)
+		return explain_dependency(queue, job);
+	if (job->state == QUEUE_WAITING && delay_s > 0)
+		return xasprintf("retry %u of %u in %.0f s, after: %s", job->failures, job->retries,
+				 ceil(delay_s), job->why ? job->why : "failure");
 	why = why ? why : job->why;
-	return why && job->state != QUEUE_DONE ? why : "";
+	if (!why && job->state == QUEUE_WAITING)
+		why = "waits for slots";
+	return xstrdup(why && job->state != QUEUE_DONE ? why : "");
 }
 
 /* "14:05", with the day if it is not today. */
@@ -88,9 +115,29 @@ static double left_s(const struct queue_job *job, const struct json *view)
 	return queue_job_is_over(job) ? NAN : json_get_real(view, "left_s", NAN);
 }
 
-static void add_row(struct table *table, const struct queue_job *job, const struct json *view)
+/* Adds the dependencies, and the number of attempts. */
+static void add_chain(struct table *table, const struct queue_job *job)
 {
-	char had[TEXT], left[TEXT], ends[TEXT];
+	struct buf after = { 0 };
+
+	for (size_t i = 0; i < job->after_count; i++) {
+		size_t first = i;
+
+		while (i + 1 < job->after_count && job->after[i + 1] == job->after[i] + 1)
+			i++;
+		buf_addf(&after, "%s%u", first ? "," : "", job->after[first]);
+		if (i > first)
+			buf_addf(&after, "-%u", job->after[i]);
+	}
+	table_add(table, "%s", after.length ? buf_text(&after) : "-");
+	table_add(table, "%u", job->starts);
+	buf_release(&after);
+}
+
+static void add_row(struct table *table, const struct job_queue *queue, const struct queue_job *job,
+		    const struct json *view, bool chained)
+{
+	char had[TEXT], left[TEXT], ends[TEXT], *why = why_of(queue, job, view);
 	double end = queue_job_is_over(job) ? job->changed : json_get_real(view, "ends", 0);
 
 	show_seconds(had, queue_job_had_s(job));
@@ -106,7 +153,10 @@ static void add_row(struct table *table, const struct queue_job *job, const stru
 	table_add(table, "%s", had);
 	table_add(table, "%s", left);
 	table_add(table, "%s", ends);
-	table_add(table, "%s", why_of(job, view));
+	if (chained)
+		add_chain(table, job);
+	table_add(table, "%s", why);
+	free(why);
 }
 
 static const struct json *view_of(const struct json *views, const struct queue_job *job)
@@ -117,15 +167,25 @@ static const struct json *view_of(const struct json *views, const struct queue_j
 	return json_get(json_get(views, "jobs"), number);
 }
 
+/* The columns "after" and "attempts" appear only if a job has dependencies or retries. */
 static void print_table(const struct job_queue *queue, const struct json *views)
 {
-	struct table table = { .align = "rllrrrrl", .width = terminal_width(STDOUT_FILENO) };
+	struct table table = { .width = terminal_width(STDOUT_FILENO) };
+	bool chained = false;
 
+	for (size_t i = 0; i < queue->count; i++)
+		chained |= is_listed(&queue->jobs[i]) &&
+			   (queue->jobs[i].after_count || queue->jobs[i].retries);
+	table.align = chained ? "rllrrrrrrl" : "rllrrrrl";
 	table_head(&table, (const char *const[]){ "id", "name", "state", "ranks", "had", "left",
-						  "ends", "why", NULL });
+						  "ends", NULL });
+	if (chained)
+		table_head(&table, (const char *const[]){ "after", "attempts", NULL });
+	table_add(&table, "why");
 	for (size_t i = 0; i < queue->count; i++)
 		if (is_listed(&queue->jobs[i]))
-			add_row(&table, &queue->jobs[i], view_of(views, &queue->jobs[i]));
+			add_row(&table, queue, &queue->jobs[i], view_of(views, &queue->jobs[i]),
+				chained);
 	output_table(&table);
 	table_release(&table);
 }
@@ -159,8 +219,8 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 			     const struct json *view)
 {
 	static const char *const figures[] = { "step", "steps", "left_s", "ends" };
-	struct json *json = json_object_new();
-	char *log = job_queue_file(queue, job->id, "log");
+	struct json *json = json_object_new(), *after = json_array_new();
+	char *log = job_queue_file(queue, job->id, "log"), *why = why_of(queue, job, view);
 
 	json_add_count(json, "job", job->id);
 	json_add_text(json, "name", job->name);
@@ -180,7 +240,14 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 	json_add_text(json, "run_dir", job->run_dir);
 	json_add_text(json, "log", log);
 	free(log);
-	json_add_text(json, "why", why_of(job, view));
+	json_add_text(json, "why", why);
+	free(why);
+	for (size_t i = 0; i < job->after_count; i++)
+		json_add_count(after, NULL, job->after[i]);
+	json_add(json, "after", after);
+	json_add_count(json, "attempts", job->starts);
+	json_add_count(json, "failures", job->failures);
+	json_add_count(json, "retries", job->retries);
 	return json;
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/queue/job_run.h"
 #include "cmd/queue/network.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -26,14 +27,33 @@ enum {
 	AGAIN = 4 /* a plan is renewed after as many times the steps that it is based on */
 };
 
+/* Index of the first entry whose ID is at least `id`. */
+static size_t lives_index(const struct lives *lives, unsigned id)
+{
+	size_t low = 0, high = lives->count;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (lives->entries[middle].id < id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
 struct live *lives_get(struct lives *lives, unsigned id)
 {
-	for (size_t i = 0; i < lives->count; i++)
-		if (lives->entries[i].id == id)
-			return &lives->entries[i];
+	size_t i = lives_index(lives, id);
+
+	if (i < lives->count && lives->entries[i].id == id)
+		return &lives->entries[i];
 	lives->entries = xrealloc(lives->entries, lives->count + 1, sizeof(*lives->entries));
-	lives->entries[lives->count] = (struct live){ .id = id };
-	return &lives->entries[lives->count++];
+	memmove(&lives->entries[i + 1], &lives->entries[i],
+		(lives->count++ - i) * sizeof(*lives->entries));
+	lives->entries[i] = (struct live){ .id = id };
+	return &lives->entries[i];
 }
 
 bool live_changes(const struct live *live)
@@ -57,7 +77,8 @@ static void put_times(struct json *to, const char *key, const double *step_s, si
 
 void live_put(const struct live *live, struct json *to)
 {
-	put_times(to, "step_s", live->times.measured, live->times.most);
+	if (live->times.measured)
+		put_times(to, "step_s", live->times.measured, live->times.most);
 	if (live->times.planned)
 		put_times(to, "planned_s", live->times.planned, live->times.planned_most);
 	if (live->step)
@@ -104,7 +125,8 @@ static struct json *ask(const struct queue_job *job, struct json *question, doub
 	struct json *answer = NULL;
 	struct error ignored;
 
-	if (job->run_dir && control_client_open(&client, job->run_dir, question, &ignored) == 0) {
+	if (job->run_dir && job_run_is_own(job) &&
+	    control_client_open(&client, job->run_dir, question, &ignored) == 0) {
 		control_client_next(&client, clock_now() + answer_s, &answer, &ignored);
 		control_client_close(&client);
 	}

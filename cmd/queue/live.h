@@ -21,6 +21,7 @@ struct live {
 	bool trains;	      /* it has begun */
 	bool stopping;	      /* it knows that it has to stop */
 	double resized;	  /* clock_now of a change of its hosts that it has not made yet; 0: none */
+	double chosen;	  /* clock_now since which it is to get more slots; 0: it is not */
 	double looked;	  /* clock_now of the last status */
 	double since;	  /* clock_now of the first step that is measured; 0: none is */
 	uint64_t from;	  /* that step */
@@ -30,7 +31,7 @@ struct live {
 };
 
 struct lives {
-	struct live *entries; /* [count], in no order */
+	struct live *entries; /* [count], sorted by ID */
 	size_t count;
 };
 

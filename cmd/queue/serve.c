@@ -1,43 +1,44 @@
 /* The process that runs a user's queue. */
-#define _GNU_SOURCE /* flock, pipe2 */
 #include "cmd/queue/serve.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <math.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/inotify.h>
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
-#include "cmd/cli/output.h"
 #include "cmd/queue/dispatch.h"
+#include "cmd/queue/job_process.h"
+#include "cmd/queue/leftovers.h"
 #include "cmd/queue/live.h"
+#include "cmd/queue/server_lock.h"
+#include "cmd/queue/spawn.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/hosts/ssh_config.h"
+#include "lib/queue/claims.h"
 #include "lib/queue/decision.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
+#include "lib/queue/prune.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 #include "lib/system/stop.h"
 
 #define VIEW	 "view.json"
-#define LOOK_S	 5.0  /* longest time between two looks at the runs */
-#define SOON_S	 0.2  /* while some are starting, stopping, or changing their hosts */
-#define USED_S	 15.0 /* machines that others use, or that do not answer, are asked as often */
-#define ASK_S	 60.0 /* and all others */
-#define ANSWER_S 2.0  /* a job starts without machines that have not answered by then */
+#define LOOK_S	 5.0 /* longest time between two looks at the runs */
+#define SOON_S	 0.2 /* while some are starting, stopping, or changing their hosts */
+#define WAIT_S	 1.0 /* while a job waits for other users, a back-off or old workers */
+#define ANSWER_S 2.0 /* a job starts without machines that have not answered by then */
 #define USUAL_S	 600.0
 #define PAUSE_S	 2.0	 /* that a run loses when its hosts change */
 #define KEPT_S	 86400.0 /* jobs that are over stay in the journal */
@@ -46,46 +47,20 @@ struct server {
 	struct job_queue *queue;
 	struct machines machines;
 	struct lives lives;
-	char *own; /* USER@MACHINE */
-	int lock, watch;
+	struct lock *lock;
+	int watch;
 	struct buf view;
 };
 
-/* -1: another process has it. */
-static int take_lock(const struct job_queue *queue)
+void queue_serve_start(struct job_queue *queue)
 {
-	char *path = path_join(queue->journal.dir, "serve.lock");
-	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-
-	if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0)
-		file_close(&fd);
-	free(path);
-	return fd;
-}
-
-bool queue_serve_is_active(const struct job_queue *queue)
-{
-	char *path = path_join(queue->journal.dir, "serve.lock");
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	bool active = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-
-	file_close(&fd);
-	free(path);
-	return active;
-}
-
-void queue_serve_start(const struct job_queue *queue)
-{
-	char word[] = "serve", *log;
-	char *const words[] = { word, NULL };
 	struct error err;
 
-	if (!job_queue_is_busy(queue) || queue_serve_is_active(queue))
+	if (server_is_active(queue))
 		return;
-	log = path_join(queue->journal.dir, "serve.log");
-	if (dispatch_spawn(words, log, NULL, &err) < 0)
+	if (job_queue_read(queue, &err) < 0 ||
+	    (job_queue_is_busy(queue) && spawn_server(queue, &err) < 0))
 		log_error("%s", err.text);
-	free(log);
 }
 
 struct json *queue_serve_view(const struct job_queue *queue)
@@ -102,34 +77,16 @@ struct json *queue_serve_view(const struct job_queue *queue)
 	return view;
 }
 
-/* Notes jobs whose process is gone, as after a reboot. Under the job's lock, so that a process that
- * only begins sees it. */
+/* Ends the attempts of jobs whose process is gone, as after a reboot. */
 static void find_interrupted(struct server *server)
 {
 	const struct dispatch_env env = { server->queue, &server->lives };
 
 	for (size_t i = 0; i < server->queue->count; i++) {
 		const struct queue_job *job = &server->queue->jobs[i];
-		char *path;
-		struct error err;
-		int fd;
 
-		if ((job->state != QUEUE_RUNNING && !job->stops) || dispatch_is_alive(&env, job))
-			continue;
-		path = job_queue_file(server->queue, job->id, "lock");
-		fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-		free(path);
-		if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) < 0) {
-			file_close(&fd);
-			continue;
-		}
-		/* It may have ended properly until now. */
-		job_queue_read(server->queue, &err);
-		job = &server->queue->jobs[i];
-		if (job->state == QUEUE_RUNNING || job->stops)
-			job_queue_note(server->queue, "interrupted", job->id,
-				       "its process was gone", &err);
-		file_close(&fd);
+		if (!dispatch_is_alive(&env, job) && (job->state == QUEUE_RUNNING || job->stops))
+			job_process_recover(server->queue, job->id);
 	}
 	job_queue_read(server->queue, &(struct error){ .text = "" });
 }
@@ -163,8 +120,14 @@ static bool is_asking(const struct server *server, const struct queue_job *job)
 	return false;
 }
 
-static bool is_changing(struct server *server)
+/* Time until the next turn, unless an event comes first. */
+static double idle_s(struct server *server)
 {
+	double wait_s = LOOK_S, now = clock_wall();
+
+	for (size_t i = 0; i < server->machines.count; i++)
+		if (server->machines.entries[i].claim.waits)
+			wait_s = WAIT_S;
 	for (size_t i = 0; i < server->queue->count; i++) {
 		const struct queue_job *job = &server->queue->jobs[i];
 		const struct live *live = lives_get(&server->lives, job->id);
@@ -172,18 +135,23 @@ static bool is_changing(struct server *server)
 		if (job->stops || (job->state == QUEUE_WAITING && is_asking(server, job)) ||
 		    (job->state == QUEUE_RUNNING && job->run_dir &&
 		     (!live->trains || live_changes(live) || !live->times.measured)))
-			return true;
+			return SOON_S;
+		if (job->aborted && queue_job_is_ready(job, INFINITY))
+			wait_s = fmin(wait_s, WAIT_S);
+		if (job->state == QUEUE_WAITING && job->retry_at > now)
+			wait_s = fmin(wait_s, job->retry_at - now);
 	}
-	return false;
+	return wait_s;
 }
 
 /* True if the job keeps its slots for now, or gets none. */
-static bool is_fixed(struct server *server, const struct queue_job *job)
+static bool is_fixed(struct server *server, const struct queue_job *job, double now)
 {
 	const struct live *live = lives_get(&server->lives, job->id);
 
 	if (!queue_job_slots(job))
-		return is_asking(server, job);
+		return !queue_job_is_ready(job, now) || is_asking(server, job) ||
+		       leftovers_may_run(&server->machines, job, NULL);
 	return queue_job_command(job) || job->stops || queue_job_is_over(job) || !live->trains ||
 	       live_changes(live);
 }
@@ -196,13 +164,14 @@ static double usual_s(const struct decision *decision)
 
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct decision_job *job = &decision->jobs[i];
-		double *step_s = step_times_fill(&job->times, 1);
 
 		if (job->times.measured && job->steps_left > 0) {
+			double *step_s = step_times_fill(&job->times, 1);
+
 			sum_s += job->steps_left * step_s[1];
 			count++;
+			free(step_s);
 		}
-		free(step_s);
 	}
 	return count ? sum_s / (double)count : USUAL_S;
 }
@@ -224,7 +193,7 @@ static struct decision decide_all(struct server *server)
 			live->steps ? (double)live->steps : json_get_real(job->facts, "steps", NAN);
 
 		decision.jobs[i] = (struct decision_job){
-			.fixed = is_fixed(server, job),
+			.fixed = is_fixed(server, job, decision.now),
 			.steps_left = steps - (double)live->step,
 			.times = live->times,
 		};
@@ -250,6 +219,27 @@ static void add_times(struct json *json, const struct queue_job *job,
 		json_add_real(json, "ends", now + decided->ends_s);
 }
 
+static struct json *view_job(struct server *server, const struct decision *decision, size_t i)
+{
+	const struct queue_job *job = &server->queue->jobs[i];
+	const struct live *live = lives_get(&server->lives, job->id);
+	struct json *json = json_object_new();
+	struct buf why = { 0 };
+
+	live_put(live, json);
+	add_times(json, job, &decision->jobs[i], decision->now);
+	if (live->lost && queue_job_slots(job))
+		json_add_text(json, "why", live->lost);
+	else if (decision->jobs[i].why)
+		json_add_text(json, "why", decision->jobs[i].why);
+	else if (!queue_job_slots(job) && is_asking(server, job))
+		json_add_text(json, "why", "asks its hosts");
+	else if (leftovers_may_run(&server->machines, job, &why))
+		json_add_text(json, "why", buf_text(&why));
+	buf_release(&why);
+	return json;
+}
+
 /* Writes what `dstrain queue` shows, if it has changed. */
 static void show(struct server *server, const struct decision *decision)
 {
@@ -259,24 +249,17 @@ static void show(struct server *server, const struct decision *decision)
 
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = &server->queue->jobs[i];
-		const struct live *live = lives_get(&server->lives, job->id);
-		struct json *json = json_object_new();
+		struct json *json;
 		char number[16];
 
-		if (queue_job_is_over(job)) {
-			json_free(json);
+		if (queue_job_is_over(job))
 			continue;
-		}
+		json = view_job(server, decision, i);
 		snprintf(number, sizeof(number), "%u", job->id);
-		live_put(live, json);
-		add_times(json, job, &decision->jobs[i], decision->now);
-		if (live->lost && queue_job_slots(job))
-			json_add_text(json, "why", live->lost);
-		else if (decision->jobs[i].why)
-			json_add_text(json, "why", decision->jobs[i].why);
-		else if (!queue_job_slots(job))
-			json_add_text(json, "why", "asks its hosts");
-		json_add(jobs, number, json);
+		if (json_size(json))
+			json_add(jobs, number, json);
+		else
+			json_free(json);
 	}
 	json_add(view, "jobs", jobs);
 	json_print(view, 0, &text);
@@ -299,21 +282,19 @@ static void show(struct server *server, const struct decision *decision)
 static void serve_turn(struct server *server)
 {
 	const struct dispatch_env env = { server->queue, &server->lives };
-	double age_s = ASK_S;
 	struct decision decision;
 
 	find_interrupted(server);
 	obey(server);
 	dispatch_stop(&env);
 	machines_update(&server->machines, server->queue);
-	machines_take(&server->machines, server->own);
-	for (size_t i = 0; i < server->machines.count; i++)
-		if (server->machines.entries[i].error || server->machines.entries[i].others)
-			age_s = USED_S;
-	machines_ask(&server->machines, server->queue, age_s);
+	machines_take(&server->machines);
 	lives_look(&server->lives, server->queue);
+	claims_take_turns(&server->machines, server->queue, clock_now());
 	decision = decide_all(server);
+	claims_update(&server->machines, &decision, clock_now());
 	dispatch(&env, &decision);
+	machines_ask(&server->machines, server->queue);
 	show(server, &decision);
 	decision_release(&decision);
 	free(decision.jobs);
@@ -322,7 +303,7 @@ static void serve_turn(struct server *server)
 /* Waits for an event in the journal, for answers of machines, or a moment. */
 static void await_change(struct server *server)
 {
-	double wait_s = is_changing(server) ? SOON_S : LOOK_S;
+	double wait_s = idle_s(server);
 	struct pollfd polls[] = {
 		{ .fd = server->watch, .events = POLLIN },
 		{ .fd = machines_poll(&server->machines), .events = POLLIN },
@@ -330,62 +311,9 @@ static void await_change(struct server *server)
 	};
 	char events[4096];
 
-	poll(polls, ARRAY_SIZE(polls), (int)(wait_s * 1e3));
+	poll(polls, ARRAY_SIZE(polls), (int)ceil(wait_s * 1e3));
 	if (polls[0].revents && read(server->watch, events, sizeof(events)) < 0)
 		log_debug("no events");
-}
-
-struct keeping {
-	const struct job_queue *queue;
-	double now;
-};
-
-/* Keeps the events of jobs that are not over for long; and the last job, for its number. */
-static int keeps(void *arg, const struct json *event)
-{
-	const struct keeping *keeping = arg;
-	unsigned id = (unsigned)json_get_count(event, "job", 0);
-	const struct queue_job *job = job_queue_find(keeping->queue, id);
-
-	return job && (!queue_job_is_over(job) || job->changed > keeping->now - KEPT_S ||
-		       job == &keeping->queue->jobs[keeping->queue->count - 1]);
-}
-
-/* Removes what no start needs anymore, as the environment may have passwords. */
-static void forget_environment(const struct job_queue *queue, const struct queue_job *job)
-{
-	char *path = job_queue_file(queue, job->id, "environment");
-
-	if (job->state == QUEUE_DONE || job->state == QUEUE_REMOVED)
-		unlink(path);
-	free(path);
-}
-
-/* Removes jobs that are over for long. */
-static void tidy(struct job_queue *queue)
-{
-	static const char *const job_files[] = { "@(recipe|hosts|all-hosts).yaml", "environment",
-						 "lock", "log", NULL };
-	struct keeping keeping = { queue, clock_wall() };
-	struct error err;
-	bool old = false;
-
-	for (size_t i = 0; i < queue->count; i++)
-		forget_environment(queue, &queue->jobs[i]);
-	for (size_t i = 0; i + 1 < queue->count; i++) {
-		const struct queue_job *job = &queue->jobs[i];
-		char *dir;
-
-		if (!queue_job_is_over(job) || job->changed > keeping.now - KEPT_S)
-			continue;
-		old = true;
-		dir = job_queue_file(queue, job->id, "");
-		if (owned_remove(dir, NULL, job_files, &err) != 0)
-			log_warn("%s", err.text);
-		free(dir);
-	}
-	if (old && journal_compact(&queue->journal, keeps, &keeping, &err) < 0)
-		log_warn("%s", err.text);
 }
 
 /* True once nothing is left to do. `dstrain queue add` adds a job under the same lock, and then
@@ -395,12 +323,17 @@ static bool leave(struct server *server)
 	bool leaves = false;
 	struct error err;
 
-	if (job_queue_is_busy(server->queue))
+	if (job_queue_is_busy(server->queue) || machines_are_busy(&server->machines))
 		return false;
+	for (size_t i = 0; i < server->machines.count; i++)
+		if (server->machines.entries[i].sent.slots ||
+		    server->machines.entries[i].sent.waits)
+			return false; /* the next turn withdraws the claim */
 	if (journal_lock(&server->queue->journal, &err) == 0 &&
 	    job_queue_read(server->queue, &err) >= 0 && !job_queue_is_busy(server->queue)) {
-		tidy(server->queue);
-		file_close(&server->lock);
+		queue_prune(server->queue, clock_wall() - KEPT_S);
+		lock_release(server->lock);
+		server->lock = NULL;
 		leaves = true;
 	}
 	journal_unlock(&server->queue->journal);
@@ -437,20 +370,25 @@ static int watch_journal(const struct job_queue *queue)
 
 int queue_serve(struct job_queue *queue)
 {
-	struct server server = { .queue = queue, .lock = take_lock(queue), .watch = -1 };
+	struct server server = { .queue = queue, .watch = -1 };
 	struct error err;
+	int watchdog = spawn_watchdog();
 
-	if (server.lock < 0) {
+	stop_install(true);
+	server.lock = server_lock(queue);
+	if (!server.lock) {
 		log_info("the queue is being served already");
+		spawn_dismiss_watchdog(watchdog);
 		return EXIT_DONE;
 	}
-	stop_install(true);
-	server.own = ssh_login_here();
+	server.machines.own = ssh_login_here();
 	remember(&server);
 	server.watch = watch_journal(queue);
-	while (!stop_signal() && !leave(&server)) {
+	while (!stop_signal() && !lock_is_lost(server.lock) && file_exists(queue->journal.dir) &&
+	       !leave(&server)) {
 		serve_turn(&server);
-		await_change(&server);
+		if (job_queue_is_busy(queue) || machines_are_busy(&server.machines))
+			await_change(&server);
 		if (job_queue_read(queue, &err) < 0)
 			log_error("%s", err.text);
 	}
@@ -458,7 +396,7 @@ int queue_serve(struct job_queue *queue)
 	lives_release(&server.lives);
 	buf_release(&server.view);
 	file_close(&server.watch);
-	file_close(&server.lock);
-	free(server.own);
+	lock_release(server.lock);
+	spawn_dismiss_watchdog(watchdog);
 	return EXIT_DONE;
 }

@@ -13,6 +13,8 @@
 #include "lib/queue/machines.h"
 #include "lib/schedule/schedule.h"
 
+enum { EXPLAINED = 100 }; /* waiting jobs of a pool that get a reason, which takes linear time */
+
 /* Jobs that share machines, directly or through others: one pool of slots. */
 struct pool {
 	struct decision *decision;
@@ -114,6 +116,9 @@ static void add_troubles(const struct decision *decision, const struct queue_job
 		else if (machine->users)
 			buf_addf(out, "%s%s is in use by %s", before, job->hosts[i].name,
 				 machine->users);
+		else if (machine->yields)
+			buf_addf(out, "%sit is another user's turn on %s", before,
+				 job->hosts[i].name);
 	}
 }
 
@@ -284,6 +289,8 @@ static void decide_pool(struct pool *pool, size_t slots)
 				    .slots = slots,
 				    .pause_s = pool->decision->pause_s };
 	double *ends_s = xcalloc(pool->count, sizeof(*ends_s));
+	bool measured = false;
+	size_t waiting = 0;
 
 	pool->slots = xcalloc(pool->count, sizeof(*pool->slots));
 	schedule(pool->slots, &env);
@@ -291,13 +298,18 @@ static void decide_pool(struct pool *pool, size_t slots)
 		for (size_t i = 0; i < pool->count; i++)
 			pool->slots[i] = pool->jobs[i].now;
 	place(pool);
-	for (size_t i = 0; i < pool->count; i++)
-		explain(pool, &env, i);
-	forecast(ends_s, &env);
+	for (size_t i = 0; i < pool->count; i++) {
+		if (pool->slots[i] || waiting < EXPLAINED)
+			explain(pool, &env, i);
+		waiting += !pool->slots[i] && !pool->jobs[i].held;
+		measured |= pool->decision->jobs[pool->members[i]].times.measured != NULL;
+	}
+	if (measured)
+		forecast(ends_s, &env);
 	for (size_t i = 0; i < pool->count; i++) {
 		struct decision_job *out = &pool->decision->jobs[pool->members[i]];
 
-		out->ends_s = isnan(out->steps_left) ? NAN : ends_s[i];
+		out->ends_s = isnan(out->steps_left) || !measured ? NAN : ends_s[i];
 		free((void *)(uintptr_t)pool->jobs[i].step_s);
 	}
 	free(ends_s);
@@ -332,8 +344,9 @@ static void keep_fixed(struct decision *decision, size_t *free)
 static size_t usable_now(const struct decision *decision, const struct machine *machine)
 {
 	size_t usable = machine_usable(machine), free = 0, has = 0;
+	size_t taken = machine->others + machine->claimed;
 
-	if (!machine->others || !usable)
+	if ((!taken && !machine->yields) || !usable)
 		return usable;
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = job_of(decision, i);
@@ -342,8 +355,8 @@ static size_t usable_now(const struct decision *decision, const struct machine *
 			if (strcmp(job->hosts[k].machine, machine->name) == 0)
 				has += job->hosts[k].has;
 	}
-	if (machine->slots > machine->others)
-		free = machine->slots - machine->others;
+	if (machine->slots > taken && !machine->yields)
+		free = machine->slots - taken;
 	has = numbers_min(has, usable);
 	return free > has ? free : has;
 }

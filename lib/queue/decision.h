@@ -19,7 +19,7 @@ struct decision_job {
 
 	/* out: */
 	size_t *slots; /* [hosts of the job]; owned */
-	char *why;     /* reason for them; owned, NULL: it is over */
+	char *why;     /* reason for them; owned, NULL: it is fixed, over, or far back */
 	double ends_s; /* expected end, from now; NAN: unknown */
 };
 

@@ -8,7 +8,10 @@
 #include "lib/base/memory.h"
 #include "lib/schedule/schedule.h"
 
-enum { TURNS = 1000 };
+enum {
+	TURNS = 1000,
+	WORK = 20000, /* limit of jobs times turns, which keeps long queues cheap */
+};
 
 #define TURN_S 1800.0 /* decisions depend on the slot time that jobs had */
 
@@ -57,9 +60,10 @@ void forecast(double *ends_s, const struct schedule_env *env)
 		ends_s[i] = NAN;
 		numbers[i] = i;
 	}
-	for (int turn = 0; turn < TURNS && then.job_count; turn++) {
+	for (size_t turn = 0, work = 0; turn < TURNS && work < WORK && then.job_count; turn++) {
 		size_t kept = 0;
 
+		work += then.job_count;
 		schedule(slots, &then);
 		at += pass(jobs, slots, then.job_count);
 		for (size_t i = 0; i < then.job_count; i++) {

@@ -1,6 +1,7 @@
 /* The jobs of a queue, as its journal tells them. */
 #include "lib/queue/job_queue.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,8 +10,12 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
 
-#define CALM_S 60.0 /* a job that ran as long did not crash at once */
+#define KIND	      "job" /* of the ownership mark */
+#define CALM_S	      60.0  /* a job that ran as long did not crash at once */
+#define BACKOFF_S     1.0   /* before the first retry; doubles with each failure */
+#define BACKOFF_MAX_S 300.0
 
 enum {
 	CRASHES = 5, /* in a row, until a job has failed */
@@ -45,6 +50,7 @@ static void set_slots(struct queue_job *job, const struct json *event, double at
 		const char *list = json_get_text(gpus, host->name);
 
 		host->has = (size_t)json_get_count(slots, host->name, 0);
+		host->used |= host->has > 0;
 		free(host->gpus);
 		host->gpus = list ? xstrdup(list) : NULL;
 	}
@@ -59,6 +65,9 @@ static void queue_start(struct queue_job *job, const struct json *event, double 
 	job->state = QUEUE_RUNNING;
 	job->stops = false;
 	job->starts++;
+	job->retry_at = 0;
+	for (size_t i = 0; i < job->host_count; i++)
+		job->hosts[i].used = false;
 	free(job->run_dir);
 	job->run_dir = dir ? xstrdup(dir) : NULL;
 	set_slots(job, event, at);
@@ -78,47 +87,71 @@ static void queue_yield(struct queue_job *job, const struct json *event, double 
 	take_reason(job, event);
 }
 
-/* Ends a start without a result: the job waits again, unless that never gets it anywhere. */
-static void go_back(struct queue_job *job, double at)
+static void fail(struct queue_job *job, double at)
+{
+	job->crashes = 0;
+	job->state = job->failures < job->retries ? QUEUE_WAITING : QUEUE_FAILED;
+	job->retry_at = at + fmin(BACKOFF_S * exp2(job->failures), BACKOFF_MAX_S);
+	job->failures++;
+}
+
+/* Requeues a job after a crash that is not its fault. Repeated early crashes count as a failure. */
+static void requeue(struct queue_job *job, double at)
 {
 	job->crashes = at < job->began + CALM_S ? job->crashes + 1 : 0;
-	job->state = job->crashes < CRASHES ? QUEUE_WAITING : QUEUE_FAILED;
+	job->state = QUEUE_WAITING;
+	if (job->crashes >= CRASHES)
+		fail(job, at);
+}
+
+/* Frees the slots of the current attempt. Returns false if the job was removed, or if the attempt
+ * has ended already: a crash during a write can record an end twice. */
+static bool end_attempt(struct queue_job *job, double at)
+{
+	if (job->state != QUEUE_RUNNING && !job->stops)
+		return false;
+	set_slots(job, NULL, at);
+	job->stops = false;
+	return job->state != QUEUE_REMOVED;
 }
 
 static void queue_end(struct queue_job *job, const struct json *event, double at)
 {
 	bool asked = job->stops || job->held;
+	bool lost;
 
-	job->status = (int)json_get_count(event, "status", 1);
-	set_slots(job, NULL, at);
-	job->stops = false;
-	if (job->state == QUEUE_REMOVED)
+	if (!end_attempt(job, at))
 		return;
+	job->status = (int)json_get_count(event, "status", 1);
+	job->aborted = job->status != 0 && job->status != STOPPED && job->status != INTERRUPTED;
+	lost = (job->status == LOST && !queue_job_command(job)) ||
+	       json_get_bool(event, "orphans", false);
 	if (!asked || job->status == 0)
 		take_reason(job, event);
 	if (job->status == 0) {
 		job->state = QUEUE_DONE;
+		job->succeeded = true;
 	} else if (asked) {
 		job->state = QUEUE_WAITING;
 		job->crashes = 0;
-	} else if (job->status == LOST && !queue_job_command(job)) {
-		go_back(job, at);
-	} else if (job->status == STOPPED || job->status == INTERRUPTED) {
+	} else if (lost) {
+		requeue(job, at);
+	} else if (!job->aborted) {
 		job->state = QUEUE_WAITING; /* by hand */
 		job->held = true;
 	} else {
-		job->state = QUEUE_FAILED;
+		fail(job, at);
 	}
 }
 
 /* Its process is gone, as after a reboot. */
 static void queue_interrupted(struct queue_job *job, const struct json *event, double at)
 {
-	set_slots(job, NULL, at);
+	if (!end_attempt(job, at))
+		return;
 	take_reason(job, event);
-	job->stops = false;
-	if (job->state != QUEUE_REMOVED)
-		go_back(job, at);
+	job->aborted = true;
+	requeue(job, at);
 }
 
 static void queue_remove(struct queue_job *job, const struct json *event, double at)
@@ -136,21 +169,27 @@ static void queue_pause(struct queue_job *job, const struct json *event, double 
 	job->held = true;
 }
 
-/* A job that failed starts again. */
+/* Gives a failed job all its retries again, and ends the delays of a waiting job. */
 static void queue_resume(struct queue_job *job, const struct json *event, double at)
 {
 	(void)event;
+	if (job->state == QUEUE_WAITING && !job->held)
+		job->aborted = false;
 	job->held = false;
+	job->retry_at = 0;
 	if (job->state == QUEUE_FAILED) {
 		job->state = QUEUE_WAITING;
-		job->crashes = 0;
+		job->failures = 0;
 		job->changed = at;
 	}
 }
 
 static void queue_top(struct queue_job *job, const struct json *event, double at)
 {
+	bool aborted = job->aborted;
+
 	queue_resume(job, event, at);
+	job->aborted = aborted;
 	job->top = at;
 }
 
@@ -166,18 +205,17 @@ static const struct event events[] = {
 	{ "interrupted", queue_interrupted },
 };
 
-static void take_new(struct job_queue *queue, const struct json *event, unsigned id, double at)
+/* Takes ownership of `event`. */
+static void take_new(struct job_queue *queue, struct json *event, unsigned id, double at)
 {
-	const struct json *hosts = json_get(event, "hosts");
+	const struct json *hosts = json_get(event, "hosts"), *after = json_get(event, "after");
 	struct queue_job *job;
 
 	queue->jobs = xrealloc(queue->jobs, queue->count + 1, sizeof(*queue->jobs));
 	job = &queue->jobs[queue->count++];
-	*job = (struct queue_job){ .id = id,
-				   .facts = json_clone(event),
-				   .host_count = json_size(hosts),
-				   .came = at,
-				   .changed = at };
+	*job = (struct queue_job){
+		.id = id, .facts = event, .host_count = json_size(hosts), .came = at, .changed = at
+	};
 	job->name = json_get_text(job->facts, "name");
 	job->name = job->name ? job->name : "";
 	job->hosts = xcalloc(job->host_count, sizeof(*job->hosts));
@@ -196,9 +234,19 @@ static void take_new(struct job_queue *queue, const struct json *event, unsigned
 	}
 	job->least = (size_t)json_get_count(event, "least", 1);
 	job->most = (size_t)json_get_count(event, "most", job->least);
+	job->retries = (unsigned)json_get_count(event, "retries", 0);
+	job->after_count = json_size(after);
+	job->after = after ? xcalloc(job->after_count, sizeof(*job->after)) : NULL;
+	for (size_t i = 0; after && i < job->after_count; i++)
+		job->after[i] = (unsigned)json_count(json_at(after, i), 0);
 }
 
-static void take(void *arg, const struct json *event)
+static unsigned last_id(const struct job_queue *queue)
+{
+	return queue->count ? queue->jobs[queue->count - 1].id : 0;
+}
+
+static void take(void *arg, struct json *event)
 {
 	struct job_queue *queue = arg;
 	const char *name = json_get_text(event, "event");
@@ -206,11 +254,33 @@ static void take(void *arg, const struct json *event)
 	double at = json_get_real(event, "at", 0);
 	struct queue_job *job = job_queue_find(queue, id);
 
-	if (strcmp(name, "add") == 0 && !job && id)
+	if (strcmp(name, "add") == 0 && id > last_id(queue)) {
 		take_new(queue, event, id, at);
+		return;
+	}
 	for (size_t i = 0; job && i < ARRAY_SIZE(events); i++)
 		if (strcmp(events[i].name, name) == 0)
 			events[i].apply(job, event, at);
+	json_free(event);
+}
+
+/* Sets `pending` and `blocker`. One pass suffices, as dependencies have lower IDs. */
+static void resolve_dependencies(struct job_queue *queue)
+{
+	for (size_t i = 0; i < queue->count; i++) {
+		struct queue_job *job = &queue->jobs[i];
+
+		job->pending = job->blocker = 0;
+		for (size_t k = 0; k < job->after_count && !job->blocker; k++) {
+			const struct queue_job *other = job_queue_find(queue, job->after[k]);
+
+			if (other && other->succeeded)
+				continue;
+			job->pending = job->after[k];
+			job->blocker =
+				!other || queue_job_is_over(other) ? job->pending : other->blocker;
+		}
+	}
 }
 
 static void job_release(struct queue_job *job)
@@ -222,6 +292,7 @@ static void job_release(struct queue_job *job)
 		free(job->hosts[i].allowed_gpus);
 	}
 	free(job->hosts);
+	free(job->after);
 	free(job->run_dir);
 	free(job->why);
 	json_free(job->facts);
@@ -241,12 +312,7 @@ static void reset(void *arg)
 int job_queue_open(struct job_queue *out, struct error *err)
 {
 	*out = (struct job_queue){ 0 };
-	if (journal_open(&out->journal, err) < 0)
-		return -1;
-	if (job_queue_read(out, err) >= 0)
-		return 0;
-	job_queue_release(out);
-	return -1;
+	return journal_open(&out->journal, err);
 }
 
 int job_queue_read(struct job_queue *queue, struct error *err)
@@ -254,23 +320,51 @@ int job_queue_read(struct job_queue *queue, struct error *err)
 	size_t before = queue->journal.read;
 	int status = journal_read(&queue->journal, take, reset, queue, err);
 
-	return status == 0 ? queue->journal.read != before : status;
+	if (status == 0)
+		status = queue->journal.read != before;
+	if (status > 0)
+		resolve_dependencies(queue);
+	return status;
+}
+
+static int compare_id(const void *id, const void *job)
+{
+	unsigned a = *(const unsigned *)id, b = ((const struct queue_job *)job)->id;
+
+	return (a > b) - (a < b);
 }
 
 struct queue_job *job_queue_find(const struct job_queue *queue, unsigned id)
 {
-	for (size_t i = queue->count; i-- > 0;)
-		if (queue->jobs[i].id == id)
-			return &queue->jobs[i];
-	return NULL;
+	if (!queue->count)
+		return NULL;
+	return bsearch(&id, queue->jobs, queue->count, sizeof(*queue->jobs), compare_id);
+}
+
+int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err)
+{
+	/* Earlier releases left no mark, and wrote only these files. */
+	static const char *const names[] = {
+		"recipe.yaml*", "*hosts.yaml*", "environment*", "end.json*", "lock*", "log", NULL
+	};
+	char *dir = job_queue_file(queue, id, "");
+	int status = owned_is_marked(dir, KIND) ? owned_remove(dir, KIND, NULL, err)
+						: owned_remove(dir, NULL, names, err);
+
+	free(dir);
+	return status;
 }
 
 static int write_files(const struct job_queue *queue, unsigned id, const struct queue_file *files,
 		       size_t count, struct error *err)
 {
-	char *dir = job_queue_file(queue, id, "");
-	int status = dir_make(dir, err);
+	char *jobs = path_join(queue->journal.dir, "jobs"), *dir = job_queue_file(queue, id, "");
+	int status = dir_make(jobs, err);
 
+	if (status == 0) /* an add that was killed may have left files */
+		status = job_queue_remove_files(queue, id, err) != 0 ? -1
+								     : owned_create(dir, KIND, err);
+	free(jobs);
 	for (size_t i = 0; status == 0 && i < count; i++) {
 		char *path = path_join(dir, files[i].name);
 
@@ -287,16 +381,15 @@ int job_queue_add(struct job_queue *queue, struct json *facts, const struct queu
 	int status = journal_lock(&queue->journal, err);
 
 	if (status == 0)
-		status = job_queue_read(queue, err) < 0 ? -1 : 0;
+		status = journal_last_job(&queue->journal, id, err);
 	if (status == 0) {
-		*id = queue->count ? queue->jobs[queue->count - 1].id + 1 : 1;
-		json_add_count(facts, "job", *id);
+		json_add_count(facts, "job", ++*id);
 		status = write_files(queue, *id, files, count, err);
 	}
 	if (status == 0)
 		status = journal_add(&queue->journal, facts, err);
 	journal_unlock(&queue->journal);
-	return status == 0 && job_queue_read(queue, err) < 0 ? -1 : status;
+	return status;
 }
 
 int job_queue_note(struct job_queue *queue, const char *event, unsigned id, const char *why,
@@ -322,13 +415,22 @@ const struct json *queue_job_command(const struct queue_job *job)
 	return json_get(job->facts, "command");
 }
 
+bool queue_job_is_ready(const struct queue_job *job, double now)
+{
+	return job->state == QUEUE_WAITING && !job->held && !job->pending && now >= job->retry_at;
+}
+
+char *queue_job_key(const struct queue_job *job)
+{
+	return xasprintf("%u@%.6f", job->id, job->came);
+}
+
 bool job_queue_is_busy(const struct job_queue *queue)
 {
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
 
-		if (job->state == QUEUE_RUNNING || job->stops ||
-		    (job->state == QUEUE_WAITING && !job->held))
+		if (job->state == QUEUE_RUNNING || job->stops || queue_job_is_ready(job, INFINITY))
 			return true;
 	}
 	return false;

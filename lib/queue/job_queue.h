@@ -25,6 +25,7 @@ struct queue_host {
 	char *machine;	    /* the same for all jobs: its address and port, or "local" */
 	size_t slots;	    /* that the job may use */
 	size_t has;	    /* that it uses */
+	bool used;	    /* by the current or last attempt */
 	char *gpus;	    /* for these, as CUDA_VISIBLE_DEVICES has them; NULL: all */
 	char *allowed_gpus; /* of the job's hosts file; NULL: all */
 };
@@ -40,16 +41,25 @@ struct queue_job {
 	char *run_dir;	    /* NULL: it never started */
 	unsigned starts;    /* so far; the number of the current or last one */
 	unsigned crashes;   /* early ends in a row that are no fault of the job */
-	bool held;	    /* paused by its user */
-	bool stops;	    /* asked to stop, with a checkpoint */
-	double top;	    /* time of `queue top`; 0: never */
-	double came;	    /* times are in seconds since 1970 */
-	double changed;	    /* start of its current slots, of its wait, or its end */
-	double began;	    /* end of its last wait */
-	double waited_s;    /* length of that */
-	double had_s;	    /* slot time until `changed` */
-	int status;	    /* exit status of the last end */
-	char *why;	    /* reason of the last event that had one; NULL: none */
+	unsigned failures;  /* since the job was added, or resumed after its last retry */
+	unsigned retries;   /* failures after which it starts again */
+	unsigned *after;    /* [after_count] jobs that must succeed first; all have lower IDs */
+	size_t after_count;
+	unsigned pending; /* one of `after` that has not succeeded yet; 0: none */
+	unsigned blocker; /* a direct or indirect dependency that failed or was removed; 0: none */
+	double retry_at;  /* end of the back-off after a failure; 0: none */
+	bool succeeded;	  /* remains true if the job is removed afterwards */
+	bool aborted;	  /* the last attempt ended unexpectedly; its workers may still run */
+	bool held;	  /* paused by its user */
+	bool stops;	  /* asked to stop, with a checkpoint */
+	double top;	  /* time of `queue top`; 0: never */
+	double came;	  /* times are in seconds since 1970 */
+	double changed;	  /* start of its current slots, of its wait, or its end */
+	double began;	  /* end of its last wait */
+	double waited_s;  /* length of that */
+	double had_s;	  /* slot time until `changed` */
+	int status;	  /* exit status of the last end */
+	char *why;	  /* reason of the last event that had one; NULL: none */
 };
 
 struct job_queue {
@@ -58,7 +68,8 @@ struct job_queue {
 	size_t count;
 };
 
-int job_queue_open(struct job_queue *out, struct error *err); /* and reads it */
+/* The queue has no jobs until job_queue_read, which takes time in a long queue. */
+int job_queue_open(struct job_queue *out, struct error *err);
 /* Applies new events of the journal. Returns 1 if there were any; pointers to jobs are void then.
  */
 int job_queue_read(struct job_queue *queue, struct error *err);
@@ -71,7 +82,7 @@ struct queue_file {
 };
 
 /* Adds a job, with files for its directory; `facts` is an event without a number, which the job
- * gets. */
+ * gets. Does not read the queue. */
 int job_queue_add(struct job_queue *queue, struct json *facts, const struct queue_file *files,
 		  size_t count, unsigned *id, struct error *err);
 /* Writes an event of a job, without more to say than its reason, which may be NULL. */
@@ -80,12 +91,18 @@ int job_queue_note(struct job_queue *queue, const char *event, unsigned id, cons
 bool queue_job_is_over(const struct queue_job *job); /* done, failed or removed */
 /* Words of a job that is a command; NULL: it trains a recipe. */
 const struct json *queue_job_command(const struct queue_job *job);
+/* True if the job waits for nothing but slots at time `now`. */
+bool queue_job_is_ready(const struct queue_job *job, double now);
+/* Identifies the job among those of all queues, and marks its run directory. Caller frees. */
+char *queue_job_key(const struct queue_job *job);
 /* False if no job can start or end but by a command of the user. */
 bool job_queue_is_busy(const struct job_queue *queue);
 size_t queue_job_slots(const struct queue_job *job); /* that it has */
 double queue_job_had_s(const struct queue_job *job); /* slot time until now */
 /* The job's own directory in that of the queue, or a file there. Caller frees. */
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name);
+/* Removes the job's directory. Returns as owned_remove. */
+int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
 void job_queue_release(struct job_queue *queue);
 
 #endif

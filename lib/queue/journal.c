@@ -1,9 +1,10 @@
 /* The journal of a user's queue on this machine. */
-#define _DEFAULT_SOURCE /* flock */
+#define _GNU_SOURCE /* flock, memmem, memrchr */
 #include "lib/queue/journal.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -112,27 +113,42 @@ int journal_add(struct journal *journal, const struct json *event, struct error 
 	return status;
 }
 
-/* Calls `take` for each whole line; returns their bytes. */
-static size_t take_lines(const struct buf *text, void (*take)(void *arg, const struct json *event),
-			 void *arg)
+/* Returns NULL if the line is not an event, or does not contain `filter`. Caller frees. */
+static struct json *parse_line(const char *line, size_t length, const char *filter)
 {
+	struct json *event = NULL;
+	struct error ignored;
+
+	if (memmem(line, length, filter, strlen(filter)))
+		event = json_parse(line, length, &ignored);
+	if (event && json_get_text(event, "event"))
+		return event;
+	json_free(event);
+	return NULL;
+}
+
+/* Calls `take` for each whole line; returns their bytes. `only` is as in struct journal. */
+static size_t take_lines(const struct buf *text, unsigned only,
+			 void (*take)(void *arg, struct json *event), void *arg)
+{
+	char filter[32] = "";
 	size_t at = 0;
 	const char *end;
 
+	if (only)
+		snprintf(filter, sizeof(filter), "\"job\":%u", only);
 	while (at < text->length && (end = memchr(text->data + at, '\n', text->length - at))) {
 		size_t length = (size_t)(end - (text->data + at));
-		struct error ignored;
-		struct json *event = json_parse(text->data + at, length, &ignored);
+		struct json *event = parse_line(text->data + at, length, filter);
 
-		if (event && json_get_text(event, "event"))
+		if (event)
 			take(arg, event);
-		json_free(event);
 		at += length + 1;
 	}
 	return at;
 }
 
-int journal_read(struct journal *journal, void (*take)(void *arg, const struct json *event),
+int journal_read(struct journal *journal, void (*take)(void *arg, struct json *event),
 		 void (*reset)(void *arg), void *arg, struct error *err)
 {
 	char *path = path_join(journal->dir, JOURNAL_FILE);
@@ -156,10 +172,33 @@ int journal_read(struct journal *journal, void (*take)(void *arg, const struct j
 			got = pread(fd, buf_reserve(&text, length - journal->read),
 				    length - journal->read, (off_t)journal->read);
 		text.length = got > 0 ? (size_t)got : 0;
-		journal->read += take_lines(&text, take, arg);
+		journal->read += take_lines(&text, journal->only, take, arg);
 	}
 	buf_release(&text);
 	file_close(&fd);
+	free(path);
+	return status;
+}
+
+int journal_last_job(const struct journal *journal, unsigned *id, struct error *err)
+{
+	char *path = path_join(journal->dir, JOURNAL_FILE);
+	struct buf text = { 0 };
+	int status = file_exists(path) ? file_read(&text, path, SIZE_MAX / 2, err) : 0;
+
+	*id = 0;
+	/* A last line that lacks only its newline counts, because the next write completes it. */
+	for (size_t end = text.length; status == 0 && end > 0 && !*id;) {
+		const char *newline = memrchr(text.data, '\n', end);
+		size_t start = newline ? (size_t)(newline - text.data) + 1 : 0;
+		struct json *event = parse_line(text.data + start, end - start, "\"add\"");
+
+		if (event && strcmp(json_get_text(event, "event"), "add") == 0)
+			*id = (unsigned)json_get_count(event, "job", 0);
+		json_free(event);
+		end = start ? start - 1 : 0;
+	}
+	buf_release(&text);
 	free(path);
 	return status;
 }
@@ -170,14 +209,15 @@ struct compaction {
 	struct buf kept;
 };
 
-static void compact(void *arg, const struct json *event)
+static void compact(void *arg, struct json *event)
 {
 	struct compaction *compaction = arg;
 
-	if (!compaction->keeps(compaction->arg, event))
-		return;
-	json_print(event, 0, &compaction->kept);
-	buf_add(&compaction->kept, "\n", 1);
+	if (compaction->keeps(compaction->arg, event)) {
+		json_print(event, 0, &compaction->kept);
+		buf_add(&compaction->kept, "\n", 1);
+	}
+	json_free(event);
 }
 
 int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struct json *event),
@@ -189,7 +229,7 @@ int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struc
 	int status = file_read(&text, path, SIZE_MAX / 2, err);
 
 	if (status == 0) {
-		take_lines(&text, compact, &compaction);
+		take_lines(&text, 0, compact, &compaction);
 		status = file_write(path, compaction.kept.data, compaction.kept.length, err);
 	}
 	buf_release(&compaction.kept);

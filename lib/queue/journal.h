@@ -19,6 +19,7 @@ struct journal {
 	int lock;	/* descriptor while it is locked, else -1 */
 	uint64_t inode; /* of the file that was read */
 	size_t read;	/* bytes of it */
+	unsigned only;	/* if not 0, journal_read may skip the events of all other jobs */
 };
 
 /* Makes the directory. */
@@ -31,10 +32,12 @@ void journal_unlock(struct journal *journal);
 struct json *journal_event(const char *event, unsigned job);
 /* Writes an event to the disk. Locks the journal if it is not. */
 int journal_add(struct journal *journal, const struct json *event, struct error *err);
-/* Calls `take` for each event since the last call. Returns 1 after `reset`, if the file is another
- * one since: then these are all events. */
-int journal_read(struct journal *journal, void (*take)(void *arg, const struct json *event),
+/* Calls `take`, which frees the event, for each event since the last call. Returns 1 after `reset`,
+ * if the file is another one since: then these are all events. */
+int journal_read(struct journal *journal, void (*take)(void *arg, struct json *event),
 		 void (*reset)(void *arg), void *arg, struct error *err);
+/* Finds the ID of the newest job, 0 if there is none, without parsing the whole file. */
+int journal_last_job(const struct journal *journal, unsigned *id, struct error *err);
 /* Replaces the file by one with the events that `keeps` wants. Locked; atomic. */
 int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struct json *event),
 		    void *arg, struct error *err);

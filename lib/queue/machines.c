@@ -16,6 +16,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/shell.h"
 #include "lib/base/utf8.h"
 #include "lib/config/owner.h"
 #include "lib/config/setting.h"
@@ -29,26 +31,43 @@
 
 #define ANSWER_S 20.0
 #define MARKER	 "dstrain-slots"
+#define ASK_S	 60.0 /* between two queries */
+#define USED_S	 15.0 /* the same for machines that others use, or that do not answer */
+#define SOON_S	 0.5  /* the same while a job waits for others; grows to USED_S over SSH */
+#define CLAIM_S	 180  /* a claim that is not renewed expires */
 
 enum { WIDTH = 32, USERS = 8, NAME = 80 };
 
-/* Prints "clock BUSY HOUR MINUTE" for its owner (lib/config/owner.h), "gpus N", then "slot NUMBER
- * OWNER" for each locked slot: /proc/locks has the inodes. */
-static const char script[] =
-	"echo " MARKER "\n"
-	"[ -e ~/" OWNER_FILE " ]; echo \"clock $? $(date \"+%H %M\")\"\n"
-	"set -- /dev/nvidia[0-9]*\n"
-	"[ -e \"$1\" ] && echo \"gpus $#\"\n"
-	"cd \"${DSTRAIN_SLOTS:-" CONTROL_SLOTS_DIR "}\" 2>/dev/null || exit 0\n"
-	"ls -i | while read -r inode slot; do\n"
-	"grep -q \" FLOCK .*:$inode 0 EOF\" /proc/locks || continue\n"
-	"read -r owner <\"$slot\"\n"
-	"echo \"slot $slot $owner\"\n"
-	"done\n"
-	":\n";
+/*
+ * Prints "clock BUSY HOUR MINUTE" for its owner (lib/config/owner.h), "gpus N", "slot NUMBER OWNER"
+ * for each locked slot (/proc/locks has the inodes), and "claim,SLOTS,WAITS,TIME,QUEUE" for each
+ * claim. A claim is the name of an empty directory, because mkdir and rmdir are atomic and follow
+ * no links in the shared directory. Reads the variables `own` and `claim`.
+ */
+static const char script[] = "echo " MARKER "\n"
+			     "set -- $(date \"+%H %M %s\"); new=claim,$claim,$3,$own\n"
+			     "[ -e ~/" OWNER_FILE " ]; echo \"clock $? $*\"\n"
+			     "set -- /dev/nvidia[0-9]*\n"
+			     "[ -e \"$1\" ] && echo \"gpus $#\"\n"
+			     "dir=${DSTRAIN_SLOTS:-" CONTROL_SLOTS_DIR "}\n"
+			     "[ -d \"$dir\" ] || mkdir -m 1777 \"$dir\" 2>/dev/null\n"
+			     "cd \"$dir\" 2>/dev/null || exit 0\n"
+			     "[ \"$claim\" = 0,0 ] || mkdir \"$new\" 2>/dev/null\n"
+			     "ls -i | while read -r inode slot; do\n"
+			     "case $slot in\n"
+			     "\"$new\") ;;\n"
+			     "claim,*,\"$own\") rmdir \"$slot\" 2>/dev/null ;;\n"
+			     "claim,*) echo \"$slot\" ;;\n"
+			     "*) grep -q \" FLOCK .*:$inode 0 EOF\" /proc/locks || continue\n"
+			     "read -r owner <\"$slot\"\n"
+			     "echo \"slot $slot $owner\" ;;\n"
+			     "esac\n"
+			     "done\n"
+			     ":\n";
 
 struct machine_query {
 	struct host host;
+	char *script;
 	struct buf answer;
 	struct error err;
 	int status, wake; /* a descriptor to write to in the end */
@@ -72,6 +91,7 @@ static void machine_release(struct machine *machine)
 	free(machine->label);
 	free(machine->users);
 	free(machine->error);
+	free(machine->workers);
 }
 
 static void add_host(struct machines *machines, const struct queue_job *job,
@@ -100,11 +120,13 @@ void machines_update(struct machines *machines, const struct job_queue *queue)
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
 
-		for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++)
+		for (size_t k = 0; (!queue_job_is_over(job) || job->stops) && k < job->host_count;
+		     k++)
 			add_host(machines, job, &job->hosts[k]);
 	}
 	for (size_t i = 0; i < machines->count; i++)
-		if (machines->entries[i].slots || machines->entries[i].query)
+		if (machines->entries[i].slots || machines->entries[i].query ||
+		    machines->entries[i].sent.slots || machines->entries[i].sent.waits)
 			machines->entries[kept++] = machines->entries[i];
 		else
 			machine_release(&machines->entries[i]);
@@ -120,21 +142,19 @@ size_t machine_usable(const struct machine *machine)
 	return free > machine->kept ? free : machine->kept;
 }
 
-static int query_here(struct buf *answer, struct error *err)
+static int query_here(struct machine_query *query)
 {
-	char shell[] = "/bin/sh", flag[] = "-c", *text = xstrdup(script);
-	char *const argv[] = { shell, flag, text, NULL };
-	int status = process_run(argv, ANSWER_S, answer, err);
+	char shell[] = "/bin/sh", flag[] = "-c";
+	char *const argv[] = { shell, flag, query->script, NULL };
 
-	free(text);
-	return status;
+	return process_run(argv, ANSWER_S, &query->answer, &query->err);
 }
 
 static int query_there(struct machine_query *query)
 {
 	struct ssh_command command = { .marker = MARKER,
-				       .input = script,
-				       .input_length = strlen(script),
+				       .input = query->script,
+				       .input_length = strlen(query->script),
 				       .timeout_s = ANSWER_S,
 				       .stop = &query->stop };
 	struct ssh *ssh;
@@ -186,21 +206,27 @@ static void query_free(struct machine_query *query)
 {
 	host_release(&query->host);
 	buf_release(&query->answer);
+	free(query->script);
 	free(query);
 }
 
 /* Starts a thread; this machine answers at once, as programs start from the main thread. */
-static void machine_ask(struct machine *machine, const struct job_queue *queue, int wake)
+static void machine_ask(struct machine *machine, const struct job_queue *queue, const char *own,
+			int wake)
 {
 	struct machine_query *query = xcalloc(1, sizeof(*query));
 	bool local = strcmp(machine->name, "local") == 0;
 	sigset_t all, before;
 
 	machine->began = machine->began > 0 ? machine->began : clock_now();
+	machine->sent = machine->claim;
+	machine->granted = numbers_min(machine->granted, machine->claim.slots);
+	query->script = xasprintf("own=%s claim=%zu,%d\n%s", shell_quote(own).text,
+				  machine->claim.slots, machine->claim.waits, script);
 	query->wake = wake;
 	query->status = find_host(query, queue, machine);
 	if (local)
-		query->status = query_here(&query->answer, &query->err);
+		query->status = query_here(query);
 	machine->query = query;
 	if (!local && query->status == 0) {
 		sigfillset(&all);
@@ -215,7 +241,20 @@ static void machine_ask(struct machine *machine, const struct job_queue *queue, 
 	file_write_all(wake, "", 1);
 }
 
-void machines_ask(struct machines *machines, const struct job_queue *queue, double age_s)
+static bool is_due(const struct machine *machine)
+{
+	double age_s = machine->error || machine->users ? USED_S : ASK_S;
+	double waited_s = machine->asked - machine->waits_since;
+
+	if (machine->claim.waits)
+		age_s = strcmp(machine->name, "local") == 0 ? SOON_S
+							    : fmin(SOON_S + waited_s / 4, USED_S);
+	return machine->asked <= machine->needed || clock_now() >= machine->asked + age_s ||
+	       machine->claim.slots != machine->sent.slots ||
+	       machine->claim.waits != machine->sent.waits;
+}
+
+void machines_ask(struct machines *machines, const struct job_queue *queue)
 {
 	size_t asked = 0;
 
@@ -226,11 +265,20 @@ void machines_ask(struct machines *machines, const struct job_queue *queue, doub
 	for (size_t i = 0; i < machines->count && asked < WIDTH; i++) {
 		struct machine *machine = &machines->entries[i];
 
-		if (machine->query || (machine->asked > 0 && clock_now() < machine->asked + age_s))
+		if (machine->query || !is_due(machine))
 			continue;
-		machine_ask(machine, queue, machines->wake[1]);
+		machine_ask(machine, queue, machines->own, machines->wake[1]);
 		asked++;
 	}
+}
+
+bool machines_are_busy(const struct machines *machines)
+{
+	for (size_t i = 0; i < machines->count; i++)
+		if (machines->entries[i].query && machines->entries[i].asked > 0 &&
+		    !machines->entries[i].silent)
+			return true;
+	return false;
 }
 
 int machines_poll(const struct machines *machines)
@@ -238,23 +286,44 @@ int machines_poll(const struct machines *machines)
 	return machines->wake[1] ? machines->wake[0] : -1;
 }
 
-/* Locks of others, by their names. */
+/* Locks and claims of others, by their names. */
 struct users {
 	char names[USERS][NAME];
-	size_t slots[USERS], count;
+	size_t locked[USERS], claimed[USERS], count;
+	long long now; /* on the machine's clock */
 };
 
-static void count_user(struct users *users, const char *name)
+/* Returns the index of a user. All who do not fit share the last one. */
+static size_t find_user(struct users *users, char *name)
 {
 	size_t i = 0;
 
+	utf8_mask_controls(name);
 	while (i < users->count && strcmp(users->names[i], name) != 0)
 		i++;
 	if (i == USERS)
-		return;
+		return USERS - 1;
 	if (i == users->count)
 		snprintf(users->names[users->count++], NAME, "%s", name);
-	users->slots[i]++;
+	return i;
+}
+
+static void take_claim(struct machine *machine, struct users *users, const char *line)
+{
+	char owner[NAME];
+	unsigned slots, waits;
+	long long at;
+	size_t user;
+
+	if (sscanf(line, "claim,%6u,%1u,%18lld,%79s", &slots, &waits, &at, owner) != 4 ||
+	    llabs(users->now - at) > CLAIM_S)
+		return;
+	machine->wanted |= waits != 0;
+	if (!slots)
+		return;
+	user = find_user(users, owner);
+	if (slots > users->claimed[user])
+		users->claimed[user] = slots;
 }
 
 /* Our jobs keep the first slots if they took them before others came, who then have later ones. */
@@ -265,18 +334,23 @@ static void take_line(struct machine *machine, struct users *users, const char *
 	unsigned gpu = MACHINE_GPUS;
 	unsigned long slot;
 
-	if (sscanf(line, "gpus %zu", &machine->gpus) == 1 ||
+	take_claim(machine, users, line);
+	if (sscanf(line, "clock %*d %*d %*d %18lld", &users->now) == 1 ||
+	    sscanf(line, "gpus %zu", &machine->gpus) == 1 ||
 	    sscanf(line, "slot %lu %79s %15s %*d %u", &slot, owner, job, &gpu) < 3)
 		return;
 	if (strcmp(owner, own) == 0 && strcmp(job, "-") != 0) {
 		machine->kept += slot < machine->slots;
+		machine->workers = xrealloc(machine->workers, machine->worker_count + 1,
+					    sizeof(*machine->workers));
+		if (sscanf(job, "%9u", &machine->workers[machine->worker_count]) == 1)
+			machine->worker_count++;
 		return;
 	}
-	utf8_mask_controls(owner);
 	machine->others++;
 	if (gpu < MACHINE_GPUS && machine->gpu_users[gpu] < UCHAR_MAX)
 		machine->gpu_users[gpu]++;
-	count_user(users, owner);
+	users->locked[find_user(users, owner)]++;
 }
 
 static void take_answer(struct machine *machine, const struct buf *answer, const char *own)
@@ -286,12 +360,19 @@ static void take_answer(struct machine *machine, const struct buf *answer, const
 	const char *line = buf_text(answer);
 
 	machine->others = machine->kept = machine->gpus = 0;
+	machine->claimed = machine->worker_count = 0;
+	machine->wanted = false;
 	memset(machine->gpu_users, 0, sizeof(machine->gpu_users));
 	for (; line; line = strchr(line, '\n') ? strchr(line, '\n') + 1 : NULL)
 		take_line(machine, &users, line, own);
-	for (size_t i = 0; i < users.count; i++)
-		buf_addf(&text, "%s%s, %zu slot%s", i ? "; " : "", users.names[i], users.slots[i],
-			 users.slots[i] == 1 ? "" : "s");
+	for (size_t i = 0; i < users.count; i++) {
+		size_t unlocked = users.claimed[i] - numbers_min(users.locked[i], users.claimed[i]);
+		size_t slots = users.locked[i] + unlocked;
+
+		machine->claimed += unlocked;
+		buf_addf(&text, "%s%s, %zu slot%s", i ? "; " : "", users.names[i], slots,
+			 slots == 1 ? "" : "s");
+	}
 	free(machine->users);
 	machine->users = users.count ? buf_take(&text) : NULL;
 	buf_release(&text);
@@ -328,7 +409,7 @@ static void end_query(struct machine *machine)
 	machine->query = NULL;
 }
 
-void machines_take(struct machines *machines, const char *own)
+void machines_take(struct machines *machines)
 {
 	char bytes[WIDTH];
 
@@ -343,8 +424,10 @@ void machines_take(struct machines *machines, const char *own)
 		machine->asked = clock_now();
 		free(machine->error);
 		machine->error = query->status < 0 ? xstrdup(query->err.text) : owner_error(query);
-		if (!machine->error)
-			take_answer(machine, &query->answer, own);
+		machine->silent = query->status < 0;
+		machine->granted = machine->silent ? 0 : machine->sent.slots;
+		if (!machine->silent)
+			take_answer(machine, &query->answer, machines->own);
 		end_query(machine);
 	}
 }
@@ -364,5 +447,6 @@ void machines_release(struct machines *machines)
 		file_close(&machines->wake[1]);
 	}
 	free(machines->entries);
+	free(machines->own);
 	*machines = (struct machines){ 0 };
 }

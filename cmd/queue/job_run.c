@@ -1,0 +1,142 @@
+/* The run of a job, and the command line that starts or resumes it. */
+#include "cmd/queue/job_run.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/train/orphans.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/orchestrator/collect.h"
+#include "lib/orchestrator/rundir.h"
+#include "lib/orchestrator/runs.h"
+#include "lib/queue/job_queue.h"
+#include "lib/system/file.h"
+
+static bool has_checkpoint(const char *dir)
+{
+	char *checkpoints = path_join(dir, "checkpoints");
+	size_t count;
+	struct collect_found *found = collect_list(checkpoints, &count);
+	bool finished = count > 0 && !found[0].unfinished;
+
+	collect_found_free(found, count);
+	free(checkpoints);
+	return finished;
+}
+
+struct words {
+	char **list; /* NULL-terminated */
+	size_t count;
+};
+
+static void add_word(struct words *words, const char *word)
+{
+	words->list = xrealloc(words->list, words->count + 2, sizeof(*words->list));
+	words->list[words->count++] = xstrdup(word);
+	words->list[words->count] = NULL;
+}
+
+/* Adds a flag with a value, unless that is NULL. */
+static void add_flag(struct words *words, const char *flag, const char *value)
+{
+	if (!value)
+		return;
+	add_word(words, flag);
+	add_word(words, value);
+}
+
+/* Removes the results of a start that saved no checkpoint, so that `dstrain run` accepts the
+ * directory again. Any other file may be the user's, and stays. */
+static void clear_results(const char *dir)
+{
+	static const char *const names[] = { "metrics.jsonl", "ranks.jsonl", RUN_RESULT,
+					     "checkpoints", "logs" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		char *path = path_join(dir, names[i]);
+
+		remove(path); /* a directory only if it is empty */
+		free(path);
+	}
+}
+
+static bool has_mark(const struct queue_job *job)
+{
+	char *key = queue_job_key(job);
+	bool marked = rundir_created_by(job->run_dir, key);
+
+	free(key);
+	return marked;
+}
+
+bool job_run_is_own(const struct queue_job *job)
+{
+	return job->run_dir && (!json_get_bool(job->facts, "new_run", false) || has_mark(job));
+}
+
+bool job_run_has_orphans(const struct queue_job *job)
+{
+	struct orphans orphans = { 0 };
+	bool found = job_run_is_own(job) && orphans_read(&orphans, job->run_dir);
+
+	orphans_release(&orphans);
+	return found;
+}
+
+/* Earlier releases left no mark, and accepted one directory for two jobs: the first job owns it. */
+static bool is_shared(const struct job_queue *queue, const struct queue_job *job)
+{
+	if (json_get(job->facts, "new_run") || has_mark(job))
+		return false;
+	for (const struct queue_job *other = queue->jobs; other < job; other++)
+		if (other->run_dir && other->state != QUEUE_REMOVED &&
+		    other->state != QUEUE_FAILED && strcmp(other->run_dir, job->run_dir) == 0)
+			return true;
+	return false;
+}
+
+static bool can_resume(const struct job_queue *queue, const struct queue_job *job)
+{
+	if (!job_run_is_own(job) || is_shared(queue, job))
+		return false;
+	return has_checkpoint(job->run_dir) || job_run_has_orphans(job) ||
+	       (has_mark(job) && rundir_launches(job->run_dir));
+}
+
+/* Builds the command line that resumes the job's run, or starts it if it has no checkpoint. If the
+ * directory has other contents, `dstrain run` refuses it. */
+static void make_run(struct words *words, const struct job_queue *queue,
+		     const struct queue_job *job)
+{
+	char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
+	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
+	bool resumes = can_resume(queue, job);
+
+	if (!resumes && has_mark(job) && !rundir_in_use(job->run_dir))
+		clear_results(job->run_dir);
+	add_word(words, "/proc/self/exe");
+	add_word(words, resumes ? "resume" : "run");
+	add_word(words, resumes ? job->run_dir : recipe);
+	add_flag(words, "--run-dir", resumes ? NULL : job->run_dir);
+	if (!json_get_bool(job->facts, "emulated", false))
+		add_flag(words, "--hosts", hosts);
+	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
+	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
+	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
+	free(hosts);
+	free(recipe);
+}
+
+char **job_run_prepare(const struct job_queue *queue, const struct queue_job *job)
+{
+	const struct json *command = queue_job_command(job);
+	struct words words = { 0 };
+
+	for (size_t i = 0; i < json_size(command); i++)
+		add_word(&words, json_text(json_at(command, i)));
+	if (!words.count)
+		make_run(&words, queue, job);
+	return words.list;
+}
