@@ -53,6 +53,25 @@ static const struct hierarchy of_processors[] = {
 
 typedef void apply(void *limit, const char *first, const char *second);
 
+/* Page cache of the group whose usage is in the file `usage`; the kernel reclaims it on demand. */
+static uint64_t reclaimable_bytes(const char *usage)
+{
+	/* Version 1 has the sums over a group and its children under "total_". */
+	const char *prefix = strstr(usage, "_in_bytes") ? "total_" : "";
+	char *stat = xasprintf("%.*s/memory.stat", (int)(strrchr(usage, '/') - usage), usage);
+	uint64_t sum = 0;
+
+	for (int inactive = 0; inactive < 2; inactive++) {
+		char *key = xasprintf("\n%s%sactive_file ", prefix, inactive ? "in" : "");
+		uint64_t bytes = file_number(stat, key);
+
+		sum += bytes == UINT64_MAX ? 0 : bytes;
+		free(key);
+	}
+	free(stat);
+	return sum;
+}
+
 static void apply_memory(void *limit, const char *first, const char *second)
 {
 	struct limit_memory *memory = limit;
@@ -61,8 +80,10 @@ static void apply_memory(void *limit, const char *first, const char *second)
 	if (most < memory->bytes)
 		memory->bytes = most;
 	if (most != UINT64_MAX && used != UINT64_MAX) {
-		uint64_t left = used < most ? most - used : 0;
+		uint64_t cache = reclaimable_bytes(second), left;
 
+		used = used > cache ? used - cache : 0;
+		left = used < most ? most - used : 0;
 		if (left < memory->available_bytes)
 			memory->available_bytes = left;
 	}
