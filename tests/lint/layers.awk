@@ -9,7 +9,7 @@ BEGIN {
 		"lib/plan lib/survey lib/ssh\n" \
 		"lib/schedule lib/protocol\n" \
 		"lib/orchestrator\n" \
-		"lib/queue\n" \
+		"lib/elastic lib/queue\n" \
 		"runtime/device\n" \
 		"runtime/gpu\n" \
 		"runtime/device/simd runtime/compress runtime/model\n" \
@@ -36,7 +36,7 @@ BEGIN {
 	# A worker needs nothing of the user's side.
 	orchestrator = "^lib/(hosts|ssh|orchestrator)/|^lib/config/yaml"
 	# Computed from their arguments alone. A search looks at the clock to end in time.
-	pure = "^lib/(links/(links|flow)\\.|plan/|schedule/|survey/)"
+	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|schedule/|survey/)"
 	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(file|log|process)\\.h$|^lib/ssh/"
 	standard = " assert complex ctype errno fenv float inttypes iso646 limits locale math setjmp " \
 		"signal stdalign stdarg stdatomic stdbool stddef stdint stdio stdlib stdnoreturn " \
