@@ -9,6 +9,7 @@
 #include "cmd/commands.h"
 #include "cmd/train/orphans.h"
 #include "cmd/train/summary.h"
+#include "cmd/train/terms.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
@@ -137,23 +138,29 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 /* Starts another orchestrator in the background, if the workers of the last one may wait for it. */
 static void revive(struct run *run)
 {
-	char program[] = "/proc/self/exe", command[] = "resume", detach[] = "--detach";
-	char *argv[] = { program, command, detach, run->dir, NULL };
+	char program[] = "/proc/self/exe", command[] = "resume", detach[] = "--detach",
+	     notify[] = "--notify";
+	char *argv[] = { program, command, detach, run->dir, NULL, NULL, NULL };
 	const struct process_joining resume = { .argv = argv, .passed = -1 };
 	struct process process = { .in = -1, .out = -1, .err = -1 };
 	struct process_status ignored;
-	struct orphans orphans;
+	struct terms terms = { 0 };
 	struct error err;
 
-	if (run->live || strcmp(run_state(run), "killed") != 0 || !orphans_read(&orphans, run->dir))
+	if (run->live || strcmp(run_state(run), "killed") != 0 || !orphans_may_wait(run->dir) ||
+	    !terms_read(&terms, run->dir) || terms.orphans_s == 0) {
+		terms_release(&terms);
 		return;
+	}
 	log_info("the orchestrator of '%s' was killed; taking its workers over", run->dir);
-	orphans_release(&orphans);
+	argv[4] = terms.notify ? notify : NULL;
+	argv[5] = terms.notify;
 	if (process_start_joining(&process, &resume, &err) < 0)
 		log_error("%s", err.text);
 	else
 		process_wait(&process, INFINITY, &ignored);
 	process_release(&process);
+	terms_release(&terms);
 	run_look(run);
 }
 

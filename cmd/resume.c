@@ -10,6 +10,7 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/orphans.h"
 #include "cmd/train/summary.h"
+#include "cmd/train/terms.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -216,7 +217,8 @@ static int prepare_plan(struct train *train, struct error *err)
 }
 
 /* Files of a run directory that define its training. */
-static const char *const records[] = { "recipe.yaml", "hosts.yaml", "links.json", "plan.json" };
+static const char *const records[] = { "recipe.yaml", "hosts.yaml", "links.json",
+				       "plan.json",   TERMS_FILE,   ELASTIC_HOSTS };
 
 struct before {
 	bool there;
@@ -254,25 +256,34 @@ static void put_back(const struct train *train, const struct before *before)
 	}
 }
 
+/* The run continues as a fixed one. */
+static void forget_elastic(const struct rundir *rundir)
+{
+	static const char *const names[] = { TERMS_FILE, ELASTIC_HOSTS, RUN_ORPHANS };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		char *path = rundir_file(rundir, names[i]);
+
+		unlink(path);
+		free(path);
+	}
+}
+
 /* Restores the recorded recipe unless training with the changed one reached a checkpoint. */
 static int go_on(struct train *train)
 {
 	struct before before[ARRAY_SIZE(records)] = { 0 };
+	uint64_t step = train->restore.step;
 	int status = EXIT_FAILED;
 	struct error err;
 
 	if (read_before(train, before, &err) < 0) {
 		log_error("%s", err.text);
 	} else {
-		status = plans_anew(train->flags) && !train->elastic ? train_plan_make(train)
-								     : EXIT_DONE;
-		if (status == EXIT_DONE && train_record(train, &err) < 0) {
-			log_error("%s", err.text);
-			status = EXIT_FAILED;
-		}
-		if (status == EXIT_DONE)
-			status = train_launch(train);
-		if (status != EXIT_DONE && train->saved_step <= train->restore.step)
+		if (!train->elastic)
+			forget_elastic(&train->rundir);
+		status = train_launch(train);
+		if (status != EXIT_DONE && train->saved_step <= step)
 			put_back(train, before);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++)
@@ -343,7 +354,8 @@ static int resume_start(struct train *train)
 	}
 	if (job_launches(&train->load->job))
 		return launch_again(train);
-	if ((find_checkpoint(train, &err) < 0 && train->flags->orphans_s == 0) ||
+	if ((find_checkpoint(train, &err) < 0 &&
+	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
 	    prepare_plan(train, &err) < 0 || train_files(train, &err) < 0) {
 		log_error("%s", err.text);
 		return EXIT_FAILED;
@@ -365,13 +377,27 @@ static int resume_start(struct train *train)
 	return go_on(train);
 }
 
-/* A run whose workers may wait for us goes on as it was begun. */
-static void take_terms(struct flags *flags, struct orphans *orphans, const char *dir)
+/* An elastic run stays one. A range of ranks may not suit other hosts, so --hosts ends that, unless
+ * workers may be waiting for this orchestrator. */
+static void take_terms(struct flags *flags, struct terms *terms, const char *dir)
 {
-	if (!orphans_read(orphans, dir))
+	char *pool = path_join(dir, ELASTIC_HOSTS);
+	bool recorded = terms_read(terms, dir);
+	bool applies = recorded && (flags->ranks || !flags->hosts ||
+				    (terms->orphans_s > 0 && orphans_may_wait(dir)));
+
+	if (applies && !flags->ranks)
+		log_info("resuming with --ranks %s, as before", terms->ranks);
+	else if (!flags->ranks && file_exists(pool))
+		log_warn("the run was elastic, and now ends with the first lost host; to keep it "
+			 "elastic, add --ranks %s",
+			 recorded ? terms->ranks : "MIN..MAX");
+	free(pool);
+	if (!applies)
 		return;
-	flags->ranks = flags->ranks ? flags->ranks : orphans->ranks;
-	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : orphans->wait_s;
+	flags->ranks = flags->ranks ? flags->ranks : terms->ranks;
+	flags->patience_s = flags->patience_s > 0 ? flags->patience_s : terms->patience_s;
+	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : terms->orphans_s;
 }
 
 static int resume(const struct flags *flags)
@@ -379,7 +405,7 @@ static int resume(const struct flags *flags)
 	struct job_load load = { .trained = true, .recorded = true };
 	struct flags own = *flags;
 	struct train train = { .flags = &own, .load = &load };
-	struct orphans orphans = { 0 };
+	struct terms terms = { 0 };
 	char *recipe = NULL, *dir;
 	struct error err;
 	int status;
@@ -392,7 +418,7 @@ static int resume(const struct flags *flags)
 	if (!dir || rundir_open(&train.rundir, dir, &err) < 0) {
 		log_error("%s", err.text);
 	} else {
-		take_terms(&own, &orphans, dir);
+		take_terms(&own, &terms, dir);
 		recipe = rundir_file(&train.rundir, "recipe.yaml");
 		if (job_load(&load, recipe, &own) == 0)
 			status = resume_start(&train);
@@ -400,7 +426,7 @@ static int resume(const struct flags *flags)
 	}
 	train_release(&train);
 	job_load_release(&load);
-	orphans_release(&orphans);
+	terms_release(&terms);
 	free(recipe);
 	free(dir);
 	return status;

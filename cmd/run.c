@@ -21,7 +21,6 @@ static int run_start(struct train *train)
 	const struct job_params *params = &train->load->job.params;
 	const struct flags *flags = train->flags;
 	struct error err;
-	int status;
 
 	if (train_hosts(train, params->hosts, &err) < 0 || train_plan_prepare(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
@@ -33,13 +32,6 @@ static int run_start(struct train *train)
 		return dry_run(train);
 	if (rundir_create(&train->rundir, flags->run_dir, params->name, &err) < 0 ||
 	    train_record(train, &err) < 0)
-		return output_failure(EXIT_FAILED, &err);
-	if (train->elastic)
-		return train_launch(train);
-	status = train_plan_make(train);
-	if (status != EXIT_DONE)
-		return status;
-	if (train_record(train, &err) < 0) /* again, with the choices of the plan */
 		return output_failure(EXIT_FAILED, &err);
 	return train_launch(train);
 }

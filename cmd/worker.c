@@ -12,7 +12,7 @@
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/worker.h"
 
-/* RUN SECONDS; without them, the orchestrator's plan has the terms. */
+/* RUN SECONDS [outlives]; without them, the orchestrator's plan has the terms. */
 static struct orphan_terms terms_of(const struct flags *flags)
 {
 	struct orphan_terms terms = { 0 };
@@ -21,6 +21,7 @@ static struct orphan_terms terms_of(const struct flags *flags)
 		sscanf(flags->operands[0], "%" SCNx64, &terms.run);
 	if (flags->operand_count > 1)
 		sscanf(flags->operands[1], "%lf", &terms.wait_s);
+	terms.outlives = flags->operand_count > 2;
 	return terms;
 }
 
@@ -67,8 +68,8 @@ static int adopt(const struct flags *flags)
 
 const struct command worker_command = {
 	.name = "worker",
-	.operands = "[RUN SECONDS]",
-	.most = 2,
+	.operands = "[RUN SECONDS [outlives]]",
+	.most = 3,
 	.flags = FLAG_ALWAYS,
 	.summary = "Serve an orchestrator on stdin and stdout",
 	.hidden = true,
@@ -77,11 +78,11 @@ const struct command worker_command = {
 
 const struct command orphan_command = {
 	.name = "orphan",
-	.operands = "RUN SECONDS",
+	.operands = "RUN SECONDS [outlives]",
 	.least = 2,
-	.most = 2,
+	.most = 3,
 	.flags = FLAG_ALWAYS,
-	.summary = "Wait for another orchestrator after the end of the last one",
+	.summary = "Wait for an orchestrator after losing contact with the last one",
 	.hidden = true,
 	.run = orphan,
 };

@@ -110,7 +110,7 @@ no_worker() {
 	wait_for 60 no_worker
 	kill -CONT "$orchestrator"
 	assert_ends 3
-	assert_said --partial "no message from the orchestrator for 10 seconds; ending"
+	assert_said --partial "no message from the orchestrator for 10 seconds; exiting"
 }
 
 @test "Ctrl-C finishes the step, saves and ends" {
@@ -242,7 +242,7 @@ finishes_twice() {
 	assert_failure 1
 	# A frame of a type that is not for workers, and one that is too long.
 	run timeout 9 bash -c 'printf "\325DS\n\1\0\0\0\0\0\0\0" | ./dstrain worker 2>&1 >/dev/null'
-	assert_output --partial "received control message of type 1, which is not for a worker"
+	assert_output --partial "unexpected control message of type 1"
 	run timeout 9 bash -c 'printf "\325DS\n\14\0\0\0\0\0\0\377" | ./dstrain worker 2>&1 >/dev/null'
 	assert_output --partial "invalid control stream"
 }

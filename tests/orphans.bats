@@ -17,8 +17,8 @@ began_again() {
 }
 
 @test "workers wait for another orchestrator, which goes on from their last step" {
-	begin 30 --ranks 1..2 --orphans 5m "${endless[@]}" --set checkpoint.every=10000000 \
-		--set fault.compute=100ms # else reports fill the pipe while nobody reads
+	begin 30 --ranks 1..2 --orphans 5m --notify "touch notified" "${endless[@]}" --set checkpoint.every=10000000 \
+		--set fault.compute=100ms # else reports fill the pipe, and delay the step to `orphan`
 	kill -STOP "$orchestrator"
 	wait_for 60 all_wait
 	kill -CONT "$orchestrator"
@@ -31,7 +31,7 @@ began_again() {
 	wait_for 60 has_steps run "$((done + 10))"
 	./dstrain stop run
 	cat said
-	grep -q "2 workers of the last orchestrator wait" said
+	grep -q "reconnected to 2 workers" said
 	python3 - "$done" <<-'EOF'
 		import json, sys
 		rows = [json.loads(line) for line in open("run/metrics.jsonl")]
@@ -41,6 +41,7 @@ began_again() {
 		assert steps == sorted(set(steps)), "a step was done twice"
 	EOF
 	refute [ -e run/orphans.json ]
+	wait_for 60 test -e notified
 }
 
 @test "workers end if no orchestrator comes, and resume goes on from the checkpoint" {
@@ -50,7 +51,8 @@ began_again() {
 	wait_for 60 nothing_runs
 	run ./dstrain resume run --set train.steps="$(($(basename "$(newest run)" | cut -d - -f 2) + 5))"
 	assert_success
-	assert_output --partial "0 workers of the last orchestrator wait"
+	assert_output --partial "resuming with --ranks 1..2, as before"
+	refute_output --partial reconnected
 	run train --run-dir other --orphans 1m
 	assert_failure 2
 	assert_output --partial "--orphans needs --ranks"

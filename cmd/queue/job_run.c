@@ -78,11 +78,8 @@ bool job_run_is_own(const struct queue_job *job)
 
 bool job_run_has_orphans(const struct queue_job *job)
 {
-	struct orphans orphans = { 0 };
-	bool found = job_run_is_own(job) && orphans_read(&orphans, job->run_dir);
-
-	orphans_release(&orphans);
-	return found;
+	return json_get(job->facts, "orphans") && job_run_is_own(job) &&
+	       orphans_may_wait(job->run_dir);
 }
 
 /* Earlier releases left no mark, and accepted one directory for two jobs: the first job owns it. */
@@ -101,7 +98,7 @@ static bool can_resume(const struct job_queue *queue, const struct queue_job *jo
 {
 	if (!job_run_is_own(job) || is_shared(queue, job))
 		return false;
-	return has_checkpoint(job->run_dir) || job_run_has_orphans(job) ||
+	return has_checkpoint(job->run_dir) || orphans_may_wait(job->run_dir) ||
 	       (has_mark(job) && rundir_launches(job->run_dir));
 }
 

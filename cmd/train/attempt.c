@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cmd/cli/flags.h"
@@ -57,8 +56,9 @@ static struct progress *open_progress(struct train *train, struct error *err)
 	return progress;
 }
 
-static struct collect new_collect(const struct train *train, const char *recipe)
+struct collect attempt_collect(const struct train *train)
 {
+	struct buf recipe = { 0 };
 	const struct job_params *params = &train->load->job.params;
 	struct collect collect = { .dir = rundir_file(&train->rundir, "checkpoints"),
 				   .keep = params->checkpoint_keep,
@@ -67,7 +67,9 @@ static struct collect new_collect(const struct train *train, const char *recipe)
 
 	collect.likeness.seed = params->seed;
 	collect.likeness.world = (uint32_t)hosts_slots(&train->hosts);
-	digest_bytes(collect.likeness.recipe_digest, recipe, strlen(recipe));
+	settings_print(&train->load->resolved, &recipe);
+	digest_bytes(collect.likeness.recipe_digest, recipe.data, recipe.length);
+	buf_release(&recipe);
 	return collect;
 }
 
@@ -102,10 +104,10 @@ static void say_choices(const struct train *train)
 {
 	const struct train_plan *plan = &train->plan;
 
-	if (train->begun) /* it goes on with other hosts */
-		return;
 	if (plan->why)
 		log_info("plan: %s", plan->why);
+	if (train->begun) /* it continues with other hosts */
+		return;
 	if (plan->compression && plan->warns)
 		log_warn("%s", plan->compression);
 	else if (plan->compression)
@@ -158,7 +160,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	attempt->launched = new_launch(attempt, train);
 	if (train->elastic)
 		elastic_launch(train->elastic, &attempt->launched);
-	attempt->collect = new_collect(train, attempt->launched.recipe);
+	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
 	if (!attempt->programs.command) {
 		supervise->progress = open_progress(train, &attempt->err);
@@ -167,7 +169,6 @@ int attempt_run(struct attempt *attempt, struct train *train)
 			return -1;
 		}
 	}
-	train_open(train);
 	supervise->server = train->server;
 	say_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);

@@ -24,6 +24,8 @@ struct attempt {
 /* Trains with the hosts, the plan and the checkpoint of `train`. Returns -1, with the reason
  * logged, if it did not get to launch workers. */
 int attempt_run(struct attempt *attempt, struct train *train);
+/* A collector for checkpoints of the present recipe and hosts; the caller releases it. */
+struct collect attempt_collect(const struct train *train);
 struct progress_totals attempt_totals(const struct attempt *attempt);
 void attempt_release(struct attempt *attempt);
 

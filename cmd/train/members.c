@@ -194,35 +194,54 @@ static void prepare_spare(const struct members *members, struct member *member)
 	if (member->prepared || member->host.local || !members->files->count)
 		return;
 	member->prepared = true;
+	reconnect_free(member->lost);
 	free(member->why);
 	member->why = xstrdup(PREPARED);
 	member->since = clock_now();
 	ask_again(members, member, 0);
 }
 
-void members_choose(struct members *members, size_t ranks, struct hosts *out)
+struct hosts members_next(const struct members *members, size_t ranks)
 {
-	*out = (struct hosts){ .entries = xcalloc(members->count, sizeof(*out->entries)) };
-	for (size_t i = 0; i < members->count; i++) {
-		struct member *member = &members->entries[i];
-		struct host *host = &out->entries[out->count];
+	struct hosts next = { .entries = xcalloc(members->count, sizeof(*next.entries)) };
 
-		member->noted = member->owned = false;
-		if (!is_present(member))
+	for (size_t i = 0; i < members->count && ranks > 0; i++) {
+		struct host *host = &next.entries[next.count];
+
+		if (!is_present(&members->entries[i]))
 			continue;
-		if (ranks == 0) {
-			prepare_spare(members, member);
-			continue;
-		}
-		if (member->lost)
-			member->since = clock_now();
-		reconnect_free(member->lost);
-		member->lost = NULL;
-		member->prepared = members->files->count > 0;
-		*host = member->host;
+		*host = members->entries[i].host;
 		host->slots = ranks < host->slots ? ranks : host->slots;
 		ranks -= host->slots;
-		out->count++;
+		next.count++;
+	}
+	return next;
+}
+
+static void member_return(struct member *member)
+{
+	if (member->lost)
+		member->since = clock_now();
+	reconnect_free(member->lost);
+	member->lost = NULL;
+}
+
+void members_choose(struct members *members, const struct hosts *next)
+{
+	size_t chosen = 0;
+
+	for (size_t i = 0; i < members->count; i++) {
+		struct member *member = &members->entries[i];
+
+		member->noted = member->owned = false;
+		if (chosen < next->count && next->entries[chosen].name == member->host.name) {
+			member_return(member);
+			member->rejected = false;
+			member->prepared = members->files->count > 0;
+			chosen++;
+		} else if (is_present(member)) {
+			prepare_spare(members, member);
+		}
 	}
 }
 
@@ -238,13 +257,10 @@ struct hosts members_hosts(const struct members *members)
 
 void members_record(const struct members *members, const struct rundir *rundir)
 {
-	struct hosts all = { .entries = xcalloc(members->count, sizeof(*all.entries)),
-			     .count = members->count };
+	struct hosts all = members_hosts(members);
 	struct buf text = { 0 };
 	struct error err;
 
-	for (size_t i = 0; i < all.count; i++)
-		all.entries[i] = members->entries[i].host;
 	hosts_print(&all, &text);
 	if (rundir_write(rundir, ELASTIC_HOSTS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
@@ -261,6 +277,8 @@ void members_lose(struct members *members, const char *name, bool answers, const
 	if (!member || member->noted)
 		return;
 	member->noted = true;
+	reconnect_free(member->lost);
+	member->lost = NULL;
 	returns = member->host.owner.given && member->since > 0; /* not at once */
 	member->losses = now < member->since + CALM_S ? member->losses + 1 : 1;
 	member->since = now;
@@ -271,6 +289,48 @@ void members_lose(struct members *members, const char *name, bool answers, const
 	if (member->losses > 1 || returns)
 		wait_s = fmin(ldexp(WAIT_S, (int)member->losses - 2 + returns), WAIT_MOST_S);
 	ask_again(members, member, wait_s);
+}
+
+bool members_reject(struct members *members, const char *name, const char *why)
+{
+	struct member *member = members_find(members, name);
+	size_t slots = 0;
+
+	if (member && !member->rejected) {
+		member->rejected = member->noted = true;
+		reconnect_free(member->lost);
+		free(member->why);
+		member->why = xstrdup(why);
+		member->since = clock_now();
+		ask_again(members, member, WAIT_MOST_S);
+	}
+	for (size_t i = 0; i < members->count; i++)
+		if (!members->entries[i].rejected)
+			slots += members->entries[i].host.slots;
+	return slots >= members->least;
+}
+
+void members_regain(struct members *members, const char *name)
+{
+	struct member *member = members_find(members, name);
+
+	if (member && !member->host.owner.given && !member->rejected)
+		member_return(member);
+}
+
+void members_announce(struct members *members)
+{
+	for (size_t i = 0; i < members->count; i++) {
+		struct member *member = &members->entries[i];
+		struct error err;
+
+		if (member->announced || is_present(member) || strcmp(member->why, PREPARED) != 0 ||
+		    !reconnect_error(member->lost, &err) || reconnect_owned(member->lost))
+			continue;
+		log_warn("'%s' cannot join, and is left out for now: %s", member->host.name,
+			 err.text);
+		member->announced = true;
+	}
 }
 
 void members_add_lost(const struct members *members, struct json *to)

@@ -28,6 +28,8 @@ struct member {
 	unsigned losses;	/* in a row */
 	bool noted;		/* its loss in this attempt */
 	bool owned;		/* the same, as its owner needs it */
+	bool rejected;		/* its workers reported an error when they last tried to join */
+	bool announced;		/* the reason why it cannot be prepared is logged */
 	bool prepared;		/* it has the files, or is being sent them */
 };
 
@@ -56,15 +58,23 @@ size_t members_slots(const struct members *members); /* of all hosts */
 /* Number of ranks that can train now; 0: fewer than `least`, or err has why the recipe does not
  * allow so many. */
 size_t members_ranks(const struct members *members, const struct job_load *load, struct error *err);
-/* The hosts for so many ranks, in order; the others are prepared meanwhile. Free only
- * out->entries. */
-void members_choose(struct members *members, size_t ranks, struct hosts *out);
-struct hosts members_hosts(const struct members *members); /* all of them; free only its entries */
+/* The hosts for so many ranks, in order. Free only their entries, as for members_hosts. */
+struct hosts members_next(const struct members *members, size_t ranks);
+/* Notes that those hosts begin to train; the others are prepared meanwhile. */
+void members_choose(struct members *members, const struct hosts *next);
+struct hosts members_hosts(const struct members *members); /* all of them */
 /* Writes them to the run directory, for a later resume. */
 void members_record(const struct members *members, const struct rundir *rundir);
 /* Leaves a host out, and asks it again in the background. One that answers gets another chance
  * first. */
 void members_lose(struct members *members, const char *name, bool answers, const char *why);
+/* Leaves out a host that cannot join, for some minutes or until the next resize. False: too few
+ * others remain. */
+bool members_reject(struct members *members, const char *name, const char *why);
+/* Takes back a lost host that was reached by other means, unless its owner has to be asked. */
+void members_regain(struct members *members, const char *name);
+/* Logs new hosts that cannot be prepared, once each. */
+void members_announce(struct members *members);
 /* Adds the lost hosts, as an array "lost". */
 void members_add_lost(const struct members *members, struct json *to);
 void members_release(struct members *members);

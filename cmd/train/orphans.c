@@ -1,4 +1,4 @@
-/* Runs whose workers wait for another orchestrator if theirs dies. */
+/* The record by which the next orchestrator of a run finds workers that are still waiting. */
 #include "cmd/train/orphans.h"
 
 #include <inttypes.h>
@@ -13,44 +13,40 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/adoption.h"
 #include "lib/orchestrator/runs.h"
-#include "lib/orchestrator/survivors.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
 enum { RECORD_BYTES = 1 << 16, MARK = 16 };
 
-bool orphans_read(struct orphans *out, const char *run_dir)
+/* Reads the mark of the run's workers. */
+static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
-	char *path = xasprintf("%s/%s", run_dir, RUN_ORPHANS);
+	char *path = path_join(run_dir, RUN_ORPHANS);
 	struct buf text = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
+	const char *run;
+	bool valid;
 
-	*out = (struct orphans){ 0 };
 	if (file_read(&text, path, RECORD_BYTES, &ignored) == 0)
 		json = json_parse(text.data, text.length, &ignored);
-	if (json && json_get_text(json, "run") && json_get_text(json, "ranks")) {
-		out->run = xstrdup(json_get_text(json, "run"));
-		out->ranks = xstrdup(json_get_text(json, "ranks"));
-		out->wait_s = json_get_real(json, "orphans_s", 0);
-	}
+	run = json ? json_get_text(json, "run") : NULL;
+	valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
+	if (valid)
+		memcpy(mark, run, MARK + 1);
 	json_free(json);
 	buf_release(&text);
 	free(path);
-	if (out->run && strspn(out->run, "0123456789abcdef") == MARK && !out->run[MARK])
-		return true;
-	orphans_release(out);
-	return false;
+	return valid;
 }
 
-void orphans_release(struct orphans *orphans)
+bool orphans_may_wait(const char *run_dir)
 {
-	free(orphans->ranks);
-	free(orphans->run);
-	*orphans = (struct orphans){ 0 };
+	char mark[MARK + 1];
+
+	return orphans_read(mark, run_dir);
 }
 
 static void orphans_record(const struct train *train, const char *run)
@@ -69,27 +65,16 @@ static void orphans_record(const struct train *train, const char *run)
 	json_free(json);
 }
 
-size_t orphans_begin(const struct train *train, struct survivors *survivors,
-		     const struct hosts *hosts)
+bool orphans_begin(const struct train *train, char mark[MARK + 1])
 {
-	struct orphans last = { 0 };
-	size_t count = 0;
+	bool known = orphans_read(mark, train->rundir.path);
 	uint64_t number;
 	struct error err;
 
-	if (train->flags->orphans_s == 0)
-		return 0;
-	if (orphans_read(&last, train->rundir.path)) {
-		snprintf(survivors->mark, sizeof(survivors->mark), "%s", last.run);
-		count = adoption_run(survivors, hosts, &train->files, train->flags->fanout);
-		log_info("%zu worker%s of the last orchestrator wait%s", count,
-			 count == 1 ? "" : "s", count == 1 ? "s" : "");
-	} else if (random_bytes(&number, sizeof(number), &err) == 0) {
-		snprintf(survivors->mark, sizeof(survivors->mark), "%016" PRIx64, number);
-	}
-	orphans_record(train, survivors->mark);
-	orphans_release(&last);
-	return count;
+	if (!known && random_bytes(&number, sizeof(number), &err) == 0)
+		snprintf(mark, MARK + 1, "%016" PRIx64, number);
+	orphans_record(train, mark);
+	return known;
 }
 
 void orphans_end(const struct train *train)

@@ -1,7 +1,6 @@
 /* Runs a checked job on hosts to its end and prints its summary, for `run` and `resume`. */
 #include "cmd/train/train.h"
 
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,13 +8,11 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
-#include "cmd/train/attempt.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/notify.h"
-#include "cmd/train/owners.h"
 #include "cmd/train/summary.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -28,9 +25,6 @@
 #include "lib/orchestrator/runs.h"
 #include "lib/system/log.h"
 #include "runtime/gpu/device.h"
-
-#define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
-#define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
 
 static void say_detached(const struct flags *flags, const char *run_dir)
 {
@@ -173,37 +167,6 @@ int train_finish(struct train *train, struct summary *summary, struct collect *c
 	return summary->exit_status;
 }
 
-double train_patience(const struct train *train)
-{
-	if (train->flags->patience_s > 0)
-		return train->flags->patience_s;
-	return train->flags->ranks ? HOSTS_S : fmin(LINK_S, train->load->job.params.timeout_s / 3);
-}
-
-int train_launch(struct train *train)
-{
-	struct attempt attempt = { 0 };
-	int status = EXIT_FAILED;
-
-	if (train->elastic)
-		return elastic_run(train->elastic);
-	owners_warn(&train->hosts, !job_launches(&train->load->job));
-	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
-		train->hosts.entries[i].patience_s = train_patience(train);
-	if (attempt_run(&attempt, train) == 0) {
-		struct summary summary = { .end = attempt.end,
-					   .why = &attempt.err,
-					   .report = buf_text(&attempt.launched.supervise.report),
-					   .checkpoint_step = attempt.collect.last_step,
-					   .totals = attempt_totals(&attempt) };
-
-		status = train_finish(train, &summary, &attempt.collect);
-	}
-	train->saved_step = attempt.programs.began > 0 ? 1 : attempt.collect.last_step;
-	attempt_release(&attempt);
-	return status;
-}
-
 void train_release(struct train *train)
 {
 	control_server_close(train->server, NULL);
@@ -213,6 +176,7 @@ void train_release(struct train *train)
 	provision_files_release(&train->files);
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
+	progress_totals_release(&train->totals);
 	manifest_release(&train->restore);
 	free(train->restore_dir);
 	if (train->result && train->flags->notify)

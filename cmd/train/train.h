@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/progress.h"
 #include "lib/orchestrator/provision.h"
 #include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/supervise.h"
@@ -33,11 +34,14 @@ struct train {
 	struct manifest restore;
 	struct control_server *server; /* set by train_open, as `started` */
 	struct metrics *metrics;
-	double started;		 /* start of the run, since 1970; 0: it is not open */
-	struct json *result;	 /* set by train_close, for --notify */
-	struct elastic *elastic; /* NULL: the run ends with the first lost host */
-	struct error gone;	 /* why nothing can be recorded at the end */
-	bool begun;		 /* it has trained */
+	double started;		       /* start of the run, since 1970; 0: it is not open */
+	struct json *result;	       /* set by train_close, for --notify */
+	struct elastic *elastic;       /* NULL: the run ends with the first lost host */
+	struct error gone;	       /* why nothing can be recorded at the end */
+	struct progress_totals totals; /* of all attempts */
+	enum supervise_end gave_up;    /* set by train_give_up, like the next */
+	struct error reason;
+	bool begun;	     /* it has trained */
 	uint64_t saved_step; /* out: of the newest checkpoint, or 1 once launched programs run */
 };
 
@@ -58,11 +62,13 @@ void train_find_checkpoint(struct train *train, struct error *why);
 int train_record(struct train *train, struct error *err);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */
 void train_open(struct train *train);
-/* Ends an open run that never trained: records the result for other commands. Logs nothing. */
+/* Notes why no attempt can be launched, for the result of the run. Logs nothing. */
 void train_give_up(struct train *train, enum supervise_end end, const struct error *why);
 /* Longest wait in seconds for hosts that do not answer. */
 double train_patience(const struct train *train);
-/* Opens the run, trains to the end and prints the summary. Returns the exit status, with any
+/* Answers control clients for a moment, between attempts. */
+void train_serve(struct train *train);
+/* Opens the run, plans, trains to the end and prints the summary. Returns the exit status, with any
  * failure logged. */
 int train_launch(struct train *train);
 void train_dry_run(const struct train *train); /* prints the steps of train_launch */

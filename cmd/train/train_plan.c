@@ -338,11 +338,6 @@ int train_plan_make(struct train *train)
 	if (status == EXIT_DONE && train->plan.source != TRAIN_LINKS_NONE &&
 	    write_files(train, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
-	if (status != EXIT_DONE && train->server && !(train->elastic && status == EXIT_LOST)) {
-		error_set(&err, "planning failed; see %s/logs/orchestrator.log",
-			  train->rundir.path);
-		train_give_up(train, SUPERVISE_FAILED, &err);
-	}
 	return status;
 }
 
@@ -400,6 +395,7 @@ int train_plan_restore(struct train *train, struct error *err)
 	const char *kind;
 	int status;
 
+	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
 		return 0;
 	status = train_links_file(train, plan_name, &text, err);

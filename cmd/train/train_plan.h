@@ -17,6 +17,7 @@ struct train_plan {
 	struct json *record;	    /* new plan.json; NULL: no plan, or a restored one */
 	char *why;		    /* the choice in one line; may be NULL */
 	char *compression;	    /* its cost or saving; may be NULL */
+	bool restored;		    /* it is that of the run directory, and needs no making */
 	bool warns;		    /* compression slows the run, and the recipe sets it */
 };
 
@@ -30,7 +31,7 @@ int train_plan_choose(struct train *train);
  * directory. Returns as train_plan_choose. */
 int train_plan_make(struct train *train);
 /* The same for the hosts that an elastic run has now. Measures links only if those of a host are
- * not known. EXIT_LOST: a host was lost meanwhile, and the run is still open. */
+ * not known. EXIT_LOST: a host was lost meanwhile. */
 int train_plan_renew(struct train *train);
 /* Reads the plan of the run directory instead. */
 int train_plan_restore(struct train *train, struct error *err);

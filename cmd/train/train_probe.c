@@ -113,7 +113,6 @@ int train_probe(struct train *train)
 
 	for (size_t i = 0; i < hosts_slots(&hosts); i++)
 		slots[i] = job->params.emulate ? 1 : train->hosts.entries[i].slots;
-	train_open(train);
 	probe.server = train->server;
 	probe.elastic = train->elastic ? elastic_hooks(train->elastic) : NULL;
 	print_recipe(&train->load->resolved, &recipe);

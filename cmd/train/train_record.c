@@ -1,5 +1,4 @@
 /* Control server of a run, and its recorded result, for other commands. */
-#include <math.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -100,13 +99,6 @@ void train_close(struct train *train, struct json *result)
 
 void train_give_up(struct train *train, enum supervise_end end, const struct error *why)
 {
-	struct summary summary = { .end = end,
-				   .why = why,
-				   .checkpoint_step = train->restore.step,
-				   .totals = { .step = train->restore.step,
-					       .start_step = train->restore.step,
-					       .elapsed_s = train->restore.elapsed_s,
-					       .last_loss = NAN } };
-
-	train_close(train, train_result(train, &summary));
+	train->gave_up = end;
+	train->reason = *why;
 }

@@ -1,25 +1,26 @@
-/* The views of a run that outlives its hosts: with what state each begins. */
+/* The state that an elastic run takes from one view to the next. */
 #include "cmd/train/views.h"
 
 #include <stdlib.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/train/attempt.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/launch.h"
-#include "lib/orchestrator/progress.h"
+#include "lib/orchestrator/rescue.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/job.h"
 
-enum { FAILURES_MOST = 2 }; /* after these, new workers begin from a checkpoint */
-
-bool views_need_no_checkpoint(const struct job *job, bool leave)
+static const struct sync_strategy *strategy_of(const struct job *job)
 {
-	return !leave ||
-	       (PART_AS(&job->sync, struct sync_strategy)->replicated && !job_compresses(job));
+	return PART_AS(&job->sync, struct sync_strategy);
+}
+
+bool views_are_identical(const struct job *job)
+{
+	return strategy_of(job)->replicated && !job_compresses(job);
 }
 
 void views_keep_hosts(struct views *views, struct hosts *hosts)
@@ -29,85 +30,70 @@ void views_keep_hosts(struct views *views, struct hosts *hosts)
 	*hosts = (struct hosts){ 0 };
 }
 
-static bool is_asynchronous(const struct train *train)
-{
-	return PART_AS(&train->load->job.sync, struct sync_strategy)->asynchronous;
-}
-
 /* Ranks of asynchronous strategies know the progress of all only roughly. At least the last step is
  * left, as training ends with it. */
-static uint64_t views_step(const struct views *views, const struct train *train,
-			   const struct progress_totals *totals)
+uint64_t views_kept(const struct views *views, const struct train *train)
 {
-	uint64_t step = views->inherited > totals->step ? views->inherited : totals->step;
+	const struct progress_totals *totals = &train->totals;
+	uint64_t step = survivors_step(&views->survivors, NULL);
 
-	if (!is_asynchronous(train))
-		return views->inherited;
+	if (step == 0 || !strategy_of(&train->load->job)->asynchronous)
+		return step;
+	step = step > totals->step ? step : totals->step;
 	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
 }
 
-void views_begin(struct views *views, struct train *train, const struct progress_totals *totals,
-		 uint64_t saved)
+void views_begin(struct views *views, struct train *train, bool inherits)
 {
-	uint64_t kept = views->failures < FAILURES_MOST
-				? survivors_step(&views->survivors, &train->hosts)
-				: 0;
+	const struct progress_totals *totals = &train->totals;
 	struct error none;
 
 	manifest_release(&train->restore);
 	train->restore = (struct manifest){ 0 };
 	free(train->restore_dir);
 	train->restore_dir = NULL;
-	views->inherited = kept >= saved || is_asynchronous(train) ? kept : 0;
+	views->inherited = inherits ? survivors_step(&views->survivors, &train->hosts) : 0;
 	if (views->inherited == 0) {
 		train_find_checkpoint(train, &none);
 		return;
 	}
-	train->restore.step = views_step(views, train, totals);
+	train->restore.step = views_kept(views, train);
 	train->restore.elapsed_s = totals->elapsed_s;
 	train->restore.best = totals->best;
-	views->saved = saved == train->restore.step;
+	views->saved = train->saved_step == train->restore.step;
 	views->evaluated = false;
 	for (size_t i = 0; i < totals->eval_count; i++)
 		views->evaluated |= totals->evals[i].step == train->restore.step;
 }
 
-bool views_unsaved(const struct views *views, const struct train *train,
-		   const struct progress_totals *totals, uint64_t saved, struct hosts *out)
+int views_save(struct views *views, struct train *train, uint64_t step, bool failed,
+	       struct error *err)
 {
-	const struct survivors *survivors = &views->survivors;
-	const struct host *host = NULL;
-	uint64_t kept;
+	struct collect collect = attempt_collect(train);
+	const struct rescue rescue = { .survivors = &views->survivors,
+				       .collect = &collect,
+				       .server = train->server,
+				       .replicated = strategy_of(&train->load->job)->replicated,
+				       .step = step,
+				       .elapsed_s = train->totals.elapsed_s };
+	int status;
 
-	*out = (struct hosts){ .entries = xcalloc(survivors->count, sizeof(*out->entries)) };
-	for (size_t i = 0; i < survivors->count; i++) {
-		const struct channel *channel = &survivors->channels[i];
-
-		if (channel->kept_count == 0)
-			continue;
-		if (host != channel->host) {
-			host = channel->host;
-			out->entries[out->count] = *host;
-			out->entries[out->count++].slots = 0;
-		}
-		out->entries[out->count - 1].slots += channel->ranks;
-	}
-	kept = survivors_step(survivors, out);
-	if (kept > saved || (kept && is_asynchronous(train) && totals->step > saved))
-		return true;
-	free(out->entries);
-	*out = (struct hosts){ 0 };
-	return false;
+	collect.keep += failed;
+	collect.likeness.best = train->totals.best;
+	status = rescue_run(&rescue, err);
+	if (status == 0)
+		train->saved_step = step;
+	collect_release(&collect);
+	return status;
 }
 
 void views_launch(struct views *views, const struct job *job, struct launch *launch)
 {
 	launch->survivors = &views->survivors;
 	launch->inherited = views->inherited;
-	launch->replicated = PART_AS(&job->sync, struct sync_strategy)->replicated;
+	launch->replicated = strategy_of(job)->replicated;
 	launch->evaluated = views->evaluated;
 	launch->saved = views->saved;
-	launch->supervise.only_saves = views->only_saves;
 }
 
 void views_tidy(const struct views *views, const struct train *train)

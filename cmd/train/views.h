@@ -1,4 +1,4 @@
-/* The views of a run that outlives its hosts (lib/protocol/view.h): with what state each begins. */
+/* The state that an elastic run takes from one view (lib/protocol/view.h) to the next. */
 #ifndef DSTRAIN_CMD_TRAIN_VIEWS_H
 #define DSTRAIN_CMD_TRAIN_VIEWS_H
 
@@ -8,11 +8,11 @@
 
 #include "lib/orchestrator/survivors.h"
 
+struct error;
 struct host;
 struct hosts;
 struct job;
 struct launch;
-struct progress_totals;
 struct train;
 
 /* Zeroed is valid. */
@@ -20,25 +20,23 @@ struct views {
 	struct survivors survivors;
 	uint64_t inherited;    /* step that survivors have kept, to start from; 0: a checkpoint's */
 	bool evaluated, saved; /* as of struct view_heritage */
-	bool only_saves;       /* the view only writes a checkpoint of what was kept */
-	unsigned failures;     /* views in a row that did not come to train */
 	struct host **hosts;   /* [count] arrays of earlier views, which sessions borrow */
 	size_t count;
 };
 
-/* True if ranks can join without a checkpoint or, if some `leave`, the others can go on without:
- * they have all that counts. */
-bool views_need_no_checkpoint(const struct job *job, bool leave);
+/* True if every rank has the whole state of the run. */
+bool views_are_identical(const struct job *job);
 /* Keeps the hosts of the last view, and zeroes *hosts. */
 void views_keep_hosts(struct views *views, struct hosts *hosts);
-/* Sets the step, and the state, from which the hosts of `train` go on: what survivors have kept, or
- * the newest checkpoint. `saved`: its step. */
-void views_begin(struct views *views, struct train *train, const struct progress_totals *totals,
-		 uint64_t saved);
-/* The hosts of survivors, if they have kept more than the newest checkpoint has; false: they have
- * not. Free only out->entries. */
-bool views_unsaved(const struct views *views, const struct train *train,
-		   const struct progress_totals *totals, uint64_t saved, struct hosts *out);
+/* The step that the survivors' weights stand for; 0: they hold none. */
+uint64_t views_kept(const struct views *views, const struct train *train);
+/* Sets the step and the state from which the next view starts: those of the survivors if it
+ * `inherits`, else those of the newest checkpoint. */
+void views_begin(struct views *views, struct train *train, bool inherits);
+/* Writes the survivors' state as the checkpoint of `step`, and dismisses them. `failed`: the state
+ * may be the cause of a failure, so it does not displace an older checkpoint. */
+int views_save(struct views *views, struct train *train, uint64_t step, bool failed,
+	       struct error *err);
 void views_launch(struct views *views, const struct job *job, struct launch *launch);
 /* At the end of the run: removes its copies of the user's directory from hosts. */
 void views_tidy(const struct views *views, const struct train *train);

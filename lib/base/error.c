@@ -31,6 +31,16 @@ int error_set(struct error *err, const char *format, ...)
 	return -1;
 }
 
+int error_diverged(struct error *err, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	error_fill(err, ERROR_DIVERGED, format, args);
+	va_end(args);
+	return -1;
+}
+
 int error_peer(struct error *err, const char *format, ...)
 {
 	va_list args;

@@ -5,7 +5,8 @@
 enum error_kind {
 	ERROR_OWN,
 	ERROR_PEER, /* another rank is lost, silent or sends invalid data: not this rank's fault */
-	ERROR_KILLED, /* something outside killed a program: it may work at the next attempt */
+	ERROR_KILLED,	/* something outside killed a program: it may work at the next attempt */
+	ERROR_DIVERGED, /* the loss or the weights are not finite: the state is not worth saving */
 };
 
 struct error {
@@ -15,6 +16,10 @@ struct error {
 
 /* Replaces the text. Always returns -1, so that a failing function can return it. */
 int error_set(struct error *err, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* The same, of kind ERROR_DIVERGED. */
+int error_diverged(struct error *err, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* The same, of kind ERROR_PEER. */
 int error_peer(struct error *err, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -1,4 +1,4 @@
-/* Takes over the workers of a run whose orchestrator has died. */
+/* Takes over workers that have lost contact with their orchestrator. */
 #include "lib/orchestrator/adoption.h"
 
 #include <poll.h>
@@ -8,13 +8,16 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/host_session.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
-#define ANSWER_S 10.0
+#define ANSWER_S 30.0 /* a worker may first have to finish a step of a script */
+
+enum { POLL_MS = 50 };
 
 /* Starts the process on the host that hands its streams to a worker. */
 static void adopt_one(struct channel *channel, struct host_session *session, const char *command)
@@ -60,45 +63,60 @@ static void adoption_polls(const struct channel *channel, struct pollfd *polls)
 			polls[i] = (struct pollfd){ .fd = -1 };
 }
 
-/* Waits until each has answered, or has ended. */
-static void hear_all(struct channel *channels, size_t count)
+/* Waits until each has answered, or has ended. Returns the number of workers. */
+static size_t hear_all(struct channel *channels, size_t count, struct heartbeat *heartbeat)
 {
 	struct pollfd *polls = xcalloc(count * CHANNEL_POLLS, sizeof(*polls));
 	double deadline = clock_now() + ANSWER_S;
-	size_t open = count;
+	size_t open = count, found = 0;
 
 	while (open > 0 && clock_now() < deadline) {
 		for (size_t i = 0; i < count; i++)
 			adoption_polls(&channels[i], &polls[i * CHANNEL_POLLS]);
-		poll(polls, count * CHANNEL_POLLS, clock_poll_ms(deadline));
+		poll(polls, count * CHANNEL_POLLS, POLL_MS);
+		heartbeat_serve(heartbeat);
 		open = 0;
 		for (size_t i = 0; i < count; i++) {
-			if (has_answered(&channels[i]))
+			if (channels[i].left)
 				continue;
-			channel_move(&channels[i], &polls[i * CHANNEL_POLLS]);
 			hear_one(&channels[i]);
 			open += !has_answered(&channels[i]);
+			found += channels[i].left;
 		}
 	}
 	free(polls);
+	return found;
 }
 
-size_t adoption_run(struct survivors *survivors, const struct hosts *hosts,
-		    const struct provision_files *files, size_t fanout)
+size_t adoption_run(const struct adoption *adoption)
 {
+	const struct hosts *hosts = adoption->hosts;
 	struct channel *channels = xcalloc(hosts_slots(hosts), sizeof(*channels));
 	struct error *errors = xcalloc(hosts->count, sizeof(*errors));
 	int *status = xcalloc(hosts->count, sizeof(*status));
-	char *command = xasprintf("adopt %s", survivors->mark);
+	char *command = xasprintf("adopt %s", adoption->survivors->mark);
 	struct host_sessions sessions = { 0 };
-	size_t count = 0;
+	size_t count = 0, found;
+	struct error err;
+	struct heartbeat *heartbeat = heartbeat_new(channels, &count, adoption->server, &err);
 
-	host_sessions_open(&sessions, hosts, files, fanout, status, errors);
-	for (size_t i = 0; i < hosts->count; i++)
+	if (heartbeat) {
+		heartbeat_away(heartbeat);
+		host_sessions_open(&sessions, hosts, adoption->files, adoption->fanout, status,
+				   errors);
+		heartbeat_back(heartbeat);
+	} else {
+		log_warn("%s", err.text);
+	}
+	for (size_t i = 0; i < sessions.count; i++) {
+		adoption->reached[i] = status[i] == 0;
 		for (size_t slot = 0; status[i] == 0 && slot < hosts->entries[i].slots; slot++)
 			adopt_one(&channels[count++], &sessions.entries[i], command);
-	hear_all(channels, count);
-	survivors_take(survivors, &sessions, channels, count);
+	}
+	found = hear_all(channels, count, heartbeat);
+	heartbeat_free(heartbeat);
+	if (found)
+		survivors_take(adoption->survivors, &sessions, channels, count);
 	for (size_t i = 0; i < count; i++)
 		channel_close(&channels[i]);
 	host_sessions_release(&sessions);
@@ -106,5 +124,5 @@ size_t adoption_run(struct survivors *survivors, const struct hosts *hosts,
 	free(status);
 	free(errors);
 	free(channels);
-	return survivors->count;
+	return found;
 }

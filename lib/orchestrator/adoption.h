@@ -1,17 +1,26 @@
-/* Takes over the workers of a run whose orchestrator has died (--orphans). */
+/* Takes over workers that have lost contact with their orchestrator (runtime/worker/orphan.h). */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_ADOPTION_H
 #define DSTRAIN_LIB_ORCHESTRATOR_ADOPTION_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
+struct control_server;
 struct hosts;
 struct provision_files;
 struct survivors;
 
-/* Looks for them on all slots of the hosts, which are borrowed as those of a view, and adds them to
- * `survivors`, whose mark names the run. Hosts that do not answer are left out. Call it from the
- * main thread. Returns the number of workers. */
-size_t adoption_run(struct survivors *survivors, const struct hosts *hosts,
-		    const struct provision_files *files, size_t fanout);
+struct adoption {
+	struct survivors *survivors; /* its mark names the run */
+	const struct hosts *hosts;   /* borrowed like those of a view */
+	const struct provision_files *files;
+	size_t fanout;
+	struct control_server *server; /* served meanwhile; may be NULL */
+	bool *reached;		       /* out: [hosts->count] the host answered */
+};
+
+/* Looks for workers on all slots of the hosts, and adds them to the survivors. Call it from the
+ * main thread. Returns the number of workers that it found. */
+size_t adoption_run(const struct adoption *adoption);
 
 #endif

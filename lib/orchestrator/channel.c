@@ -319,6 +319,15 @@ void channel_end_input(struct channel *channel)
 	file_close(&channel->process.in);
 }
 
+void channel_detach(struct channel *channel)
+{
+	if (!channel->ssh)
+		return;
+	control_put(&channel->out, CONTROL_DETACH, 0, NULL, 0);
+	channel_push(channel);
+	channel->detached = true;
+}
+
 bool channel_reap(struct channel *channel, double deadline)
 {
 	if (!channel->gone && channel->process.ops)
@@ -425,8 +434,8 @@ void channels_kill(struct channel *channels, size_t count)
 	for (size_t i = 0; i < count; i++) {
 		struct channel *channel = &channels[i];
 
-		if (channel->gone || waits(channel) || !channel->process.ops || !channel->ssh ||
-		    (goes_on && is_cut(channels, count, channel->ssh)) ||
+		if (channel->gone || channel->detached || waits(channel) || !channel->process.ops ||
+		    !channel->ssh || (goes_on && is_cut(channels, count, channel->ssh)) ||
 		    (hosts > 0 && there[hosts - 1].channel->ssh == channel->ssh))
 			continue;
 		there[hosts++] =
@@ -436,7 +445,8 @@ void channels_kill(struct channel *channels, size_t count)
 	for (size_t i = 0; i < hosts; i++)
 		free(there[i].spared);
 	for (size_t i = 0; i < count; i++)
-		if (!channels[i].gone && !waits(&channels[i]) && channels[i].process.ops)
+		if (!channels[i].gone && !channels[i].detached && !waits(&channels[i]) &&
+		    channels[i].process.ops)
 			process_kill(&channels[i].process, SIGKILL);
 	free(there);
 }

@@ -48,6 +48,8 @@ struct channel {
 	bool left;		/* it has left its view, and waits for the plan of another one */
 	struct view_kept *kept; /* [kept_count] what its ranks have kept since; owned */
 	uint32_t kept_count;
+	bool detached; /* it was told to wait as an orphan, and is not to be killed */
+	bool fetched;  /* its hello was skipped to fetch its state: it joins no further view */
 };
 
 /* Takes ownership of the process; makes the log file at `log_path` (copied; NULL: none). */
@@ -81,6 +83,8 @@ void channel_move(struct channel *channel, const struct pollfd *polls);
 void channel_hear(struct channel *channel);
 void channel_push(struct channel *channel);	 /* writes pending output; never blocks */
 void channel_end_input(struct channel *channel); /* the worker gets end of file */
+/* Gives up the connection to a remote worker, which keeps its state and waits to be adopted. */
+void channel_detach(struct channel *channel);
 /* Waits for the end of the process; false if the deadline came first. */
 bool channel_reap(struct channel *channel, double deadline);
 /* Returns 1 if the OOM killer has acted on the host since the worker's last heartbeat, 0 if not, -1

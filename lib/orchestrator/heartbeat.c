@@ -40,6 +40,16 @@ double heartbeat_beat(struct heartbeat *heartbeat)
 	return now + CONTROL_BEAT_S;
 }
 
+void heartbeat_serve(struct heartbeat *heartbeat)
+{
+	heartbeat_beat(heartbeat);
+	for (size_t i = 0; i < *heartbeat->count; i++) {
+		channel_push(&heartbeat->channels[i]);
+		channel_hear(&heartbeat->channels[i]);
+	}
+	control_server_glance(heartbeat->server);
+}
+
 /* Thread that takes over while the owner is away, as only then it gets the lock. */
 static void *stand_in(void *arg)
 {
@@ -49,12 +59,7 @@ static void *stand_in(void *arg)
 	while (!heartbeat->ending) {
 		struct timespec until;
 
-		heartbeat_beat(heartbeat);
-		for (size_t i = 0; i < *heartbeat->count; i++) {
-			channel_push(&heartbeat->channels[i]);
-			channel_hear(&heartbeat->channels[i]);
-		}
-		control_server_glance(heartbeat->server);
+		heartbeat_serve(heartbeat);
 		until = clock_timespec(clock_now() + HEAR_S);
 		pthread_cond_timedwait(&heartbeat->over, &heartbeat->lock, &until);
 	}

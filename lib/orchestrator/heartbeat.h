@@ -17,6 +17,8 @@ struct heartbeat *heartbeat_new(struct channel *channels, const size_t *count,
 /* Queues a heartbeat for workers that were sent nothing for CONTROL_BEAT_S; returns the due time of
  * the next one. */
 double heartbeat_beat(struct heartbeat *heartbeat);
+/* Sends due heartbeats, reads available input and answers control clients; never blocks. */
+void heartbeat_serve(struct heartbeat *heartbeat);
 void heartbeat_away(struct heartbeat *heartbeat); /* heartbeats continue without the caller */
 void heartbeat_back(struct heartbeat *heartbeat);
 void heartbeat_free(struct heartbeat *heartbeat); /* may be NULL */

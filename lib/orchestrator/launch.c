@@ -187,7 +187,7 @@ static int open_sessions(struct start *start, struct error *err)
 	}
 	start->sessions.again =
 		launch->supervise.restore || (launch->survivors && launch->survivors->mark[0]);
-	failed = launch->supervise.only_saves ? 0 : set_up_answering(&setup);
+	failed = set_up_answering(&setup);
 
 	for (size_t i = count; i-- > 0;)
 		if (status[i] < 0)
@@ -444,6 +444,7 @@ static int make_plan(struct start *start, struct error *err)
 		memcpy(start->mark, launch->survivors->mark, sizeof(start->mark));
 	sscanf(start->mark, "%" SCNx64, &plan->run);
 	plan->orphans_s = launch->orphans_s;
+	plan->outlives = launch->outlives;
 	return random_bytes(&plan->job, sizeof(plan->job), err);
 }
 
@@ -477,8 +478,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		heartbeat_new(start->channels, &start->channel_count, supervision->server, err);
 	if (!start->heartbeat)
 		return SUPERVISE_FAILED;
-	if (open_sessions(start, err) < 0 || (stop_signal() && !supervision->only_saves) ||
-	    start_all(start, err) < 0) {
+	if (open_sessions(start, err) < 0 || stop_signal() || start_all(start, err) < 0) {
 		if (stop_signal()) {
 			error_set(err, "aborted");
 			end = SUPERVISE_ABORTED;
@@ -489,7 +489,6 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->plan_of = plan_of;
 		supervision->arg = start;
 		supervision->detour = detour;
-		supervision->orphans = launch->orphans_s > 0;
 		supervision->world = start->plan.world;
 		supervision->heartbeat = start->heartbeat;
 		supervision->channels = start->channels;

@@ -28,7 +28,8 @@ struct launch {
 	/* Workers of the last view, which are used again, and then those that have left this one;
 	 * NULL: the run does not outlive its hosts. */
 	struct survivors *survivors;
-	double orphans_s;      /* longest wait of workers for another orchestrator; 0: none */
+	double orphans_s; /* as of struct control_plan, like the next */
+	bool outlives;
 	uint64_t inherited;    /* step that survivors have kept, to start from; 0: a checkpoint's */
 	bool replicated;       /* all ranks have the same weights after each step */
 	bool evaluated, saved; /* as of struct view_heritage */

@@ -27,7 +27,7 @@ struct run {
 };
 
 #define RUN_RESULT  "result.json"  /* in the run directory: the facts of an ended run */
-#define RUN_ORPHANS "orphans.json" /* there too, until a run with --orphans ends */
+#define RUN_ORPHANS "orphans.json" /* there too, while workers may outlive the orchestrator */
 
 /* Registers a run; called by the orchestrator, which has the lock on `dir`. `result` is NULL, or
  * the result of the run if `dir` has no room for it. */

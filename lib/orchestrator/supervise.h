@@ -48,6 +48,8 @@ struct supervise_elastic {
 	void (*tell)(void *arg, struct json *status); /* adds the hosts that are lost, and others */
 	/* A host failed to start or to go on with its workers. `answers`: it said so itself. */
 	void (*lost)(void *arg, const struct host *host, bool answers, const char *why);
+	/* A worker reported an error before the first step. True: other hosts can train instead. */
+	bool (*rejected)(void *arg, const struct host *host, const char *why);
 	/* The owner of a host needs it. Its workers have to leave. */
 	void (*owned)(void *arg, const struct host *host, const char *why);
 	void *arg;
@@ -71,10 +73,9 @@ struct supervise {
 	const struct manifest *restore;
 	supervise_measured *measured; /* NULL: none; else the five members above are NULL */
 	void *measured_arg;
-	double seconds;	 /* time limit of training; 0: none */
-	double save_s;	 /* time between checkpoints; 0: ranks write them by themselves */
-	double grace_s;	 /* grace time after a stop request, for a checkpoint and the exit */
-	bool only_saves; /* the ranks begin, write a checkpoint, and end */
+	double seconds; /* time limit of training; 0: none */
+	double save_s;	/* time between checkpoints; 0: ranks write them by themselves */
+	double grace_s; /* grace time after a stop request, for a checkpoint and the exit */
 	struct control_server *server; /* NULL: no control clients */
 	void (*begun)(void *arg);      /* called once, when training begins; may be NULL */
 	void *begun_arg;
@@ -84,9 +85,8 @@ struct supervise {
 		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
 		      struct error *err);
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
-	bool orphans;	   /* workers that hear nothing for long leave their view by themselves */
-	struct buf report; /* out: details of a failure, for the user */
-	double stepped;	   /* out: clock_now of the last step's report; 0: none */
+	struct buf report;			 /* out: details of a failure, for the user */
+	double stepped; /* out: clock_now of the last step's report; 0: none */
 };
 
 /* Blocks until all workers have exited, or have left their view. For any end except DONE and

@@ -37,7 +37,7 @@ static bool answers(const struct host *host, const struct channel *channels, siz
 	return !lost;
 }
 
-static void end_heartbeat(struct survivors *survivors)
+void survivors_hold(struct survivors *survivors)
 {
 	if (!survivors->heartbeat)
 		return;
@@ -46,15 +46,15 @@ static void end_heartbeat(struct survivors *survivors)
 	survivors->heartbeat = NULL;
 }
 
-static void end_workers(struct survivors *survivors)
+void survivors_dismiss(struct survivors *survivors)
 {
 	double deadline = clock_now() + LEAVE_S;
 
-	end_heartbeat(survivors);
+	survivors_hold(survivors);
 	for (size_t i = 0; i < survivors->count; i++) {
 		struct channel *channel = &survivors->channels[i];
 
-		if (!channel->process.ops)
+		if (!channel->process.ops || channel->detached)
 			continue;
 		control_put(&channel->out, CONTROL_ABORT, 0, NULL, 0); /* it is no orphan */
 		channel_push(channel);
@@ -63,7 +63,7 @@ static void end_workers(struct survivors *survivors)
 	for (size_t i = 0; i < survivors->count; i++) {
 		struct channel *channel = &survivors->channels[i];
 
-		if (channel->process.ops && !channel_reap(channel, deadline))
+		if (channel->process.ops && !channel_reap(channel, deadline) && !channel->detached)
 			process_kill(&channel->process, SIGKILL);
 		channel_close(channel);
 	}
@@ -89,8 +89,9 @@ void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 	}
 	if (count == 0) /* those of the last view still wait */
 		return;
-	end_workers(survivors); /* if some were left */
-	survivors->channels = xcalloc(count, sizeof(*survivors->channels));
+	survivors_hold(survivors);
+	survivors->channels = xrealloc(survivors->channels, survivors->count + count,
+				       sizeof(*survivors->channels));
 	for (size_t i = 0; i < count; i++) {
 		if (!survives(&channels[i]))
 			continue;
@@ -121,21 +122,52 @@ void survivors_give_session(struct survivors *survivors, struct host_session *ou
 	}
 }
 
-bool survivors_give_worker(struct survivors *survivors, const struct host *host,
-			   struct channel *out)
+/* True if `kept` is the better one to start from: newer, or of a lower rank, as of a checkpoint. */
+static bool survivors_prefer(const struct view_kept *kept, const struct view_kept *best)
 {
-	end_heartbeat(survivors);
+	return !best || kept->step > best->step ||
+	       (kept->step == best->step && kept->rank < best->rank);
+}
+
+static bool is_available(const struct channel *channel, const char *host)
+{
+	return channel->process.ops && !channel->ended && !channel->failed &&
+	       (!host || strcmp(channel->host->name, host) == 0);
+}
+
+const struct view_kept *survivors_newest(const struct survivors *survivors, const char *host,
+					 struct channel **worker)
+{
+	const struct view_kept *best = NULL;
+
+	*worker = NULL;
 	for (size_t i = 0; i < survivors->count; i++) {
 		struct channel *channel = &survivors->channels[i];
 
-		if (!channel->process.ops || channel->ended ||
-		    strcmp(channel->host->name, host->name) != 0)
-			continue;
-		*out = *channel;
-		*channel = (struct channel){ .host = channel->host };
-		return true;
+		for (uint32_t k = 0; is_available(channel, host) && k < channel->kept_count; k++)
+			if (survivors_prefer(&channel->kept[k], best)) {
+				best = &channel->kept[k];
+				*worker = channel;
+			}
 	}
-	return false;
+	return best;
+}
+
+bool survivors_give_worker(struct survivors *survivors, const struct host *host,
+			   struct channel *out)
+{
+	struct channel *channel;
+
+	survivors_hold(survivors);
+	survivors_newest(survivors, host->name, &channel);
+	for (size_t i = 0; i < survivors->count && !channel; i++)
+		if (is_available(&survivors->channels[i], host->name))
+			channel = &survivors->channels[i];
+	if (!channel)
+		return false;
+	*out = *channel;
+	*channel = (struct channel){ .host = channel->host };
+	return true;
 }
 
 uint64_t survivors_step(const struct survivors *survivors, const struct hosts *hosts)
@@ -144,14 +176,13 @@ uint64_t survivors_step(const struct survivors *survivors, const struct hosts *h
 
 	if (survivors->heartbeat)
 		heartbeat_back(survivors->heartbeat);
-	for (size_t i = 0; i < survivors->count; i++) {
-		const struct channel *channel = &survivors->channels[i];
+	for (size_t i = 0; i < (hosts ? hosts->count : 1); i++) {
+		struct channel *worker;
+		const struct view_kept *kept =
+			survivors_newest(survivors, hosts ? hosts->entries[i].name : NULL, &worker);
 
-		for (size_t h = 0; h < hosts->count && !channel->ended; h++)
-			for (uint32_t k = 0; k < channel->kept_count; k++)
-				if (strcmp(hosts->entries[h].name, channel->host->name) == 0 &&
-				    channel->kept[k].step > step)
-					step = channel->kept[k].step;
+		if (kept && kept->step > step)
+			step = kept->step;
 	}
 	if (survivors->heartbeat)
 		heartbeat_away(survivors->heartbeat);
@@ -160,7 +191,7 @@ uint64_t survivors_step(const struct survivors *survivors, const struct hosts *h
 
 void survivors_release(struct survivors *survivors)
 {
-	end_workers(survivors);
+	survivors_dismiss(survivors);
 	host_sessions_release(&survivors->sessions);
 }
 
@@ -173,13 +204,6 @@ static const struct view_kept *kept_by(const struct channel *channels, size_t co
 				       ? &channels[i].kept[rank - channels[i].first_rank]
 				       : NULL;
 	return NULL;
-}
-
-/* True if `kept` is the better one to start from: newer, or of a lower rank, as of a checkpoint. */
-static bool survivors_prefer(const struct view_kept *kept, const struct view_kept *best)
-{
-	return !best || kept->step > best->step ||
-	       (kept->step == best->step && kept->rank < best->rank);
 }
 
 uint64_t survivors_divide(struct view_heritage *out, const struct channel *channels, size_t count,
@@ -207,7 +231,8 @@ uint64_t survivors_divide(struct view_heritage *out, const struct channel *chann
 	out->mean = !common && !replicated;
 	for (uint32_t rank = 0; rank < world; rank++) {
 		const struct view_kept *kept = kept_by(channels, count, rank);
-		bool used = kept && (out->mean || kept->step == best->step);
+		bool used = kept && (out->mean ? kept->first_step >= best->first_step
+					       : kept->step == best->step);
 
 		out->ranks[rank] = used ? kept->rank : VIEW_NONE;
 	}

@@ -17,6 +17,7 @@ struct heartbeat;
 struct host;
 struct hosts;
 struct view_heritage;
+struct view_kept;
 
 /* Zeroed is valid and empty. The hosts of all views are borrowed until its release. */
 struct survivors {
@@ -27,18 +28,24 @@ struct survivors {
 	char mark[17];		     /* of all workers of the run; "": none was started */
 };
 
-/* Takes the workers that have left their view, and the sessions of hosts that answer. The others
+/* Adds the workers that have left their view, and the sessions of hosts that answer. The others
  * stay. */
 void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 		    struct channel *channels, size_t count);
 /* Moves the session with a host to *out, if there is one. */
 void survivors_give_session(struct survivors *survivors, struct host_session *out);
-/* Moves a worker on that host to *out; false: there is none left. */
+/* Moves the worker with the newest state on that host to *out; false: there is none left. */
 bool survivors_give_worker(struct survivors *survivors, const struct host *host,
 			   struct channel *out);
-/* The newest step that a worker on these hosts has kept; 0: none has. */
+/* The newest step that a worker on these hosts (NULL: on any) has kept; 0: none has. */
 uint64_t survivors_step(const struct survivors *survivors, const struct hosts *hosts);
-void survivors_release(struct survivors *survivors); /* ends the workers */
+/* Stops the heartbeats, so that the caller can use the channels. */
+void survivors_hold(struct survivors *survivors);
+/* After survivors_hold: the best state on the host of that name (NULL: on any), and its worker. */
+const struct view_kept *survivors_newest(const struct survivors *survivors, const char *host,
+					 struct channel **worker);
+void survivors_dismiss(struct survivors *survivors); /* ends the workers */
+void survivors_release(struct survivors *survivors); /* and the sessions */
 
 /*
  * Decides how the ranks of a view get what was kept of the last one, from what each of its workers

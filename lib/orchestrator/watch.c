@@ -39,10 +39,52 @@ void watch_fail_here(struct watch *w, const struct error *why)
 	watch_fail(w);
 }
 
+/* True if the error of a worker only keeps its host from joining an elastic run. A script that
+ * trains by itself reports no steps. */
+static bool is_rejected(struct watch *w, const struct channel *channel, const char *why)
+{
+	const struct supervise *s = w->s;
+
+	if (!s->elastic || s->stepped > 0 ||
+	    (w->started && (!s->progress || progress_totals(s->progress).parameters == 0)))
+		return false;
+	return s->elastic->rejected(s->elastic->arg, channel->host, why);
+}
+
+/* Keeps the most significant failure: an error, then a host that cannot join or a killed program,
+ * then a lost peer. */
+static void watch_record(struct watch *w, struct channel *channel, uint32_t rank,
+			 const struct control_failure *failure)
+{
+	bool own = !failure->lost_peer && !(failure->killed && w->s->elastic), rejected;
+	struct error why;
+
+	error_set(&why, "rank %u on '%s': %s", rank, channel->host->name, failure->text);
+	rejected = own && !failure->diverged && is_rejected(w, channel, why.text);
+	if (!w->own_failure && (own || (!w->rejected && (failure->killed || !w->peer_failure)))) {
+		w->failure = why;
+		w->failing = channel;
+	}
+	w->rejected |= rejected;
+	w->diverged |= failure->diverged;
+	w->own_failure |= own && !rejected;
+	w->peer_failure |= !own || rejected;
+	watch_fail(w);
+}
+
+void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why)
+{
+	struct error copy = *why;
+
+	watch_record(w, channel, channel->first_rank,
+		     &(struct control_failure){ .text = copy.text });
+}
+
 static void send_all(struct watch *w, const struct buf *frames)
 {
 	for (size_t i = 0; i < w->s->count; i++)
-		if (!w->s->channels[i].ended && !w->s->channels[i].left)
+		if (!w->s->channels[i].ended && !w->s->channels[i].left &&
+		    !w->s->channels[i].detached)
 			buf_add(&w->s->channels[i].out, frames->data, frames->length);
 }
 
@@ -153,11 +195,6 @@ static void supervise_begin(struct watch *w)
 	}
 	w->started = true;
 	w->saved = clock_now();
-	if (w->s->only_saves) {
-		halt_pause(&w->halt);
-		watch_tell_all(w, CONTROL_HOLD);
-		w->holding = true;
-	}
 	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;
 	watch_tell_all(w, CONTROL_START);
 	if (w->s->elastic && w->s->progress)
@@ -386,7 +423,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
 	case CONTROL_DONE: return w->started;
-	case CONTROL_OUT: return w->s->orphans || has_told_to_leave(w);
+	case CONTROL_OUT: return w->s->elastic || has_told_to_leave(w);
 	default: return true;
 	}
 }
@@ -448,17 +485,8 @@ static int take_failed(struct watch *w, struct channel *channel, const struct co
 		return 0;
 	}
 	log_debug("rank %u on '%s' failed: %s", frame->rank, channel->host->name, failure.text);
-	if (failure.killed && w->s->elastic) /* as if its worker had died */
-		failure.lost_peer = true;
-	if (!w->own_failure && (!failure.lost_peer || failure.killed || !w->peer_failure)) {
-		error_set(&w->failure, "rank %u on '%s': %s", frame->rank, channel->host->name,
-			  failure.text);
-		w->failing = channel;
-	}
-	w->peer_failure |= failure.lost_peer;
-	w->own_failure |= !failure.lost_peer;
+	watch_record(w, channel, frame->rank, &failure);
 	free(failure.text);
-	watch_fail(w);
 	return 0;
 }
 

@@ -45,6 +45,8 @@ struct watch {
 	bool asynchronous;	 /* ranks have no common steps */
 	bool kernels_differ;	 /* warned about, once */
 	bool own_failure;	 /* a rank reported an error of its own */
+	bool diverged;		 /* and that was a loss or weights that are not finite */
+	bool rejected;		 /* a host cannot join, and the run continues without it */
 	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;	 /* a rank reported that a peer is lost */
 	struct error failure;	 /* the failure to report */
@@ -55,6 +57,8 @@ struct watch {
 void watch_fail(struct watch *w);
 /* Records a failure of the orchestrator itself, such as a full disk. */
 void watch_fail_here(struct watch *w, const struct error *why);
+/* Records an invalid message from a worker as its failure. */
+void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why);
 void watch_tell_all(struct watch *w, enum control_type type);
 /* Sends more of the checkpoint, if there is one, and START after its end. */
 void watch_restore(struct watch *w);

@@ -87,6 +87,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, elastic),
 	FIELD(control_plan, run),
 	FIELD(control_plan, orphans_s),
+	FIELD(control_plan, outlives),
 	{ 0 },
 };
 
@@ -144,6 +145,7 @@ static const struct field chunk_fields[] = {
 static const struct field failure_fields[] = {
 	FIELD(control_failure, lost_peer),
 	FIELD(control_failure, killed),
+	FIELD(control_failure, diverged),
 	FIELD(control_failure, text),
 	{ 0 },
 };

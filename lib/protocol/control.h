@@ -26,6 +26,8 @@ enum { CONTROL_KEY_BYTES = 32 };
  * $DSTRAIN_SLOTS replaces the directory. */
 #define CONTROL_SLOTS_DIR "/tmp/dstrain-slots"
 
+#define CONTROL_FETCH_WEIGHTS (UINT64_C(1) << 32)
+
 #define CONTROL_BEAT_S	 0.5 /* longest silence of either side */
 #define CONTROL_SILENT_S 3.0 /* silence after which a worker counts as lost */
 
@@ -63,6 +65,11 @@ enum control_type {
 	CONTROL_SAVE,  /* u64 step: checkpoint there, and go on; ends the hold, too */
 	CONTROL_BREAK, /* u64 step: leave this view there; UINT64_MAX: at once, as a peer is lost */
 	CONTROL_ABORT, /* empty: end now */
+	/* empty: this connection is given up; keep the state and wait to be adopted */
+	CONTROL_DETACH,
+	/* u64, between views: send the files of the kept state of that former rank, then FILES_END.
+	 * With CONTROL_FETCH_WEIGHTS added, only the weights. */
+	CONTROL_FETCH,
 
 	/* both ways: a worker asks for a relay, and gets its port on the host. u64: bits 0 to 15:
 	 * the port, or in the request the size of lost packets; 16 to 31: the connection; 32 to 47:
@@ -126,7 +133,8 @@ struct control_plan {
 	struct best best; /* of the checkpoint to resume from */
 	bool elastic;	  /* another view may follow: ranks keep their state for it */
 	uint64_t run;	  /* a number for all views */
-	double orphans_s; /* longest wait for another orchestrator; 0: workers end with this one */
+	double orphans_s; /* longest wait after losing contact with the orchestrator; 0: none */
+	bool outlives;	  /* workers also wait if the orchestrator has ended */
 	struct view_heritage heritage;
 };
 
@@ -187,6 +195,7 @@ struct control_chunk {
 struct control_failure {
 	bool lost_peer; /* a peer was lost, which is probably the cause */
 	bool killed;	/* its program was killed, and may be started again */
+	bool diverged;	/* the loss or the weights are not finite */
 	char *text;	/* owned */
 };
 

@@ -9,16 +9,35 @@
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 
+void view_put_kept(struct buf *out, const struct view_kept *kept)
+{
+	wire_put_u32(out, kept->rank);
+	wire_put_u64(out, kept->step);
+	wire_put_u8(out, kept->common);
+	wire_put_u64(out, kept->first_step);
+	wire_put_u64(out, kept->samples);
+	wire_put_u64(out, kept->steps_per_epoch);
+}
+
+struct view_kept view_get_kept(struct wire *wire)
+{
+	struct view_kept kept = { .rank = wire_get_u32(wire) };
+
+	kept.step = wire_get_u64(wire);
+	kept.common = wire_get_u8(wire);
+	kept.first_step = wire_get_u64(wire);
+	kept.samples = wire_get_u64(wire);
+	kept.steps_per_epoch = wire_get_u64(wire);
+	return kept;
+}
+
 void view_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count)
 {
 	struct buf payload = { 0 };
 
 	wire_put_u32(&payload, count);
-	for (uint32_t i = 0; i < count; i++) {
-		wire_put_u32(&payload, kept[i].rank);
-		wire_put_u64(&payload, kept[i].step);
-		wire_put_u8(&payload, kept[i].common);
-	}
+	for (uint32_t i = 0; i < count; i++)
+		view_put_kept(&payload, &kept[i]);
 	control_put(frames, CONTROL_OUT, 0, payload.data, payload.length);
 	buf_release(&payload);
 }
@@ -33,9 +52,7 @@ int view_get_out(struct view_kept **out, uint32_t *count, const struct control_f
 	*out = NULL;
 	while (*count < wanted && !wire.failed) {
 		*out = xgrow(*out, *count, sizeof(**out));
-		(*out)[(*count)++] = (struct view_kept){ .rank = wire_get_u32(&wire),
-							 .step = wire_get_u64(&wire),
-							 .common = wire_get_u8(&wire) };
+		(*out)[(*count)++] = view_get_kept(&wire);
 	}
 	if (!wire.failed && !wire.left)
 		return 0;

@@ -16,8 +16,15 @@ struct wire;
 struct view_kept {
 	uint32_t rank; /* its number in the last view in which it trained */
 	uint64_t step; /* completed */
-	bool common;   /* that of all ranks at this step, on which they had agreed */
+	/* All ranks left at this step, with the mean of their weights. False after a failure: the
+	 * weights are the rank's own. */
+	bool common;
+	uint64_t first_step; /* of that view; lower than another rank's: the state is outdated */
+	uint64_t samples, steps_per_epoch; /* for the manifest of a checkpoint */
 };
+
+void view_put_kept(struct buf *out, const struct view_kept *kept);
+struct view_kept view_get_kept(struct wire *wire);
 
 /* Origin of the weights and optimizer state with which the ranks of a view begin. */
 struct view_heritage {

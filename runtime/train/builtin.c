@@ -143,11 +143,11 @@ static int builtin_diverged(struct trainee *trainee, const struct batch *part, s
 
 	builtin_fetch(trainee, err);
 	where = model_nonfinite(trainee->model, trainee->weight, part);
-	return error_set(err,
-			 "the loss is not finite at step %zu, first in '%s'; a smaller "
-			 "train.optimizer.lr or train.clip may help",
-			 builtin_of(trainee)->step + 1,
-			 where ? where : model_loss_name(trainee->model));
+	return error_diverged(err,
+			      "the loss is not finite at step %zu, first in '%s'; a smaller "
+			      "train.optimizer.lr or train.clip may help",
+			      builtin_of(trainee)->step + 1,
+			      where ? where : model_loss_name(trainee->model));
 }
 
 /* Both passes of a batch, in parts if the recipe wants so: the gradients are final, and go to

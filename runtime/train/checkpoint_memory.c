@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,14 +20,14 @@
 #include "lib/base/wire.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/protocol/control.h"
+#include "lib/system/cache.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "runtime/train/checkpoint.h"
 #include "runtime/train/checkpoint_arrays.h"
 #include "runtime/train/trainee.h"
 
-#define NAME  "dstrain-rank"
-#define FOUND "/memfd:" NAME
+#define NAME "dstrain-rank-state"
 
 enum { MODEL, OPTIMIZER, DEBTS, SCRIPT, FILES };
 
@@ -58,9 +59,10 @@ static int collect_parts(struct kept_file *files, const struct checkpoint_parts 
 	if (common)
 		checkpoint_arrays_debts(&files[DEBTS].arrays, parts);
 	for (size_t i = 0; i < SCRIPT; i++)
-		if (files[i].arrays.count)
+		if (files[i].arrays.count || i != DEBTS)
 			safetensors_header(&files[i].head, files[i].arrays.entries,
-					   files[i].arrays.count, NULL);
+					   files[i].arrays.count,
+					   i == MODEL ? trainee->schema : NULL);
 	return trainee->ops->save
 		       ? trainee->ops->save(trainee, TRAINEE_COMMON, &files[SCRIPT].head, err)
 		       : 0;
@@ -72,9 +74,7 @@ static int write_parts(int fd, const struct checkpoint_memory *memory,
 	struct buf about = { 0 }, head = { 0 };
 	int status;
 
-	wire_put_u32(&about, memory->rank);
-	wire_put_u64(&about, memory->step);
-	wire_put_u8(&about, memory->common);
+	view_put_kept(&about, &memory->about);
 	for (size_t i = 0; i < FILES; i++)
 		wire_put_u64(&about, kept_bytes(&files[i]));
 	wire_put_bytes(&head, about.data, about.length);
@@ -92,21 +92,43 @@ static int write_parts(int fd, const struct checkpoint_memory *memory,
 	return status;
 }
 
+/* Returns a file without a name, or -1 with errno set. */
+static int open_unnamed(size_t bytes)
+{
+	struct error ignored;
+	char *path;
+	int fd = -1;
+
+	if (limit_memory().available_bytes >= bytes)
+		return memfd_create(NAME, MFD_CLOEXEC);
+	path = cache_path("", NAME "-XXXXXX", &ignored);
+	if (!path) {
+		errno = ENOMEM;
+		return -1;
+	}
+	*strrchr(path, '/') = '\0';
+	dir_make(path, &ignored);
+	path[strlen(path)] = '/';
+	fd = mkostemp(path, O_CLOEXEC);
+	if (fd >= 0)
+		unlink(path);
+	free(path);
+	return fd;
+}
+
 int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,
 			    const float *weight, struct error *err)
 {
 	struct kept_file files[FILES] = { 0 };
-	int status = collect_parts(files, parts, memory->common, weight, err), fd = -1;
+	int status = collect_parts(files, parts, memory->about.common, weight, err), fd = -1;
 	size_t bytes = 0;
 	char size[32];
 
 	for (size_t i = 0; i < FILES; i++)
 		bytes += kept_bytes(&files[i]);
 	units_show_bytes(size, sizeof(size), (double)bytes);
-	if (status == 0 && limit_memory().available_bytes < bytes)
-		status = error_set(err, "there is no memory for %s of weights and state", size);
 	if (status == 0) {
-		fd = memfd_create(NAME, MFD_CLOEXEC);
+		fd = open_unnamed(bytes);
 		if (fd < 0 || write_parts(fd, memory, files) < 0)
 			status = error_set(err, "cannot keep %s of weights and state: %s", size,
 					   strerror(errno));
@@ -122,7 +144,7 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 	return status;
 }
 
-/* Reads what stands in front of the files; returns its length, or 0. */
+/* Reads the header; returns its length, or 0. */
 static size_t read_about(struct checkpoint_memory *memory, const void *bytes, size_t length,
 			 uint64_t sizes[FILES])
 {
@@ -131,9 +153,7 @@ static size_t read_about(struct checkpoint_memory *memory, const void *bytes, si
 	const void *at = wire_get_bytes(&wire, &about_length);
 
 	about = wire_reader(at, about_length);
-	memory->rank = wire_get_u32(&about);
-	memory->step = wire_get_u64(&about);
-	memory->common = wire_get_u8(&about);
+	memory->about = view_get_kept(&about);
 	for (size_t i = 0; i < FILES; i++)
 		sizes[i] = wire_get_u64(&about);
 	return wire.failed || about.failed ? 0 : length - wire.left;
@@ -157,7 +177,7 @@ int checkpoint_memory_read(const struct checkpoint_memory *memory,
 		return error_set(err, "cannot read the state kept: %s", strerror(errno));
 	at = read_about(&about, bytes, length, sizes);
 	for (size_t i = 0; i < FILES; at += sizes[i++]) {
-		struct control_chunk file = { .step = about.step,
+		struct control_chunk file = { .step = memory->about.step,
 					      .name = (char *)(uintptr_t)names[i],
 					      .size = sizes[i],
 					      .bytes = bytes + at,
@@ -184,7 +204,7 @@ static void each_descriptor(void (*visit)(void *arg, int fd, const char *target)
 	struct dirent *entry;
 
 	while (open && (entry = readdir(open))) {
-		char target[64] = "";
+		char target[PATH_MAX] = "";
 		int fd;
 
 		if (sscanf(entry->d_name, "%9d", &fd) != 1 || fd <= STDERR_FILENO ||
@@ -210,7 +230,7 @@ static void inherit_one(void *arg, int fd, const char *target)
 	uint64_t sizes[FILES];
 	ssize_t got;
 
-	if (strncmp(target, FOUND, strlen(FOUND)) != 0)
+	if (!strstr(target, NAME))
 		return;
 	got = pread(fd, head, sizeof(head), 0);
 	if (got <= 0 || !read_about(&memory, head, (size_t)got, sizes))
@@ -226,7 +246,7 @@ static int by_rank(const void *a, const void *b)
 
 	if (!one->fd || !two->fd)
 		return !one->fd - !two->fd;
-	return one->rank < two->rank ? -1 : one->rank > two->rank;
+	return one->about.rank < two->about.rank ? -1 : one->about.rank > two->about.rank;
 }
 
 void checkpoint_memory_sort(struct checkpoint_memory *memories, size_t count)

@@ -10,6 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/protocol/view.h"
+
 struct buf;
 struct checkpoint_parts;
 struct control_chunk;
@@ -17,15 +19,12 @@ struct error;
 
 /* Zeroed is valid and empty. */
 struct checkpoint_memory {
-	int fd;	       /* 0: there is none */
-	uint32_t rank; /* that has written it */
-	uint64_t step; /* completed */
-	/* Written by all ranks at this step, with the mean of their weights; else after a failure,
-	 * with the rank's own. */
-	bool common;
+	int fd; /* 0: there is none */
+	struct view_kept about;
 };
 
-/* Sets memory->fd; the other members come from the caller. Fails if there is too little memory. */
+/* Sets memory->fd; the other members come from the caller. Uses an unnamed file in the cache
+ * directory if there is too little memory. */
 int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,
 			    const float *weight, struct error *err);
 /* Hands all files to `take`, each as one piece. */

@@ -107,10 +107,11 @@ static int save(struct loop *loop, size_t completed, bool last, struct error *er
 		return -1;
 	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
 	if (!isfinite(cpu_sum_squares(trainee->weight, model_count(trainee->model))))
-		return error_set(err,
-				 "the weights are not finite at step %zu, first in '%s'; a smaller "
-				 "learning rate or gradient clipping may help",
-				 completed, model_nonfinite(trainee->model, trainee->weight, NULL));
+		return error_diverged(
+			err,
+			"the weights are not finite at step %zu, first in '%s'; a smaller "
+			"learning rate or gradient clipping may help",
+			completed, model_nonfinite(trainee->model, trainee->weight, NULL));
 	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);
 }
 
@@ -175,9 +176,14 @@ int loop_write(struct loop *loop, struct checkpoint_memory *memory, struct error
 {
 	const struct loop_keeping *keeping = &loop->keeping;
 
-	*memory = (struct checkpoint_memory){ .rank = loop->sender.rank,
-					      .step = keeping->completed,
-					      .common = keeping->common };
+	*memory = (struct checkpoint_memory){
+		.about = { .rank = loop->sender.rank,
+			   .step = keeping->completed,
+			   .common = keeping->common,
+			   .first_step = loop->first_step,
+			   .samples = loop->trainee->samples,
+			   .steps_per_epoch = loop->trainee->steps_per_epoch },
+	};
 	if (loop_fetch(loop, err) < 0)
 		return -1;
 	return checkpoint_memory_write(memory, &loop->parts, keeping->weight, err);

@@ -92,7 +92,8 @@ void outbox_wait(struct outbox *outbox, size_t bytes, double deadline)
 	int status = 0;
 
 	pthread_mutex_lock(&outbox->lock);
-	while (outbox->queue.length + outbox->being_written > bytes && status != ETIMEDOUT)
+	while (outbox->queue.length + outbox->being_written > bytes && !outbox->closed &&
+	       status != ETIMEDOUT)
 		status = pthread_cond_timedwait(&outbox->changed, &outbox->lock, &until);
 	pthread_mutex_unlock(&outbox->lock);
 }
@@ -101,6 +102,14 @@ void outbox_outlive(struct outbox *outbox)
 {
 	pthread_mutex_lock(&outbox->lock);
 	outbox->outlives = true;
+	pthread_mutex_unlock(&outbox->lock);
+}
+
+void outbox_close(struct outbox *outbox)
+{
+	pthread_mutex_lock(&outbox->lock);
+	outbox->outlives = outbox->closed = true;
+	pthread_cond_broadcast(&outbox->changed);
 	pthread_mutex_unlock(&outbox->lock);
 }
 

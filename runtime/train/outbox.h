@@ -17,6 +17,8 @@ void outbox_wait(struct outbox *outbox, size_t bytes, double deadline);
 
 /* From here on, a write error does not end the process: all later frames are dropped. */
 void outbox_outlive(struct outbox *outbox);
+/* Drops all frames from here on, and ends every wait: nobody reads the stream any more. */
+void outbox_close(struct outbox *outbox);
 /* Forgets what is queued of checkpoints. */
 void outbox_drop_files(struct outbox *outbox);
 

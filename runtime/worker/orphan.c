@@ -1,4 +1,4 @@
-/* Workers whose orchestrator has died. */
+/* Workers that have lost contact with their orchestrator. */
 #define _GNU_SOURCE /* struct ucred */
 #include "runtime/worker/orphan.h"
 
@@ -21,10 +21,21 @@
 
 #define HAND_S 5.0 /* for a process to hand over its streams, or to take them */
 #define LOOK_S 0.1
+#define EXEC_S 0.25 /* a worker has no socket while it executes its program again */
 
 enum { ORPHANS = 1024, STREAMS = 3 }; /* ORPHANS: most on a host */
 
-static int take_streams(struct fd_socket *fd_socket, struct error *err)
+void orphan_listen(struct fd_socket *out, uint64_t run)
+{
+	struct error ignored;
+
+	for (uint32_t number = 0; number < ORPHANS; number++)
+		if (fd_socket_open_named(out, run, number, &ignored) == 0)
+			return;
+	*out = (struct fd_socket){ .fd = -1 };
+}
+
+int orphan_accept(struct fd_socket *fd_socket, struct error *err)
 {
 	int from = fd_socket_admit(fd_socket), streams[STREAMS], status;
 	char word;
@@ -32,13 +43,18 @@ static int take_streams(struct fd_socket *fd_socket, struct error *err)
 	if (from < 0)
 		return error_set(err, "no process of this user has connected");
 	status = fd_socket_take(from, &word, sizeof(word), streams, STREAMS, HAND_S, err);
-	for (int i = 0; i < STREAMS && status == 0; i++) {
-		dup2(streams[i], i);
-		close(streams[i]);
+	if (status == 0) {
+		if (send(from, &word, sizeof(word), MSG_NOSIGNAL) < 0)
+			status = error_set(err, "the process that connected has ended");
+		for (int i = 0; i < STREAMS; i++) {
+			if (status == 0)
+				dup2(streams[i], i);
+			close(streams[i]);
+		}
 	}
-	if (status == 0 && send(from, &word, sizeof(word), MSG_NOSIGNAL) < 0)
-		status = error_set(err, "the process that connected has ended");
 	close(from);
+	if (status == 0)
+		fd_socket_close(fd_socket);
 	return status;
 }
 
@@ -54,12 +70,9 @@ int orphan_wait(const struct orphan_terms *terms, struct error *err)
 {
 	double deadline = clock_now() + terms->wait_s;
 	struct fd_socket fd_socket;
-	uint32_t number = 0;
 	int status = -1, last = STDIN_FILENO;
 
-	while (fd_socket_open_named(&fd_socket, terms->run, number, err) < 0)
-		if (++number == ORPHANS)
-			return -1;
+	orphan_listen(&fd_socket, terms->run);
 	while (status < 0 && clock_now() < deadline) {
 		struct pollfd polls[] = { { .fd = fd_socket.fd, .events = POLLIN },
 					  { .fd = last, .events = POLLIN } };
@@ -69,7 +82,7 @@ int orphan_wait(const struct orphan_terms *terms, struct error *err)
 		if (polls[1].revents && speaks_again())
 			status = 0;
 		else if (polls[0].revents)
-			status = take_streams(&fd_socket, err);
+			status = orphan_accept(&fd_socket, err);
 		last = polls[1].revents ? -1 : last; /* it has ended */
 	}
 	fd_socket_close(&fd_socket);
@@ -105,9 +118,12 @@ static bool lives(int process)
 
 int orphan_adopt(uint64_t run, struct error *err)
 {
-	for (uint32_t number = 0; number < ORPHANS; number++) {
-		int to = fd_socket_knock_named(run, number, err), process;
+	for (uint32_t attempt = 0; attempt < 2 * ORPHANS; attempt++) {
+		int to, process;
 
+		if (attempt == ORPHANS)
+			clock_sleep(EXEC_S);
+		to = fd_socket_knock_named(run, attempt % ORPHANS, err);
 		if (to < 0)
 			continue;
 		process = give_streams(to, err);

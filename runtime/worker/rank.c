@@ -451,6 +451,7 @@ void rank_fail(const struct rank *rank, struct net *net, struct error *err)
 {
 	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER,
 					   .killed = err->kind == ERROR_KILLED,
+					   .diverged = err->kind == ERROR_DIVERGED,
 					   .text = err->text };
 	struct buf frame = { 0 };
 

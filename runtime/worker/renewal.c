@@ -10,7 +10,10 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/protocol/control.h"
 #include "lib/protocol/view.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -22,8 +25,10 @@
 #include "runtime/worker/rank.h"
 
 #define LEAVE_S 20.0 /* for a step of a script or a GPU to end; what hangs keeps nothing */
-#define SEND_S	60.0 /* for what was queued before */
+#define SEND_S	1e7  /* no limit: a frame that is cut short would corrupt the stream */
 #define LOOK_S	0.005
+
+enum { QUEUED_BYTES = 4 * CONTROL_CHUNK };
 
 void renewal_report(const struct renewal *renewal)
 {
@@ -36,12 +41,8 @@ void renewal_report(const struct renewal *renewal)
 	if (size)
 		memcpy(memories, renewal->memories, size);
 	checkpoint_memory_sort(memories, renewal->memory_count);
-	while (count < renewal->memory_count && memories[count].fd) {
-		kept[count] = (struct view_kept){ .rank = memories[count].rank,
-						  .step = memories[count].step,
-						  .common = memories[count].common };
-		count++;
-	}
+	for (; count < renewal->memory_count && memories[count].fd; count++)
+		kept[count] = memories[count].about;
 	view_put_out(&frame, kept, count);
 	outbox_send(renewal->outbox, &frame);
 	free(kept);
@@ -82,10 +83,19 @@ void renewal_plan(struct renewal *renewal, struct rank *ranks, size_t count)
 		ranks[i].memory = &renewal->memories[i];
 }
 
-void renewal_begin(struct renewal *renewal, uint64_t step)
+static void renewal_spawn(void *(*function)(void *), struct renewal *renewal)
 {
 	pthread_t thread;
 
+	if (pthread_create(&thread, NULL, function, renewal) != 0) {
+		log_error("cannot start a thread");
+		_exit(1);
+	}
+	pthread_detach(thread);
+}
+
+void renewal_begin(struct renewal *renewal, uint64_t step)
+{
 	if (step == UINT64_MAX) {
 		outbox_drop_files(renewal->outbox);
 		renewal->deadline = clock_now() + LEAVE_S;
@@ -98,11 +108,53 @@ void renewal_begin(struct renewal *renewal, uint64_t step)
 	if (renewal->begun)
 		return;
 	renewal->begun = true;
-	if (pthread_create(&thread, NULL, renewal_main, renewal) != 0) {
-		log_error("cannot start a thread");
-		_exit(1);
+	renewal_spawn(renewal_main, renewal);
+}
+
+static void renewal_send_file(void *arg, const struct control_chunk *file)
+{
+	const struct renewal *renewal = arg;
+	struct control_chunk chunk = *file;
+
+	if (renewal->fetched & CONTROL_FETCH_WEIGHTS &&
+	    strcmp(file->name, "model.safetensors") != 0)
+		return;
+	for (; chunk.offset < file->size; chunk.offset += chunk.length) {
+		struct buf frame = { 0 };
+
+		chunk.bytes = (const char *)file->bytes + chunk.offset;
+		chunk.length = numbers_min(file->size - chunk.offset, CONTROL_CHUNK);
+		control_put_chunk(&frame, 0, &chunk);
+		outbox_wait(renewal->outbox, QUEUED_BYTES, clock_now() + SEND_S);
+		outbox_send(renewal->outbox, &frame);
 	}
-	pthread_detach(thread);
+}
+
+/* Thread function. */
+static void *renewal_send_state(void *arg)
+{
+	struct renewal *renewal = arg;
+	struct buf frame = { 0 };
+	struct error err;
+
+	for (size_t i = 0; i < renewal->memory_count; i++) {
+		const struct checkpoint_memory *memory = &renewal->memories[i];
+
+		if (memory->fd && memory->about.rank == (uint32_t)renewal->fetched &&
+		    checkpoint_memory_read(memory, renewal_send_file, renewal, &err) < 0) {
+			log_error("%s", err.text);
+			_exit(1);
+		}
+	}
+	control_put_number(&frame, CONTROL_FILES_END, 0, 0);
+	outbox_send(renewal->outbox, &frame);
+	return NULL;
+}
+
+void renewal_fetch(struct renewal *renewal, uint64_t request)
+{
+	renewal->fetched = request;
+	renewal_spawn(renewal_send_state, renewal);
 }
 
 bool renewal_is_due(const struct renewal *renewal)
@@ -122,10 +174,11 @@ _Noreturn void renewal_execute(const struct renewal *renewal, const struct orpha
 			       bool alone)
 {
 	char program[] = "/proc/self/exe", name[] = "dstrain", worker[] = "worker",
-	     orphan[] = "orphan";
+	     orphan[] = "orphan", outlives[] = "outlives";
 	char *run = xasprintf("%016" PRIx64, terms->run);
 	char *seconds = xasprintf("%.0f", terms->wait_s);
-	char *argv[] = { name, alone ? orphan : worker, run, seconds, NULL };
+	char *argv[] = { name,	  alone ? orphan : worker,	     run,
+			 seconds, terms->outlives ? outlives : NULL, NULL };
 
 	if (alone && !has_kept(renewal))
 		_exit(1);

@@ -30,6 +30,7 @@ struct renewal {
 	_Atomic double deadline; /* for ranks to leave at once; 0: they have a step at which to */
 	atomic_bool done;
 	struct fork_server *forks;
+	_Atomic uint64_t fetched; /* payload of the last FETCH */
 };
 
 /* Gives the ranks of a new view what was kept of the last one, in order. */
@@ -40,6 +41,8 @@ void renewal_begin(struct renewal *renewal, uint64_t step);
 bool renewal_is_due(const struct renewal *renewal);
 /* Reports OUT: what the ranks have kept. */
 void renewal_report(const struct renewal *renewal);
+/* Answers FETCH in the background. Only between views, and one request at a time. */
+void renewal_fetch(struct renewal *renewal, uint64_t request);
 /* Executes the program anew, as a worker or, if `alone`, as an orphan (see orphan.h), unless
  * nothing was kept. Call it from the main thread. */
 _Noreturn void renewal_execute(const struct renewal *renewal, const struct orphan_terms *terms,

@@ -1,14 +1,13 @@
 /*
  * A worker process: control messages on stdin and stdout, ranks as threads. The main thread only
  * receives messages and sends heartbeats; a second one reads recipe and data, then starts the
- * ranks. End of file on stdin ends the process at once, with all threads: the orchestrator has
- * finished with it, or is gone.
+ * ranks. End of file on stdin ends the process at once, with all threads, unless the worker may
+ * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
 
-#include <errno.h>
+#include <fcntl.h>
 #include <math.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +28,6 @@
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/priority.h"
-#include "lib/system/sock.h"
 #include "runtime/data/data.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/train/checkpoint.h"
@@ -40,23 +38,19 @@
 #include "runtime/worker/bench.h"
 #include "runtime/worker/cache.h"
 #include "runtime/worker/cache_lease.h"
+#include "runtime/worker/contact.h"
 #include "runtime/worker/detours.h"
 #include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
 #include "runtime/worker/launch.h"
 #include "runtime/worker/listen.h"
-#include "runtime/worker/orphan.h"
 #include "runtime/worker/owner_watch.h"
 #include "runtime/worker/probe.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/renewal.h"
 #include "runtime/worker/slot_lock.h"
 
-#define ALONE_S 10.0 /* silence after which the orchestrator counts as gone or unreachable */
-
 #define RENEW_S 0.005 /* interval of looking whether the program can be executed anew */
-
-enum { READ_BYTES = 1 << 16 };
 
 struct worker {
 	struct outbox *outbox;
@@ -65,7 +59,7 @@ struct worker {
 	bool planned;	    /* used by the main thread alone, like the next members */
 	char *kills_file;
 	struct renewal renewal;
-	bool alone; /* the orchestrator is gone, and another one may come */
+	struct contact contact;
 	struct owner_watch owner;
 	struct fork_server forks;
 
@@ -310,15 +304,6 @@ static void show_job(uint64_t job)
 	prctl(PR_SET_NAME, name);
 }
 
-/* Also a worker on the orchestrator's own host outlives it then. */
-static void allow_orphans(struct worker *worker)
-{
-	if (worker->plan.orphans_s == 0)
-		return;
-	prctl(PR_SET_PDEATHSIG, 0);
-	outbox_outlive(worker->outbox);
-}
-
 static int take_plan(struct worker *worker, const struct control_frame *frame, struct error *err)
 {
 	pthread_t thread;
@@ -344,7 +329,10 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
 	renewal_plan(&worker->renewal, worker->ranks, worker->plan.ranks);
-	allow_orphans(worker);
+	contact_set_terms(&worker->contact,
+			  &(struct orphan_terms){ worker->plan.run, worker->plan.orphans_s,
+						  worker->plan.outlives },
+			  worker->plan.patience_s);
 	if (pthread_create(&thread, NULL, life, worker) != 0)
 		return error_set(err, "cannot start a thread");
 	pthread_detach(thread); /* it reports its end itself */
@@ -358,7 +346,7 @@ static int take_peers(struct worker *worker, const struct control_frame *frame, 
 
 	if (control_get_peers(&peers, &count, frame, err) < 0)
 		return -1;
-	if (!worker->planned || count != worker->plan.world)
+	if (count != worker->plan.world)
 		return error_set(err, "%u peers for %u ranks", count, worker->plan.world);
 	pthread_mutex_lock(&worker->lock);
 	worker->peers = peers;
@@ -371,7 +359,7 @@ static struct rank *find_rank(struct worker *worker, unsigned rank)
 {
 	unsigned i = rank - worker->plan.first_rank;
 
-	return worker->planned && i < worker->plan.ranks ? &worker->ranks[i] : NULL;
+	return i < worker->plan.ranks ? &worker->ranks[i] : NULL;
 }
 
 static int worker_take_detour(struct worker *worker, const struct control_frame *frame,
@@ -380,8 +368,6 @@ static int worker_take_detour(struct worker *worker, const struct control_frame 
 	struct rank *rank = find_rank(worker, frame->rank);
 	uint64_t answer;
 
-	if (!worker->planned) /* it has left the view meanwhile */
-		return 0;
 	if (!rank || control_get_number(&answer, frame, err) < 0)
 		return rank ? -1 : error_set(err, "a detour for rank %u", frame->rank);
 	detours_take(rank, worker->plan.world, answer);
@@ -442,15 +428,24 @@ static int take_break(struct worker *worker, const struct control_frame *frame, 
 
 	if (control_get_number(&step, frame, err) < 0)
 		return -1;
-	if (worker->planned) /* else it has left already, and the report is on its way */
-		renewal_begin(&worker->renewal, step);
+	renewal_begin(&worker->renewal, step);
 	return 0;
 }
 
-static int worker_take(struct worker *worker, const struct control_frame *frame, struct error *err)
+static int take_fetch(struct worker *worker, const struct control_frame *frame, struct error *err)
+{
+	uint64_t request;
+
+	if (control_get_number(&request, frame, err) < 0)
+		return -1;
+	renewal_fetch(&worker->renewal, request);
+	return 0;
+}
+
+/* Handles a message that belongs to a view. */
+static int take_in_view(struct worker *worker, const struct control_frame *frame, struct error *err)
 {
 	switch (frame->type) {
-	case CONTROL_PLAN: return take_plan(worker, frame, err);
 	case CONTROL_PEERS: return take_peers(worker, frame, err);
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
 	case CONTROL_DETOUR: return worker_take_detour(worker, frame, err);
@@ -460,13 +455,23 @@ static int worker_take(struct worker *worker, const struct control_frame *frame,
 	case CONTROL_SAVE:
 	case CONTROL_LAST: return take_until(worker, frame, err);
 	case CONTROL_BREAK: return take_break(worker, frame, err);
+	default: return error_set(err, "unexpected control message of type %d", (int)frame->type);
+	}
+}
+
+static int worker_take(struct worker *worker, const struct control_frame *frame, struct error *err)
+{
+	switch (frame->type) {
+	case CONTROL_PLAN: return take_plan(worker, frame, err);
 	case CONTROL_BEAT: return 0;
 	case CONTROL_ABORT: cache_lease_end(); _exit(1);
-	default:
-		return error_set(err,
-				 "received control message of type %d, which is not for a worker",
-				 (int)frame->type);
+	case CONTROL_DETACH: contact_detach(&worker->contact); return 0;
+	default: break;
 	}
+	if (worker->planned || (frame->type < CONTROL_PLAN && frame->type != CONTROL_FILE))
+		return take_in_view(worker, frame, err);
+	/* Other messages were meant for the view that this worker has left. */
+	return frame->type == CONTROL_FETCH ? take_fetch(worker, frame, err) : 0;
 }
 
 static bool has_finished(const struct worker *worker)
@@ -479,17 +484,10 @@ static bool has_finished(const struct worker *worker)
 	return true;
 }
 
-/* Without destructors: ranks may still compute, and none of their results are needed. If another
- * orchestrator may come, returns, and they leave their view. */
-static void worker_leave(struct worker *worker)
+/* Exits without destructors: ranks may still compute, and none of their results are needed. */
+static _Noreturn void worker_exit(struct worker *worker)
 {
 	bool ended;
-
-	if (worker->plan.orphans_s > 0 && !has_finished(worker)) {
-		worker->alone = true;
-		renewal_begin(&worker->renewal, UINT64_MAX);
-		return;
-	}
 
 	pthread_mutex_lock(&worker->lock);
 	ended = worker->ended;
@@ -518,38 +516,31 @@ static void take_all(struct worker *worker, struct control_reader *reader)
 	}
 }
 
-/* Ends if the orchestrator is gone, or is cut off for longer than the run waits for a host. */
-static void check_company(struct worker *worker, double heard)
+/* Waits for messages until the deadline, and handles them. */
+static void worker_listen(struct worker *worker, struct control_reader *reader, double deadline)
 {
-	double alone_s = fmax(ALONE_S, sock_silence(worker->plan.patience_s));
+	struct contact *contact = &worker->contact;
 
-	if (worker->alone || clock_now() <= heard + alone_s)
-		return;
-	log_error("no message from the orchestrator for %g seconds; ending", alone_s);
-	worker_leave(worker);
-}
-
-/* Goes on to the next view, or to the next orchestrator. */
-static void check_renewal(const struct worker *worker)
-{
-	if (!renewal_is_due(&worker->renewal))
-		return;
-	renewal_execute(&worker->renewal,
-			&(struct orphan_terms){ worker->plan.run, worker->plan.orphans_s },
-			worker->alone);
+	contact_read(contact, &reader->in, deadline);
+	take_all(worker, reader);
+	switch (contact_verdict(contact, worker->planned, has_finished(worker))) {
+	case CONTACT_STAY: break;
+	case CONTACT_LEAVE: renewal_begin(&worker->renewal, UINT64_MAX); break;
+	case CONTACT_EXIT: worker_exit(worker);
+	}
 }
 
 _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bool adopted)
 {
-	struct worker worker = { .plan = { .run = terms->run, .orphans_s = terms->wait_s } };
+	struct worker worker = { 0 };
 	struct control_reader reader = { .in = { .secret = true } };
-	double heard = clock_now(), beat = 0; /* sends the first heartbeat at once */
-	double wait_s = CONTROL_BEAT_S;
+	double beat = 0; /* sends the first heartbeat at once */
 	struct error err;
 
 	core_forbid();
 	owner_watch_open(&worker.owner);
-	worker.outbox = outbox_new(out, &err);
+	/* A copy, so that pending output never reaches the streams of an adopter. */
+	worker.outbox = outbox_new(fcntl(out, F_DUPFD_CLOEXEC, 0), &err);
 	if (!worker.outbox) {
 		log_error("%s", err.text);
 		_exit(1);
@@ -560,34 +551,22 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 	worker.renewal.forks = &worker.forks;
 	fork_server_inherit(&worker.forks);
 	worker.renewal.memory_count = checkpoint_memory_inherit(&worker.renewal.memories);
-	allow_orphans(&worker);
+	contact_init(&worker.contact, in, worker.outbox, terms, adopted);
 	if (adopted)
 		renewal_report(&worker.renewal);
 	worker.kills_file = hello_send(worker.outbox);
 	for (;;) {
-		struct pollfd poll_in = { .fd = worker.alone ? -1 : in, .events = POLLIN };
-		ssize_t got;
+		double wait_s = worker.renewal.begun ? RENEW_S : CONTROL_BEAT_S;
 
-		check_renewal(&worker);
-		if (worker.renewal.begun)
-			wait_s = RENEW_S;
-		if (poll(&poll_in, 1,
-			 clock_poll_ms(fmin(beat + CONTROL_BEAT_S, clock_now() + wait_s))) > 0) {
-			got = read(in, buf_reserve(&reader.in, READ_BYTES), READ_BYTES);
-			if (got == 0 || (got < 0 && errno != EINTR && errno != EAGAIN))
-				worker_leave(&worker);
-			if (got > 0) {
-				reader.in.length += (size_t)got;
-				heard = clock_now();
-				take_all(&worker, &reader);
-			}
-		}
+		if (renewal_is_due(&worker.renewal))
+			renewal_execute(&worker.renewal, &worker.contact.terms,
+					worker.contact.lost);
+		worker_listen(&worker, &reader, fmin(beat + CONTROL_BEAT_S, clock_now() + wait_s));
 		if (clock_now() >= beat + CONTROL_BEAT_S) {
 			beat = clock_now();
 			send_beat(&worker);
 			if (worker.planned && !worker.renewal.begun)
 				owner_watch_report(&worker.owner, &worker.plan, worker.outbox);
 		}
-		check_company(&worker, heard);
 	}
 }

@@ -55,12 +55,17 @@ static void only_a_report_of_kept_state_makes_a_survivor(void **state)
 	struct host host = { .name = name, .local = true, .slots = ANSWERS - CONTROL_HELLO };
 	const struct hosts hosts = { .entries = &host, .count = 1 };
 	struct survivors survivors = { .mark = "feed" };
+	bool reached = false;
+	const struct adoption adoption = {
+		.survivors = &survivors, .hosts = &hosts, .fanout = 1, .reached = &reached
+	};
 	struct error err;
 
 	(void)state;
 	assert_non_null(mkdtemp(directory));
 	setenv("ANSWERS", directory, 1);
-	assert_int_equal(adoption_run(&survivors, &hosts, NULL, 1), 1);
+	assert_int_equal(adoption_run(&adoption), 1);
+	assert_true(reached);
 	assert_int_equal(survivors_step(&survivors, &hosts), 7);
 	survivors_release(&survivors);
 	remove_tree(directory, &err);

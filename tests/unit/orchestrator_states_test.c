@@ -92,6 +92,7 @@ enum {
  *	a	aborted, and all keep their state
  *	0 1	only this rank is left, and the other host is lost
  *	2	both are left, and the host of rank 0 is named as the cause
+ *	b	both are left, and no host is named
  *	n	none is left, and both hosts are named
  *	r	none is left, but only the host of rank 1 is named: rank 0 starts anew
  *	f	the run fails, with this reason
@@ -124,7 +125,7 @@ static const struct row {
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
 	[CONTROL_IN_USE] = { "ddddddddsslll0d" },
 	[CONTROL_OWNER] = { "ddddddddsslll0d" },
-	[CONTROL_OUT] = { "fffffffffffll0f", "unexpected control message" },
+	[CONTROL_OUT] = { "dbbbbdbbbbbll0b" },
 	[CONTROL_PLAN] = NEVER, /* from here on, it is the orchestrator that sends them */
 	[CONTROL_PEERS] = NEVER,
 	[CONTROL_START] = NEVER,
@@ -134,6 +135,8 @@ static const struct row {
 	[CONTROL_SAVE] = NEVER,
 	[CONTROL_BREAK] = NEVER,
 	[CONTROL_ABORT] = NEVER,
+	[CONTROL_DETACH] = NEVER,
+	[CONTROL_FETCH] = NEVER,
 	[CONTROL_DETOUR] = { "dfddddddsslll0f", "asked for a way to rank 1" },
 	[FAILED_PEER] = { "d2222d222222l02" },
 	[KILLED] = { "d2222d222222l02" },
@@ -386,6 +389,14 @@ static void lose(void *arg, const struct host *host, bool answers, const char *w
 	run->lost[host - run->hosts] = true;
 }
 
+static bool reject(void *arg, const struct host *host, const char *why)
+{
+	(void)arg;
+	(void)host;
+	(void)why;
+	return false;
+}
+
 static void own(void *arg, const struct host *host, const char *why)
 {
 	(void)arg;
@@ -395,9 +406,12 @@ static void own(void *arg, const struct host *host, const char *why)
 
 static enum supervise_end view(struct run *run, struct error *err)
 {
-	const struct supervise_elastic hooks = {
-		.pauses = pauses, .begun = begun, .lost = lose, .owned = own, .arg = run
-	};
+	const struct supervise_elastic hooks = { .pauses = pauses,
+						 .begun = begun,
+						 .lost = lose,
+						 .rejected = reject,
+						 .owned = own,
+						 .arg = run };
 	struct metrics_env where = { .dir = run->dir };
 	struct progress_env env = { .world = WORLD, .quiet = true };
 	struct collect collect = { .dir = path_join(run->dir, "checkpoints"), .keep = 1 };
@@ -466,7 +480,7 @@ static char judge(const struct run *run, enum supervise_end end)
 	case SUPERVISE_LOST: break;
 	}
 	if (kept[0] && kept[1])
-		return run->lost[0] && !run->lost[1] ? '2' : '?';
+		return run->lost[1] ? '?' : run->lost[0] ? '2' : 'b';
 	if (kept[0] || kept[1])
 		return run->lost[kept[0]] && !run->lost[kept[1]] ? (kept[0] ? '0' : '1') : '?';
 	return !run->lost[1] ? '?' : run->lost[0] ? 'n' : 'r';

@@ -21,13 +21,15 @@ enum { COUNT = 10, WORLD = 4 };
 
 /* Kept by the ranks of a view in their order: ranks 0 and 1 of the last view are one step behind,
  * rank 2 is lost, and rank 1 is new. */
-static const struct view_kept after_loss[WORLD] = {
-	{ 1, 7, false }, { VIEW_NONE }, { 0, 7, false }, { 3, 8, false }
-};
+static const struct view_kept after_loss[WORLD] = { { .rank = 1, .step = 7 },
+						    { .rank = VIEW_NONE },
+						    { .rank = 0, .step = 7 },
+						    { .rank = 3, .step = 8 } };
 /* Another host joined between those that had agreed on a step. */
-static const struct view_kept after_joining[WORLD] = {
-	{ 0, 8, true }, { VIEW_NONE }, { 1, 8, true }, { 2, 8, true }
-};
+static const struct view_kept after_joining[WORLD] = { { .rank = 0, .step = 8, .common = true },
+						       { .rank = VIEW_NONE },
+						       { .rank = 1, .step = 8, .common = true },
+						       { .rank = 2, .step = 8, .common = true } };
 
 struct view {
 	const struct view_kept *kept; /* [WORLD] */
@@ -103,9 +105,7 @@ static void begin_view(int rank, struct net *net, void *arg)
 	const struct view_kept *kept = &view->kept[rank];
 	struct tensor tensor = { .name = "w", .shape = { { COUNT }, 1 }, .count = COUNT };
 	struct mock mock = { .trainee = { .ops = &ops, .weight = mock.weight } };
-	struct checkpoint_memory memory = { .rank = kept->rank,
-					    .step = kept->step,
-					    .common = kept->common };
+	struct checkpoint_memory memory = { .about = *kept };
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, WORLD, rank);
 	struct exchange_env exchange = { .net = net,
@@ -197,11 +197,29 @@ static void the_donor_is_the_newest_survivor(void **state)
 	view_heritage_release(&view.heritage);
 }
 
+/* Its host was cut off during an earlier view, and the others have trained on since. */
+static void an_outdated_state_is_left_out_of_the_mean(void **state)
+{
+	static const struct view_kept kept[WORLD] = { { .rank = 0, .step = 3 },
+						      { .rank = 0, .step = 8, .first_step = 3 },
+						      { .rank = 1, .step = 7, .first_step = 3 },
+						      { .rank = VIEW_NONE } };
+	static const uint32_t used[WORLD] = { VIEW_NONE, 0, 1, VIEW_NONE };
+	struct view view = { .kept = kept };
+
+	(void)state;
+	assert_int_equal(divide(&view, false), 8);
+	assert_true(view.heritage.mean);
+	assert_memory_equal(view.heritage.ranks, used, sizeof(used));
+	view_heritage_release(&view.heritage);
+}
+
 static void without_survivors_nothing_is_handed_on(void **state)
 {
-	static const struct view_kept nothing[WORLD] = {
-		{ VIEW_NONE }, { VIEW_NONE }, { VIEW_NONE }, { VIEW_NONE }
-	};
+	static const struct view_kept nothing[WORLD] = { { .rank = VIEW_NONE },
+							 { .rank = VIEW_NONE },
+							 { .rank = VIEW_NONE },
+							 { .rank = VIEW_NONE } };
 	struct view view = { .kept = nothing };
 
 	(void)state;
@@ -211,7 +229,8 @@ static void without_survivors_nothing_is_handed_on(void **state)
 
 static void a_malformed_report_leaves_nothing_to_free(void **state)
 {
-	const struct view_kept sent[] = { { 0, 7, true }, { 1, 7, true } };
+	const struct view_kept sent[] = { { .rank = 0, .step = 7, .common = true },
+					  { .rank = 1, .step = 7, .common = true } };
 	struct view_kept *kept;
 	struct control_reader reader = { 0 };
 	struct control_frame frame;
@@ -238,6 +257,7 @@ int main(void)
 		cmocka_unit_test(ranks_of_every_strategy_go_on_with_what_survivors_have),
 		cmocka_unit_test(residuals_go_to_the_ranks_of_the_same_number),
 		cmocka_unit_test(the_donor_is_the_newest_survivor),
+		cmocka_unit_test(an_outdated_state_is_left_out_of_the_mean),
 		cmocka_unit_test(without_survivors_nothing_is_handed_on),
 		cmocka_unit_test(a_malformed_report_leaves_nothing_to_free),
 	};

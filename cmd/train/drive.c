@@ -1,0 +1,265 @@
+/* Carries out the decisions of the driver (lib/elastic/driver.h), for fixed and elastic runs. */
+#include <math.h>
+#include <poll.h>
+#include <signal.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/train/attempt.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/owners.h"
+#include "cmd/train/summary.h"
+#include "cmd/train/train.h"
+#include "lib/base/json.h"
+#include "lib/base/units.h"
+#include "lib/elastic/driver.h"
+#include "lib/orchestrator/control_server.h"
+#include "lib/orchestrator/status.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+
+#define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
+#define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
+
+enum { WAIT_MS = 100 };
+
+struct drive {
+	struct train *train;
+	struct driver driver;
+	struct driver_facts facts;
+	struct attempt attempt; /* the latest */
+	struct error shortage;	/* why too few ranks can train */
+	bool waits;		/* logged, for this wait */
+	int status; /* of a failure before an attempt, which is logged; else EXIT_DONE */
+};
+
+static double link_patience(const struct train *train)
+{
+	if (train->flags->patience_s > 0)
+		return train->flags->patience_s;
+	return fmin(LINK_S, train->load->job.params.timeout_s / 3);
+}
+
+double train_patience(const struct train *train)
+{
+	return train->flags->ranks && train->flags->patience_s == 0 ? HOSTS_S
+								    : link_patience(train);
+}
+
+static void drive_status(void *arg, struct json *status)
+{
+	const struct drive *drive = arg;
+	const struct train *train = drive->train;
+
+	json_add_text(status, "state", drive->waits ? "waiting" : "starting");
+	status_add_totals(status, &train->totals);
+	json_add_count(status, "checkpoint_step", train->saved_step);
+	if (train->elastic)
+		elastic_tell(train->elastic, status);
+}
+
+static void drive_stop(void *arg, double grace_s, bool now)
+{
+	(void)arg;
+	(void)grace_s;
+	(void)now;
+	log_info("stop requested");
+	stop_note(SIGTERM);
+}
+
+static void drive_observe(struct drive *drive)
+{
+	struct train *train = drive->train;
+	const struct control_handlers handlers = { drive_status, drive_stop, drive };
+
+	control_handlers(train->server, &handlers);
+	drive->facts = (struct driver_facts){ .now = clock_now(),
+					      .stop = stop_signal(),
+					      .ranks = hosts_slots(&train->hosts),
+					      .saved = train->saved_step };
+	if (train->elastic)
+		elastic_observe(train->elastic, &drive->facts, &drive->shortage);
+}
+
+void train_serve(struct train *train)
+{
+	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
+
+	control_server_polls(train->server, polls);
+	polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = stop_fd(), .events = POLLIN };
+	if (poll(polls, CONTROL_SERVER_POLLS + 1, WAIT_MS) > 0)
+		control_server_move(train->server, polls);
+}
+
+static void drive_wait(struct drive *drive)
+{
+	const struct driver *driver = &drive->driver;
+	char time[32];
+
+	if (!drive->waits && drive->facts.ranks > 0)
+		log_warn(
+			"the hosts with the newest weights cannot be reached; waiting for them for "
+			"%s",
+			units_show_seconds(time, sizeof(time), driver->link_s));
+	else if (!drive->waits && drive->facts.owned)
+		log_warn("%s; waiting until it is free", drive->shortage.text);
+	else if (!drive->waits)
+		log_warn("%s; waiting for hosts for %s", drive->shortage.text,
+			 units_show_seconds(time, sizeof(time), driver->patience_s));
+	drive->waits = true;
+	train_serve(drive->train);
+}
+
+/* Plans for the hosts of the attempt, and records them. Returns an exit status. */
+static int drive_prepare(struct drive *drive)
+{
+	struct train *train = drive->train;
+	int status = EXIT_DONE;
+	struct error err;
+
+	if (train->elastic)
+		status = elastic_prepare(train->elastic, drive->driver.inherits);
+	else if (!train->plan.restored)
+		status = train_plan_make(train);
+	if (status != EXIT_DONE || train_record(train, &err) == 0)
+		return status;
+	log_error("%s", err.text);
+	train_give_up(train, SUPERVISE_FAILED, &err);
+	return EXIT_FAILED;
+}
+
+static void drive_report(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct attempt *attempt = &drive->attempt;
+	struct progress_totals totals = attempt_totals(attempt);
+	struct driver_attempt report = { .end = attempt->end,
+					 .now = clock_now(),
+					 .stop = stop_signal(),
+					 .began = totals.here_s > 0,
+					 .alone = totals.here_s > 0 && totals.parameters == 0,
+					 .step = totals.step,
+					 .saved = attempt->collect.last_step,
+					 .stepped = attempt->launched.supervise.stepped };
+
+	train->saved_step = report.saved;
+	progress_totals_merge(&train->totals, &totals);
+	report.steps = train->totals.steps;
+	driver_report(&drive->driver, &report);
+	if (!drive->driver.ended)
+		elastic_retry(train->elastic, attempt);
+}
+
+static void drive_train(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct attempt *attempt = &drive->attempt;
+	int status = drive_prepare(drive);
+
+	drive->waits = false;
+	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
+		error_set(&attempt->err, "hosts were lost during every measurement of the links");
+		driver_report(&drive->driver, &(struct driver_attempt){ .end = SUPERVISE_LOST,
+									.now = clock_now(),
+									.stop = stop_signal() });
+		return;
+	}
+	if (status == EXIT_DONE) {
+		attempt_release(attempt);
+		if (attempt_run(attempt, train) == 0) {
+			drive_report(drive);
+			return;
+		}
+		train_give_up(train, SUPERVISE_FAILED, &attempt->err);
+		status = EXIT_FAILED;
+	}
+	drive->status = status;
+	driver_abandon(&drive->driver, train->gave_up);
+}
+
+/* Records the end of the run, and prints it unless it is logged already. */
+static int drive_finish(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct attempt *attempt = &drive->attempt;
+	const struct driver *driver = &drive->driver;
+	struct summary summary = { .end = driver->end,
+				   .why = &attempt->err,
+				   .report = buf_text(&attempt->launched.supervise.report),
+				   .checkpoint_step = train->saved_step,
+				   .totals = train->totals };
+	char time[32];
+
+	if (drive->status != EXIT_DONE) {
+		summary.why = &train->reason;
+		train_close(train, train_result(train, &summary));
+		return drive->status;
+	}
+	if (driver->attempts == 1 && attempt->launched.hosts)
+		summary.totals = attempt_totals(attempt);
+	if (driver->timed_out)
+		error_set(&attempt->err, "%s; no others answered for %s", drive->shortage.text,
+			  units_show_seconds(time, sizeof(time), driver->patience_s));
+	if (driver->end == SUPERVISE_STOPPED && train->elastic)
+		summary.totals.step = summary.checkpoint_step;
+	return train_finish(train, &summary, &attempt->collect);
+}
+
+static void drive_begin(struct drive *drive)
+{
+	struct train *train = drive->train;
+
+	drive->driver = (struct driver){ .elastic = train->elastic,
+					 .patience_s = train_patience(train),
+					 .link_s = link_patience(train),
+					 .step = train->restore.step };
+	train->saved_step = train->restore.step;
+	train->totals = (struct progress_totals){ .step = train->restore.step,
+						  .start_step = train->restore.step,
+						  .elapsed_s = train->restore.elapsed_s,
+						  .best = train->restore.best,
+						  .last_loss = NAN };
+	train->gave_up = SUPERVISE_FAILED;
+	error_set(&train->reason, "planning failed; see %s/logs/orchestrator.log",
+		  train->rundir.path);
+	train_open(train);
+	drive_observe(drive);
+	if (train->elastic) {
+		drive->driver.unsaved = elastic_begin(train->elastic);
+		return;
+	}
+	owners_warn(&train->hosts, !job_launches(&train->load->job));
+	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
+		train->hosts.entries[i].patience_s = drive->driver.patience_s;
+}
+
+int train_launch(struct train *train)
+{
+	struct drive drive = { .train = train };
+	enum driver_action action;
+	int status;
+
+	drive_begin(&drive);
+	do {
+		drive_observe(&drive);
+		action = driver_next(&drive.driver, &drive.facts);
+		switch (action) {
+		case DRIVER_TRAIN: drive_train(&drive); break;
+		case DRIVER_WAIT: drive_wait(&drive); break;
+		case DRIVER_ADOPT: elastic_adopt(train->elastic); break;
+		case DRIVER_SAVE:
+			elastic_save(train->elastic, drive.facts.kept,
+				     drive.driver.ended && drive.driver.end != SUPERVISE_STOPPED);
+			break;
+		case DRIVER_END: break;
+		}
+	} while (action != DRIVER_END);
+	if (train->elastic)
+		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
+	status = drive_finish(&drive);
+	if (drive.attempt.programs.began > 0)
+		train->saved_step = 1;
+	attempt_release(&drive.attempt);
+	return status;
+}

@@ -1,0 +1,71 @@
+/* The options of an elastic run, recorded in its directory for `resume` and `attach`. */
+#include "cmd/train/terms.h"
+
+#include <stdlib.h>
+
+#include "cmd/cli/flags.h"
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/orchestrator/rundir.h"
+#include "lib/orchestrator/runs.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+enum { TERMS_BYTES = 1 << 20 };
+
+void terms_record(const struct rundir *rundir, const struct flags *flags, const char *ranks)
+{
+	struct json *json = json_object_new();
+	struct buf text = { 0 };
+	struct error err;
+
+	json_add_text(json, "ranks", ranks);
+	json_add_real(json, "patience_s", flags->patience_s);
+	json_add_real(json, "orphans_s", flags->orphans_s);
+	if (flags->notify)
+		json_add_text(json, "notify", flags->notify);
+	json_print(json, 2, &text);
+	if (rundir_write(rundir, TERMS_FILE, text.data, text.length, &err) < 0)
+		log_warn("%s", err.text);
+	buf_release(&text);
+	json_free(json);
+}
+
+static bool terms_parse(struct terms *out, const char *run_dir, const char *name)
+{
+	char *path = path_join(run_dir, name);
+	struct buf text = { 0 };
+	struct json *json = NULL;
+	struct error ignored;
+
+	*out = (struct terms){ 0 };
+	if (file_read(&text, path, TERMS_BYTES, &ignored) == 0)
+		json = json_parse(text.data, text.length, &ignored);
+	if (json && json_get_text(json, "ranks")) {
+		const char *notify = json_get_text(json, "notify");
+
+		out->ranks = xstrdup(json_get_text(json, "ranks"));
+		out->notify = notify ? xstrdup(notify) : NULL;
+		out->patience_s = json_get_real(json, "patience_s", 0);
+		out->orphans_s = json_get_real(json, "orphans_s", 0);
+	}
+	json_free(json);
+	buf_release(&text);
+	free(path);
+	return out->ranks;
+}
+
+/* Older runs have only the record of their orphans, which has the same keys. */
+bool terms_read(struct terms *out, const char *run_dir)
+{
+	return terms_parse(out, run_dir, TERMS_FILE) || terms_parse(out, run_dir, RUN_ORPHANS);
+}
+
+void terms_release(struct terms *terms)
+{
+	free(terms->ranks);
+	free(terms->notify);
+	*terms = (struct terms){ 0 };
+}

@@ -1,0 +1,228 @@
+/* Detects lost workers and hosts, and determines the cause of a failure. */
+#include "lib/orchestrator/failure.h"
+
+#include <math.h>
+
+#include "lib/hosts/hosts.h"
+#include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/postmortem.h"
+#include "lib/orchestrator/watch.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+
+#define BLAME_MOST_S 10.0 /* replaces FAILURE_BLAME_S while messages keep coming */
+#define LAST_S	     0.5  /* time for a last sign of life of a silent worker */
+#define ALONE_S	     8.0  /* less than workers wait for the orchestrator */
+#define ASK_S	     2.2  /* silence after which a host is asked whether it can be reached */
+#define QUIET_S	     1.6  /* silence of a worker that is lost, too, once another one is */
+
+bool failure_is_silent(const struct watch *w, const struct channel *channel)
+{
+	return !channel->ended && w->polled > channel->heard + channel_patience(channel);
+}
+
+/* The first host whose link is down, or was and is waited for. */
+static const struct channel *find_outage(const struct watch *w)
+{
+	for (size_t i = 0; i < w->s->count; i++)
+		if (w->s->channels[i].outage != OUTAGE_NONE)
+			return &w->s->channels[i];
+	return NULL;
+}
+
+/* True if all other hosts fall silent at the same time, so that this machine's link is down: ranks
+ * go on without it, as long as their workers wait. */
+static bool is_own_outage(const struct watch *w)
+{
+	size_t hosts = 0;
+
+	for (size_t i = 0; w->s->elastic && i < w->s->count; i++) {
+		const struct channel *channel = &w->s->channels[i];
+		double silent_s = w->polled - channel->heard;
+
+		if (!channel->ssh || channel->ended || silent_s < QUIET_S || silent_s > ALONE_S)
+			return false;
+		hosts += i == 0 || channel->host != w->s->channels[i - 1].host;
+	}
+	return hosts > 1;
+}
+
+/* True if a silent worker lives, or may: its link is or was down, or its machine is busy. While
+ * another host is cut off, this one is not asked first, which takes seconds for each. */
+static bool is_alive(struct watch *w, struct channel *channel)
+{
+	double heard = channel->heard;
+	struct channel_answer answer;
+
+	if (is_own_outage(w))
+		return true;
+	if (w->s->elastic && channel->cut)
+		return false;
+	if (channel->ssh && channel->outage == OUTAGE_NONE && find_outage(w) &&
+	    channel_await_link(channel, false))
+		return true;
+	heartbeat_away(w->s->heartbeat);
+	answer = channel_ask(channel);
+	heartbeat_back(w->s->heartbeat);
+	return channel->heard > heard || channel_lives(channel, &answer);
+}
+
+/* Asks a host before its silence is long enough to count, as the answer, or none, takes time. */
+static void ask_early(struct watch *w, struct channel *channel)
+{
+	bool cut;
+
+	if (!w->s->elastic || !channel->ssh || channel->ended || channel->cut || w->failed != 0 ||
+	    w->polled < fmax(channel->heard, channel->asked) + ASK_S || is_own_outage(w))
+		return;
+	heartbeat_away(w->s->heartbeat);
+	cut = !ssh_answers(channel->ssh);
+	heartbeat_back(w->s->heartbeat);
+	for (size_t i = 0; i < w->s->count; i++)
+		if (w->s->channels[i].ssh == channel->ssh) {
+			w->s->channels[i].cut = cut && w->s->channels[i].heard <= w->polled;
+			w->s->channels[i].asked = clock_now();
+		}
+}
+
+static void check_life(struct watch *w, struct channel *channel)
+{
+	bool ended = channel->ended && !channel->behind; /* its last messages may have the reason */
+
+	if (channel->failed || w->done == w->s->world ||
+	    (!ended && !failure_is_silent(w, channel)) ||
+	    (!ended && w->failed == 0 && is_alive(w, channel)))
+		return;
+	channel->failed = true;
+	w->failed = w->polled - FAILURE_BLAME_S +
+		    (ended ? 0 : LAST_S); /* shortens the wait for another cause */
+}
+
+/* Tells the user when links fail, and when all are back. */
+static void tell_outage(struct watch *w)
+{
+	const struct channel *cut = find_outage(w);
+
+	if (cut && w->cut == 0) {
+		w->cut = cut->heard;
+		log_warn("'%s' cannot be reached; waiting for its link for %.0f seconds",
+			 cut->host->name, cut->host->patience_s);
+	} else if (!cut && w->cut > 0) {
+		log_info("all hosts answer again after %.0f seconds; the run goes on",
+			 w->polled - w->cut);
+		w->cut = 0;
+	}
+}
+
+/* A host whose worker reported its exit status can still be reached. */
+void failure_lose(const struct watch *w, struct channel *channel)
+{
+	const struct supervise_elastic *elastic = w->s->elastic;
+	struct buf why = { 0 };
+
+	channel->failed = true;
+	postmortem_cause(channel, &why);
+	elastic->lost(elastic->arg, channel->host, channel->gone && !channel->status.reason[0],
+		      buf_text(&why));
+	buf_release(&why);
+}
+
+static void tell_lost(struct watch *w, const struct channel *first)
+{
+	const struct supervise_elastic *elastic = w->s->elastic;
+
+	for (size_t i = 0; elastic && i < w->s->count; i++) {
+		struct channel *channel = &w->s->channels[i];
+		bool quiet = !channel->ended &&
+			     (failure_is_silent(w, channel) ||
+			      (channel->hello.digest && w->polled > channel->heard + QUIET_S));
+
+		if (quiet || (channel->failed && channel->ended))
+			failure_lose(w, channel);
+	}
+	if (elastic && !first && w->failing)
+		elastic->lost(elastic->arg, w->failing->host, true, w->failure.text);
+}
+
+/* Determines the cause: a rank's own error, else a worker that died or fell silent, else the lost
+ * peer that a rank reported. */
+enum supervise_end failure_blame(struct watch *w, struct error *err)
+{
+	struct channel *lost = NULL;
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < w->s->count; i++) {
+		struct channel *channel = &w->s->channels[i];
+
+		if (channel->ended)
+			channel_reap(channel, clock_now() + FAILURE_REAP_S);
+		if (!lost && channel->failed && (channel->ended || failure_is_silent(w, channel)))
+			lost = channel;
+	}
+	if (w->own_failure) {
+		*err = w->failure;
+		if (w->failing)
+			postmortem_log(w->failing, &w->s->report);
+		return SUPERVISE_FAILED;
+	}
+	tell_lost(w, lost);
+	if (lost && !w->rejected) {
+		postmortem_cause(lost, &text);
+		postmortem_log(lost, &w->s->report);
+		error_set(err, "%s", buf_text(&text));
+	} else {
+		*err = w->failure;
+		if (w->rejected && w->failing)
+			postmortem_log(w->failing, &w->s->report);
+	}
+	buf_release(&text);
+	return SUPERVISE_LOST;
+}
+
+/* True if all that the workers had sent was handled: the end of the one that caused a failure may
+ * come after thousands of its messages. */
+static bool has_caught_up(const struct watch *w)
+{
+	/* Asynchronous ranks never stop to send. */
+	bool behind = w->moved && !(w->s->elastic && w->asynchronous);
+
+	for (size_t i = 0; i < w->s->count; i++)
+		behind |= w->s->channels[i].behind;
+	return !behind || w->polled >= w->failed + BLAME_MOST_S;
+}
+
+/* True if the only failure was a silence, and the worker speaks again: the run goes on. */
+static bool has_recovered(struct watch *w)
+{
+	if (w->own_failure || w->peer_failure)
+		return false;
+	for (size_t i = 0; i < w->s->count; i++) {
+		const struct channel *channel = &w->s->channels[i];
+
+		if (channel->failed && (channel->ended || failure_is_silent(w, channel)))
+			return false;
+	}
+	for (size_t i = 0; i < w->s->count; i++)
+		w->s->channels[i].failed = false;
+	w->failed = 0;
+	return true;
+}
+
+void failure_detect(struct watch *w)
+{
+	for (size_t i = 0; i < w->s->count; i++)
+		ask_early(w, &w->s->channels[i]);
+	for (size_t i = 0; i < w->s->count; i++)
+		check_life(w, &w->s->channels[i]);
+	tell_outage(w);
+}
+
+/* Compares with the last poll: on a busy machine, the end of the worker that caused the failure may
+ * have arrived since. */
+bool failure_is_certain(struct watch *w)
+{
+	return w->broken || (w->failed != 0 && w->polled >= w->failed + FAILURE_BLAME_S &&
+			     has_caught_up(w) && !has_recovered(w));
+}

@@ -1,0 +1,214 @@
+/* Writes a checkpoint from the state that workers have kept between two views. */
+#include "lib/orchestrator/rescue.h"
+
+#include <math.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/checkpoint/safetensors.h"
+#include "lib/hosts/hosts.h"
+#include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/collect.h"
+#include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/survivors.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+
+#define SILENCE_S 20.0
+#define MODEL	  "model.safetensors"
+
+enum { POLL_MS = 50 };
+
+struct fetch {
+	const struct rescue *rescue;
+	struct heartbeat *heartbeat; /* serves all survivors */
+	struct buf model;	     /* the file with the weights; their sum while more arrive */
+	bool fatal;		     /* the error is not a worker's */
+};
+
+/* Blocks until the worker's next message. */
+static int rescue_next(struct fetch *fetch, struct channel *channel, struct control_frame *frame,
+		       struct error *err)
+{
+	int status;
+
+	while ((status = control_next(&channel->reader, frame, err)) == 0) {
+		struct pollfd polls[CHANNEL_POLLS];
+
+		fetch->fatal = stop_take() != 0;
+		if (fetch->fatal)
+			return error_set(err, "aborted");
+		if (channel->ended || clock_now() > channel->heard + SILENCE_S)
+			return error_set(err, "the worker on '%s' does not answer",
+					 channel->host->name);
+		channel_polls(channel, polls);
+		poll(polls, CHANNEL_POLLS, POLL_MS);
+		channel_move(channel, polls);
+		heartbeat_serve(fetch->heartbeat);
+	}
+	return status < 0 ? -1 : 0;
+}
+
+static int rescue_store(struct fetch *fetch, struct control_chunk *chunk, struct error *err)
+{
+	chunk->step = fetch->rescue->step;
+	fetch->fatal = collect_chunk(fetch->rescue->collect, chunk, err) < 0;
+	return fetch->fatal ? -1 : 0;
+}
+
+/* Residuals belong to single ranks, and are dropped as after any loss. */
+static int rescue_take_file(struct fetch *fetch, const struct control_frame *frame,
+			    struct buf *model, struct error *err)
+{
+	struct control_chunk chunk;
+	int status = 0;
+
+	if (control_get_chunk(&chunk, frame, err) < 0)
+		return -1;
+	if (strcmp(chunk.name, MODEL) == 0)
+		buf_add(model, chunk.bytes, chunk.length);
+	else if (strcmp(chunk.name, "debts.safetensors") != 0)
+		status = rescue_store(fetch, &chunk, err);
+	free(chunk.name);
+	return status;
+}
+
+/* A worker takes requests once it has sent the hello of its next view. */
+static int rescue_fetch(struct fetch *fetch, struct channel *channel, uint64_t request,
+			struct buf *model, struct error *err)
+{
+	struct control_frame frame = { 0 };
+
+	channel->heard = clock_now();
+	while (!channel->fetched && frame.type != CONTROL_HELLO)
+		if (rescue_next(fetch, channel, &frame, err) < 0)
+			return -1;
+	channel->fetched = true;
+	control_put_number(&channel->out, CONTROL_FETCH, 0, request);
+	while (frame.type != CONTROL_FILES_END)
+		if (rescue_next(fetch, channel, &frame, err) < 0 ||
+		    (frame.type == CONTROL_FILE && rescue_take_file(fetch, &frame, model, err) < 0))
+			return -1;
+	return 0;
+}
+
+/* Sets the weights in `model` to scale * (model + other); `other` may be NULL. False if a result is
+ * not finite. */
+static bool rescue_combine(struct buf *model, const struct buf *other, float scale)
+{
+	size_t at = safetensors_header_length(model->data, model->length);
+	bool finite = at > 0;
+
+	for (; finite && at + sizeof(float) <= model->length; at += sizeof(float)) {
+		float x, y;
+
+		memcpy(&x, model->data + at, sizeof(x));
+		if (other) {
+			memcpy(&y, other->data + at, sizeof(y));
+			x += y;
+		}
+		x *= scale;
+		finite = isfinite(x);
+		memcpy(model->data + at, &x, sizeof(x));
+	}
+	return finite;
+}
+
+/* Adds the weights of the other ranks of the donor's view. Returns how many are in the sum. */
+static size_t rescue_add_others(struct fetch *fetch, const struct view_kept *donor)
+{
+	const struct survivors *survivors = fetch->rescue->survivors;
+	size_t count = 1;
+
+	for (size_t i = 0; i < survivors->count; i++) {
+		struct channel *channel = &survivors->channels[i];
+
+		for (uint32_t k = 0; k < channel->kept_count && !channel->failed && !fetch->fatal;
+		     k++) {
+			const struct view_kept *kept = &channel->kept[k];
+			struct buf other = { 0 };
+			struct error err;
+
+			if (kept == donor || kept->first_step < donor->first_step)
+				continue;
+			channel->failed =
+				rescue_fetch(fetch, channel, kept->rank | CONTROL_FETCH_WEIGHTS,
+					     &other, &err) < 0;
+			if (channel->failed) {
+				log_warn("%s; its weights are left out of the mean", err.text);
+			} else if (other.length == fetch->model.length) {
+				rescue_combine(&fetch->model, &other, 1);
+				count++;
+			}
+			buf_release(&other);
+		}
+	}
+	return count;
+}
+
+static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, struct error *err)
+{
+	const struct rescue *rescue = fetch->rescue;
+	struct collect *collect = rescue->collect;
+	size_t count = rescue->replicated || donor->common ? 1 : rescue_add_others(fetch, donor);
+	char name[] = MODEL;
+	struct control_chunk chunk = { .name = name,
+				       .size = fetch->model.length,
+				       .bytes = fetch->model.data,
+				       .length = fetch->model.length };
+	int status;
+
+	if (!rescue_combine(&fetch->model, NULL, 1 / (float)count))
+		return error_set(err, "the weights are not finite");
+	collect->likeness.samples = donor->samples;
+	collect->likeness.steps_per_epoch = donor->steps_per_epoch;
+	heartbeat_away(fetch->heartbeat); /* the disk may be slow */
+	status = rescue_store(fetch, &chunk, err);
+	for (uint32_t rank = 0; rank < collect->likeness.world && status == 0; rank++)
+		status = collect_end(collect, rescue->step, rescue->elapsed_s, err);
+	heartbeat_back(fetch->heartbeat);
+	return status < 0 ? -1 : 0;
+}
+
+/* Tries every worker that holds the newest step. */
+static int rescue_any(struct fetch *fetch, struct error *err)
+{
+	const struct survivors *survivors = fetch->rescue->survivors;
+	struct channel *channel;
+	const struct view_kept *donor = survivors_newest(survivors, NULL, &channel);
+	uint64_t step = donor ? donor->step : 0;
+
+	error_set(err, "no worker holds them any more");
+	while (donor && donor->step == step && !fetch->fatal) {
+		if (rescue_fetch(fetch, channel, donor->rank, &fetch->model, err) == 0)
+			return rescue_commit(fetch, donor, err);
+		channel->failed = true;
+		collect_abandon(fetch->rescue->collect);
+		buf_release(&fetch->model);
+		donor = survivors_newest(survivors, NULL, &channel);
+	}
+	return -1;
+}
+
+int rescue_run(const struct rescue *rescue, struct error *err)
+{
+	struct survivors *survivors = rescue->survivors;
+	struct fetch fetch = { .rescue = rescue };
+	int status = -1;
+
+	survivors_hold(survivors);
+	fetch.heartbeat =
+		heartbeat_new(survivors->channels, &survivors->count, rescue->server, err);
+	if (fetch.heartbeat)
+		status = rescue_any(&fetch, err);
+	heartbeat_free(fetch.heartbeat);
+	for (size_t i = 0; i < survivors->count && status < 0 && !fetch.fatal; i++)
+		if (survivors->channels[i].failed)
+			channel_detach(&survivors->channels[i]);
+	survivors_dismiss(survivors);
+	buf_release(&fetch.model);
+	return status;
+}

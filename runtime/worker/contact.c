@@ -1,0 +1,117 @@
+/* A worker's input from its orchestrator, and its reaction when that ends or falls silent. */
+#include "runtime/worker/contact.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <math.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/protocol/control.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+#include "lib/system/sock.h"
+#include "runtime/train/outbox.h"
+
+#define SILENCE_S 10.0
+
+enum { READ_BYTES = 1 << 16 };
+
+static void contact_apply(struct contact *contact, const struct orphan_terms *terms, bool listens)
+{
+	contact->terms = *terms;
+	if (terms->wait_s == 0)
+		return;
+	outbox_outlive(contact->outbox);
+	if (terms->outlives) /* also on the orchestrator's own host */
+		prctl(PR_SET_PDEATHSIG, 0);
+	if (listens && contact->adopters.fd < 0)
+		orphan_listen(&contact->adopters, terms->run);
+}
+
+void contact_init(struct contact *contact, int in, struct outbox *outbox,
+		  const struct orphan_terms *terms, bool adopted)
+{
+	*contact = (struct contact){ .in = in,
+				     .outbox = outbox,
+				     .adopters.fd = -1,
+				     .heard = clock_now(),
+				     .silence_s = SILENCE_S };
+	contact_apply(contact, terms, !adopted);
+}
+
+void contact_set_terms(struct contact *contact, const struct orphan_terms *terms, double patience_s)
+{
+	contact->silence_s = fmax(SILENCE_S, sock_silence(patience_s));
+	contact_apply(contact, terms, true);
+}
+
+void contact_read(struct contact *contact, struct buf *input, double deadline)
+{
+	struct pollfd polls[] = { { .fd = contact->lost ? -1 : contact->in, .events = POLLIN },
+				  { .fd = contact->adopters.fd, .events = POLLIN } };
+	struct error ignored;
+	ssize_t got;
+
+	if (poll(polls, 2, clock_poll_ms(deadline)) <= 0)
+		return;
+	if (polls[1].revents && orphan_accept(&contact->adopters, &ignored) == 0) {
+		outbox_close(contact->outbox);
+		contact->heard = clock_now();
+		contact->replaced = true;
+	} else if (polls[0].revents) {
+		got = read(contact->in, buf_reserve(input, READ_BYTES), READ_BYTES);
+		contact->closed = got == 0 || (got < 0 && errno != EINTR && errno != EAGAIN);
+		if (got > 0) {
+			input->length += (size_t)got;
+			contact->heard = clock_now();
+		}
+	}
+}
+
+/* An orphan would take remaining input as a sign that the connection is in use again. */
+void contact_detach(struct contact *contact)
+{
+	int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+	if (null >= 0) {
+		dup2(null, contact->in);
+		close(null);
+	}
+	outbox_close(contact->outbox);
+	contact->replaced = true;
+}
+
+static enum contact_verdict contact_leave(struct contact *contact)
+{
+	contact->lost = true;
+	return contact->terms.wait_s > 0 ? CONTACT_LEAVE : CONTACT_EXIT;
+}
+
+enum contact_verdict contact_verdict(struct contact *contact, bool in_view, bool finished)
+{
+	double silent_s = clock_now() - contact->heard;
+
+	if (silent_s > contact->silence_s + contact->terms.wait_s) {
+		log_error("no message from the orchestrator for %.0f seconds; exiting",
+			  contact->silence_s + contact->terms.wait_s);
+		return CONTACT_EXIT;
+	}
+	if (contact->lost)
+		return CONTACT_STAY;
+	if (contact->replaced)
+		return contact_leave(contact);
+	/* End of file after a silence: the connection broke, but the orchestrator may be alive. */
+	if (contact->closed)
+		return !finished && (contact->terms.outlives || silent_s > CONTROL_SILENT_S)
+			       ? contact_leave(contact)
+			       : CONTACT_EXIT;
+	if (!in_view || silent_s <= contact->silence_s)
+		return CONTACT_STAY;
+	log_warn("no message from the orchestrator for %g seconds; keeping the weights",
+		 contact->silence_s);
+	return contact_leave(contact);
+}
