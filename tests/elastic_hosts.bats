@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # An elastic run on SSH hosts loses no step while any worker holds the weights.
-# shellcheck disable=SC2154 # pid comes from `begin`
+# shellcheck disable=SC2030,SC2031,SC2154 # pid comes from `begin`
 # bats file_tags=long
 
 load lab
