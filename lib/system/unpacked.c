@@ -89,10 +89,11 @@ static int open_cache(void)
 	return fd;
 }
 
+/* The mtime of a copy is the ctime of its source, which `touch -r` cannot restore. */
 static bool map_copy(const struct copy *copy, struct unpacked *out)
 {
 	int fd = openat(copy->dir, copy->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-	const struct timespec *time = &copy->about.st_mtim;
+	const struct timespec *time = &copy->about.st_ctim;
 	void *bytes = MAP_FAILED;
 	struct stat is;
 
@@ -166,7 +167,7 @@ static bool unpack(const struct copy *copy, int fd)
 
 static void make_copy(const struct copy *copy)
 {
-	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, copy->about.st_mtim };
+	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, copy->about.st_ctim };
 	char *half = xasprintf("%s.half", copy->name);
 	int fd;
 

@@ -146,17 +146,22 @@ static void half_a_copy_and_those_of_another_boot_are_removed(void **state)
 static void a_source_that_changed_is_unpacked_again(void **state)
 {
 	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_sec = 1000 } };
-	struct stat about;
+	struct stat about, before, source;
 	size_t count;
 	char *path;
 
 	(void)state;
-	must_map();
 	assert_int_equal(utimensat(AT_FDCWD, "packed.gz", times, 0), 0);
+	assert_int_equal(stat("packed.gz", &before), 0);
+	must_map();
+	do { /* changes only the ctime, as an edit followed by `touch -r` does */
+		assert_int_equal(utimensat(AT_FDCWD, "packed.gz", times, 0), 0);
+		assert_int_equal(stat("packed.gz", &source), 0);
+	} while (memcmp(&source.st_ctim, &before.st_ctim, sizeof(source.st_ctim)) == 0);
 	must_map();
 	path = copy_path(&count);
 	assert_int_equal(stat(path, &about), 0);
-	assert_int_equal(about.st_mtime, 1000);
+	assert_memory_equal(&about.st_mtim, &source.st_ctim, sizeof(about.st_mtim));
 	free(path);
 }
 
