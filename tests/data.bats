@@ -189,6 +189,10 @@ shared() { # FILE
 	assert_samples 17393 34
 }
 
+arrays() { # FILE: the bytes after the safetensors header
+	tail -c +$((9 + $(od -An -tu8 -N8 "$1"))) "$1"
+}
+
 @test "a text and the tokens that stand for it train the same" {
 	seq 1 2000 | tr -d '\n' >digits
 	# the ten digits are numbered as they are
@@ -197,7 +201,9 @@ shared() { # FILE
 	train --quiet --run-dir text --set train.steps=5
 	data 'format: tokens, layout: uint16, train: [tokens], context: 16' '{preset: gpt, layers: 1, width: 16, heads: 2}'
 	train --quiet --run-dir numbers --set train.steps=5
-	assert_same_training text numbers
+	diff <(losses text) <(losses numbers)
+	# The headers differ: only the text has characters in its schema.
+	cmp <(arrays text/checkpoints/step-5/model.safetensors) <(arrays numbers/checkpoints/step-5/model.safetensors)
 }
 
 # The model of 32 steps, which are whole periods.

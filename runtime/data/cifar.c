@@ -10,6 +10,7 @@
 #include "runtime/data/mapped.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
+#include "runtime/data/stored.h"
 
 enum { PLANES = 3, SIDE = 32, PIXELS = PLANES * SIDE * SIDE };
 
@@ -18,6 +19,7 @@ struct cifar_params {
 	double test_share;
 	struct channel_params channels;
 	int label; /* enum label; cifar100 only */
+	struct stored stored;
 };
 
 enum label { LABEL_FINE, LABEL_COARSE };
@@ -158,7 +160,10 @@ static int cifar_load(const struct cifar_params *params, enum data_part part, ui
 	status = add_files(&params->paths[from], layout, out, err);
 	if (status == 0 && from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0)
+	if (status == 0 && params->stored.schema)
+		status = stored_scale(params->stored.schema, params->paths[from].values[0], out,
+				      err);
+	else if (status == 0)
 		status = scale(params, part, seed, layout, out, err);
 	return schema_finish(out, status);
 }
@@ -262,6 +267,7 @@ const struct data_format format_cifar10 = {
 		   .params_size = sizeof(struct cifar_params) },
 	.load = load_cifar10,
 	.describe = describe_cifar10,
+	.stored_offset = offsetof(struct cifar_params, stored),
 	.rows = &rows_10,
 };
 
@@ -272,5 +278,6 @@ const struct data_format format_cifar100 = {
 		   .params_size = sizeof(struct cifar_params) },
 	.load = load_cifar100,
 	.describe = describe_cifar100,
+	.stored_offset = offsetof(struct cifar_params, stored),
 	.rows = &rows_100,
 };

@@ -122,6 +122,16 @@ static int mark_columns(struct frame *frame, const struct opt_texts *names, enum
 	return 0;
 }
 
+int columns_mark_group(struct frame *frame, const char *name, struct error *err)
+{
+	size_t column;
+
+	if (find_column(frame, name, &column, err) < 0)
+		return -1;
+	frame->columns[column].groups = true;
+	return 0;
+}
+
 static int choose_group(struct frame *frame, const char *name, bool *chosen, struct error *err)
 {
 	size_t column;

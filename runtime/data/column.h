@@ -14,6 +14,9 @@ struct frame_params;
  * options, and assigns slots. Columns already omitted stay so unless the recipe names them. */
 int columns_choose(struct frame *frame, const struct frame_params *params, struct error *err);
 
+/* Marks the column of that name or number as the group. */
+int columns_mark_group(struct frame *frame, const char *name, struct error *err);
+
 /* Matches the test part: each column gets the kind and the slot of the training column of the same
  * name, or of the same place if either part has no names or `by_place` is set. */
 int columns_match(struct frame *frame, const struct frame *train, bool by_place, struct buf *notes,

@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/data/cells.h"
@@ -23,6 +24,8 @@
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
 #include "runtime/data/spelling.h"
+#include "runtime/data/stored.h"
+#include "runtime/data/stored_table.h"
 
 enum task { TASK_CLASSIFY, TASK_REGRESS };
 
@@ -39,6 +42,7 @@ struct csv_params {
 	size_t classes;
 	bool standardise;
 	size_t vocabulary;
+	struct stored stored;
 };
 
 #define ROW(field) offsetof(struct csv_params, field)
@@ -92,6 +96,9 @@ static const struct opt csv_options[] = {
 struct tables {
 	const struct csv_params *params;
 	struct frame train, test;
+	struct frame *reference; /* has the columns and statistics: `train`, or `stored` */
+	struct frame stored;
+	struct stored_labels stored_labels;
 	struct label_classes classes;
 	struct cells_code code;
 	double shift, scale; /* scaling of regression targets; scale 0: unscaled */
@@ -102,6 +109,8 @@ static void tables_release(struct tables *tables)
 {
 	frame_release(&tables->train);
 	frame_release(&tables->test);
+	frame_release(&tables->stored);
+	stored_labels_release(&tables->stored_labels);
 	label_classes_release(&tables->classes);
 	cells_code_release(&tables->code);
 	buf_release(&tables->notes);
@@ -123,7 +132,7 @@ static int blame_label(const struct frame *frame, size_t i, struct error *err)
 static int read_value(const struct tables *tables, const struct frame *frame, size_t i,
 		      double *value, struct error *err)
 {
-	signed char *percent = &tables->train.columns[frame_label(&tables->train)].percent;
+	signed char *percent = &tables->reference->columns[frame_label(tables->reference)].percent;
 	const char *label = frame->labels[i];
 
 	if (label_missing(label))
@@ -231,19 +240,24 @@ static void note_spellings(struct tables *tables)
 	free(where);
 }
 
+static struct label_rules csv_label_rules(const struct csv_params *params)
+{
+	return (struct label_rules){ .counted = params->classes || params->frame.version == 1,
+				     .classes = params->classes,
+				     .as_text = params->frame.version >= 3 };
+}
+
 /* Finds the classes. */
 static int learn_labels(struct tables *tables, struct error *err)
 {
 	const struct csv_params *params = tables->params;
 	const struct frame *train = &tables->train;
-	struct label_rules rules = { .counted = params->classes || params->frame.version == 1,
-				     .classes = params->classes,
-				     .as_text = params->frame.version >= 3 };
 	size_t at;
 
 	if (params->task == TASK_REGRESS)
 		return 0;
-	if (label_classes_find(&tables->classes, train->labels, train->count, rules, &at, err) < 0)
+	if (label_classes_find(&tables->classes, train->labels, train->count,
+			       csv_label_rules(params), &at, err) < 0)
 		return blame_label(train, at, err);
 	note_classes(tables);
 	note_absent(tables);
@@ -377,10 +391,8 @@ static void note_categories(struct tables *tables)
 }
 
 /* Notes words that only test data have: another spelling would be dropped silently. */
-static void note_unknown(struct tables *tables)
+static void note_unknown(struct tables *tables, const struct frame *test)
 {
-	const struct frame *test = &tables->test;
-
 	for (size_t c = 0; test->words && c < test->width; c++) {
 		const struct vocabulary *known = &tables->code.categories[test->columns[c].slot];
 		const char *first = NULL;
@@ -442,7 +454,7 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 	const struct opt_texts *paths = &tables->params->paths[part];
 
 	for (size_t i = 0; i < paths->count; i++) {
-		const struct frame *like = tables->train.columns ? &tables->train : NULL;
+		const struct frame *like = tables->reference->columns ? tables->reference : NULL;
 		struct frame next = { 0 };
 		struct buf notes = { 0 };
 		int status = frame_read(&next, paths->values[i], &tables->params->frame, like,
@@ -462,17 +474,55 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 	return 0;
 }
 
-/* Only the requested part adds notes. */
-static int read_tables(struct tables *tables, enum data_part part, uint64_t seed, struct error *err)
+/* Reads the training files, and derives classes, statistics and vocabularies from them. */
+static int learn_tables(struct tables *tables, uint64_t seed, struct error *err)
 {
 	const struct csv_params *params = tables->params;
 	bool scaled =
 		params->task == TASK_REGRESS && params->standardise && params->frame.version > 1;
 
+	tables->reference = &tables->train;
 	if (read_files(tables, DATA_TRAIN, &tables->train, err) < 0 ||
 	    learn_labels(tables, err) < 0 || hold_out(tables, seed, err) < 0 ||
 	    missing_fill(&tables->train, &tables->train, err) < 0 ||
-	    (scaled && find_scale(tables, err) < 0) || learn_words(tables, err) < 0)
+	    (scaled && find_scale(tables, err) < 0))
+		return -1;
+	return learn_words(tables, err);
+}
+
+/* Takes the same from the stored schema. Reads the training files only if `part` lies in them. */
+static int restore_tables(struct tables *tables, enum data_part part, uint64_t seed,
+			  struct error *err)
+{
+	const struct csv_params *params = tables->params;
+	const struct json *schema = params->stored.schema, *label = json_get(schema, "label");
+	struct stored_labels *labels = &tables->stored_labels;
+
+	tables->reference = &tables->stored;
+	tables->shift = json_get_real(label, "shift", 0);
+	tables->scale = json_get_real(label, "scale", 0);
+	stored_labels_read(labels, schema);
+	if (stored_table_read(&tables->stored, &tables->code, schema, &params->frame, err) < 0 ||
+	    stored_labels_classes(labels, csv_label_rules(params), &tables->classes, err) < 0)
+		return -1;
+	if (part == DATA_TEST && params->paths[DATA_TEST].count)
+		return 0;
+	if (read_files(tables, DATA_TRAIN, &tables->train, err) < 0 ||
+	    (params->frame.version == 1 &&
+	     stored_table_check(&tables->stored, &tables->train, err) < 0) ||
+	    hold_out(tables, seed, err) < 0)
+		return -1;
+	note_unknown(tables, &tables->train);
+	return missing_fill(&tables->train, &tables->stored, err);
+}
+
+/* Only the requested part adds notes. */
+static int read_tables(struct tables *tables, enum data_part part, uint64_t seed, struct error *err)
+{
+	const struct csv_params *params = tables->params;
+
+	if ((params->stored.schema ? restore_tables(tables, part, seed, err)
+				   : learn_tables(tables, seed, err)) < 0)
 		return -1;
 	if (part == DATA_TRAIN) {
 		row_number_note(&tables->train, &tables->notes);
@@ -484,9 +534,9 @@ static int read_tables(struct tables *tables, enum data_part part, uint64_t seed
 		if (read_files(tables, DATA_TEST, &tables->test, err) < 0)
 			return -1;
 	}
-	if (missing_fill(&tables->test, &tables->train, err) < 0)
+	if (missing_fill(&tables->test, tables->reference, err) < 0)
 		return -1;
-	note_unknown(tables);
+	note_unknown(tables, &tables->test);
 	return 0;
 }
 
@@ -499,8 +549,9 @@ static int take_samples(struct tables *tables, struct frame *frame, struct datas
 
 	if (take_targets(tables, frame, out, err) < 0)
 		return -1;
-	if (tables->params->standardise)
-		frame_standardise(frame, &tables->train);
+	if (tables->params->stored.schema ? tables->stored.deviation != NULL
+					  : tables->params->standardise)
+		frame_standardise(frame, tables->reference);
 	out->count = frame->count;
 	out->shape = (struct shape){ .dim = { frame->numbers }, .rank = 1 };
 	out->floats = frame_take_floats(frame);
@@ -526,7 +577,8 @@ static struct json *schema_of(const struct tables *tables)
 				 .shift = tables->shift,
 				 .scale = tables->scale };
 
-	return schema_json(&schema);
+	return tables->params->stored.schema ? json_clone(tables->params->stored.schema)
+					     : schema_json(&schema);
 }
 
 static int csv_load(const void *params, enum data_part part, uint64_t seed, struct dataset *out,
@@ -569,6 +621,7 @@ const struct data_format format_csv = {
 		   .options = csv_options,
 		   .params_size = sizeof(struct csv_params) },
 	.load = csv_load,
+	.stored_offset = offsetof(struct csv_params, stored),
 	.rows = &csv_rows,
 	.parsed = true,
 	.standardises = true,

@@ -79,6 +79,9 @@ struct data_format {
 	 * Includes targets if they are stored apart from the samples.
 	 */
 	int (*describe)(const void *params, struct dataset *out, struct error *err);
+	/* Optional, where schema_describe does not apply: the metadata from the stored schema. */
+	int (*describe_stored)(const void *params, struct dataset *out, struct error *err);
+	size_t stored_offset;		/* of the struct stored in the params; 0: none */
 	const struct rows_source *rows; /* reads new samples for a trained model; NULL: none can */
 	bool parsed;	   /* load needs time and memory, which the processes of a host share */
 	bool standardises; /* the option `standardise` applies to quantities, not only to bytes */

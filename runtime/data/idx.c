@@ -12,6 +12,7 @@
 #include "runtime/data/mapped.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
+#include "runtime/data/stored.h"
 
 enum { TYPE_BYTE = 8, MOST_RANK = 4 };
 
@@ -20,6 +21,7 @@ struct idx_params {
 	double test_share;
 	size_t classes;
 	struct channel_params channels;
+	struct stored stored;
 };
 
 static const struct opt idx_options[] = {
@@ -112,7 +114,7 @@ static int count_classes(const struct idx_params *params, size_t *classes, struc
 {
 	struct idx labels;
 
-	*classes = params->classes;
+	*classes = stored_class_count(&params->stored, params->classes);
 	if (*classes)
 		return 0;
 	if (idx_open(&labels, params->labels[DATA_TRAIN], 1, err) < 0)
@@ -237,7 +239,9 @@ static int idx_load(const void *params_of_format, enum data_part part, uint64_t 
 	status = load_images(images, out, err) < 0 ? -1 : load_labels(params, from, out, err);
 	if (status == 0 && from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0)
+	if (status == 0 && params->stored.schema)
+		status = stored_scale(params->stored.schema, images, out, err);
+	else if (status == 0)
 		status = fit_images(params, part, seed, out, err);
 	return schema_finish(out, status);
 }
@@ -259,5 +263,6 @@ const struct data_format format_idx = {
 		   .params_size = sizeof(struct idx_params) },
 	.load = idx_load,
 	.describe = idx_describe,
+	.stored_offset = offsetof(struct idx_params, stored),
 	.rows = &idx_rows,
 };

@@ -217,7 +217,7 @@ static bool are_mixed(char *const *labels, size_t count)
 int label_classes_find(struct label_classes *out, char *const *labels, size_t count,
 		       struct label_rules rules, size_t *at, struct error *err)
 {
-	bool words = !are_numbers(labels, count) ||
+	bool words = rules.words || !are_numbers(labels, count) ||
 		     (rules.as_text && !rules.counted && are_mixed(labels, count));
 
 	*out = (struct label_classes){ .kind = words	       ? LABEL_WORDS

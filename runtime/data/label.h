@@ -12,6 +12,7 @@ struct label_rules {
 	bool counted;	/* numeric labels are class numbers from 0 */
 	size_t classes; /* number of classes; 0: taken from the labels */
 	bool as_text;	/* classes keep their text; otherwise numbers are compared as doubles */
+	bool words;	/* the labels are known to be words; otherwise this is detected */
 };
 
 enum label_kind {

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/units.h"
@@ -16,6 +17,7 @@
 #include "runtime/data/label.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
+#include "runtime/data/stored.h"
 #include "runtime/data/text_file.h"
 #include "runtime/data/text_stream.h"
 
@@ -29,6 +31,7 @@ struct libsvm_params {
 	double test_share;
 	size_t features, first, classes;
 	int task;
+	struct stored stored;
 };
 
 static const struct opt libsvm_options[] = {
@@ -304,13 +307,33 @@ static int check_words(const struct libsvm *train, struct error *err)
 
 /* The format defines labels as numbers, so "+1" is 1. Only codes need their text. */
 static struct label_rules libsvm_label_rules(const struct libsvm_params *params,
-					     const struct libsvm *train)
+					     char *const *labels, size_t count)
 {
 	struct label_rules rules = { .counted = params->classes > 0, .classes = params->classes };
 
-	for (size_t i = 0; i < train->count && !rules.as_text; i++)
-		rules.as_text = label_is_code(train->labels[i]);
+	for (size_t i = 0; i < count && !rules.as_text; i++)
+		rules.as_text = label_is_code(labels[i]);
 	return rules;
+}
+
+/* `stored` holds the names of stored classes. */
+static int libsvm_find_classes(const struct libsvm_params *params, const struct libsvm *train,
+			       struct stored_labels *stored, struct label_classes *classes,
+			       struct error *err)
+{
+	size_t at;
+
+	if (params->stored.schema) {
+		stored_labels_read(stored, params->stored.schema);
+		return stored_labels_classes(
+			stored, libsvm_label_rules(params, stored->texts, stored->count), classes,
+			err);
+	}
+	if (label_classes_find(classes, train->labels, train->count,
+			       libsvm_label_rules(params, train->labels, train->count), &at,
+			       err) < 0)
+		return libsvm_blame(train, at, err);
+	return classes->kind == LABEL_WORDS ? check_words(train, err) : 0;
 }
 
 static int libsvm_take_labels(const struct libsvm_params *params, const struct libsvm *file,
@@ -318,14 +341,9 @@ static int libsvm_take_labels(const struct libsvm_params *params, const struct l
 {
 	bool classify = params->task == TASK_CLASSIFY;
 	struct label_classes classes = { 0 };
-	int status = 0;
-	size_t at;
+	struct stored_labels stored = { 0 };
+	int status = classify ? libsvm_find_classes(params, train, &stored, &classes, err) : 0;
 
-	if (classify && label_classes_find(&classes, train->labels, train->count,
-					   libsvm_label_rules(params, train), &at, err) < 0)
-		status = libsvm_blame(train, at, err);
-	else if (classes.kind == LABEL_WORDS)
-		status = check_words(train, err);
 	if (status == 0 && file == train && !params->classes &&
 	    label_classes_many(classes.count, train->count))
 		out->notes = xasprintf("'%s': %zu distinct labels in %zu samples, each a class of "
@@ -347,13 +365,16 @@ static int libsvm_take_labels(const struct libsvm_params *params, const struct l
 	if (status == 0 && file == train)
 		out->schema = schema_of_samples(out, &classes);
 	label_classes_release(&classes);
+	stored_labels_release(&stored);
 	return status;
 }
 
 static int take_rows(const struct libsvm_params *params, struct libsvm *file,
 		     const struct libsvm *train, struct dataset *out, struct error *err)
 {
-	size_t columns = params->features ? params->features : train->columns;
+	const struct json *shape = json_get(params->stored.schema, "shape");
+	size_t columns =
+		json_count(json_at(shape, 0), params->features ? params->features : train->columns);
 
 	if (columns == 0)
 		return error_set(err, "'%s' has no values", train->origins[0].path);
@@ -393,12 +414,13 @@ static int libsvm_load(const void *params_of_format, enum data_part part, uint64
 	const struct libsvm_params *params = params_of_format;
 	struct libsvm train = { 0 }, test = { 0 };
 	struct libsvm *file = params->paths[part].count && part == DATA_TEST ? &test : &train;
-	int status;
+	int status = 0;
 
 	*out = (struct dataset){ 0 };
 	if (params->paths[part].count == 0 && params->test_share == 0)
 		return 0;
-	status = libsvm_read(&train, params, DATA_TRAIN, err);
+	if (file == &train || !params->stored.schema)
+		status = libsvm_read(&train, params, DATA_TRAIN, err);
 	if (status == 0 && file == &test)
 		status = libsvm_read(&test, params, DATA_TEST, err);
 	if (status == 0)
@@ -529,6 +551,7 @@ const struct data_format format_libsvm = {
 		   .options = libsvm_options,
 		   .params_size = sizeof(struct libsvm_params) },
 	.load = libsvm_load,
+	.stored_offset = offsetof(struct libsvm_params, stored),
 	.rows = &libsvm_rows,
 	.parsed = true,
 };

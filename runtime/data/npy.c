@@ -14,6 +14,7 @@
 #include "runtime/data/npy_file.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
+#include "runtime/data/stored.h"
 
 enum { MOST_CLASSES = 1 << 20 };
 enum task { TASK_CLASSIFY, TASK_REGRESS };
@@ -26,6 +27,7 @@ struct npy_params {
 	size_t classes;
 	int task;
 	struct channel_params channels;
+	struct stored stored;
 };
 
 static const struct opt npy_options[] = {
@@ -166,7 +168,7 @@ static int count_classes(const struct npy_params *params, size_t *classes, struc
 	const struct opt_texts *paths = &params->y[DATA_TRAIN];
 	double most = 0;
 
-	*classes = params->classes;
+	*classes = stored_class_count(&params->stored, params->classes);
 	if (*classes || params->task == TASK_REGRESS)
 		return 0;
 	for (size_t k = 0; k < paths->count; k++) {
@@ -303,7 +305,9 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 	status = load_samples(x, out, err) < 0 ? -1 : load_labels(params, from, out, err);
 	if (status == 0 && from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0)
+	if (status == 0 && params->stored.schema)
+		status = stored_scale(params->stored.schema, x->values[0], out, err);
+	else if (status == 0)
 		status = fit_samples(params, part, seed, out, err);
 	return schema_finish(out, status);
 }
@@ -354,6 +358,7 @@ const struct data_format format_npy = {
 		   .params_size = sizeof(struct npy_params) },
 	.load = npy_load,
 	.describe = npy_describe,
+	.stored_offset = offsetof(struct npy_params, stored),
 	.rows = &npy_rows,
 	.standardises = true,
 };

@@ -1,8 +1,12 @@
 /* Token sequences: samples of `context` tokens, whose targets are the next tokens. */
 #include "runtime/data/sequence.h"
 
+#include <string.h>
+
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/system/digest.h"
 #include "runtime/data/mapped.h"
 #include "runtime/data/tokenizer.h"
 
@@ -58,6 +62,13 @@ static int sequence_check(const struct sequence_params *params, enum data_part p
 	return 0;
 }
 
+void sequence_describe(const struct sequence_params *params, struct dataset *out)
+{
+	out->shape = (struct shape){ .dim = { params->length }, .rank = 1 };
+	out->labels = params->length;
+	out->classes = out->vocabulary;
+}
+
 /* Test samples do not overlap: no target counts twice. */
 int sequence_add(const struct sequence_params *params, enum data_part part, const char *path,
 		 struct mapped *file, const struct row *row, struct dataset *out, struct error *err)
@@ -68,8 +79,7 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 		mapped_release(file);
 		return -1;
 	}
-	out->shape = (struct shape){ .dim = { params->length }, .rank = 1 };
-	out->labels = params->length;
+	sequence_describe(params, out);
 	out->token_width = row->width;
 	out->stride = stride * row->width;
 	dataset_add_file(out, file, row->start, out->count);
@@ -80,13 +90,49 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 	return 0;
 }
 
-int sequence_name_tokens(const char *path, struct dataset *out, struct error *err)
+static void digest_tokens(char hex[DIGEST_HEX], const struct tokenizer *tokenizer)
 {
+	struct digest *digest = digest_begin();
+
+	for (size_t i = 0; i < tokenizer_size(tokenizer); i++)
+		digest_add(digest, tokenizer_word(tokenizer, i),
+			   strlen(tokenizer_word(tokenizer, i)) + 1);
+	digest_end(digest, hex);
+}
+
+struct json *sequence_schema(const struct dataset *dataset)
+{
+	struct json *schema = json_object_new();
+	char digest[DIGEST_HEX];
+
+	json_add_count(schema, "vocabulary", dataset->vocabulary);
+	if (dataset->tokenizer) {
+		digest_tokens(digest, dataset->tokenizer);
+		json_add_text(schema, "tokens_sha256", digest);
+	}
+	return schema;
+}
+
+int sequence_name_tokens(const char *path, const struct json *schema, struct dataset *out,
+			 struct error *err)
+{
+	const char *stored = json_get_text(schema, "tokens_sha256");
+	char digest[DIGEST_HEX];
+
 	if (!path || !path[0])
 		return 0;
 	out->tokenizer = tokenizer_read(path, err);
 	if (!out->tokenizer)
 		return -1;
+	if (stored) {
+		digest_tokens(digest, out->tokenizer);
+		if (strcmp(digest, stored) != 0)
+			return error_set(
+				err,
+				"the tokenizer '%s' has changed since the model was trained; "
+				"restore it, or set data.tokenizer to the original",
+				path);
+	}
 	if (out->vocabulary < tokenizer_size(out->tokenizer))
 		out->vocabulary = tokenizer_size(out->tokenizer);
 	out->words = xcalloc(out->vocabulary, sizeof(*out->words));

@@ -45,7 +45,12 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 		 struct error *err);
 
 /* Reads the tokenizer at `path`, if there is one: the vocabulary is its own, or at least as large.
- */
-int sequence_name_tokens(const char *path, struct dataset *out, struct error *err);
+ * Refuses a tokenizer whose tokens differ from those in `schema`, which may be NULL. */
+int sequence_name_tokens(const char *path, const struct json *schema, struct dataset *out,
+			 struct error *err);
+/* Sets the shape of a sample. */
+void sequence_describe(const struct sequence_params *params, struct dataset *out);
+/* Returns a schema with the size of the vocabulary and a digest of the tokenizer's tokens. */
+struct json *sequence_schema(const struct dataset *dataset);
 
 #endif

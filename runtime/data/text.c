@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/system/decode.h"
@@ -13,8 +14,10 @@
 #include "runtime/data/mapped.h"
 #include "runtime/data/sequence.h"
 #include "runtime/data/spelling.h"
+#include "runtime/data/stored.h"
 #include "runtime/data/tokenizer.h"
 
+enum { CODE_POINTS = 0x110000 };
 enum unit { UNIT_CHARACTER, UNIT_BYTE };
 
 static const char *const units[] = { "character", "byte", NULL };
@@ -26,6 +29,7 @@ struct text_params {
 	bool raw;
 	char *tokenizer;
 	struct sequence_params sequence;
+	struct stored stored;
 };
 
 static const struct opt text_options[] = {
@@ -173,28 +177,30 @@ struct alphabet {
 	size_t count;
 };
 
-static void alphabet_add(struct alphabet *alphabet, const struct text *text)
+static inline void alphabet_add(struct alphabet *alphabet, uint32_t unit)
 {
-	for (size_t at = 0; at < text->file.length;) {
-		uint32_t unit = next_unit(text, &at);
-
-		if (unit >= alphabet->limit) {
-			alphabet->numbers = xrealloc(alphabet->numbers, (size_t)unit + 1,
-						     sizeof(*alphabet->numbers));
-			memset(alphabet->numbers + alphabet->limit, 0,
-			       (unit + 1 - alphabet->limit) * sizeof(*alphabet->numbers));
-			alphabet->limit = unit + 1;
-		}
-		alphabet->numbers[unit] = 1;
+	if (unit >= alphabet->limit) {
+		alphabet->numbers =
+			xrealloc(alphabet->numbers, (size_t)unit + 1, sizeof(*alphabet->numbers));
+		memset(alphabet->numbers + alphabet->limit, 0,
+		       (unit + 1 - alphabet->limit) * sizeof(*alphabet->numbers));
+		alphabet->limit = unit + 1;
 	}
+	alphabet->numbers[unit] = 1;
 }
 
-static struct alphabet alphabet_of(const struct texts *texts)
+/* Uses the characters of `schema` if it has any, and otherwise those of the texts. */
+static struct alphabet alphabet_of(const struct json *schema, const struct texts *texts)
 {
+	const struct json *stored = json_get(schema, "characters");
 	struct alphabet alphabet = { 0 };
 
-	for (size_t i = 0; i < texts->count; i++)
-		alphabet_add(&alphabet, &texts->items[i]);
+	for (size_t i = 0; i < json_size(stored); i++)
+		if (json_count(json_at(stored, i), CODE_POINTS) < CODE_POINTS)
+			alphabet_add(&alphabet, (uint32_t)json_count(json_at(stored, i), 0));
+	for (size_t i = 0; !stored && i < texts->count; i++)
+		for (size_t at = 0; at < texts->items[i].file.length;)
+			alphabet_add(&alphabet, next_unit(&texts->items[i], &at));
 	for (uint32_t unit = 0; unit < alphabet.limit; unit++)
 		if (alphabet.numbers[unit])
 			alphabet.numbers[unit] = (uint32_t)++alphabet.count;
@@ -213,6 +219,17 @@ static char **name_units(const struct alphabet *alphabet, int unit)
 						  unit == UNIT_BYTE ? 1 : utf8_put(bytes, i));
 	}
 	return words;
+}
+
+static struct json *text_schema(const struct alphabet *alphabet, const struct dataset *dataset)
+{
+	struct json *schema = sequence_schema(dataset), *characters = json_array_new();
+
+	for (uint32_t unit = 0; unit < alphabet->limit; unit++)
+		if (alphabet->numbers[unit])
+			json_add_count(characters, NULL, unit);
+	json_add(schema, "characters", characters);
+	return schema;
 }
 
 static int refuse_unit(const struct text *text, size_t start, size_t end, struct error *err)
@@ -286,7 +303,7 @@ static int add_part(const struct text_params *params, enum data_part part,
 		    const struct texts *train, const struct texts *texts, struct dataset *out,
 		    struct error *err)
 {
-	struct alphabet alphabet = alphabet_of(train);
+	struct alphabet alphabet = alphabet_of(params->stored.schema, train);
 	size_t most = alphabet.count;
 	size_t kept =
 		texts == train ? (size_t)((double)texts->tokens * (1 - params->test_share)) : 0;
@@ -296,8 +313,9 @@ static int add_part(const struct text_params *params, enum data_part part,
 			   .count = part == DATA_TRAIN ? kept : texts->tokens - kept };
 	int status = encode_texts(texts, &alphabet, part == DATA_TRAIN ? 0 : kept, &row, err);
 
-	out->classes = out->vocabulary = most;
+	out->vocabulary = most;
 	out->words = name_units(&alphabet, params->unit);
+	out->schema = part == DATA_TRAIN ? text_schema(&alphabet, out) : NULL;
 	free(alphabet.numbers);
 	if (status == 0) {
 		struct mapped memory =
@@ -319,9 +337,9 @@ static int add_tokens(const struct text_params *params, enum data_part part,
 	struct buf all = { 0 };
 	size_t kept, count;
 
-	if (sequence_name_tokens(params->tokenizer, out, err) < 0)
+	if (sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) < 0)
 		return -1;
-	out->classes = out->vocabulary;
+	out->schema = part == DATA_TRAIN ? sequence_schema(out) : NULL;
 	row.width = tokenizer_width(out->tokenizer);
 	for (size_t i = 0; i < texts->count; i++)
 		tokenizer_encode(out->tokenizer, (const char *)texts->items[i].file.bytes,
@@ -334,19 +352,26 @@ static int add_tokens(const struct text_params *params, enum data_part part,
 	return sequence_add(&params->sequence, part, texts->items[0].path, &memory, &row, out, err);
 }
 
+static bool stores_vocabulary(const struct text_params *params)
+{
+	return json_get(params->stored.schema, "characters") ||
+	       (params->stored.schema && params->tokenizer && params->tokenizer[0]);
+}
+
 static int text_load(const void *params_of_format, enum data_part part, uint64_t seed,
 		     struct dataset *out, struct error *err)
 {
 	const struct text_params *params = params_of_format;
 	struct texts train = { 0 }, test = { 0 };
 	bool other = part == DATA_TEST && params->paths[DATA_TEST].count;
-	int status;
+	int status = 0;
 
 	(void)seed;
 	*out = (struct dataset){ 0 };
 	if (part == DATA_TEST && !other && params->test_share == 0)
 		return 0;
-	status = open_texts(&train, params, DATA_TRAIN, err);
+	if (!other || !stores_vocabulary(params))
+		status = open_texts(&train, params, DATA_TRAIN, err);
 	if (status == 0 && other)
 		status = open_texts(&test, params, DATA_TEST, err);
 	if (status == 0 && params->tokenizer && params->tokenizer[0])
@@ -360,11 +385,35 @@ static int text_load(const void *params_of_format, enum data_part part, uint64_t
 	return status;
 }
 
+static int text_describe_stored(const void *params_of_format, struct dataset *out,
+				struct error *err)
+{
+	const struct text_params *params = params_of_format;
+	const struct json *schema = params->stored.schema;
+
+	if (params->tokenizer && params->tokenizer[0]) {
+		if (sequence_name_tokens(params->tokenizer, schema, out, err) < 0)
+			return -1;
+	} else if (json_get(schema, "characters")) {
+		struct alphabet alphabet = alphabet_of(schema, &(struct texts){ 0 });
+
+		out->vocabulary = alphabet.count;
+		out->words = name_units(&alphabet, params->unit);
+		free(alphabet.numbers);
+	} else { /* trained on token files: only the text has the characters */
+		return text_load(params, DATA_TRAIN, 0, out, err);
+	}
+	sequence_describe(&params->sequence, out);
+	return 0;
+}
+
 const struct data_format format_text = {
 	.entry = { .name = "text",
 		   .summary = "plain text, character by character",
 		   .options = text_options,
 		   .params_size = sizeof(struct text_params) },
 	.load = text_load,
+	.describe_stored = text_describe_stored,
+	.stored_offset = offsetof(struct text_params, stored),
 	.parsed = true,
 };

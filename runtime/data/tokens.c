@@ -5,10 +5,12 @@
  * spans two.
  */
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/wire.h"
 #include "runtime/data/data.h"
 #include "runtime/data/mapped.h"
 #include "runtime/data/sequence.h"
+#include "runtime/data/stored.h"
 
 enum { HEADER = 256 * 4, MAGIC_16 = 20240520, MAGIC_32 = 20240801 };
 enum layout { LAYOUT_LLMC, LAYOUT_UINT16, LAYOUT_UINT32 };
@@ -22,6 +24,7 @@ struct tokens_params {
 	size_t vocabulary;
 	char *tokenizer;
 	int layout;
+	struct stored stored;
 };
 
 static const struct opt tokens_options[] = {
@@ -92,6 +95,12 @@ static int open_row(const struct tokens_params *params, const char *path, struct
 	return -1;
 }
 
+/* Returns 0 if the training files determine the size. */
+static size_t known_vocabulary(const struct tokens_params *params)
+{
+	return json_get_count(params->stored.schema, "vocabulary", params->vocabulary);
+}
+
 /* Counted in the training files. */
 static int count_vocabulary(const struct tokens_params *params, size_t *vocabulary,
 			    struct error *err)
@@ -99,8 +108,8 @@ static int count_vocabulary(const struct tokens_params *params, size_t *vocabula
 	const struct opt_texts *paths = &params->paths[DATA_TRAIN];
 	int status = 0;
 
-	*vocabulary = params->vocabulary;
-	for (size_t i = 0; status == 0 && params->vocabulary == 0 && i < paths->count; i++) {
+	*vocabulary = known_vocabulary(params);
+	for (size_t i = 0; status == 0 && known_vocabulary(params) == 0 && i < paths->count; i++) {
 		struct mapped file;
 		struct row row;
 		size_t needed;
@@ -151,7 +160,7 @@ static int add_rows(const struct tokens_params *params, const struct opt_texts *
 		    enum data_part part, struct dataset *out, struct error *err)
 {
 	/* from these files */
-	bool counted = paths == &params->paths[DATA_TRAIN] && params->vocabulary == 0;
+	bool counted = paths == &params->paths[DATA_TRAIN] && known_vocabulary(params) == 0;
 
 	for (size_t i = 0; i < paths->count; i++) {
 		const char *path = paths->values[i];
@@ -192,15 +201,27 @@ static int tokens_load(const void *params_of_format, enum data_part part, uint64
 	if (paths->count == 0)
 		return 0;
 	if (count_vocabulary(params, &out->vocabulary, err) == 0 &&
-	    sequence_name_tokens(params->tokenizer, out, err) == 0 &&
+	    sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) == 0 &&
 	    (paths == &params->paths[DATA_TEST] || count_kept(params, &kept, err) == 0) &&
 	    add_rows(params, paths, kept, part, out, err) == 0) {
-		out->classes = out->vocabulary;
+		out->schema = part == DATA_TRAIN ? sequence_schema(out) : NULL;
 		dataset_forget(out);
 		return 0;
 	}
 	dataset_release(out);
 	return -1;
+}
+
+static int tokens_describe_stored(const void *params_of_format, struct dataset *out,
+				  struct error *err)
+{
+	const struct tokens_params *params = params_of_format;
+
+	out->vocabulary = known_vocabulary(params);
+	if (sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) < 0)
+		return -1;
+	sequence_describe(&params->sequence, out);
+	return 0;
 }
 
 const struct data_format format_tokens = {
@@ -209,4 +230,6 @@ const struct data_format format_tokens = {
 		   .options = tokens_options,
 		   .params_size = sizeof(struct tokens_params) },
 	.load = tokens_load,
+	.describe_stored = tokens_describe_stored,
+	.stored_offset = offsetof(struct tokens_params, stored),
 };

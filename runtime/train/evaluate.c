@@ -97,7 +97,9 @@ static int evaluate_load(struct parts *parts, const struct job *job, struct erro
 static int evaluate_build(struct parts *parts, const struct job *job, const char *path,
 			  struct error *err)
 {
-	const struct dataset *train = &parts->frozen.train;
+	/* The loader needs training samples, although it serves only the test samples here. */
+	const struct dataset *train =
+		parts->frozen.train.count ? &parts->frozen.train : &parts->test;
 	size_t batch = job->params.batch < train->count ? job->params.batch : train->count;
 	struct loader_env loader = { .params = &parts->loader_params,
 				     .train = train,

@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "runtime/data/stored.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/model/model.h"
@@ -19,7 +20,7 @@ int frozen_load(struct frozen *frozen, const struct job *job, struct error *err)
 		return error_set(err, "the model is that of a program, '%s'",
 				 job_launches(job) ? job->launch.command.values[0]
 						   : job->script.file);
-	return format->load(job->data.params, DATA_TRAIN, job->params.seed, &frozen->train, err);
+	return stored_load_train(&job->data, job->params.seed, &frozen->train, err);
 }
 
 int frozen_build(struct frozen *frozen, const struct job *job, size_t max_batch, const char *path,

@@ -22,7 +22,8 @@ struct frozen {
 	float *weight;
 };
 
-/* Reads the job's training data. `frozen` is releasable after failure, too, here and below. */
+/* Reads the job's training data as stored_load_train does. `frozen` is releasable after failure,
+ * too, here and below. */
 int frozen_load(struct frozen *frozen, const struct job *job, struct error *err);
 /* Builds the job's model for batches of up to `max_batch`, with the weights of the safetensors file
  * at `path`. */
