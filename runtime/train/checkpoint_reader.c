@@ -8,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/safetensors_stream.h"
 #include "lib/protocol/control.h"
+#include "lib/system/log.h"
 #include "runtime/coll/coll.h"
 #include "runtime/device/cpu.h"
 #include "runtime/model/model.h"
@@ -24,6 +25,7 @@ enum kind { MODEL, OPTIMIZER, OWN, DEBTS, ARRAY_FILES };
 struct file {
 	const struct checkpoint_parts *parts;
 	enum kind kind;
+	bool skipped; /* it holds the state of another strategy or compressor */
 	struct safetensors_stream stream;
 };
 
@@ -70,9 +72,20 @@ static int find_places(const struct checkpoint_arrays *wanted, bool all,
 	return 0;
 }
 
+static bool has_all(const struct safetensors *read, const struct checkpoint_arrays *wanted)
+{
+	for (size_t i = 0; i < wanted->count; i++) {
+		const struct safetensor *from = safetensors_find(read, wanted->entries[i].name);
+
+		if (!from || from->count != wanted->entries[i].count)
+			return false;
+	}
+	return true;
+}
+
 static int reader_place(void *arg, const struct safetensors *read, float **to, struct error *err)
 {
-	const struct file *file = arg;
+	struct file *file = arg;
 	const struct checkpoint_parts *parts = file->parts;
 	struct checkpoint_arrays wanted = { 0 };
 	int status;
@@ -83,7 +96,8 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 		checkpoint_arrays_slots(&wanted, parts);
 	else
 		checkpoint_arrays_own(&wanted, parts);
-	status = find_places(&wanted, file->kind != DEBTS, read, to, err);
+	file->skipped = file->kind == OWN && !has_all(read, &wanted);
+	status = file->skipped ? 0 : find_places(&wanted, file->kind != DEBTS, read, to, err);
 	checkpoint_arrays_release(&wanted);
 	return status;
 }
@@ -179,7 +193,8 @@ static int share_common(struct checkpoint_reader *reader, int from, struct error
 /* True if the checkpoint has weights and optimizer state for each rank. */
 static int have_own(const struct checkpoint_reader *reader, bool *out, struct error *err)
 {
-	uint8_t have = reader->files[OWN].stream.begun;
+	const struct file *own = &reader->files[OWN];
+	uint8_t have = own->stream.begun && !own->skipped;
 
 	*out = false;
 	if (reader->parts->replicated || reader->parts->trainee->ops->restore)
@@ -187,6 +202,10 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 	if (coll_broadcast(reader->net, reader->world, group_index(reader->world, 0), &have,
 			   sizeof(have), err) < 0)
 		return -1;
+	if (have && own->skipped)
+		return error_set(err,
+				 "the checkpoint lacks the state of this rank for the recipe's "
+				 "sync strategy; resume with the original strategy");
 	*out = have;
 	return 0;
 }
@@ -236,6 +255,9 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 		return -1;
 	if (reader->own.length)
 		reader_add(reader, OWN, reader->own.length, reader->own.data, reader->own.length);
+	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
+		log_info("the checkpoint has no per-rank state for this sync strategy and "
+			 "compressor; all ranks start from its averaged weights");
 	return reader_check(reader, err);
 }
 
