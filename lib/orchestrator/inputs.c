@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -111,8 +112,55 @@ bool inputs_differ(const struct inputs *before, const struct inputs *now, const 
 	return false;
 }
 
+bool inputs_edited(const struct inputs *before, const struct inputs *now, const char *key,
+		   struct error *change)
+{
+	for (size_t i = 0; i < now->count; i++) {
+		const struct input_file *is = &now->files[i], *was = NULL;
+
+		while (key_is_within(is->key, key) && (was = inputs_next(before, is->key, was)))
+			if (strcmp(was->path, is->path) == 0 &&
+			    strcmp(was->digest, is->digest) != 0) {
+				error_set(change, "'%s' (%s) has changed", is->path, is->key);
+				return true;
+			}
+	}
+	return false;
+}
+
+bool inputs_holdout_differs(const struct inputs *before, const struct inputs *now,
+			    struct error *change)
+{
+	const char *was = before->holdout ? before->holdout : "none";
+	const char *is = now->holdout ? now->holdout : "none";
+
+	if (strcmp(was, is) == 0)
+		return false;
+	error_set(change, "the selection of held-out samples has changed from '%s' to '%s'", was,
+		  is);
+	return true;
+}
+
+static bool train_differs(const struct inputs *before, const struct inputs *now)
+{
+	struct error ignored;
+
+	return inputs_differ(before, now, "data.train", &ignored) ||
+	       inputs_holdout_differs(before, now, &ignored);
+}
+
+bool inputs_test_differs(const struct inputs *before, const struct inputs *now)
+{
+	struct error ignored;
+
+	return inputs_differ(before, now, "data.test", &ignored) ||
+	       inputs_differ(before, now, "data.tokenizer", &ignored) ||
+	       (!inputs_have(now, "data.test", NULL) && train_differs(before, now));
+}
+
 void inputs_release(struct inputs *inputs)
 {
+	free(inputs->holdout);
 	for (size_t i = 0; i < inputs->count; i++) {
 		free(inputs->files[i].key);
 		free(inputs->files[i].path);
@@ -121,10 +169,13 @@ void inputs_release(struct inputs *inputs)
 	*inputs = (struct inputs){ 0 };
 }
 
-static struct inputs *history_push(struct input_history *history, uint64_t from_step)
+static struct inputs *history_push(struct input_history *history, uint64_t from_step,
+				   const char *holdout)
 {
 	history->versions = xgrow(history->versions, history->count, sizeof(*history->versions));
-	history->versions[history->count] = (struct inputs){ .from_step = from_step };
+	history->versions[history->count] =
+		(struct inputs){ .from_step = from_step,
+				 .holdout = holdout ? xstrdup(holdout) : NULL };
 	return &history->versions[history->count++];
 }
 
@@ -153,11 +204,12 @@ static int parse_history(struct input_history *history, const struct json *json,
 	for (size_t i = 0; i < json_size(versions); i++) {
 		const struct json *version = json_at(versions, i);
 		uint64_t from_step = json_get_count(version, "from_step", 0);
+		struct inputs *inputs;
 
 		if (from_step > 0 && from_step >= step)
 			break;
-		if (parse_files(history_push(history, from_step), json_get(version, "files"), err) <
-		    0)
+		inputs = history_push(history, from_step, json_get_text(version, "holdout"));
+		if (parse_files(inputs, json_get(version, "files"), err) < 0)
 			return -1;
 	}
 	return 0;
@@ -202,13 +254,52 @@ void input_history_add(struct input_history *history, const struct inputs *input
 	struct inputs *copy;
 	struct error ignored;
 
-	if (last && !inputs_differ(last, inputs, "", &ignored)) {
+	if (last && !inputs_differ(last, inputs, "", &ignored) && !train_differs(last, inputs)) {
 		from_step = last->from_step;
 		inputs_release(&history->versions[--history->count]);
 	}
-	copy = history_push(history, from_step);
+	copy = history_push(history, from_step, inputs->holdout);
 	for (size_t i = 0; i < inputs->count; i++)
 		inputs_append(copy, &inputs->files[i]);
+}
+
+bool input_history_varies(const struct input_history *history, const struct inputs *now)
+{
+	struct error ignored;
+
+	for (size_t i = 0; i < history->count; i++)
+		if (train_differs(&history->versions[i], now) ||
+		    inputs_differ(&history->versions[i], now, "data.tokenizer", &ignored))
+			return true;
+	return false;
+}
+
+/* The first file of a part holds samples; label files of different data may be identical. */
+bool input_history_overlaps(const struct input_history *history, const struct inputs *now,
+			    struct error *why)
+{
+	const char *samples = NULL;
+
+	for (size_t k = 0; k < now->count; k++) {
+		const struct input_file *file = &now->files[k];
+
+		if (!key_is_within(file->key, "data.test") ||
+		    (samples && strcmp(file->key, samples) != 0))
+			continue;
+		samples = file->key;
+		for (size_t i = 0; i < history->count; i++)
+			if (inputs_have(&history->versions[i], "data.train", file->digest)) {
+				error_set(why,
+					  "the model was trained on the contents of the test file "
+					  "'%s'; test scores may be too good",
+					  file->path);
+				return true;
+			}
+	}
+	if (samples || !now->holdout || now->count == 0 || !input_history_varies(history, now))
+		return false;
+	error_set(why, INPUTS_OVERLAP, now->files[0].path);
+	return true;
 }
 
 static struct json *inputs_json(const struct inputs *inputs)
@@ -225,6 +316,8 @@ static struct json *inputs_json(const struct inputs *inputs)
 		json_add(files, NULL, file);
 	}
 	json_add_count(json, "from_step", inputs->from_step);
+	if (inputs->holdout)
+		json_add_text(json, "holdout", inputs->holdout);
 	json_add(json, "files", files);
 	return json;
 }
@@ -234,7 +327,7 @@ int input_history_write(const struct input_history *history, const char *run_dir
 	struct json *json = json_object_new(), *versions = json_array_new();
 	char *path = path_join(run_dir, INPUTS_FILE);
 	struct buf text = { 0 };
-	int status;
+	int status = 0;
 
 	for (size_t i = 0; i < history->count; i++)
 		json_add(versions, NULL, inputs_json(&history->versions[i]));
@@ -242,7 +335,10 @@ int input_history_write(const struct input_history *history, const char *run_dir
 	json_add_count(json, "version", VERSION);
 	json_add(json, "history", versions);
 	json_print(json, 2, &text);
-	status = file_write(path, text.data, text.length, err);
+	if (history->count)
+		status = file_write(path, text.data, text.length, err);
+	else
+		unlink(path);
 	buf_release(&text);
 	json_free(json);
 	free(path);

@@ -11,6 +11,9 @@
 struct error;
 
 #define INPUTS_FILE "inputs.json"
+#define INPUTS_OVERLAP                                                                      \
+	"the samples now held out from '%s' may have been trained on, as the data changed " \
+	"during the run; test scores may be too good"
 
 struct input_file {
 	char *key;  /* recipe key, such as "data.train"; the files of a list share it */
@@ -24,6 +27,7 @@ struct inputs {
 	uint64_t from_step; /* number of steps completed before these files were first used */
 	struct input_file *files;
 	size_t count;
+	char *holdout; /* the settings that select the held-out samples; NULL: there are none */
 };
 
 /* Hashes a file and appends it. */
@@ -35,6 +39,14 @@ void inputs_append(struct inputs *inputs, const struct input_file *file);
  * file in `change`: "'/data/t.csv' (data.train) has changed". */
 bool inputs_differ(const struct inputs *before, const struct inputs *now, const char *key,
 		   struct error *change);
+/* The same for files that have kept their path and have other contents. */
+bool inputs_edited(const struct inputs *before, const struct inputs *now, const char *key,
+		   struct error *change);
+/* The same for the settings that select the held-out samples. */
+bool inputs_holdout_differs(const struct inputs *before, const struct inputs *now,
+			    struct error *change);
+/* True if the test samples differ: the test files, or else the held-out samples. */
+bool inputs_test_differs(const struct inputs *before, const struct inputs *now);
 /* True if a file of `key`, or of a key below it, has this digest. NULL matches any digest. */
 bool inputs_have(const struct inputs *inputs, const char *key, const char *digest);
 void inputs_release(struct inputs *inputs);
@@ -54,6 +66,13 @@ const struct inputs *input_history_last(const struct input_history *history);
 /* Appends a copy of `inputs`. If the newest version has the same contents, only updates its paths.
  */
 void input_history_add(struct input_history *history, const struct inputs *inputs);
+/* True if any version has other training data than `now`. */
+bool input_history_varies(const struct input_history *history, const struct inputs *now);
+/* True if the test samples of `now` may have been training samples of a version; `why` has the
+ * warning. */
+bool input_history_overlaps(const struct input_history *history, const struct inputs *now,
+			    struct error *why);
+/* An empty history removes the file. */
 int input_history_write(const struct input_history *history, const char *run_dir,
 			struct error *err);
 void input_history_release(struct input_history *history);

@@ -12,6 +12,7 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/host_session.h"
+#include "lib/orchestrator/inputs.h"
 #include "lib/orchestrator/provision_program.h"
 #include "lib/orchestrator/upload_sources.h"
 #include "lib/orchestrator/upload_versions.h"
@@ -31,7 +32,7 @@ static void push(struct provision_files *files, const struct provision_file *fil
 {
 	files->entries = xrealloc(files->entries, files->count + 1, sizeof(*files->entries));
 	files->entries[files->count++] = *file;
-	if (file->digest[0])
+	if (file->digest[0] && (files->programs || file->content.length))
 		upload_versions_pin(files, file->digest);
 }
 
@@ -62,6 +63,25 @@ static int add_program(struct provision_files *files, bool travel, struct error 
 	return 0;
 }
 
+static bool provision_has(const struct provision_files *files, const char *path)
+{
+	for (size_t i = 1; i < files->count; i++)
+		if (strcmp(files->entries[i].path, path) == 0)
+			return true;
+	return false;
+}
+
+void provision_add_input(struct provision_files *files, const struct input_file *input)
+{
+	struct provision_file file = { .bytes = input->bytes };
+
+	if (provision_has(files, input->path))
+		return;
+	file.path = xstrdup(input->path);
+	memcpy(file.digest, input->digest, sizeof(file.digest));
+	push(files, &file);
+}
+
 int provision_add_file(struct provision_files *files, const char *path, bool travel,
 		       struct error *err)
 {
@@ -71,9 +91,8 @@ int provision_add_file(struct provision_files *files, const char *path, bool tra
 		return -1;
 	if (access(path, R_OK) < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	for (size_t i = 1; i < files->count; i++)
-		if (strcmp(files->entries[i].path, path) == 0)
-			return 0;
+	if (provision_has(files, path))
+		return 0;
 	if (travel && digest_prefix(file.digest, path, file.bytes, err) < 0)
 		return -1;
 	file.path = xstrdup(path);
@@ -113,6 +132,7 @@ void provision_files_release(struct provision_files *files)
 		buf_release(&files->entries[i].content);
 	}
 	free(files->entries);
+	free(files->schema);
 	if (files->programs)
 		provision_programs_release(files->programs);
 	free(files->programs);

@@ -10,16 +10,14 @@
 
 struct error;
 struct host_session;
+struct input_file;
 struct links;
 struct upload_sources;
-
-#define PROVISION_CHANGED \
-	"'%s' has changed since the run started; restore it, or start the run again"
 
 /* A file that workers need. */
 struct provision_file {
 	char *path;	 /* here */
-	char digest[65]; /* SHA-256, hex; "" if it is not sent */
+	char digest[65]; /* SHA-256, hex; "" if it is neither sent nor a recorded input */
 	uint64_t bytes;
 	/* Bytes in place of the file: a part of a directory (snapshot.h), this program; or empty */
 	struct buf content;
@@ -34,6 +32,7 @@ struct provision_files {
 	bool uses_gpus, needs_gpus;	     /* the workers do, where there are any */
 	const struct links *links; /* between hosts, as far as known; borrowed, may be NULL */
 	const char *ports;	   /* transport.port; borrowed, may be NULL */
+	char *schema;		   /* as in struct control_plan; may be NULL */
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
 };
@@ -45,6 +44,8 @@ int provision_collect(struct provision_files *out, char *const *paths, size_t co
 /* The same for one more file, unless it is there already. */
 int provision_add_file(struct provision_files *files, const char *path, bool travel,
 		       struct error *err);
+/* Adds a recorded input, whose digest local workers check, too. */
+void provision_add_input(struct provision_files *files, const struct input_file *input);
 /* Adds a part of the directory `path`; takes its bytes. */
 void provision_add_part(struct provision_files *files, const char *path, struct buf *part);
 

@@ -21,6 +21,7 @@
 #include "lib/orchestrator/upload_versions.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
+#include "lib/system/file_watch.h"
 #include "lib/system/log.h"
 
 enum { STRIKES = 2 }; /* failed parents, after which a host receives from this machine */
@@ -271,7 +272,7 @@ static int transfer(void *arg, size_t host, struct error *err)
 	if (!target->agent.peer)
 		return 0;
 	if (parent == UPLOAD_USER && rounds->changed)
-		return error_set(err, "%s: " PROVISION_CHANGED, name_of(rounds, host),
+		return error_set(err, "%s: " FILE_CHANGED, name_of(rounds, host),
 				 rounds->changed->path);
 	request = transfer_new(rounds, host);
 	upload_agent_send(&target->agent, json_clone(request));

@@ -20,6 +20,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/file_watch.h"
 #include "lib/system/log.h"
 
 enum { WINDOW_BYTES = 2 << 20 }; /* of a channel of OpenSSH's server */
@@ -77,7 +78,7 @@ static int read_block(struct upload_feed *feed, const struct block *block, char 
 	got = feed->fd < 0 ? -1 : pread(feed->fd, bytes, block->length, (off_t)block->offset);
 	if (got < 0)
 		return error_set(err, "cannot read '%s': %s", file->path, strerror(errno));
-	return (size_t)got == block->length ? 0 : error_set(err, PROVISION_CHANGED, file->path);
+	return (size_t)got == block->length ? 0 : error_set(err, FILE_CHANGED, file->path);
 }
 
 /* Returns 1 with the next block, 0 at the end, or -1. The caller holds the lock. */

@@ -1,0 +1,124 @@
+/* Relates a loaded recipe to a run's record of its inputs. */
+#include "cmd/train/job_record.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/train/job_load.h"
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/orchestrator/inputs.h"
+#include "lib/system/file.h"
+#include "runtime/data/data.h"
+#include "runtime/data/stored.h"
+#include "runtime/train/job_inputs.h"
+#include "runtime/train/predict.h"
+
+/* Returns the settings that select the held-out samples, or NULL if there are none. */
+static char *describe_holdout(const struct settings *resolved)
+{
+	static const char *const keys[] = { "seed", "data.group", "data.header" };
+	const struct setting *share = settings_find(resolved, "data.test_share");
+	const struct setting *missing = settings_find(resolved, "data.missing");
+	struct buf text = { 0 };
+	struct error ignored;
+	double held;
+
+	if (!share || units_real(&held, share->values[0], &ignored) < 0 || held == 0)
+		return NULL;
+	buf_addf(&text, "data.test_share=%.15g", held);
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		const struct setting *setting = settings_find(resolved, keys[i]);
+
+		if (setting && setting->count == 1 && setting->values[0][0])
+			buf_addf(&text, " %s=%s", keys[i], setting->values[0]);
+	}
+	if (missing && strcmp(missing->values[0], "drop") == 0)
+		buf_addf(&text, " data.missing=drop");
+	return buf_take(&text);
+}
+
+int job_record_collect(struct inputs *out, struct job_load *load, struct error *err)
+{
+	size_t count;
+	struct job_input *files = job_inputs_list(&load->job, &count);
+	int status = 0;
+
+	for (size_t i = 0; i < count && status == 0; i++)
+		if (!load->alone || file_exists(files[i].path))
+			status = inputs_add(out, files[i].key, files[i].path, err);
+	out->holdout = describe_holdout(&load->resolved);
+	free(files);
+	return status;
+}
+
+bool job_record_is_set(const struct job_load *load, const char *key)
+{
+	size_t length = strlen(key);
+
+	for (size_t i = 0; i < load->given.count; i++) {
+		const struct setting *setting = &load->given.entries[i];
+
+		if (strncmp(setting->key, key, length) == 0 &&
+		    (!setting->key[length] || setting->key[length] == '.') && setting->place.file &&
+		    strncmp(setting->place.file, "--", 2) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool job_record_unrequested(const struct job_load *load, const struct inputs *before,
+			    const struct inputs *now, const char *key, struct error *change)
+{
+	if (!job_record_is_set(load, key))
+		return inputs_differ(before, now, key, change);
+	return inputs_edited(before, now, key, change);
+}
+
+const char *job_record_encoding_option(const struct job_load *load)
+{
+	static const char *const keys[] = {
+		"data.format",	 "data.label",	    "data.categorical", "data.text",  "data.omit",
+		"data.task",	 "data.classes",    "data.standardise", "data.scale", "data.shift",
+		"data.features", "data.vocabulary", "data.unit",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (job_record_is_set(load, keys[i]))
+			return keys[i];
+	return NULL;
+}
+
+int job_record_schema(struct json **out, const struct job_load *load, const char *model,
+		      struct error *err)
+{
+	*out = NULL;
+	if (stored_of(&load->job.data) && predict_schema(out, model, err) < 0)
+		return -1;
+	if (*out && !stored_fits(&load->job.data, *out)) {
+		json_free(*out);
+		*out = NULL;
+	}
+	return 0;
+}
+
+bool job_record_count_differs(const struct job_load *load, const struct inputs *now,
+			      uint64_t samples, struct error *change)
+{
+	struct dataset data;
+	size_t count;
+
+	if (samples == 0 || !stored_of(&load->job.data))
+		return false;
+	if (dataset_describe(&load->job.data, load->job.params.seed, &data, change) < 0)
+		return true;
+	count = data.count;
+	dataset_release(&data);
+	if (count != samples)
+		error_set(change, "'%s' (data.train) gives %zu training samples instead of %llu",
+			  now->files[0].path, count, (unsigned long long)samples);
+	return count != samples;
+}
