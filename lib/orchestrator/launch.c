@@ -415,6 +415,7 @@ static int make_plan(struct start *start, struct error *err)
 	uint64_t mark;
 
 	plan->recipe = text_or_empty(launch->recipe);
+	plan->schema = text_or_empty(files->schema);
 	plan->start_step = launch->supervise.restore ? launch->supervise.restore->step : 0;
 	if (launch->supervise.restore)
 		plan->best = launch->supervise.restore->best;

@@ -40,6 +40,7 @@ static const struct field hello_fields[] = {
 
 static const struct field plan_fields[] = {
 	FIELD(control_plan, recipe),
+	FIELD(control_plan, schema),
 	FIELD(control_plan, job),
 	FIELD(control_plan, start_step),
 	FIELD(control_plan, view),

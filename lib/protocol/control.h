@@ -114,6 +114,7 @@ struct control_bench {
 /* Task of a worker process. Texts are owned. */
 struct control_plan {
 	char *recipe; /* resolved, as text */
+	char *schema; /* JSON: stored schema to load the data with; "": derive it from the data */
 	uint64_t job, start_step;
 	uint32_t view, world, first_rank, ranks; /* this process runs ranks of them */
 	uint32_t host_first, host_ranks;	 /* ranks on its host, with those of others */

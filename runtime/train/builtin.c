@@ -5,6 +5,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/file_watch.h"
 #include "runtime/data/data.h"
 #include "runtime/data/loader.h"
 #include "runtime/data/notes.h"
@@ -24,6 +25,7 @@ struct builtin {
 	struct trainee trainee;
 	struct rank_state own;
 	const struct job *job;
+	struct file_watch *inputs;
 	const struct batch *batch; /* of the step */
 	size_t step;
 	struct class_weights *weights; /* NULL: classes count alike */
@@ -114,7 +116,6 @@ static int builtin_load(struct trainee *trainee, size_t step, double *part, stru
 {
 	struct builtin *builtin = builtin_of(trainee);
 
-	(void)err;
 	builtin->batch = loader_step(builtin->own.loader, step);
 	if (builtin->weights) {
 		builtin->weighted = class_weights_add(builtin->weights, builtin->batch);
@@ -122,7 +123,7 @@ static int builtin_load(struct trainee *trainee, size_t step, double *part, stru
 	}
 	builtin->step = step;
 	*part = (double)builtin->batch->count / (double)builtin->batch->total;
-	return 0;
+	return file_watch_check_mapped(builtin->inputs, err);
 }
 
 /* Fails if the GPU did, so that nobody saves what is left on the host. */
@@ -224,6 +225,8 @@ static int builtin_evaluate(struct trainee *trainee, const float *weight, struct
 {
 	test->score = evaluate(trainee->model, weight, builtin_of(trainee)->own.loader, test->first,
 			       test->count, test->classes);
+	if (file_watch_check_mapped(builtin_of(trainee)->inputs, err) < 0)
+		return -1;
 	return model_check(trainee->model, err);
 }
 
@@ -288,6 +291,7 @@ int builtin_new(struct trainee **out, const struct trainee_env *env, struct erro
 	const char *name;
 
 	builtin->job = env->job;
+	builtin->inputs = env->inputs;
 	builtin->trainee.ops = &builtin_ops;
 	if (rank_state_build(own, env, err) < 0 ||
 	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0) {

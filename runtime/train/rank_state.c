@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/system/file_watch.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/data/data.h"
@@ -82,6 +83,16 @@ static void floats_free(float *floats, const struct rank_state *rank_state)
 		free(floats);
 }
 
+static int read_initial_weights(struct rank_state *out, const struct trainee_env *env,
+				struct error *err)
+{
+	const char *path = env->job->model_params.init_from;
+
+	if (weights_read_file(out->weight, out->model, path, err) < 0)
+		return -1;
+	return file_watch_verify(env->inputs, path, err);
+}
+
 static int build_model(struct rank_state *out, const struct trainee_env *env, struct error *err)
 {
 	const struct job *job = env->job;
@@ -114,7 +125,7 @@ static int build_model(struct rank_state *out, const struct trainee_env *env, st
 		model_init(out->model, out->weight);
 	/* Only rank 0 reads the file; the others receive its weights. */
 	if (job->model_params.init_from && env->rank == 0 && !env->resumes)
-		return weights_read_file(out->weight, out->model, job->model_params.init_from, err);
+		return read_initial_weights(out, env, err);
 	return 0;
 }
 

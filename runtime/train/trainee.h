@@ -15,6 +15,7 @@ struct class_scores;
 struct dataset;
 struct error;
 struct exchange_params;
+struct file_watch;
 struct fork_server;
 struct group;
 struct job;
@@ -27,6 +28,7 @@ struct trainee;
 struct trainee_env {
 	const struct job *job;
 	const struct dataset *train, *test; /* empty if the recipe names no data */
+	struct file_watch *inputs;	    /* NULL: files are not checked for changes */
 	unsigned rank, world;
 	size_t index_here;	   /* this rank among them */
 	size_t ranks_here;	   /* ranks on this host */

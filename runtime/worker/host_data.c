@@ -6,18 +6,25 @@
 #include <fcntl.h>
 #include <math.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/file_watch.h"
 #include "lib/system/log.h"
 #include "runtime/data/data.h"
 #include "runtime/data/dataset_image.h"
+#include "runtime/data/mapped.h"
+#include "runtime/data/stored.h"
+#include "runtime/train/job.h"
+#include "runtime/train/job_inputs.h"
 #include "runtime/transport/fd_socket.h"
 
 enum { PARTS = 2, SEALS = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL };
@@ -144,8 +151,8 @@ static int ask(const struct control_plan *plan, uint8_t *answer, int *fds, struc
 				    (unsigned)plan->host_first);
 }
 
-int host_data_load(const struct control_plan *plan, const struct part *format, uint64_t seed,
-		   struct dataset *train, struct dataset *test, struct error *err)
+static int load_shared(const struct control_plan *plan, const struct part *format, uint64_t seed,
+		       struct dataset *train, struct dataset *test, struct error *err)
 {
 	int fds[PARTS], status;
 	uint8_t answer;
@@ -164,4 +171,63 @@ int host_data_load(const struct control_plan *plan, const struct part *format, u
 	for (size_t i = 0; i < PARTS; i++)
 		file_close(&fds[i]);
 	return status;
+}
+
+/* A file that was sent to this host has the path of its copy, and is skipped. */
+static int watch_inputs(struct file_watch *watch, const struct control_plan *plan, struct job *job,
+			struct error *err)
+{
+	size_t count;
+	struct job_input *inputs = job_inputs_list(job, &count);
+	int status = 0;
+
+	for (size_t i = 0; i < count && status == 0; i++) {
+		if (plan->start_step > 0 && inputs[i].path == job->model_params.init_from)
+			continue;
+		for (uint32_t k = 0; k < plan->files && status == 0; k++)
+			if (plan->digests[k][0] && strcmp(plan->paths[k], inputs[i].path) == 0)
+				status = file_watch_add(watch, plan->paths[k], plan->digests[k],
+							err);
+	}
+	free(inputs);
+	return status;
+}
+
+static void mark_mapped(struct file_watch *watch, const struct dataset *dataset)
+{
+	for (size_t i = 0; i < dataset->file_count && !dataset->image; i++)
+		if (dataset->files[i].shared)
+			file_watch_mark_mapped(watch, dataset->files[i].length);
+}
+
+int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
+		   struct error *err)
+{
+	struct stored *stored = stored_of(&job->data);
+	int status;
+
+	if (stored && plan->schema[0]) {
+		stored->schema = data->schema = json_parse(plan->schema, strlen(plan->schema), err);
+		if (!data->schema)
+			return -1;
+	}
+	data->inputs = file_watch_new();
+	if (watch_inputs(data->inputs, plan, job, err) < 0)
+		return -1;
+	status = load_shared(plan, &job->data, job->params.seed, &data->train, &data->test, err);
+	/* A change also explains a failure to load. */
+	if (file_watch_verify(data->inputs, NULL, err) < 0 || status < 0)
+		return -1;
+	mark_mapped(data->inputs, &data->train);
+	mark_mapped(data->inputs, &data->test);
+	return 0;
+}
+
+void host_data_release(struct host_data *data)
+{
+	dataset_release(&data->train);
+	dataset_release(&data->test);
+	json_free(data->schema);
+	file_watch_free(data->inputs);
+	*data = (struct host_data){ 0 };
 }

@@ -3,16 +3,24 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 #define DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 
-#include <stdint.h>
+#include "runtime/data/data.h"
 
 struct control_plan;
-struct dataset;
 struct error;
-struct part;
+struct file_watch;
+struct job;
 
-/* Loads both parts. Blocks until the host's workers have them; an error is ERROR_PEER if another
- * worker reports the reason. */
-int host_data_load(const struct control_plan *plan, const struct part *format, uint64_t seed,
-		   struct dataset *train, struct dataset *test, struct error *err);
+/* Zeroed is valid and empty. */
+struct host_data {
+	struct dataset train, test;
+	struct json *schema;	   /* from the plan; the job borrows it */
+	struct file_watch *inputs; /* the user's own files; copies in the cache do not change */
+};
+
+/* Loads both parts, and checks that the files are those that the run recorded. Blocks until the
+ * host's workers have them; an error is ERROR_PEER if another worker reports the reason. */
+int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
+		   struct error *err);
+void host_data_release(struct host_data *data);
 
 #endif

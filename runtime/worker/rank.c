@@ -80,6 +80,7 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 	struct trainee_env env = { .job = job,
 				   .train = rank->env->train,
 				   .test = rank->env->test,
+				   .inputs = rank->env->inputs,
 				   .rank = rank->rank,
 				   .world = rank->env->plan->world,
 				   .index_here = ranks_here(rank, rank->rank),

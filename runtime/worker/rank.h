@@ -27,6 +27,7 @@ struct rank_env {
 	const struct job *job;
 	const struct control_plan *plan;
 	const struct dataset *train, *test;
+	struct file_watch *inputs;	   /* may be NULL */
 	const struct rank_plan *rank_plan; /* the plan of groups; NULL: there is none */
 	const struct net_peer *peers;	   /* [world] */
 	struct outbox *outbox;

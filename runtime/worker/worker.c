@@ -158,12 +158,12 @@ static bool computes(const struct control_plan *plan)
 }
 
 /* Workers that only measure load no data, unless they measure training steps. */
-static int load_data(const struct worker *worker, const struct job *job, struct dataset *train,
-		     struct dataset *test, struct error *err)
+static int load_data(const struct worker *worker, struct job *job, struct host_data *data,
+		     struct error *err)
 {
 	if (!job->data.entry || !computes(&worker->plan))
 		return 0;
-	return host_data_load(&worker->plan, &job->data, job->params.seed, train, test, err);
+	return host_data_load(data, &worker->plan, job, err);
 }
 
 static void wait_start(void *arg)
@@ -260,12 +260,12 @@ static void *life(void *arg)
 {
 	struct worker *worker = arg;
 	struct job job = { 0 };
-	struct dataset train = { 0 }, test = { 0 };
+	struct host_data data = { 0 };
 	struct rank_plan rank_plan = { 0 };
 	struct rank_env env = { .job = &job,
 				.plan = &worker->plan,
-				.train = &train,
-				.test = &test,
+				.train = &data.train,
+				.test = &data.test,
 				.rank_plan = worker->plan.plan[0] ? &rank_plan : NULL,
 				.outbox = worker->outbox,
 				.forks = worker->plan.ranks == 1 ? &worker->forks : NULL,
@@ -280,15 +280,15 @@ static void *life(void *arg)
 	    (computes(&worker->plan) && cache_map_program(&worker->plan, &job, &err) < 0) ||
 	    read_rank_plan(&worker->plan, &rank_plan, &err) < 0 ||
 	    listen_all(&worker->plan, worker->ranks, &job, worker->outbox, &err) < 0 ||
-	    load_data(worker, &job, &train, &test, &err) < 0) {
+	    load_data(worker, &job, &data, &err) < 0) {
 		send_failure(worker, &err);
 	} else {
+		env.inputs = data.inputs;
 		env.peers = peers = wait_peers(worker);
 		run_ranks(worker, &env);
 	}
 	free(peers);
-	dataset_release(&train);
-	dataset_release(&test);
+	host_data_release(&data);
 	rank_plan_release(&rank_plan);
 	job_release(&job);
 	end_life(worker);
