@@ -12,6 +12,7 @@
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_inputs.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -217,8 +218,8 @@ static int prepare_plan(struct train *train, struct error *err)
 }
 
 /* Files of a run directory that define its training. */
-static const char *const records[] = { "recipe.yaml", "hosts.yaml", "links.json",
-				       "plan.json",   TERMS_FILE,   ELASTIC_HOSTS };
+static const char *const records[] = { "recipe.yaml", "hosts.yaml",  "links.json", "plan.json",
+				       TERMS_FILE,    ELASTIC_HOSTS, INPUTS_FILE };
 
 struct before {
 	bool there;
@@ -307,7 +308,7 @@ static int launch_again(struct train *train)
 {
 	struct error err;
 
-	if (train_files(train, &err) < 0)
+	if (train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (!train->flags->dry_run)
 		return go_on(train);
@@ -356,7 +357,8 @@ static int resume_start(struct train *train)
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
-	    prepare_plan(train, &err) < 0 || train_files(train, &err) < 0) {
+	    prepare_plan(train, &err) < 0 || train_files(train, &err) < 0 ||
+	    train_inputs_resume(train, &err) < 0) {
 		log_error("%s", err.text);
 		return EXIT_FAILED;
 	}
@@ -439,11 +441,12 @@ const struct command resume_command = {
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_SET | FLAG_FANOUT | FLAG_DRY_RUN | FLAG_JSON |
-		 FLAG_GRACE | FLAG_DETACH | FLAG_NOTIFY,
+		 FLAG_GRACE | FLAG_DETACH | FLAG_NOTIFY | FLAG_CHANGES,
 	.summary = "Continue a run from its newest valid checkpoint",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Hosts and recipe "
 		   "are those of the run directory unless flags change them. With the same number "
-		   "of ranks, the losses are the same as if the run had never stopped. Of a run "
-		   "with --launch, starts the command again.",
+		   "of ranks, the losses are the same as if the run had never stopped. Refuses "
+		   "input files that have changed, unless --allow-changes or --set accepts them. "
+		   "Of a run with --launch, starts the command again.",
 	.run = resume,
 };

@@ -12,8 +12,10 @@
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
 #include "cmd/train/notify.h"
 #include "cmd/train/summary.h"
+#include "cmd/train/train_inputs.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -102,22 +104,23 @@ int train_files(struct train *train, struct error *err)
 {
 	struct job *job = &train->load->job;
 	const struct device *device = PART_AS(&job->device, struct device);
-	size_t count, wanted = 0;
+	size_t count;
 	char ***fields = job_files(job, &count);
-	char **paths = xcalloc(count, sizeof(*paths));
-	int status;
+	int status = job_record_collect(&train->inputs, train->load, err);
 
-	for (size_t i = 0; i < count; i++)
+	if (status == 0)
+		status = provision_collect(&train->files, NULL, 0, travels(train), err);
+	for (size_t i = 0; i < train->inputs.count && status == 0; i++)
+		provision_add_input(&train->files, &train->inputs.files[i]);
+	for (size_t i = 0; i < count && status == 0; i++)
 		if (fields[i] != &job->script.file) /* it is in the directory */
-			paths[wanted++] = *fields[i];
-	status = provision_collect(&train->files, paths, wanted, travels(train), err);
+			status = provision_add_file(&train->files, *fields[i], travels(train), err);
 	train->files.links = &train->plan.rank_plan.links;
 	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
 	if (status == 0)
 		status = add_directory(train, err);
-	free(paths);
 	free(fields);
 	return status;
 }
@@ -138,6 +141,8 @@ int train_record(struct train *train, struct error *err)
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(&train->hosts, &hosts);
 	status = rundir_record(&train->rundir, &recipe, &hosts, err);
+	if (status == 0)
+		status = train_inputs_record(train, err);
 	buf_release(&recipe);
 	buf_release(&hosts);
 	return status;
@@ -163,6 +168,8 @@ int train_finish(struct train *train, struct summary *summary, struct collect *c
 		changes_print(result);
 	}
 	summary_tell(result);
+	train_inputs_warn(train,
+			  summary->end == SUPERVISE_FAILED || summary->end == SUPERVISE_LOST);
 	train_close(train, result);
 	return summary->exit_status;
 }
@@ -174,6 +181,8 @@ void train_release(struct train *train)
 	elastic_free(train->elastic); /* it has the hosts */
 	hosts_release(&train->hosts);
 	provision_files_release(&train->files);
+	inputs_release(&train->inputs);
+	input_history_release(&train->history);
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
 	progress_totals_release(&train->totals);

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/inputs.h"
 #include "lib/orchestrator/progress.h"
 #include "lib/orchestrator/provision.h"
 #include "lib/orchestrator/rundir.h"
@@ -28,6 +29,9 @@ struct train {
 	struct job_load *load;
 	struct hosts hosts;
 	struct provision_files files;
+	struct inputs inputs;	      /* set by train_files */
+	struct input_history history; /* of earlier steps; once recorded, with `inputs` */
+	bool inputs_recorded;
 	struct rundir rundir;
 	struct train_plan plan;
 	char *restore_dir; /* NULL: from the beginning */
@@ -58,7 +62,7 @@ int train_files(struct train *train, struct error *err);
 /* Sets restore_dir and restore to the newest valid checkpoint. Without one, restore_dir is NULL,
  * and `why` has the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);
-/* Writes recipe and hosts to the run directory, which exists. */
+/* Writes recipe, hosts and inputs to the run directory, which exists. */
 int train_record(struct train *train, struct error *err);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */
 void train_open(struct train *train);

@@ -70,6 +70,7 @@ static void record_result(const struct train *train, const struct json *result)
 struct json *train_result(const struct train *train, struct summary *summary)
 {
 	struct json *json;
+	struct error why;
 
 	summary->name = train->load->job.params.name;
 	summary->rundir = train->rundir.path;
@@ -81,6 +82,8 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	summary->patience = train->load->job.params.patience;
 	summary->exit_status = train_exit_status(summary->end);
 	json = summary_json(summary);
+	if (input_history_overlaps(&train->history, &train->inputs, &why))
+		json_add_bool(json, "test_may_overlap_train", true);
 	if (train->elastic)
 		elastic_tell(train->elastic, json);
 	return json;

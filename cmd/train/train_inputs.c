@@ -1,0 +1,202 @@
+/* The inputs of a training run: recorded at its start, and compared when it is resumed. */
+#include "cmd/train/train_inputs.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/cli/flags.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
+#include "cmd/train/train.h"
+#include "lib/base/json.h"
+#include "lib/base/shell.h"
+#include "lib/protocol/control.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "runtime/data/data.h"
+#include "runtime/data/stored.h"
+
+static int refuse_change(const struct train *train, const struct error *change, struct error *err)
+{
+	return error_set(
+		err,
+		"the run's inputs differ from those it was trained on: %s; restore them, or "
+		"continue deliberately with `dstrain resume %s --allow-changes`",
+		change->text, shell_path(train->rundir.path).text);
+}
+
+static bool has_unrequested_change(const struct train *train, const struct inputs *before,
+				   struct error *change)
+{
+	const struct inputs *now = &train->inputs;
+	const char *compared = "";
+
+	for (size_t i = 0; i < now->count + before->count; i++) {
+		const char *key =
+			i < now->count ? now->files[i].key : before->files[i - now->count].key;
+
+		if (strcmp(key, compared) != 0 &&
+		    job_record_unrequested(train->load, before, now, key, change))
+			return true;
+		compared = key;
+	}
+	return inputs_holdout_differs(before, now, change);
+}
+
+/* The best score and the early-stopping count are only valid for the test data that gave them. */
+static void reset_best(struct train *train)
+{
+	if (train->restore.best.step)
+		log_info("the test data have changed: the best score and the early-stopping count "
+			 "start again");
+	train->restore.best = (struct best){ 0 };
+}
+
+static int compare_record(struct train *train, const struct inputs *before, struct error *err)
+{
+	struct inputs *now = &train->inputs;
+	struct error change;
+
+	for (size_t i = 0; i < before->count; i++) /* a resumed run no longer reads these */
+		if (strcmp(before->files[i].key, "model.init_from") == 0)
+			inputs_append(now, &before->files[i]);
+	if (!train->flags->allow_changes && has_unrequested_change(train, before, &change))
+		return refuse_change(train, &change, err);
+	if (inputs_differ(before, now, "", &change) || inputs_holdout_differs(before, now, &change))
+		log_warn("%s; the new inputs apply after step %llu", change.text,
+			 (unsigned long long)now->from_step);
+	if (inputs_test_differs(before, now))
+		reset_best(train);
+	return 0;
+}
+
+/* A run of an earlier release has no digests. If its data may have changed, an empty first version
+ * stands for the unknown files. */
+static int compare_without_record(struct train *train, struct error *err)
+{
+	const struct job_load *load = train->load;
+	bool requested = train->flags->allow_changes || job_record_is_set(load, "data.train") ||
+			 job_record_is_set(load, "data.test");
+	struct error change;
+
+	log_info("this run has no record of its input files, so changes up to now cannot be "
+		 "detected; recording them from step %llu",
+		 (unsigned long long)train->inputs.from_step);
+	if (requested && stored_of(&load->job.data)) {
+		input_history_add(&train->history, &(struct inputs){ 0 });
+		reset_best(train);
+	} else if (!job_record_is_set(load, "data") &&
+		   job_record_count_differs(load, &train->inputs, train->restore.samples,
+					    &change)) {
+		return refuse_change(train, &change, err);
+	}
+	return 0;
+}
+
+/* Loads both parts as the workers will, so that a mismatch is refused before any worker starts. */
+static int try_data(struct train *train, const struct json *schema, struct error *err)
+{
+	const struct job *job = &train->load->job;
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	struct stored *stored = stored_of(&job->data);
+	int status = 0;
+
+	stored->schema = schema;
+	for (enum data_part part = DATA_TRAIN; part <= DATA_TEST && status == 0; part++) {
+		struct dataset data = { 0 };
+
+		status = format->load(job->data.params, part, job->params.seed, &data, err);
+		if (status == 0 && part == DATA_TRAIN)
+			train->restore.samples = data.count; /* the length of an epoch */
+		dataset_release(&data);
+	}
+	stored->schema = NULL;
+	if (status < 0)
+		error_prefix(err, "the new data do not fit the trained model and need a new run");
+	return status;
+}
+
+static int send_schema(struct train *train, const struct json *schema, struct error *err)
+{
+	const char *option = job_record_encoding_option(train->load);
+	struct buf text = { 0 };
+
+	if (option)
+		return error_set(err,
+				 "%s cannot be set for a run whose data have changed, as it keeps "
+				 "the encoding of its model; start a new run with model.init_from",
+				 option);
+	json_print(schema, 0, &text);
+	if (text.length > CONTROL_LARGEST / 2) {
+		buf_release(&text);
+		return error_set(err, "the model's vocabulary is too large to resume with changed "
+				      "data; start a new run");
+	}
+	train->files.schema = buf_take(&text);
+	log_info("the data keep the columns, classes, vocabulary and normalisation of the model");
+	return try_data(train, schema, err);
+}
+
+static int keep_schema(struct train *train, struct error *err)
+{
+	struct json *schema = NULL;
+	char *model;
+	int status;
+
+	if (!train->restore_dir)
+		return error_set(err, "the data have changed, and the run has no checkpoint whose "
+				      "encoding could be kept; restore them");
+	model = path_join(train->restore_dir, "model.safetensors");
+	status = job_record_schema(&schema, train->load, model, err);
+	if (status == 0 && stored_is_complete(schema))
+		status = send_schema(train, schema, err);
+	else if (status == 0)
+		log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
+			 "if the new data give other ones, the model will be corrupted");
+	json_free(schema);
+	free(model);
+	return status;
+}
+
+int train_inputs_resume(struct train *train, struct error *err)
+{
+	uint64_t step = train->restore_dir ? train->restore.step : UINT64_MAX;
+	const struct inputs *before;
+
+	if (input_history_read(&train->history, train->rundir.path, step, err) < 0)
+		return -1;
+	before = input_history_last(&train->history);
+	train->inputs.from_step = train->restore.step;
+	if (!before && train->inputs.count == 0)
+		return 0;
+	if ((before ? compare_record(train, before, err) : compare_without_record(train, err)) < 0)
+		return -1;
+	if (stored_of(&train->load->job.data) &&
+	    input_history_varies(&train->history, &train->inputs) && keep_schema(train, err) < 0)
+		return -1;
+	train_inputs_warn(train, false);
+	return 0;
+}
+
+int train_inputs_record(struct train *train, struct error *err)
+{
+	if (train->inputs_recorded)
+		return 0;
+	train->inputs_recorded = true;
+	if (train->inputs.count || train->history.count)
+		input_history_add(&train->history, &train->inputs);
+	return input_history_write(&train->history, train->rundir.path, err);
+}
+
+void train_inputs_warn(struct train *train, bool failed)
+{
+	struct inputs now = { 0 };
+	struct error why;
+
+	if (!failed && input_history_overlaps(&train->history, &train->inputs, &why))
+		log_warn("%s", why.text);
+	if (failed && job_record_collect(&now, train->load, &why) == 0 &&
+	    inputs_edited(&train->inputs, &now, "data", &why))
+		log_warn("%s since the run started", why.text);
+	inputs_release(&now);
+}

@@ -1,0 +1,22 @@
+/* The inputs of a training run: recorded at its start, and compared when it is resumed. */
+#ifndef DSTRAIN_CMD_TRAIN_TRAIN_INPUTS_H
+#define DSTRAIN_CMD_TRAIN_TRAIN_INPUTS_H
+
+#include <stdbool.h>
+
+struct error;
+struct train;
+
+/*
+ * Compares train->inputs with the record of the checkpoint to restore, and refuses changes that
+ * were not requested. After a change, now or earlier, the workers load the data with the model's
+ * stored schema. Resets the best score if the test data differ. Writes nothing.
+ */
+int train_inputs_resume(struct train *train, struct error *err);
+/* Adds train->inputs to the history in the run directory. */
+int train_inputs_record(struct train *train, struct error *err);
+/* Warns about test samples that may have been trained on. For a failed run, also names a data file
+ * that has changed, which kills a worker that has mapped it. */
+void train_inputs_warn(struct train *train, bool failed);
+
+#endif
