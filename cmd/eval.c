@@ -42,6 +42,8 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 		json_add_count(json, "step", trained->step);
 		evaluation_add_json(json, &evaluation, validation);
 		json_add_text(json, "split", split);
+		if (trained->overlap)
+			json_add_bool(json, "test_may_overlap_train", true);
 		if (flags->json)
 			output_json(json);
 		else
@@ -67,12 +69,13 @@ const struct command eval_command = {
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_RECIPE | FLAG_DATA | FLAG_SET | FLAG_JSON,
+	.flags = FLAG_RECIPE | FLAG_DATA | FLAG_SET | FLAG_JSON | FLAG_CHANGES,
 	.summary = "Print a trained model's loss and accuracy on test data",
 	.details = "CHECKPOINT is a run directory, or a name as `dstrain ps` shows it, for its "
 		   "newest valid checkpoint, or the best one if its recipe has checkpoint.best; "
 		   "one checkpoint's directory; or a safetensors file, "
 		   "such as one written by PyTorch. The test data are those of the run's recipe "
-		   "unless --data or --set names others. Runs on this machine alone.",
+		   "unless --data or --set names others; if they have changed since training, "
+		   "--allow-changes is needed. Runs on this machine alone.",
 	.run = eval,
 };

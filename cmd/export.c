@@ -33,11 +33,10 @@ const struct command export_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = FLAG_RECIPE | FLAG_SET | FLAG_EXPORT,
 	.summary = "Write a trained model as ONNX, for other programs",
-	.details =
-		"RUN is as for `dstrain eval`; the training data are not needed, except those of a "
-		"language model. The input has any number of samples, unscaled, as they are in "
-		"the data. A file that ends with .safetensors gets the weights alone, in the "
-		"layout of PyTorch, and those of GPT-2 in that of Hugging Face's transformers.",
+	.details = "RUN is as for `dstrain eval`; the training data are not needed. The input has "
+		   "any number of samples, unscaled, as they are in "
+		   "the data. A file that ends with .safetensors gets the weights alone, in the "
+		   "layout of PyTorch, and those of GPT-2 in that of Hugging Face's transformers.",
 	.publishes = true,
 	.run = export,
 };

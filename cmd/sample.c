@@ -31,7 +31,7 @@ static int print_sample(const struct trained *trained, const struct job *job,
 
 static int sample(const struct flags *flags)
 {
-	return trained_run(flags, print_sample);
+	return trained_run_alone(flags, print_sample);
 }
 
 const struct command sample_command = {
@@ -42,9 +42,10 @@ const struct command sample_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = FLAG_RECIPE | FLAG_SET | FLAG_SAMPLE,
 	.summary = "Generate text with a trained language model",
-	.details = "CHECKPOINT is as for `dstrain eval`, of a language model such as preset gpt "
-		   "trained on data of format text. The vocabulary comes from the training data of "
-		   "the run's recipe, or from its data.tokenizer, which data of format tokens "
-		   "need. The same seed gives the same text.",
+	.details =
+		"CHECKPOINT is as for `dstrain eval`, of a language model such as preset gpt "
+		"trained on data of format text. The vocabulary is stored in the model's file, or "
+		"comes from the recipe's data.tokenizer, which data of format tokens "
+		"need. The same seed gives the same text.",
 	.run = sample,
 };

@@ -7,6 +7,8 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
+#include "cmd/trained_data.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -16,19 +18,22 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/data.h"
+#include "runtime/data/stored.h"
 #include "runtime/train/predict.h"
 
 #define MODEL "model.safetensors"
 
-/* Recipe of a checkpoint in RUN/checkpoints/step-N; NULL if it lies elsewhere. */
-static char *recipe_of(const char *dir)
+/* Sets the run and the recipe, if `dir` is RUN/checkpoints/step-N. */
+static void find_run_of(struct trained *out, const char *dir)
 {
-	char *path = path_join(dir, "../../recipe.yaml");
+	char *recipe = path_join(dir, "../../recipe.yaml");
 
-	if (file_exists(path))
-		return path;
-	free(path);
-	return NULL;
+	if (file_exists(recipe)) {
+		out->run = path_join(dir, "../..");
+		out->recipe = recipe;
+	} else {
+		free(recipe);
+	}
 }
 
 static char *directory_of(const char *path)
@@ -62,7 +67,9 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 	if (chosen) {
 		out->model = path_join(chosen, MODEL);
 		out->recipe = path_join(run, "recipe.yaml");
+		out->run = xstrdup(run);
 		out->step = manifest.step;
+		out->samples = manifest.samples;
 		say_best(&manifest);
 	}
 	manifest_release(&manifest);
@@ -82,8 +89,9 @@ static int find_in_checkpoint(struct trained *out, const char *dir, struct error
 		status = EXIT_FAILED;
 	} else {
 		out->model = path_join(dir, MODEL);
-		out->recipe = recipe_of(dir);
+		find_run_of(out, dir);
 		out->step = manifest.step;
+		out->samples = manifest.samples;
 	}
 	manifest_release(&manifest);
 	return status;
@@ -103,7 +111,7 @@ static int trained_find(struct trained *out, const char *word, struct error *err
 		return find_in_run(out, word, err);
 	dir = directory_of(word);
 	out->model = xstrdup(word);
-	out->recipe = recipe_of(dir);
+	find_run_of(out, dir);
 	free(dir);
 	return EXIT_DONE;
 }
@@ -130,6 +138,8 @@ static void trained_release(struct trained *trained)
 {
 	free(trained->model);
 	free(trained->recipe);
+	free(trained->run);
+	json_free(trained->schema);
 	*trained = (struct trained){ 0 };
 }
 
@@ -184,17 +194,36 @@ static int load_recipe(struct job_load *load, const struct trained *trained,
 	return status;
 }
 
-static int use_with_job(const struct trained *trained, const struct flags *flags, bool alone,
+/* Reads the model's schema. Returns true if, thanks to it, evaluation has all the files it needs.
+ */
+static bool read_schema(struct trained *trained, const struct flags *flags)
+{
+	struct job_load load = { .trained = true, .recorded = !flags->recipe, .alone = true };
+	struct error ignored; /* reported when the recipe and the weights are read */
+	bool enough = job_load(&load, trained->recipe, flags) == 0 &&
+		      job_record_schema(&trained->schema, &load, trained->model, &ignored) == 0 &&
+		      stored_is_complete(trained->schema) && trained_data_exist(&load);
+
+	job_load_release(&load);
+	return enough;
+}
+
+static int use_with_job(struct trained *trained, const struct flags *flags, bool alone,
 			trained_use *use)
 {
-	struct job_load load = { .trained = true, .recorded = !flags->recipe, .alone = alone };
+	struct job_load load = { .trained = true,
+				 .recorded = !flags->recipe,
+				 .alone = read_schema(trained, flags) || alone };
 	struct error err;
 	int status = EXIT_DONE;
 
 	if (load_recipe(&load, trained, flags) < 0) {
 		job_load_report(&load);
 		status = EXIT_USAGE;
-	} else if (use(trained, &load.job, flags, &err) < 0) {
+	} else if ((alone ? trained_data_for_inference(trained, &load, &err)
+			  : trained_data_for_test(trained, &load, flags->allow_changes, &err)) <
+			   0 ||
+		   use(trained, &load.job, flags, &err) < 0) {
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}

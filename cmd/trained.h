@@ -2,16 +2,21 @@
 #ifndef DSTRAIN_CMD_TRAINED_H
 #define DSTRAIN_CMD_TRAINED_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct error;
 struct flags;
 struct job;
+struct json;
 
 struct trained {
-	char *model;   /* the safetensors file */
-	char *recipe;  /* recipe of its run, or --recipe */
-	uint64_t step; /* 0: unknown */
+	char *model;		/* the safetensors file */
+	char *recipe;		/* recipe of its run, or --recipe */
+	char *run;		/* directory of its run; NULL: it lies elsewhere */
+	uint64_t step, samples; /* as in its manifest; 0: unknown */
+	struct json *schema;	/* stored in the file; NULL: none */
+	bool overlap;		/* the test samples may have been trained on */
 };
 
 typedef int trained_use(const struct trained *trained, const struct job *job,
@@ -21,10 +26,11 @@ typedef int trained_use(const struct trained *trained, const struct job *job,
  * Calls `use` with the model that the first operand names, and the job of its recipe. The operand
  * is a run directory or the name of a run (for its newest valid checkpoint), the directory of a
  * checkpoint (which is verified), or a safetensors file. Returns an exit status, after logging why
- * it is not EXIT_DONE.
+ * it is not EXIT_DONE. Refuses test data that have changed since training.
  */
 int trained_run(const struct flags *flags, trained_use *use);
-/* The same where the files that the recipe names need not exist. */
+/* The same for inference, which needs no test data, and training data only for a model without a
+ * stored schema. */
 int trained_run_alone(const struct flags *flags, trained_use *use);
 
 #endif

@@ -7,14 +7,12 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/schema.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/onnx/graph.h"
 #include "runtime/onnx/network.h"
 #include "runtime/train/frozen.h"
 #include "runtime/train/job.h"
-#include "runtime/train/predict.h"
 
 /* (x - shift) / scale of the numbers of a table; words are counted as they are. */
 static const char *scale_columns(struct graph *graph, const char *in, const struct json *inputs)
@@ -149,12 +147,9 @@ static bool is_safetensors(const char *path)
 int export_file(const struct job *job, const char *model, const char *path, struct error *err)
 {
 	struct frozen frozen = { 0 };
-	struct json *schema = NULL;
-	int status = job->data.entry ? predict_schema(&schema, model, err) : 0;
+	int status = frozen_load(&frozen, job, err);
+	const struct json *schema = frozen.train.schema;
 
-	if (status == 0)
-		status = schema ? schema_describe(schema, &frozen.train, err)
-				: frozen_load(&frozen, job, err);
 	if (status == 0)
 		status = frozen_build(&frozen, job, 1, model, err);
 	if (status == 0)
@@ -162,6 +157,5 @@ int export_file(const struct job *job, const char *model, const char *path, stru
 								   schema, path, err)
 					      : export_model(&frozen, schema, path, err);
 	frozen_release(&frozen);
-	json_free(schema);
 	return status;
 }
