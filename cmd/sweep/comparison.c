@@ -9,6 +9,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/report/subject.h"
+#include "cmd/sweep/comparison_inputs.h"
 #include "cmd/sweep/outcome.h"
 #include "cmd/train/job_load.h"
 #include "lib/base/error.h"
@@ -425,6 +426,7 @@ int comparison_print(const char *const *runs, size_t count, const struct flags *
 	if (subjects_open(c.runs, runs, count, &err) < 0) {
 		status = output_failure(EXIT_USAGE, &err);
 	} else {
+		comparison_warn_inputs(c.runs, count);
 		find_differences(&c);
 		find_best(&c);
 		add_columns(&c);
