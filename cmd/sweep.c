@@ -152,8 +152,12 @@ static int train_runs(const struct sweep *sweep, const struct flags *flags)
 
 	for (size_t i = 0; i < sweep->count && !stop_signal(); i++) {
 		const struct sweep_run *run = &sweep->runs[i];
+		struct error err;
 		int status;
 
+		if (run->state != SWEEP_DONE && !flags->allow_changes &&
+		    sweep_run_check_current(run, flags, &err) < 0)
+			return output_failure(EXIT_FAILED, &err);
 		log_info("run %zu of %zu: %s%s", i + 1, sweep->count, run->name,
 			 run->state == SWEEP_DONE ? " is complete" : "");
 		status = run->state == SWEEP_DONE ? EXIT_DONE : sweep_run_train(run, flags);
@@ -168,15 +172,18 @@ static int print_results(const struct sweep *sweep, const struct flags *flags)
 	const char **dirs = xcalloc(sweep->count, sizeof(*dirs));
 	size_t count = 0;
 	int status = EXIT_DONE;
+	struct error err;
 
-	for (size_t i = 0; i < sweep->count; i++) {
+	for (size_t i = 0; i < sweep->count && status == EXIT_DONE; i++) {
 		char *recipe = path_join(sweep->runs[i].dir, "recipe.yaml");
 
+		if (!flags->allow_changes && sweep_run_check_recorded(&sweep->runs[i], &err) < 0)
+			status = output_failure(EXIT_FAILED, &err);
 		if (file_exists(recipe))
 			dirs[count++] = sweep->runs[i].dir;
 		free(recipe);
 	}
-	if (count)
+	if (count && status == EXIT_DONE)
 		status = comparison_print(dirs, count, flags);
 	free(dirs);
 	return status;
@@ -221,7 +228,7 @@ const struct command sweep_command = {
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
 	.flags = FLAG_HOSTS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR | FLAG_DRY_RUN |
-		 FLAG_JSON | FLAG_COMPARE | FLAG_SWEEP,
+		 FLAG_JSON | FLAG_COMPARE | FLAG_SWEEP | FLAG_CHANGES,
 	.summary = "Train a recipe with each combination of values",
 	.details =
 		"Each --set may have several values, as in `dstrain sweep r.yaml --set "
@@ -229,6 +236,6 @@ const struct command sweep_command = {
 		"another on all hosts, or share them with --parallel, in directories below "
 		"runs/NAME-sweep or --run-dir. In the "
 		"end, a table as of `dstrain compare` marks the best one. The same command again "
-		"trains only what is missing.",
+		"trains only what is missing, and refuses input files that have changed.",
 	.run = sweep_main,
 };

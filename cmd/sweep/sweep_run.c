@@ -7,6 +7,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -110,7 +111,80 @@ static int find_state(struct sweep_run *run, const struct settings *wanted, stru
 	return status;
 }
 
-static int settle(struct sweep_run *run, const struct job_load *load, const struct flags *flags,
+/* `name`: the run that had the inputs `before`; NULL: the sweep had them at its start. */
+static int check_same(const struct inputs *before, const struct inputs *now, const char *name,
+		      struct error *err)
+{
+	struct error change;
+
+	if (!inputs_differ(before, now, "data", &change) &&
+	    !inputs_differ(before, now, "model", &change))
+		return 0;
+	return error_set(err,
+			 "%s since the start of %s%s%s, so the runs would not be comparable; "
+			 "restore it, choose another --run-dir, or add --allow-changes",
+			 change.text, name ? "run '" : "the sweep", name ? name : "",
+			 name ? "'" : "");
+}
+
+int sweep_run_check_recorded(const struct sweep_run *run, struct error *err)
+{
+	struct input_history history = { 0 };
+	int status = input_history_read(&history, run->dir, UINT64_MAX, err);
+	const struct inputs *last = input_history_last(&history);
+
+	if (last && run->state == SWEEP_NEW)
+		status = check_same(&run->inputs, last, NULL, err);
+	else if (last)
+		status = check_same(last, &run->inputs, run->name, err);
+	input_history_release(&history);
+	return status;
+}
+
+/* Returns the flags of `dstrain run` for this combination. Caller frees their `set`. */
+static struct flags flags_of(const struct sweep_run *run, const struct flags *flags)
+{
+	struct flags own = *flags;
+
+	own.set = xcalloc(run->set_count, sizeof(*own.set));
+	for (size_t k = 0; k < run->set_count; k++)
+		own.set[k] = run->set[k];
+	own.set_count = run->set_count;
+	return own;
+}
+
+int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
+			    struct error *err)
+{
+	struct flags own = flags_of(run, flags);
+	struct job_load load = { .allocated = true };
+	struct inputs now = { 0 };
+	struct error ignored;
+	int status = 0;
+
+	/* The run itself reports a recipe or a file that has become unreadable. */
+	if (job_load(&load, flags->operands[0], &own) == 0 &&
+	    job_record_collect(&now, &load, &ignored) == 0)
+		status = check_same(&run->inputs, &now, NULL, err);
+	inputs_release(&now);
+	job_load_release(&load);
+	free(own.set);
+	return status;
+}
+
+static int check_earlier(const struct sweep_run *run, const struct flags *flags, struct error *err)
+{
+	char *record = path_join(run->dir, INPUTS_FILE);
+
+	if (run->state == SWEEP_DONE && run->inputs.count && !file_exists(record))
+		log_info("%s has no record of its input files, so changes cannot be detected",
+			 run->name);
+	free(record);
+	return run->state == SWEEP_NEW || flags->allow_changes ? 0
+							       : sweep_run_check_recorded(run, err);
+}
+
+static int settle(struct sweep_run *run, struct job_load *load, const struct flags *flags,
 		  struct error *err)
 {
 	char *base = flags->run_dir ? xstrdup(flags->run_dir)
@@ -126,6 +200,10 @@ static int settle(struct sweep_run *run, const struct job_load *load, const stru
 				   base);
 	else
 		status = find_state(run, &load->resolved, err);
+	if (status == 0)
+		status = job_record_collect(&run->inputs, load, err);
+	if (status == 0)
+		status = check_earlier(run, flags, err);
 	free(recipe);
 	free(base);
 	return status;
@@ -135,7 +213,7 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct flags *flags)
 {
 	struct job_load load = { .allocated = true };
-	struct flags own = *flags;
+	struct flags own;
 	struct error err;
 	int status = EXIT_USAGE;
 
@@ -144,10 +222,7 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	for (size_t k = 0; k < grid->count; k++)
 		run->set[run->set_count++] =
 			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
-	own.set = xcalloc(grid->count, sizeof(*own.set));
-	for (size_t k = 0; k < grid->count; k++)
-		own.set[k] = run->set[k];
-	own.set_count = grid->count;
+	own = flags_of(run, flags);
 	if (job_load(&load, flags->operands[0], &own) == 0)
 		status = check_fit(&load, &own);
 	job_load_report(&load);
@@ -245,6 +320,8 @@ int sweep_run_train(const struct sweep_run *run, const struct flags *flags)
 		arguments[count++] = xstrdup("--run-dir");
 		arguments[count++] = xstrdup(run->dir);
 	}
+	if (resumes && flags->allow_changes)
+		arguments[count++] = xstrdup("--allow-changes");
 	if (flags->quiet)
 		arguments[count++] = xstrdup("--quiet");
 	arguments[count++] = xstrdup("--");
@@ -267,5 +344,6 @@ void sweep_run_release(struct sweep_run *run)
 	free(run->dir);
 	free(run->record);
 	buf_release(&run->recipe);
+	inputs_release(&run->inputs);
 	*run = (struct sweep_run){ 0 };
 }

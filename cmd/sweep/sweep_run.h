@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/orchestrator/inputs.h"
 
 struct error;
 struct flags;
@@ -20,6 +21,7 @@ struct sweep_run {
 	size_t set_count;
 	struct buf recipe; /* with every default */
 	char *record;	   /* file with the recipe, as the run's own may have choices of a plan */
+	struct inputs inputs; /* when the sweep started */
 	enum sweep_state state;
 };
 
@@ -27,6 +29,11 @@ struct sweep_run {
  * is in --run-dir, or in one after the recipe's name. Returns the exit status. */
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct flags *flags);
+/* Refuses a run that was trained on other inputs than those at the start of the sweep. */
+int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
+/* Refuses inputs that have changed since the start of the sweep. */
+int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
+			    struct error *err);
 /* Readies its directory for a run, and records the recipe. */
 int sweep_run_prepare(const struct sweep_run *run, struct error *err);
 /* Trains in a process of its own, from the newest checkpoint if there is one. Passes signals on to
