@@ -4,11 +4,13 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/system/file_watch.h"
 #include "runtime/data/data.h"
 #include "runtime/data/loader.h"
 #include "runtime/data/notes.h"
+#include "runtime/data/stored.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/model/gpu_model.h"
@@ -18,6 +20,7 @@
 #include "runtime/train/evaluate.h"
 #include "runtime/train/gpu_group.h"
 #include "runtime/train/job.h"
+#include "runtime/train/predict.h"
 #include "runtime/train/rank_state.h"
 #include "runtime/train/trainee.h"
 
@@ -260,12 +263,31 @@ static const struct trainee_ops builtin_ops = {
 	.free = builtin_free,
 };
 
+/* Notes initial weights that were trained with another encoding than the data have now. */
+static void note_initial_weights(const struct trainee_env *env, struct buf *notes)
+{
+	const char *path = env->job->model_params.init_from, *difference;
+	struct json *schema = NULL;
+	struct error ignored;
+
+	if (!path || env->rank != 0 || env->resumes || predict_schema(&schema, path, &ignored) < 0)
+		return;
+	difference = stored_difference(schema, env->train->schema);
+	if (difference)
+		buf_addf(notes,
+			 "model.init_from: the data differ in their %s from those that the weights "
+			 "were trained on\n",
+			 difference);
+	json_free(schema);
+}
+
 static void builtin_describe(struct trainee *trainee, const struct trainee_env *env)
 {
 	const struct builtin *builtin = builtin_of(trainee);
 	struct buf notes = { 0 };
 
 	notes_add(&notes, env->train, env->test, &env->job->data);
+	note_initial_weights(env, &notes);
 	device_note(PART_AS(&env->job->device, struct device), builtin->own.gpu, env->ranks_here,
 		    &notes);
 	trainee->notes = buf_take(&notes);
