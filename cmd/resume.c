@@ -24,6 +24,7 @@
 #include "lib/system/stop.h"
 #include "runtime/data/data.h"
 #include "runtime/optim/optim.h"
+#include "runtime/sync/core/sync.h"
 
 #define JUMP 0.1 /* relative change of the learning rate that is reported */
 
@@ -201,8 +202,13 @@ static void say_complete(const struct train *train)
 }
 
 /* True if flags ask for a new plan; otherwise the run's plan stays. */
-static bool plans_anew(const struct flags *flags)
+static bool plans_anew(const struct train *train)
 {
+	const struct sync_strategy *sync = PART_AS(&train->load->job.sync, struct sync_strategy);
+	const struct flags *flags = train->flags;
+
+	if (sync && sync->chosen_by_plan)
+		return true;
 	for (size_t i = 0; i < flags->set_count; i++)
 		if (strncmp(flags->set[i], "plan.", 5) == 0)
 			return true;
@@ -213,8 +219,7 @@ static int prepare_plan(struct train *train, struct error *err)
 {
 	if (train->elastic) /* it plans for who is there */
 		return 0;
-	return plans_anew(train->flags) ? train_plan_prepare(train, err)
-					: train_plan_restore(train, err);
+	return plans_anew(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);
 }
 
 /* Files of a run directory that define its training. */
