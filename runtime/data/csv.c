@@ -4,7 +4,6 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -12,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/data/cells.h"
+#include "runtime/data/csv_notes.h"
 #include "runtime/data/csv_rows.h"
 #include "runtime/data/data.h"
 #include "runtime/data/dialect.h"
@@ -23,7 +23,6 @@
 #include "runtime/data/row_number.h"
 #include "runtime/data/rows.h"
 #include "runtime/data/schema.h"
-#include "runtime/data/spelling.h"
 #include "runtime/data/stored.h"
 #include "runtime/data/stored_table.h"
 
@@ -146,28 +145,6 @@ static int read_value(const struct tables *tables, const struct frame *frame, si
 	return blame_label(frame, i, err);
 }
 
-/* Squared errors of targets such as 1 and 100000 are those of the largest. */
-static void note_magnitudes(struct tables *tables, const double *values)
-{
-	const struct frame *train = &tables->train;
-	double least = INFINITY, most = 0, mean = 0, squares = 0, count = (double)train->count;
-
-	for (size_t i = 0; i < train->count; i++) {
-		if (values[i] <= 0)
-			return;
-		least = fmin(least, values[i]);
-		most = fmax(most, values[i]);
-		mean += log(values[i]) / count;
-		squares += log(values[i]) * log(values[i]) / count;
-	}
-	if (train->count >= 20 && squares - mean * mean > 1.5 * 1.5)
-		buf_addf(&tables->notes,
-			 "'%s': column %zu, the label, ranges from %g to %g, and training would "
-			 "heed the largest values alone; add a column of its logarithm, name that "
-			 "in data.label, and this one in data.omit\n",
-			 train->path, frame_label(train) + 1, least, most);
-}
-
 /* Finds the mean and deviation of regression targets. */
 static int find_scale(struct tables *tables, struct error *err)
 {
@@ -178,66 +155,11 @@ static int find_scale(struct tables *tables, struct error *err)
 	for (size_t i = 0; i < train->count && status == 0; i++)
 		status = read_value(tables, train, i, &values[i], err);
 	if (status == 0) {
-		note_magnitudes(tables, values);
+		csv_note_magnitudes(train, values, &tables->notes);
 		tables->shift = numbers_mean(values, train->count, &tables->scale);
 	}
 	free(values);
 	return status;
-}
-
-static void note_classes(struct tables *tables)
-{
-	size_t classes = tables->classes.count, samples = tables->train.count;
-
-	if (tables->params->classes || !label_classes_many(classes, samples))
-		return;
-	buf_addf(&tables->notes,
-		 "'%s': column %zu has %zu distinct labels in %zu samples, each a class of its "
-		 "own; check data.label, or set data.task: regress\n",
-		 tables->train.path, frame_label(&tables->train) + 1, classes, samples);
-}
-
-/* "NA" may be Namibia, North America, or a missing label. */
-static void note_absent(struct tables *tables)
-{
-	static const char *const absent[] = { "na", "n/a", "none", "-" };
-	const struct label_classes *classes = &tables->classes;
-
-	for (size_t i = 0; classes->kind == LABEL_WORDS && i < classes->count; i++)
-		for (size_t k = 0; k < ARRAY_SIZE(absent); k++)
-			if (strcasecmp(classes->entries[i].text, absent[k]) == 0)
-				buf_addf(&tables->notes,
-					 "'%s': column %zu has the label '%s', which counts as a "
-					 "class; if it means that the label is missing, leave the "
-					 "field empty\n",
-					 tables->train.path, frame_label(&tables->train) + 1,
-					 classes->entries[i].text);
-}
-
-static void note_alike(struct tables *tables, const char *const *words, size_t count, size_t column)
-{
-	const char *one, *other;
-
-	if (spelling_alike(words, count, &one, &other))
-		buf_addf(&tables->notes,
-			 "'%s': column %zu has '%s' and '%s', which count as different words\n",
-			 tables->train.path, column + 1, one, other);
-}
-
-static void note_spellings(struct tables *tables)
-{
-	const struct label_classes *classes = &tables->classes;
-	const struct frame *train = &tables->train;
-	char *where = xasprintf("'%s': column %zu", train->path, frame_label(train) + 1);
-	const char **words = xcalloc(classes->count, sizeof(*words));
-
-	label_classes_note(classes, train->labels, train->count, where, &tables->notes);
-	for (size_t i = 0; i < classes->count; i++)
-		words[i] = classes->entries[i].text;
-	if (classes->kind == LABEL_WORDS)
-		note_alike(tables, words, classes->count, frame_label(train));
-	free(words);
-	free(where);
 }
 
 static struct label_rules csv_label_rules(const struct csv_params *params)
@@ -259,9 +181,7 @@ static int learn_labels(struct tables *tables, struct error *err)
 	if (label_classes_find(&tables->classes, train->labels, train->count,
 			       csv_label_rules(params), &at, err) < 0)
 		return blame_label(train, at, err);
-	note_classes(tables);
-	note_absent(tables);
-	note_spellings(tables);
+	csv_note_labels(train, &tables->classes, params->classes > 0, &tables->notes);
 	return 0;
 }
 
@@ -367,53 +287,6 @@ static struct cells words_of(const struct frame *frame)
 	return cells;
 }
 
-static void note_categories(struct tables *tables)
-{
-	const struct frame *train = &tables->train;
-
-	for (size_t i = 0; i < train->width; i++) {
-		const struct vocabulary *found = &tables->code.categories[train->columns[i].slot];
-		const char **words;
-
-		if (train->columns[i].kind != CELL_CATEGORY)
-			continue;
-		if (found->count > 20 && 2 * found->count > train->count)
-			buf_addf(&tables->notes,
-				 "'%s': column %zu has %zu distinct words in %zu samples, each a "
-				 "feature of its own; see data.text and data.omit\n",
-				 train->path, i + 1, found->count, train->count);
-		words = xcalloc(found->count, sizeof(*words));
-		for (size_t k = 0; k < found->count; k++)
-			words[k] = found->words[k].text;
-		note_alike(tables, words, found->count, i);
-		free(words);
-	}
-}
-
-/* Notes words that only test data have: another spelling would be dropped silently. */
-static void note_unknown(struct tables *tables, const struct frame *test)
-{
-	for (size_t c = 0; test->words && c < test->width; c++) {
-		const struct vocabulary *known = &tables->code.categories[test->columns[c].slot];
-		const char *first = NULL;
-		size_t times = 0;
-
-		for (size_t i = 0; test->columns[c].kind == CELL_CATEGORY && i < test->count; i++) {
-			const char *word = test->cells[i * test->words + test->columns[c].slot];
-
-			if (vocabulary_find(known, word, strlen(word)) != VOCABULARY_NONE)
-				continue;
-			first = first ? first : word;
-			times++;
-		}
-		if (times)
-			buf_addf(&tables->notes,
-				 "'%s': column %zu has words that the training samples do not "
-				 "have, in %zu of %zu samples, the first '%s'; they are ignored\n",
-				 test->path, c + 1, times, test->count, first);
-	}
-}
-
 static int learn_words(struct tables *tables, struct error *err)
 {
 	struct cells cells = words_of(&tables->train);
@@ -426,7 +299,7 @@ static int learn_words(struct tables *tables, struct error *err)
 	if (cells.words && tables->code.columns == 0)
 		return error_set(err, "no column of '%s' has any word", tables->train.path);
 	if (cells.words)
-		note_categories(tables);
+		csv_note_categories(&tables->train, &tables->code, &tables->notes);
 	return 0;
 }
 
@@ -512,7 +385,7 @@ static int restore_tables(struct tables *tables, enum data_part part, uint64_t s
 	     stored_table_check(&tables->stored, &tables->train, err) < 0) ||
 	    hold_out(tables, seed, err) < 0)
 		return -1;
-	note_unknown(tables, &tables->train);
+	csv_note_unknown(&tables->train, &tables->code, &tables->notes);
 	return missing_fill(&tables->train, &tables->stored, err);
 }
 
@@ -536,7 +409,7 @@ static int read_tables(struct tables *tables, enum data_part part, uint64_t seed
 	}
 	if (missing_fill(&tables->test, tables->reference, err) < 0)
 		return -1;
-	note_unknown(tables, &tables->test);
+	csv_note_unknown(&tables->test, &tables->code, &tables->notes);
 	return 0;
 }
 
