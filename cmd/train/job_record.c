@@ -45,14 +45,13 @@ int job_record_collect(struct inputs *out, struct job_load *load, struct error *
 {
 	size_t count;
 	struct job_input *files = job_inputs_list(&load->job, &count);
-	int status = 0;
 
-	for (size_t i = 0; i < count && status == 0; i++)
+	for (size_t i = 0; i < count; i++)
 		if (!load->alone || file_exists(files[i].path))
-			status = inputs_add(out, files[i].key, files[i].path, err);
+			inputs_add(out, files[i].key, files[i].path);
 	out->holdout = describe_holdout(&load->resolved);
 	free(files);
-	return status;
+	return inputs_hash(out, err);
 }
 
 bool job_record_is_set(const struct job_load *load, const char *key)

@@ -10,7 +10,9 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/system/digest_cache.h"
+#include "lib/system/fanout.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 
 static const char format[] = "dstrain-inputs";
 
@@ -33,15 +35,29 @@ void inputs_append(struct inputs *inputs, const struct input_file *file)
 	inputs_push(inputs, file->key, file->path, file->digest)->bytes = file->bytes;
 }
 
-int inputs_add(struct inputs *inputs, const char *key, const char *path, struct error *err)
+void inputs_add(struct inputs *inputs, const char *key, const char *path)
 {
-	char digest[DIGEST_HEX];
+	static const char unknown[DIGEST_HEX];
+
+	inputs_push(inputs, key, path, unknown);
+}
+
+static int hash_file(void *files, size_t i, struct error *err)
+{
+	struct input_file *file = (struct input_file *)files + i;
 	struct file_stamp stamp;
 
-	if (digest_cached(digest, &stamp, path, err) < 0)
+	if (digest_cached(file->digest, &stamp, file->path, err) < 0)
 		return -1;
-	inputs_push(inputs, key, path, digest)->bytes = stamp.bytes;
+	file->bytes = stamp.bytes;
 	return 0;
+}
+
+int inputs_hash(struct inputs *inputs, struct error *err)
+{
+	if (inputs->count == 0)
+		return 0;
+	return fanout_all(inputs->count, limit_processors(), hash_file, inputs->files, NULL, err);
 }
 
 static bool key_is_within(const char *key, const char *parent)

@@ -30,8 +30,10 @@ struct inputs {
 	char *holdout; /* the settings that select the held-out samples; NULL: there are none */
 };
 
-/* Hashes a file and appends it. */
-int inputs_add(struct inputs *inputs, const char *key, const char *path, struct error *err);
+/* Appends a file whose size and digest inputs_hash will set. */
+void inputs_add(struct inputs *inputs, const char *key, const char *path);
+/* Hashes all files, several in parallel. */
+int inputs_hash(struct inputs *inputs, struct error *err);
 /* Appends a copy of `file`, whose digest is known. */
 void inputs_append(struct inputs *inputs, const struct input_file *file);
 /* Compares the contents and the order of the files whose key is `key` or lies below it: "data"

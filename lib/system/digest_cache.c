@@ -14,8 +14,9 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
-enum { CACHED_BYTES = 1 << 20, ENTRY_BYTES = 256, NANO = 1000000000 };
+enum { CACHED_BYTES = 1 << 20, SLOW_BYTES = 1 << 29, ENTRY_BYTES = 256, NANO = 1000000000 };
 
 /* Timestamp granularity: one kernel tick, or up to 2 s on file systems without fractions. */
 static const double fine_tick_s = 0.011, coarse_tick_s = 2;
@@ -115,6 +116,8 @@ int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *pa
 		return -1;
 	if (entry_read(hex, stamp))
 		return 0;
+	if (stamp->bytes >= SLOW_BYTES)
+		log_info("computing the checksum of '%s', which is new or has changed", path);
 	await_next_tick(stamp);
 	if (digest_file(hex, path, err) < 0 || file_stamp_read(&after, path, err) < 0)
 		return -1;
