@@ -1,4 +1,5 @@
 /* Files of a user's directory that belong to its program: without what .gitignore names. */
+#define _DEFAULT_SOURCE /* DT_DIR */
 #include "lib/orchestrator/directory.h"
 
 #include <dirent.h>
@@ -17,7 +18,15 @@
 
 #define GIT_S 60.0
 
-enum { IGNORE_BYTES = 1 << 20 };
+enum { IGNORE_BYTES = 1 << 20, SUBTREE_ENTRIES = 5000, SEARCH_ENTRIES = 100000 };
+
+struct search {
+	const char *root;
+	const struct directory_filter *filter; /* may be NULL */
+	struct ignore ignore;
+	struct directory found;
+	size_t entries, subtree_entries; /* read in all subdirectories; below the current one */
+};
 
 static void add_name(struct directory *out, char *owned)
 {
@@ -73,63 +82,90 @@ static void read_rules(struct ignore *ignore, const char *root, const char *belo
 	free(path);
 }
 
-/* Lists the files below `below`, which is "" or "a/b/". */
-static int walk(struct directory *out, const char *root, const char *below, struct ignore *ignore,
-		struct error *err)
+static bool is_wanted(const struct search *search, const char *name)
 {
-	char *path = xasprintf("%s/%s", root, below);
-	DIR *dir = opendir(path);
-	size_t rules = ignore->count;
-	struct dirent *entry;
-	int status = dir ? 0 : error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	return !search->filter || search->filter->accepts(name, search->filter->arg);
+}
 
-	read_rules(ignore, root, below);
-	while (status == 0 && out->count <= DIRECTORY_FILES && (entry = readdir(dir))) {
-		char *name = xasprintf("%s%s", below, entry->d_name);
-		bool is_dir = is_directory(root, name);
+/* A filtered search skips the rest of a large subdirectory, but lists the root completely. */
+static bool is_exhausted(const struct search *search, const char *below)
+{
+	if (!search->filter)
+		return search->found.count > DIRECTORY_FILES;
+	return below[0] &&
+	       (search->subtree_entries > SUBTREE_ENTRIES || search->entries > SEARCH_ENTRIES);
+}
 
-		if (entry->d_name[0] == '.' || strcmp(entry->d_name, "__pycache__") == 0 ||
-		    ignore_has(ignore, name, is_dir) ||
-		    (is_dir && is_foreign(root, name, strlen(name)))) {
-			free(name);
-		} else if (is_dir) {
-			char *inside = xasprintf("%s/", name);
+static int walk(struct search *search, const char *below, struct error *err);
 
-			status = walk(out, root, inside, ignore, err);
-			free(inside);
-			free(name);
-		} else {
-			add_name(out, name);
-		}
+static int visit(struct search *search, const char *name, unsigned char type, struct error *err)
+{
+	bool is_dir = type == DT_UNKNOWN ? is_directory(search->root, name) : type == DT_DIR;
+	char *inside;
+	int status = 0;
+
+	if ((!is_dir && !is_wanted(search, name)) || ignore_has(&search->ignore, name, is_dir))
+		return 0;
+	if (!is_dir) {
+		add_name(&search->found, xstrdup(name));
+		return 0;
 	}
-	ignore_keep(ignore, rules);
+	inside = xasprintf("%s/", name);
+	if (!is_exhausted(search, inside) && !is_foreign(search->root, name, strlen(name)))
+		status = walk(search, inside, err);
+	free(inside);
+	return status;
+}
+
+/* Lists the files below `below`, which is "" or "a/b/". */
+static int walk(struct search *search, const char *below, struct error *err)
+{
+	char *path = xasprintf("%s/%s", search->root, below);
+	DIR *dir = opendir(path);
+	size_t rules = search->ignore.count;
+	struct dirent *entry;
+	int status = 0;
+
+	if (!dir && !search->filter)
+		status = error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	read_rules(&search->ignore, search->root, below);
+	while (dir && status == 0 && !is_exhausted(search, below) && (entry = readdir(dir))) {
+		char *name = xasprintf("%s%s", below, entry->d_name);
+
+		search->subtree_entries = below[0] ? search->subtree_entries + 1 : 0;
+		search->entries += below[0] != '\0';
+		if (entry->d_name[0] != '.' && strcmp(entry->d_name, "__pycache__") != 0)
+			status = visit(search, name, entry->d_type, err);
+		free(name);
+	}
+	ignore_keep(&search->ignore, rules);
 	if (dir)
 		closedir(dir);
 	free(path);
 	return status;
 }
 
-/* Other repositories within this one are listed as directories. */
-static int take_git_names(struct directory *out, const char *root, const struct buf *listed,
-			  struct error *err)
+/* Other repositories within this one are listed as directories. A filtered search assumes that a
+ * name with a suffix is a file, which saves a system call for each file of a data set. */
+static int take_git_names(struct search *search, const struct buf *listed, struct error *err)
 {
 	const char *end = buf_text(listed) + listed->length;
-	struct ignore ignore = { 0 };
 	int status = 0;
 
 	for (const char *name = buf_text(listed); name < end && status == 0;
 	     name += strlen(name) + 1) {
-		size_t length = strlen(name);
+		const char *dot = strrchr(name, '.');
+		bool is_file = search->filter && dot && !strchr(dot, '/');
 
-		if (length && name[length - 1] == '/') {
-			status = walk(out, root, name, &ignore, err);
-		} else if (is_directory(root, name)) {
-			char *inside = xasprintf("%s/", name);
+		if (name[0] && !is_file && is_directory(search->root, name)) {
+			char *inside =
+				xasprintf("%s%s", name, name[strlen(name) - 1] == '/' ? "" : "/");
 
-			status = walk(out, root, inside, &ignore, err);
+			search->subtree_entries = 0;
+			status = walk(search, inside, err);
 			free(inside);
-		} else {
-			add_name(out, xstrdup(name));
+		} else if (is_wanted(search, name)) {
+			add_name(&search->found, xstrdup(name));
 		}
 	}
 	return status;
@@ -205,28 +241,32 @@ static void drop_foreign(struct directory *directory, const char *root)
 	free(foreign);
 }
 
-int directory_list(struct directory *out, const char *path, const char *needed, struct error *err)
+int directory_list(struct directory *out, const char *path, const char *needed,
+		   const struct directory_filter *filter, struct error *err)
 {
-	struct directory found = { 0 };
-	struct ignore ignore = { 0 };
+	struct search search = { .root = path, .filter = filter };
+	struct directory *found = &search.found;
 	struct buf listed = { 0 };
-	int status = 0;
+	bool has_files;
+	int status;
 
-	if (ask_git(&listed, path) == 0)
-		status = take_git_names(&found, path, &listed, err);
-	sort_names(&found);
-	drop_foreign(&found, path);
-	if (status == 0 && (needed ? !has_name(&found, needed) : found.count == 0)) {
-		directory_release(&found);
-		status = walk(&found, path, "", &ignore, err);
+	if (ask_git(&listed, path) < 0)
+		buf_release(&listed);
+	status = take_git_names(&search, &listed, err);
+	sort_names(found);
+	drop_foreign(found, path);
+	has_files = filter ? listed.length > 0 : found->count > 0;
+	if (status == 0 && (needed ? !has_name(found, needed) : !has_files)) {
+		directory_release(found);
+		status = walk(&search, "", err);
 		if (needed)
-			add_name(&found, xstrdup(needed)); /* in any case */
-		sort_names(&found);
+			add_name(found, xstrdup(needed)); /* in any case */
+		sort_names(found);
 	}
 	if (status == 0)
-		*out = found;
+		*out = *found;
 	else
-		directory_release(&found);
+		directory_release(found);
 	buf_release(&listed);
 	return status;
 }

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/orchestrator/code_snapshot.h"
 #include "lib/orchestrator/directory.h"
 #include "lib/orchestrator/provision.h"
 #include "lib/protocol/snapshot.h"
@@ -24,6 +25,7 @@ enum {
 
 struct package {
 	const char *path;
+	const struct code_snapshot *code; /* takes precedence over the directory */
 	struct directory directory;
 	struct stat *about; /* of what each name leads to; st_mode 0: nothing to send */
 	size_t files;
@@ -39,7 +41,9 @@ static void measure(struct package *package)
 	for (size_t i = 0; i < package->directory.count; i++) {
 		char *path = path_join(package->path, package->directory.names[i]);
 		struct stat *about = &package->about[i];
-		bool found = stat(path, about) == 0;
+		const struct code_file *code =
+			code_snapshot_find(package->code, package->directory.names[i]);
+		bool found = (!code || code->is_output) && stat(path, about) == 0;
 
 		free(path);
 		if (!found || (!S_ISREG(about->st_mode) && !S_ISDIR(about->st_mode)))
@@ -51,6 +55,9 @@ static void measure(struct package *package)
 		if (about->st_size < LARGE_BYTES)
 			package->small_bytes += (uint64_t)about->st_size;
 	}
+	package->files += package->code->count;
+	package->bytes += package->code->bytes;
+	package->small_bytes += package->code->bytes;
 }
 
 /* Name of the file or directory directly in it that has most bytes, or most files. Caller frees. */
@@ -166,11 +173,33 @@ static int put(struct package *package, size_t i, struct provision_files *files,
 	return status;
 }
 
-int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
-			    struct error *err)
+/* Merges the snapshot and the directory by name, so that the same files give the same parts. */
+static int put_all(struct package *package, struct provision_files *files, struct error *err)
 {
-	struct package package = { .path = path, .part_count = 1 };
-	int status = directory_list(&package.directory, path, needed, err);
+	const struct directory *directory = &package->directory;
+	const struct code_snapshot *code = package->code;
+	int status = 0;
+
+	for (size_t i = 0, k = 0; status == 0 && (i < directory->count || k < code->count);) {
+		if (k == code->count || (i < directory->count &&
+					 strcmp(directory->names[i], code->files[k].name) < 0)) {
+			status = put(package, i++, files, err);
+			continue;
+		}
+		if (!code->files[k].is_output)
+			code_file_put(&code->files[k], part_of(package, code->files[k].name));
+		k++;
+	}
+	return status;
+}
+
+int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
+			    const struct code_snapshot *code, struct error *err)
+{
+	struct package package = { .path = path, .code = code, .part_count = 1 };
+	char *script = needed ? path_join(path, needed) : NULL;
+	int status = directory_list(&package.directory, path,
+				    script && file_exists(script) ? needed : NULL, NULL, err);
 
 	if (status == 0) {
 		measure(&package);
@@ -179,8 +208,8 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 	while (package.small_bytes / package.part_count > PART_BYTES &&
 	       package.part_count < MOST_PARTS)
 		package.part_count *= 2;
-	for (size_t i = 0; i < package.directory.count && status == 0; i++)
-		status = put(&package, i, files, err);
+	if (status == 0)
+		status = put_all(&package, files, err);
 	for (size_t i = 0; i < MOST_PARTS; i++) {
 		if (status == 0 && package.parts[i].length)
 			provision_add_part(files, path, &package.parts[i]);
@@ -188,5 +217,6 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 	}
 	directory_release(&package.directory);
 	free(package.about);
+	free(script);
 	return status;
 }

@@ -39,3 +39,43 @@ int snapshot_next(struct wire *part, struct snapshot_entry *entry, struct error 
 	free(entry->name);
 	return error_set(err, "malformed snapshot of a directory");
 }
+
+static bool has_suffix(const char *name, const char *const *suffixes)
+{
+	const char *dot = strrchr(name, '.');
+
+	for (; dot && *suffixes; suffixes++)
+		if (strcmp(dot + 1, *suffixes) == 0)
+			return true;
+	return false;
+}
+
+bool snapshot_is_source(const char *name)
+{
+	static const char *const suffixes[] = { "py",  "sh", "bash", "zsh", "R", "jl",
+						"lua", "pl", "rb",   "js",  NULL };
+
+	return has_suffix(name, suffixes);
+}
+
+/* JSON files in subdirectories are usually data or results. */
+bool snapshot_is_config(const char *name)
+{
+	static const char *const suffixes[] = { "yaml", "yml", "toml",	  "ini", "cfg",
+						"conf", "gin", "jsonnet", NULL };
+	static const char *const json[] = { "json", NULL };
+
+	return has_suffix(name, suffixes) ||
+	       (has_suffix(name, json) && (!strchr(name, '/') || strstr(name, "conf")));
+}
+
+const char *snapshot_name(const char *directory, const char *path)
+{
+	size_t length = strlen(directory);
+
+	if (strncmp(path, directory, length) == 0 && path[length] == '/')
+		path += length + 1;
+	while (strncmp(path, "./", 2) == 0)
+		path += 2;
+	return is_inside(path) ? path : NULL;
+}

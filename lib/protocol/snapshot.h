@@ -3,6 +3,7 @@
 #ifndef DSTRAIN_LIB_PROTOCOL_SNAPSHOT_H
 #define DSTRAIN_LIB_PROTOCOL_SNAPSHOT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;
@@ -29,5 +30,12 @@ void snapshot_put(struct buf *part, const struct snapshot_entry *entry);
 /* Returns 1 with the next entry of a part, 0 at its end, -1 if it is malformed. `part` reads the
  * whole part. The bytes point into it; the name is the caller's, to free. */
 int snapshot_next(struct wire *part, struct snapshot_entry *entry, struct error *err);
+
+/* Returns the end of `path`, which is absolute or relative to `directory`, that names the file
+ * within the directory; NULL if the file lies elsewhere. */
+const char *snapshot_name(const char *directory, const char *path);
+/* Classify a file by its name within the directory: source code, or configuration. */
+bool snapshot_is_source(const char *name);
+bool snapshot_is_config(const char *name);
 
 #endif

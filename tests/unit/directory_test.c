@@ -16,7 +16,7 @@ static void expect(const char *path, const char *needed, const char *names)
 	struct buf found = { 0 };
 	struct error err;
 
-	if (directory_list(&directory, path, needed, &err) < 0)
+	if (directory_list(&directory, path, needed, NULL, &err) < 0)
 		fail_msg("%s", err.text);
 	for (size_t i = 0; i < directory.count; i++)
 		buf_addf(&found, "%s%s", i ? " " : "", directory.names[i]);
