@@ -21,12 +21,15 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
+#include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/sock.h"
+#include "runtime/script/modules.h"
 #include "runtime/train/job.h"
 #include "runtime/train/outbox.h"
 #include "runtime/worker/address.h"
 #include "runtime/worker/rank.h"
+#include "runtime/worker/stand_in.h"
 
 #define LOOK_S 0.2 /* interval of looking for a request to stop, and whether it is suspended */
 
@@ -38,6 +41,7 @@ struct launched {
 	const struct rank *rank;
 	const char *name; /* of the program */
 	struct process process;
+	struct stand_ins stand_ins;
 	char *kills_file;
 	uint64_t kills; /* before it started */
 	bool told;	/* to end */
@@ -159,6 +163,23 @@ static bool has_accelerator(void)
 	return false;
 }
 
+/* Makes Python programs read the run's snapshot. Others must start even without a cache. */
+static void add_snapshot(struct environment *environment, const struct rank *rank)
+{
+	char *variables[MODULES_VARIABLES];
+	struct error err;
+	char *modules = modules_install(rank->rank, &err);
+
+	if (!modules) {
+		log_warn("Python programs will not use the run's snapshot: %s", err.text);
+		return;
+	}
+	modules_variables(variables, modules, rank->env->job);
+	for (size_t i = 0; i < MODULES_VARIABLES; i++)
+		add(environment, variables[i]);
+	free(modules);
+}
+
 static struct environment environment_of(const struct rank *rank)
 {
 	const struct net_peer *first = &rank->env->peers[0];
@@ -166,6 +187,8 @@ static struct environment environment_of(const struct rank *rank)
 
 	add_places(&environment, rank);
 	add_interface(&environment, rank);
+	if (rank->env->job->snapshot)
+		add_snapshot(&environment, rank);
 	add(&environment, xasprintf("MASTER_ADDR=%s", first->address));
 	add_count(&environment, "MASTER_PORT", first->port);
 	add(&environment, xstrdup("ROLE_NAME=default"));
@@ -197,7 +220,9 @@ static int start(struct launched *launched, struct error *err)
 	launched->name = argv[0];
 	launched->kills_file = limit_kills_file();
 	launched->kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
-	status = process_start_joining(&launched->process, &program, err);
+	status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
+	if (status == 0)
+		status = process_start_joining(&launched->process, &program, err);
 	for (size_t i = 0; i < environment.count; i++)
 		free(environment.entries[i]);
 	free(environment.entries);
@@ -288,6 +313,7 @@ void *launch_main(void *arg)
 	if (status == 0)
 		status = attend(&launched, &rank->gate, &err);
 	rank->program = 0;
+	stand_ins_release(&launched.stand_ins);
 	if (status == 0)
 		rank_done(rank, 0);
 	else

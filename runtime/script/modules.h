@@ -1,0 +1,17 @@
+/* The Python modules that dstrain provides to users' programs. */
+#ifndef DSTRAIN_RUNTIME_SCRIPT_MODULES_H
+#define DSTRAIN_RUNTIME_SCRIPT_MODULES_H
+
+struct error;
+struct job;
+
+enum { MODULES_VARIABLES = 3 };
+
+/* Writes dstrain.py and startup/sitecustomize.py to the cache, unless they are there. Returns their
+ * directory, which the caller frees. */
+char *modules_install(unsigned rank, struct error *err);
+
+/* Sets the "NAME=value" strings that make Python read job->snapshot. Caller frees each. */
+void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const struct job *job);
+
+#endif

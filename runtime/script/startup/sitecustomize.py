@@ -1,0 +1,195 @@
+"""Makes Python read a run's snapshot in place of the source and configuration files of a directory.
+
+Local workers run in the user's own directory, where the data and the outputs are. Python imports
+this module at startup, through PYTHONPATH, in the program and in its child processes. Only the
+contents of files come from the snapshot: `__file__`, `sys.path` and tracebacks keep their usual
+paths. lib/orchestrator/code_snapshot.h describes the stored files.
+"""
+
+from __future__ import annotations
+
+import builtins
+import io
+import os
+import sys
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+
+TYPE_CHECKING = False  # importing typing would slow down every start
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from types import CodeType
+    from typing import Any
+
+real_open = io.open
+
+
+class Snapshot:
+    """Maps the paths of a directory to their copies, and finds modules among them."""
+
+    def __init__(self, copy: str, directory: str) -> None:
+        self.copy = copy
+        self.roots = {os.path.join(path, "")
+                      for path in (os.path.abspath(directory), os.path.realpath(directory))}
+
+    def name_of(self, file: Any) -> str | None:
+        """Returns the path relative to the directory, or None for a file elsewhere."""
+        try:
+            path = os.path.abspath(os.fsdecode(file))
+        except (TypeError, OSError):  # a descriptor, or no working directory
+            return None
+        return next((path[len(root):] for root in self.roots if path.startswith(root)), None)
+
+    def find(self, file: Any) -> str | None:
+        """Returns the copy of a file, unless the program has overwritten the file."""
+        name = self.name_of(file)
+        if not name or not os.path.isfile(os.path.join(self.copy, name)):
+            return None
+        try:
+            with real_open(self.copy + ".written", "rb") as written:
+                if os.fsencode(name) in written.read().split(b"\n"):
+                    return None
+        except FileNotFoundError:
+            pass
+        return os.path.join(self.copy, name)
+
+    def mark_written(self, file: Any) -> None:
+        """Records that a file is an output, so that the program reads back what it wrote."""
+        if self.find(file):
+            with real_open(self.copy + ".written", "ab") as written:
+                written.write(os.fsencode(f"{self.name_of(file)}\n"))
+
+    def is_changed(self, file: str) -> bool:
+        copy = self.find(file)
+        if not copy or not os.path.isfile(file):
+            return bool(copy)
+        with real_open(copy, "rb") as before, real_open(file, "rb") as now:
+            return before.read() != now.read()
+
+    def find_spec(self, name: str, path: Sequence[str] | None = None,
+                  target: Any = None) -> ModuleSpec | None:
+        """Searches the path in the usual order, but also finds modules that were removed since."""
+        entries = list(sys.path if path is None else path)
+        for i, entry in enumerate(entries):
+            spec = self._spec_in(entry, name) if isinstance(entry, str) else None
+            if spec:
+                earlier = PathFinder.find_spec(name, entries[:i], target)
+                return earlier if earlier and earlier.loader else spec
+        spec = PathFinder.find_spec(name, path, target)
+        if spec and isinstance(spec.loader, SourceFileLoader):
+            self._report_unsaved(spec.loader.path)
+        return spec
+
+    def _spec_in(self, entry: str, name: str) -> ModuleSpec | None:
+        base = os.path.join(entry, name.rpartition(".")[2])
+        for file in os.path.join(base, "__init__.py"), base + ".py":
+            if self.find(file):
+                from importlib.util import spec_from_file_location
+
+                return spec_from_file_location(name, os.path.abspath(file))
+        return None
+
+    def _report_unsaved(self, file: str) -> None:
+        name = self.name_of(file)
+        if name and not any(part in name for part in ("-packages/", "lib/python", ".cache/")):
+            print(f"dstrain: warning: '{name}' is not in the run's snapshot; importing the current "
+                  "file", file=sys.stderr)
+
+
+class Replacement:
+    """Stands in for a built-in function: it can be pickled, and does not bind as a method."""
+
+    def __init__(self, snapshot: Snapshot, module: Any, name: str) -> None:
+        self.snapshot = snapshot
+        self.__wrapped__: Callable[..., Any] = getattr(module, name)
+        self.__name__ = self.__qualname__ = name
+        self.__module__, self.__doc__ = module.__name__, self.__wrapped__.__doc__
+
+    def __reduce__(self) -> str:
+        return self.__name__
+
+
+class Open(Replacement):
+    def __call__(self, file: Any, mode: str = "r", *args: Any, **options: Any) -> Any:
+        copy = self.snapshot.find(file)
+        opener = options.get("opener")  # pathlib passes one before Python 3.10
+        plain = len(args) < 6 and (not opener or getattr(opener, "__module__", "") == "pathlib")
+        if copy and set(mode) & set("wax+"):
+            self.snapshot.mark_written(file)
+        elif copy and plain:
+            options["opener"] = lambda _, flags: os.open(copy, flags)  # keeps the file's name
+        return real_open(file, mode, *args, **options)
+
+
+class Rename(Replacement):
+    def __call__(self, src: Any, dst: Any, **options: Any) -> None:
+        self.__wrapped__(src, dst, **options)
+        if options.get("dst_dir_fd") is None:
+            self.snapshot.mark_written(dst)
+
+
+def install(snapshot: Snapshot) -> None:
+    real_get_code, real_open_code = SourceFileLoader.get_code, io.open_code
+
+    def get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
+        """Bypasses __pycache__, which belongs to the current files."""
+        path = loader.get_filename(name)
+        copy = snapshot.find(path)
+        if not copy:
+            return real_get_code(loader, name)
+        with real_open(copy, "rb") as file:
+            return loader.source_to_code(file.read(), path)
+
+    setattr(SourceFileLoader, "get_code", get_code)  # noqa: B010
+    vars(builtins)["open"] = vars(io)["open"] = Open(snapshot, io, "open")
+    vars(io)["open_code"] = lambda path: real_open_code(snapshot.find(path) or path)
+    if "tokenize" in sys.modules:  # reads the lines of tracebacks
+        vars(sys.modules["tokenize"])["_builtin_open"] = open
+    for name in "rename", "replace":
+        setattr(os, name, Rename(snapshot, os, name))
+    finders: list[Any] = sys.meta_path
+    finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), snapshot)
+
+
+def restart_with_copy() -> None:
+    """Restarts the interpreter with `run_main`, because it reads a script without `open`."""
+    with real_open("/proc/self/cmdline", "rb") as file:
+        words = file.read().split(b"\0")[:-1]
+    count = len(words) - len(sys.argv)
+    os.execv(sys.executable, [*words[:count], os.fsencode(__file__), *words[count:]])
+
+
+def run_main() -> None:
+    """Runs the script that is the first argument, as Python would."""
+    del sys.argv[0]
+    path = os.path.abspath(sys.argv[0])
+    if not getattr(sys.flags, "safe_path", False):
+        sys.path[0] = os.path.dirname(os.path.realpath(path))
+    script = sys.modules["__main__"] = type(sys)("__main__")
+    script.__file__ = path
+    with open(path, "rb") as file:
+        code = compile(file.read(), path, "exec", dont_inherit=True)
+    exec(code, vars(script))
+
+
+def start() -> None:
+    """Installs the snapshot, then imports the sitecustomize module that this one hides."""
+    module = sys.modules.pop(__name__)
+    sys.path[:] = [entry for entry in sys.path
+                   if os.path.abspath(entry) != os.path.dirname(__file__)]
+    if "DSTRAIN_SNAPSHOT" in os.environ and "_dstrain_snapshot" not in sys.modules:
+        sys.modules["_dstrain_snapshot"] = module
+        snapshot = Snapshot(os.environ["DSTRAIN_SNAPSHOT"], os.environ["DSTRAIN_SNAPSHOT_OF"])
+        if snapshot.is_changed(getattr(sys, "argv", [""])[0]):
+            restart_with_copy()
+        install(snapshot)
+    try:
+        if PathFinder.find_spec(__name__):
+            __import__(__name__)
+    finally:
+        sys.modules.setdefault(__name__, module)
+
+
+if __name__ == "__main__":
+    run_main()
+else:
+    start()

@@ -1,0 +1,105 @@
+/* Temporary copies of the programs that a local command names, from the run's snapshot. */
+#include "runtime/worker/stand_in.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+#include "runtime/train/job.h"
+
+static bool needs_stand_in(const char *word, const char *name, bool is_command)
+{
+	const char *dot = strrchr(name, '.');
+
+	if (snapshot_is_config(name) || (dot && strcmp(dot, ".py") == 0 && !is_command))
+		return false;
+	return !is_command || strchr(word, '/'); /* otherwise it is searched for in PATH */
+}
+
+static bool has_content(const char *path, const struct buf *content)
+{
+	char wanted[DIGEST_HEX], found[DIGEST_HEX];
+	struct error ignored;
+
+	digest_bytes(wanted, buf_text(content), content->length);
+	return digest_file(found, path, &ignored) == 0 && strcmp(found, wanted) == 0;
+}
+
+static int write_stand_in(struct stand_ins *stand_ins, const char *original,
+			  const struct buf *content, struct error *err)
+{
+	const char *base = strrchr(original, '/') + 1;
+	uint32_t token;
+	char *path;
+	int fd, status = 0;
+
+	if (random_bytes(&token, sizeof(token), err) < 0)
+		return -1;
+	path = xasprintf("%.*s.dstrain-%08" PRIx32 "-%s", (int)(base - original), original, token,
+			 base);
+	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0700);
+	if (fd < 0 || file_write_all(fd, content->data, content->length) < 0)
+		status = error_set(err, "cannot write the snapshot's version of '%s' to '%s': %s",
+				   base, path, strerror(errno));
+	if (fd >= 0) {
+		stand_ins->paths = xgrow(stand_ins->paths, stand_ins->count, sizeof(char *));
+		stand_ins->paths[stand_ins->count++] = xstrdup(path);
+	}
+	file_close(&fd);
+	free(path);
+	return status;
+}
+
+static int replace_word(struct stand_ins *stand_ins, char **word, const char *name,
+			const struct job *job, struct error *err)
+{
+	char *saved = path_join(job->snapshot, name);
+	char *original = path_join(job->launch.directory, name);
+	struct buf content = { 0 };
+	struct error ignored;
+	int status = 0;
+
+	if (file_read(&content, saved, SIZE_MAX / 2, &ignored) == 0 &&
+	    !has_content(original, &content)) {
+		status = write_stand_in(stand_ins, original, &content, err);
+		if (status == 0)
+			*word = stand_ins->paths[stand_ins->count - 1];
+	}
+	buf_release(&content);
+	free(original);
+	free(saved);
+	return status;
+}
+
+int stand_ins_make(struct stand_ins *stand_ins, char **argv, const struct job *job,
+		   struct error *err)
+{
+	int status = 0;
+
+	for (size_t i = 0; job->snapshot && argv[i] && status == 0; i++) {
+		const char *name = snapshot_name(job->launch.directory, argv[i]);
+
+		if (name && needs_stand_in(argv[i], name, i == 0))
+			status = replace_word(stand_ins, &argv[i], name, job, err);
+	}
+	return status;
+}
+
+void stand_ins_release(struct stand_ins *stand_ins)
+{
+	for (size_t i = 0; i < stand_ins->count; i++) {
+		unlink(stand_ins->paths[i]);
+		free(stand_ins->paths[i]);
+	}
+	free(stand_ins->paths);
+	*stand_ins = (struct stand_ins){ 0 };
+}
