@@ -3,8 +3,13 @@
 
 #include <pthread.h>
 
+#include "lib/orchestrator/code_snapshot.h"
 #include "lib/protocol/control.h"
-#include "runtime/worker/cache.h"
+#include "runtime/worker/work_copy.h"
+
+static const struct code_snapshot no_code;
+static char first[] = "first", second[] = "second", third[] = "third", one[] = "one",
+	    kept[] = "kept";
 
 /* A host that was provisioned with the directory `path`, as a worker there knows it. */
 struct there {
@@ -22,7 +27,7 @@ static void send_directory(struct there *there, const char *path)
 
 	*there = (struct there){ 0 };
 	if (provision_collect(&there->files, NULL, 0, true, &err) < 0 ||
-	    provision_add_directory(&there->files, path, "train.py", &err) < 0 ||
+	    provision_add_directory(&there->files, path, "train.py", &no_code, &err) < 0 ||
 	    provision(&got, &host, &there->files, &err) < 0)
 		fail_msg("%s", err.text);
 	there->plan.cache_dir = xstrdup(got.entries->cache_dir);
@@ -50,7 +55,7 @@ static void there_release(struct there *there)
 static char *lay_out(const struct there *there, const char *path)
 {
 	struct error err;
-	char *copy = cache_directory(&there->plan, path, &err);
+	char *copy = work_copy_update(&there->plan, path, &err);
 
 	if (!copy)
 		fail_msg("%s", err.text);
@@ -73,10 +78,10 @@ static void a_directory_arrives_as_it_is_here(void **state)
 	      directory);
 	send_directory(&there, "proj");
 	assert_int_equal(there.files.count, 3);
-	setenv("DSTRAIN_RUN", "one", 1);
+	there.plan.work = one;
 	copy = lay_out(&there, "proj");
 	shell("rm proj/dangling proj/data/set && rmdir proj/data && rm proj/.gitignore && "
-	      "diff -r proj %s && test -x %s/tool && ! test -x %s/train.py",
+	      "diff -r -x '.dstrain-*' proj %s && test -x %s/tool && ! test -x %s/train.py",
 	      copy, copy, copy);
 	free(copy);
 	there_release(&there);
@@ -118,7 +123,7 @@ static void *work(void *arg)
 	struct error err;
 
 	plan.first_rank = (uint32_t)(uintptr_t)worker->copy;
-	worker->copy = cache_directory(&plan, "shared", &err);
+	worker->copy = work_copy_update(&plan, "shared", &err);
 	return NULL;
 }
 
@@ -131,7 +136,7 @@ static void workers_of_a_run_share_a_copy_that_other_runs_do_not_see(void **stat
 	(void)state;
 	shell("mkdir -p shared/sub && cd shared && touch train.py $(seq -f 'sub/%%g' 300)");
 	send_directory(&there, "shared");
-	setenv("DSTRAIN_RUN", "first", 1);
+	there.plan.work = first;
 	for (uintptr_t i = 0; i < WORKERS; i++) {
 		workers[i] = (struct worker){ .there = &there, .copy = (char *)i };
 		pthread_create(&workers[i].thread, NULL, work, &workers[i]);
@@ -141,14 +146,47 @@ static void workers_of_a_run_share_a_copy_that_other_runs_do_not_see(void **stat
 		assert_non_null(workers[i].copy);
 		assert_string_equal(workers[i].copy, workers[0].copy);
 	}
-	shell("diff -r shared %s && echo changed >%s/train.py", workers[0].copy, workers[0].copy);
-	setenv("DSTRAIN_RUN", "second", 1);
+	shell("diff -r -x '.dstrain-*' shared %s && echo changed >%s/train.py", workers[0].copy,
+	      workers[0].copy);
+	there.plan.work = second;
 	other = lay_out(&there, "shared");
-	shell("diff -r shared %s && test $(ls %s/work | wc -l) = 6", other, there.plan.cache_dir);
+	shell("diff -r -x '.dstrain-*' shared %s && test $(ls %s/work | wc -l) = 6", other,
+	      there.plan.cache_dir);
 	free(other);
 	for (size_t i = 0; i < WORKERS; i++)
 		free(workers[i].copy);
 	there_release(&there);
+}
+
+static char *send_and_update(const char *path)
+{
+	struct there there;
+	char *copy;
+
+	send_directory(&there, path);
+	there.plan.work = kept;
+	copy = lay_out(&there, path);
+	there_release(&there);
+	return copy;
+}
+
+static void an_update_replaces_code_and_keeps_what_the_program_wrote(void **state)
+{
+	char *copy;
+
+	(void)state;
+	shell("mkdir updated && cd updated && for f in train.py old.py input log; do echo 1 >$f; "
+	      "done && head -c 2000000 /dev/urandom | gzip >large.gz");
+	copy = send_and_update("updated");
+	shell("cd %s && for f in train.py log checkpoint; do echo host >$f; done", copy);
+	free(copy);
+	shell("cd updated && rm old.py && for f in train.py input log checkpoint; do echo 2 >$f; "
+	      "done");
+	copy = send_and_update("updated");
+	shell("cmp updated/large.gz %s/large.gz && cd %s && test ! -e old.py && "
+	      "test \"$(echo $(cat train.py input log checkpoint))\" = '2 2 host host'",
+	      copy, copy);
+	free(copy);
 }
 
 static void expect_refusal(const char *path, const char *text)
@@ -156,7 +194,7 @@ static void expect_refusal(const char *path, const char *text)
 	struct provision_files files = { 0 };
 	struct error err;
 
-	assert_int_equal(provision_add_directory(&files, path, "train.py", &err), -1);
+	assert_int_equal(provision_add_directory(&files, path, "train.py", &no_code, &err), -1);
 	assert_string_equal(err.text, text);
 	provision_files_release(&files);
 }
@@ -188,8 +226,8 @@ static void a_link_to_what_a_host_lacks_is_said_there(void **state)
 	shell("mkdir -p linking set && touch linking/train.py && ln -s ../set linking/data");
 	send_directory(&there, "linking");
 	shell("rmdir set");
-	setenv("DSTRAIN_RUN", "third", 1);
-	assert_null(cache_directory(&there.plan, "linking", &err));
+	there.plan.work = third;
+	assert_null(work_copy_update(&there.plan, "linking", &err));
 	assert_non_null(strstr(err.text, "'data' in the program's directory is a link to '/tmp/"));
 	assert_non_null(strstr(err.text, "/set', which is not on this host; copy it there, or name "
 					 "'data' in .gitignore"));
@@ -202,6 +240,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_directory_arrives_as_it_is_here),
 		cmocka_unit_test(a_change_sends_little_again),
 		cmocka_unit_test(workers_of_a_run_share_a_copy_that_other_runs_do_not_see),
+		cmocka_unit_test(an_update_replaces_code_and_keeps_what_the_program_wrote),
 		cmocka_unit_test(what_is_no_program_is_refused),
 		cmocka_unit_test(a_link_to_what_a_host_lacks_is_said_there),
 	};

@@ -1,0 +1,318 @@
+/* A host's copy of the directory of a run's program, which is the program's working directory. */
+#define _DEFAULT_SOURCE /* flock */
+#include "runtime/worker/work_copy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/wire.h"
+#include "lib/protocol/control.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/system/checksums.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
+#include "runtime/train/job.h"
+#include "runtime/worker/cache.h"
+
+/* Lists the digests of the installed files. Its entry START identifies the latest update. */
+#define INSTALLED ".dstrain-installed"
+#define START	  "."
+
+struct update {
+	const struct control_plan *plan;
+	const char *copy;
+	struct checksums before, after;
+};
+
+/* Returns the name under which this worker prepares a file: on some network file systems, another
+ * host's worker updates the copy in spite of the lock. Caller frees. */
+static char *temporary_path(const struct update *update)
+{
+	return xasprintf("%s/.dstrain-new-%u", update->copy, (unsigned)update->plan->first_rank);
+}
+
+static int move_into_place(const char *temporary, const char *path, struct error *err)
+{
+	char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	int status = file_exists(parent) ? 0 : dir_make(parent, err);
+
+	if (status == 0 && rename(temporary, path) < 0)
+		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	free(parent);
+	return status;
+}
+
+static int make_link(const char *path, const struct snapshot_entry *entry, struct error *err)
+{
+	char *target = xstrndup(entry->bytes, entry->length);
+	int status = symlink(target, path);
+
+	if (status < 0)
+		error_set(err, "cannot make '%s': %s", path, strerror(errno));
+	else if (target[0] == '/' && !file_exists(target))
+		status = error_set(err,
+				   "'%s' in the program's directory is a link to '%s', which is "
+				   "not on this host; copy it there, or name '%s' in .gitignore",
+				   entry->name, target, entry->name);
+	free(target);
+	return status;
+}
+
+/* Python reuses a compiled module if the source has the same size and time in whole seconds. */
+static void distinguish_time(int fd, const char *replaced)
+{
+	struct stat was, is;
+
+	if (stat(replaced, &was) == 0 && fstat(fd, &is) == 0 && is.st_mtime <= was.st_mtime)
+		futimens(fd, (const struct timespec[]){ { .tv_nsec = UTIME_OMIT },
+							{ .tv_sec = was.st_mtime + 1 } });
+}
+
+static int make_file(const char *temporary, const char *path, const struct snapshot_entry *entry,
+		     struct error *err)
+{
+	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		      entry->kind == SNAPSHOT_PROGRAM ? 0700 : 0600);
+	int status = 0;
+
+	if (fd < 0 || file_write_all(fd, entry->bytes, entry->length) < 0)
+		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	else
+		distinguish_time(fd, path);
+	file_close(&fd);
+	return status;
+}
+
+static int write_entry(const struct update *update, const char *path,
+		       const struct snapshot_entry *entry, struct error *err)
+{
+	char *temporary = temporary_path(update);
+	int status;
+
+	unlink(temporary);
+	status = entry->kind == SNAPSHOT_LINK ? make_link(temporary, entry, err)
+					      : make_file(temporary, path, entry, err);
+	if (status == 0)
+		status = move_into_place(temporary, path, err);
+	unlink(temporary);
+	free(temporary);
+	return status;
+}
+
+/* Hashes the content of a file, or the target of a symbolic link. "": it is neither. */
+static void digest_entry(char digest[DIGEST_HEX], const char *path)
+{
+	char target[4096];
+	ssize_t length = readlink(path, target, sizeof(target));
+	struct error ignored;
+	uint64_t bytes;
+
+	if (length >= 0)
+		digest_bytes(digest, target, (size_t)length);
+	else if (file_size(&bytes, path, &ignored) < 0 || digest_file(digest, path, &ignored) < 0)
+		digest[0] = '\0';
+}
+
+static int install(struct update *update, const struct snapshot_entry *entry, struct error *err)
+{
+	const char *installed = checksums_find(&update->before, entry->name);
+	char *path = path_join(update->copy, entry->name), sent[DIGEST_HEX], found[DIGEST_HEX];
+	struct stat about;
+	int status = 0;
+
+	digest_bytes(sent, entry->bytes, entry->length);
+	digest_entry(found, path);
+	if (strcmp(found, sent) != 0) {
+		if (lstat(path, &about) < 0 || snapshot_is_source(entry->name) ||
+		    (installed && strcmp(found, installed) == 0))
+			status = write_entry(update, path, entry, err);
+		else if (!installed || strcmp(sent, installed) != 0)
+			log_warn("'%s' was not updated because the program has written it", path);
+	}
+	checksums_add(&update->after, entry->name, sent);
+	free(path);
+	return status;
+}
+
+/* Installs the entries of a part. */
+static int install_part(struct update *update, const struct buf *part, struct error *err)
+{
+	struct wire wire = wire_reader(part->data, part->length);
+	struct snapshot_entry entry;
+	int status = 0;
+
+	while (status == 0 && (status = snapshot_next(&wire, &entry, err)) > 0) {
+		status = install(update, &entry, err);
+		free(entry.name);
+	}
+	return status;
+}
+
+/* `name` is "" for a part. A large file arrives by itself, without its mode. */
+static int install_sent(struct update *update, const char *name, const char *digest,
+			struct error *err)
+{
+	char *cached = xasprintf("%s/data/%s", update->plan->cache_dir, digest);
+	struct snapshot_entry entry = { .name = xstrdup(name), .kind = SNAPSHOT_PROGRAM };
+	struct buf content = { 0 };
+	int status = cache_check(cached, digest, err) < 0
+			     ? -1
+			     : file_read(&content, cached, SIZE_MAX / 2, err);
+
+	entry.bytes = content.data;
+	entry.length = content.length;
+	if (status == 0)
+		status = *name ? install(update, &entry, err) : install_part(update, &content, err);
+	buf_release(&content);
+	free(entry.name);
+	free(cached);
+	return status;
+}
+
+/* Removes the files that are no longer sent, unless the program has changed them. */
+static void remove_obsolete(const struct update *update)
+{
+	for (size_t i = 0; i < update->before.count; i++) {
+		const struct checksum *installed = &update->before.entries[i];
+		char *path = path_join(update->copy, installed->name), found[DIGEST_HEX];
+
+		if (!checksums_find(&update->after, installed->name)) {
+			digest_entry(found, path);
+			if (strcmp(found, installed->digest) == 0)
+				unlink(path);
+		}
+		free(path);
+	}
+}
+
+/* Sent parts of the directory have its path, large files in it their own: "" or the name within it.
+ * NULL: another file. */
+static const char *name_within(const char *directory, const char *path)
+{
+	size_t length = strlen(directory);
+
+	if (strncmp(path, directory, length) != 0)
+		return NULL;
+	return path[length] == '/' ? path + length + 1 : path[length] ? NULL : "";
+}
+
+static int install_all(struct update *update, const char *directory, const char *list_path,
+		       struct error *err)
+{
+	const struct control_plan *plan = update->plan;
+	char *temporary = temporary_path(update);
+	int status = 0;
+
+	for (uint32_t i = 0; i < plan->files && status == 0; i++) {
+		const char *name = name_within(directory, plan->paths[i]);
+
+		if (name)
+			status = install_sent(update, name, plan->digests[i], err);
+	}
+	if (status == 0)
+		status = checksums_write(&update->after, temporary, err);
+	if (status == 0) {
+		remove_obsolete(update);
+		status = move_into_place(temporary, list_path, err);
+	}
+	free(temporary);
+	return status;
+}
+
+/* Identifies this start of the run and its files, so that only its first worker updates the copy.
+ */
+static void digest_start(char digest[DIGEST_HEX], const struct control_plan *plan)
+{
+	struct digest *all = digest_begin();
+
+	digest_add(all, &plan->run, sizeof(plan->run));
+	for (uint32_t i = 0; i < plan->files; i++)
+		digest_add(all, plan->digests[i], strlen(plan->digests[i]));
+	digest_end(all, digest);
+}
+
+/* Gives the lock the time at which the copy was created: later files count as the program's. */
+static int update_locked(struct update *update, const char *directory, int lock, struct error *err)
+{
+	char *list_path = path_join(update->copy, INSTALLED), start[DIGEST_HEX];
+	bool is_new = !file_exists(update->copy);
+	int status = owned_create(update->copy, "work", err);
+	const char *latest;
+
+	if (status == 0 && file_exists(list_path))
+		status = checksums_read(&update->before, list_path, err);
+	digest_start(start, update->plan);
+	checksums_add(&update->after, START, start);
+	latest = checksums_find(&update->before, START);
+	if (status == 0 && (!latest || strcmp(latest, start) != 0))
+		status = install_all(update, directory, list_path, err);
+	if (is_new)
+		futimens(lock, NULL);
+	free(list_path);
+	return status;
+}
+
+char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err)
+{
+	char *work = path_join(plan->cache_dir, "work"), *copy = path_join(work, plan->work);
+	char *lock_path = xasprintf("%s.lock", copy);
+	struct update update = { .plan = plan, .copy = copy };
+	bool lost_lock = file_exists(copy) && !file_exists(lock_path);
+	int lock = -1, status = dir_make(work, err);
+
+	if (status == 0 && (lock = open(lock_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) < 0)
+		status = error_set(err, "cannot write '%s': %s", lock_path, strerror(errno));
+	if (status == 0) {
+		flock(lock, LOCK_EX);
+		if (lost_lock) /* any file may be the program's */
+			futimens(lock, (const struct timespec[2]){ { 0 }, { 0 } });
+		status = update_locked(&update, directory, lock, err);
+	}
+	file_close(&lock);
+	checksums_release(&update.before);
+	checksums_release(&update.after);
+	free(lock_path);
+	free(work);
+	if (status == 0)
+		return copy;
+	free(copy);
+	return NULL;
+}
+
+int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err)
+{
+	char *directory, *copy;
+
+	if (!plan->cache_dir[0]) {
+		job->snapshot = plan->work[0] ? plan->work : NULL;
+		return 0;
+	}
+	directory = job_directory(job);
+	if (!directory)
+		return 0;
+	copy = work_copy_update(plan, directory, err);
+	free(directory);
+	if (!copy)
+		return -1;
+	if (job_launches(job)) {
+		free(job->launch.directory);
+		job->launch.directory = copy;
+	} else {
+		char *file = path_join(copy, strrchr(job->script.file, '/') + 1);
+
+		free(job->script.file);
+		job->script.file = file;
+		free(copy);
+	}
+	return 0;
+}

@@ -1,0 +1,19 @@
+/* A host's copy of the directory of a run's program, which is the program's working directory. */
+#ifndef DSTRAIN_RUNTIME_WORKER_WORK_COPY_H
+#define DSTRAIN_RUNTIME_WORKER_WORK_COPY_H
+
+struct control_plan;
+struct error;
+struct job;
+
+/*
+ * Creates or updates the copy of `directory` from the files that provision_add_directory has sent.
+ * An update keeps the files that the program wrote or changed, except source files that were sent.
+ * All workers and resumes of the run share the copy. Returns its path, which the caller frees.
+ */
+char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err);
+
+/* Gives the job's script or command its copy; on the orchestrator's machine, its snapshot. */
+int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err);
+
+#endif
