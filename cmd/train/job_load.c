@@ -12,6 +12,7 @@
 #include "cmd/cli/flags.h"
 #include "cmd/train/file_pattern.h"
 #include "cmd/train/recipe_path.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/shell.h"
@@ -93,6 +94,12 @@ static void look_beside(char **path, const char *recipe)
 	}
 }
 
+/* True for a script that a snapshot may hold even if the file was removed. */
+static bool is_in_snapshot(const struct job_load *load, char *const *path)
+{
+	return path == &load->job.script.file && (load->recorded || train_snapshot_packed());
+}
+
 /* Files that a row names must exist before any worker starts. Their paths become absolute, as a run
  * may be resumed from another directory. */
 static void check_row(void *arg, const char *prefix, const struct opt *row, void *params)
@@ -121,7 +128,8 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 			 !file_exists(paths[i]))
 			problems_add(&load->problems, setting->value_place,
 				     "%s: no file matches '%s'", key, paths[i]);
-		else if (!load->alone && file_size(&bytes, paths[i], &err) < 0)
+		else if (!load->alone && !is_in_snapshot(load, &paths[i]) &&
+			 file_size(&bytes, paths[i], &err) < 0)
 			problems_add(&load->problems, setting->value_place, "%s: %s", key,
 				     err.text);
 		free(paths[i]);

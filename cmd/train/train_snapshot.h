@@ -1,0 +1,42 @@
+/* Chooses the snapshot of its script or launched program that a run uses, and records it. */
+#ifndef DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
+#define DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
+
+#include "lib/orchestrator/code_snapshot.h"
+
+struct error;
+struct inputs;
+struct job;
+struct train;
+
+/* Environment variable with which the queue and a sweep pass a packed snapshot to `dstrain run`. */
+#define TRAIN_SNAPSHOT_FILE "DSTRAIN_SNAPSHOT_FILE"
+
+/* Zeroed is valid and empty. */
+struct train_snapshot {
+	struct code_source source;
+	struct code_snapshot code;
+	char *warning; /* about changed files that a resumed run does not use; NULL: none */
+};
+
+struct code_source train_snapshot_source(const struct job *job); /* caller releases */
+/* Returns the value of TRAIN_SNAPSHOT_FILE if that file holds a snapshot, else NULL. */
+const char *train_snapshot_packed(void);
+/* Packs a snapshot for a run that starts later: that of TRAIN_SNAPSHOT_FILE, or a new one. Adds
+ * nothing for a built-in model, or for a script that does not exist yet. */
+int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err);
+
+/* Takes a snapshot, or loads that of a resumed run, and warns about files that differ from it. */
+int train_snapshot_select(struct train *train, struct error *err);
+/* Saves a new snapshot in the run directory, and opens the working directory. Idempotent. */
+int train_snapshot_record(struct train *train, struct error *err);
+/* Appends the snapshot's files under the key INPUTS_SNAPSHOT. */
+void train_snapshot_inputs(const struct train *train, struct inputs *inputs);
+/* Repeats the warning if the run has failed. */
+void train_snapshot_release(struct train *train);
+
+/* Loads the snapshot with which to evaluate a run's script; out->path is NULL if there is none. */
+int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, const char *run_dir,
+			    struct error *err);
+
+#endif
