@@ -89,15 +89,15 @@ static bool travels(const struct train *train)
 /* Adds the directory of the user's program. */
 static int add_directory(struct train *train, struct error *err)
 {
-	const struct job *job = &train->load->job;
-	char *directory = travels(train) ? job_directory(job) : NULL;
-	const char *script = job->script.file ? strrchr(job->script.file, '/') + 1 : NULL;
-	int status = 0;
+	const struct code_source *source = &train->snapshot.source;
 
-	if (directory)
-		status = provision_add_directory(&train->files, directory, script, err);
-	free(directory);
-	return status;
+	if (train_snapshot_select(train, err) < 0)
+		return -1;
+	if (!source->directory || !travels(train))
+		return 0;
+	return provision_add_directory(&train->files, source->directory,
+				       source->is_script ? source->program : NULL,
+				       &train->snapshot.code, err);
 }
 
 int train_files(struct train *train, struct error *err)
@@ -142,6 +142,8 @@ int train_record(struct train *train, struct error *err)
 	hosts_print(&train->hosts, &hosts);
 	status = rundir_record(&train->rundir, &recipe, &hosts, err);
 	if (status == 0)
+		status = train_snapshot_record(train, err);
+	if (status == 0)
 		status = train_inputs_record(train, err);
 	buf_release(&recipe);
 	buf_release(&hosts);
@@ -183,6 +185,7 @@ void train_release(struct train *train)
 	provision_files_release(&train->files);
 	inputs_release(&train->inputs);
 	input_history_release(&train->history);
+	train_snapshot_release(train);
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
 	progress_totals_release(&train->totals);

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "cmd/train/train_plan.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
@@ -32,6 +33,7 @@ struct train {
 	struct inputs inputs;	      /* set by train_files */
 	struct input_history history; /* of earlier steps; once recorded, with `inputs` */
 	bool inputs_recorded;
+	struct train_snapshot snapshot;
 	struct rundir rundir;
 	struct train_plan plan;
 	char *restore_dir; /* NULL: from the beginning */

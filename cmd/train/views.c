@@ -101,7 +101,8 @@ void views_tidy(const struct views *views, const struct train *train)
 	const struct survivors *survivors = &views->survivors;
 
 	if (survivors->mark[0] && provision_has_directory(&train->files))
-		host_sessions_tidy(&survivors->sessions, survivors->mark, train->flags->fanout);
+		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
+				   train->flags->fanout);
 }
 
 void views_release(struct views *views)

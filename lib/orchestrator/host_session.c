@@ -100,6 +100,17 @@ static void end_earlier(const struct host_session *session)
 	free(variable);
 }
 
+static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
+			  bool first)
+{
+	char *path = xasprintf("%s/work/%s", session->cache_dir, workdir->id);
+
+	if (!session->has_workdir)
+		workdir_warn_missing(workdir, session->host->name, path, first);
+	workdir_record(workdir, session->host->name, path);
+	free(path);
+}
+
 static int open_one(void *arg, size_t i, struct error *err)
 {
 	struct opening *opening = arg;
@@ -110,6 +121,7 @@ static int open_one(void *arg, size_t i, struct error *err)
 	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
 	    provision_query(session, opening->files, err) < 0)
 		return -1;
+	enter_workdir(session, &opening->files->workdir, i == 0);
 	if (opening->sessions->again && session->rundir)
 		end_earlier(session);
 	return 0;
@@ -319,7 +331,7 @@ int host_session_start(struct host_session *session, const char *command, struct
 
 struct tidying {
 	const struct host_sessions *sessions;
-	const char *mark;
+	const struct workdir *workdir;
 	struct buf *kept; /* [count]: number of new files, or empty */
 };
 
@@ -348,19 +360,22 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
 		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
-		 host_work_script, session->cache_dir, tidying->mark);
+		 host_work_script, session->cache_dir, tidying->workdir->id);
 	command.input = script.data;
 	command.input_length = script.length;
 	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);
+	if (status == 0 && tidying->kept[i].length == 0)
+		workdir_record(tidying->workdir, session->host->name, "");
 	buf_release(&script);
 	return status;
 }
 
-void host_sessions_tidy(const struct host_sessions *sessions, const char *mark, size_t width)
+void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
+			size_t width)
 {
 	size_t count = sessions->count;
 	struct tidying tidying = { .sessions = sessions,
-				   .mark = mark,
+				   .workdir = workdir,
 				   .kept = xcalloc(count, sizeof(*tidying.kept)) };
 	int *status = xcalloc(count, sizeof(*status));
 	struct error *errors = xcalloc(count, sizeof(*errors));
@@ -376,7 +391,8 @@ void host_sessions_tidy(const struct host_sessions *sessions, const char *mark, 
 			log_info("%s: the program has left %.*s new file%s in '%s/work/%s', until "
 				 "`dstrain clean`",
 				 session->host->name, (int)strspn(files, "0123456789"), files,
-				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir, mark);
+				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir,
+				 workdir->id);
 		buf_release(&tidying.kept[i]);
 	}
 	free(tidying.kept);

@@ -13,6 +13,7 @@ struct error;
 struct host;
 struct hosts;
 struct provision_files;
+struct workdir;
 struct provision_program;
 struct ssh;
 
@@ -26,8 +27,9 @@ struct host_session {
 	/* A shell there that waits for a line of input, which it runs: this saves the first program
 	 * a channel. Zeroed if the host lacked the program. */
 	struct process shell;
-	bool lacks_program, lacks_data, has_gzip, has_openssl; /* see provision_query */
-	uint64_t sent; /* bytes of files from this machine, after compression */
+	bool lacks_program, lacks_data, has_gzip, has_openssl,
+		has_workdir; /* see provision_query */
+	uint64_t sent;	     /* bytes of files from this machine, after compression */
 	/* DSTRAIN_RUN in the environment of programs on remote hosts, unset in that of local ones;
 	 * borrowed, may be NULL. */
 	const char *mark;
@@ -68,7 +70,8 @@ int host_session_start(struct host_session *session, const char *command, struct
 /* After the run `mark`: removes its copies of the user's directory from remote hosts (see
  * provision_add_directory). One to which the program has added or changed files stays, and the log
  * says where. Hosts that do not answer are left out. */
-void host_sessions_tidy(const struct host_sessions *sessions, const char *mark, size_t width);
+void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
+			size_t width);
 void host_sessions_release(struct host_sessions *sessions);
 
 #endif

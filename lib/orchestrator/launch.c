@@ -372,6 +372,8 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	free(start->relayed);
 	plan->relayed = start->relayed = relays_used(&start->sessions, index);
 	plan->cache_dir = text_or_empty(start->sessions.entries[index].cache_dir);
+	plan->work = text_or_empty(host->local ? start->launch->files->snapshot
+					       : start->launch->files->workdir.id);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
 }
@@ -496,7 +498,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->count = start->channel_count;
 		end = supervise(supervision, err);
 		if (!launch->survivors && provision_has_directory(launch->files))
-			host_sessions_tidy(&start->sessions, start->mark, launch->fanout);
+			host_sessions_tidy(&start->sessions, &launch->files->workdir,
+					   launch->fanout);
 	}
 	return end;
 }

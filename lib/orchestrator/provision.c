@@ -136,6 +136,7 @@ void provision_files_release(struct provision_files *files)
 	if (files->programs)
 		provision_programs_release(files->programs);
 	free(files->programs);
+	workdir_release(&files->workdir);
 	upload_sources_free(files->sources);
 	if (files->pins > 0)
 		close(files->pins);
@@ -169,6 +170,9 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "command -v openssl >/dev/null && echo openssl\n"
 		 "have() { [ -f \"$dstrain_c/$1\" ] && [ $(wc -c <\"$dstrain_c/$1\") -eq $2 ]; }\n"
 		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
+	if (files->workdir.id[0])
+		buf_addf(script, "[ -d \"$dstrain_c/work/%s\" ] && echo workdir\n",
+			 files->workdir.id);
 	for (size_t i = 1; i < files->count; i++)
 		buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
 			 (unsigned long long)files->entries[i].bytes);
@@ -247,6 +251,7 @@ static int provision_read_answer(struct host_session *session, const struct prov
 		session->lacks_data |= strcmp(line, "lacks data") == 0;
 		session->has_gzip |= strcmp(line, "gzip") == 0;
 		session->has_openssl |= strcmp(line, "openssl") == 0;
+		session->has_workdir |= strcmp(line, "workdir") == 0;
 		gpus |= strcmp(line, "gpu") == 0;
 		whole = strcmp(line, "end") == 0 || strcmp(line, ready) == 0;
 	}

@@ -7,7 +7,9 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
+#include "lib/orchestrator/workdir.h"
 
+struct code_snapshot;
 struct error;
 struct host_session;
 struct input_file;
@@ -33,6 +35,8 @@ struct provision_files {
 	const struct links *links; /* between hosts, as far as known; borrowed, may be NULL */
 	const char *ports;	   /* transport.port; borrowed, may be NULL */
 	char *schema;		   /* as in struct control_plan; may be NULL */
+	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
+	struct workdir workdir;
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
 };
@@ -50,13 +54,14 @@ void provision_add_input(struct provision_files *files, const struct input_file 
 void provision_add_part(struct provision_files *files, const char *path, struct buf *part);
 
 /*
- * Adds a directory that a program needs, for cache_directory on the hosts: the files that
+ * Adds a directory that a program needs, for work_copy_update on the hosts: the files that
  * directory_list gives, and links to directories. Other symbolic links are followed. Large files
  * travel by themselves, the others together, so that a change sends little again. Refuses what is
- * no program's but a data set or an environment. `needed` as for directory_list.
+ * no program's but a data set or an environment. `needed` as for directory_list. Files of `code`
+ * are sent as they are in that snapshot.
  */
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
-			    struct error *err);
+			    const struct code_snapshot *code, struct error *err);
 
 bool provision_has_directory(const struct provision_files *files);
 

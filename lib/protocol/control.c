@@ -55,6 +55,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, towards),
 	FIELD(control_plan, relayed),
 	FIELD(control_plan, cache_dir),
+	FIELD(control_plan, work),
 	FIELD(control_plan, loopback_allowed),
 	FIELD(control_plan, owner),
 	FIELD(control_plan, patience_s),

@@ -123,6 +123,7 @@ struct control_plan {
 	char *dialled, *towards;   /* as in struct address_hints */
 	char *relayed;	 /* for each rank, '1' if its host needed the relay to this one, else '0' */
 	char *cache_dir; /* data files are CACHE/data/DIGEST; "" on this machine */
+	char *work; /* ID of the working directory, CACHE/work/ID; on this machine, job.snapshot */
 	char **paths, **digests; /* [files] of data files, as the recipe names them */
 	uint32_t files;
 	bool loopback_allowed; /* all ranks are on one machine */

@@ -95,6 +95,7 @@ struct job {
 	struct layer_list layers; /* replaces a preset */
 	struct model_params model_params;
 	struct script_params script;
+	const char *snapshot; /* replaces the code in job_directory; borrowed, may be NULL */
 	struct launch_params launch;
 	struct shard_params shard;
 	struct loader_params loader_params;

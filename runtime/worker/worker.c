@@ -49,6 +49,7 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/renewal.h"
 #include "runtime/worker/slot_lock.h"
+#include "runtime/worker/work_copy.h"
 
 #define RENEW_S 0.005 /* interval of looking whether the program can be executed anew */
 
@@ -277,7 +278,7 @@ static void *life(void *arg)
 	if (worker->owner.owner.given)
 		priority_idle();
 	if (allow_files(&worker->plan, &err) < 0 || read_job(worker, &job, &err) < 0 ||
-	    (computes(&worker->plan) && cache_map_program(&worker->plan, &job, &err) < 0) ||
+	    (computes(&worker->plan) && work_copy_map(&worker->plan, &job, &err) < 0) ||
 	    read_rank_plan(&worker->plan, &rank_plan, &err) < 0 ||
 	    listen_all(&worker->plan, worker->ranks, &job, worker->outbox, &err) < 0 ||
 	    load_data(worker, &job, &data, &err) < 0) {
