@@ -8,6 +8,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
+#include "cmd/train/train_snapshot.h"
 #include "cmd/trained_data.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -208,6 +209,22 @@ static bool read_schema(struct trained *trained, const struct flags *flags)
 	return enough;
 }
 
+static int use_with_snapshot(const struct trained *trained, struct job_load *load,
+			     const struct flags *flags, trained_use *use, struct error *err)
+{
+	struct code_snapshot code = { 0 };
+	int status = 0;
+
+	if (load->recorded && !flags->allow_changes && !job_record_is_set(load, "model.script"))
+		status = train_snapshot_for_eval(&code, &load->job, trained->run, err);
+	load->job.snapshot = code.path;
+	if (status == 0)
+		status = use(trained, &load->job, flags, err);
+	load->job.snapshot = NULL;
+	code_snapshot_release(&code);
+	return status;
+}
+
 static int use_with_job(struct trained *trained, const struct flags *flags, bool alone,
 			trained_use *use)
 {
@@ -223,7 +240,7 @@ static int use_with_job(struct trained *trained, const struct flags *flags, bool
 	} else if ((alone ? trained_data_for_inference(trained, &load, &err)
 			  : trained_data_for_test(trained, &load, flags->allow_changes, &err)) <
 			   0 ||
-		   use(trained, &load.job, flags, &err) < 0) {
+		   use_with_snapshot(trained, &load, flags, use, &err) < 0) {
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}

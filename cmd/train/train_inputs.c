@@ -35,7 +35,7 @@ static bool has_unrequested_change(const struct train *train, const struct input
 		const char *key =
 			i < now->count ? now->files[i].key : before->files[i - now->count].key;
 
-		if (strcmp(key, compared) != 0 &&
+		if (strcmp(key, compared) != 0 && strcmp(key, INPUTS_SNAPSHOT) != 0 &&
 		    job_record_unrequested(train->load, before, now, key, change))
 			return true;
 		compared = key;
@@ -183,6 +183,7 @@ int train_inputs_record(struct train *train, struct error *err)
 	if (train->inputs_recorded)
 		return 0;
 	train->inputs_recorded = true;
+	train_snapshot_inputs(train, &train->inputs);
 	if (train->inputs.count || train->history.count)
 		input_history_add(&train->history, &train->inputs);
 	return input_history_write(&train->history, train->rundir.path, err);

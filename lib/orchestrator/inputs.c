@@ -64,8 +64,9 @@ static bool key_is_within(const char *key, const char *parent)
 {
 	size_t length = strlen(parent);
 
-	return length == 0 ||
-	       (strncmp(key, parent, length) == 0 && (!key[length] || key[length] == '.'));
+	if (length == 0)
+		return strcmp(key, INPUTS_SNAPSHOT) != 0;
+	return strncmp(key, parent, length) == 0 && (!key[length] || key[length] == '.');
 }
 
 bool inputs_have(const struct inputs *inputs, const char *key, const char *digest)
@@ -270,7 +271,9 @@ void input_history_add(struct input_history *history, const struct inputs *input
 	struct inputs *copy;
 	struct error ignored;
 
-	if (last && !inputs_differ(last, inputs, "", &ignored) && !train_differs(last, inputs)) {
+	if (last && !inputs_differ(last, inputs, "", &ignored) &&
+	    !inputs_differ(last, inputs, INPUTS_SNAPSHOT, &ignored) &&
+	    !train_differs(last, inputs)) {
 		from_step = last->from_step;
 		inputs_release(&history->versions[--history->count]);
 	}

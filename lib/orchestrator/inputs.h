@@ -11,6 +11,9 @@
 struct error;
 
 #define INPUTS_FILE "inputs.json"
+/* Key of the files in the snapshot of a script. The key "" excludes them: editing the originals
+ * does not change what a run reads. */
+#define INPUTS_SNAPSHOT "snapshot"
 #define INPUTS_OVERLAP                                                                      \
 	"the samples now held out from '%s' may have been trained on, as the data changed " \
 	"during the run; test scores may be too good"
