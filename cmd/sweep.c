@@ -8,6 +8,7 @@
 #include "cmd/sweep/comparison.h"
 #include "cmd/sweep/parallel.h"
 #include "cmd/sweep/sweep_run.h"
+#include "cmd/sweep/sweep_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -201,6 +202,9 @@ static int sweep_main(const struct flags *flags)
 		status = output_failure(EXIT_USAGE, &err);
 	else
 		status = open_runs(&sweep, flags);
+	if (status == EXIT_DONE && !flags->dry_run &&
+	    sweep_snapshots_prepare(sweep.runs, sweep.count, flags->allow_changes, &err) < 0)
+		status = output_failure(EXIT_FAILED, &err);
 	if (status == EXIT_DONE && flags->dry_run && flags->json) {
 		print_runs_json(&sweep);
 	} else if (status == EXIT_DONE && flags->dry_run) {

@@ -195,6 +195,7 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct fla
 	run->dir = path_join(base, run->name);
 	run->record = xasprintf("%s/.recipes/%s.yaml", base, run->name);
 	settings_print(&load->resolved, &run->recipe);
+	run->source = train_snapshot_source(&load->job);
 	if (file_exists(recipe))
 		status = error_set(err, "'%s' is the directory of a run; choose another --run-dir",
 				   base);
@@ -275,6 +276,8 @@ int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 	if (status == 0)
 		status = dir_make(records, err);
 	free(records);
+	if (run->snapshot)
+		setenv(TRAIN_SNAPSHOT_FILE, run->snapshot, 1);
 	if (status == 0)
 		status = file_write(run->record, run->recipe.data, run->recipe.length, err);
 	return status;
@@ -342,6 +345,8 @@ void sweep_run_release(struct sweep_run *run)
 	free(run->set);
 	free(run->name);
 	free(run->dir);
+	free(run->snapshot);
+	code_source_release(&run->source);
 	free(run->record);
 	buf_release(&run->recipe);
 	inputs_release(&run->inputs);

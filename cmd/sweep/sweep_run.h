@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/orchestrator/code_snapshot.h"
 #include "lib/orchestrator/inputs.h"
 
 struct error;
@@ -19,6 +20,8 @@ struct sweep_run {
 	char *name, *dir;
 	char **set; /* KEY=VALUE, for --set */
 	size_t set_count;
+	struct code_source source;
+	char *snapshot;	   /* file with the packed snapshot of `source`; NULL: none */
 	struct buf recipe; /* with every default */
 	char *record;	   /* file with the recipe, as the run's own may have choices of a plan */
 	struct inputs inputs; /* when the sweep started */

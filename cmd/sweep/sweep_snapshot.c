@@ -1,0 +1,86 @@
+/* The snapshots of a sweep's script or launched program, which all its runs share. */
+#include "cmd/sweep/sweep_snapshot.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/sweep/sweep_run.h"
+#include "cmd/train/train_snapshot.h"
+#include "lib/base/memory.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+static char *records_of(const struct sweep_run *run)
+{
+	return xstrndup(run->record, (size_t)(strrchr(run->record, '/') - run->record));
+}
+
+/* Runs with the same program have the same file. Caller frees. */
+static char *packed_path(const struct sweep_run *run)
+{
+	const struct code_source *source = &run->source;
+	char *program = path_join(source->directory, source->program ? source->program : "");
+	char *records = records_of(run), *absolute = path_absolute(records), *path;
+	char digest[DIGEST_HEX];
+
+	digest_bytes(digest, program, strlen(program));
+	path = xasprintf("%s/%.16s.snapshot", absolute, digest);
+	free(absolute);
+	free(records);
+	free(program);
+	return path;
+}
+
+static int write_packed(const struct sweep_run *run, struct error *err)
+{
+	char *records = records_of(run);
+	struct buf packed = { 0 };
+	int status = dir_make(records, err);
+
+	if (status == 0)
+		status = train_snapshot_pack(&run->source, &packed, err);
+	if (status == 0)
+		status = file_write(run->snapshot, packed.data, packed.length, err);
+	buf_release(&packed);
+	free(records);
+	return status;
+}
+
+static int check_packed(const struct sweep_run *run, struct error *err)
+{
+	struct code_snapshot code = { 0 };
+	struct buf names = { 0 };
+	int status = code_snapshot_unpack(&code, run->snapshot, err);
+
+	if (status == 0 && code_snapshot_compare(&code, &run->source, &names))
+		log_warn("the sweep uses its snapshot, without your changes to %s; add "
+			 "--allow-changes to use them in the remaining runs, or choose another "
+			 "--run-dir",
+			 buf_text(&names));
+	code_snapshot_release(&code);
+	buf_release(&names);
+	return status;
+}
+
+int sweep_snapshots_prepare(struct sweep_run *runs, size_t count, bool allow_changes,
+			    struct error *err)
+{
+	bool keeps = false;
+	int status = 0;
+
+	unsetenv(TRAIN_SNAPSHOT_FILE);
+	for (size_t i = 0; i < count; i++)
+		keeps |= runs[i].state != SWEEP_NEW && !allow_changes;
+	for (size_t i = 0; i < count && status == 0 && runs[i].source.directory; i++) {
+		struct sweep_run *run = &runs[i];
+		size_t first = 0;
+
+		run->snapshot = packed_path(run);
+		while (strcmp(runs[first].snapshot, run->snapshot) != 0)
+			first++;
+		if (first == i)
+			status = keeps && file_exists(run->snapshot) ? check_packed(run, err)
+								     : write_packed(run, err);
+	}
+	return status;
+}
