@@ -26,7 +26,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-enum { RECIPE, ALL_HOSTS, ENVIRONMENT, LIMITS, FILES };
+enum { RECIPE, SNAPSHOT, ALL_HOSTS, ENVIRONMENT, LIMITS, FILES };
 enum { NAME = 24 }; /* longest word beside a command's name */
 
 extern char **environ;
@@ -239,6 +239,16 @@ static bool has_deferred_data(const struct job_load *load)
 	return load->deferred && settings_has(&load->given, "data.train");
 }
 
+static int add_snapshot(struct adding *adding, const struct job *job)
+{
+	struct code_source source = train_snapshot_source(job);
+	struct error err;
+	int status = train_snapshot_pack(&source, &adding->files[SNAPSHOT].content, &err);
+
+	code_source_release(&source);
+	return status < 0 ? output_failure(EXIT_FAILED, &err) : EXIT_DONE;
+}
+
 /* Checks the recipe with its hosts. Returns an exit status. */
 static int take_recipe(struct adding *adding)
 {
@@ -254,6 +264,8 @@ static int take_recipe(struct adding *adding)
 		else if (has_deferred_data(&load) || job_load_has_model(&load, adding->range.most))
 			status = EXIT_DONE;
 	}
+	if (status == EXIT_DONE)
+		status = add_snapshot(adding, &load.job);
 	if (status == EXIT_DONE)
 		add_run(adding, &train);
 	job_load_report(&load);
@@ -379,6 +391,7 @@ int queue_add_run(struct job_queue *queue, const struct flags *flags, const char
 		.name = name,
 		.facts = journal_event("add", 0),
 		.files = { { .name = "recipe.yaml" },
+			   { .name = "snapshot" },
 			   { .name = "all-hosts.yaml" },
 			   { .name = "environment" },
 			   { .name = PROCESS_LIMITS_FILE } },

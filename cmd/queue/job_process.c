@@ -11,6 +11,7 @@
 #include "cmd/queue/job_run.h"
 #include "cmd/queue/leftovers.h"
 #include "cmd/train/notify.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -97,7 +98,9 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
 	char *key = queue_job_key(job), *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
-	char *const variables[] = { number, place, mark, NULL };
+	char *packed = job_queue_file(queue, job->id, "snapshot");
+	char *snapshot = xasprintf(TRAIN_SNAPSHOT_FILE "=%s", queue_job_command(job) ? "" : packed);
+	char *const variables[] = { number, place, mark, snapshot, NULL };
 	struct process_joining program = { .environment = variables,
 					   .directory = json_get_text(job->facts, "directory"),
 					   .passed = -1 };
@@ -118,6 +121,8 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	for (size_t i = 0; words[i]; i++)
 		free(words[i]);
 	free(words);
+	free(snapshot);
+	free(packed);
 	free(mark);
 	free(key);
 	free(place);
