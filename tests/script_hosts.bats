@@ -82,6 +82,26 @@ copies_on() { # HOST: the directories of runs that it still has
 	done
 }
 
+@test "a launched program keeps its working directory across resumes, but not in a copied run" {
+	mkdir proj
+	cd proj
+	echo 'echo one >>ckpt; xargs <ckpt' >train.sh
+	launch --run-dir ../run --quiet -- sh train.sh
+	sed -i s/one/two/ train.sh
+	user resume ../run --quiet
+	run user resume ../run --allow-changes
+	refute_output --partial 'working directory'
+	assert_equal "$(tail -qn 1 ../run/logs/rank-[01].log)" $'one one two\none one two'
+	cp -a ../run ../copy
+	run user resume ../copy
+	assert_output --partial 'h2: the program starts in a new working directory'
+	assert_equal "$(tail -n 1 ../copy/logs/rank-0.log)" two
+	user clean --hosts ../hosts.yaml
+	run user resume ../run
+	assert_output --regexp "h1: the working directory '[^']*' no longer exists"
+	user clean --hosts ../hosts.yaml
+}
+
 @test "what a program writes into its directory stays on the host, and other runs do not see it" {
 	mkdir proj
 	cd proj
