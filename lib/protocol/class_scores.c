@@ -123,8 +123,9 @@ char *class_name(const struct json *names, size_t class)
 {
 	const struct json *name = json_at(names, class);
 	const char *text = name ? json_text(name) : NULL;
+	double number = json_number(name, (double)class);
 
-	return text ? xstrdup(text) : xasprintf("%.0f", json_number(name, (double)class));
+	return text ? xstrdup(text) : xasprintf(number == floor(number) ? "%.0f" : "%.9g", number);
 }
 
 char *class_show(char out[CLASS_TEXT], const char *name)
