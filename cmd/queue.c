@@ -94,7 +94,9 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 	else if (select_jobs(&ids, queue, change, flags, &err) < 0)
 		status = EXIT_USAGE;
 	while (status == EXIT_DONE && done < ids.count)
-		if (job_queue_note(queue, change->event, ids.entries[done].id, NULL, &err) < 0)
+		if ((flags->allow_changes &&
+		     job_queue_note(queue, "allow", ids.entries[done].id, NULL, &err) < 0) ||
+		    job_queue_note(queue, change->event, ids.entries[done].id, NULL, &err) < 0)
 			status = EXIT_FAILED;
 		else
 			done++;
@@ -152,6 +154,8 @@ static int check_words(const struct flags *flags, struct error *err)
 
 	if (!adds && has_flags_of_add(flags))
 		return error_set(err, "only `dstrain queue add` takes such flags");
+	if (flags->allow_changes && strcmp(word, "resume") != 0)
+		return error_set(err, "only `dstrain queue resume` takes --allow-changes");
 	if (!*word || (strcmp(word, "job") == 0 && flags->operand_count == 3))
 		return 0;
 	while (words[i] && strcmp(words[i], word) != 0)
@@ -238,7 +242,7 @@ const struct command queue_command = {
 	.operand_kind = OPERAND_WORD,
 	.words = words,
 	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR |
-		 FLAG_NOTIFY | FLAG_AFTER | FLAG_RETRIES | FLAG_JSON,
+		 FLAG_NOTIFY | FLAG_AFTER | FLAG_RETRIES | FLAG_CHANGES | FLAG_JSON,
 	.summary = "Let many jobs share the same hosts",
 	.details =
 		"With no subcommand, lists the jobs: why each one waits, its slot time so far, its "

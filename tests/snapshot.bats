@@ -87,6 +87,29 @@ for v in json.load(open("run/inputs.json"))["history"]:
 	assert_equal "$(find p -name '.dstrain*')" ''
 }
 
+job_is() { # ID STATE
+	./dstrain queue 3>&- | grep -qE "^ *$1 .* $2( |\$)"
+}
+
+@test "a failed job runs a corrected script only with --allow-changes" {
+	export DSTRAIN_SLOTS=$PWD/slots
+	version 1
+	echo '    assert run.step < int(open("limit").read())' >>p/train.py
+	for job in 1 2; do # before its first checkpoint, and after it
+		echo $((4 * job - 3)) >p/limit
+		./dstrain queue add s.yaml -q --run-dir "run$job" --set train.steps=8 --set checkpoint.every=3 3>&-
+		wait_for 60 job_is $job failed
+	done
+	version 2
+	./dstrain queue resume 2 3>&-
+	wait_for 60 job_is 2 failed
+	assert_equal "$(trained run2)" 111
+	./dstrain queue resume --allow-changes 1 2 3>&-
+	wait_for 60 job_is 1 'done'
+	wait_for 60 job_is 2 'done'
+	assert_equal "$(trained run1), $(trained run2)" '222, 111 222'
+}
+
 commands() { # COUNT
 	echo "launch.command=$(seq -s , -f '[sh,start.sh,%g]' "$1")"
 }

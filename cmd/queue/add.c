@@ -219,6 +219,8 @@ static void add_run(struct adding *adding, const struct train *train)
 	add_links(adding->facts, load->job.plan.links);
 	add_time(adding->facts, "patience", adding->flags->patience_s);
 	add_time(adding->facts, "orphans", adding->flags->orphans_s);
+	if (adding->flags->allow_changes) /* of a sweep */
+		json_add_bool(adding->facts, "allow_changes", true);
 	settings_print(&load->resolved, &adding->files[RECIPE].content);
 }
 

@@ -99,7 +99,8 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
 	char *key = queue_job_key(job), *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
 	char *packed = job_queue_file(queue, job->id, "snapshot");
-	char *snapshot = xasprintf(TRAIN_SNAPSHOT_FILE "=%s", queue_job_command(job) ? "" : packed);
+	char *snapshot = xasprintf(TRAIN_SNAPSHOT_FILE "=%s",
+				   queue_job_command(job) || job->unpinned ? "" : packed);
 	char *const variables[] = { number, place, mark, snapshot, NULL };
 	struct process_joining program = { .environment = variables,
 					   .directory = json_get_text(job->facts, "directory"),

@@ -119,6 +119,8 @@ static void make_run(struct words *words, const struct job_queue *queue,
 	add_flag(words, "--run-dir", resumes ? NULL : job->run_dir);
 	if (!json_get_bool(job->facts, "emulated", false))
 		add_flag(words, "--hosts", hosts);
+	if (resumes && job->allows)
+		add_word(words, "--allow-changes");
 	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
 	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
 	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));

@@ -65,6 +65,8 @@ static void queue_start(struct queue_job *job, const struct json *event, double 
 	job->state = QUEUE_RUNNING;
 	job->stops = false;
 	job->starts++;
+	job->allows = job->will_allow;
+	job->will_allow = false;
 	job->retry_at = 0;
 	for (size_t i = 0; i < job->host_count; i++)
 		job->hosts[i].used = false;
@@ -184,6 +186,13 @@ static void queue_resume(struct queue_job *job, const struct json *event, double
 	}
 }
 
+static void queue_allow(struct queue_job *job, const struct json *event, double at)
+{
+	(void)event;
+	(void)at;
+	job->will_allow = job->unpinned = true;
+}
+
 static void queue_top(struct queue_job *job, const struct json *event, double at)
 {
 	bool aborted = job->aborted;
@@ -194,15 +203,11 @@ static void queue_top(struct queue_job *job, const struct json *event, double at
 }
 
 static const struct event events[] = {
-	{ "start", queue_start },
-	{ "resize", queue_resize },
-	{ "yield", queue_yield },
-	{ "end", queue_end },
-	{ "remove", queue_remove },
-	{ "pause", queue_pause },
-	{ "resume", queue_resume },
-	{ "top", queue_top },
-	{ "interrupted", queue_interrupted },
+	{ "start", queue_start },   { "resize", queue_resize },
+	{ "yield", queue_yield },   { "end", queue_end },
+	{ "remove", queue_remove }, { "pause", queue_pause },
+	{ "resume", queue_resume }, { "top", queue_top },
+	{ "allow", queue_allow },   { "interrupted", queue_interrupted },
 };
 
 /* Takes ownership of `event`. */
@@ -235,6 +240,7 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 	job->least = (size_t)json_get_count(event, "least", 1);
 	job->most = (size_t)json_get_count(event, "most", job->least);
 	job->retries = (unsigned)json_get_count(event, "retries", 0);
+	job->will_allow = json_get_bool(event, "allow_changes", false);
 	job->after_count = json_size(after);
 	job->after = after ? xcalloc(job->after_count, sizeof(*job->after)) : NULL;
 	for (size_t i = 0; after && i < job->after_count; i++)

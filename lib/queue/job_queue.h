@@ -50,16 +50,18 @@ struct queue_job {
 	double retry_at;  /* end of the back-off after a failure; 0: none */
 	bool succeeded;	  /* remains true if the job is removed afterwards */
 	bool aborted;	  /* the last attempt ended unexpectedly; its workers may still run */
-	bool held;	  /* paused by its user */
-	bool stops;	  /* asked to stop, with a checkpoint */
-	double top;	  /* time of `queue top`; 0: never */
-	double came;	  /* times are in seconds since 1970 */
-	double changed;	  /* start of its current slots, of its wait, or its end */
-	double began;	  /* end of its last wait */
-	double waited_s;  /* length of that */
-	double had_s;	  /* slot time until `changed` */
-	int status;	  /* exit status of the last end */
-	char *why;	  /* reason of the last event that had one; NULL: none */
+	/* --allow-changes applies to the next attempt; to the current one; was given by hand. */
+	bool will_allow, allows, unpinned;
+	bool held;	 /* paused by its user */
+	bool stops;	 /* asked to stop, with a checkpoint */
+	double top;	 /* time of `queue top`; 0: never */
+	double came;	 /* times are in seconds since 1970 */
+	double changed;	 /* start of its current slots, of its wait, or its end */
+	double began;	 /* end of its last wait */
+	double waited_s; /* length of that */
+	double had_s;	 /* slot time until `changed` */
+	int status;	 /* exit status of the last end */
+	char *why;	 /* reason of the last event that had one; NULL: none */
 };
 
 struct job_queue {
