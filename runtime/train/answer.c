@@ -129,10 +129,10 @@ static void put_probability(struct buf *out, double p)
 	buf_add(out, text, length);
 }
 
-/* Prints the digits that a float has. */
+/* Prints enough digits to restore a float exactly. */
 static void put_value(struct buf *out, double value)
 {
-	buf_addf(out, fabs(value) >= 1e7 && fabs(value) < 1e15 ? "%.0f" : "%.7g", value);
+	buf_addf(out, fabs(value) >= 1e9 && fabs(value) < 1e15 ? "%.0f" : "%.9g", value);
 }
 
 /* Logits become probabilities; *best is the most probable class. A single output is that of class 1
