@@ -44,6 +44,25 @@ began_again() {
 	wait_for 60 test -e notified
 }
 
+@test "new data that are resumed with adopted workers apply from the adopted step" {
+	table() { awk -v n="$1" 'BEGIN { print "x,label"; while (n--) print n "," n % 2 }' >t.csv; }
+	table 200
+	printf 'hosts: local:2\ndata: {format: csv, train: t.csv}\nmodel: {preset: softmax}\n' >recipe.yaml
+	begin 45 --ranks 2 --orphans 5m "${endless[@]}" --set checkpoint.every=40 --set fault.compute=20ms
+	wait_for 60 has_checkpoint run
+	kill -9 "$orchestrator"
+	wait_for 60 all_wait
+	table 300
+	./dstrain resume run --allow-changes --detach 3>&-
+	./dstrain stop run
+	python3 - <<-'EOF'
+		import json
+		begins = [row["step"] for row in map(json.loads, open("run/metrics.jsonl")) if row["kind"] == "members"]
+		versions = [version["from_step"] for version in json.load(open("run/inputs.json"))["history"]]
+		assert versions == begins and begins[1] >= 45, (versions, begins)
+	EOF
+}
+
 @test "workers end if no orchestrator comes, and resume goes on from the checkpoint" {
 	begin 110 --ranks 1..2 --orphans 1s "${endless[@]}"
 	wait_for 60 has_checkpoint run

@@ -348,6 +348,8 @@ bool elastic_begin(struct elastic *elastic)
 	struct train *train = elastic->train;
 	bool orphans = false;
 
+	elastic->views.first_step = train->restore.step;
+	elastic->views.first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
 	elastic_record(elastic);
 	if (train->flags->orphans_s > 0 || elastic_remote(elastic))

@@ -7,6 +7,7 @@
 #include "cmd/cli/flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
+#include "cmd/train/orphans.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
@@ -160,7 +161,10 @@ static int keep_schema(struct train *train, struct error *err)
 
 int train_inputs_resume(struct train *train, struct error *err)
 {
-	uint64_t step = train->restore_dir ? train->restore.step : UINT64_MAX;
+	/* Waiting workers may have trained on a version that no checkpoint has. */
+	uint64_t step = train->restore_dir && !orphans_may_wait(train->rundir.path)
+				? train->restore.step
+				: UINT64_MAX;
 	const struct inputs *before;
 
 	if (input_history_read(&train->history, train->rundir.path, step, err) < 0)
@@ -178,12 +182,21 @@ int train_inputs_resume(struct train *train, struct error *err)
 	return 0;
 }
 
+/* An elastic run may start after its newest checkpoint, with adopted workers, and may later fall
+ * back to that checkpoint. */
 int train_inputs_record(struct train *train, struct error *err)
 {
-	if (train->inputs_recorded)
+	struct input_history *history = &train->history;
+	uint64_t step = train->restore.step;
+
+	if (train->inputs_recorded && step >= train->inputs.from_step)
 		return 0;
+	if (!train->inputs_recorded)
+		train_snapshot_inputs(train, &train->inputs);
 	train->inputs_recorded = true;
-	train_snapshot_inputs(train, &train->inputs);
+	train->inputs.from_step = step;
+	while (history->count > 1 && input_history_last(history)->from_step >= step)
+		inputs_release(&history->versions[--history->count]);
 	if (train->inputs.count || train->history.count)
 		input_history_add(&train->history, &train->inputs);
 	return input_history_write(&train->history, train->rundir.path, err);

@@ -55,6 +55,8 @@ void views_begin(struct views *views, struct train *train, bool inherits)
 	views->inherited = inherits ? survivors_step(&views->survivors, &train->hosts) : 0;
 	if (views->inherited == 0) {
 		train_find_checkpoint(train, &none);
+		if (train->restore.step == views->first_step)
+			train->restore.best = views->first_best;
 		return;
 	}
 	train->restore.step = views_kept(views, train);

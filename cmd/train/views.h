@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/checkpoint/best.h"
 #include "lib/orchestrator/survivors.h"
 
 struct error;
@@ -20,7 +21,10 @@ struct views {
 	struct survivors survivors;
 	uint64_t inherited;    /* step that survivors have kept, to start from; 0: a checkpoint's */
 	bool evaluated, saved; /* as of struct view_heritage */
-	struct host **hosts;   /* [count] arrays of earlier views, which sessions borrow */
+	/* Step and best score that the run was resumed with; changed test data reset the score. */
+	uint64_t first_step;
+	struct best first_best;
+	struct host **hosts; /* [count] arrays of earlier views, which sessions borrow */
 	size_t count;
 };
 
