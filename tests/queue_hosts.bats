@@ -40,6 +40,22 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 	until_true eval '! says small queue'
 }
 
+@test "a job on hosts keeps training when the server is killed" {
+	local server
+
+	queue add recipe.yaml "${endless[@]}" --ranks 3 --run-dir out --set fault.compute=20ms
+	until_true says 'training +3 of 3' queue
+	read -r server _ <state/dstrain/queue/serve.lock.holder
+	kill -9 "$server"
+	queue add --quiet --hosts hosts.yaml -- true
+	until_true says '^ *2 .*(none is free|waiting)' queue
+	until_true eval '! says ask queue'
+	until_true has_steps out "$(($(grep -c '"kind":"step"' out/metrics.jsonl) + 20))"
+	refute grep -q '"yield"' state/dstrain/queue/journal*
+	queue rm 1 2
+	until_true eval '! says small queue'
+}
+
 @test "a job begins without a host that does not answer, and grows once it does" {
 	lab link h3 down
 	queue add recipe.yaml "${endless[@]}" --ranks 1..3

@@ -144,6 +144,19 @@ static double idle_s(struct server *server)
 	return wait_s;
 }
 
+/* True if a new server has not heard yet from a machine on which the job runs. */
+static bool runs_on_unknown(const struct server *server, const struct queue_job *job)
+{
+	for (size_t i = 0; i < job->host_count; i++) {
+		const struct machine *machine =
+			machines_find(&server->machines, job->hosts[i].machine);
+
+		if (job->hosts[i].has && machine && machine->asked == 0)
+			return true;
+	}
+	return false;
+}
+
 /* True if the job keeps its slots for now, or gets none. */
 static bool is_fixed(struct server *server, const struct queue_job *job, double now)
 {
@@ -153,7 +166,7 @@ static bool is_fixed(struct server *server, const struct queue_job *job, double 
 		return !queue_job_is_ready(job, now) || is_asking(server, job) ||
 		       leftovers_may_run(&server->machines, job, NULL);
 	return queue_job_command(job) || job->stops || queue_job_is_over(job) || !live->trains ||
-	       live_changes(live);
+	       live_changes(live) || runs_on_unknown(server, job);
 }
 
 /* Mean duration of the jobs that are known. */
