@@ -95,7 +95,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 
 	add_count(&list, result, CLEAN_PROGRAM, "program");
 	add_count(&list, result, CLEAN_DATA, "data file");
-	add_count(&list, result, CLEAN_SNAPSHOT, "snapshot");
+	add_count(&list, result, CLEAN_SNAPSHOT, "work dir");
 	add_count(&list, result, CLEAN_SOCKET, "socket");
 	add_count(&list, result, CLEAN_WORKER, "worker");
 	if (!list.length)
@@ -106,6 +106,11 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	for (size_t k = 0; k < result->count; k++)
 		if (result->items[k].kind == CLEAN_KEPT)
 			log_info("%s: kept '%s': it may not be dstrain's", name,
+				 result->items[k].what);
+		else if (result->items[k].kind == CLEAN_SNAPSHOT)
+			log_info("%s: %s '%s', including any checkpoints or other files that a "
+				 "program wrote there",
+				 name, cleaning->order.dry ? "would remove" : "removed",
 				 result->items[k].what);
 	buf_release(&list);
 }
@@ -124,8 +129,8 @@ static void say_busy(const struct cleaning *cleaning, size_t i)
 				  "use --force",
 				  name, item->what);
 		if (item->kind == CLEAN_ORPHAN)
-			log_error("%s: a worker is waiting for `dstrain attach`: %s; nothing was "
-				  "removed; take the run over and stop it, or use --force",
+			log_error("%s: a worker is waiting for its orchestrator: %s; nothing was "
+				  "removed; resume its run, wait until it exits, or use --force",
 				  name, item->what);
 		if (item->kind == CLEAN_LEASE && !explained)
 			log_error("%s: the cache is shared and in use by %s; nothing was removed; "

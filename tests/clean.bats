@@ -165,7 +165,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	wait $pid || true
 	until_true on h1 'grep -qzx orphan /proc/[0-9]*/cmdline'
 	run -1 user clean -H "$only/h1.yaml"
-	assert_line --regexp '^dstrain: error: h1: a worker is waiting for `dstrain attach`: pid '
+	assert_line --regexp '^dstrain: error: h1: a worker is waiting for its orchestrator: pid '
 	run -0 user ps
 	assert_line --regexp "^run +orphaned .* $PWD/run$"
 	run -1 user stop run
@@ -188,7 +188,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 		mount --bind /root/set work/${hex}1/mnt; ln -s /root/set work/${hex}2/link; ln -s /root/set work/${hex}4"
 	sed -i 's#^hosts:#env: {XDG_CACHE_HOME: /root/my cache}\nhosts:#' hosts.yaml
 	run -0 user clean --hosts hosts.yaml
-	assert_line --regexp '^h1: removed 1 program, 2 snapshots, '
+	assert_line --regexp '^h1: removed 1 program, 2 work dirs, '
 	assert_line --partial "h1: kept '$c/data/iris.csv'"
 	run -0 on h1 "umount '$c/work/${hex}1/mnt'; cd '$c'; find . /root/set ! -type d | LC_ALL=C sort | xargs"
 	assert_output "./.git/HEAD ./Makefile ./bin/$hex/dstrain.bak ./bin/tool ./data/$hex$hex$hex$hex.txt \

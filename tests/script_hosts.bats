@@ -116,7 +116,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	assert_equal "$(copies_on h2)" ''
 	launch --run-dir two --quiet -- test ! -e out.txt
 	run user clean --hosts ../hosts.yaml --dry-run
-	assert_line --regexp '^h1: would remove 1 program, [0-9]+ data files?, 1 snapshot, '
+	assert_line --regexp '^h1: would remove 1 program, [0-9]+ data files?, 1 work dir, '
 	user clean --hosts ../hosts.yaml
 	lab exec h1 test ! -e /root/.cache/dstrain
 }
