@@ -308,6 +308,42 @@ static int find_checkpoint(struct train *train, struct error *err)
 			 why.text, shell_path(train->rundir.path).text);
 }
 
+/* Returns the first rank on the host of that name; SIZE_MAX if there is none. */
+static size_t first_rank_on(const struct hosts *hosts, const char *name)
+{
+	size_t rank = 0;
+
+	for (size_t i = 0; i < hosts->count; rank += hosts->entries[i++].slots)
+		if (strcmp(hosts->entries[i].name, name) == 0)
+			return rank;
+	return SIZE_MAX;
+}
+
+/* A program finds the files that it wrote for a rank only on that rank's former host. */
+static void warn_moved_ranks(const struct train *train)
+{
+	char *path = rundir_file(&train->rundir, "hosts.yaml");
+	struct problems problems = { 0 };
+	struct hosts before = { 0 };
+	struct error ignored;
+
+	hosts_load(&before, path, &problems, &ignored);
+	for (size_t i = 0; i < before.count && hosts_remote(&before); i++) {
+		const char *name = before.entries[i].name;
+		size_t was = first_rank_on(&before, name), is = first_rank_on(&train->hosts, name);
+
+		if (is == SIZE_MAX || is == was)
+			continue;
+		log_warn("'%s' now starts at rank %zu instead of %zu; the program may not find the "
+			 "files that it wrote for a rank on another host",
+			 name, is, was);
+		break;
+	}
+	hosts_release(&before);
+	problems_release(&problems);
+	free(path);
+}
+
 /* Launched programs have their own checkpoints, if any. */
 static int launch_again(struct train *train)
 {
@@ -315,6 +351,7 @@ static int launch_again(struct train *train)
 
 	if (train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	warn_moved_ranks(train);
 	if (!train->flags->dry_run)
 		return go_on(train);
 	train_dry_run(train);
@@ -399,6 +436,9 @@ static void take_terms(struct flags *flags, struct terms *terms, const char *dir
 		log_warn("the run was elastic, and now ends with the first lost host; to keep it "
 			 "elastic, add --ranks %s",
 			 recorded ? terms->ranks : "MIN..MAX");
+	if (!applies && !flags->ranks && orphans_may_wait(dir))
+		log_warn("without --ranks, newer weights that its workers may still hold are not "
+			 "used");
 	free(pool);
 	if (!applies)
 		return;

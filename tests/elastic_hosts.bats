@@ -86,6 +86,19 @@ member_of() { # RUN KEY
 	assert_no_step_lost asleep hosts.yaml
 }
 
+@test "a resume on other hosts takes the weights from the workers that wait on the former ones" {
+	echo 'hosts: {h1: {}}' >hosts.yaml
+	begin taken 20 "${steady[@]}" --ranks 1 --orphans 5m
+	kill -9 "$pid"
+	done=$(grep -c '"kind":"step"' taken/metrics.jsonl)
+	(exec lab run -- "$DSTRAIN" resume taken --hosts h2 >taken.out 2>&1 3>&-) &
+	pid=$!
+	until_true trains_after_change taken 2
+	assert [ "$(sed -n 's/^dstrain: continuing with 1 rank from step //p' taken.out)" -ge "$done" ]
+	assert_no_step_lost taken h2
+	until_true no_worker_on h1
+}
+
 @test "a host that cannot join is left out, and the others lose no step" {
 	echo 'hosts: {h1: {}, h2: {network: 10.66.0.0/16}}' >more.yaml
 	echo 'hosts: {h1: {}}' >hosts.yaml

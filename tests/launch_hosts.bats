@@ -87,3 +87,13 @@ both_idle() {
 	user resume run --quiet
 	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'once more\nonce more'
 }
+
+@test "a resume warns when ranks move to other hosts, and ends what the last start left behind" {
+	echo '[ -e started ] || { touch started; setsid sleep 4321 & echo ready; wait; }' >once.sh
+	begin_launched -- sh once.sh
+	kill -9 "$pid"
+	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config run user resume run --hosts h2,h1
+	assert_success
+	assert_output --partial "warning: 'h1' now starts at rank 1 instead of 0"
+	both_idle
+}

@@ -133,6 +133,7 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 		.recipe = buf_text(&attempt->recipe),
 		.plan = buf_text(&attempt->plan),
 		.threads = PART_AS(&train->load->job.transport, struct transport)->threads,
+		.resumes = train->load->recorded,
 		.fanout = train->flags->fanout,
 		.supervise = { .programs = attempt->programs.command ? &attempt->programs : NULL,
 			       .collect = &attempt->collect,

@@ -39,15 +39,17 @@ struct elastic {
 	struct members members;
 	struct supervise_elastic hooks;
 	struct views views;
+	struct hosts former;   /* of the last orchestrator */
 	struct hosts next;     /* of the next attempt, as last observed */
 	struct hosts unasked;  /* as in struct driver_facts */
 	struct json **changes; /* [change_count] */
 	size_t change_count;
-	char *why;	/* reason of the change under way; NULL: the run starts */
-	bool alone;	/* a script trains by itself, without checkpoints */
-	double began;	/* clock_now when training last began */
-	double stepped; /* and of the last step; 0: none yet */
-	double resized; /* and of a change by hand since the hosts were chosen; 0: none */
+	char *why;	 /* reason of the change under way; NULL: the run starts */
+	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
+	bool alone;	 /* a script trains by itself, without checkpoints */
+	double began;	 /* clock_now when training last began */
+	double stepped;	 /* and of the last step; 0: none yet */
+	double resized;	 /* and of a change by hand since the hosts were chosen; 0: none */
 };
 
 /* True while further hosts may soon be ready. */
@@ -343,21 +345,38 @@ static void ask_owners(struct elastic *elastic)
 	owners_tell(&elastic->members);
 }
 
+/* The hosts of the last orchestrator, which a resume may have replaced. Free only the entries. */
+static struct hosts former_hosts(struct elastic *elastic)
+{
+	char *pool = rundir_file(&elastic->train->rundir, ELASTIC_HOSTS);
+	struct error ignored;
+	struct hosts copy = { 0 };
+	int status = read_hosts(&elastic->former, pool, &ignored);
+
+	free(pool);
+	if (status < 0)
+		return members_hosts(&elastic->members);
+	copy.count = elastic->former.count;
+	copy.entries = xcalloc(copy.count, sizeof(*copy.entries));
+	memcpy(copy.entries, elastic->former.entries, copy.count * sizeof(*copy.entries));
+	return copy;
+}
+
 bool elastic_begin(struct elastic *elastic)
 {
 	struct train *train = elastic->train;
-	bool orphans = false;
 
 	elastic->views.first_step = train->restore.step;
 	elastic->views.first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
+	if (train->flags->orphans_s > 0 || elastic_remote(elastic) ||
+	    orphans_may_wait(train->rundir.path))
+		elastic->takes_over = orphans_begin(train, elastic->views.survivors.mark);
+	if (elastic->takes_over)
+		elastic->unasked = former_hosts(elastic);
 	elastic_record(elastic);
-	if (train->flags->orphans_s > 0 || elastic_remote(elastic))
-		orphans = orphans_begin(train, elastic->views.survivors.mark);
-	if (orphans)
-		elastic->unasked = members_hosts(&elastic->members);
 	ask_owners(elastic);
-	return orphans;
+	return elastic->takes_over;
 }
 
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage)
@@ -390,6 +409,12 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 		if (!train->hosts.entries[i].local)
 			elastic->unasked.entries[elastic->unasked.count++] =
 				train->hosts.entries[i];
+	if (elastic->takes_over && !elastic->why &&
+	    (train->flags->orphans_s > 0 || !train->restore_dir))
+		log_warn("no worker of the last orchestrator holds the weights; starting from step "
+			 "%llu",
+			 (unsigned long long)train->restore.step);
+	elastic->takes_over = false;
 	if (elastic->why) {
 		views_begin(&elastic->views, train, inherits);
 		log_info("continuing with %zu rank%s from step %llu", ranks, ranks == 1 ? "" : "s",
@@ -482,6 +507,7 @@ void elastic_free(struct elastic *elastic)
 	for (size_t i = 0; i < elastic->change_count; i++)
 		json_free(elastic->changes[i]);
 	free(elastic->changes);
+	hosts_release(&elastic->former);
 	free(elastic->next.entries);
 	free(elastic->unasked.entries);
 	free(elastic->why);

@@ -186,7 +186,7 @@ static int open_sessions(struct start *start, struct error *err)
 		start->sessions.entries[i].rundir = start->rundir;
 	}
 	start->sessions.again =
-		launch->supervise.restore || (launch->survivors && launch->survivors->mark[0]);
+		launch->resumes || (launch->survivors && launch->survivors->mark[0]);
 	failed = set_up_answering(&setup);
 
 	for (size_t i = count; i-- > 0;)

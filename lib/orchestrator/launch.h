@@ -30,8 +30,9 @@ struct launch {
 	struct survivors *survivors;
 	double orphans_s; /* as of struct control_plan, like the next */
 	bool outlives;
-	uint64_t inherited;    /* step that survivors have kept, to start from; 0: a checkpoint's */
-	bool replicated;       /* all ranks have the same weights after each step */
+	bool resumes;	    /* an earlier start of the run may have left processes on the hosts */
+	uint64_t inherited; /* step that survivors have kept, to start from; 0: a checkpoint's */
+	bool replicated;    /* all ranks have the same weights after each step */
 	bool evaluated, saved; /* as of struct view_heritage */
 	/* Set by the caller, except the workers and their plan, which launch fills in. */
 	struct supervise supervise;
