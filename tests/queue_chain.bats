@@ -76,6 +76,23 @@ load queue
 	wait_for 20 test -e ran
 }
 
+@test "the user's files in a job's directory outlast the job, and the reuse of its number" {
+	jobs=state/dstrain/queue/jobs
+	queue add --quiet -- true
+	wait_for 20 are "done"
+	wait_for 10 nothing_runs
+	touch $jobs/1/{environment.yml,my-hosts.yaml,notes}
+	sed -i -E 's/"at":[0-9]+/"at":1000/' state/dstrain/queue/journal.jsonl
+	queue add --quiet -- true
+	wait_for 20 are "done"
+	wait_for 10 nothing_runs
+	assert_equal "$(cd $jobs/1 && echo *)" "environment.yml my-hosts.yaml notes"
+	rm state/dstrain/queue/journal.jsonl
+	assert_equal "$(queue add --quiet -- true)" 1
+	wait_for 20 are "done"
+	assert test -e $jobs/1/notes
+}
+
 trains_in() { # ATTEMPT
 	[ "$(job_field 1 attempts)" = "$1" ] && is_state out training
 }

@@ -8,8 +8,11 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/queue/process_limits.h"
+#include "lib/queue/queue_lock.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/lock.h"
 #include "lib/system/owned.h"
 
 #define KIND	      "job" /* of the ownership mark */
@@ -349,13 +352,14 @@ struct queue_job *job_queue_find(const struct job_queue *queue, unsigned id)
 
 int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err)
 {
-	/* Earlier releases left no mark, and wrote only these files. */
 	static const char *const names[] = {
-		"recipe.yaml*", "*hosts.yaml*", "environment*", "end.json*", "lock*", "log", NULL
+		"@(recipe.yaml|?(all-)hosts.yaml|snapshot|environment|" PROCESS_LIMITS_FILE
+		"|end.json)?(" FILE_TEMPORARY "|.tmp)",
+		QUEUE_JOB_LOCK "?(" LOCK_RECORD ")", "log", NULL
 	};
 	char *dir = job_queue_file(queue, id, "");
-	int status = owned_is_marked(dir, KIND) ? owned_remove(dir, KIND, NULL, err)
-						: owned_remove(dir, NULL, names, err);
+	const char *kind = owned_is_marked(dir, KIND) ? KIND : NULL; /* earlier releases: no mark */
+	int status = owned_remove(dir, kind, names, err);
 
 	free(dir);
 	return status;
@@ -368,8 +372,8 @@ static int write_files(const struct job_queue *queue, unsigned id, const struct 
 	int status = dir_make(jobs, err);
 
 	if (status == 0) /* an add that was killed may have left files */
-		status = job_queue_remove_files(queue, id, err) != 0 ? -1
-								     : owned_create(dir, KIND, err);
+		status = job_queue_remove_files(queue, id, err) < 0 ? -1
+								    : owned_create(dir, KIND, err);
 	free(jobs);
 	for (size_t i = 0; status == 0 && i < count; i++) {
 		char *path = path_join(dir, files[i].name);
