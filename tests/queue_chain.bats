@@ -194,3 +194,22 @@ crash_at() { # WRITE
 	rmdir slots/claim,*,ada@host
 	wait_for 30 test -e ran
 }
+
+@test "the queue's locks name their host, and a pid from another machine gets no signal" {
+	queue add --quiet -- sh -c 'touch began; until [ -e go ]; do sleep 0.1; done'
+	wait_for 20 test -e began
+	(ulimit -n 64 && exec sleep 600) 3>&- & # `queue add` would replace so restricted a server
+	bystander=$!
+	for record in state/dstrain/queue/{serve.lock,jobs/1/lock}.holder; do
+		assert_equal "$(cut -d ' ' -f 5 "$record")" "$(hostname)"
+		echo "$bystander $(cut -d ' ' -f 22 /proc/$bystander/stat) boot pid:[1] login7" >"$record"
+	done
+	queue rm 1
+	queue add --quiet -H local:2 -- touch ran
+	wait_for 30 eval 'job_field 2 why | grep .' # the server has seen the removal
+	touch go
+	wait_for 30 test -e ran
+	kill -USR1 $bystander
+	wait $bystander || status=$?
+	assert_equal "$(kill -l "$status")" USR1
+}
