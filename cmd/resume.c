@@ -19,6 +19,7 @@
 #include "lib/base/shell.h"
 #include "lib/hosts/allocation.h"
 #include "lib/orchestrator/runs.h"
+#include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -169,6 +170,7 @@ static void say_complete(const struct train *train)
 		.end = SUPERVISE_DONE,
 		.name = train->load->job.params.name,
 		.rundir = train->rundir.path,
+		.started = clock_wall(),
 		.hosts = train->hosts.count,
 		.world = hosts_slots(&train->hosts),
 		.checkpoint_step = train->restore.step,
@@ -178,13 +180,16 @@ static void say_complete(const struct train *train)
 			    .elapsed_s = train->restore.elapsed_s,
 			    .last_loss = NAN },
 	};
+	bool is_stored;
+	struct json *result = summary_of_complete(&summary, &is_stored);
 
-	if (train->flags->json) {
-		struct json *json = summary_of_complete(&summary);
-
-		output_json(json);
-		json_free(json);
-	}
+	/* The orchestrator was killed or stopped after the last checkpoint. With --set, the run may
+	 * be complete only for this command. */
+	if (!is_stored && !train->flags->set_count && !train->flags->dry_run)
+		train_store_result(train, result);
+	if (train->flags->json)
+		output_json(result);
+	json_free(result);
 	if (has_ended_early(train)) {
 		log_info("already complete: training ended early at step %llu, after %llu "
 			 "evaluations without a better %s; to continue: dstrain resume %s --set "

@@ -285,6 +285,17 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	assert_output --partial "already complete"
 }
 
+@test "resume completes a run whose orchestrator was killed after the last checkpoint" {
+	train --quiet
+	rm run/result.json
+	./dstrain resume run --dry-run
+	./dstrain resume run --set train.epochs=1
+	assert test ! -e run/result.json
+	./dstrain resume run
+	run ./dstrain status run
+	assert_line --regexp '^state +done$'
+}
+
 @test "what is no run directory, or has no checkpoint, cannot be resumed" {
 	run ./dstrain resume nowhere
 	assert_failure 2

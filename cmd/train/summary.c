@@ -382,7 +382,7 @@ static bool is_done(const struct json *result)
 	return state && strcmp(state, end_name(SUPERVISE_DONE)) == 0;
 }
 
-struct json *summary_of_complete(const struct summary *summary)
+struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 {
 	char *path = path_join(summary->rundir, RUN_RESULT);
 	struct json *stored = NULL;
@@ -393,7 +393,8 @@ struct json *summary_of_complete(const struct summary *summary)
 		stored = json_parse(buf_text(&text), text.length, &ignored);
 	buf_release(&text);
 	free(path);
-	if (!is_done(stored) || json_get_count(stored, "step", 0) != summary->totals.step) {
+	*is_stored = is_done(stored) && json_get_count(stored, "step", 0) == summary->totals.step;
+	if (!*is_stored) {
 		json_free(stored);
 		return summary_json(summary);
 	}

@@ -30,8 +30,8 @@ struct summary {
 
 struct json *summary_json(const struct summary *summary); /* caller frees */
 /* For a run with nothing left to train: its stored result, or summary_json if it has none that is
- * complete at this step. Caller frees. */
-struct json *summary_of_complete(const struct summary *summary);
+ * complete at this step; `is_stored` tells which. Caller frees. */
+struct json *summary_of_complete(const struct summary *summary, bool *is_stored);
 /* Prints the result of summary_json. */
 void summary_print(const struct json *result);
 /* Logs why the run ended early, and how to continue it. Of a complete run, warns if the model

@@ -84,6 +84,7 @@ int train_finish(struct train *train, struct summary *summary, struct collect *c
 struct json *train_result(const struct train *train, struct summary *summary);
 /* Records the result, which it takes, and sends it to all attached clients. */
 void train_close(struct train *train, struct json *result);
+void train_store_result(const struct train *train, const struct json *result); /* as result.json */
 int train_exit_status(enum supervise_end end);
 /* Then runs the command of --notify, if the run ended: it may use the directory again. */
 void train_release(struct train *train);

@@ -52,7 +52,7 @@ void train_open(struct train *train)
 	free(log);
 }
 
-static void record_result(const struct train *train, const struct json *result)
+void train_store_result(const struct train *train, const struct json *result)
 {
 	struct buf text = { 0 };
 	struct error err;
@@ -92,7 +92,7 @@ struct json *train_result(const struct train *train, struct summary *summary)
 /* Sends the result to attached clients, and records it for later ones. */
 void train_close(struct train *train, struct json *result)
 {
-	record_result(train, result);
+	train_store_result(train, result);
 	metrics_close(train->metrics, result);
 	train->metrics = NULL;
 	control_server_close(train->server, result);
