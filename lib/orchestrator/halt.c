@@ -33,6 +33,8 @@ void halt_take_signal(struct halt *halt, bool begun)
 	bool again = halt->signalled != 0 &&
 		     (halt->launched || clock_now() - halt->signalled <= SECOND_S);
 
+	/* A request that came while the workers were starting has only set the flag. */
+	halt->abort |= !begun && !halt->holding && stop_signal();
 	if (!signal)
 		return;
 	halt->signalled = clock_now();

@@ -142,6 +142,17 @@ static void now_is_now(void **state)
 	assert_true(halt_aborts(&halt, &err) && !halt.holding);
 }
 
+static void a_request_during_the_start_of_workers_is_not_lost(void **state)
+{
+	struct halt halt = { .usual_s = 30 };
+	struct error err;
+
+	(void)state;
+	stop_note(SIGTERM);
+	halt_take_signal(&halt, false);
+	assert_true(halt_aborts(&halt, &err));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -154,6 +165,7 @@ int main(void)
 		cmocka_unit_test(the_deadline_only_gets_earlier),
 		cmocka_unit_test(workers_are_ended_within_the_grace_time),
 		cmocka_unit_test(now_is_now),
+		cmocka_unit_test(a_request_during_the_start_of_workers_is_not_lost),
 	};
 
 	log_level_set(LOG_ERROR);
