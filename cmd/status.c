@@ -14,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "lib/orchestrator/inputs.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/system/log.h"
 
@@ -162,6 +163,22 @@ static void print_lost(const struct json *lost)
 	}
 }
 
+/* Also sets the key that the result has, for a run that has no result yet. */
+static void warn_overlap(struct run *run)
+{
+	struct input_history history = { 0 };
+	struct error why;
+
+	if (input_history_read(&history, run->dir, UINT64_MAX, &why) < 0) {
+		log_warn("%s", why.text);
+	} else if (history.count &&
+		   input_history_overlaps(&history, input_history_last(&history), &why)) {
+		log_warn("%s", why.text);
+		json_add_bool(run->facts, "test_may_overlap_train", true);
+	}
+	input_history_release(&history);
+}
+
 static int status(const struct flags *flags)
 {
 	struct run run;
@@ -171,6 +188,7 @@ static int status(const struct flags *flags)
 		log_error("%s", err.text);
 		return EXIT_USAGE;
 	}
+	warn_overlap(&run);
 	if (flags->json) {
 		output_json(run.facts);
 	} else {

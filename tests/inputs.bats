@@ -93,6 +93,28 @@ more=(--set train.steps=20)
 	assert_equal "$(json 'it["test_may_overlap_train"]' <<<"$output")" True
 	run --separate-stderr ./dstrain compare before run
 	[[ $stderr == *"run used other data than before: '$PWD/t.csv'"* ]]
+	[[ $stderr == *'no run is the best: their scores cannot be compared' ]]
+	refute_line --regexp '^\*'
+	run ./dstrain status run
+	assert_output --partial 'may have been trained on'
+	mv run '<i>'
+	run ./dstrain report before '<i>' --output -
+	assert_line --regexp '^<p .*Warning.* &#60;i&#62;: the samples .* may have been trained on'
+	assert_line --regexp '^<p .*Warning.* &#60;i&#62; used other data than before'
+}
+
+@test "compare ranks runs on copies of a file, but not a classification against a regression" {
+	table 200 | sed 's/,yes$/,1/; s/,no$/,0/' | tee copy.csv >t.csv
+	recipe 'format: csv, train: t.csv, omit: [colour, note], test_share: 0.2'
+	train -q
+	train -q --run-dir copy --set data.train=copy.csv
+	train -q --run-dir regression --set data.task=regress
+	run ./dstrain compare run copy
+	assert_line --regexp '^\* +(run|copy) '
+	refute_output --partial warning
+	run --separate-stderr ./dstrain compare run regression --json
+	assert_equal "$(json 'it["best"]' <<<"$output")" None
+	[[ $stderr == *'only one is a classification'* ]]
 }
 
 schema() { # RUN
@@ -232,6 +254,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	run ./dstrain sweep recipe.yaml --set seed=1,2,3 --allow-changes
 	assert_success
 	assert_output --partial 'seed=3 used other data than seed=1'
+	assert_line --regexp '^\* +seed='
 }
 
 @test "a sweep stops when its data are edited between two runs" {

@@ -46,7 +46,10 @@ trained() { # RUN: the versions that its steps used, in order
 	run ./dstrain eval run
 	assert_line --regexp '^loss +111$'
 	version 2
+	cp -r run before
 	./dstrain resume run -q --set train.steps=6 --allow-changes
+	run ./dstrain compare before run
+	assert_output --partial "run used other code than before: '$PWD/p/config.yaml'"
 	run ./dstrain resume run --set train.steps=8
 	refute_output --partial snapshot
 	assert_equal "$(trained run)" '111 222'

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/cli/moment.h"
+#include "cmd/report/caveats.h"
 #include "cmd/report/differences.h"
 #include "cmd/report/html.h"
 #include "cmd/report/subject.h"
@@ -63,6 +64,20 @@ static void print_errors(const void *arg, struct buf *out)
 		html_text(out, error);
 		buf_addf(out, "</p>\n");
 	}
+}
+
+static void print_caveats(const void *arg, struct buf *out)
+{
+	const struct page *page = arg;
+	struct caveats caveats;
+
+	caveats_find(&caveats, page->subjects, page->count);
+	for (size_t i = 0; i < caveats.count; i++) {
+		buf_addf(out, "<p class=\"error\"><b>Warning:</b> ");
+		html_text(out, caveats.texts[i]);
+		buf_addf(out, "</p>\n");
+	}
+	caveats_release(&caveats);
 }
 
 /* The script fills in new texts by these attributes. */
@@ -145,7 +160,8 @@ static void print_json(const void *arg, struct buf *out)
 
 static const struct template_field fields[] = {
 	{ "title", print_title },     { "when", print_when },	    { "errors", print_errors },
-	{ "results", print_results }, { "recipes", print_recipes }, { "figures", print_json },
+	{ "caveats", print_caveats }, { "results", print_results }, { "recipes", print_recipes },
+	{ "figures", print_json },
 };
 
 void page_print(const struct subject *subjects, size_t count, bool serves, struct buf *out)

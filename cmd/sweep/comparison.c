@@ -8,8 +8,8 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/report/caveats.h"
 #include "cmd/report/subject.h"
-#include "cmd/sweep/comparison_inputs.h"
 #include "cmd/sweep/outcome.h"
 #include "cmd/train/job_load.h"
 #include "lib/base/error.h"
@@ -19,6 +19,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/config/difference.h"
+#include "lib/orchestrator/result.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/system/log.h"
 
@@ -35,7 +36,7 @@ struct comparison {
 	struct subject *runs;
 	size_t count;
 	struct settings keys; /* that differ; values[i] is the text of run i */
-	bool held_out;	      /* the test samples are a part of data.train that the seed draws */
+	struct caveats caveats;
 	size_t validated, tested; /* number of runs with validation scores, and with test scores */
 	enum best_by by;
 	size_t best; /* run; `count`: none */
@@ -77,7 +78,6 @@ static void find_differences(struct comparison *c)
 {
 	struct settings *recipes = xcalloc(c->count, sizeof(*recipes));
 	const struct settings **list = xcalloc(c->count, sizeof(*list));
-	const struct setting *share;
 
 	for (size_t i = 0; i < c->count; i++) {
 		complete_recipe(&recipes[i], &c->runs[i]);
@@ -86,17 +86,39 @@ static void find_differences(struct comparison *c)
 		list[i] = &recipes[i];
 	}
 	settings_differences(list, c->count, &c->keys);
-	share = settings_find(&recipes[0], "data.test_share");
-	c->held_out = share && share->count == 1 && number_of(share->values[0]) > 0;
 	for (size_t i = 0; i < c->count; i++)
 		settings_release(&recipes[i]);
 	free(recipes);
 	free(list);
 }
 
+/* True if all runs belong to one sweep, which has accepted the differences between them. */
+static bool is_one_sweep(const struct comparison *c)
+{
+	const struct run *first = &c->runs[0].run;
+	size_t parent = strlen(first->dir) - strlen(first->name);
+
+	for (size_t i = 0; i < c->count; i++) {
+		const struct run *run = &c->runs[i].run;
+
+		if (strlen(run->dir) - strlen(run->name) != parent ||
+		    strncmp(run->dir, first->dir, parent) != 0 || !result_in_sweep(run->dir))
+			return false;
+	}
+	return true;
+}
+
+static enum best_by choose_score(const struct comparison *c)
+{
+	enum best_by by = outcome_choose(c->runs, c->count);
+	bool differ = c->caveats.test_differs || (by == BEST_LOSS && c->caveats.loss_differs);
+
+	return differ && !is_one_sweep(c) ? BEST_NONE : by;
+}
+
 static void find_best(struct comparison *c)
 {
-	struct best best = { .by = c->by = outcome_choose(c->runs, c->count) };
+	struct best best = { .by = c->by = choose_score(c) };
 
 	for (size_t i = 0; i < c->count; i++) {
 		const struct json *model = subject_model(&c->runs[i]);
@@ -109,31 +131,23 @@ static void find_best(struct comparison *c)
 	c->best = best.step ? best.step - 1 : c->count;
 }
 
-/* Other test data have other results, whichever run is better. */
 static void say_best(const struct comparison *c)
 {
-	static const char *const keys[] = {
-		"data.format", "data.test", "data.test_share", "data.test_samples", "data.label",
-		"data.train",  "seed"
-	};
-	size_t count = ARRAY_SIZE(keys) - (c->held_out ? 0 : 2); /* the last are of such data */
 	struct best best = { .by = c->by, .step = 1 };
 	char text[BEST_TEXT];
 
+	for (size_t i = 0; i < c->caveats.count; i++)
+		log_warn("%s", c->caveats.texts[i]);
 	if (c->best == c->count) {
-		log_info("no run is the best: they have no results on test data to compare");
+		log_info("no run is the best: %s",
+			 c->validated + c->tested ? "their scores cannot be compared"
+						  : "they have no results on test data to compare");
 		return;
 	}
 	best.value = outcome_value(&c->runs[c->best], c->by);
 	log_info("best: %s, %s%s", c->runs[c->best].label,
 		 eval_is_validation(subject_model(&c->runs[c->best])) ? "validation " : "",
 		 best_show(text, &best));
-	for (size_t i = 0; i < count; i++)
-		if (settings_find(&c->keys, keys[i])) {
-			log_warn("%s differs, so that not all runs had the same test data",
-				 keys[i]);
-			return;
-		}
 }
 
 static struct column *add_column(struct comparison *c, const char *name, const char *key)
@@ -412,6 +426,7 @@ static void comparison_release(struct comparison *c)
 	free(c->columns);
 	free(c->order);
 	settings_release(&c->keys);
+	caveats_release(&c->caveats);
 	subjects_free(c->runs, c->count);
 }
 
@@ -426,7 +441,7 @@ int comparison_print(const char *const *runs, size_t count, const struct flags *
 	if (subjects_open(c.runs, runs, count, &err) < 0) {
 		status = output_failure(EXIT_USAGE, &err);
 	} else {
-		comparison_warn_inputs(c.runs, count);
+		caveats_find(&c.caveats, c.runs, count);
 		find_differences(&c);
 		find_best(&c);
 		add_columns(&c);

@@ -1,0 +1,167 @@
+/* Warnings about scores that are optimistic, or that cannot be compared between runs. */
+#include "cmd/report/caveats.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/report/subject.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/orchestrator/inputs.h"
+
+struct recorded_run {
+	const struct subject *subject;
+	struct input_history history;
+	const struct inputs *inputs; /* the newest version; NULL: the run has no record */
+};
+
+static void add_caveat(struct caveats *caveats, char *text)
+{
+	caveats->texts = xgrow(caveats->texts, caveats->count, sizeof(*caveats->texts));
+	caveats->texts[caveats->count++] = text;
+}
+
+static void read_record(struct caveats *out, struct recorded_run *run)
+{
+	struct error why;
+
+	if (input_history_read(&run->history, run->subject->run.dir, UINT64_MAX, &why) < 0)
+		add_caveat(out, xstrdup(why.text));
+	run->inputs = input_history_last(&run->history);
+	if (run->inputs && input_history_overlaps(&run->history, run->inputs, &why))
+		add_caveat(out, xasprintf("%s: %s", run->subject->label, why.text));
+}
+
+static void compare_records(struct caveats *out, const struct recorded_run *first,
+			    const struct recorded_run *run)
+{
+	const char *label = run->subject->label, *first_label = first->subject->label;
+	struct error why;
+
+	if (inputs_differ(first->inputs, run->inputs, "data", &why))
+		add_caveat(out, xasprintf("%s used other data than %s: %s", label, first_label,
+					  why.text));
+	if (inputs_differ(first->inputs, run->inputs, INPUTS_SNAPSHOT, &why) &&
+	    inputs_have(first->inputs, INPUTS_SNAPSHOT, NULL) &&
+	    inputs_have(run->inputs, INPUTS_SNAPSHOT, NULL))
+		add_caveat(out, xasprintf("%s used other code than %s: %s", label, first_label,
+					  why.text));
+}
+
+/* A key that only one recipe has is no difference: earlier versions had fewer keys. */
+static bool recipes_differ(const struct subject *a, const struct subject *b, const char *key)
+{
+	const struct setting *one = settings_find(&a->recipe, key);
+	const struct setting *two = settings_find(&b->recipe, key);
+
+	if (!one || !two)
+		return false;
+	for (size_t i = 0; i < one->count && i < two->count; i++)
+		if (strcmp(one->values[i], two->values[i]) != 0)
+			return true;
+	return one->count != two->count;
+}
+
+static bool holds_out(const struct subject *run)
+{
+	const struct setting *share = settings_find(&run->recipe, "data.test_share");
+	struct error ignored;
+	double value;
+
+	return share && share->count == 1 && units_real(&value, share->values[0], &ignored) == 0 &&
+	       value > 0;
+}
+
+/* Returns the reason why two runs had different test data, or NULL. Without a record of the files,
+ * their paths are compared. */
+static const char *test_difference(const struct recorded_run *a, const struct recorded_run *b)
+{
+	bool recorded = a->inputs && b->inputs, held_out = holds_out(a->subject);
+	const char *const keys[] = { "data.format",
+				     "data.label",
+				     "data.unit",
+				     "data.test_samples",
+				     recorded ? NULL : "data.test",
+				     recorded ? NULL : "data.test_share",
+				     recorded || !held_out ? NULL : "data.train",
+				     held_out ? "seed" : NULL };
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (keys[i] && recipes_differ(a->subject, b->subject, keys[i]))
+			return keys[i];
+	return recorded && inputs_test_differs(a->inputs, b->inputs) ? "the set of test samples"
+								     : NULL;
+}
+
+static bool classifies(const struct subject *run)
+{
+	return !isnan(json_get_real(subject_model(run), "accuracy", NAN));
+}
+
+static const char *loss_name(const struct subject *run)
+{
+	const struct setting *name = settings_find(&run->recipe, "model.loss.name");
+
+	return name && name->count == 1 ? name->values[0] : "auto";
+}
+
+static const char *loss_difference(const struct subject *a, const struct subject *b)
+{
+	if (classifies(a) != classifies(b))
+		return "only one is a classification";
+	return strcmp(loss_name(a), loss_name(b)) != 0 ? "model.loss differs" : NULL;
+}
+
+/* Reports each kind of difference once. */
+static void compare_scores(struct caveats *out, const struct recorded_run *first,
+			   const struct recorded_run *run)
+{
+	const struct subject *a = first->subject, *b = run->subject;
+	const char *test = test_difference(first, run);
+	const char *loss = loss_difference(a, b);
+
+	if (test && !out->test_differs)
+		add_caveat(out, xasprintf("%s and %s were evaluated on different data: %s differs",
+					  a->label, b->label, test));
+	if (loss && !out->loss_differs)
+		add_caveat(out, xasprintf("the losses of %s and %s cannot be compared: %s",
+					  a->label, b->label, loss));
+	out->test_differs |= test != NULL;
+	out->loss_differs |= loss != NULL;
+}
+
+void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
+{
+	struct recorded_run *all = xcalloc(count, sizeof(*all));
+	const struct recorded_run *first_recorded = NULL, *first_scored = NULL;
+
+	*out = (struct caveats){ 0 };
+	for (size_t i = 0; i < count; i++) {
+		struct recorded_run *run = &all[i];
+
+		run->subject = &runs[i];
+		read_record(out, run);
+		if (run->inputs && first_recorded)
+			compare_records(out, first_recorded, run);
+		else if (run->inputs)
+			first_recorded = run;
+		if (subject_model(&runs[i]) && first_scored)
+			compare_scores(out, first_scored, run);
+		else if (subject_model(&runs[i]))
+			first_scored = run;
+	}
+	for (size_t i = 0; i < count; i++)
+		input_history_release(&all[i].history);
+	free(all);
+}
+
+void caveats_release(struct caveats *caveats)
+{
+	for (size_t i = 0; i < caveats->count; i++)
+		free(caveats->texts[i]);
+	free(caveats->texts);
+	*caveats = (struct caveats){ 0 };
+}
