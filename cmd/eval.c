@@ -34,7 +34,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 	int status = evaluate_file(&evaluation, job, trained->model, err);
 
 	if (status == 0) {
-		const char *split = split_name(trained->recipe, flags);
+		const char *split = split_name(trained->recipe, trained->run, trained->step, flags);
 		bool validation = strcmp(split, "validation") == 0;
 		struct json *json = json_object_new();
 

@@ -79,6 +79,8 @@ more=(--set train.steps=20)
 	csv_recipe
 	train -q --set checkpoint.best=accuracy
 	cp -r run before
+	mv t.csv moved.csv
+	assert_equal "$(./dstrain eval run --set data.train=moved.csv --json | json 'it["split"]')" validation
 	table 300 5 >t.csv
 	run ./dstrain resume run "${more[@]}" --allow-changes
 	assert_success

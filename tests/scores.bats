@@ -135,7 +135,10 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	table other.csv 50 '"yes" if a + e > 0 else "no"'
 	run train --set checkpoint.best=accuracy
 	assert_line --regexp '^epoch +step +train loss +validation loss +accuracy'
-	for pair in other.csv:test ./test.csv:validation train.csv:training; do
+	mv test.csv moved.csv
+	mv train.csv old.csv
+	cp other.csv train.csv
+	for pair in other.csv:test moved.csv:validation old.csv:training train.csv:test; do
 		./dstrain eval run --data "${pair%:*}" --json >eval.json
 		holds "a['split'] == '${pair#*:}'" eval.json
 	done
@@ -149,6 +152,10 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	runs=(sweep/*)
 	./dstrain eval "${runs[0]}" --json >eval.json
 	holds 'a["split"] == b["split"] == "validation"' eval.json "${runs[0]}/result.json"
+	cp -r "${runs[0]}" winner
+	./dstrain eval winner --json >eval.json
+	./dstrain resume winner --quiet --set train.epochs=2
+	holds 'a["split"] == b["split"] == "validation"' eval.json winner/result.json
 	train --quiet --hosts local:1
 	run ./dstrain compare sweep run --sort 'test loss'
 	assert_line --regexp '^best .* split$'

@@ -1,69 +1,63 @@
 /* Distinguishes training, validation and test data. */
 #include "cmd/train/split.h"
 
-#include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
-
 #include "cmd/cli/flags.h"
 #include "cmd/train/job_load.h"
-#include "lib/base/memory.h"
+#include "cmd/train/job_record.h"
+#include "lib/base/error.h"
 #include "lib/checkpoint/best.h"
+#include "lib/orchestrator/inputs.h"
 #include "lib/orchestrator/result.h"
 #include "lib/protocol/eval_metrics.h"
 
-static bool is_same_file(const char *one, const char *two)
+/* Hashes the existing files of the recipe with these flags. Returns true if the recipe selects a
+ * checkpoint. Errors were reported when the model was evaluated. */
+static bool read_recipe_inputs(struct inputs *out, const char *recipe, bool recorded,
+			       const struct flags *flags)
 {
-	struct stat a, b;
+	struct job_load load = { .trained = true, .recorded = recorded, .alone = true };
+	bool valid = job_load(&load, recipe, flags) == 0;
+	bool selects = valid && load.job.params.best != BEST_NONE;
+	struct error ignored;
 
-	return strcmp(one, two) == 0 || (stat(one, &a) == 0 && stat(two, &b) == 0 &&
-					 a.st_dev == b.st_dev && a.st_ino == b.st_ino);
+	if (valid && out && job_record_collect(out, &load, &ignored) < 0)
+		inputs_release(out);
+	job_load_release(&load);
+	return selects;
 }
 
-static bool is_listed(const char *path, char ***files, size_t count)
+/* True if `now` evaluates on the samples that the run evaluated on. */
+static bool is_evaluated(const struct input_history *history, const struct inputs *now)
 {
-	for (size_t i = 0; i < count; i++)
-		if (is_same_file(path, *files[i]))
-			return true;
-	return false;
+	if (inputs_have(now, "data.test", NULL))
+		return input_history_find(history, "data.test", now, "data.test");
+	if (inputs_have(now, "data.train", NULL))
+		return input_history_find(history, "data.train", now, "data.train");
+	return true; /* a script or a generator provides them */
 }
 
-static const char *compare_files(struct job *job, struct job *recorded, bool selects)
+const char *split_name(const char *recipe, const char *run, uint64_t step,
+		       const struct flags *flags)
 {
-	size_t count, known_count;
-	char ***files = job_files(job, &count), ***known = job_files(recorded, &known_count);
-	bool repeated = false, unseen = false;
-
-	for (size_t i = 0; i < count; i++) {
-		repeated |= is_listed(*files[i], files, i);
-		unseen |= !is_listed(*files[i], known, known_count);
-	}
-	free(files);
-	free(known);
-	return repeated ? "training" : eval_split(selects && !unseen);
-}
-
-static bool is_of_sweep(const char *recipe)
-{
-	const char *slash = strrchr(recipe, '/');
-	char *dir = slash ? xstrndup(recipe, (size_t)(slash - recipe)) : xstrdup(".");
-	bool found = result_in_sweep(dir);
-
-	free(dir);
-	return found;
-}
-
-const char *split_name(const char *recipe, const struct flags *flags)
-{
-	struct job_load recorded = { .trained = true, .recorded = !flags->recipe, .alone = true };
-	struct job_load changed = recorded;
-	const char *name = eval_split(false);
+	struct input_history history = { 0 };
+	struct inputs named = { 0 }, now = { 0 };
 	const struct flags none = { 0 };
+	const char *name = "training";
+	struct error ignored;
+	bool selects;
 
-	if (job_load(&recorded, recipe, &none) == 0 && job_load(&changed, recipe, flags) == 0)
-		name = compare_files(&changed.job, &recorded.job,
-				     recorded.job.params.best != BEST_NONE || is_of_sweep(recipe));
-	job_load_release(&changed);
-	job_load_release(&recorded);
+	if (run)
+		input_history_read(&history, run, step ? step : UINT64_MAX, &ignored);
+	selects =
+		read_recipe_inputs(history.count ? NULL : &named, recipe, !flags->recipe, &none) ||
+		(run && result_is_validation(run));
+	if (history.count == 0) /* without a record, the files that the recipe names must do */
+		input_history_add(&history, &named);
+	read_recipe_inputs(&now, recipe, !flags->recipe, flags);
+	if (!input_history_find(&history, "data.train", &now, "data.test"))
+		name = eval_split(selects && is_evaluated(&history, &now));
+	inputs_release(&now);
+	inputs_release(&named);
+	input_history_release(&history);
 	return name;
 }

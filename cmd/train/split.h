@@ -2,11 +2,14 @@
 #ifndef DSTRAIN_CMD_TRAIN_SPLIT_H
 #define DSTRAIN_CMD_TRAIN_SPLIT_H
 
+#include <stdint.h>
+
 struct flags;
 
-/* Names the data that `recipe` evaluates on with these flags: "training" if a file is also trained
- * on; "validation" if they selected the model, through checkpoint.best or in a sweep; else "test".
- */
-const char *split_name(const char *recipe, const struct flags *flags);
+/* Names the data that the model is evaluated on with these flags, by their contents: "training" if
+ * it was trained on one of the files; "validation" if they selected it, through checkpoint.best or
+ * in a sweep; else "test". `run` may be NULL, and `step` 0 if unknown. */
+const char *split_name(const char *recipe, const char *run, uint64_t step,
+		       const struct flags *flags);
 
 #endif

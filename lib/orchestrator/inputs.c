@@ -293,29 +293,35 @@ bool input_history_varies(const struct input_history *history, const struct inpu
 	return false;
 }
 
-/* The first file of a part holds samples; label files of different data may be identical. */
+const struct input_file *input_history_find(const struct input_history *history, const char *key,
+					    const struct inputs *now, const char *part)
+{
+	const struct input_file *file = NULL;
+
+	for (size_t i = 0; i < now->count && !file; i++)
+		if (key_is_within(now->files[i].key, part))
+			file = &now->files[i];
+	for (; file; file = inputs_next(now, file->key, file))
+		for (size_t i = 0; i < history->count; i++)
+			if (inputs_have(&history->versions[i], key, file->digest))
+				return file;
+	return NULL;
+}
+
 bool input_history_overlaps(const struct input_history *history, const struct inputs *now,
 			    struct error *why)
 {
-	const char *samples = NULL;
+	const struct input_file *file = input_history_find(history, "data.train", now, "data.test");
 
-	for (size_t k = 0; k < now->count; k++) {
-		const struct input_file *file = &now->files[k];
-
-		if (!key_is_within(file->key, "data.test") ||
-		    (samples && strcmp(file->key, samples) != 0))
-			continue;
-		samples = file->key;
-		for (size_t i = 0; i < history->count; i++)
-			if (inputs_have(&history->versions[i], "data.train", file->digest)) {
-				error_set(why,
-					  "the model was trained on the contents of the test file "
-					  "'%s'; test scores may be too good",
-					  file->path);
-				return true;
-			}
+	if (file) {
+		error_set(why,
+			  "the model was trained on the contents of the test file '%s'; test "
+			  "scores may be too good",
+			  file->path);
+		return true;
 	}
-	if (samples || !now->holdout || now->count == 0 || !input_history_varies(history, now))
+	if (inputs_have(now, "data.test", NULL) || !now->holdout || now->count == 0 ||
+	    !input_history_varies(history, now))
 		return false;
 	error_set(why, INPUTS_OVERLAP, now->files[0].path);
 	return true;

@@ -73,6 +73,10 @@ const struct inputs *input_history_last(const struct input_history *history);
 void input_history_add(struct input_history *history, const struct inputs *inputs);
 /* True if any version has other training data than `now`. */
 bool input_history_varies(const struct input_history *history, const struct inputs *now);
+/* Returns a file of `part` in `now` whose contents any version has under `key`, or NULL. Only the
+ * first key of the part, its samples, counts: label files of different data may be identical. */
+const struct input_file *input_history_find(const struct input_history *history, const char *key,
+					    const struct inputs *now, const char *part);
 /* True if the test samples of `now` may have been training samples of a version; `why` has the
  * warning. */
 bool input_history_overlaps(const struct input_history *history, const struct inputs *now,

@@ -3,6 +3,7 @@
 #include "lib/orchestrator/result.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,6 +24,22 @@ bool result_in_sweep(const char *dir)
 	found = file_exists(record);
 	free(record);
 	free(real);
+	return found;
+}
+
+bool result_is_validation(const char *dir)
+{
+	char *path = path_join(dir, "metrics.jsonl"), *line = NULL;
+	FILE *rows = fopen(path, "re");
+	bool found = result_in_sweep(dir);
+	size_t size = 0;
+
+	while (rows && !found && getline(&line, &size, rows) > 0)
+		found = strstr(line, "\"split\":\"validation\"");
+	if (rows)
+		fclose(rows);
+	free(line);
+	free(path);
 	return found;
 }
 

@@ -8,6 +8,9 @@ struct json;
 
 /* True for a run of a sweep, whose test data select the winner and so are validation data. */
 bool result_in_sweep(const char *dir);
+/* True for a run of a sweep, and for any run that has recorded validation scores. A run that was
+ * copied out of its sweep therefore keeps the label. */
+bool result_is_validation(const char *dir);
 /* The member `model` of a result, from an evaluation row of metrics.jsonl: the scores of the model
  * that eval, predict and export use. `best`: checkpoint.best selected it. Caller frees. */
 struct json *result_model(const struct json *row, bool best);
