@@ -187,9 +187,10 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	rm -rf run
 	recipe "$@"
 	train -q
-	before=$(./dstrain eval run --json | json '[it["loss"], it["accuracy"]]')
+	local scores='[item for item in it.items() if "baseline" not in item[0] and "majority" not in item[0]]'
+	before=$(./dstrain eval run --json | json "$scores")
 	mkdir -p away && mv train.* away
-	after=$(./dstrain eval run --json | json '[it["loss"], it["accuracy"]]')
+	after=$(./dstrain eval run --json | json "$scores")
 	mv away/* .
 	assert_equal "$after" "$before"
 }

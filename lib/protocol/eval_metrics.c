@@ -62,9 +62,11 @@ void eval_metrics_add(struct json *to, const struct eval_sums *sums)
 	json_add_real(to, "accuracy", sums->accuracy);
 	if (sums->classes && sums->classes->classes == 2)
 		json_add_real(to, "roc_auc", class_scores_roc_auc(sums->classes));
-	if (!isnan(sums->mean_loss)) {
+	if (sums->regression || !isnan(sums->mean_loss)) {
 		json_add_real(to, "r2", eval_r2(sums->loss, sums->label_variance));
 		json_add_real(to, "rmse", sqrt(sums->loss));
+	}
+	if (!isnan(sums->mean_loss)) {
 		json_add_real(to, "baseline_rmse", sqrt(sums->mean_loss));
 		json_add_bool(to, "beats_baseline", regression_z(sums) > critical);
 	} else if (!isnan(sums->majority_accuracy)) {

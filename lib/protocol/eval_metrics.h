@@ -12,11 +12,12 @@ struct json;
 /* Totals over the evaluation set. Losses are in the unit of the labels. */
 struct eval_sums {
 	bool validation; /* these data also select the model */
+	bool regression; /* implied by a mean_loss */
 	uint64_t samples;
 	double loss;	       /* mean */
 	double accuracy;       /* NAN: regression */
 	double label_variance; /* NAN: not a regression, or a single sample */
-	double mean_loss;      /* MSE of predicting the training mean; NAN: not a regression */
+	double mean_loss;      /* MSE of predicting the training mean; NAN: no such baseline */
 	size_t majority_class;
 	double majority_accuracy;	    /* NAN: no classes */
 	const struct class_scores *classes; /* may be NULL */

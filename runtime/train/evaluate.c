@@ -146,12 +146,16 @@ static int evaluate_builtin(struct evaluation *out, const struct job *job, const
 	int status = -1;
 
 	if (evaluate_load(&parts, job, err) == 0 && evaluate_build(&parts, job, path, err) == 0) {
+		/* The training part may consist of metadata alone. */
+		bool labelled = parts.test.targets, single = labelled && parts.test.labels == 1;
+
 		*out = (struct evaluation){ .samples = parts.test.count,
 					    .parameters = model_count(frozen->model),
 					    .accuracy = frozen->train.classes > 0,
+					    .regression = labelled && frozen->train.classes == 0,
 					    .names = names_of(&frozen->train),
 					    .majority = majority_of(&frozen->train, &parts.test) };
-		class_scores_new(&out->classes, evaluate_classes(&frozen->train), true);
+		class_scores_new(&out->classes, single ? frozen->train.classes : 0, true);
 		out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0,
 				      parts.test.count, &out->classes);
 		out->score.loss_sum *= dataset_loss_scale(&frozen->train);
@@ -207,6 +211,7 @@ void evaluation_add_json(struct json *json, const struct evaluation *evaluation,
 	double count = (double)evaluation->score.count;
 	struct eval_sums sums = {
 		.validation = validation,
+		.regression = evaluation->regression,
 		.samples = evaluation->samples,
 		.loss = evaluation->score.loss_sum / count,
 		.accuracy = evaluation->accuracy ? (double)evaluation->score.correct / count : NAN,

@@ -26,7 +26,8 @@ size_t evaluate_classes(const struct dataset *train);
 struct evaluation {
 	size_t samples, parameters;
 	struct score score;
-	bool accuracy;			  /* classification, for which accuracy is defined */
+	bool accuracy;	 /* classification, for which accuracy is defined */
+	bool regression; /* of a built-in model, for which R2 and RMSE are defined */
 	double mean_loss, label_variance; /* as in struct eval_sums */
 	struct class_scores classes;
 	struct json *names;	  /* of the classes, owned; NULL: they have numbers */
