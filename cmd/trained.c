@@ -209,14 +209,35 @@ static bool read_schema(struct trained *trained, const struct flags *flags)
 	return enough;
 }
 
+static void warn_changed_code(const struct code_source *source, const char *run)
+{
+	struct code_snapshot code = { 0 };
+	struct buf names = { 0 };
+	struct error why;
+
+	if (code_snapshot_load(&code, run, &why) < 0)
+		log_warn("the run's snapshot is damaged: %s", why.text);
+	else if (code.path && code_snapshot_compare(&code, source, &names))
+		log_warn("using the current files, which differ from the run's snapshot: %s",
+			 buf_text(&names));
+	buf_release(&names);
+	code_snapshot_release(&code);
+}
+
 static int use_with_snapshot(const struct trained *trained, struct job_load *load,
 			     const struct flags *flags, trained_use *use, struct error *err)
 {
+	struct code_source source = train_snapshot_source(&load->job);
+	bool current =
+		!load->recorded || flags->allow_changes || job_record_is_set(load, "model.script");
 	struct code_snapshot code = { 0 };
 	int status = 0;
 
-	if (load->recorded && !flags->allow_changes && !job_record_is_set(load, "model.script"))
+	if (!current)
 		status = train_snapshot_for_eval(&code, &load->job, trained->run, err);
+	else if (source.is_script && trained->run)
+		warn_changed_code(&source, trained->run);
+	code_source_release(&source);
 	load->job.snapshot = code.path;
 	if (status == 0)
 		status = use(trained, &load->job, flags, err);

@@ -61,6 +61,19 @@ for v in json.load(open("run/inputs.json"))["history"]:
 4 $(sha256sum <p/package/late.py | cut -c -64)"
 }
 
+@test "eval names a missing script directory, and the edits to a script that has moved" {
+	version 1
+	./dstrain run s.yaml -q --run-dir run
+	mv p moved
+	run ./dstrain eval run
+	assert_failure 1
+	assert_output --regexp "'$PWD/p', does not exist; .* --set model.script=FILE"
+	echo 2 >moved/config.yaml
+	run ./dstrain eval run --set model.script=moved/train.py
+	assert_line --regexp "differ from the run's snapshot: 'config.yaml'$"
+	assert_line --regexp '^loss +112$'
+}
+
 @test "workers that start after an edit use the snapshot" {
 	version 1
 	./dstrain run s.yaml -q --ranks 1..2 --set train.steps=100000 --run-dir run --detach 3>&-

@@ -87,6 +87,11 @@ int script_start(struct link *link, const struct trainee_env *env, struct error 
 	argv[2] = params->file;
 	for (size_t i = 0; i < params->arguments.count; i++)
 		argv[3 + i] = params->arguments.values[i];
+	if (status == 0 && directory[0] && !file_exists(directory))
+		status = error_set(err,
+				   "the directory of the script, '%s', does not exist; if it has "
+				   "moved, name the script with --set model.script=FILE",
+				   directory);
 	if (status == 0 && link_open(link, &start, &why) < 0)
 		status = error_set(err, "%s; see model.python, and python in the hosts file",
 				   why.text);
