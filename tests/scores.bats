@@ -161,6 +161,17 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	assert_line --regexp '^best .* split$'
 }
 
+@test "compare and the report show small losses with three significant digits" {
+	tables '(5 * a + e) / 10000'
+	train --quiet --hosts local:1 --set data.task=regress
+	loss=$(python3 -c 'import json; print("%#.3g" % json.load(open("run/result.json"))["test_loss"])')
+	[[ $loss == *e-0* ]]
+	run ./dstrain compare run
+	assert_output --partial " $loss "
+	run ./dstrain report run --output -
+	assert_output --partial ">$loss<"
+}
+
 @test "run and eval warn unless the model beats the baseline by more than chance" {
 	tables '"yes" if e < 0.1 else "no"'
 	run train --hosts local:1 --set checkpoint.best=accuracy --set train.epochs=10

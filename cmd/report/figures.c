@@ -38,6 +38,13 @@ static void figure_add_real(struct figure **at, const char *label, double value,
 		figure_add(at, label, "%.*f%s", decimals, value, unit);
 }
 
+static void figure_add_loss(struct figure **at, const char *label, double value)
+{
+	char text[32];
+
+	figure_add(at, label, "%s", isnan(value) ? "" : units_show_loss(text, sizeof(text), value));
+}
+
 /* Each score has a figure for either split, so that all runs have the same labels. */
 static void add_scores(struct figure **at, const struct json *model)
 {
@@ -49,10 +56,9 @@ static void add_scores(struct figure **at, const struct json *model)
 		{ "accuracy", "Accuracy", "Validation accuracy", " %", 100, 2 },
 		{ "roc_auc", "ROC AUC", "Validation ROC AUC", "", 1, 4 },
 		{ "r2", "R²", "Validation R²", "", 1, 3 },
-		{ "rmse", "RMSE", "Validation RMSE", "", 1, 4 },
-		{ "loss", "Test loss", "Validation loss", "", 1, 4 },
 	};
 	bool validation = eval_is_validation(model);
+	double rmse = json_get_real(model, "rmse", NAN), loss = json_get_real(model, "loss", NAN);
 
 	for (size_t i = 0; i < ARRAY_SIZE(scores); i++) {
 		double value = scores[i].factor * json_get_real(model, scores[i].key, NAN);
@@ -62,6 +68,10 @@ static void add_scores(struct figure **at, const struct json *model)
 		figure_add_real(at, scores[i].validation, validation ? value : NAN,
 				scores[i].decimals, scores[i].unit);
 	}
+	figure_add_loss(at, "RMSE", validation ? NAN : rmse);
+	figure_add_loss(at, "Validation RMSE", validation ? rmse : NAN);
+	figure_add_loss(at, "Test loss", validation ? NAN : loss);
+	figure_add_loss(at, "Validation loss", validation ? loss : NAN);
 }
 
 static void add_results(struct figure **at, const struct subject *subject)
@@ -76,10 +86,10 @@ static void add_results(struct figure **at, const struct subject *subject)
 		figure_add(at, "Model", "%s", "");
 	figure_add_real(at, "Majority baseline",
 			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
-	figure_add_real(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN), 4, "");
+	figure_add_loss(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));
 	figure_add(at, "Beats baseline", "%s",
 		   json_get_bool(model, "beats_baseline", true) ? "" : "no");
-	figure_add_real(at, "Training loss", fact(subject, "loss"), 4, "");
+	figure_add_loss(at, "Training loss", fact(subject, "loss"));
 }
 
 /* The speed of a resumed run covers only its latest attempt. */

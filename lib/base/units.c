@@ -161,7 +161,10 @@ char *units_show_bits(char *out, size_t size, double bytes_per_s)
 
 char *units_show_loss(char *out, size_t size, double loss)
 {
-	snprintf(out, size, fabs(loss) < 1e5 ? "%.4f" : "%.3e", loss);
+	if (loss != 0 && fabs(loss) < 0.01)
+		snprintf(out, size, "%#.3g", loss);
+	else
+		snprintf(out, size, fabs(loss) < 1e5 ? "%.4f" : "%.3e", loss);
 	return out;
 }
 
