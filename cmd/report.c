@@ -7,6 +7,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/report/page.h"
+#include "cmd/report/run_words.h"
 #include "cmd/report/serve.h"
 #include "cmd/report/subject.h"
 #include "lib/base/buf.h"
@@ -43,9 +44,8 @@ static char *free_name(const struct subject *subjects, size_t count)
 	return path;
 }
 
-static int report_write(const struct flags *flags, const struct subject *subjects)
+static int report_write(const struct flags *flags, const struct subject *subjects, size_t count)
 {
-	size_t count = flags->operand_count;
 	struct buf page = { 0 };
 	struct error err;
 	char *path;
@@ -67,7 +67,7 @@ static int report_write(const struct flags *flags, const struct subject *subject
 	return status;
 }
 
-static int report(const struct flags *flags)
+static int report_runs(const struct flags *flags, const char *const *runs, size_t count)
 {
 	struct subject *subjects;
 	struct error err;
@@ -80,16 +80,31 @@ static int report(const struct flags *flags)
 					: "--port is of --serve");
 		return output_failure(EXIT_USAGE, &err);
 	}
-	subjects = xcalloc(flags->operand_count, sizeof(*subjects));
+	if (count > RUNS) {
+		error_set(&err,
+			  "%zu runs are more than the %d that a page shows; name some of them",
+			  count, RUNS);
+		return output_failure(EXIT_USAGE, &err);
+	}
+	subjects = xcalloc(count, sizeof(*subjects));
 	if (flags->serve)
 		stop_install(false);
-	if (subjects_open(subjects, flags->operands, flags->operand_count, &err) < 0)
+	if (subjects_open(subjects, runs, count, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else if (!flags->serve)
-		status = report_write(flags, subjects);
-	else if (serve(subjects, flags->operand_count, (uint16_t)flags->port, &err) < 0)
+		status = report_write(flags, subjects, count);
+	else if (serve(subjects, count, (uint16_t)flags->port, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
-	subjects_free(subjects, flags->operand_count);
+	subjects_free(subjects, count);
+	return status;
+}
+
+static int report(const struct flags *flags)
+{
+	struct run_words runs = run_words_expand(flags->operands, flags->operand_count);
+	int status = report_runs(flags, (const char *const *)runs.words, runs.count);
+
+	run_words_release(&runs);
 	return status;
 }
 
@@ -101,10 +116,10 @@ const struct command report_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = FLAG_REPORT,
 	.summary = "Make a page with the curves, times and network of runs",
-	.details =
-		"Each RUN is a run directory, or a name as `dstrain ps` shows it. The page is one "
-		"HTML file that loads nothing else. Several runs share its curves, with a table "
-		"of the differences between their recipes.",
+	.details = "Each RUN is a run directory, a name as `dstrain ps` shows it, or a directory "
+		   "with runs in it, such as that of a sweep. The page is one "
+		   "HTML file that loads nothing else. Several runs share its curves, with a table "
+		   "of the differences between their recipes.",
 	.publishes = true,
 	.run = report,
 };

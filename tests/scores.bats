@@ -149,6 +149,8 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	run ./dstrain sweep recipe.yaml --hosts local:1 --run-dir sweep --set train.epochs=1,2
 	assert_line --regexp '^best .* validation loss +validation accuracy'
 	assert_line --regexp '^dstrain: best: .*, validation accuracy '
+	run ./dstrain report sweep --output -
+	assert_line '<h1>epochs=1, epochs=2</h1>'
 	runs=(sweep/*)
 	./dstrain eval "${runs[0]}" --json >eval.json
 	holds 'a["split"] == b["split"] == "validation"' eval.json "${runs[0]}/result.json"
