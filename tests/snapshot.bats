@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A run uses a snapshot of its script or launched program. With hosts: script_hosts.bats
-# shellcheck disable=SC2016,SC2154 # programs in single quotes; names of dstrain.bash
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
 
 load dstrain
 
