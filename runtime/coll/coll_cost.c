@@ -11,7 +11,6 @@
 enum {
 	RECORD = 16 << 10, /* size of a TLS record, and of the shortest segment */
 	LONGEST = 8 * RECORD,
-	WINDOW_MIN = 512 << 10,
 	DEPTH_MAX = 1024
 };
 /* TCP's slow start makes the measured rate of a long path a lower bound. Too deep a pipeline costs
@@ -44,13 +43,6 @@ static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
 	double latency_s = fmax(cost->alpha_s, WAKE_S);
 
 	return cost->one_host ? 0 : (size_t)fmin(4 * latency_s * bytes_per_s, COLL_WINDOW_MAX);
-}
-
-size_t coll_window(const struct group *group)
-{
-	size_t window = window_at(coll_cost_of(group), 1 / coll_cost_of(group)->beta_s);
-
-	return window < WINDOW_MIN ? WINDOW_MIN : window;
 }
 
 static size_t in_flight(const struct coll_cost *cost)

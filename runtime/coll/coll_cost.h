@@ -36,8 +36,6 @@ bool coll_goes_direct(const struct group *group, size_t bytes);
 
 /* Sizes for pipelining, the same on all members. They never affect a result. */
 
-/* Bytes to keep in flight: twice the bandwidth-delay product, from 512 KiB to COLL_WINDOW_MAX. */
-size_t coll_window(const struct group *group);
 /* Bytes that each of n - 1 senders may have in flight to one receiver, so that together they do not
  * overflow a shallow queue on a slow link with short latency. 0: no limit is needed. */
 size_t coll_incast_limit(double alpha_s, double bytes_per_s, int n);

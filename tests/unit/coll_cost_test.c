@@ -96,16 +96,13 @@ static void the_window_covers_the_round_trip_within_its_cap(void **state)
 	const struct group group = { .count = 4, .cost = &cost };
 
 	(void)state;
-	assert_in_range(coll_window(&group), 512 << 10, 1 << 20);
 	for (cost.alpha_s = 0.5e-3; cost.alpha_s <= 0.15; cost.alpha_s *= 2) {
 		double product = 2 * cost.alpha_s / cost.beta_s;
 		size_t segment = coll_segment(&group);
 
-		assert_true((double)coll_window(&group) >= product);
 		assert_true((double)(coll_depth(&group, segment, SIZE_MAX) * segment) >= product);
 	}
 	cost.beta_s = 1e-11;
-	assert_int_equal(coll_window(&group), COLL_WINDOW_MAX);
 	assert_int_equal(coll_depth(&group, 1 << 20, SIZE_MAX), COLL_WINDOW_MAX >> 20);
 	assert_int_not_equal(coll_cost_best(&cost, 2, COLL_WINDOW_MAX + 4), COLL_FLAT);
 }
