@@ -59,7 +59,7 @@ static void values_have_the_unit_of_the_label(void **state)
 	(void)state;
 	assert_line((struct answer){ 0 }, "{\"shift\":300000.0,\"scale\":100000.0}", z, 1,
 		    "450000\n");
-	assert_line((struct answer){ 0 }, "{\"shift\":3e7,\"scale\":1.0}", z, 1, "30000002\n");
+	assert_line((struct answer){ 0 }, "{\"shift\":3e7,\"scale\":1.0}", z, 1, "30000001.5\n");
 	assert_line((struct answer){ .json = true }, "{}", z, 1, "{\"prediction\": 1.5}\n");
 }
 
