@@ -276,7 +276,7 @@ static void add_common(const struct progress *progress, const char *gap, struct 
 		 (unsigned long long)epoch_of(progress, t->step),
 		 (unsigned long long)epochs(progress), gap, (unsigned long long)t->step,
 		 (unsigned long long)t->steps, gap,
-		 units_show_loss(loss, sizeof(loss), t->last_loss));
+		 isnan(t->last_loss) ? "-" : units_show_loss(loss, sizeof(loss), t->last_loss));
 }
 
 static void measure_rate(struct progress *progress)
