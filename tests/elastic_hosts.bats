@@ -91,11 +91,11 @@ member_of() { # RUN KEY
 	begin taken 20 "${steady[@]}" --ranks 1 --orphans 5m
 	kill -9 "$pid"
 	done=$(grep -c '"kind":"step"' taken/metrics.jsonl)
-	(exec lab run -- "$DSTRAIN" resume taken --hosts h2 >taken.out 2>&1 3>&-) &
+	(exec lab run -- "$DSTRAIN" resume taken --hosts local:1 >taken.out 2>&1 3>&-) &
 	pid=$!
 	until_true trains_after_change taken 2
 	assert [ "$(sed -n 's/^dstrain: continuing with 1 rank from step //p' taken.out)" -ge "$done" ]
-	assert_no_step_lost taken h2
+	assert_no_step_lost taken local:1
 	until_true no_worker_on h1
 }
 

@@ -237,7 +237,7 @@ bool elastic_remote(const struct elastic *elastic)
 	for (size_t i = 0; i < elastic->members.count; i++)
 		if (!elastic->members.entries[i].host.local)
 			return true;
-	return false;
+	return hosts_remote(&elastic->former);
 }
 
 uint32_t elastic_most(const struct elastic *elastic)
@@ -300,6 +300,20 @@ static int check_job(const struct job *job, struct error *err)
 	return 0;
 }
 
+/* A resume may have replaced the hosts on which workers are waiting. */
+static void read_former_hosts(struct elastic *elastic)
+{
+	const struct rundir *rundir = &elastic->train->rundir;
+	struct error ignored;
+	char *pool;
+
+	if (!rundir->path || !orphans_may_wait(rundir->path))
+		return;
+	pool = rundir_file(rundir, ELASTIC_HOSTS);
+	read_hosts(&elastic->former, pool, &ignored);
+	free(pool);
+}
+
 int elastic_open(struct train *train, struct error *err)
 {
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
@@ -319,6 +333,7 @@ int elastic_open(struct train *train, struct error *err)
 	elastic->hooks.arg = elastic;
 	members_take(members, &train->hosts);
 	train->elastic = elastic;
+	read_former_hosts(elastic);
 	if (check_job(&train->load->job, err) < 0 ||
 	    members_parse(members, train->flags->ranks, err) < 0)
 		return -1;
@@ -345,18 +360,13 @@ static void ask_owners(struct elastic *elastic)
 	owners_tell(&elastic->members);
 }
 
-/* The hosts of the last orchestrator, which a resume may have replaced. Free only the entries. */
-static struct hosts former_hosts(struct elastic *elastic)
+/* The hosts on which workers of the last orchestrator may wait. Free only the entries. */
+static struct hosts former_hosts(const struct elastic *elastic)
 {
-	char *pool = rundir_file(&elastic->train->rundir, ELASTIC_HOSTS);
-	struct error ignored;
-	struct hosts copy = { 0 };
-	int status = read_hosts(&elastic->former, pool, &ignored);
+	struct hosts copy = { .count = elastic->former.count };
 
-	free(pool);
-	if (status < 0)
+	if (copy.count == 0)
 		return members_hosts(&elastic->members);
-	copy.count = elastic->former.count;
 	copy.entries = xcalloc(copy.count, sizeof(*copy.entries));
 	memcpy(copy.entries, elastic->former.entries, copy.count * sizeof(*copy.entries));
 	return copy;
@@ -369,8 +379,7 @@ bool elastic_begin(struct elastic *elastic)
 	elastic->views.first_step = train->restore.step;
 	elastic->views.first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
-	if (train->flags->orphans_s > 0 || elastic_remote(elastic) ||
-	    orphans_may_wait(train->rundir.path))
+	if (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count)
 		elastic->takes_over = orphans_begin(train, elastic->views.survivors.mark);
 	if (elastic->takes_over)
 		elastic->unasked = former_hosts(elastic);

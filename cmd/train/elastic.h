@@ -23,7 +23,7 @@ struct train;
 /* Once the hosts are known, which it takes: sets train->elastic, and leaves the hosts to begin with
  * in train->hosts. An error is the user's. */
 int elastic_open(struct train *train, struct error *err);
-bool elastic_remote(const struct elastic *elastic);   /* as hosts_remote, of all hosts */
+bool elastic_remote(const struct elastic *elastic);   /* as hosts_remote, of all and former hosts */
 uint32_t elastic_most(const struct elastic *elastic); /* ranks, if all hosts took part */
 
 /* Once the run is open: records it, and asks the hosts' owners. True if workers of its last

@@ -39,6 +39,8 @@ uint64_t views_kept(const struct views *views, const struct train *train)
 
 	if (step == 0 || !strategy_of(&train->load->job)->asynchronous)
 		return step;
+	if (totals->here_s == 0 && step < train->saved_step) /* adopted, but cut off long before */
+		return 0;
 	step = step > totals->step ? step : totals->step;
 	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
 }
