@@ -177,7 +177,7 @@ tensors() { # FILE: names and shapes
 	print(model["memory"]["all"] == sum(model["memory"][key] for key in
 	    ("weights", "gradient", "optimizer", "arena")))
 	END
-	assert_output "5 32 no
+	assert_output "5 32 False
 [('2', [8], 0), ('4', [4], 36)]
 True
 True"
