@@ -69,7 +69,8 @@ static bool take_per_second(const char **at)
 {
 	const char *end = *at;
 
-	if (!take_spelling(&end, dividers) || !take_spelling(&end, seconds) || is_letter(*end))
+	if (take_spelling(&end, dividers) == 0 || take_spelling(&end, seconds) == 0 ||
+	    is_letter(*end))
 		return false;
 	*at = end;
 	return true;
@@ -89,15 +90,15 @@ static struct match match_rate(const char *start)
 	const char *at = start;
 	double prefix = take_spelling(&at, prefixes), size = take_spelling(&at, sizes);
 	struct match match = { .start = start, .capitals = strncmp(at, "BPS", 3) == 0 };
-	bool implied = prefix && size == 0.125; /* "Mbit" is a rate, as in tc(8) */
+	bool implied = prefix != 0 && size == 0.125; /* "Mbit" is a rate, as in tc(8) */
 
-	if (!size && tolower((unsigned char)*at) != 'b')
+	if (size == 0 && tolower((unsigned char)*at) != 'b')
 		return match;
-	if (!size)
+	if (size == 0)
 		size = size_of_letter(start, at++);
 	if (take_per_second(&at) || (implied && *at != '/'))
-		match.factor = (prefix ? prefix : 1) * size;
-	else if (prefix)
+		match.factor = (prefix != 0 ? prefix : 1) * size;
+	else if (prefix != 0)
 		match.factor = NAN;
 	else
 		return match;
@@ -109,9 +110,9 @@ static struct match match_time(const char *start)
 {
 	const char *at = start;
 	double fraction = take_spelling(&at, fractions);
-	bool found = take_spelling(&at, seconds) && !is_letter(*at);
+	bool found = take_spelling(&at, seconds) != 0 && !is_letter(*at);
 
-	return (struct match){ start, found ? at : NULL, fraction ? fraction : 1, false };
+	return (struct match){ start, found ? at : NULL, fraction != 0 ? fraction : 1, false };
 }
 
 static struct match match_unit(const char *start, enum link_quantity quantity)
@@ -128,7 +129,7 @@ static int accept_unit(double *factor, const struct match *match, struct error *
 				 "the unit '%.*s' is unclear; write it like Mbit/s for bits or "
 				 "MB/s for bytes",
 				 length, match->start);
-	if (*factor && *factor != match->factor)
+	if (*factor != 0 && *factor != match->factor)
 		return error_set(err, "the unit '%.*s' contradicts another in the file; keep one",
 				 length, match->start);
 	if (match->capitals)
