@@ -37,7 +37,7 @@ code_of() { # FUNCTION
 @test "stacks are guarded, and calls of libc know how large their buffers are" {
 	run code_of ssh_login_name
 	assert_output --partial __stack_chk_fail
-	run code_of error_set
+	run code_of error_prefix
 	assert_output --partial __vsnprintf_chk
 }
 

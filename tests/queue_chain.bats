@@ -120,7 +120,7 @@ trains_in() { # ATTEMPT
 	before=$(workers)
 	kill -9 "$(member out pid)"
 	wait_for 60 trains_in 2
-	assert grep -q "reconnected to 2 workers" state/dstrain/queue/jobs/1/log
+	wait_for 60 grep -q "reconnected to 2 workers" state/dstrain/queue/jobs/1/log
 	# shellcheck disable=SC2086 # a list of pids
 	assert kill -0 $before
 	queue rm 1

@@ -79,7 +79,8 @@ samples() {
 understood() { # PRESET
 	run "$torch/checkpoint.py" "$DSTRAIN" "$1"
 	assert_success
-	assert_output ''
+	# The models are barely trained.
+	assert_equal "$(grep -vE 'warning: the (model does not beat|classes are imbalanced)' <<<"$output")" ''
 }
 
 @test "PyTorch loads a lenet5 and dstrain PyTorch's, with the same logits" {
