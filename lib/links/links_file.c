@@ -64,11 +64,11 @@ static double read_quantity(struct sheet *sheet, const struct sheet_row *row, si
 		return NAN;
 	if (found && unit[0])
 		found = link_unit_parse(&scale.factor, unit, scale.quantity, &err);
-	if (found > 0 && scale.factor && isfinite(value * scale.factor))
+	if (found > 0 && scale.factor != 0 && isfinite(value * scale.factor))
 		return value * scale.factor;
 	if (found < 0)
 		problems_add(sheet->problems, place, "%s", err.text);
-	else if (found && !scale.factor)
+	else if (found && scale.factor == 0)
 		problems_add(sheet->problems, place,
 			     "'%s' has no unit; add one, such as %s, to it or to its heading", text,
 			     default_units[scale.quantity].name);
@@ -113,10 +113,10 @@ static double unit_of_corner(struct sheet *sheet, enum link_quantity quantity)
 
 	if (link_unit_find(&factor, text, quantity, &err) < 0)
 		problems_add(sheet->problems, place, "%s", err.text);
-	else if (!factor &&
+	else if (factor == 0 &&
 		 (link_unit_find(&other, text, quantity == LINK_RATE ? LINK_TIME : LINK_RATE,
 				 &err) < 0 ||
-		  other || (slash && link_unit_parse(&other, slash + 1, LINK_TIME, &err) > 0)))
+		  other != 0 || (slash && link_unit_parse(&other, slash + 1, LINK_TIME, &err) > 0)))
 		problems_add(sheet->problems, place, "'%s' is not a unit of %s, such as %s", text,
 			     default_units[quantity].values, default_units[quantity].name);
 	return factor;
@@ -133,9 +133,9 @@ static double cut_unit(struct sheet *sheet, const struct sheet_row *row, size_t 
 	/* "Ohio (US)" is a name, not microseconds. */
 	if (link_unit_find(&factor, bracket, quantity, &err) < 0)
 		problems_add(sheet->problems, sheet_place(sheet, row, cell), "%s", err.text);
-	while (factor && bracket > name && bracket[-1] == ' ')
+	while (factor != 0 && bracket > name && bracket[-1] == ' ')
 		bracket--;
-	if (factor)
+	if (factor != 0)
 		*bracket = '\0';
 	return factor;
 }
@@ -171,13 +171,13 @@ static double *matrix_units(struct sheet *sheet, enum link_quantity quantity)
 	const struct sheet_row *header = &sheet->rows[0];
 	double *factors = xcalloc(header->count, sizeof(*factors));
 	double common = unit_of_notes(sheet, quantity, unit_of_corner(sheet, quantity));
-	bool stated = common || has_cell_with_unit(sheet), bare = false;
+	bool stated = common != 0 || has_cell_with_unit(sheet), bare = false;
 
 	for (size_t j = 1; j < header->count; j++) {
 		double own = cut_unit(sheet, header, j, quantity);
 
-		factors[j] = own ? own : common;
-		stated = stated || own;
+		factors[j] = own != 0 ? own : common;
+		stated = stated || own != 0;
 		bare = bare || has_bare_number(sheet, j);
 	}
 	if (!stated && bare && sheet->problems->count == 0)
