@@ -38,7 +38,7 @@ code_of() { # FUNCTION
 	run code_of ssh_login_name
 	assert_output --partial __stack_chk_fail
 	run code_of error_prefix
-	assert_output --partial __vsnprintf_chk
+	assert_output --partial __snprintf_chk
 }
 
 @test "large frames touch every page, and calls land where they may" {
