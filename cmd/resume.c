@@ -267,19 +267,6 @@ static void put_back(const struct train *train, const struct before *before)
 	}
 }
 
-/* The run continues as a fixed one. */
-static void forget_elastic(const struct rundir *rundir)
-{
-	static const char *const names[] = { TERMS_FILE, ELASTIC_HOSTS, RUN_ORPHANS };
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		char *path = rundir_file(rundir, names[i]);
-
-		unlink(path);
-		free(path);
-	}
-}
-
 /* Restores the recorded recipe unless training with the changed one reached a checkpoint. */
 static int go_on(struct train *train)
 {
@@ -291,8 +278,6 @@ static int go_on(struct train *train)
 	if (read_before(train, before, &err) < 0) {
 		log_error("%s", err.text);
 	} else {
-		if (!train->elastic)
-			forget_elastic(&train->rundir);
 		status = train_launch(train);
 		if (status != EXIT_DONE && train->saved_step <= step)
 			put_back(train, before);

@@ -212,3 +212,14 @@ in_full_cgroup() { # CACHE_BYTES COMMAND...
 	refute [ -e cache-900000000/dstrain ]
 	assert [ -d cache-0/dstrain ]
 }
+
+@test "a fixed run in the directory of an elastic one that never trained stays fixed" {
+	printf 'hosts: {gone: {address: 127.0.0.1, port: 1}}\n' >hosts.yaml
+	run train --hosts hosts.yaml --ranks 1 --patience 1s
+	assert_failure 3
+	train --quiet --set train.steps=5
+	run ./dstrain resume run --set train.steps=10 --dry-run
+	assert_success
+	refute_output --partial "--ranks"
+	refute_output --partial gone
+}

@@ -9,6 +9,7 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/owners.h"
 #include "cmd/train/summary.h"
+#include "cmd/train/terms.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
@@ -229,6 +230,7 @@ static void drive_begin(struct drive *drive)
 		drive->driver.unsaved = elastic_begin(train->elastic);
 		return;
 	}
+	terms_remove(&train->rundir);
 	owners_warn(&train->hosts, !job_launches(&train->load->job));
 	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
 		train->hosts.entries[i].patience_s = drive->driver.patience_s;

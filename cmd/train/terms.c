@@ -2,8 +2,10 @@
 #include "cmd/train/terms.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/train/elastic.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -31,6 +33,18 @@ void terms_record(const struct rundir *rundir, const struct flags *flags, const 
 		log_warn("%s", err.text);
 	buf_release(&text);
 	json_free(json);
+}
+
+void terms_remove(const struct rundir *rundir)
+{
+	static const char *const names[] = { TERMS_FILE, ELASTIC_HOSTS, RUN_ORPHANS };
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		char *path = rundir_file(rundir, names[i]);
+
+		unlink(path);
+		free(path);
+	}
 }
 
 static bool terms_parse(struct terms *out, const char *run_dir, const char *name)
