@@ -39,22 +39,10 @@
 
 enum { TAIL = 2048, STOPPED = 128 + SIGTERM };
 
-static struct json *read_json(const char *path)
-{
-	struct buf text = { 0 };
-	struct json *json = NULL;
-	struct error ignored;
-
-	if (path && file_read(&text, path, SIZE_MAX / 2, &ignored) == 0)
-		json = json_parse(text.data, text.length, &ignored);
-	buf_release(&text);
-	return json;
-}
-
 static struct json *read_job_file(const struct job_queue *queue, unsigned id, const char *name)
 {
 	char *path = job_queue_file(queue, id, name);
-	struct json *json = read_json(path);
+	struct json *json = file_read_json(path, SIZE_MAX / 2);
 
 	free(path);
 	return json;
@@ -155,7 +143,7 @@ static char *last_line(const struct job_queue *queue, const struct queue_job *jo
 static struct json *result_of(const struct queue_job *job)
 {
 	char *path = job->run_dir ? path_join(job->run_dir, RUN_RESULT) : NULL;
-	struct json *result = job_run_is_own(job) ? read_json(path) : NULL;
+	struct json *result = job_run_is_own(job) ? file_read_json(path, SIZE_MAX / 2) : NULL;
 
 	free(path);
 	if (result)

@@ -66,13 +66,8 @@ void queue_serve_start(struct job_queue *queue)
 struct json *queue_serve_view(const struct job_queue *queue)
 {
 	char *path = path_join(queue->journal.dir, VIEW);
-	struct json *view = NULL;
-	struct buf text = { 0 };
-	struct error ignored;
+	struct json *view = file_read_json(path, SIZE_MAX / 2);
 
-	if (file_read(&text, path, SIZE_MAX / 2, &ignored) == 0)
-		view = json_parse(text.data, text.length, &ignored);
-	buf_release(&text);
 	free(path);
 	return view;
 }

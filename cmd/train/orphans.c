@@ -24,20 +24,13 @@ enum { RECORD_BYTES = 1 << 16, MARK = 16 };
 static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
 	char *path = path_join(run_dir, RUN_ORPHANS);
-	struct buf text = { 0 };
-	struct json *json = NULL;
-	struct error ignored;
-	const char *run;
-	bool valid;
+	struct json *json = file_read_json(path, RECORD_BYTES);
+	const char *run = json ? json_get_text(json, "run") : NULL;
+	bool valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
 
-	if (file_read(&text, path, RECORD_BYTES, &ignored) == 0)
-		json = json_parse(text.data, text.length, &ignored);
-	run = json ? json_get_text(json, "run") : NULL;
-	valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
 	if (valid)
 		memcpy(mark, run, MARK + 1);
 	json_free(json);
-	buf_release(&text);
 	free(path);
 	return valid;
 }

@@ -385,13 +385,8 @@ static bool is_done(const struct json *result)
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 {
 	char *path = path_join(summary->rundir, RUN_RESULT);
-	struct json *stored = NULL;
-	struct buf text = { 0 };
-	struct error ignored;
+	struct json *stored = file_read_json(path, SIZE_MAX);
 
-	if (file_read(&text, path, SIZE_MAX, &ignored) == 0)
-		stored = json_parse(buf_text(&text), text.length, &ignored);
-	buf_release(&text);
 	free(path);
 	*is_stored = is_done(stored) && json_get_count(stored, "step", 0) == summary->totals.step;
 	if (!*is_stored) {

@@ -50,13 +50,9 @@ void terms_remove(const struct rundir *rundir)
 static bool terms_parse(struct terms *out, const char *run_dir, const char *name)
 {
 	char *path = path_join(run_dir, name);
-	struct buf text = { 0 };
-	struct json *json = NULL;
-	struct error ignored;
+	struct json *json = file_read_json(path, TERMS_BYTES);
 
 	*out = (struct terms){ 0 };
-	if (file_read(&text, path, TERMS_BYTES, &ignored) == 0)
-		json = json_parse(text.data, text.length, &ignored);
 	if (json && json_get_text(json, "ranks")) {
 		const char *notify = json_get_text(json, "notify");
 
@@ -66,7 +62,6 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 		out->orphans_s = json_get_real(json, "orphans_s", 0);
 	}
 	json_free(json);
-	buf_release(&text);
 	free(path);
 	return out->ranks;
 }

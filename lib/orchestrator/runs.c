@@ -71,14 +71,7 @@ static char *entry_path(const char *registry, const char *dir)
 /* Reads a JSON object of any length, as a result has every evaluation. */
 static struct json *read_object(const char *path)
 {
-	struct buf text = { 0 };
-	struct error ignored;
-	struct json *json = NULL;
-
-	if (file_read(&text, path, SIZE_MAX, &ignored) == 0)
-		json = json_parse(buf_text(&text), text.length, &ignored);
-	buf_release(&text);
-	return json;
+	return file_read_json(path, SIZE_MAX);
 }
 
 int runs_enter(const char *dir, const struct json *result, struct error *err)

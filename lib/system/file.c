@@ -12,6 +12,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 
 enum { READ_BYTES = 1 << 16, SMALL_BYTES = 1 << 20 };
@@ -59,6 +60,18 @@ int file_write_all(int fd, const void *bytes, size_t length)
 		length -= (size_t)wrote;
 	}
 	return 0;
+}
+
+struct json *file_read_json(const char *path, size_t limit)
+{
+	struct buf text = { 0 };
+	struct json *json = NULL;
+	struct error ignored;
+
+	if (file_read(&text, path, limit, &ignored) == 0)
+		json = json_parse(buf_text(&text), text.length, &ignored);
+	buf_release(&text);
+	return json;
 }
 
 uint64_t file_number(const char *path, const char *key)

@@ -8,11 +8,14 @@
 
 struct buf;
 struct error;
+struct json;
 
 /* Suffix of a file while it is being written. Users have files of their own that end in ".tmp". */
 #define FILE_TEMPORARY ".dstrain.tmp"
 
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err); /* appends */
+/* NULL if the file cannot be read, exceeds `limit` or is not JSON. Caller frees. */
+struct json *file_read_json(const char *path, size_t limit);
 /* Replaces a file atomically: temporary name, fsync, rename, fsync of the directory. Others cannot
  * read it. */
 int file_write(const char *path, const void *bytes, size_t length, struct error *err);
