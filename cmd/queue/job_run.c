@@ -8,23 +8,10 @@
 #include "cmd/train/orphans.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/runs.h"
 #include "lib/queue/job_queue.h"
 #include "lib/system/file.h"
-
-static bool has_checkpoint(const char *dir)
-{
-	char *checkpoints = path_join(dir, "checkpoints");
-	size_t count;
-	struct collect_found *found = collect_list(checkpoints, &count);
-	bool finished = count > 0 && !found[0].unfinished;
-
-	collect_found_free(found, count);
-	free(checkpoints);
-	return finished;
-}
 
 struct words {
 	char **list; /* NULL-terminated */
@@ -98,7 +85,7 @@ static bool can_resume(const struct job_queue *queue, const struct queue_job *jo
 {
 	if (!job_run_is_own(job) || is_shared(queue, job))
 		return false;
-	return has_checkpoint(job->run_dir) || orphans_may_wait(job->run_dir) ||
+	return rundir_has_checkpoint(job->run_dir) || orphans_may_wait(job->run_dir) ||
 	       (has_mark(job) && rundir_launches(job->run_dir));
 }
 

@@ -32,17 +32,13 @@ static int add(struct parallel *all, size_t i, const struct flags *flags)
 	const struct sweep_run *run = &all->runs[i];
 	const char *operands[] = { "add", flags->operands[0] };
 	char any[] = "1..65535";
-	struct flags own = *flags;
+	struct flags own = sweep_run_flags(run, flags);
 	struct error err;
 	int status;
 
 	own.operands = operands;
 	own.operand_count = own.plain_count = ARRAY_SIZE(operands);
 	own.run_dir = run->dir;
-	own.set_count = run->set_count;
-	own.set = xcalloc(run->set_count, sizeof(*own.set));
-	for (size_t k = 0; k < run->set_count; k++)
-		own.set[k] = run->set[k];
 	if (!own.ranks && !own.emulate)
 		own.ranks = any;
 	if (sweep_run_prepare(run, &err) < 0)

@@ -141,8 +141,7 @@ int sweep_run_check_recorded(const struct sweep_run *run, struct error *err)
 	return status;
 }
 
-/* Returns the flags of `dstrain run` for this combination. Caller frees their `set`. */
-static struct flags flags_of(const struct sweep_run *run, const struct flags *flags)
+struct flags sweep_run_flags(const struct sweep_run *run, const struct flags *flags)
 {
 	struct flags own = *flags;
 
@@ -156,7 +155,7 @@ static struct flags flags_of(const struct sweep_run *run, const struct flags *fl
 int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
 			    struct error *err)
 {
-	struct flags own = flags_of(run, flags);
+	struct flags own = sweep_run_flags(run, flags);
 	struct job_load load = { .allocated = true };
 	struct inputs now = { 0 };
 	struct error ignored;
@@ -223,7 +222,7 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	for (size_t k = 0; k < grid->count; k++)
 		run->set[run->set_count++] =
 			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
-	own = flags_of(run, flags);
+	own = sweep_run_flags(run, flags);
 	if (job_load(&load, flags->operands[0], &own) == 0)
 		status = check_fit(&load, &own);
 	job_load_report(&load);

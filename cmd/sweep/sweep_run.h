@@ -34,6 +34,8 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct flags *flags);
 /* Refuses a run that was trained on other inputs than those at the start of the sweep. */
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
+/* Returns the flags of `dstrain run` for this combination. Caller frees their `set`. */
+struct flags sweep_run_flags(const struct sweep_run *run, const struct flags *flags);
 /* Refuses inputs that have changed since the start of the sweep. */
 int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
 			    struct error *err);

@@ -56,7 +56,7 @@ static bool rundir_is_empty(const char *path)
 	return empty;
 }
 
-static bool has_checkpoint(const char *path)
+bool rundir_has_checkpoint(const char *path)
 {
 	char *checkpoints = path_join(path, "checkpoints");
 	size_t count;
@@ -78,7 +78,7 @@ static bool untrained(const char *path)
 	uint64_t bytes = 0;
 	bool empty = file_exists(recipe) && file_exists(lock_file) &&
 		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
-		     !has_checkpoint(path);
+		     !rundir_has_checkpoint(path);
 
 	free(lock_file);
 	free(recipe);
@@ -168,11 +168,11 @@ static int refuse(const char *path, struct error *err)
 	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
 
 	if (!file_exists(recipe) ||
-	    !(file_exists(metrics) || rundir_in_use(path) || has_checkpoint(path)))
+	    !(file_exists(metrics) || rundir_in_use(path) || rundir_has_checkpoint(path)))
 		error_set(err, "'%s' is not empty; choose another directory", path);
 	else if (rundir_in_use(path))
 		refuse_in_use(path, err);
-	else if (has_checkpoint(path) || rundir_launches(path))
+	else if (rundir_has_checkpoint(path) || rundir_launches(path))
 		error_set(err, "'%s' is not empty; to go on with it: dstrain resume %s", path,
 			  shell_path(path).text);
 	else

@@ -38,6 +38,8 @@ bool rundir_in_use(const char *path);
 bool rundir_holder(const char *path, struct lock_holder *holder); /* the same, with the process */
 /* Name in the recipe of the run; NULL if there is none. Caller frees. */
 char *rundir_name(const char *path);
+/* True if it has a complete checkpoint, whether valid or not. */
+bool rundir_has_checkpoint(const char *path);
 /* True if its run launches programs of the user's, which need no checkpoint to start again. */
 bool rundir_launches(const char *path);
 /* Returns -1 if it was removed, renamed or taken over: files written to its path would not belong

@@ -9,15 +9,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/protocol/class_scores.h"
 #include "runtime/data/csv_writer.h"
 #include "runtime/data/label.h"
-
-/* Numeric classes are whole numbers: 3, not 3.0. */
-static char *class_text(const struct json *class)
-{
-	return json_text(class) ? xstrdup(json_text(class))
-				: xasprintf("%.0f", json_number(class, 0));
-}
 
 static void quote_json(char **text)
 {
@@ -47,7 +41,7 @@ static void name_classes(struct answer *out, const struct json *classes)
 	out->names = xcalloc(out->classes, sizeof(*out->names));
 	out->keys = xcalloc(out->classes, sizeof(*out->keys));
 	for (size_t i = 0; i < out->classes; i++) {
-		out->names[i] = class_text(json_at(classes, i));
+		out->names[i] = class_name(classes, i);
 		out->keys[i] = xasprintf("%s%s", out->json ? "" : "probability_", out->names[i]);
 	}
 	if (out->all)
