@@ -125,7 +125,8 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 		status = show_result(w.result, flags);
 		json_free(w.result);
 	} else if (stop_signal()) {
-		log_info("the run goes on; to stop it: dstrain stop %s", shell_path(run->dir).text);
+		log_info("the run continues; to stop it: dstrain stop %s",
+			 shell_path(run->dir).text);
 		status = 128 + stop_signal();
 	} else if (run_await_end(run, LEAVE_S)) {
 		status = show_end(run, flags);

@@ -121,7 +121,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	run cat seen
 	assert_output --partial "3 ranks, 676 parameters"
 	assert_output --regexp 'epoch [0-9]+/[0-9]+  step [0-9]+/1000000  loss'
-	assert_output --partial "the run goes on; to stop it: dstrain stop $PWD/run"
+	assert_output --partial "the run continues; to stop it: dstrain stop $PWD/run"
 	wait_for 60 is_state run training
 	run ./dstrain resume run
 	assert_failure
@@ -157,14 +157,14 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	run ./dstrain status run
 	assert_success
 	assert_line --regexp '^state +killed$'
-	assert_output --partial "go on with: dstrain resume $PWD/run"
+	assert_output --partial "continue with: dstrain resume $PWD/run"
 	run ./dstrain logs run -f
 	assert_success
 	assert_output --partial "orchestrator: dstrain: "
 	for command in stop attach; do
 		run ./dstrain "$command" run
 		assert_failure 1
-		assert_output --partial "was killed; go on with: dstrain resume $PWD/run"
+		assert_output --partial "was killed; continue with: dstrain resume $PWD/run"
 	done
 	./dstrain resume run --quiet --set train.steps=$(($(basename "$(newest run)" | cut -d - -f 2) + 100))
 	is_state run 'done'
@@ -281,7 +281,7 @@ all_suspended() { # PID
 	(wait_for 60 has_checkpoint run && kill -9 "$orchestrator") 3>&- &
 	run ./dstrain attach run
 	assert_failure 1
-	assert_output --partial "was killed; go on with: dstrain resume $PWD/run"
+	assert_output --partial "was killed; continue with: dstrain resume $PWD/run"
 }
 
 @test "garbage, silence and slowness at the socket do not disturb the run" {

@@ -137,7 +137,7 @@ assert len(r["evaluations"]) == 2, r'
 	assert_soon "$from"
 	run cat said
 	assert_output --partial "aborted: no complete checkpoint within the grace time of 2.0s"
-	assert_output --regexp 'the checkpoint of step [0-9]+ is kept; go on with: dstrain resume run'
+	assert_output --regexp 'the checkpoint of step [0-9]+ is kept; continue with: dstrain resume run'
 	nothing_runs
 	is_state run aborted
 }

@@ -34,7 +34,7 @@ assert_said() {
 	assert_ends 3
 	assert_said --regexp "error: rank 1 on 'local' was killed by SIGKILL \(9\), "
 	assert_said --partial "MiB"
-	assert_said --regexp "the checkpoint of step [0-9]+ is kept; go on with: dstrain resume run"
+	assert_said --regexp "the checkpoint of step [0-9]+ is kept; continue with: dstrain resume run"
 	[ -e "$(newest run)/manifest.json" ]
 }
 
@@ -119,7 +119,7 @@ no_worker() {
 	assert_ends 130
 	assert_said --partial "finishing the step and saving a checkpoint"
 	steps=$(grep -c '"kind":"step"' run/metrics.jsonl)
-	assert_said --partial "stopped after step $steps; go on with: dstrain resume run"
+	assert_said --partial "stopped after step $steps; continue with: dstrain resume run"
 	assert_equal "$(newest run)" "run/checkpoints/step-$steps"
 	assert_equal "$(cat out)" ""
 }

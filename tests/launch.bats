@@ -137,7 +137,7 @@ socket.socket().bind(("", port))'
 	wait_for 60 no_nap
 	wait_for 60 nothing_runs
 	run ./dstrain status run
-	assert_output --partial "go on with: dstrain resume $PWD/run"
+	assert_output --partial "continue with: dstrain resume $PWD/run"
 	echo 'echo $RANK again' >stubborn
 	./dstrain resume run
 	assert_equal "$(tail -n 1 run/logs/rank-1.log)" "1 again"

@@ -76,7 +76,7 @@ kill_a_worker() {
 	interrupted 2 130 signal INT
 	assert_equal "$(cat out)" ""
 	run cat said
-	assert_output --regexp 'stopped after step [0-9]+; go on with: dstrain resume run'
+	assert_output --regexp 'stopped after step [0-9]+; continue with: dstrain resume run'
 	interrupted_again 143 TERM
 	interrupted_again 130 INT
 	assert_ends_as_one_that_never_was
@@ -110,7 +110,7 @@ interrupted_again() { # STATUS SIGNAL
 	slowly
 	interrupted 75 3 kill_a_worker
 	run cat said
-	assert_output --regexp "the checkpoint of step [0-9]+0 is kept; go on with: dstrain resume run"
+	assert_output --regexp "the checkpoint of step [0-9]+0 is kept; continue with: dstrain resume run"
 	assert_ends_as_one_that_never_was
 }
 

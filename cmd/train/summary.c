@@ -432,9 +432,9 @@ void summary_tell(const struct json *result)
 	else if (!saved && !error)
 		log_info("stopped before the first step");
 	else if (!error)
-		log_info("stopped after step %llu; go on with: dstrain resume %s",
+		log_info("stopped after step %llu; continue with: dstrain resume %s",
 			 json_get_count(result, "step", 0), shell_path(path).text);
 	else if (saved)
-		log_info("the checkpoint of step %llu is kept; go on with: dstrain resume %s",
+		log_info("the checkpoint of step %llu is kept; continue with: dstrain resume %s",
 			 saved, shell_path(path).text);
 }

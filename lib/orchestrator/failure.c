@@ -33,7 +33,7 @@ static const struct channel *find_outage(const struct watch *w)
 }
 
 /* True if all other hosts fall silent at the same time, so that this machine's link is down: ranks
- * go on without it, as long as their workers wait. */
+ * continue without it, as long as their workers wait. */
 static bool is_own_outage(const struct watch *w)
 {
 	size_t hosts = 0;
@@ -110,7 +110,7 @@ static void tell_outage(struct watch *w)
 		log_warn("'%s' cannot be reached; waiting for its link for %.0f seconds",
 			 cut->host->name, cut->host->patience_s);
 	} else if (!cut && w->cut > 0) {
-		log_info("all hosts answer again after %.0f seconds; the run goes on",
+		log_info("all hosts answer again after %.0f seconds; the run continues",
 			 w->polled - w->cut);
 		w->cut = 0;
 	}
@@ -193,7 +193,7 @@ static bool has_caught_up(const struct watch *w)
 	return !behind || w->polled >= w->failed + BLAME_MOST_S;
 }
 
-/* True if the only failure was a silence, and the worker speaks again: the run goes on. */
+/* True if the only failure was a silence, and the worker responds again. */
 static bool has_recovered(struct watch *w)
 {
 	if (w->own_failure || w->peer_failure)

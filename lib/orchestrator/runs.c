@@ -246,7 +246,7 @@ char *run_remedy(const struct run *run)
 			xasprintf("its workers are waiting; take them over with: dstrain attach %s",
 				  shell_path(run->dir).text);
 	else if (newest || rundir_launches(run->dir))
-		remedy = xasprintf("go on with: dstrain resume %s", shell_path(run->dir).text);
+		remedy = xasprintf("continue with: dstrain resume %s", shell_path(run->dir).text);
 	else
 		remedy =
 			xasprintf("%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",

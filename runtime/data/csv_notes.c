@@ -27,7 +27,7 @@ void csv_note_magnitudes(const struct frame *train, const double *values, struct
 	if (train->count >= 20 && squares - mean * mean > 1.5 * 1.5)
 		buf_addf(notes,
 			 "'%s': column %zu, the label, ranges from %g to %g, and training would "
-			 "heed the largest values alone; add a column of its logarithm, name that "
+			 "fit only the largest values; add a column of its logarithm, name that "
 			 "in data.label, and this one in data.omit\n",
 			 train->path, frame_label(train) + 1, least, most);
 }

@@ -37,7 +37,7 @@ struct rows_env {
 	enum rows_keep keep;
 	struct csv_writer *writer;	   /* writes the kept columns */
 	const struct vocabulary *reserved; /* names that kept columns must not have */
-	bool skips;			   /* goes on after invalid records */
+	bool skips;			   /* continues after invalid records */
 	struct thread_pool *pool;
 };
 
