@@ -14,7 +14,7 @@
 #include "lib/config/setting.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/clean.h"
+#include "lib/provision/clean.h"
 #include "lib/system/fanout.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"

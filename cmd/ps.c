@@ -5,7 +5,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/table.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/log.h"
 
 static void ps_add_row(struct table *table, const struct run *run)

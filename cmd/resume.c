@@ -18,7 +18,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/shell.h"
 #include "lib/hosts/allocation.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"

@@ -14,8 +14,8 @@
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/inputs.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/inputs.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/log.h"
 
 static void add_seconds(struct table *table, const struct json *facts, const char *key,

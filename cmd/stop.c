@@ -9,8 +9,8 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/control_client.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/control_client.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

@@ -8,7 +8,7 @@
 #include "cmd/train/job_record.h"
 #include "cmd/trained.h"
 #include "lib/base/error.h"
-#include "lib/orchestrator/inputs.h"
+#include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/stored.h"

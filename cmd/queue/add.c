@@ -19,10 +19,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/rundir.h"
 #include "lib/queue/job_ids.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/process_limits.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 

@@ -8,9 +8,9 @@
 #include "cmd/train/orphans.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/rundir.h"
-#include "lib/orchestrator/runs.h"
 #include "lib/queue/job_queue.h"
+#include "lib/rundir/rundir.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 
 struct words {

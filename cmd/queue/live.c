@@ -11,8 +11,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/control_client.h"
 #include "lib/queue/job_queue.h"
+#include "lib/rundir/control_client.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

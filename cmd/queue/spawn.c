@@ -14,8 +14,8 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/rundir.h"
 #include "lib/queue/job_queue.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 

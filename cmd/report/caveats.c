@@ -10,7 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/inputs.h"
+#include "lib/rundir/inputs.h"
 
 struct recorded_run {
 	const struct subject *subject;

@@ -10,7 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/result.h"
+#include "lib/rundir/result.h"
 
 enum { MEMBERS = 200 }; /* changes of ranks to list */
 

@@ -7,7 +7,7 @@
 #include "cmd/report/series.h"
 #include "lib/base/buf.h"
 #include "lib/config/setting.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/runs.h"
 
 struct error;
 struct json;

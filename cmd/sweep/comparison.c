@@ -19,8 +19,8 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/config/difference.h"
-#include "lib/orchestrator/result.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/result.h"
 #include "lib/system/log.h"
 
 /* Texts and values by run. */

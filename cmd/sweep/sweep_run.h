@@ -6,8 +6,8 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
-#include "lib/orchestrator/code_snapshot.h"
-#include "lib/orchestrator/inputs.h"
+#include "lib/provision/code_snapshot.h"
+#include "lib/rundir/inputs.h"
 
 struct error;
 struct flags;

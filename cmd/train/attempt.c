@@ -12,7 +12,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/metrics/metrics.h"
-#include "lib/orchestrator/control_server.h"
+#include "lib/rundir/control_server.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/transport/transport.h"

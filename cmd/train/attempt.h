@@ -4,10 +4,10 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "lib/orchestrator/collect.h"
 #include "lib/orchestrator/launch.h"
-#include "lib/orchestrator/programs.h"
-#include "lib/orchestrator/progress.h"
+#include "lib/rundir/collect.h"
+#include "lib/rundir/programs.h"
+#include "lib/rundir/progress.h"
 
 struct train;
 

@@ -23,7 +23,7 @@
 #include "lib/elastic/driver.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
-#include "lib/orchestrator/control_server.h"
+#include "lib/rundir/control_server.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"

@@ -10,7 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
-#include "lib/orchestrator/inputs.h"
+#include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "runtime/data/data.h"
 #include "runtime/data/stored.h"

@@ -12,9 +12,9 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/provision.h"
-#include "lib/orchestrator/reconnect.h"
-#include "lib/orchestrator/rundir.h"
+#include "lib/provision/provision.h"
+#include "lib/provision/reconnect.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

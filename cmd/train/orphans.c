@@ -13,7 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"

@@ -7,7 +7,7 @@
 #include "cmd/train/members.h"
 #include "lib/base/error.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/reconnect.h"
+#include "lib/provision/reconnect.h"
 #include "lib/system/log.h"
 
 bool owners_ask(struct members *members)

@@ -8,8 +8,8 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/launch.h"
-#include "lib/orchestrator/progress.h"
 #include "lib/protocol/control.h"
+#include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

@@ -6,9 +6,9 @@
 #include "cmd/train/job_record.h"
 #include "lib/base/error.h"
 #include "lib/checkpoint/best.h"
-#include "lib/orchestrator/inputs.h"
-#include "lib/orchestrator/result.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/inputs.h"
+#include "lib/rundir/result.h"
 
 /* Hashes the existing files of the recipe with these flags. Returns true if the recipe selects a
  * checkpoint. Errors were reported when the model was evaluated. */

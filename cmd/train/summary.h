@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/orchestrator/progress.h"
 #include "lib/orchestrator/supervise.h"
+#include "lib/rundir/progress.h"
 
 struct error;
 struct json;

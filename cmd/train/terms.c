@@ -10,8 +10,8 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/rundir.h"
-#include "lib/orchestrator/runs.h"
+#include "lib/rundir/rundir.h"
+#include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 

@@ -9,11 +9,11 @@
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/inputs.h"
-#include "lib/orchestrator/progress.h"
-#include "lib/orchestrator/provision.h"
-#include "lib/orchestrator/rundir.h"
 #include "lib/orchestrator/supervise.h"
+#include "lib/provision/provision.h"
+#include "lib/rundir/inputs.h"
+#include "lib/rundir/progress.h"
+#include "lib/rundir/rundir.h"
 
 struct flags;
 struct job_load;

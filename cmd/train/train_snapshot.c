@@ -11,8 +11,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/shell.h"
-#include "lib/orchestrator/inputs.h"
 #include "lib/protocol/snapshot.h"
+#include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 

@@ -2,7 +2,7 @@
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
 
-#include "lib/orchestrator/code_snapshot.h"
+#include "lib/provision/code_snapshot.h"
 
 struct error;
 struct inputs;

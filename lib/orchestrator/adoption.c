@@ -9,9 +9,9 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
-#include "lib/orchestrator/host_session.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/host_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

@@ -14,7 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/orchestrator/host_session.h"
+#include "lib/provision/host_session.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/build.h"
 #include "lib/system/clock.h"

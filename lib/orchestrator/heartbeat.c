@@ -11,7 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/control_server.h"
+#include "lib/rundir/control_server.h"
 #include "lib/system/clock.h"
 
 #define HEAR_S 0.05 /* interval of reading the workers' output */

@@ -6,8 +6,8 @@
 #include "lib/base/json.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/progress.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 
 void status_add_totals(struct json *to, const struct progress_totals *t)

@@ -8,6 +8,8 @@ BEGIN {
 		"lib/hosts lib/links lib/metrics\n" \
 		"lib/plan lib/survey lib/ssh\n" \
 		"lib/schedule lib/protocol\n" \
+		"lib/rundir\n" \
+		"lib/provision\n" \
 		"lib/orchestrator\n" \
 		"lib/elastic lib/queue\n" \
 		"runtime/device\n" \
@@ -34,7 +36,7 @@ BEGIN {
 			layer[list[k]] = i
 	}
 	# A worker needs nothing of the user's side.
-	orchestrator = "^lib/(hosts|ssh|orchestrator)/|^lib/config/yaml"
+	orchestrator = "^lib/(hosts|ssh|rundir|provision|orchestrator)/|^lib/config/yaml"
 	# Computed from their arguments alone. A search looks at the clock to end in time.
 	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|schedule/|survey/)"
 	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(file|log|process)\\.h$|^lib/ssh/"

@@ -5,8 +5,8 @@
 #include <math.h>
 
 #include "lib/checkpoint/safetensors.h"
-#include "lib/orchestrator/collect.h"
 #include "lib/protocol/control.h"
+#include "lib/rundir/collect.h"
 #include "runtime/coll/coll.h"
 #include "runtime/train/checkpoint_pieces.h"
 #include "runtime/train/checkpoint_sender.h"

@@ -9,8 +9,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/orchestrator/collect.h"
 #include "lib/protocol/control.h"
+#include "lib/rundir/collect.h"
 #include "lib/system/file.h"
 #include "lib/system/owned.h"
 #include "tests/unit/remove_tree.h"

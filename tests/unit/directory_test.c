@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "lib/orchestrator/directory.h"
+#include "lib/provision/directory.h"
 #include "tests/unit/scratch.h"
 
 /* Lists `path` with blanks between the names. */

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "lib/base/memory.h"
-#include "lib/orchestrator/inputs.h"
+#include "lib/rundir/inputs.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/file_watch.h"

@@ -14,8 +14,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/metrics/metrics.h"
-#include "lib/orchestrator/progress.h"
 #include "lib/protocol/control.h"
+#include "lib/rundir/progress.h"
 #include "lib/system/file.h"
 
 enum { WORLD = 3, STEPS = 7, PER_EPOCH = 3 };

@@ -3,8 +3,8 @@
 
 #include <pthread.h>
 
-#include "lib/orchestrator/code_snapshot.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/code_snapshot.h"
 #include "runtime/worker/work_copy.h"
 
 static const struct code_snapshot no_code;

@@ -4,8 +4,8 @@
 #include <signal.h>
 
 #include "lib/base/json.h"
-#include "lib/orchestrator/upload_agent.h"
-#include "lib/orchestrator/upload_feed.h"
+#include "lib/provision/upload_agent.h"
+#include "lib/provision/upload_feed.h"
 #include "lib/system/stop.h"
 
 /* The shell takes none of the command's input, and leaves its environment as it was. */

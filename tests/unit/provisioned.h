@@ -4,8 +4,8 @@
 
 #include "tests/unit/sshd.h"
 
-#include "lib/orchestrator/host_session.h"
-#include "lib/orchestrator/provision.h"
+#include "lib/provision/host_session.h"
+#include "lib/provision/provision.h"
 #include "runtime/worker/cache_agent.h"
 
 /* Releases `sessions` first; the host's session is then its only entry. */

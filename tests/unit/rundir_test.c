@@ -9,7 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "lib/orchestrator/rundir.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "tests/unit/scratch.h"
 

@@ -4,9 +4,9 @@
 #include <math.h>
 #include <string.h>
 
-#include "lib/orchestrator/speed.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/control.h"
+#include "lib/rundir/speed.h"
 #include "lib/system/log.h"
 #include "runtime/transport/queue_delay.h"
 

@@ -3,10 +3,10 @@
 
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
-#include "lib/orchestrator/host_session.h"
-#include "lib/orchestrator/provision.h"
-#include "lib/orchestrator/upload.h"
-#include "lib/orchestrator/upload_tree.h"
+#include "lib/provision/host_session.h"
+#include "lib/provision/provision.h"
+#include "lib/provision/upload.h"
+#include "lib/provision/upload_tree.h"
 
 enum { HOSTS = 7 };
 

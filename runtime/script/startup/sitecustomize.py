@@ -3,7 +3,7 @@
 Local workers run in the user's own directory, where the data and the outputs are. Python imports
 this module at startup, through PYTHONPATH, in the program and in its child processes. Only the
 contents of files come from the snapshot: `__file__`, `sys.path` and tracebacks keep their usual
-paths. lib/orchestrator/code_snapshot.h describes the stored files.
+paths. lib/provision/code_snapshot.h describes the stored files.
 """
 
 from __future__ import annotations

@@ -1,0 +1,348 @@
+/* A copy of the source and configuration files in the directory of a script or launched command. */
+#include "lib/provision/code_snapshot.h"
+
+#include <errno.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/wire.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/provision/directory.h"
+#include "lib/system/checksums.h"
+#include "lib/system/file.h"
+
+enum { CONFIG_BYTES = 1 << 20, TOTAL_BYTES = CODE_SNAPSHOT_MIB << 20, NAMES_SHOWN = 8 };
+
+/* Takes the content. */
+static const struct code_file *add_file(struct code_snapshot *snapshot, const char *name,
+					struct buf *content, bool executable)
+{
+	struct code_file *file;
+
+	snapshot->files = xgrow(snapshot->files, snapshot->count, sizeof(*snapshot->files));
+	file = &snapshot->files[snapshot->count++];
+	*file = (struct code_file){ .name = xstrdup(name),
+				    .content = *content,
+				    .executable = executable };
+	digest_bytes(file->digest, buf_text(content), content->length);
+	snapshot->bytes += content->length;
+	*content = (struct buf){ 0 };
+	return file;
+}
+
+static const struct code_file *read_file(struct code_snapshot *snapshot, const char *directory,
+					 const char *name, struct error *err)
+{
+	char *path = path_join(directory, name);
+	const struct code_file *file = NULL;
+	struct buf content = { 0 };
+
+	if (file_read(&content, path, SIZE_MAX / 2, err) == 0)
+		file = add_file(snapshot, name, &content, access(path, X_OK) == 0);
+	buf_release(&content);
+	free(path);
+	return file;
+}
+
+static int code_file_compare(const void *a, const void *b)
+{
+	return strcmp(((const struct code_file *)a)->name, ((const struct code_file *)b)->name);
+}
+
+/* Moves a complete snapshot to `out`, or releases an incomplete one. Returns `status`. */
+static int code_snapshot_finish(struct code_snapshot *out, struct code_snapshot *snapshot,
+				int status)
+{
+	if (snapshot->count)
+		qsort(snapshot->files, snapshot->count, sizeof(*snapshot->files),
+		      code_file_compare);
+	if (status == 0)
+		*out = *snapshot;
+	else
+		code_snapshot_release(snapshot);
+	return status;
+}
+
+static bool is_program(const struct code_source *source, const char *name)
+{
+	return source->program && strcmp(name, source->program) == 0;
+}
+
+static bool is_code(const char *name, const void *source)
+{
+	return is_program(source, name) ||
+	       ((snapshot_is_source(name) || snapshot_is_config(name)) && name[0] != '.' &&
+		!strstr(name, "/.") && !strchr(name, '\n'));
+}
+
+/* Orders by depth, then source before configuration files. */
+static size_t priority_of(const char *name)
+{
+	size_t priority = snapshot_is_config(name);
+
+	for (; (name = strchr(name, '/')); name++)
+		priority += 2;
+	return priority;
+}
+
+static int compare_priority(const void *a, const void *b)
+{
+	const char *x = *(char *const *)a, *y = *(char *const *)b;
+	size_t first = priority_of(x), second = priority_of(y);
+
+	return first == second ? strcmp(x, y) : first < second ? -1 : 1;
+}
+
+/* Skips unreadable files, and large configuration files, which are data. */
+static void take_file(struct code_snapshot *snapshot, const struct code_source *source,
+		      const char *name)
+{
+	char *path = path_join(source->directory, name);
+	struct error ignored;
+	uint64_t bytes;
+
+	if (file_size(&bytes, path, &ignored) == 0 &&
+	    (bytes <= CONFIG_BYTES || !snapshot_is_config(name))) {
+		if (snapshot->count < CODE_SNAPSHOT_FILES && snapshot->bytes + bytes <= TOTAL_BYTES)
+			read_file(snapshot, source->directory, name, &ignored);
+		else if (!snapshot->omitted)
+			snapshot->omitted = xstrdup(name);
+	}
+	free(path);
+}
+
+int code_snapshot_take(struct code_snapshot *out, const struct code_source *source,
+		       struct error *err)
+{
+	const struct directory_filter filter = { .accepts = is_code, .arg = source };
+	const char *script = source->is_script ? source->program : NULL;
+	struct code_snapshot snapshot = { 0 };
+	struct directory found = { 0 };
+	int status = directory_list(&found, source->directory, script, &filter, err);
+
+	if (status == 0 && script && !read_file(&snapshot, source->directory, script, err))
+		status = -1;
+	if (found.count)
+		qsort(found.names, found.count, sizeof(*found.names), compare_priority);
+	for (size_t i = 0; i < found.count && status == 0; i++)
+		if (!script || !is_program(source, found.names[i]))
+			take_file(&snapshot, source, found.names[i]);
+	directory_release(&found);
+	return code_snapshot_finish(out, &snapshot, status);
+}
+
+static int code_file_has_name(const void *name, const void *file)
+{
+	return strcmp(name, ((const struct code_file *)file)->name);
+}
+
+const struct code_file *code_snapshot_find(const struct code_snapshot *snapshot, const char *name)
+{
+	return snapshot->count ? bsearch(name, snapshot->files, snapshot->count,
+					 sizeof(*snapshot->files), code_file_has_name)
+			       : NULL;
+}
+
+static void list_change(struct buf *names, size_t *count, const char *name, const char *note)
+{
+	if (++*count <= NAMES_SHOWN)
+		buf_addf(names, "%s'%s'%s", *count > 1 ? ", " : "", name, note);
+}
+
+size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct code_source *source,
+			     struct buf *names)
+{
+	struct code_snapshot now = { 0 };
+	struct error ignored;
+	size_t count = 0;
+
+	for (size_t i = 0; i < snapshot->count; i++) {
+		const struct code_file *file = &snapshot->files[i];
+		char *path = path_join(source->directory, file->name), digest[DIGEST_HEX];
+
+		if (!file->is_output && digest_file(digest, path, &ignored) < 0)
+			list_change(names, &count, file->name, " (removed)");
+		else if (!file->is_output && strcmp(digest, file->digest) != 0)
+			list_change(names, &count, file->name, "");
+		free(path);
+	}
+	code_snapshot_take(&now, source, &ignored); /* a missing script is listed already */
+	for (size_t i = 0; i < now.count; i++)
+		if (snapshot_is_source(now.files[i].name) &&
+		    !code_snapshot_find(snapshot, now.files[i].name))
+			list_change(names, &count, now.files[i].name, " (new)");
+	if (count > NAMES_SHOWN)
+		buf_addf(names, " and %zu more", count - NAMES_SHOWN);
+	code_snapshot_release(&now);
+	return count;
+}
+
+/* Returns the absolute path of snapshots/NUMBER with a suffix. Caller frees. */
+static char *stored_path(const char *run_dir, unsigned number, const char *suffix)
+{
+	char *relative = xasprintf("%s/snapshots/%u%s", run_dir, number, suffix);
+	char *path = path_absolute(relative);
+
+	free(relative);
+	return path;
+}
+
+/* Returns the number of the newest complete snapshot, or 0. */
+static unsigned newest_number(const char *run_dir)
+{
+	for (unsigned number = 0;; number++) {
+		char *next = stored_path(run_dir, number + 1, ".sha256");
+		bool exists = file_exists(next);
+
+		free(next);
+		if (!exists)
+			return number;
+	}
+}
+
+static int save_file(const struct code_file *file, const char *directory, struct error *err)
+{
+	char *path = path_join(directory, file->name);
+	char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	int status = file_exists(parent) ? 0 : dir_make(parent, err);
+
+	if (status == 0)
+		status = file_write_unsynced(path, buf_text(&file->content), file->content.length,
+					     err);
+	if (status == 0 && file->executable && chmod(path, 0700) < 0)
+		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	free(parent);
+	free(path);
+	return status;
+}
+
+int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, struct error *err)
+{
+	unsigned number = newest_number(run_dir) + 1;
+	char *path = stored_path(run_dir, number, "");
+	char *list_path = stored_path(run_dir, number, ".sha256");
+	struct checksums list = { 0 };
+	int status = dir_make(path, err);
+
+	for (size_t i = 0; i < snapshot->count && status == 0; i++) {
+		status = save_file(&snapshot->files[i], path, err);
+		checksums_add(&list, snapshot->files[i].name, snapshot->files[i].digest);
+	}
+	if (status == 0)
+		status = checksums_write(&list, list_path, err);
+	if (status == 0)
+		snapshot->path = xstrdup(path);
+	checksums_release(&list);
+	free(list_path);
+	free(path);
+	return status;
+}
+
+static int load_files(struct code_snapshot *snapshot, const struct checksums *list,
+		      struct error *err)
+{
+	char *written_path = xasprintf("%s.written", snapshot->path);
+	struct buf written = { 0 };
+	int status = 0;
+
+	buf_addf(&written, "\n");
+	if (file_exists(written_path))
+		status = file_read(&written, written_path, SIZE_MAX / 2, err);
+	for (size_t i = 0; i < list->count && status == 0; i++) {
+		const struct checksum *entry = &list->entries[i];
+		const struct code_file *file =
+			read_file(snapshot, snapshot->path, entry->name, err);
+		char *line = xasprintf("\n%s\n", entry->name);
+
+		if (!file)
+			status = -1;
+		else if (strcmp(file->digest, entry->digest) != 0)
+			status = error_set(err, "'%s/%s' does not match its recorded digest",
+					   snapshot->path, entry->name);
+		else
+			snapshot->files[snapshot->count - 1].is_output =
+				strstr(buf_text(&written), line) != NULL;
+		free(line);
+	}
+	buf_release(&written);
+	free(written_path);
+	return status;
+}
+
+int code_snapshot_load(struct code_snapshot *out, const char *run_dir, struct error *err)
+{
+	unsigned number = newest_number(run_dir);
+	char *list_path = stored_path(run_dir, number, ".sha256");
+	struct code_snapshot snapshot = { 0 };
+	struct checksums list = { 0 };
+	int status = number ? checksums_read(&list, list_path, err) : 0;
+
+	if (status == 0 && number) {
+		snapshot.path = stored_path(run_dir, number, "");
+		status = load_files(&snapshot, &list, err);
+	}
+	checksums_release(&list);
+	free(list_path);
+	return code_snapshot_finish(out, &snapshot, status);
+}
+
+void code_file_put(const struct code_file *file, struct buf *part)
+{
+	const struct snapshot_entry entry = { .name = file->name,
+					      .kind = file->executable ? SNAPSHOT_PROGRAM
+								       : SNAPSHOT_FILE,
+					      .bytes = buf_text(&file->content),
+					      .length = file->content.length };
+
+	snapshot_put(part, &entry);
+}
+
+void code_snapshot_pack(const struct code_snapshot *snapshot, struct buf *out)
+{
+	for (size_t i = 0; i < snapshot->count; i++)
+		code_file_put(&snapshot->files[i], out);
+}
+
+int code_snapshot_unpack(struct code_snapshot *out, const char *path, struct error *err)
+{
+	struct code_snapshot snapshot = { 0 };
+	struct snapshot_entry entry;
+	struct buf packed = { 0 };
+	int status = file_read(&packed, path, SIZE_MAX / 2, err);
+	struct wire wire = wire_reader(buf_text(&packed), packed.length);
+
+	while (status == 0 && (status = snapshot_next(&wire, &entry, err)) > 0) {
+		struct buf content = { 0 };
+
+		buf_add(&content, entry.bytes, entry.length);
+		add_file(&snapshot, entry.name, &content, entry.kind == SNAPSHOT_PROGRAM);
+		free(entry.name);
+		status = 0;
+	}
+	buf_release(&packed);
+	return code_snapshot_finish(out, &snapshot, status);
+}
+
+void code_snapshot_release(struct code_snapshot *snapshot)
+{
+	for (size_t i = 0; i < snapshot->count; i++) {
+		free(snapshot->files[i].name);
+		buf_release(&snapshot->files[i].content);
+	}
+	free(snapshot->files);
+	free(snapshot->omitted);
+	free(snapshot->path);
+	*snapshot = (struct code_snapshot){ 0 };
+}
+
+void code_source_release(struct code_source *source)
+{
+	free(source->directory);
+	free(source->program);
+	*source = (struct code_source){ 0 };
+}

@@ -1,0 +1,280 @@
+/* Files of a user's directory that belong to its program: without what .gitignore names. */
+#define _DEFAULT_SOURCE /* DT_DIR */
+#include "lib/provision/directory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/provision/ignore.h"
+#include "lib/system/file.h"
+#include "lib/system/process_run.h"
+
+#define GIT_S 60.0
+
+enum { IGNORE_BYTES = 1 << 20, SUBTREE_ENTRIES = 5000, SEARCH_ENTRIES = 100000 };
+
+struct search {
+	const char *root;
+	const struct directory_filter *filter; /* may be NULL */
+	struct ignore ignore;
+	struct directory found;
+	size_t entries, subtree_entries; /* read in all subdirectories; below the current one */
+};
+
+static void add_name(struct directory *out, char *owned)
+{
+	out->names = xgrow(out->names, out->count, sizeof(*out->names));
+	out->names[out->count++] = owned;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static bool is_directory(const char *root, const char *name)
+{
+	char *path = path_join(root, name);
+	struct stat about;
+	bool is = lstat(path, &about) == 0 && S_ISDIR(about.st_mode);
+
+	free(path);
+	return is;
+}
+
+/* True for an environment of Python, which is of no use elsewhere, and for a run of dstrain, which
+ * is another one each time. `length`: of the directory's name. */
+static bool is_foreign(const char *root, const char *name, size_t length)
+{
+	static const char *const signs[][3] = { { "pyvenv.cfg" },
+						{ "conda-meta/history" },
+						{ "recipe.yaml", "hosts.yaml", "lock" } };
+	bool foreign = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(signs) && !foreign; i++) {
+		foreign = true;
+		for (size_t k = 0; k < 3 && signs[i][k] && foreign; k++) {
+			char *path = xasprintf("%s/%.*s/%s", root, (int)length, name, signs[i][k]);
+
+			foreign = file_exists(path);
+			free(path);
+		}
+	}
+	return foreign;
+}
+
+static void read_rules(struct ignore *ignore, const char *root, const char *below)
+{
+	char *path = xasprintf("%s/%s.gitignore", root, below);
+	struct buf text = { 0 };
+	struct error ignored;
+
+	if (file_exists(path) && file_read(&text, path, IGNORE_BYTES, &ignored) == 0)
+		ignore_add(ignore, below, buf_text(&text));
+	buf_release(&text);
+	free(path);
+}
+
+static bool is_wanted(const struct search *search, const char *name)
+{
+	return !search->filter || search->filter->accepts(name, search->filter->arg);
+}
+
+/* A filtered search skips the rest of a large subdirectory, but lists the root completely. */
+static bool is_exhausted(const struct search *search, const char *below)
+{
+	if (!search->filter)
+		return search->found.count > DIRECTORY_FILES;
+	return below[0] &&
+	       (search->subtree_entries > SUBTREE_ENTRIES || search->entries > SEARCH_ENTRIES);
+}
+
+static int walk(struct search *search, const char *below, struct error *err);
+
+static int visit(struct search *search, const char *name, unsigned char type, struct error *err)
+{
+	bool is_dir = type == DT_UNKNOWN ? is_directory(search->root, name) : type == DT_DIR;
+	char *inside;
+	int status = 0;
+
+	if ((!is_dir && !is_wanted(search, name)) || ignore_has(&search->ignore, name, is_dir))
+		return 0;
+	if (!is_dir) {
+		add_name(&search->found, xstrdup(name));
+		return 0;
+	}
+	inside = xasprintf("%s/", name);
+	if (!is_exhausted(search, inside) && !is_foreign(search->root, name, strlen(name)))
+		status = walk(search, inside, err);
+	free(inside);
+	return status;
+}
+
+/* Lists the files below `below`, which is "" or "a/b/". */
+static int walk(struct search *search, const char *below, struct error *err)
+{
+	char *path = xasprintf("%s/%s", search->root, below);
+	DIR *dir = opendir(path);
+	size_t rules = search->ignore.count;
+	struct dirent *entry;
+	int status = 0;
+
+	if (!dir && !search->filter)
+		status = error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	read_rules(&search->ignore, search->root, below);
+	while (dir && status == 0 && !is_exhausted(search, below) && (entry = readdir(dir))) {
+		char *name = xasprintf("%s%s", below, entry->d_name);
+
+		search->subtree_entries = below[0] ? search->subtree_entries + 1 : 0;
+		search->entries += below[0] != '\0';
+		if (entry->d_name[0] != '.' && strcmp(entry->d_name, "__pycache__") != 0)
+			status = visit(search, name, entry->d_type, err);
+		free(name);
+	}
+	ignore_keep(&search->ignore, rules);
+	if (dir)
+		closedir(dir);
+	free(path);
+	return status;
+}
+
+/* Other repositories within this one are listed as directories. A filtered search assumes that a
+ * name with a suffix is a file, which saves a system call for each file of a data set. */
+static int take_git_names(struct search *search, const struct buf *listed, struct error *err)
+{
+	const char *end = buf_text(listed) + listed->length;
+	int status = 0;
+
+	for (const char *name = buf_text(listed); name < end && status == 0;
+	     name += strlen(name) + 1) {
+		const char *dot = strrchr(name, '.');
+		bool is_file = search->filter && dot && !strchr(dot, '/');
+
+		if (name[0] && !is_file && is_directory(search->root, name)) {
+			char *inside =
+				xasprintf("%s%s", name, name[strlen(name) - 1] == '/' ? "" : "/");
+
+			search->subtree_entries = 0;
+			status = walk(search, inside, err);
+			free(inside);
+		} else if (is_wanted(search, name)) {
+			add_name(&search->found, xstrdup(name));
+		}
+	}
+	return status;
+}
+
+/* Variables of a git that runs dstrain would name its repository. */
+static int ask_git(struct buf *out, const char *path)
+{
+	char shell[] = "/bin/sh", flag[] = "-c", *root = xstrdup(path);
+	char command[] = "unset GIT_DIR GIT_WORK_TREE; exec git -C \"$0\" ls-files -z --cached "
+			 "--others --exclude-standard";
+	char *argv[] = { shell, flag, command, root, NULL };
+	struct error ignored;
+	int status = process_run(argv, GIT_S, out, &ignored);
+
+	free(root);
+	return status;
+}
+
+static void sort_names(struct directory *directory)
+{
+	size_t kept = 0;
+
+	if (directory->count)
+		qsort(directory->names, directory->count, sizeof(*directory->names), compare_names);
+	for (size_t i = 0; i < directory->count; i++) {
+		if (kept && strcmp(directory->names[kept - 1], directory->names[i]) == 0)
+			free(directory->names[i]);
+		else
+			directory->names[kept++] = directory->names[i];
+	}
+	directory->count = kept;
+}
+
+static bool has_name(const struct directory *directory, const char *name)
+{
+	return directory->count &&
+	       bsearch(&name, directory->names, directory->count, sizeof(name), compare_names);
+}
+
+/* Length of the first directory in the path `name` that is foreign, with its slash; 0: none is.
+ * Those that the name before is in, too, are not. */
+static size_t foreign_part(const char *root, const char *name, const char *before)
+{
+	for (const char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {
+		size_t length = (size_t)(slash - name) + 1;
+
+		if (strncmp(name, before, length) != 0 && is_foreign(root, name, length - 1))
+			return length;
+	}
+	return 0;
+}
+
+static void drop_foreign(struct directory *directory, const char *root)
+{
+	size_t kept = 0, length = 0; /* of the foreign directory's name */
+	char *foreign = xstrdup("");
+
+	for (size_t i = 0; i < directory->count; i++) {
+		char *name = directory->names[i];
+
+		if (length == 0 || strncmp(name, foreign, length) != 0) {
+			length = foreign_part(root, name, kept ? directory->names[kept - 1] : "");
+			free(foreign);
+			foreign = xstrndup(name, length);
+		}
+		if (length)
+			free(name);
+		else
+			directory->names[kept++] = name;
+	}
+	directory->count = kept;
+	free(foreign);
+}
+
+int directory_list(struct directory *out, const char *path, const char *needed,
+		   const struct directory_filter *filter, struct error *err)
+{
+	struct search search = { .root = path, .filter = filter };
+	struct directory *found = &search.found;
+	struct buf listed = { 0 };
+	bool has_files;
+	int status;
+
+	if (ask_git(&listed, path) < 0)
+		buf_release(&listed);
+	status = take_git_names(&search, &listed, err);
+	sort_names(found);
+	drop_foreign(found, path);
+	has_files = filter ? listed.length > 0 : found->count > 0;
+	if (status == 0 && (needed ? !has_name(found, needed) : !has_files)) {
+		directory_release(found);
+		status = walk(&search, "", err);
+		if (needed)
+			add_name(found, xstrdup(needed)); /* in any case */
+		sort_names(found);
+	}
+	if (status == 0)
+		*out = *found;
+	else
+		directory_release(found);
+	buf_release(&listed);
+	return status;
+}
+
+void directory_release(struct directory *directory)
+{
+	for (size_t i = 0; i < directory->count; i++)
+		free(directory->names[i]);
+	free(directory->names);
+	*directory = (struct directory){ 0 };
+}

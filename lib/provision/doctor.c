@@ -1,0 +1,548 @@
+/* Preflight check of hosts: hardware, free space, clocks, and connections between all pairs. */
+#include "lib/provision/doctor.h"
+
+#include <errno.h>
+#include <math.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/units.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/addresses.h"
+#include "lib/provision/host_session.h"
+#include "lib/provision/provision.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/process.h"
+#include "lib/system/sock.h"
+#include "lib/system/stop.h"
+
+#define ANSWER_S      10.0  /* time limit for a line of `dstrain reach` */
+#define PATHS_S	      20.0  /* the same for a test of paths */
+#define PYTHON_S      180.0 /* the same for Python, which may load PyTorch from a slow disk */
+#define OLDEST_PYTHON "3.9" /* that the module dstrain works with, like the next */
+#define OLDEST_TORCH  "1.13"
+#define CLOCK_S	      5.0 /* warns about a larger offset between clocks */
+#define DISK_BYTES    1e9
+#define SHARED_BYTES  128e6 /* room for the messages of a few ranks */
+
+enum { PEERS_AT_ONCE = 32 }; /* that each host dials */
+
+/* A host under examination. */
+struct checked {
+	const struct host *host;
+	struct process process;
+	struct buf in;	    /* unread output */
+	struct json *facts; /* its first line; NULL: the check could not run */
+};
+
+/* The result of dialling one host from another. */
+struct path {
+	const char *address; /* borrowed from the facts; NULL: not tested */
+	char *problem;	     /* NULL: none */
+	bool black_hole;     /* only full-size packets are lost */
+	double seconds;	     /* to connect */
+};
+
+struct checks {
+	const struct host_sessions *sessions;
+	struct path *paths;    /* [count * count], from * count + to */
+	struct checked *hosts; /* [count] */
+	size_t count;
+	struct findings *out;
+};
+
+static void __attribute__((format(printf, 5, 6)))
+doctor_add(struct checks *checks, const struct host *host, enum finding_level level,
+	   const char *fix, const char *format, ...)
+{
+	struct findings *out = checks->out;
+	size_t name = strlen(host->name);
+	char text[1024];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	if (strncmp(text, host->name, name) == 0 &&
+	    text[name] == ':') /* findings name the host already */
+		memmove(text, text + name + 2, strlen(text + name + 1));
+	out->entries = xrealloc(out->entries, out->count + 1, sizeof(*out->entries));
+	out->entries[out->count++] = (struct finding){ .level = level,
+						       .host = host->name,
+						       .text = xstrdup(text),
+						       .fix = fix ? xstrdup(fix) : NULL };
+}
+
+/* Reads the next line; NULL at the end or at the deadline. Caller frees. */
+static char *doctor_read_line(struct checked *checked, double deadline)
+{
+	struct buf *in = &checked->in;
+	const char *end;
+	char *line;
+
+	while (!(end = in->length ? memchr(in->data, '\n', in->length) : NULL)) {
+		struct pollfd readable = { .fd = checked->process.out, .events = POLLIN };
+		ssize_t got;
+
+		if (poll(&readable, 1, clock_poll_ms(deadline)) <= 0)
+			return NULL;
+		got = read(checked->process.out, buf_reserve(in, 4096), 4096);
+		if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
+			return NULL;
+		in->length += got > 0 ? (size_t)got : 0;
+	}
+	line = xstrndup(in->data, (size_t)(end - in->data));
+	buf_consume(in, (size_t)(end - in->data) + 1);
+	return line;
+}
+
+/* Reads the next line of JSON; skips others, which a login shell may print. */
+static struct json *doctor_read_answer(struct checked *checked, double patience_s)
+{
+	double deadline = clock_now() + patience_s;
+	struct json *answer = NULL;
+	struct error ignored;
+	char *line;
+
+	while (!answer && (line = doctor_read_line(checked, deadline))) {
+		answer = json_parse(line, strlen(line), &ignored);
+		free(line);
+	}
+	return answer;
+}
+
+/* Reports a program that did not start, with its stderr output on one line. */
+static void add_silence(struct checks *checks, struct checked *checked)
+{
+	char said[512];
+	ssize_t got = read(checked->process.err, said, sizeof(said) - 1);
+
+	said[got > 0 ? got : 0] = '\0';
+	said[strcspn(said, "\r\n")] = '\0';
+	doctor_add(checks, checked->host, FINDING_PROBLEM,
+		   strstr(said, "ermission denied")
+			   ? "if the cache is mounted noexec, " CACHE_ADVICE
+			   : NULL,
+		   "dstrain does not run there: %s", said[0] ? said : "no error message");
+}
+
+/* Ranks of one host pass messages through /dev/shm, as NCCL does. Containers have 64 MiB by
+ * default. */
+static void judge_shared_memory(struct checks *checks, const struct checked *checked)
+{
+	double bytes = (double)json_get_count(checked->facts, "shared_bytes", 0);
+	char size[32];
+
+	if (checked->host->slots > 1 && bytes > 0 && bytes < SHARED_BYTES)
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   "start its container with --shm-size=1g", "/dev/shm has only %s",
+			   units_show_bytes(size, sizeof(size), bytes));
+}
+
+static void judge_facts(struct checks *checks, const struct checked *checked, double received)
+{
+	const struct json *facts = checked->facts;
+	double offset = json_get_real(facts, "wall_s", 0) - received;
+	double disk = (double)json_get_count(facts, "disk_bytes", 0);
+	uint64_t cores = json_get_count(facts, "cores", 0);
+	uint64_t gpus = json_get_count(facts, "gpus", 0);
+	const char *glibc = json_get_text(facts, "glibc");
+	const char *gpu_problem = json_get_text(facts, "gpu_problem");
+	char memory[32], available[32], free_disk[32];
+
+	doctor_add(checks, checked->host, FINDING_OK, NULL,
+		   "%s, %s%s, %llu cores, %s memory (%s free)", json_get_text(facts, "machine"),
+		   glibc ? "glibc " : "static dstrain", glibc ? glibc : "",
+		   (unsigned long long)cores,
+		   units_show_bytes(memory, sizeof(memory),
+				    (double)json_get_count(facts, "memory_bytes", 0)),
+		   units_show_bytes(available, sizeof(available),
+				    (double)json_get_count(facts, "available_bytes", 0)));
+	if (gpus > 0)
+		doctor_add(checks, checked->host, FINDING_OK, NULL, "%llu GPU%s (%s)%s",
+			   (unsigned long long)gpus, gpus == 1 ? "" : "s",
+			   json_get_text(facts, "gpu"),
+			   gpus == checked->host->slots ? "" : ", for as many slots");
+	if (gpu_problem && !(checked->host->gpus && !checked->host->gpus[0]))
+		doctor_add(checks, checked->host, FINDING_WARNING, NULL, "%s", gpu_problem);
+	units_show_bytes(free_disk, sizeof(free_disk), disk);
+	if (disk < DISK_BYTES)
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   "free space in ~/.cache/dstrain there",
+			   "only %s of disk left for the cache", free_disk);
+	else
+		doctor_add(checks, checked->host, FINDING_OK, NULL, "%s of disk free for the cache",
+			   free_disk);
+	if (checked->host->slots > cores)
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   "lower `slots` in the hosts file", "%zu slots on %llu cores",
+			   checked->host->slots, (unsigned long long)cores);
+	judge_shared_memory(checks, checked);
+	if (fabs(offset) > CLOCK_S)
+		doctor_add(checks, checked->host, FINDING_WARNING, "timedatectl set-ntp true",
+			   "its clock is %.1f s %s", fabs(offset), offset > 0 ? "ahead" : "behind");
+	else
+		doctor_add(checks, checked->host, FINDING_OK, NULL, "clock offset %.3f s", offset);
+}
+
+static void examine(struct checks *checks, struct checked *checked)
+{
+	const char *problem;
+
+	checked->facts = doctor_read_answer(checked, ANSWER_S);
+	if (!checked->facts) {
+		add_silence(checks, checked);
+		return;
+	}
+	judge_facts(checks, checked, clock_wall());
+	problem = json_get_text(checked->facts, "problem");
+	if (problem)
+		doctor_add(
+			checks, checked->host, FINDING_PROBLEM,
+			strstr(problem, "`network:`")
+				? NULL
+				: "set `network:` or `data_addr:` of this host in the hosts file",
+			"%s", problem);
+}
+
+/* Sends a host a line of JSON: first hints on its own address, then the peers to connect
+ * to. */
+static void send_line(struct checked *checked, const struct json *line)
+{
+	struct buf text = { 0 };
+
+	json_print(line, 0, &text);
+	buf_add(&text, "\n", 1);
+	file_write_all(checked->process.in, text.data, text.length); /* short enough for the pipe */
+	buf_release(&text);
+}
+
+static void tell_self(const struct checks *checks, size_t i)
+{
+	struct checked *checked = &checks->hosts[i];
+	struct json *line = json_object_new();
+
+	json_add_text(line, "network", checked->host->network ? checked->host->network : "");
+	json_add_text(line, "data_addr", checked->host->data_addr ? checked->host->data_addr : "");
+	json_add_text(line, "dialled", addresses_dialled(checks->sessions, i));
+	json_add_text(line, "towards", addresses_towards(checks->sessions, i));
+	json_add_bool(line, "loopback_allowed", checks->count == 1);
+	send_line(checked, line);
+	json_free(line);
+}
+
+/* Lists a host's addresses in the order of preference; returns their number. */
+static size_t addresses_of(const struct checked *checked, const char *out[2])
+{
+	out[0] = checked->facts ? json_get_text(checked->facts, "address") : NULL;
+	out[1] = out[0] ? json_get_text(checked->facts, "public_address") : NULL;
+	return !out[0] ? 0 : out[1] && out[1][0] ? 2 : 1;
+}
+
+/* Asks host i to dial the hosts from `first` to before `end` places after it. */
+static void ask_paths(const struct checks *checks, size_t i, size_t first, size_t end)
+{
+	struct json *line = json_object_new(), *targets = json_array_new();
+
+	for (size_t step = first; step < end; step++) {
+		const struct checked *to = &checks->hosts[(i + step) % checks->count];
+		const char *addresses[2];
+
+		for (size_t k = 0; k < addresses_of(to, addresses); k++) {
+			struct json *target = json_object_new();
+
+			json_add_text(target, "address", addresses[k]);
+			json_add_count(target, "port", json_get_count(to->facts, "port", 0));
+			json_add_text(target, "token", json_get_text(to->facts, "token"));
+			json_add(targets, NULL, target);
+		}
+	}
+	json_add(line, "targets", targets);
+	send_line(&checks->hosts[i], line);
+	json_free(line);
+}
+
+/* Keeps the first address that works, or else an MTU black hole, or else the last failure. */
+static void note_path(struct path *path, const char *address, const struct json *result)
+{
+	const char *problem = result ? json_get_text(result, "problem") : "no answer";
+
+	if (path->address && (!path->problem || (path->black_hole && problem)))
+		return;
+	free(path->problem);
+	*path = (struct path){ .address = address,
+			       .problem = problem ? xstrdup(problem) : NULL,
+			       .black_hole = result && json_get_count(result, "mtu", 0) > 0,
+			       .seconds = result ? json_get_real(result, "seconds", 0) : 0 };
+}
+
+static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
+{
+	struct json *results = doctor_read_answer(&checks->hosts[i], PATHS_S);
+	size_t count = results ? json_size(results) : 0, next = 0;
+
+	for (size_t step = first; step < end; step++) {
+		size_t to = (i + step) % checks->count;
+		const char *addresses[2];
+
+		for (size_t k = 0; k < addresses_of(&checks->hosts[to], addresses); k++, next++)
+			note_path(&checks->paths[i * checks->count + to], addresses[k],
+				  next < count ? json_at(results, next) : NULL);
+	}
+	json_free(results);
+}
+
+/* A run needs only one of the two directions, and uses the relay without any. */
+static void judge_path(struct checks *checks, size_t i, size_t k)
+{
+	const struct path *path = &checks->paths[i * checks->count + k];
+	const struct path *back = &checks->paths[k * checks->count + i];
+	const struct host *from = checks->hosts[i].host;
+	const char *to = checks->hosts[k].host->name;
+
+	if (!path->problem)
+		doctor_add(checks, from, FINDING_OK, NULL, "reaches '%s' at %s in %.1f ms", to,
+			   path->address, 1e3 * path->seconds);
+	else if (path->black_hole)
+		doctor_add(checks, from, FINDING_PROBLEM, SOCK_MTU_ADVICE, "to '%s' at %s, %s", to,
+			   path->address, path->problem);
+	else if (back->address && !back->problem)
+		doctor_add(checks, from, FINDING_OK, NULL,
+			   "is dialled by '%s', which accepts no connection at %s", to,
+			   path->address);
+	else
+		doctor_add(checks, from, FINDING_PROBLEM, SOCK_CLOSED_ADVICE,
+			   "cannot reach '%s' at %s: %s; a run needs the slower relay through this "
+			   "machine",
+			   to, path->address, path->problem);
+}
+
+static void examine_paths(struct checks *checks)
+{
+	size_t count = checks->count;
+
+	checks->paths = xcalloc(count * count, sizeof(*checks->paths));
+	for (size_t first = 1; first < count && !stop_signal(); first += PEERS_AT_ONCE) {
+		size_t end = numbers_min(first + PEERS_AT_ONCE, count);
+
+		for (size_t i = 0; i < count; i++)
+			if (checks->hosts[i].facts)
+				ask_paths(checks, i, first, end);
+		for (size_t i = 0; i < count && !stop_signal(); i++)
+			if (checks->hosts[i].facts)
+				read_paths(checks, i, first, end);
+	}
+	for (size_t i = 0; i < count * count; i++)
+		if (checks->paths[i].address)
+			judge_path(checks, i / count, i % count);
+	for (size_t i = 0; i < count * count; i++)
+		free(checks->paths[i].problem);
+	free(checks->paths);
+}
+
+/* Hosts behind different NAT routers may have the same private address, so the public one counts
+ * where there is one. */
+static const char *outer_address(const struct checked *checked)
+{
+	const char *addresses[2];
+	size_t count = addresses_of(checked, addresses);
+
+	return count ? addresses[count - 1] : NULL;
+}
+
+static bool is_other_machine(const struct checked *a, const struct checked *b)
+{
+	const char *one = json_get_text(a->facts, "node"), *two = json_get_text(b->facts, "node");
+
+	return one && two && strcmp(one, two) != 0;
+}
+
+static void judge_address(struct checks *checks, size_t i)
+{
+	const struct checked *checked = &checks->hosts[i];
+	const char *address = outer_address(checked);
+
+	for (size_t k = 0; address && k < i; k++) {
+		const char *other = outer_address(&checks->hosts[k]);
+
+		if (!other || strcmp(address, other) != 0)
+			continue;
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   is_other_machine(checked, &checks->hosts[k])
+				   ? "set `network:` or `data_addr:` of this host in the hosts file"
+				   : "if both are one machine, list it once with all its slots",
+			   "has the same address as '%s': %s", checks->hosts[k].host->name,
+			   address);
+		return;
+	}
+}
+
+/* Asks one host at a time, so that its clock is read just before its answer arrives. */
+static void examine_all(struct checks *checks)
+{
+	for (size_t i = 0; i < checks->count && !stop_signal(); i++) {
+		if (!checks->hosts[i].process.ops)
+			continue;
+		tell_self(checks, i);
+		examine(checks, &checks->hosts[i]);
+		judge_address(checks, i);
+	}
+	examine_paths(checks);
+}
+
+/* Compares the first two numbers of versions such as "2.15.0+cu130". */
+static int compare_versions(const char *a, const char *b)
+{
+	unsigned one[2] = { 0 }, two[2] = { 0 };
+
+	sscanf(a, "%9u.%9u", &one[0], &one[1]);
+	sscanf(b, "%9u.%9u", &two[0], &two[1]);
+	if (one[0] != two[0])
+		return one[0] < two[0] ? -1 : 1;
+	return one[1] < two[1] ? -1 : one[1] > two[1];
+}
+
+static void judge_torch(struct checks *checks, const struct checked *checked,
+			const struct json *answer, const struct json *first)
+{
+	const char *torch = json_get_text(answer, "torch"), *other = json_get_text(first, "torch");
+	unsigned long long gpus = json_get_count(checked->facts, "gpus", 0),
+			   found = json_get_count(answer, "gpus", 0);
+
+	doctor_add(checks, checked->host, FINDING_OK, NULL, "Python %s, PyTorch %s, %llu GPU%s",
+		   json_get_text(answer, "python"), torch, found, found == 1 ? "" : "s");
+	if (compare_versions(torch, OLDEST_TORCH) < 0)
+		doctor_add(checks, checked->host, FINDING_PROBLEM, "install a newer one there",
+			   "PyTorch %s; scripts need " OLDEST_TORCH " or later", torch);
+	else if (compare_versions(torch, other) != 0)
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   "install the same version on all hosts", "PyTorch %s, but %s on '%s'",
+			   torch, other, json_get_text(first, "host"));
+	if (gpus > 0 && found == 0)
+		doctor_add(checks, checked->host, FINDING_WARNING,
+			   "install a build of PyTorch for its GPUs there",
+			   "PyTorch %s finds none of %llu GPU%s", torch, gpus,
+			   gpus == 1 ? "" : "s");
+}
+
+/* `first`: the answer of the first host that has PyTorch; NULL: none has. */
+static void judge_script(struct checks *checks, const struct checked *checked,
+			 const struct json *answer, const struct json *first)
+{
+	const char *python = json_get_text(answer, "python"),
+		   *why = json_get_text(answer, "problem");
+	const struct json *paths = json_get(answer, "paths");
+
+	if (!python)
+		doctor_add(checks, checked->host, FINDING_PROBLEM,
+			   "set `python:` of this host in the hosts file", "%s",
+			   why ? why : "no answer from Python");
+	else if (compare_versions(python, OLDEST_PYTHON) < 0)
+		doctor_add(checks, checked->host, FINDING_PROBLEM,
+			   "set `python:` of this host in the hosts file",
+			   "Python %s; scripts need " OLDEST_PYTHON " or later", python);
+	else if (!json_get_text(answer, "torch"))
+		doctor_add(
+			checks, checked->host, FINDING_PROBLEM,
+			"install PyTorch for it, or set `python:` of this host in the hosts file",
+			"'%s' cannot load PyTorch: %s", json_get_text(answer, "path"), why);
+	else
+		judge_torch(checks, checked, answer, first);
+	for (size_t i = 0; i < json_size(paths); i++)
+		if (!json_get_bool(paths, json_key_at(paths, i), false))
+			doctor_add(checks, checked->host, FINDING_WARNING,
+				   "copy it there, if the script reads it",
+				   "has no '%s', which is here", json_key_at(paths, i));
+}
+
+/* Lets all hosts load PyTorch at the same time. */
+static void examine_scripts(struct checks *checks, const struct json *script)
+{
+	const struct json *first = NULL;
+	struct json **answers = xcalloc(checks->count, sizeof(*answers));
+
+	for (size_t i = 0; i < checks->count; i++)
+		if (checks->hosts[i].facts)
+			send_line(&checks->hosts[i], script);
+	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
+		if (checks->hosts[i].facts)
+			answers[i] = doctor_read_answer(&checks->hosts[i], PYTHON_S);
+	for (size_t i = 0; i < checks->count; i++) {
+		if (answers[i])
+			json_add_text(answers[i], "host", checks->hosts[i].host->name);
+		if (!first && json_get_text(answers[i], "torch"))
+			first = answers[i];
+	}
+	checks->out->scripts = json_array_new();
+	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
+		if (checks->hosts[i].facts)
+			judge_script(checks, &checks->hosts[i], answers[i], first);
+	for (size_t i = 0; i < checks->count; i++)
+		if (answers[i])
+			json_add(checks->out->scripts, NULL, answers[i]);
+	free(answers);
+}
+
+size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,
+	      const struct json *script, struct findings *out)
+{
+	struct host_sessions sessions = { 0 };
+	struct checks checks = { .sessions = &sessions, .count = hosts->count, .out = out };
+	int *status = xcalloc(hosts->count, sizeof(*status));
+	struct error *errors = xcalloc(hosts->count, sizeof(*errors));
+	size_t problems = 0;
+
+	checks.hosts = xcalloc(hosts->count, sizeof(*checks.hosts));
+	host_sessions_open(&sessions, hosts, files, width, status, errors);
+	addresses_resolve(&sessions, width);
+	for (size_t i = 0; i < hosts->count; i++) {
+		struct checked *checked = &checks.hosts[i];
+
+		checked->host = &hosts->entries[i];
+		checked->process.in = checked->process.out = checked->process.err = -1;
+		if (status[i] == 0)
+			status[i] = host_session_start(&sessions.entries[i], "reach",
+						       &checked->process, &errors[i]);
+		if (status[i] < 0)
+			doctor_add(&checks, checked->host, FINDING_PROBLEM, NULL, "%s",
+				   errors[i].text);
+	}
+	examine_all(&checks);
+	if (script && !stop_signal())
+		examine_scripts(&checks, script);
+	for (size_t i = 0; i < hosts->count; i++) {
+		process_release(&checks.hosts[i].process);
+		buf_release(&checks.hosts[i].in);
+		json_free(checks.hosts[i].facts);
+	}
+	for (size_t i = 0; i < out->count; i++)
+		problems += out->entries[i].level == FINDING_PROBLEM;
+	host_sessions_release(&sessions);
+	free(checks.hosts);
+	free(status);
+	free(errors);
+	return problems;
+}
+
+void findings_release(struct findings *findings)
+{
+	for (size_t i = 0; i < findings->count; i++) {
+		free(findings->entries[i].text);
+		free(findings->entries[i].fix);
+	}
+	free(findings->entries);
+	json_free(findings->scripts);
+	*findings = (struct findings){ 0 };
+}

@@ -1,0 +1,410 @@
+/* A host during a run: its SSH session, its cache directory, the programs started there. */
+#define _DEFAULT_SOURCE /* strsep */
+#include "lib/provision/host_session.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/provision.h"
+#include "lib/provision/provision_program.h"
+#include "lib/provision/upload.h"
+#include "lib/provision/upload_sources.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/fanout.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
+#include "lib/system/process.h"
+#include "lib/system/stop.h"
+
+#define TIDY_S 20.0
+#define END_S  5.0
+
+struct opening {
+	struct host_sessions *sessions;
+	const struct provision_files *files;
+};
+
+/* hosts_options.c allows no quotes in `env`. A relative path is invalid by the XDG specification.
+ */
+void host_cache_script(const struct host *host, const char *variable, struct buf *script)
+{
+	static const char name[] = "XDG_CACHE_HOME=";
+
+	for (size_t i = 0; i < host->env_count; i++) {
+		if (strncmp(host->env[i], name, strlen(name)) != 0)
+			continue;
+		if (host->env[i][strlen(name)] != '/')
+			log_warn("%s: ignoring %s; give an absolute path", host->name,
+				 host->env[i]);
+		buf_addf(script, "export '%s'\n", host->env[i]);
+	}
+	buf_addf(script,
+		 "case $XDG_CACHE_HOME in /*) %s=$XDG_CACHE_HOME/dstrain ;;\n"
+		 "*) %s=$HOME/.cache/dstrain ;; esac\n",
+		 variable, variable);
+}
+
+/*
+ * The counterpart of owned_remove for hosts, where dstrain may be missing or unable to run. Copies
+ * of earlier releases have a lock file instead of the mark. /proc/self/mountinfo also lists bind
+ * mounts, which `rm --one-file-system` would enter.
+ */
+const char host_work_script[] =
+	"is_hex() { case $1 in *[!0-9a-f]*) false ;; *) [ ${#1} -ge $2 ] ;; esac; }\n"
+	"is_work() { work_id=${1##*/}; work_id=${work_id%%.*}\n"
+	"case ${1##*/} in *.*[!0-9]*) return 1 ;; esac\n"
+	"[ -d \"$1\" ] && [ ! -L \"$1\" ] && is_hex \"$work_id\" 16 || return 1\n"
+	"[ -f \"$1/" OWNED_MARK "work\" ] || [ -f \"${1%/*}/$work_id.lock\" ] || return 1\n"
+	"work_path=$(cd -P \"$1\" && pwd) && ! sed 's/\\\\040/ /g' /proc/self/mountinfo |\n"
+	"grep -qF -e \" $work_path/\" -e \" $work_path \"; }\n"
+	"remove_work() { is_work \"$1\" && rm -rf \"$1\"; }\n";
+
+int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
+	      struct error *err)
+{
+	char *script = xasprintf("for f in $(grep -lsxzF \"%s\" /proc/[0-9]*/environ); do "
+				 "p=${f#/proc/}; p=${p%%%%/*}; "
+				 "case \" %s\" in *\" $p \"*) ;; "
+				 "*) kill -9 $p;; esac; done",
+				 variable, spared);
+	struct ssh_command command = { .command = script, .timeout_s = timeout_s };
+	struct buf output = { 0 };
+	int status = ssh_run(ssh, &command, &output, err);
+
+	buf_release(&output);
+	free(script);
+	return status;
+}
+
+/* Tells the workers of a run on this host from all others, also after a resume. The name is for
+ * machines that have several. */
+static char *rundir_variable(const struct host_session *session)
+{
+	return xasprintf("DSTRAIN_RUNDIR=%s:%s", session->rundir, session->host->name);
+}
+
+static void end_earlier(const struct host_session *session)
+{
+	char *variable = rundir_variable(session);
+	struct error err;
+
+	if (host_kill(session->ssh, variable, "", END_S, &err) < 0)
+		log_debug("%s", err.text);
+	free(variable);
+}
+
+static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
+			  bool first)
+{
+	char *path = xasprintf("%s/work/%s", session->cache_dir, workdir->id);
+
+	if (!session->has_workdir)
+		workdir_warn_missing(workdir, session->host->name, path, first);
+	workdir_record(workdir, session->host->name, path);
+	free(path);
+}
+
+static int open_one(void *arg, size_t i, struct error *err)
+{
+	struct opening *opening = arg;
+	struct host_session *session = &opening->sessions->entries[i];
+
+	if (session->host->local || session->ssh)
+		return 0;
+	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
+	    provision_query(session, opening->files, err) < 0)
+		return -1;
+	enter_workdir(session, &opening->files->workdir, i == 0);
+	if (opening->sessions->again && session->rundir)
+		end_earlier(session);
+	return 0;
+}
+
+static void session_release(struct host_session *session)
+{
+	process_release(&session->shell);
+	ssh_close(session->ssh);
+	free(session->cache_dir);
+	free(session->address);
+	free(session->relayed);
+}
+
+/* Uploads to a joining host, with a second session to a host that has the files. */
+static void upload_to_joiner(struct upload *joiner)
+{
+	struct upload_sources *sources = joiner->files->sources;
+	struct host host;
+	struct host_session pair[2] = { joiner->sessions[0], { .host = &host } };
+	struct error errors[2] = { 0 };
+	int status[2] = { 0 };
+	struct upload upload = { .sessions = pair,
+				 .count = 1,
+				 .files = joiner->files,
+				 .width = 2,
+				 .stop = joiner->stop,
+				 .status = status,
+				 .errors = errors,
+				 .joins = true };
+
+	if (upload_sources_join(sources, pair[0].host, &host, upload.stop)) {
+		if (ssh_connect_unless(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
+		    provision_query(&pair[1], upload.files, &errors[1]) == 0 &&
+		    !pair[1].lacks_program && !pair[1].lacks_data)
+			upload.count = 2;
+		else
+			upload_sources_remove(sources, &host);
+	}
+	upload_program(&upload);
+	upload_data(&upload);
+	session_release(&pair[1]);
+	joiner->sessions[0] = pair[0];
+	joiner->status[0] = status[0];
+	joiner->errors[0] = errors[0];
+}
+
+size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
+			  const struct provision_files *files, size_t width, int *status,
+			  struct error *errors)
+{
+	struct opening opening = { .sessions = out, .files = files };
+	struct upload upload = { .count = hosts->count,
+				 .files = files,
+				 .width = width,
+				 .status = status,
+				 .errors = errors };
+	size_t failed = 0;
+
+	if (!out->entries)
+		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
+	out->count = hosts->count;
+	upload.stop = out->stop = out->stop ? out->stop : stop_flag();
+	upload.sessions = out->entries;
+	for (size_t i = 0; i < hosts->count; i++)
+		out->entries[i].host = &hosts->entries[i];
+	if (!files) /* all hosts are local */
+		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	if (!out->joins)
+		upload_sources_begin(files->sources);
+	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	if (!out->joins) {
+		upload_program(&upload);
+		upload_data(&upload);
+	} else if (status[0] == 0 && (out->entries->lacks_program || out->entries->lacks_data)) {
+		upload_to_joiner(&upload);
+	} else {
+		upload_sources_begin(files->sources);
+	}
+	for (size_t i = 0; i < hosts->count; i++) {
+		if (status[i] == 0 && out->entries[i].ssh)
+			upload_sources_add(files->sources, &hosts->entries[i]);
+		failed += status[i] < 0;
+	}
+	upload_sources_end(files->sources);
+	return failed;
+}
+
+/* True if the host's own keys set a variable of its `env`. */
+static bool is_replaced(const struct host *host, const char *variable)
+{
+	return (host->python && strncmp(variable, "DSTRAIN_PYTHON=", 15) == 0) ||
+	       (host->gpus && strncmp(variable, "CUDA_VISIBLE_DEVICES=", 21) == 0);
+}
+
+static char *owner_variable(const struct owner *owner)
+{
+	struct buf text = { 0 };
+
+	buf_addf(&text, "%s=", OWNER_VARIABLE);
+	owner_print(owner, &text);
+	return buf_take(&text);
+}
+
+/* Variables of programs there, as "NAME=value", NULL-terminated; `home` is its home directory. */
+static char **variables_new(const struct host_session *session, const char *home)
+{
+	const struct host *host = session->host;
+	const char *python = host->python, *mark = host->local ? NULL : session->mark;
+	char **variables = xcalloc(host->env_count + 6, sizeof(*variables));
+	size_t count = 0;
+
+	if (host->gpus) /* the numbers are those of nvidia-smi */
+		variables[count++] = xstrdup("CUDA_DEVICE_ORDER=PCI_BUS_ID");
+	for (size_t i = 0; i < host->env_count; i++)
+		if (!is_replaced(host, host->env[i]))
+			variables[count++] = xstrdup(host->env[i]);
+	if (python)
+		variables[count++] = python[0] == '~'
+					     ? xasprintf("DSTRAIN_PYTHON=%s%s", home, python + 1)
+					     : xasprintf("DSTRAIN_PYTHON=%s", python);
+	if (host->gpus)
+		variables[count++] = xasprintf("CUDA_VISIBLE_DEVICES=%s", host->gpus);
+	if (host->owner.given)
+		variables[count++] = owner_variable(&host->owner);
+	variables[count++] = xasprintf("DSTRAIN_RUN=%s", mark ? mark : "");
+	if (session->rundir)
+		variables[count++] = rundir_variable(session);
+	return variables;
+}
+
+static void variables_free(char **variables)
+{
+	for (size_t i = 0; variables[i]; i++)
+		free(variables[i]);
+	free(variables);
+}
+
+static int start_local(const struct host_session *session, const char *command, struct process *out,
+		       struct error *err)
+{
+	char program[] = "/proc/self/exe";
+	char *word = xstrdup(command), *home = path_expand("~"), *rest = word;
+	char *argv[] = { program, strsep(&rest, " "), rest, NULL };
+	char **variables = variables_new(session, home);
+	int status = process_start(out, argv, variables, err);
+
+	variables_free(variables);
+	free(home);
+	free(word);
+	return status;
+}
+
+/* Command for the remote /bin/sh. hosts_entry.c allows no quotes in `env` and `python`. */
+static char *remote_command(const struct host_session *session, const char *command)
+{
+	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789";
+	/* The same kernels there as here. */
+	static const char *const kernels[] = { "DSTRAIN_ISA", "DSTRAIN_OPENBLAS" };
+	char **variables = variables_new(session, "$HOME");
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(kernels); i++) {
+		const char *value = getenv(kernels[i]);
+
+		if (value && strspn(value, letters) == strlen(value))
+			buf_addf(&text, "export %s=%s; ", kernels[i], value);
+	}
+	for (size_t i = 0; variables[i]; i++)
+		buf_addf(&text, "export \"%s\"; ", variables[i]);
+	buf_addf(&text, "exec \"%s/bin/%s/dstrain\" %s", session->cache_dir,
+		 session->program->digest, command);
+	variables_free(variables);
+	return buf_take(&text);
+}
+
+/* Hands the command to the shell that waits there. False: there is none, or it has ended. */
+static bool use_shell(struct process *shell, const char *remote, struct process *out)
+{
+	char *line = xasprintf("%s\n", remote);
+	ssize_t length = (ssize_t)strlen(line);
+	bool used = shell->ops && send(shell->in, line, (size_t)length, MSG_NOSIGNAL) == length;
+
+	if (used)
+		*out = *shell;
+	else
+		process_release(shell);
+	*shell = (struct process){ 0 };
+	free(line);
+	return used;
+}
+
+int host_session_start(struct host_session *session, const char *command, struct process *out,
+		       struct error *err)
+{
+	char *remote;
+	int status = 0;
+
+	if (session->host->local)
+		return start_local(session, command, out, err);
+	remote = remote_command(session, command);
+	if (!use_shell(&session->shell, remote, out))
+		status = ssh_start(session->ssh, remote, out, err);
+	free(remote);
+	return status;
+}
+
+struct tidying {
+	const struct host_sessions *sessions;
+	const struct workdir *workdir;
+	struct buf *kept; /* [count]: number of new files, or empty */
+};
+
+/* Compiled modules of Python are no results. Hosts with a common home directory may do this at the
+ * same time: the lock goes last, and without it nothing is removed. -cnewer also finds
+ * files that were moved or unpacked there with old times; BusyBox lacks it. */
+static int tidy_one(void *arg, size_t i, struct error *err)
+{
+	struct tidying *tidying = arg;
+	const struct host_session *session = &tidying->sessions->entries[i];
+	struct ssh_command command = { .marker = "dstrain-tidy", .timeout_s = TIDY_S };
+	struct buf script = { 0 };
+	int status;
+
+	if (!session->ssh || !ssh_answers(session->ssh))
+		return 0;
+	buf_addf(&script,
+		 "echo dstrain-tidy\n%s"
+		 "d=\"%s/work/%s\"\n"
+		 "n=0\n"
+		 "if [ -d \"$d\" ]; then\n"
+		 "[ -e \"$d.lock\" ] || exit 0\n"
+		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\" ! -name "
+		 "\".dstrain-*\"; }\n"
+		 "n=$({ new -cnewer 2>/dev/null || new -newer || echo; } | wc -l)\n"
+		 "fi\n"
+		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
+		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
+		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
+		 host_work_script, session->cache_dir, tidying->workdir->id);
+	command.input = script.data;
+	command.input_length = script.length;
+	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);
+	if (status == 0 && tidying->kept[i].length == 0)
+		workdir_record(tidying->workdir, session->host->name, "");
+	buf_release(&script);
+	return status;
+}
+
+void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
+			size_t width)
+{
+	size_t count = sessions->count;
+	struct tidying tidying = { .sessions = sessions,
+				   .workdir = workdir,
+				   .kept = xcalloc(count, sizeof(*tidying.kept)) };
+	int *status = xcalloc(count, sizeof(*status));
+	struct error *errors = xcalloc(count, sizeof(*errors));
+
+	fanout(count, width, tidy_one, &tidying, status, errors, NULL);
+	for (size_t i = 0; i < count; i++) {
+		const struct host_session *session = &sessions->entries[i];
+		const char *files = buf_text(&tidying.kept[i]);
+
+		if (status[i] < 0)
+			log_debug("%s", errors[i].text);
+		else if (files[0])
+			log_info("%s: the program has left %.*s new file%s in '%s/work/%s', until "
+				 "`dstrain clean`",
+				 session->host->name, (int)strspn(files, "0123456789"), files,
+				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir,
+				 workdir->id);
+		buf_release(&tidying.kept[i]);
+	}
+	free(tidying.kept);
+	free(status);
+	free(errors);
+}
+
+void host_sessions_release(struct host_sessions *sessions)
+{
+	for (size_t i = 0; i < sessions->count; i++)
+		session_release(&sessions->entries[i]);
+	free(sessions->entries);
+	*sessions = (struct host_sessions){ 0 };
+}

@@ -1,0 +1,23 @@
+/* Patterns of .gitignore files, for directories that are in no git repository. */
+#ifndef DSTRAIN_LIB_PROVISION_IGNORE_H
+#define DSTRAIN_LIB_PROVISION_IGNORE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct ignore_rule;
+
+/* Rules of a directory and of those above it. Zeroed is valid and empty. */
+struct ignore {
+	struct ignore_rule *rules;
+	size_t count;
+};
+
+/* Adds the rules of a .gitignore file's text. `below`: its directory within the root, as "" or
+ * "a/b/". */
+void ignore_add(struct ignore *ignore, const char *below, const char *text);
+/* `name` is relative to the root. */
+bool ignore_has(const struct ignore *ignore, const char *name, bool is_directory);
+void ignore_keep(struct ignore *ignore, size_t count); /* drops all rules but the first */
+
+#endif

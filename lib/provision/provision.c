@@ -1,0 +1,292 @@
+/* The files that a run needs on its hosts, and the query for those that a host has already. */
+#include "lib/provision/provision.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/host_session.h"
+#include "lib/provision/provision_program.h"
+#include "lib/provision/upload_sources.h"
+#include "lib/provision/upload_versions.h"
+#include "lib/rundir/inputs.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/cache.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/program.h"
+#include "lib/system/stop.h"
+
+enum { QUERY_S = 30 };
+
+static const char marker[] = "dstrain-cache", ready[] = "ready";
+
+static void push(struct provision_files *files, const struct provision_file *file)
+{
+	files->entries = xrealloc(files->entries, files->count + 1, sizeof(*files->entries));
+	files->entries[files->count++] = *file;
+	if (file->digest[0] && (files->programs || file->content.length))
+		upload_versions_pin(files, file->digest);
+}
+
+void provision_add_part(struct provision_files *files, const char *path, struct buf *part)
+{
+	struct provision_file file = { .path = xstrdup(path),
+				       .bytes = part->length,
+				       .content = *part };
+
+	digest_bytes(file.digest, part->data, part->length);
+	*part = (struct buf){ 0 };
+	push(files, &file);
+}
+
+/* Hosts get the program without debug information. */
+static int add_program(struct provision_files *files, bool travel, struct error *err)
+{
+	struct buf program = { 0 };
+
+	if (!travel)
+		return provision_add_file(files, "/proc/self/exe", false, err);
+	if (program_read(&program, err) < 0) {
+		buf_release(&program);
+		return -1;
+	}
+	provision_add_part(files, "/proc/self/exe", &program);
+	files->programs = xcalloc(1, sizeof(*files->programs));
+	return 0;
+}
+
+static bool provision_has(const struct provision_files *files, const char *path)
+{
+	for (size_t i = 1; i < files->count; i++)
+		if (strcmp(files->entries[i].path, path) == 0)
+			return true;
+	return false;
+}
+
+void provision_add_input(struct provision_files *files, const struct input_file *input)
+{
+	struct provision_file file = { .bytes = input->bytes };
+
+	if (provision_has(files, input->path))
+		return;
+	file.path = xstrdup(input->path);
+	memcpy(file.digest, input->digest, sizeof(file.digest));
+	push(files, &file);
+}
+
+int provision_add_file(struct provision_files *files, const char *path, bool travel,
+		       struct error *err)
+{
+	struct provision_file file = { 0 };
+
+	if (file_size(&file.bytes, path, err) < 0)
+		return -1;
+	if (access(path, R_OK) < 0)
+		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	if (provision_has(files, path))
+		return 0;
+	if (travel && digest_prefix(file.digest, path, file.bytes, err) < 0)
+		return -1;
+	file.path = xstrdup(path);
+	push(files, &file);
+	return 0;
+}
+
+int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
+		      struct error *err)
+{
+	struct provision_files files = { .sources = upload_sources_new() };
+	int status = add_program(&files, travel, err);
+
+	for (size_t i = 0; i < count && status == 0; i++)
+		status = provision_add_file(&files, paths[i], travel, err);
+	if (status == 0 && files.programs)
+		provision_programs_find(files.programs, &files.entries[0]);
+	if (status == 0)
+		*out = files;
+	else
+		provision_files_release(&files);
+	return status;
+}
+
+bool provision_has_directory(const struct provision_files *files)
+{
+	for (size_t i = 1; i < files->count; i++)
+		if (files->entries[i].content.length)
+			return true;
+	return false;
+}
+
+void provision_files_release(struct provision_files *files)
+{
+	for (size_t i = 0; i < files->count; i++) {
+		free(files->entries[i].path);
+		buf_release(&files->entries[i].content);
+	}
+	free(files->entries);
+	free(files->schema);
+	if (files->programs)
+		provision_programs_release(files->programs);
+	free(files->programs);
+	workdir_release(&files->workdir);
+	upload_sources_free(files->sources);
+	if (files->pins > 0)
+		close(files->pins);
+	*files = (struct provision_files){ 0 };
+}
+
+/*
+ * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
+ * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
+ * processors they are a good part of a start. Then it waits for a command, which gets its
+ * environment as it was, hence the names of variables. The shell reads the braces as a whole before
+ * it runs them, so that it takes no input of the command.
+ */
+static void write_query(const struct host *host, const struct provision_files *files,
+			struct buf *script)
+{
+	buf_addf(script, "{\n");
+	host_cache_script(host, "dstrain_c", script);
+	buf_addf(script, "echo %s\n", marker);
+	provision_programs_ask(files->programs, script);
+	buf_addf(script,
+		 "printf '%%s\\n' \"$dstrain_c\" \"$dstrain_p\"\n"
+		 "[ -e /dev/nvidiactl ] && echo gpu\n"
+		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
+		 "{ [ -d \"$dstrain_c/bin/$dstrain_p\" ] && [ -d \"$dstrain_c/data\" ]; } ||\n"
+		 "(umask 077; mkdir -p \"$dstrain_c/bin/$dstrain_p\" \"$dstrain_c/data\") || {\n"
+		 "echo 'make it writable, or " CACHE_ADVICE "' >&2\n"
+		 "exit 1\n"
+		 "}\n"
+		 "command -v gzip >/dev/null && echo gzip\n"
+		 "command -v openssl >/dev/null && echo openssl\n"
+		 "have() { [ -f \"$dstrain_c/$1\" ] && [ $(wc -c <\"$dstrain_c/$1\") -eq $2 ]; }\n"
+		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
+	if (files->workdir.id[0])
+		buf_addf(script, "[ -d \"$dstrain_c/work/%s\" ] && echo workdir\n",
+			 files->workdir.id);
+	for (size_t i = 1; i < files->count; i++)
+		buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
+			 (unsigned long long)files->entries[i].bytes);
+	buf_addf(script,
+		 "true || echo lacks data\n"
+		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
+		 "echo %s\n"
+		 "IFS= read -r dstrain_c && eval \"$dstrain_c\"\n"
+		 "exit\n"
+		 "}\n",
+		 ready);
+}
+
+/* Cuts the next line off *text, in place; NULL at the end. */
+static char *next_line(char **text)
+{
+	char *line = *text;
+	size_t length = strcspn(line, "\n");
+
+	if (!*line)
+		return NULL;
+	*text = line[length] ? line + length + 1 : line + length;
+	line[length] = '\0';
+	return line;
+}
+
+static int check_directory(const struct host *host, const char *path, struct error *err)
+{
+	if (path[0] == '/' && !strpbrk(path, "'\"\\!`$"))
+		return 0;
+	return error_set(err,
+			 "%s: its cache directory '%s' is not a plain absolute path; " CACHE_ADVICE,
+			 host->name, path);
+}
+
+/* Before anything is sent: a static program cannot use the GPUs that the recipe asks for. */
+static int check_gpus(const struct host *host, const struct provision_files *files,
+		      const struct provision_answer *answer, struct error *err)
+{
+	struct error why;
+
+	error_set(&why,
+		  "%s: only the static dstrain runs there (%s, %s), which cannot use its GPUs; to "
+		  "use "
+		  "them, build dstrain on such a system and start the run with that",
+		  host->name, answer->machine, answer->glibc[0] ? answer->glibc : "no glibc");
+	if (files->needs_gpus) {
+		*err = why;
+		return -1;
+	}
+	log_warn("%s", why.text);
+	return 0;
+}
+
+static int provision_read_answer(struct host_session *session, const struct provision_files *files,
+				 char *text, struct error *err)
+{
+	const struct host *host = session->host;
+	struct provision_answer answer = { 0 };
+	const struct provision_program *program;
+	const char *path;
+	bool whole = false, gpus = false;
+	char *line;
+
+	answer.machine = next_line(&text);
+	answer.glibc = next_line(&text);
+	path = next_line(&text);
+	answer.digest = next_line(&text);
+	if (!answer.digest)
+		return error_set(err, "%s: incomplete answer", host->name);
+	program = provision_programs_chosen(files->programs, host, &answer, err);
+	if (!program || check_directory(host, path, err) < 0)
+		return -1;
+	while ((line = next_line(&text))) {
+		session->lacks_program |= strcmp(line, "lacks program") == 0;
+		session->lacks_data |= strcmp(line, "lacks data") == 0;
+		session->has_gzip |= strcmp(line, "gzip") == 0;
+		session->has_openssl |= strcmp(line, "openssl") == 0;
+		session->has_workdir |= strcmp(line, "workdir") == 0;
+		gpus |= strcmp(line, "gpu") == 0;
+		whole = strcmp(line, "end") == 0 || strcmp(line, ready) == 0;
+	}
+	if (!whole)
+		return error_set(err, "%s: incomplete answer", host->name);
+	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, program) &&
+	    check_gpus(host, files, &answer, err) < 0)
+		return -1;
+	session->program = program;
+	session->cache_dir = xstrdup(path);
+	return 0;
+}
+
+int provision_query(struct host_session *session, const struct provision_files *files,
+		    struct error *err)
+{
+	struct buf script = { 0 }, answer = { 0 };
+	struct ssh_command command = { .marker = marker,
+				       .timeout_s = QUERY_S,
+				       .stop = stop_flag(),
+				       .ready = ready,
+				       .running = &session->shell };
+	int status;
+
+	write_query(session->host, files, &script);
+	command.input = script.data;
+	command.input_length = script.length;
+	status = ssh_run(session->ssh, &command, &answer, err);
+	if (status == 0) {
+		buf_add(&answer, "", 0);
+		status = provision_read_answer(session, files, answer.data, err);
+		if (status < 0)
+			process_release(&session->shell);
+	}
+	buf_release(&script);
+	buf_release(&answer);
+	return status;
+}

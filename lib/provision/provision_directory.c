@@ -1,0 +1,222 @@
+/* Sends the files of a user's directory to hosts. */
+#define _DEFAULT_SOURCE /* realpath */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/provision/code_snapshot.h"
+#include "lib/provision/directory.h"
+#include "lib/provision/provision.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+
+enum {
+	LARGE_BYTES = 1 << 20, /* a file that travels by itself */
+	PART_BYTES = 4 << 20,  /* of others together, on average */
+	MOST_PARTS = 64,
+	MOST_BYTES = 512 << 20,
+};
+
+struct package {
+	const char *path;
+	const struct code_snapshot *code; /* takes precedence over the directory */
+	struct directory directory;
+	struct stat *about; /* of what each name leads to; st_mode 0: nothing to send */
+	size_t files;
+	uint64_t bytes, small_bytes;
+	struct buf parts[MOST_PARTS];
+	size_t part_count; /* a power of two */
+};
+
+/* Files that git has may be gone, and a link may lead nowhere. */
+static void measure(struct package *package)
+{
+	package->about = xcalloc(package->directory.count, sizeof(*package->about));
+	for (size_t i = 0; i < package->directory.count; i++) {
+		char *path = path_join(package->path, package->directory.names[i]);
+		struct stat *about = &package->about[i];
+		const struct code_file *code =
+			code_snapshot_find(package->code, package->directory.names[i]);
+		bool found = (!code || code->is_output) && stat(path, about) == 0;
+
+		free(path);
+		if (!found || (!S_ISREG(about->st_mode) && !S_ISDIR(about->st_mode)))
+			*about = (struct stat){ 0 };
+		if (S_ISDIR(about->st_mode))
+			about->st_size = 0; /* it stays a link */
+		package->files += about->st_mode != 0;
+		package->bytes += (uint64_t)about->st_size;
+		if (about->st_size < LARGE_BYTES)
+			package->small_bytes += (uint64_t)about->st_size;
+	}
+	package->files += package->code->count;
+	package->bytes += package->code->bytes;
+	package->small_bytes += package->code->bytes;
+}
+
+/* Name of the file or directory directly in it that has most bytes, or most files. Caller frees. */
+static char *largest(const struct package *package, bool by_files)
+{
+	const char *name = "", *found = "";
+	uint64_t most = 0, sum = 0;
+
+	for (size_t i = 0; i < package->directory.count; i++) {
+		const char *next = package->directory.names[i];
+		size_t length = strcspn(next, "/") + 1;
+
+		if (strncmp(name, next, length) != 0)
+			sum = 0;
+		name = next;
+		sum += by_files ? 1 : (uint64_t)package->about[i].st_size;
+		if (sum > most) {
+			most = sum;
+			found = name;
+		}
+	}
+	return xstrndup(found, strcspn(found, "/"));
+}
+
+static int check_size(const struct package *package, struct error *err)
+{
+	bool many = package->files > DIRECTORY_FILES;
+	char bytes[32], *most;
+
+	if (!many && package->bytes <= MOST_BYTES)
+		return 0;
+	most = largest(package, package->bytes <= MOST_BYTES);
+	error_set(err,
+		  "the directory '%s' is too large to send to hosts: %s in %s%zu files, most of it "
+		  "in '%s'; name data and environments in .gitignore, as each host has its own, or "
+		  "give the program a directory of its own",
+		  package->path, units_show_bytes(bytes, sizeof(bytes), (double)package->bytes),
+		  many ? "more than " : "", many ? (size_t)DIRECTORY_FILES : package->files, most);
+	free(most);
+	return -1;
+}
+
+/* A link to a directory elsewhere becomes absolute, one to a directory in this one relative. */
+static int put_link(struct package *package, struct buf *part, const char *name, const char *path,
+		    struct error *err)
+{
+	char *root = realpath(package->path, NULL), *leads = realpath(path, NULL);
+	size_t length = root ? strlen(root) : 0;
+	struct snapshot_entry entry = { .name = xstrdup(name), .kind = SNAPSHOT_LINK };
+	struct buf target = { 0 };
+
+	if (root && leads && strncmp(leads, root, length) == 0 &&
+	    (!leads[length] || leads[length] == '/')) {
+		for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
+			buf_addf(&target, "../");
+		buf_addf(&target, ".%s", leads + length);
+	} else if (leads) {
+		buf_addf(&target, "%s", leads);
+	}
+	entry.bytes = buf_text(&target);
+	entry.length = target.length;
+	if (leads)
+		snapshot_put(part, &entry);
+	else
+		error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	buf_release(&target);
+	free(entry.name);
+	free(root);
+	free(leads);
+	return leads ? 0 : -1;
+}
+
+static int put_file(struct buf *part, char *name, const char *path, bool program, struct error *err)
+{
+	struct buf content = { 0 };
+	struct snapshot_entry entry = { .name = name,
+					.kind = program ? SNAPSHOT_PROGRAM : SNAPSHOT_FILE };
+	int status = file_read(&content, path, MOST_BYTES, err);
+
+	entry.bytes = content.data;
+	entry.length = content.length;
+	if (status == 0)
+		snapshot_put(part, &entry);
+	buf_release(&content);
+	return status;
+}
+
+/* The part of a name is always the same, so that a change is in one part. */
+static struct buf *part_of(struct package *package, const char *name)
+{
+	char digest[DIGEST_HEX];
+	unsigned first = 0;
+
+	digest_bytes(digest, name, strlen(name));
+	sscanf(digest, "%2x", &first);
+	return &package->parts[first % package->part_count];
+}
+
+static int put(struct package *package, size_t i, struct provision_files *files, struct error *err)
+{
+	char *name = package->directory.names[i], *path = path_join(package->path, name);
+	const struct stat *about = &package->about[i];
+	int status = 0;
+
+	if (S_ISDIR(about->st_mode))
+		status = put_link(package, part_of(package, name), name, path, err);
+	else if (about->st_size >= LARGE_BYTES)
+		status = provision_add_file(files, path, true, err);
+	else if (about->st_mode)
+		status =
+			put_file(part_of(package, name), name, path, about->st_mode & S_IXUSR, err);
+	free(path);
+	return status;
+}
+
+/* Merges the snapshot and the directory by name, so that the same files give the same parts. */
+static int put_all(struct package *package, struct provision_files *files, struct error *err)
+{
+	const struct directory *directory = &package->directory;
+	const struct code_snapshot *code = package->code;
+	int status = 0;
+
+	for (size_t i = 0, k = 0; status == 0 && (i < directory->count || k < code->count);) {
+		if (k == code->count || (i < directory->count &&
+					 strcmp(directory->names[i], code->files[k].name) < 0)) {
+			status = put(package, i++, files, err);
+			continue;
+		}
+		if (!code->files[k].is_output)
+			code_file_put(&code->files[k], part_of(package, code->files[k].name));
+		k++;
+	}
+	return status;
+}
+
+int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
+			    const struct code_snapshot *code, struct error *err)
+{
+	struct package package = { .path = path, .code = code, .part_count = 1 };
+	char *script = needed ? path_join(path, needed) : NULL;
+	int status = directory_list(&package.directory, path,
+				    script && file_exists(script) ? needed : NULL, NULL, err);
+
+	if (status == 0) {
+		measure(&package);
+		status = check_size(&package, err);
+	}
+	while (package.small_bytes / package.part_count > PART_BYTES &&
+	       package.part_count < MOST_PARTS)
+		package.part_count *= 2;
+	if (status == 0)
+		status = put_all(&package, files, err);
+	for (size_t i = 0; i < MOST_PARTS; i++) {
+		if (status == 0 && package.parts[i].length)
+			provision_add_part(files, path, &package.parts[i]);
+		buf_release(&package.parts[i]);
+	}
+	directory_release(&package.directory);
+	free(package.about);
+	free(script);
+	return status;
+}

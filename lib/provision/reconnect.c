@@ -1,0 +1,150 @@
+/* Connects to a lost host in the background until it answers. */
+#include "lib/provision/reconnect.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/host_session.h"
+#include "lib/provision/owner_wait.h"
+#include "lib/system/clock.h"
+
+#define AGAIN_S 3.0 /* seconds between two attempts */
+
+struct reconnect {
+	struct host host; /* its texts are borrowed */
+	const struct provision_files *files;
+	double wait_s;
+	atomic_bool done, owned;
+	volatile int stop; /* also cancels an attempt */
+	pthread_t thread;
+	pthread_mutex_t lock;
+	struct error err; /* lock: of the last attempt; empty: none yet */
+	pthread_cond_t ending;
+};
+
+/* False: it has to end. */
+static bool reconnect_sleep(struct reconnect *reconnect, double seconds)
+{
+	struct timespec until = clock_timespec(clock_now() + seconds);
+	int late = 0;
+
+	pthread_mutex_lock(&reconnect->lock);
+	while (!reconnect->stop && !late)
+		late = pthread_cond_timedwait(&reconnect->ending, &reconnect->lock, &until);
+	pthread_mutex_unlock(&reconnect->lock);
+	return !reconnect->stop;
+}
+
+static void reconnect_tell(struct reconnect *reconnect, const struct error *err)
+{
+	pthread_mutex_lock(&reconnect->lock);
+	reconnect->err = *err;
+	pthread_mutex_unlock(&reconnect->lock);
+}
+
+static void tell_owner(void *arg, const char *why)
+{
+	struct reconnect *reconnect = arg;
+	struct error err;
+
+	error_set(&err, "'%s' is in use by its owner: %s", reconnect->host.name, why);
+	reconnect->owned = true;
+	reconnect_tell(reconnect, &err);
+}
+
+static bool attempt(struct reconnect *reconnect)
+{
+	const struct hosts hosts = { .entries = &reconnect->host, .count = 1 };
+	struct host_sessions sessions = { .stop = &reconnect->stop, .joins = true };
+	struct error err;
+	int status = 0;
+	bool answers =
+		host_sessions_open(&sessions, &hosts, reconnect->files, 1, &status, &err) == 0;
+
+	if (answers && reconnect->host.owner.given)
+		answers = owner_wait(&sessions.entries[0], &reconnect->stop, tell_owner, reconnect,
+				     &err) == 0;
+	host_sessions_release(&sessions);
+	reconnect->owned = false;
+	if (!answers)
+		reconnect_tell(reconnect, &err);
+	return answers;
+}
+
+static void *reconnect_main(void *arg)
+{
+	struct reconnect *reconnect = arg;
+	double wait_s = reconnect->wait_s;
+
+	while (reconnect_sleep(reconnect, wait_s)) {
+		if (attempt(reconnect)) {
+			reconnect->done = true;
+			break;
+		}
+		wait_s = AGAIN_S;
+	}
+	return NULL;
+}
+
+struct reconnect *reconnect_new(const struct host *host, const struct provision_files *files,
+				double wait_s, struct error *err)
+{
+	struct reconnect *reconnect = xcalloc(1, sizeof(*reconnect));
+	sigset_t all, before;
+	int problem;
+
+	reconnect->host = *host;
+	reconnect->files = files;
+	reconnect->wait_s = wait_s;
+	pthread_mutex_init(&reconnect->lock, NULL);
+	clock_cond_init(&reconnect->ending);
+	sigfillset(&all); /* signals are for the main thread */
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	problem = pthread_create(&reconnect->thread, NULL, reconnect_main, reconnect);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (problem == 0)
+		return reconnect;
+	error_set(err, "cannot start a thread: %s", strerror(problem));
+	pthread_cond_destroy(&reconnect->ending);
+	pthread_mutex_destroy(&reconnect->lock);
+	free(reconnect);
+	return NULL;
+}
+
+bool reconnect_done(const struct reconnect *reconnect)
+{
+	return reconnect->done;
+}
+
+bool reconnect_owned(const struct reconnect *reconnect)
+{
+	return reconnect->owned;
+}
+
+bool reconnect_error(struct reconnect *reconnect, struct error *err)
+{
+	pthread_mutex_lock(&reconnect->lock);
+	*err = reconnect->err;
+	pthread_mutex_unlock(&reconnect->lock);
+	return err->text[0] != '\0';
+}
+
+void reconnect_free(struct reconnect *reconnect)
+{
+	if (!reconnect)
+		return;
+	pthread_mutex_lock(&reconnect->lock);
+	reconnect->stop = 1;
+	pthread_cond_signal(&reconnect->ending);
+	pthread_mutex_unlock(&reconnect->lock);
+	pthread_join(reconnect->thread, NULL);
+	pthread_cond_destroy(&reconnect->ending);
+	pthread_mutex_destroy(&reconnect->lock);
+	free(reconnect);
+}

@@ -1,0 +1,26 @@
+/* The hosts that have all files of a run. A host that joins later receives the files from one of
+ * them. All functions may be called from any thread. */
+#ifndef DSTRAIN_LIB_PROVISION_UPLOAD_SOURCES_H
+#define DSTRAIN_LIB_PROVISION_UPLOAD_SOURCES_H
+
+#include <stdbool.h>
+
+struct host;
+struct upload_sources;
+
+struct upload_sources *upload_sources_new(void);
+void upload_sources_free(struct upload_sources *sources); /* may be NULL */
+
+/* Both enclose every upload, so that joining hosts can wait for its result. */
+void upload_sources_begin(struct upload_sources *sources);
+void upload_sources_end(struct upload_sources *sources);
+/* Like upload_sources_begin, for a joining host: while there is no source, first waits for other
+ * uploads. Returns true and a source other than `joiner`, if there is one. */
+bool upload_sources_join(struct upload_sources *sources, const struct host *joiner,
+			 struct host *source, const volatile int *stop);
+
+void upload_sources_add(struct upload_sources *sources,
+			const struct host *host); /* borrows texts */
+void upload_sources_remove(struct upload_sources *sources, const struct host *host);
+
+#endif

@@ -1,0 +1,164 @@
+/* Removes and replaces checkpoints, but never the files that users have added. */
+#include "lib/rundir/checkpoint_removal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/checkpoint/manifest.h"
+#include "lib/system/file.h"
+#include "lib/system/owned.h"
+
+#define MANIFEST "manifest.json"
+#define PRUNED	 ".dstrain-pruned"
+
+/* The files of a checkpoint whose manifest is missing or damaged. */
+static const char *const usual_names[] = {
+	MANIFEST,	 MANIFEST FILE_TEMPORARY,
+	MANIFEST ".tmp", "@(model|optimizer).safetensors",
+	"script.pt",	 "rank-" OWNED_NUMBER ".@(safetensors|pt)",
+};
+
+static char *literal_pattern(const char *name)
+{
+	struct buf pattern = { 0 };
+
+	for (; *name; name++)
+		buf_addf(&pattern, "\\%c", *name);
+	return buf_take(&pattern);
+}
+
+/* Patterns for owned_remove; free them with names_free. */
+static char **names_new(const char *dir)
+{
+	struct manifest manifest = { 0 };
+	struct error ignored;
+	bool listed = manifest_parse(&manifest, dir, &ignored) == 0;
+	size_t count = listed ? manifest.file_count : ARRAY_SIZE(usual_names);
+	char **names = xcalloc(count + 2, sizeof(*names));
+
+	for (size_t i = 0; i < count; i++)
+		names[i] =
+			listed ? literal_pattern(manifest.files[i].name) : xstrdup(usual_names[i]);
+	names[count] = xstrdup(MANIFEST);
+	manifest_release(&manifest);
+	return names;
+}
+
+static void names_free(char **names)
+{
+	for (size_t i = 0; names[i]; i++)
+		free(names[i]);
+	free(names);
+}
+
+bool checkpoint_is_owned(const char *dir)
+{
+	struct manifest manifest = { 0 };
+	struct error ignored;
+	struct stat about;
+	bool owned = owned_is_marked(dir, CHECKPOINT_KIND) ||
+		     (lstat(dir, &about) == 0 && S_ISDIR(about.st_mode) &&
+		      manifest_parse(&manifest, dir, &ignored) == 0);
+
+	manifest_release(&manifest);
+	return owned;
+}
+
+bool checkpoint_is_pruned(const char *dir)
+{
+	char *path = path_join(dir, PRUNED);
+	bool pruned = file_exists(path);
+
+	free(path);
+	return pruned;
+}
+
+int checkpoint_remove(const char *dir, struct error *err)
+{
+	const char *kind = owned_is_marked(dir, CHECKPOINT_KIND) ? CHECKPOINT_KIND : NULL;
+	char **names = names_new(dir);
+	int status = owned_remove(dir, kind, (const char *const *)names, err);
+
+	names_free(names);
+	return status;
+}
+
+static int move(const char *from, const char *to, struct error *err)
+{
+	if (rename(from, to) < 0)
+		return error_set(err, "cannot rename '%s' to '%s': %s", from, to, strerror(errno));
+	return 0;
+}
+
+/* The user's files keep their path, so their directory gets a note instead of another name. */
+int checkpoint_prune(const char *dir, const char *temporary, struct error *err)
+{
+	char **names = names_new(dir), *note = path_join(dir, PRUNED);
+	int status;
+
+	if (!owned_has_others(dir, (const char *const *)names) &&
+	    checkpoint_remove(temporary, err) == 0) {
+		status = move(dir, temporary, err) < 0 ? -1 : checkpoint_remove(temporary, err);
+	} else {
+		status = file_write_unsynced(note, "", 0, err) < 0 ? -1
+								   : checkpoint_remove(dir, err);
+		if (status > 0)
+			error_set(err,
+				  "removed the checkpoint in '%s', and kept the other files there",
+				  dir);
+	}
+	names_free(names);
+	free(note);
+	return status;
+}
+
+static int move_file(const char *from_dir, const char *to_dir, const char *name, struct error *err)
+{
+	char *from = path_join(from_dir, name), *to = path_join(to_dir, name);
+	int status = move(from, to, err);
+
+	free(from);
+	free(to);
+	return status;
+}
+
+/* Moves the files into a directory that has files of the user's; the manifest comes last. */
+static int merge(const struct manifest *manifest, const char *temporary, const char *dir,
+		 struct error *err)
+{
+	char *note = path_join(dir, PRUNED);
+	int status = 0;
+
+	for (size_t i = 0; i < manifest->file_count && status == 0; i++)
+		status = move_file(temporary, dir, manifest->files[i].name, err);
+	if (status == 0)
+		status = move_file(temporary, dir, MANIFEST, err);
+	if (status == 0) {
+		unlink(note);
+		status = file_sync(dir, err);
+	}
+	free(note);
+	return status;
+}
+
+int checkpoint_install(const struct manifest *manifest, const char *temporary, const char *dir,
+		       struct error *err)
+{
+	struct stat about;
+	int status;
+
+	if (lstat(dir, &about) == 0 && !S_ISDIR(about.st_mode))
+		return error_set(err, "'%s' exists and was not created by dstrain; move it away",
+				 dir);
+	status = checkpoint_remove(dir, err);
+	if (status < 0)
+		return -1;
+	return status == 0 ? move(temporary, dir, err) : merge(manifest, temporary, dir, err);
+}

@@ -1,0 +1,448 @@
+/* Collects the ranks' files into checkpoints. */
+#include "lib/rundir/collect.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/protocol/control.h"
+#include "lib/rundir/checkpoint_removal.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
+
+static char *step_dir(const char *dir, uint64_t step)
+{
+	return xasprintf("%s/step-%llu", dir, (unsigned long long)step);
+}
+
+static char *temporary_dir(const char *dir, uint64_t step)
+{
+	return xasprintf("%s/.step-%llu.tmp", dir, (unsigned long long)step);
+}
+
+static struct collect_pending *collect_find(struct collect *collect, uint64_t step)
+{
+	for (size_t i = 0; i < collect->pending_count; i++)
+		if (collect->pending[i].step == step)
+			return &collect->pending[i];
+	return NULL;
+}
+
+static void pending_release(struct collect_pending *pending)
+{
+	for (size_t i = 0; i < pending->file_count; i++) {
+		free(pending->files[i].name);
+		free(pending->files[i].pieces);
+	}
+	free(pending->files);
+	free(pending->dir);
+}
+
+static struct collect_pending *collect_begin(struct collect *collect, uint64_t step,
+					     struct error *err)
+{
+	struct collect_pending *pending = collect_find(collect, step);
+	char *dir;
+
+	if (pending)
+		return pending;
+	dir = temporary_dir(collect->dir, step);
+	/* Creates no parents: a run directory that was removed is not created again. */
+	if (checkpoint_remove(dir, err) < 0 || owned_create(dir, CHECKPOINT_KIND, err) < 0) {
+		free(dir);
+		return NULL;
+	}
+	collect->pending =
+		xrealloc(collect->pending, collect->pending_count + 1, sizeof(*collect->pending));
+	pending = &collect->pending[collect->pending_count++];
+	*pending = (struct collect_pending){ .step = step, .dir = dir };
+	return pending;
+}
+
+/* Estimates the missing bytes of a checkpoint: it is as large as the one before, or as the files
+ * that have begun to arrive. */
+static uint64_t bytes_left(const struct collect *collect, const struct collect_pending *pending)
+{
+	uint64_t bytes = 0, written = 0;
+
+	for (size_t i = 0; i < pending->file_count; i++) {
+		bytes += pending->files[i].size;
+		written += pending->files[i].written;
+	}
+	if (bytes < collect->last_bytes)
+		bytes = collect->last_bytes;
+	return bytes - written;
+}
+
+static int refuse_write(const struct collect *collect, const struct collect_pending *pending,
+			const char *path, int reason, struct error *err)
+{
+	struct statvfs disk;
+
+	if ((reason == ENOSPC || reason == EDQUOT) && statvfs(collect->dir, &disk) == 0)
+		return error_set(err,
+				 "cannot write '%s': %s; the checkpoint needs %llu more bytes, and "
+				 "%llu are free; make room, and resume",
+				 path, strerror(reason),
+				 (unsigned long long)bytes_left(collect, pending),
+				 (unsigned long long)disk.f_bavail * disk.f_frsize);
+	return error_set(err, "cannot write '%s': %s", path, strerror(reason));
+}
+
+static struct collect_file *find_file(struct collect_pending *pending,
+				      const struct control_chunk *chunk)
+{
+	struct collect_file *file;
+	size_t i = 0;
+	int order = 1;
+
+	while (i < pending->file_count && (order = strcmp(pending->files[i].name, chunk->name)) < 0)
+		i++;
+	if (order == 0)
+		return &pending->files[i];
+	pending->files = xgrow(pending->files, pending->file_count, sizeof(*pending->files));
+	file = &pending->files[i];
+	memmove(file + 1, file, (pending->file_count++ - i) * sizeof(*file));
+	*file = (struct collect_file){ .name = xstrdup(chunk->name), .size = chunk->size };
+	return file;
+}
+
+/* The piece that the chunk continues or begins. NULL: it overlaps with another. */
+static struct collect_piece *find_piece(struct collect_file *file,
+					const struct control_chunk *chunk)
+{
+	struct collect_piece *found = NULL;
+
+	for (size_t i = 0; i < file->piece_count; i++) {
+		struct collect_piece *piece = &file->pieces[i];
+
+		if (chunk->offset < piece->end && piece->start < chunk->offset + chunk->length)
+			return NULL;
+		if (piece->end == chunk->offset)
+			found = piece;
+	}
+	if (found)
+		return found;
+	file->pieces = xgrow(file->pieces, file->piece_count, sizeof(*file->pieces));
+	found = &file->pieces[file->piece_count++];
+	*found = (struct collect_piece){ .start = chunk->offset, .end = chunk->offset };
+	return found;
+}
+
+/* Returns 0 or the reason, an errno. `last`: the file is whole then. */
+static int write_chunk(const char *path, const struct control_chunk *chunk, bool last)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = 0;
+
+	if (fd < 0 || lseek(fd, (off_t)chunk->offset, SEEK_SET) < 0 ||
+	    file_write_all(fd, chunk->bytes, chunk->length) < 0 || (last && fsync(fd) < 0))
+		reason = errno;
+	file_close(&fd);
+	return reason;
+}
+
+/* Puts a chunk in its place. */
+static int collect_put(const struct collect *collect, struct collect_pending *pending,
+		       const struct control_chunk *chunk, struct error *err)
+{
+	struct collect_file *file = find_file(pending, chunk);
+	struct collect_piece *piece = find_piece(file, chunk);
+	uint64_t written = file->written + chunk->length;
+	char *path;
+	int reason;
+
+	if (!piece || chunk->size != file->size)
+		return error_set(err, "pieces of checkpoint file '%s' do not fit together",
+				 chunk->name);
+	path = path_join(pending->dir, chunk->name);
+	reason = write_chunk(path, chunk, written == file->size);
+	if (reason) {
+		refuse_write(collect, pending, path, reason, err);
+	} else {
+		file->written = written;
+		piece->end += chunk->length;
+	}
+	free(path);
+	return reason ? -1 : 0;
+}
+
+int collect_chunk(struct collect *collect, const struct control_chunk *chunk, struct error *err)
+{
+	struct collect_pending *pending = collect_begin(collect, chunk->step, err);
+
+	return pending ? collect_put(collect, pending, chunk, err) : -1;
+}
+
+/* "step-500" -> 500; 0 for names that `to_name` does not give. */
+static uint64_t step_of(const char *name, char *to_name(const char *dir, uint64_t step))
+{
+	const char *digits = strpbrk(name, "0123456789");
+	unsigned long long step = 0;
+	char *path;
+
+	if (!digits || sscanf(digits, "%llu", &step) != 1)
+		return 0;
+	path = to_name("", step);
+	if (strcmp(path + 1, name) != 0)
+		step = 0;
+	free(path);
+	return step;
+}
+
+/* Steps with a directory named by `to_name`, newest first; caller frees. */
+static uint64_t *list_steps(const char *dir, char *to_name(const char *dir, uint64_t step),
+			    size_t *count)
+{
+	DIR *open = opendir(dir);
+	uint64_t *steps = NULL;
+	struct dirent *entry;
+
+	*count = 0;
+	while (open && (entry = readdir(open))) {
+		uint64_t step = step_of(entry->d_name, to_name);
+		char *path = path_join(dir, entry->d_name);
+		bool listed = step && !checkpoint_is_pruned(path);
+		size_t at = *count;
+
+		free(path);
+		if (!listed)
+			continue;
+		steps = xrealloc(steps, ++*count, sizeof(*steps));
+		for (; at > 0 && steps[at - 1] < step; at--)
+			steps[at] = steps[at - 1];
+		steps[at] = step;
+	}
+	if (open)
+		closedir(open);
+	return steps;
+}
+
+/* Returns false if the directory is not proven to be a checkpoint of dstrain's, and stays. */
+static bool prune_step(const struct collect *collect, uint64_t step)
+{
+	char *dir = step_dir(collect->dir, step), *temporary = temporary_dir(collect->dir, step);
+	bool owned = checkpoint_is_owned(dir);
+	struct error err;
+
+	if (owned && checkpoint_prune(dir, temporary, &err) != 0)
+		log_warn("%s", err.text);
+	else if (!owned && step > collect->reported_step)
+		log_warn("kept '%s': it is a link, or has no valid manifest", dir);
+	free(dir);
+	free(temporary);
+	return owned;
+}
+
+/* Removes old checkpoints except the best once the new one is on disk. Later steps are damaged ones
+ * of an earlier attempt, and do not count. */
+static void prune(struct collect *collect)
+{
+	size_t count, kept = 0;
+	uint64_t *steps = list_steps(collect->dir, step_dir, &count);
+	uint64_t reported = collect->reported_step;
+
+	for (size_t i = 0; i < count; i++) {
+		kept += steps[i] <= collect->last_step;
+		if (kept > collect->keep && steps[i] != collect->likeness.best.step &&
+		    !prune_step(collect, steps[i]) && steps[i] > reported)
+			reported = steps[i];
+	}
+	collect->reported_step = reported;
+	free(steps);
+}
+
+void collect_remove_stale(struct collect *collect)
+{
+	size_t count;
+	uint64_t *steps = list_steps(collect->dir, temporary_dir, &count);
+	struct error err;
+
+	for (size_t i = 0; i < count; i++) {
+		char *dir = temporary_dir(collect->dir, steps[i]);
+
+		if (!collect_find(collect, steps[i]) && checkpoint_remove(dir, &err) < 0)
+			log_warn("%s", err.text);
+		free(dir);
+	}
+	free(steps);
+}
+
+static int collect_add_file(struct manifest *manifest, const struct collect_pending *pending,
+			    size_t i, struct error *err)
+{
+	const char *name = pending->files[i].name;
+
+	if (pending->files[i].written < pending->files[i].size)
+		return error_set(err, "a part of '%s' is missing", name);
+	return manifest_add(manifest, pending->dir, name, err);
+}
+
+static int commit(struct collect *collect, struct collect_pending *pending, double elapsed_s,
+		  struct error *err)
+{
+	struct manifest manifest = collect->likeness;
+	char *final = step_dir(collect->dir, pending->step);
+	int status = 0;
+
+	manifest.step = pending->step;
+	manifest.elapsed_s = elapsed_s;
+	for (size_t i = 0; i < pending->file_count && status == 0; i++)
+		status = collect_add_file(&manifest, pending, i, err);
+	if (status == 0)
+		status = manifest_write(&manifest, pending->dir, err);
+	if (status == 0)
+		status = checkpoint_install(&manifest, pending->dir, final, err);
+	if (status == 0)
+		status = file_sync(collect->dir, err);
+	if (status == 0)
+		collect->last_bytes = manifest_bytes(&manifest);
+	manifest_release(&manifest);
+	free(final);
+	return status;
+}
+
+int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct error *err)
+{
+	struct collect_pending *pending = collect_begin(collect, step, err);
+
+	if (!pending)
+		return -1;
+	if (++pending->complete < collect->likeness.world)
+		return 0;
+	if (commit(collect, pending, elapsed_s, err) < 0)
+		return error_prefix(err, "checkpoint of step %llu", (unsigned long long)step);
+	collect->last_step = step;
+	pending_release(pending);
+	*pending = collect->pending[--collect->pending_count];
+	prune(collect);
+	collect_remove_stale(collect);
+	return 1;
+}
+
+void collect_abandon(struct collect *collect)
+{
+	struct error ignored;
+
+	while (collect->pending_count > 0) {
+		struct collect_pending *pending = &collect->pending[--collect->pending_count];
+
+		checkpoint_remove(pending->dir, &ignored);
+		pending_release(pending);
+	}
+}
+
+void collect_release(struct collect *collect)
+{
+	collect_abandon(collect);
+	free(collect->pending);
+	free(collect->dir);
+	*collect = (struct collect){ 0 };
+}
+
+static void add_found(struct collect_found **found, size_t *count, const char *dir,
+		      char *to_name(const char *dir, uint64_t step))
+{
+	size_t steps_count;
+	uint64_t *steps = list_steps(dir, to_name, &steps_count);
+
+	*found = xrealloc(*found, *count + steps_count, sizeof(**found));
+	while (steps_count-- > 0) /* newest first before, oldest first after */
+		(*found)[(*count)++] =
+			(struct collect_found){ .step = steps[steps_count],
+						.path = to_name(dir, steps[steps_count]),
+						.unfinished = to_name == temporary_dir };
+	free(steps);
+}
+
+struct collect_found *collect_list(const char *dir, size_t *count)
+{
+	struct collect_found *found = NULL;
+
+	*count = 0;
+	add_found(&found, count, dir, step_dir);
+	add_found(&found, count, dir, temporary_dir);
+	return found;
+}
+
+void collect_found_free(struct collect_found *found, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		free(found[i].path);
+	free(found);
+}
+
+static int check_step(struct manifest *manifest, uint64_t step, struct error *err)
+{
+	uint64_t said = manifest->step;
+
+	if (said == step)
+		return 0;
+	manifest_release(manifest);
+	return error_set(err, "it is of step %llu", (unsigned long long)said);
+}
+
+int collect_parse(struct manifest *out, const struct collect_found *found, struct error *err)
+{
+	if (manifest_parse(out, found->path, err) < 0)
+		return -1;
+	return check_step(out, found->step, err);
+}
+
+static int read_checkpoint(struct manifest *manifest, const char *dir, uint64_t step,
+			   struct error *err)
+{
+	if (manifest_read(manifest, dir, err) < 0)
+		return -1;
+	return check_step(manifest, step, err);
+}
+
+char *collect_newest(const char *dir, struct manifest *manifest, struct error *err)
+{
+	size_t count;
+	uint64_t *steps = list_steps(dir, step_dir, &count);
+	char *found = NULL;
+
+	for (size_t i = 0; i < count && !found; i++) {
+		char *candidate = step_dir(dir, steps[i]);
+
+		if (read_checkpoint(manifest, candidate, steps[i], err) == 0) {
+			found = candidate;
+		} else {
+			log_warn("skipping checkpoint step-%llu: %s", (unsigned long long)steps[i],
+				 err->text);
+			free(candidate);
+		}
+	}
+	if (!found)
+		error_set(err, "no valid checkpoint in '%s'", dir);
+	free(steps);
+	return found;
+}
+
+char *collect_best(const char *dir, struct manifest *manifest, struct error *err)
+{
+	struct manifest newest = { 0 };
+	char *found = collect_newest(dir, &newest, err), *best;
+
+	if (found && newest.best.step && newest.best.step != newest.step) {
+		best = step_dir(dir, newest.best.step);
+		if (read_checkpoint(manifest, best, newest.best.step, err) == 0) {
+			manifest_release(&newest);
+			free(found);
+			return best;
+		}
+		log_warn("the best checkpoint, step-%llu, is not valid: %s; using the newest one",
+			 (unsigned long long)newest.best.step, err->text);
+		free(best);
+	}
+	*manifest = newest;
+	return found;
+}

@@ -1,0 +1,91 @@
+/* Client of a running orchestrator's control server. */
+#include "lib/rundir/control_client.h"
+
+#include <poll.h>
+#include <string.h>
+#include <sys/uio.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/rundir/control_server.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/local.h"
+#include "lib/system/sock.h"
+#include "lib/system/stop.h"
+
+enum { READ_BYTES = 1 << 14 };
+
+struct json *control_client_question(const char *client)
+{
+	struct json *question = json_object_new();
+
+	json_add_text(question, "ask", client);
+	return question;
+}
+
+int control_client_open(struct control_client *client, const char *dir, const struct json *question,
+			struct error *err)
+{
+	struct buf line = { 0 };
+	struct iovec part;
+	int status = 0;
+
+	*client = (struct control_client){ .fd = -1 };
+	if (local_connect(&client->fd, dir, CONTROL_SERVER_SOCKET, err) < 0)
+		return -1;
+	json_print(question, 0, &line);
+	buf_add(&line, "\n", 1);
+	part = (struct iovec){ line.data, line.length };
+	if (!local_peer_is_ours(client->fd))
+		status = error_set(err, "'%s' is a run of another user", dir);
+	else if (sock_write(client->fd, &part, 1, err) != (long)line.length)
+		status = error_set(err, "the orchestrator of '%s' accepts no requests", dir);
+	if (status < 0)
+		control_client_close(client);
+	buf_release(&line);
+	return status;
+}
+
+/* Returns 1 for a complete line, 0 for none. */
+static int take_line(struct control_client *client, struct json **out, struct error *err)
+{
+	char *end = client->in.length ? memchr(client->in.data, '\n', client->in.length) : NULL;
+	size_t length;
+
+	if (!end)
+		return 0;
+	length = (size_t)(end - client->in.data);
+	*out = json_parse(client->in.data, length, err);
+	buf_consume(&client->in, length + 1);
+	return *out ? 1 : -1;
+}
+
+int control_client_next(struct control_client *client, double deadline, struct json **out,
+			struct error *err)
+{
+	struct pollfd waits[] = { { .fd = client->fd, .events = POLLIN },
+				  { .fd = stop_fd(), .events = POLLIN } };
+	int status, ready;
+	long got;
+
+	while ((status = take_line(client, out, err)) == 0) {
+		ready = poll(waits, ARRAY_SIZE(waits), clock_poll_ms(deadline));
+		if (ready == 0 || stop_signal())
+			return 0;
+		if (ready < 0) /* such as after a suspension */
+			continue;
+		got = sock_read(client->fd, buf_reserve(&client->in, READ_BYTES), READ_BYTES, err);
+		if (got < 0)
+			return -1;
+		client->in.length += (size_t)got;
+	}
+	return status;
+}
+
+void control_client_close(struct control_client *client)
+{
+	file_close(&client->fd);
+	buf_release(&client->in);
+}

@@ -1,0 +1,26 @@
+/* Client of a running orchestrator's control server. */
+#ifndef DSTRAIN_LIB_RUNDIR_CONTROL_CLIENT_H
+#define DSTRAIN_LIB_RUNDIR_CONTROL_CLIENT_H
+
+#include "lib/base/buf.h"
+
+struct error;
+struct json;
+
+struct control_client {
+	int fd; /* to poll */
+	struct buf in;
+};
+
+/* Connects to the orchestrator of a run directory and sends a request. */
+int control_client_open(struct control_client *client, const char *dir, const struct json *question,
+			struct error *err);
+/* Receives the next answer, which the caller frees. Returns 1; 0 if none came by the deadline
+ * (clock_now) or a signal came; -1 if the connection has ended. */
+int control_client_next(struct control_client *client, double deadline, struct json **out,
+			struct error *err);
+void control_client_close(struct control_client *client);
+
+struct json *control_client_question(const char *client); /* caller frees */
+
+#endif

@@ -1,0 +1,383 @@
+/* Control server of a running orchestrator, on a socket in its run directory. */
+#include "lib/rundir/control_server.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <math.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/local.h"
+#include "lib/system/log.h"
+#include "lib/system/sock.h"
+
+enum { QUESTION = 4096, UNREAD = 1 << 18, HISTORY = 1 << 13 };
+
+#define SILENT_S   5.0 /* time limit for a request */
+#define PICTURE_S  0.2 /* seconds between two progress lines */
+#define FAREWELL_S 0.5
+
+struct client {
+	int fd;
+	struct buf in, out;
+	double since;
+	bool asked, attached, waits;
+};
+
+struct control_server {
+	char *dir;
+	int listener, log;
+	struct client clients[CONTROL_SERVER_CLIENTS];
+	size_t count;
+	struct control_handlers desk;
+	control_resizer *resize; /* NULL: refused */
+	void *resize_arg;
+	double opened; /* since 1970 */
+	double pictured;
+	char *picture; /* the last progress line, as JSON; NULL: none yet */
+	pthread_mutex_t lock;
+	struct buf said;    /* lock: unsent messages, as lines of JSON */
+	struct buf history; /* the last ones that were sent */
+};
+
+static struct control_server *listening; /* receives log messages */
+
+/* Adds a line of JSON. */
+static void add_line(struct buf *out, const struct json *json)
+{
+	json_print(json, 0, out);
+	buf_add(out, "\n", 1);
+}
+
+static struct json *new_message(const char *kind)
+{
+	struct json *json = json_object_new();
+
+	json_add_text(json, "kind", kind);
+	return json;
+}
+
+/* Called by the log, from any thread. */
+static void overhear(const char *text)
+{
+	struct json *json = new_message("message");
+
+	json_add_text(json, "text", text);
+	pthread_mutex_lock(&listening->lock);
+	add_line(&listening->said, json);
+	if (listening->log >= 0 && (file_write_all(listening->log, text, strlen(text)) < 0 ||
+				    file_write_all(listening->log, "\n", 1) < 0))
+		file_close(&listening->log); /* a full disk, which others report */
+	pthread_mutex_unlock(&listening->lock);
+	json_free(json);
+}
+
+static void drop(struct control_server *server, size_t i)
+{
+	close(server->clients[i].fd);
+	buf_release(&server->clients[i].in);
+	buf_release(&server->clients[i].out);
+	server->clients[i] = server->clients[--server->count];
+}
+
+/* Sends logged messages to all attached clients, and keeps them for later ones. */
+static void pass_on(struct control_server *server)
+{
+	pthread_mutex_lock(&server->lock);
+	for (size_t i = 0; i < server->count; i++)
+		if (server->clients[i].attached)
+			buf_add(&server->clients[i].out, server->said.data, server->said.length);
+	buf_add(&server->history, server->said.data, server->said.length);
+	buf_release(&server->said);
+	pthread_mutex_unlock(&server->lock);
+	while (server->history.length > HISTORY) {
+		const char *end = memchr(server->history.data, '\n', server->history.length);
+
+		buf_consume(&server->history, (size_t)(end - server->history.data) + 1);
+	}
+}
+
+static void answer_status(struct control_server *server, struct client *client)
+{
+	struct json *json = new_message("status");
+
+	json_add_count(json, "pid", (uint64_t)getpid());
+	json_add_real(json, "started", server->opened);
+	server->desk.status(server->desk.arg, json);
+	add_line(&client->out, json);
+	json_free(json);
+}
+
+static void control_server_refuse(struct client *client, const char *why)
+{
+	struct json *json = new_message("error");
+
+	json_add_text(json, "text", why);
+	add_line(&client->out, json);
+	json_free(json);
+}
+
+static int control_server_resize(struct control_server *server, const struct json *question,
+				 struct error *err)
+{
+	if (server->resize)
+		return server->resize(server->resize_arg, question, err);
+	return error_set(err, "only a run with --ranks can be resized; stop it, and resume it with "
+			      "other --hosts");
+}
+
+static void control_server_answer(struct control_server *server, struct client *client,
+				  const struct json *question)
+{
+	const char *ask = question ? json_get_text(question, "ask") : NULL;
+	struct error err;
+	double grace_s;
+
+	if (ask && strcmp(ask, "resize") == 0) {
+		if (control_server_resize(server, question, &err) < 0)
+			control_server_refuse(client, err.text);
+		else
+			answer_status(server, client);
+		return;
+	}
+	if (ask && strcmp(ask, "stop") == 0) {
+		grace_s = json_get_real(question, "grace_s", NAN);
+		client->waits = true;
+		server->desk.stop(server->desk.arg, grace_s >= 0 ? grace_s : NAN,
+				  json_get_bool(question, "now", false));
+	} else if (ask && strcmp(ask, "attach") == 0) {
+		client->waits = client->attached = true;
+	} else if (!ask || strcmp(ask, "status") != 0) {
+		control_server_refuse(client, "invalid request");
+		return;
+	}
+	answer_status(server, client);
+	if (client->attached) {
+		buf_add(&client->out, server->history.data, server->history.length);
+		if (server->picture)
+			buf_add(&client->out, server->picture, strlen(server->picture));
+	}
+}
+
+/* Returns false for a client to be dropped. */
+static bool read_question(struct control_server *server, struct client *client)
+{
+	struct error ignored;
+	long got = sock_read(client->fd, buf_reserve(&client->in, QUESTION), QUESTION, &ignored);
+	struct json *question;
+	char *end;
+
+	if (got <= 0 || client->asked)
+		return got == 0;
+	client->in.length += (size_t)got;
+	end = memchr(client->in.data, '\n', client->in.length);
+	if (!end)
+		return client->in.length <= QUESTION;
+	question = json_parse(client->in.data, (size_t)(end - client->in.data), &ignored);
+	client->asked = true;
+	buf_release(&client->in);
+	control_server_answer(server, client, question);
+	json_free(question);
+	return true;
+}
+
+static bool write_answer(struct client *client)
+{
+	const struct iovec part = { client->out.data, client->out.length };
+	struct error ignored;
+	long sent = client->out.length ? sock_write(client->fd, &part, 1, &ignored) : 0;
+
+	if (sent < 0)
+		return false;
+	buf_consume(&client->out, (size_t)sent);
+	return client->out.length > 0 || !client->asked || client->waits;
+}
+
+/* Reads and writes without blocking; drops a client that has ended or misbehaves. */
+static void control_server_serve(struct control_server *server, size_t i, bool readable)
+{
+	struct client *client = &server->clients[i];
+	bool useful = client->asked || clock_now() < client->since + SILENT_S;
+
+	if (useful && readable)
+		useful = read_question(server, client);
+	if (!useful || !write_answer(client) || client->out.length > UNREAD)
+		drop(server, i);
+}
+
+static void let_in(struct control_server *server)
+{
+	int fd = -1;
+
+	for (size_t i = 0; i < CONTROL_SERVER_CLIENTS && (fd = sock_accept(server->listener)) >= 0;
+	     i++) {
+		if (server->count == CONTROL_SERVER_CLIENTS || !local_peer_is_ours(fd)) {
+			close(fd);
+			continue;
+		}
+		server->clients[server->count++] =
+			(struct client){ .fd = fd, .since = clock_now() };
+		control_server_serve(server, server->count - 1,
+				     true); /* the request has usually arrived already */
+	}
+}
+
+struct control_server *control_server_open(const char *dir, const char *log_path, struct error *err)
+{
+	struct control_server *server = xcalloc(1, sizeof(*server));
+
+	if (local_listen(&server->listener, dir, CONTROL_SERVER_SOCKET, err) < 0) {
+		free(server);
+		return NULL;
+	}
+	server->dir = path_absolute(dir);
+	server->opened = clock_wall();
+	server->log =
+		log_path ? open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;
+	pthread_mutex_init(&server->lock, NULL);
+	listening = server;
+	log_also(overhear);
+	return server;
+}
+
+void control_handlers(struct control_server *server, const struct control_handlers *desk)
+{
+	if (server)
+		server->desk = *desk;
+}
+
+void control_resize(struct control_server *server, control_resizer *resize, void *arg)
+{
+	if (!server)
+		return;
+	server->resize = resize;
+	server->resize_arg = arg;
+}
+
+void control_server_polls(struct control_server *server, struct pollfd *polls)
+{
+	for (size_t i = 0; i < CONTROL_SERVER_POLLS; i++)
+		polls[i] = (struct pollfd){ .fd = -1 };
+	if (!server)
+		return;
+	pass_on(server);
+	for (size_t i = 0; i < server->count; i++)
+		polls[i] =
+			(struct pollfd){ .fd = server->clients[i].fd,
+					 .events = POLLIN |
+						   (server->clients[i].out.length ? POLLOUT : 0) };
+	polls[CONTROL_SERVER_CLIENTS] = (struct pollfd){ .fd = server->listener, .events = POLLIN };
+}
+
+void control_server_move(struct control_server *server, const struct pollfd *polls)
+{
+	if (!server)
+		return;
+	for (size_t i = server->count; i-- > 0;)
+		control_server_serve(server, i, polls[i].revents & (POLLIN | POLLHUP | POLLERR));
+	if (polls[CONTROL_SERVER_CLIENTS].revents)
+		let_in(server);
+}
+
+void control_server_glance(struct control_server *server)
+{
+	struct pollfd polls[CONTROL_SERVER_POLLS];
+
+	control_server_polls(server, polls);
+	if (server && poll(polls, CONTROL_SERVER_POLLS, 0) > 0)
+		control_server_move(server, polls);
+}
+
+void control_server_end_log(struct control_server *server)
+{
+	if (!server)
+		return;
+	pthread_mutex_lock(&server->lock);
+	file_close(&server->log);
+	pthread_mutex_unlock(&server->lock);
+}
+
+bool control_server_wants_picture(const struct control_server *server)
+{
+	if (!server || clock_now() < server->pictured + PICTURE_S)
+		return false;
+	for (size_t i = 0; i < server->count; i++)
+		if (server->clients[i].attached)
+			return true;
+	return false;
+}
+
+void control_server_picture(struct control_server *server, const char *full, const char *narrow)
+{
+	struct json *json = new_message("picture");
+	struct buf line = { 0 };
+
+	json_add_text(json, "full", full);
+	json_add_text(json, "narrow", narrow);
+	add_line(&line, json);
+	json_free(json);
+	free(server->picture);
+	server->picture = buf_take(&line);
+	server->pictured = clock_now();
+	for (size_t i = 0; i < server->count; i++)
+		if (server->clients[i].attached)
+			buf_add(&server->clients[i].out, server->picture, strlen(server->picture));
+}
+
+static void say_farewell(struct control_server *server, const struct json *result)
+{
+	double deadline = clock_now() + FAREWELL_S;
+	struct pollfd polls[CONTROL_SERVER_POLLS];
+
+	pass_on(server);
+	for (size_t i = 0; i < server->count; i++) {
+		if (server->clients[i].waits && result)
+			add_line(&server->clients[i].out, result);
+		server->clients[i].waits = false;
+	}
+	for (;;) {
+		for (size_t i = server->count; i-- > 0;)
+			if (!server->clients[i].asked || !write_answer(&server->clients[i]))
+				drop(server, i);
+		if (!server->count || clock_now() >= deadline)
+			break;
+		control_server_polls(server, polls);
+		polls[CONTROL_SERVER_CLIENTS].fd = -1; /* accepts no new clients */
+		for (size_t i = 0; i < server->count; i++)
+			polls[i].events = POLLOUT;
+		poll(polls, CONTROL_SERVER_POLLS, clock_poll_ms(deadline));
+	}
+}
+
+void control_server_close(struct control_server *server, const struct json *result)
+{
+	char *path;
+
+	if (!server)
+		return;
+	log_also(NULL);
+	say_farewell(server, result);
+	while (server->count)
+		drop(server, 0);
+	path = path_join(server->dir, CONTROL_SERVER_SOCKET);
+	unlink(path);
+	close(server->listener);
+	file_close(&server->log);
+	pthread_mutex_destroy(&server->lock);
+	buf_release(&server->said);
+	buf_release(&server->history);
+	free(server->picture);
+	free(server->dir);
+	free(server);
+	free(path);
+}

@@ -1,0 +1,47 @@
+/* Scores of a run's evaluations, and of the model that the run leaves. */
+#ifndef DSTRAIN_LIB_RUNDIR_EVALUATIONS_H
+#define DSTRAIN_LIB_RUNDIR_EVALUATIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/protocol/class_scores.h"
+#include "lib/protocol/eval_metrics.h"
+
+struct control_ready;
+struct error;
+struct json;
+struct progress_eval;
+
+/* Sum of the ranks that have reported an evaluation so far. */
+struct class_sum {
+	uint64_t step;
+	struct class_scores scores;
+};
+
+/* Zeroed is valid. All pointers are owned. */
+struct evaluations {
+	struct eval_sums constants; /* the members that all evaluations share */
+	struct json *names;	    /* of the classes; NULL: they are numbered */
+	struct class_sum *sums;
+	size_t sum_count;
+	struct json *model;   /* see result_model; NULL: not evaluated yet */
+	struct json *classes; /* its scores by class; NULL: unknown */
+};
+
+/* Takes the class names, which only rank 0 knows. */
+void evaluations_name(struct evaluations *evals, const struct control_ready *ready);
+/* Takes the baselines, and logs the majority class if it has more than half of the samples. */
+void evaluations_begin(struct evaluations *evals, const struct control_ready *ready,
+		       bool validation);
+/* Takes the model's scores from the row that an earlier attempt wrote. */
+void evaluations_restore(struct evaluations *evals, struct json *row, bool best);
+/* Adds a rank's class scores, which arrive before the rest of its report. */
+int evaluations_add_classes(struct evaluations *evals, uint64_t step,
+			    const struct class_scores *part, struct error *err);
+/* Returns the row of metrics for an evaluation that all ranks have reported. Caller frees. */
+struct json *evaluations_finish(struct evaluations *evals, const struct progress_eval *eval,
+				bool validation);
+void evaluations_release(struct evaluations *evals);
+
+#endif

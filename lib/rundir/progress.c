@@ -1,0 +1,595 @@
+/* Aggregates the reports of the ranks. */
+#include "lib/rundir/progress.h"
+
+#include <errno.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/metrics/metrics.h"
+#include "lib/protocol/control.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/evaluations.h"
+#include "lib/rundir/history.h"
+#include "lib/rundir/rank_times.h"
+#include "lib/rundir/result.h"
+#include "lib/rundir/rundir.h"
+#include "lib/rundir/speed.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+
+#define LIVE_S	    0.1 /* seconds between two updates of the live line */
+#define PLAIN_S	    10.0
+#define CHECK_S	    0.5
+#define LONG_SUMS_S 0.1 /* warns if they take longer in a step */
+
+enum { FIRST_EVALS = 100 };
+
+/* A step or evaluation that some ranks have not reported yet. */
+struct record {
+	bool eval;
+	uint64_t step;
+	uint32_t reported;
+	struct control_step *parts; /* [world]; step 0: not yet; once it ends, [reported] */
+};
+
+struct progress {
+	struct progress_env env;
+	struct rank_times *rank_times; /* NULL without a run directory */
+	struct speed *speed;
+	struct record *records;
+	size_t record_count;
+	struct progress_totals totals;
+	struct progress_eval *evals;
+	double *step_s;
+	double began, shown, told, rated, checked;
+	uint64_t loss_epoch; /* epoch that totals.epoch_loss belongs to */
+	uint64_t rated_bytes;
+	uint64_t labels; /* targets of one sample */
+	double rate_bytes_per_s;
+	uint32_t gpus;	/* ranks that compute on one */
+	char *gpu;	/* name of the first; owned */
+	char *software; /* of the first rank with a script; NULL: none */
+	bool accuracy;
+	bool asynchronous; /* a step is any group of as many reports as there are ranks */
+	uint64_t reports;
+	struct drift drift; /* drift of the last step */
+	struct evaluations evaluations;
+};
+
+struct progress *progress_open(const struct progress_env *env)
+{
+	struct progress *progress = xcalloc(1, sizeof(*progress));
+
+	progress->env = *env;
+	progress->totals.last_loss = NAN;
+	progress->totals.best = env->best;
+	progress->totals.step = progress->totals.start_step = env->start_step;
+	progress->totals.validation = env->best.by != BEST_NONE ||
+				      (env->rundir && result_is_validation(env->rundir->path));
+	progress->speed = speed_new(env->world, env->hosts, env->plan);
+	if (env->rundir)
+		progress->rank_times =
+			rank_times_open(env->rundir, env->hosts, env->world, env->start_step);
+	if (env->live)
+		log_before_line(progress_hide);
+	return progress;
+}
+
+void progress_rank(struct progress *progress, uint32_t rank, const struct control_ready *ready)
+{
+	progress->gpus += ready->device[0] != '\0';
+	if (rank == 0)
+		evaluations_name(&progress->evaluations, ready);
+	if (ready->device[0] && !progress->gpu)
+		progress->gpu = xstrdup(ready->device);
+	if (ready->software[0] && !progress->software) {
+		progress->software = xstrdup(ready->software);
+		log_info("the script runs with %s", progress->software);
+	} else if (ready->software[0] && strcmp(progress->software, ready->software) != 0) {
+		log_warn("rank %u runs the script with %s; results may differ from those of one "
+			 "version",
+			 rank, ready->software);
+	}
+}
+
+/* Continues the epoch's mean loss, and keeps the scores of a model that was evaluated earlier. */
+static void restore_history(struct progress *progress)
+{
+	struct history history = history_read(progress->env.rundir->path, progress->env.best.step);
+
+	progress->loss_epoch = json_get_count(history.last_step, "epoch", 0);
+	progress->totals.epoch_loss = json_get_real(history.last_step, "epoch_loss", NAN);
+	progress->totals.epoch_targets = json_get_count(history.last_step, "epoch_targets", 0);
+	if (history.model)
+		evaluations_restore(&progress->evaluations, history.model,
+				    progress->env.best.step > 0);
+	history_release(&history);
+}
+
+void progress_begin(struct progress *progress, const struct control_ready *ready)
+{
+	if (ready->parameters == 0)
+		log_info("%u rank%s; the script trains by itself, and dstrain does not see its "
+			 "steps",
+			 progress->env.world, progress->env.world == 1 ? "" : "s");
+	else
+		log_info("%u rank%s, %llu parameters, %llu training and %llu test samples, %llu "
+			 "steps",
+			 progress->env.world, progress->env.world == 1 ? "" : "s",
+			 (unsigned long long)ready->parameters, (unsigned long long)ready->samples,
+			 (unsigned long long)ready->test_samples, (unsigned long long)ready->steps);
+	if (ready->samples && !ready->test_samples && !progress->software &&
+	    progress->env.start_step == 0)
+		log_info(
+			"no test samples, so only the training loss is shown; data.test_share: 0.2 "
+			"holds a fifth of the training samples out for tests");
+	if (progress->gpus)
+		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
+			 progress->gpu);
+	evaluations_begin(&progress->evaluations, ready, progress->totals.validation);
+	if (progress->env.rundir && progress->env.start_step > 0)
+		restore_history(progress);
+	progress->totals.steps = ready->steps;
+	progress->totals.steps_per_epoch = ready->steps_per_epoch;
+	progress->totals.parameters = ready->parameters;
+	progress->accuracy = ready->accuracy;
+	progress->totals.tokens_per_sample = ready->labels > 1 ? ready->labels : 0;
+	progress->asynchronous = ready->asynchronous;
+	progress->drift = drift_none();
+	progress->labels = ready->labels ? ready->labels : 1;
+	if (ready->sums_s >= LONG_SUMS_S)
+		log_warn("batch norm over the samples of all ranks waits for messages in every "
+			 "layer, %.2g s per step on these links; to avoid that, set its sync: no, "
+			 "or use group_norm",
+			 ready->sums_s);
+	progress->began = progress->shown = progress->rated = clock_now();
+	speed_start(progress->speed, progress->began);
+}
+
+double progress_elapsed(const struct progress *progress)
+{
+	return progress->env.elapsed_s + (progress->began > 0 ? clock_now() - progress->began : 0);
+}
+
+struct best progress_best(const struct progress *progress, uint64_t step)
+{
+	for (size_t i = progress->totals.eval_count; i-- > 0;)
+		if (progress->evals[i].step <= step)
+			return progress->evals[i].best;
+	return progress->env.best;
+}
+
+static uint64_t epoch_of(const struct progress *progress, uint64_t step)
+{
+	uint64_t per_epoch = progress->totals.steps_per_epoch;
+
+	return per_epoch && step ? (step - 1) / per_epoch + 1 : 0;
+}
+
+/* Checks at intervals that the run directory still exists. */
+static int check_place(struct progress *progress, struct error *err)
+{
+	if (!progress->env.rundir || clock_now() < progress->checked + CHECK_S)
+		return 0;
+	progress->checked = clock_now();
+	return rundir_check(progress->env.rundir, err);
+}
+
+static int write_row(struct progress *progress, struct json *json, struct error *err)
+{
+	int status = check_place(progress, err);
+
+	if (status == 0)
+		status = metrics_write(progress->env.metrics, json, err);
+	json_free(json);
+	return status;
+}
+
+/* Sums and means over the ranks, in rank order. */
+static struct control_step merge(const struct record *record)
+{
+	struct control_step sum = { .step = record->step, .lr = record->parts[0].lr };
+	double n = record->reported;
+
+	for (uint32_t i = 0; i < record->reported; i++) {
+		const struct control_step *part = &record->parts[i];
+
+		sum.loss_sum += part->loss_sum;
+		sum.correct += part->correct;
+		sum.count += part->count;
+		sum.gradient_norm += part->gradient_norm / n;
+		sum.data_s += part->data_s / n;
+		sum.compute_s += part->compute_s / n;
+		sum.comm_s += part->comm_s / n;
+		sum.exposed_comm_s += part->exposed_comm_s / n;
+		sum.step_s += part->step_s / n;
+		traffic_add(&sum.traffic, &part->traffic);
+		sum.level += part->level / n;
+		sum.epsilon = fmax(sum.epsilon, part->epsilon);
+	}
+	sum.drift = drift_merge(&record->parts[0].drift, sizeof(*record->parts), record->reported);
+	return sum;
+}
+
+static int write_step(struct progress *progress, const struct control_step *sum, uint32_t reported,
+		      struct error *err)
+{
+	struct json *json = json_object_new();
+
+	json_add_text(json, "kind", "step");
+	json_add_count(json, "step", sum->step);
+	json_add_count(json, "epoch", epoch_of(progress, sum->step));
+	json_add_real(json, "loss", sum->loss_sum / (double)sum->count);
+	json_add_real(json, "lr", sum->lr);
+	json_add_real(json, "gradient_norm", sum->gradient_norm);
+	json_add_real(json, "samples_per_s", (double)(sum->count / progress->labels) / sum->step_s);
+	if (progress->totals.tokens_per_sample)
+		json_add_real(json, "tokens_per_s", (double)sum->count / sum->step_s);
+	json_add_real(json, "epoch_loss", progress->totals.epoch_loss);
+	json_add_count(json, "epoch_targets", progress->totals.epoch_targets);
+	json_add_real(json, "step_s", sum->step_s);
+	json_add_real(json, "data_s", sum->data_s);
+	json_add_real(json, "compute_s", sum->compute_s);
+	json_add_real(json, "comm_s", sum->comm_s);
+	json_add_real(json, "exposed_comm_s", sum->exposed_comm_s);
+	traffic_add_json(json, &sum->traffic);
+	if (sum->level > 0)
+		json_add_real(json, "compress_level", sum->level);
+	if (sum->epsilon > 0)
+		json_add_real(json, "epsilon_spent", sum->epsilon);
+	drift_add_json(json, &sum->drift);
+	if (reported < progress->env.world)
+		json_add_count(json, "ranks", reported);
+	json_add_real(json, "elapsed_s", progress_elapsed(progress));
+	return write_row(progress, json, err);
+}
+
+static int write_eval(struct progress *progress, const struct progress_eval *eval,
+		      const struct traffic *traffic, struct error *err)
+{
+	struct json *json =
+		evaluations_finish(&progress->evaluations, eval, progress->totals.validation);
+
+	traffic_add_json(json, traffic);
+	json_add_real(json, "elapsed_s", eval->elapsed_s);
+	return write_row(progress, json, err);
+}
+
+static uint64_t epochs(const struct progress *progress)
+{
+	return epoch_of(progress, progress->totals.steps);
+}
+
+static void add_common(const struct progress *progress, const char *gap, struct buf *line)
+{
+	const struct progress_totals *t = &progress->totals;
+	char loss[32];
+
+	buf_addf(line, "epoch %llu/%llu%sstep %llu/%llu%sloss %s",
+		 (unsigned long long)epoch_of(progress, t->step),
+		 (unsigned long long)epochs(progress), gap, (unsigned long long)t->step,
+		 (unsigned long long)t->steps, gap,
+		 isnan(t->last_loss) ? "-" : units_show_loss(loss, sizeof(loss), t->last_loss));
+}
+
+static void measure_rate(struct progress *progress)
+{
+	uint64_t all = traffic_sent(&progress->totals.traffic);
+	uint64_t sent = all - progress->rated_bytes;
+	double now = clock_now();
+
+	if (now < progress->rated + LIVE_S)
+		return;
+	progress->rate_bytes_per_s =
+		0.8 * progress->rate_bytes_per_s + 0.2 * (double)sent / (now - progress->rated);
+	progress->rated = now;
+	progress->rated_bytes = all;
+}
+
+static void progress_draw(const struct progress *progress, struct buf *full, struct buf *narrow)
+{
+	const struct progress_totals *t = &progress->totals;
+	double steps_per_s = speed_steps_per_s(progress->speed);
+	double left = steps_per_s > 0 ? (double)(t->steps - t->step) / steps_per_s : 0;
+	char rate_text[32], left_text[32], ratio_text[32], drift_text[112];
+
+	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
+	units_show_rate(rate_text, sizeof(rate_text), progress->rate_bytes_per_s);
+	units_show_seconds(left_text, sizeof(left_text), left);
+	add_common(progress, "  ", full);
+	add_common(progress, " ", narrow);
+	if (t->eval_count && progress->accuracy) {
+		double percent = 100 * t->evals[t->eval_count - 1].accuracy;
+
+		buf_addf(full, "  accuracy %.2f %%", percent);
+		buf_addf(narrow, " %.2f %%", percent);
+	} else if (t->eval_count && !isnan(t->evals[t->eval_count - 1].r2)) {
+		buf_addf(full, "  R2 %.3f", t->evals[t->eval_count - 1].r2);
+		buf_addf(narrow, " R2 %.3f", t->evals[t->eval_count - 1].r2);
+	}
+	if (progress->env.most)
+		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
+	buf_addf(full, "  %.0f samples/s  %s%s%s  left %s", speed_samples_per_s(progress->speed),
+		 rate_text, ratio_text[0] ? "  " : "", ratio_text, left_text);
+	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
+	/* The least important figures come last. */
+	buf_addf(narrow, " left %s %.0f/s %s %s", left_text, speed_samples_per_s(progress->speed),
+		 rate_text, ratio_text);
+}
+
+void progress_server(const struct progress *progress, struct control_server *server)
+{
+	struct buf full = { 0 }, narrow = { 0 };
+
+	if (!control_server_wants_picture(server))
+		return;
+	progress_draw(progress, &full, &narrow);
+	control_server_picture(server, buf_text(&full), buf_text(&narrow));
+	buf_release(&full);
+	buf_release(&narrow);
+}
+
+static void show_live(struct progress *progress)
+{
+	struct buf full = { 0 }, narrow = { 0 };
+
+	progress_draw(progress, &full, &narrow);
+	progress_show(buf_text(&full), buf_text(&narrow));
+	buf_release(&full);
+	buf_release(&narrow);
+	progress->shown = clock_now();
+}
+
+static void show_step(struct progress *progress)
+{
+	double since = clock_now() - progress->shown;
+	char loss[32];
+
+	if (progress->env.quiet)
+		return;
+	if (progress->env.live) {
+		if (since >= LIVE_S)
+			show_live(progress);
+	} else if (since >= PLAIN_S) {
+		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s, %.0f samples/s",
+			     (unsigned long long)epoch_of(progress, progress->totals.step),
+			     (unsigned long long)epochs(progress),
+			     (unsigned long long)progress->totals.step,
+			     (unsigned long long)progress->totals.steps,
+			     units_show_loss(loss, sizeof(loss), progress->totals.last_loss),
+			     speed_samples_per_s(progress->speed));
+		progress->shown = clock_now();
+	}
+}
+
+/* Keeps the mean and not the sum, so that a resumed run continues it exactly from the last row. */
+static void add_to_epoch(struct progress *progress, const struct control_step *sum)
+{
+	struct progress_totals *t = &progress->totals;
+	uint64_t epoch = epoch_of(progress, sum->step);
+	uint64_t before = epoch == progress->loss_epoch ? t->epoch_targets : 0;
+	double loss_sum = sum->loss_sum + (before ? t->epoch_loss * (double)before : 0);
+
+	progress->loss_epoch = epoch;
+	t->epoch_targets = before + sum->count;
+	t->epoch_loss = loss_sum / (double)t->epoch_targets;
+}
+
+static int progress_finish_step(struct progress *progress, const struct record *record,
+				struct error *err)
+{
+	struct control_step sum = merge(record);
+	struct progress_totals *t = &progress->totals;
+
+	if (sum.count == 0 && progress->asynchronous) /* only ranks without samples reported */
+		return 0;
+	if (sum.count == 0)
+		return error_set(err, "step %llu had no samples", (unsigned long long)sum.step);
+	add_to_epoch(progress, &sum);
+	t->step = sum.step;
+	t->last_loss = sum.loss_sum / (double)sum.count;
+	t->samples_seen += sum.count / progress->labels;
+	traffic_add(&t->traffic, &sum.traffic);
+	t->epsilon = sum.epsilon;
+	progress->drift = sum.drift;
+	speed_step(progress->speed, sum.count / progress->labels, clock_now());
+	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));
+	progress->step_s[t->step_count++] = sum.step_s;
+	t->step_s = progress->step_s;
+	if (progress->rank_times)
+		rank_times_pass(progress->rank_times, sum.step, progress_elapsed(progress));
+	measure_rate(progress);
+	show_step(progress);
+	return write_step(progress, &sum, record->reported, err);
+}
+
+/* True for evaluations printed as plain lines: the first ones, then some, and the last. */
+static bool is_told(const struct progress *progress, uint64_t step)
+{
+	const struct progress_totals *t = &progress->totals;
+
+	return !progress->env.quiet && !progress->env.live &&
+	       (t->eval_count <= FIRST_EVALS || step == t->steps ||
+		clock_now() >= progress->told + PLAIN_S);
+}
+
+static int finish_eval(struct progress *progress, const struct record *record, struct error *err)
+{
+	struct control_step sum = merge(record);
+	struct progress_eval *eval;
+
+	if (sum.count == 0)
+		return 0;
+	traffic_add(&progress->totals.traffic, &sum.traffic);
+	progress->evals = xrealloc(progress->evals, progress->totals.eval_count + 1,
+				   sizeof(*progress->evals));
+	eval = &progress->evals[progress->totals.eval_count++];
+	progress->totals.evals = progress->evals;
+	*eval = (struct progress_eval){
+		.step = sum.step,
+		.epoch = epoch_of(progress, sum.step),
+		.train_loss = progress->totals.epoch_targets ? progress->totals.epoch_loss : NAN,
+		.loss = sum.loss_sum / (double)sum.count,
+		.accuracy = progress->accuracy ? (double)sum.correct / (double)sum.count : NAN,
+		.r2 = progress->accuracy ? NAN
+					 : eval_r2(sum.loss_sum / (double)sum.count,
+						   progress->evaluations.constants.label_variance),
+		.elapsed_s = progress_elapsed(progress),
+		.worst_loss = sum.drift.worst_loss,
+		.worst_accuracy = progress->accuracy ? sum.drift.worst_accuracy : NAN,
+		.best = record->parts[0].best,
+	};
+	progress->totals.best = eval->best;
+	progress->totals.validation |= eval->best.by != BEST_NONE;
+	if (is_told(progress, sum.step)) {
+		char accuracy[48] = "", worst[48] = "", loss[2][32];
+
+		if (progress->accuracy)
+			snprintf(accuracy, sizeof(accuracy), ", accuracy %.2f %%",
+				 100 * eval->accuracy);
+		else if (!isnan(eval->r2))
+			snprintf(accuracy, sizeof(accuracy), ", R2 %.3f", eval->r2);
+		if (!isnan(eval->worst_accuracy))
+			snprintf(worst, sizeof(worst), " (%.2f %% on the worst rank)",
+				 100 * eval->worst_accuracy);
+		log_progress("epoch %llu/%llu: loss %s, %s loss %s%s%s, %.0f samples/s",
+			     (unsigned long long)eval->epoch, (unsigned long long)epochs(progress),
+			     units_show_loss(loss[0], sizeof(loss[0]), eval->train_loss),
+			     eval_split(progress->totals.validation),
+			     units_show_loss(loss[1], sizeof(loss[1]), eval->loss), accuracy, worst,
+			     speed_samples_per_s(progress->speed));
+		progress->shown = progress->told = clock_now();
+	}
+	return write_eval(progress, eval, &sum.traffic, err);
+}
+
+static struct record *find_record(struct progress *progress, bool eval, uint64_t step)
+{
+	struct record *record;
+
+	for (size_t i = 0; i < progress->record_count; i++)
+		if (progress->records[i].eval == eval && progress->records[i].step == step)
+			return &progress->records[i];
+	progress->records =
+		xrealloc(progress->records, progress->record_count + 1, sizeof(*record));
+	record = &progress->records[progress->record_count++];
+	*record = (struct record){ .eval = eval,
+				   .step = step,
+				   .parts = xcalloc(progress->env.world, sizeof(*record->parts)) };
+	return record;
+}
+
+static int finish_record(struct progress *progress, struct record *record, struct error *err)
+{
+	int status = record->eval ? finish_eval(progress, record, err)
+				  : progress_finish_step(progress, record, err);
+
+	free(record->parts);
+	*record = progress->records[--progress->record_count];
+	return status;
+}
+
+static int progress_report(struct progress *progress, bool eval, unsigned rank,
+			   const struct control_step *step, struct error *err)
+{
+	struct record *record;
+
+	if (rank >= progress->env.world || step->step == 0 || !progress->totals.steps_per_epoch)
+		return error_set(err, "invalid report of rank %u", rank);
+	record = find_record(progress, eval, step->step);
+	if (record->parts[rank].step)
+		return error_set(err, "rank %u reported step %llu twice", rank,
+				 (unsigned long long)step->step);
+	record->parts[rank] = *step;
+	return ++record->reported < progress->env.world ? 0 : finish_record(progress, record, err);
+}
+
+int progress_settle(struct progress *progress, uint64_t step, struct error *err)
+{
+	while (!progress->asynchronous && progress->totals.step < step) {
+		struct record *record = find_record(progress, false, progress->totals.step + 1);
+
+		if (record->reported == 0) /* nor is any later one */
+			return 0;
+		for (uint32_t i = 0, count = 0; i < progress->env.world; i++)
+			if (record->parts[i].step)
+				record->parts[count++] = record->parts[i];
+		if (finish_record(progress, record, err) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+int progress_step(struct progress *progress, unsigned rank, const struct control_step *step,
+		  struct error *err)
+{
+	if (rank < progress->env.world)
+		speed_add(progress->speed, rank, step);
+	if (progress->rank_times && rank < progress->env.world)
+		rank_times_add(progress->rank_times, rank, step);
+	if (progress->asynchronous && rank < progress->env.world) {
+		struct control_step next = *step;
+
+		next.step = progress->env.start_step + progress->reports / progress->env.world + 1;
+		rank = (unsigned)(progress->reports++ % progress->env.world);
+		return progress_report(progress, false, rank, &next, err);
+	}
+	return progress_report(progress, false, rank, step, err);
+}
+
+int progress_eval(struct progress *progress, unsigned rank, const struct control_step *step,
+		  struct error *err)
+{
+	return progress_report(progress, true, rank, step, err);
+}
+
+int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
+		     struct error *err)
+{
+	return evaluations_add_classes(&progress->evaluations, step, part, err);
+}
+
+void progress_checkpoint(struct progress *progress)
+{
+	speed_exempt(progress->speed);
+}
+
+struct progress_totals progress_totals(const struct progress *progress)
+{
+	struct progress_totals totals = progress->totals;
+
+	totals.here_s = progress->began > 0 ? clock_now() - progress->began : 0;
+	totals.elapsed_s = progress->env.elapsed_s + totals.here_s;
+	totals.recent_steps_per_s = speed_steps_per_s(progress->speed);
+	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
+	totals.slow = speed_warning(progress->speed);
+	totals.model = progress->evaluations.model;
+	totals.classes = progress->evaluations.classes;
+	return totals;
+}
+
+void progress_close(struct progress *progress)
+{
+	if (!progress)
+		return;
+	progress_hide();
+	log_before_line(NULL);
+	rank_times_close(progress->rank_times);
+	speed_free(progress->speed);
+	for (size_t i = 0; i < progress->record_count; i++)
+		free(progress->records[i].parts);
+	free(progress->records);
+	free(progress->evals);
+	evaluations_release(&progress->evaluations);
+	free(progress->step_s);
+	free(progress->gpu);
+	free(progress->software);
+	free(progress);
+}

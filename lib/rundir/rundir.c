@@ -1,0 +1,395 @@
+/* The directory of a run. */
+#include "lib/rundir/rundir.h"
+
+#include <errno.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/shell.h"
+#include "lib/config/recipe.h"
+#include "lib/rundir/collect.h"
+#include "lib/system/file.h"
+#include "lib/system/lock.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
+
+/* Returns 1, as `lock` does. */
+static int refuse_in_use(const char *path, struct error *err)
+{
+	struct lock_holder holder;
+
+	if (rundir_holder(path, &holder) && holder.foreign)
+		error_set(err, "'%s' is in use by another dstrain on host '%s'", path, holder.host);
+	else
+		error_set(err, "'%s' is in use by another dstrain", path);
+	return 1;
+}
+
+/* Returns 0 with the lock; 1 with err if another dstrain has it; -1 if it cannot be locked. */
+static int lock(struct rundir *rundir, struct error *err)
+{
+	char *path = rundir_file(rundir, RUNDIR_LOCK);
+	int status = lock_take(&rundir->lock, path, err);
+
+	free(path);
+	if (status == 0 && !lock_has_flock(rundir->lock))
+		log_warn("the file system of '%s' does not support locks; using a lease, which "
+			 "expires %d s after a crash",
+			 rundir->path, LOCK_LEASE_S);
+	return status > 0 ? refuse_in_use(rundir->path, err) : status;
+}
+
+/* True if the directory has no files except our lock. `path` may be a symbolic link. */
+static bool rundir_is_empty(const char *path)
+{
+	static const char *const allowed[] = { RUNDIR_LOCK, RUNDIR_LOCK LOCK_RECORD, NULL };
+	char *inside = path_join(path, ".");
+	bool empty = !owned_has_others(inside, allowed);
+
+	free(inside);
+	return empty;
+}
+
+bool rundir_has_checkpoint(const char *path)
+{
+	char *checkpoints = path_join(path, "checkpoints");
+	size_t count;
+	struct collect_found *found = collect_list(checkpoints, &count);
+	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
+
+	collect_found_free(found, count);
+	free(checkpoints);
+	return finished;
+}
+
+/* True for a run that ended before its first step, and has no results. The lock distinguishes it
+ * from a directory in which the user keeps a recipe. */
+static bool untrained(const char *path)
+{
+	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
+	char *lock_file = path_join(path, RUNDIR_LOCK);
+	struct error ignored;
+	uint64_t bytes = 0;
+	bool empty = file_exists(recipe) && file_exists(lock_file) &&
+		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
+		     !rundir_has_checkpoint(path);
+
+	free(lock_file);
+	free(recipe);
+	free(metrics);
+	return empty;
+}
+
+static bool is_free(const char *path)
+{
+	return rundir_is_empty(path) || untrained(path);
+}
+
+/* Returns 0 if the directory is ours; 1 if it is in use; -1 if it cannot be made. */
+static int take_dir(struct rundir *rundir, const char *path, struct error *err)
+{
+	int status;
+
+	rundir_release(rundir);
+	rundir->path = xstrdup(path);
+	if (mkdir(path, 0700) < 0 && errno != EEXIST)
+		return error_set(err, "cannot create directory '%s': %s", path, strerror(errno));
+	if (!is_free(path))
+		return 1;
+	if (rundir_in_use(path)) /* does not wait for a lease */
+		return 1;
+	status = lock(rundir, err);
+	/* Checks again under the lock: another dstrain may have used it until just now. */
+	return status == 0 && !is_free(path) ? 1 : status;
+}
+
+/* Takes a free name below runs/. */
+static int make_named(struct rundir *rundir, const char *name, struct error *err)
+{
+	if (dir_make("runs", err) < 0)
+		return -1;
+	for (unsigned i = 1; i < 100000; i++) {
+		char *path = i == 1 ? xasprintf("runs/%s", name) : xasprintf("runs/%s-%u", name, i);
+		int status = take_dir(rundir, path, err);
+
+		free(path);
+		if (status <= 0)
+			return status;
+	}
+	return error_set(err, "too many runs named '%s' in 'runs'", name);
+}
+
+/* Leaves `recipe` empty if it cannot be read. */
+static void read_recipe(struct settings *recipe, const char *path)
+{
+	char *file = path_join(path, "recipe.yaml");
+	struct problems problems = { 0 };
+	struct error ignored;
+
+	if (recipe_load(recipe, file, &problems, &ignored) < 0)
+		settings_release(recipe);
+	problems_release(&problems);
+	free(file);
+}
+
+char *rundir_name(const char *path)
+{
+	struct settings recipe = { 0 };
+	const struct setting *setting;
+	char *name;
+
+	read_recipe(&recipe, path);
+	setting = settings_find(&recipe, "name");
+	name = setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
+	settings_release(&recipe);
+	return name;
+}
+
+bool rundir_launches(const char *path)
+{
+	struct settings recipe = { 0 };
+	bool launches;
+
+	read_recipe(&recipe, path);
+	launches = settings_has(&recipe, "launch");
+	settings_release(&recipe);
+	return launches;
+}
+
+/* Sets the reason why a new run cannot use the directory. Returns -1. */
+static int refuse(const char *path, struct error *err)
+{
+	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
+
+	if (!file_exists(recipe) ||
+	    !(file_exists(metrics) || rundir_in_use(path) || rundir_has_checkpoint(path)))
+		error_set(err, "'%s' is not empty; choose another directory", path);
+	else if (rundir_in_use(path))
+		refuse_in_use(path, err);
+	else if (rundir_has_checkpoint(path) || rundir_launches(path))
+		error_set(err, "'%s' is not empty; to go on with it: dstrain resume %s", path,
+			  shell_path(path).text);
+	else
+		error_set(err,
+			  "'%s' has a run without a checkpoint to resume from; choose another "
+			  "directory, or remove it",
+			  path);
+	free(metrics);
+	free(recipe);
+	return -1;
+}
+
+int rundir_check_free(const char *path, struct error *err)
+{
+	return !file_exists(path) || (is_free(path) && !rundir_in_use(path)) ? 0
+									     : refuse(path, err);
+}
+
+static int make_given(struct rundir *rundir, const char *path, struct error *err)
+{
+	int status = dir_make(path, err) < 0 ? -1 : take_dir(rundir, path, err);
+
+	if (status <= 0)
+		return status;
+	rundir_release(rundir);
+	return refuse(path, err);
+}
+
+/* Stores the creator in the lock file, the only file that an unused directory may have. */
+static int record_creator(const struct rundir *rundir, struct error *err)
+{
+	const char *creator = getenv(RUNDIR_CREATOR);
+	int fd = lock_fd(rundir->lock);
+
+	if (ftruncate(fd, 0) < 0 ||
+	    (creator && (file_write_all(fd, creator, strlen(creator)) < 0 || fsync(fd) < 0)))
+		return error_set(err, "cannot write '%s/lock': %s", rundir->path, strerror(errno));
+	return 0;
+}
+
+bool rundir_created_by(const char *path, const char *creator)
+{
+	char *lock_file = path_join(path, RUNDIR_LOCK);
+	struct buf text = { 0 };
+	struct error ignored;
+	bool same = file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
+		    strcmp(buf_text(&text), creator) == 0;
+
+	buf_release(&text);
+	free(lock_file);
+	return same;
+}
+
+int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err)
+{
+	static const char *const old_logs[] = { "orchestrator.log", "rank-" OWNED_NUMBER ".log",
+						NULL };
+	struct rundir rundir = { 0 };
+	int status = path ? make_given(&rundir, path, err) : make_named(&rundir, name, err);
+
+	if (status == 0)
+		status = record_creator(&rundir, err);
+	if (status == 0) {
+		char *logs = rundir_file(&rundir, "logs");
+		char *checkpoints = rundir_file(&rundir, "checkpoints");
+
+		status = owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
+					 dir_make(checkpoints, err) < 0
+				 ? -1
+				 : 0;
+		free(logs);
+		free(checkpoints);
+	}
+	if (status < 0)
+		rundir_release(&rundir);
+	else
+		*out = rundir;
+	return status;
+}
+
+int rundir_open(struct rundir *out, const char *path, struct error *err)
+{
+	struct rundir rundir = { .path = xstrdup(path) };
+	char *recipe = rundir_file(&rundir, "recipe.yaml");
+	char *logs = rundir_file(&rundir, "logs");
+	int status = 0;
+
+	if (!file_exists(recipe))
+		status = error_set(err, "'%s' is not a run directory: it has no recipe.yaml", path);
+	else
+		status = lock(&rundir, err);
+	if (status == 0) /* copies by git and some archives leave out an empty directory */
+		status = dir_make(logs, err);
+	free(logs);
+	free(recipe);
+	if (status != 0)
+		rundir_release(&rundir);
+	else
+		*out = rundir;
+	return status == 0 ? 0 : -1;
+}
+
+int rundir_reset(const struct rundir *rundir, struct error *err)
+{
+	static const char *const results[] = { "@(metrics|ranks).jsonl", "metrics.prom",
+					       "@(result|links|plan).json", "pool.yaml", NULL };
+	char *inside = rundir_file(rundir, ".");
+	int status = owned_remove(inside, NULL, results, err);
+
+	free(inside);
+	return status < 0 ? -1 : 0;
+}
+
+bool rundir_holder(const char *path, struct lock_holder *holder)
+{
+	char *name = path_join(path, RUNDIR_LOCK);
+	bool held = lock_is_held(name, holder);
+
+	free(name);
+	return held;
+}
+
+bool rundir_in_use(const char *path)
+{
+	return rundir_holder(path, NULL);
+}
+
+int rundir_check(const struct rundir *rundir, struct error *err)
+{
+	char *path = rundir_file(rundir, RUNDIR_LOCK);
+	struct stat ours, there;
+	bool gone = rundir->lock && fstat(lock_fd(rundir->lock), &ours) == 0 &&
+		    (stat(path, &there) < 0
+			     ? errno == ENOENT || errno == ENOTDIR
+			     : there.st_dev != ours.st_dev || there.st_ino != ours.st_ino);
+
+	free(path);
+	if (!gone && rundir->lock && lock_is_lost(rundir->lock))
+		return error_set(err,
+				 "another dstrain took over '%s' after this run's lease expired; "
+				 "nothing more can be saved there",
+				 rundir->path);
+	return gone ? error_set(err,
+				"the run directory '%s' was removed or renamed during the run; "
+				"nothing more can be saved there",
+				rundir->path)
+		    : 0;
+}
+
+char *rundir_file(const struct rundir *rundir, const char *name)
+{
+	return path_join(rundir->path, name);
+}
+
+int rundir_write(const struct rundir *rundir, const char *name, const void *bytes, size_t length,
+		 struct error *err)
+{
+	char *path = rundir_file(rundir, name);
+	int status = file_write(path, bytes, length, err);
+
+	free(path);
+	return status;
+}
+
+static int record(const struct rundir *rundir, const char *name, const struct buf *text,
+		  struct error *err)
+{
+	char *path = rundir_file(rundir, name);
+	struct buf before = { 0 };
+	int status = 0;
+
+	if (!file_exists(path))
+		status = file_write_unsynced(path, text->data, text->length, err);
+	else if (file_read(&before, path, SIZE_MAX, err) < 0 || before.length != text->length ||
+		 memcmp(before.data, text->data, text->length) != 0)
+		status = file_write(path, text->data, text->length, err);
+	buf_release(&before);
+	free(path);
+	return status;
+}
+
+int rundir_record(const struct rundir *rundir, const struct buf *recipe, const struct buf *hosts,
+		  struct error *err)
+{
+	return record(rundir, "recipe.yaml", recipe, err) < 0 ||
+			       record(rundir, "hosts.yaml", hosts, err) < 0
+		       ? -1
+		       : 0;
+}
+
+int rundir_sync(const struct rundir *rundir, struct error *err)
+{
+	static const char *const names[] = { "recipe.yaml", "hosts.yaml", "." };
+	int status = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(names) && status == 0; i++) {
+		char *path = rundir_file(rundir, names[i]);
+
+		status = file_sync(path, err);
+		free(path);
+	}
+	return status;
+}
+
+char *rundir_id(const struct rundir *rundir)
+{
+	struct stat file = { 0 };
+
+	fstat(lock_fd(rundir->lock), &file); /* it is never written to */
+	return xasprintf("%llx-%llx-%llx-%lx", (unsigned long long)file.st_dev,
+			 (unsigned long long)file.st_ino, (unsigned long long)file.st_mtim.tv_sec,
+			 (unsigned long)file.st_mtim.tv_nsec);
+}
+
+void rundir_release(struct rundir *rundir)
+{
+	lock_release(rundir->lock);
+	free(rundir->path);
+	*rundir = (struct rundir){ 0 };
+}

@@ -1,0 +1,59 @@
+/* The directory of a run, with all its files. */
+#ifndef DSTRAIN_LIB_RUNDIR_RUNDIR_H
+#define DSTRAIN_LIB_RUNDIR_RUNDIR_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct buf;
+struct error;
+struct lock;
+struct lock_holder;
+
+#define RUNDIR_LOCK "lock" /* its modification time is the creation time of the run */
+
+/* Environment variable with which the queue marks the directory of a new run as that of a job. */
+#define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
+
+/* Locked against a second dstrain as long as it is open. Zeroed is valid. */
+struct rundir {
+	char *path;
+	struct lock *lock;
+};
+
+/* Makes `path`, or, if that is NULL, "runs/NAME", "runs/NAME-2", ... whichever is free. An empty
+ * directory is free, and so is that of a run that ended before its first step. */
+int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err);
+/* Returns -1 if rundir_create would refuse `path` because of its contents. Changes nothing. */
+int rundir_check_free(const char *path, struct error *err);
+/* True if RUNDIR_CREATOR had this value when the run in `path` was created. */
+bool rundir_created_by(const char *path, const char *creator);
+/* Opens the directory of an earlier run. */
+int rundir_open(struct rundir *out, const char *path, struct error *err);
+/* Removes the results of a run without checkpoints, so that rundir_create accepts the directory
+ * again. All other files stay. */
+int rundir_reset(const struct rundir *rundir, struct error *err);
+/* True if another dstrain has it open, on any host. */
+bool rundir_in_use(const char *path);
+bool rundir_holder(const char *path, struct lock_holder *holder); /* the same, with the process */
+/* Name in the recipe of the run; NULL if there is none. Caller frees. */
+char *rundir_name(const char *path);
+/* True if it has a complete checkpoint, whether valid or not. */
+bool rundir_has_checkpoint(const char *path);
+/* True if its run launches programs of the user's, which need no checkpoint to start again. */
+bool rundir_launches(const char *path);
+/* Returns -1 if it was removed, renamed or taken over: files written to its path would not belong
+ * to it. */
+int rundir_check(const struct rundir *rundir, struct error *err);
+char *rundir_file(const struct rundir *rundir, const char *name); /* caller frees */
+int rundir_write(const struct rundir *rundir, const char *name, const void *bytes, size_t length,
+		 struct error *err);
+/* Writes recipe.yaml and hosts.yaml, unless they have this text already. New ones reach the disk
+ * with rundir_sync, so that workers need not wait for it. */
+int rundir_record(const struct rundir *rundir, const struct buf *recipe, const struct buf *hosts,
+		  struct error *err);
+int rundir_sync(const struct rundir *rundir, struct error *err);
+char *rundir_id(const struct rundir *rundir); /* no copy of it has the same; caller frees */
+void rundir_release(struct rundir *rundir);
+
+#endif

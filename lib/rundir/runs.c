@@ -1,0 +1,497 @@
+/* The runs of this user on this machine. */
+#define _DEFAULT_SOURCE /* realpath */
+#include "lib/rundir/runs.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/shell.h"
+#include "lib/checkpoint/manifest.h"
+#include "lib/rundir/collect.h"
+#include "lib/rundir/control_client.h"
+#include "lib/rundir/result.h"
+#include "lib/rundir/rundir.h"
+#include "lib/system/clock.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+#include "lib/system/lock.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+
+enum { NAME_BYTES = 24 };
+
+#define ANSWER_S      1.0
+#define LOOK_S	      0.05
+#define LISTEN_S      10.0 /* time limit for an orchestrator to listen */
+#define LISTEN_LOOK_S 0.2
+
+/* Returns NULL with err if there is no place for it. */
+static char *registry_dir(struct error *err)
+{
+	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+
+	if (state && state[0] == '/')
+		return path_join(state, "dstrain/runs");
+	if (home && home[0] == '/')
+		return path_join(home, ".local/state/dstrain/runs");
+	error_set(err, "neither XDG_STATE_HOME nor HOME names a directory; name runs by their "
+		       "directories");
+	return NULL;
+}
+
+static char *host_name(void)
+{
+	char name[HOST_NAME_MAX + 1] = "";
+
+	gethostname(name, HOST_NAME_MAX);
+	return xstrdup(name);
+}
+
+/* Path of the entry of a run directory, named by its digest. */
+static char *entry_path(const char *registry, const char *dir)
+{
+	char digest[DIGEST_HEX];
+
+	digest_bytes(digest, dir, strlen(dir));
+	return xasprintf("%s/%.*s.json", registry, NAME_BYTES, digest);
+}
+
+/* Reads a JSON object of any length, as a result has every evaluation. */
+static struct json *read_object(const char *path)
+{
+	return file_read_json(path, SIZE_MAX);
+}
+
+int runs_enter(const char *dir, const struct json *result, struct error *err)
+{
+	static const char *const kept[] = { "state", "error" };
+	char *registry = registry_dir(err);
+	char *real = realpath(dir, NULL), *path, *host;
+	struct json *json;
+	struct buf text = { 0 };
+	int status = -1;
+
+	if (registry && real && dir_make(registry, err) == 0) {
+		json = json_object_new();
+		host = host_name();
+		path = entry_path(registry, real);
+		json_add_text(json, "run_dir", real);
+		json_add_text(json, "machine", host);
+		json_add_count(json, "pid", (uint64_t)getpid());
+		json_add_real(json, "started", clock_wall());
+		for (size_t i = 0; result && i < ARRAY_SIZE(kept); i++)
+			if (json_get_text(result, kept[i]))
+				json_add_text(json, kept[i], json_get_text(result, kept[i]));
+		json_print(json, 2, &text);
+		status = file_write_unsynced(path, text.data, text.length, err);
+		buf_release(&text);
+		json_free(json);
+		free(path);
+		free(host);
+	}
+	free(real);
+	free(registry);
+	return status;
+}
+
+/* Facts from the registry, for a run directory without a result. */
+static struct json *entry_of(const char *dir)
+{
+	struct error ignored;
+	char *registry = registry_dir(&ignored);
+	char *path = registry ? entry_path(registry, dir) : NULL;
+	struct json *json = path ? read_object(path) : NULL;
+
+	free(path);
+	free(registry);
+	return json ? json : json_object_new();
+}
+
+/* Unix sockets do not cross machines. The pid is left out: here it would name another process. */
+static struct json *remote_status(const char *dir, const struct lock_holder *holder)
+{
+	struct json *entry = entry_of(dir), *status = json_object_new();
+
+	json_add_text(status, "state", "remote");
+	json_add_text(status, "machine", holder->host);
+	if (json_get(entry, "started"))
+		json_add_real(status, "started", json_get_real(entry, "started", 0));
+	json_free(entry);
+	return status;
+}
+
+/* Status from the orchestrator, or only the state if it does not answer. */
+static struct json *ask_status(const char *dir, const struct lock_holder *holder)
+{
+	struct json *question = control_client_question("status"), *answer = NULL;
+	struct error ignored;
+	bool open;
+	struct control_client client;
+
+	open = control_client_open(&client, dir, question, &ignored) == 0;
+	if (open) {
+		control_client_next(&client, clock_now() + ANSWER_S, &answer, &ignored);
+		control_client_close(&client);
+	}
+	json_free(question);
+	if (!open && holder->foreign)
+		return remote_status(dir, holder);
+	if (!answer) {
+		answer = entry_of(dir);
+		json_add_text(answer, "state", open ? "silent" : "starting");
+	}
+	return answer;
+}
+
+int run_ask(const struct run *run, const struct json *question, struct control_client *client,
+	    struct error *err)
+{
+	double deadline = clock_now() + LISTEN_S;
+	struct lock_holder holder;
+
+	while (control_client_open(client, run->dir, question, err) < 0) {
+		if (stop_signal() || !rundir_holder(run->dir, &holder) || clock_now() >= deadline)
+			return -1;
+		if (holder.foreign)
+			return error_set(err, "it is running on host '%s'; use this command there",
+					 holder.host);
+		clock_sleep(LISTEN_LOOK_S);
+	}
+	return 0;
+}
+
+/* Modification time of a file in a run directory; 0 if there is none. */
+static double file_time(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+	struct stat about = { 0 };
+
+	stat(path, &about);
+	free(path);
+	return (double)about.st_mtim.tv_sec + (double)about.st_mtim.tv_nsec * 1e-9;
+}
+
+/* A killed orchestrator died within one interval after the last renewal of its lock. */
+static bool has_orphans(const char *dir)
+{
+	char *path = path_join(dir, RUN_ORPHANS);
+	struct json *record = read_object(path);
+	double wait_s = record ? json_get_real(record, "orphans_s", 0) : 0;
+
+	json_free(record);
+	free(path);
+	return wait_s > 0 &&
+	       clock_wall() < file_time(dir, RUNDIR_LOCK LOCK_RECORD) + LOCK_RENEW_S + wait_s;
+}
+
+void run_look(struct run *run)
+{
+	char *result = path_join(run->dir, RUN_RESULT);
+	struct lock_holder holder;
+
+	json_free(run->facts);
+	run->live = rundir_holder(run->dir, &holder);
+	run->facts = run->live ? ask_status(run->dir, &holder) : read_object(result);
+	if (!run->facts) {
+		run->facts = entry_of(run->dir);
+		if (!json_get_text(run->facts, "state")) {
+			json_add_text(run->facts, "state", "killed");
+			json_add_bool(run->facts, "orphaned", has_orphans(run->dir));
+		}
+	}
+	result_upgrade(run->facts, run->dir);
+	json_add_text(run->facts, "name", run->name);
+	json_add_text(run->facts, "run_dir", run->dir);
+	free(result);
+}
+
+const char *run_state(const struct run *run)
+{
+	const char *state = json_get_text(run->facts, "state");
+
+	return state ? state : "unknown";
+}
+
+const char *run_remote_host(const struct run *run)
+{
+	return strcmp(run_state(run), "remote") == 0 ? json_get_text(run->facts, "machine") : NULL;
+}
+
+bool run_is_orphaned(const struct run *run)
+{
+	return json_get_bool(run->facts, "orphaned", false);
+}
+
+char *run_remedy(const struct run *run)
+{
+	char *checkpoints = path_join(run->dir, "checkpoints"), *remedy;
+	struct manifest manifest = { 0 };
+	struct error why;
+	char *newest = collect_newest(checkpoints, &manifest, &why);
+
+	if (run_is_orphaned(run))
+		remedy =
+			xasprintf("its workers are waiting; take them over with: dstrain attach %s",
+				  shell_path(run->dir).text);
+	else if (newest || rundir_launches(run->dir))
+		remedy = xasprintf("continue with: dstrain resume %s", shell_path(run->dir).text);
+	else
+		remedy =
+			xasprintf("%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",
+				  why.text, shell_path(run->dir).text);
+	manifest_release(&manifest);
+	free(newest);
+	free(checkpoints);
+	return remedy;
+}
+
+bool run_await_end(struct run *run, double seconds)
+{
+	double deadline = clock_now() + seconds;
+
+	while (rundir_in_use(run->dir) && clock_now() < deadline)
+		clock_sleep(LOOK_S);
+	run_look(run);
+	return !run->live;
+}
+
+/* Returns false if `dir` is no run directory. */
+static bool look_at(struct run *run, const char *dir)
+{
+	char *real = realpath(dir, NULL);
+	char *recipe = real ? path_join(real, "recipe.yaml") : NULL;
+	bool is_run = recipe && file_exists(recipe);
+
+	*run = (struct run){ 0 };
+	if (is_run) {
+		run->dir = xstrdup(real);
+		run->name = xstrdup(strrchr(real, '/') + 1);
+		run_look(run);
+	}
+	free(recipe);
+	free(real);
+	return is_run;
+}
+
+static double started(const struct run *run)
+{
+	return json_get_real(run->facts, "started", 0);
+}
+
+static int compare_runs(const void *a, const void *b)
+{
+	double x = started(a), y = started(b);
+
+	return x < y ? -1 : x > y;
+}
+
+/* Adds the run of one entry; false if its directory is gone. */
+static bool list_entry(const struct json *entry, const char *host, struct run **runs, size_t *count)
+{
+	const char *dir = json_get_text(entry, "run_dir");
+	const char *machine = json_get_text(entry, "machine");
+	bool elsewhere = machine && strcmp(machine, host) != 0; /* with a shared home directory */
+	struct lock_holder holder;
+	struct run run;
+
+	if (elsewhere && !(dir && rundir_holder(dir, &holder) && holder.foreign))
+		return true;
+	if (!dir || !look_at(&run, dir))
+		return elsewhere;
+	*runs = xrealloc(*runs, *count + 1, sizeof(**runs));
+	(*runs)[(*count)++] = run;
+	return true;
+}
+
+static void list_file(const char *path, const char *host, struct run **runs, size_t *count)
+{
+	struct json *entry = read_object(path);
+
+	if (!entry || !list_entry(entry, host, runs, count))
+		unlink(path);
+	json_free(entry);
+}
+
+int runs_list(struct run **out, size_t *count, struct error *err)
+{
+	char *registry = registry_dir(err), *host;
+	struct dirent *file;
+	DIR *dir;
+
+	*out = NULL;
+	*count = 0;
+	if (!registry)
+		return -1;
+	dir = opendir(registry);
+	if (!dir && errno != ENOENT) {
+		error_set(err, "cannot read '%s': %s", registry, strerror(errno));
+		free(registry);
+		return -1;
+	}
+	host = host_name();
+	while (dir && (file = readdir(dir))) {
+		size_t digits = strspn(file->d_name, "0123456789abcdef");
+		char *path = path_join(registry, file->d_name);
+
+		if (digits == NAME_BYTES && strcmp(file->d_name + digits, ".json") == 0)
+			list_file(path, host, out, count);
+		free(path);
+	}
+	if (dir)
+		closedir(dir);
+	if (*count)
+		qsort(*out, *count, sizeof(**out), compare_runs);
+	free(host);
+	free(registry);
+	return 0;
+}
+
+void runs_free(struct run *runs, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		run_release(&runs[i]);
+	free(runs);
+}
+
+/* Returns the number of `entry` if it is NAME-NUMBER, as rundir_create names later runs; else 0. */
+static unsigned sequence_number(const char *entry, const char *name)
+{
+	size_t length = strlen(name);
+	unsigned number = 0;
+	int end = 0;
+
+	if (strncmp(entry, name, length) != 0 ||
+	    sscanf(entry + length, "-%9u%n", &number, &end) != 1)
+		return 0;
+	return entry[length + (size_t)end] ? 0 : number;
+}
+
+/* Finds the newest of the runs NAME-2, NAME-3, ... in `parent` that were created after `since`.
+ * The recipe's name is checked, because "gpt-2" need not be a second run of "gpt". */
+static unsigned find_newer(const char *parent, const char *name, double since)
+{
+	DIR *dir = opendir(parent);
+	const struct dirent *entry;
+	unsigned newest = 0;
+
+	while (dir && (entry = readdir(dir))) {
+		unsigned number = sequence_number(entry->d_name, name);
+		char *path = path_join(parent, entry->d_name), *its_name = NULL;
+		double created = number ? file_time(path, RUNDIR_LOCK) : 0;
+
+		if (created > since || (created == since && number > newest))
+			its_name = rundir_name(path);
+		if (number && its_name && strcmp(its_name, name) == 0) {
+			newest = number;
+			since = created;
+		}
+		free(its_name);
+		free(path);
+	}
+	if (dir)
+		closedir(dir);
+	return newest;
+}
+
+/* `dir` is the directory that the run name `word` has resolved to. */
+static void warn_if_older(const char *dir, const char *word)
+{
+	char *parent = xstrndup(dir, (size_t)(strrchr(dir, '/') - dir));
+	unsigned newer = find_newer(parent, word, file_time(dir, RUNDIR_LOCK));
+
+	if (newer)
+		log_warn("'%s' refers to '%s', but the newest run of that name is '%s/%s-%u'", word,
+			 dir, parent, word, newer);
+	free(parent);
+}
+
+/* A run of this machine hides those of the same name on other machines. */
+static bool has_local(const struct run *runs, size_t count, const char *name)
+{
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(runs[i].name, name) == 0 && !run_remote_host(&runs[i]))
+			return true;
+	return false;
+}
+
+static int find_registered(struct run *out, const char *word, struct error *err)
+{
+	struct buf places = { 0 };
+	struct run *runs;
+	size_t count, found = 0, last = 0;
+	bool local;
+
+	if (strchr(word, '/') || runs_list(&runs, &count, err) < 0)
+		return error_set(err, "'%s' is not a run directory: it has no recipe.yaml", word);
+	local = has_local(runs, count, word);
+	for (size_t i = 0; i < count; i++) {
+		if (strcmp(runs[i].name, word) != 0 || (local && run_remote_host(&runs[i])))
+			continue;
+		buf_addf(&places, "%s'%s'", found++ ? ", " : "", runs[i].dir);
+		last = i;
+	}
+	if (found == 1) {
+		*out = runs[last];
+		runs[last] = (struct run){ 0 };
+	} else if (found) {
+		error_set(err, "'%s' is ambiguous: %s; give the directory", word,
+			  buf_text(&places));
+	} else {
+		error_set(err, "no run directory or run '%s'; see `dstrain ps`", word);
+	}
+	buf_release(&places);
+	runs_free(runs, count);
+	return found == 1 ? 0 : -1;
+}
+
+/* A run in ./runs comes before those of other directories. */
+static int find_by_name(struct run *out, const char *word, struct error *err)
+{
+	char *here = path_join("runs", word);
+	bool is_here = !strchr(word, '/') && look_at(out, here);
+	int status = is_here ? 0 : find_registered(out, word, err);
+
+	if (status == 0)
+		warn_if_older(is_here ? here : out->dir, word);
+	free(here);
+	return status;
+}
+
+int run_find(struct run *out, const char *word, struct error *err)
+{
+	return look_at(out, word) ? 0 : find_by_name(out, word, err);
+}
+
+char *run_path(const char *word, struct error *err)
+{
+	char *recipe = path_join(word, "recipe.yaml"), *path = NULL;
+	struct run run = { 0 };
+
+	if (file_exists(recipe))
+		path = xstrdup(word);
+	else if (find_by_name(&run, word, err) == 0)
+		path = xstrdup(run.dir);
+	run_release(&run);
+	free(recipe);
+	return path;
+}
+
+void run_release(struct run *run)
+{
+	free(run->name);
+	free(run->dir);
+	json_free(run->facts);
+	*run = (struct run){ 0 };
+}
