@@ -15,7 +15,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
-#include "runtime/data/notes.h"
+#include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
 #include "runtime/train/class_weights.h"
 

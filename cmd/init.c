@@ -16,7 +16,7 @@
 #include "lib/base/shell.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/data/notes.h"
+#include "runtime/data/core/notes.h"
 #include "runtime/model/model.h"
 
 /* Paths and texts of one command. */

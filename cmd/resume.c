@@ -23,7 +23,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 

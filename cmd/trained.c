@@ -18,8 +18,8 @@
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/data/data.h"
-#include "runtime/data/stored.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/stored.h"
 #include "runtime/train/predict.h"
 
 #define MODEL "model.safetensors"

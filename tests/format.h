@@ -7,7 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 /* "train.images=images label=2": the settings below "data". */
 static inline struct part format_read_part(const char *format, const char *settings,

@@ -12,10 +12,10 @@
 #include "lib/config/registry.h"
 #include "lib/system/file.h"
 #include "lib/system/gzip.h"
-#include "runtime/data/data.h"
-#include "runtime/data/npy_file.h"
-#include "runtime/data/profile.h"
-#include "runtime/data/text_file.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/npy_file.h"
+#include "runtime/data/table/profile.h"
+#include "runtime/data/text/text_file.h"
 
 enum { HEAD = 1 << 16 };
 

@@ -7,9 +7,9 @@
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
-#include "runtime/data/dialect.h"
-#include "runtime/data/numeral.h"
-#include "runtime/data/profile.h"
+#include "runtime/data/table/dialect.h"
+#include "runtime/data/table/profile.h"
+#include "runtime/data/text/numeral.h"
 
 /* Number of columns that `name` may mean: the format finds names before numbers, in any spelling.
  */

@@ -2,7 +2,7 @@
 #include <math.h>
 
 #include "cmd/init/draft.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 /* The largest power of two up to `most` and to a share of the samples, but at least 16, or what
  * there is. */

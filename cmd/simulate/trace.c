@@ -13,9 +13,9 @@
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/schedule/replay.h"
-#include "runtime/data/dialect.h"
-#include "runtime/data/record.h"
-#include "runtime/data/text_file.h"
+#include "runtime/data/table/dialect.h"
+#include "runtime/data/table/record.h"
+#include "runtime/data/text/text_file.h"
 
 #define ABSENT SIZE_MAX
 

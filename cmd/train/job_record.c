@@ -12,8 +12,8 @@
 #include "lib/base/units.h"
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
-#include "runtime/data/data.h"
-#include "runtime/data/stored.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/stored.h"
 #include "runtime/train/job_inputs.h"
 #include "runtime/train/predict.h"
 

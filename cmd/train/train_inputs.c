@@ -14,8 +14,8 @@
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/data/data.h"
-#include "runtime/data/stored.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/stored.h"
 
 static int refuse_change(const struct train *train, const struct error *change, struct error *err)
 {

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/compress.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/sparse.h"
 #include "runtime/device/cpu.h"
 
 void sparse_vector_reserve(struct sparse_vector *vector, size_t count)

@@ -3,12 +3,12 @@
  * mean square since the first step: after Oland and Raj, "Reducing communication overhead in
  * distributed learning", ICASSP 2015.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/config/opt.h"
-#include "runtime/compress/width.h"
+#include "runtime/compress/core/width.h"
 
 struct rms_params {
 	struct levels levels;

@@ -7,12 +7,12 @@
  * large-batch training", 2018): E|g|^2 = |mean|^2 + deviation^2, and of the ranks' mean |mean|^2 +
  * deviation^2 / n.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/config/opt.h"
-#include "runtime/compress/width.h"
+#include "runtime/compress/core/width.h"
 
 struct adaqs_params {
 	struct levels levels;

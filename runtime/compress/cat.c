@@ -1,9 +1,9 @@
 /*
  * Communication-aware adaptive tuning: sends the number of largest coordinates with the best ratio
- * of improvement to cost, see runtime/compress/cutoff.h. A model of the network gives the cost of a
- * message.
+ * of improvement to cost, see runtime/compress/core/cutoff.h. A model of the network gives the cost
+ * of a message.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 #include <string.h>
@@ -11,11 +11,11 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/chances.h"
-#include "runtime/compress/codes.h"
-#include "runtime/compress/cutoff.h"
-#include "runtime/compress/indices.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/chances.h"
+#include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/cutoff.h"
+#include "runtime/compress/core/indices.h"
+#include "runtime/compress/core/sparse.h"
 #include "runtime/device/codec.h"
 #include "runtime/device/kernels.h"
 

@@ -3,13 +3,13 @@
  * compression", ICLR 2018. runtime/exchange/residual.h has the momentum correction and factor
  * masking; this file has the warm-up, in which the fraction sent decreases exponentially.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/base/buf.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/sparse.h"
 
 struct dgc_params {
 	double share;

@@ -3,15 +3,15 @@
  * 2014, theorem A.1) on a message whose Euclidean norm is at most `clip`, of which only signs are
  * sent. Each is drawn as one bit with its probability. Two messages differ by 2 clip at most.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/base/buf.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/bits.h"
-#include "runtime/compress/privacy.h"
-#include "runtime/compress/votes.h"
+#include "runtime/compress/core/bits.h"
+#include "runtime/compress/core/privacy.h"
+#include "runtime/compress/core/votes.h"
 #include "runtime/device/cpu.h"
 
 struct dp_sign_params {
@@ -42,7 +42,7 @@ static double longest(const struct dp_sign_params *params)
 }
 
 /* The theorem holds for epsilon up to 1. Above, the noise is the exact minimum, see
- * runtime/compress/privacy.h. */
+ * runtime/compress/core/privacy.h. */
 static double noise_of(const struct dp_sign_params *params)
 {
 	double clip = longest(params);

@@ -3,12 +3,12 @@
  * 1 bits in step n of N (Yan et al., "Dynamic quantized SGD"). kappa is given, or follows from the
  * allowed quantisation error, or from the budget of bits.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/config/opt.h"
-#include "runtime/compress/width.h"
+#include "runtime/compress/core/width.h"
 
 enum mode { MODE_BUDGET, MODE_ERROR, MODE_FIXED };
 enum rounding { ROUND_CARRY, ROUND_NEAREST, ROUND_UP };

@@ -1,9 +1,9 @@
 /* IEEE half precision (float16), rounded to the nearest even; larger numbers become infinite. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
-#include "runtime/compress/codes.h"
+#include "runtime/compress/core/codes.h"
 
 enum { WIDTH = 2 /* bytes of a number */ };
 

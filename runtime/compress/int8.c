@@ -3,14 +3,14 @@
  * maximum of a block. A block consists of its minimum, the step between two values, and its
  * bytes.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/base/error.h"
 #include "lib/base/numbers.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/codes.h"
+#include "runtime/compress/core/codes.h"
 
 enum { HEADER = 8, STEPS = 255 };
 

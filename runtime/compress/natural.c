@@ -4,13 +4,13 @@
  * is sent, too: 2^-126 of the largest power; 0 is zero. Values between 0 and the lowest power are
  * rounded to either.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "runtime/compress/codes.h"
+#include "runtime/compress/core/codes.h"
 
 enum { HEADER = 1, CODE_BITS = 8, SIGN = 128, CODE_MOST = 127, LOW_MOST = 128 };
 enum { BIAS = 127, EXPONENT_MOST = 254 };

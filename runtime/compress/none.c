@@ -1,5 +1,5 @@
 /* No compression: float32. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <string.h>
 

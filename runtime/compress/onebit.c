@@ -1,8 +1,8 @@
 /* One bit per element, its sign, and two means: of negative elements and of the others. Seide et
  * al., "1-bit stochastic gradient descent", Interspeech 2014. */
 #include "lib/config/opt.h"
-#include "runtime/compress/compress.h"
-#include "runtime/compress/sign_blocks.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/sign_blocks.h"
 
 struct onebit_params {
 	size_t block;

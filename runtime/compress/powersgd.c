@@ -1,6 +1,6 @@
 /* PowerSGD (Vogels, Karimireddy and Jaggi, NeurIPS 2019): low-rank factors of matrices, which can
  * be added in flight by runtime/exchange/exchange_factors.c. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include "lib/config/opt.h"
 

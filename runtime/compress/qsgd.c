@@ -1,11 +1,11 @@
 /* Stochastic quantisation to levels of a norm, with a constant number of bits: Alistarh et al.,
  * "QSGD", NeurIPS 2017. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/codes.h"
-#include "runtime/compress/levels.h"
+#include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/levels.h"
 
 static const struct opt options[] = { { "bits", OPT_COUNT, offsetof(struct levels, width), "4",
 					"bits of an element, sign included",

@@ -3,7 +3,7 @@
  * selects them: one from each of as many equal intervals, so that all are equally likely and no
  * index is sent.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/sparse.h"
 
 struct randk_params {
 	double share;

@@ -1,5 +1,5 @@
 /* All compression schemes: one line each. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #define COMPRESSORS(X) \
 	X(none)        \

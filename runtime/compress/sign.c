@@ -1,7 +1,7 @@
 /* Scaled signSGD: signs and the mean of |x| (Karimireddy et al., "Error feedback fixes SignSGD",
  * ICML 2019), or with majority votes signSGD itself (Bernstein et al., "signSGD", ICML 2018). */
 #include "lib/config/opt.h"
-#include "runtime/compress/signs.h"
+#include "runtime/compress/core/signs.h"
 
 static const struct opt options[] = {
 	{ "vote", OPT_BOOL, offsetof(struct signs_params, vote), "no",

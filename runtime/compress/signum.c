@@ -1,7 +1,7 @@
 /* Signs of a running mean of each rank's gradients, with a majority vote: Bernstein et al.,
  * "signSGD with majority vote is communication efficient and fault tolerant", ICLR 2019. */
 #include "lib/config/opt.h"
-#include "runtime/compress/signs.h"
+#include "runtime/compress/core/signs.h"
 
 static const struct opt options[] = {
 	{ "vote", OPT_BOOL, offsetof(struct signs_params, vote), "yes",

@@ -1,12 +1,12 @@
 /* Stochastic signs: plus with probability (b + x) / 2b, so that b times the expected sign is x. Jin
  * et al., "Stochastic-sign SGD for federated learning with theoretical guarantees". */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
 #include "lib/config/opt.h"
-#include "runtime/compress/bits.h"
-#include "runtime/compress/votes.h"
+#include "runtime/compress/core/bits.h"
+#include "runtime/compress/core/votes.h"
 
 enum { SCALE = 4 /* bytes */ };
 

@@ -3,7 +3,7 @@
  * 1 and the maximum |x| after clipping: without it, a few large elements would drown all others in
  * noise.
  */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include <math.h>
 #include <string.h>
@@ -12,8 +12,8 @@
 #include "lib/base/error.h"
 #include "lib/base/numbers.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/codes.h"
-#include "runtime/compress/levels.h"
+#include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/levels.h"
 
 enum { SCALE = 4, TRITS = 5 /* per byte */, BYTES = CODES_BLOCK / TRITS, WIDTH = 2, SIGN = 2 };
 enum { BYTE_MOST = 242 };

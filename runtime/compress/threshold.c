@@ -1,9 +1,9 @@
 /* Sparsification by a constant magnitude threshold, with a variable number of coordinates. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/sparse.h"
 
 struct threshold_params {
 	double tau;

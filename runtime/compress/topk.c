@@ -1,9 +1,9 @@
 /* Top-k sparsification: the coordinates of largest magnitude, a constant number per span. */
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/sparse.h"
 
 struct topk_params {
 	double share;

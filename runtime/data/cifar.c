@@ -4,13 +4,13 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/channel.h"
-#include "runtime/data/data.h"
-#include "runtime/data/holdout.h"
-#include "runtime/data/mapped.h"
-#include "runtime/data/rows.h"
-#include "runtime/data/schema.h"
-#include "runtime/data/stored.h"
+#include "runtime/data/core/channel.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/holdout.h"
+#include "runtime/data/core/mapped.h"
+#include "runtime/data/core/rows.h"
+#include "runtime/data/core/stored.h"
+#include "runtime/data/table/schema.h"
 
 enum { PLANES = 3, SIDE = 32, PIXELS = PLANES * SIDE * SIDE };
 

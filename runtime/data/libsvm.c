@@ -12,14 +12,14 @@
 #include "lib/base/numbers.h"
 #include "lib/base/units.h"
 #include "lib/system/decode.h"
-#include "runtime/data/data.h"
-#include "runtime/data/holdout.h"
-#include "runtime/data/label.h"
-#include "runtime/data/rows.h"
-#include "runtime/data/schema.h"
-#include "runtime/data/stored.h"
-#include "runtime/data/text_file.h"
-#include "runtime/data/text_stream.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/holdout.h"
+#include "runtime/data/core/rows.h"
+#include "runtime/data/core/stored.h"
+#include "runtime/data/table/label.h"
+#include "runtime/data/table/schema.h"
+#include "runtime/data/text/text_file.h"
+#include "runtime/data/text/text_stream.h"
 
 enum { MOST_FEATURES = 1 << 24 };
 enum task { TASK_CLASSIFY, TASK_REGRESS };

@@ -8,13 +8,13 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
-#include "runtime/data/channel.h"
-#include "runtime/data/data.h"
-#include "runtime/data/holdout.h"
-#include "runtime/data/npy_file.h"
-#include "runtime/data/rows.h"
-#include "runtime/data/schema.h"
-#include "runtime/data/stored.h"
+#include "runtime/data/core/channel.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/holdout.h"
+#include "runtime/data/core/npy_file.h"
+#include "runtime/data/core/rows.h"
+#include "runtime/data/core/stored.h"
+#include "runtime/data/table/schema.h"
 
 enum { MOST_CLASSES = 1 << 20 };
 enum task { TASK_CLASSIFY, TASK_REGRESS };

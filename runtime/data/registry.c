@@ -1,6 +1,6 @@
 /* All data formats. To add one, write a file and add one word here. */
 #include "lib/config/registry.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 #define FORMATS(X) \
 	X(idx) X(csv) X(libsvm) X(cifar10) X(cifar100) X(npy) X(tokens) X(text) X(synthetic)

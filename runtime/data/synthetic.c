@@ -6,8 +6,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/data.h"
-#include "runtime/data/holdout.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/holdout.h"
 #include "runtime/device/rng.h"
 #include "runtime/device/thread_pool.h"
 

@@ -10,12 +10,12 @@
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/system/decode.h"
-#include "runtime/data/data.h"
-#include "runtime/data/mapped.h"
-#include "runtime/data/sequence.h"
-#include "runtime/data/spelling.h"
-#include "runtime/data/stored.h"
-#include "runtime/data/tokenizer.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/mapped.h"
+#include "runtime/data/core/sequence.h"
+#include "runtime/data/core/stored.h"
+#include "runtime/data/text/spelling.h"
+#include "runtime/data/text/tokenizer.h"
 
 enum { CODE_POINTS = 0x110000 };
 enum unit { UNIT_CHARACTER, UNIT_BYTE };

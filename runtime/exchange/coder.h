@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 struct coder;
 struct compress_pairs;

@@ -5,7 +5,7 @@
  * Payloads that cannot be added in flight are summed in one of three ways, chosen by the sizes
  * of the messages and of the group: an allgather of whole vectors; a compressed reduce-scatter and
  * allgather, where the owner of each slice adds the messages and encodes the sum (with more bits
- * than the slices had, see runtime/compress/sums.h); or an exact sum of index-value pairs
+ * than the slices had, see runtime/compress/core/sums.h); or an exact sum of index-value pairs
  * (runtime/coll/coll_sparse.h). All members decode the same bytes in the same order, and so have
  * the same bits. With hierarchical sums, this happens among the ranks that hold a piece of their
  * part's sum, and floats are exchanged within the parts.
@@ -26,7 +26,7 @@
 
 #include "lib/config/opt.h"
 #include "runtime/coll/coll.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/buckets.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/exchange/state_array.h"

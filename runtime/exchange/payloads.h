@@ -13,7 +13,7 @@ enum { PAYLOADS_PREFIX = sizeof(uint32_t) };
 struct coded {
 	const unsigned char *bytes; /* points into the message */
 	size_t length;
-	bool as_sum; /* has the encoding of sums (runtime/compress/sums.h) */
+	bool as_sum; /* has the encoding of sums (runtime/compress/core/sums.h) */
 };
 
 /* Reader of a message. */

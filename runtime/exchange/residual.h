@@ -12,7 +12,7 @@
 
 #include <stddef.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/state_array.h"
 #include "runtime/optim/optim.h"
 

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/compress/compress.h"
-#include "runtime/compress/moments.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/moments.h"
 
 struct part;
 

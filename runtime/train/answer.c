@@ -10,8 +10,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/class_scores.h"
-#include "runtime/data/csv_writer.h"
-#include "runtime/data/label.h"
+#include "runtime/data/table/csv_writer.h"
+#include "runtime/data/table/label.h"
 
 static void quote_json(char **text)
 {

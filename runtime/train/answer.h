@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/data/vocabulary.h"
+#include "runtime/data/text/vocabulary.h"
 
 struct buf;
 struct csv_writer;

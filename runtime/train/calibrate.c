@@ -8,7 +8,7 @@
 #include "lib/plan/plan.h"
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/model/model.h"
 #include "runtime/train/job.h"
 #include "runtime/train/trainee.h"

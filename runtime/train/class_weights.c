@@ -13,7 +13,7 @@
 #include "lib/config/setting.h"
 #include "lib/protocol/class_scores.h"
 #include "runtime/coll/coll.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/train/job.h"
 
 #define KEY "train.class_weights"

@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "lib/protocol/class_scores.h"
-#include "runtime/data/majority.h"
+#include "runtime/data/core/majority.h"
 #include "runtime/model/batch.h"
 
 struct dataset;

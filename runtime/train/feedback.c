@@ -6,7 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/config/setting.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 struct error;
 struct gpu;

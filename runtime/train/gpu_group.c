@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_ring.h"
 #include "runtime/sync/core/sync.h"

@@ -13,7 +13,7 @@
 #include "lib/config/setting.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/plan.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 #include "runtime/train/class_weights.h"

@@ -7,9 +7,9 @@
 
 #include "lib/config/opt.h"
 #include "lib/config/registry.h"
-#include "runtime/compress/rules.h"
-#include "runtime/data/data.h"
-#include "runtime/data/loader.h"
+#include "runtime/compress/core/rules.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/model/list.h"
 #include "runtime/model/model.h"

@@ -4,7 +4,7 @@
 #include "lib/checkpoint/best.h"
 #include "lib/metrics/metrics.h"
 #include "lib/schedule/schedule.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/gpu/device.h"
 #include "runtime/sync/registry.h"
 #include "runtime/train/share_rule.h"

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/data/majority.h"
+#include "runtime/data/core/majority.h"
 #include "runtime/model/batch.h"
 #include "runtime/model/model.h"
 

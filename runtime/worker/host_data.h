@@ -3,7 +3,7 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 #define DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 struct control_plan;
 struct error;

@@ -28,7 +28,7 @@
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/priority.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/train/checkpoint.h"
 #include "runtime/train/checkpoint_memory.h"

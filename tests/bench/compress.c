@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/system/clock.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "tests/bench/part.h"
 
 #define TIME_S 0.25

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 enum { MOST = 1 << 12 };
 

@@ -1,5 +1,5 @@
 /* Predictions as lines of text, in CSV and JSON. */
-#include "runtime/data/csv_writer.h"
+#include "runtime/data/table/csv_writer.h"
 #include "tests/unit/unit.h"
 
 #include <math.h>

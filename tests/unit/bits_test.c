@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/bits.h"
+#include "runtime/compress/core/bits.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/rng.h"
 

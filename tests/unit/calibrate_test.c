@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
 #include "lib/plan/cost.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/train/calibrate.h"
 #include "runtime/train/job.h"
 #include "runtime/train/trainee.h"

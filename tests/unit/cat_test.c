@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "runtime/compress/compress.h"
-#include "runtime/compress/cutoff.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/cutoff.h"
 #include "tests/unit/part.h"
 
 enum { LARGEST = 3001, KINDS = 5 };

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/chances.h"
+#include "runtime/compress/core/chances.h"
 #include "tests/unit/draws.h"
 #include "tests/unit/part.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 #include "runtime/model/layer.h"
 #include "runtime/train/class_weights.h"
 #include "runtime/train/job.h"

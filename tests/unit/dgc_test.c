@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "runtime/compress/compress.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/sparse.h"
 #include "runtime/exchange/coder.h"
 #include "tests/unit/part.h"
 

@@ -4,7 +4,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/unit/cluster.h"
 #include "tests/unit/part.h"

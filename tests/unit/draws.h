@@ -7,7 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 
 /* Encoded and decoded, with the random numbers of draw `which`. Returns the payload's length. */
 static inline size_t decoded(const struct part *part, const float *x, size_t count, uint64_t which,

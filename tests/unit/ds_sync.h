@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"

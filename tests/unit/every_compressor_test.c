@@ -7,7 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/device/kernels.h"
 
 static const size_t counts[] = { 0, 1, 2, 7, 64, 641, 1001 };

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "runtime/data/dataset_image.h"
+#include "runtime/data/core/dataset_image.h"
 #include "tests/unit/format.h"
 
 /* Recipes to try formats with. A format that is not here must do with its defaults. */

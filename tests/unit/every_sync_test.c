@@ -5,7 +5,7 @@
 #include <stdatomic.h>
 
 #include "lib/system/clock.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/sync.h"

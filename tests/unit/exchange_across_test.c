@@ -2,7 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include "lib/plan/groups.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange_way.h"
 #include "tests/unit/exchange.h"
 

@@ -4,7 +4,7 @@
 #include "lib/plan/groups.h"
 #include "lib/system/clock.h"
 #include "runtime/coll/coll_cost.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange_way.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/sync.h"

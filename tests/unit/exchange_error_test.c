@@ -1,7 +1,7 @@
 /* By how much sums are off, beside those of whole messages, which are encoded once. */
 #include "tests/unit/unit.h"
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange_way.h"
 #include "tests/unit/exchange.h"

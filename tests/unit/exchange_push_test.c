@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdint.h>
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/unit/cluster.h"

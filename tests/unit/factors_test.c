@@ -4,8 +4,8 @@
 #include <math.h>
 #include <stdatomic.h>
 
-#include "runtime/compress/compress.h"
-#include "runtime/compress/rules.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/rules.h"
 #include "runtime/device/low_rank.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/unit/cluster.h"

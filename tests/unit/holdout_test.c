@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "runtime/data/holdout.h"
+#include "runtime/data/core/holdout.h"
 #include "tests/unit/format.h"
 
 enum { SAMPLES = 20 };

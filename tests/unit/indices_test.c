@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/indices.h"
+#include "runtime/compress/core/indices.h"
 #include "runtime/device/rng.h"
 
 /* As many bytes as the bound says, so that a sanitizer sees one too many. */

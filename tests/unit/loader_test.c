@@ -7,8 +7,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/data.h"
-#include "runtime/data/loader.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/loader.h"
 #include "runtime/device/rng.h"
 
 enum { SAMPLES = 103, SIDE = 6, CHANNELS = 2, FEATURES = CHANNELS * SIDE * SIDE, BATCH = 10 };

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "runtime/data/numeral.h"
+#include "runtime/data/text/numeral.h"
 #include "tests/unit/format.h"
 
 static void percentages_are_numbers(void **state)

@@ -9,7 +9,7 @@
 #include <math.h>
 
 #include "lib/system/clock.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/state_array.h"

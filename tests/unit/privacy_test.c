@@ -4,7 +4,7 @@
 #include <math.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/privacy.h"
+#include "runtime/compress/core/privacy.h"
 
 static const double epsilons[] = { 0.01, 0.5, 1, 4, 30, 500, 1e4 };
 

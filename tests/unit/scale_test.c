@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "runtime/data/data.h"
-#include "runtime/data/scale.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/scale.h"
 
 enum { ROWS = 200, COLUMNS = 3 };
 

@@ -7,7 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "runtime/data/data.h"
+#include "runtime/data/core/data.h"
 
 enum { SAMPLES = 1003, CLASSES = 10, BATCH = 50 };
 

@@ -9,8 +9,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/compress.h"
-#include "runtime/compress/select.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/select.h"
 
 enum { LARGEST = 4003, KINDS = 8 };
 

@@ -9,7 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/coll/sparse_vector.h"
-#include "runtime/compress/sparse.h"
+#include "runtime/compress/core/sparse.h"
 #include "runtime/device/rng.h"
 
 enum { MOST = 5003 };

@@ -6,8 +6,8 @@
 
 #include "lib/config/recipe.h"
 #include "lib/system/clock.h"
-#include "runtime/data/data.h"
-#include "runtime/data/loader.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"

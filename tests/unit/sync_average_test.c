@@ -1,7 +1,7 @@
 /* The framework that runs a strategy: averages of the weights that a step begins with. */
 #include "tests/unit/unit.h"
 
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"

@@ -12,7 +12,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/system/file.h"
-#include "runtime/data/tokenizer.h"
+#include "runtime/data/text/tokenizer.h"
 
 /* Of pairs that no word has, most are of characters of two kinds. */
 static const char *const merges[] = { "l l",   "' ll",	     "\\u0120 a",

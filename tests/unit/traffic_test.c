@@ -8,7 +8,7 @@
 #include "lib/protocol/traffic.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_volume.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/unit/cluster.h"
 #include "tests/unit/part.h"

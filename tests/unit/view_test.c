@@ -7,7 +7,7 @@
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/view.h"
-#include "runtime/compress/compress.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/model/model.h"
 #include "runtime/sync/core/sync.h"

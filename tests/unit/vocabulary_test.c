@@ -6,8 +6,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/letters.h"
-#include "runtime/data/vocabulary.h"
+#include "runtime/data/text/letters.h"
+#include "runtime/data/text/vocabulary.h"
 
 typedef char *next_word(char **next, size_t *length);
 

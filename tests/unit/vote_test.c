@@ -1,8 +1,8 @@
 /* Votes through the exchange: what most ranks say, however it travels. */
 #include "tests/unit/unit.h"
 
-#include "runtime/compress/compress.h"
-#include "runtime/compress/rules.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/rules.h"
 #include "tests/unit/exchange.h"
 #include "tests/unit/part.h"
 

@@ -1,0 +1,51 @@
+/* Common part of quantising schemes: a kernel computes a code for each element, codes are packed,
+ * and a table decodes them. Works in blocks that fit the cache. */
+#ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_CODES_H
+#define DSTRAIN_RUNTIME_COMPRESS_CORE_CODES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "runtime/device/codec.h"
+#include "runtime/device/kernels.h"
+
+struct error;
+struct rng;
+
+enum { CODES_BLOCK = 640 }; /* a multiple of packed groups, random words and bytes of trits */
+
+typedef void codes_kernel CODE_ARGUMENTS;
+
+/* Parameters of encoding. Element i uses the random word first + i. */
+struct codes_plan {
+	codes_kernel *kernel;
+	struct code_rule rule;
+	const struct rng *rng; /* NULL: no stochastic rounding */
+	size_t first;
+};
+
+/* Codes of at most CODES_BLOCK elements from `at` on, a multiple of CODES_BLOCK. */
+void codes_make(const struct codes_plan *plan, const float *x, size_t at, size_t count,
+		uint16_t *codes);
+
+float codes_largest(const float *x, size_t count); /* maximum |x|; 0 if count is 0 */
+bool codes_finite(const float *x, size_t count);   /* true if all are finite */
+
+/* Packs codes of `width` bits, see runtime/compress/core/bits.h. */
+void codes_encode(const struct codes_plan *plan, const float *x, size_t count, unsigned width,
+		  unsigned char *out);
+/* y[i] += table[code], table[2^width]. */
+void codes_add(const unsigned char *bytes, size_t count, unsigned width, const float *table,
+	       float *y);
+
+/* Validation of payloads: -1 and err for a wrong length, nonzero padding after the last of `count`
+ * elements, or a scale that is negative or not finite. */
+int codes_check_length(size_t length, size_t wanted, struct error *err);
+int codes_check_end(const unsigned char *bytes, size_t count, unsigned width, struct error *err);
+int codes_check_scale(float scale, struct error *err);
+
+void codes_put_scale(unsigned char *out, float scale); /* 4 bytes */
+float codes_get_scale(const unsigned char *bytes);
+
+#endif

@@ -1,0 +1,22 @@
+/* Signs, one bit per element: scaled by the mean of |x|, or as votes. */
+#ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_SIGNS_H
+#define DSTRAIN_RUNTIME_COMPRESS_CORE_SIGNS_H
+
+#include "runtime/compress/core/compress.h"
+
+struct signs_params {
+	bool vote;
+	size_t block; /* elements that share a scale; 0: the whole message */
+};
+
+/* Operations of struct compressor, for struct signs_params. */
+size_t signs_bound(const void *params, size_t count);
+size_t signs_encode(const void *params, const struct compress_input *input, unsigned char *out);
+int signs_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
+		     float *y, size_t count, struct error *err);
+double signs_error(const void *params, const struct compress_input *input);
+enum vote signs_vote(const void *params);
+void signs_advise(const void *params, const struct compress_outlook *outlook, struct buf *out);
+bool signs_votes(const void *params); /* as runs_away: votes have no error to feed back */
+
+#endif

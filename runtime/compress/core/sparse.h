@@ -1,0 +1,49 @@
+/* Some coordinates of a span: their values as float32, then their indices. */
+#ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_SPARSE_H
+#define DSTRAIN_RUNTIME_COMPRESS_CORE_SPARSE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "runtime/compress/core/select.h"
+
+struct buf;
+struct compress_outlook;
+struct compress_pairs;
+struct error;
+
+/* Number of coordinates for a share. */
+size_t sparse_share(double share, size_t count);
+
+/* Maximum bytes, for `chosen` coordinates or for any number. */
+size_t sparse_bound(size_t chosen, size_t count);
+size_t sparse_bound_any(size_t count);
+
+/* Exactly `chosen` elements of x are in `selection`. Returns the number of bytes written. */
+size_t sparse_encode(const float *x, size_t count, struct selection selection, size_t chosen,
+		     unsigned char *out);
+int sparse_decode_add(const unsigned char *bytes, size_t length, size_t chosen, float scale,
+		      float *y, size_t count, struct error *err);
+/* Converts index-value pairs to the same payload, and back: ascending indices from `first` on,
+ * below `count`. */
+size_t sparse_pack(const uint32_t *indices, const float *values, size_t chosen, size_t first,
+		   size_t count, unsigned char *out);
+int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size_t first,
+		  size_t count, struct compress_pairs *pairs, struct error *err);
+/* Euclidean norm of the coordinates that are not selected. */
+double sparse_error(const float *x, size_t count, struct selection selection);
+
+/* Warns if ranks with different labels do not suit sparse gradients; returns whether it did. */
+bool sparse_advise(const struct compress_outlook *outlook, struct buf *out);
+
+/* Header with the number of coordinates, for payloads of variable size. */
+enum { SPARSE_HEADER = 4 };
+void sparse_put_header(unsigned char *out, size_t chosen);
+int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen, struct error *err);
+/* sparse_decode_add and sparse_unpack for payloads with a header: at most `most` coordinates. */
+int sparse_decode_any(const unsigned char *bytes, size_t length, size_t most, float scale, float *y,
+		      size_t count, struct error *err);
+int sparse_unpack_any(const unsigned char *bytes, size_t length, size_t most, size_t first,
+		      size_t count, struct compress_pairs *pairs, struct error *err);
+
+#endif

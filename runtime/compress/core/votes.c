@@ -1,0 +1,78 @@
+/* Signs of one magnitude, one bit per element. */
+#include "runtime/compress/core/votes.h"
+
+#include <math.h>
+
+#include "lib/base/buf.h"
+#include "runtime/compress/core/bits.h"
+#include "runtime/compress/core/compress.h"
+
+size_t votes_encode(const float *x, size_t count, unsigned char *out)
+{
+	struct codes_plan plan = { .kernel = kernels()->code_signs };
+
+	codes_encode(&plan, x, count, 1, out);
+	return bits_size(count, 1);
+}
+
+int votes_add(const unsigned char *bytes, float size, float scale, float *y, size_t count,
+	      struct error *err)
+{
+	float table[2] = { scale * size, -(scale * size) };
+
+	if (codes_check_end(bytes, count, 1, err) < 0)
+		return -1;
+	codes_add(bytes, count, 1, table, y);
+	return 0;
+}
+
+int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, float size,
+		     float scale, float *y, size_t count, struct error *err)
+{
+	if (codes_check_length(length, count ? header + bits_size(count, 1) : 0, err) < 0)
+		return -1;
+	if (count == 0)
+		return 0;
+	if (header > 0) {
+		size = codes_get_scale(bytes);
+		if (codes_check_scale(size, err) < 0)
+			return -1;
+	}
+	return votes_add(bytes + header, size, scale, y, count, err);
+}
+
+bool votes_tie(uint64_t place, uint64_t step)
+{
+	uint64_t mixed = (place + 1) * UINT64_C(0x9e3779b97f4a7c15) +
+			 (step + 1) * UINT64_C(0xbf58476d1ce4e5b9);
+
+	return (mixed ^ mixed >> 31) * UINT64_C(0x94d049bb133111eb) >> 63;
+}
+
+void votes_advise(const struct compress_outlook *outlook, double good, struct buf *out)
+{
+	if (outlook->uneven_labels && outlook->ranks > 2) {
+		buf_addf(out, "a majority outvotes ranks with classes of their own; set "
+			      "compress.scheme=sign, which sums scaled signs");
+		return;
+	}
+	if (outlook->rate <= 4 * good)
+		return;
+	buf_addf(out,
+		 "votes move every weight by the learning rate, however small its gradient is, and "
+		 "this one is too high; set %s=%.1g",
+		 outlook->of_script ? "the script's lr" : "train.optimizer.lr",
+		 good * (1 - outlook->momentum));
+}
+
+double votes_error(const float *x, size_t count, double size)
+{
+	double sum = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		double off = fabs((double)x[i]) + size;
+
+		sum += off * off;
+	}
+	return sqrt(sum);
+}

@@ -1,0 +1,67 @@
+/* Payloads of levels whose number of bits is in the state, and in a header. */
+#include "runtime/compress/core/width.h"
+
+#include <math.h>
+
+#include "lib/base/error.h"
+#include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/compress.h"
+
+enum { HEADER = 1 };
+
+float width_clip(double bits)
+{
+	return (float)fmin(fmax(nearbyint(bits), LEVELS_WIDTH_LEAST), LEVELS_WIDTH_MOST);
+}
+
+static struct levels levels_with(const struct levels *levels, size_t width)
+{
+	return (struct levels){ .width = width, .block = levels->block, .norm = levels->norm };
+}
+
+static struct levels levels_now(const void *params, const struct compress_input *input)
+{
+	return levels_with(params, input->state ? (size_t)width_clip((double)input->state[0])
+						: LEVELS_WIDTH_MOST);
+}
+
+size_t width_length(const struct levels *levels, float width, size_t count)
+{
+	struct levels with = levels_with(levels, (size_t)width);
+
+	return HEADER + levels_length(&with, count);
+}
+
+size_t width_bound(const void *params, size_t count)
+{
+	return width_length(params, LEVELS_WIDTH_MOST, count);
+}
+
+size_t width_encode(const void *params, const struct compress_input *input, unsigned char *out)
+{
+	struct levels levels = levels_now(params, input);
+
+	out[0] = (unsigned char)levels.width;
+	levels_encode(&levels, input, out + HEADER);
+	return HEADER + levels_length(&levels, input->count);
+}
+
+int width_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
+		     float *y, size_t count, struct error *err)
+{
+	struct levels levels;
+
+	if (length < HEADER || bytes[0] < LEVELS_WIDTH_LEAST || bytes[0] > LEVELS_WIDTH_MOST)
+		return error_set(err, "a payload of %zu bytes with a damaged header", length);
+	levels = levels_with(params, bytes[0]);
+	if (codes_check_length(length, HEADER + levels_length(&levels, count), err) < 0)
+		return -1;
+	return levels_decode_add(&levels, bytes + HEADER, scale, y, count, err);
+}
+
+double width_error(const void *params, const struct compress_input *input)
+{
+	struct levels levels = levels_now(params, input);
+
+	return levels_error_of(&levels, input);
+}

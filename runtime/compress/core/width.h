@@ -1,0 +1,28 @@
+/*
+ * Payloads whose number of bits adapts while training: a byte with that number, and levels of a
+ * norm. The scheme's `adapt` sets the number in state[0]; its parameters begin with a struct
+ * levels, whose width is not used, and WIDTH_COMPRESSOR has all other operations.
+ */
+#ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H
+#define DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H
+
+#include <stddef.h>
+
+#include "runtime/compress/core/levels.h"
+
+#define WIDTH_COMPRESSOR                                                         \
+	.payload = PAYLOAD_OPAQUE, .bound = width_bound, .encode = width_encode, \
+	.decode_add = width_decode_add, .error = width_error
+
+float width_clip(double bits); /* rounds to a valid width */
+
+/* Bytes of a payload with codes of `width` bits. */
+size_t width_length(const struct levels *levels, float width, size_t count);
+
+size_t width_bound(const void *params, size_t count);
+size_t width_encode(const void *params, const struct compress_input *input, unsigned char *out);
+int width_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
+		     float *y, size_t count, struct error *err);
+double width_error(const void *params, const struct compress_input *input);
+
+#endif

@@ -1,0 +1,89 @@
+/* Scaling of bytes and floats: value = x * scale + shift, by channel. */
+#include "runtime/data/core/channel.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#include "lib/base/memory.h"
+#include "runtime/data/core/data.h"
+#include "runtime/device/kernels.h"
+
+struct moments {
+	double mean, variance;
+};
+
+/* Sums of whole numbers are exact in any order. */
+static void measure_bytes(const struct dataset *dataset, size_t channels, size_t plane,
+			  struct moments *moments)
+{
+	double count = (double)(dataset->count * plane);
+	uint64_t *sums = xcalloc(channels, 2 * sizeof(*sums));
+
+	for (size_t i = 0; i < dataset->count; i++) {
+		const uint8_t *bytes = dataset_sample(dataset, i);
+
+		for (size_t c = 0; c < channels; c++)
+			kernels()->sum_bytes(bytes + c * plane, plane, &sums[2 * c],
+					     &sums[2 * c + 1]);
+	}
+	for (size_t c = 0; c < channels; c++) {
+		moments[c].mean = (double)sums[2 * c] / count;
+		moments[c].variance =
+			(double)sums[2 * c + 1] / count - moments[c].mean * moments[c].mean;
+	}
+	free(sums);
+}
+
+/* In two passes, as large means would cancel small deviations. */
+static void measure_floats(const struct dataset *dataset, size_t channels, size_t plane,
+			   struct moments *moments)
+{
+	double count = (double)(dataset->count * plane);
+
+	for (size_t i = 0; i < dataset->count; i++)
+		for (size_t k = 0; k < channels * plane; k++)
+			moments[k / plane].mean += dataset_floats(dataset, i)[k] / count;
+	for (size_t i = 0; i < dataset->count; i++)
+		for (size_t k = 0; k < channels * plane; k++)
+			moments[k / plane].variance +=
+				pow(dataset_floats(dataset, i)[k] - moments[k / plane].mean, 2) /
+				count;
+}
+
+static void standardise(const struct dataset *train, struct dataset *out, size_t channels)
+{
+	size_t plane = shape_count(&out->shape) / channels;
+	struct moments *moments = xcalloc(channels, sizeof(*moments));
+
+	if (train->floats)
+		measure_floats(train, channels, plane, moments);
+	else
+		measure_bytes(train, channels, plane, moments);
+	for (size_t c = 0; c < channels; c++) {
+		double mean = moments[c].mean, variance = moments[c].variance;
+		double least = train->floats ? 1e-12 * mean * mean : 1e-9;
+		double deviation = variance > least ? sqrt(variance)
+						    : 1; /* a constant channel is not scaled */
+
+		out->scale[c] = (float)(1 / deviation);
+		out->shift[c] = (float)(-mean / deviation);
+	}
+	free(moments);
+}
+
+void channels_set(const struct channel_params *params, const struct dataset *train,
+		  struct dataset *out)
+{
+	size_t channels = out->shape.dim[0];
+
+	out->scale = xcalloc(channels, sizeof(*out->scale));
+	out->shift = xcalloc(channels, sizeof(*out->shift));
+	if (params->standardise) {
+		standardise(train, out, channels);
+		return;
+	}
+	for (size_t c = 0; c < channels; c++) {
+		out->scale[c] = (float)params->scale;
+		out->shift[c] = (float)params->shift;
+	}
+}

@@ -1,0 +1,31 @@
+/* Scaling of bytes and floats: value = x * scale + shift, by channel. */
+#ifndef DSTRAIN_RUNTIME_DATA_CORE_CHANNEL_H
+#define DSTRAIN_RUNTIME_DATA_CORE_CHANNEL_H
+
+#include <stdbool.h>
+
+#include "lib/config/opt.h"
+
+struct dataset;
+
+struct channel_params {
+	double scale, shift;
+	bool standardise;
+};
+
+/* Option rows for a format whose params struct has a struct channel_params as `field`. */
+/* clang-format off */
+#define CHANNEL_OPTIONS(params, field) \
+	{ "scale", OPT_REAL, offsetof(struct params, field.scale), "0.00392156862745098", \
+	  "factor on each byte" }, \
+	{ "shift", OPT_REAL, offsetof(struct params, field.shift), "0", \
+	  "offset, added after scaling" }, \
+	{ "standardise", OPT_BOOL, offsetof(struct params, field.standardise), "no", \
+	  "instead normalise each channel to mean 0 and variance 1 over the training samples" }
+/* clang-format on */
+
+/* Sets out->scale and out->shift. `train` may be `out`. */
+void channels_set(const struct channel_params *params, const struct dataset *train,
+		  struct dataset *out);
+
+#endif

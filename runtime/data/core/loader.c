@@ -1,0 +1,223 @@
+/* Data loader of a rank: gathers batches, augments them, and prefetches the next batch during a
+ * step. */
+#include "runtime/data/core/loader.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "lib/base/memory.h"
+#include "runtime/data/core/data.h"
+#include "runtime/device/rng.h"
+
+enum {
+	TEST_SAMPLES = 256,  /* maximum size of a test batch */
+	MUCH_WORK = 1 << 18, /* values of a batch from which a thread saves time */
+};
+
+enum state { IDLE, ASKED, READY };
+
+struct loader {
+	struct loader_env env;
+	size_t most; /* maximum batch size of this rank */
+	struct batch batch[2];
+	uint32_t *index; /* [most], of test samples */
+	float *spare;	 /* buffer for one sample */
+
+	pthread_t thread;
+	bool ahead; /* a prefetch thread runs */
+	pthread_mutex_t lock;
+	pthread_cond_t changed;
+	enum state state; /* lock */
+	size_t step;	  /* lock: the step requested, or ready */
+	size_t next;	  /* lock: index of the batch to fill; the other one is in use */
+	bool ended;	  /* lock */
+};
+
+static const char *const prefetches[] = { "auto", "no", "yes", NULL };
+
+const struct opt loader_options[] = {
+	{ "augment.crop", OPT_COUNT, offsetof(struct loader_params, augment.crop), "0",
+	  "random crops: padding of a training image, in pixels, before the crop", .min = 0,
+	  .max = 1024 },
+	{ "augment.flip", OPT_BOOL, offsetof(struct loader_params, augment.flip), "no",
+	  "random horizontal flips of the training images" },
+	{ "drop_last", OPT_BOOL, offsetof(struct loader_params, drop_last), "no",
+	  "drop the last, incomplete batch of an epoch", .was = "yes" },
+	{ "prefetch", OPT_CHOICE, offsetof(struct loader_params, prefetch), "auto",
+	  "load the next batch during a step; auto: if it takes long", .choices = prefetches },
+	{ 0 }
+};
+
+/* Augmentation is independent of the number of ranks. */
+static void gather_changed(struct loader *loader, const uint32_t *index, const struct batch *batch)
+{
+	const struct dataset *train = loader->env.train;
+	size_t features = shape_count(&train->shape);
+	struct batch one = { .x = loader->spare, .targets = batch->targets, .count = 1 };
+
+	for (size_t i = 0; i < batch->count; i++, one.targets += train->labels) {
+		struct rng rng =
+			rng_make(loader->env.seed, RNG_AUGMENT, batch->first + i, batch->step);
+
+		dataset_gather(train, &index[i], &one);
+		augment(&loader->env.params->augment, &rng, &train->shape, train->shift, one.x,
+			batch->x + i * features);
+	}
+}
+
+static void gather_step(struct loader *loader, struct batch *batch, size_t step)
+{
+	const uint32_t *index =
+		shard_step(loader->env.shard, step, &batch->count, &batch->first, &batch->total);
+
+	batch->step = step;
+	batch->training = true;
+	if (augment_wanted(&loader->env.params->augment))
+		gather_changed(loader, index, batch);
+	else
+		dataset_gather(loader->env.train, index, batch);
+}
+
+static void *gather_ahead(void *arg)
+{
+	struct loader *loader = arg;
+
+	pthread_mutex_lock(&loader->lock);
+	while (!loader->ended) {
+		if (loader->state != ASKED) {
+			pthread_cond_wait(&loader->changed, &loader->lock);
+			continue;
+		}
+		pthread_mutex_unlock(
+			&loader->lock); /* step and next are constant during a request */
+		gather_step(loader, &loader->batch[loader->next], loader->step);
+		pthread_mutex_lock(&loader->lock);
+		loader->state = READY;
+		pthread_cond_broadcast(&loader->changed);
+	}
+	pthread_mutex_unlock(&loader->lock);
+	return NULL;
+}
+
+static void loader_ask(struct loader *loader, size_t step)
+{
+	loader->step = step;
+	loader->state = ASKED;
+	pthread_cond_broadcast(&loader->changed);
+}
+
+const struct batch *loader_step(struct loader *loader, size_t step)
+{
+	const struct batch *batch = &loader->batch[0];
+
+	if (!loader->ahead) {
+		gather_step(loader, &loader->batch[0], step);
+		return batch;
+	}
+	pthread_mutex_lock(&loader->lock);
+	while (loader->state != READY || loader->step != step) {
+		if (loader->state == ASKED)
+			pthread_cond_wait(&loader->changed, &loader->lock);
+		else
+			loader_ask(loader, step);
+	}
+	batch = &loader->batch[loader->next];
+	loader->next = 1 - loader->next;
+	loader_ask(loader, step + 1);
+	pthread_mutex_unlock(&loader->lock);
+	return batch;
+}
+
+void loader_share(struct loader *loader, size_t first, size_t count)
+{
+	pthread_mutex_lock(&loader->lock);
+	while (loader->state == ASKED)
+		pthread_cond_wait(&loader->changed, &loader->lock);
+	loader->state = IDLE; /* the prefetched batch has the old share */
+	shard_share(loader->env.shard, first, count);
+	pthread_mutex_unlock(&loader->lock);
+}
+
+const struct batch *loader_test(struct loader *loader, size_t first, size_t most)
+{
+	struct batch *batch = &loader->batch[0];
+	size_t limit = loader->most < TEST_SAMPLES ? loader->most : TEST_SAMPLES;
+
+	if (loader->ahead) {
+		pthread_mutex_lock(&loader->lock);
+		batch = &loader->batch[1 - loader->next];
+		pthread_mutex_unlock(&loader->lock);
+	}
+	batch->count = batch->total = most < limit ? most : limit;
+	batch->first = first;
+	batch->training = false;
+	for (size_t i = 0; i < batch->count; i++)
+		loader->index[i] = (uint32_t)(first + i);
+	dataset_gather(loader->env.test, loader->index, batch);
+	return batch;
+}
+
+static void loader_make_room(struct loader *loader, struct batch *batch)
+{
+	const struct dataset *train = loader->env.train;
+
+	if (train->sparse.start)
+		batch->rows = xcalloc(loader->most, sizeof(*batch->rows));
+	else
+		batch->x = xaligned(loader->most * shape_count(&train->shape) * sizeof(float));
+	batch->targets = xaligned(loader->most * train->labels * sizeof(float));
+}
+
+static bool is_worth_a_thread(const struct loader *loader)
+{
+	const struct loader_params *params = loader->env.params;
+	const struct dataset *train = loader->env.train;
+
+	if (params->prefetch != PREFETCH_AUTO)
+		return params->prefetch == PREFETCH_YES;
+	return !train->sparse.start && loader->most * shape_count(&train->shape) >= MUCH_WORK;
+}
+
+int loader_new(struct loader **out, const struct loader_env *env, struct error *err)
+{
+	struct loader *loader;
+
+	if (augment_check(&env->params->augment, &env->train->shape, err) < 0)
+		return -1;
+	loader = *out = xcalloc(1, sizeof(*loader));
+	loader->env = *env;
+	loader->most = shard_most(env->shard);
+	loader->index = xcalloc(loader->most, sizeof(*loader->index));
+	loader->spare = xaligned(shape_count(&env->train->shape) * sizeof(float));
+	pthread_mutex_init(&loader->lock, NULL);
+	pthread_cond_init(&loader->changed, NULL);
+	/* Without a prefetch thread, loader_step gathers the batch itself. */
+	loader->ahead = is_worth_a_thread(loader) &&
+			pthread_create(&loader->thread, NULL, gather_ahead, loader) == 0;
+	for (size_t i = 0; i < (loader->ahead ? 2 : 1); i++)
+		loader_make_room(loader, &loader->batch[i]);
+	return 0;
+}
+
+void loader_free(struct loader *loader)
+{
+	if (!loader)
+		return;
+	if (loader->ahead) {
+		pthread_mutex_lock(&loader->lock);
+		loader->ended = true;
+		pthread_cond_broadcast(&loader->changed);
+		pthread_mutex_unlock(&loader->lock);
+		pthread_join(loader->thread, NULL);
+	}
+	pthread_cond_destroy(&loader->changed);
+	pthread_mutex_destroy(&loader->lock);
+	for (size_t i = 0; i < ARRAY_SIZE(loader->batch); i++) {
+		free(loader->batch[i].x);
+		free(loader->batch[i].rows);
+		free(loader->batch[i].targets);
+	}
+	free(loader->index);
+	free(loader->spare);
+	free(loader);
+}

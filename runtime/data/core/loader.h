@@ -1,0 +1,46 @@
+/* Data loader of a rank: gathers batches, augments them, and prefetches the next batch during a
+ * step. */
+#ifndef DSTRAIN_RUNTIME_DATA_CORE_LOADER_H
+#define DSTRAIN_RUNTIME_DATA_CORE_LOADER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/config/opt.h"
+#include "runtime/data/core/augment.h"
+
+struct batch;
+struct dataset;
+struct error;
+struct loader;
+struct shard;
+
+enum prefetch { PREFETCH_AUTO, PREFETCH_NO, PREFETCH_YES };
+
+struct loader_params {
+	struct augment_params augment;
+	int prefetch;
+	bool drop_last; /* see shard_drop_last */
+};
+
+extern const struct opt loader_options[]; /* below "data" */
+
+struct loader_env {
+	const struct loader_params *params;
+	const struct dataset *train, *test;
+	struct shard *shard; /* used by the loader alone while it exists */
+	uint64_t seed;
+};
+
+int loader_new(struct loader **out, const struct loader_env *env, struct error *err);
+/* The training batch of this rank for `step`. Fastest for consecutive steps. */
+const struct batch *loader_step(struct loader *loader, size_t step);
+/* Test samples from `first` on: at most `most`, limited by the batch's capacity. */
+const struct batch *loader_test(struct loader *loader, size_t first, size_t most);
+/* As shard_share, while the loader exists. */
+void loader_share(struct loader *loader, size_t first, size_t count);
+/* The result of either is valid until the next call of either. */
+void loader_free(struct loader *loader); /* may be NULL */
+
+#endif

@@ -1,0 +1,95 @@
+/* New samples for a trained model. */
+#include "runtime/data/core/rows.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/system/file.h"
+#include "lib/system/input.h"
+
+void rows_release(struct rows *rows)
+{
+	dataset_release(&rows->data);
+	buf_release(&rows->kept);
+	free(rows->bad);
+	free(rows->ends);
+	free(rows->why);
+	*rows = (struct rows){ 0 };
+}
+
+void rows_add_bad(struct rows *rows, size_t samples)
+{
+	rows->bad = xgrow(rows->bad, rows->bad_count, sizeof(*rows->bad));
+	rows->bad[rows->bad_count++] = samples;
+	if (!rows->why)
+		rows->why = xstrdup(rows->err.text);
+}
+
+struct file_rows {
+	struct rows_reader base;
+	struct rows rows;
+	bool ended;
+};
+
+/* Scales samples as those of the training data. */
+static int fit_samples(struct dataset *data, const struct dataset *about, const char *path,
+		       struct error *err)
+{
+	size_t channels = about->shape.dim[0];
+	char here[SHAPE_TEXT], there[SHAPE_TEXT];
+	bool bytes = data->piece_count && !data->floats;
+
+	if (memcmp(&data->shape, &about->shape, sizeof(data->shape)) != 0)
+		return error_set(err, "'%s' has samples of shape %s, but the model needs %s", path,
+				 shape_show(here, &data->shape), shape_show(there, &about->shape));
+	if (bytes != (about->stride > 0))
+		return error_set(err, "'%s' has %s, but the model was trained on %s", path,
+				 bytes ? "bytes" : "numbers that are no bytes",
+				 bytes ? "others" : "bytes");
+	if (!about->scale)
+		return 0;
+	data->scale = xcalloc(channels, sizeof(*data->scale));
+	data->shift = xcalloc(channels, sizeof(*data->shift));
+	memcpy(data->scale, about->scale, channels * sizeof(*data->scale));
+	memcpy(data->shift, about->shift, channels * sizeof(*data->shift));
+	return 0;
+}
+
+int rows_open_file(const struct rows_source *source, const void *params, const struct rows_env *env,
+		   struct rows_reader **out, struct error *err)
+{
+	struct file_rows *r = xcalloc(1, sizeof(*r));
+	int fd, status;
+	char *path = input_path(env->path, &fd, err);
+
+	*out = &r->base;
+	if (!path)
+		return -1;
+	status = source->load(params, path, &r->rows.data, &r->base.labelled, err);
+	if (status == 0)
+		status = fit_samples(&r->rows.data, env->about, path, err);
+	file_close(&fd);
+	free(path);
+	return status;
+}
+
+int rows_next_file(struct rows_reader *reader, struct rows **rows, size_t *count, struct error *err)
+{
+	struct file_rows *r = (struct file_rows *)reader;
+
+	(void)err;
+	*rows = &r->rows;
+	*count = 1;
+	r->ended = !r->ended;
+	return r->ended;
+}
+
+void rows_close_file(struct rows_reader *reader)
+{
+	struct file_rows *r = (struct file_rows *)reader;
+
+	if (r)
+		rows_release(&r->rows);
+	free(r);
+}

@@ -1,0 +1,56 @@
+/* Token sequences: samples of `context` tokens, whose targets are the next tokens. */
+#ifndef DSTRAIN_RUNTIME_DATA_CORE_SEQUENCE_H
+#define DSTRAIN_RUNTIME_DATA_CORE_SEQUENCE_H
+
+#include "lib/config/opt.h"
+#include "runtime/data/core/data.h"
+
+/* Features are floats, which represent integers exactly up to here. */
+enum { MOST_TOKENS = 1 << 24 };
+
+struct sequence_params {
+	size_t length, stride;
+};
+
+/* Option rows for a format whose params struct has a struct sequence_params as `field`. */
+/* clang-format off */
+#define SEQUENCE_OPTIONS(params, field) \
+	{ "context", OPT_COUNT, offsetof(struct params, field.length), "128", \
+	  "context length: tokens of a sample", .min = 1, .max = 1 << 20 }, \
+	{ "stride", OPT_COUNT, offsetof(struct params, field.stride), "0", \
+	  "tokens from one training sample to the next; 0: the context length", .min = 0, \
+	  .max = 1 << 20 }
+/* clang-format on */
+
+/* The tokenizer that the user names, for a format whose params struct has it as `field`. */
+/* clang-format off */
+#define TOKENIZER_OPTION(params, field) \
+	{ "tokenizer", OPT_PATH, offsetof(struct params, field), "", \
+	  "tokenizer.json of a language model such as GPT-2" }
+/* clang-format on */
+
+struct row {
+	const uint8_t *start;
+	size_t width; /* bytes of a token: 1, 2 or 4 */
+	size_t count; /* tokens */
+};
+
+uint32_t row_largest(const struct row *row);
+/* Checks that all tokens are below `vocabulary`. */
+int row_check(const struct row *row, size_t vocabulary, const char *path, struct error *err);
+
+/* Adds the samples of a row, which lies in *file; takes ownership of that. */
+int sequence_add(const struct sequence_params *params, enum data_part part, const char *path,
+		 struct mapped *file, const struct row *row, struct dataset *out,
+		 struct error *err);
+
+/* Reads the tokenizer at `path`, if there is one: the vocabulary is its own, or at least as large.
+ * Refuses a tokenizer whose tokens differ from those in `schema`, which may be NULL. */
+int sequence_name_tokens(const char *path, const struct json *schema, struct dataset *out,
+			 struct error *err);
+/* Sets the shape of a sample. */
+void sequence_describe(const struct sequence_params *params, struct dataset *out);
+/* Returns a schema with the size of the vocabulary and a digest of the tokenizer's tokens. */
+struct json *sequence_schema(const struct dataset *dataset);
+
+#endif

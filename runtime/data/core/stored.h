@@ -1,0 +1,57 @@
+/* Loads data with the schema stored in a trained model. Classes, vocabulary and normalisation then
+ * come from the model, and are not derived again from training files that may have changed. */
+#ifndef DSTRAIN_RUNTIME_DATA_CORE_STORED_H
+#define DSTRAIN_RUNTIME_DATA_CORE_STORED_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "runtime/data/table/label.h"
+
+struct dataset;
+struct error;
+struct json;
+struct part;
+
+/* A member of a format's params, at data_format.stored_offset. */
+struct stored {
+	const struct json *schema; /* borrowed; NULL: derive it from the training files */
+	bool without_train;	   /* the training files must not be read: see stored_load_train */
+};
+
+/* Returns NULL for a format that reads no files, and for a script. */
+struct stored *stored_of(const struct part *format);
+/* True if the schema is of the kind that the format stores: tables, tokens or other samples. */
+bool stored_fits(const struct part *format, const struct json *schema);
+/* False for NULL, and for a table schema of an early release that does not list its columns. */
+bool stored_is_complete(const struct json *schema);
+/* Returns the first aspect in which two schemas encode data differently, such as "classes", or
+ * NULL. Either may be NULL. */
+const char *stored_difference(const struct json *a, const struct json *b);
+/* Loads the training part, or with `without_train` only its metadata (count 0). */
+int stored_load_train(const struct part *format, uint64_t seed, struct dataset *out,
+		      struct error *err);
+
+/* Returns the number of classes of the schema, or `fallback` if there is no schema. */
+size_t stored_class_count(const struct stored *stored, size_t fallback);
+
+/* Zeroed is valid and empty. */
+struct stored_labels {
+	char **texts; /* [count] */
+	size_t count;
+};
+
+/* Lists one label for each class of the schema; none for a regression. */
+void stored_labels_read(struct stored_labels *out, const struct json *schema);
+/* Finds the classes that the original training labels gave. `out` borrows the texts. */
+int stored_labels_classes(const struct stored_labels *labels, struct label_rules rules,
+			  struct label_classes *out, struct error *err);
+void stored_labels_release(struct stored_labels *labels);
+
+/* Checks the shape and type of dense samples from `path`, and scales them and their regression
+ * targets as the schema specifies. */
+int stored_scale(const struct json *schema, const char *path, struct dataset *samples,
+		 struct error *err);
+
+#endif

@@ -1,0 +1,25 @@
+/* Columns of a table, by name or place: their kinds, and matching of test columns to training
+ * columns. */
+#ifndef DSTRAIN_RUNTIME_DATA_TABLE_COLUMN_H
+#define DSTRAIN_RUNTIME_DATA_TABLE_COLUMN_H
+
+#include <stdbool.h>
+
+struct buf;
+struct error;
+struct frame;
+struct frame_params;
+
+/* Chooses the columns of the training part by its names: finds the label, applies the recipe's
+ * options, and assigns slots. Columns already omitted stay so unless the recipe names them. */
+int columns_choose(struct frame *frame, const struct frame_params *params, struct error *err);
+
+/* Marks the column of that name or number as the group. */
+int columns_mark_group(struct frame *frame, const char *name, struct error *err);
+
+/* Matches the test part: each column gets the kind and the slot of the training column of the same
+ * name, or of the same place if either part has no names or `by_place` is set. */
+int columns_match(struct frame *frame, const struct frame *train, bool by_place, struct buf *notes,
+		  struct error *err);
+
+#endif

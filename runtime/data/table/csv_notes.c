@@ -1,0 +1,137 @@
+/* Warnings about the labels and words of a table that may not mean what their author intended. */
+#include "runtime/data/table/csv_notes.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "lib/base/memory.h"
+#include "runtime/data/table/frame.h"
+#include "runtime/data/table/label.h"
+#include "runtime/data/text/spelling.h"
+
+/* Squared errors of targets such as 1 and 100000 are those of the largest. */
+void csv_note_magnitudes(const struct frame *train, const double *values, struct buf *notes)
+{
+	double least = INFINITY, most = 0, mean = 0, squares = 0, count = (double)train->count;
+
+	for (size_t i = 0; i < train->count; i++) {
+		if (values[i] <= 0)
+			return;
+		least = fmin(least, values[i]);
+		most = fmax(most, values[i]);
+		mean += log(values[i]) / count;
+		squares += log(values[i]) * log(values[i]) / count;
+	}
+	if (train->count >= 20 && squares - mean * mean > 1.5 * 1.5)
+		buf_addf(notes,
+			 "'%s': column %zu, the label, ranges from %g to %g, and training would "
+			 "fit only the largest values; add a column of its logarithm, name that "
+			 "in data.label, and this one in data.omit\n",
+			 train->path, frame_label(train) + 1, least, most);
+}
+
+static void note_classes(const struct frame *train, size_t classes, struct buf *notes)
+{
+	size_t samples = train->count;
+
+	if (!label_classes_many(classes, samples))
+		return;
+	buf_addf(notes,
+		 "'%s': column %zu has %zu distinct labels in %zu samples, each a class of its "
+		 "own; check data.label, or set data.task: regress\n",
+		 train->path, frame_label(train) + 1, classes, samples);
+}
+
+/* "NA" may be Namibia, North America, or a missing label. */
+static void note_absent(const struct frame *train, const struct label_classes *classes,
+			struct buf *notes)
+{
+	static const char *const absent[] = { "na", "n/a", "none", "-" };
+
+	for (size_t i = 0; classes->kind == LABEL_WORDS && i < classes->count; i++)
+		for (size_t k = 0; k < ARRAY_SIZE(absent); k++)
+			if (strcasecmp(classes->entries[i].text, absent[k]) == 0)
+				buf_addf(notes,
+					 "'%s': column %zu has the label '%s', which counts as a "
+					 "class; if it means that the label is missing, leave the "
+					 "field empty\n",
+					 train->path, frame_label(train) + 1,
+					 classes->entries[i].text);
+}
+
+static void note_alike(const struct frame *train, const char *const *words, size_t count,
+		       size_t column, struct buf *notes)
+{
+	const char *one, *other;
+
+	if (spelling_alike(words, count, &one, &other))
+		buf_addf(notes,
+			 "'%s': column %zu has '%s' and '%s', which count as different words\n",
+			 train->path, column + 1, one, other);
+}
+
+void csv_note_labels(const struct frame *train, const struct label_classes *classes, bool declared,
+		     struct buf *notes)
+{
+	char *where = xasprintf("'%s': column %zu", train->path, frame_label(train) + 1);
+	const char **words = xcalloc(classes->count, sizeof(*words));
+
+	if (!declared)
+		note_classes(train, classes->count, notes);
+	note_absent(train, classes, notes);
+	label_classes_note(classes, train->labels, train->count, where, notes);
+	for (size_t i = 0; i < classes->count; i++)
+		words[i] = classes->entries[i].text;
+	if (classes->kind == LABEL_WORDS)
+		note_alike(train, words, classes->count, frame_label(train), notes);
+	free(words);
+	free(where);
+}
+
+void csv_note_categories(const struct frame *train, const struct cells_code *code,
+			 struct buf *notes)
+{
+	for (size_t i = 0; i < train->width; i++) {
+		const struct vocabulary *found = &code->categories[train->columns[i].slot];
+		const char **words;
+
+		if (train->columns[i].kind != CELL_CATEGORY)
+			continue;
+		if (found->count > 20 && 2 * found->count > train->count)
+			buf_addf(notes,
+				 "'%s': column %zu has %zu distinct words in %zu samples, each a "
+				 "feature of its own; see data.text and data.omit\n",
+				 train->path, i + 1, found->count, train->count);
+		words = xcalloc(found->count, sizeof(*words));
+		for (size_t k = 0; k < found->count; k++)
+			words[k] = found->words[k].text;
+		note_alike(train, words, found->count, i, notes);
+		free(words);
+	}
+}
+
+/* Notes words that only test data have: another spelling would be dropped silently. */
+void csv_note_unknown(const struct frame *test, const struct cells_code *code, struct buf *notes)
+{
+	for (size_t c = 0; test->words && c < test->width; c++) {
+		const struct vocabulary *known = &code->categories[test->columns[c].slot];
+		const char *first = NULL;
+		size_t times = 0;
+
+		for (size_t i = 0; test->columns[c].kind == CELL_CATEGORY && i < test->count; i++) {
+			const char *word = test->cells[i * test->words + test->columns[c].slot];
+
+			if (vocabulary_find(known, word, strlen(word)) != VOCABULARY_NONE)
+				continue;
+			first = first ? first : word;
+			times++;
+		}
+		if (times)
+			buf_addf(notes,
+				 "'%s': column %zu has words that the training samples do not "
+				 "have, in %zu of %zu samples, the first '%s'; they are ignored\n",
+				 test->path, c + 1, times, test->count, first);
+	}
+}

@@ -1,0 +1,21 @@
+/* Warnings about the labels and words of a table that may not mean what their author intended. */
+#ifndef DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
+#define DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
+
+#include <stdbool.h>
+
+struct buf;
+struct cells_code;
+struct frame;
+struct label_classes;
+
+/* Each function appends lines to `notes`. `values` are the regression targets of `train`. */
+void csv_note_magnitudes(const struct frame *train, const double *values, struct buf *notes);
+/* `declared`: the recipe sets the number of classes. */
+void csv_note_labels(const struct frame *train, const struct label_classes *classes, bool declared,
+		     struct buf *notes);
+void csv_note_categories(const struct frame *train, const struct cells_code *code,
+			 struct buf *notes);
+void csv_note_unknown(const struct frame *test, const struct cells_code *code, struct buf *notes);
+
+#endif

@@ -1,0 +1,234 @@
+/* Detects the lines above the samples of a table: titles, column names, units. */
+#include "runtime/data/table/header.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "runtime/data/text/numeral.h"
+
+/* Records to compare. */
+struct view {
+	const struct record *records;
+	size_t count, width;
+	bool *numeric; /* [width]: most cells below the first record are numbers */
+};
+
+/* Kinds of cells in one record. */
+struct cell_counts {
+	size_t missing, numbers, words;
+};
+
+static bool is_number(const char *cell)
+{
+	struct error ignored;
+	double value;
+
+	return numeral_read(&value, cell, DECIMAL_POINT, &ignored) == 0 ||
+	       numeral_read(&value, cell, DECIMAL_COMMA, &ignored) == 0;
+}
+
+static void count_cell(struct cell_counts *counts, const char *cell)
+{
+	if (numeral_missing(cell))
+		counts->missing++;
+	else if (is_number(cell))
+		counts->numbers++;
+	else
+		counts->words++;
+}
+
+static struct cell_counts count_cells(const struct record *record)
+{
+	struct cell_counts counts = { 0 };
+
+	for (size_t c = 0; c < record->count; c++)
+		count_cell(&counts, record->fields[c]);
+	return counts;
+}
+
+/* Counts in numeric columns alone. */
+static struct cell_counts count_numeric(const struct view *view, size_t i)
+{
+	struct cell_counts counts = { 0 };
+
+	for (size_t c = 0; c < view->width && c < view->records[i].count; c++)
+		if (view->numeric[c])
+			count_cell(&counts, view->records[i].fields[c]);
+	return counts;
+}
+
+/* The most frequent number of fields; of several, the first. */
+static size_t find_width(const struct record *records, size_t count)
+{
+	size_t width = 0, most = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		size_t same = 0;
+
+		for (size_t k = 0; k < count; k++)
+			same += records[k].count == records[i].count;
+		if (same > most) {
+			most = same;
+			width = records[i].count;
+		}
+	}
+	return width;
+}
+
+static void find_numeric(struct view *view)
+{
+	for (size_t c = 0; c < view->width; c++) {
+		struct cell_counts counts = { 0 };
+
+		for (size_t i = 1; i < view->count; i++)
+			if (view->records[i].count == view->width)
+				count_cell(&counts, view->records[i].fields[c]);
+		view->numeric[c] = counts.numbers > counts.words;
+	}
+}
+
+/* A title is a single text, or words in fewer columns than the samples have. Names may lack one:
+ * that of the first column, as R writes row names, or that of an empty last one. */
+static bool is_title(const struct view *view, const struct record *record)
+{
+	struct cell_counts counts = count_cells(record);
+
+	if (counts.numbers > 0 || view->width < 2)
+		return false;
+	if (record->count == view->width)
+		return counts.words <= 1 && counts.missing > 0;
+	return record->count + 1 != view->width || record->count < 2 || counts.missing > 0;
+}
+
+static bool is_named(const struct record *record, const char *const *named, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		for (size_t c = 0; c < record->count; c++)
+			if (strcasecmp(record->fields[c], named[i]) == 0 && !is_number(named[i]))
+				return true;
+	return false;
+}
+
+/* "0,1,2": pandas' default column names, possibly after an index. */
+static bool counts_columns(const struct record *record)
+{
+	size_t first = !record->fields[0][0];
+	char number[24];
+
+	for (size_t c = first; c < record->count; c++) {
+		snprintf(number, sizeof(number), "%zu", c - first);
+		if (strcmp(record->fields[c], number) != 0)
+			return false;
+	}
+	return record->count - first > 1;
+}
+
+/* True if a word of record `at` occurs again below it in the same column. */
+static bool recurs(const struct view *view, size_t at)
+{
+	const struct record *record = &view->records[at];
+
+	for (size_t c = 0; c < view->width && c < record->count; c++) {
+		if (view->numeric[c] || numeral_missing(record->fields[c]))
+			continue;
+		for (size_t i = at + 1; i < view->count; i++)
+			if (c < view->records[i].count &&
+			    strcmp(view->records[i].fields[c], record->fields[c]) == 0)
+				return true;
+	}
+	return false;
+}
+
+/* Integers such as years may be column names beside words. */
+static bool has_years(const struct view *view, size_t at)
+{
+	const struct record *record = &view->records[at];
+
+	for (size_t c = 0; c < view->width && c < record->count; c++) {
+		const char *cell = record->fields[c];
+
+		if (view->numeric[c] && is_number(cell) &&
+		    (strlen(cell) != 4 || strspn(cell, "0123456789") != 4 ||
+		     (strncmp(cell, "19", 2) != 0 && strncmp(cell, "20", 2) != 0)))
+			return false;
+	}
+	return true;
+}
+
+/* True if record `at` has the column names. *doubt: why that may be wrong. */
+static bool has_names(const struct view *view, size_t at, const char **doubt)
+{
+	const struct record *record = &view->records[at];
+	struct cell_counts counts = count_numeric(view, at);
+
+	if (counts_columns(record)) {
+		bool fractions = view->count > at + 1;
+
+		for (size_t i = at + 1; i < view->count && record->count == 2; i++)
+			fractions = fractions && strpbrk(view->records[i].fields[0], ".,");
+		if (record->fields[0][0])
+			*doubt = "it counts the columns from 0, as pandas does";
+		return record->count > 2 || fractions;
+	}
+	if (recurs(view, at))
+		return false;
+	if (counts.words > 0) {
+		if (counts.numbers > 0)
+			*doubt = "it has words above numbers, but also years";
+		return counts.numbers == 0 || has_years(view, at);
+	}
+	if (count_cells(record).numbers > 0)
+		return false;
+	if (view->count > at + 1)
+		*doubt = "none of its words occurs again below it";
+	return true;
+}
+
+/* Units or a second line of names: only words, above at least two numeric columns; or a single
+ * unit. */
+static bool is_more(const struct view *view, size_t at)
+{
+	const struct record *record = &view->records[at];
+	struct cell_counts counts = count_numeric(view, at);
+
+	return at + 1 < view->count && record->count == view->width && counts.numbers == 0 &&
+	       (counts.words > 1 ||
+		(counts.words == 1 && count_cells(record).missing + 1 == view->width)) &&
+	       !recurs(view, at);
+}
+
+bool header_has_numbers(const struct record *record)
+{
+	return count_cells(record).numbers > 0;
+}
+
+struct header header_find(const struct record *records, size_t count, const char *const *named,
+			  size_t named_count)
+{
+	struct view view = { .records = records,
+			     .count = count,
+			     .width = find_width(records, count) };
+	struct header header = { .width = view.width };
+	size_t at = 0;
+
+	view.numeric = xcalloc(view.width, sizeof(*view.numeric));
+	find_numeric(&view);
+	while (at + 1 < count && is_title(&view, &records[at]))
+		at++;
+	header.names = header.samples = at;
+	if (is_named(&records[at], named, named_count) || has_names(&view, at, &header.doubt)) {
+		header.samples = at + 1;
+		while (is_more(&view, header.samples))
+			if (count_cells(&records[header.samples++]).missing <
+			    count_cells(&records[header.names]).missing)
+				header.names = header.samples - 1;
+	} else {
+		header.doubt = NULL;
+	}
+	free(view.numeric);
+	return header;
+}

@@ -1,0 +1,156 @@
+/* Choice of the label among the columns of a table. */
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/suggest.h"
+#include "lib/base/units.h"
+#include "runtime/data/table/label.h"
+#include "runtime/data/table/naive_bayes.h"
+#include "runtime/data/table/profile.h"
+
+enum { MOST_WHOLE = 20 }; /* more distinct whole numbers are quantities */
+
+/* Names of labels, the most certain first. */
+static const char *const label_names[] = { "label",    "labels",   "class",	"target",
+					   "y",	       "outcome",  "species",	"diagnosis",
+					   "survived", "response", "sentiment", "churn",
+					   "category", "price",	   "saleprice", "sale price" };
+
+static bool is_class(const struct column_profile *column)
+{
+	if (column->kind == CELL_NUMBER)
+		return column->whole && column->distinct <= MOST_WHOLE &&
+		       (column->distinct <= 2 || 3 * column->distinct <= column->numbers);
+	return column->kind == CELL_CATEGORY;
+}
+
+bool profile_classifies(const struct profile *profile)
+{
+	const struct column_profile *label = &profile->columns[profile->label];
+
+	if (label->whole && label->codes && !label_classes_many(label->distinct, label->numbers))
+		return true;
+	return label->words > 0 || is_class(label);
+}
+
+static bool can_be_label(const struct column_profile *column)
+{
+	return (column->kind == CELL_NUMBER || column->kind == CELL_CATEGORY) &&
+	       column->distinct > 1;
+}
+
+static size_t find_named(const struct profile *profile)
+{
+	for (size_t k = 0; k < ARRAY_SIZE(label_names); k++)
+		for (size_t i = profile->width; i-- > 0;)
+			if (profile->columns[i].name && can_be_label(&profile->columns[i]) &&
+			    suggest_same(profile->columns[i].name, label_names[k]))
+				return i;
+	return SIZE_MAX;
+}
+
+/* True if the first column, not the last, has the classes: the others predict it well. */
+static bool is_first(const struct profile *profile, size_t first, size_t last)
+{
+	const struct column_profile *columns = profile->columns;
+	size_t word_columns = 0;
+	double skill;
+
+	if (!is_class(&columns[first]) || columns[first].missing)
+		return false;
+	for (size_t i = 0; i < profile->width; i++)
+		word_columns += columns[i].kind == CELL_CATEGORY;
+	if (word_columns == 1 && columns[last].kind == CELL_CATEGORY)
+		return false;
+	skill = naive_bayes_skill(profile, first);
+	if (skill < 0.5)
+		return false;
+	return !is_class(&columns[last]) || columns[last].missing ||
+	       skill > naive_bayes_skill(profile, last) + 0.1;
+}
+
+static int guess_label(struct profile *profile, struct error *err)
+{
+	size_t first = 0, last = profile->width, found = find_named(profile);
+
+	if (found != SIZE_MAX) {
+		profile->label = found;
+		profile->columns[found].reason = "its name says so";
+		return 0;
+	}
+	while (first < profile->width && !can_be_label(&profile->columns[first]))
+		first++;
+	while (last > first && !can_be_label(&profile->columns[last - 1]))
+		last--;
+	if (first >= last)
+		return error_set(err,
+				 "'%s' has no column that can be a label; name one with --label",
+				 profile->path);
+	profile->label = last - 1;
+	profile->columns[last - 1].reason =
+		last == profile->width ? "the last column" : "the last that can be one";
+	if (first < last - 1 && is_first(profile, first, last - 1)) {
+		profile->label = first;
+		profile->columns[last - 1].reason = NULL;
+		profile->columns[first].reason = "the first column, which the others predict best";
+	}
+	return 0;
+}
+
+static int refuse_label(const struct profile *profile, const char *wanted, struct error *err)
+{
+	const char **names = xcalloc(profile->width, sizeof(*names));
+	const char *near = NULL;
+
+	for (size_t i = 0; i < profile->width; i++)
+		names[i] = profile->columns[i].name;
+	if (names[0])
+		near = suggest(wanted, names, profile->width);
+	if (near)
+		error_set(err, "'%s' has no column '%s'; did you mean '%s'?", profile->path, wanted,
+			  near);
+	else
+		error_set(err, "'%s' has no column '%s' among its %zu%s", profile->path, wanted,
+			  profile->width,
+			  names[0] ? "" : ", which have no names but numbers from 1");
+	free(names);
+	return -1;
+}
+
+static int find_label(struct profile *profile, const char *wanted, struct error *err)
+{
+	uint64_t number;
+
+	for (size_t i = 0; i < profile->width; i++)
+		if (profile->columns[i].name && suggest_same(profile->columns[i].name, wanted)) {
+			profile->label = i;
+			return 0;
+		}
+	if (units_count(&number, wanted, err) < 0 || number < 1 || number > profile->width)
+		return refuse_label(profile, wanted, err);
+	profile->label = (size_t)number - 1;
+	return 0;
+}
+
+int profile_choose_label(struct profile *profile, const char *wanted, struct error *err)
+{
+	struct column_profile *label;
+
+	if (profile->count == 0)
+		return error_set(err, "'%s' has no records below its header", profile->path);
+	if (profile->width < 2)
+		return error_set(err, "'%s' has only one column, which nothing can predict",
+				 profile->path);
+	if ((wanted ? find_label(profile, wanted, err) : guess_label(profile, err)) < 0)
+		return -1;
+	label = &profile->columns[profile->label];
+	if (wanted)
+		label->reason = "as --label says";
+	label->missing = 0; /* "none" is a class, but no number */
+	for (size_t i = 0; i < profile->count; i++)
+		label->missing += label_missing(profile->records[i].fields[profile->label]);
+	return 0;
+}

@@ -1,0 +1,127 @@
+/* Detects different spellings of one word. */
+#include "runtime/data/text/spelling.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/memory.h"
+#include "lib/base/utf8.h"
+#include "runtime/data/text/letters.h"
+
+/* Unicode's canonical compositions for European languages: each letter, then the letter with the
+ * accent. */
+static const struct {
+	uint32_t accent;
+	const char *pairs;
+} compositions[] = {
+	{ 0x300, "AÀEÈIÌOÒUÙaàeèiìoòuù" },
+	{ 0x301, "AÁCĆEÉIÍLĹNŃOÓRŔSŚUÚYÝZŹaácćeéiílĺnńoórŕsśuúyýzź" },
+	{ 0x302, "AÂCĈEÊGĜHĤIÎJĴOÔSŜUÛWŴYŶaâcĉeêgĝhĥiîjĵoôsŝuûwŵyŷ" },
+	{ 0x303, "AÃIĨNÑOÕUŨaãiĩnñoõuũ" },
+	{ 0x304, "AĀEĒIĪOŌUŪaāeēiīoōuū" },
+	{ 0x306, "AĂGĞUŬИЙaăgğuŭий" },
+	{ 0x307, "CĊEĖGĠIİZŻcċeėgġzż" },
+	{ 0x308, "AÄEËIÏOÖUÜYŸЕЁaäeëiïoöuüyÿеё" },
+	{ 0x30a, "AÅUŮaåuů" },
+	{ 0x30b, "OŐUŰoőuű" },
+	{ 0x30c, "CČDĎEĚNŇRŘSŠTŤZŽcčdďeěnňrřsštťzž" },
+	{ 0x327, "CÇGĢKĶLĻNŅRŖSŞTŢcçgģkķlļnņrŗsştţ" },
+	{ 0x328, "AĄEĘIĮUŲaąeęiįuų" },
+};
+
+/* The composed letter; 0: there is none. */
+static uint32_t compose(uint32_t letter, uint32_t accent)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(compositions); i++) {
+		const unsigned char *at = (const unsigned char *)compositions[i].pairs;
+		uint32_t plain, accented;
+
+		while (compositions[i].accent == accent && *at) {
+			at += utf8_next(at, 4, &plain);
+			at += utf8_next(at, 4, &accented);
+			if (plain == letter)
+				return accented;
+		}
+	}
+	return 0;
+}
+
+void spelling_compose(struct buf *text)
+{
+	unsigned char *start = (unsigned char *)text->data, *end = start + text->length, *to, *from;
+	unsigned char *letter = NULL;
+	uint32_t before = 0, code;
+
+	from = text->length ? memchr(start, 0xcc, text->length)
+			    : NULL; /* first byte of all these accents */
+	if (!from)
+		return;
+	for (from = to = start; from < end;) {
+		size_t taken = utf8_next(from, (size_t)(end - from), &code);
+		uint32_t both = code >= 0x300 && code < 0x370 ? compose(before, code) : 0;
+
+		if (both) {
+			to = letter + utf8_put(letter, both);
+			before = both;
+		} else {
+			letter = to;
+			before = code;
+			memmove(to, from, taken);
+			to += taken;
+		}
+		from += taken;
+	}
+	*to = '\0';
+	text->length = (size_t)(to - start);
+}
+
+struct folded {
+	char *text;
+	const char *word;
+};
+
+/* Reduces a word to its letters and digits in lower case. */
+static char *fold(const char *word)
+{
+	const unsigned char *at = (const unsigned char *)word;
+	size_t length = strlen(word), taken;
+	struct buf out = { 0 };
+	uint32_t code;
+
+	for (; length > 0 && (taken = utf8_next(at, length, &code)) > 0; length -= taken) {
+		unsigned char bytes[4];
+
+		if (code >= 0xff01 && code <= 0xff5e) /* full width */
+			code -= 0xfee0;
+		if (letters_has(code))
+			buf_add(&out, bytes, utf8_put(bytes, letters_small(code)));
+		at += taken;
+	}
+	return buf_take(&out);
+}
+
+static int by_text(const void *a, const void *b)
+{
+	return strcmp(((const struct folded *)a)->text, ((const struct folded *)b)->text);
+}
+
+bool spelling_alike(const char *const *words, size_t count, const char **one, const char **other)
+{
+	struct folded *folded = xcalloc(count, sizeof(*folded));
+	bool found = false;
+
+	for (size_t i = 0; i < count; i++)
+		folded[i] = (struct folded){ .text = fold(words[i]), .word = words[i] };
+	qsort(folded, count, sizeof(*folded), by_text);
+	for (size_t i = 1; i < count && !found; i++) {
+		found = folded[i].text[0] && strcmp(folded[i - 1].text, folded[i].text) == 0;
+		*one = folded[i - 1].word;
+		*other = folded[i].word;
+	}
+	for (size_t i = 0; i < count; i++)
+		free(folded[i].text);
+	free(folded);
+	return found;
+}

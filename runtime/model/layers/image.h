@@ -1,0 +1,17 @@
+/* Common part of image layers: input check and output shape. */
+#ifndef DSTRAIN_RUNTIME_MODEL_LAYERS_IMAGE_H
+#define DSTRAIN_RUNTIME_MODEL_LAYERS_IMAGE_H
+
+#include <stddef.h>
+
+struct error;
+struct shape;
+
+/* 0 if a sample is [channels][height][width]. */
+int image_check(const struct shape *input, struct error *err);
+
+/* Shape of each channel after windows of kernel x kernel. */
+int image_windows(const struct shape *input, size_t kernel, size_t stride, size_t padding,
+		  struct shape *output, struct error *err);
+
+#endif
