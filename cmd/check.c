@@ -17,7 +17,7 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
-#include "runtime/train/class_weights.h"
+#include "runtime/job/class_weights.h"
 
 static void check_add_value(struct json *to, const char *key, const char *text)
 {

@@ -8,7 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 static const char *const shells[] = { "bash", "zsh", "fish", NULL };
 

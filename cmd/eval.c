@@ -10,7 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
-#include "runtime/train/evaluate.h"
+#include "runtime/infer/evaluate.h"
 
 static void eval_print_text(const struct json *json)
 {

@@ -5,7 +5,7 @@
 #include "cmd/trained.h"
 #include "lib/base/error.h"
 #include "lib/system/file.h"
-#include "runtime/train/export.h"
+#include "runtime/infer/export.h"
 
 static int write_model(const struct trained *trained, const struct job *job,
 		       const struct flags *flags, struct error *err)

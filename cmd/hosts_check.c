@@ -18,7 +18,7 @@
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 enum { MOST_PATHS = 6, SCRIPT_BYTES = 1 << 22 };
 

@@ -13,7 +13,7 @@
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 static const struct job_section *section_of(const struct registry *registry)
 {

@@ -1,5 +1,5 @@
 /* dstrain predict: a trained model's answers for new samples, on this machine. */
-#include "runtime/train/predict.h"
+#include "runtime/infer/predict.h"
 #include "lib/base/shell.h"
 
 #include <errno.h>

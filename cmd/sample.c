@@ -3,7 +3,7 @@
 
 #include "cmd/commands.h"
 #include "cmd/trained.h"
-#include "runtime/train/generate.h"
+#include "runtime/infer/generate.h"
 
 /* Prints each word as soon as it is generated. */
 static void print_word(void *arg, const char *word)

@@ -17,7 +17,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 static const char *const state_names[] = {
 	[SWEEP_NEW] = "new", [SWEEP_BEGUN] = "begun", [SWEEP_DONE] = "done"

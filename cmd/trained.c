@@ -20,7 +20,7 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/stored.h"
-#include "runtime/train/predict.h"
+#include "runtime/infer/predict.h"
 
 #define MODEL "model.safetensors"
 

@@ -12,7 +12,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/stored.h"
-#include "runtime/train/job_inputs.h"
+#include "runtime/job/job_inputs.h"
 
 /* The recipe's files, compared with those of the checkpoint. Zeroed is valid. */
 struct data_state {

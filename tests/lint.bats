@@ -44,10 +44,10 @@ finds() { # CHECK MESSAGE-LINE
 @test "layers: a folder includes those below it" {
 	write lib/links/links.c '#include "runtime/coll/coll.h"' '#include "lib/base/buf.h"'
 	write runtime/coll/coll.c '#include "runtime/coll/coll_flow.h"' '#include "runtime/sync/core/sync.h"'
-	write runtime/sync/bsp.c '#include "runtime/exchange/exchange.h"' '#include "runtime/train/job.h"'
+	write runtime/sync/bsp.c '#include "runtime/exchange/exchange.h"' '#include "runtime/job/job.h"'
 	finds layers "lib/links/links.c:1: 'runtime/coll/coll.h' is not below lib/links; see tests/lint/layers.awk"
 	assert_line "runtime/coll/coll.c:2: 'runtime/sync/core/sync.h' is not below runtime/coll; see tests/lint/layers.awk"
-	assert_line "runtime/sync/bsp.c:2: 'runtime/train/job.h' is not below runtime/sync; see tests/lint/layers.awk"
+	assert_line "runtime/sync/bsp.c:2: 'runtime/job/job.h' is not below runtime/sync; see tests/lint/layers.awk"
 	assert_line "lint: 1 checks, 3 problems; see .github/CONTRIBUTING.md"
 }
 

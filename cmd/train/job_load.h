@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "lib/config/setting.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 struct error;
 struct flags;

@@ -14,8 +14,8 @@
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/stored.h"
-#include "runtime/train/job_inputs.h"
-#include "runtime/train/predict.h"
+#include "runtime/infer/predict.h"
+#include "runtime/job/job_inputs.h"
 
 /* Returns the settings that select the held-out samples, or NULL if there are none. */
 static char *describe_holdout(const struct settings *resolved)

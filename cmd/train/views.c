@@ -10,8 +10,8 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/rescue.h"
+#include "runtime/job/job.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/job.h"
 
 static const struct sync_strategy *strategy_of(const struct job *job)
 {

@@ -12,7 +12,7 @@
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 extern const char script_module[], startup_module[];
 __asm__(".section .rodata\n.globl script_module\nscript_module:\n"

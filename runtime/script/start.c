@@ -9,11 +9,11 @@
 #include "lib/system/file.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/device.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/script/link.h"
 #include "runtime/script/modules.h"
-#include "runtime/train/job.h"
-#include "runtime/train/trainee.h"
 
 enum { VARIABLES = 9 + MODULES_VARIABLES };
 

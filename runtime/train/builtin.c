@@ -13,16 +13,16 @@
 #include "runtime/data/core/stored.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/infer/evaluate.h"
+#include "runtime/infer/predict.h"
+#include "runtime/job/class_weights.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/class_weights.h"
-#include "runtime/train/evaluate.h"
 #include "runtime/train/gpu_group.h"
-#include "runtime/train/job.h"
-#include "runtime/train/predict.h"
 #include "runtime/train/rank_state.h"
-#include "runtime/train/trainee.h"
 
 struct builtin {
 	struct trainee trainee;

@@ -9,9 +9,9 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
-#include "runtime/train/job.h"
-#include "runtime/train/trainee.h"
 
 /* Warm-up steps run with cold caches. */
 enum { WARM = 2, MOST = 64 };

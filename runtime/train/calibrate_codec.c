@@ -15,8 +15,8 @@
 #include "runtime/device/low_rank.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/coder.h"
+#include "runtime/job/job.h"
 #include "runtime/model/model.h"
-#include "runtime/train/job.h"
 
 /* The throughput is constant from COUNT_MOST elements on. */
 enum { ROUNDS = 4, COUNT_MOST = 1 << 19 };

@@ -11,9 +11,9 @@
 #include "lib/base/wire.h"
 #include "lib/protocol/eval_metrics.h"
 #include "runtime/coll/coll.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/batch.h"
-#include "runtime/train/job.h"
-#include "runtime/train/trainee.h"
 
 static int check_figure(enum best_by by, const struct trainee *trainee, struct error *err)
 {

@@ -10,10 +10,10 @@
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_ring.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/job.h"
 #include "runtime/train/rank_state.h"
-#include "runtime/train/trainee.h"
 #include "runtime/transport/transport.h"
 
 enum { WITHIN = 13, ACROSS = 14 }; /* group ids */

@@ -11,13 +11,13 @@
 #include "lib/base/slice.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/system/clock.h"
+#include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/device/cpu.h"
+#include "runtime/job/trainee.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
-#include "runtime/train/checkpoint_memory.h"
 #include "runtime/train/gate.h"
 #include "runtime/train/state_lock.h"
-#include "runtime/train/trainee.h"
 #include "runtime/transport/transport.h"
 
 /* State of a step until its last gradients. */

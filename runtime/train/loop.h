@@ -5,13 +5,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/coll/coll.h"
-#include "runtime/train/checkpoint.h"
-#include "runtime/train/checkpoint_sender.h"
+#include "runtime/infer/evaluate.h"
+#include "runtime/job/fault.h"
+#include "runtime/job/job.h"
 #include "runtime/train/early_stop.h"
-#include "runtime/train/evaluate.h"
-#include "runtime/train/fault.h"
-#include "runtime/train/job.h"
 #include "runtime/train/metrics.h"
 
 struct activity;

@@ -6,10 +6,10 @@
 #include "lib/protocol/class_scores.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/job/trainee.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/outbox.h"
-#include "runtime/train/trainee.h"
 #include "runtime/transport/transport.h"
 
 void metrics_begin(struct metrics *metrics)

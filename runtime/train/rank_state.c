@@ -14,12 +14,12 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"
-#include "runtime/train/job.h"
 #include "runtime/train/share.h"
-#include "runtime/train/trainee.h"
 
 /* Uses more threads than processors only if the recipe asks for it, and then logs a warning. */
 static struct thread_pool *build_threads(const struct trainee_env *env)

@@ -11,10 +11,10 @@
 #include "lib/base/slice.h"
 #include "lib/system/log.h"
 #include "runtime/coll/coll.h"
+#include "runtime/job/fault.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/train/calibrate.h"
-#include "runtime/train/fault.h"
-#include "runtime/train/job.h"
-#include "runtime/train/trainee.h"
 
 enum { STEPS = 9 }; /* draws of injected stragglers in a speed measurement */
 

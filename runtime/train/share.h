@@ -8,7 +8,7 @@
 
 #include <stddef.h>
 
-#include "runtime/train/share_rule.h"
+#include "runtime/job/share_rule.h"
 
 struct error;
 struct fault;

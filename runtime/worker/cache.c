@@ -14,7 +14,7 @@
 #include "lib/protocol/control.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 /* Locks a file against removal by uploads of newer versions, until this process ends. The mapping
  * keeps the lock without using up a descriptor. */

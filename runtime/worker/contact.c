@@ -14,7 +14,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
-#include "runtime/train/outbox.h"
+#include "runtime/checkpoint/outbox.h"
 
 #define SILENCE_S 10.0
 

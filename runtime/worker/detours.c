@@ -4,7 +4,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
-#include "runtime/train/outbox.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/worker/rank.h"
 
 static void detours_ask(void *arg, int peer, int number, unsigned lost_mtu)

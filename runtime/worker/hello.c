@@ -13,9 +13,9 @@
 #include "lib/system/digest.h"
 #include "lib/system/limit.h"
 #include "lib/system/program.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/openblas.h"
-#include "runtime/train/outbox.h"
 #include "runtime/worker/address.h"
 
 /* Identifies this program: a copy by the checksum of its file, as a run marks its program so;

@@ -23,8 +23,8 @@
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/stored.h"
-#include "runtime/train/job.h"
-#include "runtime/train/job_inputs.h"
+#include "runtime/job/job.h"
+#include "runtime/job/job_inputs.h"
 #include "runtime/transport/fd_socket.h"
 
 enum { PARTS = 2, SEALS = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL };

@@ -15,7 +15,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/priority.h"
-#include "runtime/train/outbox.h"
+#include "runtime/checkpoint/outbox.h"
 
 #define LOOK_S 1.0
 

@@ -13,19 +13,19 @@
 #include "lib/protocol/trial.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "runtime/checkpoint/checkpoint_memory.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll_measure.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/data/core/data.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/checkpoint_memory.h"
-#include "runtime/train/job.h"
 #include "runtime/train/loop.h"
-#include "runtime/train/outbox.h"
 #include "runtime/train/share.h"
-#include "runtime/train/trainee.h"
 
 /* State of the rank. Zeroed is valid. */
 struct parts {

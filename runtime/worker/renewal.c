@@ -17,10 +17,10 @@
 #include "lib/protocol/view.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
+#include "runtime/checkpoint/checkpoint_memory.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/script/fork_server.h"
-#include "runtime/train/checkpoint_memory.h"
 #include "runtime/train/gate.h"
-#include "runtime/train/outbox.h"
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/rank.h"
 

@@ -19,7 +19,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/train/outbox.h"
+#include "runtime/checkpoint/outbox.h"
 
 enum { SLOTS = 1024, TEXT = 512, LOOKS = 3, USERS = 8 };
 

@@ -14,7 +14,7 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 
 static bool needs_stand_in(const char *word, const char *name, bool is_command)
 {

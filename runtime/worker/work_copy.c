@@ -21,7 +21,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
-#include "runtime/train/job.h"
+#include "runtime/job/job.h"
 #include "runtime/worker/cache.h"
 
 /* Lists the digests of the installed files. Its entry START identifies the latest update. */

@@ -23,6 +23,8 @@ BEGIN {
 		"runtime/sync/core\n" \
 		"runtime/sync/server runtime/sync/gossip runtime/sync/rounds runtime/sync/regroup\n" \
 		"runtime/sync\n" \
+		"runtime/job\n" \
+		"runtime/checkpoint runtime/infer\n" \
 		"runtime/train\n" \
 		"runtime/script\n" \
 		"runtime/worker\n" \

@@ -8,9 +8,9 @@
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
 #include "lib/plan/plan.h"
+#include "runtime/job/job.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
-#include "runtime/train/job.h"
 
 enum { WORLD = 4 };
 

@@ -10,9 +10,9 @@
 #include "lib/config/recipe.h"
 #include "lib/plan/cost.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/train/calibrate.h"
-#include "runtime/train/job.h"
-#include "runtime/train/trainee.h"
 
 static int try_out(size_t hidden, size_t batch, double *step_s, struct error *err)
 {

@@ -7,10 +7,10 @@
 #include "lib/checkpoint/safetensors.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/collect.h"
+#include "runtime/checkpoint/checkpoint_pieces.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll.h"
-#include "runtime/train/checkpoint_pieces.h"
-#include "runtime/train/checkpoint_sender.h"
-#include "runtime/train/outbox.h"
 #include "tests/unit/cluster.h"
 #include "tests/unit/remove_tree.h"
 

@@ -9,8 +9,8 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/protocol/control.h"
-#include "runtime/train/checkpoint_sender.h"
-#include "runtime/train/outbox.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
+#include "runtime/checkpoint/outbox.h"
 
 enum { COUNT = 2 << 20, READ_BYTES = 1 << 16 };
 

@@ -8,9 +8,9 @@
 
 #include "lib/base/error.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/class_weights.h"
+#include "runtime/job/job.h"
 #include "runtime/model/layer.h"
-#include "runtime/train/class_weights.h"
-#include "runtime/train/job.h"
 
 /* A case, with what torch.nn.functional says of it. */
 struct known {

@@ -6,7 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "runtime/train/fault.h"
+#include "runtime/job/fault.h"
 
 enum { STEPS = 2000, COUNT = 1000 };
 

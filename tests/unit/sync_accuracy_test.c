@@ -9,14 +9,14 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/infer/evaluate.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"
-#include "runtime/train/evaluate.h"
-#include "runtime/train/job.h"
 #include "runtime/train/rank_state.h"
-#include "runtime/train/trainee.h"
 #include "tests/unit/cluster.h"
 
 enum { AHEAD = 2 }; /* steps of a rank before the slowest */

@@ -7,14 +7,14 @@
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/view.h"
+#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"
-#include "runtime/train/checkpoint.h"
-#include "runtime/train/checkpoint_memory.h"
-#include "runtime/train/trainee.h"
 #include "tests/unit/cluster.h"
 
 enum { COUNT = 10, WORLD = 4 };

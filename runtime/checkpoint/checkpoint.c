@@ -1,0 +1,81 @@
+/* A rank's part of a checkpoint: written here, stored by the orchestrator. */
+#include "runtime/checkpoint/checkpoint.h"
+
+#include <stdio.h>
+
+#include "lib/base/memory.h"
+#include "lib/checkpoint/safetensors.h"
+#include "runtime/checkpoint/checkpoint_arrays.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
+#include "runtime/job/trainee.h"
+#include "runtime/sync/core/sync.h"
+
+/* Adds a file of arrays, and empties `arrays`. */
+static void add_arrays(struct checkpoint_sender *sender, const char *name,
+		       const struct json *schema, struct checkpoint_arrays *arrays)
+{
+	struct checkpoint_file file = { .name = xstrdup(name), .arrays = *arrays };
+
+	safetensors_header(&file.head, arrays->entries, arrays->count, schema);
+	checkpoint_sender_add(sender, &file);
+	*arrays = (struct checkpoint_arrays){ 0 };
+}
+
+/* Adds a file that the trainee writes in a form of its own. */
+static int add_state(struct checkpoint_sender *sender, const char *name, struct trainee *trainee,
+		     enum trainee_state state, struct error *err)
+{
+	struct checkpoint_file file = { 0 };
+
+	if (trainee->ops->save(trainee, state, &file.head, err) < 0)
+		return -1;
+	file.name = xstrdup(name);
+	checkpoint_sender_add(sender, &file);
+	return 0;
+}
+
+/* Ranks with an optimizer of their own save it whole. */
+static int add_states(struct checkpoint_sender *sender, const struct checkpoint_parts *parts,
+		      struct error *err)
+{
+	char name[64];
+
+	if (!parts->trainee->ops->save)
+		return 0;
+	if (sender->rank == 0 &&
+	    add_state(sender, "script.pt", parts->trainee, TRAINEE_COMMON, err) < 0)
+		return -1;
+	snprintf(name, sizeof(name), "rank-%u.pt", sender->rank);
+	return add_state(sender, name, parts->trainee,
+			 parts->replicated ? TRAINEE_OWN : TRAINEE_WHOLE, err);
+}
+
+int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes_on,
+		    struct checkpoint_sender *sender, struct error *err)
+{
+	bool in_pieces = checkpoint_pieces_pay(&sender->pieces, parts);
+	struct checkpoint_arrays arrays = { 0 };
+	char name[64];
+	const float *mean;
+
+	if (sync_mean(parts->sync, parts->trainee->weight, &mean, err) < 0)
+		return -1;
+	checkpoint_sender_begin(sender, step);
+	if (sender->rank == 0 || in_pieces) {
+		checkpoint_arrays_add(&arrays, "", parts->trainee->model, mean);
+		add_arrays(sender, "model.safetensors", parts->trainee->schema, &arrays);
+		checkpoint_arrays_slots(&arrays, parts);
+		add_arrays(sender, "optimizer.safetensors", NULL, &arrays);
+	}
+	if (in_pieces &&
+	    checkpoint_pieces_cut(&sender->pieces, sender->files, sender->count, err) < 0)
+		return -1;
+	checkpoint_arrays_own(&arrays, parts);
+	snprintf(name, sizeof(name), "rank-%u.safetensors", sender->rank);
+	if (arrays.count)
+		add_arrays(sender, name, NULL, &arrays);
+	if (add_states(sender, parts, err) < 0)
+		return -1;
+	checkpoint_sender_send(sender, goes_on);
+	return 0;
+}

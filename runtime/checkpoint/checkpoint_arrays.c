@@ -1,0 +1,106 @@
+/* Named arrays of a checkpoint's files. */
+#include "runtime/checkpoint/checkpoint_arrays.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/checkpoint/debts.h"
+#include "lib/checkpoint/safetensors.h"
+#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/exchange/exchange.h"
+#include "runtime/job/trainee.h"
+#include "runtime/model/model.h"
+#include "runtime/sync/core/sync.h"
+
+static struct safetensor *arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
+				     const char *name)
+{
+	struct safetensor *entry;
+
+	arrays->entries = xrealloc(arrays->entries, arrays->count + 1, sizeof(*arrays->entries));
+	entry = &arrays->entries[arrays->count++];
+	*entry = (struct safetensor){ .name = xasprintf("%s%s", prefix, name) };
+	return entry;
+}
+
+void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
+			   const struct model *model, const float *block)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(model, &count);
+
+	for (size_t i = 0; i < count; i++) {
+		struct safetensor *entry = arrays_add(arrays, prefix, tensors[i].name);
+
+		memcpy(entry->dim, tensors[i].shape.dim, sizeof(entry->dim));
+		entry->rank = tensors[i].shape.rank;
+		entry->x = block + tensors[i].offset;
+		entry->count = tensors[i].count;
+	}
+}
+
+static void add_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
+		     const float *x, size_t count)
+{
+	struct safetensor *entry = arrays_add(arrays, prefix, name);
+
+	entry->dim[0] = count;
+	entry->rank = 1;
+	entry->x = x;
+	entry->count = count;
+}
+
+void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+{
+	const struct trainee *trainee = parts->trainee;
+	size_t slots = trainee_slots(trainee);
+
+	for (size_t i = 0; i < slots; i++) {
+		const char *name;
+		const float *slot = trainee->ops->slot(trainee, i, &name);
+		char *prefix = xasprintf("%s.", name);
+
+		checkpoint_arrays_add(arrays, prefix, trainee->model, slot);
+		free(prefix);
+	}
+}
+
+void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+{
+	struct state_array state[STATE_ARRAYS];
+	size_t states = sync_state(parts->sync, state);
+
+	for (size_t i = 0; i < states; i++)
+		add_flat(arrays, "sync.", state[i].name, state[i].x, state[i].count);
+	states = exchange_state(parts->exchange, state);
+	for (size_t i = 0; i < states; i++)
+		add_flat(arrays, "", state[i].name, state[i].x, state[i].count);
+	if (parts->shares)
+		add_flat(arrays, "", "shares", parts->shares, parts->world);
+	if (!parts->replicated) {
+		checkpoint_arrays_add(arrays, "weight.", parts->trainee->model,
+				      parts->trainee->weight);
+		checkpoint_arrays_slots(arrays, parts);
+	}
+}
+
+void checkpoint_arrays_debts(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+{
+	static const char *const debts[] = { CHECKPOINT_DEBTS };
+	struct state_array state[STATE_ARRAYS];
+	size_t states = exchange_state(parts->exchange, state);
+
+	for (size_t i = 0; i < states; i++)
+		for (size_t k = 0; k < ARRAY_SIZE(debts); k++)
+			if (strcmp(state[i].name, debts[k]) == 0)
+				add_flat(arrays, "", state[i].name, state[i].x, state[i].count);
+}
+
+void checkpoint_arrays_release(struct checkpoint_arrays *arrays)
+{
+	for (size_t i = 0; i < arrays->count; i++)
+		free(arrays->entries[i].name);
+	free(arrays->entries);
+	*arrays = (struct checkpoint_arrays){ 0 };
+}

@@ -1,0 +1,281 @@
+/* The state of a rank in memory that outlives its program. */
+#define _GNU_SOURCE /* memfd_create */
+#include "runtime/checkpoint/checkpoint_memory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/base/wire.h"
+#include "lib/checkpoint/safetensors.h"
+#include "lib/protocol/control.h"
+#include "lib/system/cache.h"
+#include "lib/system/file.h"
+#include "lib/system/limit.h"
+#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_arrays.h"
+#include "runtime/job/trainee.h"
+
+#define NAME "dstrain-rank-state"
+
+enum { MODEL, OPTIMIZER, DEBTS, SCRIPT, FILES };
+
+/* A file, as its header (or all of it) and the arrays that follow. */
+struct kept_file {
+	struct buf head;
+	struct checkpoint_arrays arrays;
+};
+
+static const char *const names[FILES] = { "model.safetensors", "optimizer.safetensors",
+					  "debts.safetensors", "script.pt" };
+
+static size_t kept_bytes(const struct kept_file *file)
+{
+	size_t bytes = file->head.length;
+
+	for (size_t i = 0; i < file->arrays.count; i++)
+		bytes += file->arrays.entries[i].count * sizeof(float);
+	return bytes;
+}
+
+static int collect_parts(struct kept_file *files, const struct checkpoint_parts *parts, bool common,
+			 const float *weight, struct error *err)
+{
+	struct trainee *trainee = parts->trainee;
+
+	checkpoint_arrays_add(&files[MODEL].arrays, "", trainee->model, weight);
+	checkpoint_arrays_slots(&files[OPTIMIZER].arrays, parts);
+	if (common)
+		checkpoint_arrays_debts(&files[DEBTS].arrays, parts);
+	for (size_t i = 0; i < SCRIPT; i++)
+		if (files[i].arrays.count || i != DEBTS)
+			safetensors_header(&files[i].head, files[i].arrays.entries,
+					   files[i].arrays.count,
+					   i == MODEL ? trainee->schema : NULL);
+	return trainee->ops->save
+		       ? trainee->ops->save(trainee, TRAINEE_COMMON, &files[SCRIPT].head, err)
+		       : 0;
+}
+
+static int write_parts(int fd, const struct checkpoint_memory *memory,
+		       const struct kept_file *files)
+{
+	struct buf about = { 0 }, head = { 0 };
+	int status;
+
+	view_put_kept(&about, &memory->about);
+	for (size_t i = 0; i < FILES; i++)
+		wire_put_u64(&about, kept_bytes(&files[i]));
+	wire_put_bytes(&head, about.data, about.length);
+	status = file_write_all(fd, head.data, head.length);
+	for (size_t i = 0; i < FILES && status == 0; i++) {
+		const struct checkpoint_arrays *arrays = &files[i].arrays;
+
+		status = file_write_all(fd, files[i].head.data, files[i].head.length);
+		for (size_t k = 0; k < arrays->count && status == 0; k++)
+			status = file_write_all(fd, arrays->entries[k].x,
+						arrays->entries[k].count * sizeof(float));
+	}
+	buf_release(&about);
+	buf_release(&head);
+	return status;
+}
+
+/* Returns a file without a name, or -1 with errno set. */
+static int open_unnamed(size_t bytes)
+{
+	struct error ignored;
+	char *path;
+	int fd = -1;
+
+	if (limit_memory().available_bytes >= bytes)
+		return memfd_create(NAME, MFD_CLOEXEC);
+	path = cache_path("", NAME "-XXXXXX", &ignored);
+	if (!path) {
+		errno = ENOMEM;
+		return -1;
+	}
+	*strrchr(path, '/') = '\0';
+	dir_make(path, &ignored);
+	path[strlen(path)] = '/';
+	fd = mkostemp(path, O_CLOEXEC);
+	if (fd >= 0)
+		unlink(path);
+	free(path);
+	return fd;
+}
+
+int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,
+			    const float *weight, struct error *err)
+{
+	struct kept_file files[FILES] = { 0 };
+	int status = collect_parts(files, parts, memory->about.common, weight, err), fd = -1;
+	size_t bytes = 0;
+	char size[32];
+
+	for (size_t i = 0; i < FILES; i++)
+		bytes += kept_bytes(&files[i]);
+	units_show_bytes(size, sizeof(size), (double)bytes);
+	if (status == 0) {
+		fd = open_unnamed(bytes);
+		if (fd < 0 || write_parts(fd, memory, files) < 0)
+			status = error_set(err, "cannot keep %s of weights and state: %s", size,
+					   strerror(errno));
+	}
+	for (size_t i = 0; i < FILES; i++) {
+		buf_release(&files[i].head);
+		checkpoint_arrays_release(&files[i].arrays);
+	}
+	if (status < 0)
+		file_close(&fd);
+	else
+		memory->fd = fd;
+	return status;
+}
+
+/* Reads the header; returns its length, or 0. */
+static size_t read_about(struct checkpoint_memory *memory, const void *bytes, size_t length,
+			 uint64_t sizes[FILES])
+{
+	struct wire wire = wire_reader(bytes, length), about;
+	size_t about_length;
+	const void *at = wire_get_bytes(&wire, &about_length);
+
+	about = wire_reader(at, about_length);
+	memory->about = view_get_kept(&about);
+	for (size_t i = 0; i < FILES; i++)
+		sizes[i] = wire_get_u64(&about);
+	return wire.failed || about.failed ? 0 : length - wire.left;
+}
+
+int checkpoint_memory_read(const struct checkpoint_memory *memory,
+			   void (*take)(void *arg, const struct control_chunk *file), void *arg,
+			   struct error *err)
+{
+	struct checkpoint_memory about;
+	uint64_t sizes[FILES];
+	struct stat stat;
+	size_t length, at;
+	char *bytes;
+
+	if (fstat(memory->fd, &stat) < 0)
+		return error_set(err, "cannot read the state kept: %s", strerror(errno));
+	length = (size_t)stat.st_size;
+	bytes = mmap(NULL, length, PROT_READ, MAP_SHARED, memory->fd, 0);
+	if (bytes == MAP_FAILED)
+		return error_set(err, "cannot read the state kept: %s", strerror(errno));
+	at = read_about(&about, bytes, length, sizes);
+	for (size_t i = 0; i < FILES; at += sizes[i++]) {
+		struct control_chunk file = { .step = memory->about.step,
+					      .name = (char *)(uintptr_t)names[i],
+					      .size = sizes[i],
+					      .bytes = bytes + at,
+					      .length = sizes[i] };
+
+		if (sizes[i])
+			take(arg, &file);
+	}
+	munmap(bytes, length);
+	return 0;
+}
+
+void checkpoint_memory_release(struct checkpoint_memory *memory)
+{
+	if (memory->fd)
+		close(memory->fd);
+	*memory = (struct checkpoint_memory){ 0 };
+}
+
+/* Calls `visit` for each open descriptor above stderr, with its target. */
+static void each_descriptor(void (*visit)(void *arg, int fd, const char *target), void *arg)
+{
+	DIR *open = opendir("/proc/self/fd");
+	struct dirent *entry;
+
+	while (open && (entry = readdir(open))) {
+		char target[PATH_MAX] = "";
+		int fd;
+
+		if (sscanf(entry->d_name, "%9d", &fd) != 1 || fd <= STDERR_FILENO ||
+		    fd == dirfd(open) ||
+		    readlinkat(dirfd(open), entry->d_name, target, sizeof(target) - 1) < 0)
+			continue;
+		visit(arg, fd, target);
+	}
+	if (open)
+		closedir(open);
+}
+
+struct inheritance {
+	struct checkpoint_memory *memories;
+	size_t count;
+};
+
+static void inherit_one(void *arg, int fd, const char *target)
+{
+	struct inheritance *found = arg;
+	struct checkpoint_memory memory = { .fd = fd };
+	unsigned char head[128];
+	uint64_t sizes[FILES];
+	ssize_t got;
+
+	if (!strstr(target, NAME))
+		return;
+	got = pread(fd, head, sizeof(head), 0);
+	if (got <= 0 || !read_about(&memory, head, (size_t)got, sizes))
+		return;
+	fcntl(fd, F_SETFD, FD_CLOEXEC);
+	found->memories = xgrow(found->memories, found->count, sizeof(*found->memories));
+	found->memories[found->count++] = memory;
+}
+
+static int by_rank(const void *a, const void *b)
+{
+	const struct checkpoint_memory *one = a, *two = b;
+
+	if (!one->fd || !two->fd)
+		return !one->fd - !two->fd;
+	return one->about.rank < two->about.rank ? -1 : one->about.rank > two->about.rank;
+}
+
+void checkpoint_memory_sort(struct checkpoint_memory *memories, size_t count)
+{
+	if (count)
+		qsort(memories, count, sizeof(*memories), by_rank);
+}
+
+size_t checkpoint_memory_inherit(struct checkpoint_memory **out)
+{
+	struct inheritance found = { 0 };
+
+	each_descriptor(inherit_one, &found);
+	checkpoint_memory_sort(found.memories, found.count);
+	*out = found.memories;
+	return found.count;
+}
+
+static void close_later(void *arg, int fd, const char *target)
+{
+	(void)arg;
+	(void)target;
+	fcntl(fd, F_SETFD, FD_CLOEXEC);
+}
+
+void checkpoint_memory_bequeath(const struct checkpoint_memory *memories, size_t count)
+{
+	each_descriptor(close_later, NULL);
+	for (size_t i = 0; i < count; i++)
+		if (memories[i].fd)
+			fcntl(memories[i].fd, F_SETFD, 0);
+}

@@ -1,0 +1,160 @@
+/* Sends a rank's part of a checkpoint to the orchestrator. */
+#include "runtime/checkpoint/checkpoint_sender.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/checkpoint/safetensors.h"
+#include "lib/protocol/control.h"
+#include "lib/system/clock.h"
+#include "lib/system/limit.h"
+#include "runtime/checkpoint/outbox.h"
+
+/* As much may wait to be written. Less than that needs no thread, and is in front of the reports of
+ * later steps. */
+enum { QUEUED_BYTES = 4 << 20 };
+
+enum { BUFFERED_BYTES = CHECKPOINT_PIECE_BYTES / 2 }; /* on the way to the orchestrator */
+
+/* Peers wait for a rank that sends a checkpoint without a copy: on a slow connection it is queued
+ * in memory after PATIENT_S. MOST_PATIENT_S limits any wait. */
+#define PATIENT_S      5.0
+#define MOST_PATIENT_S 86400.0
+
+static size_t arrays_bytes(const struct checkpoint_arrays *arrays)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < arrays->count; i++)
+		count += arrays->entries[i].count;
+	return count * sizeof(float);
+}
+
+/* Queues the next bytes of a file, with at most QUEUED_BYTES waiting before the deadline. */
+static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *chunk,
+		       const void *bytes, size_t length)
+{
+	for (size_t done = 0; done < length; done += chunk->length) {
+		struct buf frame = { 0 };
+
+		chunk->bytes = (const char *)bytes + done;
+		chunk->length = length - done;
+		if (chunk->length > CONTROL_CHUNK)
+			chunk->length = CONTROL_CHUNK;
+		control_put_chunk(&frame, sender->rank, chunk);
+		outbox_wait(sender->outbox, QUEUED_BYTES, sender->deadline);
+		outbox_send(sender->outbox, &frame);
+		chunk->offset += chunk->length;
+		if (sender->sent < BUFFERED_BYTES)
+			sender->filled = clock_now();
+		sender->sent += chunk->length;
+	}
+}
+
+static void send_file(struct checkpoint_sender *sender, const struct checkpoint_file *file)
+{
+	struct control_chunk chunk = {
+		.step = sender->step, .name = file->name, .size = file->size, .offset = file->offset
+	};
+
+	send_bytes(sender, &chunk, file->head.data, file->head.length);
+	for (size_t i = 0; i < file->arrays.count; i++)
+		send_bytes(sender, &chunk, file->arrays.entries[i].x,
+			   file->arrays.entries[i].count * sizeof(float));
+}
+
+static void drop_files(struct checkpoint_sender *sender)
+{
+	for (size_t i = 0; i < sender->count; i++) {
+		free(sender->files[i].name);
+		buf_release(&sender->files[i].head);
+		checkpoint_arrays_release(&sender->files[i].arrays);
+	}
+	free(sender->files);
+	free(sender->copy);
+	sender->files = NULL;
+	sender->copy = NULL;
+	sender->count = 0;
+}
+
+/* Thread function, which may also be called. */
+static void *send_all(void *arg)
+{
+	struct checkpoint_sender *sender = arg;
+	struct buf end = { 0 };
+
+	sender->sent = 0;
+	for (size_t i = 0; i < sender->count; i++)
+		send_file(sender, &sender->files[i]);
+	if (sender->copy && sender->sent >= 2 * BUFFERED_BYTES)
+		sender->pieces.bytes_per_s =
+			(double)(sender->sent - BUFFERED_BYTES) / (clock_now() - sender->filled);
+	drop_files(sender);
+	control_put_number(&end, CONTROL_FILES_END, sender->rank, sender->step);
+	outbox_send(sender->outbox, &end);
+	return NULL;
+}
+
+/* Copies all arrays if that leaves as much memory free. */
+static bool copy_arrays(struct checkpoint_sender *sender, size_t bytes)
+{
+	float *next;
+
+	if (limit_memory().available_bytes / 2 < bytes)
+		return false;
+	next = sender->copy = xmalloc(bytes);
+	for (size_t i = 0; i < sender->count; i++) {
+		struct checkpoint_arrays *arrays = &sender->files[i].arrays;
+
+		for (size_t k = 0; k < arrays->count; k++) {
+			struct safetensor *entry = &arrays->entries[k];
+
+			if (entry->count)
+				memcpy(next, entry->x, entry->count * sizeof(*next));
+			entry->x = next;
+			next += entry->count;
+		}
+	}
+	return true;
+}
+
+void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step)
+{
+	checkpoint_sender_end(sender);
+	outbox_wait(sender->outbox, CONTROL_CHUNK, clock_now() + MOST_PATIENT_S);
+	sender->step = step;
+}
+
+void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file)
+{
+	struct checkpoint_file *added;
+
+	sender->files = xgrow(sender->files, sender->count, sizeof(*sender->files));
+	added = &sender->files[sender->count++];
+	*added = *file;
+	added->size = file->head.length + arrays_bytes(&file->arrays);
+}
+
+void checkpoint_sender_send(struct checkpoint_sender *sender, bool goes_on)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < sender->count; i++)
+		bytes += arrays_bytes(&sender->files[i].arrays);
+	sender->deadline = clock_now() + MOST_PATIENT_S;
+	if (goes_on && bytes > QUEUED_BYTES && copy_arrays(sender, bytes))
+		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;
+	if (sender->threaded)
+		return;
+	sender->deadline = clock_now() + PATIENT_S;
+	send_all(sender);
+}
+
+void checkpoint_sender_end(struct checkpoint_sender *sender)
+{
+	if (sender->threaded)
+		pthread_join(sender->thread, NULL);
+	sender->threaded = false;
+	drop_files(sender); /* those of a checkpoint that failed before it was sent */
+}

@@ -1,0 +1,132 @@
+/* Output queue of a worker: any thread queues frames, and one thread writes them to stdout. */
+#include "runtime/checkpoint/outbox.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/protocol/control.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+
+struct outbox {
+	int fd;
+	pthread_mutex_t lock;
+	pthread_cond_t changed;
+	struct buf queue;     /* lock */
+	size_t being_written; /* lock */
+	bool outlives;	      /* lock: an error of a write does not end the process */
+	bool closed;	      /* lock */
+};
+
+/* Runs as long as the process: a write error ends the worker, as the orchestrator is gone, unless
+ * it may wait for another one. */
+static void *write_out(void *arg)
+{
+	struct outbox *outbox = arg;
+
+	for (;;) {
+		struct buf batch;
+		bool closed, failed;
+
+		pthread_mutex_lock(&outbox->lock);
+		while (outbox->queue.length == 0)
+			pthread_cond_wait(&outbox->changed, &outbox->lock);
+		batch = outbox->queue;
+		outbox->queue = (struct buf){ 0 };
+		outbox->being_written = batch.length;
+		closed = outbox->closed;
+		pthread_mutex_unlock(&outbox->lock);
+
+		failed = !closed && file_write_all(outbox->fd, batch.data, batch.length) < 0;
+		buf_release(&batch);
+
+		pthread_mutex_lock(&outbox->lock);
+		if (failed && !outbox->outlives)
+			_exit(1);
+		outbox->closed |= failed;
+		outbox->being_written = 0;
+		pthread_cond_broadcast(&outbox->changed);
+		pthread_mutex_unlock(&outbox->lock);
+	}
+	return NULL;
+}
+
+struct outbox *outbox_new(int fd, struct error *err)
+{
+	struct outbox *outbox = xcalloc(1, sizeof(*outbox));
+	pthread_t writer;
+	int problem;
+
+	outbox->fd = fd;
+	pthread_mutex_init(&outbox->lock, NULL);
+	clock_cond_init(&outbox->changed);
+	problem = pthread_create(&writer, NULL, write_out, outbox);
+	if (problem) {
+		error_set(err, "cannot start a thread: %s", strerror(problem));
+		free(outbox);
+		return NULL;
+	}
+	pthread_detach(writer);
+	return outbox;
+}
+
+void outbox_send(struct outbox *outbox, struct buf *frames)
+{
+	pthread_mutex_lock(&outbox->lock);
+	buf_add(&outbox->queue, frames->data, frames->length);
+	pthread_cond_broadcast(&outbox->changed);
+	pthread_mutex_unlock(&outbox->lock);
+	buf_release(frames);
+}
+
+void outbox_wait(struct outbox *outbox, size_t bytes, double deadline)
+{
+	struct timespec until = clock_timespec(deadline);
+	int status = 0;
+
+	pthread_mutex_lock(&outbox->lock);
+	while (outbox->queue.length + outbox->being_written > bytes && !outbox->closed &&
+	       status != ETIMEDOUT)
+		status = pthread_cond_timedwait(&outbox->changed, &outbox->lock, &until);
+	pthread_mutex_unlock(&outbox->lock);
+}
+
+void outbox_outlive(struct outbox *outbox)
+{
+	pthread_mutex_lock(&outbox->lock);
+	outbox->outlives = true;
+	pthread_mutex_unlock(&outbox->lock);
+}
+
+void outbox_close(struct outbox *outbox)
+{
+	pthread_mutex_lock(&outbox->lock);
+	outbox->outlives = outbox->closed = true;
+	pthread_cond_broadcast(&outbox->changed);
+	pthread_mutex_unlock(&outbox->lock);
+}
+
+void outbox_drop_files(struct outbox *outbox)
+{
+	struct control_reader reader = { 0 };
+	struct control_frame frame;
+	struct buf rest = { 0 };
+	struct error ignored;
+
+	pthread_mutex_lock(&outbox->lock);
+	reader.in = outbox->queue;
+	while (control_next(&reader, &frame, &ignored) > 0)
+		if (frame.type != CONTROL_FILE && frame.type != CONTROL_FILES_END)
+			control_put(&rest, frame.type, frame.rank, frame.payload, frame.length);
+	outbox->queue = rest;
+	pthread_cond_broadcast(&outbox->changed);
+	pthread_mutex_unlock(&outbox->lock);
+	control_reader_release(&reader);
+}

@@ -1,0 +1,245 @@
+/* Evaluation of a model on the test data. */
+#include "runtime/infer/evaluate.h"
+
+#include <math.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/protocol/eval_metrics.h"
+#include "lib/system/log.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/loader.h"
+#include "runtime/infer/frozen.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
+#include "runtime/model/model.h"
+#include "runtime/model/weights.h"
+
+static size_t largest_of(const float *outputs, size_t count)
+{
+	size_t best = 0;
+
+	for (size_t i = 1; i < count; i++)
+		if (outputs[i] > outputs[best])
+			best = i;
+	return best;
+}
+
+/* One output decides between two classes by its sign. */
+static void note_predictions(struct model *model, const struct batch *batch,
+			     struct class_scores *classes)
+{
+	size_t count;
+	const float *outputs = model_outputs(model, &count);
+
+	for (size_t i = 0; i < batch->count; i++, outputs += count) {
+		size_t actual = (size_t)batch->targets[i];
+		double margin = count == 1 ? outputs[0] : (double)outputs[1] - outputs[0];
+
+		class_scores_note(classes, actual,
+				  count == 1 ? margin > 0 : largest_of(outputs, count));
+		if (classes->classes == 2)
+			class_scores_note_margin(classes,
+						 (struct class_margin){ margin, actual == 1 });
+	}
+}
+
+struct score evaluate(struct model *model, const float *weight, struct loader *loader, size_t first,
+		      size_t count, struct class_scores *classes)
+{
+	struct score sum = { 0 };
+
+	while (count > 0) {
+		const struct batch *batch = loader_test(loader, first, count);
+		struct score score = { 0 }, own;
+		struct batch part = { 0 };
+
+		while (model_part(model, batch, &part)) {
+			model_forward(model, weight, &part, &own);
+			score_add(&score, &own);
+			if (classes && classes->classes)
+				note_predictions(model, &part, classes);
+		}
+		score_add(&sum, &score);
+		first += batch->count;
+		count -= batch->count;
+	}
+	return sum;
+}
+
+size_t evaluate_classes(const struct dataset *train)
+{
+	return train->targets && train->labels == 1 ? train->classes : 0;
+}
+
+/* Zeroed is valid. */
+struct parts {
+	struct frozen frozen;
+	struct dataset test;
+	struct shard *shard;
+	struct loader_params loader_params;
+	struct loader *loader;
+};
+
+static int evaluate_load(struct parts *parts, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+
+	if (frozen_load(&parts->frozen, job, err) < 0 ||
+	    format->load(job->data.params, DATA_TEST, job->params.seed, &parts->test, err) < 0)
+		return -1;
+	if (parts->test.count == 0)
+		return error_set(err, "the recipe has no test data; see --data and --set");
+	return 0;
+}
+
+static int evaluate_build(struct parts *parts, const struct job *job, const char *path,
+			  struct error *err)
+{
+	/* The loader needs training samples, although it serves only the test samples here. */
+	const struct dataset *train =
+		parts->frozen.train.count ? &parts->frozen.train : &parts->test;
+	size_t batch = job->params.batch < train->count ? job->params.batch : train->count;
+	struct loader_env loader = { .params = &parts->loader_params,
+				     .train = train,
+				     .test = &parts->test,
+				     .seed = job->params.seed };
+
+	parts->loader_params = job->loader_params;
+	parts->loader_params.prefetch = PREFETCH_NO;
+	loader.shard = parts->shard = shard_new(&job->shard, train, batch, 0, 1, job->params.seed);
+	if (loader_new(&parts->loader, &loader, err) < 0)
+		return -1;
+	return frozen_build(&parts->frozen, job, job_part_batch(job, batch), path, err);
+}
+
+static void parts_release(struct parts *parts)
+{
+	loader_free(parts->loader);
+	shard_free(parts->shard);
+	dataset_release(&parts->test);
+	frozen_release(&parts->frozen);
+}
+
+/* Copies the names of the classes from the training data. */
+static struct json *names_of(const struct dataset *train)
+{
+	const struct json *names = json_get(json_get(train->schema, "label"), "classes");
+	struct json *copy = NULL;
+	struct buf text = { 0 };
+	struct error ignored;
+
+	if (names) {
+		json_print(names, 0, &text);
+		copy = json_parse(text.data, text.length, &ignored);
+	}
+	buf_release(&text);
+	return copy;
+}
+
+static int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
+			    struct error *err)
+{
+	struct parts parts = { 0 };
+	const struct frozen *frozen = &parts.frozen;
+	int status = -1;
+
+	if (evaluate_load(&parts, job, err) == 0 && evaluate_build(&parts, job, path, err) == 0) {
+		/* The training part may consist of metadata alone. */
+		bool labelled = parts.test.targets, single = labelled && parts.test.labels == 1;
+
+		*out = (struct evaluation){ .samples = parts.test.count,
+					    .parameters = model_count(frozen->model),
+					    .accuracy = frozen->train.classes > 0,
+					    .regression = labelled && frozen->train.classes == 0,
+					    .names = names_of(&frozen->train),
+					    .majority = majority_of(&frozen->train, &parts.test) };
+		class_scores_new(&out->classes, single ? frozen->train.classes : 0, true);
+		out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0,
+				      parts.test.count, &out->classes);
+		out->score.loss_sum *= dataset_loss_scale(&frozen->train);
+		out->mean_loss = dataset_mean_loss(&frozen->train, &parts.test);
+		out->label_variance = dataset_label_variance(&frozen->train, &parts.test);
+		log_warn_lines(parts.test.notes);
+		status = 0;
+	}
+	parts_release(&parts);
+	return status;
+}
+
+/* The model and the test data of a script, which is started here. */
+static int evaluate_script(struct evaluation *out, const struct job *job, const char *path,
+			   struct error *err)
+{
+	struct trainee_env env = { .job = job, .world = 1, .ranks_here = 1, .quiet = true };
+	struct trainee_test test = { 0 };
+	struct trainee *trainee;
+	int status;
+
+	if (trainee_new(&trainee, &env, err) < 0)
+		return -1;
+	*out = (struct evaluation){ .samples = trainee->test_samples,
+				    .parameters = model_count(trainee->model),
+				    .accuracy = trainee->accuracy,
+				    .mean_loss = NAN,
+				    .majority = { .accuracy = NAN } };
+	test.count = out->samples;
+	if (trainee->test_samples == 0)
+		status = error_set(err, "the script has no test data; see test= of dstrain.attach");
+	else
+		status = weights_read_file(trainee->weight, trainee->model, path, err);
+	if (status == 0)
+		status = trainee->ops->evaluate(trainee, trainee->weight, &test, err);
+	out->score = test.score;
+	trainee_free(trainee);
+	return status;
+}
+
+int evaluate_file(struct evaluation *out, const struct job *job, const char *path,
+		  struct error *err)
+{
+	*out = (struct evaluation){ 0 };
+	if (!job->data.entry)
+		return evaluate_script(out, job, path, err);
+	return evaluate_builtin(out, job, path, err);
+}
+
+void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation)
+{
+	const struct class_scores *classes = &evaluation->classes;
+	double count = (double)evaluation->score.count;
+	struct eval_sums sums = {
+		.validation = validation,
+		.regression = evaluation->regression,
+		.samples = evaluation->samples,
+		.loss = evaluation->score.loss_sum / count,
+		.accuracy = evaluation->accuracy ? (double)evaluation->score.correct / count : NAN,
+		.label_variance = evaluation->label_variance,
+		.mean_loss = evaluation->mean_loss,
+		.majority_class = evaluation->majority.class,
+		.majority_accuracy = evaluation->majority.accuracy,
+		.classes = classes,
+		.names = evaluation->names,
+	};
+	struct json *means, *confusion;
+
+	json_add_count(json, "parameters", evaluation->parameters);
+	eval_metrics_add(json, &sums);
+	if (classes->classes == 0)
+		return;
+	means = json_object_new();
+	class_scores_add_means(means, classes);
+	json_add(json, "class_means", means);
+	json_add(json, "classes", class_scores_json(classes, evaluation->names));
+	confusion = class_scores_confusion(classes);
+	if (confusion)
+		json_add(json, "confusion", confusion);
+}
+
+void evaluation_release(struct evaluation *evaluation)
+{
+	class_scores_release(&evaluation->classes);
+	json_free(evaluation->names);
+	*evaluation = (struct evaluation){ 0 };
+}

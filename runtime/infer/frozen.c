@@ -1,0 +1,53 @@
+/* A model with constant weights from a file, for inference. */
+#include "runtime/infer/frozen.h"
+
+#include <stdlib.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "runtime/data/core/stored.h"
+#include "runtime/device/thread_pool.h"
+#include "runtime/gpu/gpu.h"
+#include "runtime/job/job.h"
+#include "runtime/model/model.h"
+#include "runtime/model/weights.h"
+
+int frozen_load(struct frozen *frozen, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+
+	if (!format)
+		return error_set(err, "the model is that of a program, '%s'",
+				 job_launches(job) ? job->launch.command.values[0]
+						   : job->script.file);
+	return stored_load_train(&job->data, job->params.seed, &frozen->train, err);
+}
+
+int frozen_build(struct frozen *frozen, const struct job *job, size_t max_batch, const char *path,
+		 struct error *err)
+{
+	struct model_env env = job_model_env(job, &frozen->train);
+
+	env.pool = frozen->pool = thread_pool_new(thread_pool_size(job->params.threads, 1));
+	/* A run of GPUs can be evaluated on a host without one. */
+	if (job_device_open(&frozen->gpu, job, 0, 1, err) < 0)
+		frozen->gpu = NULL;
+	env.gpu = frozen->gpu;
+	env.max_batch = max_batch;
+	env.forward_only = true;
+	env.extends = frozen->extends;
+	if (job_model_new(&frozen->model, job, &env, err) < 0)
+		return -1;
+	frozen->weight = xaligned(model_count(frozen->model) * sizeof(float));
+	return weights_read_file(frozen->weight, frozen->model, path, err);
+}
+
+void frozen_release(struct frozen *frozen)
+{
+	free(frozen->weight);
+	model_free(frozen->model);
+	gpu_close(frozen->gpu);
+	thread_pool_free(frozen->pool);
+	dataset_release(&frozen->train);
+	*frozen = (struct frozen){ 0 };
+}

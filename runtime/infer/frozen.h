@@ -1,0 +1,34 @@
+/* A model with constant weights from a file, for inference. */
+#ifndef DSTRAIN_RUNTIME_INFER_FROZEN_H
+#define DSTRAIN_RUNTIME_INFER_FROZEN_H
+
+#include <stddef.h>
+
+#include "runtime/data/core/data.h"
+
+struct error;
+struct gpu;
+struct job;
+struct model;
+struct thread_pool;
+
+/* Zeroed is valid and empty. */
+struct frozen {
+	struct dataset train; /* metadata: shapes, classes, vocabulary, scale */
+	bool extends;	      /* set before frozen_build: see model_env */
+	struct thread_pool *pool;
+	struct gpu *gpu; /* NULL: the processor computes */
+	struct model *model;
+	float *weight;
+};
+
+/* Reads the job's training data as stored_load_train does. `frozen` is releasable after failure,
+ * too, here and below. */
+int frozen_load(struct frozen *frozen, const struct job *job, struct error *err);
+/* Builds the job's model for batches of up to `max_batch`, with the weights of the safetensors file
+ * at `path`. */
+int frozen_build(struct frozen *frozen, const struct job *job, size_t max_batch, const char *path,
+		 struct error *err);
+void frozen_release(struct frozen *frozen);
+
+#endif

@@ -1,0 +1,222 @@
+/* Text generation with a language model: the last tokens, at most the context length, are run
+ * through the model, and the next token is sampled from the scores of the last one. */
+#include "runtime/infer/generate.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/text/tokenizer.h"
+#include "runtime/device/rng.h"
+#include "runtime/infer/frozen.h"
+#include "runtime/job/job.h"
+#include "runtime/model/model.h"
+#include "runtime/model/weights.h"
+
+/* Zeroed is valid. */
+struct writer {
+	struct frozen frozen;
+	const struct dataset *data; /* training data of `frozen` */
+	size_t seen;		    /* context length */
+	float *x;		    /* [seen] the last tokens */
+	float *targets;		    /* [seen] required by the loss, without effect */
+	uint32_t *order;	    /* [vocabulary] */
+	double *share;		    /* [vocabulary] probabilities */
+	size_t count;		    /* tokens in x */
+	size_t done;		    /* the first of them, which the model has computed */
+	uint32_t *prompt;	    /* [prompt_count] tokens */
+	size_t prompt_count;
+};
+
+static int generate_load(struct writer *w, const struct job *job, struct error *err)
+{
+	w->data = &w->frozen.train;
+	if (frozen_load(&w->frozen, job, err) < 0)
+		return -1;
+	if (!w->data->words || w->data->labels != shape_count(&w->data->shape))
+		return error_set(err,
+				 "data of format '%s' has no text with a known vocabulary; use "
+				 "format 'text'%s",
+				 job->data.entry->name,
+				 w->data->vocabulary ? ", or set data.tokenizer" : "");
+	return 0;
+}
+
+/* `tokens`: number of tokens to generate. */
+static int generate_build(struct writer *w, const struct job *job, const char *path, size_t tokens,
+			  struct error *err)
+{
+	struct dataset *data = &w->frozen.train;
+	size_t needed = w->prompt_count + tokens;
+
+	if (weights_shorten(&job->model) && needed < data->labels)
+		data->labels = data->shape.dim[0] = needed; /* less to compute for each token */
+	w->seen = data->labels;
+	w->x = xcalloc(w->seen, sizeof(float));
+	w->targets = xcalloc(w->seen, sizeof(float));
+	w->order = xcalloc(w->data->vocabulary, sizeof(*w->order));
+	w->share = xcalloc(w->data->vocabulary, sizeof(*w->share));
+	w->frozen.extends = true;
+	return frozen_build(&w->frozen, job, 1, path, err);
+}
+
+static void writer_release(struct writer *w)
+{
+	free(w->prompt);
+	free(w->order);
+	free(w->share);
+	free(w->x);
+	free(w->targets);
+	frozen_release(&w->frozen);
+}
+
+/* The longest token that `text` begins with; false: none. */
+static bool find_word(const struct writer *w, const char *text, uint32_t *word)
+{
+	size_t longest = 0;
+
+	for (uint32_t i = 0; i < w->data->vocabulary; i++) {
+		size_t length = strlen(w->data->words[i]);
+
+		if (length > longest && strncmp(text, w->data->words[i], length) == 0) {
+			longest = length;
+			*word = i;
+		}
+	}
+	return longest > 0;
+}
+
+/* Adds the longest words that the prompt consists of. */
+static int add_words(struct writer *w, const char *prompt, struct error *err)
+{
+	uint32_t word;
+
+	for (const char *at = prompt; *at; at += strlen(w->data->words[word])) {
+		if (!find_word(w, at, &word))
+			return error_set(err,
+					 "the training data has nothing like the prompt from byte "
+					 "%zu on: '%s'",
+					 (size_t)(at - prompt) + 1, at);
+		w->prompt = xgrow(w->prompt, w->prompt_count, sizeof(*w->prompt));
+		w->prompt[w->prompt_count++] = word;
+	}
+	return 0;
+}
+
+static int encode_prompt(struct writer *w, const char *prompt, struct error *err)
+{
+	const struct tokenizer *tokenizer = w->data->tokenizer;
+	struct buf tokens = { 0 };
+	size_t width;
+
+	if (!prompt || !prompt[0]) {
+		w->prompt = xcalloc(1, sizeof(*w->prompt));
+		w->prompt_count = 1;
+		find_word(w, "\n", w->prompt);
+		return 0;
+	}
+	if (!tokenizer)
+		return add_words(w, prompt, err);
+	width = tokenizer_width(tokenizer);
+	tokenizer_encode(tokenizer, prompt, strlen(prompt), &tokens);
+	w->prompt_count = tokens.length / width;
+	w->prompt = xcalloc(w->prompt_count, sizeof(*w->prompt));
+	for (size_t i = 0; i < tokens.length; i++)
+		w->prompt[i / width] |= (uint32_t)(unsigned char)tokens.data[i] << i % width * 8;
+	buf_release(&tokens);
+	return 0;
+}
+
+static void say(struct writer *w, const struct generate *g, uint32_t word)
+{
+	if (w->count == w->seen) {
+		memmove(w->x, w->x + 1, (w->seen - 1) * sizeof(*w->x));
+		w->count--;
+		w->done = 0; /* all positions have changed */
+	}
+	w->x[w->count++] = (float)word;
+	g->say(g->arg, w->data->words[word]);
+}
+
+/* Scores of the token after the last one, from the tokens since the last call where the model keeps
+ * the keys and values of those before. */
+static const float *extend(struct writer *w)
+{
+	size_t done = w->done;
+
+	w->done = w->count;
+	return model_extend(w->frozen.model, w->frozen.weight, w->x + done, done, w->count - done);
+}
+
+/* The same from all tokens. Attention is causal, so that the padding has no effect. */
+static const float *scores(struct writer *w)
+{
+	struct batch batch = { .x = w->x, .targets = w->targets, .count = 1, .total = 1 };
+	struct score score;
+	size_t outputs;
+	const float *all;
+
+	model_forward(w->frozen.model, w->frozen.weight, &batch, &score);
+	all = model_outputs(w->frozen.model, &outputs);
+	return all + (w->count - 1) * (outputs / w->seen);
+}
+
+/* Partially sorts w->order: the k tokens with the highest scores first, in descending order. */
+static void rank(struct writer *w, const float *score, size_t k)
+{
+	for (uint32_t i = 0; i < w->data->vocabulary; i++)
+		w->order[i] = i;
+	for (size_t place = 0; place < k; place++)
+		for (size_t i = place + 1; i < w->data->vocabulary; i++)
+			if (score[w->order[i]] > score[w->order[place]]) {
+				uint32_t kept = w->order[i];
+
+				w->order[i] = w->order[place];
+				w->order[place] = kept;
+			}
+}
+
+static uint32_t generate_draw(struct writer *w, const struct generate *g, size_t number)
+{
+	const float *score = model_extends(w->frozen.model) ? extend(w) : scores(w);
+	struct rng rng = rng_make(g->seed, RNG_DATA, 0, 0);
+	size_t all = w->data->vocabulary, k = g->top_k && g->top_k < all ? g->top_k : all;
+	double sum = 0, at;
+
+	rank(w, score, g->temperature > 0 && k < all ? k : 1);
+	if (g->temperature <= 0)
+		return w->order[0];
+	for (size_t i = 0; i < k; i++) {
+		double distance = (double)score[w->order[i]] - score[w->order[0]];
+
+		w->share[i] = exp(distance / g->temperature);
+		sum += w->share[i];
+	}
+	at = rng_uniform(&rng, number) * sum;
+	for (size_t i = 0; i < k; i++)
+		if ((at -= w->share[i]) < 0)
+			return w->order[i];
+	return w->order[0];
+}
+
+int generate_file(const struct generate *generate, const struct job *job, const char *path,
+		  struct error *err)
+{
+	struct writer w = { 0 };
+	int status = -1;
+
+	if (generate_load(&w, job, err) == 0 && encode_prompt(&w, generate->prompt, err) == 0 &&
+	    generate_build(&w, job, path, generate->tokens, err) == 0) {
+		for (size_t i = 0; i < w.prompt_count; i++)
+			say(&w, generate, w.prompt[i]);
+		for (size_t i = 0; i < generate->tokens; i++)
+			say(&w, generate, generate_draw(&w, generate, i));
+		status = 0;
+	}
+	writer_release(&w);
+	return status;
+}

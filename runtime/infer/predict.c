@@ -1,0 +1,344 @@
+/* Predictions of a trained model for new samples. */
+#include "runtime/infer/predict.h"
+
+#include <stdlib.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/checkpoint/safetensors.h"
+#include "lib/system/input.h"
+#include "lib/system/log.h"
+#include "runtime/data/core/rows.h"
+#include "runtime/data/table/csv_writer.h"
+#include "runtime/data/table/schema.h"
+#include "runtime/device/thread_pool.h"
+#include "runtime/infer/answer.h"
+#include "runtime/infer/frozen.h"
+#include "runtime/job/job.h"
+#include "runtime/model/model.h"
+
+enum { MOST_TABLE = 4096, MOST_IMAGES = 256, VALUES = 1 << 22 }; /* samples, numbers of a batch */
+
+/* Zeroed is valid. */
+struct predictor {
+	struct predict *predict;
+	struct json *schema;
+	struct frozen frozen;
+	const struct rows_source *source;
+	struct rows_reader *reader;
+	struct answer answer;
+	struct csv_writer writer;
+	bool escape_reported;
+	struct batch batch; /* with room for `most` samples */
+	uint32_t *index;
+	size_t most;
+	struct buf *lines; /* [threads] */
+	bool told;	   /* an invalid record was reported */
+	size_t threads;
+};
+
+int predict_schema(struct json **out, const char *model, struct error *err)
+{
+	struct buf bytes = { 0 };
+	struct input *file;
+	size_t length = 0;
+	int got;
+
+	if (input_open(&file, model, err) < 0)
+		return -1;
+	got = input_read(file, &bytes, sizeof(uint64_t), err);
+	if (got > 0)
+		length = safetensors_header_length(bytes.data, bytes.length);
+	if (length > bytes.length)
+		got = input_read(file, &bytes, length - bytes.length, err);
+	*out = got < 0 ? NULL : safetensors_schema(bytes.data, bytes.length);
+	input_close(file);
+	buf_release(&bytes);
+	return got < 0 ? -1 : 0;
+}
+
+/* Models of earlier versions, and of other programs, lack a schema: the training data tell it. */
+static int learn_schema(struct predictor *p, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	struct dataset train;
+
+	if (format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err) < 0)
+		return error_prefix(err, "the model's file does not record what its inputs mean, "
+					 "and the training data cannot tell it");
+	p->schema = train.schema;
+	train.schema = NULL;
+	dataset_release(&train);
+	return 0;
+}
+
+static int find_source(struct predictor *p, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+
+	if (!format)
+		return error_set(err,
+				 "the model is that of a program, '%s', which alone can run it; "
+				 "let it load the weights",
+				 job_launches(job) ? job->launch.command.values[0]
+						   : job->script.file);
+	p->source = format->rows;
+	if (!p->source)
+		return error_set(err,
+				 "there are no predictions for data of format '%s'; `dstrain "
+				 "sample` continues a text, and `dstrain eval` tells the loss",
+				 format->entry.name);
+	return 0;
+}
+
+static void make_room(struct predictor *p, size_t features)
+{
+	size_t images = p->frozen.train.shape.rank > 1, limit = images ? MOST_IMAGES : MOST_TABLE;
+	bool sparse = p->frozen.train.sparse.start != NULL;
+
+	p->most = sparse || features * limit <= VALUES ? limit : VALUES / features + 1;
+	p->index = xcalloc(p->most, sizeof(*p->index));
+	if (sparse)
+		p->batch.rows = xcalloc(p->most, sizeof(*p->batch.rows));
+	else
+		p->batch.x = xaligned(p->most * features * sizeof(float));
+	p->batch.targets = xaligned(p->most * sizeof(float));
+}
+
+static int predict_open(struct predictor *p, const struct job *job, const char *model,
+			struct error *err)
+{
+	const struct predict *predict = p->predict;
+	struct frozen *frozen = &p->frozen;
+	struct rows_env env = { .path = predict->path,
+				.about = &frozen->train,
+				.writer = &p->writer,
+				.reserved = &p->answer.columns,
+				.skips = predict->skips };
+
+	if (find_source(p, job, err) < 0 || predict_schema(&p->schema, model, err) < 0 ||
+	    (!p->schema && learn_schema(p, job, err) < 0) ||
+	    schema_describe(p->schema, &frozen->train, err) < 0)
+		return -1;
+	make_room(p, shape_count(&frozen->train.shape));
+	if (frozen_build(frozen, job, p->most, model, err) < 0)
+		return -1;
+	p->writer.raw = predict->raw || predict->json;
+	p->answer = (struct answer){ .json = predict->json,
+				     .writer = &p->writer,
+				     .all = predict->probabilities,
+				     .margins = model_has_margins(frozen->model) };
+	if (p->answer.all && (p->answer.margins || !frozen->train.classes))
+		return error_set(err, "the model gives no probabilities: %s",
+				 p->answer.margins ? "its loss is 'hinge', see model.loss"
+						   : "it predicts a value");
+	answer_begin(&p->answer, json_get(p->schema, "label"));
+	p->threads = thread_pool_threads(frozen->pool);
+	p->lines = xcalloc(p->threads, sizeof(*p->lines));
+	if (predict->keep && !p->source->tables)
+		return error_set(err, "--keep is for tables, not for data of format '%s'",
+				 job->data.entry->name);
+	if (predict->keep)
+		env.keep = predict->json ? ROWS_KEEP_JSON : ROWS_KEEP_CSV;
+	env.schema = p->schema;
+	env.pool = frozen->pool;
+	return p->source->open(p->source, job->data.params, &env, &p->reader, err);
+}
+
+static void predictor_release(struct predictor *p)
+{
+	if (p->source)
+		p->source->close(p->reader);
+	for (size_t i = 0; i < p->threads; i++)
+		buf_release(&p->lines[i]);
+	free(p->lines);
+	free(p->index);
+	free(p->batch.x);
+	free(p->batch.rows);
+	free(p->batch.targets);
+	answer_release(&p->answer);
+	frozen_release(&p->frozen);
+	json_free(p->schema);
+}
+
+/* Outputs for some samples of `rows`, to be written by several threads. */
+struct writing {
+	struct predictor *p;
+	const struct rows *rows;
+	const float *outputs; /* of the first sample */
+	size_t first, count, width;
+	bool *failed; /* [threads] */
+};
+
+/* The text that a record keeps of its own. */
+static const char *kept_text(const struct rows *rows, size_t record, size_t *length)
+{
+	size_t start = rows->ends && record ? rows->ends[record - 1] : 0;
+
+	*length = rows->ends ? rows->ends[record] - start : 0;
+	return buf_text(&rows->kept) + start;
+}
+
+/* Writes invalid records before sample `i`, the first of which is number *bad. */
+static void write_bad(const struct writing *w, size_t i, size_t *bad, struct buf *out)
+{
+	for (; *bad < w->rows->bad_count && w->rows->bad[*bad] <= i; ++*bad) {
+		size_t length;
+		const char *kept = kept_text(w->rows, w->rows->bad[*bad] + *bad, &length);
+
+		answer_add_nothing(&w->p->answer, kept, length, out);
+	}
+}
+
+static void write_part(void *arg, size_t part, size_t member)
+{
+	const struct writing *w = arg;
+	const struct rows *rows = w->rows;
+	struct buf *out = &w->p->lines[part];
+	size_t start = w->count * part / w->p->threads, end = w->count * (part + 1) / w->p->threads;
+	size_t bad = 0, length;
+
+	(void)member;
+	out->length = 0;
+	while (bad < rows->bad_count && rows->bad[bad] < w->first + start)
+		bad++;
+	for (size_t i = start; i < end && !w->failed[part]; i++) {
+		const char *kept;
+
+		write_bad(w, w->first + i, &bad, out);
+		kept = kept_text(rows, w->first + i + bad, &length);
+		w->failed[part] = !answer_add(&w->p->answer, kept, length,
+					      w->outputs + i * w->width, w->width, out);
+	}
+}
+
+/* 1: the reader of the answers is gone. */
+static int say(const struct predictor *p, const struct buf *lines)
+{
+	return lines->length > 0 && !p->predict->say(p->predict->arg, lines->data, lines->length);
+}
+
+/* Returns 1 as `say` does. */
+static int write_answers(struct writing *w, struct error *err)
+{
+	struct predictor *p = w->p;
+	int status = 0;
+
+	w->failed = xcalloc(p->threads, sizeof(*w->failed));
+	thread_pool_run(p->frozen.pool, p->threads, write_part, w);
+	for (size_t i = 0; status == 0 && i < p->threads; i++) {
+		status = say(p, &p->lines[i]);
+		if (status == 0 && w->failed[i])
+			status = error_set(err, "the model's output is no finite number: its "
+						"training diverged, or the sample is far from "
+						"what it was trained on");
+	}
+	free(w->failed);
+	return status;
+}
+
+static int predict_batch(struct predictor *p, const struct rows *rows, size_t first,
+			 struct error *err)
+{
+	size_t left = rows->data.count - first, width;
+	struct score ignored;
+	struct writing writing;
+
+	p->batch.count = p->batch.total = left < p->most ? left : p->most;
+	for (size_t i = 0; i < p->batch.count; i++)
+		p->index[i] = (uint32_t)(first + i);
+	dataset_gather(&rows->data, p->index, &p->batch);
+	model_forward(p->frozen.model, p->frozen.weight, &p->batch, &ignored);
+	if (model_check(p->frozen.model, err) < 0)
+		return -1;
+	writing = (struct writing){ .p = p,
+				    .rows = rows,
+				    .outputs = model_outputs(p->frozen.model, &width),
+				    .first = first,
+				    .count = p->batch.count };
+	writing.width = width;
+	return write_answers(&writing, err);
+}
+
+static int predict_rows(struct predictor *p, const struct rows *rows, struct error *err)
+{
+	struct writing rest = { .p = p, .rows = rows };
+	struct buf lines = { 0 };
+	size_t bad = 0;
+	int status = 0;
+
+	log_warn_lines(rows->data.notes);
+	if (rows->why && !p->told)
+		log_warn("%s; the answer is empty, as for all invalid records", rows->why);
+	p->told = p->told || rows->why;
+	for (size_t first = 0; status == 0 && first < rows->data.count; first += p->most)
+		status = predict_batch(p, rows, first, err);
+	while (bad < rows->bad_count && rows->bad[bad] < rows->data.count)
+		bad++;
+	write_bad(&rest, rows->data.count, &bad, &lines);
+	if (status == 0)
+		status = say(p, &lines);
+	buf_release(&lines);
+	if (status == 0 && rows->failed) {
+		*err = rows->err;
+		status = -1;
+	}
+	return status;
+}
+
+static int say_header(const struct predictor *p)
+{
+	struct buf header = { 0 };
+	int status;
+
+	if (p->predict->json)
+		return 0;
+	answer_header(&p->answer, &p->reader->names, &header);
+	status = say(p, &header);
+	buf_release(&header);
+	return status;
+}
+
+static void report_escape(struct predictor *p)
+{
+	if (!p->writer.escaped || p->escape_reported)
+		return;
+	p->escape_reported = true;
+	log_warn("cells that a spreadsheet would evaluate as formulas are prefixed with an "
+		 "apostrophe; use --raw or --json for the exact text");
+}
+
+static int predict_all(struct predictor *p, struct error *err)
+{
+	bool begun = false;
+	struct rows *rows;
+	size_t count;
+	int got, status = 0;
+
+	do {
+		got = p->source->next(p->reader, &rows, &count, err);
+		if (got < 0)
+			return -1;
+		if (!begun)
+			status = say_header(p);
+		begun = true;
+		for (size_t i = 0; got > 0 && status == 0 && i < count; i++)
+			status = predict_rows(p, &rows[i], err);
+		report_escape(p);
+	} while (got > 0 && status == 0);
+	p->predict->labelled = status == 0 && p->reader->labelled;
+	return status < 0 ? -1 : 0;
+}
+
+int predict_file(struct predict *predict, const struct job *job, const char *model,
+		 struct error *err)
+{
+	struct predictor p = { .predict = predict };
+	int status = predict_open(&p, job, model, err);
+
+	if (status == 0)
+		status = predict_all(&p, err);
+	predictor_release(&p);
+	return status;
+}

@@ -1,0 +1,256 @@
+/* Weights of classes in the training loss. */
+#include "runtime/job/class_weights.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/config/setting.h"
+#include "lib/protocol/class_scores.h"
+#include "runtime/coll/coll.h"
+#include "runtime/data/core/data.h"
+#include "runtime/job/job.h"
+
+#define KEY "train.class_weights"
+
+struct class_weights {
+	const struct dataset *train;
+	float *weights;	     /* [train->classes] */
+	double mean;	     /* over the training samples */
+	struct shard *whole; /* global batches; NULL: ranks have their own samples */
+};
+
+void class_weights_expand(struct settings *given)
+{
+	const struct setting *first = settings_first(given, KEY);
+	struct setting *list;
+	struct settings items = { 0 };
+	struct place place;
+
+	if (!first || (strcmp(first->key, KEY) == 0 && first->kind != SETTING_SECTION))
+		return;
+	place = first->value_place;
+	list = settings_add(&items, KEY, SETTING_LIST, place);
+	for (size_t i = 0; i < given->count; i++) {
+		const struct setting *entry = &given->entries[i];
+		char *item;
+
+		if (strncmp(entry->key, KEY ".", strlen(KEY ".")) != 0)
+			continue;
+		item = xasprintf("%s=%s", entry->key + strlen(KEY "."),
+				 entry->kind == SETTING_SCALAR ? entry->values[0] : "");
+		setting_add_value(list, item, strlen(item));
+		free(item);
+	}
+	settings_remove(given, KEY);
+	settings_copy(given, KEY, list);
+	settings_release(&items);
+}
+
+/* "yes=20": *name is the length of the class's name. */
+static int parse_weight(const char *text, size_t *name, double *weight, struct error *err)
+{
+	const char *equals = strrchr(text, '=');
+
+	if (!equals || units_real(weight, equals + 1, err) < 0 || !(*weight > 0) ||
+	    !((float)*weight > 0) || *weight > 1e9)
+		return error_set(err,
+				 KEY ": '%s' is neither none, balanced nor a class with a weight "
+				     "above 0; write {no: 1, yes: 20}",
+				 text);
+	*name = (size_t)(equals - text);
+	return 0;
+}
+
+static bool is_word(const struct opt_texts *texts, const char *word)
+{
+	return texts->count == 1 && strcmp(texts->values[0], word) == 0;
+}
+
+static bool class_weights_none(const struct opt_texts *texts)
+{
+	return texts->count == 0 || is_word(texts, "none") || is_word(texts, "");
+}
+
+void class_weights_check(const struct opt_texts *texts, const struct settings *resolved,
+			 struct problems *problems)
+{
+	const struct setting *where = settings_find(resolved, KEY);
+	struct error err;
+	double weight;
+	size_t name;
+
+	if (class_weights_none(texts) || is_word(texts, "balanced"))
+		return;
+	for (size_t i = 0; i < texts->count; i++)
+		if (parse_weight(texts->values[i], &name, &weight, &err) < 0)
+			problems_add(problems, where->value_place, "%s", err.text);
+}
+
+static int refuse_class(const struct dataset *train, const struct json *names, const char *name,
+			struct error *err)
+{
+	enum { TOLD = 10 };
+	struct buf list = { 0 };
+	char text[CLASS_TEXT], other[CLASS_TEXT];
+
+	for (size_t i = 0; i < train->classes && i < TOLD; i++) {
+		char *class = class_name(names, i);
+
+		buf_addf(&list, "%s'%s'", i ? ", " : "", class_show(other, class));
+		free(class);
+	}
+	error_set(err, KEY ": there is no class '%s'; the classes are %s%s", class_show(text, name),
+		  buf_text(&list), train->classes > TOLD ? ", ..." : "");
+	buf_release(&list);
+	return -1;
+}
+
+/* Finds the class called `name`, or else the only class of equal value: 1 also names "1.0".
+ * Returns `classes` if there is none. */
+static size_t weighted_class(const struct json *names, size_t classes, const char *name)
+{
+	size_t found = classes, equal = 0;
+	struct error ignored;
+	double wanted, value;
+
+	for (size_t i = 0; i < classes; i++) {
+		char *known = class_name(names, i);
+		bool same = strcmp(known, name) == 0;
+
+		if (units_real(&wanted, name, &ignored) == 0 &&
+		    units_real(&value, known, &ignored) == 0 && value == wanted &&
+		    fabs(value) < 1e15)
+			found = equal++ ? classes : i;
+		free(known);
+		if (same)
+			return i;
+	}
+	return found;
+}
+
+/* Classes without a weight of their own have 1. */
+static int take_given(struct class_weights *out, const struct opt_texts *texts, struct error *err)
+{
+	const struct dataset *train = out->train;
+	const struct json *names = json_get(json_get(train->schema, "label"), "classes");
+
+	for (size_t i = 0; i < texts->count; i++) {
+		size_t length, class;
+		double weight;
+		char *name;
+		int status = parse_weight(texts->values[i], &length, &weight, err);
+
+		if (status < 0)
+			return -1;
+		name = xstrndup(texts->values[i], length);
+		class = weighted_class(names, train->classes, name);
+		if (class == train->classes)
+			status = refuse_class(train, names, name, err);
+		else
+			out->weights[class] = (float)weight;
+		free(name);
+		if (status < 0)
+			return -1;
+	}
+	return 0;
+}
+
+/* The weight of a class is inversely proportional to its samples, and 1 on average over them: as
+ * compute_class_weight("balanced") of scikit-learn. */
+static void balance(struct class_weights *out)
+{
+	const struct dataset *train = out->train;
+	size_t *counts = xcalloc(train->classes, sizeof(*counts)), present = 0;
+
+	for (size_t i = 0; i < train->count; i++)
+		counts[(size_t)train->targets[i]]++;
+	for (size_t i = 0; i < train->classes; i++)
+		present += counts[i] > 0;
+	for (size_t i = 0; i < train->classes; i++)
+		if (counts[i])
+			out->weights[i] = (float)((double)train->count /
+						  ((double)present * (double)counts[i]));
+	free(counts);
+}
+
+int class_weights_new(struct class_weights **out, const struct job *job,
+		      const struct dataset *train, bool names, struct error *err)
+{
+	const struct opt_texts *texts = &job->params.class_weights;
+	struct class_weights *weights;
+	int status = 0;
+
+	*out = NULL;
+	if (class_weights_none(texts))
+		return 0;
+	if (train->classes == 0 || !train->targets || train->labels != 1)
+		return error_set(err, KEY ": the %s no classes to weight",
+				 train->classes ? "targets are tokens, and have"
+						: "labels are values, and have");
+	weights = *out = xcalloc(1, sizeof(*weights));
+	weights->train = train;
+	weights->weights = xcalloc(train->classes, sizeof(*weights->weights));
+	for (size_t i = 0; i < train->classes; i++)
+		weights->weights[i] = 1;
+	if (job->shard.kind == SHARD_IID) {
+		weights->whole =
+			shard_new(&job->shard, train, job->params.batch, 0, 1, job->params.seed);
+		if (job->loader_params.drop_last)
+			shard_drop_last(weights->whole);
+	}
+	if (is_word(texts, "balanced"))
+		balance(weights);
+	else if (names)
+		status = take_given(weights, texts, err);
+	return status;
+}
+
+int class_weights_share(struct class_weights *weights, struct net *net, const struct group *world,
+			struct error *err)
+{
+	const struct dataset *train = weights->train;
+
+	if (coll_broadcast(net, world, group_index(world, 0), weights->weights,
+			   train->classes * sizeof(*weights->weights), err) < 0)
+		return -1;
+	weights->mean = 0;
+	for (size_t i = 0; i < train->count; i++)
+		weights->mean += (double)weights->weights[(size_t)train->targets[i]];
+	weights->mean /= (double)train->count;
+	return 0;
+}
+
+/* Ranks with samples of their own do not know those of others: the mean over all training samples
+ * then stands for that over the batch, so that ranks with rare classes keep their weight. */
+struct batch class_weights_add(struct class_weights *weights, const struct batch *batch)
+{
+	struct batch weighted = *batch;
+	size_t count, first, total;
+	const uint32_t *samples;
+
+	weighted.class_weights = weights->weights;
+	weighted.weight_sum = weights->mean * (double)batch->total;
+	if (!weights->whole)
+		return weighted;
+	samples = shard_step(weights->whole, batch->step, &count, &first, &total);
+	weighted.weight_sum = 0;
+	for (size_t i = 0; i < count; i++)
+		weighted.weight_sum +=
+			(double)weights->weights[(size_t)weights->train->targets[samples[i]]];
+	return weighted;
+}
+
+void class_weights_free(struct class_weights *weights)
+{
+	if (!weights)
+		return;
+	shard_free(weights->whole);
+	free(weights->weights);
+	free(weights);
+}

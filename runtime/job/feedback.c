@@ -1,0 +1,200 @@
+/* Chooses the kind of error feedback of a job, and the owner of its momentum. */
+#include "runtime/job/feedback.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/error.h"
+#include "lib/config/setting.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/exchange/exchange.h"
+#include "runtime/job/job.h"
+#include "runtime/optim/optim.h"
+#include "runtime/sync/core/sync.h"
+
+static bool is_lossy(const struct part *scheme)
+{
+	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
+}
+
+static bool votes(const struct part *part)
+{
+	const struct compressor *scheme = PART_AS(part, struct compressor);
+
+	return scheme && scheme->vote && scheme->vote(part->params) != VOTE_NO;
+}
+
+static bool has_momentum(enum feedback feedback)
+{
+	return feedback == FEEDBACK_MOMENTUM || feedback == FEEDBACK_MOMENTUM_CORRECTED;
+}
+
+/* Compressed differences of weights have error feedback by construction. */
+static bool has_feedback(const struct job *job)
+{
+	return job->compressor.entry && job->sync.entry &&
+	       !PART_AS(&job->sync, struct sync_strategy)->differences;
+}
+
+/* The scheme of all tensors, or that of the first rule if others are uncompressed. */
+static const struct part *scheme_of(const struct job *job)
+{
+	const struct compress_rules *rules = &job->compress_rules;
+
+	for (size_t i = 0; i < rules->count && !is_lossy(&job->compressor); i++)
+		if (is_lossy(&rules->items[i].scheme))
+			return &rules->items[i].scheme;
+	return &job->compressor;
+}
+
+static bool any_rule_votes(const struct compress_rules *rules)
+{
+	for (size_t i = 0; i < rules->count; i++)
+		if (votes(&rules->items[i].scheme))
+			return true;
+	return false;
+}
+
+/* Default of version 1. */
+static enum feedback feedback_before(const struct job *job)
+{
+	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
+
+	return scheme->forgot ? FEEDBACK_NONE
+			      : exchange_feedback(&job->exchange_params, &job->compressor);
+}
+
+static enum feedback suiting(const struct job *job, bool moves, bool momentum)
+{
+	const struct part *part = scheme_of(job);
+	const struct compressor *scheme = PART_AS(part, struct compressor);
+	enum feedback feedback = exchange_feedback(&job->exchange_params, part);
+
+	if (job->params.version == 1)
+		return feedback_before(job);
+	if (scheme->forgot && any_rule_votes(&job->compress_rules))
+		return FEEDBACK_NONE;
+	/* Sparse gradients of a rank with few classes: momentum that is reset with each sent
+	 * coordinate has no effect. */
+	if (scheme->sparse && job->shard.kind != SHARD_IID)
+		return feedback;
+	if (feedback == FEEDBACK_CLASSIC && scheme->corrected && moves && momentum)
+		return FEEDBACK_MOMENTUM_CORRECTED;
+	return feedback;
+}
+
+/* Delayed gradients that arrive together act like momentum; with both, weights diverge. */
+static bool delays(const struct job *job)
+{
+	return job->params.version != 1 &&
+	       job->exchange_params.feedback == 1 + (int)FEEDBACK_CLASSIC &&
+	       PART_AS(scheme_of(job), struct compressor)->delays;
+}
+
+/* Error feedback needs clipping before accumulation, not after. That takes the whole gradient at
+ * once. */
+static void move_clip(struct job *job)
+{
+	if (job->params.version == 1 || job->params.clip == 0)
+		return;
+	job->exchange_params.clip = job->params.clip;
+	job->params.clip = 0;
+	job->sync_params.bucket_bytes = SIZE_MAX;
+}
+
+/* Momentum correction works where ranks sum gradients: elsewhere they sum updates, which include
+ * momentum already. */
+bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
+{
+	struct exchange_params *params = &job->exchange_params;
+	bool moves = PART_AS(&job->sync, struct sync_strategy)->replicated, leaves = false;
+
+	if (!params->feedback) {
+		params->feedback = 1 + (int)suiting(job, moves, momentum->keep > 0);
+		leaves = moves && momentum->keep > 0 && delays(job);
+	}
+	if (moves && params->feedback == 1 + (int)FEEDBACK_MOMENTUM_CORRECTED)
+		move_clip(job);
+	if (!moves || momentum->keep == 0 || !has_momentum((enum feedback)(params->feedback - 1)))
+		return leaves;
+	params->momentum = momentum->keep;
+	params->dampening = momentum->dampening;
+	params->nesterov = momentum->nesterov;
+	return true;
+}
+
+void feedback_settle(struct job *job)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	struct optim_momentum momentum = { 0 };
+
+	if (!has_feedback(job) || !optimizer)
+		return;
+	if (optimizer->momentum)
+		momentum = optimizer->momentum(job->optimizer.params, false);
+	if (feedback_adapt(job, &momentum))
+		optimizer->momentum(job->optimizer.params, true);
+}
+
+int feedback_of_script(struct exchange_params *out, const struct job *job,
+		       const struct optim_momentum *momentum, bool *leaves, struct error *err)
+{
+	struct job own = *job;
+
+	*leaves = has_feedback(job) && feedback_adapt(&own, momentum);
+	*out = own.exchange_params;
+	if (*leaves || momentum->keep == 0 || !has_feedback(job) ||
+	    !has_momentum(exchange_feedback(out, &job->compressor)))
+		return 0;
+	return error_set(err,
+			 "compress.scheme: '%s' has its own momentum (compress.momentum), and "
+			 "sync.strategy '%s' sends updates that include that of the script's "
+			 "optimizer; set momentum=0 there, or compress.feedback: classic",
+			 job->compressor.entry->name, job->sync.entry->name);
+}
+
+/* Momentum both before and after the exchange would be applied twice. */
+static void check_momentum(const struct job *job, const struct settings *resolved,
+			   struct problems *problems)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+
+	if (!optimizer || !optimizer->momentum ||
+	    optimizer->momentum(job->optimizer.params, false).keep == 0 ||
+	    !has_momentum(exchange_feedback(&job->exchange_params, &job->compressor)))
+		return;
+	problems_add(problems, settings_find(resolved, "train.optimizer.momentum")->value_place,
+		     "train.optimizer.momentum: 'compress.scheme: %s' has its own momentum "
+		     "(compress.momentum), and sync.strategy '%s' sends updates that include the "
+		     "optimizer's; remove this one, or set compress.feedback: classic",
+		     job->compressor.entry->name, job->sync.entry->name);
+}
+
+/* A vote has no magnitude to subtract from the error. */
+static void check_votes(const struct job *job, const struct settings *resolved,
+			struct problems *problems)
+{
+	const struct compress_rules *rules = &job->compress_rules;
+	enum feedback feedback = exchange_feedback(&job->exchange_params, &job->compressor);
+	static const char text[] = "compress.feedback: votes have no error to feed back; set it to "
+				   "none, or vote: no for '%s'";
+
+	if (feedback != FEEDBACK_CLASSIC && feedback != FEEDBACK_MOMENTUM_CORRECTED)
+		return;
+	if (votes(&job->compressor))
+		problems_add(problems, settings_find(resolved, "compress.feedback")->value_place,
+			     text, job->compressor.entry->name);
+	for (size_t i = 0; i < rules->count; i++)
+		if (votes(&rules->items[i].scheme))
+			problems_add(problems, rules->items[i].place, text,
+				     rules->items[i].scheme.entry->name);
+}
+
+void feedback_check(const struct job *job, const struct settings *resolved,
+		    struct problems *problems)
+{
+	if (!has_feedback(job))
+		return;
+	check_momentum(job, resolved, problems);
+	check_votes(job, resolved, problems);
+}

@@ -1,0 +1,508 @@
+/* Job: a recipe whose names are resolved to implementations and whose values are valid. */
+#include "runtime/job/job.h"
+#include "runtime/gpu/device.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/checkpoint/best.h"
+#include "lib/config/setting.h"
+#include "lib/metrics/metrics.h"
+#include "lib/plan/plan.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/job/class_weights.h"
+#include "runtime/job/feedback.h"
+#include "runtime/job/share_rule.h"
+#include "runtime/sync/auto.h"
+#include "runtime/sync/registry.h"
+#include "runtime/transport/transport.h"
+
+enum { NAME_BYTES = 200 }; /* file systems allow 255, and "-2" may be appended */
+
+/* Parses "40000-40100"; one number is a range of one. */
+static int check_port_range(const char *text)
+{
+	unsigned low, high;
+	char rest;
+	int fields = sscanf(text, "%5u-%5u%c", &low, &high, &rest);
+
+	if (fields == 1 && strspn(text, "0123456789") == strlen(text))
+		return low <= 65535 ? 0 : -1;
+	return fields == 2 && low > 0 && low <= high && high <= 65535 ? 0 : -1;
+}
+
+static bool names_a_directory(const char *name)
+{
+	if (!name || name[0] == '.' || strlen(name) > NAME_BYTES)
+		return false;
+	for (; *name; name++)
+		if (*name == '/' || (unsigned char)*name < ' ')
+			return false;
+	return true;
+}
+
+static void check_emulation(const struct job *job, const struct settings *resolved,
+			    struct problems *problems)
+{
+	const struct setting *where = settings_find(resolved, "transport.emulate");
+	const struct transport *transport = PART_AS(&job->transport, struct transport);
+
+	if (job->params.emulate && job->transport.entry && !transport->threads)
+		problems_add(problems, where->value_place,
+			     "transport.emulate: only threads of one process can emulate links; "
+			     "set transport.name: inproc");
+	where = settings_find(resolved, "transport.emulate_rtt");
+	if (job->params.emulate_rtt && !job->params.emulate)
+		problems_add(problems, where->value_place,
+			     "transport.emulate_rtt: needs transport.emulate, which is missing");
+}
+
+/* Error if the strategy cannot send payloads of the scheme; NULL: it can. */
+static const char *objection(const struct sync_strategy *strategy, const struct part *scheme)
+{
+	const struct compressor *compressor = PART_AS(scheme, struct compressor);
+	enum payload payload = compressor ? compressor->payload : PAYLOAD_SUMS;
+
+	if (strategy->plain && payload != PAYLOAD_SUMS)
+		return strategy->plain;
+	if (strategy->pairs && payload == PAYLOAD_FACTORS)
+		return "sends single messages to each rank, and low-rank factors need sums; use a "
+		       "scheme without factors";
+	return NULL;
+}
+
+static void check_schemes(const struct job *job, const struct settings *resolved,
+			  struct problems *problems)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct compress_rules *rules = &job->compress_rules;
+	const char *text;
+
+	if (!job->compressor.entry || !strategy)
+		return;
+	text = objection(strategy, &job->compressor);
+	if (text)
+		problems_add(problems, settings_find(resolved, "compress.scheme")->value_place,
+			     "compress.scheme: sync.strategy '%s' %s", strategy->entry.name, text);
+	for (size_t i = 0; i < rules->count; i++) {
+		text = objection(strategy, &rules->items[i].scheme);
+		if (text)
+			problems_add(problems, rules->items[i].place,
+				     "compress.rules: sync.strategy '%s' %s", strategy->entry.name,
+				     text);
+	}
+}
+
+static void check_fault(const struct job *job, const struct settings *resolved,
+			struct problems *problems)
+{
+	const struct fault_params *fault = &job->fault;
+
+	if (fault->ranks.count && fault->kind == FAULT_NONE)
+		problems_add(problems, settings_find(resolved, "fault.rank")->value_place,
+			     "fault.rank: also needs fault.kind, the kind of the wrong gradients");
+	if (fault->kind != FAULT_NONE && fault->ranks.count == 0)
+		problems_add(problems, settings_find(resolved, "fault.kind")->value_place,
+			     "fault.kind: also needs fault.rank, the ranks with wrong gradients");
+}
+
+static void check_patience(const struct job *job, const struct settings *resolved,
+			   struct problems *problems)
+{
+	const struct setting *where = settings_find(resolved, "train.patience");
+
+	if (job->params.patience == 0)
+		return;
+	if (job->params.best == BEST_NONE)
+		problems_add(problems, where->value_place,
+			     "train.patience: also needs checkpoint.best, the figure that "
+			     "evaluations are compared by: accuracy, loss or r2");
+	if (job->params.eval_every == 0)
+		problems_add(problems, where->value_place,
+			     "train.patience: counts evaluations, but train.eval_every: 0 has "
+			     "only one, at the end");
+}
+
+static void check_metrics(const struct job *job, const struct settings *resolved,
+			  struct problems *problems)
+{
+	const struct opt_texts *names = &job->params.metrics;
+
+	for (size_t i = 0; i < names->count; i++)
+		if (!registry_find(&metrics_sinks, names->values[i]))
+			registry_report_unknown(&metrics_sinks, settings_find(resolved, "metrics"),
+						names->values[i], problems);
+}
+
+static void check_values(const struct job *job, const struct settings *resolved,
+			 struct problems *problems)
+{
+	const char *name = job->params.name;
+	const struct setting *where = settings_find(resolved, "launch.command");
+
+	if (where && !job_launches(job))
+		problems_add(problems, where->value_place, "launch.command: names no program");
+	where = settings_find(resolved, "name");
+	if (!names_a_directory(name))
+		problems_add(problems, where->value_place,
+			     "name: '%s' is not a valid directory name", name ? name : "");
+	where = settings_find(resolved, "plan.links");
+	if (!job->plan.links && !where->values[0][0])
+		problems_add(problems, where->value_place,
+			     "plan.links: has to be auto, probe, none or a file");
+	where = settings_find(resolved, "transport.port");
+	if (job->params.port && check_port_range(job->params.port) < 0)
+		problems_add(
+			problems, where->value_place,
+			"transport.port: '%s' is neither a port nor a range such as 40000-40100",
+			job->params.port);
+	check_metrics(job, resolved, problems);
+	check_emulation(job, resolved, problems);
+	feedback_check(job, resolved, problems);
+	check_schemes(job, resolved, problems);
+	check_fault(job, resolved, problems);
+	check_patience(job, resolved, problems);
+	class_weights_check(&job->params.class_weights, resolved, problems);
+}
+
+/* "batch: {global: 512, share: measured}" sets train.batch and train.share. */
+static void expand_batch(struct settings *given)
+{
+	static const char *const keys[][2] = {
+		{ "train.batch", "train" }, /* the key itself is only a section */
+		{ "train.batch.global", "train.batch" },
+		{ "train.batch.share", "train.share" },
+	};
+
+	if (!settings_find(given, keys[1][0]) && !settings_find(given, keys[2][0]))
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		struct setting *found = settings_find(given, keys[i][0]);
+
+		if (found)
+			setting_rename(given, found, keys[i][1]);
+	}
+}
+
+bool job_launches(const struct job *job)
+{
+	return job->launch.command.count && job->launch.command.values[0][0];
+}
+
+void job_expand(struct settings *given)
+{
+	expand_batch(given);
+	for (const struct job_section *s = job_sections; s->prefix; s++)
+		if (s->registry)
+			registry_expand(given, s->prefix, s->key);
+	layer_list_expand(given, "model");
+}
+
+/* Version of the defaults. Versions other than 1 and 2 are reported by the option's own check. */
+static unsigned defaults_version(const struct settings *given)
+{
+	const struct setting *version = settings_find(given, "version");
+
+	return version && version->count == 1 && strcmp(version->values[0], "1") == 0 ? 1 : 0;
+}
+
+/* True if a recipe of `owner` reads other sections with this prefix. */
+static bool is_common(const char *prefix, enum job_owner owner)
+{
+	for (const struct job_section *s = job_sections; s->prefix; s++)
+		if ((s->owner & owner) && strcmp(s->prefix, prefix) == 0)
+			return true;
+	return false;
+}
+
+static bool belongs(const struct job_section *section, const char *key, enum job_owner owner)
+{
+	size_t length = strlen(section->prefix);
+	const char *rest = length ? key + length + 1 : key;
+
+	if (strncmp(key, section->prefix, length) != 0)
+		return false;
+	if (!is_common(section->prefix, owner))
+		return key[length] == '\0' || key[length] == '.';
+	if (length && key[length] != '.')
+		return false;
+	for (const struct opt *row = section->options; row && row->key; row++)
+		if (strcmp(rest, row->key) == 0)
+			return true;
+	return section->registry && strcmp(rest, section->key) == 0;
+}
+
+/* A script has its own data, optimizer and device, a launched command has everything: settings of
+ * these would change nothing. */
+static void refuse(const struct job_section *section, enum job_owner owner, struct settings *given,
+		   struct problems *problems)
+{
+	const char *why = owner == JOB_SCRIPT ? "is for built-in models; the script (model.script)"
+					      : "is for training; the command (launch.command)";
+
+	for (size_t i = 0; i < given->count; i++) {
+		struct setting *entry = &given->entries[i];
+
+		if (entry->used || !belongs(section, entry->key, owner))
+			continue;
+		entry->used = true;
+		if (entry->kind != SETTING_SECTION)
+			problems_add(problems, entry->place, "%s: %s does this itself", entry->key,
+				     why);
+	}
+}
+
+static void read_section(const struct job_section *s, struct job *job, struct settings *given,
+			 struct settings *resolved, struct problems *problems)
+{
+	char *base = (char *)job;
+
+	if (s->registry == &models && layer_list_given(given, s->prefix))
+		layer_list_read(&job->layers, given, s->prefix, resolved, problems);
+	else if (s->registry)
+		registry_read(s->registry, given, s->prefix, s->key, s->fallback,
+			      (struct part *)(void *)(base + s->part_offset), resolved, problems);
+	if (s->options)
+		opt_read(s->options, given, s->prefix, base + s->params_offset, resolved, problems);
+}
+
+static enum job_owner owner_of(const struct settings *given)
+{
+	if (settings_has(given, "launch"))
+		return JOB_LAUNCH;
+	return settings_has(given, "model.script") ? JOB_SCRIPT : JOB_BUILTIN;
+}
+
+void job_read(struct job *job, struct settings *given, struct settings *resolved,
+	      struct problems *problems)
+{
+	enum job_owner owner = owner_of(given);
+	struct settings none = { 0 }, unused = { 0 };
+
+	given->version = defaults_version(given);
+	expand_batch(given);
+	class_weights_expand(given);
+	if (owner == JOB_LAUNCH)
+		job_expand(given);
+	for (const struct job_section *s = job_sections; s->prefix; s++) {
+		if (s->owner & owner)
+			read_section(s, job, given, resolved, problems);
+		else if (owner != JOB_BUILTIN)
+			refuse(s, owner, given, problems);
+		if (owner == JOB_LAUNCH && s->owner == JOB_TRAINS)
+			read_section(s, job, &none, &unused, problems);
+	}
+	settings_release(&unused);
+	if (owner != JOB_LAUNCH)
+		compress_rules_read(&job->compress_rules, given, "compress", resolved, problems);
+	if (owner == JOB_BUILTIN)
+		shard_read(given, &job->shard, resolved, problems);
+	settings_report_unused(given, resolved, problems);
+	feedback_settle(job);
+	check_values(job, resolved, problems);
+}
+
+struct model_env job_model_env(const struct job *job, const struct dataset *dataset)
+{
+	return (struct model_env){ .input = dataset->shape,
+				   .sparse = dataset->sparse.start != NULL,
+				   .classes = dataset->classes,
+				   .labels = dataset->labels,
+				   .vocabulary = dataset->vocabulary,
+				   .recompute = job->params.recompute,
+				   .init = (enum model_init_rule)job->model_params.init,
+				   .seed = job->params.seed };
+}
+
+int job_model_new(struct model **out, const struct job *job, const struct model_env *env,
+		  struct error *err)
+{
+	return job->layers.count ? model_new_listed(out, &job->layers, env, err)
+				 : model_new(out, &job->model, env, err);
+}
+
+int job_device_open(struct gpu **out, const struct job *job, size_t index, size_t ranks_here,
+		    struct error *err)
+{
+	struct device_env env = { .index = index,
+				  .ranks_here = ranks_here,
+				  .libraries = &job->params.libraries,
+				  .precision = (enum gpu_precision)job->params.precision };
+
+	return PART_AS(&job->device, struct device)->open(out, &env, err);
+}
+
+struct coder_span *job_spans(const struct model *model, size_t *count)
+{
+	const struct tensor *tensors = model_tensors(model, count);
+	struct coder_span *spans = xcalloc(*count, sizeof(*spans));
+
+	for (size_t i = 0; i < *count; i++)
+		spans[i] = (struct coder_span){
+			.name = tensors[i].name,
+			.offset = tensors[i].offset,
+			.count = tensors[i].count,
+			.rows = tensors[i].shape.rank > 1 ? tensors[i].shape.dim[0] : 0,
+			/* running statistics stay uncompressed: no gradient noise hides the
+			 * error */
+			.exact = tensors[i].rate > 0,
+		};
+	return spans;
+}
+
+bool job_wants_plan(const struct job *job)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+
+	return strategy->chosen_by_plan || job->sync_params.order == SYNC_ORDER_PLANNED ||
+	       job->sync_params.allreduce == COLL_HIERARCHICAL ||
+	       (strategy->wants_plan && strategy->wants_plan(job->sync.params)) ||
+	       (strategy->wants_links && strategy->wants_links(job->sync.params));
+}
+
+static bool is_opaque(const struct part *scheme)
+{
+	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
+}
+
+bool job_compresses(const struct job *job)
+{
+	for (size_t i = 0; i < job->compress_rules.count; i++)
+		if (is_opaque(&job->compress_rules.items[i].scheme))
+			return true;
+	return is_opaque(&job->compressor);
+}
+
+const char *job_scheme(const struct job *job)
+{
+	return is_opaque(&job->compressor) ? job->compressor.entry->name : "compress.rules";
+}
+
+void job_foresee(const struct job *job, double bytes, struct plan_env *env)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+
+	env->bytes = bytes;
+	env->seed = job->params.seed;
+	env->scheme = job_scheme(job);
+	env->consensus_period = (int)job->plan.consensus_period;
+	env->bsp_overlap = plan_bsp_overlap(bytes, (double)job->sync_params.bucket_bytes);
+	if (strategy->foresee)
+		strategy->foresee(job->sync.params, env);
+}
+
+const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list)
+{
+	struct sync_wish wish = { &job->sync, &job->sync_params, job_compresses(job) };
+
+	return sync_choose(list, &wish);
+}
+
+size_t job_rank_batch(const struct job *job, size_t ranks)
+{
+	return share_most((enum share_rule)job->params.share, job->params.batch, ranks);
+}
+
+size_t job_part_batch(const struct job *job, size_t samples)
+{
+	size_t most = job->params.micro_batch;
+
+	return most && most < samples ? most : samples;
+}
+
+void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
+{
+	env->max_batch = job_part_batch(job, samples);
+	env->in_parts = env->max_batch < samples;
+}
+
+struct job_memory job_memory(const struct job *job, const struct model *model)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	double block = (double)model_count(model) * sizeof(float);
+	struct job_memory memory = { .weights = block,
+				     .gradient = block,
+				     .arena = (double)model_arena_bytes(model) };
+
+	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
+		memory.slots += block;
+	return memory;
+}
+
+void job_begun(struct job *job)
+{
+	free(job->model_params.init_from);
+	job->model_params.init_from = NULL;
+}
+
+void job_rows(struct job *job, job_visit *visit, void *arg)
+{
+	for (const struct job_section *s = job_sections; s->prefix; s++) {
+		char *base = (char *)job;
+		struct part *part = (struct part *)(void *)(base + s->part_offset);
+
+		for (const struct opt *row = s->options; row && row->key; row++)
+			visit(arg, s->prefix, row, base + s->params_offset);
+		if (!s->registry || !part->entry)
+			continue;
+		for (const struct opt *row = part->entry->options; row && row->key; row++)
+			visit(arg, s->prefix, row, part->params);
+	}
+}
+
+struct files {
+	char ***fields;
+	size_t count;
+};
+
+static void add_files(void *arg, const char *prefix, const struct opt *row, void *params)
+{
+	struct files *files = arg;
+	size_t count;
+	char **paths = opt_files(row, params, &count);
+
+	(void)prefix;
+	for (size_t i = 0; paths && i < count; i++) {
+		files->fields = xgrow(files->fields, files->count, sizeof(*files->fields));
+		files->fields[files->count++] = &paths[i];
+	}
+}
+
+char ***job_files(struct job *job, size_t *count)
+{
+	struct files files = { 0 };
+
+	job_rows(job, add_files, &files);
+	*count = files.count;
+	return files.fields;
+}
+
+char *job_directory(const struct job *job)
+{
+	const char *file = job->script.file, *slash = file ? strrchr(file, '/') : NULL;
+
+	if (job_launches(job))
+		return xstrdup(job->launch.directory ? job->launch.directory : ".");
+	if (!file)
+		return NULL;
+	return slash ? xstrndup(file, (size_t)(slash - file)) : xstrdup(".");
+}
+
+void job_release(struct job *job)
+{
+	for (const struct job_section *s = job_sections; s->prefix; s++) {
+		char *base = (char *)job;
+
+		if (s->registry)
+			part_release((struct part *)(void *)(base + s->part_offset));
+		if (s->options)
+			opt_release(s->options, base + s->params_offset);
+	}
+	compress_rules_release(&job->compress_rules);
+	layer_list_release(&job->layers);
+	*job = (struct job){ 0 };
+}
