@@ -19,7 +19,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/infer/predict.h"
 
 #define MODEL "model.safetensors"

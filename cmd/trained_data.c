@@ -11,7 +11,7 @@
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/job/job_inputs.h"
 
 /* The recipe's files, compared with those of the checkpoint. Zeroed is valid. */

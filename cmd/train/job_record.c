@@ -13,7 +13,7 @@
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/infer/predict.h"
 #include "runtime/job/job_inputs.h"
 

@@ -15,7 +15,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 
 static int refuse_change(const struct train *train, const struct error *change, struct error *err)
 {

@@ -13,7 +13,6 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/core/stored.h"
 #include "runtime/data/table/cells.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/csv_rows.h"
@@ -24,6 +23,7 @@
 #include "runtime/data/table/missing.h"
 #include "runtime/data/table/row_number.h"
 #include "runtime/data/table/schema.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/data/table/stored_table.h"
 
 enum task { TASK_CLASSIFY, TASK_REGRESS };

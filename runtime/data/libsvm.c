@@ -15,9 +15,9 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/core/stored.h"
 #include "runtime/data/table/label.h"
 #include "runtime/data/table/schema.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/data/text/text_file.h"
 #include "runtime/data/text/text_stream.h"
 

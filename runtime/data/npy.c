@@ -13,8 +13,8 @@
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/npy_file.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/core/stored.h"
 #include "runtime/data/table/schema.h"
+#include "runtime/data/table/stored.h"
 
 enum { MOST_CLASSES = 1 << 20 };
 enum task { TASK_CLASSIFY, TASK_REGRESS };

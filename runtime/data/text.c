@@ -13,7 +13,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/sequence.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/data/text/spelling.h"
 #include "runtime/data/text/tokenizer.h"
 

@@ -10,7 +10,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/data/core/notes.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/infer/evaluate.h"

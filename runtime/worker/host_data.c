@@ -22,7 +22,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/core/mapped.h"
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"
 #include "runtime/transport/fd_socket.h"

@@ -1,7 +1,7 @@
 /* Loads data with the schema stored in a trained model. Classes, vocabulary and normalisation then
  * come from the model, and are not derived again from training files that may have changed. */
-#ifndef DSTRAIN_RUNTIME_DATA_CORE_STORED_H
-#define DSTRAIN_RUNTIME_DATA_CORE_STORED_H
+#ifndef DSTRAIN_RUNTIME_DATA_TABLE_STORED_H
+#define DSTRAIN_RUNTIME_DATA_TABLE_STORED_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* Loads data with the schema stored in a trained model. */
-#include "runtime/data/core/stored.h"
+#include "runtime/data/table/stored.h"
 
 #include <stdlib.h>
 #include <string.h>
