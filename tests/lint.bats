@@ -58,9 +58,9 @@ finds() { # CHECK MESSAGE-LINE
 }
 
 @test "layers: nobody includes cmd or tests" {
-	write lib/links/links.c '#include "cmd/cli/cmd.h"' '#include "tests/unit/unit.h"'
+	write lib/links/links.c '#include "cmd/cli/cmd.h"' '#include "tests/support/unit.h"'
 	finds layers "lib/links/links.c:1: 'cmd/cli/cmd.h' is not below lib/links; see tests/lint/layers.awk"
-	assert_line "lib/links/links.c:2: only tests include 'tests/unit/unit.h'"
+	assert_line "lib/links/links.c:2: only tests include 'tests/support/unit.h'"
 }
 
 @test "layers: runtime knows no ssh and no yaml" {

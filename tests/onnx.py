@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compare onnxruntime with dstrain: tests/onnx.py DIRECTORY, as tests/unit/onnx.h fills it."""
+"""Compare onnxruntime with dstrain: tests/onnx.py DIRECTORY, as tests/support/onnx.h fills it."""
 
 import pathlib
 import sys

@@ -16,7 +16,7 @@
 #include "runtime/coll/coll_measure.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/bench/part.h"
-#include "tests/unit/cluster.h"
+#include "tests/support/cluster.h"
 
 #define TIME_S 2.0
 

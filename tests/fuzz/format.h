@@ -3,8 +3,8 @@
 #ifndef DSTRAIN_TESTS_FUZZ_FORMAT_H
 #define DSTRAIN_TESTS_FUZZ_FORMAT_H
 
-#include "tests/format.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/support/format_files.h"
 
 static inline struct part fuzz_part(const char *format, const char *settings)
 {

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "lib/checkpoint/manifest.h"
-#include "tests/unit/remove_tree.h"
+#include "tests/support/remove_tree.h"
 
 static struct fuzz_file file;
 static char dir[] = "/tmp/dstrain-fuzz-XXXXXX";

@@ -2,7 +2,7 @@
 #define _GNU_SOURCE
 #include "tests/fuzz/fuzz.h"
 
-#include "tests/safetensors.h"
+#include "tests/support/safetensors.h"
 
 /* As floats. */
 static void write_again(struct safetensors *file)

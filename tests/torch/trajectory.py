@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Trains small models in PyTorch from weights and data that a formula gives.
 
-Without arguments writes golden/NAME.txt for every case below; tests/unit/trajectory_test.c repeats
+Without arguments writes golden/NAME.txt for every case below; tests/unit/runtime/train/trajectory_test.c repeats
 them. With --check compares what the installed PyTorch computes with those files. Everything is
 computed in double precision, from what single precision holds: the files are the truth that single
 precision should come near, and "float" in them says how near PyTorch's own comes. Sizes of the deep

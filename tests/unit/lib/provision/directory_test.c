@@ -1,0 +1,100 @@
+/* Files of a user's directory: what git would have, or what a .gitignore leaves over. */
+#include "tests/support/unit.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/provision/directory.h"
+#include "tests/support/scratch.h"
+
+/* Lists `path` with blanks between the names. */
+static void expect(const char *path, const char *needed, const char *names)
+{
+	struct directory directory = { 0 };
+	struct buf found = { 0 };
+	struct error err;
+
+	if (directory_list(&directory, path, needed, NULL, &err) < 0)
+		fail_msg("%s", err.text);
+	for (size_t i = 0; i < directory.count; i++)
+		buf_addf(&found, "%s%s", i ? " " : "", directory.names[i]);
+	assert_string_equal(buf_text(&found), names);
+	buf_release(&found);
+	directory_release(&directory);
+}
+
+static void shell(const char *command)
+{
+	if (system(command) != 0)
+		fail_msg("failed: %s", command);
+}
+
+static void a_plain_directory_is_listed_without_what_is_ignored(void **state)
+{
+	(void)state;
+	shell("mkdir -p plain/lib/__pycache__ plain/data/raw plain/.cache plain/out plain/src/out "
+	      "&& cd plain && "
+	      "touch train.py lib/net.py lib/__pycache__/net.pyc data/raw/x data/keep .cache/y "
+	      ".env a.log "
+	      "b.log lib/c.log out/z src/out/z src/deep.tmp 'with blank.txt' && ln -s lib/net.py "
+	      "link");
+	write_text("plain/.gitignore", "# comment\n\n*.log\n!b.log\n/out/\ndata/*\n!data/keep\n");
+	write_text("plain/src/.gitignore", "*.tmp\r\n");
+	expect("plain", "train.py",
+	       "b.log data/keep lib/net.py link src/out/z train.py with blank.txt");
+	expect("plain", NULL, "b.log data/keep lib/net.py link src/out/z train.py with blank.txt");
+}
+
+static void environments_and_runs_are_left_out(void **state)
+{
+	(void)state;
+	shell("mkdir -p some/venv/lib some/conda/conda-meta some/runs/a/logs some/conf && cd some "
+	      "&& "
+	      "touch venv/pyvenv.cfg venv/lib/a.py conda/conda-meta/history conda/b.py train.py "
+	      "runs/a/recipe.yaml runs/a/hosts.yaml runs/a/lock runs/a/logs/rank-0.log "
+	      "conf/recipe.yaml conf/hosts.yaml runs/notes");
+	expect("some", "train.py", "conf/hosts.yaml conf/recipe.yaml runs/notes train.py");
+	shell("git init -q some");
+	expect("some", "train.py", "conf/hosts.yaml conf/recipe.yaml runs/notes train.py");
+}
+
+static void a_repository_is_listed_as_git_knows_it(void **state)
+{
+	(void)state;
+	shell("git init -q repo && cd repo && mkdir -p sub/deep other && "
+	      "touch train.py sub/new.py sub/deep/tracked.bin gone.py .hidden && "
+	      "git add -f train.py sub/deep/tracked.bin gone.py && rm gone.py && "
+	      "printf '*.bin\\nsecret*\\n' >.gitignore && touch secret.txt sub/x.bin && "
+	      "git init -q other && touch other/inside.py");
+	expect("repo", "train.py",
+	       ".gitignore .hidden gone.py other/inside.py sub/deep/tracked.bin sub/new.py "
+	       "train.py");
+	expect("repo/sub", NULL, "deep/tracked.bin new.py");
+	setenv("GIT_DIR", "/nowhere", 1);
+	expect("repo/sub", NULL, "deep/tracked.bin new.py");
+	unsetenv("GIT_DIR");
+}
+
+/* Such as a home directory whose settings are in git. */
+static void a_repository_that_ignores_the_script_does_not_count(void **state)
+{
+	(void)state;
+	shell("git init -q home && cd home && mkdir work && echo '*' >.gitignore && "
+	      "touch work/train.py work/net.py");
+	expect("home/work", "train.py", "net.py train.py");
+	expect("home/work", NULL, "net.py train.py");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_plain_directory_is_listed_without_what_is_ignored),
+		cmocka_unit_test(environments_and_runs_are_left_out),
+		cmocka_unit_test(a_repository_is_listed_as_git_knows_it),
+		cmocka_unit_test(a_repository_that_ignores_the_script_does_not_count),
+	};
+
+	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
+}

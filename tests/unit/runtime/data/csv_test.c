@@ -1,0 +1,599 @@
+/* CSV files: what is read, and the line and column of everything that is wrong with them. */
+#include "tests/support/unit.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/json.h"
+#include "tests/support/format.h"
+
+/* Numbers stay as they are, unless `more` says otherwise. */
+static struct dataset read_text(const char *text, const char *more)
+{
+	char *settings = xasprintf("standardise=no %s", more);
+	struct dataset dataset = format_read_text("csv", "rows.csv", text, settings);
+
+	free(settings);
+	return dataset;
+}
+
+static void refuses_text(const char *text, const char *more, const char *message)
+{
+	format_refuses_text("csv", "rows.csv", text, more, message);
+}
+
+static void assert_floats(const float *x, const float *expected, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (x[i] != expected[i])
+			fail_msg("number %zu is %g, not %g", i, x[i], expected[i]);
+}
+
+/* Two samples, (1, 2) of class 1 and (-3.5, 400) of class 0, however they are written. */
+static void assert_usual(struct dataset dataset)
+{
+	assert_int_equal(dataset.count, 2);
+	assert_int_equal(dataset.shape.rank, 1);
+	assert_int_equal(dataset.shape.dim[0], 2);
+	assert_int_equal(dataset.classes, 2);
+	assert_floats(dataset.floats, (float[]){ 1, 2, -3.5f, 400 }, 4);
+	assert_floats(dataset.targets, (float[]){ 1, 0 }, 2);
+	dataset_release(&dataset);
+}
+
+static void many_ways_of_writing_are_read(void **state)
+{
+	(void)state;
+	assert_usual(read_text("1,2,1\n-3.5,4e2,0\n", ""));
+	assert_usual(read_text("1,2,1\n-3.5,4e2,0", ""));
+	assert_usual(read_text("1,2,1\r\n-3.5,4e2,0\r\n", ""));
+	assert_usual(read_text("1,2,1\r\n-3.5,4e2,0\r", ""));
+	assert_usual(read_text("\n\r\n1,2,1\n  \n\n-3.5,4e2,0\n\n", ""));
+	assert_usual(read_text(" 1 ,\t2, 1\n-3.5 , +400.0,0 \n", ""));
+	assert_usual(read_text("\"1\",\"2\" , 1\n\"-3.5\",4e2,\"0\"\n", ""));
+	assert_usual(read_text("\357\273\2771,2,1\n-3.5,4e2,0\n", ""));
+	assert_usual(read_text("1;2;1\n-3.5;4e2;0\n", "delimiter=semicolon"));
+	assert_usual(read_text("1\t2\t1\n-3.5\t4e2\t0\n", "delimiter=tab"));
+	assert_usual(read_text("1|2|1\n-3.5|4e2|0\n", "delimiter=pipe"));
+	write_text("rows.csv", "1,2,1\n-3.5,4e2,0\n");
+	scratch_pack("rows.csv", "packed");
+	assert_usual(format_read("csv", "train=packed standardise=no", DATA_TRAIN));
+}
+
+static void the_label_is_found_by_name_or_number(void **state)
+{
+	(void)state;
+	assert_usual(read_text("a,b,c\n1,2,1\n-3.5,4e2,0\n", ""));
+	assert_usual(read_text("a,b,c\n1,1,2\n-3.5,0,4e2\n", "label=b"));
+	assert_usual(read_text("a,b,c\n1,1,2\n-3.5,0,4e2\n", "label=1 label=2"));
+	assert_usual(read_text("1,1,2\n0,-3.5,4e2\n", "label=1"));
+	assert_usual(read_text("3,2,1\n1,2,1\n-3.5,4e2,0\n", "header=yes"));
+	assert_usual(read_text("3,2,1\n1,1,2\n-3.5,0,4e2\n", "header=yes label=2"));
+	assert_usual(read_text("\"a, or\n\"\"b\"\"\",b,c\n1,2,1\n-3.5,4e2,0\n", ""));
+	refuses_text("width,kind\n1,2\n", "label=knid",
+		     "'rows.csv' has no column 'knid'; did you mean 'kind'?");
+	refuses_text("width,kind\n1,2\n", "label=3", "'rows.csv' has no column '3' among its 2");
+	refuses_text("1,2\n1,2\n", "label=kind",
+		     "'rows.csv' has no column 'kind' among its 2 and no line that names them");
+}
+
+static void words_are_numbered_in_sorted_order(void **state)
+{
+	struct dataset train, test;
+
+	(void)state;
+	write_text("train.csv", "1,cat\n2,ant\n3,dog\n4,cat\n");
+	write_text("test.csv", "5,dog\n6,cat\n");
+	train = format_read("csv", "train=train.csv test=test.csv", DATA_TRAIN);
+	test = format_read("csv", "train=train.csv test=test.csv", DATA_TEST);
+	assert_floats(train.targets, (float[]){ 1, 0, 2, 1 }, 4);
+	assert_floats(test.targets, (float[]){ 2, 1 }, 2);
+	assert_int_equal(train.classes, 3);
+	assert_int_equal(test.classes, 3);
+	dataset_release(&train);
+	dataset_release(&test);
+	write_text("test.csv", "5,dog\n\n6,cow\n");
+	format_refuses("csv", "train=train.csv test=test.csv", DATA_TEST,
+		       "test.csv:3: column 2: label 'cow' does not occur in the training data");
+	format_refuses("csv", "train=train.csv classes=2", DATA_TRAIN,
+		       "train.csv:3: column 2: label 'dog' is one of 3 classes, but data.classes "
+		       "is 2");
+}
+
+/* Whatever they are called: each file has the classes 0, 1, 0, 1. */
+static void different_labels_are_the_classes(void **state)
+{
+	static const char *const labels[][2] = {
+		{ "1", "2" }, { "-1", "+1" }, { "0.0", "1.0" }, { "0", "9" }, { "no", "yes" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(labels); i++) {
+		char *text = xasprintf("3,%s\n4,%s\n5,%s\n6,%s\n", labels[i][0], labels[i][1],
+				       labels[i][0], labels[i][1]);
+		struct dataset dataset = read_text(text, "");
+
+		assert_int_equal(dataset.classes, 2);
+		assert_floats(dataset.targets, (float[]){ 0, 1, 0, 1 }, 4);
+		dataset_release(&dataset);
+		free(text);
+	}
+	write_text("train.csv", "5,1\n7,4\n");
+	write_text("test.csv", "5,4\n7,3\n");
+	format_refuses("csv", "train=train.csv test=test.csv", DATA_TEST,
+		       "test.csv:2: column 2: label '3' does not occur in the training data");
+}
+
+static void runs_of_version_1_keep_their_rules(void **state)
+{
+	struct dataset dataset = read_text("7,1\n5,2\n", "version=1");
+
+	(void)state;
+	assert_int_equal(dataset.classes, 3); /* labels are the class numbers */
+	assert_floats(dataset.targets, (float[]){ 1, 2 }, 2);
+	dataset_release(&dataset);
+	dataset = read_text("0,1,2\n.5,.1,0\n.3,.2,1\n", "version=1");
+	assert_int_equal(dataset.count, 3); /* names are words */
+	dataset_release(&dataset);
+	dataset = read_text("ham,go home\nspam,win now\nham,call me\n", "version=1 label=1 text=2");
+	assert_int_equal(dataset.count, 2);
+	dataset_release(&dataset);
+	for (int version = 1; version <= 2; version++) { /* capitals beyond ASCII were letters */
+		char *more = xasprintf("header=no label=1 text=2 version=%d", version);
+
+		dataset = read_text("0,\xc3\x84 \xc3\xa4\n1,\xc3\xa4\n", more);
+		assert_int_equal(dataset.shape.dim[0], 3 - version);
+		dataset_release(&dataset);
+		free(more);
+	}
+	dataset = read_text(",a,y\n0,5,1\n1,6,0\n", "version=1");
+	assert_int_equal(dataset.shape.dim[0], 2); /* with the index */
+	dataset_release(&dataset);
+	write_text("train.csv", "a,b,y\n1,2,0\n3,4,1\n");
+	write_text("test.csv", "b,a,y\n1,2,0\n");
+	dataset = format_read("csv", "train=train.csv test=test.csv standardise=no version=1",
+			      DATA_TEST);
+	assert_floats(dataset.floats, (float[]){ 1, 2 }, 2); /* by place */
+	dataset_release(&dataset);
+}
+
+static void class_numbers_are_checked(void **state)
+{
+	(void)state;
+	refuses_text("1,0\n1,1.5\n", "",
+		     "rows.csv:2: column 2: label '1.5' is not a whole number; for regression set "
+		     "data.task: regress");
+	refuses_text("1,cat\n1,0\n", "version=2",
+		     "rows.csv:2: column 2: label '0' is a number, but others are words");
+	refuses_text("a,b\n1,cat\n1,\n", "",
+		     "rows.csv:3: column 2 ('b'): the label is missing; see data.missing");
+	refuses_text("1,n/a\n1,0\n1,1\n", "",
+		     "rows.csv:1: column 2: the label is missing ('n/a'); see data.missing");
+	refuses_text("1,0\n1,2\n", "classes=2",
+		     "rows.csv:2: column 2: label 2 is out of range 0..1");
+	refuses_text("1,0\n1,-1\n", "classes=2",
+		     "rows.csv:2: column 2: label -1 is out of range 0..1");
+}
+
+static void values_to_regress_are_numbers(void **state)
+{
+	struct dataset dataset = read_text("1,2.5\n2,-1e3\n", "task=regress");
+
+	(void)state;
+	assert_int_equal(dataset.classes, 0);
+	assert_floats(dataset.targets, (float[]){ 2.5f, -1000 }, 2);
+	dataset_release(&dataset);
+	refuses_text("1,50%\n2,0.5\n", "task=regress",
+		     "rows.csv:2: column 2: '0.5' has no per cent sign, unlike others in its "
+		     "column or in the training data");
+	refuses_text("1,2\n2,x\n", "task=regress",
+		     "rows.csv:2: column 2: 'x' is not a finite number");
+}
+
+static void broken_files_are_refused_with_line_and_column(void **state)
+{
+	(void)state;
+	refuses_text("", "", "'rows.csv' is empty");
+	refuses_text("\n \n", "", "'rows.csv' is empty");
+	refuses_text("a,b\n", "", "'rows.csv' has no records below its header");
+	refuses_text("1\n2\n", "", "'rows.csv' has only one column; is the delimiter a comma?");
+	refuses_text("1,2,0\n\n1,0\n", "", "rows.csv:3: 2 fields, but the first record has 3");
+	refuses_text("1,2,0\n1,2,3,0\n", "", "rows.csv:2: 4 fields, but the first record has 3");
+	refuses_text("1,2,0\n1,x,0\n", "",
+		     "rows.csv:2: column 2: 'x' is not a finite number; declare a column of words "
+		     "in data.categorical, data.text or data.omit");
+	refuses_text("a,b,c\n1,2,0\n1,x,0\n", "",
+		     "rows.csv:3: column 2 ('b'): 'x' is not a finite number; declare a column of "
+		     "words in data.categorical, data.text or data.omit");
+	refuses_text("1,2,0\n2023-05-17,1,0\n", "",
+		     "rows.csv:2: column 1: '2023-05-17' is a date or a time, not a number; omit "
+		     "its column with data.omit");
+	refuses_text("1,2,0\ninf,1,0\n", "", "rows.csv:2: column 1: 'inf' is not a finite number");
+	refuses_text("1,2,0\n1e39,1,0\n", "", "rows.csv:2: column 1: '1e39' is too large");
+	refuses_text("1,2,0\n\"1\n\n\n,2,0\n", "",
+		     "rows.csv:2: column 1: the quote that opens here is never closed; if quotes "
+		     "are ordinary characters, set data.quote: no");
+	refuses_text("1,2,0\n1,\"2\"x,0\n", "",
+		     "rows.csv:2: column 2: text follows the closing quote; if quotes are ordinary "
+		     "characters, set data.quote: no");
+	refuses_text("a,b,\"c\nd\"\n1,2,0\n1,$,0\n", "",
+		     "rows.csv:4: column 2 ('b'): '$' is not a finite number; declare a column of "
+		     "words in data.categorical, data.text or data.omit");
+	scratch_write("rows.csv", "1,2\0,0\n", 7);
+	format_refuses("csv", "train=rows.csv", DATA_TRAIN, "'rows.csv' is not a text file");
+}
+
+static void files_of_another_kind_are_named(void **state)
+{
+	static const char *const files[][2] = {
+		{ "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n",
+		  "'rows.csv' is a pointer of Git LFS; fetch the data with `git lfs pull`" },
+		{ "<HTML>404 Not Found</HTML>",
+		  "'rows.csv' is a web page; was the download refused?" },
+		{ "PK\3\4\x14",
+		  "'rows.csv' is a zip file or a workbook; unpack it, or save the sheet "
+		  "as CSV" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		refuses_text(files[i][0], "", files[i][1]);
+}
+
+/* The ways of spreadsheets, Windows and people. `more`: settings beside the file. */
+static void other_ways_of_writing_give_the_same_samples(void **state)
+{
+	static const struct {
+		const char *text, *more;
+	} files[] = {
+		{ "sep=;\n1;2;1\n-3,5;400;0\n", "" },
+		{ "1;2;1\n-3.5;4e2;0\n", "" },
+		{ "1\t2\t1\n-3.5\t4e2\t0\n", "" },
+		{ " 1   2 1\n -3.5 4e2\t0\n", "" },
+		{ "1,2,1\r-3.5,4e2,0\r", "" },
+		{ "1;2,0;1\n-3,5;400,0;0\n", "" },
+		{ "a,b,y\n1,2,1\n(3.5),\"400.0\",0\n", "" },
+		{ "a,b,y\n1,2,1\n\xe2\x88\x92"
+		  "3.5,\xef\xbc\x94\xef\xbc\x90\xef\xbc\x90,0\n",
+		  "" },
+		{ "a,b,y\n1,2,1\n3.5-,400,0\n", "" },
+		{ "Report of May,,\n,,\na,b,y\n1,2,1\n-3.5,400,0\n,,\n", "" },
+		{ "# exported\n# from here\na,b,y\n1,2,1\n-3.5,400,0\n", "" },
+		{ "a,b,y\nkg,cm,-\n1,2,1\n-3.5,400,0\n", "" },
+		{ "a,b,y\n-,$,\n1,2,1\n-3.5,400,0\n", "" },
+		{ "a,b,y,\n1,2,1,\n-3.5,400,0,\n", "" },
+		{ ",a,b,y\n17,1,2,1\n4,-3.5,400,0\n", "" },
+		{ "Unnamed: 0,a,b,y\n17,1,2,1\n4,-3.5,400,0\n", "" },
+		{ "a,b,y\nr1,1,2,1\nr2,-3.5,400,0\n", "" },
+		{ "a,id,no,b,y\n1,x,x,2,1\n-3.5,y,x,400,0\n", "omit=2-3" },
+		{ "A,B,Y\n1,1,2\n-3.5,0,400\n", "label=b" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		assert_usual(read_text(files[i].text, files[i].more));
+}
+
+/* How many samples `text` has, and a part of the note on it; "": none. */
+static void takes(const char *text, const char *more, size_t samples, const char *note)
+{
+	struct dataset dataset = read_text(text, more);
+
+	assert_int_equal(dataset.count, samples);
+	if (note[0] ? !strstr(dataset.notes, note) : dataset.notes[0])
+		fail_msg("not '%s', but: %s", note, dataset.notes);
+	dataset_release(&dataset);
+}
+
+static void names_are_told_from_samples(void **state)
+{
+	(void)state;
+	takes("a,b\n1,0\n2,1\n", "", 2, "");
+	takes("ham,see you\nspam,win a prize\nham,call me\nspam,free call\n", "label=1 text=2", 4,
+	      "");
+	takes("kind,said\nham,see you\nspam,win a prize\nham,call me\n", "label=kind text=said", 3,
+	      "");
+	takes("kind,said\nham,see you\nspam,win a prize\nham,call me\n", "label=1 text=2", 3,
+	      "line 1 is taken for the column names, as none of its words occurs again");
+	takes("0,1,2\n.5,.1,0\n.3,.2,1\n", "", 2, "as it counts the columns from 0");
+	takes(",0,1,2\n0,.5,.1,0\n1,.3,.2,1\n", "", 2, "column 1 has no name and is ignored");
+	takes("0,1\n5,0\n7,1\n", "", 3, "");
+	takes("id,2019,2020,y\n1,5,3,0\n2,5,6,1\n", "", 2, "but also years");
+	takes("n/k,3,0\n1,5,1\n2,5,1\n", "header=yes", 2, "");
+	refuses_text("sep=a\n1\n2\n", "",
+		     "'rows.csv' has only one column; is the delimiter a character of the line "
+		     "\"sep=\"?");
+	refuses_text("n/k,3,0\n1,5,1\n2,5,1\n", "",
+		     "rows.csv:1: column 1: 'n/k' is not a finite number; declare a column of "
+		     "words in data.categorical, data.text or data.omit");
+}
+
+static void doubtful_tables_are_named(void **state)
+{
+	(void)state;
+	takes("1;2;1\n5;4;0\n", "", 2, "columns are separated by a semicolon; see data.delimiter");
+	takes("1;2;1\n5;4;0\n", "delimiter=semicolon", 2, "");
+	takes("1,14,1065\n2,12,520\n1,13,1050\n3,12,630\n", "", 4,
+	      "column 3 has 4 distinct labels in 4 samples, each a class of its own; check "
+	      "data.label");
+	takes("1,yes\n2,no\n3,Yes\n4,no\n5,yes\n6,no\n", "", 6,
+	      "column 2 has 'Yes' and 'yes', which count as different words");
+	takes("1,cat\n2,NA\n3,cat\n4,dog\n5,cat\n6,dog\n7,NA\n", "", 7,
+	      "column 2 has the label 'NA', which counts as a class");
+	takes("Oslo,1\nOSLO,0\nOslo,1\nBern,0\n", "categorical=1", 4, "has 'Oslo' and 'OSLO'");
+	takes("1,3,a\n2,1,b\n1,3,b\n2,1,a\n1,3,b\n2,1,a\n1,3,b\n2,1,a\n1,3,b\n13,19,Total\n", "", 9,
+	      "line 10 has the sums of the numbers above it, and is ignored");
+	takes("ham\t\"win\nspam\tcall me\nham\tgo\nspam\tnow\"\nham\tyes\nspam\tno\n",
+	      "label=1 text=2 header=no", 3, "the quoted field on line 1 contains whole records");
+}
+
+static void quotes_may_be_characters(void **state)
+{
+	(void)state;
+	takes("ham\t\"Happy\" she said\nspam\tWin\nham\tcall \"later\"\nspam\t\"free\n",
+	      "quote=no delimiter=tab label=1 text=2", 4, "");
+}
+
+static void decimals_and_thousands_are_told_apart(void **state)
+{
+	struct dataset dataset;
+
+	(void)state;
+	dataset = read_text("a,b,y\n22,\"1,207.20\",0\n25,\"2,008\",1\n", "");
+	assert_floats(dataset.floats, (float[]){ 22, 1207.2f, 25, 2008 }, 4);
+	dataset_release(&dataset);
+	dataset = read_text("a;b;y\n22;1.207,20;0\n25;2.008;1\n", "");
+	assert_floats(dataset.floats, (float[]){ 22, 1207.2f, 25, 2008 }, 4);
+	dataset_release(&dataset);
+	dataset = read_text("a;b;y\n950;1\xc2\xa0"
+			    "207,5;0\n1.266;2 008;1\n",
+			    "decimal=comma");
+	assert_floats(dataset.floats, (float[]){ 950, 1207.5f, 1266, 2008 }, 4);
+	dataset_release(&dataset);
+	refuses_text("a;y\n950;0\n1.266;1\n", "",
+		     "rows.csv:3: column 1: '1.266' has a point, which may separate decimals or "
+		     "thousands; set data.decimal (point, comma)");
+	refuses_text("a;y\n950;0\n1,266;1\n", "",
+		     "rows.csv:3: column 1 ('a'): '1,266' has a comma, which may separate decimals "
+		     "or thousands; set data.decimal");
+	refuses_text("a;y\n9,5;0\n1.5;1\n", "decimal=comma",
+		     "rows.csv:3: column 1 ('a'): '1.5' does not have a decimal comma; see "
+		     "data.decimal");
+}
+
+static void missing_numbers_are_counted_filled_or_dropped(void **state)
+{
+	static const char train[] = "age,fare,y\n22,7,0\n,8,1\n31,9,1\n37,?,0\n";
+	struct dataset dataset;
+
+	(void)state;
+	refuses_text(train, "",
+		     "'rows.csv': column 1 ('age') lacks 1 of 4 numbers, the first on line 3, "
+		     "column 2 ('fare') lacks 1 of 4 numbers, the first on line 5; set "
+		     "data.missing to mean or drop");
+	dataset = read_text(train, "missing=mean");
+	assert_floats(dataset.floats, (float[]){ 22, 7, 30, 8, 31, 9, 37, 8 }, 8);
+	dataset_release(&dataset);
+	takes(train, "missing=drop", 2, "dropped 2 of 4 records, which lack a number or the label");
+	write_text("train.csv", train);
+	write_text("test.csv", "age,fare,y\nNA,5,0\n");
+	dataset = format_read("csv", "train=train.csv test=test.csv missing=mean standardise=no",
+			      DATA_TEST);
+	assert_floats(dataset.floats, (float[]){ 30, 5 }, 2); /* the mean of the training part */
+	dataset_release(&dataset);
+	refuses_text("a,b,y\n1,NA,0\n2,NA,1\n", "missing=mean",
+		     "'rows.csv': column 2 has no numbers; see data.omit");
+}
+
+/* What is said of a test part that is read. */
+static void notes_on_test(const char *text, const char *note)
+{
+	struct dataset dataset;
+
+	write_text("test.csv", text);
+	dataset = format_read("csv", "train=train.csv test=test.csv", DATA_TEST);
+	assert_string_equal(dataset.notes, note);
+	dataset_release(&dataset);
+}
+
+static void test_samples_have_the_columns_of_the_training_ones(void **state)
+{
+	static const char both[] = "train=train.csv test=test.csv standardise=no";
+	struct dataset dataset;
+
+	(void)state;
+	write_text("train.csv", "1,2,0\n3,4,1\n");
+	write_text("test.csv", "1,0\n");
+	format_refuses("csv", both, DATA_TEST, "'test.csv' has 2 columns, but 'train.csv' has 3");
+	write_text("train.csv", "a,b,y\n1,2,0\n3,4,1\n");
+	write_text("test.csv", "Y,b,a\n1,6,5\n0,8,7\n");
+	dataset = format_read("csv", both, DATA_TEST);
+	assert_floats(dataset.floats, (float[]){ 5, 6, 7, 8 }, 4);
+	assert_floats(dataset.targets, (float[]){ 1, 0 }, 2);
+	dataset_release(&dataset);
+	write_text("test.csv", "a,c,y\n1,6,0\n");
+	format_refuses("csv", both, DATA_TEST,
+		       "'test.csv' has no column 'b', which 'train.csv' has");
+	notes_on_test("a,b,c,y\n1,6,2,0\n",
+		      "'test.csv': ignored columns that 'train.csv' does not have: 'c'\n");
+	notes_on_test("c,a,b,d,y\nx,1,6,,0\n",
+		      "'test.csv': ignored columns that 'train.csv' does not have: 'c', 'd'\n");
+	write_text("test.csv", "5,6,1\n");
+	dataset = format_read("csv", both, DATA_TEST);
+	assert_non_null(strstr(dataset.notes, "columns are matched by their order"));
+	dataset_release(&dataset);
+}
+
+static void numbers_keep_their_digits_until_they_are_standardised(void **state)
+{
+	struct dataset dataset = read_text("1700000001,0\n1700000003,1\n", "standardise=yes");
+
+	(void)state;
+	assert_floats(dataset.floats, (float[]){ -1, 1 }, 2);
+	dataset_release(&dataset);
+	dataset = read_text("0.1,0\n0.1,1\n0.1,1\n", "standardise=yes");
+	for (size_t i = 0; i < 3; i++) /* not the rounding of their mean */
+		assert_true(fabsf(dataset.floats[i]) < 1e-9f);
+	dataset_release(&dataset);
+}
+
+static void values_are_standardised_with_the_numbers(void **state)
+{
+	struct dataset dataset = read_text("1,10\n3,30\n", "task=regress standardise=yes");
+
+	(void)state;
+	assert_floats(dataset.targets, (float[]){ -1, 1 }, 2);
+	assert_true(dataset_loss_scale(&dataset) == 100);
+	assert_true(dataset_mean_loss(&dataset, &dataset) == 100);
+	dataset_release(&dataset);
+	dataset = read_text("1,10\n3,30\n", "task=regress standardise=yes version=1");
+	assert_floats(dataset.targets, (float[]){ 10, 30 }, 2);
+	dataset_release(&dataset);
+}
+
+static void the_schema_tells_inputs_and_classes(void **state)
+{
+	struct dataset dataset =
+		read_text("town,area,said,y\nA,20,go,no\nB,40,go on,yes\n",
+			  "categorical=town text=said standardise=yes missing=mean");
+	struct buf text = { 0 };
+
+	(void)state;
+	json_print(dataset.schema, 0, &text);
+	assert_string_equal(
+		buf_text(&text),
+		"{\"label\":{\"column\":\"y\",\"classes\":[\"no\",\"yes\"]},\"inputs\":["
+		"{\"column\":\"area\",\"missing\":30.0,\"shift\":30.0,\"scale\":10.0},"
+		"{\"column\":\"town\",\"word\":\"A\"},{\"column\":\"town\",\"word\":\"B\"},"
+		"{\"word\":\"go\"},{\"word\":\"on\"}],"
+		"\"texts\":[\"said\"],\"columns\":[\"town\",\"area\",\"said\",\"y\"]}");
+	buf_release(&text);
+	dataset_release(&dataset);
+}
+
+static void separate_accents_belong_to_their_letters(void **state)
+{
+	struct dataset dataset = read_text("Mu\xcc\x88nchen,1\nM\xc3\xbcnchen,0\nOslo,1\n",
+					   "categorical=1 header=no");
+
+	(void)state;
+	assert_int_equal(dataset.shape.dim[0], 2);
+	dataset_release(&dataset);
+}
+
+static void standardised_features_have_mean_0_and_variance_1(void **state)
+{
+	struct dataset train, test;
+
+	(void)state;
+	write_text("train.csv", "1,7,0\n3,7,1\n");
+	write_text("test.csv", "4,8,1\n");
+	train = format_read("csv", "train=train.csv test=test.csv", DATA_TRAIN);
+	test = format_read("csv", "train=train.csv test=test.csv", DATA_TEST);
+	assert_floats(train.floats, (float[]){ -1, 0, 1, 0 }, 4);
+	assert_floats(test.floats, (float[]){ 2, 1 }, 2);
+	dataset_release(&train);
+	dataset_release(&test);
+}
+
+/* The columns: the number, the categories by frequency, the words of the texts by frequency. */
+static void words_become_sparse_rows(void **state)
+{
+	static const char settings[] = "train=train.csv test=test.csv label=1 categorical=city "
+				       "text=said vocabulary=3 classes=2 standardise=no";
+	struct dataset train, test;
+	static const uint32_t index[] = { 0, 1, 3, 4, 2, 3, 5, 0, 1 };
+	static const float value[] = { 2, 1, 2, 1, 1, 1, 1, -1, 1 };
+
+	(void)state;
+	write_text("train.csv", "kind,city,age,said\n0,Rome,2,\"To be, to\"\n"
+				"1,Oslo,0,to do?\n0,Rome,-1,\n");
+	write_text("test.csv", "kind,city,age,said\n1,Bern,5,be-be what\n");
+	train = format_read("csv", settings, DATA_TRAIN);
+	test = format_read("csv", settings, DATA_TEST);
+	assert_null(train.floats);
+	assert_int_equal(train.shape.dim[0], 6); /* age, Rome, Oslo, to, be, do */
+	assert_memory_equal(train.sparse.start, ((size_t[]){ 0, 4, 7, 9 }), 4 * sizeof(size_t));
+	assert_memory_equal(train.sparse.index, index, sizeof(index));
+	assert_floats(train.sparse.value, value, ARRAY_SIZE(value));
+	assert_int_equal(test.shape.dim[0], 6);
+	assert_int_equal(test.sparse.start[1], 2); /* nobody knows Bern, nor what */
+	assert_string_equal(test.notes,
+			    "'test.csv': column 2 has words that the training samples do not have, "
+			    "in 1 of 1 samples, the first 'Bern'; they are ignored\n");
+	assert_memory_equal(test.sparse.index, ((uint32_t[]){ 0, 4 }), 2 * sizeof(uint32_t));
+	assert_floats(test.sparse.value, (float[]){ 5, 2 }, 2);
+	dataset_release(&train);
+	dataset_release(&test);
+}
+
+static void columns_of_words_exist_and_are_used_once(void **state)
+{
+	(void)state;
+	refuses_text("a,b,c\n1,x,0\n", "categorical=d", "'rows.csv' has no column 'd' among its 3");
+	refuses_text("a,b,c\n1,x,0\n", "categorical=b text=1-2",
+		     "'rows.csv': column '1-2' is used twice");
+	refuses_text(
+		"a,b,c\n1,x,0\n", "text=c",
+		"'rows.csv': column 'c' is the label, and cannot be a feature; see data.label");
+	refuses_text("a,b\n?!,0\n--,1\n", "text=a", "no column of 'rows.csv' has any word");
+}
+
+/* Cuts and changes a file in every place: refused or read, but never a crash. */
+static void damaged_text_never_crashes(void **state)
+{
+	static const char text[] =
+		"a,\"b \"\"q\"\"\",kind\r\n1,\"2\",cat\n\n3.5,-4e2,\"d\nog\"\r\n";
+	static const char strange[] = "\"\n\r,x1\0 -";
+	struct part part = format_part("csv", "train=rows.csv");
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(text); i++) {
+		for (size_t s = 0; s < sizeof(strange); s++) {
+			char changed[sizeof(text)];
+			struct dataset dataset;
+			struct error err;
+
+			memcpy(changed, text, sizeof(text));
+			changed[i] = strange[s];
+			scratch_write("rows.csv", changed, s ? sizeof(text) - 1 : i);
+			if (format_load(&part, DATA_TRAIN, &dataset, &err) == 0)
+				dataset_release(&dataset);
+		}
+	}
+	part_release(&part);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(many_ways_of_writing_are_read),
+		cmocka_unit_test(the_label_is_found_by_name_or_number),
+		cmocka_unit_test(words_are_numbered_in_sorted_order),
+		cmocka_unit_test(class_numbers_are_checked),
+		cmocka_unit_test(different_labels_are_the_classes),
+		cmocka_unit_test(runs_of_version_1_keep_their_rules),
+		cmocka_unit_test(values_to_regress_are_numbers),
+		cmocka_unit_test(files_of_another_kind_are_named),
+		cmocka_unit_test(other_ways_of_writing_give_the_same_samples),
+		cmocka_unit_test(names_are_told_from_samples),
+		cmocka_unit_test(doubtful_tables_are_named),
+		cmocka_unit_test(quotes_may_be_characters),
+		cmocka_unit_test(decimals_and_thousands_are_told_apart),
+		cmocka_unit_test(missing_numbers_are_counted_filled_or_dropped),
+		cmocka_unit_test(numbers_keep_their_digits_until_they_are_standardised),
+		cmocka_unit_test(values_are_standardised_with_the_numbers),
+		cmocka_unit_test(the_schema_tells_inputs_and_classes),
+		cmocka_unit_test(separate_accents_belong_to_their_letters),
+		cmocka_unit_test(broken_files_are_refused_with_line_and_column),
+		cmocka_unit_test(test_samples_have_the_columns_of_the_training_ones),
+		cmocka_unit_test(standardised_features_have_mean_0_and_variance_1),
+		cmocka_unit_test(words_become_sparse_rows),
+		cmocka_unit_test(columns_of_words_exist_and_are_used_once),
+		cmocka_unit_test(damaged_text_never_crashes),
+	};
+
+	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
+}

@@ -1,0 +1,87 @@
+/* What a word of a text is, in any script and any case. */
+#include "tests/support/unit.h"
+
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/memory.h"
+#include "lib/base/utf8.h"
+#include "runtime/data/text/letters.h"
+#include "runtime/data/text/vocabulary.h"
+
+typedef char *next_word(char **next, size_t *length);
+
+static void assert_words(next_word *cut, const char *text, const char *expected)
+{
+	struct buf copy = { 0 };
+
+	buf_add(&copy, text, strlen(text));
+	for (int pass = 0; pass < 2; pass++) { /* a text is read twice: to learn it, to encode it */
+		struct buf words = { 0 };
+		char *next = copy.data, *word;
+		size_t length;
+
+		while ((word = cut(&next, &length)))
+			buf_addf(&words, "%s%.*s", words.length ? "|" : "", (int)length, word);
+		assert_string_equal(buf_text(&words), expected);
+		buf_release(&words);
+	}
+	buf_release(&copy);
+}
+
+static void words_are_letters_and_digits_of_any_script(void **state)
+{
+	static const char *const texts[][2] = {
+		{ "", "" },
+		{ " ,. ", "" },
+		{ "Go now, 4 times!", "go|now|4|times" },
+		{ "\u00dcBEL \u041f\u0420\u0418\u0412\u0415\u0422 \u039f\u0394\u039f\u03a3",
+		  "\u00fcbel|\u043f\u0440\u0438\u0432\u0435\u0442|\u03bf\u03b4\u03bf\u03c3" },
+		{ "\u03bf\u03b4\u03cc\u03c2", "\u03bf\u03b4\u03cc\u03c3" },
+		{ "\u201cgo\u201d now\u2026 \u2013 \u00abgo\u00bb", "go|now|go" },
+		{ "a\u00a0b\u202fc\u3000d\u200be", "a|b|c|d|e" },
+		{ "\u4eca\u5929\uff0c\u660e\u5929\u3002", "\u4eca\u5929|\u660e\u5929" },
+		{ "\u0928\u092e\u0938\u094d\u0924\u0947", "\u0928\u092e\u0938\u094d\u0924\u0947" },
+		{ "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645",
+		  "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645" },
+		{ "ok \u2764\ufe0f \U0001f468\u200d\U0001f469", "ok" },
+		{ "5\u212a and \u023a",
+		  "5k|and|\u023a" }, /* shorter, and not longer, than before */
+		{ "\u2c65", "\u023a" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+		assert_words(vocabulary_word, texts[i][0], texts[i][1]);
+}
+
+static void version_1_has_words_of_bytes(void **state)
+{
+	(void)state;
+	assert_words(vocabulary_word_ascii, "\u00dcBEL, \u201cGo\u201d",
+		     "\u00dcbel|\u201cgo\u201d");
+}
+
+static void cases_unite_and_never_take_more_room(void **state)
+{
+	(void)state;
+	for (uint32_t code = 1; code <= UTF8_MOST; code++) {
+		unsigned char bytes[2][4];
+		uint32_t letter = letters_small(code);
+
+		assert_int_equal(letters_small(letter), letter);
+		assert_true(utf8_put(bytes[0], letter) <= utf8_put(bytes[1], code));
+		assert_true(letters_has(code) == letters_has(letter));
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(words_are_letters_and_digits_of_any_script),
+		cmocka_unit_test(version_1_has_words_of_bytes),
+		cmocka_unit_test(cases_unite_and_never_take_more_room),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

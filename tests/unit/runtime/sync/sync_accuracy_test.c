@@ -1,0 +1,319 @@
+/* What every synchronisation strategy makes of real pictures, in comparison with bsp. */
+#include "tests/support/unit.h"
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+#include "lib/config/recipe.h"
+#include "lib/system/clock.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/loader.h"
+#include "runtime/exchange/exchange.h"
+#include "runtime/infer/evaluate.h"
+#include "runtime/job/job.h"
+#include "runtime/job/trainee.h"
+#include "runtime/model/model.h"
+#include "runtime/optim/optim.h"
+#include "runtime/sync/core/sync.h"
+#include "runtime/sync/registry.h"
+#include "runtime/train/rank_state.h"
+#include "tests/support/cluster.h"
+
+enum { AHEAD = 2 }; /* steps of a rank before the slowest */
+
+#define WAITS (SIZE_MAX / 2) /* in place of its steps */
+
+static const double PATIENCE_S = 2;
+
+/* Sanitizers watch a few steps of every strategy; how well they learn is seen without. */
+enum { WORLD = 4, JUDGED = SPACING == 1, TESTED = JUDGED ? 10000 : 100 };
+
+#define PICTURES "/usr/share/datasets/fashion-mnist/"
+
+static const char recipe[] = "seed: 7\n"
+			     "data:\n"
+			     "  format: idx\n"
+			     "  train: {images: " PICTURES "train-images-idx3-ubyte.gz,\n"
+			     "          labels: " PICTURES "train-labels-idx1-ubyte.gz}\n"
+			     "  test: {images: " PICTURES "t10k-images-idx3-ubyte.gz,\n"
+			     "         labels: " PICTURES "t10k-labels-idx1-ubyte.gz}\n"
+			     "  scale: 0.0111\n"
+			     "  shift: -0.81\n"
+			     "  prefetch: no\n"
+			     "model: {preset: mlp, hidden: [32]}\n"
+			     "train: {steps: 240, batch: 128, threads: 1, schedule: cosine,\n"
+			     "        optimizer: {name: sgd, lr: 0.02, momentum: 0.9}}\n"
+			     "transport: inproc\n";
+
+/* Job and samples belong to all ranks. */
+struct contest {
+	atomic_size_t steps[WORLD]; /* of each rank */
+	struct job job;
+	struct dataset train, test;
+	double accuracy; /* in points, of what the ranks make together */
+};
+
+/* Each rank has pictures of few classes; the learning rate is that of the recipe that we ship. */
+static const char *const sorted[] = {
+	"data.shard", "by_label", "train.optimizer.lr", "0.05", "train.schedule.warmup", "40", NULL
+};
+
+static void read_recipe(struct job *job, const char *const *more)
+{
+	static const struct place here = { .file = "test" };
+	struct settings given = { 0 }, resolved = { 0 };
+	struct problems problems = { 0 };
+	struct error err;
+
+	cluster_must(recipe_parse(&given, recipe, sizeof(recipe) - 1, "recipe", &problems, &err),
+		     &err);
+	if (!JUDGED) {
+		settings_set(&given, "train.steps", "12", here);
+		settings_set(&given, "train.batch", "32", here);
+		settings_set(&given, "model.hidden", "[8]", here);
+	}
+	for (; more && *more; more += 2)
+		settings_set(&given, more[0], more[1], here);
+	job_read(job, &given, &resolved, &problems);
+	assert_string_equal(buf_text(&problems.text), "");
+	settings_release(&given);
+	settings_release(&resolved);
+	problems_release(&problems);
+}
+
+/* One rank at work. */
+struct worker {
+	struct contest *contest;
+	int rank;
+	struct rank_state own;
+	struct sync *sync;
+};
+
+static void ready(void *arg, size_t offset, size_t count)
+{
+	sync_ready(arg, offset, count);
+}
+
+static void train_step(struct worker *worker, size_t step, size_t done)
+{
+	struct rank_state *own = &worker->own;
+	const struct batch *batch = loader_step(own->loader, step);
+	struct score score;
+	struct error err;
+
+	sync_step(worker->sync, step, own->weight, own->grad);
+	model_forward(own->model, own->weight, batch, &score);
+	model_backward(own->model, own->weight, batch, own->grad, ready, worker->sync);
+	cluster_must(sync_gradients(worker->sync, &err), &err);
+	optim_step(own->optim, done, own->weight, own->grad);
+	cluster_must(sync_weights(worker->sync, step, own->weight, &err), &err);
+}
+
+/* A rank that gets no processor for a while has no part in the model, which no strategy can mend:
+ * the others wait for it, unless it waits for them. */
+static void await_slowest(struct worker *worker)
+{
+	atomic_size_t *steps = worker->contest->steps;
+	double until = clock_now() + PATIENCE_S;
+
+	for (int i = 0; i < WORLD && JUDGED; i++)
+		while (steps[i] + AHEAD < steps[worker->rank] && clock_now() < until)
+			clock_sleep(1e-4);
+}
+
+/* At the pace of each rank. */
+static void train_paced(struct worker *worker)
+{
+	atomic_size_t *own = &worker->contest->steps[worker->rank];
+	struct sync_cut cut = { 0 };
+	size_t last = worker->own.steps - 1;
+	struct error err;
+
+	for (size_t steps = 0; !cut.stop; steps++) {
+		int go = sync_go(worker->sync, worker->own.weight, &err);
+		size_t done = sync_progress(worker->sync);
+
+		cluster_must(go < 0 ? -1 : 0, &err);
+		if (!go) {
+			cluster_must(sync_cut(worker->sync, worker->own.weight, &cut, &err), &err);
+			continue;
+		}
+		*own = steps;
+		await_slowest(worker);
+		train_step(worker, sync_steps(worker->sync), done < last ? done : last);
+		*own = WAITS;
+	}
+}
+
+static double loss_of(void *arg, size_t step, const float *weight)
+{
+	struct worker *worker = arg;
+	struct score score;
+
+	model_forward(worker->own.model, weight, loader_step(worker->own.loader, step), &score);
+	return score.loss_sum / (double)score.count;
+}
+
+static double rate_of(void *arg, size_t step)
+{
+	return optim_lr(((struct worker *)arg)->own.optim, step);
+}
+
+static void open_sync(struct worker *worker, struct sync_env *env, struct exchange_env *exchange,
+		      float **slots)
+{
+	const struct job *job = &worker->contest->job;
+	struct rank_state *own = &worker->own;
+	const char *name;
+	struct error err;
+
+	env->count = exchange->count = model_count(own->model);
+	for (env->slot_count = 0;
+	     (slots[env->slot_count] = optim_slot(own->optim, env->slot_count, &name));)
+		env->slot_count++;
+	env->slots = slots;
+	env->samples = shard_sizes(own->shard);
+	env->velocity = env->samples ? slots[0] : NULL;
+	env->rate = rate_of;
+	env->seed = job->params.seed;
+	env->budget.steps = own->steps;
+	env->loss = loss_of;
+	env->loss_arg = worker;
+	exchange->net = env->net;
+	exchange->differences = PART_AS(&job->sync, struct sync_strategy)->differences;
+	exchange->coder.compressor = &job->compressor;
+	env->exchange = exchange_new(exchange);
+	cluster_must(sync_new(&worker->sync, &job->sync, &job->sync_params, env, &err), &err);
+}
+
+static void work(int rank, struct net *net, void *arg)
+{
+	struct contest *contest = arg;
+	struct worker worker = { .contest = contest, .rank = rank };
+	struct trainee_env rank_state = { .job = &contest->job,
+					  .train = &contest->train,
+					  .test = &contest->test,
+					  .rank = (unsigned)rank,
+					  .world = WORLD,
+					  .ranks_here = WORLD };
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, WORLD, rank);
+	struct sync_env env = { .net = net, .world = &world };
+	struct exchange_env exchange = { 0 };
+	float *slots[OPTIM_SLOTS + 1];
+	const float *mean;
+	struct error err;
+
+	cluster_must(rank_state_build(&worker.own, &rank_state, &err), &err);
+	open_sync(&worker, &env, &exchange, slots);
+	cluster_must(coll_barrier(net, &world, &err), &err);
+	if (PART_AS(&contest->job.sync, struct sync_strategy)->asynchronous)
+		train_paced(&worker);
+	else
+		for (size_t step = 0; step < worker.own.steps; step++)
+			train_step(&worker, step, step);
+	cluster_must(sync_mean(worker.sync, worker.own.weight, &mean, &err), &err);
+	if (rank == 0) {
+		struct score score =
+			evaluate(worker.own.model, mean, worker.own.loader, 0, TESTED, NULL);
+
+		contest->accuracy = 100 * (double)score.correct / (double)score.count;
+	}
+	cluster_must(coll_barrier(net, &world, &err), &err);
+	sync_free(worker.sync);
+	exchange_free(env.exchange);
+	rank_state_release(&worker.own);
+}
+
+static double accuracy_of(struct contest *contest, const char *strategy)
+{
+	part_release(&contest->job.sync);
+	contest->job.sync = part_default(&sync_strategies, strategy);
+	for (int i = 0; i < WORLD; i++)
+		contest->steps[i] = WAITS;
+	cluster_run("inproc", WORLD, work, contest);
+	return contest->accuracy;
+}
+
+/* True if a warning says before the run that a strategy is nothing for ranks like these. */
+static bool is_advised_against(const struct entry *entry, const struct job *job)
+{
+	struct part part = part_default(&sync_strategies, entry->name);
+	const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
+	struct sync_outlook outlook = { .ranks = WORLD,
+					.uneven_labels = job->shard.kind != SHARD_IID };
+	struct buf advice = { 0 };
+	bool against;
+
+	if (strategy->advise)
+		strategy->advise(part.params, &outlook, &advice);
+	against = advice.length > 0;
+	buf_release(&advice);
+	part_release(&part);
+	return against;
+}
+
+/* `more`: settings beside the recipe's; `margin`: beside what strategies say, in points. */
+static void compare(const char *const *more, double margin)
+{
+	struct contest contest = { 0 };
+	const struct data_format *format;
+	struct error err;
+	int behind = 0;
+	double bsp;
+
+	if (!file_exists(PICTURES "train-images-idx3-ubyte.gz")) {
+		print_message("no such data: dataset-fashion-mnist\n");
+		skip();
+	}
+	read_recipe(&contest.job, more);
+	format = PART_AS(&contest.job.data, struct data_format);
+	cluster_must(format->load(contest.job.data.params, DATA_TRAIN, 7, &contest.train, &err),
+		     &err);
+	cluster_must(format->load(contest.job.data.params, DATA_TEST, 7, &contest.test, &err),
+		     &err);
+	bsp = accuracy_of(&contest, "bsp");
+	assert_true(bsp > 80 || !JUDGED);
+	for (size_t s = 0; sync_strategies.entries[s]; s++) {
+		struct part part = { .entry = sync_strategies.entries[s] };
+		const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
+		/* A rank that gets no processor for a while has less part in the model, and then so
+		 * have the labels that it alone knows: some are learnt, of ten. */
+		bool paced = strategy->asynchronous, apart = contest.job.shard.kind != SHARD_IID;
+		double least = paced && apart ? 30 : bsp - strategy->margin - margin;
+		int tries = paced && JUDGED ? 5 : 1;
+
+		if (strategy->chosen_by_plan || is_advised_against(part.entry, &contest.job))
+			continue;
+		while (tries-- > 0 && !(accuracy_of(&contest, part.entry->name) >= least))
+			print_message("%s: %.2f, at least %.2f\n", part.entry->name,
+				      contest.accuracy, least);
+		behind += JUDGED && !(contest.accuracy >= least);
+	}
+	assert_int_equal(behind, 0);
+	dataset_release(&contest.train);
+	dataset_release(&contest.test);
+	job_release(&contest.job);
+}
+
+static void every_strategy_comes_as_near_to_bsp_as_it_says(void **state)
+{
+	(void)state;
+	compare(NULL, 0);
+}
+
+static void every_strategy_trains_on_sorted_shards(void **state)
+{
+	(void)state;
+	compare(sorted, 6);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(every_strategy_comes_as_near_to_bsp_as_it_says),
+		cmocka_unit_test(every_strategy_trains_on_sorted_shards),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

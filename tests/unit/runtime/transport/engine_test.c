@@ -1,0 +1,74 @@
+/* The engine of tcp: a peer that leaves while its other connections are still being set up. */
+#include "tests/support/unit.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "runtime/transport/engine.h"
+#include "runtime/transport/mailbox.h"
+#include "runtime/transport/stream.h"
+#include "runtime/transport/transport.h"
+
+enum { STREAMS = 3 };
+
+/* Returns the peer's end of the connection. */
+static int connect_peer(struct engine *engine, int number)
+{
+	struct stream stream;
+	int ends[2];
+
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+	stream_init(&stream, ends[0]);
+	stream.plain_in = stream.plain_out = true;
+	engine_add(engine, 1, number, &stream, false);
+	return ends[1];
+}
+
+static void move(struct engine *engine)
+{
+	struct pollfd polls[16];
+
+	assert_true(engine_polls(engine) <= ARRAY_SIZE(polls));
+	engine_watch(engine, polls);
+	poll(polls, engine_polls(engine), 60000);
+	engine_awake(engine, polls);
+	engine_move(engine, polls);
+}
+
+static void a_peer_that_has_left_gets_no_further_connection(void **state)
+{
+	const struct net_peer peers[2] = { { .host = "node0" }, { .host = "node1" } };
+	const struct net_env env = { .world = 2, .listener = -1, .peers = peers, .timeout_s = 60 };
+	const int streams[] = { 1, STREAMS };
+	struct mailbox *box = mailbox_new(&env, streams, NULL, NULL);
+	struct engine *engine;
+	struct error err;
+	char byte;
+	int late;
+
+	(void)state;
+	engine = engine_new(box, &env, streams, 0, &err);
+	assert_non_null(engine);
+	close(connect_peer(engine, 1));
+	while (mailbox_check(box, 1, &err) == 0)
+		move(engine);
+	assert_string_equal(err.text, "lost rank 1 (node1): connection closed");
+	late = connect_peer(engine, 0);
+	assert_int_equal(read(late, &byte, 1), 0);
+	close(late);
+	assert_true(engine_all_delivered(engine));
+	mailbox_free(box);
+	engine_free(engine);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_peer_that_has_left_gets_no_further_connection),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
