@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A host with an ARM processor, played by qemu-user, trains together with one like this machine.
 
-load ../lab
+load ../support/lab
 
 setup_file() {
 	local root=$BATS_TEST_DIRNAME/../.. home program
@@ -9,7 +9,7 @@ setup_file() {
 	# Each login to the host that has the folder `arm` starts programs for ARM.
 	# shellcheck disable=SC2016 # expanded on the hosts
 	export LAB_SSHD='ForceCommand [ ! -d arm ] || exec arm/qemu env PATH=/root/arm:$PATH sh -c "$SSH_ORIGINAL_COMMAND"; exec sh -c "$SSH_ORIGINAL_COMMAND"'
-	BATS_TEST_DIRNAME=$BATS_TEST_DIRNAME/.. lab_up pair
+	lab_up pair
 	home=$LAB_DIR/pair/hosts/h2/home
 	mkdir "$home/arm"
 	cp "$BATS_TEST_DIRNAME/qemu" "$home/arm"

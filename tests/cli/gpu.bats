@@ -1,0 +1,170 @@
+#!/usr/bin/env bats
+# Training on GPUs, which the processor plays: see tests/gpu/double.cc. No GPU is needed, nor any file of NVIDIA's.
+# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+
+load ../support/dstrain
+bats_require_minimum_version 1.5.0
+
+setup_file() {
+	PLAYED=$("$REPO/tests/gpu/played")
+	export PLAYED
+}
+
+# A command on a machine that has GPUs.
+with() { # GPUS COMMAND...
+	GPU_NUMBER=$1 LD_LIBRARY_PATH=$PLAYED "${@:2}"
+}
+
+# Test loss after some steps, in thousandths.
+loss_of() { # COMMAND...
+	"$@" --json 2>said | python3 -c 'import json, sys; print(round(1e3 * json.load(sys.stdin)["test_loss"]))'
+}
+
+like() { # A B: within 1 %
+	[ $((100 * ($1 - $2))) -le "$2" ] && [ $((100 * ($2 - $1))) -le "$2" ]
+}
+
+@test "GPUs train what processors do, and the run says that they compute" {
+	own=$(loss_of train --set train.steps=30)
+	got=$(loss_of with 2 train --run-dir there --set train.steps=30 --set train.device=cuda)
+	like "$got" "$own" || fail "$got instead of $own"
+	grep -q "2 of 2 ranks compute on GPUs: played by the processor, tf32 products; NCCL adds up gradients within 1 host$" said
+}
+
+@test "with bsp, weights and gradients stay on the GPUs, and graphs launch the passes" {
+	with 2 env GPU_COUNTS=1 ./dstrain run recipe.yaml --quiet --run-dir run --set train.steps=40 \
+		--set train.device=cuda --set model.hidden=[256]
+	[[ $(cat run/logs/rank-1.log) =~ gpu:\ .*\ ([0-9]+)\ graphs.*,\ ([0-9]+)\ down ]]
+	[ "${BASH_REMATCH[1]}" -gt 30 ]
+	[ "${BASH_REMATCH[2]}" -lt $((40 * 5380 * 4 / 2)) ] # half of the gradients of 5380 parameters
+}
+
+# Factors of bfloat16 have errors of 2^-9, and the loss differs accordingly.
+@test "training with bfloat16 products learns as well" {
+	own=$(loss_of train --set train.steps=60)
+	got=$(loss_of with 2 train --run-dir there --set train.steps=60 --set train.device=cuda \
+		--set train.precision=bf16)
+	like "$got" "$own" || fail "$got instead of $own"
+	with 2 train --run-dir exact --set train.steps=60 --set train.device=cuda --set train.precision=float32
+	[ "$(digests there)" != "$(digests exact)" ] || fail "no factor was rounded"
+}
+
+# Every entry of a registry, on 2 or 4 GPUs, in an order of streams and threads of its own.
+each_trains() { # KEY [ENTRY...]: those whose result depends on the speed of ranks
+	local key=$1 entry flags number=0 own got
+
+	while read -r entry; do
+		number=$((number + 1))
+		flags=(--hosts "local:$((number % 2 * 2 + 2))" --set train.steps=12 --set train.optimizer.lr=0.02
+			--set data.test_samples=200 --set "$key=$entry")
+		[[ " ${*:2} " != *" $entry "* ]] || flags+=(--set fault.compute=2ms) # no rank does most steps alone
+		got=$(GRID_ORDER=$number GPU_ORDER=$number loss_of with 4 train --run-dir "$entry" "${flags[@]}" \
+			--set train.device=cuda) || fail "$entry: $(cat said)"
+		if [[ " ${*:2} " == *" $entry "* ]]; then
+			[ "$got" -lt 1250 ] || fail "$entry learns nothing: $got" # first 1375
+		else
+			own=$(loss_of train --run-dir "$entry-here" "${flags[@]}")
+			like "$got" "$own" || fail "$entry: $got instead of $own"
+		fi
+	done < <(./dstrain list "$key" --json | python3 -c 'import json, sys
+for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
+	[ "$number" -gt 15 ]
+}
+
+@test "every synchronisation strategy trains on GPUs" {
+	each_trains sync asp ssp kardam adpsgd agp prague dsgd_aau auto
+}
+
+@test "every compression scheme trains on GPUs" {
+	each_trains compress
+}
+
+@test "without cuBLAS, products are our own" {
+	mkdir alone
+	cp "$PLAYED/libcuda.so.1" alone
+	own=$(loss_of train --set train.steps=30 --hosts local:1)
+	got=$(LD_LIBRARY_PATH=$PWD/alone loss_of train --run-dir there --set train.steps=30 --hosts local:1 \
+		--set train.device=cuda)
+	like "$got" "$own" || fail "$got instead of $own"
+	grep -q "slow float32 products, as the host has no working cuBLAS" said
+	LD_LIBRARY_PATH=$PWD/alone run train --run-dir short --hosts local:1 --set train.device=cuda \
+		--set train.precision=bf16
+	assert_failure 1
+	assert_output --partial "train.precision: bf16: this host has no cuBLAS that its driver takes; install"
+}
+
+@test "a run of a GPU is evaluated and goes on without one, and the reverse" {
+	with 2 train --set train.steps=20 --set train.device=cuda
+	run -0 ./dstrain eval run
+	assert_output --partial "accuracy"
+	run ./dstrain resume run --set train.steps=40
+	assert_failure 1
+	assert_output --partial "train.device: cuda: no NVIDIA driver: there is no libcuda.so.1"
+	./dstrain resume run --set train.steps=40 --set train.device=cpu
+	with 2 ./dstrain resume run --set train.steps=60 --set train.device=cuda
+}
+
+@test "more ranks than GPUs are an error, or with auto trained by the processor" {
+	run with 1 train --set train.device=cuda --set train.steps=5
+	assert_failure 1
+	assert_output --partial "2 ranks on 1 GPU; set slots: 1 for this host, or train.device: cpu"
+	run with 1 ./dstrain check recipe.yaml --set train.device=cuda
+	assert_failure 2
+	assert_output --partial "2 ranks on 1 GPU"
+	run -0 with 2 ./dstrain check recipe.yaml --set train.device=cuda
+	assert_output --partial "device 'cuda': this machine has 2 GPUs (played by the processor)"
+	run -0 ./dstrain check recipe.yaml --set train.device=auto
+	assert_output --partial "device 'auto': this machine has no GPU: no NVIDIA driver"
+	run -0 with 1 train --run-dir processor --set train.device=auto --set train.steps=5
+	refute_output --partial "on GPUs"
+	assert_output --partial "as this host has 2 ranks and 1 GPU (played by the processor); set slots: 1"
+	run -0 with 2 train --run-dir gpus --set train.device=auto --set train.steps=5
+	assert_output --partial "2 of 2 ranks compute on GPUs"
+}
+
+@test "the order in which a GPU runs its work does not matter" {
+	want=$(loss_of with 2 train --set train.steps=10 --set train.device=cuda)
+	for order in now 7; do
+		got=$(GPU_ORDER=$order GRID_ORDER=$order loss_of with 2 train --run-dir "$order" --set train.steps=10 \
+			--set train.device=cuda)
+		assert_equal "$got" "$want"
+	done
+}
+
+@test "the played GPU notices a missing wait, and a missing barrier" {
+	run with 1 env GPU_PLANT=wait ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.steps=5 \
+		--set train.device=cuda --set compress=fp16
+	assert_failure 1
+	assert_output --partial "not finite"
+	mkdir alone
+	cp "$PLAYED/libcuda.so.1" alone # products are our own
+	own=$(loss_of train --run-dir own --hosts local:1 --set train.steps=30)
+	got=$(GPU_PLANT=barrier LD_LIBRARY_PATH=$PWD/alone loss_of train --run-dir there --hosts local:1 \
+		--set train.steps=30 --set train.device=cuda || true)
+	like "${got:-0}" "$own" && fail "$got as without the mistake"
+	true
+}
+
+@test "weights that cannot be copied from a GPU are not saved" {
+	run with 1 env GPU_PLANT=fetch ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.steps=5 \
+		--set data.test_samples=0 --set train.device=cuda --set model.hidden=[256]
+	assert_failure 1
+	assert_output --partial "GPU 0 (played by the processor): an illegal memory access"
+}
+
+@test "the played GPU notices a host that touches its memory" {
+	grep -qw pku /proc/cpuinfo || skip "no protection keys (missing hardware)"
+	run with 1 env GPU_PLANT=touch ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.steps=5 \
+		--set train.device=cuda
+	assert_failure 3
+	assert_output --partial "the host touches device memory"
+}
+
+@test "a lost rank ends the others, which wait for it in NCCL" {
+	LD_LIBRARY_PATH=$PLAYED GPU_NUMBER=2 begin 5 --set train.steps=1000000 --set train.device=cuda
+	kill -9 "$(worker_of 1)"
+	status=0
+	wait "$orchestrator" || status=$?
+	assert_equal "$status" 3
+	grep -q "rank 1 on 'local' was killed by SIGKILL" said
+}

@@ -1,0 +1,158 @@
+#!/usr/bin/env bats
+# A newcomer's first command: a recipe from a data file, which trains without an edit.
+
+load ../support/dstrain
+
+# Houses with the habits of real tables: a number of each row, words, gaps, and a date that tells
+# nothing.
+houses() {
+	awk 'BEGIN {
+		srand(1)
+		print "id,town,area,rooms,sold,price"
+		for (i = 1; i <= 80; i++) {
+			area = 40 + int(rand() * 100)
+			printf "%d,%s,%d,%s,2024-%02d-%02d,%d\n", i, i % 3 ? "Ulm" : "Jena", area,
+				i % 9 ? int(area / 25) : "?", i % 12 + 1, i % 28 + 1, 3000 * area + 500 * (i % 3)
+		}
+	}'
+}
+
+# A small file of a data format, and others that belong to it. Prints its name.
+sample() { # FORMAT
+	python3 - "$1" <<-'END'
+		import random, struct, sys
+		random.seed(1)
+		def idx(name, *dims):
+		    count = 1
+		    for dim in dims: count *= dim
+		    body = bytes(i % 3 for i in range(count))
+		    open(name, "wb").write(bytes([0, 0, 8, len(dims)]) + b"".join(struct.pack(">I", d) for d in dims) + body)
+		def npy(name, code, *dims):
+		    head = repr({"descr": "<f4" if code == "f" else "|u1", "fortran_order": False, "shape": dims})
+		    head += " " * (117 - len(head)) + "\n"
+		    count = dims[0] * (dims[1] if len(dims) > 1 else 1)
+		    body = struct.pack(f"<{count}{code}", *(i % 3 for i in range(count)))
+		    open(name, "wb").write(b"\x93NUMPY\1\0" + struct.pack("<H", len(head)) + head.encode() + body)
+		def cifar(name, labels):
+		    open(name, "wb").write((bytes(labels) + bytes(range(256)) * 12) * 30)
+		def lines(name, line):
+		    open(name, "w").write("".join(line(i) + "\n" for i in range(60)))
+		def made_idx(): idx("train-images-idx3-ubyte", 30, 28, 28), idx("train-labels-idx1-ubyte", 30)
+		def made_npy(): npy("x.npy", "f", 30, 4), npy("y.npy", "B", 30)
+		def made_tokens():
+		    head = struct.pack("<256i", 20240520, 1, 4000, *[0] * 253)
+		    open("tokens.bin", "wb").write(head + struct.pack("<4000H", *(i % 50 for i in range(4000))))
+		samples = {
+		    "idx": (made_idx, "train-images-idx3-ubyte"),
+		    "npy": (made_npy, "x.npy"),
+		    "cifar10": (lambda: cifar("data_batch_1.bin", [3]), "data_batch_1.bin"),
+		    "cifar100": (lambda: cifar("train.bin", [3, 70]), "train.bin"),
+		    "tokens": (made_tokens, "tokens.bin"),
+		    "libsvm": (lambda: lines("rows.svm", lambda i: f"{i % 2} 1:{i % 2} 3:0.5"), "rows.svm"),
+		    "csv": (lambda: lines("rows.csv", lambda i: f"{random.random()},{i % 2},{'ab'[i % 2]}"), "rows.csv"),
+		    "text": (lambda: lines("words.txt", lambda i: "to be, or not" * (i % 3) + " to be"), "words.txt"),
+		}
+		make, name = samples[sys.argv[1]]
+		make()
+		print(name)
+	END
+}
+
+@test "every data format is detected, and its recipe trains" {
+	local format file
+
+	for format in $(./dstrain list data --json | python3 -c 'import json, sys
+print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
+		[ "$format" != synthetic ] || continue
+		file=$(sample "$format") || fail "init has no sample of $format"
+		run ./dstrain init "$file" -o "$format.yaml"
+		assert_success
+		run grep -A 1 '^data:' "$format.yaml"
+		assert_line "  format: $format"
+		run ./dstrain run "$format.yaml" --run-dir "$format" --set train.steps=1
+		assert_success
+	done
+}
+
+@test "a table's columns: label, words, gaps, and those that tell nothing" {
+	houses >'my houses.csv'
+	run ./dstrain init 'my houses.csv'
+	assert_success
+	assert_line --partial "the label is column price"
+	assert_line "next: dstrain run my-houses.yaml"
+	run sed 's/ *#.*//' my-houses.yaml
+	assert_line '  train: "my houses.csv"'
+	assert_line "  label: price"
+	assert_line "  task: regress"
+	assert_line "  categorical: [town]"
+	assert_line "  omit: [id, sold]"
+	assert_line "  missing: mean"
+	run ./dstrain run my-houses.yaml --hosts local:2
+	assert_success
+	assert_equal "$(python3 -c 'import json
+last = [r for r in map(json.loads, open("runs/my-houses/metrics.jsonl")) if r["kind"] == "eval"][-1]
+print(last["r2"] > 0.8)')" True
+}
+
+@test "a table's patients, dates and percentages" {
+	awk 'BEGIN {
+		print "taken,Patient ID,lungs,ill"
+		for (i = 0; i < 90; i++)
+			printf "%02d/%02d/2024,p%d,%d.5%%,%s\n", i % 28 + 1, i % 12 + 1, i % 9, i * 7 % 90, i % 2 ? "yes" : "no"
+	}' >visits.csv
+	run ./dstrain init visits.csv -o -
+	assert_success
+	assert_line --partial "column 1 has dates"
+	assert_line --partial '  group: "Patient ID"'
+	assert_line --regexp '  omit: \[taken\] .*it has dates'
+	refute_output --partial categorical
+	./dstrain init visits.csv
+	./dstrain run visits.yaml --quiet --set train.epochs=1
+	./dstrain predict visits visits.csv
+	sed 's/\(.*\),\([0-9]*\)\..*%/\1,0.\2/' visits.csv >saved.csv
+	run ./dstrain predict visits saved.csv
+	assert_failure 1
+	assert_output --partial "saved.csv:2: column 3 ('lungs'): '0.0' has no per cent sign"
+}
+
+@test "the label: first where the others predict it, by name, or as the user says" {
+	awk 'BEGIN { srand(2); for (i = 0; i < 90; i++)
+		printf "%d,%.2f,%.3f\n", i % 3 + 1, i % 3 + rand(), rand() }' >wine.data
+	label() { ./dstrain init "$@" --json --force | python3 -c 'import json, sys; print(json.load(sys.stdin)["label"])'; }
+	assert_equal "$(label wine.data)" 1
+	assert_equal "$(label wine.data --label 3)" 3
+	(echo class,a,b && cat wine.data) >named.csv
+	assert_equal "$(label named.csv)" class
+	run ./dstrain init named.csv --force --label clas
+	assert_failure 1
+	assert_output --partial "'named.csv' has no column 'clas'; did you mean 'class'?"
+}
+
+@test "a column that one wrong cell costs is named, and a test file without labels is left out" {
+	houses | sed '5s/,Ulm,[0-9]*/,Ulm,about 90/' >train.csv
+	cut -d , -f 1-5 train.csv >test.csv
+	run ./dstrain init train.csv -o -
+	assert_success
+	assert_output --partial "column 3 is left out, as 'about 90' on line 5 is not a number"
+	assert_output --partial "the test samples are left out"
+	assert_output --partial "test.csv' has no column 'price'"
+	assert_output --partial "test_share: 0.2"
+}
+
+@test "no recipe is replaced unasked; without a file it is for the only data, or made-up samples" {
+	run ./dstrain init
+	assert_success
+	assert_line "next: dstrain run first.yaml"
+	houses >houses.csv
+	echo mine >houses.yaml
+	run ./dstrain init
+	assert_failure 1
+	assert_output --partial "'houses.yaml' exists; --force replaces it"
+	assert_equal "$(cat houses.yaml)" mine
+	./dstrain init --force
+	./dstrain check houses.yaml
+	cp houses.csv more.csv
+	run ./dstrain init
+	assert_failure 1
+	assert_output --partial "this directory has several data files"
+}

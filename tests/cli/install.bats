@@ -1,0 +1,36 @@
+#!/usr/bin/env bats
+# make install and make uninstall.
+
+load ../support/dstrain
+
+make_here() { # TARGET VARIABLE=VALUE...
+	MAKEFLAGS='' make -s -C "$REPO" -o all "$@"
+}
+
+@test "install and uninstall accept spaces and quotes, and keep the user's files" {
+	local root="$PWD/stage/my  apps/it's \"here\", 100% *"
+
+	mkdir -p stage/my "$root"/{lib/dstrain,share/{doc/dstrain,dstrain/recipes}}
+	touch stage/my/thesis "$root"/{lib/dstrain/notes,share/{doc/dstrain/notes,dstrain/recipes/mine.yaml}}
+	before=$(find stage ! -type d | sort)
+	for _ in first again; do
+		make_here install DESTDIR="$PWD/stage/my  apps" PREFIX="/${root##*/}"
+	done
+	"$root/bin/dstrain" check synthetic-mlp
+	assert [ -s "$root/share/man/man5/dstrain-recipe.5" ]
+	assert [ -s "$root/share/doc/dstrain/recipes/synthetic-mlp.yaml" ]
+	assert [ -s "$root/share/zsh/site-functions/_dstrain" ]
+	make_here uninstall PREFIX="$root"
+	assert_equal "$(find stage ! -type d | sort)" "$before"
+}
+
+@test "uninstall leaves nothing of dstrain in a prefix below ~" {
+	mkdir user
+	# shellcheck disable=SC2088 # expanded by make
+	local prefix='~/my apps'
+
+	HOME=$PWD/user make_here install PREFIX="$prefix"
+	assert [ -x "user/my apps/bin/dstrain" ]
+	HOME=$PWD/user make_here uninstall PREFIX="$prefix"
+	assert_equal "$(find user ! -type d -o -name '*dstrain*')" ""
+}

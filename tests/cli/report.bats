@@ -1,0 +1,140 @@
+#!/usr/bin/env bats
+# The page that `dstrain report` makes of runs.
+# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+
+load ../support/dstrain
+
+# Print the texts of a page by their elements, and check what holds for all pages: it loads nothing, and has no script
+# but its own.
+read_page() { # FILE
+	python3 - "$1" <<-'END'
+		import base64, hashlib, html.parser, json, sys
+
+		class Page(html.parser.HTMLParser):
+		    texts, inside, policy = [], "", ""
+		    def handle_starttag(self, tag, attributes):
+		        given = dict(attributes)
+		        assert not {"src", "href", "style"} & set(given) and not any(a.startswith("on") for a in given), given
+		        assert tag in """html head meta title style body header h1 h2 p b dl div dt dd section table thead tbody tr
+		            th td noscript main details summary pre footer script""".split(), tag
+		        self.policy = given["content"] if given.get("http-equiv") else self.policy
+		        self.inside = given.get("type", tag)
+		        self.texts.append((self.inside, ""))
+		    def handle_endtag(self, tag):
+		        self.texts.append(("", ""))
+		    def handle_data(self, text):
+		        if self.texts:
+		            self.texts[-1] = (self.texts[-1][0], self.texts[-1][1] + text)
+
+		page = Page()
+		page.feed(open(sys.argv[1], encoding="utf-8").read())
+		for kind in "script", "style":
+		    [text] = [text for tag, text in page.texts if tag == kind]
+		    digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
+		    assert f"{kind}-src 'sha256-{digest}'" in page.policy, page.policy
+		assert page.policy.startswith("default-src 'none'; ")
+		for tag, text in page.texts:
+		    if tag in "h1 dt dd th td pre p".split() and text.strip():
+		        print(tag, text.strip().replace("\n", " "))
+		    if tag == "application/json":
+		        for run in json.loads(text)["runs"]:
+		            print("points", run["name"], len(run["steps"].get("loss", [])), run["steps"].get("step", [0])[-1])
+		            print("ranks", *run.get("ranks", {}).get("hosts", []))
+		            print("network", *run.get("network", {}).get("hosts", []))
+	END
+}
+
+@test "a page has what was measured, of each rank and link, and what users wrote stays text" {
+	printf 'nic: 100mbit\nhosts: 3\n' >net.yaml
+	evil='</script><script>alert(1)</script><img src=x onerror="alert(2)">&amp;'
+	train --run-dir "<b>a'\"&" --emulate net.yaml
+	echo "# $evil" >>"<b>a'\"&/recipe.yaml"
+	run ./dstrain report "<b>a'\"&"
+	assert_success
+	assert_output "<b>a'\"&.html"
+	run read_page "<b>a'\"&.html"
+	assert_success
+	assert_line "h1 <b>a'\"&"
+	assert_line --partial "$evil"
+	assert_line "dt Accuracy"
+	assert_line "dd done"
+	assert_line "points <b>a'\"& 64 64"
+	assert_line "ranks h1 h2 h3"
+	assert_line "network h1 h2 h3"
+	has_curves "<b>a'\"&.html"
+}
+
+has_curves() { # FILE
+	local browser url
+
+	browser=$(command -v chromium-headless-shell || command -v chromium || command -v google-chrome)
+	url=$(python3 -c 'import pathlib, sys; print(pathlib.Path(sys.argv[1]).resolve().as_uri())' "$1")
+	"$browser" --headless --no-sandbox --disable-gpu --user-data-dir="$PWD/browser" --enable-logging=stderr \
+		--virtual-time-budget=2000 --dump-dom "$url" >dom 2>console 3>&-
+	! grep CONSOLE console
+	[ "$(grep -o '<figure' dom | wc -l)" -ge 5 ]
+}
+
+@test "several runs share a page, long and old ones too, which replaces no other file" {
+	train --run-dir a
+	train --run-dir sub/a --set train.epochs=20 --set train.optimizer.lr=0.05
+	rm a/ranks.jsonl
+	echo mine >report.html
+	run ./dstrain report a sub/a
+	assert_output "report-2.html"
+	run ./dstrain report a sub/a
+	assert_output "report-2.html"
+	assert_equal "$(cat report.html)" mine
+	run read_page report-2.html
+	assert_success
+	assert_line "th sub/a"
+	assert_line "th train.optimizer.lr"
+	assert_line "td 0.05"
+	refute_line "th train.batch"
+	assert_line --regexp '^points sub/a (2..|3..|400) 640$'
+	python3 - report-2.html sub/a/metrics.jsonl <<-'END' # the least and the greatest loss are there
+		import json, re, sys
+
+		page = json.loads(re.search('id="report">(.*?)</script>', open(sys.argv[1]).read(), re.S)[1])
+		steps = [run for run in page["runs"] if run["name"] == "sub/a"][0]["steps"]
+		losses = [line["loss"] for line in map(json.loads, open(sys.argv[2])) if line["kind"] == "step"]
+		assert abs(min(steps["loss_min"]) / min(losses) - 1) < 1e-4 and abs(max(steps["loss_max"]) / max(losses) - 1) < 1e-4
+	END
+	run ./dstrain report a a
+	assert_failure 2
+	run ./dstrain report a --serve -o a.html
+	assert_failure 2
+	run ./dstrain report nowhere
+	assert_failure 2
+	./dstrain report a -o - | grep -q "</html>"
+}
+
+@test "a server shows it to those who know its address" {
+	train
+	./dstrain report run --serve >address 2>said 3>&- &
+	server=$!
+	wait_for 20 grep -q / address
+	python3 - "$(cat address)" <<-'END'
+		import json, sys, urllib.error, urllib.parse, urllib.request
+
+		def status(url, **headers):
+		    try:
+		        return urllib.request.urlopen(urllib.request.Request(url, headers=headers)).status
+		    except urllib.error.HTTPError as error:
+		        return error.code
+
+		url = sys.argv[1]
+		token = urllib.parse.urlsplit(url).path.strip("/")
+		assert urllib.parse.urlsplit(url).hostname == "127.0.0.1" and len(token) == 32, url
+		assert b"connect-src 'self'" in urllib.request.urlopen(url).read()
+		assert json.load(urllib.request.urlopen(url + "figures"))["runs"][0]["name"] == "run"
+		assert status(url, Host="localhost:1234") == 200
+		assert status(url, Host="example.org") == 404
+		assert status(url.replace(token, token[::-1])) == 404
+		assert status(url.replace(token, "")) == 404
+		assert status(url + "recipe.yaml") == 404
+	END
+	kill -INT "$server"
+	wait "$server"
+	grep -q 'ssh -L' said
+}

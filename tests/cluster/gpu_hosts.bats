@@ -1,0 +1,115 @@
+#!/usr/bin/env bats
+# Several hosts with two GPUs each, which the processor plays.
+
+load ../support/lab
+
+setup_file() {
+	PLAYED=$("$REPO/tests/gpu/played")
+	export PLAYED
+	export LAB_SSHD="SetEnv GPU_NUMBER=2 GPU_MEET=/var/tmp LD_LIBRARY_PATH=/tmp/gpu"
+	lab_up pair
+	for host in h1 h2; do
+		cp -r "$PLAYED" "$LAB_DIR/pair/hosts/$host/tmp"
+	done
+}
+
+result() { # KEY [FLAGS]
+	local key=$1
+
+	shift
+	user run recipe.yaml --hosts hosts.yaml --set train.steps=40 --json "$@" 2>said |
+		python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$key"
+}
+
+assert_like() { # GOT WANTED: within a thousandth
+	python3 -c 'import sys; got, own = map(float, sys.argv[1:]); sys.exit(abs(own - got) > 1e-3 * own)' "$1" "$2" ||
+		fail "$1 instead of $2"
+}
+
+# The machine itself may have one, which /dev/null hides.
+nccl_is() { # FILE HOST...
+	local host
+
+	for host in "${@:2}"; do
+		ln -sf "$1" "$LAB_DIR/pair/hosts/$host/tmp/gpu/libnccl.so.2"
+	done
+}
+
+@test "GPUs add up gradients within their host, and one rank of each between hosts" {
+	sed -i 's/{address/{slots: 2, address/' hosts.yaml
+	own=$(result test_loss --run-dir processors)
+	got=$(result test_loss --run-dir gpus --set train.device=cuda) || fail "$(cat said)"
+	grep -q "4 of 4 ranks compute on GPUs" said
+	assert_like "$got" "$own"
+	sent=$(python3 -c 'import json; print(json.load(open("gpus/result.json"))["payload_sent"])')
+	all=$(python3 -c 'import json; print(json.load(open("processors/result.json"))["payload_sent"])')
+	[ "$sent" -gt 0 ] && [ "$sent" -lt "$all" ]
+}
+
+@test "hosts check tells of GPUs" {
+	run -0 user hosts check --hosts hosts.yaml
+	assert_output --partial "2 GPUs (played by the processor; NCCL 2.28.9)"
+	nccl_is /dev/null h2
+	lab exec h2 mount -o remount,size=64m /dev/shm
+	sed -i 's/{address/{slots: 2, address/' hosts.yaml
+	run -0 user hosts check --hosts hosts.yaml
+	nccl_is libcuda.so.1 h2
+	assert_output --partial "2 GPUs (played by the processor; no NCCL, so that processors add up gradients: see train.libraries)"
+	assert_output --partial "warning h2: /dev/shm has only 64.0 MiB; fix: start its container with --shm-size=1g"
+	lab exec h2 mount -o remount,size=1g /dev/shm
+}
+
+@test "with transport nccl, GPUs of all hosts add up gradients, and the run says that they are not encrypted" {
+	own=$(result test_loss --run-dir processors)
+	got=$(result test_loss --run-dir gpus --set train.device=cuda --set transport=nccl) || fail "$(cat said)"
+	grep -q "gradients between hosts are not encrypted" said
+	assert_like "$got" "$own"
+	run user run recipe.yaml --hosts hosts.yaml --run-dir none --set transport=nccl
+	assert_failure 1
+	assert_output --partial "transport: nccl: between hosts needs a GPU"
+}
+
+@test "libraries that hosts lack travel with the recipe" {
+	nccl_is /dev/null h1 h2
+	run user run recipe.yaml --hosts hosts.yaml --run-dir none --set train.device=cuda --set transport=nccl
+	assert_failure 1
+	gcc -shared -Wl,-soname,libnccl.so.2,--no-as-needed -o libnccl.so.2 -L"$PLAYED" -l:libcuda.so.1
+	user run recipe.yaml --hosts hosts.yaml --set train.steps=20 --set train.device=cuda --set transport=nccl \
+		--set "train.libraries=[$PWD/libnccl.so.2]"
+	nccl_is libcuda.so.1 h1 h2
+}
+
+# h2 has no driver then.
+without_gpus() { # COMMAND...
+	local status=0
+
+	mv "$LAB_DIR/pair/hosts/h2/tmp/gpu" "$LAB_DIR/pair/hosts/h2/tmp/gone"
+	"$@" || status=$?
+	mv "$LAB_DIR/pair/hosts/h2/tmp/gone" "$LAB_DIR/pair/hosts/h2/tmp/gpu"
+	return $status
+}
+
+@test "hosts with and without GPUs train together, with shares by measured speed, and each adds up as it can" {
+	sed -i 's/{address/{slots: 2, address/' hosts.yaml
+	own=$(result test_loss --run-dir processors)
+	got=$(without_gpus result test_loss --run-dir mixed --set train.device=auto --set train.share=measured \
+		--set sync.allreduce=hierarchical) || fail "$(cat said)"
+	grep -q "2 of 4 ranks .*; NCCL adds up gradients within 1 host; no GPU for each rank: h2$" said
+	assert_like "$got" "$own"
+}
+
+# The samples are alike, and so are the sums in each order of the hosts. Only weights that differ between the ranks
+# would change those of the first one, which are saved.
+@test "weights are the same on ranks with and without GPUs, bit for bit" {
+	{ echo x,z,w,y; yes 1.5,-0.7,0.3,2 | head -n 96; } >data.csv
+	cat >recipe.yaml <<-'END'
+		data: {format: csv, train: data.csv, label: y, task: regress, standardise: no}
+		model: {preset: mlp, hidden: [32]}
+		train: {batch: 48, device: auto, optimizer: {name: sgd, lr: 0.01, momentum: 0.9}}
+	END
+	sed -i '/h1/s/{address/{slots: 2, address/' hosts.yaml
+	{ grep -v address hosts.yaml; grep address hosts.yaml | tac; } >turned.yaml
+	without_gpus user run recipe.yaml --hosts hosts.yaml --set train.steps=20 --run-dir first
+	without_gpus user run recipe.yaml --hosts turned.yaml --set train.steps=20 --run-dir last
+	cmp {first,last}/checkpoints/step-20/model.safetensors
+}

@@ -1,0 +1,99 @@
+#!/usr/bin/env bats
+# `dstrain run --launch` on hosts over SSH.
+# shellcheck disable=SC2016,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
+# bats file_tags=long
+
+load ../support/lab
+
+setup_file() {
+	lab_up pair
+}
+
+launch() { # [FLAGS] -- COMMAND...
+	user run --launch --hosts hosts.yaml --run-dir run "$@"
+}
+
+# In the background, until both ranks have said "ready": $pid is dstrain itself.
+begin_launched() { # [FLAGS] -- COMMAND...
+	(exec lab run -- "$DSTRAIN" run --launch --hosts hosts.yaml --run-dir run "$@" >out 2>&1 3>&-) &
+	pid=$!
+	until_true are_ready || { cat out && return 1; }
+}
+
+are_ready() {
+	[ "$(cat run/logs/rank-*.log | grep -cx ready)" = 2 ]
+}
+
+# A program that ignores requests to end, and whose child does the work.
+stubborn() {
+	printf '%s\n' 'trap "" TERM' 'sleep 4321 &' 'echo ready' 'while :; do wait; done' >stubborn
+}
+
+idle() { # HOST: none of that program is left there
+	lab exec "$1" sh -c '! grep -qsz ^4321 /proc/[0-9]*/cmdline && ! grep -qsz ^stubborn /proc/[0-9]*/cmdline'
+}
+
+both_idle() {
+	until_true idle h1 && until_true idle h2 && until_true no_worker_on h1 && until_true no_worker_on h2
+}
+
+@test "processes of torch.distributed on two hosts find each other, at addresses that both reach" {
+	cat >sum.py <<-'END2'
+		import os, torch, torch.distributed as dist
+		dist.init_process_group("gloo")
+		x = torch.tensor([1.0 + dist.get_rank()])
+		dist.all_reduce(x)
+		print("sum", x.item(), "as", os.environ["LOCAL_RANK"], "on", os.environ["GROUP_RANK"])
+	END2
+	sed -i 's/h2: {/h2: {slots: 2, /' hosts.yaml
+	launch --quiet -- /usr/bin/python3 sum.py
+	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'sum 6.0 as 0 on 0\nsum 6.0 as 0 on 1\nsum 6.0 as 1 on 1'
+}
+
+@test "a process that fails on one host ends that on the other" {
+	stubborn
+	run launch -- sh -c '[ $RANK = 0 ] || exit 7; exec sh stubborn'
+	assert_failure 1
+	assert_line "dstrain: error: rank 1 on 'h2': 'sh' ended with status 7"
+	both_idle
+}
+
+@test "a stop and a second interrupt reach processes on hosts" {
+	begin_launched -- sh -c 'trap "echo saved; exit" TERM; echo ready; while :; do sleep 0.1; done'
+	"$DSTRAIN" stop run
+	wait "$pid" || assert_equal $? 143
+	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'saved\nsaved'
+	rm -r run
+	stubborn
+	begin_launched --grace 1h -- sh stubborn
+	kill -INT "$pid"
+	until_true grep -q 'press Ctrl-C again' out
+	kill -INT "$pid"
+	wait "$pid" || assert_equal $? 130
+	both_idle
+}
+
+@test "nothing stays behind on hosts if a worker or the orchestrator is killed" {
+	stubborn
+	begin_launched -- sh stubborn
+	lab exec h2 kill -9 "$(worker_of 1 run)"
+	wait "$pid" || assert_equal $? 3
+	both_idle
+	rm -r run
+	begin_launched -- sh stubborn
+	kill -9 "$pid"
+	both_idle
+	printf 'echo once more\n' >stubborn
+	user resume run --quiet
+	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'once more\nonce more'
+}
+
+@test "a resume warns when ranks move to other hosts, and ends what the last start left behind" {
+	echo '[ -e started ] || { touch started; setsid sleep 4321 & echo ready; wait; }' >once.sh
+	begin_launched -- sh once.sh
+	kill -9 "$pid"
+	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config run user resume run --hosts h2,h1
+	assert_success
+	assert_output --partial "warning: 'h1' now starts at rank 1 instead of 0"
+	both_idle
+}

@@ -1,0 +1,20 @@
+#!/usr/bin/env bats
+# Hosts of a batch job where only mpirun starts programs: two addresses of this machine.
+
+load ../support/dstrain
+
+@test "--hosts mpirun trains on the hosts of a PBS job without SSH" {
+	command -v mpirun >/dev/null || skip "no mpirun: see tests/deps"
+	unshare --net true 2>/dev/null || skip 'needs root and network namespaces (missing hardware)'
+	printf '%s\n' 192.0.2.1 192.0.2.1 192.0.2.2 >nodes
+	export PBS_NODEFILE=$PWD/nodes OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 XDG_CACHE_HOME=$PWD/cache
+	run unshare --net sh -c 'ip link add one type veth peer two; ip link set lo up; ip link set one up; ip link set two up
+		ip address add 192.0.2.1/24 dev one; ip address add 192.0.2.2/24 dev two
+		./dstrain run recipe.yaml --hosts mpirun --run-dir run'
+	assert_success
+	assert_line --partial '3 ranks on 2 hosts'
+	unset PBS_NODEFILE
+	run ./dstrain run recipe.yaml --hosts mpirun
+	assert_failure 2
+	assert_line --partial "'mpirun' stands for the hosts of a batch job, and we run in none"
+}

@@ -1,0 +1,54 @@
+#!/usr/bin/env bats
+# Hosts on which this program does not run, as their C library is another one.
+# bats file_tags=long
+
+load ../support/lab
+
+setup_file() {
+	local root
+
+	# Commands see only the folder `small`, where the host has one.
+	# shellcheck disable=SC2016 # expanded on the hosts
+	export LAB_SSHD='ForceCommand [ ! -d small ] || exec chroot small /bin/sh -c "$SSH_ORIGINAL_COMMAND"; exec sh -c "$SSH_ORIGINAL_COMMAND"'
+	lab_up pair
+	[ -e "$(dirname "$DSTRAIN")/hosts/$(uname -m)" ] || skip "no static program: make hosts"
+	root=$LAB_DIR/pair/hosts/h2/home/small
+	mkdir -p "$root/bin" "$root/proc" "$root/dev/shm" "$root/root"
+	cp "$(command -v busybox)" "$root/bin"
+	for name in $("$root/bin/busybox" --list); do
+		[ "$name" = busybox ] || ln -s busybox "$root/bin/$name"
+	done
+	lab exec h2 mount -t proc proc /root/small/proc
+	for device in null urandom; do
+		cp -a "/dev/$device" "$root/dev"
+	done
+}
+
+@test "a host without glibc gets the static program, and trains to the same model, bit for bit" {
+	run user run recipe.yaml --hosts hosts.yaml --run-dir run
+	assert_success
+	refute_output --partial 'placement of ranks'
+	user run recipe.yaml --hosts local:2 --run-dir here --quiet
+	cmp {run,here}/checkpoints/step-60/model.safetensors
+	run -0 user hosts check --hosts hosts.yaml
+	assert_line --regexp '^ok +h2: [a-z0-9_]+, static dstrain, '
+}
+
+# shellcheck disable=SC2016 # the message names a command
+@test "without the static program, the run ends before anything is sent" {
+	cp "$DSTRAIN" alone
+	lab exec h2 rm -rf /root/small/root/.cache
+	run lab run -- ./alone run recipe.yaml --hosts hosts.yaml --run-dir run
+	assert_failure 1
+	assert_output --regexp 'h2: this dstrain needs glibc 2\.[0-9]+, and there is none; run `make hosts`'
+	[ ! -e "$LAB_DIR/pair/hosts/h2/home/small/root/.cache" ]
+}
+
+@test "GPUs that only another program could use are told of before anything is sent" {
+	lab exec h2 touch /root/small/dev/nvidiactl
+	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set train.device=cuda
+	assert_failure 1
+	assert_output --partial 'h2: only the static dstrain runs there (x86_64, no glibc), which cannot use its GPUs'
+	run -0 user hosts check --hosts hosts.yaml
+	assert_line --regexp '^warning +h2: the static dstrain cannot use GPUs'
+}

@@ -1,0 +1,130 @@
+#!/usr/bin/env bats
+# Hosts of a Slurm job: two nodes of a real Slurm, in a network of its own without SSH.
+# shellcheck disable=SC2016 # what stands in single quotes is expanded elsewhere
+
+load ../support/assertions
+
+setup_file() {
+	local missing
+
+	if [ "$(id -u)" -ne 0 ] || ! unshare --net --pid --fork --mount-proc true 2>/dev/null; then
+		skip 'needs root and network namespaces (missing hardware)'
+	fi
+	for missing in munged slurmctld slurmd salloc; do
+		command -v $missing >/dev/null || skip "no Slurm: $missing is missing; see tests/deps"
+	done
+	DSTRAIN=$(realpath "${DSTRAIN:-$REPO/dstrain}")
+	export DSTRAIN SLURM_CONF=$BATS_FILE_TMPDIR/slurm.conf HOME=$BATS_FILE_TMPDIR/home
+	cd "$BATS_FILE_TMPDIR" || return
+	mkdir home state
+	configure
+	head -c 128 /dev/urandom >key
+	chmod 600 key
+	# Its processes end with the first one of its namespace.
+	unshare --net --pid --fork --kill-child --mount-proc sleep infinity 3>&- &
+	echo $! >holder
+	disown # whose end bats would report
+	until inside true 2>/dev/null; do sleep 0.02; done
+	inside sh -ec 'ip link set lo up
+		ip address add 192.0.2.1/24 dev lo
+		ip address add 192.0.2.2/24 dev lo
+		munged --force --key-file="$PWD/key" --socket="$PWD/munge" --pid-file="$PWD/munged.pid" \
+			--log-file="$PWD/munged.log" --seed-file="$PWD/seed"
+		slurmctld
+		slurmd -N n1
+		slurmd -N n2' 3>&- || { cat ./*.log && return 1; }
+	until_idle || { cat ./*.log && return 1; }
+}
+
+configure() {
+	local here
+	here=$(uname -n)
+
+	cat >slurm.conf <<-END
+		ClusterName=test
+		SlurmctldHost=$here(192.0.2.1)
+		SlurmUser=root
+		AuthInfo=socket=$PWD/munge
+		SlurmctldPidFile=$PWD/slurmctld.pid
+		SlurmdPidFile=$PWD/%n.pid
+		SlurmdSpoolDir=$PWD/%n
+		StateSaveLocation=$PWD/state
+		SlurmctldLogFile=$PWD/slurmctld.log
+		SlurmdLogFile=$PWD/%n.log
+		ProctrackType=proctrack/linuxproc
+		TaskPlugin=task/affinity
+		SelectType=select/cons_tres
+		SelectTypeParameters=CR_Core
+		MpiDefault=none
+		SlurmdParameters=config_overrides
+		GresTypes=gpu
+		NodeName=n[1-2] NodeHostname=$here NodeAddr=192.0.2.[1-2] Port=[17001-17002] CPUs=2 Gres=gpu:2
+		PartitionName=all Nodes=ALL Default=YES
+	END
+	printf 'Name=gpu File=/dev/%s\n' null zero >gres.conf
+}
+
+teardown_file() {
+	[ ! -e "$BATS_FILE_TMPDIR/holder" ] || kill -KILL "$(cat "$BATS_FILE_TMPDIR/holder")"
+}
+
+setup() {
+	cd "$BATS_TEST_TMPDIR" || return
+	cat >recipe.yaml <<-'END'
+		data: {format: synthetic, samples: 2000, features: 16, classes: 4, noise: 2}
+		model: {preset: mlp, hidden: [32]}
+		train: {epochs: 1, batch: 64}
+	END
+}
+
+inside() {
+	nsenter -t "$(pgrep -P "$(cat "$BATS_FILE_TMPDIR/holder")")" --net --pid --mount --wd="$PWD" "$@"
+}
+
+until_idle() {
+	local deadline=$((SECONDS + 30))
+
+	until [ "$(inside sinfo -h -o '%D %t' 2>/dev/null)" = '2 idle' ]; do
+		[ $SECONDS -lt $deadline ] || return 1
+		sleep 0.05
+	done
+}
+
+job() { # [FLAGS] -- COMMAND...: on both nodes
+	inside salloc --quiet --nodes=2 "$@"
+}
+
+@test "where SSH fails within a job, srun starts the workers" {
+	run job --ntasks-per-node=2 "$DSTRAIN" run recipe.yaml --run-dir run
+	assert_success
+	assert_line 'dstrain: no SSH to hosts of this Slurm job; srun starts the workers there'
+	assert_line --partial '4 ranks on 2 hosts'
+}
+
+@test "--hosts slurm starts each process with all processors and GPUs of the job on its host" {
+	job --ntasks-per-node=1 --cpus-per-task=2 --gpus-per-task=2 \
+		"$DSTRAIN" run --launch --quiet --hosts slurm --run-dir run -- \
+		sh -c 'echo $SLURMD_NODENAME $SLURM_CPUS_ON_NODE $CUDA_VISIBLE_DEVICES'
+	assert_equal "$(cat run/logs/rank-*.log)" $'n1 2 0,1\nn2 2 0,1'
+}
+
+@test "a worker that is killed ends the others, with exit 3" {
+	cat >kill.sh <<-'END'
+		"$DSTRAIN" run recipe.yaml --hosts slurm --run-dir run --set train.epochs=1000000 &
+		until grep -qs '"step"' run/metrics.jsonl; do sleep 0.05; done
+		kill -9 $(pgrep -f "dstrain worker" | tail -n 1)
+		wait $!
+		status=$?
+		while pgrep -f "dstrain worker"; do sleep 0.05; done
+		exit $status
+	END
+	run job sh kill.sh
+	assert_failure 3
+	assert_line --partial 'was killed by SIGKILL'
+}
+
+@test "outside of a job, --hosts slurm is an error that names the way out" {
+	run "$DSTRAIN" run recipe.yaml --hosts slurm
+	assert_failure 2
+	assert_line --partial "'slurm' stands for the hosts of a Slurm job, and we run in none"
+}

@@ -1,0 +1,190 @@
+# Shared by the tests that train: a copy of dstrain of one's own, so that whatever runs it was
+# started by this test, and a recipe that takes a second.
+# shellcheck shell=bash
+
+load "${BASH_SOURCE[0]%/*}/assertions"
+
+setup() {
+	cd "$BATS_TEST_TMPDIR" || return
+	cp "${DSTRAIN:-$REPO/dstrain}" dstrain
+	unset SSH_CONNECTION
+	export XDG_STATE_HOME=$BATS_TEST_TMPDIR/state
+	cat >recipe.yaml <<-'END'
+		name: small
+		hosts: local:2
+		data: {format: synthetic, samples: 2000, features: 16, classes: 4, noise: 2}
+		model: {preset: mlp, hidden: [32]}
+		train: {epochs: 2, batch: 64, optimizer: {name: sgd, lr: 0.1, momentum: 0.9}}
+		checkpoint: {every: 20, keep: 2}
+	END
+}
+
+# No test may leave a process behind. (What has lost its orchestrator without noticing ends after 10 s.)
+teardown() {
+	local left
+
+	wait_for 8 nothing_runs && return
+	left=$(processes)
+	echo "left behind:"
+	# shellcheck disable=SC2086 # a list of numbers
+	ps -o pid,ppid,stat,args -p "$(echo $left | tr ' ' ,)"
+	# shellcheck disable=SC2086
+	kill -9 $left
+	return 1
+}
+
+# Everything that executes our copy; the workers among that.
+processes() {
+	find /proc/[0-9]*/exe -maxdepth 0 -lname "$PWD/dstrain" -printf '%h\n' 2>/dev/null | sed 's#/proc/##'
+}
+
+workers() {
+	local pid
+
+	for pid in $(processes); do
+		grep -qzx worker "/proc/$pid/cmdline" 2>/dev/null && echo "$pid"
+	done
+	true
+}
+
+# The pid of the worker that has a rank, as soon as that is known.
+worker_of() { # RANK [RUN]
+	wait_for 60 pid_of "$@"
+}
+
+pid_of() { # RANK [RUN]
+	./dstrain status "${2:-run}" --json 2>/dev/null | rank_pid "$1"
+}
+
+nothing_runs() {
+	[ -z "$(processes)" ]
+}
+
+# Try a command again and again; fail if it has not succeeded within so many seconds.
+wait_for() { # SECONDS COMMAND...
+	local end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
+
+	shift
+	until "$@"; do
+		[ "${EPOCHREALTIME/./}" -lt "$end" ] || return 1
+		[ $((++tries)) != 20 ] || pause=0.2
+		sleep $pause
+	done
+}
+
+train() { # [FLAGS]: quickly, into the directory `run` unless --run-dir says otherwise
+	case " $* " in
+	*" --run-dir "*) ./dstrain run recipe.yaml "$@" ;;
+	*) ./dstrain run recipe.yaml --run-dir run "$@" ;;
+	esac
+}
+
+# Train in the background until so many steps are done: $orchestrator, and its words in `said`. How
+# many more are done meanwhile depends on the machine: what has to be met under way has no end.
+begin() { # STEPS [FLAGS]
+	local steps=$1
+
+	shift
+	./dstrain run recipe.yaml --run-dir run "$@" >out 2>said 3>&- &
+	# shellcheck disable=SC2034 # for the tests
+	orchestrator=$!
+	wait_for 60 has_steps run "$steps" || { cat said; return 1; }
+}
+
+# To preload: ranks begin, and wait for the file `go` before they train.
+held() {
+	gcc -shared -fPIC -O2 -o hold.so "$REPO/tests/support/hold.c" && echo "$PWD/hold.so"
+}
+
+# A run that has a checkpoint and is within a step that lasts until the file `stuck` is gone.
+begin_stuck() { # [FLAGS]
+	touch go
+	LD_PRELOAD=$(held) begin 1 "${endless[@]}" --set transport.shared_memory=no \
+		--set transport.encrypt=no "$@"
+	wait_for 60 has_checkpoint run
+	touch stuck
+}
+
+# Ranks wait for each other for a minute. Whoever ends well before does not, however busy the machine is.
+assert_soon() { # TIME, as of EPOCHREALTIME
+	[ "$(seconds_since "$1")" -lt 50 ] || { echo "it took $(seconds_since "$1") s" && false; }
+}
+
+has_checkpoint() { # DIR
+	[ -e "$(newest "$1")/manifest.json" ]
+}
+
+# Ranks that sleep in each step leave the processors to others.
+# shellcheck disable=SC2034 # for the tests
+endless=(--set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=50 --set fault.compute=3ms)
+
+detached() { # DIR [FLAGS]
+	local dir=$1
+
+	shift
+	./dstrain run recipe.yaml --run-dir "$dir" --detach "${endless[@]}" "$@" 3>&- >out 2>said
+	# shellcheck disable=SC2034 # for the tests
+	orchestrator=$(member "$dir" pid)
+}
+
+member() { # RUN KEY
+	./dstrain status "$1" --json | sed -nE "s/^  \"$2\": \"?([^,\"]*)\"?,?\$/\\1/p" | grep .
+}
+
+is_state() { # RUN STATE
+	local state
+
+	state=$(member "$1" state)
+	[ "$state" = "$2" ] || { echo "$1 is $state" && false; }
+}
+
+has_steps() { # DIR COUNT
+	[ -e "$1/metrics.jsonl" ] && [ "$(steps_of "$1")" -ge "$2" ]
+}
+
+steps_of() { # DIR
+	grep -c '"kind":"step"' "$1/metrics.jsonl" || true
+}
+
+# Prints metrics.jsonl without times, and without the figures of ranks' own weights at the end.
+losses() { # DIR
+	sed -E 's/,"(samples_per_s|elapsed_s)".*//; s/,"(worst_[a-z]+|train_loss)":[^,}]+//g' "$1/metrics.jsonl"
+}
+
+# Succeeds if ranks went at their own pace, which no two runs have in common.
+is_paced() { # DIR
+	grep -q '"waited_s"' "$1/metrics.jsonl"
+}
+
+newest() { # DIR: the newest checkpoint's directory
+	find "$1/checkpoints" -name 'step-*' | sort -t - -k 2 -V | tail -n 1
+}
+
+digests() { # DIR: of the newest checkpoint's files, without the manifest
+	(cd "$(newest "$1")" && sha256sum -- *.safetensors)
+}
+
+assert_same_training() { # DIR DIR
+	diff <(losses "$1") <(losses "$2")
+	assert_equal "$(digests "$1")" "$(digests "$2")"
+}
+
+registry() { # CATEGORY: its names
+	./dstrain list "$1" --json |
+		python3 -c 'import json, sys; [print(e["name"]) for e in json.load(sys.stdin)["'"$1"'"]]'
+}
+
+seconds_since() { # TIME, as of EPOCHREALTIME
+	echo $(((${EPOCHREALTIME/./} - ${1/./}) / 1000000))
+}
+
+# Processes of users' scripts that runs in this directory have started.
+scripts() {
+	grep -lzs "^DSTRAIN_RANK=" /proc/[0-9]*/environ | cut -d / -f 3 | while read -r pid; do
+		[ "$(readlink "/proc/$pid/cwd")" != "$PWD" ] || echo "$pid"
+	done
+}
+
+no_script() {
+	[ -z "$(scripts)" ]
+}
