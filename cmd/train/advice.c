@@ -11,12 +11,12 @@
 static void advise_on_strategy(const struct job *job, size_t ranks)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
-	struct sync_outlook outlook = { .ranks = ranks,
-					.uneven_labels = job->shard.kind != SHARD_IID };
+	struct sync_conditions conditions = { .ranks = ranks,
+					      .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 
 	if (strategy->advise && ranks > 1)
-		strategy->advise(job->sync.params, &outlook, &advice);
+		strategy->advise(job->sync.params, &conditions, &advice);
 	if (advice.length)
 		log_warn("sync.strategy=%s: %s", strategy->entry.name, buf_text(&advice));
 	buf_release(&advice);
@@ -42,18 +42,18 @@ static void advise_on_scheme(const struct job_load *load, size_t ranks)
 	const struct job *job = &load->job;
 	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
-	struct compress_outlook outlook = { .ranks = (double)ranks,
-					    .steps = (double)load->steps,
-					    .uneven_labels = job->shard.kind != SHARD_IID };
+	struct compress_conditions conditions = { .ranks = (double)ranks,
+						  .steps = (double)load->steps,
+						  .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 
 	if (!optimizer)
 		return;
 	if (optimizer->momentum)
-		outlook.momentum = optimizer->momentum(job->optimizer.params, false).keep;
-	outlook.rate = *(const double *)job->optimizer.params / (1 - outlook.momentum);
+		conditions.momentum = optimizer->momentum(job->optimizer.params, false).keep;
+	conditions.rate = *(const double *)job->optimizer.params / (1 - conditions.momentum);
 	if (scheme->advise && sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
-		scheme->advise(job->compressor.params, &outlook, &advice);
+		scheme->advise(job->compressor.params, &conditions, &advice);
 	if (advice.length)
 		log_warn("compress.scheme=%s: %s", scheme->entry.name, buf_text(&advice));
 	buf_release(&advice);

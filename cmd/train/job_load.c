@@ -21,7 +21,7 @@
 #include "lib/hosts/allocation.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"

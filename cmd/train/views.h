@@ -20,7 +20,7 @@ struct train;
 struct views {
 	struct survivors survivors;
 	uint64_t inherited;    /* step that survivors have kept, to start from; 0: a checkpoint's */
-	bool evaluated, saved; /* as of struct view_heritage */
+	bool evaluated, saved; /* as of struct view_state_source */
 	/* Step and best score that the run was resumed with; changed test data reset the score. */
 	uint64_t first_step;
 	struct best first_best;

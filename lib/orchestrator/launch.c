@@ -114,10 +114,10 @@ static void *launch_set_up(void *arg)
 
 static void answer_until_done(struct control_server *server, int done)
 {
-	const struct control_handlers desk = { .status = tell_status, .stop = stop_by_server };
+	const struct control_handlers handlers = { .status = tell_status, .stop = stop_by_server };
 	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
 
-	control_handlers(server, &desk);
+	control_handlers(server, &handlers);
 	do {
 		control_server_polls(server, polls);
 		polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = done, .events = POLLIN };
@@ -263,14 +263,14 @@ static int seat_survivor(struct start *start, const struct host *host, struct ch
 	return status;
 }
 
-static int divide_heritage(struct start *start, struct error *err)
+static int divide_state_source(struct start *start, struct error *err)
 {
 	struct control_plan *plan = &start->plan;
 
-	plan->heritage.evaluated = start->launch->evaluated;
-	plan->heritage.saved = start->launch->saved;
-	if (survivors_divide(&plan->heritage, start->channels, start->channel_count, plan->world,
-			     start->launch->replicated) == start->launch->inherited)
+	plan->state_source.evaluated = start->launch->evaluated;
+	plan->state_source.saved = start->launch->saved;
+	if (survivors_divide(&plan->state_source, start->channels, start->channel_count,
+			     plan->world, start->launch->replicated) == start->launch->inherited)
 		return 0;
 	start->lost = true;
 	return error_set(err, "a worker with the newest weights was lost");
@@ -304,7 +304,7 @@ static int seat_all(struct start *start, struct error *err)
 	}
 	if (start->launch->survivors)
 		survivors_release(start->launch->survivors);
-	return start->launch->inherited ? divide_heritage(start, err) : 0;
+	return start->launch->inherited ? divide_state_source(start, err) : 0;
 }
 
 /* Starts the workers of all hosts at once, as each takes round trips. */
@@ -522,7 +522,7 @@ static void release(struct start *start)
 	free(start->plan.owner);
 	free(start->plan.paths);
 	free(start->plan.digests);
-	view_heritage_release(&start->plan.heritage);
+	view_state_source_release(&start->plan.state_source);
 	free(start->channels);
 }
 

@@ -33,7 +33,7 @@ struct launch {
 	bool resumes;	    /* an earlier start of the run may have left processes on the hosts */
 	uint64_t inherited; /* step that survivors have kept, to start from; 0: a checkpoint's */
 	bool replicated;    /* all ranks have the same weights after each step */
-	bool evaluated, saved; /* as of struct view_heritage */
+	bool evaluated, saved; /* as of struct view_state_source */
 	/* Set by the caller, except the workers and their plan, which launch fills in. */
 	struct supervise supervise;
 };

@@ -70,7 +70,7 @@ static int rescue_take_file(struct fetch *fetch, const struct control_frame *fra
 		return -1;
 	if (strcmp(chunk.name, MODEL) == 0)
 		buf_add(model, chunk.bytes, chunk.length);
-	else if (strcmp(chunk.name, "debts.safetensors") != 0)
+	else if (strcmp(chunk.name, "residuals.safetensors") != 0)
 		status = rescue_store(fetch, &chunk, err);
 	free(chunk.name);
 	return status;

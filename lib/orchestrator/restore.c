@@ -10,15 +10,15 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/checkpoint/debts.h"
 #include "lib/checkpoint/manifest.h"
+#include "lib/checkpoint/residuals.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
 
-static const char *const debts[] = { CHECKPOINT_DEBTS };
+static const char *const residuals[] = { CHECKPOINT_RESIDUALS };
 
 enum {
 	QUEUED_BYTES = 1 << 20,
@@ -69,10 +69,10 @@ static const struct manifest_file *find_file(const struct restore *restore, uint
 	return manifest->world == restore->env.world ? manifest_find(manifest, name) : NULL;
 }
 
-/* Sums of the arrays in `debts`, in that order; x is NULL if there was none. */
+/* Sums of the arrays in `residuals`, in that order; x is NULL if there was none. */
 struct sums {
-	struct safetensor arrays[ARRAY_SIZE(debts)];
-	float *x[ARRAY_SIZE(debts)];
+	struct safetensor arrays[ARRAY_SIZE(residuals)];
+	float *x[ARRAY_SIZE(residuals)];
 };
 
 static int add_array(struct sums *sums, size_t i, const struct safetensor *array, struct error *err)
@@ -83,11 +83,11 @@ static int add_array(struct sums *sums, size_t i, const struct safetensor *array
 	if (!sums->x[i]) {
 		sums->x[i] = xcalloc(array->count, sizeof(float));
 		*sum = *array;
-		sum->name = (char *)(uintptr_t)debts[i];
+		sum->name = (char *)(uintptr_t)residuals[i];
 		sum->x = sums->x[i];
 	}
 	if (array->count != sum->count)
-		return error_set(err, "'%s' has %zu elements, but %zu in other files", debts[i],
+		return error_set(err, "'%s' has %zu elements, but %zu in other files", residuals[i],
 				 array->count, sum->count);
 	more = xmalloc(array->count * sizeof(*more));
 	safetensor_floats(array, more);
@@ -106,8 +106,8 @@ static int restore_add_rank(const struct restore *restore, struct sums *sums, co
 
 	if (status == 0)
 		status = safetensors_read(&file, bytes.data, bytes.length, err);
-	for (size_t i = 0; i < ARRAY_SIZE(debts) && status == 0; i++) {
-		const struct safetensor *array = safetensors_find(&file, debts[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(residuals) && status == 0; i++) {
+		const struct safetensor *array = safetensors_find(&file, residuals[i]);
 
 		if (array)
 			status = add_array(sums, i, array, err);
@@ -120,11 +120,11 @@ static int restore_add_rank(const struct restore *restore, struct sums *sums, co
 static void send_sums(const struct restore *restore, struct channel *channel, uint32_t rank,
 		      const struct sums *sums)
 {
-	struct safetensor arrays[ARRAY_SIZE(debts)];
+	struct safetensor arrays[ARRAY_SIZE(residuals)];
 	struct buf bytes = { 0 };
 	size_t count = 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(debts); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(residuals); i++)
 		if (sums->x[i])
 			arrays[count++] = sums->arrays[i];
 	if (count == 0)
@@ -132,7 +132,7 @@ static void send_sums(const struct restore *restore, struct channel *channel, ui
 	safetensors_header(&bytes, arrays, count, NULL);
 	for (size_t i = 0; i < count; i++)
 		buf_add(&bytes, arrays[i].x, arrays[i].count * sizeof(float));
-	control_put_file(&channel->out, rank, restore->env.manifest->step, "debts.safetensors",
+	control_put_file(&channel->out, rank, restore->env.manifest->step, "residuals.safetensors",
 			 bytes.data, bytes.length);
 	buf_release(&bytes);
 }
@@ -153,7 +153,7 @@ static int restore_hand_over(const struct restore *restore, struct channel *chan
 	}
 	if (status == 0)
 		send_sums(restore, channel, rank, &sums);
-	for (size_t i = 0; i < ARRAY_SIZE(debts); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(residuals); i++)
 		free(sums.x[i]);
 	return status;
 }

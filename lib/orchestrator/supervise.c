@@ -382,14 +382,14 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 enum supervise_end supervise(struct supervise *s, struct error *err)
 {
 	struct watch w = { .s = s, .halt = { .usual_s = s->grace_s, .launched = s->programs } };
-	const struct control_handlers desk = { .status = tell_status,
-					       .stop = stop_by_server,
-					       .arg = &w };
+	const struct control_handlers handlers = { .status = tell_status,
+						   .stop = stop_by_server,
+						   .arg = &w };
 	enum supervise_end end;
 
 	w.seats = xcalloc(s->world, sizeof(*w.seats));
 	w.polls = xcalloc(s->count * CHANNEL_POLLS + 1 + CONTROL_SERVER_POLLS, sizeof(*w.polls));
-	control_handlers(s->server, &desk);
+	control_handlers(s->server, &handlers);
 	end = watch(&w, err);
 	if (keeps_state(&w, end)) {
 		break_view(&w);

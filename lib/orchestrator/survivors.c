@@ -206,8 +206,8 @@ static const struct view_kept *kept_by(const struct channel *channels, size_t co
 	return NULL;
 }
 
-uint64_t survivors_divide(struct view_heritage *out, const struct channel *channels, size_t count,
-			  uint32_t world, bool replicated)
+uint64_t survivors_divide(struct view_state_source *out, const struct channel *channels,
+			  size_t count, uint32_t world, bool replicated)
 {
 	const struct view_kept *best = NULL;
 	bool common = true;

@@ -16,7 +16,7 @@ struct error;
 struct heartbeat;
 struct host;
 struct hosts;
-struct view_heritage;
+struct view_state_source;
 struct view_kept;
 
 /* Zeroed is valid and empty. The hosts of all views are borrowed until its release. */
@@ -52,7 +52,7 @@ void survivors_release(struct survivors *survivors); /* and the sessions */
  * reported. `replicated`: all ranks had the same weights after each step. Returns the step to go on
  * from, or 0 if none has kept its state.
  */
-uint64_t survivors_divide(struct view_heritage *out, const struct channel *channels, size_t count,
-			  uint32_t world, bool replicated);
+uint64_t survivors_divide(struct view_state_source *out, const struct channel *channels,
+			  size_t count, uint32_t world, bool replicated);
 
 #endif

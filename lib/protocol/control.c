@@ -287,7 +287,7 @@ void control_put_plan(struct buf *out, const struct control_plan *plan)
 		wire_put_text(&p, plan->paths[i]);
 		wire_put_text(&p, plan->digests[i]);
 	}
-	view_put_heritage(&p, &plan->heritage);
+	view_put_state_source(&p, &plan->state_source);
 	put_payload(out, CONTROL_PLAN, plan->first_rank, &p);
 }
 
@@ -313,7 +313,7 @@ int control_get_plan(struct control_plan *out, const struct control_frame *frame
 		plan.key[i] = wire_get_u8(&wire);
 	get_fields(&wire, plan_fields, &plan);
 	get_files(&plan, &wire);
-	plan.heritage = view_get_heritage(&wire);
+	plan.state_source = view_get_state_source(&wire);
 	if (check_end(&wire, frame, err) < 0) {
 		control_plan_release(&plan);
 		return -1;
@@ -332,7 +332,7 @@ void control_plan_release(struct control_plan *plan)
 	}
 	free(plan->paths);
 	free(plan->digests);
-	view_heritage_release(&plan->heritage);
+	view_state_source_release(&plan->state_source);
 	free_fields(plan_fields, plan);
 	*plan = (struct control_plan){ 0 };
 }

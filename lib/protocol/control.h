@@ -137,7 +137,7 @@ struct control_plan {
 	uint64_t run;	  /* a number for all views */
 	double orphans_s; /* longest wait after losing contact with the orchestrator; 0: none */
 	bool outlives;	  /* workers also wait if the orchestrator has ended */
-	struct view_heritage heritage;
+	struct view_state_source state_source;
 };
 
 struct control_address {

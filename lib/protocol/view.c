@@ -62,41 +62,41 @@ int view_get_out(struct view_kept **out, uint32_t *count, const struct control_f
 	return error_set(err, "malformed report of what ranks have kept");
 }
 
-void view_put_heritage(struct buf *out, const struct view_heritage *heritage)
+void view_put_state_source(struct buf *out, const struct view_state_source *state_source)
 {
-	wire_put_u32(out, heritage->donor);
-	wire_put_u8(out, heritage->mean);
-	wire_put_u8(out, heritage->common);
-	wire_put_u8(out, heritage->evaluated);
-	wire_put_u8(out, heritage->saved);
-	wire_put_u32(out, heritage->count);
-	for (uint32_t i = 0; i < heritage->count; i++)
-		wire_put_u32(out, heritage->ranks[i]);
+	wire_put_u32(out, state_source->donor);
+	wire_put_u8(out, state_source->mean);
+	wire_put_u8(out, state_source->common);
+	wire_put_u8(out, state_source->evaluated);
+	wire_put_u8(out, state_source->saved);
+	wire_put_u32(out, state_source->count);
+	for (uint32_t i = 0; i < state_source->count; i++)
+		wire_put_u32(out, state_source->ranks[i]);
 }
 
-struct view_heritage view_get_heritage(struct wire *wire)
+struct view_state_source view_get_state_source(struct wire *wire)
 {
-	struct view_heritage heritage = { 0 };
+	struct view_state_source state_source = { 0 };
 
-	heritage.donor = wire_get_u32(wire);
-	heritage.mean = wire_get_u8(wire);
-	heritage.common = wire_get_u8(wire);
-	heritage.evaluated = wire_get_u8(wire);
-	heritage.saved = wire_get_u8(wire);
-	heritage.count = wire_get_u32(wire);
-	if (heritage.count > wire->left / sizeof(uint32_t)) {
+	state_source.donor = wire_get_u32(wire);
+	state_source.mean = wire_get_u8(wire);
+	state_source.common = wire_get_u8(wire);
+	state_source.evaluated = wire_get_u8(wire);
+	state_source.saved = wire_get_u8(wire);
+	state_source.count = wire_get_u32(wire);
+	if (state_source.count > wire->left / sizeof(uint32_t)) {
 		wire->failed = true;
-		heritage.count = 0;
+		state_source.count = 0;
 	}
-	if (heritage.count)
-		heritage.ranks = xcalloc(heritage.count, sizeof(*heritage.ranks));
-	for (uint32_t i = 0; i < heritage.count; i++)
-		heritage.ranks[i] = wire_get_u32(wire);
-	return heritage;
+	if (state_source.count)
+		state_source.ranks = xcalloc(state_source.count, sizeof(*state_source.ranks));
+	for (uint32_t i = 0; i < state_source.count; i++)
+		state_source.ranks[i] = wire_get_u32(wire);
+	return state_source;
 }
 
-void view_heritage_release(struct view_heritage *heritage)
+void view_state_source_release(struct view_state_source *state_source)
 {
-	free(heritage->ranks);
-	*heritage = (struct view_heritage){ 0 };
+	free(state_source->ranks);
+	*state_source = (struct view_state_source){ 0 };
 }

@@ -27,7 +27,7 @@ void view_put_kept(struct buf *out, const struct view_kept *kept);
 struct view_kept view_get_kept(struct wire *wire);
 
 /* Origin of the weights and optimizer state with which the ranks of a view begin. */
-struct view_heritage {
+struct view_state_source {
 	/* [count] Former number of each rank that has kept its state; VIEW_NONE: the rank has none
 	 * of use. Owned. */
 	uint32_t *ranks;
@@ -46,8 +46,8 @@ int view_get_out(struct view_kept **out, uint32_t *count, const struct control_f
 		 struct error *err);
 
 /* Part of a plan. */
-void view_put_heritage(struct buf *out, const struct view_heritage *heritage);
-struct view_heritage view_get_heritage(struct wire *wire);
-void view_heritage_release(struct view_heritage *heritage);
+void view_put_state_source(struct buf *out, const struct view_state_source *state_source);
+struct view_state_source view_get_state_source(struct wire *wire);
+void view_state_source_release(struct view_state_source *state_source);
 
 #endif

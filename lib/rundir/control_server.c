@@ -39,7 +39,7 @@ struct control_server {
 	int listener, log;
 	struct client clients[CONTROL_SERVER_CLIENTS];
 	size_t count;
-	struct control_handlers desk;
+	struct control_handlers handlers;
 	control_resizer *resize; /* NULL: refused */
 	void *resize_arg;
 	double opened; /* since 1970 */
@@ -113,7 +113,7 @@ static void answer_status(struct control_server *server, struct client *client)
 
 	json_add_count(json, "pid", (uint64_t)getpid());
 	json_add_real(json, "started", server->opened);
-	server->desk.status(server->desk.arg, json);
+	server->handlers.status(server->handlers.arg, json);
 	add_line(&client->out, json);
 	json_free(json);
 }
@@ -153,8 +153,8 @@ static void control_server_answer(struct control_server *server, struct client *
 	if (ask && strcmp(ask, "stop") == 0) {
 		grace_s = json_get_real(question, "grace_s", NAN);
 		client->waits = true;
-		server->desk.stop(server->desk.arg, grace_s >= 0 ? grace_s : NAN,
-				  json_get_bool(question, "now", false));
+		server->handlers.stop(server->handlers.arg, grace_s >= 0 ? grace_s : NAN,
+				      json_get_bool(question, "now", false));
 	} else if (ask && strcmp(ask, "attach") == 0) {
 		client->waits = client->attached = true;
 	} else if (!ask || strcmp(ask, "status") != 0) {
@@ -250,10 +250,10 @@ struct control_server *control_server_open(const char *dir, const char *log_path
 	return server;
 }
 
-void control_handlers(struct control_server *server, const struct control_handlers *desk)
+void control_handlers(struct control_server *server, const struct control_handlers *handlers)
 {
 	if (server)
-		server->desk = *desk;
+		server->handlers = *handlers;
 }
 
 void control_resize(struct control_server *server, control_resizer *resize, void *arg)

@@ -34,7 +34,7 @@ struct control_handlers {
 struct control_server *control_server_open(const char *dir, const char *log_path,
 					   struct error *err);
 void control_handlers(struct control_server *server,
-		      const struct control_handlers *desk); /* copied; needed to answer */
+		      const struct control_handlers *handlers); /* copied; needed to answer */
 /* Handles requests to resize, in all phases of the run; without it they are refused. */
 typedef int control_resizer(void *arg, const struct json *question, struct error *err);
 void control_resize(struct control_server *server, control_resizer *resize, void *arg);

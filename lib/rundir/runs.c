@@ -183,7 +183,7 @@ static double file_time(const char *dir, const char *name)
 	return (double)about.st_mtim.tv_sec + (double)about.st_mtim.tv_nsec * 1e-9;
 }
 
-/* A killed orchestrator died within one interval after the last renewal of its lock. */
+/* A killed orchestrator died within one interval after the last reexec of its lock. */
 static bool has_orphans(const char *dir)
 {
 	char *path = path_join(dir, RUN_ORPHANS);

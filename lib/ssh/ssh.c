@@ -170,7 +170,7 @@ static struct ssh *session_new(const struct host *host, struct ssh_wait until)
 	struct ssh *ssh = xcalloc(1, sizeof(*ssh));
 
 	pthread_mutex_init(&ssh->lock, NULL);
-	pthread_mutex_init(&ssh->renewal, NULL);
+	pthread_mutex_init(&ssh->reexec, NULL);
 	ssh->host = host;
 	ssh->until = until;
 	ssh->fd = ssh->wake = -1;
@@ -269,10 +269,10 @@ int ssh_renew(struct ssh *ssh, struct error *err)
 {
 	int status = 0;
 
-	pthread_mutex_lock(&ssh->renewal);
+	pthread_mutex_lock(&ssh->reexec);
 	if (ssh_is_spent(ssh)) /* else another thread was faster */
 		status = connect_anew(ssh, err);
-	pthread_mutex_unlock(&ssh->renewal);
+	pthread_mutex_unlock(&ssh->reexec);
 	return status;
 }
 
@@ -482,7 +482,7 @@ void ssh_close(struct ssh *ssh)
 	ssh_end_session(ssh);
 	ssh_jump_drop(ssh->jump);
 	pthread_mutex_destroy(&ssh->lock);
-	pthread_mutex_destroy(&ssh->renewal);
+	pthread_mutex_destroy(&ssh->reexec);
 	free(ssh->polls);
 	free(ssh);
 }

@@ -60,7 +60,7 @@ struct ssh {
 	bool progress, waits; /* bytes moved in this round; libssh2 waits for the server */
 	bool served;	      /* a command has ended here */
 
-	pthread_mutex_t renewal; /* held while connecting again */
+	pthread_mutex_t reexec; /* held while connecting again */
 	pthread_mutex_t lock;
 	struct ssh_channel *arrivals; /* under lock: channels for the pump to take over */
 	bool closing;		      /* under lock */

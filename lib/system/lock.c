@@ -165,7 +165,7 @@ static enum flock_state try_flock(int fd, int operation)
 	return errno == EWOULDBLOCK ? FLOCK_HELD : FLOCK_UNSUPPORTED;
 }
 
-/* A current lease may be that of a crashed machine, or a copy. Only a renewal proves a holder. */
+/* A current lease may be that of a crashed machine, or a copy. Only a reexec proves a holder. */
 static bool await_holder(struct lock_holder *out, enum flock_state state, const char *path)
 {
 	double deadline = clock_now() + LOCK_LEASE_S;

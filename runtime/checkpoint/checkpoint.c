@@ -7,7 +7,7 @@
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
 
 /* Adds a file of arrays, and empties `arrays`. */
@@ -21,13 +21,13 @@ static void add_arrays(struct checkpoint_sender *sender, const char *name,
 	*arrays = (struct checkpoint_arrays){ 0 };
 }
 
-/* Adds a file that the trainee writes in a form of its own. */
-static int add_state(struct checkpoint_sender *sender, const char *name, struct trainee *trainee,
-		     enum trainee_state state, struct error *err)
+/* Adds a file that the backend writes in a form of its own. */
+static int add_state(struct checkpoint_sender *sender, const char *name, struct backend *backend,
+		     enum backend_state state, struct error *err)
 {
 	struct checkpoint_file file = { 0 };
 
-	if (trainee->ops->save(trainee, state, &file.head, err) < 0)
+	if (backend->ops->save(backend, state, &file.head, err) < 0)
 		return -1;
 	file.name = xstrdup(name);
 	checkpoint_sender_add(sender, &file);
@@ -40,14 +40,14 @@ static int add_states(struct checkpoint_sender *sender, const struct checkpoint_
 {
 	char name[64];
 
-	if (!parts->trainee->ops->save)
+	if (!parts->backend->ops->save)
 		return 0;
 	if (sender->rank == 0 &&
-	    add_state(sender, "script.pt", parts->trainee, TRAINEE_COMMON, err) < 0)
+	    add_state(sender, "script.pt", parts->backend, BACKEND_COMMON, err) < 0)
 		return -1;
 	snprintf(name, sizeof(name), "rank-%u.pt", sender->rank);
-	return add_state(sender, name, parts->trainee,
-			 parts->replicated ? TRAINEE_OWN : TRAINEE_WHOLE, err);
+	return add_state(sender, name, parts->backend,
+			 parts->replicated ? BACKEND_OWN : BACKEND_WHOLE, err);
 }
 
 int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes_on,
@@ -58,12 +58,12 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes
 	char name[64];
 	const float *mean;
 
-	if (sync_mean(parts->sync, parts->trainee->weight, &mean, err) < 0)
+	if (sync_mean(parts->sync, parts->backend->weight, &mean, err) < 0)
 		return -1;
 	checkpoint_sender_begin(sender, step);
 	if (sender->rank == 0 || in_pieces) {
-		checkpoint_arrays_add(&arrays, "", parts->trainee->model, mean);
-		add_arrays(sender, "model.safetensors", parts->trainee->schema, &arrays);
+		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
+		add_arrays(sender, "model.safetensors", parts->backend->schema, &arrays);
 		checkpoint_arrays_slots(&arrays, parts);
 		add_arrays(sender, "optimizer.safetensors", NULL, &arrays);
 	}

@@ -17,12 +17,12 @@ struct exchange;
 struct group;
 struct net;
 struct sync;
-struct trainee;
-struct view_heritage;
+struct backend;
+struct view_state_source;
 
 /* Contents of a checkpoint. All pointers are borrowed. */
 struct checkpoint_parts {
-	struct trainee *trainee;
+	struct backend *backend;
 	struct sync *sync;
 	struct exchange *exchange;
 	float *shares; /* [world] samples of a batch; NULL: equal ones */
@@ -52,10 +52,10 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
  * are the initial ones, unless they have had their own. */
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err);
 /* The same for a view after the first one: the state comes from what ranks have kept, which is in
- * `memory` if this one has. Its debts go to the ranks that a checkpoint would bring them to. */
+ * `memory` if this one has. Its residuals go to the ranks that a checkpoint would bring them to. */
 int checkpoint_reader_inherit(struct checkpoint_reader *reader,
 			      const struct checkpoint_memory *memory,
-			      const struct view_heritage *heritage, struct error *err);
+			      const struct view_state_source *state_source, struct error *err);
 void checkpoint_reader_free(struct checkpoint_reader *reader); /* may be NULL */
 
 #endif

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/checkpoint/debts.h"
+#include "lib/checkpoint/residuals.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/model.h"
 #include "runtime/sync/core/sync.h"
 
@@ -53,15 +53,15 @@ static void add_flat(struct checkpoint_arrays *arrays, const char *prefix, const
 
 void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
 {
-	const struct trainee *trainee = parts->trainee;
-	size_t slots = trainee_slots(trainee);
+	const struct backend *backend = parts->backend;
+	size_t slots = backend_slots(backend);
 
 	for (size_t i = 0; i < slots; i++) {
 		const char *name;
-		const float *slot = trainee->ops->slot(trainee, i, &name);
+		const float *slot = backend->ops->slot(backend, i, &name);
 		char *prefix = xasprintf("%s.", name);
 
-		checkpoint_arrays_add(arrays, prefix, trainee->model, slot);
+		checkpoint_arrays_add(arrays, prefix, backend->model, slot);
 		free(prefix);
 	}
 }
@@ -79,21 +79,22 @@ void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkp
 	if (parts->shares)
 		add_flat(arrays, "", "shares", parts->shares, parts->world);
 	if (!parts->replicated) {
-		checkpoint_arrays_add(arrays, "weight.", parts->trainee->model,
-				      parts->trainee->weight);
+		checkpoint_arrays_add(arrays, "weight.", parts->backend->model,
+				      parts->backend->weight);
 		checkpoint_arrays_slots(arrays, parts);
 	}
 }
 
-void checkpoint_arrays_debts(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+void checkpoint_arrays_residuals(struct checkpoint_arrays *arrays,
+				 const struct checkpoint_parts *parts)
 {
-	static const char *const debts[] = { CHECKPOINT_DEBTS };
+	static const char *const residuals[] = { CHECKPOINT_RESIDUALS };
 	struct state_array state[STATE_ARRAYS];
 	size_t states = exchange_state(parts->exchange, state);
 
 	for (size_t i = 0; i < states; i++)
-		for (size_t k = 0; k < ARRAY_SIZE(debts); k++)
-			if (strcmp(state[i].name, debts[k]) == 0)
+		for (size_t k = 0; k < ARRAY_SIZE(residuals); k++)
+			if (strcmp(state[i].name, residuals[k]) == 0)
 				add_flat(arrays, "", state[i].name, state[i].x, state[i].count);
 }
 

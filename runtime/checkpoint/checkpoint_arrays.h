@@ -22,8 +22,8 @@ void checkpoint_arrays_slots(struct checkpoint_arrays *arrays,
 /* The state of this rank alone. */
 void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts);
 /* The part of it that other ranks can take over. */
-void checkpoint_arrays_debts(struct checkpoint_arrays *arrays,
-			     const struct checkpoint_parts *parts);
+void checkpoint_arrays_residuals(struct checkpoint_arrays *arrays,
+				 const struct checkpoint_parts *parts);
 void checkpoint_arrays_release(struct checkpoint_arrays *arrays);
 
 #endif

@@ -25,11 +25,11 @@
 #include "lib/system/limit.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 
 #define NAME "dstrain-rank-state"
 
-enum { MODEL, OPTIMIZER, DEBTS, SCRIPT, FILES };
+enum { MODEL, OPTIMIZER, RESIDUALS, SCRIPT, FILES };
 
 /* A file, as its header (or all of it) and the arrays that follow. */
 struct kept_file {
@@ -38,7 +38,7 @@ struct kept_file {
 };
 
 static const char *const names[FILES] = { "model.safetensors", "optimizer.safetensors",
-					  "debts.safetensors", "script.pt" };
+					  "residuals.safetensors", "script.pt" };
 
 static size_t kept_bytes(const struct kept_file *file)
 {
@@ -52,19 +52,19 @@ static size_t kept_bytes(const struct kept_file *file)
 static int collect_parts(struct kept_file *files, const struct checkpoint_parts *parts, bool common,
 			 const float *weight, struct error *err)
 {
-	struct trainee *trainee = parts->trainee;
+	struct backend *backend = parts->backend;
 
-	checkpoint_arrays_add(&files[MODEL].arrays, "", trainee->model, weight);
+	checkpoint_arrays_add(&files[MODEL].arrays, "", backend->model, weight);
 	checkpoint_arrays_slots(&files[OPTIMIZER].arrays, parts);
 	if (common)
-		checkpoint_arrays_debts(&files[DEBTS].arrays, parts);
+		checkpoint_arrays_residuals(&files[RESIDUALS].arrays, parts);
 	for (size_t i = 0; i < SCRIPT; i++)
-		if (files[i].arrays.count || i != DEBTS)
+		if (files[i].arrays.count || i != RESIDUALS)
 			safetensors_header(&files[i].head, files[i].arrays.entries,
 					   files[i].arrays.count,
-					   i == MODEL ? trainee->schema : NULL);
-	return trainee->ops->save
-		       ? trainee->ops->save(trainee, TRAINEE_COMMON, &files[SCRIPT].head, err)
+					   i == MODEL ? backend->schema : NULL);
+	return backend->ops->save
+		       ? backend->ops->save(backend, BACKEND_COMMON, &files[SCRIPT].head, err)
 		       : 0;
 }
 

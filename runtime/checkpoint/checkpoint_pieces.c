@@ -11,18 +11,18 @@
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/coll/coll.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/model.h"
 #include "runtime/transport/transport.h"
 
 bool checkpoint_pieces_pay(const struct checkpoint_pieces *pieces,
 			   const struct checkpoint_parts *parts)
 {
-	size_t blocks = 1 + trainee_slots(parts->trainee);
+	size_t blocks = 1 + backend_slots(parts->backend);
 	const char *first;
 
 	if (!pieces->net || !parts->replicated ||
-	    blocks * model_count(parts->trainee->model) * sizeof(float) <
+	    blocks * model_count(parts->backend->model) * sizeof(float) <
 		    2 * CHECKPOINT_PIECE_BYTES)
 		return false;
 	first = net_host(pieces->net, 0);

@@ -14,12 +14,12 @@
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/coll/coll.h"
 #include "runtime/device/cpu.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/transport/transport.h"
 
-enum kind { MODEL, OPTIMIZER, OWN, DEBTS, ARRAY_FILES };
+enum kind { MODEL, OPTIMIZER, OWN, RESIDUALS, ARRAY_FILES };
 
 /* A file of arrays. */
 struct file {
@@ -34,9 +34,9 @@ struct checkpoint_reader {
 	struct net *net;
 	const struct group *world;
 	struct file files[ARRAY_FILES];
-	struct buf common, state; /* of trainee_ops.save: on rank 0; of this rank */
-	struct buf own;	  /* of a trainee with such state, which is restored before these arrays */
-	struct buf debts; /* that this rank has kept, for any rank */
+	struct buf common, state; /* of backend_ops.save: on rank 0; of this rank */
+	struct buf own; /* of a backend with such state, which is restored before these arrays */
+	struct buf residuals; /* that this rank has kept, for any rank */
 	bool failed;
 	struct error problem; /* the first one */
 };
@@ -48,7 +48,7 @@ static const char *const names[ARRAY_FILES] = {
 	[MODEL] = "model.safetensors",
 	[OPTIMIZER] = "optimizer.safetensors",
 	[OWN] = "rank-N.safetensors",
-	[DEBTS] = "debts.safetensors",
+	[RESIDUALS] = "residuals.safetensors",
 };
 
 /* Finds the arrays of `wanted`, which need equal sizes: either all are required, or missing ones
@@ -91,13 +91,13 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 	int status;
 
 	if (file->kind == MODEL)
-		return weights_place(parts->trainee->weight, parts->trainee->model, read, to, err);
+		return weights_place(parts->backend->weight, parts->backend->model, read, to, err);
 	if (file->kind == OPTIMIZER)
 		checkpoint_arrays_slots(&wanted, parts);
 	else
 		checkpoint_arrays_own(&wanted, parts);
 	file->skipped = file->kind == OWN && !has_all(read, &wanted);
-	status = file->skipped ? 0 : find_places(&wanted, file->kind != DEBTS, read, to, err);
+	status = file->skipped ? 0 : find_places(&wanted, file->kind != RESIDUALS, read, to, err);
 	checkpoint_arrays_release(&wanted);
 	return status;
 }
@@ -151,7 +151,7 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 		kind++;
 	if (kind == ARRAY_FILES)
 		kind = OWN;
-	if (kind == OWN && reader->parts->trainee->ops->restore)
+	if (kind == OWN && reader->parts->backend->ops->restore)
 		buf_add(&reader->own, chunk->bytes, chunk->length);
 	else
 		reader_add(reader, kind, chunk->size, chunk->bytes, chunk->length);
@@ -173,19 +173,19 @@ static int share_bytes(struct buf *bytes, struct net *net, const struct group *g
 	return length ? coll_broadcast(net, group, root, bytes->data, length, err) : 0;
 }
 
-/* Rank `from` has the common state of a trainee that reads its own. */
+/* Rank `from` has the common state of a backend that reads its own. */
 static int share_common(struct checkpoint_reader *reader, int from, struct error *err)
 {
-	struct trainee *trainee = reader->parts->trainee;
+	struct backend *backend = reader->parts->backend;
 	struct buf *state = &reader->common;
 	int status;
 
-	if (!trainee->ops->restore)
+	if (!backend->ops->restore)
 		return 0;
 	status = share_bytes(state, reader->net, reader->world, group_index(reader->world, from),
 			     err);
 	if (status == 0 && state->length)
-		status = trainee->ops->restore(trainee, state, err);
+		status = backend->ops->restore(backend, state, err);
 	buf_release(state);
 	return status;
 }
@@ -197,7 +197,7 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 	uint8_t have = own->stream.begun && !own->skipped;
 
 	*out = false;
-	if (reader->parts->replicated || reader->parts->trainee->ops->restore)
+	if (reader->parts->replicated || reader->parts->backend->ops->restore)
 		return 0;
 	if (coll_broadcast(reader->net, reader->world, group_index(reader->world, 0), &have,
 			   sizeof(have), err) < 0)
@@ -214,18 +214,18 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 static int share_arrays(const struct checkpoint_reader *reader, int from, bool weights,
 			struct error *err)
 {
-	const struct trainee *trainee = reader->parts->trainee;
-	size_t bytes = model_count(trainee->model) * sizeof(float);
-	size_t slots = trainee_slots(trainee);
+	const struct backend *backend = reader->parts->backend;
+	size_t bytes = model_count(backend->model) * sizeof(float);
+	size_t slots = backend_slots(backend);
 	int root = group_index(reader->world, from);
 	const char *name;
 
 	if (weights &&
-	    coll_broadcast(reader->net, reader->world, root, trainee->weight, bytes, err) < 0)
+	    coll_broadcast(reader->net, reader->world, root, backend->weight, bytes, err) < 0)
 		return -1;
 	for (size_t i = 0; i < slots; i++)
 		if (coll_broadcast(reader->net, reader->world, root,
-				   trainee->ops->slot(trainee, i, &name), bytes, err) < 0)
+				   backend->ops->slot(backend, i, &name), bytes, err) < 0)
 			return -1;
 	return 0;
 }
@@ -246,12 +246,12 @@ static int reader_check(struct checkpoint_reader *reader, struct error *err)
 
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 {
-	struct trainee *trainee = reader->parts->trainee;
+	struct backend *backend = reader->parts->backend;
 	bool own;
 
 	if (reader_check(reader, err) < 0 || have_own(reader, &own, err) < 0 ||
 	    (!own && share_arrays(reader, 0, true, err) < 0) || share_common(reader, 0, err) < 0 ||
-	    (reader->state.length && trainee->ops->restore(trainee, &reader->state, err) < 0))
+	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))
 		return -1;
 	if (reader->own.length)
 		reader_add(reader, OWN, reader->own.length, reader->own.data, reader->own.length);
@@ -265,76 +265,76 @@ static void recall(void *arg, const struct control_chunk *file)
 {
 	struct checkpoint_reader *reader = arg;
 
-	if (strcmp(file->name, names[DEBTS]) == 0)
-		buf_add(&reader->debts, file->bytes, file->length);
+	if (strcmp(file->name, names[RESIDUALS]) == 0)
+		buf_add(&reader->residuals, file->bytes, file->length);
 	else
 		checkpoint_reader_take(reader, file);
 }
 
 /* Sets the weights of all ranks to the mean of those that were kept. */
 static int average_kept(const struct checkpoint_reader *reader,
-			const struct view_heritage *heritage, struct error *err)
+			const struct view_state_source *state_source, struct error *err)
 {
-	struct trainee *trainee = reader->parts->trainee;
-	size_t count = model_count(trainee->model), kept = 0;
+	struct backend *backend = reader->parts->backend;
+	size_t count = model_count(backend->model), kept = 0;
 
-	for (uint32_t i = 0; i < heritage->count; i++)
-		kept += heritage->ranks[i] != VIEW_NONE;
-	if (heritage->ranks[net_rank(reader->net)] == VIEW_NONE)
-		memset(trainee->weight, 0, count * sizeof(float));
-	if (coll_allreduce(reader->net, reader->world, COLL_AUTO, trainee->weight, count, err) < 0)
+	for (uint32_t i = 0; i < state_source->count; i++)
+		kept += state_source->ranks[i] != VIEW_NONE;
+	if (state_source->ranks[net_rank(reader->net)] == VIEW_NONE)
+		memset(backend->weight, 0, count * sizeof(float));
+	if (coll_allreduce(reader->net, reader->world, COLL_AUTO, backend->weight, count, err) < 0)
 		return -1;
-	cpu_scale(trainee->weight, 1 / (float)kept, count);
+	cpu_scale(backend->weight, 1 / (float)kept, count);
 	return 0;
 }
 
-/* Each rank gets the debts of the one that had its number. */
-static int hand_over_debts(struct checkpoint_reader *reader, const struct view_heritage *heritage,
-			   struct error *err)
+/* Each rank gets the residuals of the one that had its number. */
+static int hand_over_residuals(struct checkpoint_reader *reader,
+			       const struct view_state_source *state_source, struct error *err)
 {
 	uint32_t own = (uint32_t)net_rank(reader->net);
 	struct buf mine = { 0 };
 	int status = 0;
 
-	for (uint32_t from = 0; from < heritage->count && status == 0; from++) {
-		uint32_t to = heritage->ranks[from];
+	for (uint32_t from = 0; from < state_source->count && status == 0; from++) {
+		uint32_t to = state_source->ranks[from];
 		int pair[] = { (int)from, (int)to };
 		struct group group = { .ranks = pair, .count = 2, .index = to == own, .id = PAIR };
 
-		if (to >= heritage->count || (own != from && own != to))
+		if (to >= state_source->count || (own != from && own != to))
 			continue;
 		if (from == to)
-			buf_add(&mine, reader->debts.data, reader->debts.length);
+			buf_add(&mine, reader->residuals.data, reader->residuals.length);
 		else
-			status = share_bytes(own == from ? &reader->debts : &mine, reader->net,
+			status = share_bytes(own == from ? &reader->residuals : &mine, reader->net,
 					     &group, 0, err);
 	}
 	if (status == 0 && mine.length)
-		reader_add(reader, DEBTS, mine.length, mine.data, mine.length);
+		reader_add(reader, RESIDUALS, mine.length, mine.data, mine.length);
 	buf_release(&mine);
 	return status;
 }
 
 int checkpoint_reader_inherit(struct checkpoint_reader *reader,
 			      const struct checkpoint_memory *memory,
-			      const struct view_heritage *heritage, struct error *err)
+			      const struct view_state_source *state_source, struct error *err)
 {
 	bool all = true;
 
-	if (heritage->ranks[net_rank(reader->net)] != VIEW_NONE &&
+	if (state_source->ranks[net_rank(reader->net)] != VIEW_NONE &&
 	    checkpoint_memory_read(memory, recall, reader, err) < 0)
 		return -1;
 	if (reader_check(reader, err) < 0)
 		return -1;
-	for (uint32_t i = 0; i < heritage->count; i++)
-		all &= heritage->ranks[i] != VIEW_NONE;
-	if (heritage->mean && average_kept(reader, heritage, err) < 0)
+	for (uint32_t i = 0; i < state_source->count; i++)
+		all &= state_source->ranks[i] != VIEW_NONE;
+	if (state_source->mean && average_kept(reader, state_source, err) < 0)
 		return -1;
-	if ((heritage->mean || !all) &&
-	    share_arrays(reader, (int)heritage->donor, !heritage->mean, err) < 0)
+	if ((state_source->mean || !all) &&
+	    share_arrays(reader, (int)state_source->donor, !state_source->mean, err) < 0)
 		return -1;
-	if (share_common(reader, (int)heritage->donor, err) < 0 ||
-	    (heritage->common && hand_over_debts(reader, heritage, err) < 0))
+	if (share_common(reader, (int)state_source->donor, err) < 0 ||
+	    (state_source->common && hand_over_residuals(reader, state_source, err) < 0))
 		return -1;
 	return reader_check(reader, err);
 }
@@ -348,6 +348,6 @@ void checkpoint_reader_free(struct checkpoint_reader *reader)
 	buf_release(&reader->common);
 	buf_release(&reader->state);
 	buf_release(&reader->own);
-	buf_release(&reader->debts);
+	buf_release(&reader->residuals);
 	free(reader);
 }

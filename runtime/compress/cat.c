@@ -11,10 +11,10 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/compress/core/chances.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/cutoff.h"
 #include "runtime/compress/core/indices.h"
+#include "runtime/compress/core/probabilities.h"
 #include "runtime/compress/core/sparse.h"
 #include "runtime/device/codec.h"
 #include "runtime/device/kernels.h"
@@ -144,42 +144,45 @@ static size_t put_dense(const struct compress_input *input, unsigned char *out)
 }
 
 /* Factors that differ between ranks would move the optimum of their sum. */
-static struct chances draw_of(const struct cat_params *cat, const struct compress_input *input)
+static struct probabilities draw_of(const struct cat_params *cat,
+				    const struct compress_input *input)
 {
 	struct cutoff_rule rule = rule_of(cat, input);
-	struct chances chances = chances_choose(&rule, input->x, input->count);
+	struct probabilities probabilities = probabilities_choose(&rule, input->x, input->count);
 
 	if (cat->unbiased)
-		chances.omega = 1;
-	return chances;
+		probabilities.omega = 1;
+	return probabilities;
 }
 
 /* Draws twice with the same random numbers: first the count, then the coordinates. */
 static size_t encode_drawn(const struct cat_params *cat, const struct compress_input *input,
 			   unsigned char *out)
 {
-	struct chances chances = draw_of(cat, input);
+	struct probabilities probabilities = draw_of(cat, input);
 	unsigned char *values = out + SPARSE_HEADER;
 	size_t chosen = 0, at, drawn, count = input->count;
-	uint16_t places[CHANCES_BLOCK];
+	uint16_t places[PROBABILITIES_BLOCK];
 	struct index_writer writer;
 
-	if (chances.dense)
+	if (probabilities.dense)
 		return put_dense(input, out);
-	for (at = 0; at < count && chances.number > 0; at += CHANCES_BLOCK)
-		chosen += chances_draw(&chances, &input->rng, input->first, input->x, at,
-				       count - at < CHANCES_BLOCK ? count - at : CHANCES_BLOCK,
-				       places);
+	for (at = 0; at < count && probabilities.number > 0; at += PROBABILITIES_BLOCK)
+		chosen += probabilities_draw(
+			&probabilities, &input->rng, input->first, input->x, at,
+			count - at < PROBABILITIES_BLOCK ? count - at : PROBABILITIES_BLOCK,
+			places);
 	sparse_put_header(out, chosen);
 	if (chosen == 0)
 		return SPARSE_HEADER;
 	writer = indices_write(values + chosen * sizeof(float), chosen, count);
-	for (at = 0; at < count; at += CHANCES_BLOCK) {
-		drawn = chances_draw(&chances, &input->rng, input->first, input->x, at,
-				     count - at < CHANCES_BLOCK ? count - at : CHANCES_BLOCK,
-				     places);
+	for (at = 0; at < count; at += PROBABILITIES_BLOCK) {
+		drawn = probabilities_draw(&probabilities, &input->rng, input->first, input->x, at,
+					   count - at < PROBABILITIES_BLOCK ? count - at
+									    : PROBABILITIES_BLOCK,
+					   places);
 		for (size_t k = 0; k < drawn; k++, values += sizeof(float)) {
-			float value = chances_value(&chances, input->x[at + places[k]]);
+			float value = probabilities_value(&probabilities, input->x[at + places[k]]);
 
 			memcpy(values, &value, sizeof(value));
 			indices_put(&writer, at + places[k]);
@@ -301,12 +304,12 @@ static size_t any(const void *params, size_t count)
 /* Root of the summed squares of each coordinate's larger error: sent, or not sent. */
 static double drawn_error(const struct cat_params *cat, const struct compress_input *input)
 {
-	struct chances chances = draw_of(cat, input);
+	struct probabilities probabilities = draw_of(cat, input);
 	double sum = 0;
 
-	for (size_t i = 0; i < input->count && !chances.dense; i++) {
+	for (size_t i = 0; i < input->count && !probabilities.dense; i++) {
 		double x = (double)input->x[i];
-		double off = fabs((double)chances_value(&chances, input->x[i]) - x);
+		double off = fabs((double)probabilities_value(&probabilities, input->x[i]) - x);
 
 		off = x != 0 ? fmax(off, fabs(x)) : 0;
 		sum += off * off;
@@ -337,17 +340,18 @@ static bool runs_away(const void *params)
 	return ((const struct cat_params *)params)->variant == STOCHASTIC;
 }
 
-static void cat_advise(const void *params, const struct compress_outlook *outlook, struct buf *out)
+static void cat_advise(const void *params, const struct compress_conditions *conditions,
+		       struct buf *out)
 {
 	const struct cat_params *cat = params;
 	const double enough = 500; /* 354 steps: 2.2 points behind float32 */
 
-	if (!sparse_advise(outlook, out) && cat->variant != STOCHASTIC && outlook->steps > 0 &&
-	    outlook->steps < enough)
+	if (!sparse_advise(conditions, out) && cat->variant != STOCHASTIC &&
+	    conditions->steps > 0 && conditions->steps < enough)
 		buf_addf(
 			out,
 			"%.0f steps are few for such sparse messages; set compress.scheme=powersgd",
-			outlook->steps);
+			conditions->steps);
 }
 
 const struct compressor compress_cat = {

@@ -115,13 +115,14 @@ static void dgc_adapt(const void *params, const struct compress_step *step, floa
 		state[0] = (float)(first_share * pow(share / first_share, done));
 }
 
-static void dgc_advise(const void *params, const struct compress_outlook *outlook, struct buf *out)
+static void dgc_advise(const void *params, const struct compress_conditions *conditions,
+		       struct buf *out)
 {
 	const struct dgc_params *dgc = params;
 
-	if (!sparse_advise(outlook, out) && dgc->share > 0 && dgc->share * outlook->steps < 1)
+	if (!sparse_advise(conditions, out) && dgc->share > 0 && dgc->share * conditions->steps < 1)
 		buf_addf(out, "most coordinates are never sent in %.0f steps; set compress.share=0",
-			 outlook->steps);
+			 conditions->steps);
 }
 
 const struct compressor compress_dgc = {

@@ -114,15 +114,15 @@ static double dp_sign_largest_error(const void *params, const struct compress_in
 	return votes_error(input->x, input->count, dp_sign_size_of(params));
 }
 
-static void dp_sign_advise(const void *params, const struct compress_outlook *outlook,
+static void dp_sign_advise(const void *params, const struct compress_conditions *conditions,
 			   struct buf *out)
 {
 	const struct dp_sign_params *dp_sign = params;
 	const double few = 100, faint = 1000; /* ranks; epsilon */
 
 	if (dp_sign->vote)
-		votes_advise(outlook, 0.003, out);
-	if (!outlook->uneven_labels && outlook->ranks < few && dp_sign->epsilon < faint)
+		votes_advise(conditions, 0.003, out);
+	if (!conditions->uneven_labels && conditions->ranks < few && dp_sign->epsilon < faint)
 		buf_addf(out,
 			 "%swith so few ranks, the noise of this epsilon hides the gradients; to "
 			 "learn, set compress.epsilon=100000, which gives hardly any privacy",

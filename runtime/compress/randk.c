@@ -167,13 +167,13 @@ static double randk_largest_error(const void *params, const struct compress_inpu
 
 /* Three epochs of Fashion-MNIST, 8 ranks: 52 % with the defaults, 87 with these settings and
  * without compression. */
-static void randk_advise(const void *params, const struct compress_outlook *outlook,
+static void randk_advise(const void *params, const struct compress_conditions *conditions,
 			 struct buf *out)
 {
 	const struct randk_params *randk = params;
 	const double enough = 0.2;
 
-	if (!sparse_advise(outlook, out) && (randk->share < enough || !randk->unbiased))
+	if (!sparse_advise(conditions, out) && (randk->share < enough || !randk->unbiased))
 		buf_addf(out,
 			 "coordinates are delayed by %.3g steps, which slows training; set "
 			 "compress.unbiased=yes and compress.share=0.25",

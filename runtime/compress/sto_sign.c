@@ -114,11 +114,11 @@ static double sto_sign_largest_error(const void *params, const struct compress_i
 			   sto_sign->vote ? 1 : (double)sto_sign_size_of(params, input));
 }
 
-static void sto_sign_advise(const void *params, const struct compress_outlook *outlook,
+static void sto_sign_advise(const void *params, const struct compress_conditions *conditions,
 			    struct buf *out)
 {
 	if (vote(params) != VOTE_NO)
-		votes_advise(outlook, 0.003, out);
+		votes_advise(conditions, 0.003, out);
 }
 
 const struct compressor compress_sto_sign = {

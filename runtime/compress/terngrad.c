@@ -136,11 +136,11 @@ static double terngrad_largest_error(const void *params, const struct compress_i
 }
 
 /* Three epochs of Fashion-MNIST by label, 8 ranks: 69 %, without clipping 83, with qsgd 87. */
-static void terngrad_advise(const void *params, const struct compress_outlook *outlook,
+static void terngrad_advise(const void *params, const struct compress_conditions *conditions,
 			    struct buf *out)
 {
 	(void)params;
-	if (outlook->uneven_labels && outlook->ranks > 1)
+	if (conditions->uneven_labels && conditions->ranks > 1)
 		buf_addf(out, "ternary gradients lose accuracy where ranks have different labels; "
 			      "set compress.scheme=qsgd");
 }

@@ -61,10 +61,11 @@ static double topk_left_out(const void *params, const struct compress_input *inp
 	return sparse_error(input->x, input->count, select_largest(input->x, input->count, chosen));
 }
 
-static void topk_advise(const void *params, const struct compress_outlook *outlook, struct buf *out)
+static void topk_advise(const void *params, const struct compress_conditions *conditions,
+			struct buf *out)
 {
 	(void)params;
-	sparse_advise(outlook, out);
+	sparse_advise(conditions, out);
 }
 
 const struct compressor compress_topk = {

@@ -11,8 +11,8 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/infer/frozen.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 
@@ -172,27 +172,27 @@ static int evaluate_builtin(struct evaluation *out, const struct job *job, const
 static int evaluate_script(struct evaluation *out, const struct job *job, const char *path,
 			   struct error *err)
 {
-	struct trainee_env env = { .job = job, .world = 1, .ranks_here = 1, .quiet = true };
-	struct trainee_test test = { 0 };
-	struct trainee *trainee;
+	struct backend_env env = { .job = job, .world = 1, .ranks_here = 1, .quiet = true };
+	struct backend_test test = { 0 };
+	struct backend *backend;
 	int status;
 
-	if (trainee_new(&trainee, &env, err) < 0)
+	if (backend_new(&backend, &env, err) < 0)
 		return -1;
-	*out = (struct evaluation){ .samples = trainee->test_samples,
-				    .parameters = model_count(trainee->model),
-				    .accuracy = trainee->accuracy,
+	*out = (struct evaluation){ .samples = backend->test_samples,
+				    .parameters = model_count(backend->model),
+				    .accuracy = backend->accuracy,
 				    .mean_loss = NAN,
 				    .majority = { .accuracy = NAN } };
 	test.count = out->samples;
-	if (trainee->test_samples == 0)
+	if (backend->test_samples == 0)
 		status = error_set(err, "the script has no test data; see test= of dstrain.attach");
 	else
-		status = weights_read_file(trainee->weight, trainee->model, path, err);
+		status = weights_read_file(backend->weight, backend->model, path, err);
 	if (status == 0)
-		status = trainee->ops->evaluate(trainee, trainee->weight, &test, err);
+		status = backend->ops->evaluate(backend, backend->weight, &test, err);
 	out->score = test.score;
-	trainee_free(trainee);
+	backend_free(backend);
 	return status;
 }
 

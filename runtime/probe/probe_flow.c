@@ -11,8 +11,8 @@
 #include "lib/base/numbers.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
-#include "runtime/probe/probe_crew.h"
 #include "runtime/probe/probe_pace.h"
+#include "runtime/probe/probe_threads.h"
 #include "runtime/transport/transport.h"
 
 enum { SLOTS = PROBE_SLOTS, WORD = 8 }; /* messages in flight; bytes of a request */

@@ -14,8 +14,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 #include "runtime/device/rng.h"
-#include "runtime/probe/probe_crew.h"
 #include "runtime/probe/probe_pace.h"
+#include "runtime/probe/probe_threads.h"
 #include "runtime/transport/transport.h"
 
 enum word { WORD_BEGIN = 1, WORD_END, WORD_DISMISS };
@@ -148,7 +148,7 @@ static size_t judged_by(const struct survey_step *step, int rank)
 	size_t count = 0;
 
 	for (size_t i = 0; i < step->count; i++)
-		count += probe_crew_judge(step, i) == rank;
+		count += probe_threads_judge(step, i) == rank;
 	return count;
 }
 
@@ -170,7 +170,7 @@ static int report_results(const struct probe_team *team, const struct survey_ste
 
 	wire_put_f64(&text, bytes);
 	for (size_t i = 0; i < step->count; i++) {
-		if (probe_crew_judge(step, i) != net_rank(team->net))
+		if (probe_threads_judge(step, i) != net_rank(team->net))
 			continue;
 		wire_put_f64(&text, results[i].rtt_s);
 		wire_put_f64(&text, results[i].rtt_min_s);
@@ -197,7 +197,7 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 	wire = wire_reader(bytes, length);
 	team->bytes += wire_get_f64(&wire);
 	for (size_t i = 0; i < step->count; i++) {
-		if (probe_crew_judge(step, i) != rank)
+		if (probe_threads_judge(step, i) != rank)
 			continue;
 		results[i].rtt_s = wire_get_f64(&wire);
 		results[i].rtt_min_s = wire_get_f64(&wire);
@@ -211,12 +211,12 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 
 /* Blocks until the rates of all flows are ready. Only receivers report that. */
 static int await_rates(const struct probe_team *team, const struct survey_step *step,
-		       struct probe_crew *crew, struct error *err)
+		       struct probe_threads *crew, struct error *err)
 {
 	int rank = net_rank(team->net);
 	struct buf ready = { 0 };
 
-	if (probe_crew_wait_ready(crew, err) < 0)
+	if (probe_threads_wait_ready(crew, err) < 0)
 		return -1;
 	if (rank > 0 && judged_by(step, rank) > 0 && probe_step_report(team, &ready, err) < 0)
 		return -1;
@@ -229,18 +229,18 @@ static int await_rates(const struct probe_team *team, const struct survey_step *
 	return say(team, WORD_END, NULL, err);
 }
 
-/* Runs this rank's part of a step. Outputs as of probe_crew_end. */
+/* Runs this rank's part of a step. Outputs as of probe_threads_end. */
 static int run_step(struct probe_team *team, const struct survey_step *step,
 		    struct survey_result *results, double *bytes, struct error *err)
 {
 	struct probe_site site = { .net = team->net, .noise = team->noise, .paths = team->paths };
-	struct probe_crew *crew = probe_crew_begin(&site, step, ++team->steps);
+	struct probe_threads *crew = probe_threads_begin(&site, step, ++team->steps);
 	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, crew, err) : 0;
 	struct error later;
 
 	if (status < 0)
 		net_abort(team->net, err->text);
-	return probe_crew_end(crew, results, bytes, status ? &later : err) < 0 ? -1 : status;
+	return probe_threads_end(crew, results, bytes, status ? &later : err) < 0 ? -1 : status;
 }
 
 int probe_team_lead(struct probe_team *team, const struct survey_step *step,

@@ -24,10 +24,10 @@ static int group_gather(struct script *script, struct net *net, const struct gro
 	if (bytes * (size_t)world->count > room)
 		status = error_set(err, "the script gathers more than %zu bytes at once", room);
 	else
-		status = coll_allgather_bytes(net, world, script->trainee.weight, bytes, &all,
+		status = coll_allgather_bytes(net, world, script->backend.weight, bytes, &all,
 					      starts, lengths, err);
 	for (int i = 0; i < world->count && status == 0; i++)
-		memcpy((char *)script->trainee.grad + (size_t)i * bytes, all + starts[i], bytes);
+		memcpy((char *)script->backend.grad + (size_t)i * bytes, all + starts[i], bytes);
 	free(all);
 	free(starts);
 	free(lengths);
@@ -37,7 +37,7 @@ static int group_gather(struct script *script, struct net *net, const struct gro
 static int group_collect(struct script *script, struct net *net, const struct group *world,
 			 const struct note *note, struct error *err)
 {
-	float *x = script->trainee.weight;
+	float *x = script->backend.weight;
 	size_t count = (size_t)note->b;
 
 	if (count > script->block * sizeof(float))
@@ -50,10 +50,10 @@ static int group_collect(struct script *script, struct net *net, const struct gr
 	}
 }
 
-int script_serve(struct trainee *trainee, struct net *net, const struct group *world,
+int script_serve(struct backend *backend, struct net *net, const struct group *world,
 		 bool (*stops)(void *arg), void *arg, struct error *err)
 {
-	struct script *script = (struct script *)(void *)trainee;
+	struct script *script = (struct script *)(void *)backend;
 	struct note done = { .type = NOTE_COLLECTED }, note = { .type = NOTE_STEP };
 
 	script->link.stops = stops;

@@ -9,8 +9,8 @@
 #include "lib/system/file.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/device.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/script/link.h"
 #include "runtime/script/modules.h"
@@ -39,7 +39,7 @@ static char *pick_gpu(size_t index)
 }
 
 /* "NAME=value" texts; caller frees each, and the array. */
-static char **variables(const struct trainee_env *env, const char *modules)
+static char **variables(const struct backend_env *env, const char *modules)
 {
 	const struct job_params *params = &env->job->params;
 	char **all = xcalloc(VARIABLES + 1, sizeof(*all));
@@ -65,7 +65,7 @@ static char **variables(const struct trainee_env *env, const char *modules)
 	return all;
 }
 
-int script_start(struct link *link, const struct trainee_env *env, struct error *err)
+int script_start(struct link *link, const struct backend_env *env, struct error *err)
 {
 	const struct script_params *params = &env->job->script;
 	const char *python = getenv("DSTRAIN_PYTHON"); /* of the hosts file */

@@ -4,8 +4,8 @@
 
 struct error;
 struct link;
-struct trainee_env;
+struct backend_env;
 
-int script_start(struct link *link, const struct trainee_env *env, struct error *err);
+int script_start(struct link *link, const struct backend_env *env, struct error *err);
 
 #endif

@@ -17,7 +17,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
-#include "runtime/sync/gossip/hearsay.h"
+#include "runtime/sync/gossip/estimate.h"
 #include "runtime/sync/gossip/topology.h"
 
 struct params {
@@ -30,7 +30,7 @@ static const struct opt options[] = { TOPOLOGY_UNDIRECTED(params, topology),
 				      { 0 } };
 
 struct state {
-	struct hearsay hearsay;
+	struct estimate estimate;
 	float *before; /* [count], the weights after the last mixing */
 	float met;     /* 1: `before` and all copies are known */
 	double consensus;
@@ -51,8 +51,8 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 	state->consensus = NAN;
 	if (topology_undirected(&graph, &given->topology, env, err) < 0)
 		return -1;
-	state->hearsay =
-		hearsay_new(env, mixing_metropolis(&graph, env->world->index), given->gamma);
+	state->estimate =
+		estimate_new(env, mixing_metropolis(&graph, env->world->index), given->gamma);
 	graph_release(&graph);
 	state->before = xaligned(env->count * sizeof(float));
 	sync_follow(env);
@@ -62,18 +62,18 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 static int choco_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	struct hearsay *hearsay = &state->hearsay;
-	size_t count = hearsay->env.count;
+	struct estimate *estimate = &state->estimate;
+	size_t count = estimate->env.count;
 	bool met = state->met != 0;
-	double stepped = met ? hearsay_subtract(hearsay, weight, state->before) : 0, mixed;
+	double stepped = met ? estimate_subtract(estimate, weight, state->before) : 0, mixed;
 
-	if (hearsay_tell(hearsay, step, weight, !met, NULL, err) < 0)
+	if (estimate_exchange(estimate, step, weight, !met, NULL, err) < 0)
 		return -1;
 	state->met = 1;
-	mixed = hearsay_mix(hearsay, weight);
+	mixed = estimate_mix(estimate, weight);
 	memcpy(state->before, weight, count * sizeof(*weight));
-	state->consensus = sqrt(mixed / fmax(cpu_sum_squares(hearsay->heard, count), 1e-30));
-	gamma_step(&hearsay->gamma, step, mixed * pow(hearsay->gamma.state.value, 2), stepped);
+	state->consensus = sqrt(mixed / fmax(cpu_sum_squares(estimate->heard, count), 1e-30));
+	gamma_step(&estimate->gamma, step, mixed * pow(estimate->gamma.state.value, 2), stepped);
 	return 0;
 }
 
@@ -81,16 +81,17 @@ static void choco_report(void *memory, struct drift *out)
 {
 	struct state *state = memory;
 
-	out->participants = 1 + state->hearsay.mixing.sources;
+	out->participants = 1 + state->estimate.mixing.sources;
 	out->consensus = state->consensus;
 }
 
 static size_t choco_arrays_of(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
-	size_t count = hearsay_state(&state->hearsay, arrays);
+	size_t count = estimate_state(&state->estimate, arrays);
 
-	arrays[count++] = (struct state_array){ "before", state->before, state->hearsay.env.count };
+	arrays[count++] =
+		(struct state_array){ "before", state->before, state->estimate.env.count };
 	arrays[count++] = (struct state_array){ "met", &state->met, 1 };
 	return count;
 }
@@ -99,7 +100,7 @@ static void choco_fini(void *memory)
 {
 	struct state *state = memory;
 
-	hearsay_release(&state->hearsay);
+	estimate_release(&state->estimate);
 	free(state->before);
 }
 

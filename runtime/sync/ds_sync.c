@@ -275,10 +275,11 @@ static void ds_sync_fini(void *memory)
 }
 
 /* Three epochs of Fashion-MNIST by label, 8 ranks: 1.4 points behind bsp. */
-static void ds_sync_advise(const void *params, const struct sync_outlook *outlook, struct buf *out)
+static void ds_sync_advise(const void *params, const struct sync_conditions *conditions,
+			   struct buf *out)
 {
 	(void)params;
-	if (outlook->uneven_labels && outlook->ranks > 3)
+	if (conditions->uneven_labels && conditions->ranks > 3)
 		buf_addf(out, "ranks with different labels drift apart between averages, which "
 			      "costs one or two points of accuracy; set sync.strategy=bsp");
 }

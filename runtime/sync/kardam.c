@@ -195,10 +195,11 @@ static void kardam_fini(void *memory)
 	free(state->update_before);
 }
 
-static void kardam_advise(const void *params, const struct sync_outlook *outlook, struct buf *out)
+static void kardam_advise(const void *params, const struct sync_conditions *conditions,
+			  struct buf *out)
 {
 	(void)params;
-	if (outlook->uneven_labels)
+	if (conditions->uneven_labels)
 		buf_addf(out, "the filter refuses updates of ranks that have different classes; "
 			      "set sync.strategy=asp or data.shard=iid");
 }

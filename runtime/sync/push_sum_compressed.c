@@ -22,7 +22,7 @@
 #include <string.h>
 
 #include "runtime/device/cpu.h"
-#include "runtime/sync/gossip/hearsay.h"
+#include "runtime/sync/gossip/estimate.h"
 #include "runtime/sync/gossip/pushing.h"
 #include "runtime/sync/gossip/topology.h"
 
@@ -36,7 +36,7 @@ static const struct opt options[] = { TOPOLOGY_PUSHED(params, topology),
 				      { 0 } };
 
 struct state {
-	struct hearsay hearsay; /* gossip of x */
+	struct estimate estimate; /* gossip of x */
 	struct pushing pushing;
 	double consensus;
 };
@@ -52,7 +52,7 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 	(void)err;
 	assert(one == 1);
 	state->consensus = NAN;
-	state->hearsay = hearsay_new(env, mixing_push(graph, env->world->index), given->gamma);
+	state->estimate = estimate_new(env, mixing_push(graph, env->world->index), given->gamma);
 	graph_release(graph);
 	free(graph);
 	state->pushing = pushing_new(env->count);
@@ -63,38 +63,38 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 /* Distance between the copy of this rank's weights and the mix of its in-neighbours' copies. */
 static double push_sum_compressed_distance(struct state *state, float mass)
 {
-	struct hearsay *hearsay = &state->hearsay;
-	size_t count = hearsay->env.count;
+	struct estimate *estimate = &state->estimate;
+	size_t count = estimate->env.count;
 	float *own = state->pushing.scratch;
 
-	memcpy(own, hearsay->known, count * sizeof(*own));
+	memcpy(own, estimate->known, count * sizeof(*own));
 	cpu_scale(own, 1 / state->pushing.y, count);
-	memcpy(hearsay->change, hearsay->heard, count * sizeof(*own));
-	cpu_scale(hearsay->change, 1 / mass, count);
-	return mixing_distance(own, hearsay->change, count);
+	memcpy(estimate->change, estimate->heard, count * sizeof(*own));
+	cpu_scale(estimate->change, 1 / mass, count);
+	return mixing_distance(own, estimate->change, count);
 }
 
 static int push_sum_compressed_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	struct hearsay *hearsay = &state->hearsay;
+	struct estimate *estimate = &state->estimate;
 	struct pushing *pushing = &state->pushing;
 	bool first = pushing->y == 0;
 	double stepped, mixed;
 	float gamma, mass;
 
 	pushing_take(pushing, weight);
-	stepped = first ? 0 : cpu_sum_squares(weight, hearsay->env.count);
+	stepped = first ? 0 : cpu_sum_squares(weight, estimate->env.count);
 	mass = pushing->y;
-	if (hearsay_tell(hearsay, step, pushing->x, first, &mass, err) < 0)
+	if (estimate_exchange(estimate, step, pushing->x, first, &mass, err) < 0)
 		return -1;
-	gamma = hearsay->gamma.state.value;
+	gamma = estimate->gamma.state.value;
 	state->consensus = push_sum_compressed_distance(state, mass);
-	mixed = hearsay_mix(hearsay, pushing->x) * (double)gamma * (double)gamma;
+	mixed = estimate_mix(estimate, pushing->x) * (double)gamma * (double)gamma;
 	pushing->y += gamma * (mass - pushing->y);
 	assert(pushing->y > 0);
 	pushing_give(pushing, weight);
-	gamma_step(&hearsay->gamma, step, mixed, stepped);
+	gamma_step(&estimate->gamma, step, mixed, stepped);
 	return 0;
 }
 
@@ -102,7 +102,7 @@ static void push_sum_compressed_report(void *memory, struct drift *out)
 {
 	struct state *state = memory;
 
-	out->participants = 1 + state->hearsay.mixing.sources;
+	out->participants = 1 + state->estimate.mixing.sources;
 	out->consensus = state->consensus;
 }
 
@@ -111,14 +111,14 @@ static size_t push_sum_compressed_arrays_of(void *memory, struct state_array *ar
 	struct state *state = memory;
 	size_t count = pushing_state(&state->pushing, arrays);
 
-	return count + hearsay_state(&state->hearsay, arrays + count);
+	return count + estimate_state(&state->estimate, arrays + count);
 }
 
 static void push_sum_compressed_fini(void *memory)
 {
 	struct state *state = memory;
 
-	hearsay_release(&state->hearsay);
+	estimate_release(&state->estimate);
 	pushing_release(&state->pushing);
 }
 

@@ -179,17 +179,18 @@ static void robust_fini(void *memory)
 	free(state->distance);
 }
 
-static void robust_advise(const void *params, const struct sync_outlook *outlook, struct buf *out)
+static void robust_advise(const void *params, const struct sync_conditions *conditions,
+			  struct buf *out)
 {
 	const struct params *given = params;
 	enum aggregate_rule rule = (enum aggregate_rule)given->rule;
 
-	if (tolerated(given, outlook->ranks) < given->tolerate)
+	if (tolerated(given, conditions->ranks) < given->tolerate)
 		buf_addf(out,
 			 "%zu ranks are too few to detect wrong gradients; sync.rule=%s needs %zu",
-			 outlook->ranks, aggregate_rules[rule],
+			 conditions->ranks, aggregate_rules[rule],
 			 aggregate_needs(rule, given->tolerate));
-	else if (outlook->uneven_labels && (given->tolerate || rule != AGGREGATE_TRIMMED_MEAN))
+	else if (conditions->uneven_labels && (given->tolerate || rule != AGGREGATE_TRIMMED_MEAN))
 		buf_addf(out, "a rank with classes of its own counts as Byzantine; set "
 			      "sync.tolerate=0 with sync.rule=trimmed_mean, or data.shard=iid");
 }

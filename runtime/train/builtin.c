@@ -15,9 +15,9 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/infer/evaluate.h"
 #include "runtime/infer/predict.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
@@ -25,7 +25,7 @@
 #include "runtime/train/rank_state.h"
 
 struct builtin {
-	struct trainee trainee;
+	struct backend backend;
 	struct rank_state own;
 	const struct job *job;
 	struct file_watch *inputs;
@@ -40,14 +40,14 @@ struct builtin {
 	bool resident;		  /* weights and optimizer state stay on the GPU */
 };
 
-static struct builtin *builtin_of(struct trainee *trainee)
+static struct builtin *builtin_of(struct backend *backend)
 {
-	return (struct builtin *)(void *)trainee;
+	return (struct builtin *)(void *)backend;
 }
 
-static const struct builtin *builtin_is(const struct trainee *trainee)
+static const struct builtin *builtin_is(const struct backend *backend)
 {
-	return (const struct builtin *)(const void *)trainee;
+	return (const struct builtin *)(const void *)backend;
 }
 
 static bool builtin_add_up(void *arg, float *x, size_t count, bool derivatives)
@@ -57,18 +57,18 @@ static bool builtin_add_up(void *arg, float *x, size_t count, bool derivatives)
 	return sync_sum(builtin->sync, x, count, derivatives);
 }
 
-static void note_sums(struct trainee *trainee, const char *note)
+static void note_sums(struct backend *backend, const char *note)
 {
-	char *device = xasprintf("%s; %s", trainee->device, note);
+	char *device = xasprintf("%s; %s", backend->device, note);
 
-	free(trainee->device);
-	trainee->device = device;
+	free(backend->device);
+	backend->device = device;
 }
 
-static int builtin_join(struct trainee *trainee, const struct trainee_peers *peers,
+static int builtin_join(struct backend *backend, const struct backend_peers *peers,
 			const struct group **summing, struct error *err)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 	struct gpu_group *gpus = &builtin->gpus;
 
 	if (builtin->weights &&
@@ -79,23 +79,23 @@ static int builtin_join(struct trainee *trainee, const struct trainee_peers *pee
 	if (gpus->joined)
 		*summing = &gpus->rest;
 	if (gpus->ring)
-		gpu_model_join(trainee->model, gpus->ring, gpus->apart, gpus->leads);
+		gpu_model_join(backend->model, gpus->ring, gpus->apart, gpus->leads);
 	if (gpus->note && builtin->own.gpu)
-		note_sums(trainee, gpus->note);
+		note_sums(backend, gpus->note);
 	builtin->alone =
-		peers->world->count == 1 && !job_compresses(builtin->job) && !trainee->tolerates;
+		peers->world->count == 1 && !job_compresses(builtin->job) && !backend->tolerates;
 	builtin->peers = (struct model_peers){ builtin_add_up, builtin };
 	if (peers->world->count > 1 &&
 	    sync_adds_up(PART_AS(&builtin->job->sync, struct sync_strategy)))
-		model_set_peers(trainee->model, &builtin->peers);
+		model_set_peers(backend->model, &builtin->peers);
 	return 0;
 }
 
 /* Weights stay on the GPU if the strategy neither reads nor changes them, and no rank's processor
  * updates them: it rounds otherwise, and ranks would drift apart. */
-static int builtin_start(struct trainee *trainee, struct sync *sync, struct error *err)
+static int builtin_start(struct backend *backend, struct sync *sync, struct error *err)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 	const struct sync_strategy *strategy = PART_AS(&builtin->job->sync, struct sync_strategy);
 
 	builtin->sync = sync;
@@ -105,19 +105,19 @@ static int builtin_start(struct trainee *trainee, struct sync *sync, struct erro
 	if (optim_move(builtin->own.optim, builtin->own.gpu, err) < 0)
 		return -1;
 	/* A single rank needs its gradient only there, unless a fault or a scheme changes it. */
-	gpu_model_keep(trainee->model, trainee->weight, builtin->alone);
+	gpu_model_keep(backend->model, backend->weight, builtin->alone);
 	builtin->resident = true;
 	return 0;
 }
 
-static void builtin_share(struct trainee *trainee, size_t first, size_t count)
+static void builtin_share(struct backend *backend, size_t first, size_t count)
 {
-	loader_share(builtin_of(trainee)->own.loader, first, count);
+	loader_share(builtin_of(backend)->own.loader, first, count);
 }
 
-static int builtin_load(struct trainee *trainee, size_t step, double *part, struct error *err)
+static int builtin_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 
 	builtin->batch = loader_step(builtin->own.loader, step);
 	if (builtin->weights) {
@@ -130,82 +130,82 @@ static int builtin_load(struct trainee *trainee, size_t step, double *part, stru
 }
 
 /* Fails if the GPU did, so that nobody saves what is left on the host. */
-static int builtin_fetch(struct trainee *trainee, struct error *err)
+static int builtin_fetch(struct backend *backend, struct error *err)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 
 	if (!builtin->resident)
 		return 0;
-	gpu_model_fetch_weights(trainee->model, trainee->weight);
+	gpu_model_fetch_weights(backend->model, backend->weight);
 	optim_fetch(builtin->own.optim);
-	return model_check(trainee->model, err);
+	return model_check(backend->model, err);
 }
 
-static int builtin_diverged(struct trainee *trainee, const struct batch *part, struct error *err)
+static int builtin_diverged(struct backend *backend, const struct batch *part, struct error *err)
 {
 	const char *where;
 
-	builtin_fetch(trainee, err);
-	where = model_nonfinite(trainee->model, trainee->weight, part);
+	builtin_fetch(backend, err);
+	where = model_nonfinite(backend->model, backend->weight, part);
 	return error_diverged(err,
 			      "the loss is not finite at step %zu, first in '%s'; a smaller "
 			      "train.optimizer.lr or train.clip may help",
-			      builtin_of(trainee)->step + 1,
-			      where ? where : model_loss_name(trainee->model));
+			      builtin_of(backend)->step + 1,
+			      where ? where : model_loss_name(backend->model));
 }
 
 /* Both passes of a batch, in parts if the recipe wants so: the gradients are final, and go to
  * `ready`, in the last one. */
-static int builtin_gradients(struct trainee *trainee, model_ready *ready, void *arg,
-			     struct trainee_step *out, struct error *err)
+static int builtin_gradients(struct backend *backend, model_ready *ready, void *arg,
+			     struct backend_step *out, struct error *err)
 {
-	struct model *model = trainee->model;
+	struct model *model = backend->model;
 	struct batch part = { 0 };
 
-	while (model_part(model, builtin_of(trainee)->batch, &part)) {
+	while (model_part(model, builtin_of(backend)->batch, &part)) {
 		struct score own;
 
-		model_forward(model, trainee->weight, &part, &own);
+		model_forward(model, backend->weight, &part, &own);
 		if (model_check(model, err) < 0)
 			return -1;
-		if (!isfinite(own.loss_sum) && !trainee->tolerates)
-			return builtin_diverged(trainee, &part, err);
-		model_backward(model, trainee->weight, &part, trainee->grad, ready, arg);
+		if (!isfinite(own.loss_sum) && !backend->tolerates)
+			return builtin_diverged(backend, &part, err);
+		model_backward(model, backend->weight, &part, backend->grad, ready, arg);
 		score_add(&out->score, &own);
 	}
 	return model_check(model, err);
 }
 
-static int builtin_update(struct trainee *trainee, size_t done, struct trainee_step *out,
+static int builtin_update(struct backend *backend, size_t done, struct backend_step *out,
 			  struct error *err)
 {
-	struct builtin *builtin = builtin_of(trainee);
-	struct model *model = trainee->model;
+	struct builtin *builtin = builtin_of(backend);
+	struct model *model = backend->model;
 	struct optim *optim = builtin->own.optim;
 
 	out->lr = optim_lr(optim, done);
 	if (!builtin->resident) {
 		if (builtin->gpus.ring)
-			gpu_model_spread_gradient(model, trainee->grad);
+			gpu_model_spread_gradient(model, backend->grad);
 		if (model_check(model, err) < 0)
 			return -1;
-		out->norm = optim_step(optim, done, trainee->weight, trainee->grad);
+		out->norm = optim_step(optim, done, backend->weight, backend->grad);
 		return 0;
 	}
-	gpu_model_load_gradient(model, trainee->grad);
+	gpu_model_load_gradient(model, backend->grad);
 	out->norm = optim_step(optim, done, gpu_model_weight(model), gpu_model_gradient(model));
 	gpu_model_changed(model);
 	return 0;
 }
 
-static double builtin_rate(const struct trainee *trainee, size_t step)
+static double builtin_rate(const struct backend *backend, size_t step)
 {
-	return optim_lr(builtin_is(trainee)->own.optim, step);
+	return optim_lr(builtin_is(backend)->own.optim, step);
 }
 
-static double builtin_loss(struct trainee *trainee, size_t step, const float *weight)
+static double builtin_loss(struct backend *backend, size_t step, const float *weight)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 	const struct batch *batch = loader_step(builtin->own.loader, step);
 	struct batch weighted;
 	struct score score;
@@ -214,7 +214,7 @@ static double builtin_loss(struct trainee *trainee, size_t step, const float *we
 		weighted = class_weights_add(builtin->weights, batch);
 		batch = &weighted;
 	}
-	model_score(trainee->model, weight, batch, &score);
+	model_score(backend->model, weight, batch, &score);
 	if (score.count == 0)
 		return 0;
 	if (builtin->weights)
@@ -223,24 +223,24 @@ static double builtin_loss(struct trainee *trainee, size_t step, const float *we
 	return score.loss_sum / (double)score.count;
 }
 
-static int builtin_evaluate(struct trainee *trainee, const float *weight, struct trainee_test *test,
+static int builtin_evaluate(struct backend *backend, const float *weight, struct backend_test *test,
 			    struct error *err)
 {
-	test->score = evaluate(trainee->model, weight, builtin_of(trainee)->own.loader, test->first,
+	test->score = evaluate(backend->model, weight, builtin_of(backend)->own.loader, test->first,
 			       test->count, test->classes);
-	if (file_watch_check_mapped(builtin_of(trainee)->inputs, err) < 0)
+	if (file_watch_check_mapped(builtin_of(backend)->inputs, err) < 0)
 		return -1;
-	return model_check(trainee->model, err);
+	return model_check(backend->model, err);
 }
 
-static float *builtin_slot(const struct trainee *trainee, size_t i, const char **name)
+static float *builtin_slot(const struct backend *backend, size_t i, const char **name)
 {
-	return optim_slot(builtin_is(trainee)->own.optim, i, name);
+	return optim_slot(builtin_is(backend)->own.optim, i, name);
 }
 
-static void builtin_free(struct trainee *trainee)
+static void builtin_free(struct backend *backend)
 {
-	struct builtin *builtin = builtin_of(trainee);
+	struct builtin *builtin = builtin_of(backend);
 
 	class_weights_free(builtin->weights);
 	gpu_group_release(&builtin->gpus); /* before its GPU */
@@ -248,7 +248,7 @@ static void builtin_free(struct trainee *trainee)
 	free(builtin);
 }
 
-static const struct trainee_ops builtin_ops = {
+static const struct backend_ops builtin_ops = {
 	.join = builtin_join,
 	.start = builtin_start,
 	.share = builtin_share,
@@ -264,7 +264,7 @@ static const struct trainee_ops builtin_ops = {
 };
 
 /* Notes initial weights that were trained with another encoding than the data have now. */
-static void note_initial_weights(const struct trainee_env *env, struct buf *notes)
+static void note_initial_weights(const struct backend_env *env, struct buf *notes)
 {
 	const char *path = env->job->model_params.init_from, *difference;
 	struct json *schema = NULL;
@@ -281,31 +281,31 @@ static void note_initial_weights(const struct trainee_env *env, struct buf *note
 	json_free(schema);
 }
 
-static void builtin_describe(struct trainee *trainee, const struct trainee_env *env)
+static void builtin_describe(struct backend *backend, const struct backend_env *env)
 {
-	const struct builtin *builtin = builtin_of(trainee);
+	const struct builtin *builtin = builtin_of(backend);
 	struct buf notes = { 0 };
 
 	notes_add(&notes, env->train, env->test, &env->job->data);
 	note_initial_weights(env, &notes);
 	device_note(PART_AS(&env->job->device, struct device), builtin->own.gpu, env->ranks_here,
 		    &notes);
-	trainee->notes = buf_take(&notes);
-	trainee->device = device_describe(
+	backend->notes = buf_take(&notes);
+	backend->device = device_describe(
 		builtin->own.gpu, job_precisions[env->job->params.precision], env->ranks_here);
-	trainee->samples = env->train->count;
-	trainee->test_samples = env->test->count;
-	trainee->labels = env->train->labels;
-	trainee->accuracy = env->train->classes > 0;
-	trainee->classes = evaluate_classes(env->train);
-	trainee->majority = majority_of(env->train, env->test);
-	trainee->mean_loss = dataset_mean_loss(env->train, env->test);
-	trainee->label_variance = dataset_label_variance(env->train, env->test);
-	trainee->loss_scale = dataset_loss_scale(env->train);
-	trainee->schema = env->train->schema;
+	backend->samples = env->train->count;
+	backend->test_samples = env->test->count;
+	backend->labels = env->train->labels;
+	backend->accuracy = env->train->classes > 0;
+	backend->classes = evaluate_classes(env->train);
+	backend->majority = majority_of(env->train, env->test);
+	backend->mean_loss = dataset_mean_loss(env->train, env->test);
+	backend->label_variance = dataset_label_variance(env->train, env->test);
+	backend->loss_scale = dataset_loss_scale(env->train);
+	backend->schema = env->train->schema;
 }
 
-int builtin_new(struct trainee **out, const struct trainee_env *env, struct error *err)
+int builtin_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	struct builtin *builtin = xcalloc(1, sizeof(*builtin));
 	struct rank_state *own = &builtin->own;
@@ -314,20 +314,20 @@ int builtin_new(struct trainee **out, const struct trainee_env *env, struct erro
 
 	builtin->job = env->job;
 	builtin->inputs = env->inputs;
-	builtin->trainee.ops = &builtin_ops;
+	builtin->backend.ops = &builtin_ops;
 	if (rank_state_build(own, env, err) < 0 ||
 	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0) {
-		builtin_free(&builtin->trainee);
+		builtin_free(&builtin->backend);
 		return -1;
 	}
-	builtin->trainee.model = own->model;
-	builtin->trainee.weight = own->weight;
-	builtin->trainee.grad = own->grad;
-	builtin->trainee.velocity = optimizer->velocity ? optim_slot(own->optim, 0, &name) : NULL;
-	builtin->trainee.shard = own->shard;
-	builtin->trainee.steps = own->steps;
-	builtin->trainee.steps_per_epoch = own->steps_per_epoch;
-	builtin_describe(&builtin->trainee, env);
-	*out = &builtin->trainee;
+	builtin->backend.model = own->model;
+	builtin->backend.weight = own->weight;
+	builtin->backend.grad = own->grad;
+	builtin->backend.velocity = optimizer->velocity ? optim_slot(own->optim, 0, &name) : NULL;
+	builtin->backend.shard = own->shard;
+	builtin->backend.steps = own->steps;
+	builtin->backend.steps_per_epoch = own->steps_per_epoch;
+	builtin_describe(&builtin->backend, env);
+	*out = &builtin->backend;
 	return 0;
 }

@@ -9,8 +9,8 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 
 /* Warm-up steps run with cold caches. */
@@ -25,45 +25,45 @@ static void ignore(void *arg, size_t offset, size_t count)
 	(void)count;
 }
 
-static int calibrate_step(struct trainee *trainee, size_t number, double *seconds,
+static int calibrate_step(struct backend *backend, size_t number, double *seconds,
 			  struct error *err)
 {
 	double begun = clock_now(), part;
-	struct trainee_step result = { 0 };
+	struct backend_step result = { 0 };
 
-	if (trainee->ops->load(trainee, number, &part, err) < 0 ||
-	    trainee->ops->gradients(trainee, ignore, NULL, &result, err) < 0 ||
-	    trainee->ops->update(trainee, number, &result, err) < 0)
+	if (backend->ops->load(backend, number, &part, err) < 0 ||
+	    backend->ops->gradients(backend, ignore, NULL, &result, err) < 0 ||
+	    backend->ops->update(backend, number, &result, err) < 0)
 		return -1;
 	*seconds = clock_now() - begun;
 	return 0;
 }
 
-int calibrate(const struct trainee_env *env, double *step_s, char **outline, struct error *err)
+int calibrate(const struct backend_env *env, double *step_s, char **outline, struct error *err)
 {
-	struct trainee *trainee;
+	struct backend *backend;
 	double seconds[MOST], begun;
 	size_t count = 0;
-	int status = trainee_new(&trainee, env, err);
+	int status = backend_new(&backend, env, err);
 
 	if (status < 0)
 		return -1;
-	trainee->tolerates = true; /* only its speed matters */
-	shard_drop_last(trainee->shard);
+	backend->tolerates = true; /* only its speed matters */
+	shard_drop_last(backend->shard);
 	begun = clock_now();
 	for (size_t i = 0; i < WARM && status == 0; i++)
-		status = calibrate_step(trainee, i, &seconds[0], err);
+		status = calibrate_step(backend, i, &seconds[0], err);
 	while (status == 0 && (count == 0 || (count < MOST && clock_now() < begun + MOMENT_S))) {
-		status = calibrate_step(trainee, WARM + count, &seconds[count], err);
+		status = calibrate_step(backend, WARM + count, &seconds[count], err);
 		count++;
 	}
 	if (status == 0)
 		*step_s = numbers_median(seconds, count);
 	if (outline) {
-		*outline = trainee->outline;
-		trainee->outline = NULL;
+		*outline = backend->outline;
+		backend->outline = NULL;
 	}
-	trainee_free(trainee);
+	backend_free(backend);
 	return status;
 }
 
@@ -72,7 +72,7 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 {
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 	struct dataset train = { 0 }, none = { 0 };
-	struct trainee_env env = { .job = job,
+	struct backend_env env = { .job = job,
 				   .train = &train,
 				   .test = &none,
 				   .world = (unsigned)world,

@@ -10,11 +10,11 @@ struct error;
 struct job;
 struct model;
 struct plan_env;
-struct trainee_env;
+struct backend_env;
 
 /* Trains for a moment without other ranks, and discards the result. *step_s: median duration of a
- * step. *outline (NULL: not wanted): that of the trainee, which the caller frees. */
-int calibrate(const struct trainee_env *env, double *step_s, char **outline, struct error *err);
+ * step. *outline (NULL: not wanted): that of the backend, which the caller frees. */
+int calibrate(const struct backend_env *env, double *step_s, char **outline, struct error *err);
 
 /* The same for one of `world` ranks of a job, on this machine; loads the training data. */
 int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,

@@ -11,44 +11,44 @@
 #include "lib/base/wire.h"
 #include "lib/protocol/eval_metrics.h"
 #include "runtime/coll/coll.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/batch.h"
 
-static int check_figure(enum best_by by, const struct trainee *trainee, struct error *err)
+static int check_figure(enum best_by by, const struct backend *backend, struct error *err)
 {
-	if (trainee->test_samples == 0)
+	if (backend->test_samples == 0)
 		return error_set(err,
 				 "checkpoint.best: %s needs test data, and the recipe has none",
 				 best_names[by]);
-	if (by == BEST_ACCURACY && !trainee->accuracy)
+	if (by == BEST_ACCURACY && !backend->accuracy)
 		return error_set(err,
 				 "checkpoint.best: accuracy is for classes, and this model "
 				 "predicts values; use loss%s",
-				 isnan(trainee->mean_loss) ? "" : " or r2");
-	if (by == BEST_R2 && isnan(trainee->mean_loss))
+				 isnan(backend->mean_loss) ? "" : " or r2");
+	if (by == BEST_R2 && isnan(backend->mean_loss))
 		return error_set(err, "checkpoint.best: r2 is not known for this model; use %s",
-				 trainee->accuracy ? "accuracy or loss" : "loss");
+				 backend->accuracy ? "accuracy or loss" : "loss");
 	return 0;
 }
 
 int early_stop_new(struct early_stop *out, const struct job_params *params,
-		   const struct best *before, const struct trainee *trainee, struct error *err)
+		   const struct best *before, const struct backend *backend, struct error *err)
 {
 	*out = (struct early_stop){ .best = { .by = (uint32_t)params->best },
 				    .patience = params->patience,
-				    .loss_scale = trainee->loss_scale,
-				    .label_variance = trainee->label_variance };
+				    .loss_scale = backend->loss_scale,
+				    .label_variance = backend->label_variance };
 	if (params->best == BEST_NONE)
 		return 0;
 	if (before->by == out->best.by)
 		out->best = *before;
 	if (out->best.legacy_r2) {
 		out->best.value =
-			eval_r2((1 - before->value) * trainee->mean_loss, trainee->label_variance);
+			eval_r2((1 - before->value) * backend->mean_loss, backend->label_variance);
 		out->best.legacy_r2 = false;
 	}
-	return check_figure((enum best_by)params->best, trainee, err);
+	return check_figure((enum best_by)params->best, backend, err);
 }
 
 /* Adds in the order of the ranks, and takes scale and variance from rank 0, so that all ranks

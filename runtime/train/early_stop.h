@@ -13,19 +13,19 @@ struct group;
 struct job_params;
 struct net;
 struct score;
-struct trainee;
+struct backend;
 
 struct early_stop {
 	struct best best;
 	size_t patience;
-	double loss_scale, label_variance; /* as of the trainee */
+	double loss_scale, label_variance; /* as of the backend */
 	bool better, ends;		   /* verdict on the last evaluation */
 	bool fresh;			   /* no checkpoint has recorded it yet */
 };
 
 /* `before`: of the checkpoint to resume from. Fails if the data have no such figure. */
 int early_stop_new(struct early_stop *out, const struct job_params *params,
-		   const struct best *before, const struct trainee *trainee, struct error *err);
+		   const struct best *before, const struct backend *backend, struct error *err);
 /* A collective, after each rank has scored its part of the test data. Nothing if evaluations are
  * not compared. */
 int early_stop_judge(struct early_stop *stop, struct net *net, const struct group *world,

@@ -10,8 +10,8 @@
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_ring.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/rank_state.h"
 #include "runtime/transport/transport.h"
@@ -199,7 +199,7 @@ static int join(struct joining *j, const struct job *job, const struct rank_stat
 }
 
 int gpu_group_join(struct gpu_group *out, const struct job *job, const struct rank_state *own,
-		   const struct trainee_peers *peers, struct error *err)
+		   const struct backend_peers *peers, struct error *err)
 {
 	bool all = PART_AS(&job->transport, struct transport)->nccl;
 	struct partition whole = { .ranks = peers->by_host->ranks,

@@ -12,7 +12,7 @@ struct error;
 struct gpu_ring;
 struct job;
 struct rank_state;
-struct trainee_peers;
+struct backend_peers;
 
 /* Zeroed is valid: the ranks add up gradients as without GPUs. */
 struct gpu_group {
@@ -31,7 +31,7 @@ struct gpu_group {
 /* Collective over the world. Each host joins whose ranks all can, if the recipe only sums
  * gradients. */
 int gpu_group_join(struct gpu_group *out, const struct job *job, const struct rank_state *own,
-		   const struct trainee_peers *peers, struct error *err);
+		   const struct backend_peers *peers, struct error *err);
 void gpu_group_release(struct gpu_group *group);
 
 #endif

@@ -13,7 +13,7 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/device/cpu.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/gate.h"
@@ -48,7 +48,7 @@ static void loop_ready(void *arg, size_t offset, size_t count)
 	struct pass *pass = arg;
 	struct loop *loop = pass->loop;
 
-	fault_gradient(&loop->fault, pass->step, offset, loop->trainee->grad + offset, count);
+	fault_gradient(&loop->fault, pass->step, offset, loop->backend->grad + offset, count);
 	if (offset == 0)
 		linger(pass);
 	sync_ready(loop->sync, offset, count);
@@ -62,31 +62,31 @@ static bool wants_own(const struct loop *loop, bool last)
 
 static int loop_fetch(struct loop *loop, struct error *err)
 {
-	struct trainee *trainee = loop->trainee;
+	struct backend *backend = loop->backend;
 
-	return trainee->ops->fetch ? trainee->ops->fetch(trainee, err) : 0;
+	return backend->ops->fetch ? backend->ops->fetch(backend, err) : 0;
 }
 
 /* Each rank evaluates the trained model on its slice of the test data. */
 static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct error *err)
 {
-	struct trainee *trainee = loop->trainee;
+	struct backend *backend = loop->backend;
 	struct class_scores classes;
-	struct trainee_test slice = { .classes = &classes },
-			    own = { .count = trainee->test_samples };
+	struct backend_test slice = { .classes = &classes },
+			    own = { .count = backend->test_samples };
 	const float *mean;
 	int status;
 
-	if (trainee->test_samples == 0)
+	if (backend->test_samples == 0)
 		return 0;
-	if (loop_fetch(loop, err) < 0 || sync_mean(loop->sync, trainee->weight, &mean, err) < 0)
+	if (loop_fetch(loop, err) < 0 || sync_mean(loop->sync, backend->weight, &mean, err) < 0)
 		return -1;
 	slice.first = slice_start(own.count, loop->world.count, loop->world.index, &slice.count);
-	class_scores_new(&classes, trainee->classes, false);
+	class_scores_new(&classes, backend->classes, false);
 	activity_computes(loop->activity, completed);
-	status = trainee->ops->evaluate(trainee, mean, &slice, err);
+	status = backend->ops->evaluate(backend, mean, &slice, err);
 	if (status == 0 && wants_own(loop, last))
-		status = trainee->ops->evaluate(trainee, trainee->weight, &own, err);
+		status = backend->ops->evaluate(backend, backend->weight, &own, err);
 	activity_waits(loop->activity);
 	if (status == 0)
 		status = early_stop_judge(&loop->early, loop->net, &loop->world, &slice.score,
@@ -100,18 +100,18 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 
 static int save(struct loop *loop, size_t completed, bool last, struct error *err)
 {
-	struct trainee *trainee = loop->trainee;
+	struct backend *backend = loop->backend;
 
 	loop->early.fresh = false;
 	if (loop_fetch(loop, err) < 0)
 		return -1;
 	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
-	if (!isfinite(cpu_sum_squares(trainee->weight, model_count(trainee->model))))
+	if (!isfinite(cpu_sum_squares(backend->weight, model_count(backend->model))))
 		return error_diverged(
 			err,
 			"the weights are not finite at step %zu, first in '%s'; a smaller "
 			"learning rate or gradient clipping may help",
-			completed, model_nonfinite(trainee->model, trainee->weight, NULL));
+			completed, model_nonfinite(backend->model, backend->weight, NULL));
 	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);
 }
 
@@ -132,17 +132,17 @@ static void end_reading(struct loop *loop)
 static void guard_weights(struct loop *loop)
 {
 	struct loop_keeping *keeping = &loop->keeping;
-	const struct trainee *trainee = loop->trainee;
+	const struct backend *backend = loop->backend;
 
 	if (!keeping->copy)
 		return;
-	memcpy(keeping->copy, trainee->weight, model_count(trainee->model) * sizeof(float));
+	memcpy(keeping->copy, backend->weight, model_count(backend->model) * sizeof(float));
 	keeping->weight = keeping->copy;
 }
 
 static void trust_weights(struct loop *loop)
 {
-	loop->keeping.weight = loop->trainee->weight;
+	loop->keeping.weight = loop->backend->weight;
 }
 
 /* The ranks go on from here in another view, as they would from a checkpoint. A collective. */
@@ -151,7 +151,7 @@ static int loop_leave(struct loop *loop, size_t completed, struct error *err)
 	struct loop_keeping *keeping = &loop->keeping;
 
 	if (net_check_all(loop->net, err) < 0 || loop_fetch(loop, err) < 0 ||
-	    sync_mean(loop->sync, loop->trainee->weight, &keeping->weight, err) < 0)
+	    sync_mean(loop->sync, loop->backend->weight, &keeping->weight, err) < 0)
 		return -1;
 	keeping->completed = completed;
 	keeping->common = true;
@@ -163,12 +163,12 @@ static int loop_leave(struct loop *loop, size_t completed, struct error *err)
 void loop_keep(struct loop *loop)
 {
 	struct loop_keeping *keeping = &loop->keeping;
-	const struct trainee *trainee = loop->trainee;
+	const struct backend *backend = loop->backend;
 
-	keeping->outside = keeping->lock && !trainee->ops->save && !trainee->device[0];
+	keeping->outside = keeping->lock && !backend->ops->save && !backend->device[0];
 	keeping->completed = loop->first_step;
 	if (!loop->parts.replicated && loop->world.count > 1)
-		keeping->copy = xaligned(model_count(trainee->model) * sizeof(float));
+		keeping->copy = xaligned(model_count(backend->model) * sizeof(float));
 	trust_weights(loop);
 }
 
@@ -181,8 +181,8 @@ int loop_write(struct loop *loop, struct checkpoint_memory *memory, struct error
 			   .step = keeping->completed,
 			   .common = keeping->common,
 			   .first_step = loop->first_step,
-			   .samples = loop->trainee->samples,
-			   .steps_per_epoch = loop->trainee->steps_per_epoch },
+			   .samples = loop->backend->samples,
+			   .steps_per_epoch = loop->backend->steps_per_epoch },
 	};
 	if (loop_fetch(loop, err) < 0)
 		return -1;
@@ -206,22 +206,22 @@ static bool goes_on(struct loop *loop, size_t completed)
 /* `done`: progress for schedules, in steps of all ranks; `step`: this rank's. */
 static int train_step(struct loop *loop, size_t step, size_t done, struct error *err)
 {
-	struct trainee *trainee = loop->trainee;
+	struct backend *backend = loop->backend;
 	struct pass pass = { .loop = loop, .step = step };
-	struct trainee_step result = { 0 };
+	struct backend_step result = { 0 };
 	double part;
 	int status;
 
 	metrics_begin(&loop->metrics);
 	activity_computes(loop->activity, step + 1);
-	if (trainee->ops->load(trainee, step, &part, err) < 0)
+	if (backend->ops->load(backend, step, &part, err) < 0)
 		return -1;
 	metrics_data(&loop->metrics);
 	pass.begun = clock_now();
 	sync_share(loop->sync, part);
-	sync_step(loop->sync, step, trainee->weight, trainee->grad);
+	sync_step(loop->sync, step, backend->weight, backend->grad);
 	let_read(loop);
-	status = trainee->ops->gradients(trainee, loop_ready, &pass, &result, err);
+	status = backend->ops->gradients(backend, loop_ready, &pass, &result, err);
 	end_reading(loop);
 	if (status < 0)
 		return -1;
@@ -230,13 +230,13 @@ static int train_step(struct loop *loop, size_t step, size_t done, struct error 
 	if (sync_gradients(loop->sync, err) < 0)
 		return -1;
 	metrics_other(&loop->metrics);
-	trainee->goes_on = goes_on(loop, step + 1);
-	if (trainee->ops->update(trainee, done, &result, err) < 0)
+	backend->goes_on = goes_on(loop, step + 1);
+	if (backend->ops->update(backend, done, &result, err) < 0)
 		return -1;
 	metrics_compute(&loop->metrics);
 	loop->keeping.completed = done + 1;
 	guard_weights(loop);
-	if (sync_weights(loop->sync, step, trainee->weight, err) < 0)
+	if (sync_weights(loop->sync, step, backend->weight, err) < 0)
 		return -1;
 	trust_weights(loop);
 	metrics_step(&loop->metrics, step + 1, &result.score, result.lr, result.norm);
@@ -254,7 +254,7 @@ static int loop_meet(struct loop *loop, struct sync_cut *cut, struct error *err)
 	int status = 0;
 
 	guard_weights(loop);
-	if (sync_cut(loop->sync, loop->trainee->weight, cut, err) < 0)
+	if (sync_cut(loop->sync, loop->backend->weight, cut, err) < 0)
 		return -1;
 	trust_weights(loop);
 	if (cut->stop && cut->completed < loop->steps && gate_leaves(loop->gate))
@@ -276,21 +276,21 @@ double loop_rate(void *arg, size_t step)
 {
 	const struct loop *loop = arg;
 
-	return loop->trainee->ops->rate(loop->trainee, numbers_min(step, loop->steps - 1));
+	return loop->backend->ops->rate(loop->backend, numbers_min(step, loop->steps - 1));
 }
 
 double loop_loss(void *arg, size_t step, const float *weight)
 {
 	struct loop *loop = arg;
 
-	return loop->trainee->ops->loss(loop->trainee, step, weight);
+	return loop->backend->ops->loss(loop->backend, step, weight);
 }
 
 static int loop_start(struct loop *loop, struct error *err)
 {
-	struct trainee *trainee = loop->trainee;
+	struct backend *backend = loop->backend;
 
-	if (trainee->ops->start && trainee->ops->start(trainee, loop->sync, err) < 0)
+	if (backend->ops->start && backend->ops->start(backend, loop->sync, err) < 0)
 		return -1;
 	metrics_start(&loop->metrics);
 	return 0;
@@ -306,7 +306,7 @@ int loop_run_paced(struct loop *loop, size_t *completed, struct error *err)
 		int go;
 
 		guard_weights(loop);
-		go = sync_go(loop->sync, loop->trainee->weight, err);
+		go = sync_go(loop->sync, loop->backend->weight, err);
 		if (go < 0)
 			return -1;
 		trust_weights(loop);
@@ -352,7 +352,7 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err)
 			return -1;
 	}
 	for (; step < loop->steps && !loop->early.ends &&
-	       (loop->trainee->goes_on || gate_pass(loop->gate, step));
+	       (loop->backend->goes_on || gate_pass(loop->gate, step));
 	     step++) {
 		if (step > saved && gate_saves(loop->gate, step)) {
 			saved = step;

@@ -20,7 +20,7 @@ struct error;
 struct gate;
 struct state_lock;
 struct sync;
-struct trainee;
+struct backend;
 
 /* State for the next view of the run, with other ranks, and from the last one. Initialise the first
  * members. */
@@ -38,7 +38,7 @@ struct loop_keeping {
 
 /* Parts of the training loop. All pointers are borrowed. */
 struct loop {
-	struct trainee *trainee;
+	struct backend *backend;
 	struct sync *sync;
 	struct net *net;
 	struct group world;

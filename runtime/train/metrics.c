@@ -8,7 +8,7 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/transport/transport.h"
 
@@ -109,7 +109,7 @@ static void send_classes(struct metrics *metrics, size_t step, const struct clas
 	buf_release(&payload);
 }
 
-void metrics_eval(struct metrics *metrics, size_t step, const struct trainee_test *slice,
+void metrics_eval(struct metrics *metrics, size_t step, const struct backend_test *slice,
 		  const struct score *own, const struct best *best)
 {
 	const struct score *score = &slice->score;

@@ -12,7 +12,7 @@ struct best;
 struct net;
 struct outbox;
 struct sync;
-struct trainee_test;
+struct backend_test;
 
 struct metrics {
 	struct outbox *outbox; /* borrowed, as all below */
@@ -38,7 +38,7 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 		  double gradient_norm);
 /* `slice`: this rank's part of the test data; `own`: of this rank's weights on all of it, or
  * NULL; `best`: of all evaluations, this one included. */
-void metrics_eval(struct metrics *metrics, size_t step, const struct trainee_test *slice,
+void metrics_eval(struct metrics *metrics, size_t step, const struct backend_test *slice,
 		  const struct score *own, const struct best *best);
 
 #endif

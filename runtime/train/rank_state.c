@@ -14,15 +14,15 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"
 #include "runtime/train/share.h"
 
 /* Uses more threads than processors only if the recipe asks for it, and then logs a warning. */
-static struct thread_pool *build_threads(const struct trainee_env *env)
+static struct thread_pool *build_threads(const struct backend_env *env)
 {
 	size_t ranks = env->ranks_here, threads = thread_pool_size(env->job->params.threads, ranks);
 	size_t processors = limit_processors();
@@ -83,7 +83,7 @@ static void floats_free(float *floats, const struct rank_state *rank_state)
 		free(floats);
 }
 
-static int read_initial_weights(struct rank_state *out, const struct trainee_env *env,
+static int read_initial_weights(struct rank_state *out, const struct backend_env *env,
 				struct error *err)
 {
 	const char *path = env->job->model_params.init_from;
@@ -93,7 +93,7 @@ static int read_initial_weights(struct rank_state *out, const struct trainee_env
 	return file_watch_verify(env->inputs, path, err);
 }
 
-static int build_model(struct rank_state *out, const struct trainee_env *env, struct error *err)
+static int build_model(struct rank_state *out, const struct backend_env *env, struct error *err)
 {
 	const struct job *job = env->job;
 	struct model_env model = job_model_env(job, env->train);
@@ -129,7 +129,7 @@ static int build_model(struct rank_state *out, const struct trainee_env *env, st
 	return 0;
 }
 
-static void build_optim(struct rank_state *out, const struct trainee_env *env)
+static void build_optim(struct rank_state *out, const struct backend_env *env)
 {
 	const struct job *job = env->job;
 	struct optim_env optim = { .optimizer = &job->optimizer,
@@ -147,7 +147,7 @@ static void build_optim(struct rank_state *out, const struct trainee_env *env)
 	out->optim = optim_new(&optim);
 }
 
-int rank_state_build(struct rank_state *out, const struct trainee_env *env, struct error *err)
+int rank_state_build(struct rank_state *out, const struct backend_env *env, struct error *err)
 {
 	if (build_model(out, env, err) < 0)
 		return -1;

@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 struct error;
-struct trainee_env;
+struct backend_env;
 
 /* Zeroed is valid and empty. */
 struct rank_state {
@@ -21,7 +21,7 @@ struct rank_state {
 };
 
 /* `out` is releasable after failure, too. */
-int rank_state_build(struct rank_state *out, const struct trainee_env *env, struct error *err);
+int rank_state_build(struct rank_state *out, const struct backend_env *env, struct error *err);
 void rank_state_release(struct rank_state *rank_state);
 
 #endif

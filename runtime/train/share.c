@@ -11,9 +11,9 @@
 #include "lib/base/slice.h"
 #include "lib/system/log.h"
 #include "runtime/coll/coll.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/fault.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/train/calibrate.h"
 
 enum { STEPS = 9 }; /* draws of injected stragglers in a speed measurement */
@@ -62,7 +62,7 @@ void share_allot(const float *speed, size_t world, size_t batch, float *samples)
 		samples[latest(speed, samples, world)]--;
 }
 
-int shares_measure(struct shares *out, const struct trainee_env *env, const struct fault *fault,
+int shares_measure(struct shares *out, const struct backend_env *env, const struct fault *fault,
 		   struct error *err)
 {
 	double step_s, lasts[STEPS];

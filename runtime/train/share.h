@@ -14,7 +14,7 @@ struct error;
 struct fault;
 struct group;
 struct net;
-struct trainee_env;
+struct backend_env;
 
 /* Sets samples[world], each rank's part of a batch: in proportion to speed[world], at least 1, at
  * most share_most, `batch` in total. */
@@ -30,7 +30,7 @@ struct shares {
 
 /* Measures this rank's speed by training for a moment without other ranks. Includes injected
  * stragglers. */
-int shares_measure(struct shares *out, const struct trainee_env *env, const struct fault *fault,
+int shares_measure(struct shares *out, const struct backend_env *env, const struct fault *fault,
 		   struct error *err);
 /* A collective: all ranks get the same parts. */
 int shares_agree(struct shares *shares, struct net *net, const struct group *world,

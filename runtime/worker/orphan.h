@@ -1,6 +1,6 @@
 /*
  * Workers that have lost contact with their orchestrator. Such a worker keeps the state of its
- * ranks (renewal.h) and waits on an abstract socket that is named after its run. To adopt it, an
+ * ranks (reexec.h) and waits on an abstract socket that is named after its run. To adopt it, an
  * orchestrator starts a process on the host, which passes its standard streams to the worker.
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_ORPHAN_H

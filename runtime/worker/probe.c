@@ -14,8 +14,8 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/probe/probe_step.h"
 #include "runtime/train/calibrate.h"
 #include "runtime/transport/emulate.h"
@@ -154,7 +154,7 @@ static int run_survey(struct probe *probe, struct error *err)
 static int try_step(struct probe *probe, const size_t *slots, double *seconds, struct error *err)
 {
 	const struct rank_env *rank = probe->rank->env;
-	struct trainee_env env = { .job = rank->job,
+	struct backend_env env = { .job = rank->job,
 				   .train = rank->train,
 				   .test = rank->test,
 				   .ranks_here = slots[probe->rank->rank] };

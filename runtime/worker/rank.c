@@ -19,8 +19,8 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/data/core/data.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"
@@ -29,7 +29,7 @@
 
 /* State of the rank. Zeroed is valid. */
 struct parts {
-	struct trainee *trainee;
+	struct backend *backend;
 	struct loop loop;
 	struct net *net;
 	struct exchange *exchange;
@@ -40,7 +40,7 @@ struct parts {
 	int *ranks;
 	struct partition by_host;
 	struct coll_parts *by_part; /* world.parts */
-	float **slots;		    /* of the trainee */
+	float **slots;		    /* of the backend */
 };
 
 /* Ranks of this rank's host, of the first `limit` ranks. */
@@ -59,9 +59,9 @@ static struct loop_keeping keeping_of(struct rank *rank)
 	const struct control_plan *plan = rank->env->plan;
 
 	return (struct loop_keeping){ .lock = plan->elastic ? &rank->state : NULL,
-				      .inherits = plan->heritage.count > 0,
-				      .evaluated = plan->heritage.evaluated,
-				      .saved = plan->heritage.saved };
+				      .inherits = plan->state_source.count > 0,
+				      .evaluated = plan->state_source.evaluated,
+				      .saved = plan->state_source.saved };
 }
 
 /* A script starts again in each view, and after a measurement. */
@@ -77,7 +77,7 @@ static struct fork_server *forks_of(const struct rank_env *env)
 static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 {
 	const struct job *job = rank->env->job;
-	struct trainee_env env = { .job = job,
+	struct backend_env env = { .job = job,
 				   .train = rank->env->train,
 				   .test = rank->env->test,
 				   .inputs = rank->env->inputs,
@@ -89,17 +89,17 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				   .forks = forks_of(rank->env) };
 	struct fault fault =
 		fault_of_rank(&job->fault, job->params.seed, rank->rank, 1.0 / env.world);
-	struct trainee *own;
+	struct backend *own;
 
 	if ((job->params.share == SHARE_MEASURED &&
 	     shares_measure(&parts->shares, &env, &fault, err) < 0) ||
-	    trainee_new(&own, &env, err) < 0)
+	    backend_new(&own, &env, err) < 0)
 		return -1;
 	if (env.forks && env.forks->once)
 		fork_server_release(env.forks);
 	own->tolerates = fault.wrong;
-	parts->trainee = own;
-	parts->loop = (struct loop){ .trainee = own,
+	parts->backend = own;
+	parts->loop = (struct loop){ .backend = own,
 				     .sender = { .outbox = rank->env->outbox, .rank = rank->rank },
 				     .gate = &rank->gate,
 				     .activity = &rank->activity,
@@ -203,9 +203,9 @@ static enum sync_stop stop(void *gate)
 }
 
 /* Bytes of the parameters; only a script itself knows its model at first. */
-static size_t trainee_bytes(const struct trainee *trainee)
+static size_t backend_bytes(const struct backend *backend)
 {
-	return trainee->ops->serve ? SIZE_MAX : model_count(trainee->model) * sizeof(float);
+	return backend->ops->serve ? SIZE_MAX : model_count(backend->model) * sizeof(float);
 }
 
 static bool is_paced(const struct rank *rank)
@@ -218,10 +218,10 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
 	const struct job *job = rank->env->job;
 	const struct loop *loop = &parts->loop;
 	struct exchange_env env = { .net = parts->net,
-				    .params = parts->trainee->exchange ? *parts->trainee->exchange
+				    .params = parts->backend->exchange ? *parts->backend->exchange
 								       : job->exchange_params,
 				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
-				    .count = model_count(loop->trainee->model),
+				    .count = model_count(loop->backend->model),
 				    .differences =
 					    PART_AS(&job->sync, struct sync_strategy)->differences,
 				    .coder = { .compressor = &job->compressor,
@@ -231,7 +231,7 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
 					       .steps = loop->steps,
 					       .link = link_of(rank) } };
 
-	env.coder.spans = parts->spans = job_spans(loop->trainee->model, &env.coder.span_count);
+	env.coder.spans = parts->spans = job_spans(loop->backend->model, &env.coder.span_count);
 	return exchange_new(&env);
 }
 
@@ -240,17 +240,17 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
 static void add_slots(struct parts *parts, const struct job *job, struct sync_env *env)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
-	const struct trainee *trainee = parts->trainee;
+	const struct backend *backend = parts->backend;
 	const char *name;
 
 	if (job->params.version == 1 && !strategy->weighed)
 		env->samples = NULL;
-	env->slot_count = trainee_slots(trainee);
+	env->slot_count = backend_slots(backend);
 	env->slots = parts->slots = xcalloc(env->slot_count, sizeof(*parts->slots));
 	for (size_t i = 0; i < env->slot_count; i++)
-		parts->slots[i] = trainee->ops->slot(trainee, i, &name);
+		parts->slots[i] = backend->ops->slot(backend, i, &name);
 	if (job->params.version > 1 && env->samples)
-		env->velocity = trainee->velocity;
+		env->velocity = backend->velocity;
 }
 
 static int build_sync(struct rank *rank, struct parts *parts, struct error *err)
@@ -263,10 +263,10 @@ static int build_sync(struct rank *rank, struct parts *parts, struct error *err)
 				.plan = rank_plan ? &rank_plan->plan : NULL,
 				.links = rank_plan ? &rank_plan->links : NULL,
 				.host_of = rank_plan ? rank_plan->host_of : NULL,
-				.count = model_count(loop->trainee->model),
+				.count = model_count(loop->backend->model),
 				.seed = job->params.seed,
 				.share = parts->shares.part,
-				.samples = shard_sizes(loop->trainee->shard),
+				.samples = shard_sizes(loop->backend->shard),
 				.budget = { .first = loop->first_step,
 					    .steps = loop->steps,
 					    .eval_every = loop->eval_every,
@@ -277,21 +277,21 @@ static int build_sync(struct rank *rank, struct parts *parts, struct error *err)
 				.loss = loop_loss,
 				.loss_arg = loop };
 
-	struct trainee_peers peers = { .net = parts->net,
+	struct backend_peers peers = { .net = parts->net,
 				       .world = &parts->world,
 				       .by_host = &parts->by_host };
 
 	loop->net = parts->net;
 	build_groups(rank, parts);
-	if (loop->trainee->ops->join &&
-	    loop->trainee->ops->join(loop->trainee, &peers, &env.summing, err) < 0)
+	if (loop->backend->ops->join &&
+	    loop->backend->ops->join(loop->backend, &peers, &env.summing, err) < 0)
 		return -1;
 	add_slots(parts, job, &env);
 	env.exchange = parts->exchange = build_exchange(rank, parts);
 	if (sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err) < 0)
 		return -1;
 	loop->parts = (struct checkpoint_parts){
-		.trainee = loop->trainee,
+		.backend = loop->backend,
 		.sync = loop->sync,
 		.exchange = parts->exchange,
 		.shares = parts->shares.samples,
@@ -306,41 +306,41 @@ static int build_sync(struct rank *rank, struct parts *parts, struct error *err)
 					  .sync = loop->sync,
 					  .exchange = parts->exchange,
 					  .rank = rank->rank,
-					  .loss_scale = loop->trainee->loss_scale };
+					  .loss_scale = loop->backend->loss_scale };
 	return 0;
 }
 
 /* Size of rank 0's checkpoint: the weights, and as much again for each slot of the optimizer. */
 static uint64_t saved_bytes(const struct loop *loop)
 {
-	return (uint64_t)model_count(loop->trainee->model) * sizeof(float) *
-	       (1 + trainee_slots(loop->trainee));
+	return (uint64_t)model_count(loop->backend->model) * sizeof(float) *
+	       (1 + backend_slots(loop->backend));
 }
 
 static void report_ready(const struct rank *rank, const struct parts *parts)
 {
-	const struct trainee *trainee = parts->trainee;
-	char *loss = xstrdup(model_loss_name(trainee->model)), none[] = "";
-	const struct json *names = json_get(json_get(trainee->schema, "label"), "classes");
-	bool serves = trainee->ops->serve; /* only the script knows its model then */
-	struct control_ready ready = { .parameters = serves ? 0 : model_count(trainee->model),
-				       .samples = trainee->samples,
-				       .test_samples = trainee->test_samples,
-				       .steps = trainee->steps,
-				       .steps_per_epoch = trainee->steps_per_epoch,
+	const struct backend *backend = parts->backend;
+	char *loss = xstrdup(model_loss_name(backend->model)), none[] = "";
+	const struct json *names = json_get(json_get(backend->schema, "label"), "classes");
+	bool serves = backend->ops->serve; /* only the script knows its model then */
+	struct control_ready ready = { .parameters = serves ? 0 : model_count(backend->model),
+				       .samples = backend->samples,
+				       .test_samples = backend->test_samples,
+				       .steps = backend->steps,
+				       .steps_per_epoch = backend->steps_per_epoch,
 				       .loss = loss,
-				       .device = trainee->device,
-				       .software = trainee->software ? trainee->software : none,
-				       .notes = trainee->notes,
+				       .device = backend->device,
+				       .software = backend->software ? backend->software : none,
+				       .notes = backend->notes,
 				       .asynchronous = is_paced(rank),
-				       .accuracy = trainee->accuracy,
-				       .labels = trainee->labels,
-				       .sums_s = (double)model_sums(trainee->model) *
+				       .accuracy = backend->accuracy,
+				       .labels = backend->labels,
+				       .sums_s = (double)model_sums(backend->model) *
 						 parts->cost.alpha_s,
-				       .mean_loss = trainee->mean_loss,
-				       .label_variance = trainee->label_variance,
-				       .majority_accuracy = trainee->majority.accuracy,
-				       .majority_class = trainee->majority.class };
+				       .mean_loss = backend->mean_loss,
+				       .label_variance = backend->label_variance,
+				       .majority_accuracy = backend->majority.accuracy,
+				       .majority_class = backend->majority.class };
 	struct buf frame = { 0 }, classes = { 0 };
 
 	if (names)
@@ -364,7 +364,7 @@ static int take_share(const struct rank *rank, struct parts *parts, struct error
 		return 0;
 	if (shares_settle(&parts->shares, err) < 0)
 		return -1;
-	loop->trainee->ops->share(loop->trainee, shares_first(shares, rank->rank),
+	loop->backend->ops->share(loop->backend, shares_first(shares, rank->rank),
 				  (size_t)shares->samples[rank->rank]);
 	loop->fault.share = shares->part[rank->rank];
 	loop->fault.load = loop->fault.share * (double)shares->world;
@@ -378,9 +378,9 @@ static int take_share(const struct rank *rank, struct parts *parts, struct error
 static int take_state(struct rank *rank, struct parts *parts, struct error *err)
 {
 	struct checkpoint_reader *reader = atomic_exchange(&rank->reader, NULL);
-	const struct view_heritage *heritage = &rank->env->plan->heritage;
-	int status = heritage->count
-			     ? checkpoint_reader_inherit(reader, rank->memory, heritage, err)
+	const struct view_state_source *state_source = &rank->env->plan->state_source;
+	int status = state_source->count
+			     ? checkpoint_reader_inherit(reader, rank->memory, state_source, err)
 			     : checkpoint_reader_end(reader, err);
 
 	checkpoint_reader_free(reader);
@@ -411,15 +411,15 @@ static bool rank_stops(void *gate)
 	return !gate_doze(gate, 0);
 }
 
-/* Trains, or serves a trainee that does so by itself, to the end. */
+/* Trains, or serves a backend that does so by itself, to the end. */
 static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, struct error *err)
 {
-	struct trainee *trainee = parts->trainee;
+	struct backend *backend = parts->backend;
 	const struct group *world = &parts->loop.world;
 	int status;
 
-	if (trainee->ops->serve)
-		status = trainee->ops->serve(trainee, parts->net, world, rank_stops, &rank->gate,
+	if (backend->ops->serve)
+		status = backend->ops->serve(backend, parts->net, world, rank_stops, &rank->gate,
 					     err);
 	else
 		status = train(rank, parts, completed, err);
@@ -428,7 +428,7 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 	/* No rank may still wait for data of this one. */
 	if (status < 0 || coll_barrier(parts->net, world, err) < 0)
 		return -1;
-	return trainee->ops->end ? trainee->ops->end(trainee, err) : 0;
+	return backend->ops->end ? backend->ops->end(backend, err) : 0;
 }
 
 static void parts_release(struct parts *parts)
@@ -440,7 +440,7 @@ static void parts_release(struct parts *parts)
 	exchange_free(parts->exchange);
 	free(parts->spans);
 	net_close(parts->net);
-	trainee_free(parts->trainee);
+	backend_free(parts->backend);
 	free(parts->slots);
 	shares_release(&parts->shares);
 	coll_parts_free(parts->by_part);
@@ -528,18 +528,18 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 	rank->net = parts->net = rank_connect(rank, err);
 	if (!parts->net)
 		return -1;
-	if (parts->trainee->ops->serve)
+	if (parts->backend->ops->serve)
 		build_groups(rank, parts);
 	else if (build_sync(rank, parts, err) < 0)
 		return -1;
-	if (coll_measure(parts->net, &parts->world, trainee_bytes(parts->trainee), &parts->cost,
+	if (coll_measure(parts->net, &parts->world, backend_bytes(parts->backend), &parts->cost,
 			 err) < 0)
 		return -1;
 	take_planned_cost(rank->env->rank_plan, &parts->cost);
 	parts->loop.world.cost = &parts->cost;
 	if (parts->shares.world && shares_agree(&parts->shares, parts->net, &parts->world, err) < 0)
 		return -1;
-	if (!parts->trainee->ops->serve)
+	if (!parts->backend->ops->serve)
 		rank->reader =
 			checkpoint_reader_new(&parts->loop.parts, parts->net, &parts->loop.world);
 	report_ready(rank, parts);

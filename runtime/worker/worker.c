@@ -47,7 +47,7 @@
 #include "runtime/worker/owner_watch.h"
 #include "runtime/worker/probe.h"
 #include "runtime/worker/rank.h"
-#include "runtime/worker/renewal.h"
+#include "runtime/worker/reexec.h"
 #include "runtime/worker/slot_lock.h"
 #include "runtime/worker/work_copy.h"
 
@@ -59,7 +59,7 @@ struct worker {
 	struct rank *ranks; /* [plan.ranks] */
 	bool planned;	    /* used by the main thread alone, like the next members */
 	char *kills_file;
-	struct renewal renewal;
+	struct reexec reexec;
 	struct contact contact;
 	struct owner_watch owner;
 	struct fork_server forks;
@@ -85,7 +85,7 @@ static void send_failure(struct worker *worker, const struct error *err)
 /* Adds the states of ranks that have computed or waited for long. */
 static void put_states(const struct worker *worker, struct buf *frames)
 {
-	for (uint32_t i = 0; i < worker->plan.ranks && !worker->renewal.begun; i++) {
+	for (uint32_t i = 0; i < worker->plan.ranks && !worker->reexec.begun; i++) {
 		const struct activity *activity = &worker->ranks[i].activity;
 		struct straggler_state state = { .computes = activity->computes,
 						 .step = activity->step,
@@ -329,7 +329,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		detours_init(&worker->ranks[i], worker->plan.world);
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
-	renewal_plan(&worker->renewal, worker->ranks, worker->plan.ranks);
+	reexec_plan(&worker->reexec, worker->ranks, worker->plan.ranks);
 	contact_set_terms(&worker->contact,
 			  &(struct orphan_terms){ worker->plan.run, worker->plan.orphans_s,
 						  worker->plan.outlives },
@@ -429,7 +429,7 @@ static int take_break(struct worker *worker, const struct control_frame *frame, 
 
 	if (control_get_number(&step, frame, err) < 0)
 		return -1;
-	renewal_begin(&worker->renewal, step);
+	reexec_begin(&worker->reexec, step);
 	return 0;
 }
 
@@ -439,7 +439,7 @@ static int take_fetch(struct worker *worker, const struct control_frame *frame, 
 
 	if (control_get_number(&request, frame, err) < 0)
 		return -1;
-	renewal_fetch(&worker->renewal, request);
+	reexec_fetch(&worker->reexec, request);
 	return 0;
 }
 
@@ -526,7 +526,7 @@ static void worker_listen(struct worker *worker, struct control_reader *reader, 
 	take_all(worker, reader);
 	switch (contact_verdict(contact, worker->planned, has_finished(worker))) {
 	case CONTACT_STAY: break;
-	case CONTACT_LEAVE: renewal_begin(&worker->renewal, UINT64_MAX); break;
+	case CONTACT_LEAVE: reexec_begin(&worker->reexec, UINT64_MAX); break;
 	case CONTACT_EXIT: worker_exit(worker);
 	}
 }
@@ -548,25 +548,24 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 	}
 	pthread_mutex_init(&worker.lock, NULL);
 	pthread_cond_init(&worker.changed, NULL);
-	worker.renewal.outbox = worker.outbox;
-	worker.renewal.forks = &worker.forks;
+	worker.reexec.outbox = worker.outbox;
+	worker.reexec.forks = &worker.forks;
 	fork_server_inherit(&worker.forks);
-	worker.renewal.memory_count = checkpoint_memory_inherit(&worker.renewal.memories);
+	worker.reexec.memory_count = checkpoint_memory_inherit(&worker.reexec.memories);
 	contact_init(&worker.contact, in, worker.outbox, terms, adopted);
 	if (adopted)
-		renewal_report(&worker.renewal);
+		reexec_report(&worker.reexec);
 	worker.kills_file = hello_send(worker.outbox);
 	for (;;) {
-		double wait_s = worker.renewal.begun ? RENEW_S : CONTROL_BEAT_S;
+		double wait_s = worker.reexec.begun ? RENEW_S : CONTROL_BEAT_S;
 
-		if (renewal_is_due(&worker.renewal))
-			renewal_execute(&worker.renewal, &worker.contact.terms,
-					worker.contact.lost);
+		if (reexec_is_due(&worker.reexec))
+			reexec_execute(&worker.reexec, &worker.contact.terms, worker.contact.lost);
 		worker_listen(&worker, &reader, fmin(beat + CONTROL_BEAT_S, clock_now() + wait_s));
 		if (clock_now() >= beat + CONTROL_BEAT_S) {
 			beat = clock_now();
 			send_beat(&worker);
-			if (worker.planned && !worker.renewal.begun)
+			if (worker.planned && !worker.reexec.begun)
 				owner_watch_report(&worker.owner, &worker.plan, worker.outbox);
 		}
 	}

@@ -67,11 +67,11 @@ struct compress_step {
 };
 
 /* Facts about a run that are known before it begins. */
-struct compress_outlook {
+struct compress_conditions {
 	double ranks, steps; /* steps 0: unknown */
 	double rate;	     /* movement of a weight per step under a constant gradient of 1 */
 	double momentum;     /* momentum of the optimizer, included in `rate` */
-	bool uneven_labels;  /* as in struct sync_outlook */
+	bool uneven_labels;  /* as in struct sync_conditions */
 	bool of_script;	     /* the learning rate is in a script, not in the recipe */
 };
 
@@ -127,7 +127,8 @@ struct compressor {
 	bool (*joint)(const void *params);
 	/* Optional. Adds a warning why these params do not suit such a training with summed
 	 * gradients, and a remedy; nothing where they do. */
-	void (*advise)(const void *params, const struct compress_outlook *outlook, struct buf *out);
+	void (*advise)(const void *params, const struct compress_conditions *conditions,
+		       struct buf *out);
 	/* VOTE_SIZED only: this rank's value for compress_input.size. */
 	float (*size)(const void *params, const float *x, size_t count);
 	/* Optional, for differentially private schemes: the epsilon of `messages` messages

@@ -56,8 +56,8 @@ bool signs_votes(const void *params)
 	return ((const struct signs_params *)params)->vote;
 }
 
-void signs_advise(const void *params, const struct compress_outlook *outlook, struct buf *out)
+void signs_advise(const void *params, const struct compress_conditions *conditions, struct buf *out)
 {
 	if (signs_votes(params))
-		votes_advise(outlook, 0.001, out);
+		votes_advise(conditions, 0.001, out);
 }

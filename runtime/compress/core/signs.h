@@ -16,7 +16,8 @@ int signs_decode_add(const void *params, const unsigned char *bytes, size_t leng
 		     float *y, size_t count, struct error *err);
 double signs_error(const void *params, const struct compress_input *input);
 enum vote signs_vote(const void *params);
-void signs_advise(const void *params, const struct compress_outlook *outlook, struct buf *out);
+void signs_advise(const void *params, const struct compress_conditions *conditions,
+		  struct buf *out);
 bool signs_votes(const void *params); /* as runs_away: votes have no error to feed back */
 
 #endif

@@ -188,9 +188,9 @@ int sparse_unpack_any(const unsigned char *bytes, size_t length, size_t most, si
 }
 
 /* Three epochs of Fashion-MNIST by label, 8 ranks: topk 85 %, cat 84, dgc diverges, powersgd 87. */
-bool sparse_advise(const struct compress_outlook *outlook, struct buf *out)
+bool sparse_advise(const struct compress_conditions *conditions, struct buf *out)
 {
-	if (!outlook->uneven_labels || outlook->ranks < 2)
+	if (!conditions->uneven_labels || conditions->ranks < 2)
 		return false;
 	buf_addf(out, "sparse gradients lose accuracy where ranks have different labels; set "
 		      "compress.scheme=powersgd");

@@ -8,7 +8,7 @@
 #include "runtime/compress/core/select.h"
 
 struct buf;
-struct compress_outlook;
+struct compress_conditions;
 struct compress_pairs;
 struct error;
 
@@ -34,7 +34,7 @@ int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size
 double sparse_error(const float *x, size_t count, struct selection selection);
 
 /* Warns if ranks with different labels do not suit sparse gradients; returns whether it did. */
-bool sparse_advise(const struct compress_outlook *outlook, struct buf *out);
+bool sparse_advise(const struct compress_conditions *conditions, struct buf *out);
 
 /* Header with the number of coordinates, for payloads of variable size. */
 enum { SPARSE_HEADER = 4 };

@@ -49,20 +49,20 @@ bool votes_tie(uint64_t place, uint64_t step)
 	return (mixed ^ mixed >> 31) * UINT64_C(0x94d049bb133111eb) >> 63;
 }
 
-void votes_advise(const struct compress_outlook *outlook, double good, struct buf *out)
+void votes_advise(const struct compress_conditions *conditions, double good, struct buf *out)
 {
-	if (outlook->uneven_labels && outlook->ranks > 2) {
+	if (conditions->uneven_labels && conditions->ranks > 2) {
 		buf_addf(out, "a majority outvotes ranks with classes of their own; set "
 			      "compress.scheme=sign, which sums scaled signs");
 		return;
 	}
-	if (outlook->rate <= 4 * good)
+	if (conditions->rate <= 4 * good)
 		return;
 	buf_addf(out,
 		 "votes move every weight by the learning rate, however small its gradient is, and "
 		 "this one is too high; set %s=%.1g",
-		 outlook->of_script ? "the script's lr" : "train.optimizer.lr",
-		 good * (1 - outlook->momentum));
+		 conditions->of_script ? "the script's lr" : "train.optimizer.lr",
+		 good * (1 - conditions->momentum));
 }
 
 double votes_error(const float *x, size_t count, double size)

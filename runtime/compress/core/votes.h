@@ -29,9 +29,9 @@ double votes_error(const float *x, size_t count, double size);
 bool votes_tie(uint64_t place, uint64_t step);
 
 struct buf;
-struct compress_outlook;
+struct compress_conditions;
 /* Votes move every weight equally: warns if steps are much longer than `good`, and that votes do
  * not suit ranks with different labels. */
-void votes_advise(const struct compress_outlook *outlook, double good, struct buf *out);
+void votes_advise(const struct compress_conditions *conditions, double good, struct buf *out);
 
 #endif

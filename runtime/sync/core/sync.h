@@ -70,7 +70,7 @@ struct sync_env {
 };
 
 /* Facts about the ranks that are known before a run. */
-struct sync_outlook {
+struct sync_conditions {
 	size_t ranks;
 	bool uneven_labels; /* each rank has its own samples, with its own distribution of labels */
 };
@@ -101,7 +101,8 @@ struct sync_strategy {
 	bool asynchronous;
 	/* Optional. Adds a warning why these params do not suit such ranks, and a remedy; nothing
 	 * where they do. Shown before a run begins. */
-	void (*advise)(const void *params, const struct sync_outlook *outlook, struct buf *out);
+	void (*advise)(const void *params, const struct sync_conditions *conditions,
+		       struct buf *out);
 	/* Optional: whether sync_env.plan makes a difference with these params. */
 	bool (*wants_plan)(const void *params);
 	/* Optional. Whether these params require sync_env.links. */

@@ -22,11 +22,11 @@ size_t round_period(const struct round_params *params, const struct sync_env *en
 	return env->samples ? UNLIKE : ALIKE;
 }
 
-void round_advise(const void *params, const struct sync_outlook *outlook, struct buf *out)
+void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out)
 {
 	const struct round_params *given = params;
 
-	if (outlook->uneven_labels && given->period > UNLIKE)
+	if (conditions->uneven_labels && given->period > UNLIKE)
 		buf_addf(out,
 			 "with sync.period=%zu, ranks with different labels diverge and lose "
 			 "accuracy; set sync.period=0, which is %d here",
@@ -48,8 +48,8 @@ int round_init(struct round *round, const struct round_params *params, const str
 		round->params.clients = world;
 	round->model = xaligned(env->count * sizeof(*round->model));
 	if (exchange_is_lossy(env->exchange)) {
-		round->debt = xaligned(env->count * sizeof(*round->debt));
-		memset(round->debt, 0, env->count * sizeof(*round->debt));
+		round->residual = xaligned(env->count * sizeof(*round->residual));
+		memset(round->residual, 0, env->count * sizeof(*round->residual));
 	}
 	round->drawn = xcalloc(world, sizeof(*round->drawn));
 	round->not_drawn = xcalloc(world, sizeof(*round->not_drawn));
@@ -139,17 +139,17 @@ static int round_average_weights(struct round *round, size_t step, float *weight
 	struct exchange *exchange = round->env.exchange;
 	size_t count = round->env.count;
 	float part = (float)sync_part(&round->env, &round->clients);
-	bool all_sent = !round->debt || round->clients.count == 1;
+	bool all_sent = !round->residual || round->clients.count == 1;
 
-	if (round->debt)
-		cpu_add(weight, round->debt, count);
+	if (round->residual)
+		cpu_add(weight, round->residual, count);
 	sync_weigh(weight, round->model, part, count);
 	if (exchange_average(exchange, &round->clients, step, weight, round->model, err) < 0)
 		return -1;
 	if (all_sent)
 		memcpy(round->model, weight, count * sizeof(*weight));
-	for (size_t i = 0; i < count && round->debt; i++)
-		round->debt[i] = part > 0 ? (weight[i] - round->model[i]) / part : 0;
+	for (size_t i = 0; i < count && round->residual; i++)
+		round->residual[i] = part > 0 ? (weight[i] - round->model[i]) / part : 0;
 	return 0;
 }
 
@@ -192,8 +192,8 @@ size_t round_state(void *state, struct state_array *arrays)
 
 	arrays[count++] = (struct state_array){ "begun", &round->begun, 1 };
 	arrays[count++] = (struct state_array){ "model", round->model, round->env.count };
-	if (round->debt)
-		arrays[count++] = (struct state_array){ "debt", round->debt, round->env.count };
+	if (round->residual)
+		arrays[count++] = (struct state_array){ "debt", round->residual, round->env.count };
 	return count;
 }
 
@@ -202,7 +202,7 @@ void round_release(void *state)
 	struct round *round = state;
 
 	free(round->model);
-	free(round->debt);
+	free(round->residual);
 	free(round->drawn);
 	free(round->not_drawn);
 	free(round->hearing);

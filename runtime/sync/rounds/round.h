@@ -27,9 +27,9 @@ struct round_params {
 struct round {
 	struct sync_env env;
 	struct round_params params;
-	float *model; /* [count] weights at the start of a round: the same bits on all ranks */
-	float *debt;  /* [count] error feedback of this rank; NULL: uncompressed */
-	float begun;  /* 1: `model` is valid */
+	float *model;	 /* [count] weights at the start of a round: the same bits on all ranks */
+	float *residual; /* [count] error feedback of this rank; NULL: uncompressed */
+	float begun;	 /* 1: `model` is valid */
 	const float *weight; /* initial weights of a step, until its gradients are exchanged */
 
 	/* State of the last completed round. */
@@ -61,7 +61,7 @@ int round_tell(struct round *round, float *x, struct error *err);
 /* Operations of sync_strategy for strategies that need no more; `state` begins with a struct
  * round. */
 int round_begin(void *state, size_t step, const float *weight, struct error *err); /* average */
-void round_advise(const void *params, const struct sync_outlook *outlook, struct buf *out);
+void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out);
 void round_report(void *state, struct drift *drift);
 size_t round_state(void *state, struct state_array *arrays);
 void round_release(void *state); /* fini */

@@ -20,7 +20,7 @@ static float debt(uint32_t rank, size_t i)
 	return (float)(rank * 10 + i);
 }
 
-/* Debts, and something else that a rank has of its own. */
+/* Residuals, and something else that a rank has of its own. */
 static void write_rank(const char *dir, uint32_t rank)
 {
 	float residual[COUNT], level = (float)rank;
@@ -163,8 +163,9 @@ static void release(struct sent *sent)
 	}
 }
 
-/* What rank `rank` of `world` must have been given of the debts of `before` ranks, and no more. */
-static void check_debts(const struct sent *sent, uint32_t rank, uint32_t before, uint32_t world)
+/* What rank `rank` of `world` must have been given of the residuals of `before` ranks, and no more.
+ */
+static void check_residuals(const struct sent *sent, uint32_t rank, uint32_t before, uint32_t world)
 {
 	const struct buf *bytes = &sent->bytes[rank];
 	struct safetensors file = { 0 };
@@ -175,7 +176,7 @@ static void check_debts(const struct sent *sent, uint32_t rank, uint32_t before,
 		assert_null(sent->name[rank]);
 		return;
 	}
-	assert_string_equal(sent->name[rank], "debts.safetensors");
+	assert_string_equal(sent->name[rank], "residuals.safetensors");
 	assert_int_equal(safetensors_read(&file, bytes->data, bytes->length, &err), 0);
 	assert_int_equal(file.count, 1);
 	assert_int_equal(safetensors_find(&file, "residual")->count, COUNT);
@@ -190,7 +191,7 @@ static void check_debts(const struct sent *sent, uint32_t rank, uint32_t before,
 	safetensors_release(&file);
 }
 
-static void ranks_of_another_number_take_over_all_debts(void **state)
+static void ranks_of_another_number_take_over_all_residuals(void **state)
 {
 	(void)state;
 	for (uint32_t before = 1; before <= WORLD_MOST; before++)
@@ -201,7 +202,7 @@ static void ranks_of_another_number_take_over_all_debts(void **state)
 				continue;
 			restore_all(&sent, before, world);
 			for (uint32_t rank = 0; rank < world; rank++)
-				check_debts(&sent, rank, before, world);
+				check_residuals(&sent, rank, before, world);
 			release(&sent);
 		}
 }
@@ -233,7 +234,7 @@ static void as_many_ranks_get_back_what_they_had(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(ranks_of_another_number_take_over_all_debts),
+		cmocka_unit_test(ranks_of_another_number_take_over_all_residuals),
 		cmocka_unit_test(as_many_ranks_get_back_what_they_had),
 	};
 

@@ -11,7 +11,7 @@
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/job/trainee.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/model.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"
@@ -33,7 +33,7 @@ static const struct view_kept after_joining[WORLD] = { { .rank = 0, .step = 8, .
 
 struct view {
 	const struct view_kept *kept; /* [WORLD] */
-	struct view_heritage heritage;
+	struct view_state_source state_source;
 	struct part strategy, compressor;
 	bool owes; /* ranks have residuals */
 };
@@ -48,24 +48,24 @@ static uint64_t divide(struct view *view, bool replicated)
 		channels[i].kept_count = view->kept[i].rank != VIEW_NONE;
 		channels[i].kept = (struct view_kept *)(uintptr_t)&view->kept[i];
 	}
-	return survivors_divide(&view->heritage, channels, WORLD, WORLD, replicated);
+	return survivors_divide(&view->state_source, channels, WORLD, WORLD, replicated);
 }
 
-/* Trainee with one tensor, and an optimizer with one slot. */
+/* Backend with one tensor, and an optimizer with one slot. */
 struct mock {
-	struct trainee trainee;
+	struct backend backend;
 	float weight[COUNT], slot[COUNT];
 };
 
-static float *mock_slot(const struct trainee *trainee, size_t i, const char **name)
+static float *mock_slot(const struct backend *backend, size_t i, const char **name)
 {
-	struct mock *mock = (struct mock *)(uintptr_t)trainee;
+	struct mock *mock = (struct mock *)(uintptr_t)backend;
 
 	*name = "momentum";
 	return i == 0 ? mock->slot : NULL;
 }
 
-static const struct trainee_ops ops = { .slot = mock_slot };
+static const struct backend_ops ops = { .slot = mock_slot };
 
 static void fill(float *x, float value)
 {
@@ -87,13 +87,13 @@ static float *residual_of(struct exchange *exchange)
 static void check_state(int rank, const struct view *view, const struct mock *mock,
 			const float *residual)
 {
-	const struct view_heritage *heritage = &view->heritage;
-	float donor = (float)heritage->ranks[heritage->donor];
+	const struct view_state_source *state_source = &view->state_source;
+	float donor = (float)state_source->ranks[state_source->donor];
 
 	for (size_t i = 0; i < COUNT; i++) {
-		assert(mock->weight[i] == (heritage->mean ? (0.f + 1 + 3) / 3 : donor));
+		assert(mock->weight[i] == (state_source->mean ? (0.f + 1 + 3) / 3 : donor));
 		assert(mock->slot[i] == 10 + donor);
-		if (residual && heritage->common)
+		if (residual && state_source->common)
 			assert(residual[i] == (rank < WORLD - 1 ? 20 + (float)rank : 0));
 	}
 }
@@ -104,7 +104,7 @@ static void begin_view(int rank, struct net *net, void *arg)
 	const struct view *view = arg;
 	const struct view_kept *kept = &view->kept[rank];
 	struct tensor tensor = { .name = "w", .shape = { { COUNT }, 1 }, .count = COUNT };
-	struct mock mock = { .trainee = { .ops = &ops, .weight = mock.weight } };
+	struct mock mock = { .backend = { .ops = &ops, .weight = mock.weight } };
 	struct checkpoint_memory memory = { .about = *kept };
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, WORLD, rank);
@@ -113,12 +113,12 @@ static void begin_view(int rank, struct net *net, void *arg)
 					 .coder = { .compressor = &view->compressor, .seed = 1 } };
 	struct sync_env env = { .net = net, .world = &world, .count = COUNT, .budget.steps = 9 };
 	struct sync_params params = { .bucket_bytes = COUNT * sizeof(float) };
-	struct checkpoint_parts parts = { .trainee = &mock.trainee };
+	struct checkpoint_parts parts = { .backend = &mock.backend };
 	struct checkpoint_reader *reader;
 	struct error err;
 	float *residual;
 
-	mock.trainee.model = model_outline(&tensor, 1);
+	mock.backend.model = model_outline(&tensor, 1);
 	env.exchange = parts.exchange = exchange_new(&exchange);
 	cluster_must(sync_new(&parts.sync, &view->strategy, &params, &env, &err), &err);
 	residual = residual_of(parts.exchange);
@@ -135,14 +135,14 @@ static void begin_view(int rank, struct net *net, void *arg)
 	if (residual)
 		fill(residual, 0);
 	reader = checkpoint_reader_new(&parts, net, &world);
-	cluster_must(checkpoint_reader_inherit(reader, &memory, &view->heritage, &err), &err);
+	cluster_must(checkpoint_reader_inherit(reader, &memory, &view->state_source, &err), &err);
 	check_state(rank, view, &mock, residual);
 	cluster_must(coll_barrier(net, &world, &err), &err);
 	checkpoint_reader_free(reader);
 	checkpoint_memory_release(&memory);
 	sync_free(parts.sync);
 	exchange_free(parts.exchange);
-	model_free(mock.trainee.model);
+	model_free(mock.backend.model);
 }
 
 static void check_view(const struct view_kept *kept, const char *strategy, const char *compressor)
@@ -155,7 +155,7 @@ static void check_view(const struct view_kept *kept, const char *strategy, const
 	assert_int_equal(divide(&view, PART_AS(&view.strategy, struct sync_strategy)->replicated),
 			 8);
 	cluster_run("inproc", WORLD, begin_view, &view);
-	view_heritage_release(&view.heritage);
+	view_state_source_release(&view.state_source);
 	part_release(&view.strategy);
 	part_release(&view.compressor);
 }
@@ -186,15 +186,15 @@ static void the_donor_is_the_newest_survivor(void **state)
 
 	(void)state;
 	assert_int_equal(divide(&view, true), 8);
-	assert_int_equal(view.heritage.donor, 3);
-	assert_false(view.heritage.mean || view.heritage.common);
-	assert_int_equal(view.heritage.ranks[0], VIEW_NONE); /* its weights are older */
-	assert_int_equal(view.heritage.ranks[3], 3);
-	view_heritage_release(&view.heritage);
+	assert_int_equal(view.state_source.donor, 3);
+	assert_false(view.state_source.mean || view.state_source.common);
+	assert_int_equal(view.state_source.ranks[0], VIEW_NONE); /* its weights are older */
+	assert_int_equal(view.state_source.ranks[3], 3);
+	view_state_source_release(&view.state_source);
 	assert_int_equal(divide(&view, false), 8);
-	assert_true(view.heritage.mean);
-	assert_int_equal(view.heritage.ranks[0], 1);
-	view_heritage_release(&view.heritage);
+	assert_true(view.state_source.mean);
+	assert_int_equal(view.state_source.ranks[0], 1);
+	view_state_source_release(&view.state_source);
 }
 
 /* Its host was cut off during an earlier view, and the others have trained on since. */
@@ -209,9 +209,9 @@ static void an_outdated_state_is_left_out_of_the_mean(void **state)
 
 	(void)state;
 	assert_int_equal(divide(&view, false), 8);
-	assert_true(view.heritage.mean);
-	assert_memory_equal(view.heritage.ranks, used, sizeof(used));
-	view_heritage_release(&view.heritage);
+	assert_true(view.state_source.mean);
+	assert_memory_equal(view.state_source.ranks, used, sizeof(used));
+	view_state_source_release(&view.state_source);
 }
 
 static void without_survivors_nothing_is_handed_on(void **state)
@@ -224,7 +224,7 @@ static void without_survivors_nothing_is_handed_on(void **state)
 
 	(void)state;
 	assert_int_equal(divide(&view, true), 0);
-	assert_int_equal(view.heritage.count, 0);
+	assert_int_equal(view.state_source.count, 0);
 }
 
 static void a_malformed_report_leaves_nothing_to_free(void **state)

@@ -22,7 +22,7 @@
 #include "tests/support/scratch.h"
 
 /* Requests that the handlers got. */
-struct desk {
+struct handlers {
 	size_t stops;
 	double grace_s;
 	bool now;
@@ -36,16 +36,16 @@ static void tell(void *arg, struct json *out)
 
 static void stop(void *arg, double grace_s, bool now)
 {
-	struct desk *desk = arg;
+	struct handlers *handlers = arg;
 
-	desk->stops++;
-	desk->grace_s = grace_s;
-	desk->now = now;
+	handlers->stops++;
+	handlers->grace_s = grace_s;
+	handlers->now = now;
 }
 
-static struct control_server *open_server(struct desk *desk)
+static struct control_server *open_server(struct handlers *handlers)
 {
-	const struct control_handlers row = { .status = tell, .stop = stop, .arg = desk };
+	const struct control_handlers row = { .status = tell, .stop = stop, .arg = handlers };
 	struct error err;
 	struct control_server *server = control_server_open(".", NULL, &err);
 
@@ -96,8 +96,8 @@ static int answer_is(struct control_server *server, struct control_client *clien
 
 static void status_is_told_and_that_is_all(void **state)
 {
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct control_client client = dial("status");
 	struct stat about;
 
@@ -113,20 +113,20 @@ static void status_is_told_and_that_is_all(void **state)
 
 static void who_asks_to_stop_waits_for_the_result(void **state)
 {
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct json *question = control_client_question("stop"), *result = json_object_new();
 	struct control_client plain = dial("stop"), graceful;
 	struct error err;
 
 	(void)state;
 	assert_int_equal(answer_is(server, &plain, "status", NULL), 1);
-	assert_true(desk.stops == 1 && isnan(desk.grace_s) && !desk.now);
+	assert_true(handlers.stops == 1 && isnan(handlers.grace_s) && !handlers.now);
 	json_add_real(question, "grace_s", 2.5);
 	json_add_bool(question, "now", true);
 	assert_int_equal(control_client_open(&graceful, ".", question, &err), 0);
 	assert_int_equal(answer_is(server, &graceful, "status", NULL), 1);
-	assert_true(desk.stops == 2 && desk.grace_s == 2.5 && desk.now);
+	assert_true(handlers.stops == 2 && handlers.grace_s == 2.5 && handlers.now);
 	json_add_text(result, "kind", "result");
 	control_server_close(server, result);
 	assert_int_equal(answer_is(NULL, &plain, "result", NULL), 1);
@@ -139,8 +139,8 @@ static void who_asks_to_stop_waits_for_the_result(void **state)
 
 static void who_is_attached_hears_what_was_and_what_is_said(void **state)
 {
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct control_client client, other;
 
 	(void)state;
@@ -171,8 +171,8 @@ static void who_is_attached_hears_what_was_and_what_is_said(void **state)
 static void nonsense_is_refused(void **state)
 {
 	static const char *const texts[] = { "\n", "x\n", "[]\n", "{}\n", "{\"ask\": \"rm\"}\n" };
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct error err;
 
 	(void)state;
@@ -186,14 +186,14 @@ static void nonsense_is_refused(void **state)
 		assert_int_equal(answer_is(server, &client, "", NULL), -1);
 		control_client_close(&client);
 	}
-	assert_int_equal(desk.stops, 0);
+	assert_int_equal(handlers.stops, 0);
 	control_server_close(server, NULL);
 }
 
 static void who_does_not_read_is_dropped_and_the_others_are_not(void **state)
 {
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct control_client deaf = dial("attach"), good = dial("attach");
 	char *long_line = xcalloc(1, 4001);
 	size_t heard = 0;
@@ -217,8 +217,8 @@ static void who_does_not_read_is_dropped_and_the_others_are_not(void **state)
 
 static void more_than_are_let_in_are_sent_away(void **state)
 {
-	struct desk desk = { 0 };
-	struct control_server *server = open_server(&desk);
+	struct handlers handlers = { 0 };
+	struct control_server *server = open_server(&handlers);
 	struct control_client seats[CONTROL_SERVER_CLIENTS], last;
 
 	(void)state;

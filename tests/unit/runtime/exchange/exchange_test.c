@@ -12,8 +12,8 @@ enum { BLOCK = SPACING > 1 ? 1200 : 3000, STEPS = SPACING > 1 ? 8 : 20 };
 struct trial {
 	const struct part *compressor;
 	struct exchange_params params;
-	_Atomic uint64_t digest;     /* of the results; the first rank says what it must be */
-	uint64_t debts[CLUSTER_MAX]; /* of residuals, by rank */
+	_Atomic uint64_t digest;	 /* of the results; the first rank says what it must be */
+	uint64_t residuals[CLUSTER_MAX]; /* of residuals, by rank */
 };
 
 static const struct coder_span spans[] = { { "first", 0, 700, .rows = 25 },
@@ -136,7 +136,7 @@ static void signs_with_feedback_lose_nothing(void **state)
 	}
 }
 
-static void debts_body(int rank, struct net *net, void *arg)
+static void residuals_body(int rank, struct net *net, void *arg)
 {
 	struct trial *trial = arg;
 	struct exchange *exchange = open_exchange(trial, net);
@@ -146,13 +146,13 @@ static void debts_body(int rank, struct net *net, void *arg)
 
 	for (size_t step = 0; step < STEPS; step++)
 		exchange_step(exchange, &world, step, x);
-	trial->debts[rank] = mix(1, exchange_residual(exchange), BLOCK);
+	trial->residuals[rank] = mix(1, exchange_residual(exchange), BLOCK);
 	exchange_free(exchange);
 	free(x);
 }
 
 /* In both of them nobody encodes but who sends. */
-static void whole_messages_and_pairs_leave_the_same_debts(void **state)
+static void whole_messages_and_pairs_leave_the_same_residuals(void **state)
 {
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
@@ -163,9 +163,10 @@ static void whole_messages_and_pairs_leave_the_same_debts(void **state)
 				       .params = { .collective = EXCHANGE_SPARSE } };
 
 		if (has_feedback(&whole)) {
-			cluster_run("inproc", 3, debts_body, &whole);
-			cluster_run("inproc", 3, debts_body, &pairs);
-			assert_memory_equal(whole.debts, pairs.debts, sizeof(whole.debts));
+			cluster_run("inproc", 3, residuals_body, &whole);
+			cluster_run("inproc", 3, residuals_body, &pairs);
+			assert_memory_equal(whole.residuals, pairs.residuals,
+					    sizeof(whole.residuals));
 		}
 		part_release(&part);
 	}
@@ -544,7 +545,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			every_scheme_sums_alike_on_all_ranks_and_with_feedback_loses_nothing),
-		cmocka_unit_test(whole_messages_and_pairs_leave_the_same_debts),
+		cmocka_unit_test(whole_messages_and_pairs_leave_the_same_residuals),
 		cmocka_unit_test(the_collective_follows_from_sizes_and_not_from_the_network),
 		cmocka_unit_test(signs_with_feedback_lose_nothing),
 		cmocka_unit_test(a_mean_is_the_sum_divided_by_the_ranks),

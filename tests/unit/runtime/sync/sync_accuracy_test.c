@@ -10,8 +10,8 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/infer/evaluate.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
@@ -190,7 +190,7 @@ static void work(int rank, struct net *net, void *arg)
 {
 	struct contest *contest = arg;
 	struct worker worker = { .contest = contest, .rank = rank };
-	struct trainee_env rank_state = { .job = &contest->job,
+	struct backend_env rank_state = { .job = &contest->job,
 					  .train = &contest->train,
 					  .test = &contest->test,
 					  .rank = (unsigned)rank,
@@ -240,13 +240,13 @@ static bool is_advised_against(const struct entry *entry, const struct job *job)
 {
 	struct part part = part_default(&sync_strategies, entry->name);
 	const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
-	struct sync_outlook outlook = { .ranks = WORLD,
-					.uneven_labels = job->shard.kind != SHARD_IID };
+	struct sync_conditions conditions = { .ranks = WORLD,
+					      .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 	bool against;
 
 	if (strategy->advise)
-		strategy->advise(part.params, &outlook, &advice);
+		strategy->advise(part.params, &conditions, &advice);
 	against = advice.length > 0;
 	buf_release(&advice);
 	part_release(&part);

@@ -370,7 +370,7 @@ static void unsolicited_messages_reach_the_strategy(void **state)
 }
 
 /* A rank that trains with bsp. */
-struct trainee {
+struct backend {
 	struct part strategy, compressor;
 	struct exchange *exchange;
 	struct sync *sync;
@@ -379,7 +379,7 @@ struct trainee {
 	float *grad;
 };
 
-static void trainee_open(struct trainee *t, struct net *net)
+static void backend_open(struct backend *t, struct net *net)
 {
 	struct exchange_env exchange_env = { .net = net, .count = COUNT };
 	struct sync_params params = { .bucket_bytes = COUNT / 8 * sizeof(float) };
@@ -395,7 +395,7 @@ static void trainee_open(struct trainee *t, struct net *net)
 	cluster_must(sync_new(&t->sync, &t->strategy, &params, &env, &err), &err);
 }
 
-static void trainee_close(struct trainee *t)
+static void backend_close(struct backend *t)
 {
 	sync_free(t->sync);
 	exchange_free(t->exchange);
@@ -408,13 +408,13 @@ static void trainee_close(struct trainee *t)
  * each of them takes three times as long as it should. */
 static void overlap_body(int rank, struct net *net, void *arg)
 {
-	struct trainee t;
+	struct backend t;
 	struct sync_times times;
 	struct error err;
 
 	(void)rank;
 	(void)arg;
-	trainee_open(&t, net);
+	backend_open(&t, net);
 	net_inject(net, (struct net_fault){ .delay_s = 0.012 });
 	sync_step(t.sync, 0, t.grad, t.grad);
 	for (size_t layer = 1; layer <= 8; layer++) {
@@ -425,7 +425,7 @@ static void overlap_body(int rank, struct net *net, void *arg)
 	times = sync_times(t.sync);
 	assert(times.comm_s >= 8 * 0.012);
 	assert(times.exposed_s < times.comm_s * 3 / 4);
-	trainee_close(&t);
+	backend_close(&t);
 }
 
 static void communication_hides_behind_backward(void **state)
@@ -436,12 +436,12 @@ static void communication_hides_behind_backward(void **state)
 
 static void leaver_body(int rank, struct net *net, void *arg)
 {
-	struct trainee t;
+	struct backend t;
 	struct error err = { "" };
 	int status = 0;
 
 	(void)arg;
-	trainee_open(&t, net);
+	backend_open(&t, net);
 	for (size_t step = 0; status == 0 && !(rank == 1 && step == 3); step++) {
 		sync_step(t.sync, step, t.grad, t.grad);
 		for (size_t offset = COUNT; offset > 0; offset -= COUNT / 8)
@@ -449,7 +449,7 @@ static void leaver_body(int rank, struct net *net, void *arg)
 		status = sync_gradients(t.sync, &err);
 	}
 	assert(rank == 1 || strstr(err.text, "lost rank"));
-	trainee_close(&t);
+	backend_close(&t);
 }
 
 static void a_lost_rank_is_an_error_of_the_step(void **state)
@@ -461,14 +461,14 @@ static void a_lost_rank_is_an_error_of_the_step(void **state)
 static void abandoned_body(int rank, struct net *net, void *arg)
 {
 	pthread_barrier_t *end = arg;
-	struct trainee t;
+	struct backend t;
 
-	trainee_open(&t, net);
+	backend_open(&t, net);
 	sync_step(t.sync, 0, t.grad, t.grad);
 	if (rank != 0) /* the others wait for rank 0 */
 		sync_ready(t.sync, COUNT / 2, COUNT / 2);
 	net_abort(net, "stopped by test");
-	trainee_close(&t);
+	backend_close(&t);
 	pthread_barrier_wait(end);
 }
 

@@ -10,8 +10,8 @@
 #include "lib/config/recipe.h"
 #include "lib/plan/cost.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/trainee.h"
 #include "runtime/train/calibrate.h"
 
 static int try_out(size_t hidden, size_t batch, double *step_s, struct error *err)
@@ -24,7 +24,7 @@ static int try_out(size_t hidden, size_t batch, double *step_s, struct error *er
 	struct problems problems = { 0 };
 	struct job job = { 0 };
 	struct dataset train = { 0 }, test = { 0 };
-	struct trainee_env env = {
+	struct backend_env env = {
 		.job = &job, .train = &train, .test = &test, .world = 2, .rank = 1, .ranks_here = 1
 	};
 	const struct data_format *format;

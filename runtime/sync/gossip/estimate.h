@@ -10,14 +10,14 @@
  * A rank stores only the weighted sum of its neighbours' copies, s_i = sum_j P_ij xhat_j. The first
  * message is uncompressed, and so is one from time to time, which limits the rounding error of s_i.
  */
-#ifndef DSTRAIN_RUNTIME_HEARSAY_H
-#define DSTRAIN_RUNTIME_HEARSAY_H
+#ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
+#define DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
 
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/gossip/gamma.h"
 #include "runtime/sync/gossip/mixing.h"
 
-struct hearsay {
+struct estimate {
 	struct sync_env env;
 	struct mixing mixing;
 	struct gamma gamma;
@@ -27,17 +27,17 @@ struct hearsay {
 };
 
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
-struct hearsay hearsay_new(const struct sync_env *env, struct mixing mixing, double gamma);
-void hearsay_release(struct hearsay *hearsay);
+struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, double gamma);
+void estimate_release(struct estimate *estimate);
 /* Blocks until all neighbours have sent theirs, too. *mass is sent along, and becomes the weighted
  * sum of the neighbours'; NULL: none. first: the neighbours have no copy yet. */
-int hearsay_tell(struct hearsay *hearsay, size_t step, const float *x, bool first, float *mass,
-		 struct error *err);
+int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bool first,
+		      float *mass, struct error *err);
 /* x += gamma (s - xhat). Returns the square of s - xhat. */
-double hearsay_mix(struct hearsay *hearsay, float *x);
+double estimate_mix(struct estimate *estimate, float *x);
 /* change = a - b; returns its square. */
-double hearsay_subtract(struct hearsay *hearsay, const float *a, const float *b);
+double estimate_subtract(struct estimate *estimate, const float *a, const float *b);
 /* Fills three arrays, as sync_strategy.state. */
-size_t hearsay_state(struct hearsay *hearsay, struct state_array *arrays);
+size_t estimate_state(struct estimate *estimate, struct state_array *arrays);
 
 #endif

@@ -1,5 +1,5 @@
 /* Stochastic sparsification: random coordinates, with probabilities by magnitude. */
-#include "runtime/compress/core/chances.h"
+#include "runtime/compress/core/probabilities.h"
 
 #include <assert.h>
 #include <math.h>
@@ -18,7 +18,7 @@ struct filled {
 	double certain, squares, rest;
 };
 
-static struct filled chances_fill(const float *x, size_t count, float size)
+static struct filled probabilities_fill(const float *x, size_t count, float size)
 {
 	struct filled filled = { 0 };
 
@@ -39,30 +39,30 @@ static double spread(const struct filled *filled, double size)
 	return filled->squares + size * filled->rest;
 }
 
-static struct chances chances_finish(const float *x, size_t count, float size)
+static struct probabilities probabilities_finish(const float *x, size_t count, float size)
 {
-	struct filled filled = chances_fill(x, count, size);
+	struct filled filled = probabilities_fill(x, count, size);
 	double squares = kernels()->sum_squares(x, count);
 
-	return (struct chances){ .number = filled.certain +
-					   (size > 0 ? filled.rest / (double)size : 0),
-				 .size = size,
-				 .omega = squares / spread(&filled, (double)size) };
+	return (struct probabilities){ .number = filled.certain +
+						 (size > 0 ? filled.rest / (double)size : 0),
+				       .size = size,
+				       .omega = squares / spread(&filled, (double)size) };
 }
 
 /* Each iteration makes more coordinates certain and the size smaller, until none is added. */
-struct chances chances_of(const float *x, size_t count, double number)
+struct probabilities probabilities_of(const float *x, size_t count, double number)
 {
-	struct filled filled = chances_fill(x, count, INFINITY);
+	struct filled filled = probabilities_fill(x, count, INFINITY);
 	double before = -1;
 	float size = 0;
 
 	while (filled.certain > before && filled.certain < number) {
 		before = filled.certain;
 		size = (float)(filled.rest / (number - filled.certain));
-		filled = chances_fill(x, count, size);
+		filled = probabilities_fill(x, count, size);
 	}
-	return chances_finish(x, count, size);
+	return probabilities_finish(x, count, size);
 }
 
 struct bins {
@@ -81,7 +81,7 @@ static double price(const struct cutoff_rule *rule, double number)
 	return cutoff_price(&rule->cost, rule->header + number * rule->each);
 }
 
-static void chances_offer(struct best *best, double number, double gain)
+static void probabilities_offer(struct best *best, double number, double gain)
 {
 	double ratio = gain / price(best->rule, number);
 
@@ -107,10 +107,11 @@ static void offer_size(struct best *best, const struct filled *filled, double si
 	double number = filled->certain + filled->rest / size;
 	double full = fmin(end_of_packet(best->rule, number), most);
 
-	chances_offer(best, number, squares / spread(filled, size));
+	probabilities_offer(best, number, squares / spread(filled, size));
 	if (full > number && full > filled->certain)
-		chances_offer(best, full,
-			      squares / spread(filled, filled->rest / (full - filled->certain)));
+		probabilities_offer(
+			best, full,
+			squares / spread(filled, filled->rest / (full - filled->certain)));
 }
 
 static void search(struct best *best, const struct bins *bins, double largest, double squares,
@@ -129,13 +130,14 @@ static void search(struct best *best, const struct bins *bins, double largest, d
 		offer_size(best, &filled, (double)select_magnitude((uint32_t)bin << BIN_SHIFT),
 			   squares, most);
 	}
-	chances_offer(best, most, 1);
+	probabilities_offer(best, most, 1);
 }
 
-struct chances chances_choose(const struct cutoff_rule *rule, const float *x, size_t count)
+struct probabilities probabilities_choose(const struct cutoff_rule *rule, const float *x,
+					  size_t count)
 {
 	struct best best = { .rule = rule };
-	struct chances chances = { 0 };
+	struct probabilities probabilities = { 0 };
 	struct bins bins = { 0 };
 	float largest = 0;
 	double squares = 0, most = 0;
@@ -152,32 +154,33 @@ struct chances chances_choose(const struct cutoff_rule *rule, const float *x, si
 		largest = fmaxf(largest, fabsf(x[i]));
 	}
 	if (!(squares > 0))
-		return chances;
+		return probabilities;
 	search(&best, &bins, (double)largest, squares, most);
 	if (rule->dense > 0 && 1 / cutoff_price(&rule->cost, rule->dense) > best.ratio)
-		return (struct chances){ .number = (double)count, .omega = 1, .dense = true };
-	return chances_of(x, count, best.number);
+		return (struct probabilities){ .number = (double)count, .omega = 1, .dense = true };
+	return probabilities_of(x, count, best.number);
 }
 
-size_t chances_draw(const struct chances *chances, const struct rng *rng, size_t first,
-		    const float *x, size_t at, size_t length, uint16_t *places)
+size_t probabilities_draw(const struct probabilities *probabilities, const struct rng *rng,
+			  size_t first, const float *x, size_t at, size_t length, uint16_t *places)
 {
-	uint32_t words[CHANCES_BLOCK + RNG_CHUNK];
+	uint32_t words[PROBABILITIES_BLOCK + RNG_CHUNK];
 	size_t skip = (first + at) % RNG_CHUNK, drawn = 0;
 
-	assert(length <= CHANCES_BLOCK);
+	assert(length <= PROBABILITIES_BLOCK);
 	kernels()->random_words(rng, (first + at) / RNG_CHUNK, words,
 				(skip + length + RNG_CHUNK - 1) / RNG_CHUNK);
 	for (size_t i = 0; i < length; i++) {
 		float uniform = (float)(words[skip + i] >> 8) * 0x1p-24f;
 
 		places[drawn] = (uint16_t)i;
-		drawn += uniform * chances->size < fabsf(x[at + i]);
+		drawn += uniform * probabilities->size < fabsf(x[at + i]);
 	}
 	return drawn;
 }
 
-float chances_value(const struct chances *chances, float x)
+float probabilities_value(const struct probabilities *probabilities, float x)
 {
-	return (float)(chances->omega * (double)copysignf(fmaxf(fabsf(x), chances->size), x));
+	return (float)(probabilities->omega *
+		       (double)copysignf(fmaxf(fabsf(x), probabilities->size), x));
 }

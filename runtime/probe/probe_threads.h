@@ -3,8 +3,8 @@
  * peer, each on its own thread. A receiver requests messages, some of them in advance, and its
  * sender sends only what was requested, so a flow ends with nothing in flight.
  */
-#ifndef DSTRAIN_RUNTIME_PROBE_PROBE_CREW_H
-#define DSTRAIN_RUNTIME_PROBE_PROBE_CREW_H
+#ifndef DSTRAIN_RUNTIME_PROBE_PROBE_THREADS_H
+#define DSTRAIN_RUNTIME_PROBE_PROBE_THREADS_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -13,7 +13,7 @@
 
 struct error;
 struct net;
-struct probe_crew;
+struct probe_threads;
 
 /* Results of earlier steps for a peer. */
 struct probe_path {
@@ -21,25 +21,25 @@ struct probe_path {
 	double bytes_per_s; /* rate of the last flow from the peer; 0: unknown */
 };
 
-/* State that outlives a step. Borrowed by the crews. */
+/* State that outlives a step. Borrowed by the threads. */
 struct probe_site {
 	struct net *net;
 	const void *noise;	  /* PROBE_CHUNK_MOST incompressible bytes */
-	struct probe_path *paths; /* [world]; written only by probe_crew_end */
+	struct probe_path *paths; /* [world]; written only by probe_threads_end */
 };
 
-/* Starts this rank's part; borrows `step` and its flows until probe_crew_end. `number` identifies
- * the step. */
-struct probe_crew *probe_crew_begin(const struct probe_site *site, const struct survey_step *step,
-				    uint32_t number);
+/* Starts this rank's part; borrows `step` and its flows until probe_threads_end. `number`
+ * identifies the step. */
+struct probe_threads *probe_threads_begin(const struct probe_site *site,
+					  const struct survey_step *step, uint32_t number);
 /* Blocks until the rates of all flows received here are ready; the flows continue. */
-int probe_crew_wait_ready(struct probe_crew *crew, struct error *err);
+int probe_threads_wait_ready(struct probe_threads *crew, struct error *err);
 /* Ends the flows, waits for the pings and frees the crew. Sets the results [step->count] that this
  * rank measured, and adds the bytes received here to *bytes. */
-int probe_crew_end(struct probe_crew *crew, struct survey_result *results, double *bytes,
-		   struct error *err);
+int probe_threads_end(struct probe_threads *crew, struct survey_result *results, double *bytes,
+		      struct error *err);
 
 /* The rank that measures a flow. */
-int probe_crew_judge(const struct survey_step *step, size_t flow);
+int probe_threads_judge(const struct survey_step *step, size_t flow);
 
 #endif

@@ -1,4 +1,5 @@
-/* Coordinates at random: their chances against what is known of the best ones, and brute force. */
+/* Coordinates at random: their probabilities against what is known of the best ones, and brute
+ * force. */
 #include "tests/support/unit.h"
 
 #include <math.h>
@@ -6,7 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/compress/core/chances.h"
+#include "runtime/compress/core/probabilities.h"
 #include "tests/support/draws.h"
 #include "tests/support/part.h"
 
@@ -27,12 +28,12 @@ static void draw_vector(float *x, int kind)
 	}
 }
 
-static double chance(const struct chances *chances, float x)
+static double chance(const struct probabilities *probabilities, float x)
 {
-	return fmin(1, fabs((double)x) / (double)chances->size);
+	return fmin(1, fabs((double)x) / (double)probabilities->size);
 }
 
-static void chances_add_up_to_the_number(void **state)
+static void probabilities_add_up_to_the_number(void **state)
 {
 	static const double numbers[] = { 0.5, 1, 7.3, 40, 65 };
 	float x[COUNT];
@@ -41,40 +42,41 @@ static void chances_add_up_to_the_number(void **state)
 	for (int kind = 0; kind < KINDS; kind++) {
 		draw_vector(x, kind);
 		for (size_t k = 0; k < ARRAY_SIZE(numbers); k++) {
-			struct chances chances = chances_of(x, COUNT, numbers[k]);
+			struct probabilities probabilities = probabilities_of(x, COUNT, numbers[k]);
 			double sum = 0, squares = 0, spread = 0;
 
 			for (size_t i = 0; i < COUNT; i++) {
-				double p = chance(&chances, x[i]), square = pow((double)x[i], 2);
+				double p = chance(&probabilities, x[i]),
+				       square = pow((double)x[i], 2);
 
 				sum += p;
 				squares += square;
 				spread += p > 0 ? square / p : 0;
 			}
 			assert_true(fabs(sum / numbers[k] - 1) < 1e-5);
-			assert_true(fabs(chances.number / numbers[k] - 1) < 1e-5);
-			assert_true(fabs(chances.omega / (squares / spread) - 1) < 1e-5);
-			assert_true(chances.omega > 0 && chances.omega <= 1 + 1e-6);
+			assert_true(fabs(probabilities.number / numbers[k] - 1) < 1e-5);
+			assert_true(fabs(probabilities.omega / (squares / spread) - 1) < 1e-5);
+			assert_true(probabilities.omega > 0 && probabilities.omega <= 1 + 1e-6);
 		}
 	}
 }
 
 /* Whatever is taken from one chance and given to another makes sum x^2 / p no smaller. */
-static void no_other_chances_have_less_variance(void **state)
+static void no_other_probabilities_have_less_variance(void **state)
 {
 	struct rng rng = rng_make(29, RNG_DATA, 0, 0);
 	float x[COUNT];
 
 	(void)state;
 	for (int kind = 0; kind < 3; kind++) {
-		struct chances chances;
+		struct probabilities probabilities;
 
 		draw_vector(x, kind);
-		chances = chances_of(x, COUNT, 40);
+		probabilities = probabilities_of(x, COUNT, 40);
 		for (uint64_t trial = 0; trial < 5000; trial++) {
 			float from = x[rng_below(&rng, 3 * trial, COUNT)];
 			float to = x[rng_below(&rng, 3 * trial + 1, COUNT)];
-			double p = chance(&chances, from), q = chance(&chances, to);
+			double p = chance(&probabilities, from), q = chance(&probabilities, to);
 			double moved = fmin(p / 2, 1 - q) * rng_uniform(&rng, 3 * trial + 2);
 			double before = pow((double)from, 2) / p + pow((double)to, 2) / q;
 			double after = pow((double)from, 2) / (p - moved) +
@@ -133,9 +135,9 @@ static void the_number_is_nearly_as_good_as_the_best(void **state)
 		draw_vector(x, kind);
 		for (size_t k = 0; k < ARRAY_SIZE(costs); k++) {
 			struct cutoff_rule rule = { .cost = costs[k], .each = 32 + 9 };
-			struct chances chances = chances_choose(&rule, x, COUNT);
-			double bits = chances.number * rule.each * (1 - 1e-6);
-			double reached = chances.omega / cutoff_price(&rule.cost, bits);
+			struct probabilities probabilities = probabilities_choose(&rule, x, COUNT);
+			double bits = probabilities.number * rule.each * (1 - 1e-6);
+			double reached = probabilities.omega / cutoff_price(&rule.cost, bits);
 
 			if (reached < 0.97 * best_by_force(&rule, x))
 				fail_msg("kind %d, cost %zu: %g of %g", kind, k, reached,
@@ -150,7 +152,7 @@ static void a_zero_vector_needs_none(void **state)
 	struct cutoff_rule rule = { .cost = { 100, 0.125, 0 }, .each = 41 };
 
 	(void)state;
-	assert_true(chances_choose(&rule, x, COUNT).number == 0);
+	assert_true(probabilities_choose(&rule, x, COUNT).number == 0);
 }
 
 /* What is decoded, over the factor, is x on average, with the variance x^2 (1 - p) / p. */
@@ -162,20 +164,20 @@ static void check_mean(const char *unbiased)
 	struct part part = part_with(registry_find(&compressors, "cat"), options);
 	struct cutoff_rule rule = { .cost = { 64, 0.125, 0 }, .each = 32 + 9, .dense = 32 * COUNT };
 	double sum[COUNT] = { 0 }, factor;
-	struct chances chances;
+	struct probabilities probabilities;
 	float x[COUNT], y[COUNT];
 
 	draw_vector(x, 1);
-	chances = chances_choose(&rule, x, COUNT);
-	assert_true(chances.number > 1 && !chances.dense && chances.omega < 0.9);
-	factor = strcmp(unbiased, "yes") == 0 ? 1 : chances.omega;
+	probabilities = probabilities_choose(&rule, x, COUNT);
+	assert_true(probabilities.number > 1 && !probabilities.dense && probabilities.omega < 0.9);
+	factor = strcmp(unbiased, "yes") == 0 ? 1 : probabilities.omega;
 	for (uint64_t draw = 0; draw < DRAWS; draw++) {
 		decoded(&part, x, COUNT, draw, y);
 		for (size_t i = 0; i < COUNT; i++)
 			sum[i] += (double)y[i] / factor;
 	}
 	for (size_t i = 0; i < COUNT; i++) {
-		double p = chance(&chances, x[i]), size = fabs((double)x[i]);
+		double p = chance(&probabilities, x[i]), size = fabs((double)x[i]);
 		double variance = p > 0 ? size * size * (1 - p) / p : 0;
 
 		assert_true(fabs(sum[i] / DRAWS - (double)x[i]) <=
@@ -195,8 +197,8 @@ static void what_is_sent_is_right_on_average(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(chances_add_up_to_the_number),
-		cmocka_unit_test(no_other_chances_have_less_variance),
+		cmocka_unit_test(probabilities_add_up_to_the_number),
+		cmocka_unit_test(no_other_probabilities_have_less_variance),
 		cmocka_unit_test(the_number_is_nearly_as_good_as_the_best),
 		cmocka_unit_test(a_zero_vector_needs_none),
 		cmocka_unit_test(what_is_sent_is_right_on_average),

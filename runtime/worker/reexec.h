@@ -3,8 +3,8 @@
  * what it has with OUT, and executes its program anew: that says hello, and takes a plan, like any
  * worker that was just started. So no thread or lock of a view can disturb the next one.
  */
-#ifndef DSTRAIN_RUNTIME_WORKER_RENEWAL_H
-#define DSTRAIN_RUNTIME_WORKER_RENEWAL_H
+#ifndef DSTRAIN_RUNTIME_WORKER_REEXEC_H
+#define DSTRAIN_RUNTIME_WORKER_REEXEC_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -18,7 +18,7 @@ struct outbox;
 struct rank;
 
 /* Zeroed is valid. */
-struct renewal {
+struct reexec {
 	struct outbox *outbox;
 	struct rank *ranks; /* [count]; NULL: there is no plan yet */
 	size_t count;
@@ -34,18 +34,18 @@ struct renewal {
 };
 
 /* Gives the ranks of a new view what was kept of the last one, in order. */
-void renewal_plan(struct renewal *renewal, struct rank *ranks, size_t count);
+void reexec_plan(struct reexec *reexec, struct rank *ranks, size_t count);
 /* Makes the ranks leave after `step` steps; UINT64_MAX: at once, which may follow a step. */
-void renewal_begin(struct renewal *renewal, uint64_t step);
+void reexec_begin(struct reexec *reexec, uint64_t step);
 /* True once all is kept and reported. */
-bool renewal_is_due(const struct renewal *renewal);
+bool reexec_is_due(const struct reexec *reexec);
 /* Reports OUT: what the ranks have kept. */
-void renewal_report(const struct renewal *renewal);
+void reexec_report(const struct reexec *reexec);
 /* Answers FETCH in the background. Only between views, and one request at a time. */
-void renewal_fetch(struct renewal *renewal, uint64_t request);
+void reexec_fetch(struct reexec *reexec, uint64_t request);
 /* Executes the program anew, as a worker or, if `alone`, as an orphan (see orphan.h), unless
  * nothing was kept. Call it from the main thread. */
-_Noreturn void renewal_execute(const struct renewal *renewal, const struct orphan_terms *terms,
-			       bool alone);
+_Noreturn void reexec_execute(const struct reexec *reexec, const struct orphan_terms *terms,
+			      bool alone);
 
 #endif

@@ -1,5 +1,5 @@
 /* This rank's ends of the flows and pings of a measurement step, each on its own thread. */
-#include "runtime/probe/probe_crew.h"
+#include "runtime/probe/probe_threads.h"
 
 #include <math.h>
 #include <pthread.h>
@@ -21,14 +21,14 @@ struct meter {
 
 struct member {
 	struct probe_flow flow; /* first member, for casts */
-	struct probe_crew *crew;
+	struct probe_threads *crew;
 	int (*work)(struct probe_flow *flow, struct error *err);
 	struct meter *meter; /* NULL unless it receives a flow; owned by the member of stream 0 */
 	pthread_t thread;
 	bool started;
 };
 
-struct probe_crew {
+struct probe_threads {
 	const struct probe_site *site;
 	const struct survey_step *step;
 	struct member *members; /* [count] */
@@ -42,10 +42,10 @@ struct probe_crew {
 };
 
 /* The window closes with the first arrival after the end, so that it includes a final stall. */
-static bool probe_crew_arrived(struct probe_flow *flow, double now, size_t bytes)
+static bool probe_threads_arrived(struct probe_flow *flow, double now, size_t bytes)
 {
 	struct member *member = (struct member *)flow;
-	struct probe_crew *crew = member->crew;
+	struct probe_threads *crew = member->crew;
 	struct meter *meter = member->meter;
 	bool ending;
 
@@ -61,7 +61,7 @@ static bool probe_crew_arrived(struct probe_flow *flow, double now, size_t bytes
 	return !ending;
 }
 
-static void probe_crew_fail(struct probe_crew *crew, const struct error *why)
+static void probe_threads_fail(struct probe_threads *crew, const struct error *why)
 {
 	pthread_mutex_lock(&crew->lock);
 	if (!crew->failed)
@@ -77,17 +77,17 @@ static void *live(void *arg)
 	struct error err;
 
 	if (member->work(&member->flow, &err) < 0)
-		probe_crew_fail(member->crew, &err);
+		probe_threads_fail(member->crew, &err);
 	return NULL;
 }
 
-int probe_crew_judge(const struct survey_step *step, size_t flow)
+int probe_threads_judge(const struct survey_step *step, size_t flow)
 {
 	return step->kind == SURVEY_PING ? step->flows[flow].from : step->flows[flow].to;
 }
 
 /* Adds a member for each stream of a flow that this rank takes part in. */
-static void add_members(struct probe_crew *crew, size_t number, uint32_t step)
+static void add_members(struct probe_threads *crew, size_t number, uint32_t step)
 {
 	const struct survey_flow *flow = &crew->step->flows[number];
 	int rank = net_rank(crew->site->net), streams;
@@ -97,7 +97,7 @@ static void add_members(struct probe_crew *crew, size_t number, uint32_t step)
 					   .step = step,
 					   .number = (uint32_t)number,
 					   .seconds = crew->step->seconds,
-					   .arrived = probe_crew_arrived,
+					   .arrived = probe_threads_arrived,
 					   .rtt_s = NAN,
 					   .rtt_min_s = NAN },
 				 .crew = crew };
@@ -122,10 +122,10 @@ static void add_members(struct probe_crew *crew, size_t number, uint32_t step)
 	}
 }
 
-struct probe_crew *probe_crew_begin(const struct probe_site *site, const struct survey_step *step,
-				    uint32_t number)
+struct probe_threads *probe_threads_begin(const struct probe_site *site,
+					  const struct survey_step *step, uint32_t number)
 {
-	struct probe_crew *crew = xcalloc(1, sizeof(*crew));
+	struct probe_threads *crew = xcalloc(1, sizeof(*crew));
 	struct error err;
 
 	crew->site = site;
@@ -141,14 +141,14 @@ struct probe_crew *probe_crew_begin(const struct probe_site *site, const struct 
 		if (member->started)
 			continue;
 		error_set(&err, "cannot start a thread for each flow");
-		probe_crew_fail(crew, &err);
+		probe_threads_fail(crew, &err);
 		net_abort(site->net, err.text);
 		break;
 	}
 	return crew;
 }
 
-int probe_crew_wait_ready(struct probe_crew *crew, struct error *err)
+int probe_threads_wait_ready(struct probe_threads *crew, struct error *err)
 {
 	int status = 0;
 
@@ -176,12 +176,12 @@ static void store_result(const struct member *member, struct survey_result *resu
 		result.bytes_per_s = path->bytes_per_s = probe_tally_rate(&member->meter->tally);
 		result.spread = probe_tally_spread(&member->meter->tally);
 	}
-	if (probe_crew_judge(member->crew->step, flow->number) == net_rank(flow->site->net))
+	if (probe_threads_judge(member->crew->step, flow->number) == net_rank(flow->site->net))
 		results[flow->number] = result;
 }
 
-int probe_crew_end(struct probe_crew *crew, struct survey_result *results, double *bytes,
-		   struct error *err)
+int probe_threads_end(struct probe_threads *crew, struct survey_result *results, double *bytes,
+		      struct error *err)
 {
 	int status;
 

@@ -1,7 +1,7 @@
 /* What a rank trains: a built-in model with its data and its optimizer, or a script of the user's.
  */
-#ifndef DSTRAIN_RUNTIME_JOB_TRAINEE_H
-#define DSTRAIN_RUNTIME_JOB_TRAINEE_H
+#ifndef DSTRAIN_RUNTIME_JOB_BACKEND_H
+#define DSTRAIN_RUNTIME_JOB_BACKEND_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -22,10 +22,10 @@ struct job;
 struct net;
 struct partition;
 struct sync;
-struct trainee;
+struct backend;
 
 /* All borrowed. */
-struct trainee_env {
+struct backend_env {
 	const struct job *job;
 	const struct dataset *train, *test; /* empty if the recipe names no data */
 	struct file_watch *inputs;	    /* NULL: files are not checked for changes */
@@ -38,78 +38,78 @@ struct trainee_env {
 };
 
 /* Result of a step, and of its update. */
-struct trainee_step {
+struct backend_step {
 	struct score score; /* of this rank's samples */
 	double lr;
 	double norm; /* of the gradient; 0: unknown */
 };
 
 /* Test samples, and their scores. */
-struct trainee_test {
+struct backend_test {
 	size_t first, count;
 	struct score score;	      /* out */
 	struct class_scores *classes; /* adds to them; NULL: unwanted */
 };
 
 /* State that is the same on all ranks, at least after an average, that of one rank, and both. */
-enum trainee_state { TRAINEE_COMMON, TRAINEE_OWN, TRAINEE_WHOLE };
+enum backend_state { BACKEND_COMMON, BACKEND_OWN, BACKEND_WHOLE };
 
 /* Ranks that train together. Borrowed until the end. */
-struct trainee_peers {
+struct backend_peers {
 	struct net *net;
 	const struct group *world;
 	const struct partition *by_host;
 };
 
-/* All are called on the thread that created the trainee. */
-struct trainee_ops {
+/* All are called on the thread that created the backend. */
+struct backend_ops {
 	/* Optional; a collective. Ranks of a host may add up gradients among themselves: *summing
 	 * is then the group that adds up the rest, in place of the world. */
-	int (*join)(struct trainee *trainee, const struct trainee_peers *peers,
+	int (*join)(struct backend *backend, const struct backend_peers *peers,
 		    const struct group **summing, struct error *err);
 	/* Optional. Called before the first step, once the weights are there. */
-	int (*start)(struct trainee *trainee, struct sync *sync, struct error *err);
+	int (*start)(struct backend *backend, struct sync *sync, struct error *err);
 	/* As shard_share: before the first step, where ranks have different parts of a batch. */
-	void (*share)(struct trainee *trainee, size_t first, size_t count);
+	void (*share)(struct backend *backend, size_t first, size_t count);
 	/* Loads this rank's samples of a step. *part is their part of the batch. */
-	int (*load)(struct trainee *trainee, size_t step, double *part, struct error *err);
+	int (*load)(struct backend *backend, size_t step, double *part, struct error *err);
 	/* Computes the gradient of the loaded samples; calls `ready` as model_backward does. Sets
 	 * out->score, or leaves it to update. */
-	int (*gradients)(struct trainee *trainee, model_ready *ready, void *arg,
-			 struct trainee_step *out, struct error *err);
+	int (*gradients)(struct backend *backend, model_ready *ready, void *arg,
+			 struct backend_step *out, struct error *err);
 	/* Updates the weights. `done`: progress for schedules, in steps of all ranks. */
-	int (*update)(struct trainee *trainee, size_t done, struct trainee_step *out,
+	int (*update)(struct backend *backend, size_t done, struct backend_step *out,
 		      struct error *err);
-	double (*rate)(const struct trainee *trainee, size_t step); /* the learning rate */
+	double (*rate)(const struct backend *backend, size_t step); /* the learning rate */
 	/* Mean loss of any weights on this rank's samples of a step. Trains nothing. NAN: it
 	 * failed, as the next call says. */
-	double (*loss)(struct trainee *trainee, size_t step, const float *weight);
+	double (*loss)(struct backend *backend, size_t step, const float *weight);
 	/* Scores any weights on test samples. */
-	int (*evaluate)(struct trainee *trainee, const float *weight, struct trainee_test *test,
+	int (*evaluate)(struct backend *backend, const float *weight, struct backend_test *test,
 			struct error *err);
-	/* Optional. Makes trainee->weight and the slots current. */
-	int (*fetch)(struct trainee *trainee, struct error *err);
+	/* Optional. Makes backend->weight and the slots current. */
+	int (*fetch)(struct backend *backend, struct error *err);
 	/* Optional. State of the optimizer, [model_count] floats like the weights; NULL after the
 	 * last. */
-	float *(*slot)(const struct trainee *trainee, size_t i, const char **name);
-	/* Optional. State in a form of its own, which only this kind of trainee reads. `state` says
+	float *(*slot)(const struct backend *backend, size_t i, const char **name);
+	/* Optional. State in a form of its own, which only this kind of backend reads. `state` says
 	 * which; *out is zeroed. */
-	int (*save)(struct trainee *trainee, enum trainee_state state, struct buf *out,
+	int (*save)(struct backend *backend, enum backend_state state, struct buf *out,
 		    struct error *err);
-	int (*restore)(struct trainee *trainee, const struct buf *state, struct error *err);
-	/* Optional, for a trainee that takes no steps of dstrain's: serves its collectives until it
+	int (*restore)(struct backend *backend, const struct buf *state, struct error *err);
+	/* Optional, for a backend that takes no steps of dstrain's: serves its collectives until it
 	 * ends; 1: it was told to, as stops(arg) is true, and others may have left before it.
 	 * Replaces all operations above. */
-	int (*serve)(struct trainee *trainee, struct net *net, const struct group *world,
+	int (*serve)(struct backend *backend, struct net *net, const struct group *world,
 		     bool (*stops)(void *arg), void *arg, struct error *err);
 	/* Optional. Called after the last step, when no rank needs this one any more. */
-	int (*end)(struct trainee *trainee, struct error *err);
-	void (*free)(struct trainee *trainee);
+	int (*end)(struct backend *backend, struct error *err);
+	void (*free)(struct backend *backend);
 };
 
-struct trainee {
-	const struct trainee_ops *ops;
-	struct model *model;  /* its tensors and loss; only the trainee itself runs its passes */
+struct backend {
+	const struct backend_ops *ops;
+	struct model *model;  /* its tensors and loss; only the backend itself runs its passes */
 	float *weight, *grad; /* [model_count] */
 	float *velocity; /* slot that a step subtracts from the weights, times lr; NULL: none */
 	struct shard *shard;
@@ -135,14 +135,14 @@ struct trainee {
 	char *notes;		   /* owned; lines on the data; "": none */
 };
 
-/* Makes the trainee that the job names, which is one of the kinds below. */
-int trainee_new(struct trainee **out, const struct trainee_env *env, struct error *err);
-int builtin_new(struct trainee **out, const struct trainee_env *env, struct error *err);
-int script_new(struct trainee **out, const struct trainee_env *env, struct error *err);
+/* Makes the backend that the job names, which is one of the kinds below. */
+int backend_new(struct backend **out, const struct backend_env *env, struct error *err);
+int builtin_new(struct backend **out, const struct backend_env *env, struct error *err);
+int script_new(struct backend **out, const struct backend_env *env, struct error *err);
 /* Model of the tensors that a script's outline tells. NULL: starts the script here to know it. */
 int script_outline(struct model **out, const struct job *job, const char *outline,
 		   struct error *err);
-void trainee_free(struct trainee *trainee); /* may be NULL */
-size_t trainee_slots(const struct trainee *trainee);
+void backend_free(struct backend *backend); /* may be NULL */
+size_t backend_slots(const struct backend *backend);
 
 #endif
