@@ -5,9 +5,9 @@ BEGIN {
 	rule("malloc calloc realloc strdup strndup asprintf posix_memalign aligned_alloc",
 	     "^(lib/base/memory|tests/logins/security_key)\\.c$", "use lib/base/memory.h")
 	rule("strtol strtoul strtoll strtoull strtod strtof atoi atol atoll atof",
-	     "^(lib/base/units|tests/wall_clock)\\.c$", "use lib/base/units.h")
+	     "^(lib/base/units|tests/support/wall_clock)\\.c$", "use lib/base/units.h")
 	rule("clock_gettime gettimeofday time clock sleep usleep nanosleep clock_nanosleep",
-	     "^(lib/system/clock|tests/wall_clock|tests/bench/gemm)\\.c$", "use lib/system/clock.h")
+	     "^(lib/system/clock|tests/support/wall_clock|tests/bench/gemm)\\.c$", "use lib/system/clock.h")
 	rule("rand srand random srandom drand48", "^$", "use runtime/device/rng.h")
 	rule("sprintf vsprintf strcpy strncpy strcat strncat gets strtok tmpnam mktemp alloca",
 	     "^$", "use a bounded form")
