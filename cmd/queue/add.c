@@ -138,7 +138,7 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 		const struct queue_job *other = job_queue_find(queue, ids.entries[i].id);
 
 		if (other->state == QUEUE_FAILED || other->blocker)
-			log_warn("job %u has failed or is blocked; the new job waits until it "
+			log_warn("job %u has failed or is blocked; the new job will wait until it "
 				 "succeeds",
 				 other->id);
 		json_add_count(after, NULL, other->id);
@@ -167,7 +167,8 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 	if (adding->flags->ranks && members_parse(&adding->range, adding->flags->ranks, err) < 0)
 		return -1;
 	if (adding->range.least > slots)
-		return error_set(err, "--ranks asks for at least %zu ranks, and the hosts have %zu",
+		return error_set(err,
+				 "--ranks requires at least %zu ranks, but the hosts have only %zu",
 				 adding->range.least, slots);
 	if (adding->range.most > slots)
 		adding->range.most = slots;
@@ -286,10 +287,11 @@ static int check_program(const char *program, struct error *err)
 	if (path && access(path, X_OK) < 0)
 		status = error_set(err, "cannot run '%s': %s", path, strerror(errno));
 	else if (!path && file_exists(program))
-		status = error_set(err, "no program '%s' in PATH; the file here is './%s'", program,
-				   program);
+		status = error_set(
+			err, "program '%s' not found in PATH; to run the local file, use './%s'",
+			program, program);
 	else if (!path)
-		status = error_set(err, "no program '%s' in PATH", program);
+		status = error_set(err, "program '%s' not found in PATH", program);
 	free(path);
 	return status;
 }
@@ -318,8 +320,8 @@ static int take_command(struct adding *adding)
 	if (flags->set_count || flags->run_dir || flags->emulate || flags->links ||
 	    flags->patience_s > 0 || flags->orphans_s > 0) {
 		json_free(words);
-		log_error("a command takes only --hosts, --ranks, --after, --retries and --notify "
-			  "before `--`; put its own flags after `--`");
+		log_error("a queued command accepts only --hosts, --ranks, --after, --retries and "
+			  "--notify before `--`; put the command's own options after `--`");
 		return EXIT_USAGE;
 	}
 	for (size_t i = 1; i < flags->operand_count; i++)
@@ -358,8 +360,8 @@ static void tell_reboot(const struct job_queue *queue)
 		buf_addf(&line, " ");
 	}
 	add_escaped(&line, program);
-	log_info("after a reboot, the next `dstrain queue` goes on; or at once, with this line in "
-		 "`crontab -e`: @reboot %s queue serve",
+	log_info("after a reboot, the queue restarts with the next `dstrain queue` command; to "
+		 "restart it at boot, add this line with `crontab -e`: @reboot %s queue serve",
 		 buf_text(&line));
 	buf_release(&line);
 	free(program);
@@ -376,11 +378,12 @@ static void tell(struct job_queue *queue, const struct flags *flags, unsigned id
 	} else {
 		printf("%u\n", id);
 	}
-	log_info("job %u is in the queue, and continues if you log out; see: dstrain queue", id);
+	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
+		 id);
 	if (flags->plain_count < 2) {
 		char *path = job_queue_file(queue, id, "log");
 
-		log_info("its output will be in %s", path);
+		log_info("output will be written to %s", path);
 		free(path);
 	}
 }

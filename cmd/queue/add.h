@@ -5,10 +5,10 @@
 struct flags;
 struct job_queue;
 
-/* Checks the job as `dstrain run` does, adds it, and prints its number. Returns an exit status. */
+/* Validates the job as `dstrain run` does, adds it, and prints its ID. Returns an exit status. */
 int queue_add_job(struct job_queue *queue, const struct flags *flags);
-/* Adds a recipe under this name, and prints nothing. The run directory may have a checkpoint to go
- * on from. */
+/* Adds a recipe under this name without printing. The run directory may contain a checkpoint to
+ * resume from. */
 int queue_add_run(struct job_queue *queue, const struct flags *flags, const char *name,
 		  unsigned *id);
 

@@ -164,7 +164,7 @@ static void dispatch_start(const struct dispatch_env *env, const struct decision
 	job = note(env, i, event);
 	if (!job)
 		return;
-	log_info("job %u, %s: starts; ranks: %zu", job->id, job->name, queue_job_slots(job));
+	log_info("job %u, %s: starting; ranks: %zu", job->id, job->name, queue_job_slots(job));
 	hosts = write_hosts(env->queue, job, &err);
 	live->trains = live->stopping = false;
 	live->resized = live->looked = live->since = 0;
@@ -187,14 +187,14 @@ static void dispatch_resize(const struct dispatch_env *env, const struct decisio
 
 	if (!job)
 		return;
-	log_info("job %u, %s: changes its ranks to %zu", job->id, job->name, queue_job_slots(job));
+	log_info("job %u, %s: resizing; ranks: %zu", job->id, job->name, queue_job_slots(job));
 	live = lives_get(env->lives, job->id);
 	live->resized = clock_now();
 	hosts = write_hosts(env->queue, job, &err);
 	if (!hosts)
 		log_error("%s", err.text);
 	else if (live_resize(job, hosts) != 0) /* it starts again with these hosts */
-		job_queue_note(env->queue, "yield", job->id, "changes its hosts", &err);
+		job_queue_note(env->queue, "yield", job->id, "moving to other hosts", &err);
 	free(hosts);
 }
 
@@ -205,7 +205,7 @@ static void dispatch_yield(const struct dispatch_env *env, const struct decision
 	struct queue_job *job = note(env, i, event);
 
 	if (job)
-		log_info("job %u, %s: pauses: %s", job->id, job->name, job->why ? job->why : "");
+		log_info("job %u, %s: pausing: %s", job->id, job->name, job->why ? job->why : "");
 }
 
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job)

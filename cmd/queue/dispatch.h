@@ -1,4 +1,4 @@
-/* Carries out the decisions of a queue: an event first, then what it says. */
+/* Executes the scheduler's decisions. Each action is written to the journal before it is taken. */
 #ifndef DSTRAIN_CMD_QUEUE_DISPATCH_H
 #define DSTRAIN_CMD_QUEUE_DISPATCH_H
 
@@ -15,9 +15,10 @@ struct dispatch_env {
 	struct lives *lives;
 };
 
-/* True if the process of a running job exists, or is about to. Reaps a process that has ended. */
+/* True if the process of a running job exists or is starting. Reaps the process if it has exited.
+ */
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job);
-/* Sends requests to stop that have not arrived yet. */
+/* Resends stop requests that have not been delivered. */
 void dispatch_stop(const struct dispatch_env *env);
 /* Starts, stops and resizes jobs as decided. */
 void dispatch(const struct dispatch_env *env, const struct decision *decision);

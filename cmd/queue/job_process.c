@@ -198,7 +198,7 @@ static struct json *make_attempt(const struct job_queue *queue, const struct que
 		why = xstrdup(err.text);
 	} else if (!end.exited) {
 		end.code = 128 + end.signal;
-		why = xasprintf("its %s was killed by signal %d (%s)",
+		why = xasprintf("the %s was killed by signal %d (%s)",
 				queue_job_command(job) ? "command" : "orchestrator", end.signal,
 				strsignal(end.signal));
 	} else if (end.code) {
@@ -281,10 +281,11 @@ void job_process_recover(struct job_queue *queue, unsigned id)
 		job = job_queue_find(queue, id);
 	if (job && (job->state == QUEUE_RUNNING || job->stops)) {
 		struct json *end = read_job_file(queue, id, END_FILE);
-		int status = json_get_count(end, "attempt", 0) == job->starts
-				     ? journal_add(&queue->journal, end, &err)
-				     : job_queue_note(queue, "interrupted", id,
-						      "its process was gone", &err);
+		int status =
+			json_get_count(end, "attempt", 0) == job->starts
+				? journal_add(&queue->journal, end, &err)
+				: job_queue_note(queue, "interrupted", id,
+						 "the job's process exited unexpectedly", &err);
 
 		if (status < 0)
 			log_error("%s", err.text);

@@ -119,15 +119,15 @@ static bool may_run_on(struct machine *machine, const struct queue_job *job, str
 
 		if (waits && why)
 			buf_addf(why,
-				 "%s does not answer; its workers end within %.0f s; if they have "
-				 "ended: dstrain queue resume %u",
+				 "%s is unreachable; its workers will exit within %.0f s; if they "
+				 "already have, run: dstrain queue resume %u",
 				 machine->label, lease_left_s(job), job->id);
 		return waits;
 	}
 	if (outdated || (found && age_s >= RECHECK_S))
 		machine->needed = machine->asked;
 	if (found && why)
-		buf_addf(why, "waits for the workers of its last attempt on %s to end",
+		buf_addf(why, "waiting for the workers of the previous attempt on %s to exit",
 			 machine->label);
 	return outdated || found;
 }

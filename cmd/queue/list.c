@@ -59,7 +59,7 @@ static char *explain_dependency(const struct job_queue *queue, const struct queu
 		return xasprintf(
 			"depends on job %u, which failed; to retry: dstrain queue resume %u",
 			other->id, other->id);
-	return xasprintf("waits for job %u, %s%s", other->id, other->name,
+	return xasprintf("waiting for job %u, %s%s", other->id, other->name,
 			 other->held ? ", which is paused" : "");
 }
 
@@ -71,15 +71,15 @@ static char *why_of(const struct job_queue *queue, const struct queue_job *job,
 	double delay_s = job->retry_at - clock_wall();
 
 	if (job->state == QUEUE_WAITING && job->held)
-		return xasprintf("to continue: dstrain queue resume %u", job->id);
+		return xasprintf("to resume: dstrain queue resume %u", job->id);
 	if (job->state == QUEUE_WAITING && job->pending)
 		return explain_dependency(queue, job);
 	if (job->state == QUEUE_WAITING && delay_s > 0)
-		return xasprintf("retry %u of %u in %.0f s, after: %s", job->failures, job->retries,
-				 ceil(delay_s), job->why ? job->why : "failure");
+		return xasprintf("retry %u of %u in %.0f s; last error: %s", job->failures,
+				 job->retries, ceil(delay_s), job->why ? job->why : "failure");
 	why = why ? why : job->why;
 	if (!why && job->state == QUEUE_WAITING)
-		why = "waits for slots";
+		why = "waiting for slots";
 	return xstrdup(why && job->state != QUEUE_DONE ? why : "");
 }
 

@@ -201,7 +201,7 @@ static void take_lost(struct live *live, const struct json *status)
 	why = json_get_text(first, json_get(first, "error") ? "error" : "why");
 	if (why && strncmp(why, host, length) == 0 && strncmp(why + length, ": ", 2) == 0)
 		why += length + 2;
-	live->lost = xasprintf("trains without %s: %s", host, why ? why : "it is lost");
+	live->lost = xasprintf("training without %s: %s", host, why ? why : "connection lost");
 }
 
 static void take_status(struct live *live, const struct queue_job *job, const struct json *status)
@@ -259,7 +259,7 @@ int live_resize(const struct queue_job *job, const char *hosts_path)
 	if (kind)
 		status = strcmp(kind, "error") == 0;
 	if (status > 0)
-		log_info("job %u keeps its hosts: %s", job->id, json_get_text(answer, "text"));
+		log_info("job %u could not be resized: %s", job->id, json_get_text(answer, "text"));
 	json_free(answer);
 	return status;
 }

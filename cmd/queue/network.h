@@ -1,4 +1,4 @@
-/* Network between the hosts of a job, as far as it is known, for plans of its step times. */
+/* Predicts a job's step times from the known links between its hosts. */
 #ifndef DSTRAIN_CMD_QUEUE_NETWORK_H
 #define DSTRAIN_CMD_QUEUE_NETWORK_H
 
@@ -7,8 +7,8 @@
 struct queue_job;
 struct step_times;
 
-/* Plans the times for more and fewer ranks, by the steps after `from`, which the job has made on
- * the hosts that it has now. Changes nothing if it exchanged nothing, or no links are known. */
+/* Predicts the step times for other rank counts from the steps after `from`, which the job ran on
+ * its current hosts. Does nothing if the job sent no data or no links are known. */
 void network_plan(struct step_times *times, const struct queue_job *job, uint64_t from);
 
 #endif

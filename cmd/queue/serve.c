@@ -96,7 +96,7 @@ static void obey(struct server *server)
 
 		if (job->state == QUEUE_RUNNING && job->held && !job->stops &&
 		    !queue_job_command(job) &&
-		    job_queue_note(server->queue, "yield", job->id, "paused by its user", &err) < 0)
+		    job_queue_note(server->queue, "yield", job->id, "paused by the user", &err) < 0)
 			log_error("%s", err.text);
 	}
 	job_queue_read(server->queue, &err);
@@ -241,7 +241,7 @@ static struct json *view_job(struct server *server, const struct decision *decis
 	else if (decision->jobs[i].why)
 		json_add_text(json, "why", decision->jobs[i].why);
 	else if (!queue_job_slots(job) && is_asking(server, job))
-		json_add_text(json, "why", "asks its hosts");
+		json_add_text(json, "why", "checking its hosts");
 	else if (leftovers_may_run(&server->machines, job, &why))
 		json_add_text(json, "why", buf_text(&why));
 	buf_release(&why);
@@ -321,7 +321,7 @@ static void await_change(struct server *server)
 
 	poll(polls, ARRAY_SIZE(polls), (int)ceil(wait_s * 1e3));
 	if (polls[0].revents && read(server->watch, events, sizeof(events)) < 0)
-		log_debug("no events");
+		log_debug("cannot create the event loop");
 }
 
 /* True once nothing is left to do. `dstrain queue add` adds a job under the same lock, and then
@@ -385,7 +385,7 @@ int queue_serve(struct job_queue *queue)
 	stop_install(true);
 	server.lock = server_lock(queue);
 	if (!server.lock) {
-		log_info("the queue is being served already");
+		log_info("the queue server is already running");
 		spawn_dismiss_watchdog(watchdog);
 		return EXIT_DONE;
 	}

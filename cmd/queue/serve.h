@@ -1,15 +1,16 @@
-/* The process that runs a user's queue. */
+/* The queue server: the process that runs a user's queue. */
 #ifndef DSTRAIN_CMD_QUEUE_SERVE_H
 #define DSTRAIN_CMD_QUEUE_SERVE_H
 
 struct job_queue;
 struct json;
 
-/* Runs jobs until none is left that could start. If another process does so, returns at once. */
+/* Runs jobs until none can start. Returns immediately if another server is running. */
 int queue_serve(struct job_queue *queue);
-/* Starts that process in the background, if there is something to do, and none. */
+/* Starts the server in the background if there is work and no server is running. */
 void queue_serve_start(struct job_queue *queue);
-/* Its latest view of the jobs: "jobs", an object of objects by number. NULL: none. Caller frees. */
+/* Returns the server's latest state, whose member "jobs" maps job IDs to objects, or NULL. Caller
+ * frees. */
 struct json *queue_serve_view(const struct job_queue *queue);
 
 #endif

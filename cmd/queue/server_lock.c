@@ -59,7 +59,7 @@ static bool is_too_restricted(int pid)
 
 	if (missing && !replace)
 		log_warn("the queue server has a stricter %s than this command, and the job may "
-			 "inherit it; add a job without nice and ulimit to replace the server",
+			 "inherit it; to restart the server, add a job without nice or ulimit",
 			 missing);
 	json_free(servers);
 	json_free(ours);

@@ -116,7 +116,8 @@ int spawn_job(const struct job_queue *queue, const struct queue_job *job, struct
 	snprintf(id, sizeof(id), "%u", job->id);
 	snprintf(start, sizeof(start), "%u", job->starts);
 	if (program && access(program, X_OK) < 0) {
-		log_warn("job %u: '%s' is gone; using the server's program", job->id, program);
+		log_warn("job %u: '%s' no longer exists; using the server's dstrain instead",
+			 job->id, program);
 		program = NULL;
 	}
 	pid = spawn_process(&(struct spawn){ program ? program : SELF, argv, log, environment, -1 },

@@ -1,4 +1,4 @@
-/* Starts the background processes of a queue, each in a session of its own. */
+/* Starts the background processes of a queue, each in a new session. */
 #ifndef DSTRAIN_CMD_QUEUE_SPAWN_H
 #define DSTRAIN_CMD_QUEUE_SPAWN_H
 

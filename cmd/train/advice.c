@@ -31,9 +31,9 @@ static void advise_on_optimizer(const struct job *job, size_t ranks)
 	if (ranks == 1 || job->shard.kind == SHARD_IID || !optimizer || optimizer->velocity ||
 	    strategy->chosen_by_plan || sync_adds_up(strategy))
 		return;
-	log_warn("train.optimizer=%s: with sync.strategy=%s each rank scales its steps by its own "
-		 "samples, which costs accuracy where labels differ between ranks; set "
-		 "sync.strategy=bsp, or train.optimizer=sgd with momentum",
+	log_warn("train.optimizer=%s: with sync.strategy=%s, each rank adapts its step sizes to "
+		 "its own data, which reduces accuracy on non-IID data; set sync.strategy=bsp, or "
+		 "use train.optimizer=sgd with momentum",
 		 optimizer->entry.name, strategy->entry.name);
 }
 
@@ -83,10 +83,11 @@ static void advise_on_norm(const struct job_load *load, size_t ranks)
 		if (!normalises(setting) || opt_bool(setting->values[0], &sync, &ignored) < 0 ||
 		    (sync && adds_up))
 			continue;
-		log_warn("batch norm statistics come from only %zu sample%s, a rank's share of a "
-			 "batch; set train.batch=%zu or %s",
+		log_warn("batch norm statistics are computed from only %zu sample%s per rank; set "
+			 "train.batch=%zu or %s",
 			 share, share == 1 ? "" : "s", FEW * ranks,
-			 adds_up ? "its sync: yes" : "sync.strategy=bsp, or use group_norm");
+			 adds_up ? "the layer's sync: yes"
+				 : "sync.strategy=bsp, or use group_norm");
 		return;
 	}
 }

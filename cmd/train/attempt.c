@@ -96,7 +96,7 @@ static void say_faults(const struct train *train)
 
 	fault_describe(&train->load->job.fault, &what);
 	if (what.length)
-		log_warn("the recipe injects faults: %s", buf_text(&what));
+		log_warn("fault injection is enabled: %s", buf_text(&what));
 	buf_release(&what);
 }
 

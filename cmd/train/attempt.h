@@ -1,4 +1,4 @@
-/* One launch of a run's workers, from the start or a checkpoint to their end. */
+/* One launch of a run's workers, from the first step or a checkpoint until they exit. */
 #ifndef DSTRAIN_CMD_TRAIN_ATTEMPT_H
 #define DSTRAIN_CMD_TRAIN_ATTEMPT_H
 
@@ -11,20 +11,20 @@
 
 struct train;
 
-/* Zeroed is valid. Stays where it is until it is released. */
+/* Zeroed is valid. Must not be moved in memory until it is released. */
 struct attempt {
 	struct buf recipe, plan;
 	struct collect collect;
 	struct programs programs;
 	struct launch launched;
 	enum supervise_end end;
-	struct error err; /* for any end except DONE and STOPPED */
+	struct error err; /* set unless `end` is DONE or STOPPED */
 };
 
-/* Trains with the hosts, the plan and the checkpoint of `train`. Returns -1, with the reason
- * logged, if it did not get to launch workers. */
+/* Trains with the hosts, plan and checkpoint of `train`. Logs the reason and returns -1 if no
+ * worker was launched. */
 int attempt_run(struct attempt *attempt, struct train *train);
-/* A collector for checkpoints of the present recipe and hosts; the caller releases it. */
+/* Returns a checkpoint collector for the current recipe and hosts. The caller releases it. */
 struct collect attempt_collect(const struct train *train);
 struct progress_totals attempt_totals(const struct attempt *attempt);
 void attempt_release(struct attempt *attempt);

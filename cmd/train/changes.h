@@ -1,4 +1,4 @@
-/* The record of who trained from which step on, in a run that outlives its hosts. */
+/* Membership history of an elastic run: the hosts that trained from each step on. */
 #ifndef DSTRAIN_CMD_TRAIN_CHANGES_H
 #define DSTRAIN_CMD_TRAIN_CHANGES_H
 
@@ -11,13 +11,13 @@ struct json;
 struct change {
 	uint64_t step;
 	const struct hosts *hosts;
-	const char *why; /* NULL: the run starts */
-	double pause_s;	 /* from the last step before to the start of training; NAN: none before */
-	uint64_t repeated; /* steps that were done before, and are lost */
+	const char *why; /* NULL: start of the run */
+	double pause_s;	 /* time between the previous step and the restart; NAN: no previous step */
+	uint64_t repeated; /* completed steps that were lost and must be repeated */
 };
 
-struct json *change_json(const struct change *change); /* a line of metrics.jsonl; caller frees */
-/* Prints them as a table, from a run's status or result; nothing if there was no change. */
+struct json *change_json(const struct change *change); /* a row of metrics.jsonl; caller frees */
+/* Prints the history in a run's status or result as a table, if the membership ever changed. */
 void changes_print(const struct json *facts);
 
 #endif

@@ -143,7 +143,7 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 	*run_dir = NULL;
 	warn_about_logout();
 	if (pipe2(ends, O_CLOEXEC) < 0)
-		return error_set(err, "cannot make a pipe: %s", strerror(errno));
+		return error_set(err, "cannot create a pipe: %s", strerror(errno));
 	sigfillset(&all);
 	sigprocmask(SIG_SETMASK, &all, &before); /* until both processes have their handlers */
 	child = fork();

@@ -7,13 +7,13 @@
 struct error;
 
 /*
- * Forks; call it before any thread starts. The child returns 0 and does the work, in a session of
- * its own, with its messages still on the terminal. The parent waits until training begins or the
- * child ends, and returns 1: *status is then its exit status, and *run_dir (caller frees) the run
- * directory if training has begun.
+ * Forks; must be called before any thread starts. The child returns 0 and runs the job in a new
+ * session, still logging to the terminal. The parent waits until training begins or the child
+ * exits, and returns 1 with its exit status in *status. If training has begun, *run_dir (caller
+ * frees) is the run directory.
  */
 int detach_fork(int *status, char **run_dir, struct error *err);
-/* Called by the child: tells the parent that training has begun. From here on messages go to
+/* Called by the child to notify the parent that training has begun. Redirects further messages to
  * `log_path`. */
 void detach_begun(const char *run_dir, const char *log_path);
 

@@ -99,14 +99,13 @@ static void drive_wait(struct drive *drive)
 	char time[32];
 
 	if (!drive->waits && drive->facts.ranks > 0)
-		log_warn(
-			"the hosts with the newest weights cannot be reached; waiting for them for "
-			"%s",
-			units_show_seconds(time, sizeof(time), driver->link_s));
+		log_warn("the hosts with the newest weights are unreachable; waiting up to %s for "
+			 "them",
+			 units_show_seconds(time, sizeof(time), driver->link_s));
 	else if (!drive->waits && drive->facts.owned)
-		log_warn("%s; waiting until it is free", drive->shortage.text);
+		log_warn("%s; waiting until the host is free", drive->shortage.text);
 	else if (!drive->waits)
-		log_warn("%s; waiting for hosts for %s", drive->shortage.text,
+		log_warn("%s; waiting up to %s for more hosts", drive->shortage.text,
 			 units_show_seconds(time, sizeof(time), driver->patience_s));
 	drive->waits = true;
 	train_serve(drive->train);
@@ -160,7 +159,8 @@ static void drive_train(struct drive *drive)
 
 	drive->waits = false;
 	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
-		error_set(&attempt->err, "hosts were lost during every measurement of the links");
+		error_set(&attempt->err,
+			  "a host was lost during every attempt to measure the links");
 		driver_report(&drive->driver, &(struct driver_attempt){ .end = SUPERVISE_LOST,
 									.now = clock_now(),
 									.stop = stop_signal() });
@@ -200,7 +200,8 @@ static int drive_finish(struct drive *drive)
 	if (driver->attempts == 1 && attempt->launched.hosts)
 		summary.totals = attempt_totals(attempt);
 	if (driver->timed_out)
-		error_set(&attempt->err, "%s; no others answered for %s", drive->shortage.text,
+		error_set(&attempt->err, "%s; no other host became available within %s",
+			  drive->shortage.text,
 			  units_show_seconds(time, sizeof(time), driver->patience_s));
 	if (driver->end == SUPERVISE_STOPPED && train->elastic)
 		summary.totals.step = summary.checkpoint_step;

@@ -32,7 +32,7 @@ static void print_files(const struct provision_files *files)
 
 	for (size_t i = 0; i < files->count; i++)
 		bytes += files->entries[i].bytes;
-	printf("files for each host, where it lacks them (%s):\n",
+	printf("files to upload to each host, unless cached (%s):\n",
 	       units_show_bytes(text, sizeof(text), (double)bytes));
 	for (size_t i = 0; i < files->count; i++)
 		printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
@@ -57,7 +57,7 @@ static void dry_run_print_text(const struct train *train)
 		if (host->slots > 1)
 			printf(" to %zu", rank + host->slots - 1);
 		if (host->local)
-			printf(" here\n");
+			printf(" on this machine\n");
 		else
 			printf(" as '%s' at %s port %u\n", host->user, host->address, host->port);
 		rank += host->slots;
@@ -65,10 +65,10 @@ static void dry_run_print_text(const struct train *train)
 	if (hosts_remote(&train->hosts))
 		print_files(&train->files);
 	if (train->load->command)
-		printf("each rank runs, in %s: %s\n", train->load->job.launch.directory,
+		printf("command of each rank, in %s: %s\n", train->load->job.launch.directory,
 		       train->load->command);
 	if (measures(train))
-		printf("links between %zu hosts: measured first, for about %g s\n",
+		printf("the links between %zu hosts will be measured first (about %g s)\n",
 		       train->hosts.count, train->load->job.plan.probe_s);
 	if (train->plan.why)
 		printf("plan: %s\n", train->plan.why);

@@ -101,10 +101,10 @@ static enum supervise_pause elastic_pauses(void *arg)
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_GO_ON)
 		return pause;
-	set_why(elastic, owner ? xstrdup(owner)
-			 : elastic->resized > 0
-				 ? xstrdup("resized by hand")
-				 : xasprintf("hosts for %zu ranks answer", change.next_ranks));
+	set_why(elastic, owner			? xstrdup(owner)
+			 : elastic->resized > 0 ? xstrdup("resize requested")
+						: xasprintf("hosts for %zu ranks are available",
+							    change.next_ranks));
 	log_info("%s; %s before the change", elastic->why,
 		 pause == SUPERVISE_LEAVE ? "finishing the step" : "saving a checkpoint");
 	return pause;
@@ -149,13 +149,15 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	slots = spec ? hosts_slots(&hosts) : slots;
 	if (slots < wanted.least) {
 		error_set(err,
-			  "the run needs at least %zu ranks, and the hosts have %zu; see --ranks",
+			  "the run requires at least %zu ranks, but the hosts have only %zu; "
+			  "change the range with --ranks",
 			  wanted.least, slots);
 	} else if (elastic->alone) {
-		error_set(err, "its script trains by itself, without checkpoints to resume from");
+		error_set(err, "the script runs its own training loop, so there are no checkpoints "
+			       "to resume from");
 	} else if (spec && hosts_remote(&hosts) && !elastic_remote(elastic)) {
-		error_set(err, "the run began on this machine alone, without the files for others; "
-			       "stop it, and resume it with --hosts");
+		error_set(err, "the run was started locally and cannot add remote hosts; stop it, "
+			       "then resume it with --hosts");
 	} else {
 		members->least = wanted.least;
 		members->most = wanted.most;
@@ -275,7 +277,7 @@ static void elastic_begun(void *arg, bool alone)
 	struct error err;
 
 	if (change.repeated)
-		log_warn("no worker holds the weights any more; repeating %llu step%s",
+		log_warn("no worker has the latest weights; repeating %llu step%s",
 			 (unsigned long long)change.repeated, change.repeated == 1 ? "" : "s");
 	line = change_json(&change);
 	if (metrics_write(train->metrics, line, &err) < 0)
@@ -286,17 +288,17 @@ static void elastic_begun(void *arg, bool alone)
 	elastic->began = now;
 	elastic->alone = alone;
 	if (alone)
-		log_warn("the script trains by itself, without checkpoints to resume from: the run "
-			 "ends with the first lost host, in spite of --ranks");
+		log_warn("the script runs its own training loop, so there are no checkpoints to "
+			 "resume from; --ranks has no effect, and losing a host ends the run");
 }
 
 static int check_job(const struct job *job, struct error *err)
 {
 	if (job_launches(job))
-		return error_set(err, "--ranks needs checkpoints, and launched programs have their "
-				      "own; leave it out");
+		return error_set(err, "--ranks cannot be used with --launch, because it requires "
+				      "dstrain's checkpoints");
 	if (job->params.emulate)
-		return error_set(err, "--ranks is for real hosts, not for an emulated network");
+		return error_set(err, "--ranks cannot be used with an emulated network");
 	return 0;
 }
 
@@ -338,7 +340,8 @@ int elastic_open(struct train *train, struct error *err)
 	    members_parse(members, train->flags->ranks, err) < 0)
 		return -1;
 	if (members_slots(members) < members->least)
-		return error_set(err, "--ranks asks for at least %zu ranks, and the hosts have %zu",
+		return error_set(err,
+				 "--ranks requires at least %zu ranks, but the hosts have only %zu",
 				 members->least, members_slots(members));
 	ranks = members_ranks(members, train->load, err);
 	if (!ranks)
@@ -420,8 +423,8 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 				train->hosts.entries[i];
 	if (elastic->takes_over && !elastic->why &&
 	    (train->flags->orphans_s > 0 || !train->restore_dir))
-		log_warn("no worker of the last orchestrator holds the weights; starting from step "
-			 "%llu",
+		log_warn("no worker of the previous orchestrator has the weights; starting from "
+			 "step %llu",
 			 (unsigned long long)train->restore.step);
 	elastic->takes_over = false;
 	if (elastic->why) {
@@ -466,7 +469,7 @@ void elastic_adopt(struct elastic *elastic)
 		if (!reached[i]) {
 			rest->entries[rest->count++] = asked.entries[i];
 			members_lose(&elastic->members, asked.entries[i].name, false,
-				     "it cannot be reached");
+				     "host unreachable");
 		} else if (found) {
 			members_regain(&elastic->members, asked.entries[i].name);
 		}
@@ -474,7 +477,7 @@ void elastic_adopt(struct elastic *elastic)
 		log_info("reconnected to %zu worker%s", found, found == 1 ? "" : "s");
 		views_keep_hosts(&elastic->views, &asked);
 		if (!elastic->why)
-			set_why(elastic, xstrdup("the orchestrator had died"));
+			set_why(elastic, xstrdup("the orchestrator was restarted"));
 	}
 	free(asked.entries);
 	free(reached);
@@ -501,8 +504,8 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 		orphans_end(elastic->train);
 		return;
 	}
-	log_warn("workers on hosts that cannot be reached keep the newest weights for up to %s; a "
-		 "resume within that time continues from them",
+	log_warn("workers on unreachable hosts keep the newest weights for up to %s; resume within "
+		 "that time to use them",
 		 units_show_seconds(time, sizeof(time), orphan_seconds(elastic->train)));
 }
 

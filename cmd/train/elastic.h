@@ -1,7 +1,7 @@
 /*
  * The hosts of an elastic run (--ranks), and the weights that their workers hold. When a host is
- * lost, returns, or is added by hand, the workers leave their view (lib/protocol/view.h) and keep
- * their state for the next one. lib/elastic/driver.h decides what follows.
+ * lost, returns, or is added by a resize, the workers leave their view (lib/protocol/view.h) and
+ * keep their state for the next view. lib/elastic/driver.h decides the next action.
  */
 #ifndef DSTRAIN_CMD_TRAIN_ELASTIC_H
 #define DSTRAIN_CMD_TRAIN_ELASTIC_H
@@ -20,18 +20,19 @@ struct launch;
 struct supervise_elastic;
 struct train;
 
-/* Once the hosts are known, which it takes: sets train->elastic, and leaves the hosts to begin with
- * in train->hosts. An error is the user's. */
+/* Takes ownership of the hosts, sets train->elastic, and leaves the initial hosts in train->hosts.
+ * Any error is a usage error. */
 int elastic_open(struct train *train, struct error *err);
-bool elastic_remote(const struct elastic *elastic);   /* as hosts_remote, of all and former hosts */
-uint32_t elastic_most(const struct elastic *elastic); /* ranks, if all hosts took part */
+bool elastic_remote(
+	const struct elastic *elastic); /* true if any current or former host is remote */
+uint32_t elastic_most(const struct elastic *elastic); /* number of ranks if all hosts took part */
 
-/* Once the run is open: records it, and asks the hosts' owners. True if workers of its last
- * orchestrator may be waiting. */
+/* Call once the run is open. Records the run and checks whether the hosts' owners need them.
+ * Returns true if workers of the previous orchestrator may be waiting. */
 bool elastic_begin(struct elastic *elastic);
-/* Completes the facts; `shortage` gets the reason if too few ranks can train. */
+/* Fills in the facts. `shortage` receives the reason if too few ranks can train. */
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage);
-/* Chooses the hosts, the initial state and the plan of the next attempt. Returns as
+/* Chooses the hosts, the initial state and the plan of the next attempt. Returns the same values as
  * train_plan_renew. */
 int elastic_prepare(struct elastic *elastic, bool inherits);
 /* Logs and records why another attempt follows this one. */
@@ -42,10 +43,10 @@ void elastic_save(struct elastic *elastic, uint64_t step, bool failed); /* DRIVE
 void elastic_end(struct elastic *elastic, bool abandoned);
 
 const struct supervise_elastic *elastic_hooks(const struct elastic *elastic);
-/* Adds what makes the launch of a view differ from that of another run. */
+/* Adds the settings that are specific to elastic runs. */
 void elastic_launch(struct elastic *elastic, struct launch *launch);
-/* Adds who trained when, and who is lost. */
+/* Adds the membership history and the lost hosts to a status or result. */
 void elastic_tell(const struct elastic *elastic, struct json *to);
-void elastic_free(struct elastic *elastic); /* with train->hosts; may be NULL */
+void elastic_free(struct elastic *elastic); /* also frees train->hosts; accepts NULL */
 
 #endif

@@ -1,4 +1,4 @@
-/* Patterns of file names in a recipe, such as "*.csv" in a directory. */
+/* Glob patterns in a recipe, such as "*.csv". */
 #ifndef DSTRAIN_CMD_TRAIN_FILE_PATTERN_H
 #define DSTRAIN_CMD_TRAIN_FILE_PATTERN_H
 
@@ -8,11 +8,11 @@ struct opt_texts;
 struct setting;
 
 /*
- * Replaces each pattern by the files that match, in alphabetical order; relative ones start here,
- * or else in the directory of the recipe. A name that exists or matches nothing stays. `setting`
- * gets the same values.
+ * Replaces each pattern with the matching files, in alphabetical order. Relative patterns are tried
+ * in the working directory, then in the recipe's directory. A name that exists or matches nothing
+ * is kept. `setting` is updated with the same values.
  */
 void file_pattern_expand(struct opt_texts *paths, struct setting *setting, const char *recipe);
-bool file_pattern_is(const char *path); /* has wildcards */
+bool file_pattern_is(const char *path); /* true if it has wildcards */
 
 #endif

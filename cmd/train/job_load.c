@@ -318,7 +318,7 @@ static void check_overlap(struct job_load *load)
 		for (size_t k = 0; k < train->count; k++)
 			if (strcmp(test->values[i], train->values[k]) == 0)
 				problems_add(&load->problems, test->value_place,
-					     "data.test: '%s' is among the files of data.train",
+					     "data.test: '%s' is also listed in data.train",
 					     test->values[i]);
 }
 
@@ -337,12 +337,12 @@ static void check_share(struct job_load *load)
 	if (load->recorded &&
 	    (is_set(&load->given, "data.test_share") || is_set(&load->given, "seed")))
 		problems_add(&load->problems, share->value_place,
-			     "data.test_share: the run has trained on samples that another share "
-			     "or seed would hold out for tests");
+			     "data.test_share: cannot change the share or the seed of a run, "
+			     "because the new test set would contain training samples");
 	else if (!load->trained && test && (test->kind != SETTING_SCALAR || test->values[0][0]))
 		problems_add(&load->problems, share->value_place,
-			     "data.test_share: data.test names test samples already; remove one "
-			     "of both");
+			     "data.test_share: data.test already specifies the test set; set only "
+			     "one of them");
 }
 
 static void resolve(struct job_load *load)
@@ -457,11 +457,12 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	if (job_launches(&load->job))
 		return 0;
 	if (load->room && load->room < ranks)
-		return error_set(err, "transport.emulate: '%s' has room for %zu ranks, not for %zu",
-				 load->job.params.emulate, load->room, ranks);
+		return error_set(
+			err, "transport.emulate: '%s' describes only %zu ranks, but %zu are needed",
+			load->job.params.emulate, load->room, ranks);
 	if (batch < ranks && batch > 0)
-		return error_set(err, "train.batch: %zu is fewer samples than the %zu ranks", batch,
-				 ranks);
+		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
+				 batch, ranks);
 	return fault_check(&load->job.fault, ranks, err);
 }
 
@@ -485,8 +486,8 @@ static void check_rules(struct job_load *load, const struct model *model)
 			t++;
 		if (t == count)
 			problems_add(&load->problems, rule->place,
-				     "compress.rules.%zu.match: '%s' matches no remaining tensor; "
-				     "names are like '%s'",
+				     "compress.rules.%zu.match: '%s' matches no tensor that is not "
+				     "covered by an earlier rule; tensor names look like '%s'",
 				     i, rule->match, count ? tensors[0].name : "");
 	}
 }
@@ -508,7 +509,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	env.plan_only = true;
 	if (job->params.batch > data->count)
 		problems_add(problems, job_load_place_of(load, "train.batch"),
-			     "train.batch: %zu is more than the %zu training samples",
+			     "train.batch: %zu exceeds the number of training samples (%zu)",
 			     job->params.batch, data->count);
 	else if (augment_check(augment, &data->shape, &err) < 0)
 		problems_add(problems, job_load_place_of(load, augmented), "%s", err.text);

@@ -117,7 +117,7 @@ bool job_record_count_differs(const struct job_load *load, const struct inputs *
 	count = data.count;
 	dataset_release(&data);
 	if (count != samples)
-		error_set(change, "'%s' (data.train) gives %zu training samples instead of %llu",
+		error_set(change, "'%s' (data.train) now has %zu training samples instead of %llu",
 			  now->files[0].path, count, (unsigned long long)samples);
 	return count != samples;
 }

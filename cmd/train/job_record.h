@@ -1,4 +1,4 @@
-/* Relates a loaded recipe to a run's record of its inputs. */
+/* Compares a loaded recipe with a run's record of its inputs. */
 #ifndef DSTRAIN_CMD_TRAIN_JOB_RECORD_H
 #define DSTRAIN_CMD_TRAIN_JOB_RECORD_H
 
@@ -10,8 +10,8 @@ struct inputs;
 struct job_load;
 struct json;
 
-/* Hashes the recipe's input files into `out`, which is releasable after failure. Skips missing
- * files if the recipe was loaded `alone`. */
+/* Hashes the recipe's input files into `out`, which can be released after a failure. Skips missing
+ * files if load->alone is set. */
 int job_record_collect(struct inputs *out, struct job_load *load, struct error *err);
 /* True if a flag has set `key` or a key below it. */
 bool job_record_is_set(const struct job_load *load, const char *key);
@@ -22,8 +22,8 @@ bool job_record_unrequested(const struct job_load *load, const struct inputs *be
 /* Returns the key of a data option that a flag has set and that a stored schema overrides, or NULL.
  */
 const char *job_record_encoding_option(const struct job_load *load);
-/* Reads the schema in a model's file. *out is NULL if it has none for the recipe's data format.
- * Caller frees. */
+/* Reads the schema from a model file. *out is NULL if there is no schema for the recipe's data
+ * format. Caller frees. */
 int job_record_schema(struct json **out, const struct job_load *load, const char *model,
 		      struct error *err);
 /* For runs without digests: true if the training files no longer have `samples` samples. */

@@ -22,7 +22,7 @@
 #define WAIT_S	    10.0 /* a host with repeated losses is left out for this time, then twice it ... */
 #define WAIT_MOST_S 300.0
 
-#define PREPARED "it is being prepared"
+#define PREPARED "being provisioned"
 
 int members_parse(struct members *members, const char *range, struct error *err)
 {
@@ -32,12 +32,14 @@ int members_parse(struct members *members, const char *range, struct error *err)
 	if (sscanf(range, "%5u..%5u%n", &least, &most, &end) != 2 || range[end]) {
 		end = 0;
 		if (sscanf(range, "%5u%n", &least, &end) != 1 || range[end])
-			return error_set(err, "--ranks: '%s' is not a range such as 2..8", range);
+			return error_set(
+				err, "--ranks: invalid range '%s'; expected MIN..MAX, such as 2..8",
+				range);
 		most = least;
 	}
 	if (least == 0 || most < least || most > UINT16_MAX)
-		return error_set(err, "--ranks: '%s' is not a range from 1 to %d", range,
-				 UINT16_MAX);
+		return error_set(err, "--ranks: invalid range '%s'; expected 1 <= MIN <= MAX <= %d",
+				 range, UINT16_MAX);
 	members->least = least;
 	members->most = most;
 	return 0;
@@ -179,8 +181,8 @@ size_t members_ranks(const struct members *members, const struct job_load *load,
 			slots += members->entries[i].host.slots;
 	ranks = slots < members->most ? slots : members->most;
 	if (ranks < members->least) {
-		error_set(err, "%zu rank%s can train, and --ranks asks for at least %zu", ranks,
-			  ranks == 1 ? "" : "s", members->least);
+		error_set(err, "only %zu rank%s can train, but --ranks requires at least %zu",
+			  ranks, ranks == 1 ? "" : "s", members->least);
 		return 0;
 	}
 	while (ranks >= members->least && job_load_fits(load, ranks, err) < 0)
@@ -327,7 +329,7 @@ void members_announce(struct members *members)
 		if (member->announced || is_present(member) || strcmp(member->why, PREPARED) != 0 ||
 		    !reconnect_error(member->lost, &err) || reconnect_owned(member->lost))
 			continue;
-		log_warn("'%s' cannot join, and is left out for now: %s", member->host.name,
+		log_warn("'%s' cannot join and is excluded for now: %s", member->host.name,
 			 err.text);
 		member->announced = true;
 	}

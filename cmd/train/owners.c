@@ -19,7 +19,7 @@ bool owners_ask(struct members *members)
 
 		if (!host->owner.given)
 			continue;
-		members_lose(members, host->name, false, "its owner may need it");
+		members_lose(members, host->name, false, "checking whether its owner needs it");
 		any = true;
 	}
 	return any;
@@ -42,7 +42,7 @@ void owners_tell(const struct members *members)
 
 	for (size_t i = 0; i < members->count; i++)
 		if (is_owned(&members->entries[i], &why))
-			log_info("%s; it joins once it is free", why.text);
+			log_info("%s; it will join when it is free", why.text);
 }
 
 void owners_yield(struct members *members, const char *name, const char *why)
@@ -89,11 +89,11 @@ void owners_warn(const struct hosts *hosts, bool movable)
 {
 	for (size_t i = 0; i < hosts->count; i++)
 		if (hosts->entries[i].owner.given) {
-			log_warn("'%s' has an owner: the run has idle priority there, and stays "
-				 "when its owner needs it; %s",
+			log_warn("'%s' has an owner: the run uses idle priority there, but will "
+				 "not leave when the owner needs the host; %s",
 				 hosts->entries[i].name,
-				 movable ? "with --ranks 1..N it leaves, and goes on elsewhere"
-					 : "stop it then");
+				 movable ? "use --ranks 1..N to move to other hosts automatically"
+					 : "stop the run manually in that case");
 			return;
 		}
 }

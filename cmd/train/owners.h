@@ -1,4 +1,4 @@
-/* Hosts of a run that are somebody's own machines (lib/config/owner.h). */
+/* Hosts that a run may use only while their owners do not need them (lib/config/owner.h). */
 #ifndef DSTRAIN_CMD_TRAIN_OWNERS_H
 #define DSTRAIN_CMD_TRAIN_OWNERS_H
 
@@ -8,17 +8,18 @@ struct error;
 struct hosts;
 struct members;
 
-/* Leaves out all hosts that have owners, until each is found to be free. False: there are none. */
+/* Excludes all hosts that have an owner until they are found idle. Returns false if there are none.
+ */
 bool owners_ask(struct members *members);
-/* Tells the user which hosts their owners need. */
+/* Logs the hosts that are in use by their owners. */
 void owners_tell(const struct members *members);
-/* Leaves a host out that its owner needs. */
+/* Excludes a host that its owner needs. */
 void owners_yield(struct members *members, const char *name, const char *why);
-/* The reason why one of the hosts that train has to be left; NULL: there is none. */
+/* Returns the reason why a training host must be vacated, or NULL. */
 const char *owners_reason(const struct members *members, const struct hosts *training);
-/* True if there would be enough ranks but for owners, who are then added to `why`. */
+/* True if only the owners keep the run from having enough ranks. Appends their hosts to `why`. */
 bool owners_hold(const struct members *members, struct error *why);
-/* For a run that cannot go on without a host. `movable`: it could with --ranks. */
+/* Warns that a fixed run will not vacate owned hosts. `movable`: --ranks would allow it. */
 void owners_warn(const struct hosts *hosts, bool movable);
 
 #endif

@@ -24,7 +24,7 @@ static void probe_launch_show(struct probe_launch *probe, const struct survey_re
 		return;
 	units_show_seconds(left, sizeof(left), now->left_s);
 	units_show_bytes(bytes, sizeof(bytes), now->bytes);
-	full = xasprintf("probe: %s, %.0f s so far, %s sent, about %s left", now->why, now->done_s,
+	full = xasprintf("probe: %s, %.0f s elapsed, %s sent, about %s left", now->why, now->done_s,
 			 bytes, left);
 	narrow = xasprintf("probe: about %s left", left);
 	if (probe->live)

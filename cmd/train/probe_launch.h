@@ -19,26 +19,26 @@ struct probe_launch {
 	const struct hosts *hosts;	     /* in: one rank per slot */
 	const struct provision_files *files; /* in */
 	const char *recipe;		     /* in: resolved; for its transport */
-	bool threads;			     /* in: as of struct launch, with the next */
+	bool threads;			     /* in: `threads` and `fanout` as in struct launch */
 	size_t fanout;
 	struct survey_params params; /* in: except groups, which come from the hosts */
 	const size_t *slots;	     /* in: training ranks per host, for trial steps; NULL: none */
-	struct control_server *server;		 /* in: as of struct launch; NULL: none */
-	const struct supervise_elastic *elastic; /* in: as of struct supervise */
-	bool live, quiet;			 /* in: rewrites its line; prints nothing */
+	struct control_server *server;		 /* in: as in struct launch; NULL: none */
+	const struct supervise_elastic *elastic; /* in: as in struct supervise */
+	bool live, quiet;			 /* in: rewrite one line; print nothing */
 
 	struct survey_report report; /* out: the latest, complete or not */
 	struct buf failures;	     /* out: as supervise.report */
 	double shown;		     /* time of the last progress report */
 };
 
-/* Blocks. For any end except DONE, `err` has the reason, and the report the measurements until
- * then. */
+/* Blocks until the probe ends. Unless it returns DONE, `err` has the reason and the report has
+ * partial results. */
 enum supervise_end probe_launch(struct probe_launch *probe, struct error *err);
 void probe_launch_release(struct probe_launch *probe);
 
-/* Names of the ranks in the survey: the host's, numbered if it has several. [slots]; free each, and
- * it. */
+/* Returns a name for each rank of the survey: its host's name, numbered if the host has several
+ * slots. Caller frees the names and the array. */
 char **probe_names(const struct hosts *hosts);
 
 #endif

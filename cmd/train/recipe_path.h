@@ -1,9 +1,9 @@
-/* Recipes that come with dstrain, by name. */
+/* Finds the recipes that are installed with dstrain. */
 #ifndef DSTRAIN_CMD_TRAIN_RECIPE_PATH_H
 #define DSTRAIN_CMD_TRAIN_RECIPE_PATH_H
 
-/* The path of a recipe that the user named: a file, or else one that is installed with dstrain, as
- * in "fashion-mnist-mlp"; without either, the name itself. Caller frees. */
+/* Resolves `name` to an existing file, or else to an installed recipe such as "fashion-mnist-mlp".
+ * Returns a copy of `name` if neither exists. Caller frees. */
 char *recipe_path(const char *name);
 
 #endif

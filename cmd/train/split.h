@@ -6,9 +6,9 @@
 
 struct flags;
 
-/* Names the data that the model is evaluated on with these flags, by their contents: "training" if
- * it was trained on one of the files; "validation" if they selected it, through checkpoint.best or
- * in a sweep; else "test". `run` may be NULL, and `step` 0 if unknown. */
+/* Classifies the evaluation data by content: "training" if the model was trained on any of the
+ * files; "validation" if they were used to select it, through checkpoint.best or a sweep; otherwise
+ * "test". `run` may be NULL, and `step` may be 0 if unknown. */
 const char *split_name(const char *recipe, const char *run, uint64_t step,
 		       const struct flags *flags);
 

@@ -92,7 +92,7 @@ static void print_evals(const struct json *result)
 	}
 	output_table(&table);
 	if (every > 1)
-		printf("%zu of %zu evaluations; all are in %s/metrics.jsonl\n",
+		printf("showing %zu of %zu evaluations; see %s/metrics.jsonl for all\n",
 		       (count + every - 1) / every, count, json_get_text(result, "run_dir"));
 	printf("\n");
 	table_release(&table);
@@ -141,7 +141,7 @@ static void print_traffic(struct table *table, const struct json *result)
 	if (isnan(ratio) || bits == 8 * sizeof(float)) /* nothing was compressed */
 		return;
 	table_add(table, "compression");
-	table_add(table, "ratio %.2f, %.2f bits a number", ratio, bits);
+	table_add(table, "ratio %.2f, %.2f bits per value", ratio, bits);
 }
 
 /* Of launched programs. */
@@ -197,13 +197,14 @@ static void print_model(struct table *table, const struct json *result)
 	const char *by = best.by == BEST_R2 ? "R2" : best_names[best.by];
 
 	if (json_get_bool(result, "early_stop", false)) {
-		table_add(table, "ended early");
-		table_add(table, "%llu evaluations without a better %s (train.patience)",
+		table_add(table, "early stopping");
+		table_add(table, "%llu evaluations without improvement in %s (train.patience)",
 			  (unsigned long long)best.since, by);
 	}
 	if (best.step) {
 		table_add(table, "best");
-		table_add(table, "step %llu, by validation %s; the scores below are of this model",
+		table_add(table,
+			  "step %llu, selected by validation %s; scores below are for this model",
 			  (unsigned long long)best.step, by);
 	}
 	scores_add_rows(table, json_get(result, "model"), "test loss");
@@ -228,7 +229,7 @@ void summary_print(const struct json *result)
 	print_evals(result);
 	if (json_get_count(result, "parameters", 0) == 0) { /* a process group */
 		table_add(&table, "trained");
-		table_add(&table, "by the script itself, in %s, on %llu rank%s",
+		table_add(&table, "by the script's own loop, in %s, on %llu rank%s",
 			  units_show_seconds(time, sizeof(time),
 					     json_get_real(result, "elapsed_s", 0)),
 			  world, world == 1 ? "" : "s");
@@ -245,7 +246,7 @@ void summary_print(const struct json *result)
 	print_traffic(&table, result);
 	if (epsilon > 0) {
 		table_add(&table, "privacy");
-		table_add(&table, "epsilon %.3g spent, at the delta of the recipe", epsilon);
+		table_add(&table, "epsilon %.3g spent, at the recipe's delta", epsilon);
 	}
 	print_model(&table, result);
 	output_table(&table);

@@ -14,11 +14,11 @@ struct terms {
 	double patience_s, orphans_s;
 };
 
-/* `ranks`: the present range, which a resize may have changed. Failures are logged. */
+/* `ranks` is the current range, which a resize may have changed. Logs failures. */
 void terms_record(const struct rundir *rundir, const struct flags *flags, const char *ranks);
-/* Removes all records of elastic training, for a run that is fixed from now on. */
+/* Removes all records of elastic training when a run becomes fixed. */
 void terms_remove(const struct rundir *rundir);
-/* False: the run was not elastic when it last trained, or has no record. */
+/* Returns false if the run was not elastic when it last trained, or has no record. */
 bool terms_read(struct terms *out, const char *run_dir);
 void terms_release(struct terms *terms);
 

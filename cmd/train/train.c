@@ -37,8 +37,8 @@ static void say_detached(const struct flags *flags, const char *run_dir)
 		output_json(json);
 	else
 		printf("%s\n", run_dir);
-	log_info("the run has begun and goes on by itself; watch it: dstrain attach %s; stop it: "
-		 "dstrain stop %s",
+	log_info("the run has started in the background; to watch it: dstrain attach %s; to stop "
+		 "it: dstrain stop %s",
 		 shell_path(run_dir).text, shell_path(run_dir).text);
 	json_free(json);
 }

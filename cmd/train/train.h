@@ -1,4 +1,4 @@
-/* Runs a checked job on hosts to its end and prints its summary, for `run` and `resume`. */
+/* Runs a validated job on its hosts and prints the summary; shared by `run` and `resume`. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_H
 
@@ -26,67 +26,67 @@ struct summary;
 
 /* Zeroed is valid and empty. */
 struct train {
-	const struct flags *flags; /* borrowed, as the next */
+	const struct flags *flags; /* borrowed, like `load` */
 	struct job_load *load;
 	struct hosts hosts;
 	struct provision_files files;
 	struct inputs inputs;	      /* set by train_files */
-	struct input_history history; /* of earlier steps; once recorded, with `inputs` */
+	struct input_history history; /* inputs of earlier steps; includes `inputs` once recorded */
 	bool inputs_recorded;
 	struct train_snapshot snapshot;
 	struct rundir rundir;
 	struct train_plan plan;
-	char *restore_dir; /* NULL: from the beginning */
+	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
-	struct control_server *server; /* set by train_open, as `started` */
+	struct control_server *server; /* set by train_open, like `started` */
 	struct metrics *metrics;
-	double started;		       /* start of the run, since 1970; 0: it is not open */
+	double started;		       /* start of the run in Unix time; 0: not open yet */
 	struct json *result;	       /* set by train_close, for --notify */
-	struct elastic *elastic;       /* NULL: the run ends with the first lost host */
-	struct error gone;	       /* why nothing can be recorded at the end */
-	struct progress_totals totals; /* of all attempts */
-	enum supervise_end gave_up;    /* set by train_give_up, like the next */
+	struct elastic *elastic;       /* NULL: a fixed run */
+	struct error gone;	       /* set if the run directory is no longer usable */
+	struct progress_totals totals; /* summed over all attempts */
+	enum supervise_end gave_up;    /* set by train_give_up, like `reason` */
 	struct error reason;
-	bool begun;	     /* it has trained */
-	uint64_t saved_step; /* out: of the newest checkpoint, or 1 once launched programs run */
+	bool begun;	     /* training has started */
+	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
 };
 
 /*
- * --detach: forks a background process for the run. The parent waits until training has begun,
- * prints the run directory, and returns true: it then only has to exit with *status. Call it first
- * of all.
+ * Implements --detach by forking a background process for the run. The parent waits until training
+ * has begun, prints the run directory, and returns true; it must then exit with *status. Call this
+ * before anything else.
  */
 bool train_detach(const struct flags *flags, int *status);
-/* Reads the hosts of --hosts, else of `fallback`; prints their problems to stderr. */
+/* Reads the hosts from --hosts or else from `fallback`. Prints problems to stderr. */
 int train_hosts(struct train *train, const char *fallback, struct error *err);
 /* Collects the files that workers need. */
 int train_files(struct train *train, struct error *err);
-/* Sets restore_dir and restore to the newest valid checkpoint. Without one, restore_dir is NULL,
- * and `why` has the reason. */
+/* Sets restore_dir and restore to the newest valid checkpoint. If there is none, sets restore_dir
+ * to NULL and `why` to the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);
-/* Writes recipe, hosts and inputs to the run directory, which exists. */
+/* Writes the recipe, hosts and inputs to the existing run directory. */
 int train_record(struct train *train, struct error *err);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */
 void train_open(struct train *train);
-/* Notes why no attempt can be launched, for the result of the run. Logs nothing. */
+/* Records why no attempt can be launched, for the run's result. Does not log. */
 void train_give_up(struct train *train, enum supervise_end end, const struct error *why);
-/* Longest wait in seconds for hosts that do not answer. */
+/* Returns the maximum time in seconds to wait for unreachable hosts. */
 double train_patience(const struct train *train);
-/* Answers control clients for a moment, between attempts. */
+/* Serves control clients briefly, between attempts. */
 void train_serve(struct train *train);
 /* Opens the run, plans, trains to the end and prints the summary. Returns the exit status, with any
  * failure logged. */
 int train_launch(struct train *train);
-void train_dry_run(const struct train *train); /* prints the steps of train_launch */
+void train_dry_run(const struct train *train); /* prints what train_launch would do */
 /* Prints and records the end of the run. `collect` may be NULL. Returns the exit status. */
 int train_finish(struct train *train, struct summary *summary, struct collect *collect);
 /* Completes `summary` from the run, and returns it as JSON, which the caller frees. */
 struct json *train_result(const struct train *train, struct summary *summary);
-/* Records the result, which it takes, and sends it to all attached clients. */
+/* Records the result and sends it to all attached clients. Takes ownership of `result`. */
 void train_close(struct train *train, struct json *result);
 void train_store_result(const struct train *train, const struct json *result); /* as result.json */
 int train_exit_status(enum supervise_end end);
-/* Then runs the command of --notify, if the run ended: it may use the directory again. */
+/* Releases the run, then executes the --notify command, which may reuse the run directory. */
 void train_release(struct train *train);
 
 #endif

@@ -19,11 +19,10 @@
 
 static int refuse_change(const struct train *train, const struct error *change, struct error *err)
 {
-	return error_set(
-		err,
-		"the run's inputs differ from those it was trained on: %s; restore them, or "
-		"continue deliberately with `dstrain resume %s --allow-changes`",
-		change->text, shell_path(train->rundir.path).text);
+	return error_set(err,
+			 "the run's inputs have changed since it was trained: %s; restore them, or "
+			 "accept the changes with `dstrain resume %s --allow-changes`",
+			 change->text, shell_path(train->rundir.path).text);
 }
 
 static bool has_unrequested_change(const struct train *train, const struct inputs *before,
@@ -48,8 +47,8 @@ static bool has_unrequested_change(const struct train *train, const struct input
 static void reset_best(struct train *train)
 {
 	if (train->restore.best.step)
-		log_info("the test data have changed: the best score and the early-stopping count "
-			 "start again");
+		log_info("the test data have changed; resetting the best score and the "
+			 "early-stopping counter");
 	train->restore.best = (struct best){ 0 };
 }
 
@@ -80,7 +79,7 @@ static int compare_without_record(struct train *train, struct error *err)
 			 job_record_is_set(load, "data.test");
 	struct error change;
 
-	log_info("this run has no record of its input files, so changes up to now cannot be "
+	log_info("this run has no record of its input files, so earlier changes cannot be "
 		 "detected; recording them from step %llu",
 		 (unsigned long long)train->inputs.from_step);
 	if (requested && stored_of(&load->job.data)) {
@@ -113,7 +112,7 @@ static int try_data(struct train *train, const struct json *schema, struct error
 	}
 	stored->schema = NULL;
 	if (status < 0)
-		error_prefix(err, "the new data do not fit the trained model and need a new run");
+		error_prefix(err, "the new data do not fit the trained model; start a new run");
 	return status;
 }
 
@@ -124,8 +123,8 @@ static int send_schema(struct train *train, const struct json *schema, struct er
 
 	if (option)
 		return error_set(err,
-				 "%s cannot be set for a run whose data have changed, as it keeps "
-				 "the encoding of its model; start a new run with model.init_from",
+				 "%s cannot be set after the data have changed, because the run "
+				 "keeps its model's encoding; start a new run with model.init_from",
 				 option);
 	json_print(schema, 0, &text);
 	if (text.length > CONTROL_LARGEST / 2) {
@@ -134,7 +133,8 @@ static int send_schema(struct train *train, const struct json *schema, struct er
 				      "data; start a new run");
 	}
 	train->files.schema = buf_take(&text);
-	log_info("the data keep the columns, classes, vocabulary and normalisation of the model");
+	log_info("encoding the new data with the model's columns, classes, vocabulary and "
+		 "normalisation");
 	return try_data(train, schema, err);
 }
 
@@ -145,15 +145,15 @@ static int keep_schema(struct train *train, struct error *err)
 	int status;
 
 	if (!train->restore_dir)
-		return error_set(err, "the data have changed, and the run has no checkpoint whose "
-				      "encoding could be kept; restore them");
+		return error_set(err, "the data have changed, and the run has no checkpoint to "
+				      "take the encoding from; restore the original data");
 	model = path_join(train->restore_dir, "model.safetensors");
 	status = job_record_schema(&schema, train->load, model, err);
 	if (status == 0 && stored_is_complete(schema))
 		status = send_schema(train, schema, err);
 	else if (status == 0)
 		log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
-			 "if the new data give other ones, the model will be corrupted");
+			 "if those of the new data differ, the model will be corrupted");
 	json_free(schema);
 	free(model);
 	return status;

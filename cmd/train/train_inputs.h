@@ -15,8 +15,8 @@ struct train;
 int train_inputs_resume(struct train *train, struct error *err);
 /* Adds train->inputs to the history in the run directory. */
 int train_inputs_record(struct train *train, struct error *err);
-/* Warns about test samples that may have been trained on. For a failed run, also names a data file
- * that has changed, which kills a worker that has mapped it. */
+/* Warns about test samples that may have been trained on. For a failed run, also reports changed
+ * data files, because a worker crashes if a file that it has mapped is truncated. */
 void train_inputs_warn(struct train *train, bool failed);
 
 #endif

@@ -181,7 +181,8 @@ int train_links_file(const struct train *train, const char *name, struct buf *ou
 	struct error why = *err;
 
 	free(path);
-	return status < 0 ? error_set(err, "%s; to plan anew: --set plan.links=probe", why.text)
+	return status < 0 ? error_set(err, "%s; to make a new plan, use --set plan.links=probe",
+				      why.text)
 			  : 0;
 }
 

@@ -134,7 +134,7 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 	struct buf text = { 0 };
 
 	if (isnan(chosen->step_s) || !predicts(chosen, job))
-		return xasprintf("%s, without a prediction", chosen->name);
+		return xasprintf("%s, step time not predicted", chosen->name);
 	buf_addf(&text, "%s, predicted %.3g s per step, bottleneck %s", chosen->name,
 		 chosen->step_s, chosen->bottleneck);
 	if (rival)
@@ -151,10 +151,10 @@ static int go_without(struct train *train, const char *why)
 		return EXIT_DONE;
 	if (is_chosen_by_plan(job)) {
 		job_load_settle(train->load, NULL, true);
-		train->plan.why =
-			xasprintf("none, as %s; sync.strategy is %s", why, job->sync.entry->name);
+		train->plan.why = xasprintf("none, because %s; using sync.strategy %s", why,
+					    job->sync.entry->name);
 	} else {
-		train->plan.why = xasprintf("none, as %s", why);
+		train->plan.why = xasprintf("none, because %s", why);
 	}
 	return EXIT_DONE;
 }
@@ -191,9 +191,9 @@ static int find_none(struct train *train)
 			  strategy, sums);
 		return output_failure(EXIT_USAGE, &err);
 	}
-	plan->why = xasprintf(
-		"none supports sync.strategy '%s' with sync.allreduce '%s'; ranks keep their order",
-		strategy, sums);
+	plan->why = xasprintf("no plan supports sync.strategy '%s' with sync.allreduce '%s'; "
+			      "keeping the given rank order",
+			      strategy, sums);
 	record_none(plan);
 	return EXIT_DONE;
 }
@@ -216,10 +216,11 @@ static void judge_compression(struct train_plan *plan, const struct job *job,
 		return; /* nothing to compare, or plans do not predict its steps */
 	costs = plan_compression(scheme, dense, chosen, true);
 	plan->warns = chosen->step_s > dense->step_s;
-	plan->compression = xasprintf("%s%s", costs,
-				      plan->warns ? "; compress.scheme: none is faster; "
-						    "sync.strategy: auto chooses the faster one"
-						  : "");
+	plan->compression =
+		xasprintf("%s%s", costs,
+			  plan->warns ? "; training is faster with compress.scheme=none, or let "
+					"sync.strategy=auto choose"
+				      : "");
 	free(costs);
 }
 
@@ -292,7 +293,7 @@ int train_plan_choose(struct train *train)
 	if (train->plan.source == TRAIN_LINKS_NONE)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
-						 : "there is one host");
+						 : "there is only one host");
 	if (train->plan.source == TRAIN_LINKS_PROBE && !job->data.entry && !train->load->outline &&
 	    hosts_remote(&train->hosts)) /* the script may not run on this machine */
 		return give_up_plan(train, "the script's model was not measured");
@@ -373,18 +374,20 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	if (plan_from_json(&rank_plan->plan, json, err) < 0)
 		return error_prefix(err, "%s/%s", train->rundir.path, plan_name);
 	if (rank_plan->plan.schedule.world != (int)world)
-		return error_set(
-			err, "%s/%s is for %d ranks, not %zu; to plan anew: --set plan.links=probe",
-			train->rundir.path, plan_name, rank_plan->plan.schedule.world, world);
+		return error_set(err,
+				 "%s/%s is for %d ranks, not %zu; to make a new plan, use --set "
+				 "plan.links=probe",
+				 train->rundir.path, plan_name, rank_plan->plan.schedule.world,
+				 world);
 	if (train_links_restore(train, links_name, err) < 0)
 		return -1;
 	rank_plan->world = (int)world;
 	if (rank_plan->plan.kind == PLAN_DS_SYNC && !predicts(&rank_plan->plan, &train->load->job))
 		train->plan.why =
-			xasprintf("only the order of ranks as before, because sync.strategy is %s",
+			xasprintf("reusing only the saved rank order, because sync.strategy is %s",
 				  train->load->job.sync.entry->name);
 	else
-		train->plan.why = xasprintf("%s, as before", rank_plan->plan.name);
+		train->plan.why = xasprintf("%s (saved plan)", rank_plan->plan.name);
 	return 0;
 }
 
@@ -405,7 +408,7 @@ int train_plan_restore(struct train *train, struct error *err)
 	}
 	kind = status == 0 ? json_get_text(json, "kind") : NULL;
 	if (status == 0 && kind && strcmp(kind, no_plan) == 0)
-		train->plan.why = xstrdup("none, as before");
+		train->plan.why = xstrdup("none (saved plan)");
 	else if (status == 0)
 		status = take_plan(train, json, err);
 	json_free(json);

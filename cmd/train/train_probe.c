@@ -66,7 +66,7 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
 	train->load->outline = report->outline;
 	report->outline = NULL;
 	if (end == SUPERVISE_DONE)
-		log_info("the links between %zu hosts were measured in %.1f s",
+		log_info("measured the links between %zu hosts in %.1f s",
 			 train->plan.rank_plan.links.hosts, report->done_s);
 	else
 		log_warn("measuring the links failed: %s; continuing with the results so far",

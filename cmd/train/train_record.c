@@ -45,7 +45,7 @@ void train_open(struct train *train)
 		log_warn("`dstrain ps` will not show this run: %s", err.text);
 	train->server = control_server_open(train->rundir.path, log, &err);
 	if (!train->server)
-		log_warn("`dstrain attach` and `dstrain stop` will not reach this run: %s",
+		log_warn("`dstrain attach` and `dstrain stop` will not work for this run: %s",
 			 err.text);
 	log_info("run directory %s", train->rundir.path);
 	free(old);

@@ -36,9 +36,9 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 	if (code_snapshot_take(out, source, err) < 0)
 		return -1;
 	if (out->omitted)
-		log_warn("the snapshot of '%s' is limited to %d files and %d MiB and omits some, "
-			 "such as '%s'; edits to those affect the run; list unrelated files in "
-			 ".gitignore, or give the program a directory of its own",
+		log_warn("the snapshot of '%s' is limited to %d files and %d MiB and omits files "
+			 "such as '%s'; editing them will affect the run; list unrelated files in "
+			 ".gitignore, or move the program to a separate directory",
 			 source->directory, CODE_SNAPSHOT_FILES, CODE_SNAPSHOT_MIB, out->omitted);
 	return 0;
 }
@@ -83,9 +83,9 @@ static void warn_local_limits(const struct train *train)
 	for (size_t i = 0; i < train->hosts.count; i++)
 		local |= train->hosts.entries[i].local;
 	if (local && job_launches(&train->load->job))
-		log_warn("on this machine, the snapshot applies to scripts that the command names, "
-			 "and to Python unless -E, -I or a new PYTHONPATH is used; other programs "
-			 "read the current files");
+		log_warn("local runs use the snapshot only for scripts named in the command and "
+			 "for Python imports (except with -E, -I or a new PYTHONPATH); other "
+			 "programs read the current files");
 }
 
 static int select_packed(struct train *train, const char *path, struct error *err)
@@ -141,11 +141,13 @@ static int select_stored(struct train *train, struct error *err)
 					   "current files: dstrain resume %s --allow-changes",
 					   why.text, shell_path(run_dir).text);
 	if (!snapshot->code.path)
-		return retake(snapshot, "the run has none, so earlier edits cannot be detected", "",
+		return retake(snapshot,
+			      "the run has no snapshot, so earlier edits cannot be detected", "",
 			      err);
 	if (code_snapshot_compare(&snapshot->code, &snapshot->source, &names) == 0) {
 		if (is_replaced(train))
-			status = retake(snapshot, "the recipe names another program", "", err);
+			status = retake(snapshot, "the recipe specifies a different program", "",
+					err);
 	} else if (train->flags->allow_changes || is_replaced(train)) {
 		status = retake(snapshot, "changed: ", buf_text(&names), err);
 	} else {

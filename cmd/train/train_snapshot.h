@@ -1,4 +1,4 @@
-/* Chooses the snapshot of its script or launched program that a run uses, and records it. */
+/* Selects and records the snapshot of the script or launched program that a run uses. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_SNAPSHOT_H
 
@@ -16,14 +16,14 @@ struct train;
 struct train_snapshot {
 	struct code_source source;
 	struct code_snapshot code;
-	char *warning; /* about changed files that a resumed run does not use; NULL: none */
+	char *warning; /* lists changed files that a resumed run ignores; NULL: none */
 };
 
 struct code_source train_snapshot_source(const struct job *job); /* caller releases */
 /* Returns the value of TRAIN_SNAPSHOT_FILE if that file holds a snapshot, else NULL. */
 const char *train_snapshot_packed(void);
-/* Packs a snapshot for a run that starts later: that of TRAIN_SNAPSHOT_FILE, or a new one. Adds
- * nothing for a built-in model, or for a script that does not exist yet. */
+/* Packs a snapshot for a run that starts later, from TRAIN_SNAPSHOT_FILE or from the current files.
+ * Adds nothing for a built-in model, or for a script that does not exist yet. */
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err);
 
 /* Takes a snapshot, or loads that of a resumed run, and warns about files that differ from it. */

@@ -1,5 +1,5 @@
-/* Pseudo-random choices for pure modules, which depend on (seed, stream, counter) alone. Not for
- * training, which has Philox in runtime/rng. */
+/* Counter-based pseudorandom numbers for pure modules: a function of (seed, stream, counter).
+ * Training uses Philox instead (runtime/device/rng.h). */
 #ifndef DSTRAIN_LIB_BASE_DRAW_H
 #define DSTRAIN_LIB_BASE_DRAW_H
 

@@ -1,4 +1,5 @@
-/* JSON values (jansson underneath). Reading is forgiving: a missing or mistyped member is zero. */
+/* JSON values, implemented with jansson. Getters return a default for missing or mistyped members.
+ */
 #ifndef DSTRAIN_LIB_BASE_JSON_H
 #define DSTRAIN_LIB_BASE_JSON_H
 
@@ -10,14 +11,13 @@ struct buf;
 struct error;
 struct json; /* a reference to a value */
 
-/* Call it before all others: makes running out of memory end the program with a message
- * (memory.h). */
+/* Call before any other function here. Makes out-of-memory errors fatal, as in memory.h. */
 void json_start(void);
 
 struct json *json_object_new(void);
 struct json *json_array_new(void);
 struct json *json_parse(const char *text, size_t length,
-			struct error *err); /* NULL: line, column, why */
+			struct error *err); /* NULL: err has line and column */
 struct json *json_clone(const struct json *json);
 void json_free(struct json *json); /* may be NULL */
 
@@ -37,18 +37,18 @@ const struct json *json_at(const struct json *json, size_t i); /* element or mem
 const char *json_key_at(const struct json *json, size_t i);    /* key of member i, in order */
 size_t json_size(const struct json *json);		       /* number of elements or members */
 const char *json_get_text(const struct json *json, const char *key);
-/* Returns a type that printf has a format for. */
+/* Returns unsigned long long, for use with %llu. */
 unsigned long long json_get_count(const struct json *json, const char *key, uint64_t fallback);
 double json_get_real(const struct json *json, const char *key, double fallback);
 bool json_get_bool(const struct json *json, const char *key, bool fallback);
-/* The value itself as a number; `json` may be NULL. */
+/* Converts the value itself to a number; `json` may be NULL. */
 uint64_t json_count(const struct json *json, uint64_t fallback);
 double json_number(const struct json *json, double fallback);
-const char *json_text(const struct json *json); /* borrowed; NULL: no text */
-bool json_unset(const struct json *json);	/* null */
+const char *json_text(const struct json *json); /* borrowed; NULL: not a string */
+bool json_unset(const struct json *json);	/* true for JSON null */
 
-/* Keys in the order they were added; floats with enough digits to read back the same double.
- * indent 0: one line without a line end; otherwise the last line is ended. */
+/* Prints keys in insertion order, and floats with enough digits to round-trip. With indent 0,
+ * prints one line without a newline; otherwise ends with a newline. */
 void json_print(const struct json *json, size_t indent, struct buf *out);
 void json_print_text(const char *text, struct buf *out); /* in quotes, with escapes */
 

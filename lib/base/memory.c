@@ -20,7 +20,7 @@ static void *checked(void *pointer, size_t bytes)
 		return pointer;
 	fprintf(stderr, "dstrain: error: out of memory: cannot allocate %zu bytes", bytes);
 	if (last_file[0])
-		fprintf(stderr, ", after '%s' was opened", last_file);
+		fprintf(stderr, " after opening '%s'", last_file);
 	fprintf(stderr, "\n");
 	exit(1);
 }

@@ -1,4 +1,4 @@
-/* Allocation that never returns NULL: out of memory on the host ends the program. */
+/* Allocators that never return NULL: running out of host memory terminates the program. */
 #ifndef DSTRAIN_LIB_BASE_MEMORY_H
 #define DSTRAIN_LIB_BASE_MEMORY_H
 
@@ -7,14 +7,14 @@
 
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
 
-/* Names the file that this thread reads, for the message if memory runs out afterwards. */
+/* Sets the file that this thread is reading, for a later out-of-memory message. */
 void memory_file(const char *path);
 
 void *xmalloc(size_t bytes);
-void *xcalloc(size_t count, size_t bytes); /* zeroed; ends the program on overflow too */
+void *xcalloc(size_t count, size_t bytes); /* zeroed; overflow is also fatal */
 void *xrealloc(void *old, size_t count, size_t bytes);
-/* Makes room for one more than `count` in an array that only grows by this function, in doubling
- * steps. */
+/* Ensures capacity for `count` + 1 elements by doubling. The array must only ever be grown with
+ * this function. */
 void *xgrow(void *old, size_t count, size_t bytes);
 void *xaligned(size_t bytes); /* zeroed, 64-byte aligned; caller frees with free() */
 char *xstrdup(const char *text);
@@ -22,7 +22,7 @@ char *xstrndup(const char *text, size_t length);
 char *xvasprintf(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
 char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Zeroes secrets such as keys, which the compiler does not optimise away. */
+/* Zeroes a secret, such as a key, in a way that the compiler cannot optimise away. */
 void memory_wipe(void *bytes, size_t length);
 
 #endif

@@ -1,4 +1,4 @@
-/* Order, median and mean of numbers. */
+/* Sorting, median and mean of doubles. */
 #ifndef DSTRAIN_LIB_BASE_NUMBERS_H
 #define DSTRAIN_LIB_BASE_NUMBERS_H
 
@@ -7,9 +7,9 @@
 /* Compares doubles for qsort and bsearch, ascending. NaN is not allowed. */
 int numbers_compare(const void *a, const void *b);
 void numbers_sort(double *x, size_t count);
-/* Sorts x and returns its median: for an even count the mean of the middle two, NAN if empty. */
+/* Sorts x and returns its median, or NAN if it is empty. */
 double numbers_median(double *x, size_t count);
-/* Returns the mean; *deviation: the standard deviation, or 1 if all are equal. */
+/* Returns the mean. Sets *deviation to the standard deviation, or to 1 if all values are equal. */
 double numbers_mean(const double *x, size_t count, double *deviation);
 
 static inline size_t numbers_min(size_t a, size_t b)

@@ -1,11 +1,11 @@
-/* Nearest known name to a mistyped one, and comparison of spellings. */
+/* Spelling suggestions for mistyped names. */
 #ifndef DSTRAIN_LIB_BASE_SUGGEST_H
 #define DSTRAIN_LIB_BASE_SUGGEST_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Returns NULL if none is near enough. The result points into `names`. */
+/* Returns the closest entry of `names`, or NULL if none is close enough. */
 const char *suggest(const char *word, const char *const *names, size_t count);
 
 /* True if the names differ only in case and in word separators, as "Region A" and region_a. */

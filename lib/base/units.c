@@ -110,7 +110,7 @@ int units_bytes(uint64_t *out, const char *text, struct error *err)
 
 int units_seconds(double *out, const char *text, struct error *err)
 {
-	return with_unit(out, text, time_units, "a time such as 2s or 5m", err);
+	return with_unit(out, text, time_units, "a duration such as 2s or 5m", err);
 }
 
 /* Formats a number in the first unit with a value below `step`, or the last; `names` ends with

@@ -1,4 +1,4 @@
-/* Parses and formats quantities such as "64MiB" and "2s". SI inside: bytes, seconds. */
+/* Parses and formats quantities such as "64MiB" and "2s". Values are in bytes and seconds. */
 #ifndef DSTRAIN_LIB_BASE_UNITS_H
 #define DSTRAIN_LIB_BASE_UNITS_H
 
@@ -7,7 +7,7 @@
 
 struct error;
 
-/* Whole texts only: trailing characters, signs, overflow and NaN are errors. */
+/* The whole string must match: trailing characters, signs, overflow and NaN are errors. */
 int units_count(uint64_t *out, const char *text, struct error *err); /* "512", "1e6" is refused */
 int units_real(double *out, const char *text, struct error *err);    /* finite */
 int units_bytes(uint64_t *out, const char *text, struct error *err); /* "4096", "64MiB", "10MB" */
@@ -19,7 +19,7 @@ char *units_show_bytes(char *out, size_t size, double bytes);
 char *units_show_count(char *out, size_t size, double count); /* "235.1 k" */
 char *units_show_rate(char *out, size_t size, double bytes_per_s);
 char *units_show_bits(char *out, size_t size, double bytes_per_s); /* "200 Mbit/s" */
-/* "0.1234"; "1.299e+09" where digits behind the point say nothing. */
+/* "0.1234", or "1.299e+09" for large values. */
 char *units_show_loss(char *out, size_t size, double loss);
 char *units_show_seconds(char *out, size_t size, double seconds);
 

@@ -1,4 +1,5 @@
-/* Little-endian integers, floats and counted bytes, written to a buf and read back with checks. */
+/* Serialises little-endian integers, floats and length-prefixed bytes, with bounds-checked reads.
+ */
 #ifndef DSTRAIN_LIB_BASE_WIRE_H
 #define DSTRAIN_LIB_BASE_WIRE_H
 
@@ -16,11 +17,11 @@ void wire_put_f64(struct buf *buf, double value);
 void wire_put_bytes(struct buf *buf, const void *bytes, size_t length); /* u32 length first */
 void wire_put_text(struct buf *buf, const char *text);
 
-/* Reads from bytes that came from outside. After the first failure every read gives zero. */
+/* Reads untrusted bytes. After the first failure, every read returns zero. */
 struct wire {
 	const unsigned char *next; /* borrowed */
 	size_t left;
-	bool failed; /* the message is too short, and malformed */
+	bool failed; /* a read went past the end of the message */
 };
 
 struct wire wire_reader(const void *bytes, size_t length);

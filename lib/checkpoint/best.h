@@ -1,5 +1,4 @@
-/* The best evaluation of a run so far: it decides which checkpoint stays, and ends training early.
- */
+/* Tracks a run's best evaluation, for checkpoint retention and early stopping. */
 #ifndef DSTRAIN_LIB_CHECKPOINT_BEST_H
 #define DSTRAIN_LIB_CHECKPOINT_BEST_H
 
@@ -9,24 +8,24 @@
 
 struct json;
 
-/* The figure that evaluations are compared by. */
+/* The metric by which evaluations are compared. */
 enum best_by { BEST_NONE, BEST_ACCURACY, BEST_LOSS, BEST_R2 };
 extern const char *const best_names[]; /* by enum best_by, NULL-terminated: "accuracy" */
 
-/* Zeroed is valid: nothing is compared. */
+/* Zeroed is valid and disables the comparison. */
 struct best {
 	uint32_t by;	/* enum best_by */
 	uint64_t step;	/* of the best evaluation; 0: there was none */
 	double value;	/* an accuracy is a fraction */
-	uint64_t since; /* evaluations in a row that were not better */
+	uint64_t since; /* consecutive evaluations without improvement */
 	/* The value is from a version that measured R2 against the mean of the training labels. */
 	bool legacy_r2;
 };
 
-/* Takes the next evaluation; true if it is as good as all before: of equal ones, the model that was
- * trained longer is the best. NAN never is. */
+/* Records an evaluation. Returns true if it is the best so far; ties go to the later step, and NAN
+ * is never best. */
 bool best_take(struct best *best, uint64_t step, double value);
-/* True if training has to end: `patience` evaluations were not better; 0: it never has. */
+/* True if `patience` consecutive evaluations did not improve. A patience of 0 disables this. */
 bool best_ends(const struct best *best, size_t patience);
 
 enum { BEST_TEXT = 64 };

@@ -51,16 +51,17 @@ static int read_header(struct llmc_header *header, const void *bytes, const char
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
 		*fields[i] = wire_get_u32(&wire);
 		if (*fields[i] > MOST || (fields[i] == &header->width && header->width == 0))
-			return error_set(err, "llm.c's header is damaged: word %zu is %zu", i + 1,
+			return error_set(err, "corrupt llm.c header: field %zu is %zu", i + 1,
 					 *fields[i]);
 	}
 	if (header->version == 1) /* without padding */
 		header->padded = header->words;
 	else if (header->version != 3 && header->version != 5)
-		return error_set(err, "llm.c's checkpoint has version %zu, not 1, 3 or 5",
+		return error_set(err,
+				 "unsupported llm.c checkpoint version %zu; expected 1, 3 or 5",
 				 header->version);
 	if (header->padded < header->words)
-		return error_set(err, "llm.c's header is damaged: %zu words, padded to %zu",
+		return error_set(err, "corrupt llm.c header: vocabulary size %zu, padded to %zu",
 				 header->words, header->padded);
 	*type = header->version == 5 ? "BF16" : "F32";
 	return 0;
@@ -121,7 +122,8 @@ int llmc_read(struct safetensors *out, size_t *heads, const void *bytes, size_t 
 		return -1;
 	wanted = HEADER + count_of(&header) * (header.version == 5 ? 2 : 4);
 	if ((double)length != wanted)
-		return error_set(err, "llm.c's checkpoint has %zu bytes, and its header needs %.0f",
+		return error_set(err,
+				 "the llm.c checkpoint has %zu bytes, but its header requires %.0f",
 				 length, wanted);
 	*heads = header.heads;
 	add(&place, "wte.weight", header.padded, header.width);

@@ -1,4 +1,4 @@
-/* Checkpoints of GPT-2 as llm.c writes them: gpt2_124M.bin. */
+/* Reads llm.c's GPT-2 checkpoints, such as gpt2_124M.bin. */
 #ifndef DSTRAIN_LIB_CHECKPOINT_LLMC_H
 #define DSTRAIN_LIB_CHECKPOINT_LLMC_H
 
@@ -8,9 +8,9 @@
 struct error;
 struct safetensors;
 
-bool llmc_found(const void *bytes, size_t length); /* true if the bytes begin as such a file */
-/* Its arrays, under nanoGPT's names, without the padding of the vocabulary; they point into
- * `bytes`, which must outlive them. *heads: of each layer's attention. */
+bool llmc_found(const void *bytes, size_t length); /* true if the magic number matches */
+/* Reads the tensors under nanoGPT's names, without the vocabulary padding. They point into `bytes`,
+ * which must outlive them. Sets *heads to the number of attention heads. */
 int llmc_read(struct safetensors *out, size_t *heads, const void *bytes, size_t length,
 	      struct error *err);
 

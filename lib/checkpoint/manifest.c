@@ -92,7 +92,7 @@ int manifest_check(const char *dir, const struct manifest_file *file, bool quick
 	}
 	status = digest_file(digest, path, err);
 	if (status == 0 && strcmp(digest, file->digest) != 0)
-		status = error_set(err, "the checksum of '%s' is wrong", file->name);
+		status = error_set(err, "checksum mismatch for '%s'", file->name);
 	free(path);
 	return status;
 }
@@ -110,7 +110,7 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 		struct manifest_file *to;
 
 		if (!file || strchr(file, '/') || file[0] == '.')
-			return error_set(err, "file %zu has no plain name", i + 1);
+			return error_set(err, "entry %zu has an invalid file name", i + 1);
 		out->files = xrealloc(out->files, out->file_count + 1, sizeof(*out->files));
 		to = &out->files[out->file_count++];
 		*to = (struct manifest_file){ .name = xstrdup(file),
@@ -118,7 +118,7 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 		copy_digest(to->digest, json_get_text(from, "sha256"));
 	}
 	if (!manifest_find(out, "model.safetensors"))
-		return error_set(err, "no 'model.safetensors'");
+		return error_set(err, "'model.safetensors' is not listed");
 	return 0;
 }
 
@@ -127,10 +127,11 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 	const char *kind = json_get_text(json, "format");
 
 	if (!kind || strcmp(kind, format) != 0)
-		return error_set(err, "%s is not that of a checkpoint", name);
+		return error_set(err, "%s is not a checkpoint manifest", name);
 	if (json_get_count(json, "version", 0) != VERSION)
-		return error_set(err, "%s has version %llu, this dstrain reads %d", name,
-				 json_get_count(json, "version", 0), VERSION);
+		return error_set(err,
+				 "%s has version %llu, but this dstrain supports only version %d",
+				 name, json_get_count(json, "version", 0), VERSION);
 	out->step = json_get_count(json, "step", 0);
 	out->steps_per_epoch = json_get_count(json, "steps_per_epoch", 0);
 	out->samples = json_get_count(json, "samples", 0);

@@ -19,8 +19,7 @@ struct manifest_file {
 };
 
 struct manifest {
-	uint64_t step, steps_per_epoch,
-		samples; /* completed; the data position follows from these */
+	uint64_t step, steps_per_epoch, samples; /* completed; they determine the data position */
 	uint64_t seed;
 	uint32_t world;
 	double elapsed_s; /* training time over all resumes */
@@ -41,7 +40,7 @@ int manifest_parse(struct manifest *out, const char *dir, struct error *err);
 int manifest_check(const char *dir, const struct manifest_file *file, bool quick,
 		   struct error *err);
 uint64_t manifest_bytes(const struct manifest *manifest); /* total size of all files */
-/* May be NULL. */
+/* Returns NULL if there is no such file. */
 const struct manifest_file *manifest_find(const struct manifest *manifest, const char *name);
 void manifest_release(struct manifest *manifest);
 

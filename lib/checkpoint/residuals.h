@@ -1,4 +1,5 @@
-/* Arrays of a rank's own of which only the sum over the ranks counts. */
+/* Per-rank state arrays for which only the sum over all ranks matters, so that they can be
+ * redistributed when the number of ranks changes. */
 #ifndef DSTRAIN_LIB_CHECKPOINT_RESIDUALS_H
 #define DSTRAIN_LIB_CHECKPOINT_RESIDUALS_H
 

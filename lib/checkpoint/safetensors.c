@@ -155,7 +155,7 @@ static int read_shape(struct safetensor *tensor, const struct json *shape, size_
 		uint64_t dim = json_count(json_at(shape, i), UINT64_MAX);
 
 		if (dim == UINT64_MAX)
-			return error_set(err, "'shape' must hold counts");
+			return error_set(err, "'shape' must contain non-negative integers");
 		larger = dim && (larger || tensor->count > most / dim);
 		tensor->dim[i] = dim;
 		tensor->count = larger ? tensor->count : tensor->count * dim;
@@ -170,9 +170,9 @@ static int read_range(struct safetensor *tensor, const struct json *range, size_
 	uint64_t end = json_count(json_at(range, 1), UINT64_MAX);
 
 	if (json_size(range) != 2 || start == UINT64_MAX || end == UINT64_MAX || start > end)
-		return error_set(err, "needs 'data_offsets', a start and an end");
+		return error_set(err, "needs 'data_offsets' with a start and an end");
 	if (end > length)
-		return error_set(err, "ends at byte %llu of %zu bytes of data",
+		return error_set(err, "ends at byte %llu, but there are only %zu bytes of data",
 				 (unsigned long long)end, length);
 	if (end - start != tensor->count * types[tensor->type].bytes)
 		return error_set(err, "has %llu bytes of data, but its shape needs %zu",
@@ -194,7 +194,8 @@ static int read_type(struct safetensor *tensor, const char *name, struct error *
 			return 0;
 		}
 	}
-	error_set(err, "has dtype '%s', not one of %s", name ? name : "", buf_text(&known));
+	error_set(err, "has unsupported dtype '%s'; expected one of %s", name ? name : "",
+		  buf_text(&known));
 	buf_release(&known);
 	return -1;
 }
@@ -236,13 +237,13 @@ static int check_cover(const struct safetensors *file, size_t length, struct err
 			status = error_set(err, "tensor '%s' overlaps tensor '%s'", sorted[i]->name,
 					   sorted[i - 1]->name);
 		else if (start > expected)
-			status = error_set(err, "%zu bytes before tensor '%s' belong to no tensor",
+			status = error_set(err, "%zu unused bytes before tensor '%s'",
 					   start - expected, sorted[i]->name);
 		expected = start + safetensor_size(sorted[i]);
 	}
 	if (status == 0 && expected != length)
-		status = error_set(err, "%zu bytes after the last tensor belong to no tensor",
-				   length - expected);
+		status =
+			error_set(err, "%zu unused bytes after the last tensor", length - expected);
 	free(sorted);
 	return status;
 }
@@ -256,7 +257,7 @@ static int read_entries(struct safetensors *out, const struct json *header, size
 		const char *name = json_key_at(header, i);
 
 		if (!name)
-			return error_set(err, "safetensors header: not an object");
+			return error_set(err, "the safetensors header is not a JSON object");
 		if (strcmp(name, "__metadata__") == 0)
 			continue;
 		if (read_tensor(tensor, json_at(header, i), length, err) < 0)

@@ -1,5 +1,5 @@
-/* Named arrays in the safetensors format: u64 length, JSON header, raw little-endian data. PyTorch
- * and others read it. Writes float32; reads other types, too. */
+/* The safetensors format: u64 length, JSON header, raw little-endian data. Writes float32, and also
+ * reads other types. */
 #ifndef DSTRAIN_LIB_CHECKPOINT_SAFETENSORS_H
 #define DSTRAIN_LIB_CHECKPOINT_SAFETENSORS_H
 
@@ -17,8 +17,8 @@ struct safetensor {
 	size_t dim[SAFETENSORS_DIMS], rank;
 	size_t count;
 	const float *x; /* to write; borrowed */
-	/* As read: points into the file's bytes, unaligned, of a type in the table of the .c file;
-	 * NULL if only the header was read. */
+	/* When read: points into the file's bytes, unaligned, with the element type `type`. NULL if
+	 * only the header was read. */
 	const unsigned char *bytes;
 	size_t type, start; /* offset within the data, which follow the header */
 	bool transposed;    /* a matrix whose columns are contiguous in `bytes` */
@@ -32,27 +32,27 @@ struct safetensor {
 size_t safetensors_header(struct buf *out, const struct safetensor *tensors, size_t count,
 			  const struct json *schema);
 
-/* Checks everything against `length`. Names are owned by the result, arrays point into `bytes`,
+/* Validates all offsets against `length`. The result owns the names; its arrays point into `bytes`,
  * which must outlive it. */
 struct safetensors {
 	struct safetensor *entries;
 	size_t count;
 };
 int safetensors_read(struct safetensors *out, const void *bytes, size_t length, struct error *err);
-/* Bytes of a file up to its data; 0: `bytes`, its first ones, are too few to know. */
+/* Returns the offset of the data, or 0 if `bytes` is too short to tell. */
 size_t safetensors_header_length(const void *bytes, size_t length);
-/* The schema in the metadata of a file, from its first bytes; NULL: it has none. Caller frees. */
+/* Returns the schema from the metadata in a file's first bytes, or NULL. Caller frees. */
 struct json *safetensors_schema(const void *bytes, size_t length);
-/* Reads only the header, from the first bytes of a file of `size`. */
+/* Reads only the header, from the first bytes of a file with `size` bytes. */
 int safetensors_read_header(struct safetensors *out, const void *bytes, size_t length, size_t size,
 			    struct error *err);
-/* Adds an array of another format, whose bytes are of a type such as "F32", to *file, which is
- * zeroed at first. Copies its name. Returns the size in bytes. */
+/* Adds a tensor from another file format, with an element type such as "F32", to *file, which
+ * starts zeroed. Copies its name. Returns its size in bytes. */
 size_t safetensors_add(struct safetensors *file, const struct safetensor *tensor, const char *type);
-/* True if both have the same numbers in the same type. */
+/* True if both tensors have the same type and values. */
 bool safetensor_equal(const struct safetensor *a, const struct safetensor *b);
 size_t safetensor_size(const struct safetensor *tensor); /* in bytes, as read */
-/* The numbers of an array that was read, as floats; large ones lose digits. */
+/* Converts a tensor that was read to floats, which may lose precision. */
 void safetensor_floats(const struct safetensor *tensor, float *to); /* [count] */
 const struct safetensor *safetensors_find(const struct safetensors *file, const char *name);
 void safetensors_release(struct safetensors *file);

@@ -75,7 +75,7 @@ int safetensors_stream_end(const struct safetensors_stream *stream, struct error
 {
 	if (stream->begun && stream->at == stream->data)
 		return 0;
-	return error_set(err, "is cut short");
+	return error_set(err, "is truncated");
 }
 
 void safetensors_stream_release(struct safetensors_stream *stream)

@@ -1,5 +1,5 @@
-/* A safetensors file that arrives in pieces: its arrays go to their places without a copy of the
- * file in memory. */
+/* Decodes a safetensors file from a stream directly into the destination arrays, without buffering
+ * the whole file. */
 #ifndef DSTRAIN_LIB_CHECKPOINT_SAFETENSORS_STREAM_H
 #define DSTRAIN_LIB_CHECKPOINT_SAFETENSORS_STREAM_H
 
@@ -9,8 +9,8 @@
 #include "lib/base/buf.h"
 #include "lib/checkpoint/safetensors.h"
 
-/* Called once the header is known: sets to[i], with room for the numbers of the file's array i, or
- * leaves it NULL to skip the array. */
+/* Called once the header is complete. Sets to[i] to the destination of tensor i, or leaves it NULL
+ * to skip the tensor. */
 typedef int safetensors_place(void *arg, const struct safetensors *file, float **to,
 			      struct error *err);
 
@@ -20,17 +20,17 @@ struct safetensors_stream {
 	safetensors_place *place;
 	void *arg;
 
-	struct buf rest; /* bytes not used yet: of the header, or of a number */
+	struct buf rest; /* unconsumed bytes of the header or of an element */
 	struct safetensors file;
 	float **to;	      /* [file.count] */
 	size_t data, at;      /* size of the data, and position in them */
-	size_t current, done; /* array at `at`, and its numbers that are in place */
-	bool begun;	      /* the header is known */
+	size_t current, done; /* current tensor, and its elements decoded so far */
+	bool begun;	      /* the header is complete */
 };
 
 int safetensors_stream_add(struct safetensors_stream *stream, const void *bytes, size_t length,
 			   struct error *err);
-/* -1 and err if the file is not complete. */
+/* Fails if the file is incomplete. */
 int safetensors_stream_end(const struct safetensors_stream *stream, struct error *err);
 void safetensors_stream_release(struct safetensors_stream *stream);
 

@@ -6,12 +6,12 @@
 
 struct settings;
 
-/* Adds a list to `out` for each key whose value is not the same in all recipes: its text in each
- * recipe ("256, 128"), "" where it is missing. */
+/* Adds a list to `out` for each key whose value differs between the recipes. The list has the value
+ * in each recipe ("256, 128"), or "" where the key is missing. */
 void settings_differences(const struct settings *const *recipes, size_t count,
 			  struct settings *out);
-/* The last parts of a key that tell it from the others in `keys`: "lr" of "train.optimizer.lr".
- * Points into `key`. */
+/* Returns the shortest suffix that distinguishes `key` from the other `keys`: "lr" for
+ * "train.optimizer.lr". Points into `key`. */
 const char *settings_short_key(const struct settings *keys, const char *key);
 
 #endif

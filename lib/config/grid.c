@@ -71,7 +71,7 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, key_length);
 	if (settings_find(grid, key)) {
-		error_set(err, "%s is set twice; several values: --set %s=A,B", key,
+		error_set(err, "%s is set twice; to try several values, use --set %s=A,B", key,
 			  shell_quote(key).text);
 		free(key);
 		return -1;

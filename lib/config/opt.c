@@ -20,7 +20,8 @@ static int check_range(const struct opt *row, double value, const char *text, st
 {
 	if ((row->min == 0 && row->max == 0) || (value >= row->min && value <= row->max))
 		return 0;
-	return error_set(err, "'%s' is out of range: %.10g to %.10g", text, row->min, row->max);
+	return error_set(err, "'%s' is out of range; expected %.10g to %.10g", text, row->min,
+			 row->max);
 }
 
 static int parse_count(const struct opt *row, const char *text, size_t *out, struct error *err)
@@ -54,8 +55,10 @@ static int parse_interval(const struct opt *row, const char *text, struct opt_in
 	if (text[0] && text[strspn(text, "0123456789")] == '\0')
 		return parse_count(row, text, &out->count, err);
 	if (units_seconds(&out->seconds, text, &ignored) < 0)
-		return error_set(err, "'%s' is neither a count nor a time such as 30s or 5m", text);
-	return out->seconds >= SHORTEST_S ? 0 : error_set(err, "'%s' is too short a time", text);
+		return error_set(
+			err, "invalid value '%s'; expected a count or a duration such as 30s or 5m",
+			text);
+	return out->seconds >= SHORTEST_S ? 0 : error_set(err, "duration '%s' is too short", text);
 }
 
 int opt_bool(const char *text, bool *out, struct error *err)
@@ -89,7 +92,7 @@ static int parse_choice(const struct opt *row, const char *text, int *out, struc
 	if (near)
 		error_set(err, "unknown value '%s'; did you mean '%s'?", text, near);
 	else
-		error_set(err, "unknown value '%s'; one of %s", text, buf_text(&all));
+		error_set(err, "unknown value '%s'; expected one of %s", text, buf_text(&all));
 	buf_release(&all);
 	return -1;
 }
@@ -99,7 +102,7 @@ static int parse_text(const struct opt *row, const char *text, char **out, struc
 	if (!text[0] && !row->fallback)
 		return error_set(err, "must not be empty");
 	if (!setting_is_text(text))
-		return error_set(err, "the text has a control character in it");
+		return error_set(err, "the value contains a control character");
 	*out = text[0] ? xstrdup(text) : NULL;
 	return 0;
 }
@@ -147,7 +150,7 @@ static int parse_texts(const struct opt *row, const struct setting *setting, str
 		if (parse_text(row, setting->values[out->count], &text, err) < 0)
 			return -1;
 		if (!text && row->type == OPT_PATHS)
-			return error_set(err, "an item of the list is empty");
+			return error_set(err, "list items must not be empty");
 		out->values[out->count] = text ? text : xstrdup("");
 	}
 	return 0;
@@ -159,13 +162,13 @@ static int parse(const struct opt *row, const struct setting *setting, void *par
 	void *field = params ? (char *)params + row->offset : NULL; /* OPT_PART: nothing to fill */
 
 	if (setting->kind == SETTING_SECTION)
-		return error_set(err, "needs a value on its line");
+		return error_set(err, "needs a value");
 	if (row->type == OPT_COUNTS)
 		return parse_counts(row, setting, field, err);
 	if (row->type == OPT_TEXTS || row->type == OPT_PATHS)
 		return parse_texts(row, setting, field, err);
 	if (setting->kind == SETTING_LIST)
-		return error_set(err, "needs one value, not a list");
+		return error_set(err, "needs a single value, not a list");
 	return parse_scalar(row, setting->values[0], field, err);
 }
 

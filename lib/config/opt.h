@@ -27,7 +27,7 @@ enum opt_type {
 	OPT_PART,     /* writes nothing: the name of a registry entry; see registry.h */
 };
 
-/* One of the two is 0. */
+/* Either a count or a duration; the other field is 0. */
 struct opt_interval {
 	size_t count;
 	double seconds;
@@ -51,8 +51,7 @@ struct opt {
 	const char *summary;  /* half a line, lower case, no full stop */
 	double min, max;      /* inclusive, for numbers; both 0: any (never negative counts) */
 	const char *const *choices; /* choices of OPT_CHOICE, NULL-terminated */
-	const char
-		*was; /* default of version 1, or its behaviour without the key; NULL: the same */
+	const char *was;	    /* default or behaviour in recipe version 1; NULL: unchanged */
 };
 
 /*
@@ -63,11 +62,11 @@ struct opt {
 void opt_read(const struct opt *table, struct settings *given, const char *prefix, void *params,
 	      struct settings *resolved, struct problems *problems);
 
-/* Sets the defaults alone, for tests and for parts that no recipe names. Required rows stay
+/* Sets only the defaults, for tests and for parts that no recipe specifies. Required rows stay
  * zero. */
 void opt_defaults(const struct opt *table, void *params);
 
-/* The value of an OPT_BOOL. */
+/* Parses the value of an OPT_BOOL. */
 int opt_bool(const char *text, bool *out, struct error *err);
 
 void opt_release(const struct opt *table, void *params); /* frees what rows own */

@@ -23,13 +23,14 @@ int owner_read_hours(struct owner *owner, const char *text, struct error *err)
 
 	if (sscanf(text, "%2u:%2u-%2u:%2u%n", &from[0], &from[1], &until[0], &until[1], &end) < 4 ||
 	    !end || text[end] || !is_time(from[0], from[1]) || !is_time(until[0], until[1]))
-		return error_set(err, "'%s' is not a time of the day such as 19:00-08:00", text);
+		return error_set(err, "invalid hours '%s'; expected a range such as 19:00-08:00",
+				 text);
 	owner->from = (int)(from[0] * 60 + from[1]) % DAY;
 	owner->until = (int)(until[0] * 60 + until[1]) % DAY;
 	if (owner->from == owner->until)
 		return error_set(err,
-				 "'%s' is the whole day or none of it; for the whole day, "
-				 "leave it out",
+				 "'%s' starts and ends at the same time; to allow the whole day, "
+				 "omit this key",
 				 text);
 	return 0;
 }
@@ -41,7 +42,9 @@ int owner_read_cpu(struct owner *owner, const char *text, struct error *err)
 
 	if (sscanf(text, "%lf%%%n", &percent, &end) < 1 || !end || text[end] ||
 	    !(percent >= 1 && percent <= 1e6))
-		return error_set(err, "'%s' is not a share of one processor such as 25%%, from 1%%",
+		return error_set(err,
+				 "invalid CPU share '%s'; expected a percentage of one core, such "
+				 "as 25%%, at least 1%%",
 				 text);
 	owner->cpu = percent / 100;
 	return 0;
@@ -101,15 +104,15 @@ bool owner_needs(const struct owner *owner, struct owner_load *load,
 	load->above = above ? load->above + 1 : 0;
 	load->below = above ? 0 : load->below + 1;
 	if (sample->busy)
-		buf_addf(why, "there is a file ~/" OWNER_FILE);
+		buf_addf(why, "found the file ~/" OWNER_FILE);
 	else if (!owner_allows(owner, sample->minute))
-		buf_addf(why, "others may use it from %02d:%02d to %02d:%02d", owner->from / 60,
+		buf_addf(why, "available only from %02d:%02d to %02d:%02d", owner->from / 60,
 			 owner->from % 60, owner->until / 60, owner->until % 60);
 	else if (sample->input_s < owner->idle_s)
-		buf_addf(why, "somebody typed there %s ago",
+		buf_addf(why, "last keyboard input %s ago",
 			 units_show_seconds(time, sizeof(time), fmax(sample->input_s, 0)));
 	else if (load->above >= SAMPLES)
-		buf_addf(why, "other programs use %.0f %% of a processor", sample->cpu * 100);
+		buf_addf(why, "other programs are using %.0f %% of a CPU core", sample->cpu * 100);
 	else
 		return false;
 	return true;

@@ -38,7 +38,7 @@ int recipe_set(struct settings *recipe, const char *assignment, struct error *er
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, (size_t)(equals - assignment));
 	if (!key[0] || key[0] == '.' || equals[-1] == '.' || strstr(key, "..")) {
-		error_set(err, "'%s' is not a key such as train.epochs", key);
+		error_set(err, "invalid key '%s'; expected a key such as train.epochs", key);
 		free(key);
 		return -1;
 	}

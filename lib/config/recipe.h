@@ -8,11 +8,11 @@
 
 struct error;
 
-/* Reads `path`. Returns -1 with err if it cannot be read, or if its text has errors: these go to
- * `problems`, and their number to err. Places borrow `path`. */
+/* Reads `path`. Returns -1 if it cannot be read or has syntax errors, which are added to `problems`
+ * and counted in `err`. Locations borrow `path`. */
 int recipe_load(struct settings *out, const char *path, struct problems *problems,
 		struct error *err);
-/* The same from text; `name` stands for the file in places and is borrowed. */
+/* Like recipe_load, from memory. `name` is used in locations, and is borrowed. */
 int recipe_parse(struct settings *out, const char *text, size_t length, const char *name,
 		 struct problems *problems, struct error *err);
 /* Sets a key from "train.epochs=2", the form of --set. */

@@ -32,11 +32,12 @@ void registry_report_unknown(const struct registry *registry, const struct setti
 	}
 	near = suggest(name, names, count);
 	if (near)
-		problems_add(problems, setting->value_place, "no %s '%s'; did you mean '%s'?",
+		problems_add(problems, setting->value_place, "unknown %s '%s'; did you mean '%s'?",
 			     registry->noun, name, near);
 	else
-		problems_add(problems, setting->value_place, "no %s '%s'; see `dstrain list %s`",
-			     registry->noun, name, registry->category);
+		problems_add(problems, setting->value_place,
+			     "unknown %s '%s'; see `dstrain list %s`", registry->noun, name,
+			     registry->category);
 }
 
 void registry_expand(struct settings *given, const char *prefix, const char *key)

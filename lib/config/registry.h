@@ -20,15 +20,16 @@ struct entry {
 
 struct registry {
 	const char *category;		    /* as in `dstrain list sync` */
-	const char *noun;		    /* as in "no sync strategy 'bps'" */
+	const char *noun;		    /* as in "unknown sync strategy 'bps'" */
 	const struct entry *const *entries; /* NULL-terminated */
 };
 
-/* Reports a value of `setting` that registry_find does not know, with the name that was meant. */
+/* Reports that `name`, a value of `setting`, is not in the registry, and suggests a similar name.
+ */
 void registry_report_unknown(const struct registry *registry, const struct setting *setting,
 			     const char *name, struct problems *problems);
 
-/* An implementation that a recipe named, with its parameters. Zeroed is valid and empty. */
+/* An implementation selected by a recipe, with its parameters. Zeroed is valid and empty. */
 struct part {
 	const struct entry *entry;
 	void *params; /* params_size bytes, owned; NULL if there are no options */
@@ -36,11 +37,11 @@ struct part {
 
 const struct entry *registry_find(const struct registry *registry, const char *name); /* or NULL */
 
-/* The implementation itself, of which the entry is the first member: PART_AS(part, struct
- * optimizer). */
+/* Casts a part to its implementation: PART_AS(part, struct optimizer). */
 #define PART_AS(part, type) ((const type *)(const void *)(part)->entry)
 
-/* "sync: bsp" is short for "sync: {strategy: bsp}": makes PREFIX, if a scalar, PREFIX.KEY. */
+/* Expands the shorthand "sync: bsp" to "sync: {strategy: bsp}": renames a scalar PREFIX to
+ * PREFIX.KEY. */
 void registry_expand(struct settings *given, const char *prefix, const char *key);
 
 /*

@@ -373,7 +373,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 		reported = entry->key;
 		if (settings_has(known, entry->key))
 			problems_add(problems, entry->value_place,
-				     "'%s' needs keys below it, not a %s", entry->key,
+				     "'%s' must be a mapping of keys, not a %s", entry->key,
 				     entry->kind == SETTING_LIST ? "list" : "value");
 		else if (nearest_key(known, entry->key, &near))
 			problems_add(problems, entry->place, "unknown key '%s'; did you mean '%s'?",

@@ -12,14 +12,14 @@
 struct error;
 
 struct place {
-	const char *file; /* borrowed; "--set" and the like for values from no file */
-	int line, column; /* from 1; line 0: no position within the file */
+	const char *file; /* borrowed; a flag such as "--set" if not from a file */
+	int line, column; /* 1-based; line 0: no position */
 };
 
 enum setting_kind {
 	SETTING_SCALAR,	 /* values[0] */
 	SETTING_LIST,	 /* any number of values */
-	SETTING_SECTION, /* has keys below it, no value itself */
+	SETTING_SECTION, /* has nested keys instead of a value */
 };
 
 /* "train.optimizer.lr" = "0.1". A list of mappings flattens to "layers.0.name", "layers.1.name",
@@ -29,8 +29,8 @@ struct setting {
 	enum setting_kind kind;
 	char **values;
 	size_t count;
-	struct place place, value_place; /* places of the key and of the value */
-	bool used;			 /* an option table asked for it */
+	struct place place, value_place; /* locations of the key and the value */
+	bool used;			 /* read by an option table */
 	bool boolean, truth; /* opt_read has resolved it as a boolean, with this value */
 };
 
@@ -51,13 +51,13 @@ struct problems {
 struct setting *settings_add(struct settings *settings, const char *key, enum setting_kind kind,
 			     struct place place);
 void setting_add_value(struct setting *setting, const char *value, size_t length);
-/* The same under `key`, values and places included; not marked as used. */
+/* Copies `from`, with its values and locations, under `key`. The copy is not marked as used. */
 struct setting *settings_copy(struct settings *settings, const char *key,
 			      const struct setting *from);
 struct setting *settings_find(const struct settings *settings, const char *key); /* may be NULL */
-/* The entry `key`, or the first below it; may be NULL. */
+/* Returns the entry `key`, or the first entry nested in it, or NULL. */
 const struct setting *settings_first(const struct settings *settings, const char *key);
-/* Gives an entry of `settings` another key. */
+/* Changes the key of an entry. */
 void setting_rename(struct settings *settings, struct setting *setting, const char *key);
 /* True if there is an entry `key` or one below it. */
 bool settings_has(const struct settings *settings, const char *key);
@@ -68,19 +68,19 @@ void settings_remove(struct settings *settings, const char *key);
 /* As YAML text, in the order of the entries, nested; "a.0", "a.1", ... are the items of a list. */
 void settings_print(const struct settings *settings, struct buf *out);
 void setting_quote(struct buf *out, const char *text);	      /* one value, in double quotes */
-void setting_print_value(struct buf *out, const char *value); /* the same, if it needs them */
+void setting_print_value(struct buf *out, const char *value); /* quoted only if necessary */
 /* True for UTF-8 without control characters except line ends and tabs: safe on a terminal, and
  * readable again after quoting. */
 bool setting_is_text(const char *text);
-/* One problem for each entry that no table asked for; `known` holds all keys that tables offer. */
+/* Adds a problem for each entry that no table has read. `known` holds all valid keys. */
 void settings_report_unused(const struct settings *settings, const struct settings *known,
 			    struct problems *problems);
 void settings_release(struct settings *settings);
 
 void problems_add(struct problems *problems, struct place place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-void problems_add_line(struct problems *problems, const char *line); /* with its place in it */
-/* Prefixes a message with its place. Always returns -1. */
+void problems_add_line(struct problems *problems, const char *line); /* includes its location */
+/* Prefixes a message with a location. Always returns -1. */
 int place_prefix(struct error *err, struct place place);
 /* Moves the problems of the file `name` to `to`. Returns -1 with their number in err, 0 if none. */
 int problems_move(struct problems *to, struct problems *found, const char *name, struct error *err);

@@ -19,7 +19,7 @@ struct setting_index {
 	size_t room, used;
 };
 
-/* Adds entry `i`; its first `known` bytes are a key that it was added under before. */
+/* Indexes entry `i`. The first `known` bytes of its key are already indexed. */
 void setting_index_add(struct setting_index *index, const struct setting *entries, size_t i,
 		       size_t known);
 /* Returns NULL if there is neither such a key nor one below it. */

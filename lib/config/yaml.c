@@ -61,7 +61,7 @@ static int check_node(struct reading *r, const yaml_node_t *node, const char *ke
 	else if (yaml_is_empty(node) && !r->names)
 		problems_add(&r->found, place, "'%s' needs a value", key);
 	else if (node->type == YAML_SCALAR_NODE && !is_clean(node))
-		problems_add(&r->found, place, "%s: the text has a control character in it", key);
+		problems_add(&r->found, place, "%s: the value contains a control character", key);
 	else
 		return 0;
 	return -1;
@@ -84,21 +84,22 @@ static const char *pair_name(struct reading *r, const yaml_node_t *mapping, size
 	name = scalar_text(key);
 	if (strcmp(name, "<<") == 0) {
 		problems_add(&r->found, place,
-			     "merging with '<<' is not supported; "
-			     "repeat the keys");
+			     "merge keys ('<<') are not supported; repeat the keys instead");
 		return NULL;
 	}
 	if (strchr(name, '.') && !r->names) {
-		problems_add(&r->found, place,
-			     "key '%s' has a dot in it; write nested keys on lines of their own",
-			     name);
+		problems_add(
+			&r->found, place,
+			"key '%s' contains a dot; write nested keys on separate, indented lines",
+			name);
 		return NULL;
 	}
 	for (size_t j = 0; j < i; j++) {
 		const yaml_node_t *other = yaml_document_get_node(&r->document, pairs[j].key);
 
 		if (other->type == YAML_SCALAR_NODE && strcmp(scalar_text(other), name) == 0) {
-			problems_add(&r->found, place, "duplicate key '%s'; first in line %d", name,
+			problems_add(&r->found, place,
+				     "duplicate key '%s'; first defined on line %d", name,
 				     place_at(r, other->start_mark).line);
 			return NULL;
 		}
@@ -189,7 +190,7 @@ static void yaml_add_value(struct reading *r, const char *key, yaml_mark_t at,
 		return;
 	}
 	if (depth > YAML_DEPTH) {
-		problems_add(&r->found, place, "nested more than %d deep", YAML_DEPTH);
+		problems_add(&r->found, place, "nested more than %d levels deep", YAML_DEPTH);
 		return;
 	}
 	if (value->type == YAML_SCALAR_NODE && !yaml_is_empty(value))
@@ -216,8 +217,8 @@ static void read_root(struct reading *r)
 		problems_add(&r->found, (struct place){ .file = r->name }, "is empty");
 	else if (root->type != YAML_MAPPING_NODE)
 		problems_add(&r->found, place_at(r, root->start_mark),
-			     "must be 'key: value' lines, not %s",
-			     root->type == YAML_SCALAR_NODE ? "a plain text" : "a list");
+			     "expected 'key: value' lines, but found %s",
+			     root->type == YAML_SCALAR_NODE ? "plain text" : "a list");
 	else
 		add_pairs(r, "", root, 1);
 	if (r->full || r->bytes > YAML_VALUE_BYTES)
@@ -231,16 +232,16 @@ static const char *plain_words(const yaml_parser_t *parser)
 {
 	static const char *const words[][2] = {
 		{ "mapping values are not allowed in this context",
-		  "unexpected ':'; indent the key as its neighbours, or quote the text" },
-		{ "could not find expected ':'", "a line without ':'; write 'key: value'" },
+		  "unexpected ':'; check the indentation, or quote the value" },
+		{ "could not find expected ':'", "missing ':'; expected 'key: value'" },
 		{ "did not find expected key",
-		  "cannot be read as 'key: value'; check the indentation of this line" },
+		  "expected 'key: value'; check the indentation of this line" },
 		{ "did not find expected '-' indicator",
 		  "expected '-' here; check the indentation of this line" },
-		{ "did not find expected ',' or '}'", "missing ',' or '}' before this" },
-		{ "did not find expected ',' or ']'", "missing ',' or ']' before this" },
+		{ "did not find expected ',' or '}'", "missing ',' or '}' before this position" },
+		{ "did not find expected ',' or ']'", "missing ',' or ']' before this position" },
 		{ "found character that cannot start any token",
-		  "plain text cannot begin with this character; quote it" },
+		  "an unquoted value cannot begin with this character; quote it" },
 		{ "found unexpected end of stream", "missing closing quote" },
 		{ "found undefined alias", "undefined alias" },
 		{ "found duplicate anchor", "duplicate anchor" },
@@ -310,7 +311,7 @@ static void read_documents(struct reading *r, yaml_parser_t *parser, const char 
 	}
 	if (yaml_document_get_root_node(&r->document))
 		problems_add(&r->found, place_at(r, r->document.start_mark),
-			     "second document; a file has only one");
+			     "multiple YAML documents in one file are not supported");
 	yaml_document_delete(&r->document);
 }
 

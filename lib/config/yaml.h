@@ -12,7 +12,7 @@ enum {
 	YAML_BYTES = 1 << 20, /* larger texts are refused */
 	YAML_DEPTH = 16,
 	YAML_KEY_BYTES = 128,
-	/* Limits of the result, in which an alias counts each time that it is used: */
+	/* Limits on the result, after aliases are expanded: */
 	YAML_KEYS = 10000,
 	YAML_VALUE_BYTES = 8 << 20,
 };
@@ -20,15 +20,15 @@ enum {
 /*
  * Adds the keys of a mapping to `out`, nested keys as "a.b", each with its position. A list of
  * scalars is one SETTING_LIST; any other list has a key per item: "a.0", "a.1". Aliases are
- * resolved. `name` stands for the file in places and is borrowed by them. Errors go to `problems`;
- * then the result is -1, with their number in err.
+ * resolved. `name` is used in locations, which borrow it. On errors, adds them to `problems`,
+ * counts them in `err` and returns -1.
  */
 int yaml_read(struct settings *out, const char *text, size_t length, const char *name,
 	      struct problems *problems, struct error *err);
 
 /*
- * The same for files whose keys are names of the user's: a dot within a key is kept, as YAML_DOT
- * (yaml_show_dots puts it back, in place), and a key without a value is an empty section.
+ * Like yaml_read, for files whose keys are user-chosen names. A dot within a key is stored as
+ * YAML_DOT (yaml_show_dots restores it in place), and a key without a value is an empty section.
  */
 #define YAML_DOT '\x1f'
 int yaml_read_names(struct settings *out, const char *text, size_t length, const char *name,

@@ -17,17 +17,17 @@
 
 enum driver_action {
 	DRIVER_TRAIN, /* launch an attempt, and report it with driver_report */
-	DRIVER_WAIT,  /* ask again in a moment */
+	DRIVER_WAIT,  /* call again shortly */
 	DRIVER_ADOPT, /* look for workers on the hosts that are `unasked` */
 	DRIVER_SAVE,  /* write a checkpoint from the connected workers, and dismiss them */
-	DRIVER_END    /* `end` has the outcome */
+	DRIVER_END    /* `end` holds the outcome */
 };
 
 /* The caller sets the members of the first block, and zeroes the others. Times are in seconds. */
 struct driver {
 	bool elastic;
-	double patience_s; /* longest time without enough hosts, or without a new step */
-	double link_s;	   /* longest time that available hosts wait for those with the weights */
+	double patience_s; /* maximum time without enough hosts, or without a new step */
+	double link_s;	   /* maximum wait for the hosts that hold the weights */
 	uint64_t step;	   /* last completed step */
 	bool unsaved;	   /* workers may hold steps that no checkpoint has */
 
@@ -46,36 +46,36 @@ struct driver {
 
 struct driver_facts {
 	double now;
-	bool stop;	/* the user asked for it */
-	size_t ranks;	/* that can train now; 0: too few */
+	bool stop;	/* requested by the user */
+	size_t ranks;	/* ranks that can train now; 0: too few */
 	bool owned;	/* there would be enough ranks if the owners did not need their hosts */
 	uint64_t saved; /* step of the newest checkpoint */
 	uint64_t kept;	/* newest step that a connected worker holds; 0: none */
 	bool kept_next; /* such a worker is on a host of the next attempt */
-	size_t unasked; /* hosts that may have waiting workers, and that no adoption has reached */
+	size_t unasked; /* hosts that may have waiting workers and have not been reached yet */
 };
 
 struct driver_attempt {
 	enum supervise_end end;
 	double now;
 	bool stop;
-	bool began;	/* training */
-	bool alone;	/* a script trained by itself, without checkpoints */
-	uint64_t step;	/* last completed one; valid if it began */
-	uint64_t steps; /* of the whole run; 0: unknown */
+	bool began;	/* training started */
+	bool alone;	/* a script ran its own training loop, without checkpoints */
+	uint64_t step;	/* last completed step; valid if `began` */
+	uint64_t steps; /* total for the run; 0: unknown */
 	uint64_t saved;
 	double stepped; /* time of its last step */
 };
 
 enum driver_action driver_next(struct driver *driver, const struct driver_facts *facts);
 void driver_report(struct driver *driver, const struct driver_attempt *attempt);
-/* Ends the run for a reason that another attempt would not remove. */
+/* Ends the run after an error that another attempt would not fix. */
 void driver_abandon(struct driver *driver, enum supervise_end end);
 
-/* The hosts of a running attempt, compared with those that the next one would have. */
+/* Compares the hosts of the running attempt with those available for the next attempt. */
 struct driver_change {
 	size_t ranks, next_ranks; /* next_ranks 0: too few */
-	size_t staying;		  /* ranks that both have */
+	size_t staying;		  /* ranks common to both */
 	bool evicted;		  /* an owner needs one of the hosts */
 	bool removed;		  /* the user has removed one of the ranks */
 	bool settling;		  /* more hosts may be ready soon */

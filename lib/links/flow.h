@@ -8,8 +8,8 @@
 struct flow_net;
 struct links;
 
-/* Hops that move at one pace, such as all the hops of a ring: a bundle of one hop is a plain flow.
- * A hop within a host costs nothing, unless the links have its rate. */
+/* A flow is a set of hops that share one rate, such as all hops of a ring. A hop within a host is
+ * free unless the links have a rate for it. */
 struct flow_hop {
 	int from, to; /* hosts */
 };
@@ -17,7 +17,7 @@ struct flow {
 	const struct flow_hop *hops; /* [count], borrowed */
 	size_t count;
 	double bytes; /* bytes over each hop */
-	double most;  /* bytes per second that it can use; INFINITY: no limit */
+	double most;  /* maximum bytes per second; INFINITY: no limit */
 };
 
 /* Index of the segments that a hop crosses. Borrows `links`; capacities are read at each call. */
@@ -27,11 +27,11 @@ void flow_net_free(struct flow_net *net); /* may be NULL */
 /* Limits of a flow other than a segment: the pair's own rate, or the flow's `most`. */
 enum { FLOW_BY_PAIR = -1, FLOW_BY_MOST = -2 };
 
-/* rates[count]: bytes per second over each hop of a flow. limits[count], or NULL: the number of the
- * segment that limits it, or one of these. */
+/* Sets rates[count] to the bytes per second over each hop of a flow. Sets limits[count], if not
+ * NULL, to the limiting segment or to a FLOW_BY_* value. */
 void flow_rates(struct flow_net *net, const struct flow *flows, size_t count, double *rates,
 		int *limits);
-/* finish[count]: seconds that each takes if all start together. Returns the longest. */
+/* Sets finish[count] to each flow's duration if all start together. Returns the longest. */
 double flow_finish(struct flow_net *net, const struct flow *flows, size_t count, double *finish);
 
 #endif

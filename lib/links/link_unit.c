@@ -126,15 +126,17 @@ static int accept_unit(double *factor, const struct match *match, struct error *
 
 	if (isnan(match->factor))
 		return error_set(err,
-				 "the unit '%.*s' is unclear; write it like Mbit/s for bits or "
-				 "MB/s for bytes",
+				 "ambiguous unit '%.*s'; write Mbit/s for bits or MB/s for bytes, "
+				 "for example",
 				 length, match->start);
 	if (*factor != 0 && *factor != match->factor)
-		return error_set(err, "the unit '%.*s' contradicts another in the file; keep one",
-				 length, match->start);
+		return error_set(
+			err,
+			"the unit '%.*s' conflicts with another unit in the file; keep only one",
+			length, match->start);
 	if (match->capitals)
-		log_warn("reading '%.*s' as bits per second; for bytes, write it like MB/s", length,
-			 match->start);
+		log_warn("reading '%.*s' as bits per second; for bytes, write MB/s, for example",
+			 length, match->start);
 	*factor = match->factor;
 	return 0;
 }

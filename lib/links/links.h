@@ -14,7 +14,7 @@ enum { LINKS_HOSTS = 4096 }; /* maximum number of hosts: pairs grow with the squ
 
 /* One direction of a pair of hosts, measured without other traffic. */
 struct link_pair {
-	double rtt_s, rtt_min_s; /* median and least round trip; NAN: unknown */
+	double rtt_s, rtt_min_s; /* median and minimum round-trip time; NAN: unknown */
 	double bytes_per_s;	 /* payload rate in one direction; NAN: unknown */
 	double spread;		 /* half of the 95 % interval, relative; NAN: unknown */
 };
@@ -24,7 +24,7 @@ struct link_pair {
 struct link_segment {
 	char *name;	    /* "h1.up", "rack2.down"; owned */
 	double bytes_per_s; /* payload rate */
-	double spread;	    /* as of a pair; NAN: unknown */
+	double spread;	    /* as in struct link_pair */
 	bool *from, *to;    /* [hosts], owned */
 };
 
@@ -43,7 +43,7 @@ void links_init(struct links *links, const char *const *names, size_t hosts);
 void links_copy(struct links *to, const struct links *from);
 void links_release(struct links *links);
 
-/* The number of a host; links->hosts if none has that name. */
+/* Returns the index of a host, or links->hosts if there is no such name. */
 size_t links_find(const struct links *links, const char *name);
 struct link_pair *links_pair(const struct links *links, size_t from, size_t to);
 /* A new segment without members; valid until the next one is added. `name` is copied. */

@@ -27,9 +27,8 @@ enum { FILE_BYTES = 256 << 20 };
 static const struct {
 	const char *values, *name;
 	double factor;
-} default_units[] = {
-	[LINK_RATE] = { "rates", "Gbit/s", 1e9 / 8 }, [LINK_TIME] = { "round trips", "ms", 1e-3 }
-};
+} default_units[] = { [LINK_RATE] = { "rates", "Gbit/s", 1e9 / 8 },
+		      [LINK_TIME] = { "round-trip times", "ms", 1e-3 } };
 
 enum { PAIR_A, PAIR_B, PAIR_DELAY, PAIR_BANDWIDTH, PAIR_COLUMNS };
 
@@ -70,12 +69,12 @@ static double read_quantity(struct sheet *sheet, const struct sheet_row *row, si
 		problems_add(sheet->problems, place, "%s", err.text);
 	else if (found && scale.factor == 0)
 		problems_add(sheet->problems, place,
-			     "'%s' has no unit; add one, such as %s, to it or to its heading", text,
-			     default_units[scale.quantity].name);
+			     "'%s' has no unit; add one, such as %s, to the value or to the header",
+			     text, default_units[scale.quantity].name);
 	else
 		problems_add(sheet->problems, place,
-			     strchr(text, ',') ? "'%s' has a comma; write decimals with a point"
-					       : "'%s' is not a number above 0",
+			     strchr(text, ',') ? "'%s' contains a comma; use a decimal point"
+					       : "'%s' is not a positive number",
 			     text);
 	return NAN;
 }
@@ -181,8 +180,7 @@ static double *matrix_units(struct sheet *sheet, enum link_quantity quantity)
 		bare = bare || has_bare_number(sheet, j);
 	}
 	if (!stated && bare && sheet->problems->count == 0)
-		log_info("%s: no unit is stated; reading %s in %s (write the unit in the first "
-			 "cell)",
+		log_info("%s: no unit given; reading %s in %s (write the unit in the first cell)",
 			 sheet->path, default_units[quantity].values, default_units[quantity].name);
 	for (size_t j = 1; !stated && j < header->count; j++)
 		factors[j] = default_units[quantity].factor;
@@ -216,7 +214,7 @@ static void name_hosts(struct sheet *sheet, struct links *links)
 	for (size_t i = 1; i < sheet->count; i++)
 		if (find_host(links, sheet->rows[i].cells[0].text) == links->hosts)
 			problems_add(sheet->problems, sheet_place(sheet, &sheet->rows[i], 0),
-				     "'%s' is not in the first line", sheet->rows[i].cells[0].text);
+				     "'%s' is not in the header", sheet->rows[i].cells[0].text);
 }
 
 /* Rows send, columns receive. A matrix of rates names the hosts; in one of round trips, other names
@@ -237,7 +235,7 @@ static void read_matrix(struct sheet *sheet, struct links *links, enum link_quan
 
 		if (row->count != header->count)
 			problems_add(sheet->problems, sheet_place(sheet, row, row->count - 1),
-				     "%zu cells; the first line has %zu", row->count,
+				     "the row has %zu cells, but the header has %zu", row->count,
 				     header->count);
 		for (size_t j = 1; row->count == header->count && j < row->count; j++) {
 			double value = read_quantity(sheet, row, j,
@@ -351,19 +349,21 @@ static void links_file_read_pairs(struct sheet *sheet, const size_t *column, str
 		if (row->count != sheet->rows[0].count || !row->cells[column[PAIR_A]].text[0] ||
 		    !row->cells[column[PAIR_B]].text[0]) {
 			problems_add(sheet->problems, sheet_place(sheet, row, 0),
-				     "not two regions, a delay and a bandwidth");
+				     "expected two regions, a delay and a bandwidth");
 			continue;
 		}
 		a = find_host(links, row->cells[column[PAIR_A]].text);
 		b = find_host(links, row->cells[column[PAIR_B]].text);
 		if (a == b || a == links->hosts || b == links->hosts) {
-			problems_add(sheet->problems, sheet_place(sheet, row, column[PAIR_B]),
-				     "not another region, or more than %d", LINKS_HOSTS);
+			problems_add(
+				sheet->problems, sheet_place(sheet, row, column[PAIR_B]),
+				"expected two different regions, and at most %d regions in total",
+				LINKS_HOSTS);
 			continue;
 		}
 		if (given[a * links->hosts + b])
 			problems_add(sheet->problems, sheet_place(sheet, row, 0),
-				     "a second row from '%s' to '%s'; keep only one",
+				     "duplicate row from '%s' to '%s'; keep only one",
 				     links->names[a], links->names[b]);
 		given[a * links->hosts + b] = true;
 		put_quantity(links_pair(links, a, b), LINK_TIME,
@@ -389,7 +389,8 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 		return -1;
 	sheet = sheet_read(buf_text(&text), path, &found);
 	if (sheet.count == 0 || find_pair_columns(&sheet, column))
-		problems_add(&found, (struct place){ .file = path }, "no matrix of round trips");
+		problems_add(&found, (struct place){ .file = path },
+			     "not a matrix of round-trip times");
 	else
 		read_matrix(&sheet, links, LINK_TIME);
 	sheet_release(&sheet);
@@ -414,8 +415,8 @@ static void say_missing(const struct links *links, bool rtts, const char *path)
 		}
 	}
 	if (missing)
-		log_warn("%s: no %s from '%s' to '%s'; unknown in all: %zu of %zu", path,
-			 rtts ? "round trip" : "rate", links->names[from], links->names[to],
+		log_warn("%s: missing %s from '%s' to '%s' (%zu of %zu values are missing)", path,
+			 rtts ? "round-trip time" : "rate", links->names[from], links->names[to],
 			 missing, links->hosts * (links->hosts - 1));
 }
 
@@ -439,13 +440,14 @@ static int read_table(struct links *out, const char *text, const char *path, con
 		read_matrix(&sheet, &links, LINK_RATE);
 	}
 	if (links.hosts == 0 && found.count == 0)
-		problems_add(&found, (struct place){ .file = path }, "no hosts in it");
+		problems_add(&found, (struct place){ .file = path }, "the file lists no hosts");
 	sheet_release(&sheet);
 	status = problems_move(problems, &found, path, err);
 	if (status == 0 && rtt_path && pairs)
-		status = error_set(
-			err, "'%s' already has round trips; '%s' is only for a matrix of rates",
-			path, rtt_path);
+		status = error_set(err,
+				   "'%s' already contains round-trip times; '%s' applies only to a "
+				   "matrix of rates",
+				   path, rtt_path);
 	else if (status == 0 && rtt_path)
 		status = read_rtts(&links, rtt_path, problems, err);
 	if (status == 0)
@@ -505,7 +507,7 @@ int links_load(struct links *out, struct links_script *script, const char *path,
 		if (script)
 			script->table = true;
 	} else if (rtt_path) {
-		status = error_set(err, "'%s' is only for a matrix of rates, and '%s' is none",
+		status = error_set(err, "'%s' applies only to a matrix of rates, which '%s' is not",
 				   rtt_path, path);
 	} else if (line[0] == '{') {
 		status = links_parse(out, text.data, text.length, err);
@@ -551,8 +553,7 @@ int links_check_rated(const struct links *links, struct error *err)
 		}
 		if (!to || !from)
 			return error_set(
-				err,
-				"no rate %s '%s' is known; add its rates, or leave the host out",
+				err, "no rate %s '%s' is known; add its rates, or remove the host",
 				to ? "from" : "to", links->names[host]);
 	}
 	return 0;

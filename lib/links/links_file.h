@@ -25,14 +25,14 @@ struct links_script {
 	struct links_event *events; /* in order of time; owned */
 	size_t count;
 	double repeat_s; /* period of the events; 0: no repetition */
-	size_t *slots;	 /* [hosts] ranks on each; NULL: not in the file, one each; owned */
+	size_t *slots;	 /* [hosts] ranks per host; NULL: one each; owned */
 	bool table;	 /* the file is a CSV table */
 };
 
 /*
- * Detects the format from the content. Rates of a topology are those of the wire, as for `tc`; the
- * links have the payload rates that TCP leaves. `rtt_path` and `script` may be NULL. Problems of a
- * YAML file go to `problems`, with file:line:column, as hosts_load does.
+ * Detects the format from the content. A topology specifies wire rates, as for `tc`, which are
+ * converted to TCP payload rates. `rtt_path` and `script` may be NULL. Problems in a YAML file are
+ * added to `problems` with file:line:column.
  */
 int links_load(struct links *out, struct links_script *script, const char *path,
 	       const char *rtt_path, struct problems *problems, struct error *err);

@@ -117,12 +117,12 @@ static int links_json_read_number(double *out, const struct json *json, bool may
 {
 	*out = NAN;
 	if (!json)
-		return error_set(err, "a number is missing");
+		return error_set(err, "missing number");
 	if (json_unset(json))
 		return 0;
 	*out = json_number(json, NAN);
 	if (!isfinite(*out) || *out < 0 || (*out == 0 && !may_be_zero))
-		return error_set(err, "not a number above 0, nor null");
+		return error_set(err, "expected a positive number or null");
 	return 0;
 }
 
@@ -159,7 +159,8 @@ static int read_members(bool *side, const struct links *links, const struct json
 		size_t host = name ? links_find(links, name) : links->hosts;
 
 		if (host == links->hosts)
-			return error_set(err, "no host '%s' in 'hosts'", name ? name : "");
+			return error_set(err, "host '%s' is not listed in 'hosts'",
+					 name ? name : "");
 		side[host] = true;
 	}
 	return 0;
@@ -174,7 +175,7 @@ static int read_side(bool *side, const struct links *links, const struct json *j
 	if (word && strcmp(word, "all") == 0)
 		memset(side, true, links->hosts * sizeof(*side));
 	else if (!json || json_unset(json) || (word && strcmp(word, "others") != 0))
-		return error_set(err, "not \"all\", \"others\" or a list of hosts");
+		return error_set(err, "expected \"all\", \"others\" or a list of hosts");
 	else if (!word)
 		return read_members(side, links, json, err);
 	return 0;
@@ -223,7 +224,7 @@ static int links_json_read_hosts(struct links *out, const struct json *json, str
 	const char **names;
 
 	if (hosts == 0 || hosts > LINKS_HOSTS)
-		return error_set(err, "'hosts' is not a list of 1 to %d names", LINKS_HOSTS);
+		return error_set(err, "'hosts' must be a list of 1 to %d names", LINKS_HOSTS);
 	names = xcalloc(hosts, sizeof(*names));
 	for (size_t i = 0; i < hosts; i++) {
 		names[i] = json_text(json_at(json, i));

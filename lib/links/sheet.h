@@ -1,4 +1,4 @@
-/* A spreadsheet saved as text: lines of cells between commas, semicolons or tabs. */
+/* Parses a spreadsheet saved as text, with cells separated by commas, semicolons or tabs. */
 #ifndef DSTRAIN_LIB_LINKS_SHEET_H
 #define DSTRAIN_LIB_LINKS_SHEET_H
 

@@ -24,9 +24,9 @@ struct topology_node {
 	char *name; /* owned */
 	bool is_rack;
 	int parent;	       /* its rack, or TOPOLOGY_CORE */
-	double bytes_per_s[2]; /* payload rate by way; NAN: no limit */
-	bool changes[2];       /* the rate of that way changes */
-	double delay_s;	       /* each way */
+	double bytes_per_s[2]; /* payload rate by direction; NAN: no limit */
+	bool changes[2];       /* by direction: the rate changes over time */
+	double delay_s;	       /* one-way */
 	size_t slots;
 };
 
@@ -46,11 +46,11 @@ struct topology {
 	double repeat_s;
 };
 
-/* Parses YAML text; `name` stands for the file. Problems as for hosts_load. */
+/* Parses YAML text; `name` is used in messages. Reports problems as hosts_load does. */
 int topology_read(struct topology *out, const char *text, size_t length, const char *name,
 		  struct problems *problems, struct error *err);
-/* Makes links with hosts in the order of the nodes, and a segment for each way that has a rate, now
- * or later. `script` may be NULL. Warns about the extras, once per process. */
+/* Builds links with hosts in node order, and a segment for each direction that ever has a rate
+ * limit. `script` may be NULL. Warns once per process about properties that it ignores. */
 void topology_links(const struct topology *topology, struct links *out,
 		    struct links_script *script);
 void topology_release(struct topology *topology);

@@ -56,8 +56,8 @@ static int add_node(struct reading *r, const char *name, bool is_rack, int paren
 		is_taken |= strcmp(name, taken[i]) == 0;
 	if (!topology_file_is_name(name))
 		problems_add(&r->problems, place,
-			     "'%s' is not a name (a-z, 0-9 and -, at most %d characters)", name,
-			     NAME_MAX_LENGTH);
+			     "invalid name '%s'; use a-z, 0-9 and -, and at most %d characters",
+			     name, NAME_MAX_LENGTH);
 	else if (is_taken)
 		problems_add(&r->problems, place, "the name '%s' is already in use", name);
 	else if (!is_rack && r->out->hosts == LINKS_HOSTS)
@@ -169,7 +169,7 @@ static void read_racks(struct reading *r)
 
 		if (strcmp(entry->key, "racks") == 0 && entry->kind != SETTING_SECTION)
 			problems_add(&r->problems, entry->value_place,
-				     "'racks' needs a name for each, such as 'r1: h[1-4]'");
+				     "each entry of 'racks' needs a name, such as 'r1: h[1-4]'");
 		if (!is_below(entry->key, "racks"))
 			continue;
 		name = last_part(entry->key);
@@ -179,7 +179,7 @@ static void read_racks(struct reading *r)
 			add_members(r, entry, rack);
 		if (entry->kind == SETTING_SECTION &&
 		    (i + 1 == r->all->count || !is_below(r->all->entries[i + 1].key, entry->key)))
-			problems_add(&r->problems, entry->place, "a rack without hosts");
+			problems_add(&r->problems, entry->place, "the rack has no hosts");
 	}
 }
 
@@ -217,7 +217,9 @@ static int read_rate(double *bytes_per_s, const char *text, struct error *err)
 	status = units_count(&count, number, err);
 	free(number);
 	if (status < 0 || count == 0 || text[0] == '0' || unit == ARRAY_SIZE(units))
-		return error_set(err, "'%s' is not a rate such as 100mbit, 1gbit or none", text);
+		return error_set(
+			err, "invalid rate '%s'; expected a value such as 100mbit, 1gbit or none",
+			text);
 	*bytes_per_s = (double)count * units[unit].bits / 8 * payload;
 	return 0;
 }
@@ -234,7 +236,7 @@ static void set_rate(struct reading *r, const struct setting *entry, double *byt
 
 	*bytes_per_s = NAN;
 	if (entry->kind == SETTING_LIST)
-		problems_add(&r->problems, entry->value_place, "not a rate such as 100mbit");
+		problems_add(&r->problems, entry->value_place, "expected a rate such as 100mbit");
 	else if (entry->kind == SETTING_SCALAR &&
 		 read_rate(bytes_per_s, entry->values[0], &err) < 0)
 		topology_file_report(r, entry, &err);
@@ -299,7 +301,7 @@ static bool read_seconds(struct reading *r, const char *key, double *seconds)
 	if (!entry)
 		return false;
 	if (entry->kind != SETTING_SCALAR)
-		problems_add(&r->problems, entry->value_place, "not a time such as 0.2ms");
+		problems_add(&r->problems, entry->value_place, "expected a duration such as 0.2ms");
 	else if (units_seconds(seconds, entry->values[0], &err) < 0)
 		topology_file_report(r, entry, &err);
 	else
@@ -386,8 +388,8 @@ static void read_slots(struct reading *r, const char *key, struct topology_node 
 	    slots >= 1 && slots <= SLOTS_MAX)
 		node->slots = (size_t)slots;
 	else
-		problems_add(&r->problems, entry->value_place, "not a number of slots from 1 to %d",
-			     SLOTS_MAX);
+		problems_add(&r->problems, entry->value_place,
+			     "expected a number of slots from 1 to %d", SLOTS_MAX);
 }
 
 /* Reads the overrides of a host or rack. */
@@ -403,7 +405,7 @@ static void read_override(struct reading *r, const struct setting *entry)
 	char *delay = xasprintf("%s.delay", entry->key), *slots = xasprintf("%s.slots", entry->key);
 
 	if (!node && strcmp(name, "ctl") != 0) {
-		problems_add(&r->problems, entry->place, "no host or rack '%s'", name);
+		problems_add(&r->problems, entry->place, "unknown host or rack '%s'", name);
 	} else if (node) {
 		check_keys(r, entry->key, node->is_rack ? rack_keys : host_keys,
 			   node->is_rack ? ARRAY_SIZE(rack_keys) : ARRAY_SIZE(host_keys));
@@ -424,7 +426,7 @@ static void read_overrides(struct reading *r)
 
 	if (whole && whole->kind != SETTING_SECTION)
 		problems_add(&r->problems, whole->value_place,
-			     "'overrides' needs names of hosts and racks below it");
+			     "'overrides' must be a mapping of host and rack names");
 	for (size_t i = 0; i < r->all->count; i++) {
 		const struct setting *entry = &r->all->entries[i];
 
@@ -460,10 +462,10 @@ static int read_link(struct reading *r, const struct setting *entry, bool ways[2
 	free(text);
 	if (node >= 0 && (ways[TOPOLOGY_UP] || ways[TOPOLOGY_DOWN]))
 		return node;
-	problems_add(
-		&r->problems, entry->value_place,
-		"no host or rack '%s'; a link is a host or rack, with .up or .down for one way",
-		entry->values[0]);
+	problems_add(&r->problems, entry->value_place,
+		     "unknown host or rack '%s'; name a host or rack, optionally with .up or .down "
+		     "for one direction",
+		     entry->values[0]);
 	return -1;
 }
 
@@ -477,7 +479,8 @@ static const struct setting *find_part(struct reading *r, const struct setting *
 	if (found && found->kind == SETTING_SCALAR)
 		return found;
 	problems_add(&r->problems, entry->place,
-		     "a change is {at: TIME, link: NAME, rate: RATE}; '%s' is missing", part);
+		     "missing '%s'; a change has the form {at: TIME, link: NAME, rate: RATE}",
+		     part);
 	return NULL;
 }
 
@@ -513,7 +516,7 @@ static void read_changes(struct reading *r)
 	read_seconds(r, "repeat", &r->out->repeat_s);
 	if (entry && entry->kind != SETTING_SECTION)
 		problems_add(&r->problems, entry->value_place,
-			     "'changes' is a list of {at: TIME, link: NAME, rate: RATE}");
+			     "'changes' must be a list of {at: TIME, link: NAME, rate: RATE}");
 	for (size_t i = 0; i < r->all->count; i++) {
 		entry = &r->all->entries[i];
 		if (is_below(entry->key, "changes") &&
@@ -537,7 +540,7 @@ static void read_tree(struct reading *r)
 	read_changes(r);
 	if (r->out->hosts == 0 && r->problems.count == 0)
 		problems_add(&r->problems, (struct place){ .file = r->file },
-			     "no hosts in it; write 'hosts: 4', or 'racks:' with hosts in them");
+			     "the topology has no hosts; add 'hosts: 4', or 'racks:' with hosts");
 }
 
 void topology_release(struct topology *topology)

@@ -144,7 +144,7 @@ static int jsonl_write(void *state, const struct json *row, struct error *err)
 
 const struct metrics_sink metrics_jsonl = {
 	.entry = { .name = "jsonl",
-		   .summary = "metrics.jsonl: a JSON object a line; always written" },
+		   .summary = "metrics.jsonl: one JSON object per line; always written" },
 	.open = jsonl_open,
 	.write = jsonl_write,
 	.close = jsonl_close,

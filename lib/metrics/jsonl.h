@@ -1,4 +1,4 @@
-/* Files with a JSON object a line, when a run resumes. */
+/* Trims JSON Lines files when a run resumes. */
 #ifndef DSTRAIN_LIB_METRICS_JSONL_H
 #define DSTRAIN_LIB_METRICS_JSONL_H
 
@@ -6,8 +6,8 @@
 
 struct error;
 
-/* Removes the lines of steps after `last`, and lines that are cut short or damaged. Holds no more
- * than a line in memory. A missing file is fine. */
+/* Removes the lines of steps after `last`, and truncated or corrupt lines. Keeps only one line in
+ * memory. A missing file is not an error. */
 int jsonl_trim(const char *path, uint64_t last, struct error *err);
 
 #endif

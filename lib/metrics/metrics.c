@@ -10,7 +10,7 @@
 static const struct entry *const entries[] = { &metrics_jsonl.entry, &metrics_tensorboard.entry,
 					       &metrics_prometheus.entry, NULL };
 
-const struct registry metrics_sinks = { "metrics", "format of metrics", entries };
+const struct registry metrics_sinks = { "metrics", "metrics format", entries };
 
 struct metrics {
 	struct {

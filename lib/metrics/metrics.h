@@ -1,5 +1,4 @@
-/* Metrics of a run: the figures of its steps and evaluations, written to each sink that the recipe
- * names. */
+/* Writes the metrics of a run's steps and evaluations to each sink that the recipe lists. */
 #ifndef DSTRAIN_LIB_METRICS_METRICS_H
 #define DSTRAIN_LIB_METRICS_METRICS_H
 
@@ -21,20 +20,20 @@ struct metrics_env {
 	uint64_t start_step;	       /* an earlier attempt's rows of later steps are dropped */
 };
 
-/* A format that metrics are written in. Its state is from `open`, which returns NULL on failure. */
+/* An output format for metrics. `open` returns its state, or NULL on failure. */
 struct metrics_sink {
 	struct entry entry;
 	void *(*open)(const struct metrics_env *env, struct error *err);
 	/* `row` is an object as in metrics.jsonl, with its "kind". */
 	int (*write)(void *state, const struct json *row, struct error *err);
-	/* `result` is that of the run, as in result.json; NULL: the run did not end by itself. */
+	/* `result` is the run's result, as in result.json, or NULL if the run was cut short. */
 	void (*close)(void *state, const struct json *result);
 };
 
-extern const struct registry metrics_sinks; /* the first one always writes */
+extern const struct registry metrics_sinks; /* the first sink is always enabled */
 extern const struct metrics_sink metrics_jsonl, metrics_tensorboard, metrics_prometheus;
 
-/* Opens the first sink, and those in `names`, which exist (may be NULL). */
+/* Opens the first sink and those in `names`, which must be valid. `names` may be NULL. */
 struct metrics *metrics_open(const struct opt_texts *names, const struct metrics_env *env,
 			     struct error *err);
 int metrics_write(struct metrics *metrics, const struct json *row, struct error *err);

@@ -66,14 +66,14 @@ static void add_figures(const struct prometheus *p, struct buf *to)
 /* An ended run keeps its figures, and says how it ended. */
 static void add_end(const struct prometheus *p, const struct json *result, struct buf *to)
 {
-	add_metric(to, "active", "gauge", "1 while the run is active, 0 after its end.");
+	add_metric(to, "active", "gauge", "1 while the run is active, 0 after it has ended.");
 	buf_addf(to, "dstrain_active{%s} %d\n", p->labels, !result);
 	if (!result)
 		return;
 	add_metric(to, "exit_status", "gauge", "Exit status of the run: 0 if it is complete.");
 	buf_addf(to, "dstrain_exit_status{%s} %llu\n", p->labels,
 		 json_get_count(result, "exit_status", 1));
-	add_metric(to, "end_timestamp_seconds", "gauge", "End of the run, since 1970.");
+	add_metric(to, "end_timestamp_seconds", "gauge", "Unix time at which the run ended.");
 	buf_addf(to, "dstrain_end_timestamp_seconds{%s} %.3f\n", p->labels,
 		 json_get_real(result, "ended", 0));
 }
@@ -158,7 +158,7 @@ static int prometheus_write(void *state, const struct json *row, struct error *e
 
 const struct metrics_sink metrics_prometheus = {
 	.entry = { .name = "prometheus",
-		   .summary = "metrics.prom: the newest figures, for node_exporter's textfile "
+		   .summary = "metrics.prom: the latest metrics, for node_exporter's textfile "
 			      "collector" },
 	.open = prometheus_open,
 	.write = prometheus_write,

@@ -307,7 +307,7 @@ static int tensorboard_write(void *state, const struct json *row, struct error *
 
 const struct metrics_sink metrics_tensorboard = {
 	.entry = { .name = "tensorboard",
-		   .summary = "event files for `tensorboard --logdir runs`, with the recipe" },
+		   .summary = "event files for `tensorboard --logdir runs`, including the recipe" },
 	.open = tensorboard_open,
 	.write = tensorboard_write,
 	.close = tensorboard_close,

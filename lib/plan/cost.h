@@ -11,20 +11,20 @@
 struct flow_net;
 struct links;
 
-/* Ways of runtime/exchange/exchange.c to sum compressed messages, which cannot be added in
- * transit. */
+/* The algorithms by which runtime/exchange/exchange.c sums compressed messages, which cannot be
+ * reduced in transit. */
 enum cost_way {
 	COST_CHOSEN, /* the cheapest for the group */
 	COST_GATHER, /* allgather of whole payloads */
-	COST_OWNERS, /* slices to their owners, whose sums go to all */
-	COST_SPARSE, /* chosen coordinates as pairs, which are merged */
+	COST_OWNERS, /* each slice is summed by its owner, then gathered */
+	COST_SPARSE, /* index-value pairs, merged */
 	COST_FACTORS /* an allreduce of left factors (ratio), then of right factors (sum_ratio) */
 };
 
 /* Ratio of a compressor, and its speed on one core. */
 struct cost_codec {
 	double ratio;		   /* bytes sent per byte of float32; 0: no compressor */
-	double sum_ratio;	   /* the same for the sums of owners; 0: equal */
+	double sum_ratio;	   /* likewise for the owners' sums; 0: equal to `ratio` */
 	double encode_s, decode_s; /* per byte of float32 */
 	bool feedback;		   /* error feedback: a rank decodes its own message */
 	double chosen;		   /* fraction of the coordinates sent; 0: all */
@@ -35,11 +35,12 @@ struct cost_codec {
 /* Algorithms among which `allreduce: auto` chooses. */
 enum cost_algorithm { COST_RING, COST_DIRECT, COST_FLAT };
 
-/* Latency from which ranks take the network's figures from the plan. Their own short measurement is
- * noisy on such links; on shorter ones it also covers their CPUs, but only a ring. */
+/* Latency above which ranks take the network parameters from the plan, because their own short
+ * measurement is noisy on such links. On faster links their measurement also reflects their CPUs,
+ * but covers only a ring. */
 #define COST_KNOWN_S 1e-3
 
-/* Figures of the network by which ranks choose algorithms and batches. */
+/* Network parameters by which ranks choose algorithms and batch sizes. */
 struct cost_measured {
 	double alpha_s;		    /* latency of a message */
 	double beta_s, ring_beta_s; /* seconds per byte sent to all others, and to the next rank */
@@ -55,21 +56,21 @@ struct cost_env {
 	double bytes; /* size of the vector */
 	struct cost_codec codec;
 	struct cost_measured measured;
-	bool brief; /* computes the seconds without the bottleneck, in half the time */
+	bool brief; /* skips the bottleneck analysis, which halves the time */
 };
 
 struct cost {
 	double seconds;	   /* time of the slowest group */
 	double latency_s;  /* part of it that does not depend on the bytes */
 	int slowest;	   /* index of that group */
-	int limit;	   /* the limiting segment, or as in flow_rates */
+	int limit;	   /* the limiting segment, or a FLOW_BY_* value */
 	int crossing;	   /* concurrent hops over that segment; 0: none */
-	int from, to;	   /* hosts: its slowest hop */
-	double bytes_sent; /* maximum of a rank */
+	int from, to;	   /* hosts of the slowest hop */
+	double bytes_sent; /* maximum over the ranks */
 	double codec_s;	   /* encoding and decoding, not included in `seconds` */
 };
 
-/* An allreduce in each group with these algorithms. A group of one costs nothing. */
+/* Cost of an allreduce in each group with the named algorithm. A group of one rank is free. */
 struct cost cost_ring(const struct cost_env *env, const struct partition *partition);
 struct cost cost_direct(const struct cost_env *env, const struct partition *partition);
 struct cost cost_flat(const struct cost_env *env, const struct partition *partition);
@@ -79,18 +80,19 @@ struct cost cost_tree(const struct cost_env *env, const struct partition *partit
 /* seconds[groups]: transfer time in each group's ring, without the latency of its rounds. */
 void cost_ring_bytes(const struct cost_env *env, const struct partition *partition,
 		     double *seconds);
-/* Reduce-scatter within each group, an allreduce across for each slice, allgather within. */
+/* Reduce-scatter within each group, allreduce of each slice across groups, allgather within groups.
+ */
 struct cost cost_hierarchical(const struct cost_env *env, const struct partition *partition);
 
-/* The same for compressed payloads, which cannot be added in transit; CHOSEN: the cheapest way. */
+/* Cost of summing compressed payloads. COST_CHOSEN selects the cheapest algorithm. */
 struct cost cost_opaque(const struct cost_env *env, const struct partition *partition,
 			enum cost_way way);
-/* cost_hierarchical, compressed across the groups alone. */
+/* Like cost_hierarchical, with compression only across the groups. */
 struct cost cost_across(const struct cost_env *env, const struct partition *partition);
 /* Differences to a reference, sent by each member to all others. */
 struct cost cost_differences(const struct cost_env *env, const struct partition *partition);
 
-/* Computes the figures for all ranks, in the order of the single group `all`. */
+/* Computes the network parameters for all ranks, in the order of the single group `all`. */
 struct cost_measured cost_measure(const struct cost_env *env, const struct partition *all);
 /* The algorithm that n ranks choose for an allreduce of `bytes`; not always the fastest. */
 enum cost_algorithm cost_choose(const struct cost_measured *measured, int n, double bytes);

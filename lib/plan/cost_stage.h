@@ -1,4 +1,4 @@
-/* Stages of a collective: messages that are sent at once, and the time of each group so far. */
+/* Accumulates the cost of a collective stage by stage. A stage is a set of concurrent messages. */
 #ifndef DSTRAIN_LIB_PLAN_COST_STAGE_H
 #define DSTRAIN_LIB_PLAN_COST_STAGE_H
 
@@ -26,7 +26,7 @@ struct cost_total {
 	struct cost cost;
 };
 
-/* An empty total, with room for `hops` in one stage. */
+/* Returns an empty total with capacity for `hops` hops per stage. */
 struct cost_total cost_total_new(const struct cost_env *env, int groups, int hops);
 /* Returns the cost of the slowest group. Releases `total`. */
 struct cost cost_total_end(struct cost_total *total, double bytes_sent);
@@ -35,7 +35,7 @@ struct cost cost_total_end(struct cost_total *total, double bytes_sent);
  * pass). If `total` has a single group, all rings belong to it. */
 void cost_add_rings(struct cost_total *total, const struct partition *rings, int passes,
 		    double bytes);
-/* The same for an allgather of `bytes` from each member. */
+/* Like cost_add_rings, for an allgather of `bytes` from each member. */
 void cost_add_gathers(struct cost_total *total, const struct partition *rings, double bytes);
 /* Adds a single message between two ranks of a group. */
 void cost_add_message(struct cost_total *total, int group, int from, int to, double bytes);
@@ -44,7 +44,7 @@ void cost_wait_for(struct cost_total *total, int group, double latency);
 /* Runs the added flows; the next stage is empty. */
 void cost_run_stage(struct cost_total *total);
 
-/* Runs a stage of its own, an all-to-all within each group with messages of `bytes`. */
+/* Runs a separate stage: an all-to-all within each group, with messages of `bytes`. */
 void cost_run_pairs(struct cost_total *total, const struct partition *groups, double bytes);
 
 /* Two all-to-all phases, of which the second forwards each segment of the first as it arrives. */
@@ -60,10 +60,10 @@ struct cost_pace {
 	int n;
 	double alpha_s, beta_s; /* latency of a message; seconds per byte */
 };
-/* Time of a sum of pairs at this pace, the codec of pairs included. */
+/* Time of a sparse sum on this network, including the encoding of index-value pairs. */
 double cost_sparse_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
 			   double bytes);
-/* Runs the stages of the faster algorithm at this pace; returns bytes_sent and codec_s. */
+/* Runs the stages of the faster algorithm for this network. Returns bytes_sent and codec_s. */
 struct cost cost_run_sparse(struct cost_total *total, const struct cost_env *env,
 			    const struct partition *groups, const struct cost_pace *pace);
 

@@ -20,7 +20,7 @@ struct partition {
 	int groups;
 };
 
-/* Loops over the groups g; `at`, initially the first of `ranks`, points to those of each group. */
+/* Loops over the groups g. `at` must start at `ranks`, and points to the ranks of group g. */
 #define PARTITION_GROUPS(partition, g, at) \
 	for (int g = 0; g < (partition)->groups; (at) += (partition)->sizes[g++])
 
@@ -42,22 +42,23 @@ int partition_group(const struct partition *partition, int rank, const int **ran
 void partition_copy(struct partition *to, const struct partition *from);
 void partition_release(struct partition *partition);
 
-/* Its phases are zeroed partitions, to be filled in. */
+/* Returns a schedule of zeroed partitions for the caller to fill in. */
 struct schedule schedule_new(int world, int phases);
 /*
- * Mixed radix: `order` [world] (NULL: identity) lays the ranks out, the digit of weight 1 first;
- * phase a groups those that differ in digit a alone. The product of radix[0 .. axes) is the world.
+ * Mixed-radix schedule. `order` [world] (NULL: identity) numbers the ranks, least significant digit
+ * first. Phase a groups the ranks that differ only in digit a. The product of radix[0 .. axes) must
+ * equal `world`.
  */
 struct schedule schedule_radix(int world, const int *order, const int *radix, int axes);
-/* Groups of about `size`, sizes differing by at most one, whose members rotate: for worlds whose
- * prime factors allow no exact schedule. */
+/* Groups of about `size` with rotating members, for world sizes whose prime factors allow no exact
+ * schedule. Group sizes differ by at most one. */
 struct schedule schedule_rotating(int world, const int *order, int size, int phases);
 struct schedule schedule_flat(int world, const int *order);
 void schedule_copy(struct schedule *to, const struct schedule *from);
 void schedule_release(struct schedule *schedule);
 
-/* Least number of consecutive phases that, from any start, average exactly over all ranks; 0:
- * never. */
+/* Returns the minimum number of consecutive phases that yield the exact global average from any
+ * start, or 0 if they never do. */
 int schedule_exact_after(const struct schedule *schedule);
 /* Upper bound of the factor by which the distance from the mean (2-norm) shrinks in one period; 0
  * if the average is exact. */
@@ -67,7 +68,7 @@ double schedule_contraction(const struct schedule *schedule);
  * each rank's updates have size 1 and no common direction. 0: all ranks agree. */
 double schedule_distance(const struct schedule *schedule);
 
-/* Validates a schedule from outside: every rank once in each phase, no empty group. */
+/* Validates an untrusted schedule: every rank once in each phase, and no empty group. */
 int schedule_check(const struct schedule *schedule, struct error *err);
 struct json *schedule_json(const struct schedule *schedule); /* [[[0,1],[2,3]],[[0,2],[1,3]]] */
 int schedule_from_json(struct schedule *out, const struct json *json, struct error *err);

@@ -22,7 +22,7 @@ enum plan_kind {
 	PLAN_TREE,
 	PLAN_HIERARCHICAL, /* bsp; within groups, then across them */
 	PLAN_DS_SYNC,	   /* weights averaged in groups that change from step to step */
-	PLAN_LOCAL_SGD	   /* weights averaged by all periodically; for comparison, never chosen */
+	PLAN_LOCAL_SGD	   /* periodic global average; listed for comparison, never chosen */
 };
 
 struct plan {
@@ -39,8 +39,8 @@ struct plan {
 	double distance;	  /* consensus distance: schedule_distance */
 	double contraction_per_s; /* decrease of ln(distance from the mean) per second; INFINITY:
 				     exact in every step */
-	double bytes_sent;	  /* maximum of a rank per step; mean over the phases */
-	struct cost_measured network; /* for the choices of ranks; zero: they measure it */
+	double bytes_sent;	  /* per step: maximum over ranks, mean over phases */
+	struct cost_measured network; /* for the ranks' algorithm choice; zero: they measure it */
 	char *bottleneck;	      /* "rack1.up, 200 Mbit/s, crossed by 2 flows"; owned */
 };
 
@@ -54,11 +54,10 @@ struct plan_env {
 	int buckets;			/* of bsp's gradients; 0: unknown */
 	double bucket_bytes;		/* their minimum size */
 	int consensus_period;		/* steps within which averages become exact, if possible */
-	bool momentum;			/* ds_sync averages it, too: twice the bytes */
+	bool momentum;			/* ds_sync also averages momentum, doubling the bytes */
 	/*
-	 * The recipe's compressor, if it has one: each candidate is then listed dense and
-	 * compressed. Its speed is taken for that of the median host, if the links have the compute
-	 * times of hosts.
+	 * The recipe's compressor, if any: each candidate is then listed both dense and compressed.
+	 * If the links have compute times, its speed is assumed to be that of the median host.
 	 */
 	struct cost_codec codec;
 	const char *scheme; /* its name */
@@ -78,25 +77,25 @@ struct plan_list {
 int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err);
 void plan_list_release(struct plan_list *list);
 
-/* bsp_overlap for gradients of `bytes` exchanged in buckets during the backward pass, two thirds of
- * the compute time: all buckets except the last can hide. */
+/* Returns bsp_overlap for gradients of `bytes` that are exchanged in buckets during the backward
+ * pass, which is two thirds of the compute time. All buckets except the last can overlap. */
 double plan_bsp_overlap(double bytes, double bucket_bytes);
 
 /* Updates the prediction for env->compute_s, which is at least the plan's compute time. */
 void plan_set_compute(struct plan *plan, const struct plan_env *env);
 
-/* Advice about a host that computes, sends or receives much more slowly than the others, which no
- * grouping avoids, if it dominates the time of `chosen`. NULL: none. Caller frees. */
+/* Returns advice if a host that computes, sends or receives much more slowly than the others
+ * dominates the time of `chosen`; otherwise NULL. Caller frees. */
 char *plan_advice(const struct plan_env *env, const struct plan *chosen);
 
-/* First plan that can be chosen and is compressed, or is not; NULL: none. */
+/* Returns the first eligible plan whose compression matches `compressed`, or NULL. */
 const struct plan *plan_first(const struct plan_list *list, bool compressed);
 /* Cost or saving of compression: "compressing with qsgd would make a step 3.2 ms longer here (codec
  * 5.1 ms, saves 1.9 ms on the wire)", with "makes" if `done`. Caller frees. */
 char *plan_compression(const char *scheme, const struct plan *dense, const struct plan *compressed,
 		       bool done);
-/* The same for the best dense and the best compressed plan, with the decision. NULL if none is
- * compressed. Caller frees. */
+/* Like plan_compression, for the best dense and compressed plans, with the decision. Returns NULL
+ * if no plan is compressed. Caller frees. */
 char *plan_verdict(const char *scheme, const struct plan_list *list);
 
 const char *plan_kind_name(enum plan_kind kind);

@@ -100,11 +100,12 @@ static char *slow_port(struct sample *sample, const struct links *links, const d
 	if (!(sample->value[least] < SLOW * middle) ||
 	    chosen->bytes_sent / sample->value[least] < FELT * chosen->step_s)
 		return NULL;
-	return xasprintf("%s %s at most %s, others %s: every group with it waits for its bytes; "
-			 "send less (a compressor, local_sgd), or leave it out",
-			 links->names[sample->host[least]], sends ? "sends" : "receives",
-			 units_show_bits(slow, sizeof(slow), sample->value[least]),
-			 units_show_bits(usual, sizeof(usual), middle));
+	return xasprintf(
+		"%s %s at most %s, compared with %s for other hosts, and slows down every group it "
+		"is in; send less data (compression, local_sgd), or remove the host",
+		links->names[sample->host[least]], sends ? "sends" : "receives",
+		units_show_bits(slow, sizeof(slow), sample->value[least]),
+		units_show_bits(usual, sizeof(usual), middle));
 }
 
 static char *slow_computer(struct sample *sample, const struct links *links,
@@ -121,10 +122,9 @@ static char *slow_computer(struct sample *sample, const struct links *links,
 	middle = median(sample);
 	if (!(middle < SLOW * sample->value[most]) || sample->value[most] < FELT * chosen->step_s)
 		return NULL;
-	return xasprintf(
-		"%s computes %.1f times as long as others: every rank averages with it within a "
-		"period, so no grouping avoids it; leave it out, or give it less work",
-		links->names[sample->host[most]], sample->value[most] / middle);
+	return xasprintf("%s computes %.1f times more slowly than the other hosts, and no grouping "
+			 "can avoid waiting for it; remove the host, or give it less work",
+			 links->names[sample->host[most]], sample->value[most] / middle);
 }
 
 char *plan_advice(const struct plan_env *env, const struct plan *chosen)

@@ -1,4 +1,4 @@
-/* Orders of the ranks for the planner: by racks (or sites, or hosts), derived from segments, and by
+/* Rank orderings for the planner: by rack (or site, or host) as derived from the segments, and by
  * the rates between hosts. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 #define DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
@@ -25,8 +25,8 @@ void plan_layout_release(struct plan_layout *layout);
  * Caller frees. */
 double *plan_rates(const struct links *links);
 
-/* Greedy ring from rank 0: the next rank is the one with the fastest link, and the nearest of about
- * equal ones. */
+/* Builds a ring greedily from rank 0. The next rank is the one with the fastest link; near ties go
+ * to the lowest latency. */
 void plan_greedy_order(int *order, const struct links *links, const double *rates,
 		       const int *host_of, int world);
 

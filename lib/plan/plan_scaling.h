@@ -1,5 +1,5 @@
-/* Step time of a job by its number of ranks, for the same global batch, as the planner predicts it
- * for the links between the hosts. Pure. */
+/* Predicts a job's step time as a function of its number of ranks, for a fixed global batch. Pure.
+ */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_SCALING_H
 #define DSTRAIN_LIB_PLAN_PLAN_SCALING_H
 
@@ -12,15 +12,15 @@ struct links;
 struct plan_scaling {
 	const struct links *links;
 	const int *host_of; /* [ranks]; n ranks are the first n */
-	size_t ranks;	    /* that the hosts have room for, at least 1 */
+	size_t ranks;	    /* total slots of the hosts, at least 1 */
 	double bytes;	    /* size of the parameters */
-	double compute_s;   /* of a step, on a single rank */
-	bool allreduce;	    /* gradients are summed by all ranks: plans for bsp alone */
+	double compute_s;   /* per step, on a single rank */
+	bool allreduce;	    /* consider only bsp plans */
 };
 
-/* Returns [most + 1] seconds, of which [0] is not used: from a plan for up to 8 ranks, then for
- * each power of two up to 64, and interpolated between them. More ranks save nothing. NULL: see
- * err. Caller frees. */
+/* Returns [most + 1] step times in seconds; [0] is unused. Plans each count up to 8 ranks and each
+ * power of two up to 64, and interpolates between them. Assumes no gain above that. Returns NULL on
+ * error. Caller frees. */
 double *plan_scaling_build(const struct plan_scaling *scaling, size_t most, struct error *err);
 
 #endif

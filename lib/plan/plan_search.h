@@ -1,4 +1,4 @@
-/* Local search for a better order of the ranks: small changes, kept where they are no worse. */
+/* Local search for a better rank order: applies small changes and keeps those that are no worse. */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_SEARCH_H
 #define DSTRAIN_LIB_PLAN_PLAN_SEARCH_H
 
@@ -15,7 +15,8 @@ struct plan_search {
 	double deadline; /* by clock_now */
 };
 
-/* Runs until it stops improving, or to the deadline. Returns the seconds of the order. */
+/* Runs until it stops improving or reaches the deadline. Returns the cost of the order in seconds.
+ */
 double plan_search_run(struct plan_search *search);
 
 #endif

@@ -1,5 +1,5 @@
-/* Shapes of schedules: base phases on any order of the ranks, and their sequence. Pure values that
- * a search compares before it makes schedules of them. */
+/* A shape is a schedule without a rank order: base phases and their sequence. The search compares
+ * shapes before it builds schedules from them. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_SHAPE_H
 #define DSTRAIN_LIB_PLAN_PLAN_SHAPE_H
 
@@ -8,17 +8,18 @@
 #include "lib/plan/groups.h"
 
 enum {
-	SHAPE_AXES = 4,	    /* limit of a mixed radix; more reach consensus later */
+	SHAPE_AXES = 4,	    /* maximum digits of a mixed radix; more would delay consensus */
 	SHAPE_SEQUENCE = 32 /* phases of a period */
 };
 
-/* RADIX_AND_ALL: near phases of a mixed radix, and one of all ranks instead of the far ones. */
+/* RADIX_AND_ALL: the local phases of a mixed radix, and one global phase instead of the remote
+ * ones. */
 enum plan_shape_kind { SHAPE_RADIX, SHAPE_RADIX_AND_ALL, SHAPE_ROTATION, SHAPE_RACKS };
 
 /* Base phases on an order of the ranks, and their sequence. */
 struct plan_shape {
 	enum plan_shape_kind kind;
-	int radix[SHAPE_AXES], bases; /* base phases; all ranks come after them */
+	int radix[SHAPE_AXES], bases; /* number of base phases; the global phase is next */
 	int size;		      /* size of rotating groups */
 	int sequence[SHAPE_SEQUENCE], length, near, far;
 	int exact_after;
@@ -28,11 +29,11 @@ struct plan_shape {
 /* The base phases, each once; `racks` is for SHAPE_RACKS. */
 struct schedule plan_shape_bases(const struct plan_shape *shape, int world, const int *order,
 				 const struct partition *racks);
-/* All of a period, in sequence. */
+/* Builds the schedule of a whole period. */
 struct schedule plan_shape_schedule(const struct plan_shape *shape, int world, const int *order,
 				    const struct partition *racks);
 
-/* Each base phase once. */
+/* Sets the sequence to each base phase once. */
 void plan_shape_plain(struct plan_shape *shape);
 /* Makes a sequence with `repeats` near phases for each far one, given the `seconds` of the base
  * phases. False if there is none, or it is too long. */

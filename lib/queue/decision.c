@@ -112,7 +112,7 @@ static void add_troubles(const struct decision *decision, const struct queue_job
 		if (machine->error)
 			buf_addf(out, "%s%s", before, machine->error);
 		else if (machine->asked == 0)
-			buf_addf(out, "%sasking %s", before, job->hosts[i].name);
+			buf_addf(out, "%schecking %s", before, job->hosts[i].name);
 		else if (machine->users)
 			buf_addf(out, "%s%s is in use by %s", before, job->hosts[i].name,
 				 machine->users);
@@ -140,7 +140,7 @@ static void admit(struct pool *pool, size_t i)
 	add_troubles(pool->decision, job, &why);
 	if (!why.length)
 		buf_addf(&why, "needs %zu slot%s, %s", job->least, job->least == 1 ? "" : "s",
-			 most ? "fewer are free" : "none is free");
+			 most ? "but fewer are free" : "but none is free");
 	out->why = buf_take(&why);
 	buf_release(&why);
 }
@@ -247,9 +247,10 @@ static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
 	struct buf text = { 0 }, troubles = { 0 };
 	bool guesses = pool->slots[i] > pool->jobs[i].least && !out->times.measured;
 	char *reason =
-		guesses ? xasprintf("takes free slots") : schedule_reason(pool->slots, env, i);
+		guesses ? xasprintf("using idle slots") : schedule_reason(pool->slots, env, i);
 
-	buf_addf(&text, "%s%s", reason, is_content(pool, env, i) ? "; more save no time" : "");
+	buf_addf(&text, "%s%s", reason,
+		 is_content(pool, env, i) ? "; more slots would not be faster" : "");
 	if (decision_slots(pool->decision, pool->members[i]) < job->most && !job->held)
 		add_troubles(pool->decision, job, &troubles);
 	if (troubles.length)

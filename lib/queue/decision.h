@@ -1,5 +1,4 @@
-/* Decides which slots of which machines each job has from now on: lib/schedule says how many. Pure.
- */
+/* Assigns slots on machines to jobs; lib/schedule decides how many. Performs no I/O. */
 #ifndef DSTRAIN_LIB_QUEUE_DECISION_H
 #define DSTRAIN_LIB_QUEUE_DECISION_H
 
@@ -11,30 +10,31 @@
 struct job_queue;
 struct machines;
 
-/* A job of the queue, with what only its run knows. */
+/* A queued job, with the progress reported by its run. */
 struct decision_job {
-	bool fixed; /* keeps its slots, or gets none: it is about to change them, or cannot */
+	bool fixed;		 /* cannot be resized now, or a resize is pending */
 	double steps_left;	 /* NAN: unknown */
 	struct step_times times; /* empty: it never ran */
 
 	/* out: */
-	size_t *slots; /* [hosts of the job]; owned */
-	char *why;     /* reason for them; owned, NULL: it is fixed, over, or far back */
-	double ends_s; /* expected end, from now; NAN: unknown */
+	size_t *slots; /* [job's host_count]; owned */
+	char *why;     /* explanation; owned; NULL if the job is fixed, finished or far back in the
+			  queue */
+	double ends_s; /* expected time until it finishes; NAN: unknown */
 };
 
 struct decision {
 	const struct job_queue *queue;
 	const struct machines *machines;
-	struct decision_job *jobs; /* [count], as in the queue */
-	size_t count;		   /* the queue may get more */
+	struct decision_job *jobs; /* [count], in queue order */
+	size_t count;		   /* the queue may have grown since */
 	double pause_s;		   /* time that a job loses when its slots change */
-	double usual_s;		   /* duration of a job that never ran, with a single rank */
-	double now;		   /* since 1970 */
+	double usual_s;		   /* assumed single-rank duration of a job that never ran */
+	double now;		   /* Unix time */
 };
 
 void decide(struct decision *decision);
-size_t decision_slots(const struct decision *decision, size_t job); /* its new number of slots */
-void decision_release(struct decision *decision); /* what decide() has allocated */
+size_t decision_slots(const struct decision *decision, size_t job); /* the job's new slot count */
+void decision_release(struct decision *decision); /* frees the outputs of decide() */
 
 #endif

@@ -1,10 +1,10 @@
-/* Expected ends of jobs, if no other ones come. */
+/* Predicts when jobs will finish, assuming that no jobs are added. */
 #ifndef DSTRAIN_LIB_QUEUE_FORECAST_H
 #define DSTRAIN_LIB_QUEUE_FORECAST_H
 
 struct schedule_env;
 
-/* Writes seconds from now to ends_s[job_count]; NAN: unknown, or far away. */
+/* Writes the remaining seconds to ends_s[job_count]; NAN: unknown or too far ahead. */
 void forecast(double *ends_s, const struct schedule_env *env);
 
 #endif

@@ -51,7 +51,8 @@ static int add_item(struct job_ids *ids, const struct job_queue *queue, const ch
 	}
 	if (found)
 		return 0;
-	return error_set(err, "no job '%s' in the queue; see the numbers in `dstrain queue`", item);
+	return error_set(err, "no job '%s' in the queue; run `dstrain queue` to list job IDs",
+			 item);
 }
 
 int job_ids_parse(struct job_ids *ids, const struct job_queue *queue, const char *text,

@@ -10,7 +10,7 @@ struct job_queue;
 
 struct job_id {
 	unsigned id;
-	bool named; /* given by itself, not only as part of a range */
+	bool named; /* listed explicitly, not only as part of a range */
 };
 
 /* Zeroed is valid and empty. */

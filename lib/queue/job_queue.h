@@ -1,4 +1,4 @@
-/* The jobs of a queue, as its journal tells them. */
+/* The jobs of a queue, reconstructed from its journal. */
 #ifndef DSTRAIN_LIB_QUEUE_JOB_QUEUE_H
 #define DSTRAIN_LIB_QUEUE_JOB_QUEUE_H
 
@@ -13,69 +13,69 @@ struct json;
 
 enum queue_state {
 	QUEUE_WAITING,
-	QUEUE_RUNNING, /* or about to: its process has been or will be started */
+	QUEUE_RUNNING, /* its process has been started, or is about to be */
 	QUEUE_DONE,
 	QUEUE_FAILED,
-	QUEUE_REMOVED, /* by its user */
+	QUEUE_REMOVED, /* by the user */
 };
 
-/* A host of a job. Jobs may have other names for it. */
+/* A host of a job. Different jobs may use different names for the same machine. */
 struct queue_host {
-	char *name;	    /* as in the job's hosts */
-	char *machine;	    /* the same for all jobs: its address and port, or "local" */
-	size_t slots;	    /* that the job may use */
-	size_t has;	    /* that it uses */
+	char *name;	    /* name in the job's hosts file */
+	char *machine;	    /* common to all jobs: address and port, or "local" */
+	size_t slots;	    /* maximum that the job may use */
+	size_t has;	    /* slots in use */
 	bool used;	    /* by the current or last attempt */
-	char *gpus;	    /* for these, as CUDA_VISIBLE_DEVICES has them; NULL: all */
-	char *allowed_gpus; /* of the job's hosts file; NULL: all */
+	char *gpus;	    /* assigned GPUs, as in CUDA_VISIBLE_DEVICES; NULL: all */
+	char *allowed_gpus; /* from the job's hosts file; NULL: all */
 };
 
 struct queue_job {
 	unsigned id;
 	enum queue_state state;
-	struct json *facts; /* the event "add", with all that the job needs to start */
-	const char *name;   /* of the facts */
+	struct json *facts; /* the "add" event, with everything needed to start the job */
+	const char *name;   /* borrowed from `facts` */
 	struct queue_host *hosts;
 	size_t host_count;
-	size_t least, most; /* slots */
+	size_t least, most; /* minimum and maximum slots */
 	char *run_dir;	    /* NULL: it never started */
-	unsigned starts;    /* so far; the number of the current or last one */
-	unsigned crashes;   /* early ends in a row that are no fault of the job */
+	unsigned starts;    /* number of the current or last attempt */
+	unsigned crashes;   /* consecutive interruptions that the job did not cause */
 	unsigned failures;  /* since the job was added, or resumed after its last retry */
-	unsigned retries;   /* failures after which it starts again */
+	unsigned retries;   /* maximum number of restarts after a failure */
 	unsigned *after;    /* [after_count] jobs that must succeed first; all have lower IDs */
 	size_t after_count;
-	unsigned pending; /* one of `after` that has not succeeded yet; 0: none */
+	unsigned pending; /* a job in `after` that has not succeeded yet; 0: none */
 	unsigned blocker; /* a direct or indirect dependency that failed or was removed; 0: none */
 	double retry_at;  /* end of the back-off after a failure; 0: none */
 	bool succeeded;	  /* remains true if the job is removed afterwards */
 	bool aborted;	  /* the last attempt ended unexpectedly; its workers may still run */
-	/* --allow-changes applies to the next attempt; to the current one; was given by hand. */
+	/* --allow-changes applies to the next attempt; applies to the current attempt; was given by
+	 * the user. */
 	bool will_allow, allows, unpinned;
-	bool held;	 /* paused by its user */
+	bool held;	 /* paused by the user */
 	bool stops;	 /* asked to stop, with a checkpoint */
 	double top;	 /* time of `queue top`; 0: never */
-	double came;	 /* times are in seconds since 1970 */
-	double changed;	 /* start of its current slots, of its wait, or its end */
+	double came;	 /* submission time; all times are Unix time */
+	double changed;	 /* last change of its slots or state */
 	double began;	 /* end of its last wait */
-	double waited_s; /* length of that */
-	double had_s;	 /* slot time until `changed` */
-	int status;	 /* exit status of the last end */
-	char *why;	 /* reason of the last event that had one; NULL: none */
+	double waited_s; /* length of its last wait */
+	double had_s;	 /* slot-seconds used until `changed` */
+	int status;	 /* exit status of the last attempt */
+	char *why;	 /* last reason given in an event; NULL: none */
 };
 
 struct job_queue {
 	struct journal journal;
-	struct queue_job *jobs; /* in the order of their numbers */
+	struct queue_job *jobs; /* sorted by ID */
 	size_t count;
 };
 
-/* The queue has no jobs until job_queue_read, which takes time in a long queue. */
+/* Does not load the jobs: call job_queue_read, which can be slow for a long queue. */
 int job_queue_open(struct job_queue *out, struct error *err);
-/* Applies new events of the journal. Returns 1 if there were any; pointers to jobs are void then.
- */
+/* Applies new journal events. Returns 1 if there were any, which invalidates pointers to jobs. */
 int job_queue_read(struct job_queue *queue, struct error *err);
-/* NULL: there is none. */
+/* Returns NULL if there is no such job. */
 struct queue_job *job_queue_find(const struct job_queue *queue, unsigned id);
 
 struct queue_file {
@@ -83,27 +83,27 @@ struct queue_file {
 	struct buf content;
 };
 
-/* Adds a job, with files for its directory; `facts` is an event without a number, which the job
- * gets. Does not read the queue. */
+/* Adds a job and writes `files` to its directory. `facts` is the "add" event, to which the new ID
+ * is added. Does not read the queue. */
 int job_queue_add(struct job_queue *queue, struct json *facts, const struct queue_file *files,
 		  size_t count, unsigned *id, struct error *err);
-/* Writes an event of a job, without more to say than its reason, which may be NULL. */
+/* Writes an event that has only a reason, which may be NULL. */
 int job_queue_note(struct job_queue *queue, const char *event, unsigned id, const char *why,
 		   struct error *err);
 bool queue_job_is_over(const struct queue_job *job); /* done, failed or removed */
-/* Words of a job that is a command; NULL: it trains a recipe. */
+/* Returns the arguments of a command job, or NULL if the job trains a recipe. */
 const struct json *queue_job_command(const struct queue_job *job);
-/* True if the job waits for nothing but slots at time `now`. */
+/* True if the job is waiting only for slots at time `now`. */
 bool queue_job_is_ready(const struct queue_job *job, double now);
 /* Identifies the job among those of all queues, and marks its run directory. Caller frees. */
 char *queue_job_key(const struct queue_job *job);
-/* False if no job can start or end but by a command of the user. */
+/* False if no job can start or finish without a user command. */
 bool job_queue_is_busy(const struct job_queue *queue);
-size_t queue_job_slots(const struct queue_job *job); /* that it has */
-double queue_job_had_s(const struct queue_job *job); /* slot time until now */
-/* The job's own directory in that of the queue, or a file there. Caller frees. */
+size_t queue_job_slots(const struct queue_job *job); /* slots in use */
+double queue_job_had_s(const struct queue_job *job); /* slot-seconds used so far */
+/* Returns the path of the job's directory in the queue, or of a file in it. Caller frees. */
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name);
-/* Removes the job's directory. Returns as owned_remove. */
+/* Removes the job's directory. Returns the result of owned_remove. */
 int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
 void job_queue_release(struct job_queue *queue);
 

@@ -26,7 +26,7 @@ static char *find_dir(struct error *err)
 		return path_join(state, "dstrain/queue");
 	if (home && home[0] == '/')
 		return path_join(home, ".local/state/dstrain/queue");
-	error_set(err, "neither XDG_STATE_HOME nor HOME names a directory for the queue");
+	error_set(err, "cannot locate the queue directory; set XDG_STATE_HOME or HOME");
 	return NULL;
 }
 

@@ -1,7 +1,8 @@
 /*
- * The journal of a user's queue on this machine: all that is known of its jobs, a line of JSON for
- * each event, in ~/.local/state/dstrain/queue/journal.jsonl. Every command and process of the queue
- * adds lines, each on disk before anything is done about it. A line that was cut off is no event.
+ * The journal of a user's queue on this machine: one line of JSON per event, in
+ * ~/.local/state/dstrain/queue/journal.jsonl. It holds the complete state of the jobs. Every queue
+ * process appends to it, and syncs each event to disk before acting on it. A truncated line is
+ * ignored.
  */
 #ifndef DSTRAIN_LIB_QUEUE_JOURNAL_H
 #define DSTRAIN_LIB_QUEUE_JOURNAL_H
@@ -15,30 +16,30 @@ struct json;
 #define JOURNAL_FILE "journal.jsonl"
 
 struct journal {
-	char *dir;	/* of the queue; owned */
-	int lock;	/* descriptor while it is locked, else -1 */
+	char *dir;	/* queue directory; owned */
+	int lock;	/* file descriptor while locked, otherwise -1 */
 	uint64_t inode; /* of the file that was read */
-	size_t read;	/* bytes of it */
+	size_t read;	/* bytes read so far */
 	unsigned only;	/* if not 0, journal_read may skip the events of all other jobs */
 };
 
-/* Makes the directory. */
+/* Creates the directory if needed. */
 int journal_open(struct journal *out, struct error *err);
-/* Keeps others from adding events until journal_unlock. Blocks while they do, which is short. */
+/* Prevents other processes from adding events until journal_unlock. May block briefly. */
 int journal_lock(struct journal *journal, struct error *err);
 void journal_unlock(struct journal *journal);
 
-/* "event", "job" and the time, to add more members. Caller frees. */
+/* Creates an event with the members "event", "job" and the time. Caller frees. */
 struct json *journal_event(const char *event, unsigned job);
-/* Writes an event to the disk. Locks the journal if it is not. */
+/* Writes an event to disk, taking the lock if it is not already held. */
 int journal_add(struct journal *journal, const struct json *event, struct error *err);
-/* Calls `take`, which frees the event, for each event since the last call. Returns 1 after `reset`,
- * if the file is another one since: then these are all events. */
+/* Calls `take`, which frees the event, for each event since the last call. If the file has been
+ * replaced, calls `reset` first, replays all events and returns 1. */
 int journal_read(struct journal *journal, void (*take)(void *arg, struct json *event),
 		 void (*reset)(void *arg), void *arg, struct error *err);
 /* Finds the ID of the newest job, 0 if there is none, without parsing the whole file. */
 int journal_last_job(const struct journal *journal, unsigned *id, struct error *err);
-/* Replaces the file by one with the events that `keeps` wants. Locked; atomic. */
+/* Atomically rewrites the file with the events that `keeps` accepts. Requires the lock. */
 int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struct json *event),
 		    void *arg, struct error *err);
 void journal_release(struct journal *journal);

@@ -155,8 +155,8 @@ int checkpoint_install(const struct manifest *manifest, const char *temporary, c
 	int status;
 
 	if (lstat(dir, &about) == 0 && !S_ISDIR(about.st_mode))
-		return error_set(err, "'%s' exists and was not created by dstrain; move it away",
-				 dir);
+		return error_set(
+			err, "'%s' exists and was not created by dstrain; move or rename it", dir);
 	status = checkpoint_remove(dir, err);
 	if (status < 0)
 		return -1;

@@ -89,8 +89,8 @@ static int refuse_write(const struct collect *collect, const struct collect_pend
 
 	if ((reason == ENOSPC || reason == EDQUOT) && statvfs(collect->dir, &disk) == 0)
 		return error_set(err,
-				 "cannot write '%s': %s; the checkpoint needs %llu more bytes, and "
-				 "%llu are free; make room, and resume",
+				 "cannot write '%s': %s; the checkpoint needs %llu more bytes, but "
+				 "only %llu are free; free some disk space and resume",
 				 path, strerror(reason),
 				 (unsigned long long)bytes_left(collect, pending),
 				 (unsigned long long)disk.f_bavail * disk.f_frsize);
@@ -160,7 +160,7 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 	int reason;
 
 	if (!piece || chunk->size != file->size)
-		return error_set(err, "pieces of checkpoint file '%s' do not fit together",
+		return error_set(err, "received inconsistent pieces of checkpoint file '%s'",
 				 chunk->name);
 	path = path_join(pending->dir, chunk->name);
 	reason = write_chunk(path, chunk, written == file->size);
@@ -235,7 +235,7 @@ static bool prune_step(const struct collect *collect, uint64_t step)
 	if (owned && checkpoint_prune(dir, temporary, &err) != 0)
 		log_warn("%s", err.text);
 	else if (!owned && step > collect->reported_step)
-		log_warn("kept '%s': it is a link, or has no valid manifest", dir);
+		log_warn("not removing '%s': it is a symbolic link or has no valid manifest", dir);
 	free(dir);
 	free(temporary);
 	return owned;
@@ -281,7 +281,7 @@ static int collect_add_file(struct manifest *manifest, const struct collect_pend
 	const char *name = pending->files[i].name;
 
 	if (pending->files[i].written < pending->files[i].size)
-		return error_set(err, "a part of '%s' is missing", name);
+		return error_set(err, "checkpoint file '%s' is incomplete", name);
 	return manifest_add(manifest, pending->dir, name, err);
 }
 
@@ -386,7 +386,7 @@ static int check_step(struct manifest *manifest, uint64_t step, struct error *er
 	if (said == step)
 		return 0;
 	manifest_release(manifest);
-	return error_set(err, "it is of step %llu", (unsigned long long)said);
+	return error_set(err, "its manifest is for step %llu", (unsigned long long)said);
 }
 
 int collect_parse(struct manifest *out, const struct collect_found *found, struct error *err)

@@ -1,6 +1,6 @@
 /*
- * Collects checkpoints from the ranks' files: into a directory with a temporary name, which is
- * renamed once every rank's part is complete, on disk, and listed in the manifest.
+ * Assembles checkpoints from the files that ranks send. The directory has a temporary name until
+ * every rank's part is complete, on disk, and listed in the manifest.
  */
 #ifndef DSTRAIN_LIB_RUNDIR_COLLECT_H
 #define DSTRAIN_LIB_RUNDIR_COLLECT_H
@@ -14,13 +14,13 @@
 struct control_chunk;
 struct error;
 
-/* A file that arrives in pieces, each in order: from several ranks, or whole from one. */
+/* A file that is received whole from one rank, or in sequential pieces from several ranks. */
 struct collect_file {
 	char *name;
 	uint64_t written, size;
 	struct collect_piece {
 		uint64_t start, end;
-	} * pieces; /* they do not overlap */
+	} * pieces; /* non-overlapping */
 	size_t piece_count;
 };
 
@@ -29,18 +29,18 @@ struct collect_pending {
 	uint64_t step;
 	uint32_t complete; /* ranks that have sent all files */
 	char *dir;
-	struct collect_file *files; /* by name, so that manifests do not depend on arrival */
+	struct collect_file *files; /* sorted by name, so that manifests are deterministic */
 	size_t file_count;
 };
 
 struct collect {
 	char *dir;		  /* "RUN/checkpoints"; owned */
-	struct manifest likeness; /* common fields of all manifests of this run; no files */
+	struct manifest likeness; /* template for this run's manifests, without files */
 	size_t keep;
 	struct collect_pending *pending;
 	size_t pending_count;
 	uint64_t last_step;	/* step of the newest complete checkpoint; 0: none yet */
-	uint64_t last_bytes;	/* size of the newest one collected here; 0: none yet */
+	uint64_t last_bytes;	/* size of the last checkpoint collected here; 0: none yet */
 	uint64_t reported_step; /* newest step that pruning has kept with a warning */
 };
 
@@ -52,27 +52,28 @@ int collect_chunk(struct collect *collect, const struct control_chunk *chunk, st
  * then on disk. */
 int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct error *err);
 void collect_abandon(struct collect *collect); /* removes incomplete checkpoints */
-void collect_release(struct collect *collect); /* the same */
+void collect_release(struct collect *collect); /* also calls collect_abandon */
 
-/* A checkpoint's directory, as found. */
+/* A checkpoint directory found on disk. */
 struct collect_found {
 	uint64_t step;
 	char *path;	 /* owned */
 	bool unfinished; /* temporary name: being collected, or left by a killed dstrain */
 };
 
-/* All checkpoints below `dir`, oldest first, unfinished ones last; free with collect_found_free. */
+/* Lists the checkpoints in `dir`, oldest first and unfinished last. Free with collect_found_free.
+ */
 struct collect_found *collect_list(const char *dir, size_t *count);
 void collect_found_free(struct collect_found *found, size_t count);
-/* Reads the manifest in `path`, which must be of that step. */
+/* Reads the manifest in found->path, and checks that it is for found->step. */
 int collect_parse(struct manifest *out, const struct collect_found *found, struct error *err);
 
 /*
- * The newest valid checkpoint below `dir`, as its directory (caller frees). Each newer one that is
- * not valid is logged with the reason. NULL and err if there is none.
+ * Returns the directory of the newest valid checkpoint in `dir` (caller frees), or NULL with an
+ * error. Logs each newer checkpoint that is invalid.
  */
 char *collect_newest(const char *dir, struct manifest *manifest, struct error *err);
-/* The best checkpoint, where the run compared its evaluations; else the newest. */
+/* Like collect_newest, but prefers the best checkpoint if the run selected one. */
 char *collect_best(const char *dir, struct manifest *manifest, struct error *err);
 
 #endif

@@ -39,9 +39,9 @@ int control_client_open(struct control_client *client, const char *dir, const st
 	buf_add(&line, "\n", 1);
 	part = (struct iovec){ line.data, line.length };
 	if (!local_peer_is_ours(client->fd))
-		status = error_set(err, "'%s' is a run of another user", dir);
+		status = error_set(err, "run '%s' belongs to another user", dir);
 	else if (sock_write(client->fd, &part, 1, err) != (long)line.length)
-		status = error_set(err, "the orchestrator of '%s' accepts no requests", dir);
+		status = error_set(err, "the orchestrator of '%s' is not accepting requests", dir);
 	if (status < 0)
 		control_client_close(client);
 	buf_release(&line);

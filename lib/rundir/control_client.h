@@ -15,8 +15,8 @@ struct control_client {
 /* Connects to the orchestrator of a run directory and sends a request. */
 int control_client_open(struct control_client *client, const char *dir, const struct json *question,
 			struct error *err);
-/* Receives the next answer, which the caller frees. Returns 1; 0 if none came by the deadline
- * (clock_now) or a signal came; -1 if the connection has ended. */
+/* Receives the next reply, which the caller frees. Returns 1 on success, 0 at the deadline
+ * (clock_now) or on a signal, and -1 if the connection is closed. */
 int control_client_next(struct control_client *client, double deadline, struct json **out,
 			struct error *err);
 void control_client_close(struct control_client *client);

@@ -1,12 +1,11 @@
 /*
  * Control server of a running orchestrator, on a socket in its run directory. A request is a line
- * of JSON with the member "ask"; every answer and message is a line of JSON with the member "kind":
- *   {"ask": "status"}                            status, and the end
- *   {"ask": "stop", "grace_s": 30, "now": false} status, and the result when the run has ended
- *   {"ask": "attach"}                            status, messages and pictures, the result
+ * of JSON with the member "ask"; every reply is a line of JSON with the member "kind":
+ *   {"ask": "status"}                            status, then the connection is closed
+ *   {"ask": "stop", "grace_s": 30, "now": false} status, then the result when the run has ended
+ *   {"ask": "attach"}                            status, messages, progress lines, the result
  *   {"ask": "resize", "hosts": "a:2,b", "ranks": "2..4"}  status, or an error
- * Slow, silent and invalid clients are dropped. All functions accept NULL for `server`, and then do
- * nothing.
+ * Slow, silent and invalid clients are dropped. All functions do nothing if `server` is NULL.
  */
 #ifndef DSTRAIN_LIB_RUNDIR_CONTROL_SERVER_H
 #define DSTRAIN_LIB_RUNDIR_CONTROL_SERVER_H
@@ -26,7 +25,7 @@ enum { CONTROL_SERVER_CLIENTS = 32, CONTROL_SERVER_POLLS = CONTROL_SERVER_CLIENT
 /* The handlers of requests, which change with the phase of the run. */
 struct control_handlers {
 	void (*status)(void *arg, struct json *out);
-	void (*stop)(void *arg, double grace_s, bool now); /* grace_s NAN: the run's own */
+	void (*stop)(void *arg, double grace_s, bool now); /* grace_s NAN: the run's default */
 	void *arg;
 };
 
@@ -34,8 +33,8 @@ struct control_handlers {
 struct control_server *control_server_open(const char *dir, const char *log_path,
 					   struct error *err);
 void control_handlers(struct control_server *server,
-		      const struct control_handlers *handlers); /* copied; needed to answer */
-/* Handles requests to resize, in all phases of the run; without it they are refused. */
+		      const struct control_handlers *handlers); /* copied; required */
+/* Sets the handler for resize requests in all phases of the run. Without it, they are refused. */
 typedef int control_resizer(void *arg, const struct json *question, struct error *err);
 void control_resize(struct control_server *server, control_resizer *resize, void *arg);
 /* Fills CONTROL_SERVER_POLLS entries (fd -1 for those not in use). */
@@ -53,6 +52,6 @@ void control_server_picture(struct control_server *server, const char *full, con
 /* Sends the result to all waiting clients, within a short time limit, and stops following the
  * log. */
 void control_server_close(struct control_server *server,
-			  const struct json *result); /* NULL: there is none */
+			  const struct json *result); /* may be NULL */
 
 #endif

@@ -1,4 +1,4 @@
-/* Scores of a run's evaluations, and of the model that the run leaves. */
+/* Scores of a run's evaluations and of its final model. */
 #ifndef DSTRAIN_LIB_RUNDIR_EVALUATIONS_H
 #define DSTRAIN_LIB_RUNDIR_EVALUATIONS_H
 
@@ -13,7 +13,7 @@ struct error;
 struct json;
 struct progress_eval;
 
-/* Sum of the ranks that have reported an evaluation so far. */
+/* Sum over the ranks that have reported an evaluation so far. */
 struct class_sum {
 	uint64_t step;
 	struct class_scores scores;
@@ -22,19 +22,19 @@ struct class_sum {
 /* Zeroed is valid. All pointers are owned. */
 struct evaluations {
 	struct eval_sums constants; /* the members that all evaluations share */
-	struct json *names;	    /* of the classes; NULL: they are numbered */
+	struct json *names;	    /* class names; NULL: classes are numbered */
 	struct class_sum *sums;
 	size_t sum_count;
 	struct json *model;   /* see result_model; NULL: not evaluated yet */
-	struct json *classes; /* its scores by class; NULL: unknown */
+	struct json *classes; /* per-class scores of the model; NULL: unknown */
 };
 
-/* Takes the class names, which only rank 0 knows. */
+/* Stores the class names, which only rank 0 reports. */
 void evaluations_name(struct evaluations *evals, const struct control_ready *ready);
-/* Takes the baselines, and logs the majority class if it has more than half of the samples. */
+/* Stores the baselines, and logs the majority class if it covers more than half of the samples. */
 void evaluations_begin(struct evaluations *evals, const struct control_ready *ready,
 		       bool validation);
-/* Takes the model's scores from the row that an earlier attempt wrote. */
+/* Restores the model's scores from a row written by an earlier attempt. */
 void evaluations_restore(struct evaluations *evals, struct json *row, bool best);
 /* Adds a rank's class scores, which arrive before the rest of its report. */
 int evaluations_add_classes(struct evaluations *evals, uint64_t step,

@@ -204,7 +204,8 @@ static int parse_files(struct inputs *inputs, const struct json *files, struct e
 		const char *digest = json_get_text(file, "sha256");
 
 		if (!key || !path || !digest || strlen(digest) != DIGEST_HEX - 1)
-			return error_set(err, "file %zu lacks a key, a path or a digest", i + 1);
+			return error_set(err, "entry %zu is missing its key, path or digest",
+					 i + 1);
 		inputs_push(inputs, key, path, digest)->bytes = json_get_count(file, "bytes", 0);
 	}
 	return 0;
@@ -316,7 +317,7 @@ bool input_history_overlaps(const struct input_history *history, const struct in
 	if (file) {
 		error_set(why,
 			  "the model was trained on the contents of the test file '%s'; test "
-			  "scores may be too good",
+			  "scores may be too optimistic",
 			  file->path);
 		return true;
 	}

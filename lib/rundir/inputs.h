@@ -16,7 +16,7 @@ struct error;
 #define INPUTS_SNAPSHOT "snapshot"
 #define INPUTS_OVERLAP                                                                      \
 	"the samples now held out from '%s' may have been trained on, as the data changed " \
-	"during the run; test scores may be too good"
+	"during the run; test scores may be too optimistic"
 
 struct input_file {
 	char *key;  /* recipe key, such as "data.train"; the files of a list share it */
@@ -44,10 +44,10 @@ void inputs_append(struct inputs *inputs, const struct input_file *file);
  * file in `change`: "'/data/t.csv' (data.train) has changed". */
 bool inputs_differ(const struct inputs *before, const struct inputs *now, const char *key,
 		   struct error *change);
-/* The same for files that have kept their path and have other contents. */
+/* Like inputs_differ, but only for files with the same path and different contents. */
 bool inputs_edited(const struct inputs *before, const struct inputs *now, const char *key,
 		   struct error *change);
-/* The same for the settings that select the held-out samples. */
+/* Like inputs_differ, for the settings that select the held-out samples. */
 bool inputs_holdout_differs(const struct inputs *before, const struct inputs *now,
 			    struct error *change);
 /* True if the test samples differ: the test files, or else the held-out samples. */
@@ -77,8 +77,8 @@ bool input_history_varies(const struct input_history *history, const struct inpu
  * first key of the part, its samples, counts: label files of different data may be identical. */
 const struct input_file *input_history_find(const struct input_history *history, const char *key,
 					    const struct inputs *now, const char *part);
-/* True if the test samples of `now` may have been training samples of a version; `why` has the
- * warning. */
+/* True if the test samples of `now` may have been training samples in any version. Sets `why` to
+ * the warning. */
 bool input_history_overlaps(const struct input_history *history, const struct inputs *now,
 			    struct error *why);
 /* An empty history removes the file. */

@@ -71,14 +71,14 @@ static void notify_await(struct process *process)
 		if (!stopped && clock_now() < deadline)
 			continue;
 		process_kill(process, SIGKILL);
-		log_warn(stopped ? "the command of --notify was stopped"
-				 : "the command of --notify was stopped after a minute");
+		log_warn(stopped ? "the --notify command was interrupted"
+				 : "the --notify command timed out after one minute");
 		return;
 	}
 	if (!status.exited)
-		log_warn("the command of --notify was killed by signal %d", status.signal);
+		log_warn("the --notify command was killed by signal %d", status.signal);
 	else if (status.code != 0)
-		log_warn("the command of --notify failed: exit status %d", status.code);
+		log_warn("the --notify command failed: exit status %d", status.code);
 }
 
 void notify(const char *command, const struct json *result)
@@ -99,7 +99,7 @@ void notify(const char *command, const struct json *result)
 	while (stop_take()) /* what ended the run is not meant for the command */
 		;
 	if (process_start_shell(&process, command, facts, input, &err) < 0)
-		log_warn("cannot run the command of --notify: %s", err.text);
+		log_warn("cannot run the --notify command: %s", err.text);
 	else
 		notify_await(&process);
 	process_release(&process);

@@ -1,5 +1,4 @@
-/* Programs that a run launches instead of training: what they are, and how long they have been
- * running. They report no steps. */
+/* Progress display for programs started with --launch, which report no steps. */
 #ifndef DSTRAIN_LIB_RUNDIR_PROGRAMS_H
 #define DSTRAIN_LIB_RUNDIR_PROGRAMS_H
 
@@ -15,17 +14,17 @@ struct programs {
 	/* Set by the caller, all borrowed. */
 	const char *command;
 	const struct rundir *rundir;
-	bool live; /* as of struct progress_env, like the next */
+	bool live; /* `live` and `quiet`: as in struct progress_env */
 	bool quiet;
 
 	double began, shown, told, checked; /* began 0: not yet */
 	char *said;			    /* last line of their output; NULL: none */
 };
 
-/* The clock starts. Marks the run directory as that of a run with results. */
+/* Starts the clock, and marks the run directory as containing results. */
 int programs_begin(struct programs *programs, uint32_t count, struct error *err);
-/* Shows now and then how long they have been running, with the last line of their output (may be
- * NULL), here and to attached clients. Fails if the run directory is gone. */
+/* Periodically shows the running time and the last line of output (may be NULL), on the terminal
+ * and to attached clients. Fails if the run directory has been removed. */
 int programs_show(struct programs *programs, const char *said, struct control_server *server,
 		  struct error *err);
 struct progress_totals programs_totals(const struct programs *programs);

@@ -93,8 +93,7 @@ void progress_rank(struct progress *progress, uint32_t rank, const struct contro
 		progress->software = xstrdup(ready->software);
 		log_info("the script runs with %s", progress->software);
 	} else if (ready->software[0] && strcmp(progress->software, ready->software) != 0) {
-		log_warn("rank %u runs the script with %s; results may differ from those of one "
-			 "version",
+		log_warn("rank %u runs the script with %s; mixing versions may change the results",
 			 rank, ready->software);
 	}
 }
@@ -116,8 +115,8 @@ static void restore_history(struct progress *progress)
 void progress_begin(struct progress *progress, const struct control_ready *ready)
 {
 	if (ready->parameters == 0)
-		log_info("%u rank%s; the script trains by itself, and dstrain does not see its "
-			 "steps",
+		log_info("%u rank%s; the script runs its own training loop, so dstrain cannot "
+			 "report its progress",
 			 progress->env.world, progress->env.world == 1 ? "" : "s");
 	else
 		log_info("%u rank%s, %llu parameters, %llu training and %llu test samples, %llu "
@@ -127,9 +126,8 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 			 (unsigned long long)ready->test_samples, (unsigned long long)ready->steps);
 	if (ready->samples && !ready->test_samples && !progress->software &&
 	    progress->env.start_step == 0)
-		log_info(
-			"no test samples, so only the training loss is shown; data.test_share: 0.2 "
-			"holds a fifth of the training samples out for tests");
+		log_info("no test set, so only the training loss is shown; set data.test_share: "
+			 "0.2 to hold out 20%% of the training samples");
 	if (progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
 			 progress->gpu);
@@ -145,9 +143,9 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 	progress->drift = drift_none();
 	progress->labels = ready->labels ? ready->labels : 1;
 	if (ready->sums_s >= LONG_SUMS_S)
-		log_warn("batch norm over the samples of all ranks waits for messages in every "
-			 "layer, %.2g s per step on these links; to avoid that, set its sync: no, "
-			 "or use group_norm",
+		log_warn("synchronised batch norm adds a network round trip to every layer, %.2g s "
+			 "per step on these links; to avoid that, set the layer's sync: no, or use "
+			 "group_norm",
 			 ready->sums_s);
 	progress->began = progress->shown = progress->rated = clock_now();
 	speed_start(progress->speed, progress->began);
@@ -502,7 +500,7 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 	struct record *record;
 
 	if (rank >= progress->env.world || step->step == 0 || !progress->totals.steps_per_epoch)
-		return error_set(err, "invalid report of rank %u", rank);
+		return error_set(err, "invalid report from rank %u", rank);
 	record = find_record(progress, eval, step->step);
 	if (record->parts[rank].step)
 		return error_set(err, "rank %u reported step %llu twice", rank,

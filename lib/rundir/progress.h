@@ -1,5 +1,5 @@
-/* Aggregates the reports of the ranks: rows of metrics, the live line on the terminal (plain lines
- * elsewhere), and the figures for the table at the end. */
+/* Aggregates the ranks' reports into rows of metrics, the live line on the terminal (plain lines
+ * elsewhere), and the totals for the final summary. */
 #ifndef DSTRAIN_LIB_RUNDIR_PROGRESS_H
 #define DSTRAIN_LIB_RUNDIR_PROGRESS_H
 
@@ -23,16 +23,16 @@ struct rundir;
 
 struct progress_env {
 	struct metrics *metrics;     /* gets a row for each step and evaluation; borrowed */
-	const struct rundir *rundir; /* place of the metrics, checked for removal; may be NULL */
+	const struct rundir *rundir; /* checked for removal; may be NULL */
 	uint32_t world;
-	uint32_t most; /* ranks that the run could have, which the live line shows; 0: as many */
+	uint32_t most;		  /* maximum ranks, for the live line; 0: same as `world` */
 	const char *const *hosts; /* [world] host of each rank; NULL: unknown */
 	const struct plan *plan;  /* predicts the step time; NULL: none */
 	bool live;		  /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		  /* neither live nor plain lines */
-	uint64_t start_step;	  /* done before */
-	double elapsed_s;	  /* trained before */
-	struct best best;	  /* of the evaluations before */
+	uint64_t start_step;	  /* steps completed by earlier attempts */
+	double elapsed_s;	  /* training time of earlier attempts */
+	struct best best;	  /* best earlier evaluation */
 };
 
 /* One evaluation, or the state at the end. Accuracies are fractions; NAN: not known. */
@@ -44,13 +44,13 @@ struct progress_eval {
 	struct best best;		   /* of all evaluations up to this one */
 };
 
-/* Figures of a run so far. samples_seen, traffic and evals cover the steps after start_step. */
+/* Totals of a run so far. samples_seen, traffic and evals cover the steps after start_step. */
 struct progress_totals {
 	uint64_t step, steps, steps_per_epoch, samples_seen, parameters;
 	struct traffic traffic;
-	uint64_t start_step; /* done before this attempt, as env->start_step */
-	double elapsed_s;    /* over all resumes */
-	double here_s;	     /* since the start of this attempt */
+	uint64_t start_step;				 /* steps completed before this attempt */
+	double elapsed_s;				 /* over all resumes */
+	double here_s;					 /* since the start of this attempt */
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
 	const char *slow; /* warning while steps are slow, else NULL; valid until the next step */
 	uint64_t tokens_per_sample; /* 0: the samples are not token sequences */
@@ -65,31 +65,32 @@ struct progress_totals {
 	struct json *model, *classes; /* as in struct evaluations; likewise owned */
 	double *step_s; /* [step_count] durations of the latest attempt's steps; likewise */
 	size_t step_count;
-	const char *command; /* launched instead of training: only it and the times are known */
+	const char *command; /* the --launch command; only it and the times are set */
 };
 
-/* Adds the next attempt of an elastic run to `all`, which starts zeroed and owns copies of all that
- * it points to. Ignores an attempt that never began to train. */
+/* Adds the next attempt of an elastic run to `all`, which starts zeroed and owns deep copies.
+ * Ignores an attempt that never started training. */
 void progress_totals_merge(struct progress_totals *all, const struct progress_totals *next);
 void progress_totals_release(struct progress_totals *all); /* only for merged totals */
 
 struct progress *progress_open(const struct progress_env *env);
-/* A rank is ready: notes its GPU, and the versions that its script runs with. */
+/* Records a ready rank's GPU and the package versions of its script. */
 void progress_rank(struct progress *progress, uint32_t rank, const struct control_ready *ready);
 void progress_begin(struct progress *progress,
-		    const struct control_ready *ready); /* clock starts */
-/* A step (an evaluation) is complete once every rank reported it; sums are made in rank order. */
+		    const struct control_ready *ready); /* starts the clock */
+/* A step or evaluation is complete once every rank has reported it. Sums are taken in rank order.
+ */
 int progress_step(struct progress *progress, unsigned rank, const struct control_step *step,
 		  struct error *err);
 int progress_eval(struct progress *progress, unsigned rank, const struct control_step *step,
 		  struct error *err);
-/* Steps up to this one count though lost ranks have not reported them: those that have make them
- * complete. */
+/* Completes all steps up to `step` from the reports received, although lost ranks have not reported
+ * them. */
 int progress_settle(struct progress *progress, uint64_t step, struct error *err);
-/* Adds the figures of the ranks' own weights; nothing if they are equal. */
+/* Adds the worst scores of the ranks' local weights, if these differ. */
 void progress_add_worst(struct json *to, const struct progress_eval *eval);
 void progress_add_r2(struct json *to, const struct progress_eval *eval); /* if it is known */
-/* A rank's part of an evaluation by class, before its progress_eval. */
+/* Adds a rank's per-class scores. Call it before that rank's progress_eval. */
 int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
 		     struct error *err);
 /* Notes that a part of a checkpoint arrived. Steps may be slow meanwhile without a warning. */

@@ -51,7 +51,7 @@ static const struct {
 
 static void rank_times_fail(struct rank_times *times, const char *why)
 {
-	log_warn("the times of ranks are not recorded: %s", why);
+	log_warn("cannot record per-rank timings: %s", why);
 	if (times->file)
 		fclose(times->file);
 	times->file = NULL;

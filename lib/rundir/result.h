@@ -11,14 +11,14 @@ bool result_in_sweep(const char *dir);
 /* True for a run of a sweep, and for any run that has recorded validation scores. A run that was
  * copied out of its sweep therefore keeps the label. */
 bool result_is_validation(const char *dir);
-/* The member `model` of a result, from an evaluation row of metrics.jsonl: the scores of the model
- * that eval, predict and export use. `best`: checkpoint.best selected it. Caller frees. */
+/* Builds the `model` member of a result from an evaluation row of metrics.jsonl: the scores of the
+ * model that eval, predict and export use. `best`: checkpoint.best selected it. Caller frees. */
 struct json *result_model(const struct json *row, bool best);
 /* Earlier versions wrote no `split`, and measured R2 against the mean of the training labels. Moves
  * such a value from `r2` to `r2_training_mean`. */
 void result_upgrade_row(struct json *row, bool validation);
-/* The same for the result of the run in `dir`. Also adds `model`, and moves the loss of the last
- * batch from `loss` to `batch_loss`. Leaves a current result unchanged. */
+/* Like result_upgrade_row, for the result of the run in `dir`. Also adds `model`, and moves the
+ * loss of the last batch from `loss` to `batch_loss`. Leaves a current result unchanged. */
 void result_upgrade(struct json *result, const char *dir);
 
 #endif

@@ -25,9 +25,10 @@ static int refuse_in_use(const char *path, struct error *err)
 	struct lock_holder holder;
 
 	if (rundir_holder(path, &holder) && holder.foreign)
-		error_set(err, "'%s' is in use by another dstrain on host '%s'", path, holder.host);
+		error_set(err, "'%s' is in use by another dstrain process on host '%s'", path,
+			  holder.host);
 	else
-		error_set(err, "'%s' is in use by another dstrain", path);
+		error_set(err, "'%s' is in use by another dstrain process", path);
 	return 1;
 }
 
@@ -173,11 +174,11 @@ static int refuse(const char *path, struct error *err)
 	else if (rundir_in_use(path))
 		refuse_in_use(path, err);
 	else if (rundir_has_checkpoint(path) || rundir_launches(path))
-		error_set(err, "'%s' is not empty; to go on with it: dstrain resume %s", path,
+		error_set(err, "'%s' is not empty; to resume its run: dstrain resume %s", path,
 			  shell_path(path).text);
 	else
 		error_set(err,
-			  "'%s' has a run without a checkpoint to resume from; choose another "
+			  "'%s' contains a run without a checkpoint to resume from; choose another "
 			  "directory, or remove it",
 			  path);
 	free(metrics);
@@ -312,8 +313,8 @@ int rundir_check(const struct rundir *rundir, struct error *err)
 	free(path);
 	if (!gone && rundir->lock && lock_is_lost(rundir->lock))
 		return error_set(err,
-				 "another dstrain took over '%s' after this run's lease expired; "
-				 "nothing more can be saved there",
+				 "another dstrain process took over '%s' after this run's lease "
+				 "expired; nothing more can be saved there",
 				 rundir->path);
 	return gone ? error_set(err,
 				"the run directory '%s' was removed or renamed during the run; "

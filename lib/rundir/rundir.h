@@ -1,4 +1,4 @@
-/* The directory of a run, with all its files. */
+/* Creates, locks and writes the directory of a run. */
 #ifndef DSTRAIN_LIB_RUNDIR_RUNDIR_H
 #define DSTRAIN_LIB_RUNDIR_RUNDIR_H
 
@@ -15,14 +15,14 @@ struct lock_holder;
 /* Environment variable with which the queue marks the directory of a new run as that of a job. */
 #define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
 
-/* Locked against a second dstrain as long as it is open. Zeroed is valid. */
+/* Locked against other dstrain processes while it is open. Zeroed is valid. */
 struct rundir {
 	char *path;
 	struct lock *lock;
 };
 
-/* Makes `path`, or, if that is NULL, "runs/NAME", "runs/NAME-2", ... whichever is free. An empty
- * directory is free, and so is that of a run that ended before its first step. */
+/* Creates `path` or, if that is NULL, the first free name of "runs/NAME", "runs/NAME-2", ... A
+ * directory is free if it is empty or its run ended before the first step. */
 int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err);
 /* Returns -1 if rundir_create would refuse `path` because of its contents. Changes nothing. */
 int rundir_check_free(const char *path, struct error *err);
@@ -33,27 +33,26 @@ int rundir_open(struct rundir *out, const char *path, struct error *err);
 /* Removes the results of a run without checkpoints, so that rundir_create accepts the directory
  * again. All other files stay. */
 int rundir_reset(const struct rundir *rundir, struct error *err);
-/* True if another dstrain has it open, on any host. */
+/* True if another dstrain process on any host has the directory open. */
 bool rundir_in_use(const char *path);
-bool rundir_holder(const char *path, struct lock_holder *holder); /* the same, with the process */
-/* Name in the recipe of the run; NULL if there is none. Caller frees. */
+bool rundir_holder(const char *path, struct lock_holder *holder); /* also identifies the process */
+/* Returns the name in the run's recipe, or NULL. Caller frees. */
 char *rundir_name(const char *path);
-/* True if it has a complete checkpoint, whether valid or not. */
+/* True if the run has a complete checkpoint, valid or not. */
 bool rundir_has_checkpoint(const char *path);
-/* True if its run launches programs of the user's, which need no checkpoint to start again. */
+/* True if the run uses --launch, and so can be restarted without a checkpoint. */
 bool rundir_launches(const char *path);
-/* Returns -1 if it was removed, renamed or taken over: files written to its path would not belong
- * to it. */
+/* Returns -1 if the directory was removed, renamed or taken over by another process. */
 int rundir_check(const struct rundir *rundir, struct error *err);
 char *rundir_file(const struct rundir *rundir, const char *name); /* caller frees */
 int rundir_write(const struct rundir *rundir, const char *name, const void *bytes, size_t length,
 		 struct error *err);
-/* Writes recipe.yaml and hosts.yaml, unless they have this text already. New ones reach the disk
- * with rundir_sync, so that workers need not wait for it. */
+/* Writes recipe.yaml and hosts.yaml if their contents have changed. New files are not synced until
+ * rundir_sync, so that workers need not wait for the disk. */
 int rundir_record(const struct rundir *rundir, const struct buf *recipe, const struct buf *hosts,
 		  struct error *err);
 int rundir_sync(const struct rundir *rundir, struct error *err);
-char *rundir_id(const struct rundir *rundir); /* no copy of it has the same; caller frees */
+char *rundir_id(const struct rundir *rundir); /* differs in copies; caller frees */
 void rundir_release(struct rundir *rundir);
 
 #endif

@@ -46,8 +46,8 @@ static char *registry_dir(struct error *err)
 		return path_join(state, "dstrain/runs");
 	if (home && home[0] == '/')
 		return path_join(home, ".local/state/dstrain/runs");
-	error_set(err, "neither XDG_STATE_HOME nor HOME names a directory; name runs by their "
-		       "directories");
+	error_set(err, "cannot locate the list of runs; set XDG_STATE_HOME or HOME, or give the "
+		       "path of the run directory");
 	return NULL;
 }
 
@@ -165,7 +165,8 @@ int run_ask(const struct run *run, const struct json *question, struct control_c
 		if (stop_signal() || !rundir_holder(run->dir, &holder) || clock_now() >= deadline)
 			return -1;
 		if (holder.foreign)
-			return error_set(err, "it is running on host '%s'; use this command there",
+			return error_set(err,
+					 "the run is active on host '%s'; run this command there",
 					 holder.host);
 		clock_sleep(LISTEN_LOOK_S);
 	}
@@ -242,14 +243,14 @@ char *run_remedy(const struct run *run)
 	char *newest = collect_newest(checkpoints, &manifest, &why);
 
 	if (run_is_orphaned(run))
-		remedy =
-			xasprintf("its workers are waiting; take them over with: dstrain attach %s",
-				  shell_path(run->dir).text);
+		remedy = xasprintf(
+			"its workers are still waiting; reconnect to them with: dstrain attach %s",
+			shell_path(run->dir).text);
 	else if (newest || rundir_launches(run->dir))
 		remedy = xasprintf("continue with: dstrain resume %s", shell_path(run->dir).text);
 	else
 		remedy =
-			xasprintf("%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",
+			xasprintf("%s; to start over: dstrain run %s/recipe.yaml --run-dir NEW_DIR",
 				  why.text, shell_path(run->dir).text);
 	manifest_release(&manifest);
 	free(newest);
@@ -446,10 +447,10 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 		*out = runs[last];
 		runs[last] = (struct run){ 0 };
 	} else if (found) {
-		error_set(err, "'%s' is ambiguous: %s; give the directory", word,
+		error_set(err, "'%s' is ambiguous: %s; specify the run directory", word,
 			  buf_text(&places));
 	} else {
-		error_set(err, "no run directory or run '%s'; see `dstrain ps`", word);
+		error_set(err, "no run or run directory named '%s'; see `dstrain ps`", word);
 	}
 	buf_release(&places);
 	runs_free(runs, count);

@@ -1,7 +1,7 @@
 /*
- * The runs of this user on this machine: a small file for each run directory in
- * ~/.local/state/dstrain/runs, and the files in those directories. A run is active as long as its
- * directory is locked; files of a killed orchestrator never count as active.
+ * The registry of this user's runs on this machine: one small file per run directory in
+ * ~/.local/state/dstrain/runs. A run is active while its directory is locked, so a run whose
+ * orchestrator was killed never counts as active.
  */
 #ifndef DSTRAIN_LIB_RUNDIR_RUNS_H
 #define DSTRAIN_LIB_RUNDIR_RUNS_H
@@ -14,14 +14,14 @@ struct error;
 struct json;
 
 struct run {
-	char *name; /* the last part of `dir` */
+	char *name; /* last component of `dir` */
 	char *dir;  /* absolute */
 	bool live;  /* its orchestrator is running */
 	/*
-	 * Facts as in status.h: "state" and often more. "starting", "probing" (the links, before it
-	 * trains), "training", "stopping", "silent" (does not answer) and "remote" (on another
-	 * machine that shares the directory) are live; "done", "stopped", "aborted", "failed",
-	 * "lost" and "killed" (with its orchestrator) are not.
+	 * Status as in status.h, with at least "state". The live states are "starting", "probing"
+	 * (measuring links), "training", "stopping", "silent" (not responding) and "remote" (on
+	 * another machine that shares the directory). The final states are "done", "stopped",
+	 * "aborted", "failed", "lost" and "killed" (the orchestrator died).
 	 */
 	struct json *facts;
 };
@@ -29,30 +29,29 @@ struct run {
 #define RUN_RESULT  "result.json"  /* in the run directory: the facts of an ended run */
 #define RUN_ORPHANS "orphans.json" /* there too, while workers may outlive the orchestrator */
 
-/* Registers a run; called by the orchestrator, which has the lock on `dir`. `result` is NULL, or
- * the result of the run if `dir` has no room for it. */
+/* Registers a run; called by the orchestrator that holds the lock on `dir`. `result` is NULL unless
+ * the result could not be written to `dir`. */
 int runs_enter(const char *dir, const struct json *result, struct error *err);
-/* Lists the runs of this machine and the active runs of others, oldest first; unregisters those
- * whose directory is gone. */
+/* Lists the runs of this machine and the active runs of other machines, oldest first. Unregisters
+ * runs whose directory no longer exists. */
 int runs_list(struct run **out, size_t *count, struct error *err);
 void runs_free(struct run *runs, size_t count);
 
 /* Finds a run by its directory, or by the name of a registered run. Warns if there is a newer run
  * of that name. */
 int run_find(struct run *out, const char *word, struct error *err);
-/* The same without its facts: returns the directory as given, or that of the name (caller
- * frees). */
+/* Like run_find, but returns only the directory. Caller frees. */
 char *run_path(const char *word, struct error *err);
 void run_look(struct run *run); /* updates `live` and `facts` */
-/* Sends a request to its orchestrator, which may still be starting. Fails if the run has ended, a
- * signal came (stop.h), or there is no listener for some seconds. */
+/* Sends a request to the run's orchestrator, which may still be starting. Fails if the run has
+ * ended, a signal arrives (stop.h), or nothing listens for several seconds. */
 int run_ask(const struct run *run, const struct json *question, struct control_client *client,
 	    struct error *err);
 const char *run_state(const struct run *run);
 const char *run_remote_host(const struct run *run); /* NULL unless the state is "remote" */
 /* True for a killed run whose workers may still be waiting for another orchestrator. */
 bool run_is_orphaned(const struct run *run);
-/* Remedy for a killed run, which depends on its checkpoints. Caller frees. */
+/* Returns advice on how to resume or restart a killed run. Caller frees. */
 char *run_remedy(const struct run *run);
 /* Waits for the end of the run; false if it has not ended after `seconds`. */
 bool run_await_end(struct run *run, double seconds);

@@ -78,7 +78,7 @@ static bool blame_link(const struct slow_steps *steps, struct buf *out)
 	else if (at_sender)
 		buf_addf(out, "the link from '%s' to '%s' is slow", from, to);
 	else
-		buf_addf(out, "several links are slow, most of all from '%s' to '%s'", from, to);
+		buf_addf(out, "several links are slow, especially from '%s' to '%s'", from, to);
 	buf_addf(out, " (messages queue for up to %.2g s)", worst->queued_s);
 	return true;
 }
@@ -86,6 +86,6 @@ static bool blame_link(const struct slow_steps *steps, struct buf *out)
 void slow_cause(const struct slow_steps *steps, struct buf *out)
 {
 	if (!blame_host(steps, out) && !blame_link(steps, out))
-		buf_addf(out, "ranks wait for each other, but no host or link stands out; "
-			      "`dstrain probe` measures the links");
+		buf_addf(out, "ranks are waiting for each other, but no single host or link is "
+			      "slow; measure the links with `dstrain probe`");
 }

@@ -223,7 +223,7 @@ static void compare_window(struct speed *speed)
 	if (slow && !was_slow) {
 		log_warn("%s", speed->warning);
 	} else if (was_slow && !slow) {
-		log_info("steps are no longer slow: they take %.3g s", window.step_s);
+		log_info("step time is back to normal: %.3g s", window.step_s);
 		speed->patience *= 2;
 	}
 }

@@ -1,5 +1,6 @@
-/* Tracks the recent speed of a run, and warns when its steps take twice as long as predicted or as
- * before. The warning names the slow host or link. Times are in seconds on the caller's clock. */
+/* Tracks the recent speed of a run, and warns when the step time doubles compared with the
+ * prediction or with earlier steps. The warning names the slow host or link. Times are in seconds
+ * on the caller's clock. */
 #ifndef DSTRAIN_LIB_RUNDIR_SPEED_H
 #define DSTRAIN_LIB_RUNDIR_SPEED_H
 

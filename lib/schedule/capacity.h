@@ -1,4 +1,4 @@
-/* Hosts of a replay that are there at some times of the day only. */
+/* Simulated hosts that are available only at certain times of day. */
 #ifndef DSTRAIN_LIB_SCHEDULE_CAPACITY_H
 #define DSTRAIN_LIB_SCHEDULE_CAPACITY_H
 
@@ -6,11 +6,11 @@
 
 #include "lib/config/owner.h"
 
-/* Hosts that others lend, beside our own. */
+/* Hosts that others lend in addition to our own. */
 struct capacity_loans {
-	size_t hosts, each;  /* at most, and slots of each */
-	double from_h, to_h; /* all of them between these hours; equal: see `low` */
-	double low, high;    /* else this part of them at 16:00, and at 4:00 */
+	size_t hosts, each;  /* maximum number of hosts, and slots per host */
+	double from_h, to_h; /* hours in which all are lent; equal: use `low` and `high` */
+	double low, high;    /* fraction lent at 16:00 and at 4:00 */
 };
 
 /* A host whose owner lets others use it at some hours. */
@@ -19,11 +19,11 @@ struct capacity_owned {
 	size_t slots;
 };
 
-/* Times are in seconds since some midnight. */
+/* Times are in seconds since an arbitrary midnight. */
 size_t capacity_lent(const struct capacity_loans *loans, double now); /* hosts */
-/* Slots that their owners need then. */
+/* Returns the slots that owners need at time `now`. */
 size_t capacity_away(const struct capacity_owned *owned, size_t count, double now);
-/* The least that are away throughout `span_s`, at the best time of the day for that. */
+/* Returns the fewest slots that are unavailable during any window of `span_s` seconds. */
 size_t capacity_least_away(const struct capacity_owned *owned, size_t count, double span_s);
 
 #endif

@@ -1,4 +1,4 @@
-/* Policies, each in a file of its own. */
+/* The scheduling policies, defined in policy_*.c. */
 #ifndef DSTRAIN_LIB_SCHEDULE_POLICIES_H
 #define DSTRAIN_LIB_SCHEDULE_POLICIES_H
 

@@ -7,25 +7,24 @@ enum { PERIOD_S = 300 };
 
 const struct schedule_policy policy_loan = {
 	.entry = { .name = "loan",
-		   .summary =
-			   "fifo on hosts on loan, too; those that cost least preemptions go back "
-			   "first" },
-	.ahead = "came earlier",
+		   .summary = "fifo with loaned hosts; returns those that cause the fewest "
+			      "preemptions first" },
+	.ahead = "was submitted earlier",
 	.borrows = true,
 };
 
 const struct schedule_policy policy_elastic = {
 	.entry = { .name = "elastic",
-		   .summary = "fifo; every 5 minutes a knapsack gives free slots to jobs that "
-			      "stretch" },
-	.ahead = "came earlier",
+		   .summary = "fifo; every 5 minutes, a knapsack solver gives idle slots to "
+			      "elastic jobs" },
+	.ahead = "was submitted earlier",
 	.stretch = stretch_exactly,
 	.period_s = PERIOD_S,
 };
 
 const struct schedule_policy policy_aryl = {
-	.entry = { .name = "aryl", .summary = "loan and elastic together" },
-	.ahead = "came earlier",
+	.entry = { .name = "aryl", .summary = "the loan and elastic policies combined" },
+	.ahead = "was submitted earlier",
 	.borrows = true,
 	.stretch = stretch_exactly,
 	.period_s = PERIOD_S,

@@ -3,7 +3,7 @@
 
 const struct schedule_policy policy_fifo = {
 	.entry = { .name = "fifo",
-		   .summary = "first come, first served; the first that does not fit blocks the "
-			      "rest" },
-	.ahead = "came earlier",
+		   .summary =
+			   "first come, first served; a job that does not fit blocks later jobs" },
+	.ahead = "was submitted earlier",
 };

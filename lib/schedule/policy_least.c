@@ -18,10 +18,10 @@ static double level(const struct schedule_job *job)
 
 const struct schedule_policy policy_least = {
 	.entry = { .name = "least",
-		   .summary = "least slot time had first, pausing others; free slots go where they "
-			      "save most time" },
+		   .summary = "least attained service first, with preemption; idle slots go where "
+			      "they save most time" },
 	.rank = level,
-	.ahead = "has had less",
+	.ahead = "has used less slot time",
 	.pauses = true,
 	.passes = true,
 	.borrows = true,

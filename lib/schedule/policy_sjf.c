@@ -11,9 +11,7 @@ static double time_left(const struct schedule_job *job)
 }
 
 const struct schedule_policy policy_sjf = {
-	.entry = { .name = "sjf",
-		   .summary = "shortest job first, by its time left; running jobs keep their "
-			      "slots" },
+	.entry = { .name = "sjf", .summary = "shortest remaining time first, without preemption" },
 	.rank = time_left,
 	.ahead = "is shorter",
 	.passes = true,

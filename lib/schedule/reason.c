@@ -36,8 +36,9 @@ static const char *why_ahead(const struct schedule_env *env, const struct schedu
 	if (ahead->top > job->top)
 		return "has priority";
 	if (order_compare(policy, ahead, job) > 0)
-		return "had waited too long";
-	return order_rank(policy, ahead) < order_rank(policy, job) ? policy->ahead : "came earlier";
+		return "has waited too long";
+	return order_rank(policy, ahead) < order_rank(policy, job) ? policy->ahead
+								   : "was submitted earlier";
 }
 
 static void explain_waiting(struct buf *out, const size_t *slots, const struct schedule_env *env,
@@ -50,11 +51,11 @@ static void explain_waiting(struct buf *out, const size_t *slots, const struct s
 		spare -= slots[i];
 	buf_addf(out, "needs %zu slot%s, ", job->least, job->least == 1 ? "" : "s");
 	if (job->least > env->slots + env->lent)
-		buf_addf(out, "the hosts have %zu", env->slots + env->lent);
+		buf_addf(out, "but the hosts have only %zu", env->slots + env->lent);
 	else if (spare)
-		buf_addf(out, "%zu %s free", spare, spare == 1 ? "is" : "are");
+		buf_addf(out, "but only %zu %s free", spare, spare == 1 ? "is" : "are");
 	else
-		buf_addf(out, "none is free");
+		buf_addf(out, "but none is free");
 	if (ahead && job->least <= env->slots + env->lent)
 		buf_addf(out, "; %s %s", ahead->name ? ahead->name : "another job",
 			 why_ahead(env, ahead, job));
@@ -67,17 +68,17 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 	char text[TEXT];
 
 	if (self->held)
-		buf_addf(&out, "paused by its user");
+		buf_addf(&out, "paused by the user");
 	else if (!slots[job])
 		explain_waiting(&out, slots, env, self);
 	else if (slots[job] > self->least)
-		buf_addf(&out, "%zu more than it needs: saves %s", slots[job] - self->least,
+		buf_addf(&out, "%zu above its minimum, which saves %s", slots[job] - self->least,
 			 units_show_seconds(text, sizeof(text),
 					    stretch_saves(self, self->least, slots[job])));
 	else if (order_is_aged(order_policy(env), self))
-		buf_addf(&out, "has its turn after it waited %s",
+		buf_addf(&out, "scheduled after waiting %s",
 			 units_show_seconds(text, sizeof(text), self->waited_s));
 	else
-		buf_addf(&out, "has the slots that it needs");
+		buf_addf(&out, "running on its minimum number of slots");
 	return buf_take(&out);
 }

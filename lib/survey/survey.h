@@ -15,7 +15,7 @@ struct survey;
 
 struct survey_params {
 	double seconds;	   /* approximate time limit; 0: none */
-	bool adaptive;	   /* `seconds` is for a fast local network, and grows for others */
+	bool adaptive;	   /* `seconds` suits a fast LAN, and is extended for slower networks */
 	double bytes;	   /* approximate limit of bytes sent; 0: none */
 	double precision;  /* 95 % interval of a rate, relative: 0.05 */
 	size_t concurrent; /* limit of concurrent flows; 0: none */
@@ -38,7 +38,7 @@ struct survey_step {
 	struct survey_flow *flows; /* [count], owned by the survey until the next call */
 	size_t count;
 	double seconds;	 /* measured window, after the flows have reached their rates */
-	const char *why; /* a few words, for progress */
+	const char *why; /* short description, for the progress line */
 };
 
 /* Result of a flow. */

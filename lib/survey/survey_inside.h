@@ -45,7 +45,7 @@ enum suspect_kind {
 	SUSPECT_SLOW,	 /* from rates alone: slower to others than among each other */
 	SUSPECT_GUESSED, /* from the order of hosts */
 	SUSPECT_FOUND,	 /* from a set of flows that fell short */
-	SUSPECT_DOUBTFUL /* possibly a part of another cluster, which it does not show alone */
+	SUSPECT_DOUBTFUL /* possibly part of another cluster; inconclusive alone */
 };
 struct suspect {
 	enum suspect_kind kind;
@@ -56,8 +56,8 @@ struct suspect {
 	unsigned tried[SURVEY_WAYS]; /* bits of enum segment_test_kind */
 };
 
-/* Search for the number of concurrent flows that all hosts together sustain: halves a round until
- * that gains nothing. */
+/* Search for the number of concurrent flows that the hosts sustain: halves a round until that no
+ * longer helps. */
 enum { RUNGS = 12 };
 struct ladder {
 	size_t rungs, sizes[RUNGS], firsts[RUNGS]; /* concurrent flows, the first of its trials */
@@ -88,14 +88,14 @@ struct segment_test {
 	size_t segment;		 /* segment of the model that others may join */
 	size_t tail;		 /* flows of candidate members, the last ones */
 	unsigned short_count, fine_count;
-	bool evident;	/* the last trial fell too short to need a slow repetition */
+	bool evident;	/* the last shortfall was too large to need a slow repetition */
 	double sums[8]; /* sums of the trials that fell short */
 };
 
 struct nic_tests {
 	double *most[SURVEY_WAYS];    /* [hosts] of several concurrent flows; 0: unknown */
 	size_t *fan[SURVEY_WAYS];     /* [hosts] concurrent flows in its next test */
-	bool *boundless[SURVEY_WAYS]; /* [hosts] more flows always carried more */
+	bool *boundless[SURVEY_WAYS]; /* [hosts] throughput always grew with more flows */
 	bool *again[SURVEY_WAYS];     /* [hosts] its last test is to be confirmed */
 	bool *done[SURVEY_WAYS];
 };
@@ -113,7 +113,7 @@ enum search_phase {
 	SEARCH_SIDES,	/* tests whether the sources or the destinations share the segment */
 	SEARCH_MEMBERS, /* finds hosts that can replace one of them */
 	SEARCH_PROVE,	/* tests whether these fall short with any other ends */
-	SEARCH_BESIDE,	/* finds hosts that add nothing to their sum */
+	SEARCH_BESIDE,	/* finds hosts that do not increase their total rate */
 	SEARCH_MORE	/* continues with the other direction, and with their neighbours */
 };
 struct search {
@@ -145,7 +145,7 @@ struct survey {
 	unsigned version;     /* version of the model's segments */
 	double noise;	      /* relative standard deviation of a reading; 0: unknown */
 	struct measured *measured; /* [hosts * hosts] */
-	int *streams;		   /* [hosts * hosts] as of survey_streams */
+	int *streams;		   /* [hosts * hosts] see survey_streams */
 	int *sites;		   /* [hosts] first host of its site, in a wide-area network */
 	double longest_rtt_s;	   /* longest minimum round trip of any pair */
 	unsigned *silent;	   /* [hosts] failures since its last success */
@@ -196,14 +196,15 @@ void survey_shuffle(struct survey *survey, int *items, size_t count);
 int *survey_alive_hosts(struct survey *survey, size_t *count);
 /* Chooses random flows [hosts + 1] that overfill no known segment. Returns their number. */
 size_t survey_random_flows(struct survey *survey, struct survey_flow *flows);
-/* The same, but takes the flows of the earlier step that fell most short, each step only once. */
+/* Like survey_random_flows, but reuses the earlier step with the largest shortfall, once per step.
+ */
 size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_flow *flows);
 void survey_estimate(struct survey *survey, struct trial *trial); /* sets its cost */
 void survey_set_limit(struct survey *survey); /* updates an adaptive time limit */
 /* Raises an adaptive limit to a multiple of the time so far, to follow up a finding. */
 void survey_extend(struct survey *survey, double factor);
 bool survey_time_is_up(const struct survey *survey, double part); /* including queued steps */
-/* The same, for a stage of the search for segments, which then counts as incomplete. */
+/* Like survey_time_is_up, but also marks the search for segments as incomplete. */
 bool survey_must_stop(struct survey *survey, double part);
 bool survey_is_over(const struct survey *survey); /* including completed steps */
 
@@ -226,7 +227,7 @@ void survey_model(struct survey *survey);   /* updates the model */
 void survey_remodel(struct survey *survey); /* after a change of its segments */
 /* Lowest capacity of the segments on its path in the model, which no pair exceeds. */
 double survey_room(const struct survey *survey, int from, int to);
-/* True if other flows may slow this one down, segment `but` aside. */
+/* True if other flows may slow this flow down, ignoring segment `but`. */
 #define SURVEY_NONE SIZE_MAX
 bool survey_crowded(const struct survey *survey, const struct survey_flow *flows, size_t count,
 		    size_t flow, size_t but);

@@ -112,7 +112,7 @@ static void read_segments(struct survey *survey)
 		count += survey_fill(survey, s, busy, flows + count);
 	}
 	if (count > 1 && !survey_time_is_up(survey, 1))
-		survey_add(survey, SURVEY_FLOWS, flows, count, "shared links again");
+		survey_add(survey, SURVEY_FLOWS, flows, count, "rechecking shared links");
 	free(flows);
 	free(busy);
 }
@@ -139,7 +139,7 @@ bool survey_settle(struct survey *survey)
 	flows = xcalloc(hosts + 1, sizeof(*flows));
 	while (!survey_time_is_up(survey, 1) && left > 0 &&
 	       (count = pack(survey, waiting, &left, flows)) > 0)
-		survey_add(survey, SURVEY_FLOWS, flows, count, "pairs again");
+		survey_add(survey, SURVEY_FLOWS, flows, count, "rechecking pairs");
 	free(waiting);
 	free(flows);
 	return survey->trial_count > before;

@@ -33,7 +33,7 @@ int survey_params_parse(struct survey_params *params, char **groups, size_t host
 	const struct json *named;
 
 	if (!json)
-		return error_prefix(err, "parameters of the probe");
+		return error_prefix(err, "probe parameters");
 	*params = (struct survey_params){
 		.seconds = json_get_real(json, "seconds", 0),
 		.bytes = json_get_real(json, "bytes", 0),
@@ -136,7 +136,7 @@ int survey_report_parse(struct survey_report *out, const char *text, struct erro
 	int status = 0;
 
 	if (!json)
-		return error_prefix(err, "results of the probe");
+		return error_prefix(err, "probe results");
 	links = json_get(json, "links");
 	why = json_get_text(json, "why");
 	outline = json_get_text(json, "outline");

@@ -14,11 +14,11 @@ struct json;
 
 /* Prints the parameters of a survey of `hosts` hosts, for control_plan.probe. */
 void survey_params_print(const struct survey_params *params, size_t hosts, struct buf *out);
-/* `groups` is the caller's array [hosts], for params->groups; its texts are owned. */
+/* `groups` is the caller's array [hosts] for params->groups; the caller frees its strings. */
 int survey_params_parse(struct survey_params *params, char **groups, size_t hosts, const char *text,
 			struct error *err);
 
-/* Adds to such a text the number of training ranks per host, for trial steps. */
+/* Appends the number of training ranks per host to printed parameters, for trial steps. */
 void survey_slots_print(const size_t *slots, size_t hosts, struct buf *out);
 /* Caller frees; NULL: no trial steps. */
 size_t *survey_slots_parse(const char *text, size_t hosts);
@@ -31,9 +31,9 @@ struct survey_report {
 	double bytes;	       /* payload sent so far */
 	bool has_links;	       /* only some reports have them */
 	struct links links;    /* results so far; owned */
-	int *streams;	       /* [hosts * hosts] as of survey_streams, with the links; owned */
-	bool searched;	       /* as of survey_searched */
-	char *outline;	       /* tensors of a script that was tried, owned; NULL: unknown */
+	int *streams;	       /* [hosts * hosts] see survey_streams; sent with the links; owned */
+	bool searched;	       /* see survey_searched */
+	char *outline;	       /* a script's tensors, from a trial run; owned; NULL: unknown */
 };
 
 /* A row for each sender. Caller frees. */

@@ -14,6 +14,6 @@ char *cache_path(const char *kind, const char *name, struct error *err)
 		return xasprintf("%s/dstrain/%s/%s", cache, kind, name);
 	if (home && home[0] == '/')
 		return xasprintf("%s/.cache/dstrain/%s/%s", home, kind, name);
-	error_set(err, "there is no cache directory: neither HOME nor XDG_CACHE_HOME is set");
+	error_set(err, "cannot locate the cache directory; set HOME or XDG_CACHE_HOME");
 	return NULL;
 }

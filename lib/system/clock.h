@@ -7,8 +7,8 @@
 struct timespec;
 
 double clock_now(void);	 /* monotonic, seconds */
-double clock_wall(void); /* seconds since 1970 */
-/* A condition whose timed waits take clock_timespec(deadline). */
+double clock_wall(void); /* Unix time */
+/* Initialises a condition variable whose timed waits take clock_timespec(deadline). */
 void clock_cond_init(pthread_cond_t *cond);
 struct timespec clock_timespec(double at);
 int clock_poll_ms(double deadline); /* time left, for poll(): never negative */

@@ -2,7 +2,7 @@
 #ifndef DSTRAIN_LIB_SYSTEM_CORE_H
 #define DSTRAIN_LIB_SYSTEM_CORE_H
 
-/* From here on this process and its children leave no core file, unless DSTRAIN_CORE is "yes". */
+/* Disables core dumps for this process and its children, unless DSTRAIN_CORE is "yes". */
 void core_forbid(void);
 
 #endif

@@ -102,7 +102,7 @@ static int convert(struct buf *text, const char *name, const struct encoding *en
 		length = next_character(encoding, from + done, text->length - done, &code);
 		if (length == 0) {
 			buf_release(&out);
-			return error_set(err, "'%s' is %s, but byte %zu belongs to no character",
+			return error_set(err, "'%s' is %s, but has an invalid sequence at byte %zu",
 					 name, encoding->name, done + 1);
 		}
 		out.length += utf8_put((unsigned char *)buf_reserve(&out, 4), code);
@@ -193,8 +193,8 @@ static int convert_bytes(struct buf *text, size_t from, const char *name, size_t
 			line += text->data[k] == '\n';
 		return error_set(
 			err,
-			"'%s' is not UTF-8, and its encoding is unclear (line %zu, byte 0x%02x); "
-			"save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING",
+			"'%s' is not UTF-8, and its encoding cannot be detected (line %zu, byte "
+			"0x%02x); save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING",
 			name, line, (unsigned char)text->data[i]);
 	}
 	return convert(text, name, &encodings[WESTERN], err);

@@ -15,12 +15,12 @@ struct error;
  * Valid UTF-8 is unchanged.
  */
 int decode_text(struct buf *text, const char *name, struct error *err);
-/* The same for a part of a text, of whole lines, the first of which is number `line`. */
+/* Like decode_text, for a run of whole lines that starts at line number `line`. */
 int decode_part(struct buf *text, const char *name, size_t line, struct error *err);
 /* "\r\n" and "\r" become "\n". */
 void decode_lines(struct buf *text);
-/* Reads a file of settings into `out`, which is empty; "~/" is the home directory. No-break spaces,
- * which text copied from web pages has, become spaces. */
+/* Reads a configuration file into the empty buffer `out`, expanding "~/" in the path. Replaces
+ * no-break spaces, common in text copied from web pages, with spaces. */
 int decode_file(struct buf *out, const char *path, size_t limit, struct error *err);
 
 #endif

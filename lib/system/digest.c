@@ -130,6 +130,6 @@ int random_bytes(void *out, size_t length, struct error *err)
 {
 	assert(length <= INT_MAX);
 	if (RAND_bytes(out, (int)length) != 1)
-		return error_set(err, "no random bytes from the system");
+		return error_set(err, "cannot get random bytes from the system");
 	return 0;
 }

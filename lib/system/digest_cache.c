@@ -122,8 +122,9 @@ int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *pa
 	if (digest_file(hex, path, err) < 0 || file_stamp_read(&after, path, err) < 0)
 		return -1;
 	if (!file_stamp_equal(stamp, &after))
-		return error_set(err, "'%s' changed while it was read; wait until it is complete",
-				 path);
+		return error_set(
+			err, "'%s' changed while it was being read; wait until it is fully written",
+			path);
 	entry_write(hex, stamp);
 	return 0;
 }

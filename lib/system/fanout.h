@@ -16,7 +16,7 @@ typedef int fanout_action(void *arg, size_t i, struct error *err);
  */
 size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int *status,
 	      struct error *errors, const volatile int *stop);
-/* The same where one failure is enough: -1 and the error of the first item that failed. */
+/* Like fanout, but returns -1 with the error of the first item that failed. */
 int fanout_all(size_t count, size_t width, fanout_action *action, void *arg,
 	       const volatile int *stop, struct error *err);
 

@@ -16,24 +16,23 @@ struct json;
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err); /* appends */
 /* NULL if the file cannot be read, exceeds `limit` or is not JSON. Caller frees. */
 struct json *file_read_json(const char *path, size_t limit);
-/* Replaces a file atomically: temporary name, fsync, rename, fsync of the directory. Others cannot
- * read it. */
+/* Replaces a file atomically: temporary name, fsync, rename, fsync of the directory. The file is
+ * readable only by its owner. */
 int file_write(const char *path, const void *bytes, size_t length, struct error *err);
-/* The same for a file that the user asked for: others can read it, as far as the umask allows. */
+/* Like file_write, for an output that the user requested: its mode follows the umask. */
 int file_save(const char *path, const void *bytes, size_t length, struct error *err);
-/* The same without waiting for the disk: a power failure soon afterwards may leave an empty file.
- */
+/* Like file_write, without fsync: a power failure soon afterwards may leave an empty file. */
 int file_write_unsynced(const char *path, const void *bytes, size_t length, struct error *err);
 int file_write_all(int fd, const void *bytes, size_t length); /* retries; -1 with errno set */
 /* The number after `key` in a small file, such as one in /proc; UINT64_MAX if there is none. */
 uint64_t file_number(const char *path, const char *key);
-void file_close(int *fd); /* sets it to -1, which is allowed as input */
+void file_close(int *fd); /* sets *fd to -1; does nothing if it is -1 */
 int file_size(uint64_t *out, const char *path, struct error *err); /* regular files only */
 bool file_exists(const char *path);
 int dir_make(const char *path, struct error *err);  /* with parents, mode 0700; existing is fine */
 int file_sync(const char *path, struct error *err); /* a file or a directory */
-char *path_join(const char *dir, const char *name); /* caller frees, as the next */
-char *path_absolute(const char *path);		    /* from the working directory */
+char *path_join(const char *dir, const char *name); /* caller frees, also below */
+char *path_absolute(const char *path);		    /* relative to the working directory */
 
 char *path_expand(const char *path); /* "~/x" */
 /* Finds a program in `dirs`, which are separated as in $PATH; NULL if none has it. */

@@ -1,4 +1,4 @@
-/* Checks that the files a process reads have, and keep, the contents that were recorded. */
+/* Checks that the files a process reads match their recorded digests and remain unchanged. */
 #ifndef DSTRAIN_LIB_SYSTEM_FILE_WATCH_H
 #define DSTRAIN_LIB_SYSTEM_FILE_WATCH_H
 

@@ -49,11 +49,11 @@ static int gzip_check(const struct gzip *file, struct error *err)
 	if (code == Z_OK || code == Z_STREAM_END)
 		return 0;
 	if (code == Z_BUF_ERROR)
-		return error_set(err, "'%s' is truncated: its compressed data end early",
+		return error_set(err, "'%s' is truncated: unexpected end of compressed data",
 				 file->path);
 	if (code == Z_ERRNO)
 		return error_set(err, "cannot read '%s': %s", file->path, strerror(errno));
-	return error_set(err, "'%s' is damaged: %s", file->path,
+	return error_set(err, "'%s' is corrupt: %s", file->path,
 			 strlen(reason) > prefix ? reason + prefix : reason);
 }
 

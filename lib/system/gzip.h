@@ -14,12 +14,12 @@ int gzip_open(struct gzip **out, const char *path, struct error *err); /* regula
 int gzip_read(struct gzip *file, void *out, size_t length, size_t *got, struct error *err);
 void gzip_close(struct gzip *file); /* may be NULL */
 
-/* Appends a gzip file of the bytes, compressed quickly. */
+/* Appends the bytes in gzip format, with fast compression. */
 void gzip_pack(struct buf *out, const void *bytes, size_t length);
 
-/* Appends the bytes as a zlib stream, compressed quickly. */
+/* Appends the bytes as a zlib stream, with fast compression. */
 void gzip_deflate(struct buf *out, const void *bytes, size_t length);
-/* The reverse; -1 unless the stream holds exactly `length` bytes. */
+/* Inverse of gzip_deflate. Returns -1 unless the stream holds exactly `length` bytes. */
 int gzip_inflate(void *out, size_t length, const void *packed, size_t packed_length);
 
 #endif

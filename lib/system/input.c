@@ -95,7 +95,9 @@ static int read_pipe(struct input *input, struct buf *to, size_t most, struct er
 	if (got < 0)
 		return error_set(err, "cannot read %s: %s", input->name, strerror(errno));
 	if (!input->begun && to->length - start > 1 && memcmp(to->data + start, "\x1f\x8b", 2) == 0)
-		return error_set(err, "%s is compressed; name the file, or unpack it with gunzip",
+		return error_set(err,
+				 "%s is compressed; pass the file name instead, or decompress it "
+				 "with gunzip",
 				 input->name);
 	input->begun = true;
 	return got > 0;

@@ -1,4 +1,4 @@
-/* Libraries that a host may have, opened at run time. */
+/* Loads optional shared libraries at run time. */
 #ifndef DSTRAIN_LIB_SYSTEM_LIBRARY_H
 #define DSTRAIN_LIB_SYSTEM_LIBRARY_H
 
@@ -7,7 +7,8 @@
 
 struct error;
 
-/* A function pointer in a struct, from a list of calls such as runtime/gpu/foreign.h has. */
+/* Declares a function pointer member, from a list of calls such as that in runtime/gpu/foreign.h.
+ */
 #define LIBRARY_POINTER(name, arguments) int(*name) arguments;
 
 struct library_call {
@@ -15,15 +16,15 @@ struct library_call {
 	size_t offset;	  /* of its pointer in the struct */
 };
 
-/* False: this program is static, and finds none. */
+/* Returns false if this program is statically linked and cannot load libraries. */
 bool library_possible(void);
-/* The first of these names that is found; NULL: none. Stays open as long as the process, as drivers
- * do not bear to be closed. */
+/* Opens the first library in `names` that exists, or returns NULL. It is never closed, because
+ * drivers do not support being unloaded. */
 void *library_open(const char *const *names);
-/* Opens files that replace what a host lacks, in an order in which each finds those that it needs.
- * Later calls of library_open then find them by their usual names. */
+/* Loads libraries that the host lacks from files, in dependency order. Later calls of library_open
+ * find them under their usual names. */
 int library_load(char *const *paths, size_t count, struct error *err);
-/* Sets the pointers in *to. False, and the name, if the library lacks a function. */
+/* Sets the pointers in *to. If a function is missing, returns false with its name. */
 bool library_find(void *to, void *library, const struct library_call *calls, const char **missing);
 
 #endif

@@ -27,10 +27,10 @@ int limit_descriptors(size_t wanted, const char *what, struct error *err)
 	setrlimit(RLIMIT_NOFILE, &limit);
 	if (limit.rlim_cur >= wanted)
 		return 0;
-	return error_set(err,
-			 "%s need up to %zu open files, and the limit is %llu; raise it, as with: "
-			 "ulimit -n %zu",
-			 what, wanted, (unsigned long long)limit.rlim_cur, wanted);
+	return error_set(
+		err,
+		"%s need up to %zu open files, but the limit is %llu; raise it with: ulimit -n %zu",
+		what, wanted, (unsigned long long)limit.rlim_cur, wanted);
 }
 
 /* Files with the same two numbers in versions 1 and 2 of cgroups. */

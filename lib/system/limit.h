@@ -1,4 +1,4 @@
-/* Limits of this process: open files, and memory and processors, also those of its cgroup. */
+/* This process's limits on open files, memory and CPUs, including those of its cgroup. */
 #ifndef DSTRAIN_LIB_SYSTEM_LIMIT_H
 #define DSTRAIN_LIB_SYSTEM_LIMIT_H
 
@@ -7,7 +7,7 @@
 
 struct error;
 
-/* Raises the limit on open files to `wanted`, if it is lower. `what` for the error: "8 workers". */
+/* Raises the open file limit to at least `wanted`. `what` is for the error message: "8 workers". */
 int limit_descriptors(size_t wanted, const char *what, struct error *err);
 
 /* Memory limit of all processes in our cgroup, and its unused part. */
@@ -15,8 +15,8 @@ struct limit_memory {
 	uint64_t bytes, available_bytes;
 };
 struct limit_memory limit_memory(void);
-/* Path of the file with the number of kills by the OOM killer, after LIMIT_KILLS_KEY: in our
- * cgroup, or else on the whole machine. Caller frees. */
+/* Returns the path of the file that counts OOM kills, under LIMIT_KILLS_KEY, in our cgroup or else
+ * on the whole machine. Caller frees. */
 #define LIMIT_KILLS_KEY "oom_kill "
 char *limit_kills_file(void);
 

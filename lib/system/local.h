@@ -1,5 +1,4 @@
-/* Unix sockets between processes of one user, as files in a directory, whose path may have any
- * length. */
+/* Unix domain sockets between processes of one user, without a limit on the length of the path. */
 #ifndef DSTRAIN_LIB_SYSTEM_LOCAL_H
 #define DSTRAIN_LIB_SYSTEM_LOCAL_H
 
@@ -11,6 +10,6 @@ struct error;
  * user can use the new one. */
 int local_listen(int *out, const char *dir, const char *name, struct error *err);
 int local_connect(int *out, const char *dir, const char *name, struct error *err);
-bool local_peer_is_ours(int fd); /* the process at the other end is of this user */
+bool local_peer_is_ours(int fd); /* true if the peer has the same user ID */
 
 #endif

@@ -11,7 +11,7 @@ void log_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_info(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_debug(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* A warning for each line of a text, which may be NULL. */
+/* Logs each line of `lines`, which may be NULL, as a warning. */
 void log_warn_lines(const char *lines);
 
 /* Like log_info, for progress: not passed to log_also. */

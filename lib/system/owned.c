@@ -67,7 +67,7 @@ static void note_kept(struct removal *removal, const char *name)
 	if (removal->status != 0)
 		return;
 	removal->status = 1;
-	error_set(removal->err, "kept '%s': it contains '%s', which dstrain did not create",
+	error_set(removal->err, "not removing '%s': it contains '%s', which dstrain did not create",
 		  removal->root, name);
 }
 
@@ -134,8 +134,8 @@ int owned_create(const char *path, const char *kind, struct error *err)
 		return error_set(err, "cannot create directory '%s': %s", path, strerror(errno));
 	mark = xasprintf(OWNED_MARK "%s", kind);
 	if (next_entry(dir) && !has_mark(dir, mark))
-		status = error_set(err, "'%s' exists and was not created by dstrain; move it away",
-				   path);
+		status = error_set(
+			err, "'%s' exists and was not created by dstrain; move or rename it", path);
 	else if ((fd = openat(dirfd(dir), mark, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) < 0)
 		status = error_set(err, "cannot write '%s/%s': %s", path, mark, strerror(errno));
 	file_close(&fd);
@@ -172,7 +172,7 @@ bool owned_has_others(const char *path, const char *const *names)
 
 static int keep_unproven(const char *path, struct error *err)
 {
-	error_set(err, "kept '%s': dstrain did not create it", path);
+	error_set(err, "not removing '%s': dstrain did not create it", path);
 	return 1;
 }
 

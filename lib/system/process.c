@@ -61,7 +61,7 @@ static int pipes_open(struct pipes *pipes, struct error *err)
 	if (pipe2(pipes->in, O_CLOEXEC) == 0 && pipe2(pipes->out, O_CLOEXEC) == 0 &&
 	    pipe2(pipes->err, O_CLOEXEC) == 0 && pipe2(pipes->failure, O_CLOEXEC) == 0)
 		return 0;
-	error_set(err, "cannot make a pipe: %s", strerror(errno));
+	error_set(err, "cannot create a pipe: %s", strerror(errno));
 	pipes_close(pipes);
 	return -1;
 }

@@ -29,21 +29,20 @@ struct process {
 	void *state;
 };
 
-/* Starts argv[0] (a path) here, in a process group of its own, which dies with this process. Call
- * it from the main thread. `environment` is NULL-terminated "NAME=value" texts added to ours; may
- * be NULL. */
+/* Starts argv[0] (a path) locally, in a new process group that dies with this process. Call it from
+ * the main thread. `environment` is a NULL-terminated list of "NAME=value" strings added to ours,
+ * and may be NULL. */
 int process_start(struct process *out, char *const argv[], char *const environment[],
 		  struct error *err);
-/* As process_start, from a thread that outlives it, with the given streams: the process has none,
- * and the caller closes them. */
+/* Like process_start, but on the given streams, which the caller closes. The calling thread must
+ * outlive the process. */
 int process_start_on(struct process *out, char *const argv[], const int streams[3],
 		     struct error *err);
-/* As process_start, for a command line of the user's: a shell runs it, which reads `input`, and
- * whose output is our stderr. What it leaves running goes on, such as a program that delivers mail.
- */
+/* Like process_start, for a user's shell command. It reads `input` and writes to our stderr. Its
+ * background processes, such as a mail delivery agent, keep running after it exits. */
 int process_start_shell(struct process *out, const char *command, char *const environment[],
 			int input, struct error *err);
-/* A program whose output joins ours: its stdout and stderr are our stderr, and it reads nothing. */
+/* A program that writes its stdout and stderr to our stderr, and has no input. */
 struct process_joining {
 	char *const *argv;	  /* a name without a slash is searched for in PATH */
 	char *const *environment; /* as above */
@@ -51,15 +50,15 @@ struct process_joining {
 	int passed;		  /* the descriptor that it gets as number 3; -1: none */
 	bool quiet;		  /* its output is dropped instead */
 };
-/* As process_start, from a thread that outlives it. The process has no streams. All that it starts
- * in its process group dies with us, too. */
+/* Like process_start, without streams. The calling thread must outlive the process. Everything in
+ * its process group also dies with this process. */
 int process_start_joining(struct process *out, const struct process_joining *program,
 			  struct error *err);
-/* Takes over a child of this process that another one has started for it, as if
- * process_start_joining had: with our limits, and a session of its own. -1: there is none. */
+/* Adopts a child that another process started on our behalf, as if process_start_joining had
+ * started it, with our limits and a new session. Returns -1 if there is no such child. */
 int process_adopt(struct process *out, int pid);
-int process_pid(const struct process *process); /* 0: it has ended, or is a remote one */
-/* True if a signal or a debugger has stopped it, and it has not ended. False for remote ones. */
+int process_pid(const struct process *process); /* 0: exited or remote */
+/* True if a signal or a debugger has stopped the process. Always false for remote processes. */
 bool process_is_stopped(const struct process *process);
 int process_wait(struct process *process, double deadline, struct process_status *status);
 void process_kill(struct process *process, int signal);

@@ -42,7 +42,7 @@ static int listen_to(struct process *process, double deadline, struct buf *outpu
 		if (stop_signal())
 			return error_set(err, "interrupted");
 		if (clock_now() >= deadline)
-			return error_set(err, "it does not end in time");
+			return error_set(err, "timed out");
 		if (poll(ready, ARRAY_SIZE(ready),
 			 clock_poll_ms(fmin(deadline, clock_now() + GLANCE_S))) <= 0)
 			continue;

@@ -1,4 +1,4 @@
-/* The file of this program, as copies of it need it. */
+/* Reads and inspects dstrain's own executable, for copying it to hosts. */
 #ifndef DSTRAIN_LIB_SYSTEM_PROGRAM_H
 #define DSTRAIN_LIB_SYSTEM_PROGRAM_H
 
@@ -9,25 +9,25 @@
 struct buf;
 struct error;
 
-/* Appends the parts of this program's file that are loaded to run it, as strip(1) leaves them:
- * debug information is often the larger half. */
+/* Appends the loadable parts of this executable, as strip(1) would leave them. Debug information is
+ * often more than half of the file. */
 int program_read(struct buf *out, struct error *err);
 
-/* Checksum of a program's file, in hex. It notices damage, not forgery, and takes a fraction of a
- * millisecond, as every worker computes it when it starts. */
+/* Computes an executable's checksum, in hex. It detects corruption, not tampering, and takes less
+ * than a millisecond, because every worker computes it at startup. */
 void program_checksum(char hex[DIGEST_HEX], const void *bytes, size_t length);
 /* "" if the file cannot be read. */
 void program_file_checksum(char hex[DIGEST_HEX], const char *path);
 /* Checksum of the file that this process runs. */
 void program_own_checksum(char hex[DIGEST_HEX]);
 
-/* The file that loads a program and its libraries; NULL: it is static. Caller frees. */
+/* Returns the path of a program's dynamic loader, or NULL if it is static. Caller frees. */
 char *program_loader(const struct buf *program);
-/* x of the newest glibc 2.x that a program names; 0: it names none. */
+/* Returns x for the newest glibc 2.x that a program requires, or 0 if it requires none. */
 unsigned program_glibc(const struct buf *program);
 
-/* Path of an existing file, which is given from the directory of this program; or NULL. Caller
- * frees. */
+/* Resolves `name` relative to this executable's directory. Returns NULL if the file does not exist.
+ * Caller frees. */
 char *program_beside(const char *name);
 
 #endif

@@ -61,7 +61,7 @@ static int new_socket(const struct endpoint *end, struct error *err)
 	int fd = socket(end->at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
 	if (fd < 0)
-		return error_set(err, "cannot make a socket: %s", strerror(errno));
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	sock_prepare(fd);
 	return fd;
 }
@@ -148,7 +148,7 @@ int sock_connect(int *out, const char *address, uint16_t port, double deadline, 
 		ready = poll(&wait, 1, clock_poll_ms(deadline));
 	} while (ready < 0 && errno == EINTR);
 	if (ready == 0)
-		error_set(err, "cannot connect: no answer");
+		error_set(err, "cannot connect: timed out");
 	if (ready == 0 || sock_connected(wait.fd, err) < 0) {
 		close(wait.fd);
 		return -1;

@@ -13,14 +13,17 @@ struct iovec;
 enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 
 /* Remedy for an unreachable port of a worker. */
-#define SOCK_CLOSED_ADVICE                                                                       \
-	"open the port in the firewall (transport: {port: ...} fixes it), or set `network:` to " \
+#define SOCK_CLOSED_ADVICE                                                                      \
+	"open the port in the firewall (set a fixed port with transport: {port: ...}), or set " \
+	"`network:` to "                                                                        \
 	"a network that both hosts share"
 
 /* An MTU black hole, with the size of the packets, and its remedy. */
-#define SOCK_MTU_PROBLEM "small packets arrive, but those of %u bytes are lost (an MTU black hole)"
-#define SOCK_MTU_ADVICE \
-	"lower the MTU of both hosts to that of the path, as with `ip link set DEVICE mtu 1400`"
+#define SOCK_MTU_PROBLEM \
+	"small packets arrive, but packets of %u bytes are dropped (an MTU black hole)"
+#define SOCK_MTU_ADVICE                                                                          \
+	"lower the MTU of both hosts to the path MTU, for example with `ip link set DEVICE mtu " \
+	"1400`"
 
 /* *port 0 means any; it becomes the actual port. */
 int sock_listen(int *out, const char *address, uint16_t *port, struct error *err);
@@ -29,18 +32,18 @@ int sock_accept(int listener); /* a descriptor, or -1 with errno: EAGAIN if none
 /* Starts to connect. Once the socket is writable, sock_connected returns the result. */
 int sock_dial(int *out, const char *address, uint16_t port, struct error *err);
 int sock_connected(int fd, struct error *err);
-/* The same in one go, blocking until the deadline (clock_now). */
+/* Connects synchronously, blocking until the deadline (clock_now). */
 int sock_connect(int *out, const char *address, uint16_t port, double deadline, struct error *err);
 
 /* Returns the number of bytes transferred; 0: none at the moment; -1: the connection is lost, err
  * has the reason. */
 long sock_read(int fd, void *bytes, size_t length, struct error *err);
 long sock_write(int fd, const struct iovec *parts, int count, struct error *err);
-/* Sets the timeout after which the connection is lost if the peer's machine does not answer. Its
- * kernel answers even if the peer itself hangs. */
+/* Sets the timeout after which the connection fails if the peer's machine does not respond. Its
+ * kernel responds even if the peer process hangs. */
 void sock_watch(int fd, double seconds);
-/* Longest silence on a connection whose link is down for so many seconds: TCP may pause for as long
- * again before it resends. */
+/* Returns the longest silence on a connection whose link is down for `outage_s`. TCP may back off
+ * for as long again before it retransmits. */
 double sock_silence(double outage_s);
 size_t sock_unsent(int fd); /* bytes that the peer has not acknowledged */
 void sock_end(int fd);	    /* ends writing; the peer reads end of file after the data */

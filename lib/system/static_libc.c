@@ -30,7 +30,8 @@ int dlclose(void *library)
 
 char *dlerror(void)
 {
-	static char text[] = "the static dstrain, which runs on this host, opens no libraries";
+	static char text[] =
+		"this host runs the statically linked dstrain, which cannot load shared libraries";
 
 	return text;
 }

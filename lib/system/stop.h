@@ -7,10 +7,10 @@
 /* Installs the handlers for SIGINT, SIGTERM, SIGUSR1 and SIGHUP; SIGPIPE is ignored, and SIGHUP
  * too if `alone` or if it was before (nohup). Call once, before threads. */
 void stop_install(bool alone);
-int stop_fd(void);		     /* readable when a signal came; for poll() */
-int stop_take(void);		     /* the next signal that came, or 0; does not block */
-int stop_signal(void);		     /* the first signal that ever came, or 0 */
+int stop_fd(void);		     /* readable after a signal; for poll() */
+int stop_take(void);		     /* next pending signal, or 0; does not block */
+int stop_signal(void);		     /* first signal ever received, or 0 */
 const volatile int *stop_flag(void); /* the variable behind stop_signal */
-void stop_note(int signal);	     /* sets stop_signal and stop_flag as if it had come */
+void stop_note(int signal);	     /* acts as if `signal` had been received */
 
 #endif

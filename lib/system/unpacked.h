@@ -1,8 +1,8 @@
 /*
- * Contents of a large gzip file in memory that all processes of this machine share: a decompressed
- * copy in the user's cache (${XDG_CACHE_HOME:-~/.cache}/dstrain/data), mapped for reading. `dstrain
- * clean` removes the copies. They are few, of limited size, and not used after a reboot, so that no
- * fsync is needed.
+ * Shares the contents of a large gzip file between the processes of a machine, through a
+ * decompressed, memory-mapped copy in the user's cache (${XDG_CACHE_HOME:-~/.cache}/dstrain/data).
+ * `dstrain clean` removes the copies. Their number and size are limited, and they are not reused
+ * after a reboot, so no fsync is needed.
  */
 #ifndef DSTRAIN_LIB_SYSTEM_UNPACKED_H
 #define DSTRAIN_LIB_SYSTEM_UNPACKED_H
@@ -11,14 +11,14 @@
 #include <stddef.h>
 
 struct unpacked {
-	void *bytes; /* NULL: nothing is mapped; not to be written; the caller's, to munmap */
+	void *bytes; /* read-only; the caller calls munmap; NULL: nothing is mapped */
 	size_t length;
 };
 
 /*
- * Maps the copy; the first of several processes makes it, the others wait some seconds. Returns
- * false without a copy (the file is small, not compressed, damaged or missing, or there is no
- * room): then read the file itself, which reports its errors.
+ * Maps the copy. The first process creates it while the others wait for several seconds. Returns
+ * false if the file is small, uncompressed, corrupt or missing, or the disk is full; the caller
+ * then reads the file itself, which reports any error.
  */
 bool unpacked_map(struct unpacked *out, const char *path);
 

@@ -102,7 +102,7 @@ r.yaml: ok"
 
 @test "a list instead of keys" {
 	printf -- '- name: x\n' >r.yaml
-	refused "r.yaml:1:1: must be 'key: value' lines, not a list"
+	refused "r.yaml:1:1: expected 'key: value' lines, but found a list"
 }
 
 @test "a quote without end" {
@@ -112,7 +112,7 @@ r.yaml: ok"
 
 @test "a duplicate key" {
 	recipe <<<$'train: {epochs: 1}\nseed: 1\ntrain: {epochs: 2}'
-	refused "r.yaml:5:1: duplicate key 'train'; first in line 3"
+	refused "r.yaml:5:1: duplicate key 'train'; first defined on line 3"
 }
 
 @test "a key without value" {
@@ -141,7 +141,7 @@ r.yaml: ok"
 	recipe <<<$'train: {epochs: 99999999999999999999}'
 	refused "r.yaml:3:17: train.epochs: '99999999999999999999' is too large"
 	recipe <<<$'train: {batch: 1000000000000}'
-	refused "r.yaml:3:16: train.batch: '1000000000000' is out of range: 1 to 10000000"
+	refused "r.yaml:3:16: train.batch: '1000000000000' is out of range; expected 1 to 10000000"
 }
 
 @test "a learning rate that is not a number" {
@@ -155,8 +155,8 @@ r.yaml: ok"
 
 @test "values out of range" {
 	recipe <<<$'train: {batch: 0, optimizer: {momentum: 1.5}}'
-	refused "r.yaml:3:16: train.batch: '0' is out of range: 1 to 10000000" \
-		"r.yaml:3:41: train.optimizer.momentum: '1.5' is out of range: 0 to 0.9999"
+	refused "r.yaml:3:16: train.batch: '0' is out of range; expected 1 to 10000000" \
+		"r.yaml:3:41: train.optimizer.momentum: '1.5' is out of range; expected 0 to 0.9999"
 }
 
 @test "wrong types" {
@@ -172,18 +172,18 @@ r.yaml: ok"
 	run --separate-stderr "$DSTRAIN" check r.yaml
 	assert_equal "$status" 2
 	# shellcheck disable=SC2154 # set by run
-	assert_equal "${stderr_lines[0]}" "r.yaml:3:7: seed: needs one value, not a list"
-	assert_equal "${stderr_lines[1]}" "r.yaml:4:7: name: needs a value on its line"
+	assert_equal "${stderr_lines[0]}" "r.yaml:3:7: seed: needs a single value, not a list"
+	assert_equal "${stderr_lines[1]}" "r.yaml:4:7: name: needs a value"
 	assert_equal "${stderr_lines[-2]}" \
-		"r.yaml:5:13: 'checkpoint' needs keys below it, not a value"
-	assert_equal "${stderr_lines[-1]}" "r.yaml:6:8: 'train' needs keys below it, not a list"
+		"r.yaml:5:13: 'checkpoint' must be a mapping of keys, not a value"
+	assert_equal "${stderr_lines[-1]}" "r.yaml:6:8: 'train' must be a mapping of keys, not a list"
 }
 
 @test "unknown names" {
 	recipe <<<$'sync: {strategy: bps}\ncompress: zip\ntrain: {schedule: {name: cosin}}'
-	refused "r.yaml:3:18: no sync strategy 'bps'; did you mean 'bsp'?" \
-		"r.yaml:4:11: no compression scheme 'zip'; see \`dstrain list compress\`" \
-		"r.yaml:5:26: no schedule 'cosin'; did you mean 'cosine'?"
+	refused "r.yaml:3:18: unknown sync strategy 'bps'; did you mean 'bsp'?" \
+		"r.yaml:4:11: unknown compression scheme 'zip'; see \`dstrain list compress\`" \
+		"r.yaml:5:26: unknown schedule 'cosin'; did you mean 'cosine'?"
 }
 
 @test "every category refuses an unknown name" {
@@ -225,7 +225,7 @@ r.yaml: ok"
 	printf 'data: {format: csv, train: data.csv}\nmodel: softmax\n' >r.yaml
 	refused "r.yaml:1:16: $PWD/data.csv:2: 1 fields, but the first record has 2"
 	recipe <<<$'train: {batch: 10001}'
-	refused "r.yaml:3:16: train.batch: 10001 is more than the 10000 training samples"
+	refused "r.yaml:3:16: train.batch: 10001 exceeds the number of training samples (10000)"
 }
 
 @test "labels that count from 1 are one class too many for those who count them, and that is said" {
@@ -269,10 +269,10 @@ r.yaml: ok"
 	END
 	refused "r.yaml:1:7: name: 'a/b' is not a valid directory name" \
 		"r.yaml:2:1: unknown key 'sycn'; did you mean 'sync'?" \
-		"r.yaml:3:16: no data format 'synthtic'; did you mean 'synthetic'?" \
-		"r.yaml:4:17: train.epochs: '0' is out of range: 1 to 1000000" \
+		"r.yaml:3:16: unknown data format 'synthtic'; did you mean 'synthetic'?" \
+		"r.yaml:4:17: train.epochs: '0' is out of range; expected 1 to 1000000" \
 		"r.yaml:4:36: train.optimizer.lr: 'nan' is not a finite number" \
-		"r.yaml:5:1: duplicate key 'name'; first in line 1" \
+		"r.yaml:5:1: duplicate key 'name'; first defined on line 1" \
 		"r.yaml:6:30: model.hidden: 'x' is not a whole number" \
 		"r.yaml:7:6: 'seed' needs a value" \
 		"r.yaml:8:19: transport.port: '99-1' is neither a port nor a range such as 40000-40100"
@@ -287,7 +287,7 @@ r.yaml: ok"
 		--set a..b=1
 	assert_equal "$status" 2
 	assert_equal "$stderr" "--set: 'foo' is not of the form KEY=VALUE
---set: 'a..b' is not a key such as train.epochs
+--set: invalid key 'a..b'; expected a key such as train.epochs
 --set: train.epochs: 'x' is not a whole number
 --set: unknown key 'train.x'"
 }
@@ -297,7 +297,7 @@ r.yaml: ok"
 	for set in sync=dpsgd sync=asp; do
 		run "$DSTRAIN" check r.yaml --hosts local:4 --set data.shard=by_label --set "$set"
 		assert_success
-		assert_output --partial "train.optimizer=adam: with sync.strategy=${set#*=} each rank scales its steps by its own samples"
+		assert_output --partial "train.optimizer=adam: with sync.strategy=${set#*=}, each rank adapts its step sizes to its own data"
 	done
 	for set in sync=bsp data.shard=iid train.optimizer=sgd; do
 		run "$DSTRAIN" check r.yaml --hosts local:4 --set sync=dpsgd --set data.shard=by_label --set "$set"
@@ -352,7 +352,7 @@ r.yaml: ok"
 	recipe <<<$'train: {batch: {size: 96, share: fair}}'
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2
-	assert_output --partial "r.yaml:3:34: train.share: unknown value 'fair'; one of equal, measured"
+	assert_output --partial "r.yaml:3:34: train.share: unknown value 'fair'; expected one of equal, measured"
 	assert_output --partial "unknown key 'train.batch.size'"
 }
 
@@ -391,7 +391,7 @@ r.yaml: ok"
 	run --separate-stderr "$DSTRAIN" check r.yaml --json
 	assert_equal "$(json 'it["valid"]' <<<"$output")" False
 	assert_equal "$(json 'it["problems"][0]' <<<"$output")" \
-		"r.yaml:3:1: duplicate key 'model'; first in line 2"
+		"r.yaml:3:1: duplicate key 'model'; first defined on line 2"
 	printf 'data: synthetic\nmodel: {preset: mlp, hidden: [8, 4]}\n' >r.yaml
 	run --separate-stderr "$DSTRAIN" check r.yaml --json
 	assert_success
@@ -418,7 +418,7 @@ r.yaml: ok"
 	printf 'hosts:\n  a: {slots: 0}\n  b: {prot: 22}\n' >h.yaml
 	run --separate-stderr "$DSTRAIN" check r.yaml --hosts h.yaml
 	assert_equal "$status" 2
-	assert_equal "${stderr_lines[0]}" "h.yaml:2:14: slots: '0' is out of range: 1 to 4096"
+	assert_equal "${stderr_lines[0]}" "h.yaml:2:14: slots: '0' is out of range; expected 1 to 4096"
 	assert_equal "${stderr_lines[1]}" "h.yaml:3:7: unknown key 'prot'; did you mean 'port'?"
 	run "$DSTRAIN" check r.yaml --hosts local:2
 	assert_success
@@ -472,7 +472,7 @@ r.yaml: ok"
 	recipe <<<$'name: &a [*a]'
 	run timeout 5 "$DSTRAIN" check r.yaml
 	assert_failure 2
-	assert_output --partial "nested more than 16 deep"
+	assert_output --partial "nested more than 16 levels deep"
 	{
 		echo 'a0: &a0 {x: 1}'
 		for i in {1..14}; do echo "a$i: &a$i [*a$((i - 1)), *a$((i - 1)), *a$((i - 1)), *a$((i - 1))]"; done

@@ -55,7 +55,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	truncate -s -1 run/checkpoints/step-60/optimizer.safetensors
 	run ./dstrain ckpt verify run
 	assert_failure 1
-	assert_line --regexp "^problem step-60: the checksum of 'model.safetensors' is wrong$"
+	assert_line --regexp "^problem step-60: checksum mismatch for 'model.safetensors'$"
 	assert_line --regexp "^problem step-60: 'optimizer.safetensors' has [0-9]+ bytes instead of [0-9]+$"
 	assert_line --regexp "1 checkpoint is not valid; .*: run/checkpoints/step-40$"
 	run --separate-stderr ./dstrain ckpt verify run --json
@@ -86,11 +86,11 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_failure 1
 	assert_line --regexp "^problem step-20: cannot open '.*optimizer.safetensors'"
 	assert_line --regexp "^problem step-40: cannot open '.*manifest.json'"
-	assert_line "problem step-70: it is of step 60"
+	assert_line "problem step-70: its manifest is for step 60"
 	assert_line --partial "no valid checkpoint in 'run'"
 	echo '{}' >run/checkpoints/step-40/manifest.json
 	run ./dstrain ckpt verify run
-	assert_line "problem step-40: manifest.json is not that of a checkpoint"
+	assert_line "problem step-40: manifest.json is not a checkpoint manifest"
 }
 
 @test "what was begun and left is named, and is no failure" {
@@ -115,7 +115,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 @test "what is no run and no checkpoint is said" {
 	run ./dstrain ckpt list nowhere
 	assert_failure 2
-	assert_output "dstrain: error: no run directory or run 'nowhere'; see \`dstrain ps\`"
+	assert_output "dstrain: error: no run or run directory named 'nowhere'; see \`dstrain ps\`"
 	mkdir empty
 	run ./dstrain ckpt verify empty
 	assert_failure 1

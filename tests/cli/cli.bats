@@ -139,7 +139,7 @@ dstrain: error: unknown flag '--xyzzy'"
 	assert_equal "$("$DSTRAIN" check --print --set train.epochs=3 -- r.yaml)" "$expected"
 	run "$DSTRAIN" run r.yaml --dry_run --run_dir=x --fanout 0
 	assert_failure 2
-	assert_line "dstrain: error: --fanout: '0' is out of range: 1 to 1024"
+	assert_line "dstrain: error: --fanout: '0' is out of range; expected 1 to 1024"
 	refute_output --partial unknown
 }
 
@@ -164,7 +164,7 @@ dstrain: error: unknown flag '--xyzzy'"
 	assert_line "dstrain: error: '--hosts' needs a value (WHERE)"
 	run "$DSTRAIN" check r.yaml --color sometimes --json=perhaps
 	assert_failure 2
-	assert_line "dstrain: error: --color: unknown value 'sometimes'; one of auto, always, never"
+	assert_line "dstrain: error: --color: unknown value 'sometimes'; expected one of auto, always, never"
 	assert_line "dstrain: error: --json: 'perhaps' is not a boolean; use yes or no"
 }
 

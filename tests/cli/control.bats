@@ -71,7 +71,7 @@ killed() { # DIR
 	for command in status logs stop attach; do
 		run ./dstrain "$command" run
 		assert_failure 2
-		assert_output --partial "'run' is ambiguous: '$PWD/a/run', '$PWD/b/run'; give the directory"
+		assert_output --partial "'run' is ambiguous: '$PWD/a/run', '$PWD/b/run'; specify the run directory"
 	done
 	./dstrain status a/run
 	train --quiet --run-dir runs/run
@@ -177,7 +177,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	wait_for 8 nothing_runs
 	for command in status stop attach; do
 		run ./dstrain "$command" run
-		assert_output --partial "was killed; no valid checkpoint in '$PWD/run/checkpoints'; to start anew: dstrain run $PWD/run/recipe.yaml --run-dir ANOTHER"
+		assert_output --partial "was killed; no valid checkpoint in '$PWD/run/checkpoints'; to start over: dstrain run $PWD/run/recipe.yaml --run-dir NEW_DIR"
 		refute_output --partial "dstrain resume"
 	done
 }

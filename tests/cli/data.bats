@@ -296,9 +296,9 @@ print(said["samples"], abs(said["loss"] - json.load(open("run/result.json"))["te
 	assert_output '40 True'
 	run ./dstrain eval run --set seed=7
 	assert_failure 2
-	assert_output --partial 'another share or seed'
+	assert_output --partial 'cannot change the share or the seed'
 	run ./dstrain check recipe.yaml --set data.test=part-1.csv
-	assert_output --partial "'$PWD/part-1.csv' is among the files of data.train"
+	assert_output --partial "'$PWD/part-1.csv' is also listed in data.train"
 }
 
 @test "parts of a batch by speed suit every strategy" {

@@ -69,7 +69,7 @@ waits() {
 	wait_for 60 has_changes run 3
 	run ./dstrain resize run --ranks 5..6
 	assert_failure 1
-	assert_output --partial "the run needs at least 5 ranks, and the hosts have 2"
+	assert_output --partial "the run requires at least 5 ranks, but the hosts have only 2"
 	./dstrain stop run
 	ends 143
 	mapfile -t rows < <(changes run)
@@ -93,20 +93,20 @@ waits() {
 	assert_output --partial "continuing with 2 ranks from step 0"
 	run timeout 100 ./dstrain run recipe.yaml --run-dir few --hosts hosts.yaml --ranks 3..3 --patience 1s
 	assert_failure 3
-	assert_output --partial "waiting for hosts for 1.0s"
-	assert_output --partial "2 ranks can train, and --ranks asks for at least 3"
+	assert_output --partial "waiting up to 1.0s for more hosts"
+	assert_output --partial "only 2 ranks can train, but --ranks requires at least 3"
 }
 
 @test "what cannot outlive its hosts is refused, and so is a range that no host fills" {
 	run train --ranks 2-8
 	assert_failure 2
-	assert_output --partial "--ranks: '2-8' is not a range such as 2..8"
+	assert_output --partial "--ranks: invalid range '2-8'; expected MIN..MAX, such as 2..8"
 	run train --ranks 3..8
 	assert_failure 2
-	assert_output --partial "--ranks asks for at least 3 ranks, and the hosts have 2"
+	assert_output --partial "--ranks requires at least 3 ranks, but the hosts have only 2"
 	run ./dstrain run --launch --hosts local:2 --ranks 1..2 -- true
 	assert_failure 2
-	assert_output --partial "launched programs have their own"
+	assert_output --partial "--ranks cannot be used with --launch"
 	begin 5 "${endless[@]}"
 	run ./dstrain resize run --hosts local:1
 	assert_failure 1

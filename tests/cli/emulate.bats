@@ -54,7 +54,7 @@ is() { # EXPRESSION, of awk
 	assert_line --partial '"world": 3'
 	run ./dstrain bench allreduce --emulate net.yaml --hosts local:5
 	assert_failure 2
-	assert_output --partial "net.yaml' has room for 4 ranks, not for 5"
+	assert_output --partial "net.yaml' describes only 4 ranks, but 5 are needed"
 	run ./dstrain check recipe.yaml --emulate net.yaml --hosts local:5
 	assert_failure 2
 	assert_output --partial "has room for 4 ranks, not for 5"
@@ -83,7 +83,7 @@ is() { # EXPRESSION, of awk
 	printf 'hosts: 2\nnic: fast\n' >bad.yaml
 	run ./dstrain check recipe.yaml --emulate bad.yaml
 	assert_failure 2
-	assert_output --partial "bad.yaml:2:6: 'fast' is not a rate such as 100mbit, 1gbit or none"
+	assert_output --partial "bad.yaml:2:6: invalid rate 'fast'; expected a value such as 100mbit, 1gbit or none"
 	run ./dstrain run recipe.yaml --emulate missing.yaml
 	assert_failure 2
 	assert_output --partial "missing.yaml"
@@ -140,10 +140,10 @@ is() { # EXPRESSION, of awk
 	assert_line --regexp 'plan: flat, given order, predicted .* s per step'
 	run planned --set sync.allreduce=tree --hosts local:2
 	assert_success
-	assert_line --partial "plan: none supports sync.strategy 'bsp' with sync.allreduce 'tree'; ranks keep their order"
+	assert_line --partial "plan: no plan supports sync.strategy 'bsp' with sync.allreduce 'tree'; keeping the given rank order"
 	run ./dstrain resume run --set train.steps=6
 	assert_success
-	assert_line --partial "plan: none, as before"
+	assert_line --partial "plan: none (saved plan)"
 	run planned --set sync.allreduce=tree --hosts local:2 --set sync.order=planned
 	assert_failure 2
 	assert_output --partial "no plan supports sync.strategy 'bsp' with sync.allreduce 'tree'; set sync.order=given"

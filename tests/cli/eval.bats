@@ -50,7 +50,7 @@ samples() { # COUNT SEED
 	printf x | dd of=run/checkpoints/step-64/model.safetensors bs=1 seek=200 conv=notrunc status=none
 	run ./dstrain eval run/checkpoints/step-64
 	assert_failure 1
-	assert_output --partial "the checksum of 'model.safetensors' is wrong"
+	assert_output --partial "checksum mismatch for 'model.safetensors'"
 	run --separate-stderr ./dstrain eval run --json
 	assert_success
 	assert_equal "$(value step)" 60

@@ -7,7 +7,7 @@ load ../support/cgroup
 @test "too few open files for so many workers is said before anything starts" {
 	run bash -c 'ulimit -n 40 && exec ./dstrain run recipe.yaml --hosts local:8 --run-dir run'
 	assert_failure 1
-	assert_output --regexp "8 workers on 1 host need up to [0-9]+ open files, and the limit is 40; raise it, as with: ulimit -n [0-9]+"
+	assert_output --regexp "8 workers on 1 host need up to [0-9]+ open files, but the limit is 40; raise it with: ulimit -n [0-9]+"
 	[ ! -s run/metrics.jsonl ]
 }
 
@@ -36,7 +36,7 @@ load ../support/cgroup
 	printf 'data: {format: csv, train: wide.csv}\nmodel: softmax\ntrain: {batch: 1}\n' >wide.yaml
 	run bash -c 'ulimit -v 1000000 && exec timeout 60 ./dstrain check wide.yaml'
 	assert_failure 1
-	assert_output --regexp "error: out of memory: cannot allocate [0-9]+ bytes, after '.*wide.csv' was opened"
+	assert_output --regexp "error: out of memory: cannot allocate [0-9]+ bytes after opening '.*wide.csv'"
 }
 
 @test "a long line takes memory for itself alone" {
@@ -49,7 +49,7 @@ load ../support/cgroup
 @test "too few open files for many hosts is said before one is connected to" {
 	run bash -c 'ulimit -n 100 && exec timeout 60 ./dstrain run recipe.yaml --hosts "host[001-100].invalid" --run-dir run --set train.batch=200'
 	assert_failure 1
-	assert_output --regexp "error: 100 workers on 100 hosts need up to 2124 open files, and the limit is 100; raise it, as with: ulimit -n 2124"
+	assert_output --regexp "error: 100 workers on 100 hosts need up to 2124 open files, but the limit is 100; raise it with: ulimit -n 2124"
 	refute_output --partial invalid
 }
 
@@ -68,7 +68,7 @@ load ../support/cgroup
 		assert_output --partial "and the limit is $((enough - 1))"
 		run bash -c "ulimit -n $enough; needs --run-dir $transport --set transport=$transport"
 		if [ "$transport" = inproc ]; then # one worker with all ranks
-			assert_output --regexp "the connections of 32 ranks need up to [0-9]+ open files, and the limit is $enough"
+			assert_output --regexp "the connections of 32 ranks need up to [0-9]+ open files, but the limit is $enough"
 			[[ $output =~ ulimit\ -n\ ([0-9]+) ]]
 			run bash -c "ulimit -n ${BASH_REMATCH[1]}; needs --run-dir more --set transport=$transport"
 		fi
@@ -114,7 +114,7 @@ load ../support/cgroup
 	END
 	assert_equal "$(cat status)" 1
 	run cat said
-	assert_output --regexp "error: cannot write 'run/checkpoints/\.step-[0-9]+\.tmp/[a-z0-9-]+\.safetensors': No space left on device; the checkpoint needs [0-9]+ more bytes, and [0-9]+ are free; make room, and resume"
+	assert_output --regexp "error: cannot write 'run/checkpoints/\.step-[0-9]+\.tmp/[a-z0-9-]+\.safetensors': No space left on device; the checkpoint needs [0-9]+ more bytes, but only [0-9]+ are free; free some disk space and resume"
 	[[ $output =~ needs\ ([0-9]+)\ more\ bytes,\ and\ ([0-9]+)\ are ]]
 	[ "${BASH_REMATCH[1]}" -gt "${BASH_REMATCH[2]}" ]
 	[ "${BASH_REMATCH[1]}" -lt 200000 ]

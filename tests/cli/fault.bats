@@ -226,7 +226,7 @@ finishes_twice() {
 	assert_equal "$(cat status)" 1
 	assert_said --regexp "error: (checkpoint of step [0-9]+: )?cannot write 'run/[^']+': No space left on device"
 	case $output in # the manifest is a few bytes; what else a checkpoint has is counted
-	*"error: cannot write 'run/checkpoints/"*) assert_output --regexp "; the checkpoint needs [1-9][0-9]{3} more bytes, and [0-9]+ are free; make room" ;;
+	*"error: cannot write 'run/checkpoints/"*) assert_output --regexp "; the checkpoint needs [1-9][0-9]{3} more bytes, but only [0-9]+ are free; free some disk space" ;;
 	esac
 	refute_output --regexp 'rank [01] on'
 	assert_said --regexp "the checkpoint of step [0-9]+ is kept"

@@ -59,9 +59,9 @@ refused() { # ERROR FILE [FLAGS]
 @test "damaged files of llm.c are refused" {
 	cp "$made/llmc.bin" "$made/cut.bin"
 	truncate -s -4 "$made/cut.bin"
-	refused "llm.c's checkpoint has 114172 bytes, and its header needs 114176" cut.bin
+	refused "the llm.c checkpoint has 114172 bytes, but its header requires 114176" cut.bin
 	{ head -c 4 "$made/llmc.bin" && printf '\4' && tail -c +6 "$made/llmc.bin"; } >"$made/version.bin"
-	refused "llm.c's checkpoint has version 4, not 1, 3 or 5" version.bin
+	refused "unsupported llm.c checkpoint version 4; expected 1, 3 or 5" version.bin
 	{ head -c 12 "$made/llmc.bin" && printf '\377\377\377\377' && tail -c +17 "$made/llmc.bin"; } >"$made/header.bin"
-	refused "llm.c's header is damaged: word 3 is 4294967295" header.bin
+	refused "corrupt llm.c header: field 3 is 4294967295" header.bin
 }

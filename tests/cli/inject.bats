@@ -22,7 +22,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	run train --run-dir slow "${few[@]}" --set fault.compute=20ms --set fault.straggle.permanent=1 \
 		--set fault.straggle.factor=3
 	assert_success
-	assert_output --partial "the recipe injects faults: all steps of rank 1 take 3 times as long; a step computes for at least 0.02 s"
+	assert_output --partial "fault injection is enabled: all steps of rank 1 take 3 times as long; a step computes for at least 0.02 s"
 	assert_same_training plain slow
 	run python3 -c 'import sys; print(float(sys.argv[1]) >= 0.6)' "$(seconds slow)"
 	assert_output True

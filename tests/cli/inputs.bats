@@ -85,7 +85,7 @@ more=(--set train.steps=20)
 	run ./dstrain resume run "${more[@]}" --allow-changes
 	assert_success
 	assert_output --partial 'may have been trained on'
-	assert_output --partial 'the best score and the early-stopping count start again'
+	assert_output --partial 'resetting the best score and the early-stopping counter'
 	assert_equal "$(json '[v["from_step"] for v in it["history"]]' <run/inputs.json)" '0 10'
 	assert_equal "$(json '[it["test_may_overlap_train"], it["best"]["step"] > 10]' <run/result.json)" 'True True'
 	./dstrain resume run -q --set train.steps=30
@@ -288,7 +288,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	for command in eval resume; do
 		run ./dstrain "$command" grown
 		assert_failure 1
-		assert_output --partial "'$PWD/t.csv' (data.train) gives 240 training samples instead of 160"
+		assert_output --partial "'$PWD/t.csv' (data.train) now has 240 training samples instead of 160"
 	done
 	run ./dstrain resume grown "${more[@]}" --allow-changes
 	assert_success

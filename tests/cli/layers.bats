@@ -71,7 +71,7 @@ tensors() { # FILE: names and shapes
 		- {layer: linear, name: abcdefghijklmnopqrstuvwxyz_abcdefghijklmnopqrstuvwxyz}
 		- {layer: batch_norm, momentum: 0}
 	END
-	refused "recipe.yaml:8:13: no layer 'linaer'; did you mean 'linear'?" \
+	refused "recipe.yaml:8:13: unknown layer 'linaer'; did you mean 'linear'?" \
 		"recipe.yaml:9:30: model.layers.1.outputs: 'x' is not a whole number" \
 		"recipe.yaml:10:21: unknown key 'model.layers.2.output'; did you mean 'outputs'?" \
 		"recipe.yaml:10:38: model.layers.2.name: two layers have the name 'a'" \
@@ -80,9 +80,9 @@ tensors() { # FILE: names and shapes
 		"recipe.yaml:13:5: model.layers.5: needs a word, a key 'layer' or a key 'residual'" \
 		"recipe.yaml:14:5: model.layers.6: needs a word, a key 'layer' or a key 'residual'" \
 		"recipe.yaml:15:5: model.layers.7.residual.layers: the list is empty" \
-		"recipe.yaml:16:5: no layer 'tahn'; did you mean 'tanh'?" \
+		"recipe.yaml:16:5: unknown layer 'tahn'; did you mean 'tanh'?" \
 		"recipe.yaml:17:27: model.layers.9.name: 'abcdefghijklmnopqrstuvwxyz_abcdefghijklmnopqrstuvwxyz' is longer than 40 bytes" \
-		"recipe.yaml:18:35: model.layers.10.momentum: '0' is out of range: 1e-06 to 1"
+		"recipe.yaml:18:35: model.layers.10.momentum: '0' is out of range; expected 1e-06 to 1"
 }
 
 @test "a block that lists no layer is one problem" {
@@ -110,7 +110,7 @@ tensors() { # FILE: names and shapes
 	refused "--set: no layer has trainable weights"
 	flags=(--set data.classes=x --set model.loss=hnige)
 	refused "--set: data.classes: 'x' is not a whole number" \
-		"--set: no loss 'hnige'; did you mean 'hinge'?"
+		"--set: unknown loss 'hnige'; did you mean 'hinge'?"
 }
 
 @test "run says the same before it starts anything" {

@@ -65,5 +65,5 @@ reader() { # the Python with their own readers; without a network it may be miss
 @test "an unknown format of metrics is refused, with the one that was meant" {
 	run train --set 'metrics=[jsonl, tensorbord]'
 	assert_failure 2
-	assert_output --partial "no format of metrics 'tensorbord'; did you mean 'tensorboard'?"
+	assert_output --partial "unknown metrics format 'tensorbord'; did you mean 'tensorboard'?"
 }

@@ -30,7 +30,7 @@ load ../support/dstrain
 	# shellcheck disable=SC2016 # for the command
 	run train --set train.optimizer.lr=1e30 --notify 'echo "$DSTRAIN_STATE: $DSTRAIN_ERROR" >word; exit 7'
 	assert_failure 1
-	assert_output --partial "the command of --notify failed: exit status 7"
+	assert_output --partial "the --notify command failed: exit status 7"
 	grep -q '^failed: .' word
 }
 

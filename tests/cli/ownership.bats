@@ -30,13 +30,13 @@ build_noflock() {
 	assert_line --regexp "^run +remote .* on $(hostname) "
 	for command in stop attach; do
 		run -1 elsewhere ./dstrain $command run
-		assert_output --partial "it is running on host '$(hostname)'"
+		assert_output --partial "the run is active on host '$(hostname)'"
 	done
 	(while touch -c run/lock.holder && [ ! -e refused ]; do sleep 0.1; done) 3>&- & # renews sooner
 	run elsewhere ./dstrain resume run
 	touch refused
 	assert_failure 2
-	assert_output --partial "is in use by another dstrain on host '$(hostname)'"
+	assert_output --partial "is in use by another dstrain process on host '$(hostname)'"
 	mv socket run/socket
 	./dstrain stop run
 	run -0 elsewhere ./dstrain status run

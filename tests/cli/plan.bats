@@ -168,7 +168,7 @@ compressing() { # LINKS [FLAGS]
 @test "where groups do not help, it says so" {
 	run plan --links "$topologies/slow-nic.yaml"
 	assert_success
-	assert_line --regexp "^note: h3 sends at most .* Mbit/s, others .*: every group with it waits"
+	assert_line --regexp "^note: h3 sends at most .* Mbit/s, compared with .* for other hosts, and slows down every group"
 }
 
 @test "computing that takes longer than all else leaves a ring" {
@@ -195,13 +195,13 @@ compressing() { # LINKS [FLAGS]
 	refused "--set needs a RECIPE" --links racks.yaml --set a=b
 	echo 'modl: {}' >bad-recipe.yaml
 	refused "bad-recipe.yaml:1:1: unknown key 'modl'" bad-recipe.yaml --links racks.yaml
-	refused "'2000' is out of range: 0 to 1024" --links racks.yaml --period 2000
+	refused "'2000' is out of range; expected 0 to 1024" --links racks.yaml --period 2000
 }
 
 @test "a network of unknown rates cannot be planned for" {
 	run --separate-stderr plan --links "$topologies/four.yaml"
 	assert_equal "$status" 1
-	assert_equal "$stderr" "dstrain: error: no rate between two of the hosts is known; measure them with \`dstrain probe\`"
+	assert_equal "$stderr" "dstrain: error: the rate between two of the hosts is unknown; measure it with \`dstrain probe\`"
 }
 
 @test "measured clouds: 64 regions" {
@@ -227,5 +227,5 @@ compressing() { # LINKS [FLAGS]
 	printf 'x,A.,b\nA.,,20\nb,20,\n' >rtt.csv
 	run "$DSTRAIN" plan --links rates.csv --rtt rtt.csv --bytes 1MiB --compute 2ms
 	assert_success
-	assert_output --partial "warning: rtt.csv: no round trip from 'a' to 'b'; unknown in all: 2 of 2"
+	assert_output --partial "warning: rtt.csv: missing round-trip time from 'a' to 'b' (2 of 2 values are missing)"
 }

@@ -54,10 +54,10 @@ emulated() { # [FLAGS]
 	printf 'nic: 20mbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
 	run emulated --set sync=auto --set plan.links=probe --set plan.probe_seconds=2s
 	assert_success
-	assert_line --partial "the links between 2 hosts were measured"
+	assert_line --partial "measured the links between 2 hosts"
 	assert_equal "$(json run/links.json 'it["hosts"], all(s > 0 for s in it["compute_s"])')" "(['h1', 'h2'], True)"
 	run ./dstrain resume run --set train.steps=6
-	assert_line --partial "as before"
+	assert_line --partial "(saved plan)"
 }
 
 @test "a plan includes injected compute time and permanent stragglers" {
@@ -101,13 +101,13 @@ emulated() { # [FLAGS]
 	printf 'nic: 100mbit\nhosts: 4\n' >net.yaml
 	run emulated --links net.yaml --set sync=diloco
 	assert_success
-	assert_line --regexp 'plan: .*, without a prediction$'
+	assert_line --regexp 'plan: .*, step time not predicted$'
 	assert_line --regexp '^step .* measured, not predicted$'
 	rm -r run
 	emulated --links net.yaml --set sync=ds_sync
 	run ./dstrain resume run --set sync=local_sgd --set train.steps=12
 	assert_success
-	assert_line --partial "plan: only the order of ranks as before"
+	assert_line --partial "plan: reusing only the saved rank order"
 	assert_line --regexp '^plan +local_sgd$'
 	assert_line --regexp '^step .* measured, not predicted$'
 }

@@ -78,16 +78,16 @@ add_once() { # NAME
 	assert_output --partial "'dstrain queue add' needs a recipe, or a command after \`--\`"
 	run queue add recipe.yaml --ranks 3..4
 	assert_failure 2
-	assert_output --partial "--ranks asks for at least 3 ranks, and the hosts have 2"
+	assert_output --partial "--ranks requires at least 3 ranks, but the hosts have only 2"
 	run queue rm 5
 	assert_failure 2
-	assert_output --partial "no job '5' in the queue; see the numbers in \`dstrain queue\`"
+	assert_output --partial "no job '5' in the queue; run \`dstrain queue\` to list job IDs"
 	run queue cancel 5
 	assert_failure 2
 	assert_output --partial "no 'cancel' for a queue; use \`dstrain queue rm\`"
 	run queue add -- recipe.yaml
 	assert_failure 2
-	assert_output --partial "no program 'recipe.yaml' in PATH; the file here is './recipe.yaml'"
+	assert_output --partial "program 'recipe.yaml' not found in PATH; to run the local file, use './recipe.yaml'"
 	run queue --hosts local:2
 	assert_failure 2
 	queue add --quiet -- sh -c 'echo once >>ran; printf "1 %%\r\033[1mno such data\033[0m\n" >&2; exit 3'

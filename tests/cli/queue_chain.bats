@@ -28,7 +28,7 @@ load ../support/queue
 	wait_for 20 are running waiting waiting waiting
 	run queue
 	assert_line --regexp '^id .* after +attempts +why$'
-	assert_line --regexp '^ 3 +table +waiting .* 1-2 +0 +waits for job 2'
+	assert_line --regexp '^ 3 +table +waiting .* 1-2 +0 +waiting for job 2'
 	assert_equal "$(job_field 3 after)" "[1, 2]"
 	touch go
 	wait_for 60 are "done done done done"
@@ -109,7 +109,7 @@ trains_in() { # ATTEMPT
 		kill -9 "$(member out pid)"
 	done
 	wait_for 60 are failed
-	assert_equal "$(job_field 1 why)" "its orchestrator was killed by signal 9 (Killed)"
+	assert_equal "$(job_field 1 why)" "the orchestrator was killed by signal 9 (Killed)"
 	assert_equal "$(grep -c 'resuming from step' state/dstrain/queue/jobs/1/log)" 2
 }
 

@@ -52,11 +52,11 @@ batch_norm() {
 
 @test "batch norm over few samples is warned of, with what to set" {
 	batch_norm
-	few="warning: batch norm statistics come from only 2 samples, a rank's share of a batch;"
+	few="warning: batch norm statistics are computed from only 2 samples per rank;"
 	run ./dstrain check recipe.yaml --hosts local:8
 	refute_output --partial warning
 	run ./dstrain check recipe.yaml --hosts local:8 --set model.layers.1.sync=no
-	assert_line "dstrain: $few set train.batch=128 or its sync: yes"
+	assert_line "dstrain: $few set train.batch=128 or the layer's sync: yes"
 	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd
 	assert_line "dstrain: $few set train.batch=128 or sync.strategy=bsp, or use group_norm"
 	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.batch=128
@@ -72,8 +72,8 @@ batch_norm() {
 		run ./dstrain run recipe.yaml --emulate links.yaml --run-dir $sync --set train.steps=1 \
 			--set train.batch=32 --set model.layers.1.sync=$sync
 		assert_success
-		[ $sync = yes ] || refute_output --partial 'waits for messages'
-		[ $sync = no ] || assert_output --partial 'waits for messages in every layer, 0.1'
+		[ $sync = yes ] || refute_output --partial 'adds a network round trip'
+		[ $sync = no ] || assert_output --partial 'adds a network round trip to every layer, 0.1'
 	done
 }
 

@@ -179,7 +179,7 @@ interrupted_again() { # STATUS SIGNAL
 	flip_byte run/checkpoints/step-64/model.safetensors 700
 	run ./dstrain resume run
 	assert_success
-	assert_output --partial "skipping checkpoint step-64: the checksum of 'model.safetensors' is wrong"
+	assert_output --partial "skipping checkpoint step-64: checksum mismatch for 'model.safetensors'"
 	assert_output --partial "resuming from step 60"
 	assert_same_training whole run
 }
@@ -299,7 +299,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 @test "what is no run directory, or has no checkpoint, cannot be resumed" {
 	run ./dstrain resume nowhere
 	assert_failure 2
-	assert_output --partial "no run directory or run 'nowhere'"
+	assert_output --partial "no run or run directory named 'nowhere'"
 	train --quiet
 	rm -r run/checkpoints/step-*
 	run ./dstrain resume run
@@ -313,16 +313,16 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	rm -r run/checkpoints/step-*
 	run train
 	assert_failure 1
-	assert_output "dstrain: error: 'run' has a run without a checkpoint to resume from; choose another directory, or remove it"
+	assert_output "dstrain: error: 'run' contains a run without a checkpoint to resume from; choose another directory, or remove it"
 	run ./dstrain resume run
 	assert_failure 1
-	assert_output "dstrain: error: no valid checkpoint in 'run/checkpoints'; to start anew: dstrain run run/recipe.yaml --run-dir ANOTHER"
+	assert_output "dstrain: error: no valid checkpoint in 'run/checkpoints'; to start over: dstrain run run/recipe.yaml --run-dir NEW_DIR"
 	./dstrain run run/recipe.yaml --run-dir ANOTHER --quiet
 	diff <(losses run) <(losses ANOTHER)
 	rm -r run
 	train --quiet
 	run train
-	assert_output "dstrain: error: 'run' is not empty; to go on with it: dstrain resume run"
+	assert_output "dstrain: error: 'run' is not empty; to resume its run: dstrain resume run"
 }
 
 @test "stopped before the first step, there is nothing to resume, and that is said" {
@@ -342,7 +342,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	begin 1 --set train.steps=100000
 	run ./dstrain resume run
 	assert_failure
-	assert_output --partial "'run' is in use by another dstrain"
+	assert_output --partial "'run' is in use by another dstrain process"
 	signal INT
 	wait "$orchestrator" || true
 	./dstrain resume run --set train.steps=1 --quiet

@@ -282,16 +282,16 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 @test "fewer samples in a batch than ranks is an error of the recipe" {
 	run train --hosts local:4 --set train.batch=3
 	assert_failure 2
-	assert_output --partial "train.batch: 3 is fewer samples than the 4 ranks"
+	assert_output --partial "train.batch: 3 is smaller than the number of ranks (4)"
 	run ./dstrain check recipe.yaml --hosts local:4 --set train.batch=3
 	assert_failure 2
-	assert_output --partial "train.batch: 3 is fewer samples than the 4 ranks"
+	assert_output --partial "train.batch: 3 is smaller than the number of ranks (4)"
 }
 
 @test "more samples in a batch than there are is an error of the recipe" {
 	run train --set train.batch=2001
 	assert_failure
-	assert_output --partial "train.batch: 2001 is more than the 2000 training samples"
+	assert_output --partial "train.batch: 2001 exceeds the number of training samples (2000)"
 }
 
 @test "a data file that is damaged is named" {

@@ -193,7 +193,7 @@ assert now["samples"] == 512 and now["accuracy"] == then["accuracy"], (now, then
 @test "a script with DistributedDataParallel can be stopped" {
 	STEPS=1000000000 ./dstrain run recipe.yaml --hosts local:1 --set model.script=group.py --run-dir run >out 2>said 3>&- &
 	orchestrator=$!
-	wait_for 60 grep -q "trains by itself" said
+	wait_for 60 grep -q "runs its own training loop" said
 	./dstrain stop run
 	wait "$orchestrator" || true
 	run cat said

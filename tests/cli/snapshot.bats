@@ -203,7 +203,7 @@ commands() { # COUNT
 	version 2
 	run ./dstrain resume run
 	assert_success
-	assert_output --partial 'the run has none'
+	assert_output --partial 'the run has no snapshot'
 	assert_equal "$(xargs <p/out)" 'sh1 111 sh2 222'
 }
 

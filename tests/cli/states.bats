@@ -24,7 +24,7 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 	[ "$(grep -c '"kind":"eval"' run/metrics.jsonl)" = 8000 ]
 	[ "$(grep -cE '^ *[0-9]+ +[0-9]+ ' out)" = 100 ]
 	grep -qE '^ *8000 +8000 ' out
-	grep -q '^100 of 8000 evaluations; all are in run/metrics.jsonl$' out
+	grep -q '^showing 100 of 8000 evaluations; see run/metrics.jsonl for all$' out
 	[ "$(wc -l <said)" -lt 200 ]
 	grep -q 'epoch 8000/8000' said
 }

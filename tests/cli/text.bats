@@ -177,7 +177,7 @@ on_a_terminal() {
 	printf 'Mbit/s,a,b\na,,100\nb,100,\n' >mbit.csv
 	printf 'x,a,b\na,,0.1\nb,0.1,\n' >bare.csv
 	run --separate-stderr ./dstrain plan --links bare.csv --compute 10ms --bytes 1GiB
-	[[ $stderr == *"no unit is stated; reading rates in Gbit/s"* ]]
+	[[ $stderr == *"no unit given; reading rates in Gbit/s"* ]]
 	assert_equal "$(./dstrain plan --links mbit.csv --compute 10ms --bytes 1GiB)" "$output"
 	printf 'Gbit/s,a,b,c\na,,1,\nb,1,,\nc,1,1,\n' >empty.csv
 	run ./dstrain plan --links empty.csv --compute 10ms --bytes 1GiB

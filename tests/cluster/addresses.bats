@@ -139,7 +139,7 @@ drop_large_packets() { # HOST FROM
 }
 
 @test "an MTU black hole in one direction is named by hosts check and by run" {
-	local hole="small packets arrive, but those of 1500 bytes are lost" check relayed
+	local hole="small packets arrive, but packets of 1500 bytes are dropped" check relayed
 
 	drop_large_packets h2 10.77.0.1
 	user hosts check --hosts h1,h2 >checked 3>&- &
@@ -163,7 +163,7 @@ drop_large_packets() { # HOST FROM
 	drop_large_packets h2 10.77.0.1
 	wait "$pid" || status=$?
 	assert_equal $status 3
-	grep -q "those of 1500 bytes are lost" run.out || fail "$(cat run.out)"
+	grep -q "packets of 1500 bytes are dropped" run.out || fail "$(cat run.out)"
 }
 
 @test "hosts check warns about two hosts with the same address" {

@@ -72,7 +72,7 @@ digests() { # DIR: of its last checkpoint
 	rm recipe.yaml
 	run "$DSTRAIN" resume run --set train.steps=12
 	assert_success
-	assert_output --partial "as before"
+	assert_output --partial "(saved plan)"
 	diff <(steps whole) <(steps run)
 	assert_equal "$(digests whole)" "$(digests run)"
 }
@@ -84,7 +84,7 @@ digests() { # DIR: of its last checkpoint
 	run "$DSTRAIN" resume run --set train.steps=12
 	assert_failure 1
 	assert_output --partial "cannot open 'run/plan.json'"
-	assert_output --partial "to plan anew: --set plan.links=probe"
+	assert_output --partial "to make a new plan, use --set plan.links=probe"
 	cp kept run/plan.json
 	rm run/links.json
 	run "$DSTRAIN" resume run --set train.steps=12
@@ -113,7 +113,7 @@ digests() { # DIR: of its last checkpoint
 	assert_line --regexp '^plan: .*, predicted .* s per step'
 	run train run --set sync.order=planned --dry-run
 	assert_success
-	assert_line --partial "links between 4 hosts: measured first, for about 20 s"
+	assert_line --partial "the links between 4 hosts will be measured first (about 20 s)"
 	run train run --dry-run
 	refute_line --regexp '^plan|links'
 	assert [ ! -e run ]
@@ -130,14 +130,14 @@ digests() { # DIR: of its last checkpoint
 @test "on one host there is nothing to plan" {
 	run train run --hosts local:2 --set sync=auto
 	assert_success
-	assert_line --partial "plan: none, as there is one host; sync.strategy is bsp"
+	assert_line --partial "plan: none, because there is only one host; using sync.strategy bsp"
 	assert grep -q 'strategy: bsp' run/recipe.yaml
 	assert [ ! -e run/plan.json ]
 	run user resume run --set train.steps=15
 	assert_success
 	run train other --set sync=auto --set plan.links=none
 	assert_success
-	assert_line --partial "plan: none, as plan.links is none; sync.strategy is bsp"
+	assert_line --partial "plan: none, because plan.links is none; using sync.strategy bsp"
 }
 
 @test "emulated links need no measuring" {
@@ -179,7 +179,7 @@ compressed() { # RATE [FLAGS]
 	local much=(--set sync.order=planned --set model.hidden=8000) # to encode takes longer than a ring's messages
 	run compressed 1000gbit "${much[@]}"
 	assert_success
-	assert_line --regexp "warning: compressing with qsgd makes a step .* ms longer here .*; compress.scheme: none is faster; sync.strategy: auto chooses the faster one$"
+	assert_line --regexp "warning: compressing with qsgd makes a step .* ms longer here .*; training is faster with compress.scheme=none, or let sync.strategy=auto choose$"
 	assert_equal "$(json run/plan.json 'it["compressed"]')" True
 	run grep "scheme: qsgd" run/recipe.yaml
 	assert_success
@@ -199,7 +199,7 @@ compressed() { # RATE [FLAGS]
 	assert_line --partial "measured first"
 	run user resume run --set train.steps=14
 	assert_success
-	assert_line --partial "as before"
+	assert_line --partial "(saved plan)"
 	cmp before run/plan.json
 }
 

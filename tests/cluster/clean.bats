@@ -169,7 +169,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	run -0 user ps
 	assert_line --regexp "^run +orphaned .* $PWD/run$"
 	run -1 user stop run
-	assert_output --partial "its workers are waiting; take them over with: dstrain attach $PWD/run"
+	assert_output --partial "its workers are still waiting; reconnect to them with: dstrain attach $PWD/run"
 	user clean --hosts hosts.yaml --force
 	no_worker_on h1
 	touch -d '6 minutes ago' run/lock.holder

@@ -69,7 +69,7 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 @test "the queue tells which host a run has to do without" {
 	lab exec h2 sh -c 'mkdir -p /root/.cache && mount -t tmpfs -o size=100k none /root/.cache'
 	queue add recipe.yaml "${endless[@]}" --ranks 1..3
-	until_true says 'training +3 of 3 .*trains without h2' queue
+	until_true says 'training +3 of 3 .*training without h2' queue
 	queue rm 1
 	until_true eval '! says small queue'
 }
@@ -101,7 +101,7 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 	# shellcheck disable=SC2086 # a list of pids
 	lab exec h1 kill -STOP $worker
 	kill -9 "$("$DSTRAIN" status out --json | sed -nE 's/^  "pid": ([0-9]+),/\1/p')"
-	until_true says 'waits for the workers of its last attempt on h1' queue --json
+	until_true says 'waiting for the workers of the previous attempt on h1' queue --json
 	says '"attempts": 1' queue --json
 	# shellcheck disable=SC2086
 	lab exec h1 kill -CONT $worker

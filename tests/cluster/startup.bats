@@ -103,7 +103,7 @@ open_ports() { # HOST
 	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no answer; "
 	assert_output --partial "; $advice"
 	[ $took -lt 500 ] || fail "it took $took s"
-	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: no answer; a run needs the slower relay through this machine; fix: $advice" <<<"$checked")" 3
+	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: timed out; a run needs the slower relay through this machine; fix: $advice" <<<"$checked")" 3
 }
 
 no_relays() {

@@ -115,10 +115,10 @@ s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null
 	begin one 40
 	run user resume one
 	assert_failure 2
-	assert_output --partial "'one' is in use by another dstrain"
+	assert_output --partial "'one' is in use by another dstrain process"
 	run user run recipe.yaml --hosts hosts.yaml --run-dir one
 	assert_failure 1
-	assert_output --partial "'one' is in use by another dstrain"
+	assert_output --partial "'one' is in use by another dstrain process"
 	kill -INT $pid
 	assert_ends $pid 130
 }

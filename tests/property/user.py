@@ -160,7 +160,7 @@ class User:
         done = self.space.dstrain("resume", run.path, "--detach", "--set",
                                   f"checkpoint.keep={keep}",
                                   *["--allow-changes"] * allow_changes)  # fmt: skip
-        self.counts["refused resumes"] += "inputs differ" in done.stderr
+        self.counts["refused resumes"] += "inputs have changed" in done.stderr
         if done.returncode == 0:
             self.await_checkpoint(run, step)
 
@@ -203,7 +203,7 @@ class User:
             raise Violation(f"{run.path} has no checkpoint")
         steps = ["--set", f"train.steps={checkpoint_steps(run)[-1] + 3}"] * (not run.queued)
         done = self.space.dstrain("resume", run.path, *steps)
-        if done.returncode and "inputs differ" in done.stderr:
+        if done.returncode and "inputs have changed" in done.stderr:
             self.counts["refused resumes"] += 1
             run.accepted.append(run.current(self.space))
             done = self.space.dstrain("resume", run.path, *steps, "--allow-changes")

@@ -52,7 +52,7 @@ static void other_texts_are_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		assert_int_equal(units_seconds(&seconds, texts[i], &err), -1);
-		assert_non_null(strstr(err.text, "is not a time such as 2s or 5m"));
+		assert_non_null(strstr(err.text, "is not a duration such as 2s or 5m"));
 	}
 }
 

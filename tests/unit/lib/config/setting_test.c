@@ -87,10 +87,11 @@ static void every_problem_is_reported_with_its_place(void **state)
 	settings_set(&o.given, "sync.hiden", "[1]", here);
 	read_all(&o);
 	assert_int_equal(o.problems.count, 3);
-	assert_string_equal(buf_text(&o.problems.text),
-			    "recipe.yaml:3:5: sync.period: '101' is out of range: 1 to 100\n"
-			    "recipe.yaml:3:5: sync.rate: 'nan' is not a finite number\n"
-			    "recipe.yaml:3:5: unknown key 'sync.hiden'; did you mean 'hidden'?\n");
+	assert_string_equal(
+		buf_text(&o.problems.text),
+		"recipe.yaml:3:5: sync.period: '101' is out of range; expected 1 to 100\n"
+		"recipe.yaml:3:5: sync.rate: 'nan' is not a finite number\n"
+		"recipe.yaml:3:5: unknown key 'sync.hiden'; did you mean 'hidden'?\n");
 	outcome_release(&o);
 }
 
@@ -102,7 +103,7 @@ static void a_value_in_place_of_a_section_is_reported(void **state)
 	settings_set(&o.given, "sync", "[0.5]", here);
 	read_all(&o);
 	assert_non_null(strstr(buf_text(&o.problems.text),
-			       "recipe.yaml:3:5: 'sync' needs keys below it, not a list\n"));
+			       "recipe.yaml:3:5: 'sync' must be a mapping of keys, not a list\n"));
 	outcome_release(&o);
 }
 
@@ -167,7 +168,7 @@ static void files_are_one_or_a_list(void **state)
 	opt_release(file_table, &files);
 	read_files(&files, "", "", "recipe.yaml:3:5: some: must not be empty\n");
 	opt_release(file_table, &files);
-	read_files(&files, "[a, , b]", "x", "recipe.yaml:3:5: any: an item of the list is empty\n");
+	read_files(&files, "[a, , b]", "x", "recipe.yaml:3:5: any: list items must not be empty\n");
 	opt_release(file_table, &files);
 }
 

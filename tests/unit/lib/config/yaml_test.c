@@ -111,8 +111,9 @@ static void empty_texts_are_refused(void **state)
 static void other_than_a_mapping_is_refused(void **state)
 {
 	(void)state;
-	expect("- a\n- b\n", "f.yaml:1:1: must be 'key: value' lines, not a list\n");
-	expect("node1 slots=2\n", "f.yaml:1:1: must be 'key: value' lines, not a plain text\n");
+	expect("- a\n- b\n", "f.yaml:1:1: expected 'key: value' lines, but found a list\n");
+	expect("node1 slots=2\n",
+	       "f.yaml:1:1: expected 'key: value' lines, but found plain text\n");
 }
 
 static void binary_is_not_text(void **state)
@@ -142,16 +143,16 @@ static void tabs_may_not_indent(void **state)
 static void syntax_errors_are_in_plain_words(void **state)
 {
 	(void)state;
-	expect("a: b: c\n", "f.yaml:1:5: unexpected ':'; indent the key as its neighbours, or "
-			    "quote the text\n");
+	expect("a: b: c\n",
+	       "f.yaml:1:5: unexpected ':'; check the indentation, or quote the value\n");
 	expect("a: {b: 1\nc: 2\n", "f.yaml:2:2: missing ',' or '}' before this\n");
 	expect("a: [1, 2\n", "f.yaml:2:1: missing ',' or ']' before this\n");
 	expect("a: 'x\n", "f.yaml:2:1: missing closing quote\n");
-	expect("a: 1\nb\n", "f.yaml:3:1: a line without ':'; write 'key: value'\n");
-	expect("a: 1\n  b: 2\n", "f.yaml:2:4: unexpected ':'; indent the key as its neighbours, "
-				 "or quote the text\n");
-	expect("a:\n    b: 1\n  c: 2\n", "f.yaml:3:3: cannot be read as 'key: value'; check the "
-					 "indentation of this line\n");
+	expect("a: 1\nb\n", "f.yaml:3:1: missing ':'; expected 'key: value'\n");
+	expect("a: 1\n  b: 2\n",
+	       "f.yaml:2:4: unexpected ':'; check the indentation, or quote the value\n");
+	expect("a:\n    b: 1\n  c: 2\n",
+	       "f.yaml:3:3: expected 'key: value'; check the indentation of this line\n");
 	expect("a: *x\n", "f.yaml:1:4: undefined alias\n");
 }
 
@@ -161,19 +162,21 @@ static void all_problems_come_at_once(void **state)
 	expect("train: {lr: 1}\nname:\na.b: 1\ntrain: 2\n? [x]\n: 1\nq: \"\\x1b[31m\"\nz: !inc x\n"
 	       "l: [1, ~]\n<<: {a: 1}\n",
 	       "f.yaml:2:6: 'name' needs a value\n"
-	       "f.yaml:3:1: key 'a.b' has a dot in it; write nested keys on lines of their own\n"
-	       "f.yaml:4:1: duplicate key 'train'; first in line 1\n"
+	       "f.yaml:3:1: key 'a.b' contains a dot; write nested keys on separate, indented "
+	       "lines\n"
+	       "f.yaml:4:1: duplicate key 'train'; first defined on line 1\n"
 	       "f.yaml:5:3: a key must be plain text of at most 128 bytes\n"
-	       "f.yaml:7:4: q: the text has a control character in it\n"
+	       "f.yaml:7:4: q: the value contains a control character\n"
 	       "f.yaml:8:4: z: tags such as '!inc' are not supported\n"
 	       "f.yaml:9:8: 'l' needs a value\n"
-	       "f.yaml:10:1: merging with '<<' is not supported; repeat the keys\n");
+	       "f.yaml:10:1: merge keys ('<<') are not supported; repeat the keys instead\n");
 }
 
 static void a_second_document_is_refused(void **state)
 {
 	(void)state;
-	expect("a: 1\n---\nb: 2\n", "f.yaml:2:1: second document; a file has only one\n");
+	expect("a: 1\n---\nb: 2\n",
+	       "f.yaml:2:1: multiple YAML documents in one file are not supported\n");
 }
 
 static void an_alias_stands_for_its_anchor(void **state)
@@ -204,7 +207,7 @@ static void aliases_cannot_explode(void **state)
 	outcome_release(&o);
 	buf_release(&text);
 
-	expect("a: &a [*a]\n", "f.yaml:1:4: nested more than 16 deep\n");
+	expect("a: &a [*a]\n", "f.yaml:1:4: nested more than 16 levels deep\n");
 	buf_addf(&text, "a: &a %0*d\nb: [*a", YAML_BYTES / 2, 1);
 	for (int i = 0; i < 10000; i++)
 		buf_addf(&text, ", *a");

@@ -158,7 +158,7 @@ static void inline_mistakes_are_said(void **state)
 {
 	(void)state;
 	expect_error("a:x", "hosts 'a:x': slots: 'x' is not a whole number");
-	expect_error("a:0", "hosts 'a:0': slots: '0' is out of range: 1 to 4096");
+	expect_error("a:0", "hosts 'a:0': slots: '0' is out of range; expected 1 to 4096");
 	expect_error("a,,b", "hosts 'a,,b': '' is not a host name");
 	expect_error("a,b@a", "hosts 'a,b@a': duplicate host 'a'");
 	expect_error("a:4096,a", "hosts 'a:4096,a': 'a' has more than 4096 slots");
@@ -270,18 +270,18 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 	(void)state;
 	expect("hosts:\n  aa: {slot: 2}\n  bb: {port: 70000, user: x}\n",
 	       "bad.yaml:2:8: unknown key 'slot'; did you mean 'slots'?\n"
-	       "bad.yaml:3:14: port: '70000' is out of range: 1 to 65535\n");
+	       "bad.yaml:3:14: port: '70000' is out of range; expected 1 to 65535\n");
 	expect("usr: x\nhosts: {aa: {}, bb: {}}\n",
 	       "bad.yaml:1:1: unknown key 'usr'; did you mean 'user'?\n");
 	expect("hosts:\n  aa: {slots: 0}\n  node[1-3]: {network: 10.0.0.0}\n",
-	       "bad.yaml:2:15: slots: '0' is out of range: 1 to 4096\n"
+	       "bad.yaml:2:15: slots: '0' is out of range; expected 1 to 4096\n"
 	       "bad.yaml:3:24: network: '10.0.0.0' is not a network such as 10.0.0.0/24\n");
 	expect("hosts:\n  aa: {env: {A: \"$(reboot)\", B: ok}}\n",
 	       "bad.yaml:2:17: env: the value of 'A' must not contain quotes, $, `, !, \\ or line "
 	       "ends\n");
 	expect("hosts:\n  aa: {host_key_check: maybe, data_addr: eth0, env: {1A: x}}\n",
-	       "bad.yaml:2:24: host_key_check: unknown value 'maybe'; one of strict, accept-new, "
-	       "no\n"
+	       "bad.yaml:2:24: host_key_check: unknown value 'maybe'; expected one of strict, "
+	       "accept-new, no\n"
 	       "bad.yaml:2:54: env: '1A' is not a variable with a value\n"
 	       "bad.yaml:2:42: data_addr: 'eth0' is not a numeric address\n");
 	expect("python: venv/bin/python\n"
@@ -301,7 +301,8 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 	       "bad.yaml:1:17: '10.0.0.[1-3]' has 3 values for 2 hosts\n");
 	expect("hosts: {aa: }\ngroups: {g: {hosts: {aa: }}, h: {}}\n",
 	       "bad.yaml:2:22: duplicate host 'aa'\nbad.yaml:2:30: group 'h' has no 'hosts:'\n");
-	expect("hosts:\n  aa:\n  aa:\n", "bad.yaml:3:3: duplicate key 'aa'; first in line 2\n");
+	expect("hosts:\n  aa:\n  aa:\n",
+	       "bad.yaml:3:3: duplicate key 'aa'; first defined on line 2\n");
 }
 
 static void a_file_without_hosts_is_refused(void **state)
@@ -375,9 +376,9 @@ static void control_characters_are_refused(void **state)
 {
 	(void)state;
 	expect("me\x1a@aa slots=2\nbb identity=a\x7f\n",
-	       "bad.yaml:1:1: user: the text has a control character in it\n"
-	       "bad.yaml:2:4: identity: the text has a control character in it\n");
-	expect_error("m\xff@aa", "hosts 'm\xff@aa': user: the text has a control character in it");
+	       "bad.yaml:1:1: user: the value contains a control character\n"
+	       "bad.yaml:2:4: identity: the value contains a control character\n");
+	expect_error("m\xff@aa", "hosts 'm\xff@aa': user: the value contains a control character");
 }
 
 static void ssh_config_is_below_the_file_and_above_the_defaults(void **state)

@@ -173,43 +173,47 @@ static void changes_are_in_order_of_time(void **state)
 static void every_mistake_of_a_topology_has_its_place(void **state)
 {
 	(void)state;
-	expect("nic: 1gbit\n", "links: no hosts in it; write 'hosts: 4', or 'racks:' with hosts in "
-			       "them\n");
+	expect("nic: 1gbit\n",
+	       "links: the topology has no hosts; add 'hosts: 4', or 'racks:' with hosts\n");
 	expect("hosts: 2\nrakcs: {}\n", "links:2:1: unknown key 'rakcs'; did you mean 'racks'?\n");
 	expect("hosts: 2\nnic: fast\n",
-	       "links:2:6: 'fast' is not a rate such as 100mbit, 1gbit or none\n");
+	       "links:2:6: invalid rate 'fast'; expected a value such as 100mbit, 1gbit or none\n");
 	expect("hosts: 2\nnic: {upp: 1gbit}\n",
 	       "links:2:7: unknown key 'upp'; did you mean 'up'?\n");
-	expect("hosts: [Big_Box]\n",
-	       "links:1:8: 'Big_Box' is not a name (a-z, 0-9 and -, at most 10 characters)\n");
+	expect("hosts: [Big_Box]\n", "links:1:8: invalid name 'Big_Box'; use a-z, 0-9 and -, and "
+				     "at most 10 characters\n");
 	expect("racks:\n  r1: h[1-2]\n  r2: h[2-3]\n",
 	       "links:3:7: the name 'h2' is already in use\n");
 	expect("hosts: 2\noverrides: {h9: {nic: 1gbit}, h1: {uplink: 1gbit}}\n",
-	       "links:2:13: no host or rack 'h9'\nlinks:2:36: unknown key 'uplink'\n");
-	expect("hosts: 2\njitter: some\n", "links:2:9: 'some' is not a time such as 2s or 5m\n");
+	       "links:2:13: unknown host or rack 'h9'\n"
+	       "links:2:36: unknown key 'uplink'\n");
+	expect("hosts: 2\njitter: some\n",
+	       "links:2:9: 'some' is not a duration such as 2s or 5m\n");
 	expect("hosts: 2\nloss: 0.1\n",
 	       "links:2:7: invalid loss '0.1'; use a percentage below 100, such as 0.1%\n");
 	expect("hosts: 2\noverrides: {h1: {loss: 100%}}\n",
 	       "links:2:24: invalid loss '100%'; use a percentage below 100, such as 0.1%\n");
 	expect("hosts: 2\noverrides: {h1: {nat: yes}}\n",
 	       "links:2:23: invalid nat 'yes'; use 'forward' or 'outbound'\n");
-	expect("hosts: 2\ndelay: soon\n", "links:2:8: 'soon' is not a time such as 2s or 5m\n");
+	expect("hosts: 2\ndelay: soon\n", "links:2:8: 'soon' is not a duration such as 2s or 5m\n");
 	expect("hosts: 5000\n", "links:1:8: more than 4096 hosts\n");
 	expect("hosts: h[1-99999999999]\n", "links:1:8: more than 4096 hosts\n");
 	expect("hosts: {a: 1}\n",
 	       "links:1:8: 'hosts' needs a count, a range such as h[1-4], or a list of names\n");
-	expect("racks:\n  r1:\n  r2: 2\n", "links:2:3: a rack without hosts\n");
-	expect("racks: 4\n", "links:1:8: 'racks' needs a name for each, such as 'r1: h[1-4]'\n");
+	expect("racks:\n  r1:\n  r2: 2\n", "links:2:3: the rack has no hosts\n");
+	expect("racks: 4\n",
+	       "links:1:8: each entry of 'racks' needs a name, such as 'r1: h[1-4]'\n");
 	expect("hosts: 1\nchanges: 4\n",
-	       "links:2:10: 'changes' is a list of {at: TIME, link: NAME, rate: RATE}\n");
+	       "links:2:10: 'changes' must be a list of {at: TIME, link: NAME, rate: RATE}\n");
 	expect("hosts: 1\nchanges:\n  - {at: 1s, link: h2.up}\n",
-	       "links:3:5: a change is {at: TIME, link: NAME, rate: RATE}; 'rate' is missing\n");
+	       "links:3:5: missing 'rate'; a change has the form {at: TIME, link: NAME, rate: "
+	       "RATE}\n");
 	expect("hosts: 1\nrepeat: 2s\nchanges:\n  - {at: 2s, link: h1.left, rate: 1mbit}\n",
-	       "links:4:20: no host or rack 'h1.left'; a link is a host or rack, with .up or .down "
-	       "for one way\n"
+	       "links:4:20: unknown host or rack 'h1.left'; name a host or rack, optionally with "
+	       ".up or .down for one direction\n"
 	       "links:4:10: must be less than 'repeat'\n");
-	expect("hosts: 1\n  nic: 1gbit\n", "links:2:6: unexpected ':'; indent the key as its "
-					   "neighbours, or quote the text\n");
+	expect("hosts: 1\n  nic: 1gbit\n",
+	       "links:2:6: unexpected ':'; check the indentation, or quote the value\n");
 }
 
 static void every_topology_of_the_lab_can_be_read(void **state)
@@ -290,7 +294,7 @@ static void rows_of_pairs_hold_both_ways(void **state)
 	assert_rate(must(&o), "B", "A", 0.5e9 / 8);
 	outcome_release(&o);
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,B,9,2\nA,B,9,3\n",
-	       "links:3:1: a second row from 'A' to 'B'; keep only one\n");
+	       "links:3:1: duplicate row from 'A' to 'B'; keep only one\n");
 	expect("region_a,region_b,delay_ms\nA,B,9\n",
 	       "links:1:1: missing column 'bandwidth_gbps'\n");
 }
@@ -330,8 +334,7 @@ static void tables_may_come_from_a_spreadsheet(void **state)
 		assert_near(rtt(&o.links, "Ohio", "Rome"), 95e-3);
 		outcome_release(&o);
 	}
-	expect("x;a;b\na;;1,5\nb;2;\n",
-	       "links:2:4: '1,5' has a comma; write decimals with a point\n");
+	expect("x;a;b\na;;1,5\nb;2;\n", "links:2:4: '1,5' contains a comma; use a decimal point\n");
 }
 
 static void a_matrix_is_read_in_the_unit_that_it_states(void **state)
@@ -402,20 +405,20 @@ static void round_trips_and_pairs_are_read_in_their_units(void **state)
 static void an_unclear_unit_is_refused(void **state)
 {
 	(void)state;
-	expect("mb/s,a,b\na,,1\n", "links:1:1: the unit 'mb/s' is unclear; write it like Mbit/s "
-				   "for bits or MB/s for bytes\n");
-	expect("MB,a,b\na,,1\n", "links:1:1: the unit 'MB' is unclear; write it like Mbit/s for "
-				 "bits or MB/s for bytes\n");
+	expect("mb/s,a,b\na,,1\n", "links:1:1: ambiguous unit 'mb/s'; write Mbit/s for bits or "
+				   "MB/s for bytes, for example\n");
+	expect("MB,a,b\na,,1\n", "links:1:1: ambiguous unit 'MB'; write Mbit/s for bits or MB/s "
+				 "for bytes, for example\n");
 	expect("Mo/s,a,b\na,,1\n", "links:1:1: 'Mo/s' is not a unit of rates, such as Gbit/s\n");
 	expect("rtt_ms,a,b\na,,1\n",
 	       "links:1:1: 'rtt_ms' is not a unit of rates, such as Gbit/s\n");
 	expect("x,a,b\na,,1 ms\n", "links:2:4: 'ms' is not a unit of rate\n");
-	expect("# in MB/s\nMbit/s,a,b\na,,1\n",
-	       "links:1:1: the unit 'MB/s' contradicts another in the file; keep one\n");
-	expect("x,a,b\na,,94 Mbit/s\nb,93,\n",
-	       "links:3:3: '93' has no unit; add one, such as Gbit/s, to it or to its heading\n");
+	expect("# in MB/s\nMbit/s,a,b\na,,1\n", "links:1:1: the unit 'MB/s' conflicts with another "
+						"unit in the file; keep only one\n");
+	expect("x,a,b\na,,94 Mbit/s\nb,93,\n", "links:3:3: '93' has no unit; add one, such as "
+					       "Gbit/s, to the value or to the header\n");
 	expect("region_a,region_b,delay,bandwidth_gbps\na,b,1,1\n",
-	       "links:2:5: '1' has no unit; add one, such as ms, to it or to its heading\n");
+	       "links:2:5: '1' has no unit; add one, such as ms, to the value or to the header\n");
 }
 
 static void a_host_without_rates_is_found_unless_the_matrix_is_triangular(void **state)
@@ -438,19 +441,19 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 
 	(void)state;
 	expect("x,a,a\n", "links:1:5: the name 'a' is empty or a duplicate\n");
-	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n", "links:4:1: 'c' is not in the first line\n"
-						"links:2:4: 'fast' is not a number above 0\n"
-						"links:3:3: 2 cells; the first line has 3\n");
-	expect("x,a,b\na,,0\n", "links:2:4: '0' is not a number above 0\n");
+	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n", "links:4:1: 'c' is not in the heathe row has der\n"
+						"links:2:4: 'fast' is not a positive number\n"
+						"links:3:3: 2 cells, but the header has 3\n");
+	expect("x,a,b\na,,0\n", "links:2:4: '0' is not a positive number\n");
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,A,1,2\nA,B,1\n",
-	       "links:2:3: not another region, or more than 4096\n"
-	       "links:3:1: not two regions, a delay and a bandwidth\n");
+	       "links:2:3: expected two different regions, and at most  regions in total4096\n"
+	       "links:3:1: expected two regions, a delay and a bandwidth\n");
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\n", "links: no hosts in it\n");
 	load_text(&o, "region_a,region_b,delay_ms,bandwidth_gbps\nA,\x81,1,2\n");
 	assert_int_equal(o.status, -1);
-	assert_non_null(
-		strstr(o.err.text,
-		       "'links' is not UTF-8, and its encoding is unclear (line 2, byte 0x81)"));
+	assert_non_null(strstr(
+		o.err.text,
+		"'links' is not UTF-8, and its encoding cannot be detected (line 2, byte 0x81)"));
 	outcome_release(&o);
 	write_text("rates", matrix);
 	load(&o, "rates", "rates.missing");
@@ -459,12 +462,13 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 	outcome_release(&o);
 	write_text("rtts", "x,a:1\na:1,-3\n");
 	load(&o, "rates", "rtts");
-	assert_string_equal(buf_text(&o.problems.text), "rtts:2:5: '-3' is not a number above 0\n");
+	assert_string_equal(buf_text(&o.problems.text),
+			    "rtts:2:5: '-3' is not a positive number\n");
 	outcome_release(&o);
 	write_text("tree", "hosts: 2\n");
 	load(&o, "tree", "rates");
 	assert_string_equal(o.err.text,
-			    "'rates' is only for a matrix of rates, and 'tree' is none");
+			    "'rates' applies only to a matrix of rates, which 'tree' is not");
 	outcome_release(&o);
 }
 
@@ -482,10 +486,10 @@ static void links_json_is_read_and_its_mistakes_name_the_file(void **state)
 	outcome_release(&o);
 	load_text(&o, "{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"x\", \"bytes_per_s\": 1, "
 		      "\"from\": \"all\", \"to\": null}]}");
-	assert_non_null(strstr(o.err.text, "to: not \"all\", \"others\" or a list of hosts"));
+	assert_non_null(strstr(o.err.text, "to: expected \"all\", \"others\" or a list of hosts"));
 	load_text(&o, "{\"hosts\": []}");
 	assert_int_equal(o.status, -1);
-	assert_string_equal(o.err.text, "links: 'hosts' is not a list of 1 to 4096 names");
+	assert_string_equal(o.err.text, "links: 'hosts' must be a list of 1 to 4096 names");
 	buf_release(&text);
 	load(&o, "nothing-here", NULL);
 	assert_non_null(strstr(o.err.text, "nothing-here"));

@@ -194,7 +194,7 @@ static void what_is_wrong_is_said_with_its_place(void **state)
 	refused("{\"hosts\": [\"a\", \"b\"], \"rtt_s\": [[0, 1], [0]]}", "'rtt_s', row 2");
 	refused("{\"hosts\": [\"a\", \"b\"], \"rtt_s\": [[0, 1], [-1, null]]}",
 		"'rtt_s', row 2, column 1");
-	refused("{\"hosts\": [\"a\"], \"bytes_per_s\": [[0]]}", "not a number above 0");
+	refused("{\"hosts\": [\"a\"], \"bytes_per_s\": [[0]]}", "expected a positive number");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{}]}", "segment 1: missing name");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"s\", \"bytes_per_s\": 1, "
 		"\"from\": [\"b\"], \"to\": \"all\"}]}",

@@ -450,12 +450,12 @@ static void what_is_printed_reads_back_the_same(void **state)
 static void broken_schedules_are_refused_with_their_reason(void **state)
 {
 	static const char *const cases[][2] = {
-		{ "[]", "a schedule without ranks" },
-		{ "{}", "a schedule without ranks" },
-		{ "[[[]]]", "a schedule without ranks" },
-		{ "[[0,1]]", "a schedule without ranks" },
+		{ "[]", "the schedule has no ranks" },
+		{ "{}", "the schedule has no ranks" },
+		{ "[[[]]]", "the schedule has no ranks" },
+		{ "[[0,1]]", "the schedule has no ranks" },
 		{ "[[[0,1],[]]]", "phase 0: a group is empty" },
-		{ "[[[0,1]],[[0,1,2]]]", "phase 1: 3 ranks in its groups, not 2" },
+		{ "[[[0,1]],[[0,1,2]]]", "phase 1: the groups contain 3 ranks, expected 2" },
 		{ "[[[0,1]],[[0,0]]]", "phase 1: duplicate rank 0" },
 		{ "[[[0,2]]]", "phase 0: invalid rank in a group; ranks are 0 to 1" },
 		{ "[[[0,\"1\"]]]", "phase 0: invalid rank in a group; ranks are 0 to 1" },

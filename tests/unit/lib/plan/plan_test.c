@@ -424,7 +424,7 @@ static void one_slow_host_is_said_to_be_past_curing(void **state)
 	assert_advice(&env, NULL); /* it is slow, and nothing waits for it */
 	links.compute_s = compute;
 	env.compute_s = NAN;
-	assert_advice(&env, "h6 computes 3.0 times as long as others");
+	assert_advice(&env, "h6 computes 3.0 times more slowly than the other hosts");
 	links.compute_s = NULL;
 	links_release(&links);
 }
@@ -469,7 +469,7 @@ static void broken_plans_are_refused(void **state)
 	static const char *const cases[][2] = {
 		{ "{}", "unknown kind of plan ''" },
 		{ "{\"kind\":\"star\"}", "unknown kind of plan 'star'" },
-		{ "{\"kind\":\"ring\"}", "plan: a schedule without ranks" },
+		{ "{\"kind\":\"ring\"}", "plan: the schedule has no ranks" },
 		{ "{\"kind\":\"ds_sync\",\"schedule\":[[[0,0]]]}",
 		  "plan: phase 0: duplicate rank 0" },
 	};

@@ -360,18 +360,19 @@ static void every_kind_of_damage_is_skipped_with_its_reason(void **state)
 	assert_skipped("model.safetensors", NULL, 0, "model.safetensors': No such file");
 	assert_skipped("model.safetensors", "short", 5, "'model.safetensors' has 5 bytes instead");
 	assert_skipped("model.safetensors", "Weights of step 20", 18,
-		       "the checksum of 'model.safetensors' is wrong");
+		       "checksum mismatch for 'model.safetensors'");
 	assert_skipped("optimizer.safetensors", "", 0, "'optimizer.safetensors' has 0 bytes");
 	assert_skipped("manifest.json", NULL, 0, "manifest.json': No such file");
 	assert_skipped("manifest.json", "", 0, "");
 	assert_skipped("manifest.json", "{\"format\": \"dstrain-che", 23, "");
 	assert_skipped("manifest.json", "\0\0\0\0", 4, "");
-	assert_skipped("manifest.json", "[]", 2, "not that of a checkpoint");
-	assert_skipped("manifest.json", "{\"format\": \"other\"}", 19, "not that of a checkpoint");
+	assert_skipped("manifest.json", "[]", 2, "not a checkpoint manifest");
+	assert_skipped("manifest.json", "{\"format\": \"other\"}", 19, "not a checkpoint manifest");
 	assert_skipped("manifest.json", newer, sizeof(newer) - 1,
-		       "version 2, this dstrain reads 1");
-	assert_skipped("manifest.json", escaping, sizeof(escaping) - 1, "no plain name");
-	assert_skipped("manifest.json", no_model, sizeof(no_model) - 1, "no 'model.safetensors'");
+		       "version 2, but this dstrain supports only version 1");
+	assert_skipped("manifest.json", escaping, sizeof(escaping) - 1, "invalid file name");
+	assert_skipped("manifest.json", no_model, sizeof(no_model) - 1,
+		       "'model.safetensors' is not listed");
 }
 
 static void a_manifest_cut_anywhere_is_not_valid(void **state)

@@ -40,7 +40,7 @@ static void one_dstrain_at_a_time(void **state)
 	assert_int_equal(rundir_create(&run, "locked", "x", &err), 0);
 	assert_int_equal(rundir_write(&run, "recipe.yaml", "", 0, &err), 0);
 	assert_int_equal(rundir_open(&other, "locked", &err), -1);
-	assert_non_null(strstr(err.text, "'locked' is in use by another dstrain"));
+	assert_non_null(strstr(err.text, "'locked' is in use by another dstrain process"));
 	assert_null(other.path);
 	rundir_release(&run);
 	assert_int_equal(rundir_open(&other, "locked", &err), 0);
@@ -62,7 +62,7 @@ static void a_directory_with_something_in_it_is_not_taken(void **state)
 	assert_string_equal(err.text, "'full' is not empty; choose another directory");
 	assert_int_equal(file_write("full/metrics.jsonl", "{}", 2, &err), 0);
 	assert_int_equal(rundir_create(&run, "full", "x", &err), -1);
-	assert_string_equal(err.text, "'full' has a run without a checkpoint to resume from; "
+	assert_string_equal(err.text, "'full' contains a run without a checkpoint to resume from; "
 				      "choose another directory, or remove it");
 	assert_int_equal(dir_make("full/checkpoints/.step-3.tmp", &err),
 			 0); /* was never finished */
@@ -70,7 +70,8 @@ static void a_directory_with_something_in_it_is_not_taken(void **state)
 	assert_non_null(strstr(err.text, "without a checkpoint"));
 	assert_int_equal(dir_make("full/checkpoints/step-3", &err), 0);
 	assert_int_equal(rundir_create(&run, "full", "x", &err), -1);
-	assert_string_equal(err.text, "'full' is not empty; to go on with it: dstrain resume full");
+	assert_string_equal(err.text,
+			    "'full' is not empty; to resume its run: dstrain resume full");
 	assert_false(file_exists("full/lock"));
 	assert_true(file_exists("full/.hidden"));
 	assert_int_equal(rundir_create(&run, "full/.hidden", "x", &err), -1); /* a file */

@@ -82,7 +82,7 @@ static void a_slow_link_is_named_once_and_the_warning_ends_with_it(void **state)
 	assert_warning("the link of 'h2' is slow");
 	delay(0, 3, 0.6);
 	train_for(5);
-	assert_warning("several links are slow, most of all from 'h2' to 'h3'");
+	assert_warning("several links are slow, especially from 'h2' to 'h3'");
 	set_steps(0.1, BYTES);
 	train_for(10);
 	assert_null(speed_warning(speed));
@@ -106,7 +106,7 @@ static void no_host_is_blamed_without_evidence(void **state)
 	set_steps(0.5, BYTES);
 	delay(1, 2, 0.001);
 	train_for(20);
-	assert_warning("no host or link stands out");
+	assert_warning("no single host or link is slow");
 }
 
 static void a_prediction_without_compute_time_covers_only_communication(void **state)

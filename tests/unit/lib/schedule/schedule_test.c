@@ -50,7 +50,7 @@ static void who_has_had_least_goes_first(void **state)
 
 	(void)state;
 	assert_slots(&env, (const size_t[]){ 0, 4 });
-	assert_reason(&env, 0, "needs 4 slots, 3 are free; new has had less");
+	assert_reason(&env, 0, "needs 4 slots, but only 3 are free; new has used less slot time");
 }
 
 static void free_slots_go_where_they_save_most(void **state)
@@ -64,7 +64,7 @@ static void free_slots_go_where_they_save_most(void **state)
 
 	(void)state;
 	assert_slots(&env, (const size_t[]){ 1, 4, 1 });
-	assert_reason(&env, 1, "3 more than it needs: saves 1h30m");
+	assert_reason(&env, 1, "3 above its minimum, which saves 1h30m");
 	env.slots = 7;
 	assert_slots(&env, (const size_t[]){ 2, 4, 1 });
 	env.pause_s = 1e4;
@@ -85,7 +85,7 @@ static void a_first_job_that_does_not_fit_blocks_a_plain_queue(void **state)
 
 	(void)state;
 	assert_slots(&env, (const size_t[]){ 2, 0, 0, 0 });
-	assert_reason(&env, 1, "needs 9 slots, the hosts have 4");
+	assert_reason(&env, 1, "needs 9 slots, but the hosts have only 4");
 	env.policy = policy_named("sjf");
 	assert_slots(&env, (const size_t[]){ 2, 0, 0, 1 });
 }

@@ -99,9 +99,8 @@ static void an_unknown_code_page_is_named_with_its_line(void **state)
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		assert_int_equal(decode(&out, &texts[i], &err), -1);
-		assert_non_null(strstr(
-			err.text,
-			"'x.csv' is not UTF-8, and its encoding is unclear (line 2, byte 0x"));
+		assert_non_null(strstr(err.text, "'x.csv' is not UTF-8, and its encoding cannot be "
+						 "detected (line 2, byte 0x"));
 		buf_release(&out);
 	}
 }
@@ -117,7 +116,7 @@ static void broken_and_binary_files_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(decode(&out, &half, &err), -1);
-	assert_string_equal(err.text, "'x.csv' is UTF-16LE, but byte 3 belongs to no character");
+	assert_string_equal(err.text, "'x.csv' is UTF-16LE, but has an invalid sequence at byte 3");
 	buf_release(&out);
 	assert_int_equal(decode(&out, &binary, &err), -1);
 	assert_string_equal(err.text, "'x.csv' is not a text file");

@@ -35,7 +35,7 @@ static void a_directory_without_the_mark_is_neither_adopted_nor_removed(void **s
 	plant("results", "results/thesis");
 	assert_int_equal(owned_create("results", "job", &err), -1);
 	assert_int_equal(owned_remove("results", "job", NULL, &err), 1);
-	assert_string_equal(err.text, "kept 'results': dstrain did not create it");
+	assert_string_equal(err.text, "not removing 'results': dstrain did not create it");
 	assert_true(file_exists("results/thesis"));
 
 	assert_int_equal(owned_create("other", "login", &err), 0);
@@ -54,8 +54,8 @@ static void entries_that_are_not_listed_stay(void **state)
 	plant("run/plots", "run/plots/loss.json");
 	write_text("run/result.json", "");
 	assert_int_equal(owned_remove("run", "job", names, &err), 1);
-	assert_string_equal(err.text,
-			    "kept 'run': it contains 'plots', which dstrain did not create");
+	assert_string_equal(
+		err.text, "not removing 'run': it contains 'plots', which dstrain did not create");
 	assert_true(file_exists("run/plots/loss.json"));
 	assert_false(file_exists("run/logs") || file_exists("run/result.json"));
 	assert_int_equal(rename("run/plots", "plots"), 0);

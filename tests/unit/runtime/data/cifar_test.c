@@ -143,7 +143,7 @@ static void packed_files_are_read(void **state)
 	dataset_release(&packed);
 	assert_int_equal(file_read(&bytes, "packed", 100000, &err), 0);
 	refuses(bytes.data, bytes.length - 3,
-		"'broken' is truncated: its compressed data end early");
+		"'broken' is truncated: unexpected end of compressed data");
 	buf_release(&bytes);
 }
 

@@ -191,9 +191,9 @@ static void a_cut_gzip_file_is_refused_at_every_length(void **state)
 	assert_int_equal(file_read(&packed, "packed", 10000, &err), 0);
 	for (size_t length = 2; length < packed.length; length++)
 		refuses_bytes(packed.data, length,
-			      "'broken' is truncated: its compressed data end early");
+			      "'broken' is truncated: unexpected end of compressed data");
 	packed.data[packed.length - 6] ^= 1; /* of the CRC */
-	refuses_bytes(packed.data, packed.length, "'broken' is damaged: incorrect data check");
+	refuses_bytes(packed.data, packed.length, "'broken' is corrupt: incorrect data check");
 	buf_release(&packed);
 }
 

@@ -272,8 +272,8 @@ static void what_is_no_text_is_refused(void **state)
 		       "'broken' is not a text file: byte 2 is 0");
 	write_text("broken", "a\nb\x81");
 	format_refuses("text", "train=broken", DATA_TRAIN,
-		       "'broken' is not UTF-8, and its encoding is unclear (line 2, byte 0x81); "
-		       "save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING");
+		       "'broken' is not UTF-8, and its encoding cannot be detected (line 2, byte "
+		       "0x81); save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING");
 	format_refuses("text", "train=broken raw=yes", DATA_TRAIN,
 		       "broken:2: byte 4 of the file is not UTF-8; to accept any bytes set "
 		       "data.unit: byte");

@@ -129,7 +129,8 @@ static void what_cannot_be_trained_is_said(void **state)
 
 	(void)state;
 	assert_int_equal(try_out(4, 500, &seconds, &err), -1);
-	assert_string_equal(err.text, "train.batch: 500 is more than the 400 training samples");
+	assert_string_equal(err.text,
+			    "train.batch: 500 exceeds the number of training samples (400)");
 }
 
 int main(void)

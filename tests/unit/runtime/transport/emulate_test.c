@@ -456,7 +456,7 @@ static void a_network_with_too_few_hosts_is_refused(void **state)
 	assert_string_equal(err.text, "the emulated network has room for 4 ranks, not for 5");
 	write_text("net", "hosts: many\nnic: fast\n");
 	assert_null(emulator_new("net", NULL, 1, &err));
-	assert_non_null(strstr(err.text, "net:2:6: 'fast' is not a rate"));
+	assert_non_null(strstr(err.text, "net:2:6: invalid rate 'fast'"));
 	problems_release(&problems);
 }
 
