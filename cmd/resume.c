@@ -8,6 +8,7 @@
 #include "cmd/commands.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/members.h"
 #include "cmd/train/orphans.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
@@ -228,8 +229,8 @@ static int prepare_plan(struct train *train, struct error *err)
 }
 
 /* Files of a run directory that define its training. */
-static const char *const records[] = { "recipe.yaml", "hosts.yaml",  "links.json", "plan.json",
-				       TERMS_FILE,    ELASTIC_HOSTS, INPUTS_FILE };
+static const char *const records[] = { "recipe.yaml", "hosts.yaml", "links.json", "plan.json",
+				       TERMS_FILE,    MEMBERS_FILE, INPUTS_FILE };
 
 struct before {
 	bool there;
@@ -353,7 +354,7 @@ static int launch_again(struct train *train)
 static char *resume_hosts(const struct train *train)
 {
 	char *recorded = rundir_file(&train->rundir, "hosts.yaml"), *allocated = NULL;
-	char *pool = rundir_file(&train->rundir, ELASTIC_HOSTS);
+	char *pool = rundir_file(&train->rundir, MEMBERS_FILE);
 	struct problems ignored = { 0 }; /* train_hosts reports them */
 	struct hosts before;
 	struct error err;
@@ -415,7 +416,7 @@ static int resume_start(struct train *train)
  * workers may be waiting for this orchestrator. */
 static void take_terms(struct flags *flags, struct terms *terms, const char *dir)
 {
-	char *pool = path_join(dir, ELASTIC_HOSTS);
+	char *pool = path_join(dir, MEMBERS_FILE);
 	bool recorded = terms_read(terms, dir);
 	bool applies = recorded && (flags->ranks || !flags->hosts ||
 				    (terms->orphans_s > 0 && orphans_may_wait(dir)));

@@ -7,13 +7,7 @@
 #include <stdint.h>
 
 #include "cmd/cli/flags.h"
-
-enum exit_status {
-	EXIT_DONE = 0,
-	EXIT_FAILED = 1,
-	EXIT_USAGE = 2, /* the command line, the recipe or the hosts are wrong */
-	EXIT_LOST = 3,	/* a host or a rank was lost */
-};
+#include "lib/protocol/exit_status.h"
 
 /* Completion of the first operand. */
 enum operand_kind { OPERAND_NONE, OPERAND_FILE, OPERAND_DIRECTORY, OPERAND_WORD, OPERAND_CATEGORY };

@@ -7,10 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/cli/cmd.h"
 #include "cmd/queue/job_run.h"
 #include "cmd/queue/leftovers.h"
-#include "cmd/train/train_snapshot.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -18,6 +16,7 @@
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/exit_status.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
@@ -58,7 +57,7 @@ static void lock_slots(const struct queue_job *job)
 	for (size_t i = 0; i < job->host_count; i++)
 		if (strcmp(job->hosts[i].machine, "local") == 0)
 			plan.ranks += (uint32_t)job->hosts[i].has;
-	slot_lock_take(&plan, NULL);
+	free(slot_lock_take(&plan));
 	free(plan.owner);
 	free(here);
 }
@@ -87,7 +86,7 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
 	char *key = queue_job_key(job), *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
 	char *packed = job_queue_file(queue, job->id, "snapshot");
-	char *snapshot = xasprintf(TRAIN_SNAPSHOT_FILE "=%s",
+	char *snapshot = xasprintf(RUNDIR_SNAPSHOT "=%s",
 				   queue_job_command(job) || job->unpinned ? "" : packed);
 	char *const variables[] = { number, place, mark, snapshot, NULL };
 	struct process_joining program = { .environment = variables,

@@ -276,7 +276,7 @@ int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 		status = dir_make(records, err);
 	free(records);
 	if (run->snapshot)
-		setenv(TRAIN_SNAPSHOT_FILE, run->snapshot, 1);
+		setenv(RUNDIR_SNAPSHOT, run->snapshot, 1);
 	if (status == 0)
 		status = file_write(run->record, run->recipe.data, run->recipe.length, err);
 	return status;

@@ -7,6 +7,7 @@
 #include "cmd/sweep/sweep_run.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -68,7 +69,7 @@ int sweep_snapshots_prepare(struct sweep_run *runs, size_t count, bool allow_cha
 	bool keeps = false;
 	int status = 0;
 
-	unsetenv(TRAIN_SNAPSHOT_FILE);
+	unsetenv(RUNDIR_SNAPSHOT);
 	for (size_t i = 0; i < count; i++)
 		keeps |= runs[i].state != SWEEP_NEW && !allow_changes;
 	for (size_t i = 0; i < count && status == 0 && runs[i].source.directory; i++) {

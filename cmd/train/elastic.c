@@ -39,6 +39,9 @@ struct elastic {
 	struct members members;
 	struct supervise_elastic hooks;
 	struct views views;
+	/* Step and best score at the resume; changed test data reset the score. */
+	uint64_t first_step;
+	struct best first_best;
 	struct hosts former;   /* of the last orchestrator */
 	struct hosts next;     /* of the next attempt, as last observed */
 	struct hosts unasked;  /* as in struct driver_facts */
@@ -51,6 +54,18 @@ struct elastic {
 	double stepped;	 /* and of the last step; 0: none yet */
 	double resized;	 /* and of a change by hand since the hosts were chosen; 0: none */
 };
+
+static struct views_run run_state_of(const struct train *train)
+{
+	const struct sync_strategy *strategy =
+		PART_AS(&train->load->job.sync, struct sync_strategy);
+
+	return (struct views_run){ .totals = &train->totals,
+				   .saved_step = train->saved_step,
+				   .replicated = strategy->replicated,
+				   .asynchronous = strategy->asynchronous,
+				   .server = train->server };
+}
 
 /* True while further hosts may soon be ready. */
 static bool settles(const struct elastic *elastic)
@@ -86,11 +101,11 @@ static enum supervise_pause elastic_pauses(void *arg)
 	struct error ignored;
 	struct driver_change change = {
 		.ranks = hosts_slots(&train->hosts),
-		.next_ranks = members_ranks(&elastic->members, train->load, &ignored),
+		.next_ranks = members_ranks(&elastic->members, &ignored),
 		.evicted = owner,
 		.removed = members_miss(&elastic->members, &train->hosts),
 		.settling = settles(elastic),
-		.identical = views_are_identical(&train->load->job),
+		.identical = run_state_of(train).replicated && !job_compresses(&train->load->job),
 	};
 	struct hosts next = members_next(&elastic->members, change.next_ranks);
 	enum supervise_pause pause;
@@ -228,8 +243,10 @@ static double orphan_seconds(const struct train *train)
 
 void elastic_launch(struct elastic *elastic, struct launch *launch)
 {
+	struct views_run run = run_state_of(elastic->train);
+
 	launch->supervise.elastic = &elastic->hooks;
-	views_launch(&elastic->views, &elastic->train->load->job, launch);
+	views_launch(&elastic->views, &run, launch);
 	launch->orphans_s = orphan_seconds(elastic->train);
 	launch->outlives = elastic->train->flags->orphans_s > 0;
 }
@@ -311,9 +328,14 @@ static void read_former_hosts(struct elastic *elastic)
 
 	if (!rundir->path || !orphans_may_wait(rundir->path))
 		return;
-	pool = rundir_file(rundir, ELASTIC_HOSTS);
+	pool = rundir_file(rundir, MEMBERS_FILE);
 	read_hosts(&elastic->former, pool, &ignored);
 	free(pool);
+}
+
+static int recipe_fits(void *load, size_t ranks, struct error *err)
+{
+	return job_load_fits(load, ranks, err);
 }
 
 int elastic_open(struct train *train, struct error *err)
@@ -324,7 +346,7 @@ int elastic_open(struct train *train, struct error *err)
 
 	*elastic = (struct elastic){
 		.train = train,
-		.members.files = &train->files,
+		.members = { .files = &train->files, .fits = recipe_fits, .arg = train->load },
 		.hooks = { .pauses = elastic_pauses,
 			   .begun = elastic_begun,
 			   .tell = tell,
@@ -343,7 +365,7 @@ int elastic_open(struct train *train, struct error *err)
 		return error_set(err,
 				 "--ranks requires at least %zu ranks, but the hosts have only %zu",
 				 members->least, members_slots(members));
-	ranks = members_ranks(members, train->load, err);
+	ranks = members_ranks(members, err);
 	if (!ranks)
 		return -1;
 	elastic->next = members_next(members, ranks);
@@ -379,11 +401,13 @@ bool elastic_begin(struct elastic *elastic)
 {
 	struct train *train = elastic->train;
 
-	elastic->views.first_step = train->restore.step;
-	elastic->views.first_best = train->restore.best;
+	elastic->first_step = train->restore.step;
+	elastic->first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
 	if (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count)
-		elastic->takes_over = orphans_begin(train, elastic->views.survivors.mark);
+		elastic->takes_over =
+			orphans_begin(&train->rundir, train->flags->ranks, train->flags->orphans_s,
+				      elastic->views.survivors.mark);
 	if (elastic->takes_over)
 		elastic->unasked = former_hosts(elastic);
 	elastic_record(elastic);
@@ -394,18 +418,37 @@ bool elastic_begin(struct elastic *elastic)
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage)
 {
 	const struct survivors *survivors = &elastic->views.survivors;
+	struct views_run run = run_state_of(elastic->train);
 	struct hosts next;
 
 	control_server_glance(elastic->train->server);
 	facts->stop = stop_signal();
-	facts->ranks = members_ranks(&elastic->members, elastic->train->load, shortage);
+	facts->ranks = members_ranks(&elastic->members, shortage);
 	facts->owned = facts->ranks == 0 && owners_hold(&elastic->members, shortage);
-	facts->kept = views_kept(&elastic->views, elastic->train);
+	facts->kept = views_kept(&elastic->views, &run);
 	facts->unasked = elastic->unasked.count;
 	next = members_next(&elastic->members, facts->ranks);
 	facts->kept_next = survivors_step(survivors, &next) == survivors_step(survivors, NULL);
 	free(elastic->next.entries);
 	elastic->next = next;
+}
+
+/* Starts the next view from the survivors' state if it `inherits`, otherwise from a checkpoint. */
+static void choose_start(struct elastic *elastic, bool inherits)
+{
+	struct train *train = elastic->train;
+	struct views_run run = run_state_of(train);
+	struct error none;
+
+	manifest_release(&train->restore);
+	train->restore = (struct manifest){ 0 };
+	free(train->restore_dir);
+	train->restore_dir = NULL;
+	if (views_inherit(&elastic->views, &run, inherits ? &train->hosts : NULL, &train->restore))
+		return;
+	train_find_checkpoint(train, &none);
+	if (train->restore.step == elastic->first_step)
+		train->restore.best = elastic->first_best;
 }
 
 int elastic_prepare(struct elastic *elastic, bool inherits)
@@ -428,7 +471,7 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 			 (unsigned long long)train->restore.step);
 	elastic->takes_over = false;
 	if (elastic->why) {
-		views_begin(&elastic->views, train, inherits);
+		choose_start(elastic, inherits);
 		log_info("continuing with %zu rank%s from step %llu", ranks, ranks == 1 ? "" : "s",
 			 (unsigned long long)train->restore.step);
 	}
@@ -485,23 +528,33 @@ void elastic_adopt(struct elastic *elastic)
 
 void elastic_save(struct elastic *elastic, uint64_t step, bool failed)
 {
+	struct views_run run = run_state_of(elastic->train);
+	struct collect collect = attempt_collect(elastic->train);
 	struct error err;
 
 	log_info("saving the weights of step %llu", (unsigned long long)step);
 	while (stop_take()) /* only a further signal cancels this */
 		;
-	if (views_save(&elastic->views, elastic->train, step, failed, &err) < 0)
+	collect.keep += failed; /* this state may have caused the failure: keep the older ones */
+	if (views_save(&elastic->views, &run, &collect, step, &err) == 0)
+		elastic->train->saved_step = step;
+	else
 		log_warn("cannot save the weights of step %llu: %s", (unsigned long long)step,
 			 err.text);
+	collect_release(&collect);
 }
 
 void elastic_end(struct elastic *elastic, bool abandoned)
 {
+	const struct survivors *survivors = &elastic->views.survivors;
+	const struct train *train = elastic->train;
 	char time[32];
 
-	views_tidy(&elastic->views, elastic->train);
+	if (survivors->mark[0] && provision_has_directory(&train->files))
+		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
+				   train->flags->fanout);
 	if (!abandoned) {
-		orphans_end(elastic->train);
+		orphans_end(&train->rundir);
 		return;
 	}
 	log_warn("workers on unreachable hosts keep the newest weights for up to %s; resume within "

@@ -9,8 +9,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ELASTIC_HOSTS "pool.yaml" /* in the run directory: all hosts, those left out, too */
-
 struct attempt;
 struct driver_facts;
 struct elastic;

@@ -7,8 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -172,7 +170,7 @@ size_t members_slots(const struct members *members)
 	return slots;
 }
 
-size_t members_ranks(const struct members *members, const struct job_load *load, struct error *err)
+size_t members_ranks(const struct members *members, struct error *err)
 {
 	size_t slots = 0, ranks;
 
@@ -185,7 +183,7 @@ size_t members_ranks(const struct members *members, const struct job_load *load,
 			  ranks, ranks == 1 ? "" : "s", members->least);
 		return 0;
 	}
-	while (ranks >= members->least && job_load_fits(load, ranks, err) < 0)
+	while (ranks >= members->least && members->fits(members->arg, ranks, err) < 0)
 		ranks--;
 	return ranks < members->least ? 0 : ranks;
 }
@@ -264,7 +262,7 @@ void members_record(const struct members *members, const struct rundir *rundir)
 	struct error err;
 
 	hosts_print(&all, &text);
-	if (rundir_write(rundir, ELASTIC_HOSTS, text.data, text.length, &err) < 0)
+	if (rundir_write(rundir, MEMBERS_FILE, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	free(all.entries);

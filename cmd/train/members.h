@@ -7,9 +7,10 @@
 
 #include "lib/hosts/hosts.h"
 
+#define MEMBERS_FILE "pool.yaml" /* in the run directory: all hosts, including excluded ones */
+
 struct buf;
 struct error;
-struct job_load;
 struct json;
 struct provision_files;
 struct reconnect;
@@ -41,6 +42,9 @@ struct members {
 	struct members_list *lists; /* owned; old lists are kept because sessions borrow them */
 	size_t list_count;
 	const struct provision_files *files; /* borrowed; set by the caller */
+	/* Checks that the recipe can train on `ranks` ranks; set by the caller. */
+	int (*fits)(void *arg, size_t ranks, struct error *err);
+	void *arg;
 };
 
 /* Parses "2..8" or "4" into `least` and `most`. */
@@ -56,7 +60,7 @@ bool members_prepare(const struct members *members);
 bool members_miss(const struct members *members, const struct hosts *training);
 size_t members_slots(const struct members *members); /* total over all hosts */
 /* Returns the number of ranks that can train now, or 0 with the reason in `err`. */
-size_t members_ranks(const struct members *members, const struct job_load *load, struct error *err);
+size_t members_ranks(const struct members *members, struct error *err);
 /* Returns the hosts for `ranks` ranks, in order. The caller frees only the `entries` array. */
 struct hosts members_next(const struct members *members, size_t ranks);
 /* Marks the hosts in `next` as training, and provisions the others in the background. */

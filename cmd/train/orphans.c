@@ -8,11 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/cli/flags.h"
-#include "cmd/train/train.h"
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -42,37 +42,39 @@ bool orphans_may_wait(const char *run_dir)
 	return orphans_read(mark, run_dir);
 }
 
-static void orphans_record(const struct train *train, const char *run)
+static void orphans_record(const struct rundir *rundir, const char *ranks, double orphans_s,
+			   const char *run)
 {
 	struct json *json = json_object_new();
 	struct buf text = { 0 };
 	struct error err;
 
 	json_add_text(json, "run", run);
-	json_add_text(json, "ranks", train->flags->ranks);
-	json_add_real(json, "orphans_s", train->flags->orphans_s);
+	json_add_text(json, "ranks", ranks);
+	json_add_real(json, "orphans_s", orphans_s);
 	json_print(json, 2, &text);
-	if (rundir_write(&train->rundir, RUN_ORPHANS, text.data, text.length, &err) < 0)
+	if (rundir_write(rundir, RUN_ORPHANS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	json_free(json);
 }
 
-bool orphans_begin(const struct train *train, char mark[MARK + 1])
+bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphans_s,
+		   char mark[MARK + 1])
 {
-	bool known = orphans_read(mark, train->rundir.path);
+	bool known = orphans_read(mark, rundir->path);
 	uint64_t number;
 	struct error err;
 
 	if (!known && random_bytes(&number, sizeof(number), &err) == 0)
 		snprintf(mark, MARK + 1, "%016" PRIx64, number);
-	orphans_record(train, mark);
+	orphans_record(rundir, ranks, orphans_s, mark);
 	return known;
 }
 
-void orphans_end(const struct train *train)
+void orphans_end(const struct rundir *rundir)
 {
-	char *path = rundir_file(&train->rundir, RUN_ORPHANS);
+	char *path = rundir_file(rundir, RUN_ORPHANS);
 
 	unlink(path);
 	free(path);

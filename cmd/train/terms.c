@@ -6,6 +6,7 @@
 
 #include "cmd/cli/flags.h"
 #include "cmd/train/elastic.h"
+#include "cmd/train/members.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -37,7 +38,7 @@ void terms_record(const struct rundir *rundir, const struct flags *flags, const 
 
 void terms_remove(const struct rundir *rundir)
 {
-	static const char *const names[] = { TERMS_FILE, ELASTIC_HOSTS, RUN_ORPHANS };
+	static const char *const names[] = { TERMS_FILE, MEMBERS_FILE, RUN_ORPHANS };
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		char *path = rundir_file(rundir, names[i]);

@@ -45,7 +45,7 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 
 const char *train_snapshot_packed(void)
 {
-	const char *path = getenv(TRAIN_SNAPSHOT_FILE);
+	const char *path = getenv(RUNDIR_SNAPSHOT);
 	struct error ignored;
 	uint64_t bytes;
 
@@ -174,7 +174,7 @@ int train_snapshot_select(struct train *train, struct error *err)
 	else if (snapshot->source.directory)
 		status = packed ? select_packed(train, packed, err)
 				: take_new(&snapshot->code, &snapshot->source, err);
-	unsetenv(TRAIN_SNAPSHOT_FILE); /* the program may start runs of its own */
+	unsetenv(RUNDIR_SNAPSHOT); /* the program may start runs of its own */
 	train->files.snapshot = snapshot->code.path;
 	if (status == 0 && snapshot->source.directory)
 		status = workdir_temporary(&train->files.workdir, err);

@@ -9,9 +9,6 @@ struct inputs;
 struct job;
 struct train;
 
-/* Environment variable with which the queue and a sweep pass a packed snapshot to `dstrain run`. */
-#define TRAIN_SNAPSHOT_FILE "DSTRAIN_SNAPSHOT_FILE"
-
 /* Zeroed is valid and empty. */
 struct train_snapshot {
 	struct code_source source;
@@ -20,9 +17,9 @@ struct train_snapshot {
 };
 
 struct code_source train_snapshot_source(const struct job *job); /* caller releases */
-/* Returns the value of TRAIN_SNAPSHOT_FILE if that file holds a snapshot, else NULL. */
+/* Returns the value of RUNDIR_SNAPSHOT if that file holds a snapshot, else NULL. */
 const char *train_snapshot_packed(void);
-/* Packs a snapshot for a run that starts later, from TRAIN_SNAPSHOT_FILE or from the current files.
+/* Packs a snapshot for a run that starts later, from RUNDIR_SNAPSHOT or from the current files.
  * Adds nothing for a built-in model, or for a script that does not exist yet. */
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err);
 

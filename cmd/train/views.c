@@ -3,25 +3,12 @@
 
 #include <stdlib.h>
 
-#include "cmd/cli/flags.h"
-#include "cmd/train/attempt.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/train.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/launch.h"
 #include "lib/orchestrator/rescue.h"
-#include "runtime/job/job.h"
-#include "runtime/sync/core/sync.h"
-
-static const struct sync_strategy *strategy_of(const struct job *job)
-{
-	return PART_AS(&job->sync, struct sync_strategy);
-}
-
-bool views_are_identical(const struct job *job)
-{
-	return strategy_of(job)->replicated && !job_compresses(job);
-}
+#include "lib/rundir/collect.h"
+#include "lib/rundir/progress.h"
 
 void views_keep_hosts(struct views *views, struct hosts *hosts)
 {
@@ -30,83 +17,60 @@ void views_keep_hosts(struct views *views, struct hosts *hosts)
 	*hosts = (struct hosts){ 0 };
 }
 
-/* Ranks of asynchronous strategies know the progress of all only roughly. At least the last step is
- * left, as training ends with it. */
-uint64_t views_kept(const struct views *views, const struct train *train)
+/* Ranks of asynchronous strategies only estimate the global step. The last step is always left to
+ * do, because training ends with it. */
+uint64_t views_kept(const struct views *views, const struct views_run *run)
 {
-	const struct progress_totals *totals = &train->totals;
+	const struct progress_totals *totals = run->totals;
 	uint64_t step = survivors_step(&views->survivors, NULL);
 
-	if (step == 0 || !strategy_of(&train->load->job)->asynchronous)
+	if (step == 0 || !run->asynchronous)
 		return step;
-	if (totals->here_s == 0 && step < train->saved_step) /* adopted, but cut off long before */
+	if (totals->here_s == 0 && step < run->saved_step) /* adopted, but cut off long before */
 		return 0;
 	step = step > totals->step ? step : totals->step;
 	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
 }
 
-void views_begin(struct views *views, struct train *train, bool inherits)
+bool views_inherit(struct views *views, const struct views_run *run, const struct hosts *hosts,
+		   struct manifest *start)
 {
-	const struct progress_totals *totals = &train->totals;
-	struct error none;
+	const struct progress_totals *totals = run->totals;
 
-	manifest_release(&train->restore);
-	train->restore = (struct manifest){ 0 };
-	free(train->restore_dir);
-	train->restore_dir = NULL;
-	views->inherited = inherits ? survivors_step(&views->survivors, &train->hosts) : 0;
-	if (views->inherited == 0) {
-		train_find_checkpoint(train, &none);
-		if (train->restore.step == views->first_step)
-			train->restore.best = views->first_best;
-		return;
-	}
-	train->restore.step = views_kept(views, train);
-	train->restore.elapsed_s = totals->elapsed_s;
-	train->restore.best = totals->best;
-	views->saved = train->saved_step == train->restore.step;
+	views->inherited = hosts ? survivors_step(&views->survivors, hosts) : 0;
+	if (views->inherited == 0)
+		return false;
+	start->step = views_kept(views, run);
+	start->elapsed_s = totals->elapsed_s;
+	start->best = totals->best;
+	views->saved = run->saved_step == start->step;
 	views->evaluated = false;
 	for (size_t i = 0; i < totals->eval_count; i++)
-		views->evaluated |= totals->evals[i].step == train->restore.step;
+		views->evaluated |= totals->evals[i].step == start->step;
+	return true;
 }
 
-int views_save(struct views *views, struct train *train, uint64_t step, bool failed,
-	       struct error *err)
+int views_save(struct views *views, const struct views_run *run, struct collect *collect,
+	       uint64_t step, struct error *err)
 {
-	struct collect collect = attempt_collect(train);
 	const struct rescue rescue = { .survivors = &views->survivors,
-				       .collect = &collect,
-				       .server = train->server,
-				       .replicated = strategy_of(&train->load->job)->replicated,
+				       .collect = collect,
+				       .server = run->server,
+				       .replicated = run->replicated,
 				       .step = step,
-				       .elapsed_s = train->totals.elapsed_s };
-	int status;
+				       .elapsed_s = run->totals->elapsed_s };
 
-	collect.keep += failed;
-	collect.likeness.best = train->totals.best;
-	status = rescue_run(&rescue, err);
-	if (status == 0)
-		train->saved_step = step;
-	collect_release(&collect);
-	return status;
+	collect->likeness.best = run->totals->best;
+	return rescue_run(&rescue, err);
 }
 
-void views_launch(struct views *views, const struct job *job, struct launch *launch)
+void views_launch(struct views *views, const struct views_run *run, struct launch *launch)
 {
 	launch->survivors = &views->survivors;
 	launch->inherited = views->inherited;
-	launch->replicated = strategy_of(job)->replicated;
+	launch->replicated = run->replicated;
 	launch->evaluated = views->evaluated;
 	launch->saved = views->saved;
-}
-
-void views_tidy(const struct views *views, const struct train *train)
-{
-	const struct survivors *survivors = &views->survivors;
-
-	if (survivors->mark[0] && provision_has_directory(&train->files))
-		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
-				   train->flags->fanout);
 }
 
 void views_release(struct views *views)

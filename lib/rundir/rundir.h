@@ -14,6 +14,8 @@ struct lock_holder;
 
 /* Environment variable with which the queue marks the directory of a new run as that of a job. */
 #define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
+/* Environment variable with which the queue and a sweep pass a packed snapshot to a new run. */
+#define RUNDIR_SNAPSHOT "DSTRAIN_SNAPSHOT_FILE"
 
 /* Locked against other dstrain processes while it is open. Zeroed is valid. */
 struct rundir {

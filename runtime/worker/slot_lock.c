@@ -19,7 +19,6 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/checkpoint/outbox.h"
 
 enum { SLOTS = 1024, TEXT = 512, LOOKS = 3, USERS = 8 };
 
@@ -140,22 +139,17 @@ static void write_line(int fd, const struct control_plan *plan, unsigned i)
 	free(line);
 }
 
-static void slot_lock_tell(const struct others *others, const struct control_plan *plan,
-			   struct outbox *outbox)
+static char *list_users(const struct others *others)
 {
-	struct buf text = { 0 }, frame = { 0 };
+	struct buf text = { 0 };
 
 	for (size_t i = 0; i < others->count; i++)
 		buf_addf(&text, "%s%s (%u slot%s)", i ? ", " : "", others->users[i].name,
 			 others->users[i].slots, others->users[i].slots == 1 ? "" : "s");
-	if (outbox && text.length && plan->first_rank == plan->host_first) {
-		control_put(&frame, CONTROL_IN_USE, plan->first_rank, text.data, text.length);
-		outbox_send(outbox, &frame);
-	}
-	buf_release(&text);
+	return buf_take(&text);
 }
 
-void slot_lock_take(const struct control_plan *plan, struct outbox *outbox)
+char *slot_lock_take(const struct control_plan *plan)
 {
 	int directory = slot_lock_directory();
 	struct others others = { .count = 0 };
@@ -182,6 +176,6 @@ void slot_lock_take(const struct control_plan *plan, struct outbox *outbox)
 		note_other(&others, fd, plan);
 		close(fd);
 	}
-	slot_lock_tell(&others, plan, outbox);
 	file_close(&directory);
+	return list_users(&others);
 }

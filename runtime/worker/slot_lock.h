@@ -1,13 +1,12 @@
-/* Locks on this host's slots, by which runs and queues of several users see each other. */
+/* Locks on this host's slots, through which the runs and queues of several users see each other. */
 #ifndef DSTRAIN_RUNTIME_WORKER_SLOT_LOCK_H
 #define DSTRAIN_RUNTIME_WORKER_SLOT_LOCK_H
 
 struct control_plan;
-struct outbox;
 
-/* Locks a slot for each rank of this process, until it ends. The first process of a run on this
- * host tells the orchestrator whose locks others have; `outbox` may be NULL. Without a place for
- * locks, does nothing. */
-void slot_lock_take(const struct control_plan *plan, struct outbox *outbox);
+/* Locks a slot for each rank of this process until it exits. Returns the other users of the host,
+ * as in "ada@laptop (2 slots)", or "" if there are none; the caller frees it. Locks nothing if the
+ * lock directory is unavailable. */
+char *slot_lock_take(const struct control_plan *plan);
 
 #endif

@@ -305,6 +305,20 @@ static void show_job(uint64_t job)
 	prctl(PR_SET_NAME, name);
 }
 
+/* The first process of a run on this host reports the host's other users. */
+static void lock_slots(struct worker *worker)
+{
+	const struct control_plan *plan = &worker->plan;
+	char *users = slot_lock_take(plan);
+	struct buf frame = { 0 };
+
+	if (users[0] && plan->first_rank == plan->host_first) {
+		control_put(&frame, CONTROL_IN_USE, plan->first_rank, users, strlen(users));
+		outbox_send(worker->outbox, &frame);
+	}
+	free(users);
+}
+
 static int take_plan(struct worker *worker, const struct control_frame *frame, struct error *err)
 {
 	pthread_t thread;
@@ -317,7 +331,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 	show_job(worker->plan.job);
 	for (uint32_t i = 0; i < worker->plan.files; i++)
 		cache_lease_add(worker->plan.digests[i]);
-	slot_lock_take(&worker->plan, worker->outbox);
+	lock_slots(worker);
 	worker->ranks = xcalloc(worker->plan.ranks, sizeof(*worker->ranks));
 	for (uint32_t i = 0; i < worker->plan.ranks; i++) {
 		worker->ranks[i].rank = worker->plan.first_rank + i;
