@@ -7,12 +7,12 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
-#include "cmd/train/orphans.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
+#include "lib/elastic/orphans.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"

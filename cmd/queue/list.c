@@ -10,7 +10,6 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
-#include "cmd/queue/live.h"
 #include "cmd/queue/serve.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
@@ -18,6 +17,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/live.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"

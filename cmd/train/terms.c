@@ -6,11 +6,11 @@
 
 #include "cmd/cli/flags.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/members.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/elastic/members.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"

@@ -20,6 +20,7 @@
 #include "lib/config/recipe.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
+#include "lib/protocol/slot_lock.h"
 #include "lib/protocol/straggler.h"
 #include "lib/survey/survey_text.h"
 #include "lib/system/clock.h"
@@ -48,7 +49,6 @@
 #include "runtime/worker/probe.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/reexec.h"
-#include "runtime/worker/slot_lock.h"
 #include "runtime/worker/work_copy.h"
 
 #define RENEW_S 0.005 /* interval of looking whether the program can be executed anew */

@@ -11,7 +11,8 @@ BEGIN {
 		"lib/rundir\n" \
 		"lib/provision\n" \
 		"lib/orchestrator\n" \
-		"lib/elastic lib/queue\n" \
+		"lib/elastic\n" \
+		"lib/queue\n" \
 		"runtime/device\n" \
 		"runtime/gpu\n" \
 		"runtime/device/simd runtime/compress/core runtime/model runtime/data/text\n" \

@@ -1,6 +1,6 @@
 /* Starts the background processes of a queue, each in a session of its own. */
 #define _GNU_SOURCE /* POSIX_SPAWN_SETSID, pipe2, environ */
-#include "cmd/queue/spawn.h"
+#include "lib/queue/spawn.h"
 
 #include <fcntl.h>
 #include <signal.h>

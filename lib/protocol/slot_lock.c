@@ -1,6 +1,6 @@
 /* Locks on this host's slots: a file for each, which names the run that has locked it. */
 #define _DEFAULT_SOURCE /* flock */
-#include "runtime/worker/slot_lock.h"
+#include "lib/protocol/slot_lock.h"
 
 #include <errno.h>
 #include <fcntl.h>

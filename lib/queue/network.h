@@ -1,6 +1,6 @@
 /* Predicts a job's step times from the known links between its hosts. */
-#ifndef DSTRAIN_CMD_QUEUE_NETWORK_H
-#define DSTRAIN_CMD_QUEUE_NETWORK_H
+#ifndef DSTRAIN_LIB_QUEUE_NETWORK_H
+#define DSTRAIN_LIB_QUEUE_NETWORK_H
 
 #include <stdint.h>
 

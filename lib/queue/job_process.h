@@ -1,7 +1,7 @@
 /* The supervisor process of a job. It outlives `dstrain queue serve`, starts the job's run or
  * command, and writes the outcome to the journal. */
-#ifndef DSTRAIN_CMD_QUEUE_JOB_PROCESS_H
-#define DSTRAIN_CMD_QUEUE_JOB_PROCESS_H
+#ifndef DSTRAIN_LIB_QUEUE_JOB_PROCESS_H
+#define DSTRAIN_LIB_QUEUE_JOB_PROCESS_H
 
 struct job_queue;
 

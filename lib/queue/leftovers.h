@@ -1,6 +1,6 @@
 /* Processes of a job's previous attempt, which must be gone before the next attempt starts. */
-#ifndef DSTRAIN_CMD_QUEUE_LEFTOVERS_H
-#define DSTRAIN_CMD_QUEUE_LEFTOVERS_H
+#ifndef DSTRAIN_LIB_QUEUE_LEFTOVERS_H
+#define DSTRAIN_LIB_QUEUE_LEFTOVERS_H
 
 #include <stdbool.h>
 

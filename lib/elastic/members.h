@@ -1,6 +1,6 @@
 /* Membership of an elastic run: which hosts are available and which are lost. */
-#ifndef DSTRAIN_CMD_TRAIN_MEMBERS_H
-#define DSTRAIN_CMD_TRAIN_MEMBERS_H
+#ifndef DSTRAIN_LIB_ELASTIC_MEMBERS_H
+#define DSTRAIN_LIB_ELASTIC_MEMBERS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,17 +1,17 @@
 /* The running jobs of a queue, as their orchestrators tell. */
-#include "cmd/queue/live.h"
+#include "lib/queue/live.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/queue/job_run.h"
-#include "cmd/queue/network.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/job_run.h"
+#include "lib/queue/network.h"
 #include "lib/rundir/control_client.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"

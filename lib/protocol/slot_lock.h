@@ -1,6 +1,6 @@
 /* Locks on this host's slots, through which the runs and queues of several users see each other. */
-#ifndef DSTRAIN_RUNTIME_WORKER_SLOT_LOCK_H
-#define DSTRAIN_RUNTIME_WORKER_SLOT_LOCK_H
+#ifndef DSTRAIN_LIB_PROTOCOL_SLOT_LOCK_H
+#define DSTRAIN_LIB_PROTOCOL_SLOT_LOCK_H
 
 struct control_plan;
 

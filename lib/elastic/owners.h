@@ -1,6 +1,6 @@
 /* Hosts that a run may use only while their owners do not need them (lib/config/owner.h). */
-#ifndef DSTRAIN_CMD_TRAIN_OWNERS_H
-#define DSTRAIN_CMD_TRAIN_OWNERS_H
+#ifndef DSTRAIN_LIB_ELASTIC_OWNERS_H
+#define DSTRAIN_LIB_ELASTIC_OWNERS_H
 
 #include <stdbool.h>
 

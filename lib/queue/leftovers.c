@@ -1,6 +1,6 @@
 /* Processes of a job's previous attempt, which must be gone before the next attempt starts. */
 #define _GNU_SOURCE /* syscall */
-#include "cmd/queue/leftovers.h"
+#include "lib/queue/leftovers.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* The run of a job, and the command line that starts or resumes it. */
-#ifndef DSTRAIN_CMD_QUEUE_JOB_RUN_H
-#define DSTRAIN_CMD_QUEUE_JOB_RUN_H
+#ifndef DSTRAIN_LIB_QUEUE_JOB_RUN_H
+#define DSTRAIN_LIB_QUEUE_JOB_RUN_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
 /* The record that lets the next orchestrator of a run find workers that are still waiting. */
-#ifndef DSTRAIN_CMD_TRAIN_ORPHANS_H
-#define DSTRAIN_CMD_TRAIN_ORPHANS_H
+#ifndef DSTRAIN_LIB_ELASTIC_ORPHANS_H
+#define DSTRAIN_LIB_ELASTIC_ORPHANS_H
 
 #include <stdbool.h>
 

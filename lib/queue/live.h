@@ -1,6 +1,6 @@
 /* The state of a queue's running jobs, as reported by their orchestrators. */
-#ifndef DSTRAIN_CMD_QUEUE_LIVE_H
-#define DSTRAIN_CMD_QUEUE_LIVE_H
+#ifndef DSTRAIN_LIB_QUEUE_LIVE_H
+#define DSTRAIN_LIB_QUEUE_LIVE_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* Executes the scheduler's decisions. Each action is written to the journal before it is taken. */
-#ifndef DSTRAIN_CMD_QUEUE_DISPATCH_H
-#define DSTRAIN_CMD_QUEUE_DISPATCH_H
+#ifndef DSTRAIN_LIB_QUEUE_DISPATCH_H
+#define DSTRAIN_LIB_QUEUE_DISPATCH_H
 
 #include <stdbool.h>
 #include <stddef.h>

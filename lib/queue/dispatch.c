@@ -1,5 +1,5 @@
 /* Carries out the decisions of a queue: an event first, then what it says. */
-#include "cmd/queue/dispatch.h"
+#include "lib/queue/dispatch.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -7,8 +7,6 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "cmd/queue/live.h"
-#include "cmd/queue/spawn.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -18,8 +16,10 @@
 #include "lib/queue/decision.h"
 #include "lib/queue/gpus.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/live.h"
 #include "lib/queue/machines.h"
 #include "lib/queue/queue_lock.h"
+#include "lib/queue/spawn.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"

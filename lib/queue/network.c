@@ -1,5 +1,5 @@
 /* Network between the hosts of a job, as far as it is known. */
-#include "cmd/queue/network.h"
+#include "lib/queue/network.h"
 
 #include <stdbool.h>
 #include <stdio.h>

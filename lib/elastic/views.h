@@ -1,6 +1,6 @@
 /* The state that an elastic run carries from one view (lib/protocol/view.h) to the next. */
-#ifndef DSTRAIN_CMD_TRAIN_VIEWS_H
-#define DSTRAIN_CMD_TRAIN_VIEWS_H
+#ifndef DSTRAIN_LIB_ELASTIC_VIEWS_H
+#define DSTRAIN_LIB_ELASTIC_VIEWS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* The process of a job. */
-#include "cmd/queue/job_process.h"
+#include "lib/queue/job_process.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -7,8 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/queue/job_run.h"
-#include "cmd/queue/leftovers.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -17,7 +15,10 @@
 #include "lib/hosts/ssh_config.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/exit_status.h"
+#include "lib/protocol/slot_lock.h"
 #include "lib/queue/job_queue.h"
+#include "lib/queue/job_run.h"
+#include "lib/queue/leftovers.h"
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
 #include "lib/rundir/notify.h"
@@ -29,7 +30,6 @@
 #include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
-#include "runtime/worker/slot_lock.h"
 
 #define LOOK_S	 0.1
 #define LOCK_S	 2.0	    /* the previous attempt may still hold the lock for an instant */

@@ -1,5 +1,5 @@
 /* The state that an elastic run takes from one view to the next. */
-#include "cmd/train/views.h"
+#include "lib/elastic/views.h"
 
 #include <stdlib.h>
 

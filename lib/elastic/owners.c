@@ -1,11 +1,11 @@
 /* Hosts of a run that are somebody's own machines. */
-#include "cmd/train/owners.h"
+#include "lib/elastic/owners.h"
 
 #include <stddef.h>
 #include <string.h>
 
-#include "cmd/train/members.h"
 #include "lib/base/error.h"
+#include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/reconnect.h"
 #include "lib/system/log.h"

@@ -1,5 +1,5 @@
 /* The record by which the next orchestrator of a run finds workers that are still waiting. */
-#include "cmd/train/orphans.h"
+#include "lib/elastic/orphans.h"
 
 #include <inttypes.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* Hosts of a run that outlives some of them. */
-#include "cmd/train/members.h"
+#include "lib/elastic/members.h"
 
 #include <math.h>
 #include <stdint.h>

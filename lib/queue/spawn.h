@@ -1,6 +1,6 @@
 /* Starts the background processes of a queue, each in a new session. */
-#ifndef DSTRAIN_CMD_QUEUE_SPAWN_H
-#define DSTRAIN_CMD_QUEUE_SPAWN_H
+#ifndef DSTRAIN_LIB_QUEUE_SPAWN_H
+#define DSTRAIN_LIB_QUEUE_SPAWN_H
 
 struct error;
 struct job_queue;

@@ -1,13 +1,13 @@
 /* The run of a job, and the command line that starts or resumes it. */
-#include "cmd/queue/job_run.h"
+#include "lib/queue/job_run.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/train/orphans.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/elastic/orphans.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
