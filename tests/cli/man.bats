@@ -6,9 +6,8 @@ load ../support/assertions
 load ../support/recipes
 
 setup_file() {
-	for page in dstrain.1 dstrain-recipe.5 dstrain-hosts.5 dstrain-links.5 dstrain-model.5 \
-		dstrain-script.7; do
-		mandoc -T ascii "$REPO/man/$page" | col -b >"$BATS_FILE_TMPDIR/$page"
+	for page in "$REPO"/man/*.[1-8]; do
+		mandoc -T ascii "$page" | col -b >"$BATS_FILE_TMPDIR/${page##*/}"
 	done
 }
 
@@ -18,7 +17,7 @@ setup() {
 	cd "$root" || return
 }
 
-# The page has the word, with no letter of a longer one before or behind it.
+# Checks that the page contains the whole word, not just part of a longer word.
 has() { # PAGE WORD
 	local word=${2//./\\.}
 
@@ -27,10 +26,35 @@ has() { # PAGE WORD
 }
 
 commands() {
-	"$DSTRAIN" --help | awk '/^  [a-z]/ { print $1 }'
+	"$DSTRAIN" --help | awk '/^  [a-z]/ && $1 != "dstrain" { print $1 }'
 }
 
-# Prints "SECTION.KEY" for every option of the registries, or the bare names of their entries.
+# Prints the page whose synopsis includes the command.
+command_page() { # COMMAND
+	local page
+
+	for page in "$BATS_FILE_TMPDIR"/*.1; do
+		if sed -n '/^SYNOPSIS/,/^DESCRIPTION/p' "$page" | grep -E "dstrain $1( |\$)" >/dev/null; then
+			echo "${page##*/}"
+			return
+		fi
+	done
+	fail "no synopsis includes 'dstrain $1'"
+}
+
+# Prints the page for a recipe key or a category of `dstrain list`.
+recipe_page() { # KEY | CATEGORY
+	case ${1%%.*} in
+	data) echo dstrain-data.5 ;;
+	model | layer | loss) echo dstrain-models.5 ;;
+	train | checkpoint | fault | optim | schedule | device) echo dstrain-training.5 ;;
+	sync | plan | transport) echo dstrain-sync.5 ;;
+	compress) echo dstrain-compress.5 ;;
+	*) echo dstrain-recipe.5 ;;
+	esac
+}
+
+# Prints "SECTION.KEY" for every option of the registries, or "CATEGORY NAME" for every entry.
 registry_words() { # names | keys
 	"$DSTRAIN" list --json | python3 -c 'import json, sys
 sections = {"sync": "sync", "compress": "compress", "transport": "transport", "model": "model",
@@ -38,15 +62,14 @@ sections = {"sync": "sync", "compress": "compress", "transport": "transport", "m
 for category, entries in json.load(sys.stdin).items():
     for entry in entries if category != "policy" else []:
         if sys.argv[1] == "names":
-            print(entry["name"])
+            print(category, entry["name"])
         elif category in sections:
             for option in entry["options"]:
                 print(sections[category] + "." + option["key"])' "$1"
 }
 
 @test "mandoc finds nothing wrong" {
-	run mandoc -T lint -W warning man/dstrain.1 man/dstrain-recipe.5 man/dstrain-hosts.5 man/dstrain-links.5 \
-		man/dstrain-model.5 man/dstrain-script.7
+	run mandoc -T lint -W warning man/*.[1-8]
 	assert_success
 	assert_output ""
 }
@@ -54,31 +77,53 @@ for category, entries in json.load(sys.stdin).items():
 @test "the word search is strict" {
 	run has dstrain.1 resum
 	assert_failure
-	run has dstrain-recipe.5 train.batc
+	run has dstrain-training.5 train.batc
 	assert_failure
 }
 
-@test "every command" {
+@test "dstrain(1) refers to every page, and every reference to a page or section resolves" {
+	run python3 - <<-'END'
+	import pathlib, re
+	pages = {path.name: path.read_text() for path in pathlib.Path("man").glob("*.[1-8]")}
+	for name, text in pages.items():
+	    if name != "dstrain.1" and ".Xr %s %s" % tuple(name.split(".")) not in pages["dstrain.1"]:
+	        print(f"dstrain.1 does not refer to {name}")
+	    for page in map(".".join, re.findall(r"^\.Xr (dstrain\S*) (\d)", text, re.M)):
+	        if page not in pages:
+	            print(f"{name}: there is no {page}")
+	    for title, *page in re.findall(r"^\.Sx (.*?)(?: [.,;])?\n(?:in\n\.Xr (\S+) (\d))?", text, re.M):
+	        if not re.search(rf"^\.S[hs] {title}$", pages[".".join(page)] if page[0] else text, re.M):
+	            print(f"{name}: there is no section {title}")
+	END
+	assert_success
+	assert_output ""
+}
+
+@test "every command is in a synopsis and in the index" {
+	assert [ "$(commands | wc -l)" -gt 20 ]
 	for command in $(commands); do
-		has dstrain.1 "dstrain $command"
+		command_page "$command"
+		assert grep -qE "^\.It Cm $command( |\$)" man/dstrain.1
 	done
 }
 
-@test "every flag of every command, also in the synopsis unless all have it" {
+@test "every flag is on its command's page or is a common option" {
+	local common=$BATS_FILE_TMPDIR/common page
+
+	sed -n '/^OPTIONS/,/^SECURITY/p' "$BATS_FILE_TMPDIR/dstrain.1" >"$common"
 	for command in $(commands); do
-		for flag in $("$DSTRAIN" "$command" --help | grep -oE ' --[a-z-]+( |$)'); do
-			has dstrain.1 "$flag"
-		done
-		for letter in $("$DSTRAIN" "$command" --help | grep -oE '^  -[a-zA-Z] '); do
-			has dstrain.1 "$letter"
+		page=$(command_page "$command")
+		for flag in $("$DSTRAIN" "$command" --help | grep -oE '^ +(-[a-zA-Z],? +)?--[a-z-]+' | tr -d ,); do
+			has common "$flag" 2>/dev/null || has "$page" "$flag"
 		done
 	done
+	assert [ -n "$flag" ]
 }
 
 @test "every scheduling policy" {
 	assert [ "$("$DSTRAIN" list policy | wc -l)" -gt 3 ]
 	for policy in $("$DSTRAIN" list policy | awk '{ print $1 }'); do
-		has dstrain.1 "$policy"
+		has dstrain-network.1 "$policy"
 	done
 }
 
@@ -86,24 +131,32 @@ for category, entries in json.load(sys.stdin).items():
 	for category in $("$DSTRAIN" list | grep -E '^[a-z]+$'); do
 		has dstrain.1 "$category"
 	done
-	for word in bash zsh fish check show; do
+	for word in bash zsh fish; do
 		has dstrain.1 "$word"
 	done
+	has dstrain-network.1 "hosts check"
+	has dstrain-network.1 "hosts show"
+	has dstrain-control.1 "ckpt list"
+	has dstrain-control.1 "ckpt verify"
 }
 
 @test "every exit status" {
+	sed -n '/^\.Sh EXIT STATUS/,/^\.El/p' man/dstrain.1 | grep '^\.It' >"$BATS_TEST_TMPDIR/items"
 	for status in 0 1 2 3 129 130 138 143; do
-		assert sed -n '/^EXIT STATUS/,/^EXAMPLES/p' "$BATS_FILE_TMPDIR/dstrain.1" | grep -qw "$status"
+		assert grep -qw "$status" "$BATS_TEST_TMPDIR/items"
 	done
 }
 
-@test "every variable of the environment that the sources ask for" {
+@test "every environment variable that the sources read" {
 	while read -r name; do
-		has dstrain.1 "$name"
+		case $name in
+		DSTRAIN_QUEUE_*) has dstrain-queue.1 "$name" ;;
+		*) has dstrain.1 "$name" ;;
+		esac
 	done < <(grep -rhoE 'getenv\("[A-Z_]+"\)' lib cmd | grep -oE '[A-Z_]{3,}' | sort -u)
 }
 
-@test "every member of a line of metrics" {
+@test "every field of a metrics record" {
 	local names
 
 	names=$({
@@ -113,7 +166,7 @@ for category, entries in json.load(sys.stdin).items():
 	assert [ "$(wc -l <<<"$names")" -gt 15 ]
 	assert grep -qx compression_ratio <<<"$names"
 	for name in $names; do
-		has dstrain.1 "$name"
+		has dstrain-rundir.5 "$name"
 	done
 }
 
@@ -134,8 +187,8 @@ recipes = [walk(recipe["recipe"], []) for recipe in recipes]
 assert min(map(len, recipes)) > 20
 print(*sorted({key for keys in recipes for key in keys}))')
 	for key in $keys; do
-		# {dirichlet: ALPHA} is described beside data.shard
-		has dstrain-recipe.5 "${key%.dirichlet}"
+		# {dirichlet: ALPHA} is described under data.shard
+		has "$(recipe_page "$key")" "${key%.dirichlet}"
 	done
 	[[ " $keys " = *" train.batch "* ]]
 }
@@ -143,7 +196,7 @@ print(*sorted({key for keys in recipes for key in keys}))')
 @test "every option of every implementation" {
 	assert [ "$(registry_words keys | wc -l)" -gt 20 ]
 	for key in $(registry_words keys); do
-		has dstrain-recipe.5 "$key"
+		has "$(recipe_page "$key")" "$key"
 	done
 }
 
@@ -152,7 +205,7 @@ items() { # KEY
 	awk -v key="$1" '$1 == ".It" && $3 == key { on = 1 }
 		on && $1 == ".El" { exit }
 		on && list && $1 == ".It" { for (i = 3; i <= NF; i++) if ($i != ",") print $i }
-		on && $1 == ".Bl" { list = 1 }' man/dstrain-recipe.5 | sort
+		on && $1 == ".Bl" { list = 1 }' "man/$(recipe_page "$1")" | sort
 }
 
 @test "strategies, schemes and models have an item each, and nothing else has" {
@@ -170,11 +223,11 @@ for entries in json.load(sys.stdin).values():
 @test "the item of an option names every strategy, scheme and model that has it" {
 	run python3 - <("$DSTRAIN" list --json) <<-'END'
 	import json, re, sys
-	page = open("man/dstrain-recipe.5").read()
+	page = "".join(open(f"man/dstrain-{name}.5").read() for name in ("sync", "compress", "models"))
 	for category, entries in json.load(open(sys.argv[1])).items():
 	    for entry in entries if category in ("sync", "compress", "model") else []:
 	        for key in (option["key"] for option in entry["options"]):
-	            item = rf"^\.It Cm (?:[^\n]* )?{category}\.{re.escape(key)} .*?(?=^\.It Cm {category}\.|^\.Ss)"
+	            item = rf"^\.It Cm (?:[^\n]* )?{category}\.{re.escape(key)} .*?(?=^\.It Cm {category}\.|^\.S[hs])"
 	            text = "".join(re.findall(item, page, re.M | re.S))
 	            if not re.search(rf"(?<![\w-]){entry['name']}(?![\w-])", text):
 	                print(f"{category}.{key} does not name {entry['name']}")
@@ -185,9 +238,9 @@ for entries in json.load(sys.stdin).values():
 
 @test "every implementation" {
 	assert [ "$(registry_words names | wc -l)" -gt 20 ]
-	for name in $(registry_words names); do
-		has dstrain-recipe.5 "$name"
-	done
+	while read -r category name; do
+		has "$(recipe_page "$category")" "$name"
+	done < <(registry_words names)
 }
 
 @test "the recipe page has the recipe that comes with dstrain" {
@@ -198,10 +251,10 @@ for entries in json.load(sys.stdin).values():
 	assert_success
 }
 
-@test "the recipe page has a list of layers, and what check shows of it" {
-	sed -n '/^data: {format: synthetic, features: 16/,/^\.Ed/p' man/dstrain-recipe.5 |
+@test "the models page shows what check prints for its example" {
+	sed -n '/^data: {format: synthetic, features: 16/,/^\.Ed/p' man/dstrain-models.5 |
 		grep -v '^\.Ed' >"$BATS_TEST_TMPDIR/r.yaml"
-	sed -n '/^layer  *kind/,/^\.Ed/p' man/dstrain-recipe.5 | grep -v '^\.Ed' >"$BATS_TEST_TMPDIR/shown"
+	sed -n '/^layer  *kind/,/^\.Ed/p' man/dstrain-models.5 | grep -v '^\.Ed' >"$BATS_TEST_TMPDIR/shown"
 	assert [ "$(wc -l <"$BATS_TEST_TMPDIR/shown")" -gt 5 ]
 	run diff <("$DSTRAIN" check "$BATS_TEST_TMPDIR/r.yaml" | sed '/^a step/,$d') "$BATS_TEST_TMPDIR/shown"
 	assert_success
@@ -210,7 +263,7 @@ for entries in json.load(sys.stdin).values():
 @test "every option of every layer" {
 	for key in $("$DSTRAIN" list layer --json | python3 -c 'import json, sys
 print(*(o["key"] for e in json.load(sys.stdin)["layer"] for o in e["options"]))'); do
-		has dstrain-recipe.5 "$key"
+		has dstrain-models.5 "$key"
 	done
 }
 
@@ -221,7 +274,7 @@ print(*(o["key"] for e in json.load(sys.stdin)["layer"] for o in e["options"]))'
 	done
 }
 
-@test "every member of a links file" {
+@test "every field of a links file" {
 	for key in $(grep -ohE '(json_add_[a-z]+\(json|json_add\(json|^	\{) "[a-z_]+"|json, "[a-z_]+"' lib/links/links_json.c |
 		grep -oE '"[a-z_]+"' | tr -d '"' | sort -u) incomplete spent changes; do
 		has dstrain-links.5 "$key"
