@@ -17,7 +17,9 @@ make_here() { # TARGET VARIABLE=VALUE...
 		make_here install DESTDIR="$PWD/stage/my  apps" PREFIX="/${root##*/}"
 	done
 	"$root/bin/dstrain" check synthetic-mlp
-	assert [ -s "$root/share/man/man5/dstrain-recipe.5" ]
+	for page in "$REPO"/man/*.[1-8]; do
+		assert cmp "$page" "$root/share/man/man${page##*.}/${page##*/}"
+	done
 	assert [ -s "$root/share/doc/dstrain/recipes/synthetic-mlp.yaml" ]
 	assert [ -s "$root/share/zsh/site-functions/_dstrain" ]
 	make_here uninstall PREFIX="$root"
