@@ -252,6 +252,9 @@ void survey_suspect_siblings(struct survey *survey, size_t suspect);
 void survey_join(struct survey *survey, size_t segment, enum survey_way way, const bool *joining);
 size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_way way,
 			  double bytes_per_s);
+void survey_drop_segment(struct survey *survey, size_t number);
+
+/* survey_capacity.c: capacities of the segments. */
 /* Adds segments without tests, for pairs_only: clusters that seem slower to others get an uplink
  * and a downlink with the rate of one flow. */
 void survey_assume_segments(struct survey *survey);
