@@ -1,4 +1,4 @@
-# Four workers on this machine, without SSH. The same as `--hosts local:4`.
+# Four workers on this machine, without SSH. Equivalent to `--hosts local:4`.
 hosts:
   here:
     local: yes
