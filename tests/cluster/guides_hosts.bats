@@ -1,0 +1,25 @@
+#!/usr/bin/env bats
+# The guides that need SSH hosts; see tests/cli/guides.bats.
+
+load ../support/lab
+load ../support/guides
+
+setup_file() {
+	echo 'hosts: node[1-3]' >"$BATS_FILE_TMPDIR/nodes.yaml"
+	lab_up "$BATS_FILE_TMPDIR/nodes.yaml"
+	export DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config
+}
+
+# Both guides detach a run named `long`, which a failed test would leave behind.
+teardown() {
+	./dstrain stop runs/long --now >/dev/null 2>&1 || true
+	lab link node3 up
+}
+
+replay_in_lab() { # DOCUMENT
+	cp "$DSTRAIN" dstrain
+	replay "$1" lab run --
+}
+
+@test "the SSH guide runs as shown" { replay_in_lab man/guides/ssh-clusters.md; }
+@test "the fault tolerance guide runs as shown" { replay_in_lab man/guides/fault-tolerance.md; }
