@@ -1,9 +1,14 @@
-/* The live line: progress that is rewritten in place on a terminal. */
+/* Progress on the terminal: the live line, which is rewritten in place, and the epochs above it. */
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
+#include "lib/base/units.h"
+#include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/progress.h"
+#include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
 static bool line_is_shown; /* the terminal's cursor is on a live line */
@@ -15,12 +20,57 @@ void progress_hide(void)
 	line_is_shown = false;
 }
 
+/* Adds as many of the tab-separated fields as fit. Only the first one is ever cut. */
+static void add_fields(struct buf *line, const char *fields, size_t width)
+{
+	size_t length = strcspn(fields, "\t"), kept = length < width ? length : width;
+
+	while (kept > 0 && (fields[kept] & 0xc0) == 0x80) /* inside a UTF-8 character */
+		kept--;
+	buf_add(line, fields, kept);
+	while (kept == length && fields[length]) {
+		fields += length + 1;
+		length = strcspn(fields, "\t");
+		kept = line->length + 2 + length <= width ? length : 0;
+		if (kept)
+			buf_addf(line, "  %.*s", (int)length, fields);
+	}
+}
+
 void progress_show(const char *full, const char *narrow)
 {
-	size_t width = terminal_width(STDERR_FILENO) - 1;
+	size_t width = terminal_width(STDERR_FILENO) - 1; /* a wrapped line cannot be rewritten */
+	struct buf line = { 0 };
 
-	/* A line that wraps could not be rewritten. */
+	add_fields(&line, strlen(full) > width ? narrow : full, width);
 	terminal_write_trusted(STDERR_FILENO, "\r\033[K");
-	fprintf(stderr, "%.*s", (int)width, strlen(full) > width ? narrow : full);
+	fputs(buf_text(&line), stderr);
 	line_is_shown = true;
+	buf_release(&line);
+}
+
+void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
+			double samples_per_s)
+{
+	struct buf line = { 0 };
+	char loss[32];
+
+	buf_addf(&line, "epoch %llu/%llu", (unsigned long long)eval->epoch,
+		 (unsigned long long)((totals->steps - 1) / totals->steps_per_epoch + 1));
+	if (eval->step % totals->steps_per_epoch && eval->step < totals->steps)
+		buf_addf(&line, ", step %llu", (unsigned long long)eval->step);
+	buf_addf(&line, ": loss %s", units_show_loss(loss, sizeof(loss), eval->train_loss));
+	if (totals->eval_count)
+		buf_addf(&line, ", %s loss %s", eval_split(totals->validation),
+			 units_show_loss(loss, sizeof(loss), eval->loss));
+	if (!isnan(eval->accuracy))
+		buf_addf(&line, ", accuracy %.2f %%", 100 * eval->accuracy);
+	else if (!isnan(eval->r2))
+		buf_addf(&line, ", R2 %.3f", eval->r2);
+	if (!isnan(eval->worst_accuracy))
+		buf_addf(&line, " (%.2f %% on the worst rank)", 100 * eval->worst_accuracy);
+	if (!isnan(samples_per_s))
+		buf_addf(&line, ", %.0f samples/s", samples_per_s);
+	log_info("%s", buf_text(&line));
+	buf_release(&line);
 }
