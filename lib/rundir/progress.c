@@ -302,24 +302,24 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 	units_show_rate(rate_text, sizeof(rate_text), progress->rate_bytes_per_s);
 	units_show_seconds(left_text, sizeof(left_text), left);
 	add_common(progress, "  ", full);
-	add_common(progress, " ", narrow);
+	add_common(progress, "\t", narrow); /* the least important fields come last */
+	buf_addf(narrow, "\tleft %s\t%.0f samples/s", left_text,
+		 speed_samples_per_s(progress->speed));
 	if (t->eval_count && progress->accuracy) {
 		double percent = 100 * t->evals[t->eval_count - 1].accuracy;
 
 		buf_addf(full, "  accuracy %.2f %%", percent);
-		buf_addf(narrow, " %.2f %%", percent);
+		buf_addf(narrow, "\t%.2f %%", percent);
 	} else if (t->eval_count && !isnan(t->evals[t->eval_count - 1].r2)) {
 		buf_addf(full, "  R2 %.3f", t->evals[t->eval_count - 1].r2);
-		buf_addf(narrow, " R2 %.3f", t->evals[t->eval_count - 1].r2);
+		buf_addf(narrow, "\tR2 %.3f", t->evals[t->eval_count - 1].r2);
 	}
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
 	buf_addf(full, "  %.0f samples/s  %s%s%s  left %s", speed_samples_per_s(progress->speed),
 		 rate_text, ratio_text[0] ? "  " : "", ratio_text, left_text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
-	/* The least important figures come last. */
-	buf_addf(narrow, " left %s %.0f/s %s %s", left_text, speed_samples_per_s(progress->speed),
-		 rate_text, ratio_text);
+	buf_addf(narrow, "\t%s\t%s", rate_text, ratio_text);
 }
 
 void progress_server(const struct progress *progress, struct control_server *server)
@@ -367,6 +367,37 @@ static void show_step(struct progress *progress)
 	}
 }
 
+/* Logs the first epochs or evaluations, then one every PLAIN_S seconds, and the last. `number`
+ * counts them from 1. */
+static void show_epoch(struct progress *progress, const struct progress_eval *eval, uint64_t number)
+{
+	bool live = progress->env.live; /* the live line has the speed, and is redrawn at once */
+
+	if (progress->env.quiet || (number > FIRST_EVALS && eval->step < progress->totals.steps &&
+				    clock_now() < progress->told + PLAIN_S))
+		return;
+	progress_log_epoch(&progress->totals, eval,
+			   live ? NAN : speed_samples_per_s(progress->speed));
+	progress->told = clock_now();
+	progress->shown = live ? 0 : progress->told;
+}
+
+/* A run without test data has no evaluations to show its epochs. */
+static void show_untested_epoch(struct progress *progress)
+{
+	const struct progress_totals *t = &progress->totals;
+	const struct progress_eval epoch = { .step = t->step,
+					     .epoch = epoch_of(progress, t->step),
+					     .train_loss = t->epoch_loss,
+					     .accuracy = NAN,
+					     .r2 = NAN,
+					     .worst_accuracy = NAN };
+
+	if (!progress->evaluations.constants.samples && !t->eval_count &&
+	    t->step % t->steps_per_epoch == 0)
+		show_epoch(progress, &epoch, epoch.epoch - epoch_of(progress, t->start_step));
+}
+
 /* Keeps the mean and not the sum, so that a resumed run continues it exactly from the last row. */
 static void add_to_epoch(struct progress *progress, const struct control_step *sum)
 {
@@ -404,18 +435,9 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	if (progress->rank_times)
 		rank_times_pass(progress->rank_times, sum.step, progress_elapsed(progress));
 	measure_rate(progress);
+	show_untested_epoch(progress);
 	show_step(progress);
 	return write_step(progress, &sum, record->reported, err);
-}
-
-/* True for evaluations printed as plain lines: the first ones, then some, and the last. */
-static bool is_told(const struct progress *progress, uint64_t step)
-{
-	const struct progress_totals *t = &progress->totals;
-
-	return !progress->env.quiet && !progress->env.live &&
-	       (t->eval_count <= FIRST_EVALS || step == t->steps ||
-		clock_now() >= progress->told + PLAIN_S);
 }
 
 static int finish_eval(struct progress *progress, const struct record *record, struct error *err)
@@ -446,25 +468,7 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	};
 	progress->totals.best = eval->best;
 	progress->totals.validation |= eval->best.by != BEST_NONE;
-	if (is_told(progress, sum.step)) {
-		char accuracy[48] = "", worst[48] = "", loss[2][32];
-
-		if (progress->accuracy)
-			snprintf(accuracy, sizeof(accuracy), ", accuracy %.2f %%",
-				 100 * eval->accuracy);
-		else if (!isnan(eval->r2))
-			snprintf(accuracy, sizeof(accuracy), ", R2 %.3f", eval->r2);
-		if (!isnan(eval->worst_accuracy))
-			snprintf(worst, sizeof(worst), " (%.2f %% on the worst rank)",
-				 100 * eval->worst_accuracy);
-		log_progress("epoch %llu/%llu: loss %s, %s loss %s%s%s, %.0f samples/s",
-			     (unsigned long long)eval->epoch, (unsigned long long)epochs(progress),
-			     units_show_loss(loss[0], sizeof(loss[0]), eval->train_loss),
-			     eval_split(progress->totals.validation),
-			     units_show_loss(loss[1], sizeof(loss[1]), eval->loss), accuracy, worst,
-			     speed_samples_per_s(progress->speed));
-		progress->shown = progress->told = clock_now();
-	}
+	show_epoch(progress, eval, progress->totals.eval_count);
 	return write_eval(progress, eval, &sum.traffic, err);
 }
 

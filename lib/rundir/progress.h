@@ -101,7 +101,13 @@ struct best progress_best(const struct progress *progress, uint64_t step);
 struct progress_totals progress_totals(const struct progress *progress);
 /* Sends the live line to attached clients, at its interval. */
 void progress_server(const struct progress *progress, struct control_server *server);
-void progress_show(const char *full, const char *narrow); /* as the live line, on a terminal */
+/* Shows `full` as the live line on a terminal. If it is too long, shows as many of the
+ * tab-separated fields of `narrow` as fit. */
+void progress_show(const char *full, const char *narrow);
+/* Logs a finished epoch or evaluation, which attached clients also receive. Leaves out the test
+ * loss if `totals` has no evaluations, and the speed if it is NAN. */
+void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
+			double samples_per_s);
 /* Clears the live line on the terminal before other output. */
 void progress_hide(void);
 void progress_close(struct progress *progress); /* may be NULL */
