@@ -80,10 +80,10 @@ static void add_results(struct figure **at, const struct subject *subject)
 
 	add_scores(at, model);
 	if (model)
-		figure_add(at, "Model", "%s, step %llu", json_get_text(model, "checkpoint"),
+		figure_add(at, "Checkpoint", "%s, step %llu", json_get_text(model, "checkpoint"),
 			   json_get_count(model, "step", 0));
 	else
-		figure_add(at, "Model", "%s", "");
+		figure_add(at, "Checkpoint", "%s", "");
 	figure_add_real(at, "Majority baseline",
 			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
 	figure_add_loss(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));
@@ -114,7 +114,7 @@ static void add_cost(struct figure **at, const struct subject *subject)
 
 	if (!isnan(seconds))
 		units_show_seconds(text, sizeof(text), seconds);
-	figure_add(at, "Time", "%s", text);
+	figure_add(at, "Duration", "%s", text);
 	if (planned > steps)
 		figure_add(at, "Steps", "%.0f of %.0f", steps, planned);
 	else
@@ -126,7 +126,7 @@ static void add_cost(struct figure **at, const struct subject *subject)
 		units_show_bytes(text, sizeof(text), subject->metrics.sent);
 	if (ratio > 1.05)
 		snprintf(less, sizeof(less), ", compressed %.1f×", ratio);
-	figure_add(at, "Sent", "%s%s", text, text[0] ? less : "");
+	figure_add(at, "Data sent", "%s%s", text, text[0] ? less : "");
 }
 
 void subject_figures(const struct subject *subject, struct figure figures[FIGURES])
@@ -134,11 +134,14 @@ void subject_figures(const struct subject *subject, struct figure figures[FIGURE
 	const struct json *run = subject->run.facts;
 	unsigned long long ranks = json_get_count(run, "world", 0);
 	unsigned long long parameters = json_get_count(run, "parameters", 0);
+	const struct setting *strategy = settings_find(&subject->recipe, "sync.strategy");
 	struct figure *at = figures;
 	char text[32] = "";
 
 	add_results(&at, subject);
 	add_cost(&at, subject);
+	figure_add(&at, "Strategy", "%s",
+		   strategy && strategy->count == 1 ? strategy->values[0] : "");
 	if (!ranks)
 		ranks = json_size(json_get(run, "ranks"));
 	figure_add_real(&at, "Ranks", ranks ? (double)ranks : NAN, 0, "");

@@ -5,19 +5,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "cmd/report/racks.h"
 #include "cmd/report/series.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
-#include "lib/plan/groups.h"
 #include "lib/plan/plan_layout.h"
 #include "lib/system/file.h"
 
-enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8, PHASES_SHOWN = 8, RANKS_SHOWN = 512 };
+enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
 
 static bool read_text(struct buf *out, const char *dir, const char *name)
 {
@@ -43,30 +42,22 @@ static double slowest_between(const struct links *links, const double *rates, si
 	return slowest;
 }
 
-struct json *network_json(const char *dir)
+static struct json *bandwidth_json(const struct links *links)
 {
-	struct json *json = NULL, *names, *rows;
-	struct buf text = { 0 };
-	struct links links;
-	struct error ignored;
+	struct json *json, *names, *rows;
 	double *rates;
 	size_t width;
 
-	if (!read_text(&text, dir, "links.json") ||
-	    links_parse(&links, text.data, text.length, &ignored) < 0) {
-		buf_release(&text);
-		return NULL;
-	}
-	rates = plan_rates(&links);
-	width = (links.hosts + HOSTS_SHOWN - 1) / HOSTS_SHOWN;
+	rates = plan_rates(links);
+	width = (links->hosts + HOSTS_SHOWN - 1) / HOSTS_SHOWN;
 	names = json_array_new();
 	rows = json_array_new();
-	for (size_t from = 0; from < links.hosts; from += width) {
+	for (size_t from = 0; from < links->hosts; from += width) {
 		struct json *row = json_array_new();
 
-		json_add_text(names, NULL, links.names[from]);
-		for (size_t to = 0; to < links.hosts; to += width)
-			series_add_number(row, slowest_between(&links, rates, from, to, width));
+		json_add_text(names, NULL, links->names[from]);
+		for (size_t to = 0; to < links->hosts; to += width)
+			series_add_number(row, slowest_between(links, rates, from, to, width));
 		json_add(rows, NULL, row);
 	}
 	json = json_object_new();
@@ -74,74 +65,43 @@ struct json *network_json(const char *dir)
 	json_add_count(json, "together", width);
 	json_add(json, "bytes_per_s", rows);
 	free(rates);
-	links_release(&links);
+	return json;
+}
+
+void network_add_links(struct json *to, const char *dir)
+{
+	struct buf text = { 0 };
+	struct links links;
+	struct error ignored;
+
+	if (read_text(&text, dir, "links.json") &&
+	    links_parse(&links, text.data, text.length, &ignored) == 0) {
+		json_add(to, "network", bandwidth_json(&links));
+		json_add(to, "topology", racks_json(&links));
+		links_release(&links);
+	}
 	buf_release(&text);
-	return json;
 }
 
-static bool is_same_phase(const struct partition *a, const struct partition *b, int world)
+struct json *network_read_plan(const char *dir)
 {
-	return a->groups == b->groups &&
-	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(*a->sizes)) == 0 &&
-	       memcmp(a->ranks, b->ranks, (size_t)world * sizeof(*a->ranks)) == 0;
-}
-
-static struct json *phase_json(const struct schedule *schedule, int phase, int times)
-{
-	struct json *json = json_object_new(), *groups = json_array_new();
-	const int *at = schedule->phase[phase].ranks;
-
-	PARTITION_GROUPS (&schedule->phase[phase], g, at) {
-		struct json *group = json_array_new();
-
-		for (int i = 0; i < schedule->phase[phase].sizes[g]; i++)
-			json_add_count(group, NULL, (uint64_t)at[i]);
-		json_add(groups, NULL, group);
-	}
-	json_add(json, "groups", groups);
-	json_add_count(json, "times", (uint64_t)times);
-	return json;
-}
-
-/* Each phase once, with the number of times that it occurs. */
-static struct json *phases_json(const struct schedule *schedule)
-{
-	struct json *phases = json_array_new();
-	size_t shown = 0;
-
-	for (int i = 0; i < schedule->phases && shown < PHASES_SHOWN; i++) {
-		int times = 0, before = 0;
-
-		for (int k = 0; k < schedule->phases; k++) {
-			bool same = is_same_phase(&schedule->phase[i], &schedule->phase[k],
-						  schedule->world);
-
-			times += same;
-			before += same && k < i;
-		}
-		if (before == 0) {
-			json_add(phases, NULL, phase_json(schedule, i, times));
-			shown++;
-		}
-	}
-	return phases;
-}
-
-struct json *network_plan_json(const char *dir)
-{
-	struct json *plan = NULL, *json, *shown;
-	const struct json *candidates;
-	struct schedule schedule;
+	struct json *plan = NULL;
 	struct buf text = { 0 };
 	struct error ignored;
 
 	if (read_text(&text, dir, "plan.json"))
 		plan = json_parse(text.data, text.length, &ignored);
 	buf_release(&text);
-	if (!plan || !json_get_text(plan, "name")) {
-		json_free(plan);
+	return plan;
+}
+
+struct json *network_plan_json(const struct json *plan)
+{
+	struct json *json, *shown;
+	const struct json *candidates;
+
+	if (!json_get_text(plan, "name"))
 		return NULL;
-	}
 	json = json_object_new();
 	json_add_text(json, "name", json_get_text(plan, "name"));
 	json_add_text(json, "bottleneck", json_get_text(plan, "bottleneck"));
@@ -156,12 +116,5 @@ struct json *network_plan_json(const char *dir)
 		json_add(shown, NULL, candidate);
 	}
 	json_add(json, "candidates", shown);
-	if (schedule_from_json(&schedule, json_get(plan, "schedule"), &ignored) == 0) {
-		json_add_count(json, "period", (uint64_t)schedule.phases);
-		if (schedule.world <= RANKS_SHOWN)
-			json_add(json, "phases", phases_json(&schedule));
-		schedule_release(&schedule);
-	}
-	json_free(plan);
 	return json;
 }

@@ -4,11 +4,13 @@
 
 struct json;
 
-/* hosts, together (hosts that one of them stands for; 1: all are shown) and bytes_per_s, whose rows
- * send; null is unknown. NULL: no links are known. Caller frees. */
-struct json *network_json(const char *dir);
-/* name, candidates (name, step_s) and phases (groups of ranks, and the share of the steps that
- * average in them). NULL: there is no plan. Caller frees. */
-struct json *network_plan_json(const char *dir);
+/* Adds "topology" (see racks.h) and "network", unless the run has no link data. "network" has the
+ * members hosts, together (the number of hosts per row and column) and bytes_per_s, a matrix whose
+ * rows send; null is unknown. */
+void network_add_links(struct json *to, const char *dir);
+struct json *network_read_plan(const char *dir); /* plan.json or NULL; caller frees */
+/* Returns the name, bottleneck and candidates (name, step_s) of a plan.json, or NULL if `plan` is
+ * NULL or records no plan. Caller frees. */
+struct json *network_plan_json(const struct json *plan);
 
 #endif

@@ -17,7 +17,8 @@
 
 extern const char page_script[];
 __asm__(".section .rodata\n.globl page_script\npage_script:\n"
-	".incbin \"cmd/report/chart.js\"\n.incbin \"cmd/report/page.js\"\n.byte 0\n"
+	".incbin \"cmd/report/draw.js\"\n.incbin \"cmd/report/topology.js\"\n"
+	".incbin \"cmd/report/page.js\"\n.byte 0\n"
 	".previous\n");
 
 struct page {

@@ -53,6 +53,7 @@ static const struct series_column eval_columns[] = {
 	{ "loss", SERIES_RANGE },
 	{ "accuracy", SERIES_RANGE },
 	{ "r2", SERIES_RANGE },
+	{ "rmse", SERIES_RANGE },
 	{ "worst_loss", SERIES_RANGE },
 	{ "worst_accuracy", SERIES_RANGE },
 	{ NULL, 0 },
@@ -154,10 +155,15 @@ static void reader_take_step(struct metrics_reader *reader, struct json *record)
 {
 	double targets =
 		json_get_real(record, "samples_per_s", NAN) * json_get_real(record, "step_s", NAN);
+	uint64_t epoch = json_get_count(record, "epoch", 0);
 
 	series_add(&reader->steps, step_columns, record, reader->sent);
-	if (json_get_count(record, "epoch", 0) != json_get_count(reader->last_step, "epoch", 0))
+	if (epoch != json_get_count(reader->last_step, "epoch", 0)) {
 		reader->loss_sum = reader->targets = 0;
+		if (reader->last_step && epoch > 1)
+			reader->steps_per_epoch =
+				(json_get_count(record, "step", 1) - 1) / (epoch - 1);
+	}
 	reader->loss_sum += json_get_real(record, "loss", NAN) * targets;
 	reader->targets += targets;
 	if (!json_get(record, "epoch_loss"))

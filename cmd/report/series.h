@@ -35,6 +35,7 @@ struct metrics_reader {
 	struct json *last_step, *last_eval; /* records; NULL: none */
 	struct json *members;		    /* the latest changes of ranks, an array; NULL: none */
 	struct json *model;		    /* see result_model; NULL: no evaluation */
+	uint64_t steps_per_epoch;	    /* 0: the second epoch has not begun */
 	double loss_sum, targets;	    /* over the steps of the last step's epoch */
 };
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/report/network.h"
+#include "cmd/report/phases.h"
 #include "cmd/report/ranks.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -29,19 +30,21 @@ static void read_recipe(struct subject *subject)
 	problems_release(&problems);
 }
 
-/* "second/run" where another one is "run", too. */
+static bool ends_with(const char *text, const char *end)
+{
+	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+/* Returns the shortest end of the run's path that no other run shares, such as "b/runs/telco". */
 static char *subject_label(const struct subject *subjects, size_t count, size_t i)
 {
-	const struct run *run = &subjects[i].run;
-	const char *start = run->dir + strlen(run->dir) - strlen(run->name);
-	bool taken = false;
+	const char *dir = subjects[i].run.dir, *slash = strrchr(dir, '/');
 
 	for (size_t k = 0; k < count; k++)
-		taken |= k != i && strcmp(subjects[k].run.name, run->name) == 0;
-	if (taken && start > run->dir + 1)
-		for (start--; start > run->dir && start[-1] != '/';)
-			start--;
-	return xstrdup(start);
+		while (k != i && slash > dir && ends_with(subjects[k].run.dir, slash))
+			for (slash--; *slash != '/';)
+				slash--;
+	return xstrdup(slash > dir || count == 1 ? slash + 1 : dir);
 }
 
 static void complete_fact(struct json *to, const char *key, const struct json *row,
@@ -123,10 +126,32 @@ static struct json *figures_json(const struct subject *subject)
 	return json;
 }
 
+/* Adds the times of the ranks, the network, the plan and the groups. */
+static void add_cluster(struct json *to, const struct subject *subject)
+{
+	const struct json *result = json_get(subject->run.facts, "plan");
+	struct json *stored = network_read_plan(subject->run.dir),
+		    *plan = network_plan_json(stored);
+	struct json *ranks = ranks_json(subject->run.dir);
+	uint64_t world =
+		json_get_count(subject->run.facts, "world", json_size(json_get(ranks, "hosts")));
+
+	json_add_count(to, "world", world);
+	add_if(to, "ranks", ranks);
+	network_add_links(to, subject->run.dir);
+	if (plan && result) {
+		json_add_real(plan, "predicted_s", json_get_real(result, "predicted_s", 0));
+		json_add_real(plan, "measured_s", json_get_real(result, "measured_s", 0));
+	}
+	add_if(to, "plan", plan);
+	add_if(to, "schedule", phases_json(&subject->recipe, stored, (int)world));
+	json_free(stored);
+}
+
 struct json *subject_json(const struct subject *subject)
 {
-	struct json *json = json_object_new(), *plan = network_plan_json(subject->run.dir);
-	const struct json *result = json_get(subject->run.facts, "plan");
+	struct json *json = json_object_new();
+	const char *checkpoint = json_get_text(subject_model(subject), "checkpoint");
 	const struct json *classes = json_get(subject->run.facts, "classes");
 
 	json_add_text(json, "name", subject->label);
@@ -142,13 +167,11 @@ struct json *subject_json(const struct subject *subject)
 		json_add(json, "classes", json_clone(classes));
 	if (subject->metrics.members)
 		json_add(json, "members", json_clone(subject->metrics.members));
-	add_if(json, "ranks", ranks_json(subject->run.dir));
-	add_if(json, "network", network_json(subject->run.dir));
-	if (plan && result) {
-		json_add_real(plan, "predicted_s", json_get_real(result, "predicted_s", 0));
-		json_add_real(plan, "measured_s", json_get_real(result, "measured_s", 0));
-	}
-	add_if(json, "plan", plan);
+	json_add_count(json, "steps_per_epoch", subject->metrics.steps_per_epoch);
+	if (checkpoint && strcmp(checkpoint, "best") == 0)
+		json_add_count(json, "best_step",
+			       json_get_count(subject_model(subject), "step", 0));
+	add_cluster(json, subject);
 	return json;
 }
 

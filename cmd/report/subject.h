@@ -31,7 +31,7 @@ struct json *subject_json(const struct subject *subject);
 void subjects_free(struct subject *subjects, size_t count);
 
 /* Key figures of all runs: the same labels in the same order for each, "" where one has none. */
-enum { FIGURES = 23, FIGURE_TEXT = 200 };
+enum { FIGURES = 24, FIGURE_TEXT = 200 };
 struct figure {
 	const char *label;
 	char text[FIGURE_TEXT];

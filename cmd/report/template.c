@@ -6,23 +6,26 @@
 #include "lib/base/buf.h"
 #include "lib/system/digest.h"
 
-extern const char page_template[], page_style[];
+/* The Makefile copies Chart.js into the build directory, which is on the include path. */
+extern const char page_template[], page_style[], page_library[];
 __asm__(".section .rodata\n.globl page_template\npage_template:\n"
 	".incbin \"cmd/report/page.html\"\n.byte 0\n"
 	".globl page_style\npage_style:\n.incbin \"cmd/report/page.css\"\n.byte 0\n"
+	".globl page_library\npage_library:\n.incbin \"chart.min.js\"\n.byte 0\n"
 	".previous\n");
 
-/* Nothing is loaded, and nothing runs but our own script. */
+/* The content security policy allows only the embedded scripts and style sheet. */
 static void print_policy(const struct template *template, struct buf *out)
 {
-	char script[DIGEST_BASE64], style[DIGEST_BASE64];
+	char library[DIGEST_BASE64], script[DIGEST_BASE64], style[DIGEST_BASE64];
 
+	digest_base64(library, page_library, strlen(page_library));
 	digest_base64(script, template->script, strlen(template->script));
 	digest_base64(style, page_style, strlen(page_style));
 	buf_addf(out,
-		 "default-src 'none'; script-src 'sha256-%s'; style-src 'sha256-%s'; "
+		 "default-src 'none'; script-src 'sha256-%s' 'sha256-%s'; style-src 'sha256-%s'; "
 		 "base-uri 'none'; form-action 'none'%s",
-		 script, style, template->serves ? "; connect-src 'self'" : "");
+		 library, script, style, template->serves ? "; connect-src 'self'" : "");
 }
 
 static void print_field(const struct template *template, const void *page, const char *name,
@@ -32,6 +35,8 @@ static void print_field(const struct template *template, const void *page, const
 		print_policy(template, out);
 	else if (strcmp(name, "style") == 0)
 		buf_add(out, page_style, strlen(page_style));
+	else if (strcmp(name, "library") == 0)
+		buf_add(out, page_library, strlen(page_library));
 	else if (strcmp(name, "script") == 0)
 		buf_add(out, template->script, strlen(template->script));
 	else if (strcmp(name, "version") == 0)

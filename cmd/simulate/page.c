@@ -16,7 +16,7 @@
 
 extern const char simulate_script[];
 __asm__(".section .rodata\n.globl simulate_script\nsimulate_script:\n"
-	".incbin \"cmd/report/chart.js\"\n.incbin \"cmd/simulate/page.js\"\n.byte 0\n"
+	".incbin \"cmd/report/draw.js\"\n.incbin \"cmd/simulate/page.js\"\n.byte 0\n"
 	".previous\n");
 
 struct page {

@@ -1,25 +1,23 @@
 
+/* The figures of a simulation. */
+
 const policies = JSON.parse(document.getElementById('report').textContent);
-const look = i => ({ colour: 'c' + i % 8, dash: DASHES[Math.floor(i / 4) % DASHES.length] });
-const days = { label: 'Days', show: value => short(value) };
-const grid = element('div', { class: 'charts' });
+const days = { label: 'Day', show: short };
 
-/* A curve over time, or over the part of the jobs. */
-const lines = (key, step) => policies.map((policy, i) =>
-	({ name: policy.name, ...look(i), x: policy[key].map((value, n) => step(policy, n)), y: policy[key] }));
-const inTime = key => lines(key, (policy, n) => (n + 0.5) * policy.point_s / 86400);
-const inJobs = key => lines(key, (policy, n) => n / (policy[key].length - 1));
+const lines = (key, x) => policies.map((policy, i) =>
+	({ name: policy.name, ...look(i), x: policy[key].map((value, n) => x(policy, n)), y: policy[key] }));
+const overTime = key => lines(key, (policy, n) => (n + 0.5) * policy.point_s / 86400);
+const overJobs = key => lines(key, (policy, n) => 100 * n / (policy[key].length - 1));
 
-document.getElementById('charts').append(grid);
-bars(grid, 'Mean time of a job', 'From coming to ending.', { show: seconds, rows: policies.map(policy =>
-	({ name: policy.name, parts: [{ name: 'queued', fill: 'c1', value: policy.queued_s },
-		{ name: 'training', fill: 'c0', value: policy.completion_s - policy.queued_s }] })) });
-curves(grid, 'Time of jobs, from the shortest to the longest', 'Logarithmic.', { lines: inJobs('completion'), log: true, show: seconds,
-	axis: { label: 'Part of the jobs', show: percent } });
-curves(grid, 'Jobs that wait', '', { lines: inTime('waiting'), axis: days, show: count });
-curves(grid, 'Slots in use', '', { lines: inTime('busy'), axis: days, show: count });
+render(container => {
+	const grid = element('div', { class: 'charts' });
 
-const redraw = () => document.querySelectorAll('figure').forEach(box => box.redraw());
-
-redraw();
-addEventListener('resize', redraw);
+	container.append(grid);
+	bars(grid, 'Mean job completion time', 'From submission to completion.', { show: seconds, rows: policies.map(policy =>
+		({ name: policy.name, parts: [{ name: 'queued', colour: 'c1', value: policy.queued_s },
+			{ name: 'training', colour: 'c0', value: policy.completion_s - policy.queued_s }] })) });
+	curves(grid, 'Job completion time by percentile', 'Log scale.',
+		{ lines: overJobs('completion'), log: true, show: seconds, axis: { label: 'Percentile', show: short } });
+	curves(grid, 'Queued jobs', '', { lines: overTime('waiting'), axis: days, show: count });
+	curves(grid, 'Slots in use', '', { lines: overTime('busy'), axis: days, show: count });
+});

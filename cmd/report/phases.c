@@ -1,0 +1,136 @@
+/* The groups of ranks that a run synchronises in. */
+#include "cmd/report/phases.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/config/opt.h"
+#include "lib/config/setting.h"
+#include "lib/plan/groups.h"
+#include "lib/plan/plan.h"
+#include "runtime/coll/coll.h"
+#include "runtime/sync/core/sync.h"
+#include "runtime/sync/regroup/ds_schedule.h"
+
+enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };
+
+static bool is_same_phase(const struct partition *a, const struct partition *b, int world)
+{
+	return a->groups == b->groups &&
+	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(*a->sizes)) == 0 &&
+	       memcmp(a->ranks, b->ranks, (size_t)world * sizeof(*a->ranks)) == 0;
+}
+
+static struct json *groups_json(const struct partition *partition)
+{
+	struct json *groups = json_array_new();
+	const int *at = partition->ranks;
+
+	PARTITION_GROUPS (partition, g, at) {
+		struct json *group = json_array_new();
+
+		for (int i = 0; i < partition->sizes[g]; i++)
+			json_add_count(group, NULL, (uint64_t)at[i]);
+		json_add(groups, NULL, group);
+	}
+	return groups;
+}
+
+/* Adds a phase with all the steps that repeat it, unless an earlier step has added it. */
+static void add_phase(struct json *phases, const struct schedule *schedule, int phase)
+{
+	struct json *steps = json_array_new(), *json;
+
+	for (int i = 0; i < schedule->phases; i++)
+		if (is_same_phase(&schedule->phase[i], &schedule->phase[phase], schedule->world))
+			json_add_count(steps, NULL, (uint64_t)i + 1);
+	if (json_count(json_at(steps, 0), 0) <= (uint64_t)phase) {
+		json_free(steps);
+		return;
+	}
+	json = json_object_new();
+	json_add(json, "groups", groups_json(&schedule->phase[phase]));
+	json_add(json, "steps", steps);
+	json_add(phases, NULL, json);
+}
+
+static struct json *cycle_json(const struct schedule *schedule, bool hierarchical, bool adapts)
+{
+	struct json *json = json_object_new(), *phases = json_array_new();
+
+	for (int i = 0; i < schedule->phases && json_size(phases) < PHASES_SHOWN; i++)
+		add_phase(phases, schedule, i);
+	json_add_count(json, "world", (uint64_t)schedule->world);
+	json_add_count(json, "period", (uint64_t)schedule->phases);
+	json_add_bool(json, "hierarchical", hierarchical);
+	json_add_bool(json, "adapts", adapts);
+	json_add(json, "phases", phases);
+	return json;
+}
+
+static bool is_set_to(const struct settings *recipe, const char *key, const char *value)
+{
+	const struct setting *setting = settings_find(recipe, key);
+
+	return setting && setting->count == 1 && strcmp(setting->values[0], value) == 0;
+}
+
+/* Rebuilds the schedule of ds_sync as the ranks did, because only a planned one is stored. */
+static struct json *ds_sync_json(const struct settings *recipe, const struct plan *plan, int world)
+{
+	static const struct opt options[] = {
+		{ "schedule", OPT_CHOICE, offsetof(struct ds_schedule_params, kind), "planned",
+		  .choices = ds_schedule_names },
+		{ "radix", OPT_COUNTS, offsetof(struct ds_schedule_params, radix), "", .min = 2,
+		  .max = RANKS_SHOWN },
+		{ "group", OPT_COUNT, offsetof(struct ds_schedule_params, group), "2", .min = 2,
+		  .max = RANKS_SHOWN },
+		{ 0 }
+	};
+	struct partition all = partition_flat(world, NULL);
+	const struct group group = { .ranks = all.ranks, .count = world };
+	const struct sync_env env = { .world = &group, .plan = plan };
+	struct ds_schedule_params params = { 0 };
+	struct ds_schedule schedule = { 0 };
+	struct settings given = { 0 };
+	struct problems problems = { 0 };
+	struct json *json = NULL;
+	struct error ignored;
+
+	for (size_t i = 0; i < recipe->count; i++) /* opt_read marks the keys that it uses */
+		settings_copy(&given, recipe->entries[i].key, &recipe->entries[i]);
+	opt_read(options, &given, "sync", &params, NULL, &problems);
+	if (!problems.count && ds_schedule_init(&schedule, &params, &env, &ignored) == 0 &&
+	    schedule.fixed.phases &&
+	    (schedule.planned || !is_set_to(recipe, "sync.order", "planned")))
+		json = cycle_json(&schedule.fixed, false,
+				  schedule.planned && !is_set_to(recipe, "sync.replan", "0"));
+	ds_schedule_release(&schedule);
+	free(params.radix.values);
+	settings_release(&given);
+	problems_release(&problems);
+	partition_release(&all);
+	return json;
+}
+
+struct json *phases_json(const struct settings *recipe, const struct json *stored, int world)
+{
+	struct plan plan = { 0 };
+	struct json *json = NULL;
+	struct error ignored;
+	bool planned;
+
+	if (world < 2 || world > RANKS_SHOWN)
+		return NULL;
+	planned = stored && plan_from_json(&plan, stored, &ignored) == 0;
+	if (is_set_to(recipe, "sync.strategy", "ds_sync"))
+		json = ds_sync_json(recipe, planned ? &plan : NULL, world);
+	else if (planned && plan.kind == PLAN_HIERARCHICAL)
+		json = cycle_json(&plan.schedule, true, false);
+	plan_release(&plan);
+	return json;
+}
