@@ -94,7 +94,7 @@ more=(--set train.steps=20)
 	[[ $stderr == *'may have been trained on'* ]]
 	assert_equal "$(json 'it["test_may_overlap_train"]' <<<"$output")" True
 	run --separate-stderr ./dstrain compare before run
-	[[ $stderr == *"run used other data than before: '$PWD/t.csv'"* ]]
+	[[ $stderr == *"run used different data from before: '$PWD/t.csv'"* ]]
 	[[ $stderr == *'no run is the best: their scores cannot be compared' ]]
 	refute_line --regexp '^\*'
 	run ./dstrain status run
@@ -102,7 +102,7 @@ more=(--set train.steps=20)
 	mv run '<i>'
 	run ./dstrain report before '<i>' --output -
 	assert_line --regexp '^<p .*Warning.* &#60;i&#62;: the samples .* may have been trained on'
-	assert_line --regexp '^<p .*Warning.* &#60;i&#62; used other data than before'
+	assert_line --regexp '^<p .*Warning.* &#60;i&#62; used different data from before'
 }
 
 @test "compare ranks runs on copies of a file, but not a classification against a regression" {
@@ -116,7 +116,7 @@ more=(--set train.steps=20)
 	refute_output --partial warning
 	run --separate-stderr ./dstrain compare run regression --json
 	assert_equal "$(json 'it["best"]' <<<"$output")" None
-	[[ $stderr == *'only one is a classification'* ]]
+	[[ $stderr == *'only one is a classifier'* ]]
 }
 
 schema() { # RUN
@@ -256,7 +256,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	[ ! -e runs/small-sweep/seed=3 ]
 	run ./dstrain sweep recipe.yaml --set seed=1,2,3 --allow-changes
 	assert_success
-	assert_output --partial 'seed=3 used other data than seed=1'
+	assert_output --partial 'seed=3 used different data from seed=1'
 	assert_line --regexp '^\* +seed='
 }
 

@@ -49,7 +49,7 @@ trained() { # RUN: the versions that its steps used, in order
 	cp -r run before
 	./dstrain resume run -q --set train.steps=6 --allow-changes
 	run ./dstrain compare before run
-	assert_output --partial "run used other code than before: '$PWD/p/config.yaml'"
+	assert_output --partial "run used different code from before: '$PWD/p/config.yaml'"
 	run ./dstrain resume run --set train.steps=8
 	refute_output --partial snapshot
 	assert_equal "$(trained run)" '111 222'
