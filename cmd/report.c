@@ -74,15 +74,12 @@ static int report_runs(const struct flags *flags, const char *const *runs, size_
 	int status = EXIT_DONE;
 
 	if (flags->serve ? flags->output != NULL : flags->port != 0) {
-		error_set(&err, flags->serve
-					? "--serve writes no file; leave out one of --serve and "
-					  "--output"
-					: "--port is of --serve");
+		error_set(&err, flags->serve ? "--serve and --output cannot be used together"
+					     : "--port requires --serve");
 		return output_failure(EXIT_USAGE, &err);
 	}
 	if (count > RUNS) {
-		error_set(&err,
-			  "%zu runs are more than the %d that a page shows; name some of them",
+		error_set(&err, "too many runs for one report (%zu, limit %d); name fewer runs",
 			  count, RUNS);
 		return output_failure(EXIT_USAGE, &err);
 	}

@@ -42,12 +42,12 @@ static void compare_records(struct caveats *out, const struct recorded_run *firs
 	struct error why;
 
 	if (inputs_differ(first->inputs, run->inputs, "data", &why))
-		add_caveat(out, xasprintf("%s used other data than %s: %s", label, first_label,
+		add_caveat(out, xasprintf("%s used different data from %s: %s", label, first_label,
 					  why.text));
 	if (inputs_differ(first->inputs, run->inputs, INPUTS_SNAPSHOT, &why) &&
 	    inputs_have(first->inputs, INPUTS_SNAPSHOT, NULL) &&
 	    inputs_have(run->inputs, INPUTS_SNAPSHOT, NULL))
-		add_caveat(out, xasprintf("%s used other code than %s: %s", label, first_label,
+		add_caveat(out, xasprintf("%s used different code from %s: %s", label, first_label,
 					  why.text));
 }
 
@@ -111,7 +111,7 @@ static const char *loss_name(const struct subject *run)
 static const char *loss_difference(const struct subject *a, const struct subject *b)
 {
 	if (classifies(a) != classifies(b))
-		return "only one is a classification";
+		return "only one is a classifier";
 	return strcmp(loss_name(a), loss_name(b)) != 0 ? "model.loss differs" : NULL;
 }
 

@@ -14,7 +14,7 @@ struct caveats {
 	bool test_differs, loss_differs; /* between runs that have scores */
 };
 
-/* Finds the runs that may have been tested on training samples, and those whose data, code or loss
+/* Finds runs that may have been tested on training samples, and runs whose data, code or loss
  * function differ from the first run's. */
 void caveats_find(struct caveats *out, const struct subject *runs, size_t count);
 void caveats_release(struct caveats *caveats);

@@ -23,7 +23,7 @@ static void print_differences(const struct subject *subjects, size_t count, stru
 	const struct settings **recipes = xcalloc(count, sizeof(*recipes));
 	struct settings keys = { 0 };
 
-	buf_addf(out, "<section><h2>Differences between the recipes</h2><div class=\"wide\">"
+	buf_addf(out, "<section><h2>Recipe differences</h2><div class=\"wide\">"
 		      "<table><thead><tr><th>Key</th>");
 	for (size_t i = 0; i < count; i++) {
 		html_element(out, "th scope=\"col\"", subjects[i].label);
@@ -34,7 +34,7 @@ static void print_differences(const struct subject *subjects, size_t count, stru
 	for (size_t k = 0; k < keys.count; k++)
 		print_key(&keys.entries[k], out);
 	buf_addf(out, "</tbody></table></div>%s</section>\n",
-		 keys.count ? "" : "<p class=\"note\">None: the recipes are equal.</p>");
+		 keys.count ? "" : "<p class=\"note\">The recipes are identical.</p>");
 	settings_release(&keys);
 	free(recipes);
 }
@@ -45,7 +45,7 @@ void differences_print(const struct subject *subjects, size_t count, struct buf 
 		print_differences(subjects, count, out);
 		return;
 	}
-	buf_addf(out, "<details><summary>Recipe, with all defaults</summary>");
+	buf_addf(out, "<details><summary>Recipe, including defaults</summary>");
 	html_element(out, "pre", buf_text(&subjects[0].recipe_text));
 	buf_addf(out, "</details>\n");
 }

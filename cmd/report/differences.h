@@ -7,7 +7,7 @@
 struct buf;
 struct subject;
 
-/* HTML: of one run the recipe; of several a table of the keys whose values differ. */
+/* Prints HTML: the recipe of a single run, or a table of the keys that differ between runs. */
 void differences_print(const struct subject *subjects, size_t count, struct buf *out);
 
 #endif

@@ -84,7 +84,7 @@ static void add_results(struct figure **at, const struct subject *subject)
 			   json_get_count(model, "step", 0));
 	else
 		figure_add(at, "Checkpoint", "%s", "");
-	figure_add_real(at, "Majority baseline",
+	figure_add_real(at, "Majority-class baseline",
 			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
 	figure_add_loss(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));
 	figure_add(at, "Beats baseline", "%s",

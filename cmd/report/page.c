@@ -47,7 +47,7 @@ static void print_when(const void *arg, struct buf *out)
 
 	if (page->count == 1 && start > 0)
 		buf_addf(out, "Started %s. ", moment_show(started, start));
-	buf_addf(out, "As of %s.", moment_show(now, clock_wall()));
+	buf_addf(out, "Report generated %s.", moment_show(now, clock_wall()));
 }
 
 static void print_errors(const void *arg, struct buf *out)

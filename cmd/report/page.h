@@ -8,12 +8,12 @@
 struct buf;
 struct subject;
 
-/* In each page, near its beginning: tells our files from others'. */
+/* Appears near the start of every page, so that a report only overwrites other reports. */
 #define PAGE_MARK "<meta name=\"generator\" content=\"dstrain"
 
-/* `serves`: the page may ask its server for news. */
+/* If `serves` is true, the page polls its server for updates. */
 void page_print(const struct subject *subjects, size_t count, bool serves, struct buf *out);
-/* The figures that the page draws, as JSON. */
+/* Prints the data of the page as JSON. */
 void page_print_figures(const struct subject *subjects, size_t count, bool serves, struct buf *out);
 
 #endif

@@ -1,14 +1,15 @@
-/* Times of each rank, and which ranks there were, from ranks.jsonl. */
+/* Per-rank step times and the history of restarts, from ranks.jsonl. */
 #ifndef DSTRAIN_CMD_REPORT_RANKS_H
 #define DSTRAIN_CMD_REPORT_RANKS_H
 
 struct json;
 
 /*
- * Members: hosts (of each rank), means over the steps of each rank, bytes_sent, own_s (the
- * time of data and computation per step, by period, of each rank) with the periods' ends in
- * until_s, and starts (step and number of ranks and hosts, of each start). All but the last are of
- * the latest start. NULL: no such file, as of older runs. Caller frees.
+ * Returns an object with one array element per rank in hosts, bytes_sent and the mean times per
+ * step. own_s holds each rank's data and compute time per step for consecutive periods, which end
+ * at until_s. These cover the latest attempt; starts lists the first step and the number of ranks
+ * and hosts of every attempt. Returns NULL if the file is missing, as in early releases. Caller
+ * frees.
  */
 struct json *ranks_json(const char *dir);
 

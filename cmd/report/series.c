@@ -203,7 +203,7 @@ static void reader_restart(struct metrics_reader *reader)
 }
 
 /* True unless the file was cut to an earlier step since, and perhaps has grown again. */
-static bool goes_on(const struct metrics_reader *reader, FILE *in)
+static bool is_unchanged(const struct metrics_reader *reader, FILE *in)
 {
 	size_t length = reader->last_line ? strlen(reader->last_line) : 0;
 	char *there = xcalloc(length + 1, 1);
@@ -215,7 +215,7 @@ static bool goes_on(const struct metrics_reader *reader, FILE *in)
 	return same;
 }
 
-void metrics_reader_go_on(struct metrics_reader *reader)
+void metrics_reader_update(struct metrics_reader *reader)
 {
 	FILE *in = fopen(reader->path, "re");
 	char *lines[2] = { NULL, NULL }; /* the last whole one, and the next */
@@ -224,7 +224,7 @@ void metrics_reader_go_on(struct metrics_reader *reader)
 
 	if (!in)
 		return;
-	if (!goes_on(reader, in)) {
+	if (!is_unchanged(reader, in)) {
 		reader_restart(reader);
 		rewind(in);
 	}

@@ -1,4 +1,4 @@
-/* Curves of a run, thinned out: a bounded number of points, however long metrics.jsonl is. */
+/* Metrics of a run, downsampled to a bounded number of points. */
 #ifndef DSTRAIN_CMD_REPORT_SERIES_H
 #define DSTRAIN_CMD_REPORT_SERIES_H
 
@@ -9,23 +9,23 @@ struct json;
 
 enum { SERIES_POINTS = 400, SERIES_COLUMNS = 20 };
 
-/* Consecutive records of one kind as one point. */
+/* Aggregates consecutive records of one kind. */
 struct series_point {
 	size_t count;
 	struct {
 		double value, least, most;
-		size_t count; /* records that have the member */
+		size_t count; /* records that have this metric */
 	} columns[SERIES_COLUMNS];
 };
 
-/* Zeroed is valid. Once all points are in use, each pair of neighbours becomes one. */
+/* Zeroed is valid. When all points are in use, neighbouring points are merged in pairs. */
 struct series {
 	const struct series_column *table;
 	struct series_point *points; /* [SERIES_POINTS] */
 	size_t count, width;	     /* records in a full point */
 };
 
-/* Both kinds of records of a file that may still grow. Zeroed but for `path` is valid. */
+/* Reads step and evaluation records from a file that may still grow. Zero it, then set `path`. */
 struct metrics_reader {
 	char *path; /* owned */
 	uint64_t read;
@@ -33,20 +33,20 @@ struct metrics_reader {
 	double sent;	 /* bytes so far */
 	struct series steps, evals;
 	struct json *last_step, *last_eval; /* records; NULL: none */
-	struct json *members;		    /* the latest changes of ranks, an array; NULL: none */
+	struct json *members;		    /* changes of membership, an array; NULL: none */
 	struct json *model;		    /* see result_model; NULL: no evaluation */
 	uint64_t steps_per_epoch;	    /* 0: the second epoch has not begun */
 	double loss_sum, targets;	    /* over the steps of the last step's epoch */
 };
 
 /* Reads the lines that were added since the last call. A missing file has none. */
-void metrics_reader_go_on(struct metrics_reader *reader);
-/* Arrays by column; of a column whose values vary within points, also KEY_min and KEY_max. Columns
- * without values are left out. */
+void metrics_reader_update(struct metrics_reader *reader);
+/* Returns one array per metric, plus KEY_min and KEY_max if the metric varies within points.
+ * Metrics without values are left out. */
 struct json *series_json(const struct series *series);
 void metrics_reader_release(struct metrics_reader *reader);
 
-/* Rounded to five digits, which no curve shows more of; NAN: null. */
+/* Appends the value rounded to five significant digits, or null for NAN. */
 void series_add_number(struct json *array, double value);
 
 #endif

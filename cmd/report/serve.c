@@ -94,7 +94,7 @@ static void answer(struct evhttp_request *request, void *arg)
 	struct buf text = { 0 };
 
 	if (!is_host_ours(host) || !name || (name[0] && !figures)) {
-		buf_addf(&text, "Not found. Open the address that dstrain printed.\n");
+		buf_addf(&text, "Not found. Open the full URL that dstrain printed.\n");
 		reply(request, HTTP_NOTFOUND, "text/plain; charset=utf-8", &text);
 		buf_release(&text);
 		return;
@@ -144,8 +144,8 @@ static void say_address(const struct server *server, unsigned port)
 	gethostname(machine, HOST_NAME_MAX);
 	printf("http://127.0.0.1:%u/%s/\n", port, server->token);
 	fflush(stdout);
-	log_info("open this address in a browser here; from another machine, first: ssh -L "
-		 "%u:127.0.0.1:%u %s; Ctrl-C ends the server, not the run",
+	log_info("open this URL in a browser; from another machine, first run `ssh -L "
+		 "%u:127.0.0.1:%u %s`; Ctrl-C stops the server, and training continues",
 		 port, port, shell_quote(machine).text);
 }
 
@@ -166,7 +166,7 @@ static int serve_until_signal(struct server *server, struct evhttp *http, uint16
 				 strerror(errno));
 	stop = event_new(server->base, stop_fd(), EV_READ, stop_serving, server);
 	if (!stop || event_add(stop, NULL) < 0)
-		return error_set(err, "cannot wait for signals");
+		return error_set(err, "cannot set up signal handling for the HTTP server");
 	say_address(server, port_of(bound));
 	event_base_dispatch(server->base);
 	event_free(stop);

@@ -8,8 +8,8 @@
 struct error;
 struct subject;
 
-/* Listens on 127.0.0.1 (port 0: any that is free), prints the address, which has a secret, and
- * blocks until a signal comes (stop.h). */
+/* Listens on 127.0.0.1 (port 0: any free port), prints the URL with its secret token, and blocks
+ * until a stop signal arrives. */
 int serve(struct subject *subjects, size_t count, uint16_t port, struct error *err);
 
 #endif

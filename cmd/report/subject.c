@@ -61,7 +61,7 @@ static void read_metrics(struct subject *subject)
 	const struct metrics_reader *metrics = &subject->metrics;
 	struct json *to = subject->run.facts;
 
-	metrics_reader_go_on(&subject->metrics);
+	metrics_reader_update(&subject->metrics);
 	complete_fact(to, "step", metrics->last_step, "step");
 	complete_fact(to, "elapsed_s", metrics->last_step, "elapsed_s");
 	complete_fact(to, "samples_per_s", metrics->last_step, "samples_per_s");

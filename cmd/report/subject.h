@@ -1,4 +1,4 @@
-/* A run that is reported, with all that its directory tells. */
+/* A run in a report or comparison, with the data from its directory. */
 #ifndef DSTRAIN_CMD_REPORT_SUBJECT_H
 #define DSTRAIN_CMD_REPORT_SUBJECT_H
 
@@ -14,23 +14,24 @@ struct json;
 
 struct subject {
 	struct run run;
-	char *label; /* its name; with the directory above, if others have that name */
+	char *label; /* the name, with as many parent directories as make it unique */
 	struct metrics_reader metrics;
 	struct settings recipe;
-	char *recipe_path; /* borrowed by the recipe's places */
+	char *recipe_path; /* borrowed by the settings in `recipe` */
 	struct buf recipe_text;
 };
 
-/* `words` name the runs. Caller frees with subjects_free, after a failure, too. */
+/* Opens the runs that `words` name. Caller frees with subjects_free, even after a failure. */
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,
 		  struct error *err);
-void subject_refresh(struct subject *subject); /* a live run goes on */
-/* Scores of the model that eval, predict and export use; NULL: it was not evaluated. */
+void subject_refresh(struct subject *subject); /* rereads a live run */
+/* Returns the scores of the model that eval, predict and export use, or NULL if it was not
+ * evaluated. */
 const struct json *subject_model(const struct subject *subject);
 struct json *subject_json(const struct subject *subject);
 void subjects_free(struct subject *subjects, size_t count);
 
-/* Key figures of all runs: the same labels in the same order for each, "" where one has none. */
+/* Summary values. Every run has the same labels in the same order; a missing value is "". */
 enum { FIGURES = 24, FIGURE_TEXT = 200 };
 struct figure {
 	const char *label;

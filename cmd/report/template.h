@@ -1,4 +1,4 @@
-/* The page that reports of all kinds share: its style and its fields, without what fills them. */
+/* The HTML template and style sheet that the report and the simulation page share. */
 #ifndef DSTRAIN_CMD_REPORT_TEMPLATE_H
 #define DSTRAIN_CMD_REPORT_TEMPLATE_H
 
@@ -8,16 +8,16 @@
 struct buf;
 
 struct template_field {
-	const char *name; /* title, when, errors, results, recipes or figures: {{name}} */
+	const char *name; /* replaces {{name}} in page.html */
 	void (*print)(const void *page, struct buf *out);
 };
 
 struct template
 {
-	const struct template_field *fields; /* those that are missing stay empty */
+	const struct template_field *fields; /* missing fields stay empty */
 	size_t count;
-	const char *script; /* the only one that the page runs; draws `figures`, which are JSON */
-	bool serves;	    /* the script may ask its server for news */
+	const char *script; /* runs after Chart.js, and draws the JSON in {{figures}} */
+	bool serves;	    /* the script may poll its server for updates */
 };
 
 void template_print(const struct template *template, const void *page, struct buf *out);

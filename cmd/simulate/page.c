@@ -39,7 +39,7 @@ static void print_trace(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
 
-	html_text(out, "Scheduling policies on the jobs of ");
+	html_text(out, "Scheduling policies compared on the job trace ");
 	html_text(out, page->scenario->flags->operands[0]);
 }
 
@@ -67,7 +67,7 @@ static void print_notes(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
 
-	buf_addf(out, "<h2>Assumed</h2>\n<ul>\n");
+	buf_addf(out, "<h2>Assumptions</h2>\n<ul>\n");
 	for (const char *line = page->notes; *line; line += strcspn(line, "\n") + 1) {
 		char *note = xstrndup(line, strcspn(line, "\n"));
 

@@ -8,7 +8,7 @@ struct buf;
 struct outcome;
 struct scenario;
 
-/* `notes`: the assumptions, one a line. */
+/* `notes` lists the assumptions, one per line. */
 void simulate_page(const struct scenario *scenario, const struct outcome *outcomes, size_t count,
 		   const char *notes, struct buf *out);
 
