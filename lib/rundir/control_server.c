@@ -21,7 +21,7 @@
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
 
-enum { QUESTION = 4096, UNREAD = 1 << 18, HISTORY = 1 << 13 };
+enum { QUESTION = 4096, UNREAD = 1 << 18, HISTORY = 1 << 16 };
 
 #define SILENT_S   5.0 /* time limit for a request */
 #define PICTURE_S  0.2 /* seconds between two progress lines */
