@@ -115,7 +115,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	run ./dstrain logs run
 	assert_success
 	./dstrain attach run >seen 2>&1 3>&- &
-	wait_for 60 grep -q 'epoch .* loss' seen
+	wait_for 60 grep -q 'epoch .*  step .* loss' seen
 	kill -INT $!
 	wait $! || true
 	run cat seen
@@ -265,6 +265,15 @@ all_suspended() { # PID
 		    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 143, seen
 		assert run.wait() == 143
 	END
+}
+
+@test "attach shows the epochs that finished earlier" {
+	./dstrain run recipe.yaml --run-dir run --detach --set train.steps=1000000 --set fault.compute=3ms 3>&- >/dev/null
+	wait_for 60 grep -qs '"kind":"eval"' run/metrics.jsonl
+	./dstrain attach run >seen 2>&1 3>&- &
+	wait_for 60 grep -q '^dstrain: epoch 1/.*, test loss .*, accuracy ' seen
+	./dstrain stop run
+	wait $! || true
 }
 
 @test "attach ends with the summary of a run that is done" {

@@ -118,7 +118,7 @@ long_training() {
 	echo "./dstrain run recipe.yaml --run-dir run --set train.epochs=40 --set fault.compute=3ms"
 }
 
-@test "on a terminal there is one live line, cut to its width, and gone before the table" {
+@test "on a terminal finished epochs stay above a live line of whole fields, which is gone before the table" {
 	script -qec "stty cols 60; $(long_training)" typescript >/dev/null
 	python3 - typescript <<-'END'
 		import re, sys
@@ -127,18 +127,28 @@ long_training() {
 		live = [p for p in pieces if re.match("epoch [0-9]", p)]
 		assert live, text[:500]
 		assert all(len(p) < 60 for p in live), max(live, key=len)
-		assert re.search(r"step \d+/1280", live[-1]), live[-1]
-		assert text[:text.index("epoch  step  train")].endswith("\x1b[K")
-		assert "dstrain: epoch" not in text
+		for line in live:
+		    assert re.fullmatch(r"epoch \d+/40  step \d+/1280  loss [\d.e-]+  left [\d.m]+s(  \d+ samples/s)?", line), line
+		screen = [line.split("\r\x1b[K")[-1] for line in text.split("\r\n")]
+		epochs = [re.fullmatch(r"dstrain: epoch (\d+)/40: loss \S+ test loss \S+ accuracy \S+ %", line) for line in screen]
+		assert [int(found[1]) for found in epochs if found] == list(range(1, 41)), screen
+		assert any(line.startswith("epoch  step  train") for line in screen), screen
+		assert not any("left" in line for line in screen), screen
 	END
 }
 
-@test "80 columns show all of the live line, and a dumb terminal plain lines" {
+@test "80 columns show the time left and the speed, and a dumb terminal plain lines" {
 	script -qec "stty cols 80; $(long_training)" typescript >/dev/null
-	grep -aqE 'epoch [0-9]+/40 step [0-9]+/1280 loss [0-9.]+ [0-9.]+ % left [0-9.a-z]+ [0-9]+/s [0-9.]+ .?B/s' typescript
+	grep -aqE 'epoch [0-9]+/40  step [0-9]+/1280  loss [0-9.]+  left [0-9.a-z]+  [0-9]+ samples/s' typescript
 	script -qec "TERM=dumb ./dstrain run recipe.yaml --run-dir dumb" typescript >/dev/null
 	! grep -q $'\e' typescript || fail "escape sequences"
 	grep -q "dstrain: epoch 2/2" typescript
+}
+
+@test "a run without test data shows the training loss of each epoch" {
+	run train --set data.test_samples=0
+	assert_line --regexp '^dstrain: epoch 1/2: loss [0-9.]+, [0-9]+ samples/s$'
+	assert_line --regexp '^dstrain: epoch 2/2: loss [0-9.]+, [0-9]+ samples/s$'
 }
 
 @test "any number of ranks loses the same over 200 steps" {

@@ -111,7 +111,7 @@ assert_of() { # DIRECTORY EXPRESSION
 	run live 200
 	refute_output --partial "bytes  left"
 	run live 110 --set compress=int8
-	assert_output --regexp '/s x3\.[89] fewer bytes$'
+	assert_output --regexp '/s  x3\.[89] fewer bytes$'
 	run live 60 --set compress=int8
 	assert [ "$(wc -L <<<"$output")" -lt 60 ]
 }
