@@ -41,6 +41,12 @@ function seconds(value, digits) {
 	return `${Math.floor(small / 60)} ${large}` + (small % 60 ? ` ${small % 60} ${unit}` : '');
 }
 
+function median(values) {
+	const sorted = values.filter(value => value !== null).sort((a, b) => a - b);
+
+	return sorted.length ? sorted[Math.floor((sorted.length - 1) / 2)] : 0;
+}
+
 /* The unit in which an axis from 0 to `high` has round ticks. */
 function tickUnit(show, high) {
 	if (show === bytes)
@@ -151,12 +157,14 @@ function onDrag(drawn, unit, zoom) {
 	};
 }
 
-/* Keeps the labels of 1, 2 and 5 times a power of ten, or fewer on a long axis. */
-function thinLogTicks(scale) {
-	const ratio = scale.max / scale.min, leading = ratio > 1000 ? '1' : '125';
+/* Keeps 1, 2 and 5 times each power of ten, or fewer on a long axis. Times get round minutes and hours. */
+function thinLogTicks(scale, show) {
+	const ratio = scale.max / scale.min, round = new RegExp(`^[${ratio > 1000 ? '1' : '125'}]\\.0e`);
 
-	if (ratio > 8)
-		scale.ticks = scale.ticks.filter(({ value }) => value > 0 && new RegExp(`^[${leading}]\\.0e`).test(value.toExponential(1)));
+	if (show === seconds && ratio > 100)
+		scale.ticks = [1, 10, 60, 600, 3600, 36000, 360000].map(value => ({ value }));
+	else if (ratio > 8)
+		scale.ticks = scale.ticks.filter(({ value }) => round.test(value.toExponential(1)));
 }
 
 /*
@@ -169,19 +177,19 @@ function curves(parent, title, note, { lines, axis, show, log, ceiling = Infinit
 	const x = { type: 'linear', min: min / unit, max: max / unit, title: { display: true, text: axis.label }, grid: { display: false },
 		ticks: { callback: tickLabels(axis.show, unit), maxTicksLimit: 8, maxRotation: 0, includeBounds: false,
 			precision: axis.show === whole ? 0 : undefined } };
-	const y = { type: log ? 'logarithmic' : 'linear', grid: { drawBorder: false, tickLength: 0 },
+	const y = { type: log ? 'logarithmic' : 'linear', bounds: log ? 'data' : 'ticks', grid: { drawBorder: false, tickLength: 0 },
 		ticks: { callback: tickLabels(show), maxTicksLimit: log ? 12 : 7, padding: 6 },
 		afterBuildTicks(scale) {
 			scale.max = Math.min(scale.max, ceiling);
 			scale.min = Math.max(scale.min, negative ? -Infinity : 0);
-			scale.ticks = scale.ticks.filter(({ value }) => value >= scale.min && value <= scale.max);
 			if (log)
-				thinLogTicks(scale);
+				thinLogTicks(scale, show);
+			scale.ticks = scale.ticks.filter(({ value }) => value >= scale.min && value <= scale.max);
 		} };
 	const drawn = chart(parent, title, note, 240 + 20 * Math.floor(lines.length / 3), {
 		type: 'line', data: { datasets: lines.flatMap((line, i) => lineDatasets(line, i, unit, log)) },
 		options: { scales: { x, y }, interaction: { mode: 'lines', intersect: false }, layout: { padding: { top: 4, right: 6 } },
-			clip: axis.zoomed ? 0 : 8, plugins: {
+			clip: axis.zoomed ? { left: 0, right: 0, top: 6, bottom: 6 } : 8, plugins: {
 				legend: { display: lines.length > 1, onClick: toggleLine, labels: { filter: item => item.text } },
 				tooltip: { position: 'nearest', callbacks: { title: () => '', label: ({ dataset, parsed }) =>
 					`${dataset.label}: ${show(parsed.y, 4)} (${axis.label.toLowerCase()}: ${axis.show(parsed.x * unit)})` } } } } });

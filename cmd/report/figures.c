@@ -80,10 +80,10 @@ static void add_results(struct figure **at, const struct subject *subject)
 
 	add_scores(at, model);
 	if (model)
-		figure_add(at, "Checkpoint", "%s, step %llu", json_get_text(model, "checkpoint"),
-			   json_get_count(model, "step", 0));
+		figure_add(at, "Evaluated model", "%s, step %llu",
+			   json_get_text(model, "checkpoint"), json_get_count(model, "step", 0));
 	else
-		figure_add(at, "Checkpoint", "%s", "");
+		figure_add(at, "Evaluated model", "%s", "");
 	figure_add_real(at, "Majority-class baseline",
 			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
 	figure_add_loss(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));

@@ -16,22 +16,17 @@ const CLASSES_SHOWN = 20, RANKS_SHOWN = 64;
 
 const mean = values => values && values.length ? values.reduce((sum, value) => sum + value, 0) / values.length : 0;
 
-function median(values) {
-	const sorted = values.filter(value => value !== null).sort((a, b) => a - b);
-
-	return sorted.length ? sorted[Math.floor((sorted.length - 1) / 2)] : 0;
-}
-
-/* Exponential moving average, corrected for its bias at the start. */
-function smooth(values, weight) {
+/* Exponential moving average, corrected for its bias at the start. Rates need the harmonic mean. */
+function smooth(values, weight, harmonic) {
+	const map = value => harmonic ? 1 / value : value;
 	let sum = 0, total = 0;
 
 	return values.map(value => {
 		if (value === null)
 			return null;
-		sum = weight * sum + value;
+		sum = weight * sum + map(value);
 		total = weight * total + 1;
-		return sum / total;
+		return map(sum / total);
 	});
 }
 
@@ -40,7 +35,7 @@ function lineOf(run, kind, key, extra) {
 	const series = run[kind], x = AXES[state.axis].values(series, run), y = series[key];
 	const smoothed = kind === 'steps' && state.smoothing > 0 && !extra.exact;
 
-	return Boolean(x && y) && { x, y: smoothed ? smooth(y, state.smoothing) : y, raw: smoothed && y, low: series[key + '_min'],
+	return Boolean(x && y) && { x, y: smoothed ? smooth(y, state.smoothing, key === 'samples_per_s') : y, raw: smoothed && y, low: series[key + '_min'],
 		high: series[key + '_max'], width: series.width, dots: kind === 'evals',
 		marked: kind === 'evals' && series.width === 1 ? series.step.indexOf(run.best_step) : -1, ...extra };
 }
@@ -165,12 +160,12 @@ function addPrediction(grid, { plan }) {
 		return;
 	const row = (name, kind, colour, value) => value ? [{ name, parts: [{ name: 'step time', colour, value }], details: [kind] }] : [];
 	const chosen = plan.predicted_s || (plan.candidates.find(candidate => candidate.name === plan.name) || {}).step_s;
-	const rows = [...row('chosen plan, measured', 'median step', 'c2', plan.measured_s), ...row('chosen plan, predicted', 'predicted', 'c0', chosen),
+	const rows = [...row('chosen plan, measured', 'median over the run', 'c2', plan.measured_s), ...row('chosen plan, predicted', 'predicted', 'c0', chosen),
 		...plan.candidates.filter(other => other.name !== plan.name).flatMap(other => row(other.name, 'predicted', 'c5', other.step_s))];
 
 	if (rows.length)
 		bars(grid, 'Predicted and measured step time', `Chosen plan: ${plan.name}. Grey bars are predictions for other plans, ` +
-			'including some that are listed only for comparison.', { rows, show: seconds });
+			'including some that are listed only for comparison. Run dstrain plan for details.', { rows, show: seconds });
 }
 
 /* The matrix adds nothing to the topology if all pairs are about equally fast. */

@@ -96,14 +96,14 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	const struct sync_env env = { .world = &group, .plan = plan };
 	struct ds_schedule_params params = { 0 };
 	struct ds_schedule schedule = { 0 };
-	struct settings given = { 0 };
+	struct settings given = { 0 }, resolved = { 0 };
 	struct problems problems = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
 
 	for (size_t i = 0; i < recipe->count; i++) /* opt_read marks the keys that it uses */
 		settings_copy(&given, recipe->entries[i].key, &recipe->entries[i]);
-	opt_read(options, &given, "sync", &params, NULL, &problems);
+	opt_read(options, &given, "sync", &params, &resolved, &problems);
 	if (!problems.count && ds_schedule_init(&schedule, &params, &env, &ignored) == 0 &&
 	    schedule.fixed.phases &&
 	    (schedule.planned || !is_set_to(recipe, "sync.order", "planned")))
@@ -112,6 +112,7 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	ds_schedule_release(&schedule);
 	free(params.radix.values);
 	settings_release(&given);
+	settings_release(&resolved);
 	problems_release(&problems);
 	partition_release(&all);
 	return json;

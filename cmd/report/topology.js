@@ -19,7 +19,7 @@ function svgUrl(svg) {
 	const copy = svg.cloneNode(true), parts = copy.querySelectorAll('*');
 
 	svg.querySelectorAll('*').forEach((part, i) => {
-		for (const key of ['fill', 'fill-opacity', 'stroke', 'stroke-width', 'font-family', 'font-size', 'font-weight', 'text-anchor'])
+		for (const key of ['fill', 'fill-opacity', 'stroke', 'stroke-width', 'paint-order', 'font-family', 'font-size', 'font-weight', 'text-anchor'])
 			parts[i].setAttribute(key, getComputedStyle(part).getPropertyValue(key));
 	});
 	copy.style.background = paint('card');
@@ -63,6 +63,9 @@ function placeTree(node, from) {
 	return node.to;
 }
 
+/* At most four characters, such as 956M or 9.6G. */
+const compactRate = rate => count(8 * rate, /\./.test(count(8 * rate)) ? 2 : 3);
+
 /* One line of text, or two if the directions differ by more than a tenth. */
 function rateLabels({ up, down }, show) {
 	if (up && down && Math.max(up, down) < 1.1 * Math.min(up, down))
@@ -75,16 +78,17 @@ function drawNode(svg, node, view) {
 	const { box, letter } = TOPOLOGY, x = view.centre(node), y = view.top(node), room = (node.to - node.from) * view.column;
 	const name = node.name || (node.parent ? plural(node.members.length, 'host') : 'network');
 	const upright = !node.children && view.hostHeight > box, height = upright ? view.hostHeight : box;
-	const width = node.children ? Math.min(room - 4, Math.max(64, name.length * letter + 20)) : room - 4;
+	const width = Math.min(room - 4, Math.max(64, name.length * letter + 20) + (node.children ? 0 : room - view.column));
 	const letters = Math.max(2, Math.floor((upright ? height : width) / letter));
 
 	for (const child of node.children || []) {
-		const at = view.centre(child), bus = y + box + 12, kind = child.children ? 'uplink' : 'nic';
+		const at = view.centre(child), bus = y + box + 12;
+		const kind = child.children ? 'uplink' : Math.min(child.up || Infinity, child.down || Infinity) < view.slow ? 'slow' : 'nic';
 		const narrow = (child.to - child.from) * view.column < 84;
 
 		shape(svg, 'path', { d: `M${x} ${y + box}V${bus}H${at}`, class: 'wire' });
 		shape(svg, 'path', { d: `M${at} ${bus}V${view.top(child)}`, class: 'wire ' + kind });
-		rateLabels(child, narrow ? rate => count(8 * rate, 2) : bits).reverse().forEach((text, i) =>
+		rateLabels(child, narrow ? compactRate : bits).reverse().forEach((text, i) =>
 			shape(svg, 'text', { x: at + (narrow ? 0 : 6), y: view.top(child) - 6 - 12 * i, class: `rate ${kind}${narrow ? ' middle halo' : ''}` }, text));
 		drawNode(svg, child, view);
 	}
@@ -118,7 +122,7 @@ function drawPhase(svg, phase, title, y, view) {
 	const gap = ends.length > 8 ? 7 : 11, heading = shape(svg, 'text', { x: 0, y: y + 16, class: 'halo' });
 
 	shape(heading, 'tspan', { class: 'strong' }, title);
-	shape(heading, 'tspan', { class: 'quiet' }, `: ${summary}${crossing ? `, ${crossing} across racks` : ''}`);
+	shape(heading, 'tspan', { class: 'quiet' }, `: ${summary}${crossing ? `, ${crossing < groups.length ? crossing + ' of them ' : ''}across racks` : ''}`);
 	for (const { group, xs, lane } of placed) {
 		const drawn = shape(svg, 'g', { class: crosses(group) ? 'group across' : 'group' }), at = y + 30 + lane * gap;
 
@@ -126,16 +130,17 @@ function drawPhase(svg, phase, title, y, view) {
 		shape(drawn, 'path', { d: `M${xs[0]} ${at}H${xs[xs.length - 1]}` });
 		xs.forEach(x => shape(drawn, 'circle', { cx: x, cy: at, r: gap > 7 ? 4 : 3 }));
 	}
-	return y + 26 + ends.length * gap;
+	return y + 30 + ends.length * gap;
 }
 
 function drawTopology(svg, root, hosts, schedule, width) {
-	const { level, box, letter } = TOPOLOGY, columns = root.to, column = Math.max(28, Math.floor(width / columns));
+	const { level, box, letter } = TOPOLOGY, columns = root.to, column = Math.max(33, Math.floor(width / columns));
 	const tight = hosts.filter(host => host.name.length * letter > (host.to - host.from) * column - 6);
-	const view = { column, seats: [], hostHeight: Math.max(box, ...tight.map(host => 12 + letter * Math.min(20, host.name.length))),
+	const view = { column, seats: [], slow: 0.5 * median(hosts.map(host => host.up || null)),
+		hostHeight: Math.max(box, ...tight.map(host => 12 + letter * Math.min(20, host.name.length))),
 		centre: node => (node.from + node.to) / 2 * column, top: node => 1 + (root.height - node.height) * level };
 	const guides = shape(svg, 'g', {}), ranksAt = root.height * level + view.hostHeight + 16;
-	let y = ranksAt + 6;
+	let y = ranksAt + 8;
 
 	drawNode(svg, root, view);
 	for (const host of hosts)
@@ -147,15 +152,17 @@ function drawTopology(svg, root, hosts, schedule, width) {
 		y = drawPhase(svg, phase, schedule.hierarchical ? 'Hierarchical allreduce' : phaseTitle(phase, schedule.period), y, view);
 	if (schedule)
 		view.seats.forEach(({ x }) => shape(guides, 'path', { d: `M${x} ${ranksAt + 6}V${y}`, class: 'guide' }));
-	svg.setAttribute('width', column * columns);
+	svg.setAttribute('width', Math.ceil(Math.max(column * columns, svg.getBBox().width + svg.getBBox().x)));
 	svg.setAttribute('height', y + 2);
 }
 
-function topologyNote(run, root, schedule) {
+function topologyNote(run, root, schedule, svg) {
 	const racks = root.height > 1, drawn = schedule ? schedule.phases.reduce((sum, phase) => sum + phase.steps.length, 0) : 0;
 
 	return [racks && 'Thick orange links are uplinks, shared by all hosts below them.',
-		run.topology ? 'Rates are payload bits per second in each direction.' : 'This run has no record of link rates.',
+		svg.querySelector('.slow') && 'Red links have less than half the rate of the median host.',
+		run.topology ? 'Rates are payload bits per second.' : 'This run has no record of link rates.',
+		/[↑↓]/.test(svg.textContent) && '↑ is outgoing traffic and ↓ is incoming.',
 		schedule && (schedule.hierarchical ? 'Connected dots are ranks that reduce together first; the results are then combined across groups.'
 			: 'Connected dots are ranks that average together.'),
 		schedule && racks && 'Blue groups stay within a rack; orange groups use an uplink.',
@@ -175,10 +182,11 @@ function addTopology(parent, run) {
 	const title = schedule ? 'Topology and synchronisation groups' : 'Topology';
 
 	placeTree(root, 0);
-	const box = figure(parent, title, topologyNote(run, root, schedule), scroller);
+	const box = figure(parent, title, '', scroller);
 	const svg = shape(scroller, 'svg', { role: 'img', 'aria-label': title });
 
 	box.className = 'full';
 	drawTopology(svg, root, hosts, schedule, Math.min(scroller.clientWidth || 640, Math.max(360, root.to * 180)));
+	box.append(element('figcaption', {}, topologyNote(run, root, schedule, svg)));
 	addDownload(box, 'SVG', () => svgUrl(svg));
 }
