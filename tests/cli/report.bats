@@ -29,9 +29,9 @@ read_page() { # FILE
 		page = Page()
 		page.feed(open(sys.argv[1], encoding="utf-8").read())
 		for kind in "script", "style":
-		    [text] = [text for tag, text in page.texts if tag == kind]
-		    digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
-		    assert f"{kind}-src 'sha256-{digest}'" in page.policy, page.policy
+		    texts = [text for tag, text in page.texts if tag == kind]
+		    digests = [base64.b64encode(hashlib.sha256(text.encode()).digest()).decode() for text in texts]
+		    assert f"{kind}-src " + " ".join(f"'sha256-{digest}'" for digest in digests) + ";" in page.policy, page.policy
 		assert page.policy.startswith("default-src 'none'; ")
 		for tag, text in page.texts:
 		    if tag in "h1 dt dd th td pre p".split() and text.strip():
@@ -61,18 +61,87 @@ read_page() { # FILE
 	assert_line "points <b>a'\"& 64 64"
 	assert_line "ranks h1 h2 h3"
 	assert_line "network h1 h2 h3"
-	has_curves "<b>a'\"&.html"
+	run render "<b>a'\"&.html"
+	assert_success
+	assert_line "Test accuracy"
+	assert_line "Loss"
+	assert_line "Mean step time by rank"
+	assert_line "host: h3 95.6 Mbit/s"
 }
 
-has_curves() { # FILE
+# Opens a page in a browser, and prints the titles of its figures, the texts of its topology and its groups. Fails if the
+# browser logs anything, as it does for a JavaScript error.
+render() { # FILE
 	local browser url
 
 	browser=$(command -v chromium-headless-shell || command -v chromium || command -v google-chrome)
 	url=$(python3 -c 'import pathlib, sys; print(pathlib.Path(sys.argv[1]).resolve().as_uri())' "$1")
 	"$browser" --headless --no-sandbox --disable-gpu --user-data-dir="$PWD/browser" --enable-logging=stderr \
-		--virtual-time-budget=2000 --dump-dom "$url" >dom 2>console 3>&-
-	! grep CONSOLE console
-	[ "$(grep -o '<figure' dom | wc -l)" -ge 5 ]
+		--virtual-time-budget=2000 --dump-dom "$url" >dom 2>console 3>&- || return
+	if grep CONSOLE console; then
+		return 1
+	fi
+	sed -n '/<main/,/<\/main>/p' dom | grep -oP '<h3>\K[^<]*|<g class="\K[^"]*"><title>[^<]*|<tspan.*?(?=</tspan></text>)' |
+		sed 's/"><title>/: /; s/<[^>]*>//g'
+}
+
+@test "the topology shows nested racks, their uplinks and the groups of each step" {
+	cat >net.yaml <<-'END'
+		nic: 1gbit
+		uplink: 500mbit
+		racks: {site: {r1: [a, b], r2: [c]}, r3: [d]}
+		overrides: {site: {uplink: {up: 100mbit}}}
+	END
+	train --emulate net.yaml --set sync.strategy=ds_sync --set 'sync.radix=[2,2]'
+	./dstrain report run
+	run render run.html
+	assert_success
+	assert_line 'rack: site ↑95.6 Mbit/s ↓478 Mbit/s'
+	assert_line 'rack: r1 478 Mbit/s'
+	assert_line 'rack: r2 478 Mbit/s'
+	assert_line 'host: d 956 Mbit/s'
+	assert_line 'Step 1 of every 2: 2 groups of 2, 1 of them across racks'
+	assert_line 'group: ranks 0, 1'
+	assert_line 'group across: ranks 2, 3'
+	assert_line 'group across: ranks 0, 2'
+	assert_line 'Bandwidth between hosts (Mbit/s)'
+
+	train --run-dir planned --emulate "$REPO/recipes/networks/two-racks.yaml" --set sync.strategy=ds_sync --set train.steps=4
+	rm planned/ranks.jsonl # as in early releases
+	./dstrain report planned
+	run render planned.html
+	assert_success
+	assert_equal "$(sed -n 's/^group.*: ranks //p' <<<"$output" | sort -u)" "$(python3 -c '
+import json
+print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/plan.json"))["schedule"] for group in phase))' | sort -u)"
+	refute_line --partial 'Bandwidth between hosts' # all pairs are equally fast
+}
+
+@test "a regression on one rank renders without a topology, and a JavaScript error is detected" {
+	./dstrain run "$REPO/recipes/synthetic-regression.yaml" --run-dir run --hosts local:1 --set data.samples=1000 \
+		--set checkpoint.best=loss
+	./dstrain report run
+	run read_page run.html
+	assert_line --regexp '^dd best, step [0-9]+$'
+	run render run.html
+	assert_success
+	assert_line 'Validation R²'
+	assert_line 'Validation RMSE'
+	refute_line --partial Topology
+	sed -i '/Content-Security-Policy/d; s|</body>|<script>missing()</script>&|' run.html
+	run render run.html
+	assert_failure
+	assert_output --partial 'missing is not defined'
+}
+
+@test "runs with the same name get labels that differ" {
+	train --run-dir a/runs/same --set train.steps=1
+	mkdir b
+	cp -r a/runs b
+	cp -r a/runs/same b
+	./dstrain report a/runs/same b/runs/same b/same
+	run read_page report.html
+	assert_line 'h1 a/runs/same, b/runs/same, b/same'
 }
 
 @test "several runs share a page, long and old ones too, which replaces no other file" {
@@ -100,6 +169,9 @@ has_curves() { # FILE
 		losses = [line["loss"] for line in map(json.loads, open(sys.argv[2])) if line["kind"] == "step"]
 		assert abs(min(steps["loss_min"]) / min(losses) - 1) < 1e-4 and abs(max(steps["loss_max"]) / max(losses) - 1) < 1e-4
 	END
+	run render report-2.html
+	assert_success
+	assert_line --regexp '^Time to reach [0-9.]+ % accuracy$'
 	run ./dstrain report a a
 	assert_failure 2
 	run ./dstrain report a --serve -o a.html
