@@ -108,14 +108,14 @@ Chart.Interaction.modes.lines = (drawn, { x }) => drawn.getSortedVisibleDatasetM
 });
 
 /* The line itself, then its band from `low` to `high`, or else its unsmoothed values `raw`. */
-function lineDatasets(line, group, unit, log) {
+function lineDatasets(line, group, unit, log, bands) {
 	const points = values => values.map((y, i) => ({ x: line.x[i] / unit, y: log && y <= 0 ? null : y }));
 	const plain = { group, pointRadius: 0, borderWidth: 0 }, dot = line.dots && line.x.length <= 30 || line.x.length === 1 ? 2.5 : 0;
 	const main = { group, label: line.name, data: points(line.y), borderColor: paint(line.colour), borderWidth: 2,
 		backgroundColor: paint(line.colour), borderDash: line.dash, borderJoinStyle: 'round',
 		pointRadius: line.x.map((x, i) => i === line.marked ? 5.5 : dot) };
 
-	if (line.low && !log)
+	if (line.low && bands)
 		return [main, { ...plain, data: points(line.low) },
 			{ ...plain, data: points(line.high), fill: '-1', backgroundColor: paint(line.colour, 0.16) }];
 	return line.raw ? [main, { ...plain, data: points(line.raw), borderWidth: 1, borderColor: paint(line.colour, 0.25) }] : [main];
@@ -171,7 +171,9 @@ function thinLogTicks(scale, show) {
  * Draws lines { name, colour, dash, x, y, low, high, raw, dots, marked } over `axis` { label, show, range, zoom }.
  * `show` formats y values; the y axis never exceeds `ceiling`.
  */
-function curves(parent, title, note, { lines, axis, show, log, ceiling = Infinity }) {
+function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling = Infinity }) {
+	const positive = lines.flatMap(line => line.raw || line.y).filter(y => y > 0);
+	const log = wantsLog && Math.max(...positive) > 4 * Math.min(...positive); /* a short range has too few ticks */
 	const [min, max] = axis.range || [0, Math.max(...lines.flatMap(line => line.x.slice(-1)))];
 	const unit = tickUnit(axis.show, max), negative = lines.some(line => (line.low || line.y).some(y => y < 0));
 	const x = { type: 'linear', min: min / unit, max: max / unit, title: { display: true, text: axis.label }, grid: { display: false },
@@ -187,7 +189,7 @@ function curves(parent, title, note, { lines, axis, show, log, ceiling = Infinit
 			scale.ticks = scale.ticks.filter(({ value }) => value >= scale.min && value <= scale.max);
 		} };
 	const drawn = chart(parent, title, note, 240 + 20 * Math.floor(lines.length / 3), {
-		type: 'line', data: { datasets: lines.flatMap((line, i) => lineDatasets(line, i, unit, log)) },
+		type: 'line', data: { datasets: lines.flatMap((line, i) => lineDatasets(line, i, unit, log, !wantsLog)) },
 		options: { scales: { x, y }, interaction: { mode: 'lines', intersect: false }, layout: { padding: { top: 4, right: 6 } },
 			clip: axis.zoomed ? { left: 0, right: 0, top: 6, bottom: 6 } : 8, plugins: {
 				legend: { display: lines.length > 1, onClick: toggleLine, labels: { filter: item => item.text } },

@@ -161,7 +161,7 @@ function topologyNote(run, root, schedule, svg) {
 
 	return [racks && 'Thick orange links are uplinks, shared by all hosts below them.',
 		svg.querySelector('.slow') && 'Red links have less than half the rate of the median host.',
-		run.topology ? 'Rates are payload bits per second.' : 'This run has no record of link rates.',
+		run.topology ? 'Rates are payload bits per second.' : 'No link rates are available for this run.',
 		/[↑↓]/.test(svg.textContent) && '↑ is outgoing traffic and ↓ is incoming.',
 		schedule && (schedule.hierarchical ? 'Connected dots are ranks that reduce together first; the results are then combined across groups.'
 			: 'Connected dots are ranks that average together.'),

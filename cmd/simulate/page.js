@@ -16,7 +16,7 @@ render(container => {
 	bars(grid, 'Mean job completion time', 'From submission to completion.', { show: seconds, rows: policies.map(policy =>
 		({ name: policy.name, parts: [{ name: 'queued', colour: 'c1', value: policy.queued_s },
 			{ name: 'training', colour: 'c0', value: policy.completion_s - policy.queued_s }] })) });
-	curves(grid, 'Job completion time by percentile', 'Log scale.',
+	curves(grid, 'Job completion time by percentile', '',
 		{ lines: overJobs('completion'), log: true, show: seconds, axis: { label: 'Percentile', show: short } });
 	curves(grid, 'Queued jobs', '', { lines: overTime('waiting'), axis: days, show: count });
 	curves(grid, 'Slots in use', '', { lines: overTime('busy'), axis: days, show: count });
