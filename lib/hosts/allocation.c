@@ -133,7 +133,7 @@ static int read_pairs(struct allocation *out, const char *text, struct error *er
 		char *count = strtok_r(NULL, " \t\r\n", &rest);
 
 		status = count ? units_count(&slots, count, err)
-			       : error_set(err, "'%s' has no slots", name);
+			       : error_set(err, "no slot count for host '%s'", name);
 		if (status == 0)
 			add_slots(out, name, slots);
 	}
@@ -229,8 +229,8 @@ static void report(const struct allocation *all, const struct batch_system *syst
 
 	for (size_t i = 0; i < all->names.count; i++)
 		slots += all->slots[i];
-	log_info("without --hosts, the hosts are those of %s job %s: %s%s, %llu slot%s",
-		 system->name, job ? job : "(unknown)", all->names.items[0],
+	log_info("no --hosts given; using the hosts of %s job %s: %s%s, %llu slot%s", system->name,
+		 job ? job : "(unknown)", all->names.items[0],
 		 all->names.count > 1 ? " and others" : "", (unsigned long long)slots,
 		 slots == 1 ? "" : "s");
 }
@@ -246,7 +246,7 @@ char *allocation_hosts(const struct hosts *before, bool others)
 		if (!value || !*value)
 			continue;
 		if (systems[i].read(&all, value, &err) < 0) {
-			log_warn("%s: %s; ignored", systems[i].variable, err.text);
+			log_warn("%s: %s; ignoring this variable", systems[i].variable, err.text);
 		} else if (all.names.count && (!before || !is_known(&all, before)) &&
 			   !(others && is_only_here(&all))) {
 			report(&all, &systems[i]);
@@ -266,8 +266,8 @@ char *allocation_slurm(struct error *err)
 	char *hosts = NULL;
 
 	if (!list || !*list)
-		error_set(err, "'slurm' stands for the hosts of a Slurm job, and we run in none; "
-			       "write slurm:1 for a host of that name");
+		error_set(err, "'slurm' selects the hosts of the current Slurm job, but dstrain is "
+			       "not running in a job; for a host named slurm, write slurm:1");
 	else if (read_slurm(&all, list, err) < 0)
 		error_prefix(err, "%s", systems[0].variable);
 	else
@@ -292,8 +292,8 @@ char *allocation_any(struct error *err)
 		allocation_release(&all);
 		return hosts;
 	}
-	error_set(err, "'mpirun' stands for the hosts of a batch job, and we run in none; write "
-		       "mpirun:1 for a host of that name");
+	error_set(err, "'mpirun' selects the hosts of the current batch job, but dstrain is not "
+		       "running in a job; for a host named mpirun, write mpirun:1");
 	return NULL;
 }
 

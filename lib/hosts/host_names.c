@@ -31,7 +31,8 @@ static int expand_range(struct host_names *out, const char *text, size_t before,
 	int status;
 
 	if (digits == 0 || (wide && more == 0) || (*end != ',' && *end != ']'))
-		status = error_set(err, "'%s' has no range such as [01-08]", text);
+		status = error_set(
+			err, "invalid host range in '%s'; expected a range such as [01-08]", text);
 	else
 		status = units_count(&first, low, err) < 0 ||
 					 units_count(&last, wide ? high : low, err) < 0
@@ -42,8 +43,8 @@ static int expand_range(struct host_names *out, const char *text, size_t before,
 	if (status < 0)
 		return -1;
 	if (first > last || last - first >= RANGE_HOSTS)
-		return error_set(err, "the range in '%s' is empty or larger than %d", text,
-				 RANGE_HOSTS);
+		return error_set(err, "the host range in '%s' is empty or has more than %d hosts",
+				 text, RANGE_HOSTS);
 	for (uint64_t i = first; i <= last; i++)
 		names_add(out, xasprintf("%.*s%0*llu%s", (int)before, text, (int)digits,
 					 (unsigned long long)i, after));
@@ -67,7 +68,8 @@ int host_names_expand(struct host_names *out, const char *text, struct error *er
 		return 0;
 	}
 	if (!end)
-		return error_set(err, "'%s' has no range such as [01-08]", text);
+		return error_set(
+			err, "invalid host range in '%s'; expected a range such as [01-08]", text);
 	while (status == 0 && next < end) {
 		status = expand_range(&ahead, text, before, next + 1, end + 1, err);
 		next += 1 + strcspn(next + 1, ",]");

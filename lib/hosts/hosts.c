@@ -53,8 +53,8 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what, 
 
 	if (colon && strchr(name, ':') && !strchr(name, ']')) {
 		problems_add(problems, place,
-			     "'%s' could end with an address or with %s; write [ADDRESS] or "
-			     "[ADDRESS]:%s",
+			     "'%s' is ambiguous: the last part could belong to the address or "
+			     "specify the %s; write [ADDRESS] or [ADDRESS]:%s",
 			     item, what, strcmp(what, "port") == 0 ? "PORT" : "SLOTS");
 		free(name);
 		return;
@@ -181,7 +181,7 @@ int host_target(struct host *out, const char *target, struct error *err)
 		*out = one.entries[0];
 		one.count = 0;
 	} else if (status == 0) {
-		status = error_set(err, "'%s' is not a single host", target);
+		status = error_set(err, "expected a single host, got '%s'", target);
 	}
 	hosts_release(&one);
 	ssh_answers_release(&answers);

@@ -164,7 +164,7 @@ static void add_one(struct hosts *hosts, const char *name, struct place place,
 	if (hosts->only_names)
 		return;
 	if (!valid)
-		problems_add(&found, place, "'%s' is not a host name", name);
+		problems_add(&found, place, "invalid host name '%s'", name);
 	inherit(given, &config);
 	host.name = xstrdup(name);
 	hosts_options_read(&host, given, &found);
@@ -186,7 +186,7 @@ static int expand_value(struct host_names *out, const struct settings *given, co
 		return -1;
 	if (out->count == count)
 		return 0;
-	return error_set(err, "'%s' has %zu values for %zu host%s", text, out->count, count,
+	return error_set(err, "'%s' expands to %zu values for %zu host%s", text, out->count, count,
 			 count == 1 ? "" : "s");
 }
 

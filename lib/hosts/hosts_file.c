@@ -62,7 +62,8 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 		hosts_add(r->hosts, entry->values[0], entry->value_place, &own, r->problems);
 	} else if (entry->kind != SETTING_SECTION) {
 		problems_add(r->problems, entry->value_place,
-			     "host '%s' needs keys below it, such as 'slots: 4'", name);
+			     "host '%s' must be followed by indented settings, such as 'slots: 4'",
+			     name);
 	} else if (named && named->kind == SETTING_SCALAR) {
 		char *given = xstrdup(named->values[0]);
 		struct place place = named->value_place;
@@ -121,7 +122,7 @@ static void hosts_file_read_hosts(struct reading *r, const char *key,
 		read_list(r, entry, inherited);
 	else if (entry->kind == SETTING_SCALAR)
 		problems_add(r->problems, entry->value_place,
-			     "hosts: write one name per line, each with ':' after it");
+			     "hosts: expected one host per line, written as 'NAME:'");
 	else
 		each_child(r, key, inherited, read_host);
 }
@@ -137,7 +138,7 @@ static void read_group(struct reading *r, const struct setting *entry, const cha
 	if (!settings_find(&own, "group"))
 		settings_set(&own, "group", name, entry->place);
 	if (!settings_find(r->all, hosts))
-		problems_add(r->problems, entry->place, "group '%s' has no 'hosts:'", name);
+		problems_add(r->problems, entry->place, "group '%s' has no 'hosts:' section", name);
 	hosts_file_read_hosts(r, hosts, &own);
 	settings_release(&own);
 	free(name);
@@ -159,8 +160,8 @@ static int read_yaml(struct hosts *hosts, const struct buf *text, const char *pa
 		settings_release(&defaults);
 		if (!settings_find(&all, "hosts") && !settings_find(&all, "groups"))
 			problems_add(problems, (struct place){ .file = path },
-				     "no 'hosts:' in it; write 'hosts:' and below it one name a "
-				     "line, each with ':' after it");
+				     "missing 'hosts:' section; add 'hosts:' followed by one "
+				     "indented 'NAME:' line per host");
 	}
 	settings_release(&all);
 	return status;
@@ -193,7 +194,8 @@ static void hosts_file_read_pair(struct settings *given, const char *word, struc
 		*c = *c == '-' ? '_' : (char)tolower((unsigned char)*c);
 	own = own_key(key);
 	if (!key[0] || !equals[1])
-		problems_add(problems, place, "'%s' is not KEY=VALUE, such as slots=2", word);
+		problems_add(problems, place,
+			     "invalid setting '%s'; expected KEY=VALUE, such as slots=2", word);
 	else if (own && settings_find(given, own))
 		problems_add(problems, place, "duplicate key '%s'", key);
 	else if (own)
@@ -240,11 +242,11 @@ static void take_slots(struct settings *given, char *name, struct place place,
 		return;
 	if (units_count(&slots, colon + 1, &ignored) < 0 || slots == SSH_PORT ||
 	    slots >= FIRST_USER_PORT)
-		problems_add(
-			problems, place,
-			"'%s' could mean slots or a port; write '%.*s slots=%s' or '%.*s port=%s'",
-			name, (int)(colon - name), name, colon + 1, (int)(colon - name), name,
-			colon + 1);
+		problems_add(problems, place,
+			     "'%s' is ambiguous: the number could be a slot count or a port; write "
+			     "'%.*s slots=%s' or '%.*s port=%s'",
+			     name, (int)(colon - name), name, colon + 1, (int)(colon - name), name,
+			     colon + 1);
 	else if (settings_find(given, "slots"))
 		problems_add(problems, place, "duplicate key 'slots'");
 	else
@@ -329,6 +331,6 @@ int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *pat
 		read_mpi(hosts, copy = xstrdup(plain), path, problems);
 	free(copy);
 	if (status == 0 && hosts->count == 0 && !hosts->only_names && problems->count == 0)
-		problems_add(problems, (struct place){ .file = path }, "no hosts in it");
+		problems_add(problems, (struct place){ .file = path }, "the file lists no hosts");
 	return status;
 }

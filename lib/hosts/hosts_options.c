@@ -48,46 +48,54 @@ static const int families[] = { AF_UNSPEC, AF_INET, AF_INET6 };
 #define AT(field) offsetof(struct host_options, field)
 
 static const struct opt host_table[] = {
-	{ "local", OPT_BOOL, AT(local), "no", "this machine, without SSH" },
+	{ "local", OPT_BOOL, AT(local), "no", "run on this machine, without SSH" },
 	{ "address", OPT_TEXT, AT(address), "",
-	  "name or address to connect to, if not the host's name" },
-	{ "port", OPT_COUNT, AT(port), "22", "of the SSH server", .min = 1, .max = 65535 },
-	{ "user", OPT_TEXT, AT(user), "", "to log in as; your own name by default" },
-	{ "slots", OPT_COUNT, AT(slots), "1", "workers to start there", .min = 1,
+	  "address to connect to; defaults to the host name" },
+	{ "port", OPT_COUNT, AT(port), "22", "SSH port", .min = 1, .max = 65535 },
+	{ "user", OPT_TEXT, AT(user), "", "SSH user name; defaults to the local user" },
+	{ "slots", OPT_COUNT, AT(slots), "1", "number of workers to start on the host", .min = 1,
 	  .max = HOST_SLOTS },
-	{ "network", OPT_TEXT, AT(network), "", "bind within this network, as in 10.0.0.0/24" },
-	{ "data_addr", OPT_TEXT, AT(data_addr), "", "bind exactly this address" },
-	{ "proxy_jump", OPT_TEXT, AT(proxy_jump), "", "connect through user@host:port[,...]" },
-	{ "host_key", OPT_TEXT, AT(host_key), "", "its key: ssh-ed25519 AAAA... or SHA256:..." },
-	{ "host_key_alias", OPT_TEXT, AT(host_key_alias), "", "its name in known_hosts" },
-	{ "host_key_check", OPT_CHOICE, AT(host_key_check), "strict", "policy for unknown keys",
-	  .choices = check_words },
-	{ "identities_only", OPT_BOOL, AT(identities_only), "no", "do not offer the agent's keys" },
-	{ "agent_only", OPT_BOOL, AT(agent_only), "no", "do not try key files" },
-	{ "identity_agent", OPT_TEXT, AT(identity_agent), "", "socket of the agent, or 'none'" },
+	{ "network", OPT_TEXT, AT(network), "",
+	  "subnet for training traffic, such as 10.0.0.0/24" },
+	{ "data_addr", OPT_TEXT, AT(data_addr), "", "IP address for training traffic" },
+	{ "proxy_jump", OPT_TEXT, AT(proxy_jump), "", "jump hosts, as user@host:port[,...]" },
+	{ "host_key", OPT_TEXT, AT(host_key), "",
+	  "pinned host key: ssh-ed25519 AAAA... or SHA256:..." },
+	{ "host_key_alias", OPT_TEXT, AT(host_key_alias), "", "name to look up in known_hosts" },
+	{ "host_key_check", OPT_CHOICE, AT(host_key_check), "strict",
+	  "policy for unknown host keys", .choices = check_words },
+	{ "identities_only", OPT_BOOL, AT(identities_only), "no",
+	  "offer only the configured keys, not all agent keys" },
+	{ "agent_only", OPT_BOOL, AT(agent_only), "no", "use only SSH agent keys, not key files" },
+	{ "identity_agent", OPT_TEXT, AT(identity_agent), "", "SSH agent socket, or 'none'" },
 	{ "public_key_algorithms", OPT_TEXT, AT(public_key_algorithms), "",
-	  "for logging in, separated by commas" },
+	  "comma-separated algorithms for public key login" },
 	{ "host_key_algorithms", OPT_TEXT, AT(host_key_algorithms), "",
-	  "for its host key, separated by commas" },
+	  "comma-separated host key algorithms" },
 	{ "hash_known_hosts", OPT_BOOL, AT(hash_known_hosts), "no",
-	  "add names to known_hosts as hashes" },
-	{ "address_family", OPT_CHOICE, AT(address_family), "any", "IPv4, IPv6 or both",
-	  .choices = family_words },
-	{ "bind_address", OPT_TEXT, AT(bind_address), "", "local address of the SSH connection" },
-	{ "proxy_command", OPT_TEXT, AT(proxy_command), "", "connect through this command" },
-	{ "control_path", OPT_TEXT, AT(control_path), "", "socket of shared SSH connections" },
-	{ "ssh.client", OPT_CHOICE, AT(client), "auto", "program that connects",
+	  "hash host names added to known_hosts" },
+	{ "address_family", OPT_CHOICE, AT(address_family), "any",
+	  "connect over IPv4, IPv6 or either", .choices = family_words },
+	{ "bind_address", OPT_TEXT, AT(bind_address), "", "source address of the SSH connection" },
+	{ "proxy_command", OPT_TEXT, AT(proxy_command), "",
+	  "command to connect through, like ProxyCommand" },
+	{ "control_path", OPT_TEXT, AT(control_path), "",
+	  "control socket of a shared SSH connection" },
+	{ "ssh.client", OPT_CHOICE, AT(client), "auto", "client used to connect to the host",
 	  .choices = host_client_words },
-	{ "ssh_config", OPT_BOOL, AT(ssh_config), "yes", "use the SSH configuration for it" },
+	{ "ssh_config", OPT_BOOL, AT(ssh_config), "yes", "apply the OpenSSH client configuration" },
 	{ "connect_timeout", OPT_SECONDS, AT(connect_timeout_s), "10s",
-	  "time limit for connection and login", .min = 0.1, .max = 3600 },
-	{ "group", OPT_TEXT, AT(group), "", "site or rack" },
-	{ "python", OPT_TEXT, AT(python), "", "program that runs scripts there" },
-	{ "gpus", OPT_COUNTS, AT(gpus), "", "numbers of the GPUs to use, as in [0, 2]",
+	  "timeout for connecting and logging in", .min = 0.1, .max = 3600 },
+	{ "group", OPT_TEXT, AT(group), "", "site or rack that the host belongs to" },
+	{ "python", OPT_TEXT, AT(python), "", "Python interpreter for training scripts" },
+	{ "gpus", OPT_COUNTS, AT(gpus), "", "indices of the GPUs to use, such as [0, 2]",
 	  .max = MOST_GPUS },
-	{ "owner.hours", OPT_TEXT, AT(owner_hours), "", "when others may use it: 19:00-08:00" },
-	{ "owner.cpu", OPT_TEXT, AT(owner_cpu), "", "what its owner may use meanwhile: 25%" },
-	{ "owner.idle", OPT_SECONDS, AT(owner_idle_s), "0s", "time since the last input there" },
+	{ "owner.hours", OPT_TEXT, AT(owner_hours), "",
+	  "hours when jobs may run, such as 19:00-08:00" },
+	{ "owner.cpu", OPT_TEXT, AT(owner_cpu), "",
+	  "run jobs only below this owner CPU load, such as 25%" },
+	{ "owner.idle", OPT_SECONDS, AT(owner_idle_s), "0s",
+	  "required time without user input before jobs run" },
 	{ 0 },
 };
 
@@ -137,11 +145,11 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 			continue;
 		if (!is_variable(name) || entry->kind != SETTING_SCALAR)
 			problems_add(problems, entry->place,
-				     "env: '%s' is not a variable with a value", name);
+				     "env: invalid entry '%s'; expected NAME: VALUE", name);
 		else if (!is_plain(entry->values[0]))
 			problems_add(problems, entry->value_place,
 				     "env: the value of '%s' must not contain quotes, $, `, !, \\ "
-				     "or line ends",
+				     "or newlines",
 				     name);
 		else
 			hosts_options_add_text(&host->env, &host->env_count,
@@ -187,12 +195,12 @@ static void check_gpus(const struct opt_counts *gpus, const struct settings *giv
 
 	if (entry && entry->kind != SETTING_LIST)
 		problems_add(problems, entry->value_place,
-			     "gpus: write their numbers as a list, as in [0, 1]");
+			     "gpus: expected a list of GPU indices, such as [0, 1]");
 	for (size_t i = 0; i < gpus->count; i++)
 		for (size_t k = 0; k < i; k++)
 			if (gpus->values[i] == gpus->values[k])
 				problems_add(problems, entry->value_place,
-					     "gpus: %zu is in the list twice", gpus->values[i]);
+					     "gpus: GPU %zu is listed twice", gpus->values[i]);
 }
 
 /* Its working directory is that of the script: a path from there would be another one on each
@@ -209,17 +217,20 @@ static void check_texts(const struct host_options *options, const struct setting
 	const char *key = options->host_key;
 
 	if (options->python && !is_program(options->python))
-		hosts_options_report(
-			problems, given, "python",
-			"is neither a name such as python3 nor a plain path from / or ~/",
-			options->python);
+		hosts_options_report(problems, given, "python",
+				     "must be a command name such as python3, or a path that "
+				     "starts with / or ~/ and has no special characters",
+				     options->python);
 
 	if (options->network && !is_network(options->network))
-		hosts_options_report(problems, given, "network",
-				     "is not a network such as 10.0.0.0/24", options->network);
+		hosts_options_report(
+			problems, given, "network",
+			"is not a valid subnet; use CIDR notation, such as 10.0.0.0/24",
+			options->network);
 	if (key && strncmp(key, "SHA256:", 7) != 0 && !strchr(key, ' '))
 		hosts_options_report(problems, given, "host_key",
-				     "is neither 'TYPE BASE64' as in known_hosts nor 'SHA256:...'",
+				     "is not a valid host key; use 'TYPE BASE64' as in "
+				     "known_hosts, or 'SHA256:...'",
 				     key);
 }
 
@@ -237,7 +248,7 @@ static void take_other(struct setting *entry, struct problems *problems)
 	for (size_t i = 0; i < entry->count; i++)
 		if (!setting_is_text(entry->values[i]))
 			problems_add(problems, entry->value_place,
-				     "%s: the text has a control character in it", entry->key);
+				     "%s: the value contains a control character", entry->key);
 }
 
 /* Reads the settings, from the hosts file as from ssh_config. */
@@ -348,7 +359,7 @@ void hosts_options_read(struct host *host, struct settings *given, struct proble
 
 	read_options(&options, host, given, problems);
 	if (options.data_addr && !is_address(options.data_addr))
-		hosts_options_report(problems, given, "data_addr", "is not a numeric address",
+		hosts_options_report(problems, given, "data_addr", "is not an IP address",
 				     options.data_addr);
 	host->local = options.local;
 	host->slots = options.slots;

@@ -166,8 +166,9 @@ int channel_check_program(struct channel *channel, const char *cache_dir, struct
 	if (strcmp(hello->digest, checksum) == 0)
 		return 0;
 	error_set(err,
-		  "a different dstrain runs there: release %s, checksum %.12s, not release %s, "
-		  "checksum %.12s; if its copy was changed, remove '%s/bin/' there",
+		  "dstrain version mismatch: the host runs release %s (checksum %.12s), expected "
+		  "release %s (checksum %.12s); if the cached binary was modified, remove "
+		  "'%s/bin/' on that host",
 		  hello->release, hello->digest, DSTRAIN_VERSION, checksum, cache_dir);
 	control_hello_release(hello); /* its hello is not used */
 	return -1;
@@ -182,12 +183,11 @@ bool channel_compare(const struct channel *first, const struct channel *other)
 {
 	const char *one = first->hello.kernel, *two = other->hello.kernel;
 
-	log_debug("'%s' computes with the kernels %s", other->host->name, two);
+	log_debug("'%s' uses CPU kernels %s", other->host->name, two);
 	if (!one || strcmp(one, two) == 0)
 		return false;
-	log_warn("'%s' computes with the kernels %s, '%s' with %s: the last digits of the losses "
-		 "depend on the placement of ranks; set DSTRAIN_ISA=%s%s to use the same kernels "
-		 "on all hosts",
+	log_warn("'%s' uses CPU kernels %s but '%s' uses %s, so the last digits of the loss depend "
+		 "on rank placement; set DSTRAIN_ISA=%s%s to use the same kernels on all hosts",
 		 first->host->name, one, other->host->name, two,
 		 is_among("plain", one, two) || is_among("neon", one, two) ? "plain" : "avx2",
 		 is_among("openblas", one, two) ? " and DSTRAIN_OPENBLAS=no" : "");

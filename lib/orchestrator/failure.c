@@ -107,10 +107,11 @@ static void tell_outage(struct watch *w)
 
 	if (cut && w->cut == 0) {
 		w->cut = cut->heard;
-		log_warn("'%s' cannot be reached; waiting for its link for %.0f seconds",
+		log_warn("'%s' is unreachable; waiting up to %.0f seconds for the connection to "
+			 "recover",
 			 cut->host->name, cut->host->patience_s);
 	} else if (!cut && w->cut > 0) {
-		log_info("all hosts answer again after %.0f seconds; the run continues",
+		log_info("all hosts are reachable again after %.0f seconds; the run continues",
 			 w->polled - w->cut);
 		w->cut = 0;
 	}

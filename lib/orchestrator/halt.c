@@ -43,7 +43,7 @@ void halt_take_signal(struct halt *halt, bool begun)
 	if (halt->abort)
 		return;
 	if (halt->launched)
-		log_info("asked the processes to end; press Ctrl-C again to kill them");
+		log_info("asked the processes to exit; press Ctrl-C again to kill them");
 	else
 		log_info("finishing the step and saving a checkpoint; press Ctrl-C twice within a "
 			 "second to abort");
@@ -57,7 +57,7 @@ void halt_ask(struct halt *halt, bool begun, double grace_s, bool now)
 	if (halt->abort)
 		return;
 	log_info("stop requested: %s", halt->launched
-					       ? "asked the processes to end"
+					       ? "asked the processes to exit"
 					       : "finishing the step and saving a checkpoint");
 	halt_hold(halt, isnan(grace_s) ? halt->usual_s : grace_s);
 }
@@ -87,12 +87,13 @@ bool halt_aborts(const struct halt *halt, struct error *err)
 	char grace[32], needs[64] = "";
 
 	if (halt->trial.needs_s > halt->grace_s)
-		snprintf(needs, sizeof(needs), ", and one takes about %.0f s", halt->trial.needs_s);
+		snprintf(needs, sizeof(needs), " (saving a checkpoint takes about %.0f s)",
+			 halt->trial.needs_s);
 	if (halt->abort)
 		error_set(err, "aborted");
 	else if (halt->holding && clock_now() >= halt->deadline - fmin(LEAVE_S, halt->grace_s / 2))
-		error_set(err, "aborted: %s within the grace time of %s%s; set a longer --grace",
-			  halt->launched ? "a process has not ended" : "no complete checkpoint",
+		error_set(err, "aborted: %s within the grace period of %s%s; set a longer --grace",
+			  halt->launched ? "a process did not exit" : "no checkpoint was completed",
 			  units_show_seconds(grace, sizeof(grace), halt->grace_s), needs);
 	else
 		return false;

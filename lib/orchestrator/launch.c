@@ -273,7 +273,7 @@ static int divide_state_source(struct start *start, struct error *err)
 			     plan->world, start->launch->replicated) == start->launch->inherited)
 		return 0;
 	start->lost = true;
-	return error_set(err, "a worker with the newest weights was lost");
+	return error_set(err, "lost a worker that held the latest weights");
 }
 
 /* Ranks are numbered host by host, slot by slot. */
@@ -458,8 +458,8 @@ static int check_hosts(const struct launch *launch, struct error *err)
 
 	if (launch->threads && (hosts->count > 1 || !hosts->entries[0].local))
 		return error_set(err,
-				 "transport 'inproc' keeps all ranks in one process here; "
-				 "use --hosts local:%zu, or another transport",
+				 "transport 'inproc' runs all ranks in one local process; use "
+				 "--hosts local:%zu, or another transport",
 				 hosts_slots(hosts));
 	if (hosts_slots(hosts) > UINT16_MAX)
 		return error_set(err, "too many ranks: %zu; the limit is %d", hosts_slots(hosts),

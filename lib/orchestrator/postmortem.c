@@ -17,8 +17,8 @@ static void add_starved(const struct channel *channel, struct buf *out)
 	char total[32];
 
 	buf_addf(out,
-		 "; probably out of memory: the OOM killer acted at that time, with a limit of %s "
-		 "for all processes there",
+		 "; probably out of memory: the OOM killer ran at that time (the host's memory "
+		 "limit is %s)",
 		 units_show_bytes(total, sizeof(total), (double)channel->hello.memory_bytes));
 }
 
@@ -33,10 +33,10 @@ static void add_memory(const struct channel *channel, struct buf *out)
 	if (starved > 0)
 		add_starved(channel, out);
 	else if (beat->resident_bytes)
-		buf_addf(out, "%s: it used %s; %s of its limit of %s were free",
+		buf_addf(out, "%s: the worker was using %s, with %s of %s free on the host",
 			 starved < 0 && beat->available_bytes < scarce
 				 ? "; probably out of memory"
-				 : ", by hand or by another program",
+				 : ", sent by a user or another program",
 			 units_show_bytes(used, sizeof(used), (double)beat->resident_bytes),
 			 units_show_bytes(available, sizeof(available),
 					  (double)beat->available_bytes),
@@ -47,7 +47,7 @@ static void add_memory(const struct channel *channel, struct buf *out)
 /* When memory is short, a worker may be silent long before it is killed. */
 static void add_silence(const struct channel *channel, struct buf *out)
 {
-	buf_addf(out, " did not answer for %.0f seconds", channel_patience(channel));
+	buf_addf(out, " did not respond for %.0f seconds", channel_patience(channel));
 	if (channel_starved(channel) > 0)
 		add_starved(channel, out);
 }
@@ -64,7 +64,7 @@ static void add_signal(const struct channel *channel, struct buf *out)
 	else if (number == SIGBUS)
 		buf_addf(out, "; /dev/shm or a disk may be full");
 	else if (number == SIGILL)
-		buf_addf(out, "; illegal instruction for its processor");
+		buf_addf(out, "; the host's CPU does not support an instruction in the program");
 }
 
 void postmortem_cause(const struct channel *channel, struct buf *out)
@@ -79,17 +79,17 @@ void postmortem_cause(const struct channel *channel, struct buf *out)
 	if (!channel->gone)
 		add_silence(channel, out);
 	else if (status->reason[0])
-		buf_addf(out, " is lost: %s", status->reason);
+		buf_addf(out, " disconnected: %s", status->reason);
 	else if (status->exited && status->code == 127)
 		buf_addf(out, " could not be started (exit status 127)");
 	else if (status->exited && status->code == 0) /* an adopted one: how is not known */
-		buf_addf(out, " ended unexpectedly");
+		buf_addf(out, " exited unexpectedly");
 	else if (status->exited)
-		buf_addf(out, " ended with exit status %d", status->code);
+		buf_addf(out, " exited with status %d", status->code);
 	else if (status->signal)
 		add_signal(channel, out);
 	else
-		buf_addf(out, " is lost: its connection was closed");
+		buf_addf(out, " disconnected: connection closed");
 }
 
 void postmortem_log(const struct channel *channel, struct buf *out)
@@ -99,7 +99,7 @@ void postmortem_log(const struct channel *channel, struct buf *out)
 	if (channel->log_path)
 		buf_addf(out, "last lines of %s:\n", channel->log_path);
 	else
-		buf_addf(out, "last lines of rank %u on '%s':\n", channel->first_rank,
+		buf_addf(out, "last output of rank %u on '%s':\n", channel->first_rank,
 			 channel->host->name);
 	for (size_t i = 0; i < CHANNEL_TAIL; i++)
 		if (channel->tail[i])

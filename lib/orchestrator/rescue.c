@@ -42,7 +42,7 @@ static int rescue_next(struct fetch *fetch, struct channel *channel, struct cont
 		if (fetch->fatal)
 			return error_set(err, "aborted");
 		if (channel->ended || clock_now() > channel->heard + SILENCE_S)
-			return error_set(err, "the worker on '%s' does not answer",
+			return error_set(err, "the worker on '%s' is not responding",
 					 channel->host->name);
 		channel_polls(channel, polls);
 		poll(polls, CHANNEL_POLLS, POLL_MS);
@@ -138,7 +138,7 @@ static size_t rescue_add_others(struct fetch *fetch, const struct view_kept *don
 				rescue_fetch(fetch, channel, kept->rank | CONTROL_FETCH_WEIGHTS,
 					     &other, &err) < 0;
 			if (channel->failed) {
-				log_warn("%s; its weights are left out of the mean", err.text);
+				log_warn("%s; excluding its weights from the average", err.text);
 			} else if (other.length == fetch->model.length) {
 				rescue_combine(&fetch->model, &other, 1);
 				count++;
@@ -162,7 +162,7 @@ static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, str
 	int status;
 
 	if (!rescue_combine(&fetch->model, NULL, 1 / (float)count))
-		return error_set(err, "the weights are not finite");
+		return error_set(err, "the weights contain NaN or infinity");
 	collect->likeness.samples = donor->samples;
 	collect->likeness.steps_per_epoch = donor->steps_per_epoch;
 	heartbeat_away(fetch->heartbeat); /* the disk may be slow */
@@ -181,7 +181,7 @@ static int rescue_any(struct fetch *fetch, struct error *err)
 	const struct view_kept *donor = survivors_newest(survivors, NULL, &channel);
 	uint64_t step = donor ? donor->step : 0;
 
-	error_set(err, "no worker holds them any more");
+	error_set(err, "no surviving worker has the weights");
 	while (donor && donor->step == step && !fetch->fatal) {
 		if (rescue_fetch(fetch, channel, donor->rank, &fetch->model, err) == 0)
 			return rescue_commit(fetch, donor, err);

@@ -87,8 +87,9 @@ static int add_array(struct sums *sums, size_t i, const struct safetensor *array
 		sum->x = sums->x[i];
 	}
 	if (array->count != sum->count)
-		return error_set(err, "'%s' has %zu elements, but %zu in other files", residuals[i],
-				 array->count, sum->count);
+		return error_set(
+			err, "array '%s' has %zu elements, but %zu in the other checkpoint files",
+			residuals[i], array->count, sum->count);
 	more = xmalloc(array->count * sizeof(*more));
 	safetensor_floats(array, more);
 	for (size_t k = 0; k < array->count; k++)
@@ -178,7 +179,7 @@ static int read_piece(const struct restore *restore, const struct manifest_file 
 	if (fd < 0 || got < 0)
 		error_set(err, "cannot read '%s': %s", path, strerror(errno));
 	else if (out->length < wanted)
-		error_set(err, "'%s' was cut short", path);
+		error_set(err, "'%s' is truncated", path);
 	file_close(&fd);
 	free(path);
 	return out->length < wanted ? -1 : 0;

@@ -113,7 +113,7 @@ static int take_hello(struct watch *w, struct channel *channel, const struct con
 	struct control_plan plan = { 0 };
 
 	if (channel->hello.digest)
-		return error_set(err, "a second hello");
+		return error_set(err, "received a duplicate hello message");
 	if (control_get_hello(&channel->hello, frame, err) < 0)
 		return -1;
 	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
@@ -145,11 +145,12 @@ static void report_slots(const struct watch *w)
 		count++;
 	}
 	if (count == 1)
-		log_info("'%s' has %u cores and no `slots`: one worker runs there, on all of them",
+		log_info("'%s' has %u cores and no `slots` setting; running one worker that uses "
+			 "all cores",
 			 first->host->name, first->hello.cores);
 	else if (count > 1)
-		log_info("'%s' has %u cores and no `slots`, as have %zu more hosts: one worker "
-			 "runs on each, on all cores",
+		log_info("'%s' (%u cores) and %zu more hosts have no `slots` setting; running one "
+			 "worker per host, using all cores",
 			 first->host->name, first->hello.cores, count - 1);
 }
 
@@ -170,7 +171,7 @@ static int take_listening(struct watch *w, struct channel *channel, struct seat 
 			  const struct control_frame *frame, struct error *err)
 {
 	if (seat->listening)
-		return error_set(err, "rank %u has reported its address twice", frame->rank);
+		return error_set(err, "rank %u reported its address twice", frame->rank);
 	if (control_get_address(&seat->address, frame, err) < 0)
 		return -1;
 	free(seat->address.host);
@@ -242,7 +243,7 @@ static int take_ready(struct watch *w, struct seat *seat, const struct control_f
 	struct control_ready ready;
 
 	if (seat->ready || control_get_ready(&ready, frame, err) < 0)
-		return seat->ready ? error_set(err, "rank %u has reported ready twice", frame->rank)
+		return seat->ready ? error_set(err, "rank %u reported ready twice", frame->rank)
 				   : -1;
 	seat->ready = true;
 	if (w->s->progress)
@@ -298,8 +299,9 @@ static int take_classes(struct watch *w, const struct control_frame *frame, stru
 	struct wire wire = wire_reader(frame->payload, frame->length);
 	uint64_t step = wire_get_u64(&wire);
 	struct class_scores part = class_scores_get(&wire);
-	int status = wire.failed || wire.left ? error_set(err, "malformed scores of classes")
-					      : progress_classes(w->s->progress, step, &part, err);
+	int status = wire.failed || wire.left
+			     ? error_set(err, "malformed per-class metrics message")
+			     : progress_classes(w->s->progress, step, &part, err);
 
 	class_scores_release(&part);
 	return status;
@@ -352,10 +354,11 @@ static int take_suspended(const struct channel *channel, struct seat *seat,
 		return -1;
 	seat->suspended = pid != 0;
 	if (pid)
-		log_warn("rank %u on '%s' is suspended; to continue it there: kill -CONT %llu",
+		log_warn("rank %u on '%s' is suspended; to resume it, run on that host: kill -CONT "
+			 "%llu",
 			 frame->rank, channel->host->name, (unsigned long long)pid);
 	else
-		log_info("rank %u on '%s' goes on", frame->rank, channel->host->name);
+		log_info("rank %u on '%s' resumed", frame->rank, channel->host->name);
 	return 0;
 }
 
@@ -382,7 +385,8 @@ static int take_detour(struct watch *w, struct channel *channel, const struct co
 	if (control_get_number(&way, frame, err) < 0)
 		return -1;
 	if (way >> 32 >= w->s->world || !w->seats[way >> 32].listening || !w->s->detour)
-		return error_set(err, "asked for a way to rank %u", (unsigned)(way >> 32));
+		return error_set(err, "invalid request for a relay to rank %u",
+				 (unsigned)(way >> 32));
 	while (way >> 32 >= to->first_rank + to->ranks)
 		to++;
 	if ((uint16_t)(way >> 16) == CONTROL_DETOUR_REPORT) {
@@ -445,7 +449,7 @@ static int take_held(struct watch *w, struct seat *seat, const struct control_fr
 	struct buf frames = { 0 };
 
 	if (seat->held || !(w->holding || w->saving))
-		return error_set(err, "rank %u was not asked to hold", frame->rank);
+		return error_set(err, "unexpected pause acknowledgement from rank %u", frame->rank);
 	if (control_get_number(&seat->held_step, frame, err) < 0)
 		return -1;
 	w->held++;
@@ -464,7 +468,7 @@ static int take_held(struct watch *w, struct seat *seat, const struct control_fr
 			   0, until);
 	send_all(w, &frames);
 	buf_release(&frames);
-	log_debug("all ranks %s after step %llu", w->holding ? "stop" : "save",
+	log_debug("all ranks will %s after step %llu", w->holding ? "stop" : "save",
 		  (unsigned long long)until);
 	if (w->holding)
 		return 0;
@@ -496,7 +500,8 @@ static int watch_take_out(struct watch *w, struct channel *channel,
 {
 	if (!channel->left && !has_told_to_leave(w)) {
 		if (!w->own_failure) {
-			error_set(&w->failure, "'%s' heard nothing from this machine for too long",
+			error_set(&w->failure,
+				  "'%s' timed out waiting for a heartbeat from this machine",
 				  channel->host->name);
 			w->failing = NULL;
 		}
@@ -538,7 +543,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 		return 0;
 	if (frame->rank - channel->first_rank >= channel->ranks && frame->type != CONTROL_HELLO &&
 	    frame->type != CONTROL_BEAT && frame->type != CONTROL_OUT)
-		return error_set(err, "message in the name of rank %u", frame->rank);
+		return error_set(err, "received a message for rank %u from the wrong worker",
+				 frame->rank);
 	if (!is_expected(w, frame->type))
 		return error_set(err, "unexpected control message %d", (int)frame->type);
 	seat = &w->seats[frame->rank < w->s->world ? frame->rank : 0];

@@ -129,7 +129,7 @@ int block_unpack(void *out, const struct block *block, struct error *err)
 	if (block->stored == block->length)
 		memcpy(out, block->payload, block->length);
 	else if (gzip_inflate(out, block->length, block->payload, block->stored) < 0)
-		return error_set(err, "received a damaged block");
+		return error_set(err, "received a corrupt data block");
 	return 0;
 }
 
@@ -141,7 +141,7 @@ struct json *block_take_message(struct block_reader *reader, const struct block 
 	if (block->file == BLOCK_MESSAGE)
 		message = json_parse(block->payload, block->stored, err);
 	else
-		error_set(err, "received data in place of a message");
+		error_set(err, "expected a message, but received a data block");
 	block_drop(reader, block);
 	return message;
 }

@@ -248,8 +248,8 @@ int control_get_hello(struct control_hello *out, const struct control_frame *fra
 	hello.release = wire_get_text(&wire);
 	if (hello.version != CONTROL_VERSION) {
 		error_set(err,
-			  "a different dstrain runs there: release %s uses control protocol %u, "
-			  "but release %s here uses %u",
+			  "dstrain version mismatch: the host runs release %s (control protocol "
+			  "%u), but this machine runs release %s (protocol %u)",
 			  hello.release, hello.version, DSTRAIN_VERSION, (unsigned)CONTROL_VERSION);
 		free(hello.release);
 		return -1;

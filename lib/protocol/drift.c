@@ -84,10 +84,10 @@ char *drift_show(char *text, size_t size, const struct drift *drift)
 	char staleness[64] = "", met[48] = "";
 
 	if (!isnan(drift->staleness))
-		snprintf(staleness, sizeof(staleness), "  staleness %.1f (most %.0f)",
+		snprintf(staleness, sizeof(staleness), "  staleness %.1f (max %.0f)",
 			 drift->staleness, drift->staleness_most);
 	if (!isnan(drift->participants))
-		snprintf(met, sizeof(met), "  %.1f ranks met", drift->participants);
+		snprintf(met, sizeof(met), "  %.1f ranks averaged", drift->participants);
 	snprintf(text, size, "%s%s", staleness, met);
 	return text;
 }

@@ -50,20 +50,20 @@ void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)
 
 static int read_links(struct links *out, const struct json *json, struct error *err)
 {
-	return json ? links_from_json(out, json, err) : error_set(err, "missing links");
+	return json ? links_from_json(out, json, err) : error_set(err, "missing link measurements");
 }
 
 static int read_host_of(struct rank_plan *out, const struct json *json, int world,
 			struct error *err)
 {
 	if (!json || json_size(json) != (size_t)world)
-		return error_set(err, "missing hosts of the %d ranks", world);
+		return error_set(err, "missing host assignments for the %d ranks", world);
 	out->host_of = xcalloc((size_t)world, sizeof(*out->host_of));
 	for (int i = 0; i < world; i++) {
 		uint64_t host = json_count(json_at(json, (size_t)i), UINT64_MAX);
 
 		if (host >= out->links.hosts)
-			return error_set(err, "invalid host of rank %d", i);
+			return error_set(err, "invalid host for rank %d", i);
 		out->host_of[i] = (int)host;
 	}
 	out->world = world;
@@ -77,7 +77,7 @@ static int read_plan(struct rank_plan *out, const struct json *json, int world, 
 	if (plan_from_json(&out->plan, json, err) < 0)
 		return -1;
 	if (out->plan.schedule.world != world)
-		return error_set(err, "its plan is for %d ranks, not %d", out->plan.schedule.world,
+		return error_set(err, "the plan is for %d ranks, not %d", out->plan.schedule.world,
 				 world);
 	return 0;
 }

@@ -46,15 +46,15 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 	char size[32], needs[32], grace[32];
 
 	if (wire.failed)
-		return error_set(err, "a trial without a size");
+		return error_set(err, "malformed checkpoint transfer test: missing size");
 	if (trial->begun == 0) {
 		trial->begun = now;
 		return 0;
 	}
 	trial->needs_s = bytes / (double)frame->length * (now - trial->begun);
 	if (trial->needs_s > grace_s)
-		log_warn("a checkpoint of %s takes about %s from '%s' to here, but a stop waits "
-			 "only %s; set --grace %.0fs to lose no steps",
+		log_warn("transferring a %s checkpoint takes about %s from '%s', but the grace "
+			 "period for stopping is only %s; set --grace %.0fs to avoid losing steps",
 			 units_show_bytes(size, sizeof(size), bytes),
 			 units_show_seconds(needs, sizeof(needs), trial->needs_s), host,
 			 units_show_seconds(grace, sizeof(grace), grace_s),

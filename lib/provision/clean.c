@@ -181,7 +181,8 @@ static int clean_read_answer(const struct host *host, char *text, struct clean_r
 		}
 		text += length;
 	}
-	return whole ? 0 : error_set(err, "%s: incomplete answer", host->name);
+	return whole ? 0
+		     : error_set(err, "%s: incomplete reply from the cleanup script", host->name);
 }
 
 static int ask_remote(const struct host *host, const struct buf *text, struct buf *answer,

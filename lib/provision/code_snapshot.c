@@ -262,7 +262,7 @@ static int load_files(struct code_snapshot *snapshot, const struct checksums *li
 		if (!file)
 			status = -1;
 		else if (strcmp(file->digest, entry->digest) != 0)
-			status = error_set(err, "'%s/%s' does not match its recorded digest",
+			status = error_set(err, "'%s/%s' does not match its recorded checksum",
 					   snapshot->path, entry->name);
 		else
 			snapshot->files[snapshot->count - 1].is_output =

@@ -135,7 +135,7 @@ static void add_silence(struct checks *checks, struct checked *checked)
 		   strstr(said, "ermission denied")
 			   ? "if the cache is mounted noexec, " CACHE_ADVICE
 			   : NULL,
-		   "dstrain does not run there: %s", said[0] ? said : "no error message");
+		   "cannot run dstrain on this host: %s", said[0] ? said : "no error message");
 }
 
 /* Ranks of one host pass messages through /dev/shm, as NCCL does. Containers have 64 MiB by
@@ -147,7 +147,7 @@ static void judge_shared_memory(struct checks *checks, const struct checked *che
 
 	if (checked->host->slots > 1 && bytes > 0 && bytes < SHARED_BYTES)
 		doctor_add(checks, checked->host, FINDING_WARNING,
-			   "start its container with --shm-size=1g", "/dev/shm has only %s",
+			   "start the container with --shm-size=1g", "/dev/shm has only %s",
 			   units_show_bytes(size, sizeof(size), bytes));
 }
 
@@ -174,25 +174,25 @@ static void judge_facts(struct checks *checks, const struct checked *checked, do
 		doctor_add(checks, checked->host, FINDING_OK, NULL, "%llu GPU%s (%s)%s",
 			   (unsigned long long)gpus, gpus == 1 ? "" : "s",
 			   json_get_text(facts, "gpu"),
-			   gpus == checked->host->slots ? "" : ", for as many slots");
+			   gpus == checked->host->slots ? "" : "; use one slot per GPU");
 	if (gpu_problem && !(checked->host->gpus && !checked->host->gpus[0]))
 		doctor_add(checks, checked->host, FINDING_WARNING, NULL, "%s", gpu_problem);
 	units_show_bytes(free_disk, sizeof(free_disk), disk);
 	if (disk < DISK_BYTES)
 		doctor_add(checks, checked->host, FINDING_WARNING,
-			   "free space in ~/.cache/dstrain there",
-			   "only %s of disk left for the cache", free_disk);
+			   "free up space in ~/.cache/dstrain on this host",
+			   "only %s of disk space left for the cache", free_disk);
 	else
-		doctor_add(checks, checked->host, FINDING_OK, NULL, "%s of disk free for the cache",
-			   free_disk);
+		doctor_add(checks, checked->host, FINDING_OK, NULL,
+			   "%s of disk space free for the cache", free_disk);
 	if (checked->host->slots > cores)
 		doctor_add(checks, checked->host, FINDING_WARNING,
-			   "lower `slots` in the hosts file", "%zu slots on %llu cores",
+			   "lower `slots` in the hosts file", "%zu slots but only %llu cores",
 			   checked->host->slots, (unsigned long long)cores);
 	judge_shared_memory(checks, checked);
 	if (fabs(offset) > CLOCK_S)
 		doctor_add(checks, checked->host, FINDING_WARNING, "timedatectl set-ntp true",
-			   "its clock is %.1f s %s", fabs(offset), offset > 0 ? "ahead" : "behind");
+			   "clock is %.1f s %s", fabs(offset), offset > 0 ? "ahead" : "behind");
 	else
 		doctor_add(checks, checked->host, FINDING_OK, NULL, "clock offset %.3f s", offset);
 }
@@ -213,7 +213,7 @@ static void examine(struct checks *checks, struct checked *checked)
 			checks, checked->host, FINDING_PROBLEM,
 			strstr(problem, "`network:`")
 				? NULL
-				: "set `network:` or `data_addr:` of this host in the hosts file",
+				: "set `network:` or `data_addr:` for this host in the hosts file",
 			"%s", problem);
 }
 
@@ -277,7 +277,7 @@ static void ask_paths(const struct checks *checks, size_t i, size_t first, size_
 /* Keeps the first address that works, or else an MTU black hole, or else the last failure. */
 static void note_path(struct path *path, const char *address, const struct json *result)
 {
-	const char *problem = result ? json_get_text(result, "problem") : "no answer";
+	const char *problem = result ? json_get_text(result, "problem") : "no response";
 
 	if (path->address && (!path->problem || (path->black_hole && problem)))
 		return;
@@ -316,16 +316,16 @@ static void judge_path(struct checks *checks, size_t i, size_t k)
 		doctor_add(checks, from, FINDING_OK, NULL, "reaches '%s' at %s in %.1f ms", to,
 			   path->address, 1e3 * path->seconds);
 	else if (path->black_hole)
-		doctor_add(checks, from, FINDING_PROBLEM, SOCK_MTU_ADVICE, "to '%s' at %s, %s", to,
-			   path->address, path->problem);
+		doctor_add(checks, from, FINDING_PROBLEM, SOCK_MTU_ADVICE,
+			   "connection to '%s' at %s: %s", to, path->address, path->problem);
 	else if (back->address && !back->problem)
 		doctor_add(checks, from, FINDING_OK, NULL,
-			   "is dialled by '%s', which accepts no connection at %s", to,
-			   path->address);
+			   "accepts connections from '%s', which blocks incoming connections at %s",
+			   to, path->address);
 	else
 		doctor_add(checks, from, FINDING_PROBLEM, SOCK_CLOSED_ADVICE,
-			   "cannot reach '%s' at %s: %s; a run needs the slower relay through this "
-			   "machine",
+			   "cannot reach '%s' at %s: %s; runs will use the slower SSH relay "
+			   "through this machine",
 			   to, path->address, path->problem);
 }
 
@@ -379,12 +379,13 @@ static void judge_address(struct checks *checks, size_t i)
 
 		if (!other || strcmp(address, other) != 0)
 			continue;
-		doctor_add(checks, checked->host, FINDING_WARNING,
-			   is_other_machine(checked, &checks->hosts[k])
-				   ? "set `network:` or `data_addr:` of this host in the hosts file"
-				   : "if both are one machine, list it once with all its slots",
-			   "has the same address as '%s': %s", checks->hosts[k].host->name,
-			   address);
+		doctor_add(
+			checks, checked->host, FINDING_WARNING,
+			is_other_machine(checked, &checks->hosts[k])
+				? "set `network:` or `data_addr:` for this host in the hosts file"
+				: "if both names refer to one machine, list it once with all its "
+				  "slots",
+			"has the same address as '%s': %s", checks->hosts[k].host->name, address);
 		return;
 	}
 }
@@ -424,16 +425,17 @@ static void judge_torch(struct checks *checks, const struct checked *checked,
 	doctor_add(checks, checked->host, FINDING_OK, NULL, "Python %s, PyTorch %s, %llu GPU%s",
 		   json_get_text(answer, "python"), torch, found, found == 1 ? "" : "s");
 	if (compare_versions(torch, OLDEST_TORCH) < 0)
-		doctor_add(checks, checked->host, FINDING_PROBLEM, "install a newer one there",
-			   "PyTorch %s; scripts need " OLDEST_TORCH " or later", torch);
+		doctor_add(checks, checked->host, FINDING_PROBLEM, "upgrade PyTorch on this host",
+			   "found PyTorch %s, but scripts need " OLDEST_TORCH " or later", torch);
 	else if (compare_versions(torch, other) != 0)
 		doctor_add(checks, checked->host, FINDING_WARNING,
-			   "install the same version on all hosts", "PyTorch %s, but %s on '%s'",
-			   torch, other, json_get_text(first, "host"));
+			   "install the same version on all hosts",
+			   "has PyTorch %s, but %s is installed on '%s'", torch, other,
+			   json_get_text(first, "host"));
 	if (gpus > 0 && found == 0)
 		doctor_add(checks, checked->host, FINDING_WARNING,
-			   "install a build of PyTorch for its GPUs there",
-			   "PyTorch %s finds none of %llu GPU%s", torch, gpus,
+			   "install a PyTorch build with GPU support on this host",
+			   "PyTorch %s cannot use the host's %llu GPU%s", torch, gpus,
 			   gpus == 1 ? "" : "s");
 }
 
@@ -447,24 +449,25 @@ static void judge_script(struct checks *checks, const struct checked *checked,
 
 	if (!python)
 		doctor_add(checks, checked->host, FINDING_PROBLEM,
-			   "set `python:` of this host in the hosts file", "%s",
-			   why ? why : "no answer from Python");
+			   "set `python:` for this host in the hosts file", "%s",
+			   why ? why : "no response from Python");
 	else if (compare_versions(python, OLDEST_PYTHON) < 0)
 		doctor_add(checks, checked->host, FINDING_PROBLEM,
-			   "set `python:` of this host in the hosts file",
-			   "Python %s; scripts need " OLDEST_PYTHON " or later", python);
+			   "set `python:` for this host in the hosts file",
+			   "found Python %s, but scripts need " OLDEST_PYTHON " or later", python);
 	else if (!json_get_text(answer, "torch"))
-		doctor_add(
-			checks, checked->host, FINDING_PROBLEM,
-			"install PyTorch for it, or set `python:` of this host in the hosts file",
-			"'%s' cannot load PyTorch: %s", json_get_text(answer, "path"), why);
+		doctor_add(checks, checked->host, FINDING_PROBLEM,
+			   "install PyTorch for this interpreter, or set `python:` for this host "
+			   "in the hosts file",
+			   "'%s' cannot import PyTorch: %s", json_get_text(answer, "path"), why);
 	else
 		judge_torch(checks, checked, answer, first);
 	for (size_t i = 0; i < json_size(paths); i++)
 		if (!json_get_bool(paths, json_key_at(paths, i), false))
 			doctor_add(checks, checked->host, FINDING_WARNING,
-				   "copy it there, if the script reads it",
-				   "has no '%s', which is here", json_key_at(paths, i));
+				   "copy it to this host if the script reads it",
+				   "'%s' exists locally but is missing on this host",
+				   json_key_at(paths, i));
 }
 
 /* Lets all hosts load PyTorch at the same time. */

@@ -41,7 +41,7 @@ void host_cache_script(const struct host *host, const char *variable, struct buf
 		if (strncmp(host->env[i], name, strlen(name)) != 0)
 			continue;
 		if (host->env[i][strlen(name)] != '/')
-			log_warn("%s: ignoring %s; give an absolute path", host->name,
+			log_warn("%s: ignoring %s; the path must be absolute", host->name,
 				 host->env[i]);
 		buf_addf(script, "export '%s'\n", host->env[i]);
 	}
@@ -389,8 +389,8 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 		if (status[i] < 0)
 			log_debug("%s", errors[i].text);
 		else if (files[0])
-			log_info("%s: the program has left %.*s new file%s in '%s/work/%s', until "
-				 "`dstrain clean`",
+			log_info("%s: the program left %.*s new file%s in '%s/work/%s' (kept until "
+				 "you run `dstrain clean`)",
 				 session->host->name, (int)strspn(files, "0123456789"), files,
 				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir,
 				 workdir->id);

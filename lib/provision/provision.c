@@ -204,7 +204,8 @@ static int check_directory(const struct host *host, const char *path, struct err
 	if (path[0] == '/' && !strpbrk(path, "'\"\\!`$"))
 		return 0;
 	return error_set(err,
-			 "%s: its cache directory '%s' is not a plain absolute path; " CACHE_ADVICE,
+			 "%s: cache directory '%s' must be an absolute path without special "
+			 "characters; " CACHE_ADVICE,
 			 host->name, path);
 }
 
@@ -215,9 +216,9 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 	struct error why;
 
 	error_set(&why,
-		  "%s: only the static dstrain runs there (%s, %s), which cannot use its GPUs; to "
-		  "use "
-		  "them, build dstrain on such a system and start the run with that",
+		  "%s: this host (%s, %s) can only run the static dstrain binary, which has no GPU "
+		  "support; to use its GPUs, build dstrain on a matching system and start the run "
+		  "with that build",
 		  host->name, answer->machine, answer->glibc[0] ? answer->glibc : "no glibc");
 	if (files->needs_gpus) {
 		*err = why;
@@ -242,7 +243,7 @@ static int provision_read_answer(struct host_session *session, const struct prov
 	path = next_line(&text);
 	answer.digest = next_line(&text);
 	if (!answer.digest)
-		return error_set(err, "%s: incomplete answer", host->name);
+		return error_set(err, "%s: incomplete reply from the setup script", host->name);
 	program = provision_programs_chosen(files->programs, host, &answer, err);
 	if (!program || check_directory(host, path, err) < 0)
 		return -1;
@@ -256,7 +257,7 @@ static int provision_read_answer(struct host_session *session, const struct prov
 		whole = strcmp(line, "end") == 0 || strcmp(line, ready) == 0;
 	}
 	if (!whole)
-		return error_set(err, "%s: incomplete answer", host->name);
+		return error_set(err, "%s: incomplete reply from the setup script", host->name);
 	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, program) &&
 	    check_gpus(host, files, &answer, err) < 0)
 		return -1;

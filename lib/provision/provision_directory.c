@@ -91,9 +91,9 @@ static int check_size(const struct package *package, struct error *err)
 		return 0;
 	most = largest(package, package->bytes <= MOST_BYTES);
 	error_set(err,
-		  "the directory '%s' is too large to send to hosts: %s in %s%zu files, most of it "
-		  "in '%s'; name data and environments in .gitignore, as each host has its own, or "
-		  "give the program a directory of its own",
+		  "directory '%s' is too large to upload: %s in %s%zu files, mostly in '%s'; add "
+		  "datasets and virtual environments to .gitignore and install them on each host, "
+		  "or move the program to a separate directory",
 		  package->path, units_show_bytes(bytes, sizeof(bytes), (double)package->bytes),
 		  many ? "more than " : "", many ? (size_t)DIRECTORY_FILES : package->files, most);
 	free(most);

@@ -127,19 +127,16 @@ static void explain(const struct provision_programs *programs, const struct host
 		known |= strcmp(machine, machines[i]) == 0;
 	if (strcmp(machine, programs->entries[0].machine) == 0)
 		error_set(err,
-			  "%s: this dstrain needs glibc 2.%u, and there is %s; run `make hosts` "
-			  "where it was built, for a static one, which runs there",
+			  "%s: this dstrain binary needs glibc 2.%u, but the host has %s; run "
+			  "`make hosts` in the dstrain source tree to build a static binary",
 			  host->name, programs->glibc, answer->glibc[0] ? answer->glibc : "none");
 	else if (known)
 		error_set(err,
-			  "%s: its architecture is %s, and there is no dstrain for that from the "
-			  "same sources as this one; run `make hosts ARCH=%s` where this one was "
-			  "built",
+			  "%s: no dstrain binary of this version for architecture %s; run `make "
+			  "hosts ARCH=%s` in the dstrain source tree to build it",
 			  host->name, machine, machine);
 	else
-		error_set(err,
-			  "%s: its architecture is %s, for which there is no dstrain; leave the "
-			  "host out",
+		error_set(err, "%s: unsupported architecture %s; remove the host from the list",
 			  host->name, machine);
 }
 

@@ -88,7 +88,7 @@ static int relay_hear(struct process *end, char line[LINE_BYTES], double deadlin
 		ssize_t got;
 
 		if (poll(polls, 2, clock_poll_ms(deadline)) <= 0 && clock_now() >= deadline)
-			return error_set(err, "no answer within %gs", patience_s);
+			return error_set(err, "no response within %gs", patience_s);
 		got = read(end->out, &line[length], 1);
 		if (got < 0 && (errno == EAGAIN || errno == EINTR) && !polls[1].revents)
 			continue;
@@ -102,9 +102,10 @@ static int relay_hear(struct process *end, char line[LINE_BYTES], double deadlin
 		got = read(end->err, line, LINE_BYTES - 1); /* it has failed, and says why */
 		line[got > 0 ? got : 0] = '\0';
 		line[strcspn(line, "\n")] = '\0';
-		return error_set(err, "%s", line[0] ? line : "ended early");
+		return error_set(err, "%s",
+				 line[0] ? line : "the relay process exited unexpectedly");
 	}
-	return error_set(err, "sent no line");
+	return error_set(err, "invalid reply from the relay process");
 }
 
 /* Starts the program, and sends it the request; *seconds: until the answer. */
@@ -221,12 +222,11 @@ static void relay_log(const struct relay_request *request, bool first, double de
 	const char *advice = request->lost_mtu ? SOCK_MTU_ADVICE : SOCK_CLOSED_ADVICE;
 	bool warns = first || request->lost_mtu;
 
-	(warns ? log_warn : log_info)("%s: they are connected through this machine, by SSH, which "
-				      "adds %.1f ms to a round "
-				      "trip, and is as fast as this machine's network%s%s",
-				      why.text, delay_s * 1e3,
-				      warns ? "; for direct connections " : "",
-				      warns ? advice : "");
+	(warns ? log_warn
+	       : log_info)("%s; relaying their traffic through this machine over SSH, which adds "
+			   "%.1f ms per round trip and is limited by this machine's bandwidth%s%s",
+			   why.text, delay_s * 1e3, warns ? "; for direct connections, " : "",
+			   warns ? advice : "");
 }
 
 int relays_add(struct relays *relays, const struct relay_request *request, uint16_t *port,
@@ -250,7 +250,7 @@ int relays_add(struct relays *relays, const struct relay_request *request, uint1
 		struct error why = relay_reason(request);
 
 		relay_free(relay);
-		return error_prefix(err, "%s, and the relay through SSH failed", why.text);
+		return error_prefix(err, "%s, and the SSH relay failed", why.text);
 	}
 	if (!is_relayed(request->from, request->to)) {
 		relay_log(request, !relays->first, there + here);

@@ -94,7 +94,7 @@ static int explain_end(struct upload_agent *agent, struct error *err)
 	for (char *c = text; *c; c++)
 		if ((unsigned char)*c < ' ')
 			*c = c[1] ? ' ' : '\0';
-	error_set(err, "dstrain ended there during the upload: %s%s",
+	error_set(err, "the remote dstrain process exited during the upload: %s%s",
 		  text[0] ? text : "no error message",
 		  strstr(text, "ermission denied")
 			  ? "; if the cache is mounted noexec, " CACHE_ADVICE
@@ -122,7 +122,7 @@ static struct json *next_message(struct upload_agent *agent, struct error *err)
 			found = explain_end(agent, err);
 		else if (!polls[0].revents && clock_now() > deadline)
 			found = error_set(
-				err, "no answer for %g seconds; run again to resume the upload",
+				err, "no response for %g seconds; run again to resume the upload",
 				BLOCK_STALL_S);
 		if (found < 0)
 			break;

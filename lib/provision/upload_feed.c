@@ -179,7 +179,7 @@ static void *lane_main(void *arg)
 	if (lane == feed->lanes)
 		carry(feed, feed->agent->process.in, &feed->lost);
 	else if (lane_open(lane, &err) < 0)
-		log_debug("no further channel for the upload: %s", err.text);
+		log_debug("cannot open another SSH channel for the upload: %s", err.text);
 	else if (lane->process.ops)
 		carry(feed, lane->process.in, &feed->over);
 	return NULL;
@@ -238,7 +238,7 @@ static void widen(struct upload_feed *feed, uint64_t received, double wire_ratio
 	while (feed->lane_count < numbers_min(2 * lanes, most) && lane_start(feed, connects))
 		;
 	if (feed->lane_count > lanes)
-		log_debug("%s: uploading on %zu SSH channels, with a round trip of %.0f ms",
+		log_debug("%s: uploading over %zu SSH channels (round-trip time %.0f ms)",
 			  feed->agent->session->host->name, feed->lane_count, feed->rtt_s * 1e3);
 }
 

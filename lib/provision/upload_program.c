@@ -126,7 +126,7 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	command.input_length = script.length;
 	session->lacks_program = ssh_run(session->ssh, &command, &output, &err) < 0;
 	if (session->lacks_program)
-		log_debug("%s: cannot receive the program from %s", session->host->name,
+		log_debug("%s: cannot fetch the dstrain binary from %s", session->host->name,
 			  sharing->seed.session->host->name);
 	else
 		upload_show(sharing->upload, host, sharing->seed.session->host->name,

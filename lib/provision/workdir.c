@@ -118,13 +118,13 @@ void workdir_warn_missing(const struct workdir *workdir, const char *host, const
 	if (!used)
 		return;
 	if (own && strcmp(own->path, path) == 0)
-		log_warn("%s: the working directory '%s' no longer exists; the program starts "
-			 "without the files that it wrote there, such as its own checkpoints",
+		log_warn("%s: working directory '%s' no longer exists; the program restarts "
+			 "without the files it wrote there, such as its own checkpoints",
 			 host, path);
 	else
-		log_warn("%s: the program starts in a new working directory, '%s', and may not "
-			 "find the files that it wrote before, such as its own checkpoints; an "
-			 "earlier start used '%s' on %s",
+		log_warn("%s: starting in a new working directory '%s'; the program may not find "
+			 "files it wrote earlier, such as its own checkpoints (previous directory: "
+			 "'%s' on %s)",
 			 host, path, used->path, used->host);
 }
 

@@ -89,7 +89,7 @@ static ssize_t ssh_get(libssh2_socket_t fd, void *bytes, size_t length, int flag
 	if (got < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 		return -EAGAIN;
 	snprintf(ssh->lost, sizeof(ssh->lost), "%s",
-		 got == 0 ? "closed by the other side" : strerror(errno));
+		 got == 0 ? "closed by remote host" : strerror(errno));
 	return got == 0 ? 0 : -ECONNRESET;
 }
 
@@ -134,17 +134,17 @@ static int shake_hands(struct ssh *ssh, struct error *err)
 	set_callback(ssh->session, LIBSSH2_CALLBACK_DISCONNECT, (void (*)(void))ssh_hung_up);
 	ssh_prefer_known_keys(ssh);
 	while ((rc = libssh2_session_handshake(ssh->session, ssh->fd)) == LIBSSH2_ERROR_EAGAIN)
-		if (ssh_settle(ssh, "shaking hands", err) < 0)
+		if (ssh_settle(ssh, "performing the SSH handshake", err) < 0)
 			return -1;
 	if (rc == 0)
 		return 0;
 	if (ssh->lost[0])
 		return error_set(err,
-				 "%s while shaking hands; is that an SSH server, and does it not "
-				 "limit connections (MaxStartups) or punish failed logins "
-				 "(PerSourcePenalties)? wait, then try again",
+				 "SSH handshake failed: %s; check that this is an SSH server, or "
+				 "wait and try again if it limits connections (MaxStartups) or "
+				 "blocks clients after failed logins (PerSourcePenalties)",
 				 ssh->lost);
-	ssh->gap = "libssh2 " LIBSSH2_VERSION " cannot talk to this server";
+	ssh->gap = "libssh2 " LIBSSH2_VERSION " is incompatible with this server";
 	ssh->unclear = true;
 	return error_set(err, "SSH handshake with %s port %u failed: %s", ssh->host->address,
 			 (unsigned)ssh->host->port, ssh_reason(ssh));
@@ -254,7 +254,8 @@ bool ssh_is_spent(struct ssh *ssh)
 
 static int connect_anew(struct ssh *ssh, struct error *err)
 {
-	log_debug("%s: connecting again, as the server hangs up after a command", ssh->host->name);
+	log_debug("%s: reconnecting, because the server closes the connection after each command",
+		  ssh->host->name);
 	ssh_pump_join(ssh);
 	ssh_end_session(ssh);
 	ssh->lost[0] = '\0';
@@ -285,12 +286,13 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 	if (host->proxy_command) { /* of a jump host, or where libssh2 is forced */
 		opening->gap = "a jump host has a proxy command";
 		opening->unclear = true;
-		return error_set(err, "libssh2 cannot connect through a proxy command");
+		return error_set(err, "libssh2 does not support proxy commands");
 	}
 	if (host->client == HOST_CLIENT_OPENSSH) { /* of a jump host */
-		opening->gap = "a jump host has settings that only ssh heeds";
+		opening->gap = "a jump host uses options that only OpenSSH supports";
 		opening->unclear = true;
-		return error_set(err, "libssh2 does not heed all settings of '%s'", host->name);
+		return error_set(err, "libssh2 does not support some SSH options of '%s'",
+				 host->name);
 	}
 	ssh = session_new(host, opening->until);
 	status = ssh_jumps(host) ? ssh_jump_open(&ssh->jump, host, opening, err) : 0;
@@ -319,9 +321,11 @@ static int connect_openssh(struct ssh **out, const struct host *host, struct ssh
 	struct ssh *ssh;
 
 	if (!has_openssh())
-		return error_set(err, "%s: %s; that takes the ssh program, which is not installed",
-				 host->name, reason);
-	log_debug("%s: connecting with the ssh program: %s", host->name, reason);
+		return error_set(
+			err,
+			"%s: %s; this requires the OpenSSH client (ssh), which is not installed",
+			host->name, reason);
+	log_debug("%s: connecting with the OpenSSH client: %s", host->name, reason);
 	ssh = session_new(host, until);
 	if (ssh_master_open(&ssh->master, host, until, err) < 0) {
 		ssh_close(ssh);
@@ -346,7 +350,7 @@ static int connect_batch(struct ssh **out, const struct host *host, enum host_cl
 
 static void report_srun(void)
 {
-	log_info("no SSH to hosts of this Slurm job; srun starts the workers there");
+	log_info("cannot reach the hosts of this Slurm job over SSH; starting workers with srun");
 }
 
 /* True if the host is of our Slurm job, where srun does what SSH, which has failed, would do. */
@@ -385,7 +389,7 @@ static const char *openssh_reason(const struct host *host)
 {
 	if (host->client != HOST_CLIENT_AUTO)
 		return host->client == HOST_CLIENT_OPENSSH ? "'ssh.client' is openssh" : NULL;
-	return host->proxy_command ? "it has a proxy command" : NULL;
+	return host->proxy_command ? "a proxy command is configured" : NULL;
 }
 
 /* The reason to try it only where there is no ssh program; NULL: there is none. */
@@ -394,12 +398,12 @@ static const char *openssh_advantage(const struct host *host)
 	if (host->client != HOST_CLIENT_AUTO)
 		return NULL;
 	if (host->bind_address)
-		return "it has a local address";
+		return "a bind address is configured";
 	if (host->certificate_count)
-		return "it has a certificate";
+		return "a certificate is configured";
 	for (size_t i = 0; i < host->identity_count; i++)
 		if (is_hardware(host->identities[i]))
-			return "it has a security key";
+			return "a hardware security key is configured";
 	return NULL;
 }
 
@@ -410,7 +414,7 @@ static int connect_again(struct ssh **out, const struct host *host,
 	struct error other = *err;
 
 	if (!has_openssh())
-		return error_set(err, "%s; the ssh program may succeed, but is not installed",
+		return error_set(err, "%s; installing the OpenSSH client (ssh) may help",
 				 other.text);
 	if (connect_openssh(out, host, opening->until, opening->gap, &other) == 0)
 		return 0;
@@ -457,7 +461,7 @@ int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err)
 	struct ssh_wait until = { clock_now() + ssh->host->connect_timeout_s, ssh->until.stop };
 
 	if (ssh->master)
-		return connect_openssh(out, ssh->host, until, "as before", err);
+		return connect_openssh(out, ssh->host, until, "the first connection used it", err);
 	return ssh_connect_unless(out, ssh->host, until.stop, err);
 }
 

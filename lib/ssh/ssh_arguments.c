@@ -129,7 +129,7 @@ static int set_pin(struct ssh_arguments *arguments, const char *pin, const char 
 
 	if (pin[strspn(pin, digits)]) {
 		free(path);
-		return error_set(err, "'host_key' is no key: '%s'", pin);
+		return error_set(err, "invalid 'host_key' value '%s'", pin);
 	}
 	text = whole ? xasprintf("* %s\n", pin)
 		     : xasprintf("[ \"$1\" != %.*s ] || echo \"* $2 $3\"\n",

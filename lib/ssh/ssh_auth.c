@@ -36,12 +36,12 @@ static bool has_turn(const struct login *login, bool rsa)
 /* The server has hung up: most allow six keys (MaxAuthTries). `last` may be NULL. */
 static int ssh_auth_lost(struct login *login, const char *last, struct error *err)
 {
-	login->ssh->gap = "ssh may offer the keys in another order";
+	login->ssh->gap = "OpenSSH may offer the keys in a different order";
 	if (last)
 		note_tried(login, last, "refused");
 	return error_set(err,
-			 "%s while logging in (tried %s); too many keys? name the right one with "
-			 "'identity', and see 'identities_only'",
+			 "authentication failed: %s (tried %s); if too many keys were offered, "
+			 "select the right key with 'identity' and set 'identities_only'",
 			 login->ssh->lost, buf_text(&login->tried));
 }
 
@@ -78,7 +78,7 @@ static int visit_file(struct login *login, const struct ssh_key *key, struct err
 		[SSH_KEY_MISSING] = "no such file",
 		[SSH_KEY_UNREADABLE] = "cannot be read",
 		[SSH_KEY_ENCRYPTED] = "needs a passphrase",
-		[SSH_KEY_PUBLIC] = "is a public key, and the agent has no private one for it",
+		[SSH_KEY_PUBLIC] = "public key whose private key is not in the agent",
 	};
 	int status;
 
@@ -161,7 +161,7 @@ static int try_agent_keys(struct login *login, LIBSSH2_AGENT *agent, bool named,
 		return 1;
 	if (!refused)
 		return 0;
-	outcome = xasprintf("%u %s%skey%s refused", refused, named ? "named " : "",
+	outcome = xasprintf("%u %s%skey%s refused", refused, named ? "configured " : "",
 			    login->rsa ? "RSA " : "", refused == 1 ? "" : "s");
 	note_tried(login, "agent", outcome);
 	free(outcome);
@@ -184,7 +184,7 @@ static LIBSSH2_AGENT *open_agent(struct login *login)
 			return agent;
 		libssh2_agent_disconnect(agent);
 	} else {
-		note_tried(login, "agent", "does not answer");
+		note_tried(login, "agent", "not responding");
 	}
 	if (agent)
 		libssh2_agent_free(agent);
@@ -226,15 +226,15 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 	char *remaining = ssh_auth_remaining(login->ssh);
 	struct buf text = { 0 };
 
-	login->ssh->gap = "the server refuses the keys that libssh2 has";
+	login->ssh->gap = "the server refused the keys offered by libssh2";
 	login->ssh->unclear = login->rsa_refused;
 	if (remaining) {
-		error_set(
-			err,
-			"the server has accepted a key for user '%s', but also wants '%s', which "
-			"takes an answer; see AuthenticationMethods in its sshd_config, or share a "
-			"connection of ssh (ControlPath)",
-			host->user, remaining);
+		error_set(err,
+			  "the server accepted a key for user '%s' but also requires '%s' "
+			  "authentication, which dstrain cannot provide; change "
+			  "AuthenticationMethods in its sshd_config, or log in with ssh first and "
+			  "share that connection (ControlPath)",
+			  host->user, remaining);
 		free(remaining);
 		return -1;
 	}
@@ -242,21 +242,22 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 	if (login->tried.length)
 		buf_addf(&text, " (tried %s)", buf_text(&login->tried));
 	else
-		buf_addf(&text, " (no key to try: neither an agent's nor in ~/.ssh)");
+		buf_addf(&text, " (no keys found in the SSH agent or ~/.ssh)");
 	if (login->rsa_refused)
 		buf_addf(&text,
-			 "; the RSA key may be fine: libssh2 %s signs with it in a way that newer "
-			 "servers refuse; use another one: ssh-keygen -t ed25519",
+			 "; libssh2 %s signs RSA keys with SHA-1, which newer servers reject; "
+			 "create an Ed25519 key with: ssh-keygen -t ed25519",
 			 LIBSSH2_VERSION);
 	if (login->encrypted)
 		buf_addf(&text, "; unlock the key with: ssh-add %s",
 			 shell_path(login->encrypted).text);
 	else if (!login->tried.length)
-		buf_addf(&text, "; make one with: ssh-keygen -t ed25519 && ssh-copy-id -p %u %s@%s",
+		buf_addf(&text,
+			 "; create a key with: ssh-keygen -t ed25519 && ssh-copy-id -p %u %s@%s",
 			 (unsigned)host->port, shell_quote(host->user).text,
 			 shell_quote(host->address).text);
 	else
-		buf_addf(&text, "; see what ssh says: ssh -v -p %u %s@%s", (unsigned)host->port,
+		buf_addf(&text, "; for details, run: ssh -v -p %u %s@%s", (unsigned)host->port,
 			 shell_quote(host->user).text, shell_quote(host->address).text);
 	error_set(err, "%s", buf_text(&text));
 	buf_release(&text);
@@ -279,11 +280,11 @@ static int ssh_auth_offer(struct ssh *ssh, bool *done, struct error *err)
 	if (!methods)
 		return error_set(err, "cannot log in as '%s': %s", user, ssh_reason(ssh));
 	if (strstr(methods, "gssapi") || strstr(methods, "hostbased"))
-		ssh->gap = "the server accepts other logins than with keys";
+		ssh->gap = "the server supports GSSAPI or host-based authentication";
 	if (!strstr(methods, "publickey"))
 		return error_set(err,
-				 "the server accepts no keys, only %s; set PubkeyAuthentication "
-				 "yes in its sshd_config",
+				 "the server does not allow public key authentication, only %s; "
+				 "set PubkeyAuthentication yes in its sshd_config",
 				 methods);
 	return 0;
 }

@@ -69,7 +69,7 @@ int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_cl
 	const char *name = host_client_words[client];
 
 	if (client == HOST_CLIENT_SRUN && !getenv("SLURM_JOB_ID"))
-		return error_set(err, "srun reaches hosts only within their Slurm job");
+		return error_set(err, "the srun client can only be used inside a Slurm job");
 	batch.program = path_find_program(name, getenv("PATH"));
 	if (!batch.program)
 		return error_set(err, "%s is not in PATH", name);
@@ -232,11 +232,9 @@ static void add_command(struct ssh_arguments *arguments, const struct ssh_batch 
 void ssh_batch_explain(const struct ssh_batch *batch, struct error *err)
 {
 	if (strstr(err->text, "[mpiexec@"))
-		error_set(
-			err,
-			"%s: '%s' cannot pass a file on, unlike that of Open MPI, which has to be "
-			"first in PATH",
-			batch->host->name, batch->program);
+		error_set(err,
+			  "%s: '%s' cannot transfer files; put Open MPI's mpirun first in PATH",
+			  batch->host->name, batch->program);
 }
 
 int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process *out,

@@ -130,7 +130,7 @@ static int step_open(struct ssh_channel *channel)
 	rc = channel->remote ? 0 : libssh2_session_last_errno(session);
 	if (rc == LIBSSH2_ERROR_CHANNEL_FAILURE)
 		return ssh_channel_refuse(channel, channel->kind == SSH_CHANNEL_TUNNEL
-							   ? "to connect further"
+							   ? "to forward the connection"
 							   : "to open a channel");
 	if (rc < 0)
 		return later(channel, rc);

@@ -104,9 +104,10 @@ static int lookup_wait(struct lookup *lookup, struct ssh_wait until, struct erro
 	if (ssh_is_stopped(until))
 		status = error_set(err, "interrupted");
 	else if (!lookup->done)
-		status = error_set(err, "no answer from the name service for '%s'", lookup->name);
+		status = error_set(err, "cannot resolve hostname '%s': DNS lookup timed out",
+				   lookup->name);
 	else if (lookup->status != 0)
-		status = error_set(err, "cannot resolve '%s': %s", lookup->name,
+		status = error_set(err, "cannot resolve hostname '%s': %s", lookup->name,
 				   gai_strerror(lookup->status));
 	else
 		status = 0;
@@ -163,11 +164,11 @@ static int explain(const struct host *host, int reason, struct error *err)
 		return error_set(err, "interrupted");
 	if (reason == ETIMEDOUT)
 		return error_set(err,
-				 "no answer from %s port %u within %g s; is the host up, and does "
-				 "no firewall drop the packets?",
+				 "connection to %s port %u timed out after %g s; check that the "
+				 "host is up and not blocked by a firewall",
 				 host->address, (unsigned)host->port, host->connect_timeout_s);
 	if (reason == ECONNREFUSED)
-		advice = "; does an SSH server run there, on this port?";
+		advice = "; check that an SSH server is listening on this port";
 	return error_set(err, "cannot connect to %s port %u: %s%s", host->address,
 			 (unsigned)host->port, strerror(reason), advice);
 }

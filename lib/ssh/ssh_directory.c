@@ -76,7 +76,7 @@ int ssh_directory_make(struct ssh_directory *out, struct error *err)
 
 	pthread_once(&once, remove_left);
 	if (!mkdtemp(path))
-		return error_set(err, "cannot make a directory in '" PLACE "': %s",
+		return error_set(err, "cannot create a directory in '" PLACE "': %s",
 				 strerror(errno));
 	if (owned_create(path, KIND, err) < 0) {
 		rmdir(path);

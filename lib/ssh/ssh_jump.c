@@ -91,7 +91,7 @@ static int connect_jump(struct ssh_jump *jump, struct ssh_opening *opening, stru
 	for (const struct ssh_jump *at = outer; at; at = at->outer)
 		depth++;
 	if (depth == JUMPS)
-		return error_set(err, "more than %d jump hosts; is one its own?", JUMPS);
+		return error_set(err, "more than %d jump hosts; check for a ProxyJump loop", JUMPS);
 	if (host_target(&jump->host, comma ? comma + 1 : jump->path, err) < 0)
 		return error_prefix(err, "proxy_jump");
 	jump->host.patience_s = jump->patience_s;

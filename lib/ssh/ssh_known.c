@@ -286,18 +286,19 @@ static int check_pin(const char *pin, const struct shown_key *shown, struct erro
 
 	if (strcspn(is, "=") == length && strncmp(wanted, is, length) == 0)
 		return 0;
-	return error_set(err,
-			 "its host key is %s %s, not the one that 'host_key' pins; if the host was "
-			 "reinstalled, change 'host_key' to that fingerprint",
-			 shown->type, shown->fingerprint);
+	return error_set(
+		err,
+		"host key verification failed: the server's key %s %s does not match 'host_key'; "
+		"if the host was reinstalled, set 'host_key' to this fingerprint",
+		shown->type, shown->fingerprint);
 }
 
 static int say_changed(const struct known_key *known, const char *name,
 		       const struct shown_key *shown, struct error *err)
 {
 	return error_set(err,
-			 "its host key has CHANGED: it is %s %s now, not the one in '%s' line %d; "
-			 "this may be a man-in-the-middle attack; if the host was reinstalled, "
+			 "host key has CHANGED: the server's key %s %s does not match '%s' line "
+			 "%d; this may be a man-in-the-middle attack; if the host was reinstalled, "
 			 "remove the old key with: ssh-keygen -f %s -R %s",
 			 shown->type, shown->fingerprint, known->file, known->line,
 			 shell_path(known->file).text, shell_quote(name).text);
@@ -332,12 +333,12 @@ static int say_unknown(const struct host *host, const struct shown_key *shown,
 {
 	char *command = accept_command(host, shown, file);
 
-	error_set(err,
-		  "its host key is not known%s%s: %s %s; if the fingerprint is right, accept it "
-		  "with: %s",
-		  others->count ? ", other than as " : "",
-		  others->count ? others->entries[0].type : "", shown->type, shown->fingerprint,
-		  command);
+	error_set(
+		err,
+		"unknown host key%s%s%s: %s %s; if the fingerprint is correct, accept it with: %s",
+		others->count ? " (known_hosts only has a key of type " : "",
+		others->count ? others->entries[0].type : "", others->count ? ")" : "", shown->type,
+		shown->fingerprint, command);
 	free(command);
 	return -1;
 }
@@ -426,9 +427,9 @@ static bool has_ssh(void)
 static void note_gap(struct ssh *ssh, bool authority)
 {
 	if (authority)
-		ssh->gap = "known_hosts has an authority for its host key";
+		ssh->gap = "known_hosts lists a certificate authority for this host";
 	else if (has_ssh())
-		ssh->gap = "ssh may know its host key from elsewhere";
+		ssh->gap = "OpenSSH may find the host key in another file";
 	ssh->unclear = authority;
 }
 
@@ -456,7 +457,7 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 	}
 	authority = keys.authority || plain.authority;
 	if (verdict == KEY_REVOKED)
-		status = error_set(err, "its host key %s is revoked in '%s' line %d",
+		status = error_set(err, "host key %s is marked as revoked in '%s' line %d",
 				   shown->fingerprint, which->file, which->line);
 	else if (verdict == KEY_CHANGED)
 		status = say_changed(which, name, shown, err);

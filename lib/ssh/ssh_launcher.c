@@ -114,7 +114,7 @@ int ssh_launcher_pair(int *ours, int *theirs, struct error *err)
 	int pair[2];
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot make a socket pair: %s", strerror(errno));
+		return error_set(err, "cannot create a socket pair: %s", strerror(errno));
 	fcntl(pair[0], F_SETFL, fcntl(pair[0], F_GETFL) | O_NONBLOCK);
 	*ours = pair[0];
 	*theirs = pair[1];

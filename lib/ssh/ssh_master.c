@@ -113,8 +113,8 @@ bool ssh_master_serves(struct ssh_master *master)
 	pthread_mutex_lock(&master->lock);
 	if (!lives && !master->separate && ended_with_its_command(master)) {
 		master->separate = true;
-		log_debug("%s: the server hangs up after a command; from now on, each has a "
-			  "connection of its own",
+		log_debug("%s: the server closes the connection after each command; using one "
+			  "connection per command",
 			  master->name);
 	}
 	separate = master->separate;
@@ -212,14 +212,13 @@ static int await_login(struct ssh_master *master, const struct host *host, struc
 		if (ssh_is_stopped(until))
 			return error_set(err, "interrupted");
 		if (process_wait(&master->process, clock_now() + LOOK_S, &status))
-			return error_set(err, "%s", or_else(quote_ssh(master), "ssh has ended"));
+			return error_set(err, "%s", or_else(quote_ssh(master), "ssh exited"));
 		if (clock_now() >= until.deadline)
-			return error_set(err, "no login to %s port %u within %g s; %s",
-					 host->address, (unsigned)host->port,
-					 host->connect_timeout_s,
-					 or_else(quote_ssh(master),
-						 "is the host up, and does no firewall drop the "
-						 "packets?"));
+			return error_set(
+				err, "login to %s port %u timed out after %g s; %s", host->address,
+				(unsigned)host->port, host->connect_timeout_s,
+				or_else(quote_ssh(master),
+					"check that the host is up and not blocked by a firewall"));
 	}
 	return 0;
 }
@@ -273,8 +272,8 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 	char *program = ssh_client_path();
 
 	if (!program)
-		return error_set(err,
-				 "the ssh program is not installed, or does not know this user");
+		return error_set(err, "the OpenSSH client (ssh) is not installed, or the current "
+				      "user has no passwd entry");
 	master = xcalloc(1, sizeof(*master));
 	master->name = xstrdup(host->name);
 	master->said = -1;
@@ -346,7 +345,7 @@ static int remote_wait(void *state, double deadline, struct process_status *stat
 	else if (lost) {
 		*status = (struct process_status){ 0 };
 		snprintf(status->reason, sizeof(status->reason), "connection to '%s' lost: %.160s",
-			 remote->master->name, or_else(quote_ssh(remote->master), "ssh has ended"));
+			 remote->master->name, or_else(quote_ssh(remote->master), "ssh exited"));
 	} else if (status->exited && status->code > SIGNALLED &&
 		   status->code <= SIGNALLED + SIGNALS) {
 		*status = (struct process_status){ .signal = status->code - SIGNALLED };
@@ -413,9 +412,9 @@ int ssh_master_start(struct ssh_master *master, const char *command, struct proc
 	*refused = master->owners++ > COMMANDS && !master->separate;
 	pthread_mutex_unlock(&master->lock);
 	if (*refused)
-		error_set(err, "more than %d commands", COMMANDS);
+		error_set(err, "too many concurrent SSH commands; the limit is %d", COMMANDS);
 	else if (!ssh_master_serves(master))
-		error_set(err, "connection lost: %s", or_else(quote_ssh(master), "ssh has ended"));
+		error_set(err, "connection lost: %s", or_else(quote_ssh(master), "ssh exited"));
 	else if (ssh_launcher_pair(&out->in, &theirs[0], err) == 0 &&
 		 ssh_launcher_pair(&out->out, &theirs[1], err) == 0 &&
 		 ssh_launcher_pair(&out->err, &theirs[2], err) == 0)

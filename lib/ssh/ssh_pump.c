@@ -80,7 +80,7 @@ static void attend_server(struct ssh *ssh)
 	if (got > 0)
 		ssh->channels = ssh_channel_new(ssh, SSH_CHANNEL_IDLE, "");
 	else if (got == 0)
-		lose(ssh, "closed by the other side");
+		lose(ssh, "closed by remote host");
 	else if (errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR)
 		lose(ssh, strerror(errno));
 }
@@ -223,7 +223,7 @@ int ssh_pump_start(struct ssh *ssh, struct error *err)
 	if (ssh->wake < 0)
 		ssh->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (ssh->wake < 0)
-		return error_set(err, "cannot make an eventfd: %s", strerror(errno));
+		return error_set(err, "cannot create an eventfd: %s", strerror(errno));
 	pthread_mutex_lock(&ssh->lock);
 	ssh->stopped = ssh->spent = false;
 	pthread_mutex_unlock(&ssh->lock);
@@ -313,7 +313,7 @@ static int make_pair(int *ours, int *theirs, struct error *err)
 	int pair[2];
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) < 0)
-		return error_set(err, "cannot make a socket pair: %s", strerror(errno));
+		return error_set(err, "cannot create a socket pair: %s", strerror(errno));
 	*ours = pair[0];
 	*theirs = pair[1];
 	return 0;
@@ -422,9 +422,8 @@ int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, st
 	int status;
 
 	if (command && !is_quotable(command))
-		status = error_set(err,
-				   "a remote command must not contain ', !, \\ or line ends: %s",
-				   command);
+		status = error_set(
+			err, "a remote command must not contain ', !, \\ or newlines: %s", command);
 	else if (ssh->master)
 		status = ssh_master_start(ssh->master, command, out, &refused, err);
 	else if (ssh->batch)

@@ -113,7 +113,8 @@ static int ssh_run_receive(int *fd, struct buf *out, struct error *err)
 		file_close(fd);
 	out->data[out->length] = '\0';
 	if (out->length > OUTPUT_BYTES)
-		return error_set(err, "the command prints more than %d MiB", OUTPUT_BYTES >> 20);
+		return error_set(err, "the remote command printed more than %d MiB",
+				 OUTPUT_BYTES >> 20);
 	return 0;
 }
 
@@ -144,7 +145,7 @@ static int converse(struct talk *talk, struct process_status *status, struct err
 		if (ssh_is_stopped(talk->until))
 			return error_set(err, "interrupted");
 		if (clock_now() >= talk->until.deadline)
-			return error_set(err, "%s does not end in time", talk->what);
+			return error_set(err, "%s timed out", talk->what);
 		if (poll(ready, 3,
 			 clock_poll_ms(fmin(talk->until.deadline, clock_now() + SSH_GLANCE_S))) < 0)
 			continue;
@@ -160,7 +161,7 @@ static int converse(struct talk *talk, struct process_status *status, struct err
 	}
 	if (process_wait(process, talk->until.deadline, status))
 		return 0;
-	return error_set(err, "%s does not end in time", talk->what);
+	return error_set(err, "%s timed out", talk->what);
 }
 
 /* Quotes the end of its stderr output, on one line and safe for a terminal. */
@@ -285,7 +286,9 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 		size = upload->unpacked;
 
 	if (path[0] != '/' || strpbrk(path, "'\"\\!`$\n"))
-		return error_set(err, "cannot send a file to '%s': not a plain absolute path",
+		return error_set(err,
+				 "cannot upload to '%s': the path must be absolute and have no "
+				 "special characters",
 				 path);
 	if (random_bytes(unique, sizeof(unique), err) < 0)
 		return -1;
@@ -301,7 +304,7 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 		"while sleep %d & s=$! ; wait $s; n=$(wc -c <\"$t\"); [ $n -ge $((o + %d)) ]; do o=$n; done; "
 		"rm -f \"$t\"; kill -9 $$ $c) </dev/null >/dev/null 2>&1 & w=$! ; "
 		"room() { set -- $(df -Pk \"${p%%/*}\" | tail -n 1); [ $(($4 * 1024)) -ge %llu ] || "
-		"echo \" it needs %llu bytes, and\" $(($4 * 1024)) \"are free there; make room there, "
+		"echo \" it needs %llu bytes, but only\" $(($4 * 1024)) \"are free; free up space on the host, "
 		"or " CACHE_ADVICE "\" >&2; }; "
 		"{ wait $c || { [ -f \"$t\" ] && rm -f \"$t\" && room; false; }; } && n=$(wc -c <\"$t\") && { [ $n -eq %llu ] || "
 		"{ echo \"only\" $n \"of %llu bytes arrived\" >&2; false; }; } && "

@@ -51,7 +51,7 @@ struct board {
 	int ranks[COLL_CHANNEL_PLACES];
 };
 
-_Static_assert(sizeof(struct board) <= COLL_CHANNEL_BOARD, "the board has its room");
+_Static_assert(sizeof(struct board) <= COLL_CHANNEL_BOARD, "the board must fit its reserved space");
 
 static int coll_channel_place_of(const struct coll_channel *channel, int member)
 {
@@ -130,7 +130,7 @@ static int is_late(const struct awaited *awaited, double waited, struct error *e
 		if (missing(awaited, i) > missing(awaited, last))
 			last = i;
 	units_show_seconds(seconds, sizeof(seconds), waited);
-	return error_peer(err, "no progress of rank %d (%s) within %s",
+	return error_peer(err, "rank %d (%s) made no progress within %s",
 			  coll_channel_rank_of(awaited, last),
 			  net_host(net, coll_channel_rank_of(awaited, last)), seconds);
 }

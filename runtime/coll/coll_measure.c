@@ -254,10 +254,10 @@ static void coll_measure_report(const struct coll_cost *cost, int n)
 	units_show_rate(rate, sizeof(rate), 1 / cost->beta_s);
 	units_show_bytes(flat, sizeof(flat), (double)limit(cost, n, COLL_FLAT));
 	units_show_bytes(direct, sizeof(direct), (double)limit(cost, n, COLL_DIRECT));
-	log_debug("a message takes %.0f us, and its bytes %s: allreduce is flat up to %s, direct "
-		  "%s%s%s",
-		  cost->alpha_s * 1e6, rate, flat, cost->one_host ? "from there on" : "up to ",
-		  cost->one_host ? "" : direct, cost->one_host ? "" : ", then a ring");
+	log_debug(
+		"latency %.0f us, bandwidth %s; allreduce algorithm: flat up to %s, direct %s%s%s",
+		cost->alpha_s * 1e6, rate, flat, cost->one_host ? "above that" : "up to ",
+		cost->one_host ? "" : direct, cost->one_host ? "" : ", then ring");
 }
 
 int coll_measure(struct net *net, struct group *group, size_t most, struct coll_cost *cost,

@@ -112,7 +112,8 @@ static int expect(const struct probe_team *team, enum word word, struct error *e
 
 	if (hear(team, &is, &ignored, err) < 0)
 		return -1;
-	return is == word ? 0 : error_set(err, "rank 0 sent command %d instead of %d", is, word);
+	return is == word ? 0
+			  : error_set(err, "rank 0 sent probe command %d, expected %d", is, word);
 }
 
 /* Receives the flows of a step that rank 0 has begun, step->count of them. Caller frees them. */
@@ -124,7 +125,8 @@ static int hear_flows(const struct probe_team *team, struct survey_step *step, s
 	int status = 0;
 
 	if (step->count == 0 || step->count > (size_t)world * world)
-		return error_set(err, "rank 0 sent an invalid number of flows: %zu", step->count);
+		return error_set(err, "rank 0 sent an invalid number of probe flows: %zu",
+				 step->count);
 	bytes = xcalloc(step->count, FLOW_BYTES);
 	step->flows = xcalloc(step->count, sizeof(*step->flows));
 	if (probe_step_receive(team, 0, TAG_FLOWS, bytes, step->count * FLOW_BYTES, err) < 0) {
@@ -136,7 +138,7 @@ static int hear_flows(const struct probe_team *team, struct survey_step *step, s
 		step->flows[i].from = (int)(wire_get_u32(&wire) % world);
 		step->flows[i].to = (int)(wire_get_u32(&wire) % world);
 		if (step->flows[i].from == step->flows[i].to)
-			status = error_set(err, "rank 0 sent a flow from a rank to itself");
+			status = error_set(err, "rank 0 requested a probe from a rank to itself");
 	}
 	free(bytes);
 	return status;
@@ -290,7 +292,8 @@ int probe_team_follow(struct probe_team *team, struct error *err)
 		if (word == WORD_DISMISS)
 			return 0;
 		if (word != WORD_BEGIN)
-			return error_set(err, "rank 0 sent command %d before a step", word);
+			return error_set(err, "rank 0 sent probe command %d before the step began",
+					 word);
 		status = take_part(team, &step, err);
 		free(step.flows);
 		if (status < 0)

@@ -140,7 +140,7 @@ struct probe_threads *probe_threads_begin(const struct probe_site *site,
 		member->started = pthread_create(&member->thread, NULL, live, member) == 0;
 		if (member->started)
 			continue;
-		error_set(&err, "cannot start a thread for each flow");
+		error_set(&err, "cannot start the network probe threads");
 		probe_threads_fail(crew, &err);
 		net_abort(site->net, err.text);
 		break;

@@ -536,7 +536,8 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	conn->more = conn->blocked = true;
 	conn->overhead.control += stream_wire_sent(stream);
 	if (lacks > resend_length(&conn->resend) || received > conn->completed + conn->sent)
-		return error_set(err, "the connection broke, and bytes on the way are lost");
+		return error_set(err, "connection lost; cannot resume because data in flight is no "
+				      "longer buffered");
 	if (conn_is_stuck(conn, received))
 		return error_set(err,
 				 "new connections succeed, but no data has arrived for %.0fs; "

@@ -117,7 +117,7 @@ struct connector *connector_new(struct rendezvous *rendezvous, struct engine *en
 	self->running = status == 0;
 	if (self->running)
 		return self;
-	error_set(err, "cannot start a thread that connects: %s", strerror(status));
+	error_set(err, "cannot start the connection thread: %s", strerror(status));
 	connector_free(self);
 	return NULL;
 }

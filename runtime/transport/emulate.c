@@ -199,7 +199,8 @@ static int place_ranks(int *host_of, int world, const struct links *links,
 		for (size_t slot = 0; slot < slots_of(script, host) && rank < world; slot++)
 			host_of[rank++] = (int)host;
 	if (rank < world)
-		return error_set(err, "the emulated network has room for %d ranks, not for %d",
+		return error_set(err,
+				 "the emulated network has only %d slots, but the run needs %d",
 				 rank, world);
 	return 0;
 }

@@ -96,7 +96,7 @@ static void engine_break(struct engine *engine, int rank, int number, const stru
 	struct conn *conn = peer->conns[number];
 
 	if (engine->broken && conn_suspend(conn)) {
-		log_debug("rank %d: the connection to rank %d broke: %s", engine->env->rank, rank,
+		log_debug("rank %d: connection to rank %d interrupted: %s", engine->env->rank, rank,
 			  why->text);
 		peer->broke = *why;
 		engine->broken(engine->arg);
@@ -342,7 +342,7 @@ void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg
 
 bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *received)
 {
-	static const struct error why = { .text = "the peer connected again" };
+	static const struct error why = { .text = "the peer reconnected" };
 	struct peer *peer = &engine->peers[rank];
 	bool suspended = false;
 	struct conn *conn;

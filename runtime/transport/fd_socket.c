@@ -23,7 +23,8 @@
 
 enum { BACKLOG = 256, TRIES = 8 };
 
-_Static_assert(sizeof(((struct sockaddr_un *)NULL)->sun_path) == FD_SOCKET_PATH, "what Linux has");
+_Static_assert(sizeof(((struct sockaddr_un *)NULL)->sun_path) == FD_SOCKET_PATH,
+	       "FD_SOCKET_PATH must be the size of sun_path");
 
 static int check_directory(const char *path, struct error *err)
 {
@@ -32,8 +33,9 @@ static int check_directory(const char *path, struct error *err)
 	if (lstat(path, &about) < 0)
 		return error_set(err, "cannot access '%s': %s", path, strerror(errno));
 	if (!S_ISDIR(about.st_mode) || about.st_uid != geteuid() || (about.st_mode & 077))
-		return error_set(err, "'%s' is not a directory with access for this user only",
-				 path);
+		return error_set(
+			err, "'%s' must be a directory owned by the current user, with mode 700",
+			path);
 	return 0;
 }
 
@@ -43,7 +45,7 @@ static int choose_path(char path[FD_SOCKET_PATH], const char *dir, const char *n
 		       struct error *err)
 {
 	if (snprintf(path, FD_SOCKET_PATH, "%s/%s", dir, name) >= FD_SOCKET_PATH)
-		return error_set(err, "the path of '%s' is too long for a socket", dir);
+		return error_set(err, "path '%s' is too long for a Unix socket", dir);
 	if (mkdir(dir, 0700) < 0 && errno != EEXIST)
 		return error_set(err, "cannot create '%s': %s", dir, strerror(errno));
 	return check_directory(dir, err);
@@ -230,7 +232,7 @@ int fd_socket_pass(int fd, const void *bytes, size_t length, const int *fds, int
 	passage.header.cmsg_len = CMSG_LEN((size_t)count * sizeof(int));
 	memcpy(CMSG_DATA(&passage.header), fds, (size_t)count * sizeof(int));
 	if (sendmsg(fd, &message, MSG_NOSIGNAL) != (ssize_t)length)
-		return error_set(err, "cannot pass descriptors: %s", strerror(errno));
+		return error_set(err, "cannot send file descriptors: %s", strerror(errno));
 	return 0;
 }
 
@@ -265,7 +267,7 @@ int fd_socket_take(int fd, void *bytes, size_t length, int *fds, int count, doub
 	struct pollfd there = { .fd = fd, .events = POLLIN };
 
 	if (poll(&there, 1, clock_poll_ms(clock_now() + timeout_s)) <= 0)
-		return error_set(err, "received no file descriptor");
+		return error_set(err, "timed out waiting for a file descriptor");
 	if (recvmsg(fd, &message, MSG_CMSG_CLOEXEC) != (ssize_t)length) {
 		take_fds(&message, NULL, -1);
 		return error_set(err, "received an unexpected message instead of file descriptors");

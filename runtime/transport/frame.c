@@ -46,12 +46,14 @@ int frame_get(struct envelope *envelope, const unsigned char bytes[FRAME_BYTES],
 	if (kind == end_magic)
 		return FRAME_END;
 	if (kind != magic && kind != received_magic)
-		return error_set(err, "sent an invalid frame");
+		return error_set(err, "received an invalid frame");
 	envelope->view = wire_get_u32(&wire);
 	envelope->tag = wire_get_u64(&wire);
 	envelope->length = wire_get_u64(&wire);
 	if (envelope->length > NET_LENGTH_MAX)
-		return error_set(err, "sent a message of %" PRIu64 " bytes, above the maximum",
+		return error_set(err,
+				 "received a message of %" PRIu64
+				 " bytes, which exceeds the size limit",
 				 envelope->length);
 	return kind == magic ? FRAME_MESSAGE : FRAME_RECEIVED;
 }

@@ -130,7 +130,7 @@ static int handshake_compare(const struct handshake *h, struct error *err)
 	if (hello_match(&h->mine, &h->theirs, err) < 0)
 		return -1;
 	if (h->dials && h->theirs.rank != h->expected)
-		return error_set(err, "the peer there is rank %d", h->theirs.rank);
+		return error_set(err, "connected to the wrong peer (rank %d)", h->theirs.rank);
 	if (h->mine.attempt != h->theirs.attempt)
 		return error_set(err, "connection closed");
 	return 0;
@@ -143,7 +143,7 @@ static int take_hello(struct handshake *h, struct error *err)
 	if (hello_get(&h->theirs, h->message, err) < 0)
 		return -1;
 	if (h->theirs.padding > sizeof(h->message))
-		return error_set(err, "does not speak dstrain's protocol");
+		return error_set(err, "the peer is not using the dstrain protocol");
 	if (h->dials && handshake_compare(h, err) < 0)
 		return -1;
 	h->greeted = hello_match(&h->mine, &h->theirs, &ignored) == 0;
@@ -165,7 +165,7 @@ static int handshake_finish_step(struct handshake *h, const struct step *step, s
 		return step->message == HELLO && !h->dials ? handshake_compare(h, err) : 0;
 	}
 	if (step->message == ACKNOWLEDGEMENT && h->message[0] != acknowledgement)
-		return error_set(err, "does not speak dstrain's protocol");
+		return error_set(err, "the peer is not using the dstrain protocol");
 	if (step->message == HELLO && take_hello(h, err) < 0)
 		return -1;
 	return turns ? stream_plain_in(&h->stream, err) : 0;
@@ -233,7 +233,7 @@ enum handshake_result handshake_step(struct handshake *h, struct error *err)
 	if (status < 0 && !tls_was_refused(h->stream.tls))
 		return HANDSHAKE_BROKEN;
 	if (status < 0) {
-		error_prefix(err, "does not have this run's key");
+		error_prefix(err, "authentication failed (the peer does not have this run's key)");
 		return HANDSHAKE_REFUSED;
 	}
 	h->events = tls_wants_write(h->stream.tls) ? POLLOUT : POLLIN;

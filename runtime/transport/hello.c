@@ -43,7 +43,7 @@ int hello_get(struct hello *hello, const unsigned char bytes[HELLO_BYTES], struc
 	uint32_t bits;
 
 	if (wire_get_u32(&wire) != magic)
-		return error_set(err, "does not speak dstrain's protocol");
+		return error_set(err, "the peer is not using the dstrain protocol");
 	hello->version = wire_get_u32(&wire);
 	hello->job = wire_get_u64(&wire);
 	hello->view = wire_get_u32(&wire);
@@ -67,8 +67,8 @@ static int same(const char *what, uint64_t mine, uint64_t theirs, struct error *
 {
 	if (mine == theirs)
 		return 0;
-	return error_set(err, "%s differs: %" PRIu64 " there, %" PRIu64 " here", what, theirs,
-			 mine);
+	return error_set(err, "%s mismatch: the peer has %" PRIu64 ", this rank has %" PRIu64, what,
+			 theirs, mine);
 }
 
 int hello_match(const struct hello *mine, const struct hello *theirs, struct error *err)
@@ -76,7 +76,7 @@ int hello_match(const struct hello *mine, const struct hello *theirs, struct err
 	if (same("protocol version", mine->version, theirs->version, err) < 0 ||
 	    same("job", mine->job, theirs->job, err) < 0 ||
 	    same("view", mine->view, theirs->view, err) < 0 ||
-	    same("world", (uint64_t)mine->world, (uint64_t)theirs->world, err) < 0 ||
+	    same("world size", (uint64_t)mine->world, (uint64_t)theirs->world, err) < 0 ||
 	    same("encrypt", mine->encrypt, theirs->encrypt, err) < 0 ||
 	    same("streams", (uint64_t)mine->streams, (uint64_t)theirs->streams, err) < 0)
 		return -1;

@@ -281,13 +281,14 @@ static void tell_user(const struct meeting *m, const struct vote *vote)
 	const char *host = m->env->peers[m->env->rank].host;
 
 	if (!vote->text[0])
-		log_debug("rank %d shares memory with the other %d of '%s'", m->env->rank,
+		log_debug("rank %d uses shared memory with its %d peers on '%s'", m->env->rank,
 			  m->memory->count - 1, host);
 	else if (m->memory->me == 0)
-		log_info("the ranks of '%s' cannot share memory, and use TCP: %s", host,
-			 vote->text);
+		log_info("cannot use shared memory between the ranks on '%s'; falling back to TCP: "
+			 "%s",
+			 host, vote->text);
 	else
-		log_debug("rank %d cannot share memory: %s", m->env->rank, vote->text);
+		log_debug("rank %d cannot use shared memory: %s", m->env->rank, vote->text);
 }
 
 /* Assigns an index to each rank of this host. */

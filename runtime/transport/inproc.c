@@ -227,7 +227,7 @@ static int inproc_check(void *state, int peer, struct error *err)
 }
 
 const struct transport transport_inproc = {
-	.entry = { .name = "inproc", .summary = "ranks as threads of one process" },
+	.entry = { .name = "inproc", .summary = "run all ranks as threads of one local process" },
 	.state_size = sizeof(struct inproc),
 	.threads = true,
 	.open = inproc_open,

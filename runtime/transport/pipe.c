@@ -16,8 +16,9 @@ enum {
 	ROOM_WORTH = PIPE_BYTES / 2, /* free room that wakes a waiting writer */
 };
 
-_Static_assert((PIPE_BYTES & (PIPE_BYTES - 1)) == 0, "the place of a byte is its number, masked");
-_Static_assert(ATOMIC_LLONG_LOCK_FREE == 2 && ATOMIC_INT_LOCK_FREE == 2, "no locks between us");
+_Static_assert((PIPE_BYTES & (PIPE_BYTES - 1)) == 0, "PIPE_BYTES must be a power of two");
+_Static_assert(ATOMIC_LLONG_LOCK_FREE == 2 && ATOMIC_INT_LOCK_FREE == 2,
+	       "shared atomics must be lock-free");
 
 static bool sleeps(struct pipe_sleeper *sleeper)
 {
@@ -34,14 +35,14 @@ static void pipe_ring(const struct pipe_end *end)
 
 	if (sleeps(end->other) && !atomic_exchange(&end->other->rung, 1) &&
 	    write(end->bell, &one, sizeof(one)) < 0)
-		log_debug("cannot wake a rank of this host: %s", strerror(errno));
+		log_debug("cannot wake a local rank: %s", strerror(errno));
 }
 
 static int pipe_judge(uint64_t there, struct error *err)
 {
 	if (there <= PIPE_BYTES)
 		return 0;
-	return error_set(err, "has damaged the shared memory of the two ranks");
+	return error_set(err, "the shared memory buffer is corrupt");
 }
 
 /* Number of readable bytes, by the last known count, or by a new one if that is 0. */

@@ -68,7 +68,7 @@ struct rendezvous *rendezvous_new(const struct route_env *shared)
 static void tell_refused(struct rendezvous *r)
 {
 	if (r->refused)
-		log_warn("rank %d refused %zu connection%s from outside this run, the last one "
+		log_warn("rank %d refused %zu connection%s from outside this run, most recently "
 			 "from %s",
 			 r->env->rank, r->refused, r->refused == 1 ? "" : "s", r->refusal.text);
 	r->refused = 0;
@@ -211,7 +211,7 @@ static enum handshake_result rendezvous_advance(struct rendezvous *r, struct han
 	if (result != HANDSHAKE_GOES_ON || clock_now() < h->deadline)
 		return result;
 	if (h->dials)
-		error_set(why, "no answer");
+		error_set(why, "no response");
 	else
 		error_set(why, "no valid handshake within %gs", patience_s);
 	return HANDSHAKE_BROKEN;
@@ -240,7 +240,7 @@ static int step_one(struct rendezvous *r, size_t i, short events, struct error *
  * false if there is none. */
 static bool rendezvous_make_room(struct rendezvous *r)
 {
-	struct error why = { "dropped, as there were too many connections" }, ignored;
+	struct error why = { "dropped because too many connections were pending" }, ignored;
 	size_t oldest = r->count;
 
 	for (size_t i = r->count; i-- > 0;)
@@ -318,8 +318,8 @@ static int too_late(const struct rendezvous *r, struct error *err)
 	while (!r->routes[rank] || route_is_open(r->routes[rank]))
 		rank++;
 	route_timed_out(r->routes[rank], &why);
-	return error_set(err, "%s%s%s", why.text,
-			 r->refused ? "; the last refused connection: " : "", r->refusal.text);
+	return error_set(err, "%s%s%s", why.text, r->refused ? "; last refused connection: " : "",
+			 r->refusal.text);
 }
 
 int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct error *err)

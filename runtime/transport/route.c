@@ -73,7 +73,7 @@ struct route *route_new(const struct route_env *env, int rank)
 	route->two_way = route->remote && net->detours && net->detours->report;
 	route->started = clock_now();
 	route->greeted = INFINITY;
-	error_set(&route->problem, "no answer");
+	error_set(&route->problem, "no response");
 	for (size_t i = 0; i < ARRAY_SIZE(route->connections); i++)
 		route->connections[i].next_dial = route->connections[i].give_up = INFINITY;
 	if (route->selects || route->two_way)
@@ -259,9 +259,9 @@ static int describe_unreachable(const struct route *route, struct error *err)
 	return error_set(err, "cannot reach '%s' at %s%s%s, port %u%s: %s; %s" SOCK_CLOSED_ADVICE,
 			 peer->host, peer->address, peer->public_address ? " or " : "",
 			 peer->public_address ? peer->public_address : "", peer->port,
-			 route->relayed ? ", nor through SSH" : "", route->problem.text,
+			 route->relayed ? " (directly or over SSH)" : "", route->problem.text,
 			 route->two_way && !route->connections[0].established
-				 ? "the opposite direction fails as well; "
+				 ? "the reverse direction also fails; "
 				 : "");
 }
 
@@ -351,11 +351,14 @@ static int check_hello(const struct route *route, const struct handshake *h, str
 	int streams = known ? route_streams(route) : 1;
 
 	if (!h->dials && route->selects && !route->two_way)
-		return error_set(err, "rank %d should not dial rank %d", route->rank, h->mine.rank);
+		return error_set(err, "unexpected connection from rank %d to rank %d", route->rank,
+				 h->mine.rank);
 	if (hello->stream >= streams)
-		return error_set(err, "rank %d has no stream %d", route->rank, hello->stream);
+		return error_set(err, "rank %d requested invalid stream %d", route->rank,
+				 hello->stream);
 	if (hello->pair_streams < 1 || hello->pair_streams > NET_STREAMS_MAX)
-		return error_set(err, "rank %d wants %d streams", route->rank, hello->pair_streams);
+		return error_set(err, "rank %d requested an invalid number of streams: %d",
+				 route->rank, hello->pair_streams);
 	if (known && h->theirs.secret != route->secret)
 		return error_set(err, "rank %d is already connected", route->rank);
 	return 0;
@@ -408,8 +411,8 @@ static void adopt_path(struct route *route, const struct handshake *h)
 		schedule_dial(route, number, 0);
 	if (is_unusual(route))
 		log_info("rank %d %s rank %d at %s%s", h->mine.rank,
-			 h->dials ? "dialled" : "accepted", route->rank, h->name,
-			 route->relayed ? ", the relay" : "");
+			 h->dials ? "connected to" : "accepted", route->rank, h->name,
+			 route->relayed ? " (SSH relay)" : "");
 }
 
 void route_connected(struct route *route, struct handshake *h)

@@ -45,8 +45,8 @@ static int check_limit(size_t size, struct error *err)
 
 	if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < size)
 		return error_set(err,
-				 "cannot create %zu bytes of shared memory: the limit of file "
-				 "sizes is too low",
+				 "cannot create %zu bytes of shared memory: the file size limit "
+				 "(ulimit -f) is too low",
 				 size);
 	return 0;
 }
@@ -79,7 +79,7 @@ int segment_map(struct segment *out, int fd, int count, struct error *err)
 
 	if (fstat(fd, &about) < 0 || (size_t)about.st_size != size || seals < 0 ||
 	    (seals & SEALS) != SEALS)
-		return error_set(err, "received a descriptor that is not the shared memory");
+		return error_set(err, "received an invalid shared memory descriptor");
 	bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
 		return error_set(err, "cannot map memory: %s", strerror(errno));

@@ -33,7 +33,7 @@ int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials,
 int stream_plain_in(struct stream *stream, struct error *err)
 {
 	if (tls_holds_input(stream->tls))
-		return error_set(err, "plain bytes arrived before the end of the handshake");
+		return error_set(err, "received unencrypted data before the handshake finished");
 	stream->plain_in = true;
 	return 0;
 }
@@ -49,7 +49,7 @@ int stream_use_pipes(struct stream *stream, const struct pipe_end *in, const str
 	int flushed = stream_flush(stream, err);
 
 	if (flushed <= 0)
-		return flushed < 0 ? -1 : error_set(err, "stopped receiving");
+		return flushed < 0 ? -1 : error_set(err, "the peer stopped receiving");
 	stream->in = *in;
 	stream->out = *out;
 	return 0;

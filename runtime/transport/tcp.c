@@ -52,17 +52,17 @@ static const char *const stream_words[NET_STREAMS_MAX + 2] = { "auto", "1",  "2"
 
 static const struct opt options[] = {
 	{ "encrypt", OPT_BOOL, offsetof(struct tcp_params, encrypt), "yes",
-	  "encrypt the messages between ranks; authentication is always on" },
+	  "encrypt traffic between ranks; peers are always authenticated" },
 	{ "shared_memory", OPT_BOOL, offsetof(struct tcp_params, shared_memory), "yes",
-	  "use shared memory between ranks of one host" },
+	  "use shared memory between ranks on the same host" },
 	{ "relay", OPT_CHOICE, offsetof(struct tcp_params, relay), "auto",
-	  "connect hosts whose ports are closed for each other through SSH",
+	  "relay traffic over SSH between hosts that cannot connect directly",
 	  .choices = relay_words },
 	{ "streams", OPT_CHOICE, offsetof(struct tcp_params, streams), "auto",
-	  "connections per pair of ranks; auto: more for longer round trips",
+	  "TCP connections per pair of ranks; auto uses more on high-latency links",
 	  .choices = stream_words },
 	{ "look", OPT_SECONDS, offsetof(struct tcp_params, look_s), "0.1ms",
-	  "busy-wait time of a receiver before it sleeps", 0, 1 },
+	  "time that a receiver busy-waits before sleeping", 0, 1 },
 	{ 0 }
 };
 
@@ -383,7 +383,7 @@ static int tcp_check(void *state, int peer, struct error *err)
 
 const struct transport transport_tcp = {
 	.entry = { .name = "tcp",
-		   .summary = "connections with TLS 1.3 between all pairs of ranks",
+		   .summary = "TCP connections between all pairs of ranks, with TLS 1.3",
 		   .options = options,
 		   .params_size = sizeof(struct tcp_params) },
 	OPERATIONS,
@@ -392,7 +392,7 @@ const struct transport transport_tcp = {
 const struct transport transport_nccl = {
 	.entry = { .name = "nccl",
 		   .summary =
-			   "as tcp, but GPUs add up gradients by NCCL between hosts, unencrypted",
+			   "like tcp, but sums GPU gradients across hosts with NCCL (unencrypted)",
 		   .options = options,
 		   .params_size = sizeof(struct tcp_params) },
 	.nccl = true,

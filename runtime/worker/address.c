@@ -187,7 +187,8 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 	char *picked;
 
 	if (parse_network(&network, hints->network) < 0) {
-		error_set(err, "invalid network '%s'; write it as 10.0.0.0/24", hints->network);
+		error_set(err, "invalid network '%s'; use CIDR notation, such as 10.0.0.0/24",
+			  hints->network);
 		return NULL;
 	}
 	picked = pick_within(&network, &seen);
@@ -195,7 +196,7 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 			is_within(hints->data_addr, hints->network)))
 		picked = from_routes(hints); /* the network has its public address */
 	if (!picked)
-		error_set(err, "no address within network '%s'; this host has %s", hints->network,
+		error_set(err, "no address in network '%s'; this host has %s", hints->network,
 			  buf_text(&seen));
 	buf_release(&seen);
 	return picked;
@@ -204,17 +205,17 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 static int check_picked(const struct address_hints *hints, const char *picked, struct error *err)
 {
 	if (hints->data_addr[0] && strcmp(picked, hints->data_addr) != 0 && !is_private(picked))
-		return error_set(
-			err,
-			"cannot listen on '%s', which is on no interface, and '%s' is not a "
-			"private address behind NAT; correct `data_addr:` in the hosts file",
-			hints->data_addr, picked);
+		return error_set(err,
+				 "cannot listen on '%s': no interface has this address, and the "
+				 "host's address '%s' is not private, so it is not behind NAT; "
+				 "correct `data_addr:` in the hosts file",
+				 hints->data_addr, picked);
 	if (sock_is_loopback(picked) && !hints->loopback_allowed &&
 	    (hints->data_addr[0] || hints->network[0]))
 		return error_set(
 			err,
 			"'%s' is a loopback address, which other hosts cannot reach; change "
-			"`network:` or `data_addr:` of this host in the hosts file",
+			"`network:` or `data_addr:` for this host in the hosts file",
 			picked);
 	return 0;
 }

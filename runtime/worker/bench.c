@@ -49,7 +49,7 @@ static int bench_set_up(struct bench *bench, struct error *err)
 
 	bench->kind = bench_kind_find(wanted(bench)->collective);
 	if (!bench->kind)
-		return error_set(err, "no collective '%s'", wanted(bench)->collective);
+		return error_set(err, "unknown collective '%s'", wanted(bench)->collective);
 	bench->algorithm = (enum coll_algorithm)env->job->sync_params.allreduce;
 	bench->ranks = xcalloc(env->plan->world, sizeof(*bench->ranks));
 	bench->world = group_world(bench->ranks, (int)env->plan->world, (int)bench->rank->rank);

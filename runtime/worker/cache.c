@@ -38,8 +38,9 @@ int cache_check(const char *path, const char *digest, struct error *err)
 	if (strcmp(is, digest) == 0)
 		return 0;
 	unlink(path);
-	return error_set(err, "'%s' is damaged and was removed; run again to transfer it anew",
-			 path);
+	return error_set(
+		err, "cached file '%s' was corrupt and has been removed; run again to upload it",
+		path);
 }
 
 int cache_map_files(const struct control_plan *plan, struct job *job, struct error *err)

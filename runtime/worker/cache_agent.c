@@ -195,7 +195,8 @@ static int check_claims(struct agent *agent, const struct json *request, struct 
 		if (index >= agent->store.count || agent->store.files[index].partial < 0 ||
 		    agent->store.files[index].held !=
 			    json_count(json_at(json_get(request, "offsets"), i), 0))
-			return error_set(err, "another process has written the file");
+			return error_set(err,
+					 "another process modified the file during the upload");
 	}
 	return 0;
 }
@@ -238,7 +239,8 @@ static int verify_all(struct agent *agent, const struct json *files, struct erro
 		}
 		if (!right) {
 			agent->kind = "digest";
-			status = error_set(err, "'%s' arrived with a wrong digest", file->path);
+			status = error_set(err, "checksum mismatch in uploaded file '%s'",
+					   file->path);
 		}
 	}
 	return status;

@@ -80,7 +80,7 @@ static void take_lease(const char *leases, const char *run)
 	own.path = xasprintf("%s/%s%s-%d" SUFFIX, leases, prefix, run, (int)getpid());
 	remove_record(own.path); /* this process wrote it before exec */
 	if (dir_make(leases, &err) < 0 || lock_take(&own.lock, own.path, &err) != 0)
-		log_debug("no lease on the cache: %s", err.text);
+		log_debug("cannot lock the cache: %s", err.text);
 	remove_expired(leases, prefix);
 	free(prefix);
 }

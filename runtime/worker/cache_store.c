@@ -129,7 +129,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	cache_lease_add(file->digest);
 	record = record_path(store, file->origin, file->digest);
 	if (mkdir(record, 0700) < 0 && errno != EEXIST)
-		status = error_set(err, "cannot make '%s': %s; " CACHE_ADVICE, record,
+		status = error_set(err, "cannot create '%s': %s; " CACHE_ADVICE, record,
 				   strerror(errno));
 	free(record);
 	return status;
@@ -195,7 +195,7 @@ static int watch_writer(struct cache_file *file, const struct stat *about, struc
 		return 0;
 	return error_set(err,
 			 "another process has locked '%s' and made no progress for %g seconds; "
-			 "end it, or remove the file",
+			 "stop that process, or remove the file",
 			 file->partial_path, hung_s);
 }
 
@@ -346,8 +346,8 @@ static int fail_to_write(struct cache_file *file, struct error *err)
 	statvfs(folder, &disk);
 	free(folder);
 	return error_set(err,
-			 "cannot write '%s': %s; it needs %llu bytes, and %llu are free there; "
-			 "make room there, or " CACHE_ADVICE,
+			 "cannot write '%s': %s; it needs %llu bytes, but only %llu are free; free "
+			 "up space on the host, or " CACHE_ADVICE,
 			 file->path, strerror(reason), (unsigned long long)file->bytes,
 			 (unsigned long long)disk.f_bavail * disk.f_frsize);
 }

@@ -111,7 +111,7 @@ enum contact_verdict contact_verdict(struct contact *contact, bool in_view, bool
 			       : CONTACT_EXIT;
 	if (!in_view || silent_s <= contact->silence_s)
 		return CONTACT_STAY;
-	log_warn("no message from the orchestrator for %g seconds; keeping the weights",
+	log_warn("no message from the orchestrator for %g seconds; keeping the weights in memory",
 		 contact->silence_s);
 	return contact_leave(contact);
 }

@@ -51,7 +51,8 @@ static int check_room(const struct dataset *dataset, struct error *err)
 
 	if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY &&
 	    (double)limit.rlim_cur < 4 * dataset_bytes(dataset) + (1 << 20))
-		return error_set(err, "the limit of file sizes is too low for shared memory");
+		return error_set(err,
+				 "the file size limit (ulimit -f) is too low for shared memory");
 	return 0;
 }
 
@@ -108,7 +109,9 @@ static int serve(struct fd_socket *door, uint32_t others, struct dataset *train,
 	if (fds[0] >= 0)
 		fds[1] = move(test, err);
 	if (fds[1] < 0) {
-		log_info("each rank holds the data by itself: %s", err->text);
+		log_info("cannot share the dataset between ranks, so each rank loads its own copy: "
+			 "%s",
+			 err->text);
 		answer = ALONE;
 		for (size_t i = 0; i < PARTS; i++) { /* a message needs descriptors */
 			file_close(&fds[i]);
@@ -147,7 +150,8 @@ static int ask(const struct control_plan *plan, uint8_t *answer, int *fds, struc
 	file_close(&fd);
 	return status == 0
 		       ? 0
-		       : error_peer(err, "rank %u, which reads the data for its host, has ended",
+		       : error_peer(err,
+				    "rank %u, which loads the dataset for this host, has exited",
 				    (unsigned)plan->host_first);
 }
 

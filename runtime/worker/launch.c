@@ -77,8 +77,10 @@ int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct 
 		if (listen_anywhere(&rank->listener, *port, &why) == 0)
 			return 0;
 	}
-	return error_set(err, "%s; transport.port needs a free port for the launched programs",
-			 why.text);
+	return error_set(
+		err,
+		"%s; the transport.port range must include a free port for the launched programs",
+		why.text);
 }
 
 /* "NAME=value" texts, owned. */
@@ -171,7 +173,7 @@ static void add_snapshot(struct environment *environment, const struct rank *ran
 	char *modules = modules_install(rank->rank, &err);
 
 	if (!modules) {
-		log_warn("Python programs will not use the run's snapshot: %s", err.text);
+		log_warn("Python programs will not use the run's code snapshot: %s", err.text);
 		return;
 	}
 	modules_variables(variables, modules, rank->env->job);
@@ -265,10 +267,10 @@ static int judge_end(const struct launched *launched, const struct process_statu
 	if (launched->told || (status->exited && status->code == 0))
 		return 0;
 	if (status->exited)
-		return error_set(err, "'%s' ended with status %d", launched->name, status->code);
+		return error_set(err, "'%s' exited with status %d", launched->name, status->code);
 	return error_set(err, "'%s' was killed by SIG%s%s", launched->name, signal ? signal : "?",
 			 status->signal == SIGKILL && kills != launched->kills
-				 ? "; probably out of memory: the OOM killer acted meanwhile"
+				 ? "; probably out of memory: the OOM killer ran at that time"
 				 : "");
 }
 

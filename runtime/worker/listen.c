@@ -33,7 +33,10 @@ static int listen_in_range(const struct job *job, const char *address, uint16_t 
 			return 0;
 	}
 	why = *err;
-	return high ? error_set(err, "%s; transport.port needs a free port for each rank", why.text)
+	return high ? error_set(
+			      err,
+			      "%s; the transport.port range must include a free port for each rank",
+			      why.text)
 		    : -1;
 }
 

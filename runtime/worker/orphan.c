@@ -41,11 +41,11 @@ int orphan_accept(struct fd_socket *fd_socket, struct error *err)
 	char word;
 
 	if (from < 0)
-		return error_set(err, "no process of this user has connected");
+		return error_set(err, "no connection from a process of the same user");
 	status = fd_socket_take(from, &word, sizeof(word), streams, STREAMS, HAND_S, err);
 	if (status == 0) {
 		if (send(from, &word, sizeof(word), MSG_NOSIGNAL) < 0)
-			status = error_set(err, "the process that connected has ended");
+			status = error_set(err, "the connecting process exited");
 		for (int i = 0; i < STREAMS; i++) {
 			if (status == 0)
 				dup2(streams[i], i);
@@ -135,5 +135,5 @@ int orphan_adopt(uint64_t run, struct error *err)
 		close(process);
 		return 0;
 	}
-	return error_set(err, "no worker of run %016" PRIx64 " waits here", run);
+	return error_set(err, "no surviving worker of run %016" PRIx64 " on this host", run);
 }

@@ -115,9 +115,9 @@ static int path_exchange(int fd, const char *token, struct json *result, struct 
 	double deadline = clock_now() + transfer_s;
 
 	if (got <= 0)
-		return got < 0 ? -1 : error_set(err, "connected, but no answer");
+		return got < 0 ? -1 : error_set(err, "connected, but received no response");
 	if (strcmp(bytes, token) != 0)
-		return error_set(err, "another host answers at this address");
+		return error_set(err, "a different host responds at this address");
 	path_send(fd, bytes, sizeof(bytes));
 	got = path_receive(fd, bytes, sizeof(bytes), deadline, err);
 	if (got < 0)

@@ -48,7 +48,7 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 			 base);
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0700);
 	if (fd < 0 || file_write_all(fd, content->data, content->length) < 0)
-		status = error_set(err, "cannot write the snapshot's version of '%s' to '%s': %s",
+		status = error_set(err, "cannot restore '%s' from the code snapshot to '%s': %s",
 				   base, path, strerror(errno));
 	if (fd >= 0) {
 		stand_ins->paths = xgrow(stand_ins->paths, stand_ins->count, sizeof(char *));

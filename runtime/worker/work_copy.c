@@ -58,11 +58,12 @@ static int make_link(const char *path, const struct snapshot_entry *entry, struc
 	int status = symlink(target, path);
 
 	if (status < 0)
-		error_set(err, "cannot make '%s': %s", path, strerror(errno));
+		error_set(err, "cannot create '%s': %s", path, strerror(errno));
 	else if (target[0] == '/' && !file_exists(target))
 		status = error_set(err,
-				   "'%s' in the program's directory is a link to '%s', which is "
-				   "not on this host; copy it there, or name '%s' in .gitignore",
+				   "'%s' in the program's directory is a symbolic link to '%s', "
+				   "which does not exist on this host; copy the target to the "
+				   "host, or add '%s' to .gitignore",
 				   entry->name, target, entry->name);
 	free(target);
 	return status;
@@ -137,7 +138,7 @@ static int install(struct update *update, const struct snapshot_entry *entry, st
 		    (installed && strcmp(found, installed) == 0))
 			status = write_entry(update, path, entry, err);
 		else if (!installed || strcmp(sent, installed) != 0)
-			log_warn("'%s' was not updated because the program has written it", path);
+			log_warn("'%s' was not updated because the program modified it", path);
 	}
 	checksums_add(&update->after, entry->name, sent);
 	free(path);

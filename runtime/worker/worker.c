@@ -223,7 +223,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 		started += problem == 0;
 	}
 	if (problem) {
-		error_set(&err, "cannot start a thread for each rank");
+		error_set(&err, "cannot start the rank threads");
 		send_failure(worker, &err);
 	}
 	while (started > 0)
@@ -362,7 +362,8 @@ static int take_peers(struct worker *worker, const struct control_frame *frame, 
 	if (control_get_peers(&peers, &count, frame, err) < 0)
 		return -1;
 	if (count != worker->plan.world)
-		return error_set(err, "%u peers for %u ranks", count, worker->plan.world);
+		return error_set(err, "received %u peer addresses for %u ranks", count,
+				 worker->plan.world);
 	pthread_mutex_lock(&worker->lock);
 	worker->peers = peers;
 	pthread_cond_broadcast(&worker->changed);
@@ -384,7 +385,8 @@ static int worker_take_detour(struct worker *worker, const struct control_frame 
 	uint64_t answer;
 
 	if (!rank || control_get_number(&answer, frame, err) < 0)
-		return rank ? -1 : error_set(err, "a detour for rank %u", frame->rank);
+		return rank ? -1
+			    : error_set(err, "unexpected relay message for rank %u", frame->rank);
 	detours_take(rank, worker->plan.world, answer);
 	return 0;
 }
@@ -397,8 +399,7 @@ static int worker_take_file(struct worker *worker, const struct control_frame *f
 	struct control_chunk chunk;
 
 	if (!reader)
-		return error_set(err, "received a file for rank %u, which does not wait for one",
-				 frame->rank);
+		return error_set(err, "received an unexpected file for rank %u", frame->rank);
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
 	checkpoint_reader_take(reader, &chunk);

@@ -27,7 +27,7 @@ setup_file() {
 	for scheme in none int8; do
 		run user run recipe.yaml --hosts hosts.yaml --run-dir $scheme -v --set compress.scheme=$scheme
 		assert_success
-		assert_output --partial "'h2' computes with the kernels plain"
+		assert_output --partial "'h2' uses CPU kernels plain"
 		user run recipe.yaml --hosts local:2 --run-dir here-$scheme --quiet --set compress.scheme=$scheme
 		cmp {,here-}$scheme/checkpoints/step-60/model.safetensors
 	done

@@ -34,6 +34,6 @@ both() { # RECIPE [FLAGS]
 	run "$build/build-aarch64-quick/hosts/aarch64" run "$build/recipes/synthetic-mlp.yaml" --hosts local:1 -v --run-dir run \
 		--set train.steps=2 --set model.hidden=[64] --set train.batch=64
 	assert_success
-	assert_output --partial "computes with the kernels neon and openblas"
+	assert_output --partial "uses CPU kernels neon and openblas"
 	assert grep -rqs "matrix products are computed by the OpenBLAS in this program" run
 }

@@ -434,7 +434,7 @@ r.yaml: ok"
 	recipe <<<$'train: {batch: 12}'
 	assert_equal "$(ranks)" "n1 n2"
 	run --separate-stderr "$DSTRAIN" run r.yaml --dry-run
-	assert_equal "$stderr" "dstrain: without --hosts, the hosts are those of Slurm job 7: n1 and others, 4 slots"
+	assert_equal "$stderr" "dstrain: no --hosts given; using the hosts of Slurm job 7: n1 and others, 4 slots"
 	assert_equal "$(ranks --hosts local:3)" local
 	assert_equal "$(ranks --hosts 'a,[::1]')" 'a'
 	assert_equal "$(ranks --set hosts=local:3)" local

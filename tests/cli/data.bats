@@ -254,7 +254,7 @@ sharers() {
 	train --quiet --run-dir shared --hosts local:3 --set train.steps=9
 	(ulimit -f 900 && train --quiet --run-dir apart --hosts local:3 --set train.steps=9)
 	assert_same_training shared apart
-	grep -q 'each rank holds the data by itself: the limit of file sizes' apart/logs/rank-0.log
+	grep -q 'each rank loads its own copy: the file size limit' apart/logs/rank-0.log
 }
 
 @test "a table that cannot be read is told once, whatever the number of ranks" {
@@ -263,7 +263,7 @@ sharers() {
 	run ./dstrain run recipe.yaml --run-dir run --hosts local:4
 	assert_failure 1
 	assert_equal "$(grep -c "table.csv:2: column 2" <<<"$output")" 1
-	refute_output --partial 'has ended'
+	refute_output --partial 'has exited'
 }
 
 @test "columns that differ by a factor of a thousand earn one line, which helps" {

@@ -136,7 +136,7 @@ assert len(r["evaluations"]) == 2, r'
 	assert_equal "$status" 143
 	assert_soon "$from"
 	run cat said
-	assert_output --partial "aborted: no complete checkpoint within the grace time of 2.0s"
+	assert_output --partial "aborted: no checkpoint was completed within the grace period of 2.0s"
 	assert_output --regexp 'the checkpoint of step [0-9]+ is kept; continue with: dstrain resume run'
 	nothing_runs
 	is_state run aborted
@@ -147,7 +147,7 @@ assert len(r["evaluations"]) == 2, r'
 	from=$EPOCHREALTIME
 	run ./dstrain stop run --grace 2
 	assert_failure 1
-	assert_output --partial "within the grace time of 2.0s"
+	assert_output --partial "within the grace period of 2.0s"
 	assert_soon "$from"
 	wait "$orchestrator" || true
 	run ./dstrain run recipe.yaml --grace 0

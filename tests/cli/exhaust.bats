@@ -152,7 +152,7 @@ load ../support/cgroup
 	cat said
 	assert_equal $status 3
 	assert_soon "$from"
-	grep -q "rank [01] on 'local' did not answer for 3 seconds" said
+	grep -q "rank [01] on 'local' did not respond for 3 seconds" said
 }
 
 @test "a worker that the kernel killed for lack of memory is said to be, whatever it used before" {

@@ -79,7 +79,7 @@ assert_said() {
 	begin_endless --hosts local:3
 	kill -STOP "$(worker_of 1)"
 	assert_ends 3
-	assert_said --partial "error: rank 1 on 'local' did not answer for 3 seconds"
+	assert_said --partial "error: rank 1 on 'local' did not respond for 3 seconds"
 }
 
 @test "without orchestrator no worker lives on" {
@@ -244,7 +244,7 @@ finishes_twice() {
 	run timeout 9 bash -c 'printf "\325DS\n\1\0\0\0\0\0\0\0" | ./dstrain worker 2>&1 >/dev/null'
 	assert_output --partial "unexpected control message of type 1"
 	run timeout 9 bash -c 'printf "\325DS\n\14\0\0\0\0\0\0\377" | ./dstrain worker 2>&1 >/dev/null'
-	assert_output --partial "invalid control stream"
+	assert_output --partial "invalid data on the control connection"
 }
 
 @test "a worker whose stdout nobody reads ends" {

@@ -34,9 +34,9 @@ load ../support/dstrain
 @test "it is for one machine" {
 	run train --hosts 192.0.2.1:2,192.0.2.2:2 --set transport=inproc
 	assert_failure
-	assert_output --partial "keeps all ranks in one process here"
+	assert_output --partial "runs all ranks in one local process"
 	assert_output --partial "local:4"
 	run train --run-dir two --hosts 192.0.2.1:2 --set transport=inproc
 	assert_failure
-	assert_output --partial "keeps all ranks in one process here"
+	assert_output --partial "runs all ranks in one local process"
 }

@@ -100,7 +100,7 @@ socket.socket().bind(("", port))'
 	stubborn
 	run launch --hosts local:3 -- sh -c 'if [ $RANK = 1 ]; then echo oh no >&2; exit 3; fi; exec sh stubborn'
 	assert_failure 1
-	assert_line "dstrain: error: rank 1 on 'local': 'sh' ended with status 3"
+	assert_line "dstrain: error: rank 1 on 'local': 'sh' exited with status 3"
 	assert_line "last lines of run/logs/rank-1.log:"
 	assert_line "  oh no"
 	wait_for 60 no_nap
@@ -182,7 +182,7 @@ socket.socket().bind(("", port))'
 	begin_launched 2 --grace 1 -- sh stubborn
 	run ./dstrain stop run
 	assert_failure 1
-	assert_output --partial "aborted: a process has not ended within the grace time of 1.0s"
+	assert_output --partial "aborted: a process did not exit within the grace period of 1.0s"
 	ended_with 143
 	wait_for 60 no_nap
 }
@@ -191,11 +191,11 @@ socket.socket().bind(("", port))'
 	begin_launched 2 -- sh -c 'echo $$ >pid-$RANK; echo ready; while :; do sleep 0.1; done'
 	pid=$(cat pid-1)
 	kill -STOP "$pid"
-	wait_for 60 grep -q "rank 1 on 'local' is suspended; to continue it there: kill -CONT $pid" said
+	wait_for 60 grep -q "rank 1 on 'local' is suspended; to resume it, run on that host: kill -CONT $pid" said
 	run ./dstrain status run
 	assert_line --regexp '^ +1  local  suspended '
 	kill -CONT "$pid"
-	wait_for 60 grep -q "rank 1 on 'local' goes on" said
+	wait_for 60 grep -q "rank 1 on 'local' resumed" said
 	kill -STOP "$pid"
 	./dstrain stop run
 	ended_with 143

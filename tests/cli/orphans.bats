@@ -23,7 +23,7 @@ began_again() {
 	wait_for 60 all_wait
 	kill -CONT "$orchestrator"
 	wait_for 60 began_again
-	grep -q "heard nothing from this machine for too long" said
+	grep -q "timed out waiting for a heartbeat from this machine" said
 	kill -9 "$orchestrator"
 	wait_for 60 all_wait
 	done=$(steps_of run)

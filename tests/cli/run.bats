@@ -342,7 +342,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 @test "a range of ports that is too small" {
 	run train --set transport.port=40123
 	assert_failure 1
-	assert_output --regexp "port 40123: Address already in use; transport.port needs a free port for each rank"
+	assert_output --regexp "port 40123: Address already in use; the transport.port range must include a free port for each rank"
 }
 
 @test "of very many hosts that fail, the first are told" {

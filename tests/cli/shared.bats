@@ -13,9 +13,9 @@ load ../support/dstrain
 	assert_same_training a b
 	assert_same_training a c
 	run cat c/logs/rank-0.log
-	assert_output --regexp "the ranks of 'local' cannot share memory, and use TCP: rank 0: .*the limit of file sizes"
+	assert_output --regexp "cannot use shared memory between the ranks on 'local'; falling back to TCP: rank 0: .*the file size limit"
 	run cat a/logs/rank-0.log b/logs/rank-0.log c/logs/rank-1.log c/logs/rank-2.log
-	refute_output --partial "cannot share memory"
+	refute_output --partial "cannot use shared memory"
 	run ls -A runtime
 	assert_output ""
 }

@@ -198,7 +198,7 @@ commands() { # COUNT
 	echo 5 >run/snapshots/1/config.yaml
 	run ./dstrain resume run
 	assert_failure 1
-	assert_output --partial "config.yaml' does not match its recorded digest"
+	assert_output --partial "config.yaml' does not match its recorded checksum"
 	mv run/snapshots run/work run/inputs.json .
 	version 2
 	run ./dstrain resume run

@@ -36,7 +36,7 @@ run_among() { # WAY
 # One line in a rank's log, and nothing else that is wrong.
 assert_refused() { # WHY
 	run cat run/logs/rank-0.log
-	assert_output --regexp "^dstrain: warning: rank 0 refused [0-9]+ connections? from outside this run, the last one from 127\.0\.0\.1:[0-9]+: .*$1"
+	assert_output --regexp "^dstrain: warning: rank 0 refused [0-9]+ connections? from outside this run, most recently from 127\.0\.0\.1:[0-9]+: .*$1"
 	assert_equal "${#lines[@]}" 1
 }
 

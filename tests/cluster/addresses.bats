@@ -20,7 +20,7 @@ assert_direct() { # ADDRESS
 	assert_success
 	refute_output --partial warning
 	run cat run/logs/rank-*.log
-	assert_output --regexp "dialled rank [0-9] at $1:"
+	assert_output --regexp "connected to rank [0-9] at $1:"
 	refute_output --regexp "warning|relay"
 }
 
@@ -121,15 +121,15 @@ has_views() { # COUNT
 	until_true has_steps run $(($(step_count) + 10))
 	user stop run
 	wait "$pid" || [ $? = 143 ]
-	assert_equal "$(grep -c "connected through this machine" run.out)" 1
-	grep -q "warning: 'h4' cannot reach 'h3' at 192.168.1.10 or 10.77.0.3, port 41000: " run.out
+	assert_equal "$(grep -c "relaying their traffic through this machine" run.out)" 1
+	grep -q "warning: 'h4' cannot reach 'h3' at 192.168.1.10 or 10.77.0.3, port 41000; " run.out
 	run grep -o "no direct connection to rank 0 within .*" run/logs/rank-1.log
 	assert_output "no direct connection to rank 0 within 5s"$'\n'"no direct connection to rank 0 within 1s"
 	wait "$check" && fail "hosts check reported no problem"
 	run cat checked
 	assert_line --regexp "^ok +h3: reaches 'h1' at 10\.77\.0\.1 "
 	assert_line --regexp "^ok +h4: reaches 'local' at 10\.77\.255\.1 "
-	assert_line --regexp "^ok +h1: is dialled by 'h3'"
+	assert_line --regexp "^ok +h1: accepts connections from 'h3'"
 	assert_line --regexp "^problem +h3: cannot reach 'h4' at 10\.77\.0\.4: .* relay"
 	assert_equal "$(grep -c "cannot reach" checked)" 2
 }

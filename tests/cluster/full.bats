@@ -35,7 +35,7 @@ assert_full() { # PLACE BYTES
 	assert_failure 1
 	assert_equal "$(grep -c 'error:' <<<"$stderr")" 1
 	run grep error: <<<"$stderr"
-	assert_output --regexp "h2: .*No space left on device; it needs $2 bytes, and [0-9]+ are free there; make room there, or move the cache with env: .XDG_CACHE_HOME"
+	assert_output --regexp "h2: .*No space left on device; it needs $2 bytes, but only [0-9]+ are free; free up space on the host, or move the cache with env: .XDG_CACHE_HOME"
 	assert_output --partial "'/root/.cache/dstrain/$1"
 	[[ $output =~ and\ ([0-9]+)\ are\ free ]]
 	[ "${BASH_REMATCH[1]}" -lt "$2" ]
@@ -72,5 +72,5 @@ assert_full() { # PLACE BYTES
 	sshd_of h2 >"$(dirname "$group")/cgroup.procs"
 	until_true rmdir "$group"
 	assert_failure 3
-	assert_output --regexp "error: rank 1 on 'h2' (was killed by SIGKILL \(9\)|did not answer for 3 seconds); probably out of memory: the OOM killer acted at that time"
+	assert_output --regexp "error: rank 1 on 'h2' (was killed by SIGKILL \(9\)|did not respond for 3 seconds); probably out of memory: the OOM killer ran at that time"
 }

@@ -55,7 +55,7 @@ nccl_is() { # FILE HOST...
 	run -0 user hosts check --hosts hosts.yaml
 	nccl_is libcuda.so.1 h2
 	assert_output --partial "2 GPUs (played by the processor; no NCCL, so that processors add up gradients: see train.libraries)"
-	assert_output --partial "warning h2: /dev/shm has only 64.0 MiB; fix: start its container with --shm-size=1g"
+	assert_output --partial "warning h2: /dev/shm has only 64.0 MiB; fix: start the container with --shm-size=1g"
 	lab exec h2 mount -o remount,size=1g /dev/shm
 }
 

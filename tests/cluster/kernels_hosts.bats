@@ -18,7 +18,7 @@ train() { # [FLAGS]
 	export DSTRAIN_OPENBLAS=yes
 	run train
 	assert_success
-	refute_output --partial 'placement of ranks'
+	refute_output --partial 'depend on rank placement'
 	grep 'large matrix products are computed by' run/logs/rank-0.log
 	grep 'large matrix products are computed by' run/logs/rank-1.log
 }
@@ -27,6 +27,6 @@ train() { # [FLAGS]
 	sed -i "s/h2: {/h2: {env: {DSTRAIN_OPENBLAS: 'yes'}, /" hosts.yaml
 	run train -v
 	assert_success
-	assert_line --regexp "'h1' computes with the kernels [a-z0-9]+$"
-	assert_line --regexp "'h2' computes with the kernels [a-z0-9]+ and libopenblas"
+	assert_line --regexp "'h1' uses CPU kernels [a-z0-9]+$"
+	assert_line --regexp "'h2' uses CPU kernels [a-z0-9]+ and libopenblas"
 }

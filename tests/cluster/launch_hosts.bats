@@ -54,7 +54,7 @@ both_idle() {
 	stubborn
 	run launch -- sh -c '[ $RANK = 0 ] || exit 7; exec sh stubborn'
 	assert_failure 1
-	assert_line "dstrain: error: rank 1 on 'h2': 'sh' ended with status 7"
+	assert_line "dstrain: error: rank 1 on 'h2': 'sh' exited with status 7"
 	both_idle
 }
 

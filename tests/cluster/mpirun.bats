@@ -16,5 +16,5 @@ load ../support/dstrain
 	unset PBS_NODEFILE
 	run ./dstrain run recipe.yaml --hosts mpirun
 	assert_failure 2
-	assert_line --partial "'mpirun' stands for the hosts of a batch job, and we run in none"
+	assert_line --partial "'mpirun' selects the hosts of the current batch job, but dstrain is not running in a job"
 }

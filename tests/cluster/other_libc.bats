@@ -27,7 +27,7 @@ setup_file() {
 @test "a host without glibc gets the static program, and trains to the same model, bit for bit" {
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run
 	assert_success
-	refute_output --partial 'placement of ranks'
+	refute_output --partial 'depend on rank placement'
 	user run recipe.yaml --hosts local:2 --run-dir here --quiet
 	cmp {run,here}/checkpoints/step-60/model.safetensors
 	run -0 user hosts check --hosts hosts.yaml
@@ -40,7 +40,7 @@ setup_file() {
 	lab exec h2 rm -rf /root/small/root/.cache
 	run lab run -- ./alone run recipe.yaml --hosts hosts.yaml --run-dir run
 	assert_failure 1
-	assert_output --regexp 'h2: this dstrain needs glibc 2\.[0-9]+, and there is none; run `make hosts`'
+	assert_output --regexp 'h2: this dstrain binary needs glibc 2\.[0-9]+, but the host has none; run `make hosts`'
 	[ ! -e "$LAB_DIR/pair/hosts/h2/home/small/root/.cache" ]
 }
 
@@ -48,7 +48,7 @@ setup_file() {
 	lab exec h2 touch /root/small/dev/nvidiactl
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set train.device=cuda
 	assert_failure 1
-	assert_output --partial 'h2: only the static dstrain runs there (x86_64, no glibc), which cannot use its GPUs'
+	assert_output --partial 'h2: this host (x86_64, no glibc) can only run the static dstrain binary, which has no GPU support'
 	run -0 user hosts check --hosts hosts.yaml
 	assert_line --regexp '^warning +h2: the static dstrain cannot use GPUs'
 }

@@ -12,7 +12,7 @@ setup_file() {
 # Until dstrain has noticed that h1 is cut off, which takes longer than a worker may be silent.
 cut_h1() { # RUN
 	lab link h1 down
-	until_true grep -q "'h1' cannot be reached; waiting for its link" "$1.out"
+	until_true grep -q "'h1' is unreachable; waiting up to" "$1.out"
 }
 
 weights() { # RUN
@@ -37,7 +37,7 @@ same_weights() { # RUN
 	begin cut 20 --set fault.compute=5ms --set checkpoint.every=0
 	cut_h1 cut
 	lab link h1 up
-	until_true grep -q "all hosts answer again" cut.out
+	until_true grep -q "all hosts are reachable again" cut.out
 	same_weights cut
 }
 
@@ -50,7 +50,7 @@ same_weights() { # RUN
 	lab link h1 up
 	assert_equal $status 3
 	run cat lost.out
-	assert_output --partial "error: rank 0 on 'h1' did not answer for 6 seconds"
+	assert_output --partial "error: rank 0 on 'h1' did not respond for 6 seconds"
 }
 
 # As a firewall or router does that has forgotten its connections.

@@ -94,11 +94,11 @@ copies_on() { # HOST: the directories of runs that it still has
 	assert_equal "$(tail -qn 1 ../run/logs/rank-[01].log)" $'one one two\none one two'
 	cp -a ../run ../copy
 	run user resume ../copy
-	assert_output --partial 'h2: the program starts in a new working directory'
+	assert_output --partial 'h2: starting in a new working directory'
 	assert_equal "$(tail -n 1 ../copy/logs/rank-0.log)" two
 	user clean --hosts ../hosts.yaml
 	run user resume ../run
-	assert_output --regexp "h1: the working directory '[^']*' no longer exists"
+	assert_output --regexp "h1: working directory '[^']*' no longer exists"
 	user clean --hosts ../hosts.yaml
 }
 
@@ -108,7 +108,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	touch main.py
 	run launch --run-dir one -- sh -c '[ $RANK = 1 ] || echo result >out.txt'
 	assert_success
-	line=$(grep -o "h1: the program has left 1 new file in '[^']*', until .dstrain clean." <<<"$output")
+	line=$(grep -o "h1: the program left 1 new file in '[^']*' (kept until you run .dstrain clean.)" <<<"$output")
 	refute_output --partial 'h2: the program'
 	place=${line#*\'}
 	run lab exec h1 cat "${place%\'*}/out.txt"
@@ -145,7 +145,7 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	assert_line --index 1 --regexp '^h1 +3[0-9.]+ +1[0-9.a]+ +none +yes +no$'
 	assert_line --index 2 --regexp '^h2 +3[0-9.]+ +2.15.0\+cpu +2 Some GPU +yes +no$'
 	assert_line --regexp "^warning h2: PyTorch 2.15.0\+cpu, but 1[0-9.a]+ on 'h1'; fix: install the same version"
-	assert_line "warning h1: has no '$PWD/set', which is here; fix: copy it there, if the script reads it"
+	assert_line "warning h1: '$PWD/set' exists locally but is missing on this host; fix: copy it to this host if the script reads it"
 	assert_equal "${#lines[@]}" 6
 	sed -i 's#~/new/python#~/old/python#; s#h1: {#h1: {env: {PYTHONPATH: /root}, #' hosts.yaml
 	lab exec h1 sh -c 'echo "raise OSError(\"libcudart.so is missing\")" >/root/torch.py'
@@ -154,10 +154,10 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	import json, sys
 	found = {(f["host"], f["finding"]): f["fix"] for f in json.loads(sys.argv[1]) if f["level"] == "problem"}
 	assert found == {
-	    ("h1", "'/usr/bin/python3' cannot load PyTorch: libcudart.so is missing"):
-	        "install PyTorch for it, or set `python:` of this host in the hosts file",
+	    ("h1", "'/usr/bin/python3' cannot import PyTorch: libcudart.so is missing"):
+	        "install PyTorch for this interpreter, or set `python:` for this host in the hosts file",
 	    ("h2", "cannot start '/root/old/python': No such file or directory"):
-	        "set `python:` of this host in the hosts file"}, found
+	        "set `python:` for this host in the hosts file"}, found
 	END
 }
 

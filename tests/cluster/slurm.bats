@@ -97,7 +97,7 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 @test "where SSH fails within a job, srun starts the workers" {
 	run job --ntasks-per-node=2 "$DSTRAIN" run recipe.yaml --run-dir run
 	assert_success
-	assert_line 'dstrain: no SSH to hosts of this Slurm job; srun starts the workers there'
+	assert_line 'dstrain: cannot reach the hosts of this Slurm job over SSH; starting workers with srun'
 	assert_line --partial '4 ranks on 2 hosts'
 }
 
@@ -126,5 +126,5 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 @test "outside of a job, --hosts slurm is an error that names the way out" {
 	run "$DSTRAIN" run recipe.yaml --hosts slurm
 	assert_failure 2
-	assert_line --partial "'slurm' stands for the hosts of a Slurm job, and we run in none"
+	assert_line --partial "'slurm' selects the hosts of the current Slurm job, but dstrain is not running in a job"
 }

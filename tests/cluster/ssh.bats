@@ -133,7 +133,7 @@ no_worker_anywhere() {
 	sed -i 's#^network:.*#network: 10.99.0.0/16#' hosts.yaml
 	run user hosts check --hosts hosts.yaml
 	assert_failure 1
-	assert_output --partial "problem h1: no address within network '10.99.0.0/16'"
+	assert_output --partial "problem h1: no address in network '10.99.0.0/16'"
 	assert_output --partial 'fix: set `network:`'
 }
 
@@ -145,7 +145,7 @@ no_worker_anywhere() {
 	sed -i "s#^known_hosts:.*#known_hosts: $PWD/own keys/known#" hosts.yaml
 	run train
 	assert_failure 1
-	assert_output --partial "h1: its host key is not known: ssh-ed25519 $fingerprint"
+	assert_output --partial "h1: unknown host key: ssh-ed25519 $fingerprint"
 	assert_output --partial "ssh-keyscan -t ed25519 -p 22 10."
 	command=$(grep -o 'ssh-keyscan.*' <<<"$output")
 	lab run -- sh -c "$command" 2>/dev/null
@@ -158,7 +158,7 @@ no_worker_anywhere() {
 	mv changed known_hosts
 	run train
 	assert_failure 1
-	assert_output --partial 'h1: its host key has CHANGED'
+	assert_output --partial 'h1: host key has CHANGED'
 	assert_output --partial 'ssh-keygen'
 }
 
@@ -200,7 +200,7 @@ no_worker_anywhere() {
 	run train
 	lab link h2 up
 	assert_failure 1
-	assert_output --partial 'h2: no answer from 10.77.0.2 port 22 within 2 s'
+	assert_output --partial 'h2: connection to 10.77.0.2 port 22 timed out after 2 s'
 }
 
 # Is a run stopped at once that waits for h2?
@@ -255,8 +255,8 @@ waits_for_h2() {
 	run user run "$recipe" --hosts hosts.yaml --run-dir again
 	lab exec h1 rm -rf /root/.cache
 	assert_failure 1
-	assert_output --partial 'a different dstrain runs there: release '
-	assert_output --partial "; if its copy was changed, remove '/root/.cache/dstrain/bin/"
+	assert_output --partial 'dstrain version mismatch: the host runs release '
+	assert_output --partial "; if the cached binary was modified, remove '/root/.cache/dstrain/bin/"
 }
 
 @test "the same data under two names is found on the hosts" {
@@ -278,7 +278,7 @@ waits_for_h2() {
 	lab exec h2 sh -c 'for f in /root/.cache/dstrain/data/*; do tr 0-4 5-9 <$f >/tmp/x; cat /tmp/x >$f; done'
 	run user run "$recipe" --hosts hosts.yaml --run-dir again
 	assert_failure 1
-	assert_output --regexp "rank [1-3] on 'h2': '/root/.cache/dstrain/data/[0-9a-f]+' is damaged and was removed; run again to transfer it anew"
+	assert_output --regexp "rank [1-3] on 'h2': cached file '/root/.cache/dstrain/data/[0-9a-f]+' was corrupt and has been removed; run again to upload it"
 	user run "$recipe" --hosts hosts.yaml --run-dir again --quiet
 	assert_equal "$(losses again)" "$(losses run)"
 }
@@ -296,7 +296,7 @@ waits_for_h2() {
 	run user hosts check --hosts hosts.yaml
 	lab exec h2 umount /root/.cache
 	assert_failure 1
-	assert_output --regexp "problem h2: dstrain does not run there: .*Permission denied; fix: .*noexec"
+	assert_output --regexp "problem h2: cannot run dstrain on this host: .*Permission denied; fix: .*noexec"
 }
 
 @test "a login shell that talks, and one that is not bash, do no harm" {
@@ -397,7 +397,7 @@ goes_on_or_ended() { # STEPS
 	lab exec h2 rm -rf /root/.cache
 	assert_output ''
 	assert_equal $ended 3
-	grep -q "rank 1 on 'h2' did not answer for 5 seconds" said
+	grep -q "rank 1 on 'h2' did not respond for 5 seconds" said
 }
 
 @test "a copy that crawls ends the run, and leaves nothing on the host" {

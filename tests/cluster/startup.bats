@@ -38,8 +38,8 @@ forget() {
 	lab link h2 down
 	fail_to_run --fanout 2
 	lab link h2 up
-	assert_output --partial 'h2: no answer from 10.77.0.2 port 22 within 15 s'
-	refute_output --regexp 'h[134]: (no answer|timed out|cannot)'
+	assert_output --partial 'h2: connection to 10.77.0.2 port 22 timed out after 15 s'
+	refute_output --regexp 'h[134]: (.*timed out|cannot)'
 	must_have_gone_on_without_h2
 }
 
@@ -50,7 +50,7 @@ forget() {
 	fail_to_run --fanout 2
 	kill -CONT "$sshd"
 	assert_output --regexp 'h2: timed out after 15 s'
-	refute_output --regexp 'h[134]: (no answer|timed out|cannot)'
+	refute_output --regexp 'h[134]: (.*timed out|cannot)'
 	must_have_gone_on_without_h2
 }
 
@@ -70,14 +70,14 @@ forget() {
 	lab rate h1.up 4mbit
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --grace 10s >out 2>&1 3>&-) &
 	pid=$!
-	until_true grep -q "a checkpoint of .* takes about .* from 'h1' to here, but a stop waits only 10.0s; set --grace" out
+	until_true grep -q "transferring a .* checkpoint takes about .* from 'h1', but the grace period for stopping is only 10.0s; set --grace" out
 	status=0
 	kill -TERM $pid
 	wait $pid || status=$?
 	lab rate h1 none
 	cat out
 	assert_equal $status 143
-	grep -qE 'no complete checkpoint within the grace time of 10.0s, and one takes about [0-9]+ s; set a longer --grace' out
+	grep -qE 'no checkpoint was completed within the grace period of 10.0s \(saving a checkpoint takes about [0-9]+ s\); set a longer --grace' out
 }
 
 # Nothing comes in but port 22, as behind many a firewall: packets are dropped, not answered.
@@ -100,10 +100,10 @@ open_ports() { # HOST
 	checked=$(user hosts check --hosts hosts.yaml | grep ^problem)
 	open_ports h1
 	assert_failure 3
-	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no answer; "
+	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no response; "
 	assert_output --partial "; $advice"
 	[ $took -lt 500 ] || fail "it took $took s"
-	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: timed out; a run needs the slower relay through this machine; fix: $advice" <<<"$checked")" 3
+	assert_equal "$(grep -cF "cannot reach 'h1' at 10.77.0.1: cannot connect: timed out; runs will use the slower SSH relay through this machine; fix: $advice" <<<"$checked")" 3
 }
 
 no_relays() {
@@ -116,7 +116,7 @@ no_relays() {
 	run user run recipe.yaml --hosts hosts.yaml --run-dir relayed
 	open_ports h1
 	assert_success
-	assert_output --regexp "warning: 'h[234]' cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: they are connected through this machine, by SSH, which adds [0-9.]+ ms"
+	assert_output --regexp "warning: 'h[234]' cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+; relaying their traffic through this machine over SSH, which adds [0-9.]+ ms"
 	newest=$(cd direct/checkpoints && printf '%s\n' step-* | sort -V | tail -n 1)
 	cmp {direct,relayed}/checkpoints/"$newest"/model.safetensors
 	until_true no_relays

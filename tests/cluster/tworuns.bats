@@ -66,7 +66,7 @@ s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null
 	# shellcheck disable=SC2016 # expanded on the host
 	lab exec h1 sh -c 'kill $(cat listener)'
 	assert_failure 1
-	assert_output --partial "transport.port needs a free port for each rank"
+	assert_output --partial "the transport.port range must include a free port for each rank"
 }
 
 @test "stopping, aborting or killing one never touches the other" {

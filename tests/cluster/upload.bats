@@ -169,7 +169,7 @@ send_program() {
 	upload h1
 	lab exec h1 sh -c 'printf damage | dd of="$(echo /root/.cache/dstrain/data/*)" conv=notrunc status=none'
 	run -1 env -C proj lab run -- "$DSTRAIN" run --launch --run-dir ../again -H h1,h2 -- true
-	assert_output --regexp "on 'h1': .* is damaged and was removed"
+	assert_output --regexp "on 'h1': .* was corrupt and has been removed"
 	assert_equal "$(lab exec h2 sh -c 'cat /root/.cache/dstrain/data/* | sha256sum')" "$(sha256sum <proj/file)"
 }
 

@@ -72,7 +72,7 @@ static void srun_reaches_the_hosts_of_slurm(void **state)
 
 	(void)state;
 	assert_int_equal(hosts_load(&hosts, "slurm", &problems, &err), -1);
-	assert_non_null(strstr(err.text, "we run in none"));
+	assert_non_null(strstr(err.text, "dstrain is not running in a job"));
 	setenv("SLURM_JOB_NODELIST", "node[1-2]", 1);
 	setenv("SLURM_TASKS_PER_NODE", "2,1", 1);
 	assert_int_equal(hosts_load(&hosts, "slurm", &problems, &err), 0);

@@ -159,22 +159,30 @@ static void inline_mistakes_are_said(void **state)
 	(void)state;
 	expect_error("a:x", "hosts 'a:x': slots: 'x' is not a whole number");
 	expect_error("a:0", "hosts 'a:0': slots: '0' is out of range; expected 1 to 4096");
-	expect_error("a,,b", "hosts 'a,,b': '' is not a host name");
+	expect_error("a,,b", "hosts 'a,,b': invalid host name ''");
 	expect_error("a,b@a", "hosts 'a,b@a': duplicate host 'a'");
 	expect_error("a:4096,a", "hosts 'a:4096,a': 'a' has more than 4096 slots");
-	expect_error("2001:db8::5", "hosts '2001:db8::5': '2001:db8::5' could end with an address "
-				    "or with slots; write [ADDRESS] or [ADDRESS]:SLOTS");
-	expect_error("n[1,x]", "hosts 'n[1,x]': 'n[1,x]' has no range such as [01-08]");
-	expect_error("n[1-9", "hosts 'n[1-9': 'n[1-9' has no range such as [01-08]");
+	expect_error("2001:db8::5",
+		     "hosts '2001:db8::5': '2001:db8::5' is ambiguous: the last part could belong "
+		     "to the address or specify the slots; write [ADDRESS] or [ADDRESS]:SLOTS");
+	expect_error(
+		"n[1,x]",
+		"hosts 'n[1,x]': invalid host range in 'n[1,x]'; expected a range such as [01-08]");
+	expect_error(
+		"n[1-9",
+		"hosts 'n[1-9': invalid host range in 'n[1-9'; expected a range such as [01-08]");
 	expect_error("n[0-9999][0-9999]",
 		     "hosts 'n[0-9999][0-9999]': too many hosts; the limit is 65535");
 	expect_error("local:x", "hosts 'local:x': slots: 'x' is not a whole number");
-	expect_error("$(id)", "hosts '$(id)': '$(id)' is not a host name");
-	expect_error("-oX", "hosts '-oX': '-oX' is not a host name");
-	expect_error("", "hosts '': '' is not a host name");
-	expect_error("n[3-1]",
-		     "hosts 'n[3-1]': the range in 'n[3-1]' is empty or larger than 10000");
-	expect_error("n[a]", "hosts 'n[a]': 'n[a]' has no range such as [01-08]");
+	expect_error("$(id)", "hosts '$(id)': invalid host name '$(id)'");
+	expect_error("-oX", "hosts '-oX': invalid host name '-oX'");
+	expect_error("", "hosts '': invalid host name ''");
+	expect_error(
+		"n[3-1]",
+		"hosts 'n[3-1]': the host range in 'n[3-1]' is empty or has more than 10000 hosts");
+	expect_error(
+		"n[a]",
+		"hosts 'n[a]': invalid host range in 'n[a]'; expected a range such as [01-08]");
 }
 
 static void a_missing_file_is_never_a_host(void **state)
@@ -275,32 +283,36 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 	       "bad.yaml:1:1: unknown key 'usr'; did you mean 'user'?\n");
 	expect("hosts:\n  aa: {slots: 0}\n  node[1-3]: {network: 10.0.0.0}\n",
 	       "bad.yaml:2:15: slots: '0' is out of range; expected 1 to 4096\n"
-	       "bad.yaml:3:24: network: '10.0.0.0' is not a network such as 10.0.0.0/24\n");
+	       "bad.yaml:3:24: network: '10.0.0.0' is not a valid subnet; use CIDR notation, such "
+	       "as 10.0.0.0/24\n");
 	expect("hosts:\n  aa: {env: {A: \"$(reboot)\", B: ok}}\n",
-	       "bad.yaml:2:17: env: the value of 'A' must not contain quotes, $, `, !, \\ or line "
-	       "ends\n");
+	       "bad.yaml:2:17: env: the value of 'A' must not contain quotes, $, `, !, \\ or "
+	       "newlines\n");
 	expect("hosts:\n  aa: {host_key_check: maybe, data_addr: eth0, env: {1A: x}}\n",
 	       "bad.yaml:2:24: host_key_check: unknown value 'maybe'; expected one of strict, "
-	       "accept-new, no\n"
-	       "bad.yaml:2:54: env: '1A' is not a variable with a value\n"
-	       "bad.yaml:2:42: data_addr: 'eth0' is not a numeric address\n");
+	       "accept-new, "
+	       "no\n"
+	       "bad.yaml:2:54: env: invalid entry '1A'; expected NAME: VALUE\n"
+	       "bad.yaml:2:42: data_addr: 'eth0' is not an IP address\n");
 	expect("python: venv/bin/python\n"
 	       "hosts:\n  aa: {gpus: 2}\n  bb: {gpus: [1, 0, 1], python: /opt/$V/python}\n",
-	       "bad.yaml:1:9: python: 'venv/bin/python' is neither a name such as python3 nor a "
-	       "plain path from / or ~/\n"
-	       "bad.yaml:3:14: gpus: write their numbers as a list, as in [0, 1]\n"
-	       "bad.yaml:4:33: python: '/opt/$V/python' is neither a name such as python3 nor a "
-	       "plain path from / or ~/\n"
-	       "bad.yaml:4:14: gpus: 1 is in the list twice\n");
+	       "bad.yaml:1:9: python: 'venv/bin/python' must be a command name such as python3, or "
+	       "a path that starts with / or ~/ and has no special characters\n"
+	       "bad.yaml:3:14: gpus: expected a list of GPU indices, such as [0, 1]\n"
+	       "bad.yaml:4:33: python: '/opt/$V/python' must be a command name such as python3, or "
+	       "a path that starts with / or ~/ and has no special characters\n"
+	       "bad.yaml:4:14: gpus: GPU 1 is listed twice\n");
 	expect("hosts: {aa: {host_key: AAAA}}\n",
-	       "bad.yaml:1:24: host_key: 'AAAA' is neither 'TYPE BASE64' as in known_hosts nor "
+	       "bad.yaml:1:24: host_key: 'AAAA' is not a valid host key; use 'TYPE BASE64' as in "
+	       "known_hosts, or "
 	       "'SHA256:...'\n");
-	expect("hosts: {aa: 4}\n",
-	       "bad.yaml:1:13: host 'aa' needs keys below it, such as 'slots: 4'\n");
+	expect("hosts: {aa: 4}\n", "bad.yaml:1:13: host 'aa' must be followed by indented "
+				   "settings, such as 'slots: 4'\n");
 	expect("hosts: {aa: {}, 'node[1-2]': {address: '10.0.0.[1-3]'}}\n",
-	       "bad.yaml:1:17: '10.0.0.[1-3]' has 3 values for 2 hosts\n");
+	       "bad.yaml:1:17: '10.0.0.[1-3]' expands to 3 values for 2 hosts\n");
 	expect("hosts: {aa: }\ngroups: {g: {hosts: {aa: }}, h: {}}\n",
-	       "bad.yaml:2:22: duplicate host 'aa'\nbad.yaml:2:30: group 'h' has no 'hosts:'\n");
+	       "bad.yaml:2:22: duplicate host 'aa'\nbad.yaml:2:30: group 'h' has no 'hosts:' "
+	       "section\n");
 	expect("hosts:\n  aa:\n  aa:\n",
 	       "bad.yaml:3:3: duplicate key 'aa'; first defined on line 2\n");
 }
@@ -308,11 +320,11 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 static void a_file_without_hosts_is_refused(void **state)
 {
 	(void)state;
-	expect("user: x\n", "bad.yaml: no 'hosts:' in it; write 'hosts:' and below it one name a "
-			    "line, each with ':' after it\n");
-	expect("hosts: {}\n", "bad.yaml: no hosts in it\n");
-	expect("", "bad.yaml: no hosts in it\n");
-	expect("# nothing\n", "bad.yaml: no hosts in it\n");
+	expect("user: x\n", "bad.yaml: missing 'hosts:' section; add 'hosts:' followed by one "
+			    "indented 'NAME:' line per host\n");
+	expect("hosts: {}\n", "bad.yaml: the file lists no hosts\n");
+	expect("", "bad.yaml: the file lists no hosts\n");
+	expect("# nothing\n", "bad.yaml: the file lists no hosts\n");
 	expect("\tuser: x\n", "bad.yaml:1:1: indented with a tab; use spaces\n");
 }
 
@@ -346,10 +358,11 @@ static void mpi_mistakes_come_all_at_once_with_places(void **state)
 	assert_int_equal(o.status, -1);
 	assert_string_equal(
 		buf_text(&o.problems.text),
-		"bad.txt:1:1: 'aa:2222' could mean slots or a port; write 'aa slots=2222' or "
+		"bad.txt:1:1: 'aa:2222' is ambiguous: the number could be a slot count or a port; "
+		"write 'aa slots=2222' or "
 		"'aa port=2222'\n"
 		"bad.txt:2:4: unknown key 'slot'; did you mean 'slots'?\n"
-		"bad.txt:3:4: 'slots' is not KEY=VALUE, such as slots=2\n"
+		"bad.txt:3:4: invalid setting 'slots'; expected KEY=VALUE, such as slots=2\n"
 		"bad.txt:5:12: duplicate key 'slots'\n"
 		"bad.txt:5:4: slots: 'x' is not a whole number\n");
 	assert_string_equal(o.err.text, "'bad.txt' has 5 problems");

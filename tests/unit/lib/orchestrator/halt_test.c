@@ -127,7 +127,8 @@ static void workers_are_ended_within_the_grace_time(void **state)
 		assert_false(halt_aborts(&halt, &err));
 		halt.deadline = clock_now() + halt_leave_s(&halt);
 		assert_true(halt_aborts(&halt, &err));
-		assert_non_null(strstr(err.text, "no complete checkpoint within the grace time"));
+		assert_non_null(
+			strstr(err.text, "no checkpoint was completed within the grace period"));
 		assert_true(halt_leave_s(&halt) > 0 && halt_leave_s(&halt) < grace_s / 2);
 	}
 }

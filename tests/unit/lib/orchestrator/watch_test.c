@@ -109,7 +109,8 @@ static void hosts_without_slots_are_told_their_number_of_workers(void **state)
 	assert_string_equal(said, "");
 	listen_as(&w, &channels[1], 1);
 	log_also(NULL);
-	assert_non_null(strstr(said, "'h' has 16 cores and no `slots`: one worker runs there"));
+	assert_non_null(
+		strstr(said, "'h' has 16 cores and no `slots` setting; running one worker"));
 	for (size_t i = 0; i < 2; i++) {
 		channels[i].process.in = channels[i].process.out = channels[i].process.err = -1;
 		channel_close(&channels[i]);

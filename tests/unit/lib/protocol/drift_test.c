@@ -44,7 +44,7 @@ static void what_is_sent_comes_out_and_is_shown(void **state)
 	assert_true(!wire.failed && wire.left == 0);
 	assert_true(got.staleness == 1.25 && isnan(got.waited_s));
 	assert_string_equal(drift_show(text, sizeof(text), &got),
-			    "  staleness 1.2 (most 4)  3.0 ranks met");
+			    "  staleness 1.2 (max 4)  3.0 ranks averaged");
 	buf_release(&message);
 }
 

@@ -102,12 +102,13 @@ static void what_is_no_roster_of_this_world_is_refused(void **state)
 	(void)state;
 	refused("", WORLD, "");
 	refused("{}", WORLD, "missing plan");
-	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0,2]", "invalid host of rank 2");
-	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0]", "missing hosts of the 3 ranks");
-	refused_with("\"links\"", "\"left\"", "missing links");
+	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0,2]", "invalid host for rank 2");
+	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0]",
+		     "missing host assignments for the 3 ranks");
+	refused_with("\"links\"", "\"left\"", "missing link measurements");
 	make(&rank_plan);
 	text = print(&rank_plan);
-	refused(text, 4, "its plan is for 3 ranks, not 4");
+	refused(text, 4, "the plan is for 3 ranks, not 4");
 	free(text);
 	rank_plan_release(&rank_plan);
 }

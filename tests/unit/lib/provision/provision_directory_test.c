@@ -204,17 +204,16 @@ static void what_is_no_program_is_refused(void **state)
 	(void)state;
 	shell("mkdir -p vast/images vast/lib && touch vast/train.py vast/lib/x && "
 	      "truncate -s 600M vast/images/all");
-	expect_refusal(
-		"vast",
-		"the directory 'vast' is too large to send to hosts: 600.0 MiB in 3 files, most "
-		"of it in 'images'; name data and environments in .gitignore, as each host has "
-		"its own, or give the program a directory of its own");
+	expect_refusal("vast",
+		       "directory 'vast' is too large to upload: 600.0 MiB in 3 files, mostly in "
+		       "'images'; add datasets and virtual environments to .gitignore and install "
+		       "them on each host, or move the program to a separate directory");
 	shell("rm vast/images/all && cd vast/images && seq 20100 | xargs touch");
 	expect_refusal(
 		"vast",
-		"the directory 'vast' is too large to send to hosts: 0 B in more than 20000 "
-		"files, most of it in 'images'; name data and environments in .gitignore, as "
-		"each host has its own, or give the program a directory of its own");
+		"directory 'vast' is too large to upload: 0 B in more than 20000 "
+		"files, mostly in 'images'; add datasets and virtual environments to .gitignore "
+		"and install them on each host, or move the program to a separate directory");
 }
 
 static void a_link_to_what_a_host_lacks_is_said_there(void **state)
@@ -228,9 +227,10 @@ static void a_link_to_what_a_host_lacks_is_said_there(void **state)
 	shell("rmdir set");
 	there.plan.work = third;
 	assert_null(work_copy_update(&there.plan, "linking", &err));
-	assert_non_null(strstr(err.text, "'data' in the program's directory is a link to '/tmp/"));
-	assert_non_null(strstr(err.text, "/set', which is not on this host; copy it there, or name "
-					 "'data' in .gitignore"));
+	assert_non_null(
+		strstr(err.text, "'data' in the program's directory is a symbolic link to '/tmp/"));
+	assert_non_null(strstr(err.text, "/set', which does not exist on this host; copy the "
+					 "target to the host, or add 'data' to .gitignore"));
 	there_release(&there);
 }
 

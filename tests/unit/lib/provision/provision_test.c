@@ -126,15 +126,16 @@ static void a_host_that_cannot_be_provisioned_says_why(void **state)
 	} cases[] = {
 		{ "ForceCommand export XDG_CACHE_HOME=/dev/null; sh -c \"$SSH_ORIGINAL_COMMAND\"",
 		  "h: mkdir: cannot create directory" },
-		{ WITH("uname", "pdp11"), "h: its architecture is pdp11, for which there is no "
-					  "dstrain; leave the host out" },
+		{ WITH("uname", "pdp11"),
+		  "h: unsupported architecture pdp11; remove the host from the list" },
 		{ WITH("uname", OTHER),
-		  "run `make hosts ARCH=" OTHER "` where this one was built" },
+		  "run `make hosts ARCH=" OTHER "` in the dstrain source tree" },
 		{ WITH("getconf", "glibc 2.3"),
-		  ", and there is glibc 2.3; run `make hosts` where " },
+		  ", but the host has glibc 2.3; run `make hosts` in " },
 		{ "ForceCommand export XDG_CACHE_HOME=\"/tmp/it's\"; "
 		  "sh -c \"$SSH_ORIGINAL_COMMAND\"; rm -rf \"/tmp/it's\"",
-		  "h: its cache directory '/tmp/it's/dstrain' is not a plain absolute path" },
+		  "h: cache directory '/tmp/it's/dstrain' must be an absolute path without "
+		  "special" },
 		{ "ForceCommand echo This account is not available.; exit 1",
 		  "h: This account is not available. (the remote command: exit status 1)" },
 	};

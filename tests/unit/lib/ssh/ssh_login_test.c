@@ -204,9 +204,9 @@ static void a_machine_without_ssh_says_so(void **state)
 	set_text(&host.bind_address, "127.0.0.1");
 	ssh_close(connect_to(&host)); /* without what only ssh can do */
 	set_text(&host.identities[0], "%s/stranger", directory);
-	fails_alone(&host, "the ssh program may succeed, but is not installed");
+	fails_alone(&host, "installing the OpenSSH client (ssh) may help");
 	set_text(&host.proxy_command, "true");
-	fails_alone(&host, "node: it has a proxy command; that takes the ssh program");
+	fails_alone(&host, "node: a proxy command is configured; this requires the OpenSSH client");
 	setenv("PATH", path, 1);
 	free(path);
 	host_release(&host);
@@ -247,7 +247,7 @@ static void known_hosts_counts_as_for_ssh(void **state)
 	      " IdentityFile ~/id_ed25519\n RevokedHostKeys ~/host_ed25519.pub", "revoked");
 	shell("mv known_hosts elsewhere");
 	fails("host that is not known", server_port, " IdentityFile ~/id_ed25519",
-	      "its host key is not known");
+	      "unknown host key");
 	succeeds("host that a command knows", server_port,
 		 " IdentityFile ~/id_ed25519\n KnownHostsCommand /bin/cat ~/elsewhere");
 
@@ -381,8 +381,7 @@ static void a_second_factor_is_named(void **state)
 
 	(void)state;
 	know_the_host(port);
-	fails("key and password", port, " IdentityFile ~/id_ed25519",
-	      "has accepted a key for user '");
+	fails("key and password", port, " IdentityFile ~/id_ed25519", "accepted a key for user '");
 	process_release(&other);
 }
 

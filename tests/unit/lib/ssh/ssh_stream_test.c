@@ -100,7 +100,7 @@ static void a_command_that_hangs_is_given_up(void **state)
 							.timeout_s = 0.2 },
 				 &output, &err),
 			 -1);
-	assert_string_equal(err.text, "h: the remote command does not end in time");
+	assert_string_equal(err.text, "h: the remote command timed out");
 	assert_true(clock_now() - before < 30);
 	expect_output(ssh, "echo still here", "still here\n");
 	ssh_close(ssh);
@@ -219,7 +219,7 @@ static void an_upload_that_fails_says_why_and_leaves_nothing(void **state)
 	assert_int_equal(ssh_upload(ssh, &upload, &err), -1);
 	upload.remote_path = "relative";
 	assert_int_equal(ssh_upload(ssh, &upload, &err), -1);
-	assert_non_null(strstr(err.text, "not a plain absolute path"));
+	assert_non_null(strstr(err.text, "the path must be absolute"));
 	upload.local_path = "/nonexistent";
 	assert_int_equal(ssh_upload(ssh, &upload, &err), -1);
 	assert_non_null(strstr(err.text, "cannot open '/nonexistent'"));

@@ -25,8 +25,7 @@ static void unknown_host_keys_are_refused_with_the_way_out(void **state)
 	shell("rm -f %s", host.known_hosts[0]);
 	host.host_key_check = HOST_KEY_STRICT;
 	snprintf(scan, sizeof(scan), "ssh-keyscan -t ed25519 -p %d 127.0.0.1 >> ", server_port);
-	REFUSED(&host, "node3: its host key is not known: ssh-ed25519 SHA256:", scan,
-		host.known_hosts[0]);
+	REFUSED(&host, "node3: unknown host key: ssh-ed25519 SHA256:", scan, host.known_hosts[0]);
 	/* the command does what it says */
 	shell("%s %s 2>/dev/null", scan, host.known_hosts[0]);
 	ssh_close(connect_to(&host));
@@ -46,11 +45,10 @@ static void changed_host_keys_are_refused_with_the_way_out(void **state)
 	shell("(echo '# comment'; echo '%s' $(cat %s/id_ed25519.pub)) > %s", name, directory,
 	      host.known_hosts[0]);
 	snprintf(line, sizeof(line), "known_hosts' line 2");
-	REFUSED(&host, "node3: its host key has CHANGED", "SHA256:", line, "ssh-keygen -f", "-R",
-		name);
+	REFUSED(&host, "node3: host key has CHANGED", "SHA256:", line, "ssh-keygen -f", "-R", name);
 	shell("(printf '@revoked '; echo '%s' $(cat %s/host_ed25519.pub)) > %s", name, directory,
 	      host.known_hosts[0]);
-	REFUSED(&host, "is revoked in");
+	REFUSED(&host, "is marked as revoked in");
 	host_release(&host);
 }
 
@@ -86,12 +84,12 @@ static void known_hosts_is_read_as_ssh_reads_it(void **state)
 	ssh_close(connect_to(&host));
 	shell("echo '!*127*,[127.*]:%d' $(cat %s/host_ed25519.pub) > %s", server_port, directory,
 	      host.known_hosts[0]);
-	REFUSED(&host, "not known");
+	REFUSED(&host, "unknown host key");
 	/* without the port the same key will do, another is no change */
 	shell("echo 127.0.0.1 $(cat %s/host_ed25519.pub) > %s", directory, host.known_hosts[0]);
 	ssh_close(connect_to(&host));
 	shell("echo 127.0.0.1 $(cat %s/id_ed25519.pub) > %s", directory, host.known_hosts[0]);
-	REFUSED(&host, "not known");
+	REFUSED(&host, "unknown host key");
 	shell("echo other $(cat %s/host_ed25519.pub) > %s", directory, host.known_hosts[0]);
 	set_text(&host.host_key_alias, "other");
 	ssh_close(connect_to(&host));
@@ -111,7 +109,7 @@ static void a_pinned_key_is_the_only_one(void **state)
 	snprintf(path, sizeof(path), "%s/pin", directory);
 	assert_int_equal(file_read(&text, path, 4096, &err), 0);
 	set_text(&host.host_key, "%s", text.data);
-	REFUSED(&host, "not the one that 'host_key' pins", "ssh-ed25519 SHA256:");
+	REFUSED(&host, "does not match 'host_key'", "ssh-ed25519 SHA256:");
 	text.length = 0;
 	snprintf(path, sizeof(path), "%s/host_ecdsa.pub", directory);
 	assert_int_equal(file_read(&text, path, 4096, &err), 0);
@@ -136,7 +134,7 @@ static void refused_logins_say_what_was_tried(void **state)
 	set_text(&host.identities[0], "%s/missing", directory);
 	REFUSED(&host, "missing: no such file");
 	set_text(&host.identities[0], "%s/authorized", directory);
-	REFUSED(&host, "authorized: is a public key");
+	REFUSED(&host, "authorized: public key whose private key");
 	set_text(&host.identities[0], "%s/locked", directory);
 	REFUSED(&host, "locked: needs a passphrase", "unlock the key with: ssh-add ");
 	set_text(&host.identities[0], "%s/locked_pem", directory);
@@ -155,7 +153,7 @@ static void an_rsa_key_that_cannot_work_is_explained(void **state)
 	if (ssh_connect(&ssh, &host, &err) == 0)
 		ssh_close(ssh); /* a newer libssh2 */
 	else
-		REFUSED(&host, "id_rsa: refused", "the RSA key may be fine",
+		REFUSED(&host, "id_rsa: refused", "signs RSA keys with SHA-1",
 			"ssh-keygen -t ed25519");
 	host_release(&host);
 }
@@ -180,7 +178,7 @@ static void the_agent_unlocks_what_we_cannot(void **state)
 	set_text(&host.identities[0], "%s/locked", directory);
 	ssh_close(connect_to(&host));
 	setenv("SSH_AUTH_SOCK", "/nonexistent", 1);
-	REFUSED(&host, "agent: does not answer", "ssh-add");
+	REFUSED(&host, "agent: not responding", "ssh-add");
 	unsetenv("SSH_AUTH_SOCK");
 	shell("cd %s && . ./agent.sh >/dev/null && ssh-agent -k >/dev/null", directory);
 	host_release(&host);
@@ -198,20 +196,20 @@ static void an_unreachable_host_is_told_apart(void **state)
 	close(closed);
 	host.port = (uint16_t)port;
 	REFUSED(&host, "cannot connect to 127.0.0.1 port ", "Connection refused",
-		"does an SSH server run there");
+		"check that an SSH server is listening");
 
 	/* a server that accepts and says nothing, then one that does not even accept */
 	busy = listen_somewhere(&port);
 	host.port = (uint16_t)port;
 	host.connect_timeout_s = 0.3;
 	before = clock_now();
-	REFUSED(&host, "timed out after 0.3 s while shaking hands");
+	REFUSED(&host, "timed out after 0.3 s while performing the SSH handshake");
 	at = loopback(port);
 	first = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	second = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	connect(first, (struct sockaddr *)&at, sizeof(at));
 	connect(second, (struct sockaddr *)&at, sizeof(at));
-	REFUSED(&host, "no answer from 127.0.0.1 port ", "within 0.3 s");
+	REFUSED(&host, "connection to 127.0.0.1 port ", "timed out after 0.3 s");
 	assert_true(clock_now() - before < 30);
 	close(first);
 	close(second);
@@ -231,7 +229,7 @@ static void a_server_without_keys_is_told(void **state)
 					  "KbdInteractiveAuthentication no"));
 
 	(void)state;
-	REFUSED(&host, "h: the server accepts no keys, only password");
+	REFUSED(&host, "h: the server does not allow public key authentication, only password");
 	host_release(&host);
 	process_release(&other);
 }
@@ -274,9 +272,9 @@ static void jump_hosts_carry_sessions(void **state)
 	set_text(&host.proxy_jump, "gate");
 	host.host_key_check = HOST_KEY_STRICT;
 	shell("rm -f %s", host.known_hosts[0]);
-	REFUSED(&host, "not known", "ssh -o StrictHostKeyChecking=accept-new -J gate -p ");
+	REFUSED(&host, "unknown host key", "ssh -o StrictHostKeyChecking=accept-new -J gate -p ");
 	host.port = 1;
-	REFUSED(&host, "through jump host gate: the server refused to connect further");
+	REFUSED(&host, "through jump host gate: the server refused to forward the connection");
 	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
 	host_release(&host);
 	process_release(&inner);

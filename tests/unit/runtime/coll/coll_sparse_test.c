@@ -434,14 +434,14 @@ static void liar_body(int rank, struct net *net, void *arg)
 static void damaged_messages_name_the_peer(void **state)
 {
 	static struct lie lies[] = {
-		{ { 1, 0, 0, 0 }, 4, "4 bytes instead of pairs" },
-		{ { 101, 0, 0, 0, 0 }, 8, "101 pairs of 100" },
-		{ { 255, 255, 255, 255, 255, 255, 255, 255 }, 8, "pairs of 100" },
-		{ { 1, 0, 0, 0, 200 }, 8, "200 bytes of indices" },
+		{ { 1, 0, 0, 0 }, 4, "truncated sparse message (4 bytes)" },
+		{ { 101, 0, 0, 0, 0 }, 8, "101 of 100 elements" },
+		{ { 255, 255, 255, 255, 255, 255, 255, 255 }, 8, "of 100 elements" },
+		{ { 1, 0, 0, 0, 200 }, 8, "200 index bytes" },
 		{ { 2, 0, 0, 0, 1 }, 17, "damaged indices" },
 		{ { 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0x81 }, 13, "more than its 1" },
-		{ { 1, 0, 0, 0, 1 }, 12, "12 bytes of pairs instead of 13" },
-		{ { 1, 0, 0, 0, 1 }, 14, "14 bytes of pairs instead of 13" },
+		{ { 1, 0, 0, 0, 1 }, 12, "12 bytes, expected 13" },
+		{ { 1, 0, 0, 0, 1 }, 14, "14 bytes, expected 13" },
 	};
 
 	(void)state;

@@ -453,7 +453,7 @@ static void a_network_with_too_few_hosts_is_refused(void **state)
 	assert_int_equal(emulator_room(&ranks, "net", NULL, &problems, &err), 0);
 	assert_int_equal(ranks, 4);
 	assert_null(emulator_new("net", NULL, 5, &err));
-	assert_string_equal(err.text, "the emulated network has room for 4 ranks, not for 5");
+	assert_string_equal(err.text, "the emulated network has only 4 slots, but the run needs 5");
 	write_text("net", "hosts: many\nnic: fast\n");
 	assert_null(emulator_new("net", NULL, 1, &err));
 	assert_non_null(strstr(err.text, "net:2:6: invalid rate 'fast'"));

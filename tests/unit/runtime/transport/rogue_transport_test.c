@@ -145,8 +145,8 @@ static void frames_that_make_no_sense_end_the_connection(void **state)
 		uint64_t length;
 		const char *why;
 	} frames[] = {
-		{ MAGIC + 1, 4, "lost rank 1 (node1): sent an invalid frame" },
-		{ MAGIC, UINT64_MAX, "18446744073709551615 bytes, above the maximum" },
+		{ MAGIC + 1, 4, "lost rank 1 (node1): received an invalid frame" },
+		{ MAGIC, UINT64_MAX, "18446744073709551615 bytes, which exceeds the size limit" },
 	};
 
 	(void)state;

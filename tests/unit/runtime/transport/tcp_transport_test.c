@@ -119,11 +119,16 @@ static void change_run(struct cluster *c, struct opener *openers, int what)
 static void another_run_is_refused_by_what_differs(void **state)
 {
 	static const char *const words[][2] = {
-		{ "job differs: 9 there, 4711 here", "job differs: 4711 there, 9 here" },
-		{ "view differs: 2 there, 1 here", "view differs: 1 there, 2 here" },
-		{ "world differs: 3 there, 2 here", "world differs: 2 there, 3 here" },
-		{ "encrypt differs: 0 there, 1 here", "encrypt differs: 1 there, 0 here" },
-		{ "streams differs: 2 there, 0 here", "streams differs: 0 there, 2 here" },
+		{ "job mismatch: the peer has 9, this rank has 4711",
+		  "job mismatch: the peer has 4711, this rank has 9" },
+		{ "view mismatch: the peer has 2, this rank has 1",
+		  "view mismatch: the peer has 1, this rank has 2" },
+		{ "world size mismatch: the peer has 3, this rank has 2",
+		  "world size mismatch: the peer has 2, this rank has 3" },
+		{ "encrypt mismatch: the peer has 0, this rank has 1",
+		  "encrypt mismatch: the peer has 1, this rank has 0" },
+		{ "streams mismatch: the peer has 2, this rank has 0",
+		  "streams mismatch: the peer has 0, this rank has 2" },
 	};
 
 	(void)state;
@@ -257,7 +262,7 @@ static void a_peer_that_listens_but_does_not_answer_is_named(void **state)
 	opener_init(&opener, &c, 1);
 	opener_run(&opener, 1);
 	must_say(&opener, "no connection to rank 0 (node0) at 127.0.0.1, port ",
-		 "within 0.2s: no answer");
+		 "within 0.2s: no response");
 	close(c.env[0].listener);
 	cluster_release(&c);
 }

@@ -48,9 +48,9 @@ static void a_network_picks_the_address_within_it(void **state)
 	assert_picked(hints_of("", "127.0.0.0/8", "192.0.2.9", true), "127.0.0.1");
 	assert_picked(hints_of("", "127.0.0.1/32", "", true), "127.0.0.1");
 	assert_refused(hints_of("", "127.0.0.2/32", "", true),
-		       "no address within network '127.0.0.2/32'; this host has 127.0.0.1");
+		       "no address in network '127.0.0.2/32'; this host has 127.0.0.1");
 	assert_refused(hints_of("", "203.0.113.0/24", "192.0.2.9", true),
-		       "no address within network '203.0.113.0/24'");
+		       "no address in network '203.0.113.0/24'");
 }
 
 static void one_family_is_not_taken_for_the_other(void **state)
@@ -58,7 +58,7 @@ static void one_family_is_not_taken_for_the_other(void **state)
 	(void)state;
 	assert_picked(hints_of("", "0.0.0.0/0", "", true), "127.0.0.1");
 	assert_refused(hints_of("", "2001:db8::/32", "", true),
-		       "no address within network '2001:db8::/32'");
+		       "no address in network '2001:db8::/32'");
 }
 
 static void what_is_no_network_is_refused(void **state)
@@ -70,7 +70,7 @@ static void what_is_no_network_is_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++)
-		assert_refused(hints_of("", wrong[i], "", true), "; write it as 10.0.0.0/24");
+		assert_refused(hints_of("", wrong[i], "", true), "; use CIDR notation");
 }
 
 static void loopback_is_for_one_machine_only(void **state)
@@ -111,7 +111,7 @@ static void a_foreign_data_addr_is_refused_without_nat(void **state)
 {
 	(void)state;
 	assert_refused(hints_of("203.0.113.7", "", "198.51.100.1", false),
-		       "cannot listen on '203.0.113.7', which is on no interface");
+		       "cannot listen on '203.0.113.7': no interface has this address");
 }
 
 static void a_public_address_outside_the_network_is_not_dialled(void **state)
