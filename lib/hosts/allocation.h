@@ -1,4 +1,4 @@
-/* Hosts that a batch system has given to the job that we run in. */
+/* Discovers the hosts that a batch scheduler has allocated to the current job. */
 #ifndef DSTRAIN_LIB_HOSTS_ALLOCATION_H
 #define DSTRAIN_LIB_HOSTS_ALLOCATION_H
 
@@ -9,18 +9,18 @@ struct error;
 struct hosts;
 
 /*
- * The hosts of a job of Slurm, PBS, LSF, OAR or Grid Engine with its slots, as --hosts takes them;
- * caller frees. Says in one line where they are from. NULL outside of a job, and after a warning if
- * what the batch system says cannot be read. `before` (may be NULL) has the hosts of an earlier
- * run: NULL, too, if they were this machine or are among those of the job. With `others`, NULL for
- * a job on this machine alone.
+ * Returns the hosts and slots of the current Slurm, PBS, LSF, OAR or Grid Engine job in --hosts
+ * syntax, and logs their origin; the caller frees. Returns NULL outside a job, or after a warning
+ * if the scheduler's variables are invalid. `before` (may be NULL) lists the hosts of an earlier
+ * run; the result is also NULL if that run was local or its hosts are all in this job. If `others`
+ * is set, the result is NULL for a job that has only this machine.
  */
 char *allocation_hosts(const struct hosts *before, bool others);
-/* The same for a job of Slurm alone. NULL and err outside of one; caller frees. */
+/* Returns the hosts of the current Slurm job; the caller frees. NULL and err outside a job. */
 char *allocation_slurm(struct error *err);
-/* The same for a job of any of them. */
+/* Like allocation_slurm, for any supported scheduler. */
 char *allocation_any(struct error *err);
-/* Slots of a host in the Slurm job that we run in; 0: it has no such host. */
+/* Returns a host's slot count in the current Slurm job, or 0 if the host is not in the job. */
 uint64_t allocation_slots(const char *name);
 
 #endif

@@ -14,12 +14,12 @@ struct host_names {
 	size_t count;
 };
 
-/* Adds the names of "node[01-04,07]", the form of batch systems, also with several brackets; a
- * single name if there are none, or for an address: "[2001:db8::5]". */
+/* Expands a Slurm-style host list such as "node[01-04,07]", which may have several bracket groups.
+ * A plain name or a bracketed address such as "[2001:db8::5]" adds a single name. */
 int host_names_expand(struct host_names *out, const char *text, struct error *err);
-int host_names_refuse(struct error *err); /* says that there are too many; always returns -1 */
-/* Cuts off the text before the next comma outside brackets, without blanks around it. *next is NULL
- * after the last one. */
+int host_names_refuse(struct error *err); /* sets a "too many hosts" error; returns -1 */
+/* Returns the next comma-separated item, trimmed; commas in brackets do not separate items. Sets
+ * *next to NULL after the last item. */
 char *host_names_cut(char **next);
 void host_names_release(struct host_names *names);
 

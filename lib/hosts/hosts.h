@@ -13,8 +13,8 @@ struct error;
 struct problems;
 struct ssh_answers;
 
-/* The program that connects: by default libssh2, where that cannot log in, the user's ssh, and
- * where that fails within a Slurm job, srun. */
+/* The client that connects to a host. AUTO tries libssh2, then the user's OpenSSH client, and then,
+ * inside a Slurm job, srun. */
 enum host_client {
 	HOST_CLIENT_AUTO,
 	HOST_CLIENT_LIBSSH2,
@@ -22,85 +22,84 @@ enum host_client {
 	HOST_CLIENT_SRUN,
 	HOST_CLIENT_MPIRUN
 };
-extern const char *const host_client_words[]; /* by these numbers; then NULL */
+extern const char *const host_client_words[]; /* indexed by enum host_client; NULL-terminated */
 
 enum host_key_check { HOST_KEY_STRICT, HOST_KEY_ACCEPT_NEW, HOST_KEY_NO_CHECK };
 
 /*
- * One host, with the settings for its name in the user's SSH configuration already applied. Texts
- * are owned; NULL means not given, and so does a list without items. Files are paths without "~",
- * tokens or variables; one may be missing, which ssh ignores.
+ * A host, with the user's SSH configuration already applied. Strings are owned; NULL or an empty
+ * list means unset. Paths have "~", tokens and variables expanded. As in ssh, missing files are
+ * ignored.
  */
 struct host {
-	char *name;    /* as the user wrote it; in all messages, and what `ssh NAME` takes */
+	char *name;    /* as the user wrote it; used in messages and passed to ssh */
 	bool local;    /* this machine, without SSH; the fields up to `slots` are unset */
-	char *address; /* to connect to: a name or a numeric address */
+	char *address; /* host name or IP address to connect to */
 	char *user;    /* never NULL for SSH hosts */
 	uint16_t port;
 	int address_family; /* AF_INET, AF_INET6, or AF_UNSPEC for both */
 	char *bind_address; /* local end of the connection */
 
-	/* Key files that the user named, in order: a private key, or a public one whose private
-	 * half the agent has. None: the usual files, such as ~/.ssh/id_ed25519. */
+	/* Configured key files, in order: private keys, or public keys whose private key is in the
+	 * agent. If empty, default files such as ~/.ssh/id_ed25519 are used. */
 	char **identities;
 	size_t identity_count;
-	bool agent_only;      /* IdentityFile none: no key files, not even the usual ones */
-	bool identities_only; /* of the agent's keys, only those of the key files above */
-	char *identity_agent; /* its socket; "none": no agent; NULL: that of SSH_AUTH_SOCK */
-	char **certificates;  /* that the user named. None: IDENTITY-cert.pub for each key file */
+	bool agent_only;      /* IdentityFile none: use no key files, not even defaults */
+	bool identities_only; /* offer only agent keys that match the files above */
+	char *identity_agent; /* agent socket; "none": no agent; NULL: $SSH_AUTH_SOCK */
+	char **certificates;  /* if empty, IDENTITY-cert.pub for each key file */
 	size_t certificate_count;
-	char *public_key_algorithms; /* for logging in, as "a,b" in order; NULL: any */
+	char *public_key_algorithms; /* "a,b" in order of preference; NULL: any */
 
-	char **known_hosts; /* of the user, in order; the first one gets new keys. None: the usual
-			     * ones in ~/.ssh. "/dev/null" stands for no file. */
+	char **known_hosts; /* the user's files; new keys go to the first. If empty, the defaults in
+			       ~/.ssh. "/dev/null" means no file. */
 	size_t known_hosts_count;
-	char **global_known_hosts; /* read after those. None: the usual ones in /etc/ssh */
+	char **global_known_hosts; /* read next; if empty, the defaults in /etc/ssh */
 	size_t global_known_hosts_count;
-	bool hash_known_hosts; /* write names of new hosts as hashes */
+	bool hash_known_hosts; /* hash the names of newly added hosts */
 	char *host_key_alias;  /* the host's name in known_hosts, without a port */
 	char *host_key;	       /* pinned: "ssh-ed25519 AAAA..." or "SHA256:..." */
 	enum host_key_check host_key_check;
-	char *host_key_algorithms; /* "a,b" in order; NULL: any, those of known keys first */
+	char *host_key_algorithms; /* "a,b" in order; NULL: any, known key types first */
 
 	/* At most one of these two is set. */
-	char *proxy_jump;    /* "user@host:port[,...]", in the order of the connection */
-	char *proxy_command; /* for a shell, "%" tokens replaced; its stdin and stdout lead to the
-			      * host */
-	char *control_path;  /* socket of ssh's shared connections, which may not exist */
+	char *proxy_jump;    /* "user@host:port[,...]", in connection order */
+	char *proxy_command; /* shell command, as ProxyCommand, with "%" tokens expanded */
+	char *control_path;  /* OpenSSH control socket; may not exist */
 	enum host_client client;
 	double connect_timeout_s;
-	double patience_s; /* longest wait while a run cannot reach it; 0: none. Set by commands */
+	double patience_s; /* longest outage that a run tolerates; 0: none. Set by commands */
 
 	size_t slots;	 /* workers to start; at least 1 */
-	bool one_slot;	 /* for want of a number: one worker, however many cores there are */
-	char *network;	 /* CIDR: the worker binds its address within it */
-	char *data_addr; /* or exactly this one */
+	bool one_slot;	 /* slots was not configured and defaults to one worker */
+	char *network;	 /* CIDR subnet in which the worker binds an address */
+	char *data_addr; /* exact address to bind instead */
 	char **env;	 /* "NAME=value" */
 	size_t env_count;
 	char *group;  /* site, rack or NULL */
-	char *python; /* program that runs scripts there; may begin with "~/" */
-	char *gpus;   /* numbers of those to use: "0,2"; "": none */
+	char *python; /* interpreter for scripts; may begin with "~/" */
+	char *gpus;   /* GPU indices, as "0,2"; "": none */
 	struct owner owner;
 };
 
 struct hosts {
 	struct host *entries;
 	size_t count;
-	size_t *index; /* hash table of hosts_add: places in `entries` plus one */
+	size_t *index; /* hash table for hosts_add: indices into `entries`, plus one */
 	size_t index_size;
-	bool adds_up; /* a repeated host adds slots, as for mpirun; else it is an error */
-	struct ssh_answers *answers; /* while loading: settings of the SSH configuration */
-	enum host_client client;     /* while loading: the one of all; auto: not given */
-	bool only_names;	     /* while loading: add no hosts yet, but note them for ssh */
+	bool adds_up; /* a repeated host adds slots, as in mpirun, instead of being an error */
+	struct ssh_answers *answers; /* while loading: SSH configuration lookups */
+	enum host_client client;     /* while loading: client for all hosts; auto: unset */
+	bool only_names;	     /* first loading pass: only collect names for `ssh -G` */
 };
 
-/* `spec` is a path or an inline form. All errors of a file are reported at once to `problems`, with
- * file:line:column; then, and for a missing file, the result is -1 with err set. */
+/* Loads hosts from `spec`, a path or an inline list. Adds every error in a file to `problems`, with
+ * file:line:column. Returns -1 and sets err if there are errors or the file is missing. */
 int hosts_load(struct hosts *out, const char *spec, struct problems *problems, struct error *err);
-/* Reads "user@name:port", with the settings for the name in ~/.ssh/config, as ssh does. */
+/* Parses "user@name:port" and applies ~/.ssh/config, as ssh does. */
 int host_target(struct host *out, const char *target, struct error *err);
 size_t hosts_slots(const struct hosts *hosts); /* the world size */
-bool hosts_remote(const struct hosts *hosts);  /* any of them */
+bool hosts_remote(const struct hosts *hosts);  /* true if any host is remote */
 /* Prints native YAML for the run directory, which loads back to the same hosts. */
 void hosts_print(const struct hosts *hosts, struct buf *out);
 const char *host_family_word(const struct host *host); /* "inet", "inet6" or "any" */

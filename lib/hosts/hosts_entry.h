@@ -1,4 +1,4 @@
-/* Internal to the hosts*.c files: makes hosts from a name and its settings. */
+/* Internal to the hosts*.c files: builds hosts from a name and its settings. */
 #ifndef DSTRAIN_LIB_HOSTS_HOSTS_ENTRY_H
 #define DSTRAIN_LIB_HOSTS_HOSTS_ENTRY_H
 
@@ -8,20 +8,20 @@ struct error;
 struct host;
 struct hosts;
 
-enum { HOST_SLOTS = 4096 }; /* the most of one host */
+enum { HOST_SLOTS = 4096 }; /* maximum slots per host */
 
 /*
- * Adds the host called `name`, or all of "node[01-08,11]", with the settings in `given` ("slots",
- * "env.A", ...; consumed: entries are added and marked), those in ssh_config, and the defaults.
- * Errors go to `problems`, each line once.
+ * Adds the host `name`, or every host in a range such as "node[01-08,11]". Settings come from
+ * `given` ("slots", "env.A", ...), then ssh_config, then the defaults. Modifies `given` by adding
+ * and marking entries. Adds errors to `problems`, once per line.
  */
 void hosts_add(struct hosts *hosts, const char *name, struct place place, struct settings *given,
 	       struct problems *problems);
 
-/* Fills in *host, which has its name, from all its settings and the defaults. */
+/* Fills in *host, whose name is already set, from its settings and the defaults. */
 void hosts_options_read(struct host *host, struct settings *given, struct problems *problems);
 
-/* Reads the text of a YAML or MPI hosts file into `hosts`. `path` stands for it in problems. */
+/* Parses the text of a YAML or MPI hosts file into `hosts`. `path` labels error messages. */
 int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *path,
 		    struct problems *problems, struct error *err);
 

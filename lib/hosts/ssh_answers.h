@@ -1,5 +1,5 @@
-/* Settings that the SSH configuration has for the hosts of a file. ssh itself is asked for them, in
- * parallel, and once for all hosts that the same lines apply to. */
+/* Resolves the SSH configuration for the hosts of a file. Runs `ssh -G` in parallel, once for each
+ * set of hosts that match the same configuration lines. */
 #ifndef DSTRAIN_LIB_HOSTS_SSH_ANSWERS_H
 #define DSTRAIN_LIB_HOSTS_SSH_ANSWERS_H
 
@@ -15,20 +15,20 @@ struct ssh_given;
 /* Zeroed is valid. */
 struct ssh_answers {
 	struct ssh_lines lines;
-	struct error failure; /* of reading them; "": none */
-	char *ssh; /* path of the program; NULL: not installed, so that our reading counts */
+	struct error failure; /* error from reading the lines; "": none */
+	char *ssh;	      /* path of ssh; NULL: not installed, so the built-in parser is used */
 	struct ssh_answer *entries;
 	size_t count;
-	char *told; /* the last message of ssh */
+	char *told; /* last error message from ssh */
 };
 
 /* Reads the configuration. */
 void ssh_answers_open(struct ssh_answers *answers);
-/* True if it pays to name all hosts by ssh_answers_note, and then to call ssh_answers_ask. */
+/* True if lookups should be batched: call ssh_answers_note for every host, then ssh_answers_ask. */
 bool ssh_answers_wanted(const struct ssh_answers *answers);
 void ssh_answers_note(struct ssh_answers *answers, const struct ssh_given *given);
 void ssh_answers_ask(struct ssh_answers *answers);
-/* Adds the settings for a host. A message that came for another host already is no failure. */
+/* Adds a host's settings to `out`. An error already reported for another host is not repeated. */
 int ssh_answers_find(struct ssh_answers *answers, const struct ssh_given *given,
 		     struct settings *out, struct error *err);
 void ssh_answers_release(struct ssh_answers *answers);

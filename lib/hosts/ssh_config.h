@@ -1,5 +1,4 @@
-/* Settings that the SSH configuration has for a host, with the keys of a hosts file; see
- * ssh_config(5). */
+/* Converts a host's SSH configuration to hosts file settings; see ssh_config(5). */
 #ifndef DSTRAIN_LIB_HOSTS_SSH_CONFIG_H
 #define DSTRAIN_LIB_HOSTS_SSH_CONFIG_H
 
@@ -11,19 +10,18 @@ struct ssh_given {
 	const char *name, *user, *port, *address;
 };
 
-/* Settings for machines without ssh: our own reading of the lines, which must outlive the settings.
- */
+/* Built-in parser for machines without ssh. The lines must outlive the settings. */
 void ssh_config_read(struct settings *out, const struct ssh_lines *lines,
 		     const struct ssh_given *given);
 
-/* Adds the setting of a line, if it has one that we use and the first such line did not set it. */
+/* Adds a line's setting if dstrain uses it and no earlier line has set it. */
 void ssh_config_take(struct settings *settings, const struct ssh_line *line);
-/* Replaces the tokens of HostName, which ssh itself does before it prints one. */
+/* Expands the tokens in HostName, as `ssh -G` does before printing it. */
 void ssh_config_expand_address(struct settings *settings, const char *name);
-/* Replaces tokens, variables and "~" as ssh does, and leaves out what only names the default. */
+/* Expands tokens, variables and "~" as ssh does, and drops settings that equal the default. */
 void ssh_config_finish(struct settings *settings, const struct ssh_given *given, const char *home);
 
-/* "%" and this stand for "%C" of OpenSSH before 9.7, which does not count the jump host. */
+/* "%" followed by this byte means "%C" of OpenSSH before 9.7, whose hash omits the jump host. */
 enum { SSH_TOKEN_OLD_HASH = 1 };
 
 char *ssh_login_name(void); /* caller frees */

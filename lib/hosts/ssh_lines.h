@@ -1,5 +1,4 @@
-/* Lines of the user's SSH configuration, those of included files in their place; see
- * ssh_config(5). */
+/* The lines of the user's SSH configuration, with Include files expanded; see ssh_config(5). */
 #ifndef DSTRAIN_LIB_HOSTS_SSH_LINES_H
 #define DSTRAIN_LIB_HOSTS_SSH_LINES_H
 
@@ -13,10 +12,10 @@ struct error;
 enum { SSH_INCLUDE_DEPTH = 16 };
 
 struct ssh_line {
-	char **words; /* [0] is the keyword; none: a file begins here */
+	char **words; /* [0] is the keyword; empty at the start of a file */
 	size_t count;
-	const char *rest; /* the text after the keyword, as it is written */
-	int depth;	  /* number of Include lines around it */
+	const char *rest; /* the text after the keyword, verbatim */
+	int depth;	  /* Include nesting depth */
 	struct place place;
 };
 
@@ -24,18 +23,18 @@ struct ssh_line {
 struct ssh_lines {
 	struct ssh_line *entries;
 	size_t count;
-	char *file; /* the only file that counts, as for `ssh -F`; NULL: the usual ones */
+	char *file; /* the only file to read, as with `ssh -F`; NULL: the default files */
 	char *home; /* "~" */
-	/* Only ssh itself knows which lines count: there are conditions, or what it reads otherwise
-	 * than we do. */
+	/* Only ssh can evaluate these lines: they have Match conditions, or syntax that the
+	 * built-in parser may read differently. */
 	bool unclear;
-	bool final;   /* ssh reads them again for the HostName that it has found */
-	char **texts; /* owned: what the lines point to */
+	bool final;   /* ssh makes a second pass with the resolved HostName */
+	char **texts; /* owned strings that the lines point into */
 	size_t text_count;
 };
 
-/* Reads the files as ssh finds them, or $DSTRAIN_SSH_CONFIG alone where that is set. Missing ones
- * are fine; unreadable ones and unfinished quotes are errors. */
+/* Reads the files that ssh would read, or only $DSTRAIN_SSH_CONFIG if it is set. Missing files are
+ * ignored; unreadable files and unterminated quotes are errors. */
 int ssh_lines_read(struct ssh_lines *out, struct error *err);
 void ssh_lines_release(struct ssh_lines *lines);
 
@@ -45,12 +44,12 @@ struct ssh_cursor {
 	bool active[SSH_INCLUDE_DEPTH + 1];
 };
 
-/* Next line with a setting for the host called `name`; NULL after the last one. Of the conditions,
- * only `Match all` and `Match final all` hold. */
+/* Returns the next line that applies to the host `name`, or NULL at the end. The only Match
+ * conditions treated as true are `Match all` and `Match final all`. */
 const struct ssh_line *ssh_lines_next(const struct ssh_lines *lines, struct ssh_cursor *cursor,
 				      const char *name);
 
-/* `*` and `?` as in host patterns. */
+/* Matches a host pattern with the wildcards `*` and `?`. */
 bool ssh_pattern_match(const char *pattern, const char *text);
 
 #endif

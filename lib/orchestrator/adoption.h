@@ -11,12 +11,12 @@ struct provision_files;
 struct survivors;
 
 struct adoption {
-	struct survivors *survivors; /* its mark names the run */
-	const struct hosts *hosts;   /* borrowed like those of a view */
+	struct survivors *survivors; /* its mark identifies the run */
+	const struct hosts *hosts;   /* borrowed until the survivors are released */
 	const struct provision_files *files;
 	size_t fanout;
-	struct control_server *server; /* served meanwhile; may be NULL */
-	bool *reached;		       /* out: [hosts->count] the host answered */
+	struct control_server *server; /* served during adoption; may be NULL */
+	bool *reached;		       /* out: [hosts->count] the host was reachable */
 };
 
 /* Looks for workers on all slots of the hosts, and adds them to the survivors. Call it from the

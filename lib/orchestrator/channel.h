@@ -21,59 +21,61 @@ enum { CHANNEL_TAIL = 10, CHANNEL_POLLS = 3 };
 struct channel {
 	const struct host *host; /* borrowed */
 	struct ssh *ssh;	 /* borrowed; NULL for a local worker */
-	const char *checksum;	 /* of the program there; borrowed; NULL for a local worker */
-	const char *mark;	 /* mark of the run; borrowed; see struct host_session */
+	const char *checksum;	 /* of the remote binary; borrowed; NULL for a local worker */
+	const char *mark;	 /* run marker; borrowed; see struct host_session */
 	struct process process;
 	uint32_t first_rank, ranks;
 	char *log_path;		  /* NULL: none */
-	int log;		  /* descriptor; stderr of the worker goes there */
-	char *tail[CHANNEL_TAIL]; /* its last lines, oldest first; NULL: fewer */
-	struct buf line;	  /* the incomplete last one */
+	int log;		  /* descriptor that receives the worker's stderr */
+	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
+	struct buf line;	  /* incomplete last line */
 	struct control_reader reader;
 	struct buf out;	    /* to be written; empty when done */
 	size_t written;	    /* bytes of `out` already written */
 	double heard;	    /* clock_now of the last byte received */
-	double asked;	    /* clock_now when its host was last asked for its silence */
-	double starved_s;   /* added to its heartbeat timeout: it waits for a processor */
+	double asked;	    /* clock_now of the last reachability check of its host */
+	double starved_s;   /* extra heartbeat timeout, granted while it is starved of CPU */
 	enum outage outage; /* state of the link to its host */
-	bool cut;	    /* while it was silent, its host did not answer either */
-	bool behind;	    /* received frames are still to be handled */
+	bool cut;	    /* its host was unreachable while the worker was silent */
+	bool behind;	    /* received frames are waiting to be handled */
 	bool ended;	    /* its stdout is closed */
-	bool failed;	    /* it reported a failure of its own, or ended too early */
+	bool failed;	    /* it reported a local failure, or exited too early */
 	struct control_hello hello;
 	struct control_beat beat;
 	struct process_status status; /* valid once `gone` */
 	bool gone;
-	double unwanted;	/* clock_now when its host's owner began to need it; 0: does not */
-	bool left;		/* it has left its view, and waits for the plan of another one */
-	struct view_kept *kept; /* [kept_count] what its ranks have kept since; owned */
+	double unwanted;	/* clock_now when the host's owner reclaimed the host; 0: never */
+	bool left;		/* it has left its view and is waiting for the next plan */
+	struct view_kept *kept; /* [kept_count] state retained by its ranks; owned */
 	uint32_t kept_count;
-	bool detached; /* it was told to wait as an orphan, and is not to be killed */
-	bool fetched;  /* its hello was skipped to fetch its state: it joins no further view */
+	bool detached; /* it was ordered to wait as an orphan and must not be killed */
+	bool fetched;  /* its hello was skipped to fetch its state; it cannot join another view */
 };
 
-/* Takes ownership of the process; makes the log file at `log_path` (copied; NULL: none). */
+/* Takes ownership of the process and creates the log file at `log_path` (copied; NULL: none). */
 int channel_open(struct channel *channel, const char *log_path, struct error *err);
 /* Heartbeat timeout in seconds, after which the worker counts as lost. */
 double channel_patience(const struct channel *channel);
-/* Answer of a silent worker's host. */
+/* Result of checking the host of a silent worker. */
 struct channel_answer {
-	bool answers;  /* over the network */
-	bool cut;      /* it did not, at least once */
-	bool runnable; /* the worker waits for a processor */
+	bool answers;  /* the host is reachable */
+	bool cut;      /* the host was unreachable at least once */
+	bool runnable; /* the worker is waiting for a CPU */
 };
-/* Blocks for two seconds if the host is lost, for more if it is busy: heartbeats have to go on. */
+/* Checks a silent worker's host. Blocks for two seconds if the host is down, and longer if it is
+ * busy, so another thread must send heartbeats meanwhile. */
 struct channel_answer channel_ask(const struct channel *channel);
-/* With that answer: true if the worker lives, or may: its link is waited for. If that was down, and
- * is back, blocks until the worker's output arrives, for a second at most; if the worker waits for
- * a processor, gives it more time. */
+/* Given that result, returns true if the worker is alive or its link may still recover. If the link
+ * has just recovered, blocks up to a second for the worker's output. Extends the timeout of a
+ * worker that is starved of CPU. */
 bool channel_lives(struct channel *channel, const struct channel_answer *answer);
-/* The link to a silent worker's host is down or, if it `answers`, was: true if it is waited for. */
+/* Handles an ongoing link outage, or one that has just ended. True if the run should keep waiting.
+ */
 bool channel_await_link(struct channel *channel, bool answers);
-/* After its hello: checks that it runs the program that it was sent. */
+/* Verifies, after the worker's hello, that it runs the binary that was uploaded. */
 int channel_check_program(struct channel *channel, const char *cache_dir, struct error *err);
-/* Warns and returns true if the kernels differ: bit-identical results need the same ones
- * everywhere. */
+/* Warns and returns true if two workers use different CPU kernels, which prevents bit-identical
+ * results. */
 bool channel_compare(const struct channel *first, const struct channel *other);
 /* Fills CHANNEL_POLLS entries (fd -1 for those not in use). */
 void channel_polls(const struct channel *channel, struct pollfd *polls);
@@ -82,19 +84,19 @@ void channel_move(struct channel *channel, const struct pollfd *polls);
 /* Reads available input, to be handled later; never blocks. */
 void channel_hear(struct channel *channel);
 void channel_push(struct channel *channel);	 /* writes pending output; never blocks */
-void channel_end_input(struct channel *channel); /* the worker gets end of file */
-/* Gives up the connection to a remote worker, which keeps its state and waits to be adopted. */
+void channel_end_input(struct channel *channel); /* closes the worker's stdin */
+/* Drops the connection to a remote worker, which keeps its state and waits to be adopted. */
 void channel_detach(struct channel *channel);
-/* Waits for the end of the process; false if the deadline came first. */
+/* Waits for the process to exit; false on timeout. */
 bool channel_reap(struct channel *channel, double deadline);
-/* Returns 1 if the OOM killer has acted on the host since the worker's last heartbeat, 0 if not, -1
- * if unknown. Asks over SSH, for a second at most. */
+/* Returns 1 if the OOM killer has run on the host since the worker's last heartbeat, 0 if not, and
+ * -1 if unknown. Queries the host over SSH, for at most a second. */
 int channel_starved(const struct channel *channel);
-/* Tries to kill the remaining workers within a second, except those that have left their view;
- * over SSH with a further command. */
+/* Tries to kill the remaining workers within a second, except those that have left their view.
+ * Remote workers are killed by a separate SSH command. */
 void channels_kill(struct channel *channels, size_t count);
 /* Prepares a worker that has left its view for the next one, with the log of its new rank. */
 int channel_renew(struct channel *channel, const char *log_path, struct error *err);
-void channel_close(struct channel *channel); /* zeroed is fine */
+void channel_close(struct channel *channel); /* accepts a zeroed channel */
 
 #endif

@@ -1,4 +1,4 @@
-/* Workers on a host that its owner needs. */
+/* Evicts workers from a host that its owner has reclaimed. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_EVICTION_H
 #define DSTRAIN_LIB_ORCHESTRATOR_EVICTION_H
 
@@ -7,10 +7,10 @@
 struct channel;
 struct host;
 
-/* From now on the host's workers have a few seconds to leave. */
+/* Starts the grace period of a few seconds in which the host's workers must leave. */
 void eviction_begin(struct channel *channels, size_t count, const struct host *host);
-/* Kills those that are late: at idle priority a step may never end. Workers on other hosts have
- * kept the state of the run; if there are none, they may take their time. */
+/* Kills workers whose grace period has expired, because a step at idle priority may never finish.
+ * Spares them if no worker on another host holds the state of the run. */
 void eviction_insist(struct channel *channels, size_t count);
 
 #endif

@@ -6,10 +6,8 @@
 
 #include "lib/orchestrator/supervise.h"
 
-#define FAILURE_BLAME_S                                                                         \
-	2.0		   /* time after a failure for the worker that caused it to be detected \
-			    */
-#define FAILURE_REAP_S 1.0 /* time for the exit status of ended workers */
+#define FAILURE_BLAME_S 2.0 /* time to wait for the root cause of a failure */
+#define FAILURE_REAP_S	1.0 /* time to wait for a worker's exit status */
 
 struct channel;
 struct error;
@@ -17,9 +15,9 @@ struct watch;
 
 /* True if a worker that has not ended exceeds its heartbeat timeout. */
 bool failure_is_silent(const struct watch *w, const struct channel *channel);
-/* Checks all workers after a poll. Blocks while it asks the host of a silent one. */
+/* Checks all workers after a poll. Blocks while checking the host of a silent worker. */
 void failure_detect(struct watch *w);
-/* True once there is a failure, and its cause has had time to show. */
+/* True once a failure has occurred and its root cause has had time to be reported. */
 bool failure_is_certain(struct watch *w);
 /* Returns FAILED or LOST, with the cause in `err`. Reports lost hosts to an elastic run. */
 enum supervise_end failure_blame(struct watch *w, struct error *err);

@@ -1,4 +1,4 @@
-/* Early end of a run: on request, by signal or at a time limit, with its deadline. */
+/* Stops a run early, on request, on a signal or at a time limit, and enforces the grace period. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_HALT_H
 #define DSTRAIN_LIB_ORCHESTRATOR_HALT_H
 
@@ -8,30 +8,30 @@
 
 struct error;
 
-/* Zeroed except for the first two. */
+/* Set the first two fields and zero the rest. */
 struct halt {
-	double usual_s;	    /* default grace time */
-	bool launched;	    /* the run has launched programs instead of training */
-	bool holding;	    /* the run finishes the step, saves a checkpoint, and ends */
-	bool abort;	    /* the run ends now */
-	double deadline;    /* time of the end, while holding */
-	double grace_s;	    /* grace time that set the deadline */
-	struct trial trial; /* time that a checkpoint needs */
-	double ends;	    /* time at which the limit of training is reached; 0: no limit */
+	double usual_s;	    /* default grace period */
+	bool launched;	    /* the run executes launched programs instead of training */
+	bool holding;	    /* graceful stop: finish the step, save a checkpoint and exit */
+	bool abort;	    /* stop immediately */
+	double deadline;    /* end of the grace period, while holding */
+	double grace_s;	    /* grace period that set the deadline */
+	struct trial trial; /* estimated checkpoint transfer time */
+	double ends;	    /* time at which the training time limit expires; 0: no limit */
 	double signalled;   /* time of the last signal; 0: none */
 };
 
-/* Handles a signal if one came (stop.h). Before training has begun, any signal aborts; after that,
- * a second interrupt within a second. */
+/* Handles a pending signal (stop.h). Before training begins, any signal aborts the run; afterwards,
+ * only a second interrupt within a second does. */
 void halt_take_signal(struct halt *halt, bool begun);
-/* Handles a request to stop like SIGTERM; grace_s NAN: the default. */
+/* Handles a stop request like SIGTERM. A grace_s of NAN selects the default. */
 void halt_ask(struct halt *halt, bool begun, double grace_s, bool now);
-/* Ends the run as on request, so that it can go on with other hosts. */
+/* Stops the run gracefully so that it can resume on a different set of hosts. */
 void halt_pause(struct halt *halt);
-/* True if the run has to end now: on request, or because only the time that workers need to exit is
- * left. err has the reason. */
+/* True if the run must abort now, either on request or because the grace period leaves only enough
+ * time for workers to exit. Sets err to the reason. */
 bool halt_aborts(const struct halt *halt, struct error *err);
-/* True if all ranks have to hold: on request, or at the time limit. */
+/* True if all ranks must pause, on request or at the time limit. */
 bool halt_is_due(const struct halt *halt);
 double halt_leave_s(const struct halt *halt); /* time for workers to exit, while holding */
 

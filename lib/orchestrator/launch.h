@@ -1,5 +1,5 @@
-/* Launches a run: connects to hosts, provisions them, starts a worker per slot, and supervises them
- * to the end. */
+/* Launches a run: connects to the hosts, provisions them, starts one worker per slot, and
+ * supervises the workers until they exit. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_LAUNCH_H
 #define DSTRAIN_LIB_ORCHESTRATOR_LAUNCH_H
 
@@ -20,26 +20,26 @@ struct launch {
 	const struct provision_files *files;
 	const struct rundir *rundir; /* NULL: no logs are kept */
 	const char *recipe;	     /* resolved, as text */
-	bool threads;		     /* the transport wants all ranks as threads of one process */
-	size_t fanout;		     /* hosts to set up at once */
+	bool threads;		     /* the transport runs all ranks as threads of one process */
+	size_t fanout;		     /* hosts to set up in parallel */
 	const struct control_bench *bench; /* NULL: none */
-	const char *probe;		   /* as of struct control_plan; NULL: none */
-	const char *plan;		   /* as of struct control_plan; NULL: none */
-	/* Workers of the last view, which are used again, and then those that have left this one;
-	 * NULL: the run does not outlive its hosts. */
+	const char *probe;		   /* see struct control_plan; NULL: none */
+	const char *plan;		   /* see struct control_plan; NULL: none */
+	/* In: workers of the previous view, to be reused. Out: workers that left this view. NULL if
+	 * the run is not elastic. */
 	struct survivors *survivors;
-	double orphans_s; /* as of struct control_plan, like the next */
+	double orphans_s; /* this field and the next: see struct control_plan */
 	bool outlives;
 	bool resumes;	    /* an earlier start of the run may have left processes on the hosts */
-	uint64_t inherited; /* step that survivors have kept, to start from; 0: a checkpoint's */
+	uint64_t inherited; /* step of the survivors' state to start from; 0: use a checkpoint */
 	bool replicated;    /* all ranks have the same weights after each step */
-	bool evaluated, saved; /* as of struct view_state_source */
+	bool evaluated, saved; /* see struct view_state_source */
 	/* Set by the caller, except the workers and their plan, which launch fills in. */
 	struct supervise supervise;
 };
 
-/* Blocks until the run has ended and no worker is left, except survivors. FAILED if workers could
- * not be started: `report` has the problems of all hosts, `err` the first. */
+/* Blocks until the run has ended and all workers except survivors have exited. Returns FAILED if
+ * workers could not be started; `report` then lists every host's error, and `err` has the first. */
 enum supervise_end launch(struct launch *launch, struct error *err);
 
 #endif

@@ -1,4 +1,4 @@
-/* Decides how long a host is waited for whose link is down. */
+/* Decides how long to wait for a host whose link is down. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_OUTAGE_H
 #define DSTRAIN_LIB_ORCHESTRATOR_OUTAGE_H
 
@@ -7,11 +7,11 @@
 enum outage {
 	OUTAGE_NONE,
 	OUTAGE_DOWN, /* the host could not be reached */
-	OUTAGE_BACK, /* it can again, but its connection has not gone on yet */
+	OUTAGE_BACK, /* the host is reachable again, but its connection has not resumed yet */
 };
 
-/* After `silent_s` without a message: returns the length of the silence at which the host has to be
- * asked again, or 0 if it is lost. `answers`: it can be reached now. */
+/* Given `silent_s` seconds without a message and the host's current reachability, returns the
+ * silence duration at which to check again, or 0 if the host is lost. */
 double outage_wait(enum outage *outage, bool answers, double silent_s, double patience_s);
 
 #endif

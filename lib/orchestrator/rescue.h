@@ -1,6 +1,6 @@
 /*
- * Writes a checkpoint from the state that workers have kept between two views. It needs no data,
- * no script and no connection between hosts, so it also works when no view can start.
+ * Writes a checkpoint from the state that workers retain between two views. This needs no data,
+ * script or connection between hosts, so it works even when no new view can start.
  */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_RESCUE_H
 #define DSTRAIN_LIB_ORCHESTRATOR_RESCUE_H
@@ -16,14 +16,14 @@ struct survivors;
 struct rescue {
 	struct survivors *survivors;
 	struct collect *collect;
-	struct control_server *server; /* served meanwhile; may be NULL */
-	bool replicated;	       /* else the checkpoint gets the mean of the ranks' weights */
-	uint64_t step;		       /* of the checkpoint */
+	struct control_server *server; /* served during the rescue; may be NULL */
+	bool replicated;	       /* if false, the checkpoint averages the ranks' weights */
+	uint64_t step;		       /* checkpoint step */
 	double elapsed_s;
 };
 
-/* Dismisses the workers afterwards; one that did not answer keeps waiting as an orphan. A signal
- * cancels it. */
+/* Shuts the workers down afterwards; an unresponsive worker keeps waiting as an orphan. A signal
+ * cancels the rescue. */
 int rescue_run(const struct rescue *rescue, struct error *err);
 
 #endif

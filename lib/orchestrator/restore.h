@@ -22,13 +22,13 @@ struct restore_env {
 };
 
 /*
- * Rank 0 gets the model and broadcasts it. Per-rank state goes to its rank if the checkpoint has as
- * many ranks. If not, compression residuals are redistributed: rank r of `world` gets the sum of
- * those of r, r + world, r + 2 world, ..., if any.
+ * Rank 0 receives the model and broadcasts it. If the world size is unchanged, each rank receives
+ * its own state. Otherwise compression residuals are redistributed: rank r receives the sum of the
+ * residuals of former ranks r, r + world, r + 2 world, and so on.
  */
 struct restore *restore_new(const struct restore_env *env);
-/* Fills the channels' buffers with the next pieces, as far as those before have left. Returns 1
- * once there are no more, 0 if there are. */
+/* Refills the channels' buffers with the next chunks as they drain. Returns 1 when everything has
+ * been queued, and 0 if chunks remain. */
 int restore_send(struct restore *restore, struct error *err);
 void restore_free(struct restore *restore); /* may be NULL */
 

@@ -1,4 +1,4 @@
-/* Status of a run as members of a JSON object, the same during the run and after it. */
+/* Formats the status of a run as JSON, with the same fields during and after the run. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_STATUS_H
 #define DSTRAIN_LIB_ORCHESTRATOR_STATUS_H
 

@@ -25,8 +25,8 @@ struct heartbeat;
 enum supervise_end {
 	SUPERVISE_DONE,	   /* all steps done, last checkpoint on disk */
 	SUPERVISE_STOPPED, /* ended early, after a checkpoint */
-	SUPERVISE_ABORTED, /* by a second signal, or at the end of the grace time */
-	SUPERVISE_FAILED,  /* a rank reported an error of its own */
+	SUPERVISE_ABORTED, /* by a second signal, or when the grace period expired */
+	SUPERVISE_FAILED,  /* a rank reported a local error */
 	SUPERVISE_LOST,	   /* a rank or host was lost */
 };
 
@@ -36,21 +36,22 @@ typedef int supervise_measured(void *arg, const struct control_frame *frame, str
 /* Ways to end a view, so that hosts can join or leave the run. */
 enum supervise_pause {
 	SUPERVISE_GO_ON,
-	SUPERVISE_SAVE, /* they end after a checkpoint, as on request */
-	SUPERVISE_LEAVE /* they keep their state for the next view */
+	SUPERVISE_SAVE, /* workers exit after a checkpoint, as on a stop request */
+	SUPERVISE_LEAVE /* workers keep their state in memory for the next view */
 };
 
-/* Callbacks of a run that outlives its hosts. Its workers leave the view when one is lost. */
+/* Callbacks of an elastic run. When a worker is lost, the remaining workers leave the view. */
 struct supervise_elastic {
 	enum supervise_pause (*pauses)(void *arg);
-	/* Called when training begins. `alone`: a script trains by itself, without checkpoints. */
+	/* Called when training begins. `alone`: a script runs its own loop, without checkpoints. */
 	void (*begun)(void *arg, bool alone);
-	void (*tell)(void *arg, struct json *status); /* adds the hosts that are lost, and others */
-	/* A host failed to start or to go on with its workers. `answers`: it said so itself. */
+	void (*tell)(void *arg, struct json *status); /* adds membership, such as lost hosts */
+	/* A host's workers failed to start or continue. `answers`: the host is still reachable. */
 	void (*lost)(void *arg, const struct host *host, bool answers, const char *why);
-	/* A worker reported an error before the first step. True: other hosts can train instead. */
+	/* A worker reported an error before the first step. Returns true if training can continue
+	 * on the other hosts. */
 	bool (*rejected)(void *arg, const struct host *host, const char *why);
-	/* The owner of a host needs it. Its workers have to leave. */
+	/* The owner has reclaimed a host, so its workers must leave. */
 	void (*owned)(void *arg, const struct host *host, const char *why);
 	void *arg;
 };
@@ -58,8 +59,8 @@ struct supervise_elastic {
 struct supervise {
 	struct channel *channels; /* [count], in rank order */
 	size_t count;
-	/* Plan for all workers; per worker, the first_rank, ranks, network, data_addr, cache_dir
-	 * come from `plan_of`. */
+	/* Fills in the plan of one worker, including first_rank, ranks, network, data_addr and
+	 * cache_dir. */
 	void (*plan_of)(void *arg, size_t channel, struct control_plan *plan);
 	void *arg;
 	uint32_t world;
@@ -68,19 +69,19 @@ struct supervise {
 	struct programs *programs;   /* launched instead of training; NULL: none */
 	struct collect *collect;
 	const char *restore_dir; /* a checkpoint's directory, or NULL */
-	/* Its manifest; without restore_dir, the figures of the state that workers have kept. NULL:
-	 * there is neither. */
+	/* The checkpoint's manifest or, without restore_dir, a description of the workers'
+	 * in-memory state. NULL when starting from scratch. */
 	const struct manifest *restore;
-	supervise_measured *measured; /* NULL: none; else the five members above are NULL */
+	supervise_measured *measured; /* may be NULL; if set, the five fields above are NULL */
 	void *measured_arg;
 	double seconds; /* time limit of training; 0: none */
-	double save_s;	/* time between checkpoints; 0: ranks write them by themselves */
-	double grace_s; /* grace time after a stop request, for a checkpoint and the exit */
+	double save_s;	/* checkpoint interval; 0: the ranks schedule checkpoints */
+	double grace_s; /* grace period for saving a checkpoint and exiting after a stop request */
 	struct control_server *server; /* NULL: no control clients */
 	void (*begun)(void *arg);      /* called once, when training begins; may be NULL */
 	void *begun_arg;
-	/* Connects the worker of a channel to a rank whose port is closed for it, by a local port;
-	 * NULL: cannot. */
+	/* Opens a relay from a worker to a rank that it cannot reach directly, and returns the
+	 * relay's port on the worker's host. NULL if relaying is unavailable. */
 	int (*detour)(void *arg, const struct channel *from, const struct channel *to,
 		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
 		      struct error *err);

@@ -1,6 +1,6 @@
 /*
- * Workers that have left a view of a run (see lib/protocol/view.h) and wait for the next one, and
- * the connections to their hosts. They get heartbeats until then.
+ * Workers that have left a view of a run (see lib/protocol/view.h) and are waiting for the next,
+ * with the connections to their hosts. They keep receiving heartbeats while they wait.
  */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_SURVIVORS_H
 #define DSTRAIN_LIB_ORCHESTRATOR_SURVIVORS_H
@@ -25,32 +25,33 @@ struct survivors {
 	struct channel *channels; /* [count] */
 	size_t count;
 	struct heartbeat *heartbeat; /* serves the channels; NULL: there are none */
-	char mark[17];		     /* of all workers of the run; "": none was started */
+	char mark[17];		     /* run marker shared by all workers; "": none was started */
 };
 
-/* Adds the workers that have left their view, and the sessions of hosts that answer. The others
- * stay. */
+/* Takes over the workers that have left their view and the sessions of reachable hosts. The caller
+ * keeps the rest. */
 void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 		    struct channel *channels, size_t count);
-/* Moves the session with a host to *out, if there is one. */
+/* Moves the session for out->host to *out, if there is one. */
 void survivors_give_session(struct survivors *survivors, struct host_session *out);
 /* Moves the worker with the newest state on that host to *out; false: there is none left. */
 bool survivors_give_worker(struct survivors *survivors, const struct host *host,
 			   struct channel *out);
-/* The newest step that a worker on these hosts (NULL: on any) has kept; 0: none has. */
+/* Returns the latest step retained by a worker on these hosts (NULL: any host), or 0. */
 uint64_t survivors_step(const struct survivors *survivors, const struct hosts *hosts);
 /* Stops the heartbeats, so that the caller can use the channels. */
 void survivors_hold(struct survivors *survivors);
-/* After survivors_hold: the best state on the host of that name (NULL: on any), and its worker. */
+/* Returns the best state on the named host (NULL: any host), and its worker. Call it after
+ * survivors_hold. */
 const struct view_kept *survivors_newest(const struct survivors *survivors, const char *host,
 					 struct channel **worker);
-void survivors_dismiss(struct survivors *survivors); /* ends the workers */
-void survivors_release(struct survivors *survivors); /* and the sessions */
+void survivors_dismiss(struct survivors *survivors); /* shuts the workers down */
+void survivors_release(struct survivors *survivors); /* also closes the sessions */
 
 /*
- * Decides how the ranks of a view get what was kept of the last one, from what each of its workers
- * reported. `replicated`: all ranks had the same weights after each step. Returns the step to go on
- * from, or 0 if none has kept its state.
+ * Decides, from the workers' reports, which retained state each rank of the next view starts from.
+ * `replicated`: all ranks had the same weights after each step. Returns the step to resume from, or
+ * 0 if no worker has retained state.
  */
 uint64_t survivors_divide(struct view_state_source *out, const struct channel *channels,
 			  size_t count, uint32_t world, bool replicated);

@@ -1,4 +1,4 @@
-/* Shared by the files that supervise workers: the state of their ranks, and of the run. */
+/* Supervisor state of a run and its ranks, shared by the files that supervise workers. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_WATCH_H
 #define DSTRAIN_LIB_ORCHESTRATOR_WATCH_H
 
@@ -18,7 +18,7 @@ struct supervise;
 struct seat {
 	struct control_address address;
 	bool listening, ready, held, done;
-	bool suspended; /* its launched program */
+	bool suspended; /* its launched program is suspended */
 	uint64_t held_step;
 };
 
@@ -31,26 +31,26 @@ struct watch {
 	bool started, holding;	 /* START was sent; HOLD was sent, to stop */
 	bool saving;		 /* HOLD was sent, for a checkpoint */
 	bool leaving;		 /* HOLD was sent, to leave the view */
-	bool breaking;		 /* a rank is lost, and the others leave the view at once */
-	double saved;		 /* time of START, then of the last such HOLD */
-	uint64_t due;	   /* step of the checkpoint that synchronous ranks write next; or last */
-	double arrived;	   /* time at which the last checkpoint was still on its way */
-	uint64_t complete; /* step of the newest checkpoint, when changes were last heeded */
+	bool breaking;		 /* a rank was lost, so the others leave the view immediately */
+	double saved;		 /* time of START or of the last HOLD for a checkpoint */
+	uint64_t due;	   /* step of the next checkpoint of synchronous ranks, or of the last */
+	double arrived;	   /* last time at which a checkpoint transfer was in progress */
+	uint64_t complete; /* latest checkpoint step when pending changes were last applied */
 	double polled;	   /* time of the last poll */
-	bool moved;	   /* it found messages of workers, or their ends */
+	bool moved;	   /* the last poll found worker messages or exits */
 	struct halt halt;
 	struct straggler straggler;
-	double cut;		 /* last message of a host that was cut off since; 0: none is */
+	double cut;		 /* time of the last message from a now unreachable host; 0: none */
 	double failed;		 /* time of the first failure; 0: none */
-	bool asynchronous;	 /* ranks have no common steps */
-	bool kernels_differ;	 /* warned about, once */
-	bool own_failure;	 /* a rank reported an error of its own */
-	bool diverged;		 /* and that was a loss or weights that are not finite */
+	bool asynchronous;	 /* ranks do not step in lockstep */
+	bool kernels_differ;	 /* the warning has been logged */
+	bool own_failure;	 /* a rank reported a local error */
+	bool diverged;		 /* that error was a non-finite loss or weight */
 	bool rejected;		 /* a host cannot join, and the run continues without it */
 	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;	 /* a rank reported that a peer is lost */
 	struct error failure;	 /* the failure to report */
-	struct channel *failing; /* the worker that reported it; NULL: it is the orchestrator's */
+	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */
 };
 
 /* Records the time of a failure. */
@@ -60,11 +60,11 @@ void watch_fail_here(struct watch *w, const struct error *why);
 /* Records an invalid message from a worker as its failure. */
 void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why);
 void watch_tell_all(struct watch *w, enum control_type type);
-/* Sends more of the checkpoint, if there is one, and START after its end. */
+/* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
-/* After a loss: completes the figures of the steps that the others have kept. */
+/* After a rank is lost, finalizes the metrics of the steps that the survivors retained. */
 void watch_settle(struct watch *w);
-/* Handles a message of a worker. */
+/* Handles a message from a worker. */
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err);
 

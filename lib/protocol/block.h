@@ -21,7 +21,7 @@ enum {
 	BLOCK_CHANNELS = 8, /* maximum number of SSH channels that carry one upload */
 };
 
-#define BLOCK_MESSAGE UINT32_MAX /* in place of a file's index */
+#define BLOCK_MESSAGE UINT32_MAX /* file index that marks a JSON message */
 #define BLOCK_STALL_S 30.0	 /* a transfer fails if no block arrives for this long */
 
 struct block {
@@ -36,7 +36,7 @@ struct block_packer {
 	double debt_s; /* time spent compressing that waiting for the link has not yet justified */
 };
 
-/* Appends a block of at most BLOCK_BYTES, whose payload is not compressed yet. */
+/* Appends a block of at most BLOCK_BYTES, given with an uncompressed payload. */
 void block_put(struct buf *out, struct block_packer *packer, const struct block *block);
 /* Reports the time that writing a block took. */
 void block_packer_waited(struct block_packer *packer, double seconds);

@@ -21,14 +21,14 @@ struct error;
 enum { CONTROL_VERSION = 2, CONTROL_LARGEST = 1 << 24, CONTROL_CHUNK = 1 << 18 };
 enum { CONTROL_KEY_BYTES = 32 };
 
-/* On each host, of all users: a file "0", "1", ... for each slot, which its worker has locked
- * (flock). Its line has the owner of struct control_plan, the rank's GPU number and "host=NAME".
- * $DSTRAIN_SLOTS replaces the directory. */
+/* Per-host directory shared by all users, with one file per slot ("0", "1", ...) that its worker
+ * locks with flock. Each file holds control_plan.owner, the rank's GPU index and "host=NAME".
+ * $DSTRAIN_SLOTS overrides the directory. */
 #define CONTROL_SLOTS_DIR "/tmp/dstrain-slots"
 
 #define CONTROL_FETCH_WEIGHTS (UINT64_C(1) << 32)
 
-#define CONTROL_BEAT_S	 0.5 /* longest silence of either side */
+#define CONTROL_BEAT_S	 0.5 /* heartbeat interval, in both directions */
 #define CONTROL_SILENT_S 3.0 /* silence after which a worker counts as lost */
 
 enum control_type {
@@ -38,48 +38,48 @@ enum control_type {
 	CONTROL_READY,	   /* struct control_ready; the rank waits for START */
 	CONTROL_STEP,	   /* struct control_step */
 	CONTROL_EVAL,	   /* struct control_step, of an evaluation */
-	CONTROL_FILE,	   /* struct control_chunk; both ways: checkpoints, and restoring them */
+	CONTROL_FILE,	   /* struct control_chunk; in both directions, to save or restore */
 	CONTROL_FILES_END, /* u64 step: this rank's part of the checkpoint is complete */
 	CONTROL_HELD,	   /* u64 step: answer to HOLD; the rank will not begin that step */
 	CONTROL_DONE,	   /* u64 step: steps completed */
-	CONTROL_FAILED,	   /* struct control_failure */
-	CONTROL_BEAT,	   /* worker's carries struct control_beat; the orchestrator's is empty */
-	CONTROL_ROW,	   /* struct control_row, of a bench; from rank 0 */
+	CONTROL_FAILED,	   /* u64 step: reply to HOLD; the rank will not begin that step */
+	CONTROL_BEAT,	   /* struct control_beat from a worker; empty from the orchestrator */
+	CONTROL_ROW,	   /* struct control_row: a benchmark result; from rank 0 */
 	CONTROL_SURVEY,	   /* text: progress of a probe, as JSON; from rank 0 */
 	CONTROL_TRIAL,	   /* see trial.h; from rank 0 */
-	CONTROL_STATE,	   /* struct straggler_state, while it lasts long */
+	CONTROL_STATE,	   /* struct straggler_state, sent during a slow step */
 	CONTROL_CLASSES,   /* u64 step, then class_scores of an evaluation; before its EVAL */
-	CONTROL_SUSPENDED, /* u64 pid of the rank's launched program; 0: it goes on */
+	CONTROL_SUSPENDED, /* u64 pid of the rank's suspended program; 0: it has resumed */
 	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
-	CONTROL_OWNER,	   /* text: why the host's owner needs it; from its first worker */
-	CONTROL_OUT, /* what the ranks have kept (view.h), after BREAK: the worker executes itself
-		      * anew, and sends a hello next */
+	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
+	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes
+			itself and sends a new hello */
 
 	/* orchestrator to worker */
 	CONTROL_PLAN,  /* struct control_plan */
 	CONTROL_PEERS, /* u32 count, then a struct control_address each, in rank order */
 	CONTROL_START, /* empty; after the files to restore */
-	CONTROL_HOLD,  /* empty: name a step that this rank has not begun, and do not begin it */
-	CONTROL_UNTIL, /* u64 step: run up to there, checkpoint and end */
-	CONTROL_LAST,  /* the same, but as if there were no more steps: evaluate, too */
-	CONTROL_SAVE,  /* u64 step: checkpoint there, and go on; ends the hold, too */
-	CONTROL_BREAK, /* u64 step: leave this view there; UINT64_MAX: at once, as a peer is lost */
-	CONTROL_ABORT, /* empty: end now */
-	/* empty: this connection is given up; keep the state and wait to be adopted */
+	CONTROL_HOLD,  /* empty: pause before a step not yet begun, and report it with HELD */
+	CONTROL_UNTIL, /* u64 step: train until that step, save a checkpoint and exit */
+	CONTROL_LAST,  /* like UNTIL, but treat the step as the last and evaluate too */
+	CONTROL_SAVE,  /* u64 step: save a checkpoint at that step and continue; ends HOLD */
+	CONTROL_BREAK, /* u64 step: leave the view at that step; UINT64_MAX: immediately */
+	CONTROL_ABORT, /* empty: exit immediately */
+	/* empty: the connection is being dropped; keep the state and wait to be adopted */
 	CONTROL_DETACH,
-	/* u64, between views: send the files of the kept state of that former rank, then FILES_END.
-	 * With CONTROL_FETCH_WEIGHTS added, only the weights. */
+	/* u64 former rank, between views: send that rank's retained state as files, then FILES_END.
+	   With CONTROL_FETCH_WEIGHTS added, send only the weights. */
 	CONTROL_FETCH,
 
-	/* both ways: a worker asks for a relay, and gets its port on the host. u64: bits 0 to 15:
-	 * the port, or in the request the size of lost packets; 16 to 31: the connection; 32 to 47:
-	 * the peer */
+	/* u64, in both directions: a worker requests a relay and receives its local port. Bits 0 to
+	   15: the port, or in a request the size of lost packets; 16 to 31: the connection index;
+	   32 to 47: the peer */
 	CONTROL_DETOUR,
 	CONTROL_TYPES
 };
 
-/* As the connection of CONTROL_DETOUR: the rank cannot dial the peer, to which this is forwarded.
- */
+/* Connection index in CONTROL_DETOUR that reports a failed direct connection; forwarded to the
+ * peer. */
 enum { CONTROL_DETOUR_REPORT = 0xffff };
 
 struct control_frame {
@@ -89,14 +89,14 @@ struct control_frame {
 	size_t length;
 };
 
-/* Identity of a worker. Texts are owned. */
+/* Identity of a worker. Strings are owned. */
 struct control_hello {
-	uint32_t version; /* CONTROL_VERSION; the rest is only read if equal to ours */
+	uint32_t version; /* CONTROL_VERSION; on a mismatch, the rest is not read */
 	char *release;	  /* release of dstrain, for messages */
 	char *digest;	  /* checksum of the program, or its build ID on the same host */
 	char *machine;	  /* "x86_64" */
 	char *address;	  /* address of the host's SSH server; "" without SSH */
-	char *kernel;	  /* matrix product kernel: results of kernels differ in the last digits */
+	char *kernel;	  /* GEMM kernel; results of different kernels differ in the last digits */
 	char *kills_file; /* see limit_kills_file */
 	uint32_t pid, cores;
 	uint64_t memory_bytes;
@@ -111,32 +111,32 @@ struct control_bench {
 	uint64_t iterations;		  /* iterations per size; 0: the ranks choose */
 };
 
-/* Task of a worker process. Texts are owned. */
+/* Task of a worker process. Strings are owned. */
 struct control_plan {
 	char *recipe; /* resolved, as text */
 	char *schema; /* JSON: stored schema to load the data with; "": derive it from the data */
 	uint64_t job, start_step;
-	uint32_t view, world, first_rank, ranks; /* this process runs ranks of them */
-	uint32_t host_first, host_ranks;	 /* ranks on its host, with those of others */
+	uint32_t view, world, first_rank, ranks; /* `ranks`: count in this process */
+	uint32_t host_first, host_ranks;	 /* ranks on this host, across all workers */
 	unsigned char key[CONTROL_KEY_BYTES];
 	char *network, *data_addr; /* "" if not given */
 	char *dialled, *towards;   /* as in struct address_hints */
-	char *relayed;	 /* for each rank, '1' if its host needed the relay to this one, else '0' */
+	char *relayed;	 /* per rank: '1' if its host needed a relay to this host, else '0' */
 	char *cache_dir; /* data files are CACHE/data/DIGEST; "" on this machine */
 	char *work; /* ID of the working directory, CACHE/work/ID; on this machine, job.snapshot */
-	char **paths, **digests; /* [files] of data files, as the recipe names them */
+	char **paths, **digests; /* [files] data files, with paths as in the recipe */
 	uint32_t files;
 	bool loopback_allowed; /* all ranks are on one machine */
-	char *owner; /* "USER@MACHINE JOB PID": job of that user's queue, or "-"; orchestrator */
-	double patience_s; /* longest outage of a link that the run survives; 0: a few seconds */
+	char *owner; /* "USER@MACHINE JOB PID": queue job or "-", and the orchestrator's pid */
+	double patience_s; /* longest link outage that the run tolerates; 0: a few seconds */
 	struct control_bench bench;
 	char *probe;	  /* JSON: probe of the links instead of training; "": none */
 	char *plan;	  /* JSON: communication plan and its links; "": none */
-	struct best best; /* of the checkpoint to resume from */
+	struct best best; /* best evaluation in the checkpoint to resume from */
 	bool elastic;	  /* another view may follow: ranks keep their state for it */
-	uint64_t run;	  /* a number for all views */
+	uint64_t run;	  /* run ID, constant across views */
 	double orphans_s; /* longest wait after losing contact with the orchestrator; 0: none */
-	bool outlives;	  /* workers also wait if the orchestrator has ended */
+	bool outlives;	  /* workers wait even if the orchestrator has exited */
 	struct view_state_source state_source;
 };
 
@@ -149,19 +149,19 @@ struct control_address {
 struct control_ready {
 	uint64_t parameters, samples, test_samples, steps, steps_per_epoch;
 	char *loss;	   /* name, owned */
-	bool accuracy;	   /* applies to this loss */
-	uint64_t labels;   /* targets of one sample, which steps count */
+	bool accuracy;	   /* accuracy is defined for this loss */
+	uint64_t labels;   /* targets per sample; step counts are in targets */
 	bool asynchronous; /* ranks report their own steps, not in lockstep */
-	double sums_s;	   /* time per step in which layers wait for sums over all ranks */
+	double sums_s;	   /* time per step that layers spend in cross-rank reductions */
 	double mean_loss;  /* test loss of always predicting the training mean; NAN: classification
 			    */
-	char *notes;	   /* on the data, a line each; owned, NULL: none */
-	char *device;	   /* name of the rank's GPU, owned; "": the processor */
-	char *software;	   /* versions that a script runs with, owned; "": there is no script */
+	char *notes;	   /* notes on the data, one per line; owned, NULL: none */
+	char *device;	   /* name of the rank's GPU, owned; "": CPU */
+	char *software;	   /* versions of a script's Python and libraries, owned; "": no script */
 	/* Accuracy of always predicting the most frequent class; NAN: there are no classes. */
 	double majority_accuracy;
 	uint64_t majority_class;
-	char *classes; /* names, a JSON array; owned, "": numbers; rank 0 knows them */
+	char *classes; /* JSON array of names, from rank 0; owned, "": classes are numbered */
 	/* Variance of the test labels; NAN: classification. */
 	double label_variance;
 };
@@ -177,12 +177,12 @@ struct control_step {
 	double level;	/* level of an adaptive compressor; 0: none */
 	double epsilon; /* privacy loss of differentially private messages so far; 0: none */
 	struct drift drift;
-	struct best best; /* evaluations up to this one; the same on all ranks */
+	struct best best; /* best evaluation so far; the same on all ranks */
 };
 
-/* Measurement of one size. */
+/* Benchmark result for one vector size. */
 struct control_row {
-	uint64_t bytes, count;	    /* as in the table */
+	uint64_t bytes, count;	    /* vector size in bytes and elements */
 	uint64_t iterations, wrong; /* number of wrong elements, on all ranks */
 	double seconds;		    /* time of the slowest rank, median over the iterations */
 };
@@ -197,13 +197,13 @@ struct control_chunk {
 struct control_failure {
 	bool lost_peer; /* a peer was lost, which is probably the cause */
 	bool killed;	/* its program was killed, and may be started again */
-	bool diverged;	/* the loss or the weights are not finite */
+	bool diverged;	/* the loss or the weights are NaN or infinite */
 	char *text;	/* owned */
 };
 
 struct control_beat {
-	uint64_t resident_bytes, available_bytes; /* used by the process, free memory */
-	uint64_t kills;				  /* number of kills in its kills_file */
+	uint64_t resident_bytes, available_bytes; /* process RSS, and free host memory */
+	uint64_t kills;				  /* OOM kill count, from kills_file */
 };
 
 /* Appends a frame with this payload. */
@@ -211,7 +211,7 @@ void control_put(struct buf *out, enum control_type type, unsigned rank, const v
 		 size_t length);
 
 void control_put_hello(struct buf *out, const struct control_hello *hello);
-/* `out` should be secret, and so should the `in` of the reader that receives the plan. */
+/* The plan contains the run's key: mark `out`, and the receiving reader's `in`, as secret. */
 void control_put_plan(struct buf *out, const struct control_plan *plan);
 void control_put_address(struct buf *out, unsigned rank, const struct control_address *address);
 void control_put_peers(struct buf *out, const struct control_address *peers, uint32_t count);
@@ -229,7 +229,7 @@ void control_put_beat(struct buf *out, const struct control_beat *beat);
 void control_put_row(struct buf *out, unsigned rank, const struct control_row *row);
 void control_put_survey(struct buf *out, unsigned rank, const char *text);
 
-/* Payloads back to structs; -1 and err if the payload is malformed, nothing is owned then. */
+/* Decode payloads. On a malformed payload, they return -1, set err and allocate nothing. */
 int control_get_hello(struct control_hello *out, const struct control_frame *frame,
 		      struct error *err);
 int control_get_plan(struct control_plan *out, const struct control_frame *frame,
@@ -260,7 +260,7 @@ void control_address_release(struct control_address *address);
 /* Splits a stream into frames. Zeroed is valid. */
 struct control_reader {
 	struct buf in;
-	size_t from;  /* start of the next frame, without the one being handled */
+	size_t from;  /* start of the next frame, excluding the frame being handled */
 	size_t taken; /* bytes of the last frame returned */
 	bool begun;   /* the first frame was seen */
 };

@@ -11,7 +11,7 @@ struct json;
 
 /* Totals over the evaluation set. Losses are in the unit of the labels. */
 struct eval_sums {
-	bool validation; /* these data also select the model */
+	bool validation; /* this split is also used for model selection */
 	bool regression; /* implied by a mean_loss */
 	uint64_t samples;
 	double loss;	       /* mean */
@@ -21,7 +21,7 @@ struct eval_sums {
 	size_t majority_class;
 	double majority_accuracy;	    /* NAN: no classes */
 	const struct class_scores *classes; /* may be NULL */
-	const struct json *names;	    /* of the classes; NULL: they are numbered */
+	const struct json *names;	    /* class names; NULL: classes are numbered */
 };
 
 /* Coefficient of determination. Constant labels give 1 if the MSE is 0, and otherwise 0. */

@@ -1,5 +1,5 @@
-/* Plan for workers: the communication plan, its links, and the host of each rank. JSON, as in
- * struct control_plan. */
+/* The communication plan, link measurements and rank placement, sent to workers as JSON in struct
+ * control_plan. */
 #ifndef DSTRAIN_LIB_PROTOCOL_RANK_PLAN_H
 #define DSTRAIN_LIB_PROTOCOL_RANK_PLAN_H
 
@@ -10,7 +10,7 @@ struct buf;
 struct error;
 struct hosts;
 
-/* All owned. Zeroed is valid, and no plan. */
+/* All fields are owned. Zeroed is valid and means no plan. */
 struct rank_plan {
 	struct plan plan;
 	struct links links;

@@ -1,4 +1,4 @@
-/* Finds the straggler that other ranks wait for, from their reports on long steps, and logs it. */
+/* Identifies and logs the straggler that other ranks are waiting for, from their status reports. */
 #ifndef DSTRAIN_LIB_PROTOCOL_STRAGGLER_H
 #define DSTRAIN_LIB_PROTOCOL_STRAGGLER_H
 
@@ -11,10 +11,10 @@ struct error;
 
 #define STRAGGLER_S 2.0 /* seconds of computing or waiting before a rank reports it */
 
-/* A rank that computes its step, or waits for others. */
+/* Status of a rank that is computing a step or waiting for other ranks. */
 struct straggler_state {
 	bool computes;
-	uint64_t step;	/* from 1; 0: it gets ready */
+	uint64_t step;	/* from 1; 0: still initializing */
 	double seconds; /* duration so far */
 };
 
@@ -26,7 +26,7 @@ struct straggler {
 		unsigned rank;
 		double seen; /* clock_now */
 	} slow, waits;
-	double said; /* seconds of the last line */
+	double said; /* duration shown in the last log message */
 };
 
 void straggler_put(struct buf *out, unsigned rank, const struct straggler_state *state);

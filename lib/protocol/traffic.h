@@ -9,7 +9,7 @@ struct buf;
 struct json;
 struct wire;
 
-/* Bytes, unless said otherwise. */
+/* All fields are in bytes, except `coordinates`. */
 struct traffic {
 	uint64_t payload, header, control; /* sent; see net_bytes */
 	uint64_t payload_fp32;		   /* size of the payload without compression */

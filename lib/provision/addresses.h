@@ -1,4 +1,4 @@
-/* Addresses of hosts that only the orchestrator knows: those at which SSH reaches them. */
+/* Resolves the addresses at which SSH reaches the hosts, as hints for the workers. */
 #ifndef DSTRAIN_LIB_PROVISION_ADDRESSES_H
 #define DSTRAIN_LIB_PROVISION_ADDRESSES_H
 
@@ -6,7 +6,7 @@
 
 struct host_sessions;
 
-/* Sets `address` of each open session that has none yet, `width` at once; may block on DNS. */
+/* Sets any missing `address` of the open sessions, `width` in parallel; may block on DNS. */
 void addresses_resolve(struct host_sessions *sessions, size_t width);
 /* The hints of struct address_hints for host i; borrowed, "" if unknown. */
 const char *addresses_dialled(const struct host_sessions *sessions, size_t i);

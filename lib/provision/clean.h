@@ -10,15 +10,15 @@ struct error;
 struct host;
 
 enum clean_kind {
-	CLEAN_PROGRAM,	/* program in the cache */
+	CLEAN_PROGRAM,	/* cached dstrain binary */
 	CLEAN_DATA,	/* data file in the cache, complete or not */
 	CLEAN_SNAPSHOT, /* copy of the user's directory, for one run */
 	CLEAN_SOCKET,	/* stale socket, without a listener */
 	CLEAN_WORKER,	/* orphaned worker: its run is gone */
-	CLEAN_BUSY,	/* a worker of an active run: its host is left unchanged */
-	CLEAN_ORPHAN,	/* the same for a worker that waits for another orchestrator */
-	CLEAN_LEASE,	/* the same for a worker on another host that shares the cache */
-	CLEAN_KEPT,	/* a file in the cache that is not proven to be dstrain's */
+	CLEAN_BUSY,	/* worker of an active run; its host is left unchanged */
+	CLEAN_ORPHAN,	/* like BUSY, for a worker that is waiting to be adopted */
+	CLEAN_LEASE,	/* like BUSY, for a worker on another host that shares the cache */
+	CLEAN_KEPT,	/* file in the cache that dstrain may not have created */
 	CLEAN_KINDS
 };
 
@@ -38,13 +38,13 @@ struct clean_result {
 
 struct clean_order {
 	bool dry;   /* only list */
-	bool force; /* also on a host with an active run */
+	bool force; /* clean even hosts with an active run */
 };
 
 /*
- * Runs one script on the host, over SSH or, for a local one, with /bin/sh here (from the main
- * thread only). The script touches only files that dstrain created, and processes that execute
- * our file, by their start time. Needs no installation on the host.
+ * Runs one cleanup script on the host, over SSH or, for a local host, with /bin/sh (main thread
+ * only). The script touches only files that dstrain created and processes that run the cached
+ * binary, identified by pid and start time. Nothing needs to be installed on the host.
  */
 int clean_host(const struct host *host, const struct clean_order *order, struct clean_result *out,
 	       struct error *err);

@@ -23,7 +23,7 @@ struct code_file {
 	struct buf content;
 	char digest[DIGEST_HEX];
 	bool executable;
-	bool is_output; /* listed in N.written: the file in the directory applies */
+	bool is_output; /* listed in N.written, so the live file is used instead */
 };
 
 /* Zeroed is valid and empty. */
@@ -38,7 +38,7 @@ struct code_snapshot {
 struct code_source {
 	char *directory; /* NULL: the job has a built-in model */
 	char *program;	 /* name of the script or command within it; may be NULL */
-	bool is_script;	 /* the program is included even if it is ignored */
+	bool is_script;	 /* include the program even if .gitignore matches it */
 };
 
 /* Reads the files that directory_list finds, those nearest to the root first, up to the limits.
@@ -51,12 +51,12 @@ const struct code_file *code_snapshot_find(const struct code_snapshot *snapshot,
 size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct code_source *source,
 			     struct buf *names);
 
-/* Stores the snapshot as the newest of a run, and sets its path. */
+/* Stores the snapshot as the run's newest, and sets its path. */
 int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, struct error *err);
 /* Loads and verifies the newest snapshot of a run. out->path is NULL if the run has none. */
 int code_snapshot_load(struct code_snapshot *out, const char *run_dir, struct error *err);
 
-/* A single file in the format of lib/protocol/snapshot.h, for a run that starts later. */
+/* Pack a snapshot into one file (lib/protocol/snapshot.h), for a run that starts later. */
 void code_file_put(const struct code_file *file, struct buf *part);
 void code_snapshot_pack(const struct code_snapshot *snapshot, struct buf *out);
 int code_snapshot_unpack(struct code_snapshot *out, const char *path, struct error *err);

@@ -1,4 +1,4 @@
-/* Files of a user's directory that belong to its program: without what .gitignore names. */
+/* Lists the files in a program's directory, honouring .gitignore. */
 #ifndef DSTRAIN_LIB_PROVISION_DIRECTORY_H
 #define DSTRAIN_LIB_PROVISION_DIRECTORY_H
 
@@ -7,9 +7,9 @@
 
 struct error;
 
-enum { DIRECTORY_FILES = 20000 }; /* as many are enough for a program */
+enum { DIRECTORY_FILES = 20000 }; /* maximum number of files */
 
-/* Paths within the directory, sorted, each once. Zeroed is valid and empty. */
+/* Relative paths, sorted and unique. Zeroed is valid and empty. */
 struct directory {
 	char **names;
 	size_t count;
@@ -21,13 +21,14 @@ struct directory_filter {
 };
 
 /*
- * Lists files and symbolic links. In a git repository these are the files that git has or would
- * add; elsewhere, or if it ignores the file `needed` (NULL: all files), they are all but hidden
- * ones, __pycache__, and those that match a .gitignore. Environments of Python and runs of dstrain
- * are left out. May end early after more than DIRECTORY_FILES. Call it from the main thread.
+ * Lists files and symbolic links. In a git repository, these are the tracked and the untracked but
+ * not ignored files. Elsewhere, or if git ignores the file `needed` (NULL: every file), lists
+ * everything except hidden files, __pycache__ and .gitignore matches. Always skips Python virtual
+ * environments and dstrain run directories. May stop after more than DIRECTORY_FILES files. Call it
+ * from the main thread.
  *
- * With a `filter` (may be NULL), lists only the files that it accepts, skips unreadable
- * directories, and reads a limited number of entries in subdirectories that git does not list.
+ * With a `filter` (may be NULL), lists only accepted files, skips unreadable directories, and reads
+ * a limited number of entries in subdirectories that git does not list.
  */
 int directory_list(struct directory *out, const char *path, const char *needed,
 		   const struct directory_filter *filter, struct error *err);

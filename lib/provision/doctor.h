@@ -10,7 +10,7 @@ struct provision_files;
 
 enum finding_level { FINDING_OK, FINDING_WARNING, FINDING_PROBLEM };
 
-/* One line for the user; texts are owned. */
+/* One line of the report; strings are owned. */
 struct finding {
 	enum finding_level level;
 	const char *host; /* borrowed from the hosts */
@@ -21,19 +21,19 @@ struct finding {
 struct findings {
 	struct finding *entries;
 	size_t count;
-	/* Of a script: for each host whose Python runs `host`, `python`, `torch`, `gpus`, `gpu` and
-	 * `paths`, an array of booleans. NULL: there is no script. */
+	/* For each host whose Python works: `host`, `python`, `torch`, `gpus`, `gpu`, and `paths`,
+	 * an array of booleans. NULL if the recipe has no script. */
 	struct json *scripts;
 };
 
 /*
- * Connects to every host, sends this program there, runs it as `dstrain reach`, and lets all pairs
- * of hosts connect to each other at the addresses that a run would use, with full-size packets.
- * Blocks: up to 10 s for every 32 hosts if pairs cannot connect. A signal (stop.h) ends it early.
- * Returns the number of problems. Call it from the main thread.
+ * Connects to every host, uploads dstrain, and runs `dstrain reach`, which connects all pairs of
+ * hosts at the addresses that a run would use, with full-size packets. Blocks up to 10 s per 32
+ * hosts if pairs cannot connect. A signal (stop.h) interrupts the check. Returns the number of
+ * problems. Call it from the main thread.
  *
- * `script` (NULL: none) is an object with `python`, the program that runs a script unless the host
- * has another, and `paths`, an array of files that the script reads, and that are here.
+ * `script` (may be NULL) is an object with `python`, the default interpreter, and `paths`, an array
+ * of local files that the script reads.
  */
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,
 	      const struct json *script, struct findings *out);

@@ -1,4 +1,4 @@
-/* A host during a run: its SSH session, its cache directory, the programs started there. */
+/* A host's state during a run: its SSH session, cache directory and remote processes. */
 #ifndef DSTRAIN_LIB_PROVISION_HOST_SESSION_H
 #define DSTRAIN_LIB_PROVISION_HOST_SESSION_H
 
@@ -19,37 +19,38 @@ struct ssh;
 
 struct host_session {
 	const struct host *host;		 /* borrowed */
-	struct ssh *ssh;			 /* NULL for a local host, like the next */
-	const struct provision_program *program; /* that runs there; borrowed from its files */
+	struct ssh *ssh;			 /* NULL for a local host, as is `program` */
+	const struct provision_program *program; /* binary for this host; borrowed */
 	char *cache_dir;			 /* NULL for a local host */
-	char *address; /* at which SSH dialled it; NULL before addresses_resolve */
-	char *relayed; /* hosts that it has reached through the relay, see relay.c; may be NULL */
-	/* A shell there that waits for a line of input, which it runs: this saves the first program
-	 * a channel. Zeroed if the host lacked the program. */
+	char *address; /* address that SSH connected to; NULL before addresses_resolve */
+	char *relayed; /* hosts that it has reached through a relay, see relay.c; may be NULL */
+	/* A remote shell that waits for a command on stdin, so that the first command needs no new
+	 * channel. Zeroed if the host lacked the binary. */
 	struct process shell;
 	bool lacks_program, lacks_data, has_gzip, has_openssl,
 		has_workdir; /* see provision_query */
-	uint64_t sent;	     /* bytes of files from this machine, after compression */
-	/* DSTRAIN_RUN in the environment of programs on remote hosts, unset in that of local ones;
-	 * borrowed, may be NULL. */
+	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
+	/* Run marker: the value of DSTRAIN_RUN for remote processes (unset for local processes).
+	 * Borrowed; may be NULL. */
 	const char *mark;
-	const char *rundir; /* its directory: see rundir_id; borrowed, may be NULL */
+	const char *rundir; /* run directory ID, see rundir_id; borrowed, may be NULL */
 };
 
 struct host_sessions {
-	struct host_session *entries; /* [count], as the hosts */
+	struct host_session *entries; /* [count], in host order */
 	size_t count;
-	const volatile int *stop; /* in: opening ends early once it is not 0; NULL: on a signal */
-	/* in: the run may have been on these hosts before; on those that are connected anew, what
-	 * it has left running is killed, as marked by `rundir` and the host's name */
+	const volatile int *stop; /* in: nonzero cancels opening; NULL: a signal does */
+	/* in: the run may have used these hosts before. On newly connected hosts, kill leftover
+	 * processes that are marked with `rundir` and the host's name. */
 	bool again;
-	bool joins; /* in: the only host joins a run, whose other hosts can pass the files on */
+	bool joins; /* in: a single host is joining a run and can fetch files from the other hosts
+		     */
 };
 
 /*
- * Connects to all hosts and sends missing `files`, `width` hosts at once, with progress on the log.
- * Entries that the caller has made, with a session or only with the host, are completed.
- * Returns the number of failed hosts, whose status is -1 and error filled.
+ * Connects to all hosts and uploads missing `files`, `width` hosts in parallel, and logs progress.
+ * Completes entries that the caller has prefilled with a session or just a host. Returns the number
+ * of failed hosts, for which status is -1 and the error is set.
  */
 size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			  const struct provision_files *files, size_t width, int *status,
@@ -60,16 +61,16 @@ void host_cache_script(const struct host *host, const char *variable, struct buf
 /* Shell functions for a copy of a program's directory in the cache: `is_work DIR` checks that
  * dstrain created it and that nothing is mounted in it; `remove_work DIR` removes it only then. */
 extern const char host_work_script[];
-/* Kills the programs there that have this "NAME=value" in their environment, except `spared`: pids
- * with a space after each. */
+/* Kills remote processes that have `variable` ("NAME=value") in their environment, except those in
+ * `spared`, a list of pids each followed by a space. */
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err);
-/* Starts this program there, as `dstrain COMMAND`; on a local host only from the main thread. */
+/* Starts `dstrain COMMAND` on the host. For a local host, call it from the main thread. */
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err);
-/* After the run `mark`: removes its copies of the user's directory from remote hosts (see
- * provision_add_directory). One to which the program has added or changed files stays, and the log
- * says where. Hosts that do not answer are left out. */
+/* Removes a finished run's working directories from remote hosts (see provision_add_directory).
+ * Keeps a directory in which the program added or changed files, and logs its path. Skips
+ * unreachable hosts. */
 void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
 			size_t width);
 void host_sessions_release(struct host_sessions *sessions);

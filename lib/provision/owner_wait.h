@@ -1,13 +1,13 @@
-/* Waits until the owner of a host does not need it. */
+/* Waits until a host's owner has released the host. */
 #ifndef DSTRAIN_LIB_PROVISION_OWNER_WAIT_H
 #define DSTRAIN_LIB_PROVISION_OWNER_WAIT_H
 
 struct error;
 struct host_session;
 
-/* Calls back with the reason once the owner is found to need the host. Returns 0 when the host is
- * free: some seconds later at the earliest. -1: *stop was set, the connection is lost, or it lasts
- * longer than some minutes. Call it from a thread that outlives it. */
+/* Calls back with the reason when the host is found to be in use. Returns 0 once the host is free,
+ * which takes at least a few seconds. Returns -1 if *stop is set, the connection is lost, or the
+ * wait exceeds a few minutes. The calling thread must outlive the remote process. */
 int owner_wait(struct host_session *session, const volatile int *stop,
 	       void (*tell)(void *arg, const char *why), void *arg, struct error *err);
 

@@ -1,4 +1,4 @@
-/* The files that a run needs on its hosts, and the query for those that a host has already. */
+/* Collects the files that a run needs, and queries which of them a host already has. */
 #ifndef DSTRAIN_LIB_PROVISION_PROVISION_H
 #define DSTRAIN_LIB_PROVISION_PROVISION_H
 
@@ -18,47 +18,47 @@ struct upload_sources;
 
 /* A file that workers need. */
 struct provision_file {
-	char *path;	 /* here */
+	char *path;	 /* local path */
 	char digest[65]; /* SHA-256, hex; "" if it is neither sent nor a recorded input */
 	uint64_t bytes;
-	/* Bytes in place of the file: a part of a directory (snapshot.h), this program; or empty */
+	/* If not empty, sent instead of the file: a directory part (snapshot.h) or the binary. */
 	struct buf content;
 };
 
 struct provision_programs;
 
 struct provision_files {
-	struct provision_file *entries; /* [0] is this program */
+	struct provision_file *entries; /* [0] is the dstrain binary */
 	size_t count;
-	struct provision_programs *programs; /* for hosts; NULL if none is sent */
-	bool uses_gpus, needs_gpus;	     /* the workers do, where there are any */
-	const struct links *links; /* between hosts, as far as known; borrowed, may be NULL */
-	const char *ports;	   /* transport.port; borrowed, may be NULL */
-	char *schema;		   /* as in struct control_plan; may be NULL */
+	struct provision_programs *programs; /* binaries for remote hosts; may be NULL */
+	bool uses_gpus, needs_gpus;	     /* workers use GPUs if present, or require them */
+	const struct links *links;	     /* known links between hosts; borrowed, may be NULL */
+	const char *ports;		     /* transport.port; borrowed, may be NULL */
+	char *schema;			     /* as in struct control_plan; may be NULL */
 	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
 	struct workdir workdir;
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
 };
 
-/* This program (/proc/self/exe) and the given files; a missing one is an error. Digests are
- * computed if the files `travel`, and are "" if all hosts are local. */
+/* Collects the dstrain binary (/proc/self/exe) and the given files; a missing file is an error.
+ * Computes digests only if `travel` is set, that is, if some host is remote. */
 int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
 		      struct error *err);
-/* The same for one more file, unless it is there already. */
+/* Adds one more file, unless it is already listed. */
 int provision_add_file(struct provision_files *files, const char *path, bool travel,
 		       struct error *err);
 /* Adds a recorded input, whose digest local workers check, too. */
 void provision_add_input(struct provision_files *files, const struct input_file *input);
-/* Adds a part of the directory `path`; takes its bytes. */
+/* Adds a part of the directory `path`; takes ownership of its bytes. */
 void provision_add_part(struct provision_files *files, const char *path, struct buf *part);
 
 /*
- * Adds a directory that a program needs, for work_copy_update on the hosts: the files that
- * directory_list gives, and links to directories. Other symbolic links are followed. Large files
- * travel by themselves, the others together, so that a change sends little again. Refuses what is
- * no program's but a data set or an environment. `needed` as for directory_list. Files of `code`
- * are sent as they are in that snapshot.
+ * Adds a program's directory, for work_copy_update on the hosts: the files from directory_list, and
+ * symbolic links to directories. Other links are followed. Large files are sent individually and
+ * small files are packed into parts, so that a change re-sends little. Fails if the directory is so
+ * large that it probably holds a dataset or an environment. `needed` is as in directory_list. Files
+ * in the snapshot `code` are sent from that snapshot.
  */
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err);
@@ -66,9 +66,9 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 bool provision_has_directory(const struct provision_files *files);
 
 /*
- * Asks a connected host for its cache directory (${XDG_CACHE_HOME:-~/.cache}/dstrain there), the
- * program that runs there, and whether it has bin/DIGEST/dstrain and every data/DIGEST. Fills in
- * the session. A host for which there is no program is left unchanged.
+ * Queries a connected host for its cache directory (${XDG_CACHE_HOME:-~/.cache}/dstrain), the
+ * binary that it can run, and whether it has bin/DIGEST/dstrain and every data/DIGEST. Fills in the
+ * session. Modifies nothing on a host that has no compatible binary.
  */
 int provision_query(struct host_session *session, const struct provision_files *files,
 		    struct error *err);

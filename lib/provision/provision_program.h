@@ -1,5 +1,5 @@
-/* The builds of this release that hosts may get: this program itself, and static ones, which need
- * no C library there. */
+/* The dstrain binaries that can be uploaded to hosts: the running binary, and static builds of the
+ * same sources, which need no C library. */
 #ifndef DSTRAIN_LIB_PROVISION_PROVISION_PROGRAM_H
 #define DSTRAIN_LIB_PROVISION_PROVISION_PROGRAM_H
 
@@ -17,44 +17,44 @@ struct provision_file;
 
 struct provision_program {
 	char machine[65];	   /* as uname -m prints it */
-	char *path;		   /* here */
-	struct buf content;	   /* sent in place of the file; borrowed; may be empty */
-	char digest[DIGEST_HEX];   /* names its folder on hosts */
+	char *path;		   /* local path */
+	struct buf content;	   /* sent instead of the file; borrowed; may be empty */
+	char digest[DIGEST_HEX];   /* name of its directory on hosts */
 	char checksum[DIGEST_HEX]; /* see program_checksum; "" until a host has chosen it */
 	uint64_t bytes;
 	pthread_mutex_t lock;
-	struct buf packed; /* lock: empty until a host needs it; constant afterwards */
+	struct buf packed; /* under lock: empty until a host needs it, then constant */
 };
 
 struct provision_programs {
-	struct provision_program *entries; /* [0] is this program */
+	struct provision_program *entries; /* [0] is the running binary */
 	size_t count;
-	unsigned glibc; /* this program needs glibc 2.x; 0: it is static */
-	char *loader;	/* the file that loads it; NULL: it is static */
+	unsigned glibc; /* the running binary needs glibc 2.x; 0: it is static */
+	char *loader;	/* its dynamic loader; NULL: it is static */
 };
 
-/* Lines of a host's answer. */
+/* A host's reply to the script of provision_programs_ask. */
 struct provision_answer {
 	const char *machine, *glibc; /* "x86_64", "glibc 2.36"; "": another C library */
 	const char *digest;	     /* of the chosen program; "": none */
 };
 
-/* Finds the static programs beside this one, whose file is `own`: its content is borrowed. Ignores
- * those from other sources. */
+/* Finds the static binaries next to the running binary `own`, whose content is borrowed. Ignores
+ * binaries built from different sources. */
 void provision_programs_find(struct provision_programs *out, const struct provision_file *own);
 /* Adds lines of a script that print the machine and the version of glibc, then choose a program:
  * $dstrain_p is its digest, or "", and $dstrain_b its size. */
 void provision_programs_ask(const struct provision_programs *programs, struct buf *script);
-/* The chosen program; NULL: none, and `err` says what is missing. */
+/* Returns the binary that the host chose, or NULL with the reason in `err`. */
 struct provision_program *provision_programs_chosen(const struct provision_programs *programs,
 						    const struct host *host,
 						    const struct provision_answer *answer,
 						    struct error *err);
-/* False: it is static, unlike this program, and so cannot open libraries. */
+/* False if `program` is static while the running binary is not, so it cannot load libraries. */
 bool provision_program_loads(const struct provision_programs *programs,
 			     const struct provision_program *program);
-/* The compressed program; NULL: its file cannot be read. The first host that lacks it has it
- * compressed, for all. */
+/* Returns the compressed binary, or NULL if its file cannot be read. Compresses on first use and
+ * shares the result between hosts. */
 const struct buf *provision_program_packed(struct provision_program *program, struct error *err);
 void provision_programs_release(struct provision_programs *programs);
 

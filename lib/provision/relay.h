@@ -1,5 +1,5 @@
-/* Connections between ranks that go through this machine, by SSH, where a firewall between their
- * hosts lets none through. */
+/* Relays connections between ranks through this machine over SSH, when a firewall blocks direct
+ * connections between their hosts. */
 #ifndef DSTRAIN_LIB_PROVISION_RELAY_H
 #define DSTRAIN_LIB_PROVISION_RELAY_H
 
@@ -15,18 +15,18 @@ struct relays;
 struct relay_request {
 	struct host_session *from, *to;
 	const struct control_address *address; /* of the rank on `to` */
-	unsigned lost_mtu; /* size of packets that the direct path loses; 0: it has no connection */
+	unsigned lost_mtu; /* packet size that the direct path drops; 0: it cannot connect at all */
 };
 
 struct relays *relays_new(void);
 void relays_free(struct relays *relays); /* closes all connections; may be NULL */
 
-/* Makes a port on request->from, for one local connection, that leads to the rank. Logs the first
- * relay between two hosts. Blocks for some round trips; call it from the main thread. */
+/* Opens a port on request->from that forwards one local connection to the rank. Logs the first
+ * relay between two hosts. Blocks for a few round trips; call it from the main thread. */
 int relays_add(struct relays *relays, const struct relay_request *request, uint16_t *port,
 	       struct error *err);
 
-/* The `relayed` of struct control_plan for host i; caller frees. */
+/* Returns control_plan.relayed for host i; caller frees. */
 char *relays_used(const struct host_sessions *sessions, size_t i);
 
 #endif

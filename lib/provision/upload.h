@@ -1,5 +1,5 @@
-/* Brings the program and the data files to the hosts that lack them, across this machine's uplink
- * once. A host that cannot get them from another host gets them from this machine. */
+/* Distributes the binary and the data files to the hosts that lack them, crossing this machine's
+ * uplink only once. A host that cannot fetch them from another host receives them directly. */
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_H
 
@@ -13,18 +13,18 @@ struct host_session;
 struct provision_files;
 
 struct upload {
-	struct host_session *sessions; /* [count]; those without SSH take no part */
+	struct host_session *sessions; /* [count]; local sessions are skipped */
 	size_t count;
 	const struct provision_files *files;
-	size_t width; /* hosts that are set up at once */
+	size_t width; /* hosts to set up in parallel */
 	const volatile int *stop;
-	int *status;	      /* [count]: hosts with -1 take no part; set to -1 if one fails */
+	int *status;	      /* [count]: hosts with -1 are skipped; set to -1 on failure */
 	struct error *errors; /* [count] */
-	bool joins;	      /* the first host joins a run that the others work for */
-	_Atomic double shown; /* time of the last line of progress */
+	bool joins;	      /* the first host is joining a run in progress on the others */
+	_Atomic double shown; /* time of the last progress message */
 };
 
-/* Both work on the sessions that lack something, and use the others as sources. */
+/* Both upload to the hosts that lack files, and use the other hosts as sources. */
 void upload_program(struct upload *upload);
 void upload_data(struct upload *upload);
 

@@ -19,26 +19,26 @@ struct upload_agent {
 	struct process process;
 	struct block_reader reader;
 	struct buf errors;  /* its stderr */
-	struct json *reply; /* to the last request that had one */
-	struct json *peer;  /* {id, addresses, port}: other hosts dial these */
+	struct json *reply; /* most recent reply */
+	struct json *peer;  /* {id, addresses, port}, for other hosts to connect to */
 };
 
 /* Called for each heartbeat; -1 ends the wait for a reply. */
 typedef int upload_beat(void *arg, const struct json *beat, struct error *err);
 
-/* Makes the key of an upload, in hex. */
+/* Generates a random upload key, in hex. */
 int upload_key(char key[DIGEST_HEX], struct error *err);
 
-/* Starts the agent and sends `request`, after adding the host's settings. Takes the request. */
+/* Starts the agent and sends `request` with the host's settings added. Frees the request. */
 int upload_agent_open(struct upload_agent *agent, struct json *request, struct error *err);
 /* Sends a request, and frees it. */
 void upload_agent_send(struct upload_agent *agent, struct json *request);
-/* Waits for the reply. Fails if the agent cannot be used any more, but not for other problems in
- * the reply. `beat` may be NULL. */
+/* Waits for the reply. Fails only if the agent has become unusable, not for other errors in the
+ * reply. `beat` may be NULL. */
 int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg, struct error *err);
 /* If the agent listens on one of the `ports` that workers will need, waits until that is free. */
 void upload_agent_free_port(struct upload_agent *agent, const char *ports);
-void upload_agent_release(struct upload_agent *agent); /* ends the agent */
+void upload_agent_release(struct upload_agent *agent); /* stops the agent */
 
 /* Writes to the input of a remote process. Fails if that stalls, or once *stop is not 0. */
 int upload_write(int fd, const struct buf *bytes, const volatile int *stop, struct error *err);

@@ -21,7 +21,7 @@ struct upload_feed;
 struct upload_feed *upload_feed_start(struct upload_agent *agent,
 				      const struct provision_files *files,
 				      const struct json *request);
-/* Takes a heartbeat of this transfer; -1 if sending has failed. */
+/* Handles a heartbeat of this transfer; -1 if sending has failed. */
 int upload_feed_beat(struct upload_feed *feed, const struct json *beat, struct error *err);
 /* Stops and frees it, and returns the number of bytes sent. Unless the agent is `lost`, the last
  * block is completed, so that requests can follow. */

@@ -1,5 +1,5 @@
-/* The hosts that have all files of a run. A host that joins later receives the files from one of
- * them. All functions may be called from any thread. */
+/* Tracks the hosts that have all of a run's files, from which a joining host can fetch them.
+ * Thread-safe. */
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_SOURCES_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_SOURCES_H
 
@@ -11,7 +11,7 @@ struct upload_sources;
 struct upload_sources *upload_sources_new(void);
 void upload_sources_free(struct upload_sources *sources); /* may be NULL */
 
-/* Both enclose every upload, so that joining hosts can wait for its result. */
+/* Call these around every upload, so that joining hosts can wait for it to finish. */
 void upload_sources_begin(struct upload_sources *sources);
 void upload_sources_end(struct upload_sources *sources);
 /* Like upload_sources_begin, for a joining host: while there is no source, first waits for other
@@ -20,7 +20,7 @@ bool upload_sources_join(struct upload_sources *sources, const struct host *join
 			 struct host *source, const volatile int *stop);
 
 void upload_sources_add(struct upload_sources *sources,
-			const struct host *host); /* borrows texts */
+			const struct host *host); /* borrows its strings */
 void upload_sources_remove(struct upload_sources *sources, const struct host *host);
 
 #endif

@@ -27,8 +27,8 @@ struct upload_tree {
 	float *rates; /* [count * count], from * count + to; relative; 0: the edge is unusable */
 };
 
-/* Takes the rates from the links of the upload's files, if these have all its hosts. Otherwise
- * hosts of one `group` are assumed to have much faster links than others. */
+/* Takes the rates from the measured links if they cover all hosts. Otherwise assumes that links
+ * within a `group` are much faster than links between groups. */
 void upload_tree_init(struct upload_tree *tree, const struct upload *upload);
 /* Excludes an edge that has failed, in both directions. */
 void upload_tree_cut(struct upload_tree *tree, size_t a, size_t b);

@@ -1,5 +1,5 @@
-/* Earlier versions of data files in a host's cache. One that is a prefix of the current file saves
- * sending those bytes. All are removed, unless a run on this machine still uses them. */
+/* Handles older versions of data files in a host's cache. A version that is a prefix of the current
+ * file is reused. Older versions are then removed, unless a run on this machine still uses them. */
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_VERSIONS_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_VERSIONS_H
 
@@ -13,10 +13,10 @@ struct provision_files;
 struct upload_versions {
 	const struct provision_files *files; /* borrowed */
 	pthread_mutex_t lock;
-	struct json *prefixes; /* lock: "FILE BYTES" to the digest of that prefix */
+	struct json *prefixes; /* under lock: maps "FILE BYTES" to the digest of that prefix */
 };
 
-/* Names a path on this machine: files with the same origin are versions of each other. */
+/* Derives an ID from a local path; files with the same origin are versions of each other. */
 void upload_origin(char origin[DIGEST_HEX], const char *path);
 
 /* Marks a digest as used by this process, until `files` is released. */

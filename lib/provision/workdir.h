@@ -23,13 +23,13 @@ struct workdir_record {
 struct workdir {
 	char id[WORKDIR_ID];
 	char *records;		       /* RUN/work */
-	struct workdir_record *before; /* of earlier starts */
+	struct workdir_record *before; /* records from earlier starts */
 	size_t count;
 };
 
 /* Sets a random ID, for a trial that belongs to no run directory. */
 int workdir_temporary(struct workdir *workdir, struct error *err);
-/* A copy of a run directory has an ID of its own, and so has a new run in a used directory. */
+/* A copied run directory gets a new ID, as does a new run in a reused directory. */
 int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct error *err);
 /* True if an earlier start used this host. */
 bool workdir_was_on(const struct workdir *workdir, const char *host);

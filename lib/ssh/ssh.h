@@ -1,4 +1,4 @@
-/* One SSH session to a host, or srun or mpirun in its place. Nothing here ever prompts. */
+/* An SSH session to a host, or its srun or mpirun equivalent. Never prompts the user. */
 #ifndef DSTRAIN_LIB_SSH_SSH_H
 #define DSTRAIN_LIB_SSH_SSH_H
 
@@ -18,38 +18,40 @@ struct ssh;
  * command that fixes the problem, if there is one.
  */
 int ssh_connect(struct ssh **out, const struct host *host, struct error *err);
-/* The same, but aborts as soon as *stop is not 0; so do uploads and ssh_start in this session. */
+/* Like ssh_connect, but aborts when *stop is nonzero, as do this session's uploads and ssh_start.
+ */
 int ssh_connect_unless(struct ssh **out, const struct host *host, const volatile int *stop,
 		       struct error *err);
 
 /*
- * Runs a command to its end: a script for /bin/sh, whatever the login shell is, and therefore
- * without quotes ('), ! (but "! "), backslashes and line ends. Without a command, /bin/sh reads the
- * script from `input`, where all characters are allowed. `input` (may be NULL) goes to its stdin.
- * Fails on timeout, lost connection, or an exit status other than 0 (err then has its stderr
- * output). Output before a line of `marker` (may be NULL) is dropped: shells print banners.
+ * Runs a command to completion with /bin/sh, regardless of the login shell. The command must not
+ * contain single quotes, "!" (except "! "), backslashes or newlines. `input` (may be NULL) is sent
+ * to its stdin. Without a command, /bin/sh reads a script from `input`, which may contain any
+ * character. Fails on a timeout, a lost connection, or a nonzero exit status, with stderr in err.
+ * Output before the line `marker` (may be NULL) is dropped, because shells print banners.
  */
 struct ssh_command {
 	const char *command, *marker;
 	const void *input;
 	size_t input_length;
 	double timeout_s;
-	const volatile int *stop; /* aborts as soon as it is not 0; may be NULL */
-	/* Optional, both or neither: a command that prints the line `ready` is left running, in
-	 * *running, as if by ssh_start. *running is zeroed if it ends instead, which it has to do
-	 * without an end of its input. */
+	const volatile int *stop; /* aborts when nonzero; may be NULL */
+	/* Optional, both or neither. A command that prints the line `ready` is left running in
+	 * *running, as with ssh_start. If it exits instead, which it must do without waiting for
+	 * EOF on stdin, *running is zeroed. */
 	const char *ready;
 	struct process *running;
 };
 int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *output,
 	    struct error *err);
 
-/* Sends a local file to `remote_path` (absolute, without quotes) through a temporary file beside
- * it, mode 0700 or 0600. Called back with the bytes sent so far; may be NULL. */
+/* Uploads a local file to `remote_path` (absolute, without quotes) through a temporary file in the
+ * same directory, with mode 0700 or 0600. `progress` (may be NULL) receives the bytes sent so far.
+ */
 struct ssh_upload {
 	const char *local_path, *remote_path;
-	const struct buf *content; /* sent in place of the file; may be NULL */
-	uint64_t unpacked;	   /* the content is a gzip file of as many bytes; 0: it is not */
+	const struct buf *content; /* sent instead of the file; may be NULL */
+	uint64_t unpacked;	   /* uncompressed size if the content is gzipped; otherwise 0 */
 	int executable;
 	void (*progress)(void *arg, uint64_t sent, uint64_t size);
 	void *arg;
@@ -57,22 +59,22 @@ struct ssh_upload {
 int ssh_upload(struct ssh *ssh, const struct ssh_upload *upload, struct error *err);
 
 /*
- * Starts a command, as for ssh_run and not NULL, whose streams stay open, served by the session's
- * thread. Any number per session, and from any thread; ssh_run and ssh_upload work meanwhile too.
- * Signals are not forwarded: SIGKILL closes the channel, any other closes the program's stdin. The
- * process may be released before or after ssh_close. All of out and err must be read before it
- * counts as ended.
+ * Starts a command (not NULL; restricted as for ssh_run) whose streams stay open and are served by
+ * the session's thread. Any thread may start any number of commands, concurrently with ssh_run and
+ * ssh_upload. Signals are not forwarded: SIGKILL closes the channel, and other signals close the
+ * command's stdin. The process may be released before or after ssh_close. It counts as exited only
+ * once its stdout and stderr have been drained.
  */
 int ssh_start(struct ssh *ssh, const char *command, struct process *out, struct error *err);
 
-/* True if the server answers a new connection. After a network outage this notices its return
- * sooner than the old connection does. Blocks for a second at most. */
+/* True if the server accepts a new connection, which detects the end of a network outage sooner
+ * than the existing connection does. Blocks for at most a second. */
 bool ssh_answers(struct ssh *ssh);
 
-/* The numeric address that was dialled; "" if it is unknown or behind a jump host. Caller frees. */
+/* Returns the server's IP address; "" if it is unknown or behind a jump host. Caller frees. */
 char *ssh_server_address(struct ssh *ssh);
 double ssh_round_trip(const struct ssh *ssh); /* seconds to the next hop; 0: unknown */
-bool ssh_is_builtin(const struct ssh *ssh);   /* libssh2 connects, not another program */
+bool ssh_is_builtin(const struct ssh *ssh);   /* the client is libssh2 */
 
 void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
 

@@ -15,7 +15,7 @@ struct ssh;
 enum ssh_channel_kind {
 	SSH_CHANNEL_COMMAND,
 	SSH_CHANNEL_TUNNEL,
-	SSH_CHANNEL_IDLE, /* runs nothing: libssh2 answers the server only through a channel */
+	SSH_CHANNEL_IDLE, /* runs nothing; libssh2 replies to the server only through a channel */
 };
 
 enum ssh_channel_state {
@@ -26,7 +26,7 @@ enum ssh_channel_state {
 	SSH_CHANNEL_ENDED,
 };
 
-/* One direction: our end of a local socket, and bytes that the other side has not taken yet. */
+/* One direction: our end of a local socket, and the bytes not yet delivered. */
 struct ssh_stream {
 	int fd; /* -1: closed */
 	struct buf pending;
@@ -34,13 +34,13 @@ struct ssh_stream {
 };
 
 struct ssh_channel {
-	struct ssh_channel *next; /* the pump's; under the session's lock while it arrives */
+	struct ssh_channel *next; /* pump's list; under the session's lock until adopted */
 	enum ssh_channel_kind kind;
 	char *target; /* command to run, or address to connect to */
 	int port;
 	struct ssh *ssh;
 
-	/* Used by the pump alone. */
+	/* Used only by the pump. */
 	struct _LIBSSH2_CHANNEL *remote;
 	enum ssh_channel_state state;
 	struct ssh_stream in, out, err;
@@ -57,7 +57,7 @@ struct ssh_channel {
 	struct process_status status; /* once ended */
 };
 
-/* Does all that is possible without blocking; -1: the connection is lost. */
+/* Makes as much progress as possible without blocking; -1: the connection is lost. */
 int ssh_channel_step(struct ssh_channel *channel);
 void ssh_channel_end(struct ssh_channel *channel, const struct process_status *status);
 void ssh_channel_drop(struct ssh_channel *channel); /* called by each of its owners */

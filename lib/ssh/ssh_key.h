@@ -1,4 +1,4 @@
-/* Key files of the user. */
+/* Inspects the user's SSH key files. */
 #ifndef DSTRAIN_LIB_SSH_SSH_KEY_H
 #define DSTRAIN_LIB_SSH_SSH_KEY_H
 
@@ -9,7 +9,7 @@ enum ssh_key_state {
 	SSH_KEY_MISSING,
 	SSH_KEY_UNREADABLE,
 	SSH_KEY_ENCRYPTED,
-	SSH_KEY_PUBLIC, /* only the agent may have the private half */
+	SSH_KEY_PUBLIC, /* a public key; the agent may have the private key */
 };
 
 /* Zeroed is valid. */
@@ -17,7 +17,7 @@ struct ssh_key {
 	char *path; /* "~" expanded */
 	enum ssh_key_state state;
 	bool rsa;
-	char *public; /* its public half, as in a .pub file: "AAAA..."; NULL: unknown */
+	char *public; /* public key, as in a .pub file: "AAAA..."; NULL: unknown */
 };
 
 void ssh_key_read(struct ssh_key *out, const char *path);

@@ -25,7 +25,7 @@ struct ssh_wait {
 	const volatile int *stop; /* may be NULL */
 };
 
-#define SSH_GLANCE_S 0.2 /* interval of checking `stop` */
+#define SSH_GLANCE_S 0.2 /* interval at which waits check `stop` */
 
 static inline bool ssh_is_stopped(struct ssh_wait until)
 {
@@ -34,18 +34,18 @@ static inline bool ssh_is_stopped(struct ssh_wait until)
 
 struct ssh {
 	const struct host *host;
-	/* The user's ssh program connects, srun or mpirun; then all below is unused. */
+	/* Set if the client is OpenSSH, srun or mpirun; all fields below are then unused. */
 	struct ssh_master *master;
 	struct ssh_batch *batch;
-	/* After a failure: the reason why the user's ssh program may succeed, or NULL. */
+	/* After a failure: the reason why the OpenSSH client might succeed, or NULL. */
 	const char *gap;
-	bool unclear;			  /* and that program's error says more than ours */
+	bool unclear;			  /* OpenSSH's error would be more useful than ours */
 	int fd;				  /* to the server, or to the jump session's pump */
-	struct ssh_wait until;		  /* deadline of connecting; its `stop` stays valid */
-	struct _LIBSSH2_SESSION *session; /* used by the pump alone once it runs */
+	struct ssh_wait until;		  /* connection deadline; its `stop` stays valid */
+	struct _LIBSSH2_SESSION *session; /* used only by the pump once that runs */
 	struct ssh_jump *jump;		  /* the session that carries this one, or NULL */
-	/* Queue of libssh2's output. libssh2 may only produce the next packet once the last one is
-	 * gone, for any channel, so each packet is taken whole and waits here. */
+	/* Queue of libssh2's output. libssh2 cannot produce a packet for any channel until the
+	 * previous packet is sent, so each packet is accepted whole and queued here. */
 	struct buf outgoing;
 	char lost[128]; /* reason why the connection is unusable; "" if it works */
 
@@ -54,20 +54,20 @@ struct ssh {
 	pthread_t thread;
 	int wake; /* eventfd */
 	struct ssh_channel *channels;
-	struct ssh_channel *opening; /* one of them, or NULL */
+	struct ssh_channel *opening; /* the channel being opened, or NULL */
 	struct pollfd *polls;
 	size_t poll_room;
 	bool progress, waits; /* bytes moved in this round; libssh2 waits for the server */
-	bool served;	      /* a command has ended here */
+	bool served;	      /* a command has finished on this connection */
 
-	pthread_mutex_t reexec; /* held while connecting again */
+	pthread_mutex_t reexec; /* held while reconnecting */
 	pthread_mutex_t lock;
 	struct ssh_channel *arrivals; /* under lock: channels for the pump to take over */
 	bool closing;		      /* under lock */
-	bool stopped;		      /* under lock: the pump takes no more channels */
-	bool spent;		      /* under lock: because the server hung up after a command */
+	bool stopped;		      /* under lock: the pump accepts no more channels */
+	bool spent;		      /* under lock: the server disconnected after a command */
 	struct ssh
-		*sibling; /* under lock: takes over when the server opens no more channels here */
+		*sibling; /* under lock: overflow session, once the server refuses more channels */
 };
 
 /* Resolves the host and opens a non-blocking TCP connection before the deadline. */
@@ -78,25 +78,25 @@ void ssh_prefer_known_keys(struct ssh *ssh);
 int ssh_check_host_key(struct ssh *ssh, struct error *err);
 char *ssh_base64(const void *bytes, size_t length); /* caller frees */
 
-/* A server drops connections while too many clients log in (MaxStartups), or for a while after
- * failed logins (PerSourcePenalties). Waits before the next try, longer each time, and not as long
- * as others do; false if no time is left for one. */
+/* Sleeps before the next connection attempt, with exponential backoff and jitter. Servers drop
+ * connections while too many clients log in (MaxStartups) and after failed logins
+ * (PerSourcePenalties). Returns false if no time is left for another attempt. */
 bool ssh_pause(int tries, struct ssh_wait until);
 
 /* An attempt to connect with libssh2. */
 struct ssh_opening {
 	struct ssh_wait until;
-	const struct ssh_jump *jump; /* the one that it is for; NULL: it is for the user's host */
-	const char *gap;	     /* as in struct ssh, as the next */
+	const struct ssh_jump *jump; /* the jump host being connected; NULL: the target host */
+	const char *gap;	     /* this field and the next: see struct ssh */
 	bool unclear;
 };
 int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *opening,
 	     struct error *err);
-/* Connects to the same host in the same way. */
+/* Opens another connection to the same host with the same client. */
 int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err);
-bool ssh_jumps(const struct host *host); /* through proxy_jump */
+bool ssh_jumps(const struct host *host); /* true if the host uses proxy_jump */
 
-/* Connects again if the session is spent. Any thread may call it. */
+/* Reconnects if the server disconnected after a command. Thread-safe. */
 int ssh_renew(struct ssh *ssh, struct error *err);
 bool ssh_is_spent(struct ssh *ssh);
 
@@ -104,11 +104,11 @@ int ssh_log_in(struct ssh *ssh, struct error *err);
 
 /* Waits until a libssh2 call that returned EAGAIN can be repeated. Called while connecting. */
 int ssh_settle(struct ssh *ssh, const char *what, struct error *err);
-void ssh_flush(struct ssh *ssh);	 /* sends as much as the socket takes */
+void ssh_flush(struct ssh *ssh);	 /* sends as much as the socket accepts */
 const char *ssh_reason(struct ssh *ssh); /* reason of the last libssh2 failure */
 
 int ssh_pump_start(struct ssh *ssh, struct error *err);
-void ssh_pump_join(struct ssh *ssh); /* waits for its end */
+void ssh_pump_join(struct ssh *ssh); /* waits for the pump to exit */
 void ssh_pump_stop(struct ssh *ssh);
 /* Like ssh_start, with a separate deadline for the server to start the command. Without a command,
  * /bin/sh reads a script from its input. */

@@ -8,13 +8,13 @@
 struct coll_call;
 struct error;
 
-/* Slices go to their owners, and sums from there to all: two latencies. */
+/* Sends slices to their owners, which send the sums to all members: two latencies. */
 int coll_direct(const struct coll_call *call, float *x, size_t count, struct error *err);
 /* The halves of coll_direct: a reduce-scatter and an allgather. */
 enum { COLL_SCATTERS = 1, COLL_GATHERS = 2 };
 int coll_direct_phases(const struct coll_call *call, int phases, float *x, size_t count,
 		       struct error *err);
-/* Whole vectors go to all: one latency. */
+/* Sends whole vectors to all members: one latency. */
 int coll_flat(const struct coll_call *call, float *x, size_t count, struct error *err);
 
 #endif

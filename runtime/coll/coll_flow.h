@@ -10,7 +10,7 @@ struct group;
 struct net;
 struct net_request;
 
-/* Kind of a message, which makes its tag with the group's id. */
+/* Message kind, which is combined with the group's id to form the tag. */
 enum coll_kind {
 	COLL_ALLREDUCE = 1,
 	COLL_REDUCE_SCATTER,
@@ -37,11 +37,11 @@ uint64_t coll_tag(const struct coll_call *call);
  * connections (coll_streams). */
 uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k, size_t streams);
 
-/* As net_wait_all, but the first failure aborts the net, which ends the other waits: messages of an
- * incomplete collective would be mistaken for those of the next one. */
+/* Like net_wait_all, but the first failure aborts the net and thereby the other waits. Otherwise
+ * messages of an incomplete collective could be mistaken for those of the next. */
 int coll_wait(struct net *net, struct net_request *requests, size_t count, struct error *err);
 
-/* Up to `capacity` messages in flight, completed in the order of posting. */
+/* A window of up to `capacity` messages in flight, completed in posting order. */
 struct coll_lane {
 	struct net_request *requests;
 	size_t capacity, posted, finished;
@@ -72,7 +72,7 @@ struct coll_flow {
 
 /* A failure aborts the net. */
 int coll_flow_run(const struct coll_call *call, const struct coll_flow *flow, struct error *err);
-/* Passes all of x in one direction: to be added (`adds` is 1), or to replace the receiver's. */
+/* Transfers all of x in one direction. The receiver adds it if `adds` is 1, or else overwrites. */
 int coll_flow_pass(const struct coll_call *call, int to, int from, int adds, float *x, size_t count,
 		   struct error *err);
 

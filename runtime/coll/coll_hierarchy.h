@@ -11,10 +11,10 @@ struct error;
 struct group;
 struct net;
 
-/* Requires call->group->parts. Every part makes slices of its sum, which are summed across the
- * parts, and gathers them. Parts may have different sizes. */
+/* Requires call->group->parts. Runs a reduce-scatter within each part, an allreduce across the
+ * parts, and an allgather within each part. Parts may have different sizes. */
 int coll_hierarchical(const struct coll_call *call, float *x, size_t count, struct error *err);
-/* The same for several vectors, whose pieces cross the parts together. */
+/* Batched version, which sends the pieces of all vectors across the parts together. */
 int coll_hierarchical_many(struct net *net, const struct group *group,
 			   const struct coll_span *spans, size_t count, struct error *err);
 /* Payload bytes that this rank sends; requires group->parts. */

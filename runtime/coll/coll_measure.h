@@ -8,10 +8,10 @@ struct error;
 struct net;
 
 /*
- * A collective: all members get the same costs, those of the slowest path. Takes a few milliseconds
- * on a local network, and 8 to 25 round trips on long paths: fewer the smaller `most` is, the bytes
- * of the longest vector (SIZE_MAX: unknown). Measures nothing where all members share memory. Sets
- * group->cost to `cost` in any case.
+ * A collective that gives all members the cost of the slowest path. Takes a few milliseconds on a
+ * local network, and 8 to 25 round trips on long paths, depending on `most`, the size in bytes of
+ * the longest vector (SIZE_MAX: unknown). Measures nothing if all members share memory. Always sets
+ * group->cost to `cost`.
  */
 int coll_measure(struct net *net, struct group *group, size_t most, struct coll_cost *cost,
 		 struct error *err);

@@ -1,8 +1,7 @@
 /*
- * Messages from each member of a group to the others, with lengths that only the senders know: each
- * is sent as soon as it is written, and can be read as soon as it has arrived, while others are
- * still written and sent. Lengths are not sent in advance, since all members know the maximum.
- * Allocates only for rounds that are larger than all before.
+ * Pipelined all-to-all exchange of variable-length messages. Each message is sent as soon as it is
+ * written and can be read as soon as it arrives. Lengths are not sent in advance, because all
+ * members know the maximum. Allocates only when a round is larger than all previous rounds.
  */
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_ROUND_H
 #define DSTRAIN_RUNTIME_COLL_COLL_ROUND_H
@@ -24,27 +23,27 @@ struct coll_round *coll_round_new(int world);
 void coll_round_free(struct coll_round *round); /* may be NULL */
 
 /*
- * Begins round number `number`; several may be in progress, with ascending numbers. At most in[i]
- * bytes come from member i, and at most out[i] go to it (for a common message: out[this member]).
- * 0: no message. The limits must match those of the other member; in a ring all members have the
- * same `in`, except for their own. Borrows the net and the group until coll_round_end.
+ * Begins round `number`; several rounds with ascending numbers may be in progress. At most in[i]
+ * bytes come from member i and at most out[i] go to it (for a common message, out[this member]); 0
+ * means no message. The limits must match the other member's. In a ring, all members pass the same
+ * `in`, except for their own entry. Borrows the net and the group until coll_round_end.
  */
 void coll_round_begin(struct coll_round *round, struct net *net, const struct group *group,
 		      enum coll_way way, size_t number, const size_t *in, const size_t *out);
-/* Buffer for the message to member i (for a common one: to this member); coll_round_send then sends
- * it with its length. A common message has to be sent before any is taken. */
+/* Returns the buffer for the message to member i (for a common message, pass this member), to be
+ * sent with coll_round_send. A common message must be sent before any message is taken. */
 unsigned char *coll_round_room(struct coll_round *round, int i);
 void coll_round_send(struct coll_round *round, int i, size_t length);
-/* Waits for the message of member i, which is valid until the round ends; for common messages also
- * that of this member. NULL and err. All messages have to be taken, in any order. */
+/* Waits for the message from member i, which is valid until the round ends. For common messages, i
+ * may be this member. Returns NULL on failure. All messages must be taken, in any order. */
 const unsigned char *coll_round_take(struct coll_round *round, int i, size_t *length,
 				     struct error *err);
 /* Waits until all messages are sent. */
 int coll_round_end(struct coll_round *round, struct error *err);
-/* Sends all messages without ending the round, before a failure caused by another member's message:
- * so the others receive this member's, and find the fault in their own copy. */
+/* Sends all pending messages without ending the round. Call it before failing on another member's
+ * invalid message, so that the other members can progress and detect the same error. */
 void coll_round_flush(struct coll_round *round);
-/* After a failure and net_abort: gets the buffers back. Allowed when no round is in progress. */
+/* Reclaims the buffers after a failure and net_abort. Safe when no round is in progress. */
 void coll_round_abandon(struct coll_round *round);
 
 #endif

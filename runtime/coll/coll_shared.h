@@ -1,7 +1,7 @@
 /*
- * Collectives in shared memory, without messages. Either all members use it for a group, or none.
- * As in runtime/coll/coll.h, which calls these for groups of two members and more; a failure leaves
- * the channel's counters undefined, so that the net must be aborted.
+ * Collectives in shared memory, without messages. Either all members of a group use them or none
+ * does. They follow the contract in runtime/coll/coll.h, for groups of two or more members. A
+ * failure leaves the channel's counters undefined, so the net must be aborted.
  */
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_SHARED_H
 #define DSTRAIN_RUNTIME_COLL_COLL_SHARED_H

@@ -1,12 +1,12 @@
 /*
  * Allreduce of sparse vectors, after Renggli et al., "SparCML: high-performance sparse
- * communication for machine learning", SC 2019. All members have the same bits with any algorithm:
- * every coordinate is added in one order, that of recursive doubling,
+ * communication for machine learning", SC 2019. Results are bit-identical on all members and for
+ * all algorithms, because every coordinate is summed in recursive doubling order:
  *
- *	((x[0] + x[p]) + (x[1] + x[p+1])) + ...		p: the largest power of two in the group
+ *	((x[0] + x[p]) + (x[1] + x[p+1])) + ...    p: the largest power of two in the group
  *
- * which an owner follows, too. Messages have variable length: a header describes the contents, and
- * a second message follows without an answer if the first is too short.
+ * Messages have variable length. A header describes the contents, and if they do not fit, a second
+ * message follows without waiting for a reply.
  */
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_SPARSE_H
 #define DSTRAIN_RUNTIME_COLL_COLL_SPARSE_H
@@ -28,21 +28,21 @@ enum coll_sparse_algorithm {
 
 extern const char *const coll_sparse_names[]; /* NULL-terminated, for option tables */
 
-/* Buffers kept between calls: only the first few allocate. */
+/* Buffers reused across calls, so that only the first few calls allocate. */
 struct coll_sparse *coll_sparse_new(void);
 void coll_sparse_free(struct coll_sparse *sparse); /* may be NULL */
 
 /*
- * The vector, with the same space on all members, becomes its sum over the group, with all indices
- * of all members, and further ones if a sum was dense (runtime/coll/sparse_vector.h). A failure
- * aborts the net.
+ * Sums the vector over the group, in place; all members must pass the same `space`. The result has
+ * the union of the members' indices, or all indices if a partial sum became dense
+ * (runtime/coll/sparse_vector.h). A failure aborts the net.
  */
 int coll_sparse_allreduce(struct coll_sparse *sparse, struct net *net, const struct group *group,
 			  enum coll_sparse_algorithm algorithm, struct sparse_vector *vector,
 			  struct error *err);
 
-/* Expected pairs in a sum of n vectors with `count` pairs each, at independent places: more than
- * for correlated ones, such as gradients. */
+/* Expected number of pairs in a sum of n vectors with `count` independently placed pairs each. This
+ * overestimates for correlated vectors, such as gradients. */
 double coll_sparse_fill(size_t space, double count, int n);
 
 /* Cost if each of n members has `count` pairs. */
@@ -51,7 +51,7 @@ struct coll_sparse_cost {
 	double seconds;
 	double bytes; /* sent by all members together */
 };
-/* Cost of the algorithm; AUTO: of the fastest, which it returns. A pure function. */
+/* Returns the cost of the algorithm; for AUTO, the fastest algorithm and its cost. Pure. */
 struct coll_sparse_cost coll_sparse_cost(const struct coll_cost *cost, int n,
 					 enum coll_sparse_algorithm algorithm, size_t space,
 					 double count);

@@ -1,4 +1,4 @@
-/* Bytes that a rank sends in a collective on floats, from the arithmetic of its algorithm. */
+/* Computes the bytes that a rank sends in a collective on floats, without running it. */
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_VOLUME_H
 #define DSTRAIN_RUNTIME_COLL_COLL_VOLUME_H
 
@@ -7,8 +7,8 @@
 
 #include "runtime/coll/coll.h"
 
-/* Payload bytes, as counted by net_bytes, that this rank sends in a call of coll_allreduce with the
- * same group, algorithm and count; the others accordingly. */
+/* Return the payload bytes, as counted by net_bytes, that this rank sends in the corresponding
+ * collective with the same arguments. */
 uint64_t coll_allreduce_volume(const struct net *net, const struct group *group,
 			       enum coll_algorithm algorithm, size_t count);
 uint64_t coll_reduce_scatter_volume(const struct group *group, size_t count);

@@ -1,9 +1,9 @@
 /*
- * Sparse vectors, as index-value pairs; on the wire, differences of indices take a few bits. A
- * vector with all coordinates is dense: its indices are not used. After the streams of Renggli et
- * al., "SparCML: high-performance sparse communication for machine learning", SC 2019, but since
- * indices of a nearly full vector take only a bit or two, dense vectors pay only if nearly all
- * coordinates are present.
+ * Sparse vectors as index-value pairs, with delta-coded indices on the wire. A vector that has all
+ * coordinates is dense and does not use its indices. Based on the sparse streams of Renggli et al.,
+ * "SparCML: high-performance sparse communication for machine learning", SC 2019. Because the
+ * indices of a nearly full vector take only a bit or two each, the dense form is smaller only when
+ * nearly all coordinates are present.
  */
 #ifndef DSTRAIN_RUNTIME_COLL_SPARSE_VECTOR_H
 #define DSTRAIN_RUNTIME_COLL_SPARSE_VECTOR_H
@@ -22,9 +22,9 @@ struct sparse_vector {
 	size_t room;	   /* capacity of both arrays */
 };
 
-/* Ensures room for `count` pairs, and keeps the present ones. Never shrinks. */
+/* Ensures capacity for `count` pairs, keeping the existing pairs. Never shrinks. */
 void sparse_vector_reserve(struct sparse_vector *vector, size_t count);
-/* Afterwards the vector is zeroed. */
+/* Leaves the vector zeroed. */
 void sparse_vector_release(struct sparse_vector *vector);
 
 static inline bool sparse_vector_is_dense(const struct sparse_vector *vector)
@@ -36,14 +36,14 @@ static inline bool sparse_vector_is_dense(const struct sparse_vector *vector)
 size_t sparse_vector_find(const struct sparse_vector *vector, size_t index);
 
 /*
- * sum = x + y, of one space; three different vectors. Coordinates in only one of them keep their
- * bits, and sums that are zero remain pairs, so that sizes do not depend on values. Dense if
- * sparse_vector_thicken makes it so.
+ * sum = x + y, for three distinct vectors with the same `space`. Coordinates present in only one
+ * operand are copied exactly. Zero sums remain as pairs, so that sizes do not depend on values.
+ * Applies sparse_vector_thicken to the result.
  */
 void sparse_vector_sum(struct sparse_vector *sum, const struct sparse_vector *x,
 		       const struct sparse_vector *y);
-/* Makes the vector dense if that is shorter on the wire: missing coordinates become -0, which adds
- * nothing to any number. */
+/* Makes the vector dense if that is smaller on the wire. Missing coordinates become -0, the
+ * additive identity. */
 void sparse_vector_thicken(struct sparse_vector *vector);
 /* x[space] += vector */
 void sparse_vector_add_to(const struct sparse_vector *vector, float *x);
@@ -52,16 +52,16 @@ void sparse_vector_add_to(const struct sparse_vector *vector, float *x);
 struct sparse_part {
 	size_t start, space;
 };
-/* Sets `cut` to the coordinates of `part`, with indices from its start. */
+/* Copies the coordinates of `part` to `cut`, with indices relative to the part's start. */
 void sparse_vector_cut(struct sparse_vector *cut, const struct sparse_vector *vector,
 		       const struct sparse_part *part);
-/* Maximum bytes of `count` pairs. */
+/* Returns the maximum packed size of `count` pairs, in bytes. */
 size_t sparse_vector_bound(size_t count, size_t space);
 /* Writes the part's pairs, sets their number, and returns their length in bytes. */
 size_t sparse_vector_pack(const struct sparse_vector *vector, const struct sparse_part *part,
 			  size_t *count, unsigned char *out);
-/* Appends `count` pairs of a part to the vector, whose indices are below it. The bytes come from a
- * peer: it is an error if pack cannot have written them, and the vector is then unchanged. */
+/* Appends `count` pairs of a part to the vector, whose existing indices must precede the part.
+ * Validates the bytes, which come from a peer; on error, the vector is unchanged. */
 int sparse_vector_unpack(struct sparse_vector *vector, const struct sparse_part *part, size_t count,
 			 const unsigned char *bytes, size_t length, struct error *err);
 

@@ -1,4 +1,4 @@
-/* Thread function of one end of a flow or of a ping. */
+/* Thread functions for the endpoints of bandwidth flows and pings. */
 #ifndef DSTRAIN_RUNTIME_PROBE_PROBE_FLOW_H
 #define DSTRAIN_RUNTIME_PROBE_PROBE_FLOW_H
 
@@ -15,7 +15,7 @@ struct probe_flow {
 	int peer, stream;
 	uint32_t step, number;
 	double seconds; /* duration of the pings */
-	/* A receiver calls this for each message. It ends the stream when the result is false. */
+	/* The receiver calls this for each message, and ends the stream if it returns false. */
 	bool (*arrived)(struct probe_flow *flow, double now, size_t bytes);
 	double rtt_s, rtt_min_s; /* out: of pings; a receiver sets the minimum before `arrived` */
 	double bytes;		 /* out: total bytes received */

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-enum { PROBE_CHUNK_LEAST = 4 << 10, PROBE_CHUNK_MOST = 1 << 20 }; /* bytes of a message */
+enum { PROBE_CHUNK_LEAST = 4 << 10, PROBE_CHUNK_MOST = 1 << 20 }; /* message size */
 enum { PROBE_SLOTS = 512 };					  /* maximum messages in flight */
 
 /* All fields except `window` are private. */
@@ -13,7 +13,7 @@ struct probe_pace {
 	double rtt_least; /* round-trip time of the idle path */
 	int streams;
 	double epoch_began;
-	double targets[2]; /* largest window that the current and the previous epoch called for */
+	double targets[2]; /* largest target window of the current and the previous epoch */
 };
 
 /* `bytes_per_s` is an earlier rate of all `streams` of the flow together, or 0. */

@@ -10,7 +10,7 @@ struct error;
 struct net;
 struct probe_path;
 
-/* Zeroed, except `net`, before probe_team_begin. */
+/* Set `net` and zero the rest before probe_team_begin. */
 struct probe_team {
 	struct net *net;
 	void *noise;

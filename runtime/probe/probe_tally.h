@@ -1,5 +1,5 @@
-/* Bytes that a flow received within a sliding window of time: the rate, and its confidence
- * interval. */
+/* Estimates a flow's rate and its confidence interval from the bytes received in a sliding window.
+ */
 #ifndef DSTRAIN_RUNTIME_PROBE_PROBE_TALLY_H
 #define DSTRAIN_RUNTIME_PROBE_PROBE_TALLY_H
 
@@ -14,9 +14,9 @@ struct probe_mark {
 	size_t messages;
 };
 
-/* Zeroed, except for the first four fields. */
+/* Set the first four fields and zero the rest. */
 struct probe_tally {
-	double seconds; /* duration of the window; longer if that has too few bytes */
+	double seconds; /* window duration; extended if it contains too few bytes */
 	double rtt_s;	/* round-trip time of the idle path */
 	int streams;
 	bool cold;    /* the connections have carried no flow yet */
@@ -30,7 +30,8 @@ struct probe_tally {
  * had enough time to settle. */
 bool probe_tally_add(struct probe_tally *tally, double now, size_t bytes);
 double probe_tally_rate(const struct probe_tally *tally); /* bytes per second */
-/* Half of the 95 % confidence interval of the rate, relative to it. 1: too few messages. */
+/* Returns the relative half-width of the rate's 95% confidence interval; 1 with too few messages.
+ */
 double probe_tally_spread(const struct probe_tally *tally);
 
 #endif

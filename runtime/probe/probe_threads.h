@@ -1,7 +1,7 @@
 /*
- * This rank's ends of the flows and pings of a measurement step. A flow uses all streams to its
- * peer, each on its own thread. A receiver requests messages, some of them in advance, and its
- * sender sends only what was requested, so a flow ends with nothing in flight.
+ * Runs this rank's endpoints of the flows and pings in a measurement step. A flow uses all streams
+ * to its peer, with one thread each. The sender sends only the messages that the receiver has
+ * requested, some in advance, so a flow ends with nothing in flight.
  */
 #ifndef DSTRAIN_RUNTIME_PROBE_PROBE_THREADS_H
 #define DSTRAIN_RUNTIME_PROBE_PROBE_THREADS_H
@@ -34,8 +34,8 @@ struct probe_threads *probe_threads_begin(const struct probe_site *site,
 					  const struct survey_step *step, uint32_t number);
 /* Blocks until the rates of all flows received here are ready; the flows continue. */
 int probe_threads_wait_ready(struct probe_threads *crew, struct error *err);
-/* Ends the flows, waits for the pings and frees the crew. Sets the results [step->count] that this
- * rank measured, and adds the bytes received here to *bytes. */
+/* Ends the flows, waits for the pings and frees the threads. Sets the results [step->count] that
+ * this rank measured, and adds the bytes received here to *bytes. */
 int probe_threads_end(struct probe_threads *crew, struct survey_result *results, double *bytes,
 		      struct error *err);
 

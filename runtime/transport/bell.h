@@ -1,4 +1,4 @@
-/* Wakes a thread that sleeps in poll. A ring before it sleeps prevents the sleep. */
+/* Wakes a thread that sleeps in poll. A wakeup sent before the thread sleeps is not lost. */
 #ifndef DSTRAIN_RUNTIME_BELL_H
 #define DSTRAIN_RUNTIME_BELL_H
 
@@ -17,9 +17,9 @@ struct bell {
 
 int bell_init(struct bell *bell, struct error *err);
 void bell_ring(struct bell *bell);
-/* Called before poll. False: it was rung already. */
+/* Call before poll. Returns false if a wakeup is already pending. */
 bool bell_sleep(struct bell *bell, struct pollfd *poll);
-/* Called after poll, and before checking for work. */
+/* Call after poll, and before checking for work. */
 void bell_quiet(struct bell *bell, const struct pollfd *poll);
 
 #endif

@@ -1,5 +1,4 @@
-/* A thread that connects a rank to its peers, and connects again to those whose connection broke
- * while their host lives. */
+/* A thread that connects a rank to its peers, and reconnects broken connections to live hosts. */
 #ifndef DSTRAIN_RUNTIME_CONNECTOR_H
 #define DSTRAIN_RUNTIME_CONNECTOR_H
 
@@ -9,11 +8,11 @@ struct error;
 struct rendezvous;
 struct tls_setup;
 
-/* Takes ownership of the rendezvous, also if it fails; borrows the engine, which must be new, and
- * the setup until connector_free. Erases the key of `setup` once no more connections can follow. */
+/* Takes ownership of the rendezvous, even on failure. Borrows the engine, which must be new, and
+ * the setup until connector_free. Erases the key in `setup` once no more connections can follow. */
 struct connector *connector_new(struct rendezvous *rendezvous, struct engine *engine,
 				struct tls_setup *setup, struct error *err);
-/* Blocks until all peers are connected, or one of them cannot be. */
+/* Blocks until all peers are connected or a connection fails. */
 int connector_wait(struct connector *connector, struct error *err);
 void connector_free(struct connector *connector); /* before the engine; may be NULL */
 

@@ -14,13 +14,13 @@ struct links;
 struct net_request;
 struct problems;
 
-/* Number of ranks that the network of a file has room for (lib/links/links_file.h; rtt_path may be
- * NULL): one for each host, or its slots. Reports problems like links_load. */
+/* Returns the number of ranks that a network file supports (lib/links/links_file.h; rtt_path may be
+ * NULL): one per host, or the host's slot count. Reports problems like links_load. */
 int emulator_room(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
 		  struct error *err);
 
-/* The same, with the links themselves and the host of each of `world` ranks; caller frees
- * `host_of`. Sets neither after a failure. */
+/* Loads the links of a network file and the host of each of `world` ranks; the caller frees
+ * `host_of`. Sets neither on failure. */
 int emulator_network(struct links *links, int **host_of, int world, const char *path,
 		     const char *rtt_path, struct error *err);
 

@@ -1,7 +1,7 @@
 /*
- * Moves the bytes of a rank's connections. A thread that posts a send writes at once as much as the
- * socket takes; waiting threads read and write (mailbox_wait calls the engine); a progress thread
- * does so while no other waits.
+ * The progress engine of a rank's connections. A thread that posts a send immediately writes as
+ * much as the socket accepts. Waiting threads read and write (mailbox_wait calls the engine), and a
+ * progress thread takes over while no thread is waiting.
  */
 #ifndef DSTRAIN_RUNTIME_ENGINE_H
 #define DSTRAIN_RUNTIME_ENGINE_H
@@ -21,52 +21,53 @@ struct pipe_sleeper;
 struct pollfd;
 struct stream;
 
-/* Borrows all three; the mailbox must be new, and gets this engine. streams[rank] is the number of
- * connections to a rank, final before the first poll. A waiting thread polls for look_s before it
- * sleeps. */
+/* Borrows all three pointers, and attaches the engine to the mailbox, which must be new.
+ * streams[rank] is the number of connections to a rank, and must be final before the first poll. A
+ * waiting thread busy-polls for look_s before it sleeps. */
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
 			  double look_s, struct error *err);
 void engine_free(struct engine *engine); /* may be NULL */
 
-/* Takes ownership of the stream: connection `number` to the rank. `resumes`: it is suspended, not
- * lost, when it breaks. */
+/* Adds connection `number` to a rank, and takes ownership of the stream. If `resumes` is set, the
+ * connection is suspended instead of lost when it breaks. */
 void engine_add(struct engine *engine, int rank, int number, const struct stream *stream,
 		bool resumes);
 
 /*
  * A suspended connection keeps its messages until engine_resume continues it on another stream or
- * engine_give_up loses the peer. `broken` is called by any thread after a connection was suspended;
- * it must not block, nor call the engine; set it before the first connection.
+ * engine_give_up marks the peer as lost. Any thread may call `broken` after a connection is
+ * suspended; it must not block or call the engine. Set it before the first connection.
  */
 void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg);
 /* *received: bytes of messages that have arrived on the connection. */
 bool engine_is_suspended(struct engine *engine, int rank, int number, uint64_t *received);
-/* Suspends a connection that the peer has left; false: the peer is lost. */
+/* Suspends a connection that the peer has abandoned; false: the peer is lost. */
 bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *received);
 /* Takes ownership of the stream. `received`: bytes of messages that have arrived at the peer. */
 void engine_resume(struct engine *engine, int rank, int number, struct stream *stream,
 		   uint64_t received);
-/* `why` may be NULL, for the error that broke the connection. */
+/* If `why` is NULL, reports the error that broke the connection. */
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why);
 bool engine_has_suspended(struct engine *engine);
 bool engine_is_tuned(struct engine *engine);		/* conn_is_tuned for all peers */
 void engine_limit(struct engine *engine, size_t bytes); /* conn_limit for all connections */
-void engine_trim(struct engine *engine); /* returns memory of idle connections; call it at times */
+void engine_trim(struct engine *engine); /* frees memory of idle connections; call periodically */
 
-/* Sets up shared memory: engine_share for the ranks of this host, which ring `bell`, an eventfd;
- * then, for each of them, the pipes for all further messages. Borrowed until engine_free. */
+/* Shared memory setup: call engine_share with the eventfd through which local ranks wake this rank,
+ * then engine_use_pipes for each local rank, to carry all later messages. The arguments are
+ * borrowed until engine_free. */
 void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int bell);
 void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in,
 		      const struct pipe_end *out);
 /* Called after a send was posted or cancelled: writes as much as possible. Does not block. */
 void engine_push(struct engine *engine, int rank, int number);
-/* Called before its owner waits for a send. */
+/* Called before the owner of a send request waits for it. */
 void engine_await(struct engine *engine, struct net_request *request);
 
 /*
- * For the progress thread, which polls in between: engine_watch fills polls[engine_polls()] and
- * returns true if there is work and it must not sleep; engine_awake must follow. Then, if
- * mailbox_lead allows it, engine_move.
+ * Progress thread cycle: engine_watch fills polls[engine_polls()], and returns true if there is
+ * work and the thread must not sleep. The thread polls and calls engine_awake, and then engine_move
+ * if mailbox_lead succeeds.
  */
 size_t engine_polls(const struct engine *engine);
 bool engine_watch(struct engine *engine, struct pollfd *polls);

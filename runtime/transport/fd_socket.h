@@ -8,21 +8,18 @@
 
 struct error;
 
-enum {
-	FD_SOCKET_PATH = 108,
-	FD_SOCKET_FDS = 200
-}; /* maximum descriptors of one message: less than 253 */
+enum { FD_SOCKET_PATH = 108, FD_SOCKET_FDS = 200 }; /* descriptors per message; Linux allows 253 */
 
 struct fd_socket {
 	int fd;
 	char path[FD_SOCKET_PATH];
 };
 
-/* Creates it in $XDG_RUNTIME_DIR/dstrain or /tmp/dstrain-UID, with a name made of these three
+/* Creates the socket in $XDG_RUNTIME_DIR/dstrain or /tmp/dstrain-UID, named after the three
  * numbers. */
 int fd_socket_open(struct fd_socket *fd_socket, uint64_t job, uint32_t view, int rank,
 		   struct error *err);
-/* The same without a file, for processes that know its name: these numbers. */
+/* Creates an abstract socket, which has no file, named after the two numbers. */
 int fd_socket_open_named(struct fd_socket *fd_socket, uint64_t job, uint32_t rank,
 			 struct error *err);
 /* Accepts the next connection: a descriptor, or -1 if there is none. Rejects other users. */
@@ -30,11 +27,12 @@ int fd_socket_admit(struct fd_socket *fd_socket);
 void fd_socket_close(struct fd_socket *fd_socket); /* also removes the socket file, and the
 						      directory if it is empty */
 
-/* Connects to another process's socket; does not block. A descriptor, or -1. */
+/* Connects to another process's socket without blocking. Returns a descriptor, or -1. */
 int fd_socket_knock(const char *path, struct error *err);
 int fd_socket_knock_named(uint64_t job, uint32_t rank, struct error *err);
 
-/* Sends a message with descriptors. Both sides keep their own; received ones are closed on exec. */
+/* Sends a message with descriptors. The sender's stay open; the received copies are close-on-exec.
+ */
 int fd_socket_pass(int fd, const void *bytes, size_t length, const int *fds, int count,
 		   struct error *err);
 /* Receives exactly this many bytes and descriptors within timeout_s; 0: does not wait. */

@@ -19,7 +19,7 @@ enum frame {
 /* These replace the contents of `out`. */
 void frame_put(struct buf *out, const struct envelope *envelope);
 void frame_put_end(struct buf *out); /* after the last message of a connection */
-/* Confirms the first `received` bytes of the other direction. */
+/* Acknowledges the first `received` bytes from the peer. */
 void frame_put_received(struct buf *out, uint64_t received);
 /* Returns an enum frame; -1: invalid. */
 int frame_get(struct envelope *envelope, const unsigned char bytes[FRAME_BYTES], struct error *err);

@@ -1,5 +1,5 @@
-/* From a socket to an authenticated stream of a known rank, in steps that never block: connect,
- * TLS, a hello in both directions, then plain bytes if configured. */
+/* Non-blocking handshake that turns a socket into an authenticated stream to a known rank: connect,
+ * negotiate TLS, exchange hellos, and switch to plaintext if configured. */
 #ifndef DSTRAIN_RUNTIME_HANDSHAKE_H
 #define DSTRAIN_RUNTIME_HANDSHAKE_H
 
@@ -19,8 +19,8 @@ enum handshake_result {
 	HANDSHAKE_REFUSED, /* the peer is not the expected one */
 };
 
-/* Called when a peer wants to resume its connection: stops the broken one, and returns the number
- * of bytes that arrived on it. -1: the connection cannot be resumed. */
+/* Called when a peer requests to resume its connection. Suspends the broken connection and reports
+ * the number of bytes received on it. Returns -1 if it cannot be resumed. */
 typedef int handshake_resume(void *arg, const struct hello *theirs, uint64_t *received);
 
 struct handshake {
@@ -36,7 +36,7 @@ struct handshake {
 	/* While the caller keeps `gated` set, the handshake stops before its acknowledgement, which
 	 * commits this side to the connection, and sets `ready`. */
 	bool gated, ready;
-	handshake_resume *resume; /* NULL: refused; for the accepting side */
+	handshake_resume *resume; /* accepting side only; NULL refuses resumption */
 	void *arg;
 	short events; /* events to poll for */
 
@@ -55,7 +55,7 @@ struct handshake *handshake_dial(const char *address, uint16_t port, int expecte
 /* Called after one of the events. On HANDSHAKE_DONE the caller takes handshake->stream, and resets
  * it with stream_init(&handshake->stream, -1). */
 enum handshake_result handshake_step(struct handshake *handshake, struct error *err);
-/* True if small packets have arrived, but the full-size ones do not. */
+/* True if small packets arrive but full-size packets do not (an MTU black hole). */
 bool handshake_is_stalled(const struct handshake *handshake);
 void handshake_free(struct handshake *handshake);
 

@@ -17,11 +17,11 @@ struct hello {
 	bool encrypt;
 	int streams; /* transport.streams; 0: auto */
 	int pair_streams,
-		stream;	   /* connections of this pair, chosen by the dialler; index of this one */
-	uint64_t secret;   /* random number of the rank: only it can resume */
-	uint32_t attempt;  /* to resume a connection that broke, from 1; 0: a first connection */
+		stream;	  /* connection count, chosen by the dialler, and this connection's index */
+	uint64_t secret;  /* the rank's random token, required to resume */
+	uint32_t attempt; /* resumption attempt, from 1; 0: a first connection */
 	uint64_t received; /* bytes of messages that arrived before it broke */
-	bool relayed;	   /* bytes may be lost between the two hosts (struct net_detours) */
+	bool relayed;	   /* the connection uses a relay, which may lose bytes in flight */
 	bool public;	   /* the dialler used net_peer.public_address */
 	uint16_t padding;  /* bytes that follow the hello, to test full-size packets */
 };
@@ -29,8 +29,8 @@ struct hello {
 void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES]);
 /* -1: not a hello. */
 int hello_get(struct hello *hello, const unsigned char bytes[HELLO_BYTES], struct error *err);
-/* Checks that both belong to one run; -1 with the difference. Does not compare ranks and stream
- * indices, nor the members after them. */
+/* Checks that both hellos belong to the same run; -1 with the mismatch in err. Ignores the ranks,
+ * the stream indices and the fields after them. */
 int hello_match(const struct hello *mine, const struct hello *theirs, struct error *err);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * Set-up of shared memory between the ranks of one host: the lowest rank creates it and passes it
- * to the others, through a socket in a private directory of the user. They agree on every step over
- * existing connections, so that either all of them share memory or none does.
+ * Sets up shared memory between the ranks of a host. The lowest rank creates the memory and passes
+ * it to the others through a socket in a private directory. The ranks agree on every step over
+ * their existing connections, so that either all of them share memory or none does.
  */
 #ifndef DSTRAIN_RUNTIME_HOST_H
 #define DSTRAIN_RUNTIME_HOST_H
@@ -24,9 +24,9 @@ struct host_link {
 };
 
 /*
- * The ranks of a host have equal net_peer.host. *out becomes NULL if there is only one, or if they
- * cannot share memory: the log has the reason. -1: the link failed. Each message takes at most
- * env->timeout_s. `env` is not needed afterwards.
+ * Ranks with equal net_peer.host are on the same host. Sets *out to NULL if this rank is alone, or
+ * if the ranks cannot share memory, in which case the reason is logged. Returns -1 if the link
+ * fails. Each message takes at most env->timeout_s. `env` is borrowed for the call.
  */
 int host_meet(struct host_memory **out, const struct net_env *env, const struct host_link *link,
 	      struct error *err);

@@ -1,5 +1,5 @@
-/* The requests of one rank: posted receives are matched with arriving messages, sends wait for
- * their turn, and threads wait for both. Independent of the wire: a transport moves the bytes. */
+/* The requests of one rank: matches posted receives with arriving messages, queues sends, and lets
+ * threads wait for both. The transport does the I/O. */
 #ifndef DSTRAIN_RUNTIME_MAILBOX_H
 #define DSTRAIN_RUNTIME_MAILBOX_H
 
@@ -19,22 +19,22 @@ struct mailbox *mailbox_new(const struct net_env *env, const int *streams, net_h
 void mailbox_free(struct mailbox *box); /* may be NULL */
 
 /*
- * Moves bytes for a transport without its own threads: the waiting threads do so, one at a time,
- * the leader. `drive` moves bytes until an event that may affect `awaited`, or until `until`
- * (clock_now). `ring` makes it return early; it must not block, nor call the mailbox.
+ * I/O callbacks for a transport without threads, called by the leader among the waiting threads.
+ * `drive` does I/O until an event that may affect `awaited`, or until `until` (clock_now). `ring`
+ * makes it return early, and must not block or call the mailbox.
  */
 struct mailbox_engine {
 	void (*drive)(void *arg, const struct net_request *awaited, double until);
 	void (*ring)(void *arg);
 	void *arg;
 };
-void mailbox_set_engine(struct mailbox *box, const struct mailbox_engine *engine); /* first */
+void mailbox_set_engine(struct mailbox *box, const struct mailbox_engine *engine); /* call first */
 
-/* Leadership of a thread that moves bytes while no other waits; for short periods. */
+/* Takes leadership briefly, for a thread that does I/O while no thread is waiting. */
 bool mailbox_lead(struct mailbox *box); /* false: another thread leads */
 void mailbox_leave(struct mailbox *box);
-/* Sleeps while waiting threads move the bytes, and up to `quiet_s` longer; returns early for
- * unsolicited messages to deliver, and after mailbox_rouse. */
+/* Sleeps while waiting threads do the I/O, and up to `quiet_s` longer. Returns early if there are
+ * unsolicited messages to deliver, or after mailbox_rouse. */
 void mailbox_rest(struct mailbox *box, double quiet_s);
 void mailbox_rouse(struct mailbox *box);
 
@@ -83,8 +83,8 @@ struct arrival {
 /* Selects the destination of the bytes: directly in a posted receive if there is one. */
 void mailbox_begin(struct mailbox *box, struct arrival *arrival, int peer,
 		   const struct envelope *envelope);
-/* Address for the message's bytes from `at` on, after all before them have arrived, and room for at
- * least one. Valid until mailbox_unpin, which must follow soon. */
+/* Returns the buffer for the message's bytes from offset `at`, once all earlier bytes have arrived,
+ * and sets its size, which is at least 1. Valid until mailbox_unpin, which must follow soon. */
 unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t at, size_t *room);
 void mailbox_unpin(struct mailbox *box, struct arrival *arrival);
 void mailbox_end(struct mailbox *box, struct arrival *arrival); /* all bytes have arrived */

@@ -36,7 +36,8 @@ void paths_free(struct paths *paths); /* may be NULL */
 
 double paths_delay(const struct paths *paths, int from, int to); /* seconds, one way */
 
-/* Times never decrease. True: the next event may come before the last paths_next. */
+/* `now` must never decrease. Returns true if the next event may precede the last paths_next result.
+ */
 bool paths_post(struct paths *paths, struct parcel *parcel, double now);
 double paths_next(const struct paths *paths); /* time of the next event; INFINITY: none */
 /* Processes all events until `now`; adds arrivals to `arrived`. */

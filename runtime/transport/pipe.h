@@ -1,7 +1,7 @@
 /*
- * A byte pipe in shared memory between two ranks of a host: one writes, the other one reads. Never
- * blocks. A thread sets a flag in the memory before it sleeps, and only then does the other side
- * wake it, by a write to its eventfd.
+ * A non-blocking, single-producer, single-consumer ring buffer in shared memory between two ranks
+ * of a host. A thread sets a shared flag before it sleeps; only then does the other side wake it
+ * through its eventfd.
  */
 #ifndef DSTRAIN_RUNTIME_PIPE_H
 #define DSTRAIN_RUNTIME_PIPE_H
@@ -22,7 +22,7 @@ enum { PIPE_BYTES = 256 << 10, PIPE_LINE = 64 };
 struct pipe_memory {
 	alignas(PIPE_LINE) _Atomic uint64_t written; /* total bytes; set by the writer */
 	alignas(PIPE_LINE) _Atomic uint64_t read;    /* set by the reader */
-	_Atomic uint32_t full;			     /* the writer waits for room */
+	_Atomic uint32_t full;			     /* the writer is waiting for space */
 	alignas(PIPE_LINE) unsigned char bytes[PIPE_BYTES];
 };
 
@@ -39,12 +39,12 @@ struct pipe_end {
 	struct pipe_memory *memory; /* borrowed, like all pointers */
 	struct pipe_sleeper *other; /* rank at the other end */
 	int bell;		    /* eventfd of that rank */
-	uint64_t at;	/* total bytes through this end: never read back from the memory */
+	uint64_t at;	/* total bytes through this end; never read from shared memory */
 	uint64_t seen;	/* last known total of the other end */
-	uint64_t shown; /* a writer's total that the other side can see */
+	uint64_t shown; /* writer only: total published to the reader */
 };
 
-/* As sock_read and sock_write. -1: the memory has impossible values. */
+/* Like sock_read and sock_write. -1: the shared counters are corrupt. */
 long pipe_read(struct pipe_end *end, void *bytes, size_t length, struct error *err);
 long pipe_write(struct pipe_end *end, const struct iovec *parts, int count, struct error *err);
 
@@ -57,7 +57,6 @@ void pipe_sleeps(struct pipe_sleeper *self, enum pipe_thread thread);
 void pipe_awake(struct pipe_sleeper *self, enum pipe_thread thread);
 void pipe_answer(struct pipe_sleeper *self, int bell);
 bool pipe_has_input(const struct pipe_end *end);
-bool pipe_has_room(
-	struct pipe_end *end); /* enough to write; if not, the rank will be woken for it */
+bool pipe_has_room(struct pipe_end *end); /* if false, the rank is woken when space is available */
 
 #endif

@@ -1,8 +1,7 @@
 /*
- * Measures how long messages queue on the way from each peer, so that a slow link can be named.
- * A sender follows some of its messages with a timestamp. The receiver subtracts the lowest one-way
- * delay that it has seen, which cancels the offset between the clocks (as in LEDBAT, RFC 6817).
- * Thread-safe.
+ * Measures the queueing delay of messages from each peer, to identify slow links. A sender follows
+ * some of its messages with a timestamp. The receiver subtracts the lowest one-way delay that it
+ * has seen, which cancels the clock offset (as in LEDBAT, RFC 6817). Thread-safe.
  */
 #ifndef DSTRAIN_RUNTIME_TRANSPORT_QUEUE_DELAY_H
 #define DSTRAIN_RUNTIME_TRANSPORT_QUEUE_DELAY_H

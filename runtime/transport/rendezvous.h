@@ -1,7 +1,7 @@
 /*
- * Connects a rank to its peers, and resumes connections that break while both hosts live; route.h
- * has the policy for each peer. Strangers are refused; they can neither block nor delay it for
- * long. For one thread; never blocks.
+ * Connects a rank to its peers, and resumes broken connections while both hosts are up; route.h has
+ * the per-peer policy. Unauthenticated clients are refused, and cannot block the rendezvous or
+ * delay it for long. Single-threaded and non-blocking.
  */
 #ifndef DSTRAIN_RUNTIME_RENDEZVOUS_H
 #define DSTRAIN_RUNTIME_RENDEZVOUS_H
@@ -27,7 +27,7 @@ size_t rendezvous_poll(struct rendezvous *rendezvous, struct pollfd *polls, doub
 int rendezvous_step(struct rendezvous *rendezvous, const struct pollfd *polls, struct error *err);
 size_t rendezvous_missing(const struct rendezvous *rendezvous); /* not connected yet */
 bool rendezvous_stays(const struct rendezvous *rendezvous); /* there are hosts to reconnect to */
-/* Begins to resume each suspended connection of the engine; call it after one broke. */
+/* Begins to resume the engine's suspended connections; call it after a connection breaks. */
 void rendezvous_resume(struct rendezvous *rendezvous);
 
 #endif

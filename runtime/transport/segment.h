@@ -1,4 +1,4 @@
-/* Shared memory of the ranks of a host: a place for each rank, and a pipe for each ordered pair.
+/* Shared memory of the ranks of a host: one region per rank, and one pipe per ordered pair.
  * Untouched pages use no memory. */
 #ifndef DSTRAIN_RUNTIME_SEGMENT_H
 #define DSTRAIN_RUNTIME_SEGMENT_H
@@ -11,7 +11,7 @@ struct pipe_sleeper;
 
 /* Mapped memory. Zeroed is valid: none. */
 struct segment {
-	unsigned char *bytes; /* the places come first */
+	unsigned char *bytes; /* the per-rank regions come first */
 	size_t size;
 	int count; /* number of ranks */
 };

@@ -1,5 +1,5 @@
-/* Bytes of one connection, in both directions: through TLS, or plain after an authenticated
- * handshake, or through shared memory, where the socket only signals the end. */
+/* A bidirectional byte stream over TLS, over plain TCP after an authenticated handshake, or over
+ * shared memory, in which case the socket only signals the end. */
 #ifndef DSTRAIN_RUNTIME_STREAM_H
 #define DSTRAIN_RUNTIME_STREAM_H
 
@@ -20,22 +20,22 @@ struct stream {
 	struct tls *tls;
 	bool plain_in, plain_out;
 	uint64_t plain_sent;
-	unsigned char *staged; /* accepted here, not yet by TLS */
+	unsigned char *staged; /* bytes accepted from the caller but not yet by TLS */
 	size_t staged_at, staged_end;
 	struct pipe_end in, out; /* unused without shared memory */
 	uint64_t piped;		 /* bytes sent through shared memory */
 	bool hung_up;		 /* the socket's connection has ended */
-	bool relayed;		 /* the socket's other end is not the peer */
+	bool relayed;		 /* the socket is connected to a relay */
 };
 
 /* Takes ownership of the descriptor. */
 void stream_init(struct stream *stream, int fd);
 int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials, struct error *err);
-/* Reads without TLS from here on. -1: TLS has already read some of the plain bytes. */
+/* Switches reads to plaintext. -1: TLS has already consumed some of the plaintext. */
 int stream_plain_in(struct stream *stream, struct error *err);
 void stream_plain_out(struct stream *stream); /* only after a complete flush */
 
-/* Uses shared memory from here on. -1: bytes are still in flight through the socket. */
+/* Switches to shared memory. -1: bytes are still in flight through the socket. */
 int stream_use_pipes(struct stream *stream, const struct pipe_end *in, const struct pipe_end *out,
 		     struct error *err);
 
@@ -48,14 +48,13 @@ bool stream_holds_input(const struct stream *stream); /* buffered, which poll do
 /* As sock_read and sock_write. Staged bytes count as written. */
 long stream_read(struct stream *stream, void *bytes, size_t length, struct error *err);
 long stream_write(struct stream *stream, const struct iovec *parts, int count, struct error *err);
-/* 1: the socket has taken all bytes; 0: not yet; -1: lost. */
+/* Returns 1 when everything is written, 0 if bytes remain, and -1 if the connection is lost. */
 int stream_flush(struct stream *stream, struct error *err);
-/* An upper limit of the bytes that were written but may not reach the peer if the connection breaks
- * now. */
+/* Returns an upper bound on the written bytes that would be lost if the connection broke now. */
 size_t stream_unconfirmed(const struct stream *stream);
 bool stream_was_refused(const struct stream *stream); /* TLS failed, not the connection */
 uint64_t stream_wire_sent(const struct stream *stream);
-void stream_end(struct stream *stream); /* no more writes; the peer reads all bytes, then the end */
+void stream_end(struct stream *stream); /* half-close: the peer reads all bytes, then EOF */
 void stream_close(struct stream *stream);
 
 #endif

@@ -1,5 +1,5 @@
-/* TLS 1.3 over a non-blocking socket, authenticated only by a key that both sides have: an external
- * PSK with ephemeral keys, no certificates, no tickets. */
+/* TLS 1.3 over a non-blocking socket, authenticated by an external pre-shared key with ephemeral
+ * key exchange, without certificates or session tickets. */
 #ifndef DSTRAIN_RUNTIME_TLS_H
 #define DSTRAIN_RUNTIME_TLS_H
 

@@ -1,12 +1,12 @@
 /*
- * Messages between ranks: the interface of a transport, and `net`, the thin layer over it that the
- * rest of the runtime uses. `net` counts bytes, checks the contract, emulates links where
+ * Point-to-point messages between ranks: the transport interface, and `net`, the thin layer over it
+ * that the rest of the runtime uses. `net` counts bytes, checks the contract, emulates links if
  * configured, and injects faults for tests.
  *
- * A message has a tag. A receive is posted with the peer and the tag; messages of one peer with
- * equal tags arrive in the order in which they were posted. A message without a posted receive is
- * kept until there is one (copied: post early to avoid it). Tags from NET_TAG_UNSOLICITED on never
- * match a receive: such messages go to the handler of net_serve.
+ * A receive is posted with a peer and a tag. Messages from one peer with equal tags arrive in
+ * posting order. A message that arrives before its receive is copied and kept; post early to avoid
+ * the copy. Tags of NET_TAG_UNSOLICITED and above never match a receive, and go to the handler set
+ * by net_serve.
  */
 #ifndef DSTRAIN_RUNTIME_TRANSPORT_H
 #define DSTRAIN_RUNTIME_TRANSPORT_H
@@ -25,10 +25,10 @@ struct stripes;
 #define NET_TAG_UNSOLICITED (UINT64_C(1) << 63)
 
 /*
- * A transport may have several connections to a peer, because some networks limit each of them. A
- * tag made by NET_TAG_STREAM selects the connection of that number, modulo net_streams; all others
- * use number 0. The number is part of the tag: sender and receiver use the same one. Long messages
- * are striped over all connections, whatever their tag. Bits 60 to 62 of a tag are reserved.
+ * A transport may have several connections to a peer, because some networks limit the rate per
+ * connection. NET_TAG_STREAM selects a connection, modulo net_streams; other tags use connection 0.
+ * The connection index is part of the tag, so sender and receiver must agree on it. Long messages
+ * are striped over all connections regardless of their tag. Tag bits 60 to 62 are reserved.
  */
 enum { NET_STREAMS_MAX = 16, NET_STREAM_BYTES = 64 << 10 /* default of net_stream_bytes */ };
 #define NET_TAG_STREAM(tag, stream) ((tag) | (uint64_t)(stream) << 56)
@@ -41,20 +41,20 @@ enum { NET_KEY_BYTES = 32 };
 /* Address of a rank for its peers. */
 struct net_peer {
 	const char *host;	    /* name for messages: "node3" */
-	const char *address;	    /* that it listens on, numeric; "" for transports without one */
-	const char *public_address; /* that NAT may forward to `address`; NULL: none */
+	const char *address;	    /* listening IP address; "" if the transport has none */
+	const char *public_address; /* address that NAT may forward to `address`; NULL: none */
 	uint16_t port;
 	bool was_relayed; /* its host needed the relay before: direct attempts end sooner */
 };
 
-/* The orchestrator's help with peers that this rank cannot dial. Neither function may block. */
+/* Relay service of the orchestrator, for unreachable peers. Neither function may block. */
 struct net_detours {
-	/* Requests a relay for connection `number`. At some time the owner stores a port of this
-	 * host in `ports` that leads to the peer, for one connection. `lost_mtu`: size of packets
-	 * that the direct path has lost, or 0. NULL: there is no relay. */
+	/* Requests a relay for connection `number`. The provider later stores in `ports` a local
+	 * port that forwards one connection to the peer. `lost_mtu` is the packet size that the
+	 * direct path drops, or 0. NULL if relaying is unavailable. */
 	void (*ask)(void *arg, int peer, int number, unsigned lost_mtu);
-	/* Sets this rank's entry in the peer's `reported`: its direct attempts have failed. NULL:
-	 * only the higher rank of a pair dials. */
+	/* Reports to the peer, through its `reported` array, that this rank's direct attempts have
+	 * failed. If NULL, only the higher rank of a pair dials. */
 	void (*report)(void *arg, int peer);
 	void *arg;
 	_Atomic uint16_t *ports; /* [world * NET_STREAMS_MAX]; 0: none yet */
@@ -68,22 +68,22 @@ typedef void net_handler(void *arg, int peer, uint64_t tag, const void *bytes, s
 /* All pointers are borrowed until net_close. */
 struct net_env {
 	int rank, world;
-	uint64_t job;			  /* run id: connections of another run are refused */
-	uint32_t view;			  /* membership number; drops messages with another one */
+	uint64_t job;  /* run id: connections of another run are refused */
+	uint32_t view; /* membership number; messages of other views are dropped */
 	unsigned char key[NET_KEY_BYTES]; /* the run's random key; erased once the net is open,
 					     except for the transport's copy */
 	int listener; /* listening socket from transport->listen; -1: none; owned by net */
 	const struct net_peer *peers; /* [world] */
 	void *hub;		      /* hub of the ranks of one process (inproc); NULL elsewhere */
-	const struct net_detours *detours; /* NULL: none; a peer out of reach is an error */
-	double timeout_s; /* limit of every wait, and of connecting; INFINITY: none, if the caller
-			     detects hangs */
-	/* Silence after which a peer's host is lost. Connections to other hosts that break are
-	 * resumed within half of it. 0: kernel default, and none is resumed. */
+	const struct net_detours *detours; /* may be NULL; an unreachable peer is then an error */
+	double timeout_s; /* timeout of every wait and of connecting; INFINITY if the caller detects
+			     hangs */
+	/* Silence after which a peer's host counts as lost. Broken connections to other hosts are
+	 * resumed within half this time. 0: use the kernel default, and never resume. */
 	double silence_s;
 };
 
-/* Use of a send's bytes after all were sent; the first change counts. */
+/* Ownership of a send buffer after its last byte is written. The first transition wins. */
 enum net_loan {
 	NET_OWNED,
 	NET_LENT,    /* the transport uses them until the owner waits */
@@ -117,7 +117,7 @@ struct net_shared {
 
 #define NET_PLACE_BYTES ((size_t)4 << 20)
 
-/* Bytes sent so far, beside the contents of messages. */
+/* Bytes sent so far, excluding message contents. */
 struct net_overhead {
 	uint64_t header;  /* frames of messages, and overhead of encryption */
 	uint64_t control; /* connecting, authentication, set-up of shared memory */
@@ -128,7 +128,7 @@ struct net_overhead {
 struct transport {
 	struct entry entry;
 	size_t state_size; /* the framework allocates it zeroed, and frees it after close */
-	bool nccl;	   /* GPUs add up gradients between hosts without this transport */
+	bool nccl;	   /* NCCL sums GPU gradients between hosts, bypassing this transport */
 	bool threads;	   /* ranks are threads of one process, and share a hub */
 
 	/* Optional: opens the listening socket of a rank before its peers are known. `address` is
@@ -167,9 +167,9 @@ struct transport {
 extern const struct registry transports;
 
 /*
- * Traffic since net_open. Payload: contents of posted messages and of shared memory, which all
- * ranks send and receive equally; and of net_give, which counts as sent only. Control: contents of
- * other unsolicited messages, and connecting. Header: all other bytes on the wire.
+ * Traffic since net_open. Payload is the contents of posted messages and shared memory, for which
+ * sent and received totals match across ranks, plus net_give, which counts only as sent. Control is
+ * other unsolicited messages and connection setup. Header is all other bytes on the wire.
  */
 struct net_bytes {
 	uint64_t payload_sent, payload_received, header_sent, control_sent;
@@ -179,9 +179,9 @@ struct net *net_open(const struct part *transport, const struct net_env *env, st
 int net_rank(const struct net *net);
 int net_world(const struct net *net);
 const char *net_host(const struct net *net, int rank);
-int net_streams(const struct net *net, int peer); /* 1 .. NET_STREAMS_MAX, the same for both */
+int net_streams(const struct net *net, int peer); /* 1 .. NET_STREAMS_MAX, equal on both sides */
 double net_timeout(const struct net *net);	  /* maximum seconds of a wait */
-/* Bytes in flight to a peer that justify one more of its connections. */
+/* Returns the bytes in flight to a peer that justify using one more connection. */
 size_t net_stream_bytes(const struct net *net);
 /* Limits the bytes that each connection may have in flight towards this rank. */
 void net_limit_incoming(struct net *net, size_t bytes);
@@ -201,21 +201,21 @@ int net_wait(struct net *net, struct net_request *request, struct error *err);
 /* Waits for all, even after an error (abort makes that quick); returns the first error. */
 int net_wait_all(struct net *net, struct net_request *requests, size_t count, struct error *err);
 
-/* Unsolicited messages: the sender does not wait (the bytes are copied before it returns). */
+/* Sends an unsolicited control message. Copies the bytes and returns without waiting. */
 int net_tell(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err);
-/* The same for payload: weights and gradients. */
+/* Like net_tell, but counted as payload, for weights and gradients. */
 int net_give(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err);
-/* Called before the first message can arrive; NULL drops messages. Afterwards the previous handler
- * does not run any more. Not to be called by a handler. */
+/* Sets the handler for unsolicited messages, before the first can arrive; NULL drops them. The
+ * previous handler never runs after this returns. Must not be called from a handler. */
 void net_serve(struct net *net, net_handler *handler, void *arg);
 
 /*
- * Shared memory for collectives: NULL if this rank shares none. Before using it, net_shared_use
- * counts the payload (once for each rank that will read it, as for messages), and fails where a
- * fault is injected. A thread that waits on the memory calls net_check from time to time for the
- * ranks that it waits for.
+ * Returns the shared memory for collectives, or NULL if this rank has none. Call net_shared_use
+ * before each use; it counts the payload (once per reading rank, as for messages) and applies
+ * injected faults. A thread that waits on the memory must periodically call net_check for the ranks
+ * that it awaits.
  */
 const struct net_shared *net_shared(const struct net *net);
 int net_shared_use(struct net *net, size_t sent, size_t received, struct error *err);
@@ -228,7 +228,7 @@ void net_watch_queues(struct net *net);
  */
 double net_queue_delay(struct net *net, int *peer);
 
-void net_abort(struct net *net, const char *why); /* `why` is copied; the first call counts */
+void net_abort(struct net *net, const char *why); /* `why` is copied; the first call wins */
 struct net_bytes net_bytes(const struct net *net);
 uint64_t net_payload_sent(const struct net *net); /* as in net_bytes, but cheap */
 void net_close(struct net *net);		  /* may be NULL */

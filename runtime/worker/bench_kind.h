@@ -21,12 +21,12 @@ struct bench_vectors {
 struct bench_kind {
 	const char *name, *redop;
 	bool sliced;   /* each rank sends or receives its slice of the vector, all of equal size */
-	bool apart;    /* the result goes to `other` */
+	bool apart;    /* out of place: the result goes to `other` */
 	double passes; /* number of times that (n-1)/n of the vector crosses a link; 0: the whole
 			  vector crosses once */
 	int (*run)(struct net *net, const struct group *group, enum coll_algorithm algorithm,
 		   const struct bench_vectors *v, struct error *err);
-	/* Sets this rank's input, and invalid values where the result belongs. */
+	/* Sets this rank's input, and poisons the output. */
 	void (*fill)(const struct bench_vectors *v, const struct group *group);
 	/* After fill and run: the number of wrong elements. */
 	uint64_t (*wrong)(const struct bench_vectors *v, const struct group *group);

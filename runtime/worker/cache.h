@@ -6,7 +6,7 @@ struct control_plan;
 struct error;
 struct job;
 
-/* Gives the job its files' paths in the cache, where they are named by their digests. */
+/* Points the job's files at their cached copies, which are named by digest. */
 int cache_map_files(const struct control_plan *plan, struct job *job, struct error *err);
 
 /* Verifies a cached file against its digest, and locks it against removal. */

@@ -8,8 +8,8 @@
 
 #include <stdbool.h>
 
-/* Takes the lease, or continues it after exec(2). Does nothing if `run` is NULL or empty, as for
- * local workers, which do not run from the cache. A full or read-only cache gets no lease. */
+/* Takes the lease, or keeps it across exec(2). Does nothing if `run` is NULL or empty, as for local
+ * workers, which do not run from the cache. A full or read-only cache gets no lease. */
 void cache_lease_take(const char *run);
 void cache_lease_add(const char *digest); /* declares a data file as in use */
 /* Ends the lease just before the process exits; otherwise it expires. Safe in any thread. */

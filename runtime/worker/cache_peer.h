@@ -1,7 +1,7 @@
 /*
- * Passes cached files between hosts, over TLS with the upload's key, as between ranks. Both ends
- * of an edge of the tree dial, so one of them may be behind NAT; the receiver uses the first
- * connection that succeeds. A file is served while it still arrives.
+ * Transfers cached files between hosts over TLS, with the upload's key. Both ends of a tree edge
+ * dial, so either may be behind NAT; the receiver uses the first connection that succeeds. A file
+ * is forwarded while it is still being received.
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_CACHE_PEER_H
 #define DSTRAIN_RUNTIME_WORKER_CACHE_PEER_H
@@ -26,11 +26,11 @@ void cache_peers_close_port(struct cache_peers *peers);
 
 /* Begins a round, and dials the `children`, a list of {id, addresses, port}, in the background. */
 void cache_peers_begin(struct cache_peers *peers, uint64_t round, const struct json *children);
-/* Ends it: this host receives nothing more, and children that wait for more are disconnected. */
+/* Ends the round: this host stops receiving, and disconnects children that are still waiting. */
 void cache_peers_end(struct cache_peers *peers);
 
 /* Connects to `parent` and requests the missing bytes of `files`, a list of indices. They arrive in
- * order, with empty messages in between while the parent waits for them itself. */
+ * order, with empty keepalive messages while the parent is itself waiting for data. */
 struct cache_link *cache_peers_request(struct cache_peers *peers, const struct json *parent,
 				       const struct json *files, struct error *err);
 

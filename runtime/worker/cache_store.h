@@ -22,9 +22,9 @@ struct cache_file {
 	char digest[DIGEST_HEX], origin[DIGEST_HEX];
 	char *path, *partial_path;
 	uint64_t bytes;
-	_Atomic uint64_t held; /* bytes that are here; other threads read it */
+	_Atomic uint64_t held; /* bytes received so far; read by other threads */
 	bool complete;
-	struct digest *sum; /* of the held bytes, if this claim wrote them all; else NULL */
+	struct digest *sum; /* running digest, if this claim wrote all held bytes; else NULL */
 	atomic_int partial; /* descriptor of the partial file, if this process locked it; or -1 */
 	/* While another process writes the file: its modification time, and when that changed. */
 	double stamp, stamp_changed;
@@ -43,7 +43,7 @@ int cache_store_open(struct cache_store *store, const char *directory, const str
 /* Locks the missing files that no other process is writing. Fails if such a process hangs. */
 int cache_store_claim(struct cache_store *store, struct error *err);
 void cache_store_unclaim(struct cache_store *store);
-/* Shows waiting processes that this one is alive. May be called from any thread. */
+/* Signals to waiting processes that this process is alive. Thread-safe. */
 void cache_store_touch(const struct cache_store *store);
 
 /* Lists other versions of the files as {file, digest, bytes}; `bytes` is 0 unless it is complete.
@@ -58,7 +58,7 @@ void cache_store_remove(const struct cache_store *store, const struct cache_file
 
 /* Appends to a claimed file. On failure the partial file is removed. */
 int cache_file_append(struct cache_file *file, const void *bytes, size_t length, struct error *err);
-/* Completes a claimed file. Returns 1 if its digest is right; 0 if not, and it was removed. */
+/* Completes a claimed file. Returns 1 if its digest matches; otherwise removes it and returns 0. */
 int cache_file_verify(struct cache_file *file, struct error *err);
 
 #endif

@@ -1,4 +1,4 @@
-/* A worker's input from its orchestrator, and its reaction when that ends or falls silent. */
+/* Reads a worker's input from the orchestrator, and decides what to do on EOF or a timeout. */
 #ifndef DSTRAIN_RUNTIME_WORKER_CONTACT_H
 #define DSTRAIN_RUNTIME_WORKER_CONTACT_H
 
@@ -14,11 +14,11 @@ struct contact {
 	int in;
 	struct outbox *outbox; /* borrowed */
 	struct orphan_terms terms;
-	struct fd_socket adopters; /* an orchestrator may replace a connection that it gave up */
+	struct fd_socket adopters; /* lets an orchestrator replace a dropped connection */
 	double heard;		   /* time of the last input */
-	double silence_s;	   /* after which the orchestrator counts as unreachable */
+	double silence_s;	   /* timeout after which the orchestrator counts as unreachable */
 	bool closed;		   /* end of file */
-	bool replaced;		   /* the orchestrator gave up the connection */
+	bool replaced;		   /* the orchestrator dropped the connection */
 	bool lost;		   /* the worker is becoming an orphan */
 };
 

@@ -1,4 +1,4 @@
-/* A rank's requests for the orchestrator's help with peers that it cannot dial. */
+/* Requests relays from the orchestrator for peers that a rank cannot reach directly. */
 #ifndef DSTRAIN_RUNTIME_WORKER_DETOURS_H
 #define DSTRAIN_RUNTIME_WORKER_DETOURS_H
 
@@ -8,7 +8,7 @@ struct rank;
 
 /* Sets up rank->detours, whose arrays last until the process ends. */
 void detours_init(struct rank *rank, uint32_t world);
-/* Takes the number of a CONTROL_DETOUR message, which may arrive before the rank connects. */
+/* Handles the payload of a CONTROL_DETOUR message, which may arrive before the rank connects. */
 void detours_take(struct rank *rank, uint32_t world, uint64_t message);
 
 #endif

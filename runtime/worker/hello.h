@@ -1,4 +1,4 @@
-/* The first message of a worker: its program and its machine. */
+/* Sends a worker's first message, which describes its binary and its machine. */
 #ifndef DSTRAIN_RUNTIME_WORKER_HELLO_H
 #define DSTRAIN_RUNTIME_WORKER_HELLO_H
 

@@ -1,5 +1,5 @@
-/* Datasets of a worker. What takes time and memory to parse is parsed by one worker of a host, and
- * mapped by the others. */
+/* A worker's datasets. Data that is expensive to parse is parsed by one worker per host, and mapped
+ * by the others. */
 #ifndef DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 #define DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 
@@ -14,11 +14,11 @@ struct job;
 struct host_data {
 	struct dataset train, test;
 	struct json *schema;	   /* from the plan; the job borrows it */
-	struct file_watch *inputs; /* the user's own files; copies in the cache do not change */
+	struct file_watch *inputs; /* watches original files; cached copies cannot change */
 };
 
-/* Loads both parts, and checks that the files are those that the run recorded. Blocks until the
- * host's workers have them; an error is ERROR_PEER if another worker reports the reason. */
+/* Loads both splits, and checks that the files match those that the run recorded. Blocks until the
+ * host's workers have them. The error is ERROR_PEER if another worker reports the cause. */
 int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
 		   struct error *err);
 void host_data_release(struct host_data *data);

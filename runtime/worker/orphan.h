@@ -22,10 +22,10 @@ struct orphan_terms {
 void orphan_listen(struct fd_socket *out, uint64_t run);
 /* Accepts an adopter, whose streams become those of this process, and closes the socket. */
 int orphan_accept(struct fd_socket *fd_socket, struct error *err);
-/* Waits for an adopter, or for a message on the present streams. -1: neither came in time. */
+/* Waits for an adopter, or for a message on the current streams. Returns -1 on timeout. */
 int orphan_wait(const struct orphan_terms *terms, struct error *err);
-/* Passes the streams of this process to a worker of the run, and blocks until that has ended. -1:
- * none on this host is free. */
+/* Passes this process's streams to an orphan of the run, and blocks until that worker exits.
+ * Returns -1 if this host has no orphan left to adopt. */
 int orphan_adopt(uint64_t run, struct error *err);
 
 #endif

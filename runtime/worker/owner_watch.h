@@ -1,4 +1,4 @@
-/* Watches for the owner of this machine (lib/config/owner.h). */
+/* Detects when the owner is using this machine (lib/config/owner.h). */
 #ifndef DSTRAIN_RUNTIME_WORKER_OWNER_WATCH_H
 #define DSTRAIN_RUNTIME_WORKER_OWNER_WATCH_H
 
@@ -15,17 +15,17 @@ struct owner_watch {
 	struct owner owner;
 	struct owner_load load;
 	double looked;	/* clock_now of the last sample */
-	double used_s;	/* processor time of others until then */
-	struct buf why; /* the owner needs the machine; empty: does not */
+	double used_s;	/* CPU time of other processes at that sample */
+	struct buf why; /* why the owner needs the machine; empty if it is free */
 };
 
-/* Takes the terms from the environment, and gives this thread, and all that it starts, a low
- * priority. */
+/* Reads the owner policy from the environment, and lowers the priority of this thread and of
+ * everything that it starts. */
 void owner_watch_open(struct owner_watch *watch);
 /* Takes a sample once a second. True if the result may have changed. */
 bool owner_watch_look(struct owner_watch *watch);
-/* Looks, and tells the orchestrator if the owner needs the machine. Only the first worker of a host
- * does so. */
+/* Takes a sample and notifies the orchestrator if the owner needs the machine. Only the first
+ * worker of a host reports. */
 void owner_watch_report(struct owner_watch *watch, const struct control_plan *plan,
 			struct outbox *outbox);
 

@@ -1,4 +1,4 @@
-/* Life of a rank in a worker process: build, connect, restore, train, end. */
+/* Lifecycle of a rank in a worker process: build, connect, restore, train, finish. */
 #ifndef DSTRAIN_RUNTIME_WORKER_RANK_H
 #define DSTRAIN_RUNTIME_WORKER_RANK_H
 
@@ -28,11 +28,11 @@ struct rank_env {
 	const struct control_plan *plan;
 	const struct dataset *train, *test;
 	struct file_watch *inputs;	   /* may be NULL */
-	const struct rank_plan *rank_plan; /* the plan of groups; NULL: there is none */
+	const struct rank_plan *rank_plan; /* communication plan; may be NULL */
 	const struct net_peer *peers;	   /* [world] */
 	struct outbox *outbox;
 	void *hub;		   /* may be NULL */
-	struct fork_server *forks; /* for the only rank; NULL: there are others */
+	struct fork_server *forks; /* NULL unless the process has a single rank */
 	/* Blocks until the orchestrator sends START. */
 	void (*wait_start)(void *arg);
 	void *arg;
@@ -44,30 +44,31 @@ struct rank {
 	int listener;
 	unsigned char key[NET_KEY_BYTES]; /* erased once the net is open */
 	struct activity activity;
-	struct gate gate; /* made by the worker, as HOLD may arrive at any time */
-	/* Takes the files to restore from READY until START; NULL: there is none yet. */
+	struct gate gate; /* created by the worker, as HOLD may arrive at any time */
+	/* Receives checkpoint files between READY and START; NULL before that. */
 	struct checkpoint_reader *_Atomic reader;
 	pthread_t thread;
 	struct net_detours detours; /* see detours.h */
-	atomic_int program; /* pid of its program, if that is a process of its own; 0: none */
+	atomic_int program;	    /* pid of its script or launched program; 0: none */
 
 	/* For the next view. */
-	struct checkpoint_memory *memory; /* borrowed: kept by this rank, or its predecessor */
+	struct checkpoint_memory
+		*memory; /* borrowed; state retained by this rank or its predecessor */
 	struct state_lock state;
-	struct parts *_Atomic parts; /* its state can be kept; NULL: not yet, or it is */
+	struct parts *_Atomic parts; /* state to retain; NULL: not ready, or already retained */
 	struct net *_Atomic net;     /* to be aborted; NULL: none */
 	atomic_bool over;
-	atomic_bool done; /* all steps, not only those of its view */
+	atomic_bool done; /* it finished all steps of the run, not only of its view */
 };
 
 /* Thread function: reports READY, steps, DONE or FAILED through the outbox; returns NULL. */
 void *rank_main(void *rank);
 
-/* Makes the rank leave its view: whatever it waits for fails. From another thread. */
+/* Makes the rank leave its view by failing all its waits. Call it from another thread. */
 void rank_abort(struct rank *rank);
-/* Keeps the state after its last step in rank->memory, as soon as that is constant. Without one
- * that is new by the deadline (clock_now), what was there stays. From another thread, after which
- * the rank may be blocked. */
+/* Saves the state after the last step in rank->memory, as soon as that state is stable. If no newer
+ * state is available by the deadline (clock_now), keeps the previous state. Call it from another
+ * thread; the rank may stay blocked afterwards. */
 void rank_keep(struct rank *rank, double deadline);
 
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */

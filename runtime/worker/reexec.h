@@ -1,7 +1,7 @@
 /*
- * Takes a worker from one view to the next. It keeps the state of its ranks in memory, reports
- * what it has with OUT, and executes its program anew: that says hello, and takes a plan, like any
- * worker that was just started. So no thread or lock of a view can disturb the next one.
+ * Moves a worker from one view to the next. The worker retains its ranks' state in memory, reports
+ * it with OUT, and re-executes itself. The new process sends a hello and receives a plan like any
+ * fresh worker, so no thread or lock of one view can affect the next.
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_REEXEC_H
 #define DSTRAIN_RUNTIME_WORKER_REEXEC_H
@@ -22,29 +22,30 @@ struct reexec {
 	struct outbox *outbox;
 	struct rank *ranks; /* [count]; NULL: there is no plan yet */
 	size_t count;
-	/* [memory_count] States kept in the last view; the first `count` are now those of `ranks`.
+	/* [memory_count] States retained from the last view; the first `count` belong to `ranks`.
 	 */
 	struct checkpoint_memory *memories;
 	size_t memory_count;
 	bool begun;
-	_Atomic double deadline; /* for ranks to leave at once; 0: they have a step at which to */
+	_Atomic double deadline; /* for leaving immediately; 0: ranks leave at an agreed step */
 	atomic_bool done;
 	struct fork_server *forks;
 	_Atomic uint64_t fetched; /* payload of the last FETCH */
 };
 
-/* Gives the ranks of a new view what was kept of the last one, in order. */
+/* Assigns the states retained from the last view to the ranks of a new view, in order. */
 void reexec_plan(struct reexec *reexec, struct rank *ranks, size_t count);
-/* Makes the ranks leave after `step` steps; UINT64_MAX: at once, which may follow a step. */
+/* Makes the ranks leave after `step` steps. UINT64_MAX means immediately, and may override an
+ * earlier call. */
 void reexec_begin(struct reexec *reexec, uint64_t step);
-/* True once all is kept and reported. */
+/* True once all state is retained and reported. */
 bool reexec_is_due(const struct reexec *reexec);
-/* Reports OUT: what the ranks have kept. */
+/* Sends OUT, which describes the retained state. */
 void reexec_report(const struct reexec *reexec);
-/* Answers FETCH in the background. Only between views, and one request at a time. */
+/* Serves a FETCH request in the background. Only between views, and one request at a time. */
 void reexec_fetch(struct reexec *reexec, uint64_t request);
-/* Executes the program anew, as a worker or, if `alone`, as an orphan (see orphan.h), unless
- * nothing was kept. Call it from the main thread. */
+/* Re-executes the program as a worker or, if `alone`, as an orphan (see orphan.h), unless no state
+ * was retained. Call it from the main thread. */
 _Noreturn void reexec_execute(const struct reexec *reexec, const struct orphan_terms *terms,
 			      bool alone);
 

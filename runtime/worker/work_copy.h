@@ -13,7 +13,8 @@ struct job;
  */
 char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err);
 
-/* Gives the job's script or command its copy; on the orchestrator's machine, its snapshot. */
+/* Points the job's script or command at its copy or, on the orchestrator's machine, its snapshot.
+ */
 int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err);
 
 #endif

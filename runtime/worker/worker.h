@@ -6,9 +6,9 @@
 
 struct orphan_terms;
 
-/* Serves the orchestrator over `in` and `out` until it closes `in` or sends ABORT. Does not return:
- * ends the process with all threads. Exit status 0: its ranks had ended before; else 1. `terms`
- * apply until a plan comes (see orphan.h); `adopted`: this is another orchestrator. */
+/* Serves the orchestrator over `in` and `out` until it closes `in` or sends ABORT, and then exits
+ * the process, with status 0 if the ranks had finished and 1 otherwise. `terms` apply until a plan
+ * arrives (see orphan.h). `adopted` is set if a new orchestrator has adopted the worker. */
 _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bool adopted);
 
 #endif
