@@ -14,7 +14,7 @@
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/host_names.h"
 #include "lib/hosts/hosts_entry.h"
-#include "lib/hosts/ssh_answers.h"
+#include "lib/hosts/ssh_resolver.h"
 #include "lib/system/decode.h"
 #include "lib/system/file.h"
 

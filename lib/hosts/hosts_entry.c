@@ -10,8 +10,8 @@
 #include "lib/config/opt.h"
 #include "lib/hosts/host_names.h"
 #include "lib/hosts/hosts.h"
-#include "lib/hosts/ssh_answers.h"
 #include "lib/hosts/ssh_config.h"
+#include "lib/hosts/ssh_resolver.h"
 
 enum { PROBLEMS_TOLD = 100 };
 

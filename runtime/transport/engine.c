@@ -13,11 +13,11 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/transport/bell.h"
 #include "runtime/transport/conn.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/pipe.h"
 #include "runtime/transport/stream.h"
+#include "runtime/transport/wakeup.h"
 
 enum {
 	FAVOUR_BYTES = 256 << 10, /* from the awaited peer, before a check of the others */

@@ -15,7 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
-#include "runtime/transport/lead.h"
+#include "runtime/transport/leader.h"
 #include "runtime/transport/queue.h"
 
 enum { UNSEEN_BYTES = 1 << 20 }; /* allocated for a message whose bytes have not arrived */

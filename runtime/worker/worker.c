@@ -40,7 +40,6 @@
 #include "runtime/worker/cache.h"
 #include "runtime/worker/cache_lease.h"
 #include "runtime/worker/contact.h"
-#include "runtime/worker/detours.h"
 #include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
 #include "runtime/worker/launch.h"
@@ -49,6 +48,7 @@
 #include "runtime/worker/probe.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/reexec.h"
+#include "runtime/worker/relay_client.h"
 #include "runtime/worker/work_copy.h"
 
 #define RENEW_S 0.005 /* interval of looking whether the program can be executed anew */

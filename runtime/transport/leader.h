@@ -1,7 +1,7 @@
 /* Leader/followers pattern for the threads of a rank: one thread at a time does the I/O, and
  * waiting threads take priority. The caller holds the lock. Zeroed is valid: no leader. */
-#ifndef DSTRAIN_RUNTIME_LEAD_H
-#define DSTRAIN_RUNTIME_LEAD_H
+#ifndef DSTRAIN_RUNTIME_TRANSPORT_LEADER_H
+#define DSTRAIN_RUNTIME_TRANSPORT_LEADER_H
 
 #include <pthread.h>
 #include <stdbool.h>

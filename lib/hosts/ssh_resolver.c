@@ -1,5 +1,5 @@
 /* Settings that the SSH configuration has for the hosts of a file. */
-#include "lib/hosts/ssh_answers.h"
+#include "lib/hosts/ssh_resolver.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Leader election among the threads of a rank: the leader moves the bytes. */
-#include "runtime/transport/lead.h"
+#include "runtime/transport/leader.h"
 
 #include <stddef.h>
 #include <time.h>

@@ -1,6 +1,6 @@
 /* Requests relays from the orchestrator for peers that a rank cannot reach directly. */
-#ifndef DSTRAIN_RUNTIME_WORKER_DETOURS_H
-#define DSTRAIN_RUNTIME_WORKER_DETOURS_H
+#ifndef DSTRAIN_RUNTIME_WORKER_RELAY_CLIENT_H
+#define DSTRAIN_RUNTIME_WORKER_RELAY_CLIENT_H
 
 #include <stdint.h>
 

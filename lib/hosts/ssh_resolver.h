@@ -1,7 +1,7 @@
 /* Resolves the SSH configuration for the hosts of a file. Runs `ssh -G` in parallel, once for each
  * set of hosts that match the same configuration lines. */
-#ifndef DSTRAIN_LIB_HOSTS_SSH_ANSWERS_H
-#define DSTRAIN_LIB_HOSTS_SSH_ANSWERS_H
+#ifndef DSTRAIN_LIB_HOSTS_SSH_RESOLVER_H
+#define DSTRAIN_LIB_HOSTS_SSH_RESOLVER_H
 
 #include <stdbool.h>
 

@@ -1,5 +1,5 @@
 /* Wakes a thread that sleeps in poll. */
-#include "runtime/transport/bell.h"
+#include "runtime/transport/wakeup.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,5 +1,5 @@
 /* A rank's requests for the orchestrator's help with peers that it cannot dial. */
-#include "runtime/worker/detours.h"
+#include "runtime/worker/relay_client.h"
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"

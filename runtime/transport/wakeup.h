@@ -1,6 +1,6 @@
 /* Wakes a thread that sleeps in poll. A wakeup sent before the thread sleeps is not lost. */
-#ifndef DSTRAIN_RUNTIME_BELL_H
-#define DSTRAIN_RUNTIME_BELL_H
+#ifndef DSTRAIN_RUNTIME_TRANSPORT_WAKEUP_H
+#define DSTRAIN_RUNTIME_TRANSPORT_WAKEUP_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
