@@ -213,7 +213,7 @@ static uint64_t count_wrong(const struct bench *bench)
 	return wrong;
 }
 
-static int say_unknown(const char *name, struct error *err)
+static int refuse_unknown(const char *name, struct error *err)
 {
 	const char *near;
 	size_t count = 0;
@@ -232,7 +232,7 @@ static int bench_prepare(struct bench *bench, struct error *err)
 
 	bench->kind = bench_kind_find(name);
 	if (!bench->kind)
-		return say_unknown(name, err);
+		return refuse_unknown(name, err);
 	if (check_flags(bench, err) < 0)
 		return -1;
 	if (job_load_text(&bench->load, recipe, "bench", flags) < 0) {

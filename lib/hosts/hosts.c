@@ -107,16 +107,16 @@ static int read_spec(struct hosts *hosts, const char *spec, const struct buf *fi
 }
 
 /* Reads all names first, to ask ssh for them in parallel. */
-static void ask_for_all(struct ssh_answers *answers, const char *spec, const struct buf *file)
+static void ask_for_all(struct ssh_resolver *resolver, const char *spec, const struct buf *file)
 {
-	struct hosts names = { .answers = answers, .only_names = true };
+	struct hosts names = { .resolver = resolver, .only_names = true };
 	struct problems ignored = { 0 }; /* they come again */
 	struct error err;
 
-	if (!ssh_answers_wanted(answers))
+	if (!ssh_resolver_batches(resolver))
 		return;
 	(void)read_spec(&names, spec, file, &ignored, &err);
-	ssh_answers_ask(answers);
+	ssh_resolver_run(resolver);
 	problems_release(&ignored);
 	hosts_release(&names);
 }
@@ -124,8 +124,8 @@ static void ask_for_all(struct ssh_answers *answers, const char *spec, const str
 static int load_spec(struct hosts *out, const char *spec, enum host_client client,
 		     struct problems *problems, struct error *err)
 {
-	struct ssh_answers answers = { 0 };
-	struct hosts hosts = { .answers = &answers, .client = client };
+	struct ssh_resolver resolver = { 0 };
+	struct hosts hosts = { .resolver = &resolver, .client = client };
 	struct problems found = { 0 };
 	bool local = strcasecmp(spec, "local") == 0 || strncasecmp(spec, "local:", 6) == 0;
 	struct buf text = { 0 }, *file = !local && is_path(spec) ? &text : NULL;
@@ -135,18 +135,18 @@ static int load_spec(struct hosts *out, const char *spec, enum host_client clien
 		buf_release(&text);
 		return -1;
 	}
-	ssh_answers_open(&answers);
-	ask_for_all(&answers, spec, file);
+	ssh_resolver_open(&resolver);
+	ask_for_all(&resolver, spec, file);
 	status = read_spec(&hosts, spec, file, &found, err);
 	buf_release(&text);
 	if (problems_move(problems, &found, spec, err) < 0)
 		status = -1;
-	hosts.answers = NULL;
+	hosts.resolver = NULL;
 	if (status == 0)
 		*out = hosts;
 	else
 		hosts_release(&hosts);
-	ssh_answers_release(&answers);
+	ssh_resolver_release(&resolver);
 	return status;
 }
 
@@ -168,13 +168,13 @@ int hosts_load(struct hosts *out, const char *spec, struct problems *problems, s
 
 int host_target(struct host *out, const char *target, struct error *err)
 {
-	struct ssh_answers answers = { 0 };
-	struct hosts one = { .answers = &answers };
+	struct ssh_resolver resolver = { 0 };
+	struct hosts one = { .resolver = &resolver };
 	struct problems problems = { 0 };
 	struct place place = { .file = target };
 	int status;
 
-	ssh_answers_open(&answers);
+	ssh_resolver_open(&resolver);
 	add_inline(&one, target, "port", place, &problems);
 	status = first_problem(&problems, err);
 	if (status == 0 && one.count == 1) {
@@ -184,7 +184,7 @@ int host_target(struct host *out, const char *target, struct error *err)
 		status = error_set(err, "expected a single host, got '%s'", target);
 	}
 	hosts_release(&one);
-	ssh_answers_release(&answers);
+	ssh_resolver_release(&resolver);
 	return status;
 }
 

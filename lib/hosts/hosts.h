@@ -11,7 +11,7 @@
 struct buf;
 struct error;
 struct problems;
-struct ssh_answers;
+struct ssh_resolver;
 
 /* The client that connects to a host. AUTO tries libssh2, then the user's OpenSSH client, and then,
  * inside a Slurm job, srun. */
@@ -88,9 +88,9 @@ struct hosts {
 	size_t *index; /* hash table for hosts_add: indices into `entries`, plus one */
 	size_t index_size;
 	bool adds_up; /* a repeated host adds slots, as in mpirun, instead of being an error */
-	struct ssh_answers *answers; /* while loading: SSH configuration lookups */
-	enum host_client client;     /* while loading: client for all hosts; auto: unset */
-	bool only_names;	     /* first loading pass: only collect names for `ssh -G` */
+	struct ssh_resolver *resolver; /* while loading: SSH configuration lookups */
+	enum host_client client;       /* while loading: client for all hosts; auto: unset */
+	bool only_names;	       /* first loading pass: only collect names for `ssh -G` */
 };
 
 /* Loads hosts from `spec`, a path or an inline list. Adds every error in a file to `problems`, with

@@ -13,7 +13,7 @@
 #include "lib/hosts/ssh_config.h"
 #include "lib/hosts/ssh_resolver.h"
 
-enum { PROBLEMS_TOLD = 100 };
+enum { MAX_PROBLEMS = 100 };
 
 /* Settings of `from` that `to` does not have. */
 static void inherit(struct settings *to, const struct settings *from)
@@ -59,7 +59,7 @@ static void merge_problems(struct problems *all, const struct problems *found)
 		size_t length = strcspn(next, "\n") + 1;
 		char *line = xstrndup(next, length);
 
-		if (all->count < PROBLEMS_TOLD && !strstr(buf_text(&all->text), line)) {
+		if (all->count < MAX_PROBLEMS && !strstr(buf_text(&all->text), line)) {
 			buf_addf(&all->text, "%s", line);
 			all->count++;
 		}
@@ -157,8 +157,8 @@ static void add_one(struct hosts *hosts, const char *name, struct place place,
 	if (valid && remote && flag(given, "ssh_config", true)) {
 		known = ssh_given(name, given);
 		if (hosts->only_names)
-			ssh_answers_note(hosts->answers, &known);
-		else if (ssh_answers_find(hosts->answers, &known, &config, &err) < 0)
+			ssh_resolver_add(hosts->resolver, &known);
+		else if (ssh_resolver_find(hosts->resolver, &known, &config, &err) < 0)
 			problems_add(&found, place, "%s", err.text);
 	}
 	if (hosts->only_names)

@@ -18,7 +18,7 @@
 
 enum { MOST_ARGUMENTS = 16 };
 
-#define ANSWER_S 60.0 /* for commands of the user's Match lines */
+#define REPLY_S 60.0 /* for commands of the user's Match lines */
 
 char *ssh_client_path(void)
 {
@@ -60,7 +60,7 @@ static void split_files(struct ssh_line *line, char *text)
 }
 
 /* "KEYWORD VALUE", where blanks are part of the value. */
-static void take_answer(struct settings *settings, char *text, struct place place)
+static void parse_output(struct settings *settings, char *text, struct place place)
 {
 	char *blank = strchr(text, ' ');
 	struct ssh_line line = { .place = place };
@@ -151,8 +151,8 @@ static char *copy(const char *text)
 	return text ? xstrdup(text) : NULL;
 }
 
-int ssh_client_ask(struct settings *out, const char *ssh, const struct ssh_lines *lines,
-		   const struct ssh_given *given, struct error *err)
+int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lines *lines,
+		     const struct ssh_given *given, struct error *err)
 {
 	char *argv[MOST_ARGUMENTS] = { copy(ssh), copy("-T"), copy("-G") };
 	struct place place = { .file = "ssh -G" };
@@ -165,11 +165,11 @@ int ssh_client_ask(struct settings *out, const char *ssh, const struct ssh_lines
 	add_argument(argv, "-p", copy(given->port));
 	add_argument(argv, "-o", given->address ? host_name_option(given->address) : NULL);
 	add_argument(argv, "--", copy(given->name));
-	status = process_run(argv, ANSWER_S, &answer, err);
+	status = process_run(argv, REPLY_S, &answer, err);
 	if (status == 0 && answer.data)
 		for (line = strtok_r(answer.data, "\n", &rest); line;
 		     line = strtok_r(NULL, "\n", &rest))
-			take_answer(out, line, place);
+			parse_output(out, line, place);
 	if (status == 0)
 		drop_defaults(out, lines, given->name);
 	else

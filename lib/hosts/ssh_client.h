@@ -15,7 +15,7 @@ char *ssh_client_path(void);
  * Adds the settings that `ssh -G` prints, for ssh_config_finish. `ssh` is the path of the program.
  * This runs the user's `Match exec` commands. On failure, err contains ssh's messages. Thread-safe.
  */
-int ssh_client_ask(struct settings *out, const char *ssh, const struct ssh_lines *lines,
-		   const struct ssh_given *given, struct error *err);
+int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lines *lines,
+		     const struct ssh_given *given, struct error *err);
 
 #endif

@@ -17,7 +17,7 @@
 
 enum { MOST_QUESTIONS = 1 << 18 };
 
-struct ssh_answer {
+struct ssh_lookup {
 	char *key;		/* the same for hosts with the same answer */
 	char *texts[4];		/* owned: what `given` points to */
 	struct ssh_given given; /* one of these hosts */
@@ -26,20 +26,20 @@ struct ssh_answer {
 	bool alone;    /* the settings are for this host only, whatever the key says */
 };
 
-void ssh_answers_open(struct ssh_answers *answers)
+void ssh_resolver_open(struct ssh_resolver *resolver)
 {
 	struct error err = { "" };
 
-	answers->ssh = ssh_client_path();
-	if (ssh_lines_read(&answers->lines, &err) == 0)
+	resolver->ssh = ssh_client_path();
+	if (ssh_lines_read(&resolver->lines, &err) == 0)
 		return;
-	answers->failure = err;
-	answers->lines.unclear = true;
+	resolver->failure = err;
+	resolver->lines.unclear = true;
 }
 
-bool ssh_answers_wanted(const struct ssh_answers *answers)
+bool ssh_resolver_batches(const struct ssh_resolver *resolver)
 {
-	return answers->ssh && (answers->lines.count > 0 || answers->lines.unclear);
+	return resolver->ssh && (resolver->lines.count > 0 || resolver->lines.unclear);
 }
 
 /* True if the setting is another one for each host: ssh replaces tokens in all but those that we
@@ -64,7 +64,7 @@ static bool is_personal(const struct ssh_lines *lines, const struct ssh_line *li
 }
 
 /* Adds the numbers of the lines that count for a name. False if only ssh can tell. */
-static bool add_lines(const struct ssh_answers *answers, const char *name, struct buf *key)
+static bool add_lines(const struct ssh_resolver *resolver, const char *name, struct buf *key)
 {
 	struct ssh_cursor cursor = { 0 };
 	const struct ssh_line *line;
@@ -72,8 +72,8 @@ static bool add_lines(const struct ssh_answers *answers, const char *name, struc
 	for (const char *c = name; *c; c++)
 		if (isupper((unsigned char)*c)) /* `Match final` sees it in lower case */
 			return false;
-	while ((line = ssh_lines_next(&answers->lines, &cursor, name))) {
-		if (is_personal(&answers->lines, line))
+	while ((line = ssh_lines_next(&resolver->lines, &cursor, name))) {
+		if (is_personal(&resolver->lines, line))
 			return false;
 		buf_addf(key, "%zu,", cursor.next);
 	}
@@ -81,22 +81,22 @@ static bool add_lines(const struct ssh_answers *answers, const char *name, struc
 }
 
 /* A client from elsewhere has system-wide files that we do not know. */
-static bool knows_files(const struct ssh_answers *answers)
+static bool knows_files(const struct ssh_resolver *resolver)
 {
-	return answers->lines.file || strcmp(answers->ssh, "/usr/bin/ssh") == 0 ||
-	       strcmp(answers->ssh, "/bin/ssh") == 0;
+	return resolver->lines.file || strcmp(resolver->ssh, "/usr/bin/ssh") == 0 ||
+	       strcmp(resolver->ssh, "/bin/ssh") == 0;
 }
 
 /* "": no line counts for the host. Caller frees. */
-static char *make_key(const struct ssh_answers *answers, const struct ssh_given *given)
+static char *make_key(const struct ssh_resolver *resolver, const struct ssh_given *given)
 {
-	bool clear = !answers->lines.unclear && knows_files(answers);
+	bool clear = !resolver->lines.unclear && knows_files(resolver);
 	struct buf key = { 0 };
 	size_t own;
 
-	clear = clear && add_lines(answers, given->name, &key);
+	clear = clear && add_lines(resolver, given->name, &key);
 	own = key.length;
-	clear = clear && (!given->address || add_lines(answers, given->address, &key));
+	clear = clear && (!given->address || add_lines(resolver, given->address, &key));
 	if (!clear) {
 		buf_release(&key);
 		buf_addf(&key, "host %s %s", given->name, given->address ? given->address : "");
@@ -114,43 +114,43 @@ static bool is_shared(const char *key)
 	return isdigit((unsigned char)key[0]);
 }
 
-static void set_given(struct ssh_answer *answer, const struct ssh_given *given)
+static void set_given(struct ssh_lookup *lookup, const struct ssh_given *given)
 {
 	const char *texts[] = { given->name, given->user, given->port, given->address };
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-		answer->texts[i] = texts[i] ? xstrdup(texts[i]) : NULL;
-	answer->given = (struct ssh_given){ answer->texts[0], answer->texts[1], answer->texts[2],
-					    answer->texts[3] };
+		lookup->texts[i] = texts[i] ? xstrdup(texts[i]) : NULL;
+	lookup->given = (struct ssh_given){ lookup->texts[0], lookup->texts[1], lookup->texts[2],
+					    lookup->texts[3] };
 }
 
-static void answer_release(struct ssh_answer *answer)
+static void lookup_release(struct ssh_lookup *lookup)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(answer->texts); i++)
-		free(answer->texts[i]);
-	free(answer->key);
-	free(answer->failure);
-	settings_release(&answer->settings);
+	for (size_t i = 0; i < ARRAY_SIZE(lookup->texts); i++)
+		free(lookup->texts[i]);
+	free(lookup->key);
+	free(lookup->failure);
+	settings_release(&lookup->settings);
 }
 
-void ssh_answers_note(struct ssh_answers *answers, const struct ssh_given *given)
+void ssh_resolver_add(struct ssh_resolver *resolver, const struct ssh_given *given)
 {
-	char *key = make_key(answers, given);
-	struct ssh_answer *last = answers->count ? &answers->entries[answers->count - 1] : NULL;
+	char *key = make_key(resolver, given);
+	struct ssh_lookup *last = resolver->count ? &resolver->entries[resolver->count - 1] : NULL;
 
-	if (!key[0] || (last && strcmp(last->key, key) == 0) || answers->count == MOST_QUESTIONS) {
+	if (!key[0] || (last && strcmp(last->key, key) == 0) || resolver->count == MOST_QUESTIONS) {
 		free(key);
 		return;
 	}
-	answers->entries = xgrow(answers->entries, answers->count, sizeof(*answers->entries));
-	last = &answers->entries[answers->count++];
-	*last = (struct ssh_answer){ .key = key, .failure = xstrdup("interrupted") };
+	resolver->entries = xgrow(resolver->entries, resolver->count, sizeof(*resolver->entries));
+	last = &resolver->entries[resolver->count++];
+	*last = (struct ssh_lookup){ .key = key, .failure = xstrdup("interrupted") };
 	set_given(last, given);
 }
 
 static int compare(const void *a, const void *b)
 {
-	const struct ssh_answer *first = a, *second = b;
+	const struct ssh_lookup *first = a, *second = b;
 
 	return strcmp(first->key, second->key);
 }
@@ -173,8 +173,8 @@ static void copy_settings(struct settings *to, const struct settings *from)
 		settings_copy(to, from->entries[i].key, &from->entries[i]);
 }
 
-static void ssh_answers_finish(struct settings *settings, const struct ssh_given *given,
-			       const char *home, bool shared)
+static void ssh_resolver_finish(struct settings *settings, const struct ssh_given *given,
+				const char *home, bool shared)
 {
 	if (shared)
 		ssh_config_expand_address(settings, given->name);
@@ -183,10 +183,10 @@ static void ssh_answers_finish(struct settings *settings, const struct ssh_given
 
 /* Puts a text with tokens in the place of a value in which ssh has replaced them for one host, if
  * we would replace them by the same. */
-static bool share_value(struct ssh_answer *answer, const char *key, const char *text,
+static bool share_value(struct ssh_lookup *lookup, const char *key, const char *text,
 			const char *home)
 {
-	struct setting *theirs = settings_find(&answer->settings, key);
+	struct setting *theirs = settings_find(&lookup->settings, key);
 	char *printed = theirs ? theirs->values[0] : NULL;
 	struct settings trial = { 0 };
 	const struct setting *ours;
@@ -195,8 +195,8 @@ static bool share_value(struct ssh_answer *answer, const char *key, const char *
 	if (!theirs)
 		return false;
 	theirs->values[0] = xstrdup(text);
-	copy_settings(&trial, &answer->settings);
-	ssh_answers_finish(&trial, &answer->given, home, true);
+	copy_settings(&trial, &lookup->settings);
+	ssh_resolver_finish(&trial, &lookup->given, home, true);
 	ours = settings_find(&trial, key);
 	same = ours && strcasecmp(printed, ours->values[0]) == 0;
 	settings_release(&trial);
@@ -210,121 +210,122 @@ static bool share_value(struct ssh_answer *answer, const char *key, const char *
 }
 
 /* Makes the answer for one host that of all with its key. */
-static void share(const struct ssh_lines *lines, struct ssh_answer *answer)
+static void share(const struct ssh_lines *lines, struct ssh_lookup *lookup)
 {
-	const char *address = first_value(lines, answer->given.name, "HostName");
-	const char *path = first_value(lines, answer->given.name, "ControlPath");
+	const char *address = first_value(lines, lookup->given.name, "HostName");
+	const char *path = first_value(lines, lookup->given.name, "ControlPath");
 	char *old, *hash;
 
-	if (!address || answer->given.address)
-		settings_remove(&answer->settings, "address"); /* the name of that host */
-	else if (!share_value(answer, "address", address, lines->home))
-		answer->alone = true;
+	if (!address || lookup->given.address)
+		settings_remove(&lookup->settings, "address"); /* the name of that host */
+	else if (!share_value(lookup, "address", address, lines->home))
+		lookup->alone = true;
 	if (!path || !strchr(path, '%'))
 		return;
 	old = xstrdup(path);
 	for (hash = old; (hash = strstr(hash, "%C")); hash++)
 		hash[1] = SSH_TOKEN_OLD_HASH;
-	if (!share_value(answer, "control_path", path, lines->home) &&
-	    !share_value(answer, "control_path", old, lines->home))
-		answer->alone = true;
+	if (!share_value(lookup, "control_path", path, lines->home) &&
+	    !share_value(lookup, "control_path", old, lines->home))
+		lookup->alone = true;
 	free(old);
 }
 
-static void ask(const struct ssh_answers *answers, struct ssh_answer *answer)
+static void ask(const struct ssh_resolver *resolver, struct ssh_lookup *lookup)
 {
 	struct error err;
-	int status = ssh_client_ask(&answer->settings, answers->ssh, &answers->lines,
-				    &answer->given, &err);
+	int status = ssh_client_query(&lookup->settings, resolver->ssh, &resolver->lines,
+				      &lookup->given, &err);
 
-	free(answer->failure);
-	answer->failure = status < 0 ? xstrdup(err.text) : NULL;
-	if (status == 0 && is_shared(answer->key))
-		share(&answers->lines, answer);
+	free(lookup->failure);
+	lookup->failure = status < 0 ? xstrdup(err.text) : NULL;
+	if (status == 0 && is_shared(lookup->key))
+		share(&resolver->lines, lookup);
 }
 
 static int ask_one(void *arg, size_t i, struct error *err)
 {
-	struct ssh_answers *answers = arg;
+	struct ssh_resolver *resolver = arg;
 
 	(void)err;
-	ask(answers, &answers->entries[i]);
+	ask(resolver, &resolver->entries[i]);
 	return 0;
 }
 
-void ssh_answers_ask(struct ssh_answers *answers)
+void ssh_resolver_run(struct ssh_resolver *resolver)
 {
 	struct error ignored; /* each answer has its own */
 	size_t kept = 0;
 
-	if (answers->count == 0)
+	if (resolver->count == 0)
 		return;
-	qsort(answers->entries, answers->count, sizeof(*answers->entries), compare);
-	for (size_t i = 1; i < answers->count; i++) {
-		if (compare(&answers->entries[kept], &answers->entries[i]) == 0)
-			answer_release(&answers->entries[i]);
+	qsort(resolver->entries, resolver->count, sizeof(*resolver->entries), compare);
+	for (size_t i = 1; i < resolver->count; i++) {
+		if (compare(&resolver->entries[kept], &resolver->entries[i]) == 0)
+			lookup_release(&resolver->entries[i]);
 		else
-			answers->entries[++kept] = answers->entries[i];
+			resolver->entries[++kept] = resolver->entries[i];
 	}
-	answers->count = kept + 1;
-	(void)fanout_all(answers->count, 2 * limit_processors(), ask_one, answers, stop_flag(),
+	resolver->count = kept + 1;
+	(void)fanout_all(resolver->count, 2 * limit_processors(), ask_one, resolver, stop_flag(),
 			 &ignored);
 }
 
 /* Copies what was found, or keeps a message that is new. */
-static int take(struct ssh_answers *answers, const struct ssh_answer *answer, const char *name,
+static int take(struct ssh_resolver *resolver, const struct ssh_lookup *lookup, const char *name,
 		struct settings *out, struct error *err)
 {
-	if (answer->failure) {
-		if (answers->told && strcmp(answers->told, answer->failure) == 0)
+	if (lookup->failure) {
+		if (resolver->last_error && strcmp(resolver->last_error, lookup->failure) == 0)
 			return 0;
-		free(answers->told);
-		answers->told = xstrdup(answer->failure);
-		return error_set(err, "SSH configuration for '%s': %s", name, answer->failure);
+		free(resolver->last_error);
+		resolver->last_error = xstrdup(lookup->failure);
+		return error_set(err, "SSH configuration for '%s': %s", name, lookup->failure);
 	}
-	copy_settings(out, &answer->settings);
+	copy_settings(out, &lookup->settings);
 	return 0;
 }
 
-int ssh_answers_find(struct ssh_answers *answers, const struct ssh_given *given,
-		     struct settings *out, struct error *err)
+int ssh_resolver_find(struct ssh_resolver *resolver, const struct ssh_given *given,
+		      struct settings *out, struct error *err)
 {
-	struct ssh_answer wanted = { 0 }, *found;
+	struct ssh_lookup wanted = { 0 }, *found;
 	int status = 0;
 
-	if (!answers->ssh && answers->failure.text[0]) {
-		*err = answers->failure;
+	if (!resolver->ssh && resolver->failure.text[0]) {
+		*err = resolver->failure;
 		return -1;
 	}
-	if (!answers->ssh) {
-		ssh_config_read(out, &answers->lines, given);
+	if (!resolver->ssh) {
+		ssh_config_read(out, &resolver->lines, given);
 		return 0;
 	}
-	wanted.key = make_key(answers, given);
+	wanted.key = make_key(resolver, given);
 	if (wanted.key[0]) {
-		found = answers->count ? bsearch(&wanted, answers->entries, answers->count,
-						 sizeof(wanted), compare)
-				       : NULL;
+		found = resolver->count ? bsearch(&wanted, resolver->entries, resolver->count,
+						  sizeof(wanted), compare)
+					: NULL;
 		if (!found || (found->alone && strcmp(found->given.name, given->name) != 0)) {
 			found = NULL;
 			wanted.given = *given;
-			ask(answers, &wanted);
+			ask(resolver, &wanted);
 		}
-		status = take(answers, found ? found : &wanted, given->name, out, err);
+		status = take(resolver, found ? found : &wanted, given->name, out, err);
 		if (status == 0)
-			ssh_answers_finish(out, given, answers->lines.home, is_shared(wanted.key));
+			ssh_resolver_finish(out, given, resolver->lines.home,
+					    is_shared(wanted.key));
 	}
-	answer_release(&wanted);
+	lookup_release(&wanted);
 	return status;
 }
 
-void ssh_answers_release(struct ssh_answers *answers)
+void ssh_resolver_release(struct ssh_resolver *resolver)
 {
-	for (size_t i = 0; i < answers->count; i++)
-		answer_release(&answers->entries[i]);
-	free(answers->entries);
-	free(answers->ssh);
-	free(answers->told);
-	ssh_lines_release(&answers->lines);
-	*answers = (struct ssh_answers){ 0 };
+	for (size_t i = 0; i < resolver->count; i++)
+		lookup_release(&resolver->entries[i]);
+	free(resolver->entries);
+	free(resolver->ssh);
+	free(resolver->last_error);
+	ssh_lines_release(&resolver->lines);
+	*resolver = (struct ssh_resolver){ 0 };
 }

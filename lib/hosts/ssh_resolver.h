@@ -9,28 +9,29 @@
 #include "lib/hosts/ssh_lines.h"
 
 struct settings;
-struct ssh_answer;
+struct ssh_lookup;
 struct ssh_given;
 
 /* Zeroed is valid. */
-struct ssh_answers {
+struct ssh_resolver {
 	struct ssh_lines lines;
 	struct error failure; /* error from reading the lines; "": none */
 	char *ssh;	      /* path of ssh; NULL: not installed, so the built-in parser is used */
-	struct ssh_answer *entries;
+	struct ssh_lookup *entries;
 	size_t count;
-	char *told; /* last error message from ssh */
+	char *last_error; /* last error message from ssh */
 };
 
 /* Reads the configuration. */
-void ssh_answers_open(struct ssh_answers *answers);
-/* True if lookups should be batched: call ssh_answers_note for every host, then ssh_answers_ask. */
-bool ssh_answers_wanted(const struct ssh_answers *answers);
-void ssh_answers_note(struct ssh_answers *answers, const struct ssh_given *given);
-void ssh_answers_ask(struct ssh_answers *answers);
+void ssh_resolver_open(struct ssh_resolver *resolver);
+/* True if lookups should be batched: call ssh_resolver_add for every host, then ssh_resolver_run.
+ */
+bool ssh_resolver_batches(const struct ssh_resolver *resolver);
+void ssh_resolver_add(struct ssh_resolver *resolver, const struct ssh_given *given);
+void ssh_resolver_run(struct ssh_resolver *resolver);
 /* Adds a host's settings to `out`. An error already reported for another host is not repeated. */
-int ssh_answers_find(struct ssh_answers *answers, const struct ssh_given *given,
-		     struct settings *out, struct error *err);
-void ssh_answers_release(struct ssh_answers *answers);
+int ssh_resolver_find(struct ssh_resolver *resolver, const struct ssh_given *given,
+		      struct settings *out, struct error *err);
+void ssh_resolver_release(struct ssh_resolver *resolver);
 
 #endif

@@ -15,7 +15,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
-#define ANSWER_S 30.0 /* a worker may first have to finish a step of a script */
+#define REPLY_S 30.0 /* a worker may first have to finish a step of a script */
 
 enum { POLL_MS = 50 };
 
@@ -35,7 +35,7 @@ static void adopt_one(struct channel *channel, struct host_session *session, con
 }
 
 /* Takes what the worker has kept. Its hello, which follows, is for the next view. */
-static void hear_one(struct channel *channel)
+static void read_one(struct channel *channel)
 {
 	struct control_frame frame;
 	struct error err;
@@ -48,7 +48,7 @@ static void hear_one(struct channel *channel)
 	channel->ended |= !channel->left;
 }
 
-static bool has_answered(const struct channel *channel)
+static bool has_replied(const struct channel *channel)
 {
 	return channel->left || channel->ended;
 }
@@ -56,7 +56,7 @@ static bool has_answered(const struct channel *channel)
 /* Fills CHANNEL_POLLS entries. What follows the answer is not read here, and must not wake us. */
 static void adoption_polls(const struct channel *channel, struct pollfd *polls)
 {
-	if (!has_answered(channel))
+	if (!has_replied(channel))
 		channel_polls(channel, polls);
 	else
 		for (size_t i = 0; i < CHANNEL_POLLS; i++)
@@ -64,10 +64,10 @@ static void adoption_polls(const struct channel *channel, struct pollfd *polls)
 }
 
 /* Waits until each has answered, or has ended. Returns the number of workers. */
-static size_t hear_all(struct channel *channels, size_t count, struct heartbeat *heartbeat)
+static size_t read_all(struct channel *channels, size_t count, struct heartbeat *heartbeat)
 {
 	struct pollfd *polls = xcalloc(count * CHANNEL_POLLS, sizeof(*polls));
-	double deadline = clock_now() + ANSWER_S;
+	double deadline = clock_now() + REPLY_S;
 	size_t open = count, found = 0;
 
 	while (open > 0 && clock_now() < deadline) {
@@ -79,8 +79,8 @@ static size_t hear_all(struct channel *channels, size_t count, struct heartbeat 
 		for (size_t i = 0; i < count; i++) {
 			if (channels[i].left)
 				continue;
-			hear_one(&channels[i]);
-			open += !has_answered(&channels[i]);
+			read_one(&channels[i]);
+			open += !has_replied(&channels[i]);
 			found += channels[i].left;
 		}
 	}
@@ -113,7 +113,7 @@ size_t adoption_run(const struct adoption *adoption)
 		for (size_t slot = 0; status[i] == 0 && slot < hosts->entries[i].slots; slot++)
 			adopt_one(&channels[count++], &sessions.entries[i], command);
 	}
-	found = hear_all(channels, count, heartbeat);
+	found = read_all(channels, count, heartbeat);
 	heartbeat_free(heartbeat);
 	if (found)
 		survivors_take(adoption->survivors, &sessions, channels, count);

@@ -33,7 +33,7 @@ enum { WAITING_BYTES = 1 << 16, MOST_BYTES = 1 << 20 };
 
 #define RETURN_S 5.0 /* after an outage TCP waits about as long again before it resends */
 
-#define HEAR_S	  1.0  /* time to read output that has arrived */
+#define READ_S	  1.0  /* time to read output that has arrived */
 #define STARVED_S 15.0 /* longest wait for a processor on a busy machine */
 
 #define KILL_S	   0.75 /* time for hosts to kill workers that do not react */
@@ -47,7 +47,7 @@ static double kill_time(const struct channel *channel)
 
 int channel_open(struct channel *channel, const char *log_path, struct error *err)
 {
-	channel->heard = clock_now();
+	channel->last_received = clock_now();
 	if (!log_path)
 		return 0;
 	channel->log_path = xstrdup(log_path);
@@ -109,11 +109,11 @@ static bool is_runnable_there(const struct channel *channel, bool *cut)
 	return runnable;
 }
 
-bool channel_await_link(struct channel *channel, bool answers)
+bool channel_await_link(struct channel *channel, bool reachable)
 {
 	double patience_s = channel->hello.digest ? channel->host->patience_s : 0;
-	double silent_s = clock_now() - channel->heard;
-	double wait_s = outage_wait(&channel->outage, answers, silent_s, patience_s);
+	double silent_s = clock_now() - channel->last_received;
+	double wait_s = outage_wait(&channel->outage, reachable, silent_s, patience_s);
 
 	if (wait_s == 0)
 		return false;
@@ -121,34 +121,35 @@ bool channel_await_link(struct channel *channel, bool answers)
 	return true;
 }
 
-struct channel_answer channel_ask(const struct channel *channel)
+struct channel_liveness channel_check_host(const struct channel *channel)
 {
-	struct channel_answer answer = { .answers = !channel->ssh || ssh_answers(channel->ssh) };
+	struct channel_liveness liveness = { .reachable = !channel->ssh ||
+							  ssh_is_reachable(channel->ssh) };
 
-	answer.cut = !answer.answers;
+	liveness.cut = !liveness.reachable;
 	if (!channel->ssh)
-		answer.runnable = is_runnable(channel->hello.pid);
-	else if (answer.answers)
-		answer.runnable = is_runnable_there(channel, &answer.cut);
-	if (answer.answers && answer.cut)
-		answer.answers = ssh_answers(channel->ssh);
-	return answer;
+		liveness.runnable = is_runnable(channel->hello.pid);
+	else if (liveness.reachable)
+		liveness.runnable = is_runnable_there(channel, &liveness.cut);
+	if (liveness.reachable && liveness.cut)
+		liveness.reachable = ssh_is_reachable(channel->ssh);
+	return liveness;
 }
 
-bool channel_lives(struct channel *channel, const struct channel_answer *answer)
+bool channel_lives(struct channel *channel, const struct channel_liveness *liveness)
 {
 	struct pollfd output = { .fd = channel->process.out, .events = POLLIN };
-	double heard = channel->heard;
+	double last_received = channel->last_received;
 
-	channel->cut |= answer->cut;
+	channel->cut |= liveness->cut;
 	if (channel->ssh && !channel->cut)
-		poll(&output, 1, (int)(HEAR_S * 1e3));
-	channel_hear(channel);
-	if (channel->heard > heard)
+		poll(&output, 1, (int)(READ_S * 1e3));
+	channel_read_ahead(channel);
+	if (channel->last_received > last_received)
 		return true;
 	if (channel->cut)
-		return channel_await_link(channel, answer->answers);
-	if (!answer->runnable || channel->starved_s >= STARVED_S)
+		return channel_await_link(channel, liveness->reachable);
+	if (!liveness->runnable || channel->starved_s >= STARVED_S)
 		return false;
 	channel->starved_s += CONTROL_SILENT_S;
 	return true;
@@ -237,7 +238,7 @@ static void read_frames(struct channel *channel)
 		in->length += (size_t)got;
 		channel->outage = OUTAGE_NONE;
 		channel->cut = false;
-		channel->heard = clock_now();
+		channel->last_received = clock_now();
 		channel->starved_s = 0;
 	} else if (got == 0 || (errno != EAGAIN && errno != EINTR)) {
 		file_close(&channel->process.out);
@@ -283,7 +284,7 @@ static bool has_come(int fd)
 	return fd >= 0 && poll(&come, 1, 0) > 0;
 }
 
-void channel_hear(struct channel *channel)
+void channel_read_ahead(struct channel *channel)
 {
 	if (!channel->process.ops)
 		return;
@@ -291,8 +292,8 @@ void channel_hear(struct channel *channel)
 		size_t waiting = channel->reader.in.length - channel->reader.from;
 
 		if (waiting >= MOST_BYTES)
-			channel->heard = clock_now();
-		if (waiting >= WAITING_BYTES && clock_now() < channel->heard + TASTE_S)
+			channel->last_received = clock_now();
+		if (waiting >= WAITING_BYTES && clock_now() < channel->last_received + TASTE_S)
 			break;
 		read_frames(channel);
 	}
@@ -305,7 +306,7 @@ void channel_move(struct channel *channel, const struct pollfd *polls)
 	if (polls[0].revents)
 		channel_push(channel);
 	if (polls[1].revents && channel->behind)
-		channel_hear(channel);
+		channel_read_ahead(channel);
 	else if (polls[1].revents && channel->process.out >= 0)
 		read_frames(channel);
 	if (polls[2].revents && channel->process.err >= 0)

@@ -30,16 +30,16 @@ struct channel {
 	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
 	struct buf line;	  /* incomplete last line */
 	struct control_reader reader;
-	struct buf out;	    /* to be written; empty when done */
-	size_t written;	    /* bytes of `out` already written */
-	double heard;	    /* clock_now of the last byte received */
-	double asked;	    /* clock_now of the last reachability check of its host */
-	double starved_s;   /* extra heartbeat timeout, granted while it is starved of CPU */
-	enum outage outage; /* state of the link to its host */
-	bool cut;	    /* its host was unreachable while the worker was silent */
-	bool behind;	    /* received frames are waiting to be handled */
-	bool ended;	    /* its stdout is closed */
-	bool failed;	    /* it reported a local failure, or exited too early */
+	struct buf out;	      /* to be written; empty when done */
+	size_t written;	      /* bytes of `out` already written */
+	double last_received; /* clock_now of the last byte received */
+	double asked;	      /* clock_now of the last reachability check of its host */
+	double starved_s;     /* extra heartbeat timeout, granted while it is starved of CPU */
+	enum outage outage;   /* state of the link to its host */
+	bool cut;	      /* its host was unreachable while the worker was silent */
+	bool behind;	      /* received frames are waiting to be handled */
+	bool ended;	      /* its stdout is closed */
+	bool failed;	      /* it reported a local failure, or exited too early */
 	struct control_hello hello;
 	struct control_beat beat;
 	struct process_status status; /* valid once `gone` */
@@ -57,21 +57,21 @@ int channel_open(struct channel *channel, const char *log_path, struct error *er
 /* Heartbeat timeout in seconds, after which the worker counts as lost. */
 double channel_patience(const struct channel *channel);
 /* Result of checking the host of a silent worker. */
-struct channel_answer {
-	bool answers;  /* the host is reachable */
-	bool cut;      /* the host was unreachable at least once */
-	bool runnable; /* the worker is waiting for a CPU */
+struct channel_liveness {
+	bool reachable; /* the host is reachable */
+	bool cut;	/* the host was unreachable at least once */
+	bool runnable;	/* the worker is waiting for a CPU */
 };
 /* Checks a silent worker's host. Blocks for two seconds if the host is down, and longer if it is
  * busy, so another thread must send heartbeats meanwhile. */
-struct channel_answer channel_ask(const struct channel *channel);
+struct channel_liveness channel_check_host(const struct channel *channel);
 /* Given that result, returns true if the worker is alive or its link may still recover. If the link
  * has just recovered, blocks up to a second for the worker's output. Extends the timeout of a
  * worker that is starved of CPU. */
-bool channel_lives(struct channel *channel, const struct channel_answer *answer);
+bool channel_lives(struct channel *channel, const struct channel_liveness *liveness);
 /* Handles an ongoing link outage, or one that has just ended. True if the run should keep waiting.
  */
-bool channel_await_link(struct channel *channel, bool answers);
+bool channel_await_link(struct channel *channel, bool reachable);
 /* Verifies, after the worker's hello, that it runs the binary that was uploaded. */
 int channel_check_program(struct channel *channel, const char *cache_dir, struct error *err);
 /* Warns and returns true if two workers use different CPU kernels, which prevents bit-identical
@@ -82,7 +82,7 @@ void channel_polls(const struct channel *channel, struct pollfd *polls);
 /* Moves bytes after a poll: never blocks. */
 void channel_move(struct channel *channel, const struct pollfd *polls);
 /* Reads available input, to be handled later; never blocks. */
-void channel_hear(struct channel *channel);
+void channel_read_ahead(struct channel *channel);
 void channel_push(struct channel *channel);	 /* writes pending output; never blocks */
 void channel_end_input(struct channel *channel); /* closes the worker's stdin */
 /* Drops the connection to a remote worker, which keeps its state and waits to be adopted. */

@@ -20,7 +20,7 @@
 
 bool failure_is_silent(const struct watch *w, const struct channel *channel)
 {
-	return !channel->ended && w->polled > channel->heard + channel_patience(channel);
+	return !channel->ended && w->polled > channel->last_received + channel_patience(channel);
 }
 
 /* The first host whose link is down, or was and is waited for. */
@@ -40,7 +40,7 @@ static bool is_own_outage(const struct watch *w)
 
 	for (size_t i = 0; w->s->elastic && i < w->s->count; i++) {
 		const struct channel *channel = &w->s->channels[i];
-		double silent_s = w->polled - channel->heard;
+		double silent_s = w->polled - channel->last_received;
 
 		if (!channel->ssh || channel->ended || silent_s < QUIET_S || silent_s > ALONE_S)
 			return false;
@@ -53,8 +53,8 @@ static bool is_own_outage(const struct watch *w)
  * another host is cut off, this one is not asked first, which takes seconds for each. */
 static bool is_alive(struct watch *w, struct channel *channel)
 {
-	double heard = channel->heard;
-	struct channel_answer answer;
+	double last_received = channel->last_received;
+	struct channel_liveness liveness;
 
 	if (is_own_outage(w))
 		return true;
@@ -64,9 +64,9 @@ static bool is_alive(struct watch *w, struct channel *channel)
 	    channel_await_link(channel, false))
 		return true;
 	heartbeat_away(w->s->heartbeat);
-	answer = channel_ask(channel);
+	liveness = channel_check_host(channel);
 	heartbeat_back(w->s->heartbeat);
-	return channel->heard > heard || channel_lives(channel, &answer);
+	return channel->last_received > last_received || channel_lives(channel, &liveness);
 }
 
 /* Asks a host before its silence is long enough to count, as the answer, or none, takes time. */
@@ -75,14 +75,14 @@ static void ask_early(struct watch *w, struct channel *channel)
 	bool cut;
 
 	if (!w->s->elastic || !channel->ssh || channel->ended || channel->cut || w->failed != 0 ||
-	    w->polled < fmax(channel->heard, channel->asked) + ASK_S || is_own_outage(w))
+	    w->polled < fmax(channel->last_received, channel->asked) + ASK_S || is_own_outage(w))
 		return;
 	heartbeat_away(w->s->heartbeat);
-	cut = !ssh_answers(channel->ssh);
+	cut = !ssh_is_reachable(channel->ssh);
 	heartbeat_back(w->s->heartbeat);
 	for (size_t i = 0; i < w->s->count; i++)
 		if (w->s->channels[i].ssh == channel->ssh) {
-			w->s->channels[i].cut = cut && w->s->channels[i].heard <= w->polled;
+			w->s->channels[i].cut = cut && w->s->channels[i].last_received <= w->polled;
 			w->s->channels[i].asked = clock_now();
 		}
 }
@@ -101,12 +101,12 @@ static void check_life(struct watch *w, struct channel *channel)
 }
 
 /* Tells the user when links fail, and when all are back. */
-static void tell_outage(struct watch *w)
+static void log_outage(struct watch *w)
 {
 	const struct channel *cut = find_outage(w);
 
 	if (cut && w->cut == 0) {
-		w->cut = cut->heard;
+		w->cut = cut->last_received;
 		log_warn("'%s' is unreachable; waiting up to %.0f seconds for the connection to "
 			 "recover",
 			 cut->host->name, cut->host->patience_s);
@@ -130,15 +130,16 @@ void failure_lose(const struct watch *w, struct channel *channel)
 	buf_release(&why);
 }
 
-static void tell_lost(struct watch *w, const struct channel *first)
+static void report_lost(struct watch *w, const struct channel *first)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
 
 	for (size_t i = 0; elastic && i < w->s->count; i++) {
 		struct channel *channel = &w->s->channels[i];
-		bool quiet = !channel->ended &&
-			     (failure_is_silent(w, channel) ||
-			      (channel->hello.digest && w->polled > channel->heard + QUIET_S));
+		bool quiet =
+			!channel->ended &&
+			(failure_is_silent(w, channel) ||
+			 (channel->hello.digest && w->polled > channel->last_received + QUIET_S));
 
 		if (quiet || (channel->failed && channel->ended))
 			failure_lose(w, channel);
@@ -168,7 +169,7 @@ enum supervise_end failure_blame(struct watch *w, struct error *err)
 			postmortem_log(w->failing, &w->s->report);
 		return SUPERVISE_FAILED;
 	}
-	tell_lost(w, lost);
+	report_lost(w, lost);
 	if (lost && !w->rejected) {
 		postmortem_cause(lost, &text);
 		postmortem_log(lost, &w->s->report);
@@ -217,7 +218,7 @@ void failure_detect(struct watch *w)
 		ask_early(w, &w->s->channels[i]);
 	for (size_t i = 0; i < w->s->count; i++)
 		check_life(w, &w->s->channels[i]);
-	tell_outage(w);
+	log_outage(w);
 }
 
 /* Compares with the last poll: on a busy machine, the end of the worker that caused the failure may

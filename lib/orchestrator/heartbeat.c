@@ -14,7 +14,7 @@
 #include "lib/rundir/control_server.h"
 #include "lib/system/clock.h"
 
-#define HEAR_S 0.05 /* interval of reading the workers' output */
+#define READ_S 0.05 /* interval of reading the workers' output */
 
 struct heartbeat {
 	struct channel *channels;
@@ -45,7 +45,7 @@ void heartbeat_serve(struct heartbeat *heartbeat)
 	heartbeat_beat(heartbeat);
 	for (size_t i = 0; i < *heartbeat->count; i++) {
 		channel_push(&heartbeat->channels[i]);
-		channel_hear(&heartbeat->channels[i]);
+		channel_read_ahead(&heartbeat->channels[i]);
 	}
 	control_server_glance(heartbeat->server);
 }
@@ -60,7 +60,7 @@ static void *stand_in(void *arg)
 		struct timespec until;
 
 		heartbeat_serve(heartbeat);
-		until = clock_timespec(clock_now() + HEAR_S);
+		until = clock_timespec(clock_now() + READ_S);
 		pthread_cond_timedwait(&heartbeat->over, &heartbeat->lock, &until);
 	}
 	pthread_mutex_unlock(&heartbeat->lock);

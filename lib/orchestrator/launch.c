@@ -39,7 +39,7 @@
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
 
-enum { FAILURES_TOLD = 20, ANSWER_MS = 500 };
+enum { FAILURES_SHOWN = 20, SERVE_MS = 500 };
 
 /* Open files of the orchestrator, of an SSH session including its set-up, of a worker. */
 enum { FILES_SELF = 24, FILES_HOST = 12, FILES_WORKER = 9 };
@@ -66,7 +66,7 @@ static void report_failures(struct launch *launch, const int *status, const stru
 {
 	size_t told = 0;
 
-	for (size_t i = 0; told < failed && told < FAILURES_TOLD; i++)
+	for (size_t i = 0; told < failed && told < FAILURES_SHOWN; i++)
 		if (status[i] < 0) {
 			buf_addf(&launch->supervise.report, "  %s\n", errors[i].text);
 			told++;
@@ -85,7 +85,7 @@ struct setup {
 	int done[2]; /* pipe: closed by the thread, polled by the main thread */
 };
 
-static void tell_status(void *arg, struct json *out)
+static void report_status(void *arg, struct json *out)
 {
 	(void)arg;
 	json_add_text(out, "state", stop_signal() ? "stopping" : "starting");
@@ -112,22 +112,23 @@ static void *launch_set_up(void *arg)
 	return NULL;
 }
 
-static void answer_until_done(struct control_server *server, int done)
+static void serve_until_done(struct control_server *server, int done)
 {
-	const struct control_handlers handlers = { .status = tell_status, .stop = stop_by_server };
+	const struct control_handlers handlers = { .status = report_status,
+						   .stop = stop_by_server };
 	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
 
 	control_handlers(server, &handlers);
 	do {
 		control_server_polls(server, polls);
 		polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = done, .events = POLLIN };
-		poll(polls, CONTROL_SERVER_POLLS + 1, ANSWER_MS);
+		poll(polls, CONTROL_SERVER_POLLS + 1, SERVE_MS);
 		control_server_move(server, polls);
 	} while (!polls[CONTROL_SERVER_POLLS].revents);
 }
 
 /* Returns the number of failed hosts. */
-static size_t set_up_answering(struct setup *setup)
+static size_t set_up_serving(struct setup *setup)
 {
 	sigset_t all, before;
 	pthread_t thread;
@@ -144,7 +145,7 @@ static size_t set_up_answering(struct setup *setup)
 	status = pthread_create(&thread, NULL, launch_set_up, setup);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (status == 0) {
-		answer_until_done(setup->start->launch->supervise.server, setup->done[0]);
+		serve_until_done(setup->start->launch->supervise.server, setup->done[0]);
 		pthread_join(thread, NULL);
 	} else {
 		launch_set_up(setup);
@@ -187,7 +188,7 @@ static int open_sessions(struct start *start, struct error *err)
 	}
 	start->sessions.again =
 		launch->resumes || (launch->survivors && launch->survivors->mark[0]);
-	failed = set_up_answering(&setup);
+	failed = set_up_serving(&setup);
 
 	for (size_t i = count; i-- > 0;)
 		if (status[i] < 0)
@@ -383,9 +384,9 @@ static struct host_session *session_of(struct start *start, const struct channel
 	return &start->sessions.entries[channel->host - start->launch->hosts->entries];
 }
 
-static int detour(void *arg, const struct channel *from, const struct channel *to,
-		  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
-		  struct error *err)
+static int open_relay(void *arg, const struct channel *from, const struct channel *to,
+		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+		      struct error *err)
 {
 	struct start *start = arg;
 	const struct relay_request request = { .from = session_of(start, from),
@@ -491,7 +492,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	} else {
 		supervision->plan_of = plan_of;
 		supervision->arg = start;
-		supervision->detour = detour;
+		supervision->open_relay = open_relay;
 		supervision->world = start->plan.world;
 		supervision->heartbeat = start->heartbeat;
 		supervision->channels = start->channels;

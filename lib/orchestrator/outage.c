@@ -3,13 +3,13 @@
 
 #include "lib/system/sock.h"
 
-double outage_wait(enum outage *outage, bool answers, double silent_s, double patience_s)
+double outage_wait(enum outage *outage, bool reachable, double silent_s, double patience_s)
 {
-	if (!answers && silent_s < patience_s) {
+	if (!reachable && silent_s < patience_s) {
 		*outage = OUTAGE_DOWN;
 		return patience_s;
 	}
-	if (answers && *outage == OUTAGE_DOWN) {
+	if (reachable && *outage == OUTAGE_DOWN) {
 		*outage = OUTAGE_BACK;
 		return sock_silence(silent_s);
 	}

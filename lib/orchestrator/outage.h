@@ -12,6 +12,6 @@ enum outage {
 
 /* Given `silent_s` seconds without a message and the host's current reachability, returns the
  * silence duration at which to check again, or 0 if the host is lost. */
-double outage_wait(enum outage *outage, bool answers, double silent_s, double patience_s);
+double outage_wait(enum outage *outage, bool reachable, double silent_s, double patience_s);
 
 #endif

@@ -41,7 +41,7 @@ static int rescue_next(struct fetch *fetch, struct channel *channel, struct cont
 		fetch->fatal = stop_take() != 0;
 		if (fetch->fatal)
 			return error_set(err, "aborted");
-		if (channel->ended || clock_now() > channel->heard + SILENCE_S)
+		if (channel->ended || clock_now() > channel->last_received + SILENCE_S)
 			return error_set(err, "the worker on '%s' is not responding",
 					 channel->host->name);
 		channel_polls(channel, polls);
@@ -82,7 +82,7 @@ static int rescue_fetch(struct fetch *fetch, struct channel *channel, uint64_t r
 {
 	struct control_frame frame = { 0 };
 
-	channel->heard = clock_now();
+	channel->last_received = clock_now();
 	while (!channel->fetched && frame.type != CONTROL_HELLO)
 		if (rescue_next(fetch, channel, &frame, err) < 0)
 			return -1;

@@ -60,7 +60,7 @@ void status_add_rank(struct json *ranks, uint32_t rank, const struct channel *ch
 	json_add_text(json, "host", channel->host->name);
 	json_add_text(json, "state", state);
 	json_add_count(json, "pid", channel->hello.pid);
-	json_add_real(json, "heard_s", clock_now() - channel->heard);
+	json_add_real(json, "heard_s", clock_now() - channel->last_received);
 	if (channel->beat.resident_bytes)
 		json_add_count(json, "resident_bytes", channel->beat.resident_bytes);
 	json_add(ranks, NULL, json);

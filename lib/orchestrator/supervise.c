@@ -40,7 +40,7 @@
 
 #define SENDING 5 /* checkpoints are under way for at most a fifth of the time */
 
-enum { GLANCE_MS = 20 }; /* poll timeout while workers exit */
+enum { POLL_MS = 20 }; /* poll timeout while workers exit */
 
 /* Handles the received frames of a worker, until SLICE_S after the last poll. */
 static void take_all(struct watch *w, struct channel *channel)
@@ -72,7 +72,7 @@ static bool has_checkpoints(const struct watch *w)
 }
 
 /* Pauses if other hosts are to take part, but not while a checkpoint is long on its way. */
-static void heed_changes(struct watch *w)
+static void apply_changes(struct watch *w)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
 	const struct collect *collect = w->s->collect;
@@ -93,19 +93,19 @@ static void heed_changes(struct watch *w)
 
 /* Makes all ranks hold if a signal, a control client or the time limit ends the run. Measurements
  * have nothing to save: a signal aborts them. */
-static void heed_halt(struct watch *w)
+static void handle_halt(struct watch *w)
 {
 	halt_take_signal(&w->halt, w->started && !w->s->measured);
-	heed_changes(w);
+	apply_changes(w);
 	if (w->holding || !halt_is_due(&w->halt))
 		return;
 	if (!w->saving) /* else they hold already */
-		watch_tell_all(w, CONTROL_HOLD);
+		watch_broadcast(w, CONTROL_HOLD);
 	w->holding = true;
 }
 
 /* Makes all ranks hold if a checkpoint is due. One that is long on its way makes them rarer. */
-static void heed_save(struct watch *w)
+static void handle_save(struct watch *w)
 {
 	if (w->s->save_s == 0 || !has_checkpoints(w))
 		return;
@@ -115,7 +115,7 @@ static void heed_save(struct watch *w)
 	    w->due > w->s->collect->last_step || /* a rank may not have come to it yet */
 	    w->polled < w->saved + fmax(w->s->save_s, SENDING * (w->arrived - w->saved)))
 		return;
-	watch_tell_all(w, CONTROL_HOLD);
+	watch_broadcast(w, CONTROL_HOLD);
 	w->saving = true;
 	w->saved = w->polled;
 }
@@ -125,7 +125,7 @@ static void stop_by_server(void *arg, double grace_s, bool now)
 	struct watch *w = arg;
 
 	halt_ask(&w->halt, w->started, grace_s, now);
-	heed_halt(w);
+	handle_halt(w);
 }
 
 static const char *name_of_work(const struct watch *w)
@@ -134,21 +134,21 @@ static const char *name_of_work(const struct watch *w)
 }
 
 static const char *state_of(const struct watch *w, const struct channel *channel,
-			    const struct seat *seat)
+			    const struct rank_state *state)
 {
 	if (channel->ended || channel->failed)
 		return "ended";
 	if (failure_is_silent(w, channel) || channel->outage != OUTAGE_NONE)
 		return "silent";
-	if (seat->done)
+	if (state->done)
 		return "done";
 	if (!channel->hello.digest)
 		return "starting";
-	if (seat->suspended)
+	if (state->suspended)
 		return "suspended";
 	if (w->started)
 		return name_of_work(w);
-	return seat->ready ? "ready" : "loading";
+	return state->ready ? "ready" : "loading";
 }
 
 static const char *state_of_run(const struct watch *w)
@@ -160,7 +160,7 @@ static const char *state_of_run(const struct watch *w)
 	return w->started ? name_of_work(w) : "starting";
 }
 
-static void tell_status(void *arg, struct json *out)
+static void report_status(void *arg, struct json *out)
 {
 	const struct watch *w = arg;
 	struct json *ranks = json_array_new();
@@ -183,7 +183,7 @@ static void tell_status(void *arg, struct json *out)
 		for (uint32_t rank = channel->first_rank;
 		     rank < channel->first_rank + channel->ranks; rank++)
 			status_add_rank(ranks, rank, channel,
-					state_of(w, channel, &w->seats[rank]));
+					state_of(w, channel, &w->rank_states[rank]));
 	}
 	json_add(out, "ranks", ranks);
 	if (w->s->elastic)
@@ -240,7 +240,7 @@ static bool move_rest(struct watch *w, bool *unsent)
 	*unsent = false;
 	for (size_t i = 0; i < w->s->count; i++)
 		channel_polls(&w->s->channels[i], &w->polls[i * CHANNEL_POLLS]);
-	poll(w->polls, w->s->count * CHANNEL_POLLS, GLANCE_MS);
+	poll(w->polls, w->s->count * CHANNEL_POLLS, POLL_MS);
 	for (size_t i = 0; i < w->s->count; i++) {
 		struct channel *channel = &w->s->channels[i];
 
@@ -265,7 +265,7 @@ static void supervise_leave(struct watch *w, bool abort)
 	for (size_t i = 0; i < w->s->count; i++)
 		w->s->channels[i].behind = false; /* no more frames are handled */
 	if (abort)
-		watch_tell_all(w, CONTROL_ABORT);
+		watch_broadcast(w, CONTROL_ABORT);
 	while (move_rest(w, &unsent) && clock_now() < deadline) {
 		if (unsent || closed)
 			continue;
@@ -366,8 +366,8 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		watch_restore(w);
 		failure_detect(w);
 		eviction_insist(w->s->channels, w->s->count);
-		heed_halt(w);
-		heed_save(w);
+		handle_halt(w);
+		handle_save(w);
 		if (halt_aborts(&w->halt, err))
 			return SUPERVISE_ABORTED;
 		if (failure_is_certain(w))
@@ -382,12 +382,12 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 enum supervise_end supervise(struct supervise *s, struct error *err)
 {
 	struct watch w = { .s = s, .halt = { .usual_s = s->grace_s, .launched = s->programs } };
-	const struct control_handlers handlers = { .status = tell_status,
+	const struct control_handlers handlers = { .status = report_status,
 						   .stop = stop_by_server,
 						   .arg = &w };
 	enum supervise_end end;
 
-	w.seats = xcalloc(s->world, sizeof(*w.seats));
+	w.rank_states = xcalloc(s->world, sizeof(*w.rank_states));
 	w.polls = xcalloc(s->count * CHANNEL_POLLS + 1 + CONTROL_SERVER_POLLS, sizeof(*w.polls));
 	control_handlers(s->server, &handlers);
 	end = watch(&w, err);
@@ -399,9 +399,9 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	}
 	supervise_leave(&w, end != SUPERVISE_DONE && end != SUPERVISE_STOPPED);
 	for (uint32_t i = 0; i < s->world; i++)
-		control_address_release(&w.seats[i].address);
+		control_address_release(&w.rank_states[i].address);
 	restore_free(w.restore);
-	free(w.seats);
+	free(w.rank_states);
 	free(w.polls);
 	return end;
 }

@@ -46,8 +46,9 @@ struct supervise_elastic {
 	/* Called when training begins. `alone`: a script runs its own loop, without checkpoints. */
 	void (*begun)(void *arg, bool alone);
 	void (*tell)(void *arg, struct json *status); /* adds membership, such as lost hosts */
-	/* A host's workers failed to start or continue. `answers`: the host is still reachable. */
-	void (*lost)(void *arg, const struct host *host, bool answers, const char *why);
+	/* A host's workers failed to start or continue. `reachable`: the host is still reachable.
+	 */
+	void (*lost)(void *arg, const struct host *host, bool reachable, const char *why);
 	/* A worker reported an error before the first step. Returns true if training can continue
 	 * on the other hosts. */
 	bool (*rejected)(void *arg, const struct host *host, const char *why);
@@ -82,9 +83,9 @@ struct supervise {
 	void *begun_arg;
 	/* Opens a relay from a worker to a rank that it cannot reach directly, and returns the
 	 * relay's port on the worker's host. NULL if relaying is unavailable. */
-	int (*detour)(void *arg, const struct channel *from, const struct channel *to,
-		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
-		      struct error *err);
+	int (*open_relay)(void *arg, const struct channel *from, const struct channel *to,
+			  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+			  struct error *err);
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
 	struct buf report;			 /* out: details of a failure, for the user */
 	double stepped; /* out: clock_now of the last step's report; 0: none */

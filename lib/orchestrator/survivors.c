@@ -23,7 +23,7 @@ static bool survives(const struct channel *channel)
 }
 
 /* True if a worker of the host needs its connection, or none was lost with it. */
-static bool answers(const struct host *host, const struct channel *channels, size_t count)
+static bool reachable(const struct host *host, const struct channel *channels, size_t count)
 {
 	bool lost = false;
 
@@ -82,7 +82,7 @@ void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 	for (size_t i = 0; i < sessions->count; i++) {
 		struct host_session *session = &sessions->entries[i];
 
-		if (!session->program || !answers(session->host, channels, count))
+		if (!session->program || !reachable(session->host, channels, count))
 			continue;
 		own->entries[own->count++] = *session;
 		*session = (struct host_session){ .host = session->host };

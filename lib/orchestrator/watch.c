@@ -88,7 +88,7 @@ static void send_all(struct watch *w, const struct buf *frames)
 			buf_add(&w->s->channels[i].out, frames->data, frames->length);
 }
 
-void watch_tell_all(struct watch *w, enum control_type type)
+void watch_broadcast(struct watch *w, enum control_type type)
 {
 	struct buf frame = { 0 };
 
@@ -160,25 +160,26 @@ static void send_peers(struct watch *w)
 	struct buf frame = { 0 };
 
 	for (uint32_t i = 0; i < w->s->world; i++)
-		peers[i] = w->seats[i].address; /* borrowed */
+		peers[i] = w->rank_states[i].address; /* borrowed */
 	control_put_peers(&frame, peers, w->s->world);
 	send_all(w, &frame);
 	buf_release(&frame);
 	free(peers);
 }
 
-static int take_listening(struct watch *w, struct channel *channel, struct seat *seat,
+static int take_listening(struct watch *w, struct channel *channel, struct rank_state *state,
 			  const struct control_frame *frame, struct error *err)
 {
-	if (seat->listening)
+	if (state->listening)
 		return error_set(err, "rank %u reported its address twice", frame->rank);
-	if (control_get_address(&seat->address, frame, err) < 0)
+	if (control_get_address(&state->address, frame, err) < 0)
 		return -1;
-	free(seat->address.host);
-	seat->address.host = xstrdup(channel->host->name);
-	seat->listening = true;
-	log_debug("rank %u on '%s', pid %u, listens on %s port %u", frame->rank, seat->address.host,
-		  channel->hello.pid, seat->address.address, seat->address.port);
+	free(state->address.host);
+	state->address.host = xstrdup(channel->host->name);
+	state->listening = true;
+	log_debug("rank %u on '%s', pid %u, listens on %s port %u", frame->rank,
+		  state->address.host, channel->hello.pid, state->address.address,
+		  state->address.port);
 	if (++w->listening == w->s->world) {
 		report_slots(w);
 		send_peers(w);
@@ -197,7 +198,7 @@ static void supervise_begin(struct watch *w)
 	w->started = true;
 	w->saved = clock_now();
 	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;
-	watch_tell_all(w, CONTROL_START);
+	watch_broadcast(w, CONTROL_START);
 	if (w->s->elastic && w->s->progress)
 		w->s->elastic->begun(w->s->elastic->arg,
 				     progress_totals(w->s->progress).parameters == 0);
@@ -237,15 +238,15 @@ static void begin_training(struct watch *w, const struct control_ready *ready)
 	progress_begin(w->s->progress, ready);
 }
 
-static int take_ready(struct watch *w, struct seat *seat, const struct control_frame *frame,
+static int take_ready(struct watch *w, struct rank_state *state, const struct control_frame *frame,
 		      struct error *err)
 {
 	struct control_ready ready;
 
-	if (seat->ready || control_get_ready(&ready, frame, err) < 0)
-		return seat->ready ? error_set(err, "rank %u reported ready twice", frame->rank)
-				   : -1;
-	seat->ready = true;
+	if (state->ready || control_get_ready(&ready, frame, err) < 0)
+		return state->ready ? error_set(err, "rank %u reported ready twice", frame->rank)
+				    : -1;
+	state->ready = true;
 	if (w->s->progress)
 		progress_rank(w->s->progress, frame->rank, &ready);
 	if (++w->ready == w->s->world) {
@@ -345,14 +346,14 @@ static int take_files_end(struct watch *w, const struct control_frame *frame, st
 	return 0;
 }
 
-static int take_suspended(const struct channel *channel, struct seat *seat,
+static int take_suspended(const struct channel *channel, struct rank_state *state,
 			  const struct control_frame *frame, struct error *err)
 {
 	uint64_t pid;
 
 	if (control_get_number(&pid, frame, err) < 0)
 		return -1;
-	seat->suspended = pid != 0;
+	state->suspended = pid != 0;
 	if (pid)
 		log_warn("rank %u on '%s' is suspended; to resume it, run on that host: kill -CONT "
 			 "%llu",
@@ -374,41 +375,42 @@ static void fail_between(struct watch *w, struct channel *channel, const struct 
 }
 
 /* A rank cannot reach another one: forwards its report, or makes a port of its host lead there. */
-static int take_detour(struct watch *w, struct channel *channel, const struct control_frame *frame,
-		       struct error *err)
+static int take_relay(struct watch *w, struct channel *channel, const struct control_frame *frame,
+		      struct error *err)
 {
 	struct channel *to = w->s->channels;
 	uint16_t port = 0;
-	uint64_t way;
+	uint64_t request;
 	int status;
 
-	if (control_get_number(&way, frame, err) < 0)
+	if (control_get_number(&request, frame, err) < 0)
 		return -1;
-	if (way >> 32 >= w->s->world || !w->seats[way >> 32].listening || !w->s->detour)
+	if (request >> 32 >= w->s->world || !w->rank_states[request >> 32].listening ||
+	    !w->s->open_relay)
 		return error_set(err, "invalid request for a relay to rank %u",
-				 (unsigned)(way >> 32));
-	while (way >> 32 >= to->first_rank + to->ranks)
+				 (unsigned)(request >> 32));
+	while (request >> 32 >= to->first_rank + to->ranks)
 		to++;
-	if ((uint16_t)(way >> 16) == CONTROL_DETOUR_REPORT) {
-		control_put_number(&to->out, CONTROL_DETOUR, (unsigned)(way >> 32),
-				   (uint64_t)frame->rank << 32 | (uint32_t)way);
+	if ((uint16_t)(request >> 16) == CONTROL_RELAY_REPORT) {
+		control_put_number(&to->out, CONTROL_RELAY, (unsigned)(request >> 32),
+				   (uint64_t)frame->rank << 32 | (uint32_t)request);
 		return 0;
 	}
 	heartbeat_away(w->s->heartbeat); /* this takes round trips */
-	status = w->s->detour(w->s->arg, channel, to, &w->seats[way >> 32].address, (uint16_t)way,
-			      &port, err);
+	status = w->s->open_relay(w->s->arg, channel, to, &w->rank_states[request >> 32].address,
+				  (uint16_t)request, &port, err);
 	heartbeat_back(w->s->heartbeat);
 	if (status < 0 && w->s->elastic)
 		fail_between(w, channel, err);
 	else if (status < 0)
 		watch_fail_here(w, err);
 	else
-		control_put_number(&channel->out, CONTROL_DETOUR, frame->rank,
-				   way >> 16 << 16 | port);
+		control_put_number(&channel->out, CONTROL_RELAY, frame->rank,
+				   request >> 16 << 16 | port);
 	return 0;
 }
 
-static bool has_told_to_leave(const struct watch *w)
+static bool has_ordered_leave(const struct watch *w)
 {
 	return w->breaking || (w->leaving && w->held == w->s->world);
 }
@@ -427,7 +429,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
 	case CONTROL_DONE: return w->started;
-	case CONTROL_OUT: return w->s->elastic || has_told_to_leave(w);
+	case CONTROL_OUT: return w->s->elastic || has_ordered_leave(w);
 	default: return true;
 	}
 }
@@ -435,30 +437,30 @@ static bool is_expected(const struct watch *w, enum control_type type)
 static void end_save(struct watch *w)
 {
 	for (uint32_t i = 0; i < w->s->world; i++)
-		w->seats[i].held = false;
+		w->rank_states[i].held = false;
 	w->held = 0;
 	w->saving = false;
 }
 
 /* Once each rank has reported a step that it has not begun, sends the largest of these to all: to
  * stop there, or only to write a checkpoint. */
-static int take_held(struct watch *w, struct seat *seat, const struct control_frame *frame,
+static int take_held(struct watch *w, struct rank_state *state, const struct control_frame *frame,
 		     struct error *err)
 {
 	uint64_t until = 0;
 	struct buf frames = { 0 };
 
-	if (seat->held || !(w->holding || w->saving))
+	if (state->held || !(w->holding || w->saving))
 		return error_set(err, "unexpected pause acknowledgement from rank %u", frame->rank);
-	if (control_get_number(&seat->held_step, frame, err) < 0)
+	if (control_get_number(&state->held_step, frame, err) < 0)
 		return -1;
 	w->held++;
-	seat->held = true;
+	state->held = true;
 	if (w->held < w->s->world)
 		return 0;
 	for (uint32_t i = 0; i < w->s->world; i++)
-		if (w->seats[i].held_step > until)
-			until = w->seats[i].held_step;
+		if (w->rank_states[i].held_step > until)
+			until = w->rank_states[i].held_step;
 	w->leaving &= !stop_signal();
 	control_put_number(&frames,
 			   w->leaving	     ? CONTROL_BREAK
@@ -498,7 +500,7 @@ static int take_failed(struct watch *w, struct channel *channel, const struct co
 static int watch_take_out(struct watch *w, struct channel *channel,
 			  const struct control_frame *frame, struct error *err)
 {
-	if (!channel->left && !has_told_to_leave(w)) {
+	if (!channel->left && !has_ordered_leave(w)) {
 		if (!w->own_failure) {
 			error_set(&w->failure,
 				  "'%s' timed out waiting for a heartbeat from this machine",
@@ -536,7 +538,7 @@ static int take_owner(const struct watch *w, const struct channel *channel,
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err)
 {
-	struct seat *seat;
+	struct rank_state *state;
 
 	/* A survivor may have sent more after it left its last view. */
 	if (!channel->hello.digest && frame->type != CONTROL_HELLO && frame->type != CONTROL_OUT)
@@ -547,21 +549,21 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 				 frame->rank);
 	if (!is_expected(w, frame->type))
 		return error_set(err, "unexpected control message %d", (int)frame->type);
-	seat = &w->seats[frame->rank < w->s->world ? frame->rank : 0];
+	state = &w->rank_states[frame->rank < w->s->world ? frame->rank : 0];
 	switch (frame->type) {
 	case CONTROL_HELLO: return take_hello(w, channel, frame, err);
-	case CONTROL_LISTENING: return take_listening(w, channel, seat, frame, err);
-	case CONTROL_DETOUR: return take_detour(w, channel, frame, err);
-	case CONTROL_READY: return take_ready(w, seat, frame, err);
+	case CONTROL_LISTENING: return take_listening(w, channel, state, frame, err);
+	case CONTROL_RELAY: return take_relay(w, channel, frame, err);
+	case CONTROL_READY: return take_ready(w, state, frame, err);
 	case CONTROL_STEP:
 	case CONTROL_EVAL: return take_step(w, frame, err);
 	case CONTROL_CLASSES: return take_classes(w, frame, err);
 	case CONTROL_FILE: return take_file(w, frame, err);
 	case CONTROL_FILES_END: return take_files_end(w, frame, err);
-	case CONTROL_HELD: return take_held(w, seat, frame, err);
+	case CONTROL_HELD: return take_held(w, state, frame, err);
 	case CONTROL_OUT: return watch_take_out(w, channel, frame, err);
 	case CONTROL_FAILED: return take_failed(w, channel, frame, err);
-	case CONTROL_SUSPENDED: return take_suspended(channel, seat, frame, err);
+	case CONTROL_SUSPENDED: return take_suspended(channel, state, frame, err);
 	case CONTROL_ROW:
 	case CONTROL_SURVEY: return w->s->measured(w->s->measured_arg, frame, err);
 	case CONTROL_BEAT: return control_get_beat(&channel->beat, frame, err);
@@ -577,8 +579,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 			       ? 0
 			       : straggler_take(&w->straggler, frame, channel->host->name, err);
 	case CONTROL_DONE:
-		w->done += !seat->done;
-		seat->done = true;
+		w->done += !state->done;
+		state->done = true;
 		return 0;
 	default: return error_set(err, "unexpected control message %d", (int)frame->type);
 	}

@@ -15,7 +15,7 @@ struct pollfd;
 struct restore;
 struct supervise;
 
-struct seat {
+struct rank_state {
 	struct control_address address;
 	bool listening, ready, held, done;
 	bool suspended; /* its launched program is suspended */
@@ -24,7 +24,7 @@ struct seat {
 
 struct watch {
 	struct supervise *s;
-	struct seat *seats; /* [world] */
+	struct rank_state *rank_states; /* [world] */
 	struct pollfd *polls;
 	uint32_t listening, ready, held, done;
 	struct restore *restore; /* a checkpoint that is being sent; NULL: none */
@@ -59,7 +59,7 @@ void watch_fail(struct watch *w);
 void watch_fail_here(struct watch *w, const struct error *why);
 /* Records an invalid message from a worker as its failure. */
 void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why);
-void watch_tell_all(struct watch *w, enum control_type type);
+void watch_broadcast(struct watch *w, enum control_type type);
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
 /* After a rank is lost, finalizes the metrics of the steps that the survivors retained. */

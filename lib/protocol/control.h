@@ -74,13 +74,13 @@ enum control_type {
 	/* u64, in both directions: a worker requests a relay and receives its local port. Bits 0 to
 	   15: the port, or in a request the size of lost packets; 16 to 31: the connection index;
 	   32 to 47: the peer */
-	CONTROL_DETOUR,
+	CONTROL_RELAY,
 	CONTROL_TYPES
 };
 
-/* Connection index in CONTROL_DETOUR that reports a failed direct connection; forwarded to the
+/* Connection index in CONTROL_RELAY that reports a failed direct connection; forwarded to the
  * peer. */
-enum { CONTROL_DETOUR_REPORT = 0xffff };
+enum { CONTROL_RELAY_REPORT = 0xffff };
 
 struct control_frame {
 	enum control_type type;

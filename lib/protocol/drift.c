@@ -13,7 +13,7 @@ static const struct {
 	const char *name;
 	size_t offset;
 	enum merge merge;
-} figures[] = {
+} metrics[] = {
 	{ "waited_s", offsetof(struct drift, waited_s) },
 	{ "staleness", offsetof(struct drift, staleness) },
 	{ "staleness_most", offsetof(struct drift, staleness_most), MOST },
@@ -24,18 +24,18 @@ static const struct {
 	{ "worst_accuracy", offsetof(struct drift, worst_accuracy), LEAST },
 };
 
-enum { FIGURES = sizeof(figures) / sizeof(*figures) };
+enum { METRICS = sizeof(metrics) / sizeof(*metrics) };
 
-static double *figure(struct drift *drift, size_t i)
+static double *metric(struct drift *drift, size_t i)
 {
-	void *at = (char *)drift + figures[i].offset;
+	void *at = (char *)drift + metrics[i].offset;
 
 	return at;
 }
 
 static double value(const struct drift *drift, size_t i)
 {
-	const void *at = (const char *)drift + figures[i].offset;
+	const void *at = (const char *)drift + metrics[i].offset;
 
 	return *(const double *)at;
 }
@@ -44,8 +44,8 @@ struct drift drift_none(void)
 {
 	struct drift none;
 
-	for (size_t i = 0; i < FIGURES; i++)
-		*figure(&none, i) = NAN;
+	for (size_t i = 0; i < METRICS; i++)
+		*metric(&none, i) = NAN;
 	return none;
 }
 
@@ -62,7 +62,7 @@ struct drift drift_merge(const struct drift *first, size_t stride, size_t count)
 {
 	struct drift merged = drift_none();
 
-	for (size_t i = 0; i < FIGURES; i++) {
+	for (size_t i = 0; i < METRICS; i++) {
 		double sum = NAN;
 		size_t known = 0;
 
@@ -72,9 +72,9 @@ struct drift drift_merge(const struct drift *first, size_t stride, size_t count)
 
 			if (isnan(x))
 				continue;
-			sum = known++ ? merge_two(figures[i].merge, sum, x) : x;
+			sum = known++ ? merge_two(metrics[i].merge, sum, x) : x;
 		}
-		*figure(&merged, i) = figures[i].merge == MEAN && known ? sum / (double)known : sum;
+		*metric(&merged, i) = metrics[i].merge == MEAN && known ? sum / (double)known : sum;
 	}
 	return merged;
 }
@@ -94,7 +94,7 @@ char *drift_show(char *text, size_t size, const struct drift *drift)
 
 void drift_put(struct buf *out, const struct drift *drift)
 {
-	for (size_t i = 0; i < FIGURES; i++)
+	for (size_t i = 0; i < METRICS; i++)
 		wire_put_f64(out, value(drift, i));
 }
 
@@ -102,14 +102,14 @@ struct drift drift_get(struct wire *wire)
 {
 	struct drift drift;
 
-	for (size_t i = 0; i < FIGURES; i++)
-		*figure(&drift, i) = wire_get_f64(wire);
+	for (size_t i = 0; i < METRICS; i++)
+		*metric(&drift, i) = wire_get_f64(wire);
 	return drift;
 }
 
 void drift_add_json(struct json *to, const struct drift *drift)
 {
-	for (size_t i = 0; i < FIGURES; i++)
+	for (size_t i = 0; i < METRICS; i++)
 		if (!isnan(value(drift, i)))
-			json_add_real(to, figures[i].name, value(drift, i));
+			json_add_real(to, metrics[i].name, value(drift, i));
 }

@@ -15,7 +15,7 @@
 #include "lib/system/lock.h"
 #include "lib/system/process_run.h"
 
-enum { ANSWER_S = 120 };
+enum { REPLY_S = 120 };
 
 static const char marker[] = "dstrain-clean";
 
@@ -158,8 +158,8 @@ static void add_item(struct clean_result *result, const char *word, uint64_t kib
 		item.kind == CLEAN_BUSY || item.kind == CLEAN_ORPHAN || item.kind == CLEAN_LEASE;
 }
 
-static int clean_read_answer(const struct host *host, char *text, struct clean_result *out,
-			     struct error *err)
+static int clean_read_reply(const struct host *host, char *text, struct clean_result *out,
+			    struct error *err)
 {
 	bool whole = false;
 
@@ -185,49 +185,48 @@ static int clean_read_answer(const struct host *host, char *text, struct clean_r
 		     : error_set(err, "%s: incomplete reply from the cleanup script", host->name);
 }
 
-static int ask_remote(const struct host *host, const struct buf *text, struct buf *answer,
+static int ask_remote(const struct host *host, const struct buf *text, struct buf *reply,
 		      struct error *err)
 {
 	struct ssh_command command = { .marker = marker,
 				       .input = text->data,
 				       .input_length = text->length,
-				       .timeout_s = ANSWER_S };
+				       .timeout_s = REPLY_S };
 	struct ssh *ssh;
 	int status;
 
 	if (ssh_connect(&ssh, host, err) < 0)
 		return -1;
-	status = ssh_run(ssh, &command, answer, err);
+	status = ssh_run(ssh, &command, reply, err);
 	ssh_close(ssh);
 	return status;
 }
 
-static int ask_here(const struct buf *text, struct buf *answer, struct error *err)
+static int ask_here(const struct buf *text, struct buf *reply, struct error *err)
 {
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char *argv[] = { shell, flag, text->data, NULL };
 
-	return process_run(argv, ANSWER_S, answer, err) < 0 ? error_prefix(err, "local") : 0;
+	return process_run(argv, REPLY_S, reply, err) < 0 ? error_prefix(err, "local") : 0;
 }
 
 int clean_host(const struct host *host, const struct clean_order *order, struct clean_result *out,
 	       struct error *err)
 {
-	struct buf text = { 0 }, answer = { 0 };
+	struct buf text = { 0 }, reply = { 0 };
 	int status;
 
 	*out = (struct clean_result){ 0 };
 	host_cache_script(host, "c", &text);
 	buf_addf(&text, "dry=%d force=%d lease_s=%d\n%s%s%s%s", order->dry, order->force,
 		 LOCK_LEASE_S, find_users, host_work_script, cache_rules, remove_all);
-	status =
-		host->local ? ask_here(&text, &answer, err) : ask_remote(host, &text, &answer, err);
+	status = host->local ? ask_here(&text, &reply, err) : ask_remote(host, &text, &reply, err);
 	if (status == 0) {
-		buf_add(&answer, "", 0);
-		status = clean_read_answer(host, answer.data, out, err);
+		buf_add(&reply, "", 0);
+		status = clean_read_reply(host, reply.data, out, err);
 	}
 	buf_release(&text);
-	buf_release(&answer);
+	buf_release(&reply);
 	return status;
 }
 

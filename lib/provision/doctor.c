@@ -28,7 +28,7 @@
 #include "lib/system/sock.h"
 #include "lib/system/stop.h"
 
-#define ANSWER_S      10.0  /* time limit for a line of `dstrain reach` */
+#define REPLY_S	      10.0  /* time limit for a line of `dstrain reach` */
 #define PATHS_S	      20.0  /* the same for a test of paths */
 #define PYTHON_S      180.0 /* the same for Python, which may load PyTorch from a slow disk */
 #define OLDEST_PYTHON "3.9" /* that the module dstrain works with, like the next */
@@ -109,18 +109,18 @@ static char *doctor_read_line(struct checked *checked, double deadline)
 }
 
 /* Reads the next line of JSON; skips others, which a login shell may print. */
-static struct json *doctor_read_answer(struct checked *checked, double patience_s)
+static struct json *doctor_read_reply(struct checked *checked, double patience_s)
 {
 	double deadline = clock_now() + patience_s;
-	struct json *answer = NULL;
+	struct json *reply = NULL;
 	struct error ignored;
 	char *line;
 
-	while (!answer && (line = doctor_read_line(checked, deadline))) {
-		answer = json_parse(line, strlen(line), &ignored);
+	while (!reply && (line = doctor_read_line(checked, deadline))) {
+		reply = json_parse(line, strlen(line), &ignored);
 		free(line);
 	}
-	return answer;
+	return reply;
 }
 
 /* Reports a program that did not start, with its stderr output on one line. */
@@ -201,7 +201,7 @@ static void examine(struct checks *checks, struct checked *checked)
 {
 	const char *problem;
 
-	checked->facts = doctor_read_answer(checked, ANSWER_S);
+	checked->facts = doctor_read_reply(checked, REPLY_S);
 	if (!checked->facts) {
 		add_silence(checks, checked);
 		return;
@@ -229,7 +229,7 @@ static void send_line(struct checked *checked, const struct json *line)
 	buf_release(&text);
 }
 
-static void tell_self(const struct checks *checks, size_t i)
+static void report_host(const struct checks *checks, size_t i)
 {
 	struct checked *checked = &checks->hosts[i];
 	struct json *line = json_object_new();
@@ -290,7 +290,7 @@ static void note_path(struct path *path, const char *address, const struct json 
 
 static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
 {
-	struct json *results = doctor_read_answer(&checks->hosts[i], PATHS_S);
+	struct json *results = doctor_read_reply(&checks->hosts[i], PATHS_S);
 	size_t count = results ? json_size(results) : 0, next = 0;
 
 	for (size_t step = first; step < end; step++) {
@@ -396,7 +396,7 @@ static void examine_all(struct checks *checks)
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++) {
 		if (!checks->hosts[i].process.ops)
 			continue;
-		tell_self(checks, i);
+		report_host(checks, i);
 		examine(checks, &checks->hosts[i]);
 		judge_address(checks, i);
 	}
@@ -416,14 +416,14 @@ static int compare_versions(const char *a, const char *b)
 }
 
 static void judge_torch(struct checks *checks, const struct checked *checked,
-			const struct json *answer, const struct json *first)
+			const struct json *reply, const struct json *first)
 {
-	const char *torch = json_get_text(answer, "torch"), *other = json_get_text(first, "torch");
+	const char *torch = json_get_text(reply, "torch"), *other = json_get_text(first, "torch");
 	unsigned long long gpus = json_get_count(checked->facts, "gpus", 0),
-			   found = json_get_count(answer, "gpus", 0);
+			   found = json_get_count(reply, "gpus", 0);
 
 	doctor_add(checks, checked->host, FINDING_OK, NULL, "Python %s, PyTorch %s, %llu GPU%s",
-		   json_get_text(answer, "python"), torch, found, found == 1 ? "" : "s");
+		   json_get_text(reply, "python"), torch, found, found == 1 ? "" : "s");
 	if (compare_versions(torch, OLDEST_TORCH) < 0)
 		doctor_add(checks, checked->host, FINDING_PROBLEM, "upgrade PyTorch on this host",
 			   "found PyTorch %s, but scripts need " OLDEST_TORCH " or later", torch);
@@ -441,11 +441,10 @@ static void judge_torch(struct checks *checks, const struct checked *checked,
 
 /* `first`: the answer of the first host that has PyTorch; NULL: none has. */
 static void judge_script(struct checks *checks, const struct checked *checked,
-			 const struct json *answer, const struct json *first)
+			 const struct json *reply, const struct json *first)
 {
-	const char *python = json_get_text(answer, "python"),
-		   *why = json_get_text(answer, "problem");
-	const struct json *paths = json_get(answer, "paths");
+	const char *python = json_get_text(reply, "python"), *why = json_get_text(reply, "problem");
+	const struct json *paths = json_get(reply, "paths");
 
 	if (!python)
 		doctor_add(checks, checked->host, FINDING_PROBLEM,
@@ -455,13 +454,13 @@ static void judge_script(struct checks *checks, const struct checked *checked,
 		doctor_add(checks, checked->host, FINDING_PROBLEM,
 			   "set `python:` for this host in the hosts file",
 			   "found Python %s, but scripts need " OLDEST_PYTHON " or later", python);
-	else if (!json_get_text(answer, "torch"))
+	else if (!json_get_text(reply, "torch"))
 		doctor_add(checks, checked->host, FINDING_PROBLEM,
 			   "install PyTorch for this interpreter, or set `python:` for this host "
 			   "in the hosts file",
-			   "'%s' cannot import PyTorch: %s", json_get_text(answer, "path"), why);
+			   "'%s' cannot import PyTorch: %s", json_get_text(reply, "path"), why);
 	else
-		judge_torch(checks, checked, answer, first);
+		judge_torch(checks, checked, reply, first);
 	for (size_t i = 0; i < json_size(paths); i++)
 		if (!json_get_bool(paths, json_key_at(paths, i), false))
 			doctor_add(checks, checked->host, FINDING_WARNING,
@@ -481,7 +480,7 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 			send_line(&checks->hosts[i], script);
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
 		if (checks->hosts[i].facts)
-			answers[i] = doctor_read_answer(&checks->hosts[i], PYTHON_S);
+			answers[i] = doctor_read_reply(&checks->hosts[i], PYTHON_S);
 	for (size_t i = 0; i < checks->count; i++) {
 		if (answers[i])
 			json_add_text(answers[i], "host", checks->hosts[i].host->name);

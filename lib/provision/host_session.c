@@ -346,7 +346,7 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 	struct buf script = { 0 };
 	int status;
 
-	if (!session->ssh || !ssh_answers(session->ssh))
+	if (!session->ssh || !ssh_is_reachable(session->ssh))
 		return 0;
 	buf_addf(&script,
 		 "echo dstrain-tidy\n%s"

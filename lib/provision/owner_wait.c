@@ -18,7 +18,7 @@
 
 enum { LOOK_MS = 200, PIECE_BYTES = 4096, MOST_BYTES = 1 << 16 };
 
-static const char answer[] = "owner ", is_free[] = "free";
+static const char reply[] = "owner ", is_free[] = "free";
 
 /* Reads what there is. False: the stream has ended. */
 static bool owner_wait_read(int *fd, struct buf *into)
@@ -33,7 +33,7 @@ static bool owner_wait_read(int *fd, struct buf *into)
 }
 
 /* Cuts the next answer off: login shells may print other lines. NULL: none is complete yet. */
-static char *next_answer(struct buf *said)
+static char *next_reply(struct buf *said)
 {
 	const char *end;
 
@@ -43,7 +43,7 @@ static char *next_answer(struct buf *said)
 
 		said->length -= length + 1;
 		memmove(said->data, end + 1, said->length);
-		if (strncmp(line, answer, strlen(answer)) == 0)
+		if (strncmp(line, reply, strlen(reply)) == 0)
 			return line;
 		free(line);
 	}
@@ -51,7 +51,7 @@ static char *next_answer(struct buf *said)
 }
 
 int owner_wait(struct host_session *session, const volatile int *stop,
-	       void (*tell)(void *arg, const char *why), void *arg, struct error *err)
+	       void (*notify)(void *arg, const char *why), void *arg, struct error *err)
 {
 	struct process process = { 0 };
 	struct buf said = { 0 }, errors = { 0 };
@@ -70,10 +70,10 @@ int owner_wait(struct host_session *session, const volatile int *stop,
 			owner_wait_read(&process.err, &errors);
 		if (ready[0].revents)
 			open = owner_wait_read(&process.out, &said);
-		while (!found && (line = next_answer(&said))) {
-			found = strcmp(line + strlen(answer), is_free) == 0;
+		while (!found && (line = next_reply(&said))) {
+			found = strcmp(line + strlen(reply), is_free) == 0;
 			if (!found)
-				tell(arg, line + strlen(answer));
+				notify(arg, line + strlen(reply));
 			free(line);
 		}
 	}

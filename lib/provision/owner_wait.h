@@ -9,6 +9,6 @@ struct host_session;
  * which takes at least a few seconds. Returns -1 if *stop is set, the connection is lost, or the
  * wait exceeds a few minutes. The calling thread must outlive the remote process. */
 int owner_wait(struct host_session *session, const volatile int *stop,
-	       void (*tell)(void *arg, const char *why), void *arg, struct error *err);
+	       void (*notify)(void *arg, const char *why), void *arg, struct error *err);
 
 #endif

@@ -211,7 +211,7 @@ static int check_directory(const struct host *host, const char *path, struct err
 
 /* Before anything is sent: a static program cannot use the GPUs that the recipe asks for. */
 static int check_gpus(const struct host *host, const struct provision_files *files,
-		      const struct provision_answer *answer, struct error *err)
+		      const struct provision_reply *reply, struct error *err)
 {
 	struct error why;
 
@@ -219,7 +219,7 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 		  "%s: this host (%s, %s) can only run the static dstrain binary, which has no GPU "
 		  "support; to use its GPUs, build dstrain on a matching system and start the run "
 		  "with that build",
-		  host->name, answer->machine, answer->glibc[0] ? answer->glibc : "no glibc");
+		  host->name, reply->machine, reply->glibc[0] ? reply->glibc : "no glibc");
 	if (files->needs_gpus) {
 		*err = why;
 		return -1;
@@ -228,23 +228,23 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 	return 0;
 }
 
-static int provision_read_answer(struct host_session *session, const struct provision_files *files,
-				 char *text, struct error *err)
+static int provision_read_reply(struct host_session *session, const struct provision_files *files,
+				char *text, struct error *err)
 {
 	const struct host *host = session->host;
-	struct provision_answer answer = { 0 };
+	struct provision_reply reply = { 0 };
 	const struct provision_program *program;
 	const char *path;
 	bool whole = false, gpus = false;
 	char *line;
 
-	answer.machine = next_line(&text);
-	answer.glibc = next_line(&text);
+	reply.machine = next_line(&text);
+	reply.glibc = next_line(&text);
 	path = next_line(&text);
-	answer.digest = next_line(&text);
-	if (!answer.digest)
+	reply.digest = next_line(&text);
+	if (!reply.digest)
 		return error_set(err, "%s: incomplete reply from the setup script", host->name);
-	program = provision_programs_chosen(files->programs, host, &answer, err);
+	program = provision_programs_chosen(files->programs, host, &reply, err);
 	if (!program || check_directory(host, path, err) < 0)
 		return -1;
 	while ((line = next_line(&text))) {
@@ -259,7 +259,7 @@ static int provision_read_answer(struct host_session *session, const struct prov
 	if (!whole)
 		return error_set(err, "%s: incomplete reply from the setup script", host->name);
 	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, program) &&
-	    check_gpus(host, files, &answer, err) < 0)
+	    check_gpus(host, files, &reply, err) < 0)
 		return -1;
 	session->program = program;
 	session->cache_dir = xstrdup(path);
@@ -269,7 +269,7 @@ static int provision_read_answer(struct host_session *session, const struct prov
 int provision_query(struct host_session *session, const struct provision_files *files,
 		    struct error *err)
 {
-	struct buf script = { 0 }, answer = { 0 };
+	struct buf script = { 0 }, reply = { 0 };
 	struct ssh_command command = { .marker = marker,
 				       .timeout_s = QUERY_S,
 				       .stop = stop_flag(),
@@ -280,14 +280,14 @@ int provision_query(struct host_session *session, const struct provision_files *
 	write_query(session->host, files, &script);
 	command.input = script.data;
 	command.input_length = script.length;
-	status = ssh_run(session->ssh, &command, &answer, err);
+	status = ssh_run(session->ssh, &command, &reply, err);
 	if (status == 0) {
-		buf_add(&answer, "", 0);
-		status = provision_read_answer(session, files, answer.data, err);
+		buf_add(&reply, "", 0);
+		status = provision_read_reply(session, files, reply.data, err);
 		if (status < 0)
 			process_release(&session->shell);
 	}
 	buf_release(&script);
-	buf_release(&answer);
+	buf_release(&reply);
 	return status;
 }

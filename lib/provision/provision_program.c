@@ -118,9 +118,9 @@ void provision_programs_ask(const struct provision_programs *programs, struct bu
 }
 
 static void explain(const struct provision_programs *programs, const struct host *host,
-		    const struct provision_answer *answer, struct error *err)
+		    const struct provision_reply *reply, struct error *err)
 {
-	const char *machine = answer->machine;
+	const char *machine = reply->machine;
 	bool known = false;
 
 	for (size_t i = 0; i < ARRAY_SIZE(machines); i++)
@@ -129,7 +129,7 @@ static void explain(const struct provision_programs *programs, const struct host
 		error_set(err,
 			  "%s: this dstrain binary needs glibc 2.%u, but the host has %s; run "
 			  "`make hosts` in the dstrain source tree to build a static binary",
-			  host->name, programs->glibc, answer->glibc[0] ? answer->glibc : "none");
+			  host->name, programs->glibc, reply->glibc[0] ? reply->glibc : "none");
 	else if (known)
 		error_set(err,
 			  "%s: no dstrain binary of this version for architecture %s; run `make "
@@ -142,16 +142,16 @@ static void explain(const struct provision_programs *programs, const struct host
 
 struct provision_program *provision_programs_chosen(const struct provision_programs *programs,
 						    const struct host *host,
-						    const struct provision_answer *answer,
+						    const struct provision_reply *reply,
 						    struct error *err)
 {
 	struct provision_program *chosen = NULL;
 
 	for (size_t i = 0; i < programs->count; i++)
-		if (strcmp(programs->entries[i].digest, answer->digest) == 0)
+		if (strcmp(programs->entries[i].digest, reply->digest) == 0)
 			chosen = &programs->entries[i];
 	if (!chosen) {
-		explain(programs, host, answer, err);
+		explain(programs, host, reply, err);
 		return NULL;
 	}
 	pthread_mutex_lock(&chosen->lock);

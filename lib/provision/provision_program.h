@@ -34,7 +34,7 @@ struct provision_programs {
 };
 
 /* A host's reply to the script of provision_programs_ask. */
-struct provision_answer {
+struct provision_reply {
 	const char *machine, *glibc; /* "x86_64", "glibc 2.36"; "": another C library */
 	const char *digest;	     /* of the chosen program; "": none */
 };
@@ -48,7 +48,7 @@ void provision_programs_ask(const struct provision_programs *programs, struct bu
 /* Returns the binary that the host chose, or NULL with the reason in `err`. */
 struct provision_program *provision_programs_chosen(const struct provision_programs *programs,
 						    const struct host *host,
-						    const struct provision_answer *answer,
+						    const struct provision_reply *reply,
 						    struct error *err);
 /* False if `program` is static while the running binary is not, so it cannot load libraries. */
 bool provision_program_loads(const struct provision_programs *programs,

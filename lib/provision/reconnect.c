@@ -41,21 +41,21 @@ static bool reconnect_sleep(struct reconnect *reconnect, double seconds)
 	return !reconnect->stop;
 }
 
-static void reconnect_tell(struct reconnect *reconnect, const struct error *err)
+static void reconnect_set_error(struct reconnect *reconnect, const struct error *err)
 {
 	pthread_mutex_lock(&reconnect->lock);
 	reconnect->err = *err;
 	pthread_mutex_unlock(&reconnect->lock);
 }
 
-static void tell_owner(void *arg, const char *why)
+static void report_owner(void *arg, const char *why)
 {
 	struct reconnect *reconnect = arg;
 	struct error err;
 
 	error_set(&err, "'%s' is in use by its owner: %s", reconnect->host.name, why);
 	reconnect->owned = true;
-	reconnect_tell(reconnect, &err);
+	reconnect_set_error(reconnect, &err);
 }
 
 static bool attempt(struct reconnect *reconnect)
@@ -68,12 +68,12 @@ static bool attempt(struct reconnect *reconnect)
 		host_sessions_open(&sessions, &hosts, reconnect->files, 1, &status, &err) == 0;
 
 	if (answers && reconnect->host.owner.given)
-		answers = owner_wait(&sessions.entries[0], &reconnect->stop, tell_owner, reconnect,
-				     &err) == 0;
+		answers = owner_wait(&sessions.entries[0], &reconnect->stop, report_owner,
+				     reconnect, &err) == 0;
 	host_sessions_release(&sessions);
 	reconnect->owned = false;
 	if (!answers)
-		reconnect_tell(reconnect, &err);
+		reconnect_set_error(reconnect, &err);
 	return answers;
 }
 

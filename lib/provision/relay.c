@@ -77,8 +77,8 @@ void relays_free(struct relays *relays)
 }
 
 /* Reads a line of the program; byte by byte, as bytes of the connection may follow. */
-static int relay_hear(struct process *end, char line[LINE_BYTES], double deadline,
-		      struct error *err)
+static int relay_read_line(struct process *end, char line[LINE_BYTES], double deadline,
+			   struct error *err)
 {
 	size_t length = 0;
 
@@ -110,7 +110,7 @@ static int relay_hear(struct process *end, char line[LINE_BYTES], double deadlin
 
 /* Starts the program, and sends it the request; *seconds: until the answer. */
 static int relay_begin(struct process *end, struct host_session *session, const char *request,
-		       char answer[LINE_BYTES], double *seconds, struct error *err)
+		       char reply[LINE_BYTES], double *seconds, struct error *err)
 {
 	double begin, deadline;
 
@@ -118,13 +118,13 @@ static int relay_begin(struct process *end, struct host_session *session, const 
 		return -1;
 	deadline = clock_now() + patience_s;
 	do /* a login shell may say something before */
-		if (relay_hear(end, answer, deadline, err) < 0)
+		if (relay_read_line(end, reply, deadline, err) < 0)
 			return error_prefix(err, "%s", session->host->name);
-	while (strcmp(answer, "relay") != 0);
+	while (strcmp(reply, "relay") != 0);
 	begin = clock_now();
 	if (file_write_all(end->in, request, strlen(request)) < 0)
 		return error_set(err, "%s: %s", session->host->name, strerror(errno));
-	if (relay_hear(end, answer, deadline, err) < 0)
+	if (relay_read_line(end, reply, deadline, err) < 0)
 		return error_prefix(err, "%s", session->host->name);
 	*seconds = clock_now() - begin;
 	return 0;
@@ -237,13 +237,13 @@ int relays_add(struct relays *relays, const struct relay_request *request, uint1
 		xasprintf("connect %s %u\n", request->address->address, request->address->port);
 	double there = 0, here = 0;
 	uint64_t opened = 0;
-	char answer[LINE_BYTES];
+	char reply[LINE_BYTES];
 	int status = -1;
 
 	relay->stop = relays->stop;
-	if (relay_begin(&relay->ends[1], request->to, connect, answer, &there, err) == 0 &&
-	    relay_begin(&relay->ends[0], request->from, "listen\n", answer, &here, err) == 0 &&
-	    units_count(&opened, answer, err) == 0)
+	if (relay_begin(&relay->ends[1], request->to, connect, reply, &there, err) == 0 &&
+	    relay_begin(&relay->ends[0], request->from, "listen\n", reply, &here, err) == 0 &&
+	    units_count(&opened, reply, err) == 0)
 		status = relay_start(relay, err);
 	free(connect);
 	if (status < 0) {

@@ -19,7 +19,7 @@
 #include "lib/system/file.h"
 #include "lib/system/sock.h"
 
-enum { GLANCE_MS = 100, ERRORS_BYTES = 400 };
+enum { POLL_MS = 100, ERRORS_BYTES = 400 };
 
 int upload_key(char key[DIGEST_HEX], struct error *err)
 {
@@ -46,7 +46,7 @@ int upload_write(int fd, const struct buf *bytes, const volatile int *stop, stru
 		else if (*stop || clock_now() > deadline)
 			return error_set(err, *stop ? "interrupted" : "the upload stalled");
 		else
-			poll(&(struct pollfd){ .fd = fd, .events = POLLOUT }, 1, GLANCE_MS);
+			poll(&(struct pollfd){ .fd = fd, .events = POLLOUT }, 1, POLL_MS);
 	}
 	return 0;
 }
@@ -113,7 +113,7 @@ static struct json *next_message(struct upload_agent *agent, struct error *err)
 		struct pollfd polls[] = { { .fd = agent->process.out, .events = POLLIN },
 					  { .fd = agent->process.err, .events = POLLIN } };
 
-		poll(polls, ARRAY_SIZE(polls), GLANCE_MS);
+		poll(polls, ARRAY_SIZE(polls), POLL_MS);
 		if (polls[1].revents)
 			read_errors(agent);
 		if (*agent->stop)

@@ -144,7 +144,7 @@ static int shake_hands(struct ssh *ssh, struct error *err)
 				 "wait and try again if it limits connections (MaxStartups) or "
 				 "blocks clients after failed logins (PerSourcePenalties)",
 				 ssh->lost);
-	ssh->gap = "libssh2 " LIBSSH2_VERSION " is incompatible with this server";
+	ssh->fallback_reason = "libssh2 " LIBSSH2_VERSION " is incompatible with this server";
 	ssh->unclear = true;
 	return error_set(err, "SSH handshake with %s port %u failed: %s", ssh->host->address,
 			 (unsigned)ssh->host->port, ssh_reason(ssh));
@@ -170,7 +170,7 @@ static struct ssh *session_new(const struct host *host, struct ssh_wait until)
 	struct ssh *ssh = xcalloc(1, sizeof(*ssh));
 
 	pthread_mutex_init(&ssh->lock, NULL);
-	pthread_mutex_init(&ssh->reexec, NULL);
+	pthread_mutex_init(&ssh->reconnect_lock, NULL);
 	ssh->host = host;
 	ssh->until = until;
 	ssh->fd = ssh->wake = -1;
@@ -252,7 +252,7 @@ bool ssh_is_spent(struct ssh *ssh)
 	return spent;
 }
 
-static int connect_anew(struct ssh *ssh, struct error *err)
+static int replace_connection(struct ssh *ssh, struct error *err)
 {
 	log_debug("%s: reconnecting, because the server closes the connection after each command",
 		  ssh->host->name);
@@ -266,14 +266,14 @@ static int connect_anew(struct ssh *ssh, struct error *err)
 	return 0;
 }
 
-int ssh_renew(struct ssh *ssh, struct error *err)
+int ssh_reconnect(struct ssh *ssh, struct error *err)
 {
 	int status = 0;
 
-	pthread_mutex_lock(&ssh->reexec);
+	pthread_mutex_lock(&ssh->reconnect_lock);
 	if (ssh_is_spent(ssh)) /* else another thread was faster */
-		status = connect_anew(ssh, err);
-	pthread_mutex_unlock(&ssh->reexec);
+		status = replace_connection(ssh, err);
+	pthread_mutex_unlock(&ssh->reconnect_lock);
 	return status;
 }
 
@@ -284,12 +284,12 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 	int status;
 
 	if (host->proxy_command) { /* of a jump host, or where libssh2 is forced */
-		opening->gap = "a jump host has a proxy command";
+		opening->fallback_reason = "a jump host has a proxy command";
 		opening->unclear = true;
 		return error_set(err, "libssh2 does not support proxy commands");
 	}
 	if (host->client == HOST_CLIENT_OPENSSH) { /* of a jump host */
-		opening->gap = "a jump host uses options that only OpenSSH supports";
+		opening->fallback_reason = "a jump host uses options that only OpenSSH supports";
 		opening->unclear = true;
 		return error_set(err, "libssh2 does not support some SSH options of '%s'",
 				 host->name);
@@ -297,8 +297,8 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 	ssh = session_new(host, opening->until);
 	status = ssh_jumps(host) ? ssh_jump_open(&ssh->jump, host, opening, err) : 0;
 	if (status < 0 || ssh_enter(ssh, err) < 0) {
-		if (ssh->gap)
-			opening->gap = ssh->gap;
+		if (ssh->fallback_reason)
+			opening->fallback_reason = ssh->fallback_reason;
 		opening->unclear |= ssh->unclear;
 		ssh_close(ssh);
 		return -1;
@@ -416,7 +416,7 @@ static int connect_again(struct ssh **out, const struct host *host,
 	if (!has_openssh())
 		return error_set(err, "%s; installing the OpenSSH client (ssh) may help",
 				 other.text);
-	if (connect_openssh(out, host, opening->until, opening->gap, &other) == 0)
+	if (connect_openssh(out, host, opening->until, opening->fallback_reason, &other) == 0)
 		return 0;
 	log_debug("%s", other.text);
 	if (opening->unclear)
@@ -439,7 +439,7 @@ static int connect_ssh(struct ssh **out, const struct host *host, struct ssh_wai
 	if (ssh_open(out, host, &opening, err) == 0)
 		return 0;
 	error_prefix(err, "%s", host->name);
-	if (!opening.gap || host->client != HOST_CLIENT_AUTO)
+	if (!opening.fallback_reason || host->client != HOST_CLIENT_AUTO)
 		return -1;
 	return connect_again(out, host, &opening, err);
 }
@@ -486,7 +486,7 @@ void ssh_close(struct ssh *ssh)
 	ssh_end_session(ssh);
 	ssh_jump_drop(ssh->jump);
 	pthread_mutex_destroy(&ssh->lock);
-	pthread_mutex_destroy(&ssh->reexec);
+	pthread_mutex_destroy(&ssh->reconnect_lock);
 	free(ssh->polls);
 	free(ssh);
 }

@@ -69,7 +69,7 @@ int ssh_start(struct ssh *ssh, const char *command, struct process *out, struct 
 
 /* True if the server accepts a new connection, which detects the end of a network outage sooner
  * than the existing connection does. Blocks for at most a second. */
-bool ssh_answers(struct ssh *ssh);
+bool ssh_is_reachable(struct ssh *ssh);
 
 /* Returns the server's IP address; "" if it is unknown or behind a jump host. Caller frees. */
 char *ssh_server_address(struct ssh *ssh);

@@ -168,7 +168,7 @@ static int set_known_hosts(struct ssh_arguments *arguments, const struct host *h
 	return 0;
 }
 
-static void set_way(struct ssh_arguments *arguments, const struct host *host)
+static void set_route(struct ssh_arguments *arguments, const struct host *host)
 {
 	struct buf text = { 0 };
 
@@ -209,7 +209,7 @@ int ssh_arguments_host(struct ssh_arguments *arguments, const struct host *host,
 	ssh_arguments_add(arguments, "-oServerAliveCountMax=%.0f",
 			  fmax(6, ceil(sock_silence(host->patience_s) / 5)));
 	ssh_arguments_add(arguments, "-oConnectTimeout=%.0f", ceil(host->connect_timeout_s));
-	set_way(arguments, host);
+	set_route(arguments, host);
 	set_identities(arguments, host);
 	return set_known_hosts(arguments, host, directory, err);
 }

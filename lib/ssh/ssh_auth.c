@@ -36,7 +36,7 @@ static bool has_turn(const struct login *login, bool rsa)
 /* The server has hung up: most allow six keys (MaxAuthTries). `last` may be NULL. */
 static int ssh_auth_lost(struct login *login, const char *last, struct error *err)
 {
-	login->ssh->gap = "OpenSSH may offer the keys in a different order";
+	login->ssh->fallback_reason = "OpenSSH may offer the keys in a different order";
 	if (last)
 		note_tried(login, last, "refused");
 	return error_set(err,
@@ -226,7 +226,7 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 	char *remaining = ssh_auth_remaining(login->ssh);
 	struct buf text = { 0 };
 
-	login->ssh->gap = "the server refused the keys offered by libssh2";
+	login->ssh->fallback_reason = "the server refused the keys offered by libssh2";
 	login->ssh->unclear = login->rsa_refused;
 	if (remaining) {
 		error_set(err,
@@ -280,7 +280,7 @@ static int ssh_auth_offer(struct ssh *ssh, bool *done, struct error *err)
 	if (!methods)
 		return error_set(err, "cannot log in as '%s': %s", user, ssh_reason(ssh));
 	if (strstr(methods, "gssapi") || strstr(methods, "hostbased"))
-		ssh->gap = "the server supports GSSAPI or host-based authentication";
+		ssh->fallback_reason = "the server supports GSSAPI or host-based authentication";
 	if (!strstr(methods, "publickey"))
 		return error_set(err,
 				 "the server does not allow public key authentication, only %s; "

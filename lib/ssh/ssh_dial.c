@@ -21,8 +21,8 @@
 #include "lib/system/clock.h"
 #include "lib/system/sock.h"
 
-#define DEAD_S	 15.0 /* without an answer of the server's machine */
-#define ANSWER_S 2.0  /* time to reach a server that has answered before: four attempts */
+#define DEAD_S	15.0 /* without an answer of the server's machine */
+#define REPLY_S 2.0  /* time to reach a server that has answered before: four attempts */
 
 /* getaddrinfo has no deadline, so it runs on a thread of its own that may outlive the wait. */
 struct lookup {
@@ -95,7 +95,7 @@ static int lookup_wait(struct lookup *lookup, struct ssh_wait until, struct erro
 
 	pthread_mutex_lock(&lookup->lock);
 	while (!lookup->done && clock_now() < until.deadline && !ssh_is_stopped(until)) {
-		double glance = clock_now() + SSH_GLANCE_S;
+		double glance = clock_now() + SSH_STOP_POLL_S;
 		struct timespec at =
 			clock_timespec(glance < until.deadline ? glance : until.deadline);
 
@@ -201,34 +201,34 @@ out:
 
 /* Looks the host up again. A server behind a proxy, which cannot be asked from here, counts as one
  * that answers. */
-static bool ssh_answers_anew(const struct host *host)
+static bool accepts_connection(const struct host *host)
 {
 	struct error ignored;
 	int fd;
 
 	if (host->proxy_command || ssh_jumps(host))
 		return true;
-	fd = ssh_dial(host, (struct ssh_wait){ .deadline = clock_now() + ANSWER_S }, &ignored);
+	fd = ssh_dial(host, (struct ssh_wait){ .deadline = clock_now() + REPLY_S }, &ignored);
 	if (fd < 0)
 		return false;
 	close(fd);
 	return true;
 }
 
-bool ssh_answers(struct ssh *ssh)
+bool ssh_is_reachable(struct ssh *ssh)
 {
 	struct sockaddr_storage at;
 	struct addrinfo to = { .ai_socktype = SOCK_STREAM,
 			       .ai_addr = (struct sockaddr *)&at,
 			       .ai_addrlen = sizeof(at) };
-	double end = clock_now() + ANSWER_S;
+	double end = clock_now() + REPLY_S;
 	bool spent, known;
 	int fd;
 
 	if (ssh->batch)
 		return true;
 	if (ssh->master)
-		return ssh_master_serves(ssh->master) && ssh_answers_anew(ssh->host);
+		return ssh_master_serves(ssh->master) && accepts_connection(ssh->host);
 	while (ssh->jump) /* only the first jump host is reachable from here */
 		ssh = ssh_jump_session(ssh->jump);
 	pthread_mutex_lock(&ssh->lock); /* the descriptor may change while the session is spent */
@@ -236,10 +236,10 @@ bool ssh_answers(struct ssh *ssh)
 	known = !spent && getpeername(ssh->fd, to.ai_addr, &to.ai_addrlen) == 0;
 	pthread_mutex_unlock(&ssh->lock);
 	if (!known)
-		return spent && ssh_answers_anew(ssh->host);
+		return spent && accepts_connection(ssh->host);
 	to.ai_family = at.ss_family;
 	do /* reconnects, as TCP resends a lost packet much later */
-		fd = connect_one(&to, (struct ssh_wait){ .deadline = clock_now() + ANSWER_S / 4 });
+		fd = connect_one(&to, (struct ssh_wait){ .deadline = clock_now() + REPLY_S / 4 });
 	while (fd < 0 && errno == ETIMEDOUT && clock_now() < end);
 	if (fd < 0)
 		return errno == ECONNREFUSED;

@@ -27,7 +27,7 @@ struct ssh_jump {
 	const struct ssh_jump *outer; /* while opening: the one that needs this one */
 	/* Once it has failed: */
 	struct error err;
-	const char *gap;
+	const char *fallback_reason;
 	bool unclear;
 };
 
@@ -115,7 +115,7 @@ static void open_jump(struct ssh_jump *jump, struct ssh_opening *opening)
 	pthread_mutex_lock(&jumps_lock);
 	jump->state = status < 0 ? JUMP_FAILED : JUMP_OPEN;
 	jump->outer = NULL;
-	jump->gap = opening->gap;
+	jump->fallback_reason = opening->fallback_reason;
 	jump->unclear = opening->unclear;
 	if (status < 0)
 		leave_list(jump);
@@ -140,7 +140,7 @@ static void await_jump(const struct ssh_jump *jump, struct ssh_wait until)
 {
 	while (jump->state == JUMP_OPENING && clock_now() < until.deadline &&
 	       !ssh_is_stopped(until)) {
-		struct timespec at = clock_timespec(clock_now() + SSH_GLANCE_S);
+		struct timespec at = clock_timespec(clock_now() + SSH_STOP_POLL_S);
 
 		pthread_cond_timedwait(&jumps_changed, &jumps_lock, &at);
 	}
@@ -165,7 +165,7 @@ int ssh_jump_open(struct ssh_jump **out, const struct host *host, struct ssh_ope
 	}
 	if (jump->state == JUMP_FAILED) {
 		*err = jump->err;
-		opening->gap = jump->gap;
+		opening->fallback_reason = jump->fallback_reason;
 		opening->unclear = jump->unclear;
 		status = -1;
 	} else if (jump->state == JUMP_OPENING) {

@@ -293,8 +293,8 @@ static int check_pin(const char *pin, const struct shown_key *shown, struct erro
 		shown->type, shown->fingerprint);
 }
 
-static int say_changed(const struct known_key *known, const char *name,
-		       const struct shown_key *shown, struct error *err)
+static int refuse_changed(const struct known_key *known, const char *name,
+			  const struct shown_key *shown, struct error *err)
 {
 	return error_set(err,
 			 "host key has CHANGED: the server's key %s %s does not match '%s' line "
@@ -328,8 +328,8 @@ static char *accept_command(const struct host *host, const struct shown_key *sho
 	return command;
 }
 
-static int say_unknown(const struct host *host, const struct shown_key *shown,
-		       const struct known_keys *others, const char *file, struct error *err)
+static int refuse_unknown(const struct host *host, const struct shown_key *shown,
+			  const struct known_keys *others, const char *file, struct error *err)
 {
 	char *command = accept_command(host, shown, file);
 
@@ -427,9 +427,9 @@ static bool has_ssh(void)
 static void note_gap(struct ssh *ssh, bool authority)
 {
 	if (authority)
-		ssh->gap = "known_hosts lists a certificate authority for this host";
+		ssh->fallback_reason = "known_hosts lists a certificate authority for this host";
 	else if (has_ssh())
-		ssh->gap = "OpenSSH may find the host key in another file";
+		ssh->fallback_reason = "OpenSSH may find the host key in another file";
 	ssh->unclear = authority;
 }
 
@@ -460,9 +460,9 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 		status = error_set(err, "host key %s is marked as revoked in '%s' line %d",
 				   shown->fingerprint, which->file, which->line);
 	else if (verdict == KEY_CHANGED)
-		status = say_changed(which, name, shown, err);
+		status = refuse_changed(which, name, shown, err);
 	else if (verdict == KEY_UNKNOWN && (host->host_key_check == HOST_KEY_STRICT || authority))
-		status = say_unknown(host, shown, &keys, file, err);
+		status = refuse_unknown(host, shown, &keys, file, err);
 	else if (verdict == KEY_UNKNOWN)
 		status = add_known(file, host->hash_known_hosts ? hashed : name, shown, err);
 	if (status < 0 && verdict != KEY_REVOKED)

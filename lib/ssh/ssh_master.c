@@ -33,7 +33,7 @@ enum {
 	SSH_FAILED = 255, /* its exit status if not that of the command */
 	SIGNALLED = 128,  /* a shell's exit status for a signal, less its number */
 	SIGNALS = 64,
-	SAID_BYTES = 800,
+	STDERR_BYTES = 800,
 };
 
 #define LOOK_S 0.02 /* interval of looking whether ssh has logged in */
@@ -44,9 +44,10 @@ struct ssh_master {
 	struct ssh_directory directory;
 	char *socket; /* there, or the user's own */
 	struct ssh_arguments arguments;
-	struct process process; /* ssh itself; none if the connection is the user's */
-	int said;		/* its stderr */
-	char words[SAID_BYTES]; /* under lock until they are set: the first that came from there */
+	struct process process;	  /* ssh itself; none if the connection is the user's */
+	int said;		  /* its stderr */
+	char words[STDERR_BYTES]; /* under lock until they are set: the first that came from there
+				   */
 
 	struct ssh_launcher *launcher;
 	pthread_mutex_t lock;
@@ -138,7 +139,7 @@ static void quote_line(char *out, size_t size, const char *line)
 /* The first lines that ssh has printed, as one; "" if it has not said a word. */
 static const char *quote_ssh(struct ssh_master *master)
 {
-	char text[4 * SAID_BYTES], *rest = NULL;
+	char text[4 * STDERR_BYTES], *rest = NULL;
 	ssize_t got;
 
 	pthread_mutex_lock(&master->lock);

@@ -122,9 +122,9 @@ static void step_all(struct ssh *ssh)
 
 static void poll_for(struct ssh *ssh, size_t *count, int fd, short events)
 {
-	if (*count == ssh->poll_room) {
-		ssh->poll_room = ssh->poll_room ? ssh->poll_room * 2 : 16;
-		ssh->polls = xrealloc(ssh->polls, ssh->poll_room, sizeof(*ssh->polls));
+	if (*count == ssh->poll_capacity) {
+		ssh->poll_capacity = ssh->poll_capacity ? ssh->poll_capacity * 2 : 16;
+		ssh->polls = xrealloc(ssh->polls, ssh->poll_capacity, sizeof(*ssh->polls));
 	}
 	ssh->polls[(*count)++] = (struct pollfd){ .fd = fd, .events = events };
 }
@@ -262,7 +262,7 @@ static bool await_end(struct ssh_channel *channel, struct ssh_wait until, bool s
 	while (!channel->ended && !(start_is_enough && channel->started) &&
 	       clock_now() < until.deadline && !ssh_is_stopped(until)) {
 		/* Stays within the range of a timespec. */
-		double last = clock_now() + (until.stop ? SSH_GLANCE_S : 1e6);
+		double last = clock_now() + (until.stop ? SSH_STOP_POLL_S : 1e6);
 		struct timespec at = clock_timespec(until.deadline < last ? until.deadline : last);
 
 		pthread_cond_timedwait(&channel->changed, &channel->lock, &at);
@@ -383,7 +383,8 @@ static int start_beside(struct ssh *ssh, const char *command, struct ssh_wait un
 	struct ssh *sibling, *surplus = NULL;
 
 	if (ssh_is_spent(ssh))
-		return ssh_renew(ssh, err) < 0 ? -1 : ssh_start_by(ssh, command, until, out, err);
+		return ssh_reconnect(ssh, err) < 0 ? -1
+						   : ssh_start_by(ssh, command, until, out, err);
 	pthread_mutex_lock(&ssh->lock);
 	sibling = ssh->sibling;
 	pthread_mutex_unlock(&ssh->lock);

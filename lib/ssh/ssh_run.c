@@ -24,12 +24,12 @@
 enum {
 	PIECE_BYTES = 65536,
 	OUTPUT_BYTES = 64 << 20, /* more is a mistake */
-	SAID_BYTES = 600,	 /* bytes of stderr in an error */
+	STDERR_BYTES = 600,	 /* bytes of stderr in an error */
 	STALL_S = 30,		 /* seconds within which an upload has to move a piece */
 };
 
 /* One command in progress. */
-struct talk {
+struct exchange {
 	struct process process;
 	const char *input; /* rest to send */
 	size_t left;
@@ -49,57 +49,58 @@ struct talk {
 };
 
 /* Reads the next piece of the file, if the last one has been sent. */
-static int ssh_run_refill(struct talk *talk, struct error *err)
+static int ssh_run_refill(struct exchange *exchange, struct error *err)
 {
 	ssize_t got;
 
-	if (talk->left || talk->file < 0)
+	if (exchange->left || exchange->file < 0)
 		return 0;
 	do
-		got = read(talk->file, talk->piece, PIECE_BYTES);
+		got = read(exchange->file, exchange->piece, PIECE_BYTES);
 	while (got < 0 && errno == EINTR);
 	if (got < 0)
-		return error_set(err, "cannot read '%s': %s", talk->upload->local_path,
+		return error_set(err, "cannot read '%s': %s", exchange->upload->local_path,
 				 strerror(errno));
-	talk->input = talk->piece;
-	talk->left = (size_t)got;
+	exchange->input = exchange->piece;
+	exchange->left = (size_t)got;
 	return 0;
 }
 
 /* Extends the deadline while the upload progresses: its total time is not limited, its stalls
  * are. */
-static void put_off(struct talk *talk)
+static void put_off(struct exchange *exchange)
 {
-	talk->moved = talk->sent;
-	if (talk->upload)
-		talk->until.deadline = clock_now() + STALL_S;
+	exchange->moved = exchange->sent;
+	if (exchange->upload)
+		exchange->until.deadline = clock_now() + STALL_S;
 }
 
-static int send_some(struct talk *talk, struct error *err)
+static int send_some(struct exchange *exchange, struct error *err)
 {
 	ssize_t sent;
 
-	if (ssh_run_refill(talk, err) < 0)
+	if (ssh_run_refill(exchange, err) < 0)
 		return -1;
-	if (talk->left == 0 && !talk->ready) {
-		file_close(&talk->process.in);
-		put_off(talk);
+	if (exchange->left == 0 && !exchange->ready) {
+		file_close(&exchange->process.in);
+		put_off(exchange);
 		return 0;
 	}
-	sent = send(talk->process.in, talk->input, talk->left, MSG_NOSIGNAL | MSG_DONTWAIT);
+	sent = send(exchange->process.in, exchange->input, exchange->left,
+		    MSG_NOSIGNAL | MSG_DONTWAIT);
 	if (sent < 0 && (errno == EAGAIN || errno == EINTR))
 		return 0;
 	if (sent < 0) { /* it reads no more; its exit status tells the reason */
-		file_close(&talk->process.in);
+		file_close(&exchange->process.in);
 		return 0;
 	}
-	talk->input += sent;
-	talk->left -= (size_t)sent;
-	talk->sent += (uint64_t)sent;
-	if (talk->sent >= talk->moved + PIECE_BYTES)
-		put_off(talk);
-	if (talk->upload && talk->upload->progress)
-		talk->upload->progress(talk->upload->arg, talk->sent, talk->size);
+	exchange->input += sent;
+	exchange->left -= (size_t)sent;
+	exchange->sent += (uint64_t)sent;
+	if (exchange->sent >= exchange->moved + PIECE_BYTES)
+		put_off(exchange);
+	if (exchange->upload && exchange->upload->progress)
+		exchange->upload->progress(exchange->upload->arg, exchange->sent, exchange->size);
 	return 0;
 }
 
@@ -119,53 +120,55 @@ static int ssh_run_receive(int *fd, struct buf *out, struct error *err)
 }
 
 /* True if the output ends with the line `ready`, after which the command only waits. */
-static bool ends_ready(const struct talk *talk)
+static bool ends_ready(const struct exchange *exchange)
 {
-	const struct buf *output = talk->output;
-	size_t length = talk->ready ? strlen(talk->ready) : 0;
+	const struct buf *output = exchange->output;
+	size_t length = exchange->ready ? strlen(exchange->ready) : 0;
 	const char *line;
 
-	if (!length || output->length < talk->before + length + 2)
+	if (!length || output->length < exchange->before + length + 2)
 		return false;
 	line = output->data + output->length - length - 1;
-	return line[-1] == '\n' && memcmp(line, talk->ready, length) == 0 && line[length] == '\n';
+	return line[-1] == '\n' && memcmp(line, exchange->ready, length) == 0 &&
+	       line[length] == '\n';
 }
 
 /* Runs until the program has closed its output and ended, or is ready. */
-static int converse(struct talk *talk, struct process_status *status, struct error *err)
+static int converse(struct exchange *exchange, struct process_status *status, struct error *err)
 {
-	struct process *process = &talk->process;
+	struct process *process = &exchange->process;
 
 	while (process->out >= 0 || process->err >= 0) {
-		bool sent = talk->ready && talk->left == 0;
+		bool sent = exchange->ready && exchange->left == 0;
 		struct pollfd ready[] = { { .fd = sent ? -1 : process->in, .events = POLLOUT },
 					  { .fd = process->out, .events = POLLIN },
 					  { .fd = process->err, .events = POLLIN } };
 
-		if (ssh_is_stopped(talk->until))
+		if (ssh_is_stopped(exchange->until))
 			return error_set(err, "interrupted");
-		if (clock_now() >= talk->until.deadline)
-			return error_set(err, "%s timed out", talk->what);
+		if (clock_now() >= exchange->until.deadline)
+			return error_set(err, "%s timed out", exchange->what);
 		if (poll(ready, 3,
-			 clock_poll_ms(fmin(talk->until.deadline, clock_now() + SSH_GLANCE_S))) < 0)
+			 clock_poll_ms(fmin(exchange->until.deadline,
+					    clock_now() + SSH_STOP_POLL_S))) < 0)
 			continue;
-		if (ready[0].revents && send_some(talk, err) < 0)
+		if (ready[0].revents && send_some(exchange, err) < 0)
 			return -1;
-		if (ready[1].revents && ssh_run_receive(&process->out, talk->output, err) < 0)
+		if (ready[1].revents && ssh_run_receive(&process->out, exchange->output, err) < 0)
 			return -1;
-		if (ready[2].revents && ssh_run_receive(&process->err, &talk->errors, err) < 0)
+		if (ready[2].revents && ssh_run_receive(&process->err, &exchange->errors, err) < 0)
 			return -1;
-		talk->is_ready = ends_ready(talk);
-		if (talk->is_ready)
+		exchange->is_ready = ends_ready(exchange);
+		if (exchange->is_ready)
 			return 0;
 	}
-	if (process_wait(process, talk->until.deadline, status))
+	if (process_wait(process, exchange->until.deadline, status))
 		return 0;
-	return error_set(err, "%s timed out", talk->what);
+	return error_set(err, "%s timed out", exchange->what);
 }
 
 /* Quotes the end of its stderr output, on one line and safe for a terminal. */
-static void quote_said(const char *from, size_t length, char *out, size_t size)
+static void quote_stderr(const char *from, size_t length, char *out, size_t size)
 {
 	size_t used = 0;
 
@@ -184,18 +187,18 @@ static void quote_said(const char *from, size_t length, char *out, size_t size)
 	out[used] = '\0';
 }
 
-static int check_status(const struct talk *talk, const struct process_status *status,
+static int check_status(const struct exchange *exchange, const struct process_status *status,
 			struct error *err)
 {
-	char said[SAID_BYTES], how[320];
+	char said[STDERR_BYTES], how[320];
 
 	if (status->exited && status->code == 0)
 		return 0;
-	if (talk->errors.length)
-		quote_said(talk->errors.data, talk->errors.length, said, sizeof(said));
+	if (exchange->errors.length)
+		quote_stderr(exchange->errors.data, exchange->errors.length, said, sizeof(said));
 	else
-		quote_said(buf_text(talk->output) + talk->before,
-			   talk->output->length - talk->before, said, sizeof(said));
+		quote_stderr(buf_text(exchange->output) + exchange->before,
+			     exchange->output->length - exchange->before, said, sizeof(said));
 	if (status->reason[0])
 		snprintf(how, sizeof(how), "%s", status->reason);
 	else if (status->exited)
@@ -203,8 +206,8 @@ static int check_status(const struct talk *talk, const struct process_status *st
 	else
 		snprintf(how, sizeof(how), "killed by signal %d", status->signal);
 	if (said[0])
-		return error_set(err, "%s (%s: %s)", said, talk->what, how);
-	return error_set(err, "%s: %s", talk->what, how);
+		return error_set(err, "%s (%s: %s)", said, exchange->what, how);
+	return error_set(err, "%s: %s", exchange->what, how);
 }
 
 /* Drops all output up to and including the line `marker`. */
@@ -231,47 +234,48 @@ static int cut_banner(struct buf *output, size_t start, const char *marker, stru
 			 text ? (int)strcspn(text, "\r\n") : 0, text ? text : "");
 }
 
-static int ssh_run_talk(struct ssh *ssh, const char *command, struct talk *talk, struct error *err)
+static int ssh_run_exchange(struct ssh *ssh, const char *command, struct exchange *exchange,
+			    struct error *err)
 {
 	struct process_status status;
 	int outcome;
 
-	if (ssh_start_by(ssh, command, talk->until, &talk->process, err) < 0)
+	if (ssh_start_by(ssh, command, exchange->until, &exchange->process, err) < 0)
 		return -1;
-	outcome = converse(talk, &status, err);
-	if (outcome == 0 && !talk->is_ready)
-		outcome = check_status(talk, &status, err);
+	outcome = converse(exchange, &status, err);
+	if (outcome == 0 && !exchange->is_ready)
+		outcome = check_status(exchange, &status, err);
 	if (outcome < 0)
 		error_prefix(err, "%s", ssh->host->name);
-	if (outcome < 0 || !talk->is_ready)
-		process_release(&talk->process);
-	buf_release(&talk->errors);
+	if (outcome < 0 || !exchange->is_ready)
+		process_release(&exchange->process);
+	buf_release(&exchange->errors);
 	return outcome;
 }
 
 int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *output,
 	    struct error *err)
 {
-	struct talk talk = { .input = command->input,
-			     .left = command->input ? command->input_length : 0,
-			     .output = output,
-			     .before = output->length,
-			     .until = { clock_now() + command->timeout_s, command->stop },
-			     .what = "the remote command",
-			     .ready = command->ready,
-			     .file = -1 };
+	struct exchange exchange = { .input = command->input,
+				     .left = command->input ? command->input_length : 0,
+				     .output = output,
+				     .before = output->length,
+				     .until = { clock_now() + command->timeout_s, command->stop },
+				     .what = "the remote command",
+				     .ready = command->ready,
+				     .file = -1 };
 	size_t start = output->length;
 
 	if (command->ready)
 		*command->running = (struct process){ 0 };
-	if (ssh_run_talk(ssh, command->command, &talk, err) < 0)
+	if (ssh_run_exchange(ssh, command->command, &exchange, err) < 0)
 		return -1;
 	if (command->marker && cut_banner(output, start, command->marker, err) < 0) {
-		process_release(&talk.process);
+		process_release(&exchange.process);
 		return error_prefix(err, "%s", ssh->host->name);
 	}
 	if (command->ready)
-		*command->running = talk.process;
+		*command->running = exchange.process;
 	return 0;
 }
 
@@ -319,40 +323,41 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 	return 0;
 }
 
-static int open_upload(struct talk *talk, struct error *err)
+static int open_upload(struct exchange *exchange, struct error *err)
 {
-	const char *path = talk->upload->local_path;
+	const char *path = exchange->upload->local_path;
 
-	if (talk->upload->content) {
-		talk->input = talk->upload->content->data;
-		talk->left = talk->size = talk->upload->content->length;
+	if (exchange->upload->content) {
+		exchange->input = exchange->upload->content->data;
+		exchange->left = exchange->size = exchange->upload->content->length;
 		return 0;
 	}
-	talk->file = open(path, O_RDONLY | O_CLOEXEC);
-	if (talk->file < 0)
+	exchange->file = open(path, O_RDONLY | O_CLOEXEC);
+	if (exchange->file < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	return file_size(&talk->size, path, err);
+	return file_size(&exchange->size, path, err);
 }
 
 int ssh_upload(struct ssh *ssh, const struct ssh_upload *upload, struct error *err)
 {
 	struct buf output = { 0 };
-	struct talk talk = { .output = &output,
-			     .until = { clock_now() + STALL_S, ssh->until.stop },
-			     .file = -1,
-			     .upload = upload };
+	struct exchange exchange = { .output = &output,
+				     .until = { clock_now() + STALL_S, ssh->until.stop },
+				     .file = -1,
+				     .upload = upload };
 	char *script = NULL, *what = xasprintf("writing '%s'", upload->remote_path);
 	int status = -1;
 
-	talk.what = what;
-	talk.piece = xmalloc(PIECE_BYTES);
-	if (open_upload(&talk, err) == 0 && upload_script(&script, upload, talk.size, err) == 0)
-		status = ssh_run_talk(ssh, script, &talk, err);
+	exchange.what = what;
+	exchange.piece = xmalloc(PIECE_BYTES);
+	if (open_upload(&exchange, err) == 0 &&
+	    upload_script(&script, upload, exchange.size, err) == 0)
+		status = ssh_run_exchange(ssh, script, &exchange, err);
 	if (status < 0 && ssh->batch)
 		ssh_batch_explain(ssh->batch, err);
-	file_close(&talk.file);
+	file_close(&exchange.file);
 	buf_release(&output);
-	free(talk.piece);
+	free(exchange.piece);
 	free(script);
 	free(what);
 	return status;

@@ -25,7 +25,7 @@ struct ssh_wait {
 	const volatile int *stop; /* may be NULL */
 };
 
-#define SSH_GLANCE_S 0.2 /* interval at which waits check `stop` */
+#define SSH_STOP_POLL_S 0.2 /* interval at which waits check `stop` */
 
 static inline bool ssh_is_stopped(struct ssh_wait until)
 {
@@ -38,7 +38,7 @@ struct ssh {
 	struct ssh_master *master;
 	struct ssh_batch *batch;
 	/* After a failure: the reason why the OpenSSH client might succeed, or NULL. */
-	const char *gap;
+	const char *fallback_reason;
 	bool unclear;			  /* OpenSSH's error would be more useful than ours */
 	int fd;				  /* to the server, or to the jump session's pump */
 	struct ssh_wait until;		  /* connection deadline; its `stop` stays valid */
@@ -56,11 +56,11 @@ struct ssh {
 	struct ssh_channel *channels;
 	struct ssh_channel *opening; /* the channel being opened, or NULL */
 	struct pollfd *polls;
-	size_t poll_room;
+	size_t poll_capacity;
 	bool progress, waits; /* bytes moved in this round; libssh2 waits for the server */
 	bool served;	      /* a command has finished on this connection */
 
-	pthread_mutex_t reexec; /* held while reconnecting */
+	pthread_mutex_t reconnect_lock; /* held while reconnecting */
 	pthread_mutex_t lock;
 	struct ssh_channel *arrivals; /* under lock: channels for the pump to take over */
 	bool closing;		      /* under lock */
@@ -87,7 +87,7 @@ bool ssh_pause(int tries, struct ssh_wait until);
 struct ssh_opening {
 	struct ssh_wait until;
 	const struct ssh_jump *jump; /* the jump host being connected; NULL: the target host */
-	const char *gap;	     /* this field and the next: see struct ssh */
+	const char *fallback_reason; /* this field and the next: see struct ssh */
 	bool unclear;
 };
 int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *opening,
@@ -97,7 +97,7 @@ int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err)
 bool ssh_jumps(const struct host *host); /* true if the host uses proxy_jump */
 
 /* Reconnects if the server disconnected after a command. Thread-safe. */
-int ssh_renew(struct ssh *ssh, struct error *err);
+int ssh_reconnect(struct ssh *ssh, struct error *err);
 bool ssh_is_spent(struct ssh *ssh);
 
 int ssh_log_in(struct ssh *ssh, struct error *err);

@@ -42,7 +42,7 @@ int ssh_await(struct pollfd *one, struct ssh_wait until)
 	int ready;
 
 	do {
-		double glance = clock_now() + SSH_GLANCE_S;
+		double glance = clock_now() + SSH_STOP_POLL_S;
 
 		ready = poll(one, 1,
 			     clock_poll_ms(until.stop && glance < until.deadline ? glance

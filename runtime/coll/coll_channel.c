@@ -32,7 +32,7 @@ static const double YIELD_S = 40e-6, NAP_S = 2e-3;
 /* Bytes of each group in a rank's place. */
 enum {
 	FIRST = 576 << 10, /* a round of the world's vectors fills half of an L2 cache */
-	OTHERS = (NET_PLACE_BYTES - FIRST) / (COLL_CHANNELS - 1) & ~4095
+	OTHERS = (NET_REGION_BYTES - FIRST) / (COLL_CHANNELS - 1) & ~4095
 };
 
 enum { LINE = 128 }; /* bytes that processors fetch together, against false sharing */
@@ -41,14 +41,14 @@ enum { LINE = 128 }; /* bytes that processors fetch together, against false shar
  * `sleepers`. */
 struct board {
 	/* For each place: twice the number of common steps, plus the half written last. */
-	alignas(LINE) _Atomic uint32_t steps[COLL_CHANNEL_PLACES];
-	alignas(LINE) _Atomic uint32_t closed[COLL_CHANNEL_PLACES]; /* twice the steps, too */
+	alignas(LINE) _Atomic uint32_t steps[COLL_CHANNEL_RANKS];
+	alignas(LINE) _Atomic uint32_t closed[COLL_CHANNEL_RANKS]; /* twice the steps, too */
 	alignas(LINE) _Atomic uint32_t
 		bell; /* changes with every advance: the futex of waiting ranks */
 	_Atomic uint32_t sleepers;
 	alignas(LINE) uint32_t half; /* from here on, private to the owner */
 	int count;		     /* length of `ranks`, the last group served */
-	int ranks[COLL_CHANNEL_PLACES];
+	int ranks[COLL_CHANNEL_RANKS];
 };
 
 _Static_assert(sizeof(struct board) <= COLL_CHANNEL_BOARD, "the board must fit its reserved space");
@@ -60,7 +60,7 @@ static int coll_channel_place_of(const struct coll_channel *channel, int member)
 
 static unsigned char *room(const struct coll_channel *channel, int place)
 {
-	unsigned char *bytes = channel->shared->bytes + (size_t)place * NET_PLACE_BYTES;
+	unsigned char *bytes = channel->shared->bytes + (size_t)place * NET_REGION_BYTES;
 	size_t id = channel->group->id;
 
 	return id == 0 ? bytes : bytes + FIRST + (id - 1) * OTHERS;
@@ -216,7 +216,7 @@ bool coll_channel_serves(const struct net *net, const struct group *group)
 {
 	const struct net_shared *shared = net_shared(net);
 
-	if (!shared || shared->count > COLL_CHANNEL_PLACES || group->id >= COLL_CHANNELS)
+	if (!shared || shared->count > COLL_CHANNEL_RANKS || group->id >= COLL_CHANNELS)
 		return false;
 	for (int i = 0; i < group->count; i++)
 		if (shared->places[group->ranks[i]] < 0)
@@ -313,7 +313,7 @@ unsigned char *coll_channel_bytes(const struct coll_channel *channel, int member
 	return room(channel, coll_channel_place_of(channel, member)) + COLL_CHANNEL_BOARD;
 }
 
-size_t coll_channel_room(const struct coll_channel *channel)
+size_t coll_channel_capacity(const struct coll_channel *channel)
 {
 	return (channel->group->id == 0 ? FIRST : OTHERS) - COLL_CHANNEL_BOARD;
 }

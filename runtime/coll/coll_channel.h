@@ -17,7 +17,7 @@ struct group;
 
 enum {
 	COLL_CHANNELS = 16,	      /* only groups with a smaller id use shared memory */
-	COLL_CHANNEL_PLACES = 64,     /* maximum ranks per host */
+	COLL_CHANNEL_RANKS = 64,      /* maximum ranks per host */
 	COLL_CHANNEL_BOARD = 4 << 10, /* bytes of each rank's region reserved for counters */
 };
 
@@ -26,7 +26,7 @@ struct coll_channel {
 	struct net *net;
 	const struct group *group;
 	const struct net_shared *shared;
-	uint32_t start[COLL_CHANNEL_PLACES]; /* previous steps with each member */
+	uint32_t start[COLL_CHANNEL_RANKS]; /* previous steps with each member */
 	unsigned half;
 	bool crowded; /* more ranks than CPUs on this host */
 };
@@ -39,10 +39,10 @@ int coll_channel_open(struct coll_channel *channel, struct net *net, const struc
 /* Call when this rank has finished reading. `steps` is the number of steps in this collective. */
 void coll_channel_close(struct coll_channel *channel, uint32_t steps);
 
-/* Returns a member's buffer of coll_channel_room bytes, which only that member writes. The size is
- * the same on all members, and larger for group 0 than for other groups. */
+/* Returns a member's buffer of coll_channel_capacity bytes, which only that member writes. The size
+ * is the same on all members, and larger for group 0 than for other groups. */
 unsigned char *coll_channel_bytes(const struct coll_channel *channel, int member);
-size_t coll_channel_room(const struct coll_channel *channel);
+size_t coll_channel_capacity(const struct coll_channel *channel);
 
 /* Publishes that this rank has completed `steps` steps, and makes its earlier writes visible. */
 void coll_channel_advance(struct coll_channel *channel, uint32_t steps);

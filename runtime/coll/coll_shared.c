@@ -37,7 +37,7 @@ struct sharing {
 /* Bytes of a round's buffer, of which there are two. */
 static size_t buffer_size(const struct sharing *s)
 {
-	return (coll_channel_room(&s->channel) - 2 * SMALL) / 2 / LINES * LINES;
+	return (coll_channel_capacity(&s->channel) - 2 * SMALL) / 2 / LINES * LINES;
 }
 
 /* The buffer of a member in a round. */
@@ -90,7 +90,7 @@ static void give(struct sharing *s, size_t round)
 static void sum_own(struct sharing *s, size_t round)
 {
 	int n = s->group->count, mine = s->group->index;
-	const float *addends[COLL_CHANNEL_PLACES];
+	const float *addends[COLL_CHANNEL_RANKS];
 	size_t length;
 	float *x = piece_of(s, round, mine, &length);
 
@@ -186,7 +186,7 @@ static const float *small_of(const struct sharing *s, int member)
 static int sum_small(struct sharing *s, struct error *err)
 {
 	int n = s->group->count, mine = s->group->index;
-	const float *all[COLL_CHANNEL_PLACES], *addends[COLL_CHANNEL_PLACES];
+	const float *all[COLL_CHANNEL_RANKS], *addends[COLL_CHANNEL_RANKS];
 
 	if (coll_shared_step(s, s->x, s->count * sizeof(float), err) < 0)
 		return -1;

@@ -392,7 +392,7 @@ static int coll_sparse_gather(struct traffic *traffic, struct error *err)
 
 		status = unpack(sum, group->ranks[i], slice_of(traffic, i), vector, err);
 	}
-	sparse_vector_thicken(vector);
+	sparse_vector_densify(vector);
 	return status;
 }
 

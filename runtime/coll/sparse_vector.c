@@ -108,7 +108,7 @@ void sparse_vector_sum(struct sparse_vector *sum, const struct sparse_vector *x,
 	sparse_vector_reserve(sum, most < sum->space ? most : sum->space);
 	if (!first && !second) {
 		merge(sum, x, y);
-		sparse_vector_thicken(sum);
+		sparse_vector_densify(sum);
 		return;
 	}
 	sum->count = sum->space;
@@ -123,7 +123,7 @@ void sparse_vector_sum(struct sparse_vector *sum, const struct sparse_vector *x,
 		cpu_add(sum->values, y->values, sum->space);
 }
 
-void sparse_vector_thicken(struct sparse_vector *vector)
+void sparse_vector_densify(struct sparse_vector *vector)
 {
 	size_t k = vector->count, dense = vector->space * sizeof(float);
 

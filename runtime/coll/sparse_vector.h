@@ -38,13 +38,13 @@ size_t sparse_vector_find(const struct sparse_vector *vector, size_t index);
 /*
  * sum = x + y, for three distinct vectors with the same `space`. Coordinates present in only one
  * operand are copied exactly. Zero sums remain as pairs, so that sizes do not depend on values.
- * Applies sparse_vector_thicken to the result.
+ * Applies sparse_vector_densify to the result.
  */
 void sparse_vector_sum(struct sparse_vector *sum, const struct sparse_vector *x,
 		       const struct sparse_vector *y);
 /* Makes the vector dense if that is smaller on the wire. Missing coordinates become -0, the
  * additive identity. */
-void sparse_vector_thicken(struct sparse_vector *vector);
+void sparse_vector_densify(struct sparse_vector *vector);
 /* x[space] += vector */
 void sparse_vector_add_to(const struct sparse_vector *vector, float *x);
 

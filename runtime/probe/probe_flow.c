@@ -212,7 +212,8 @@ static int receive_word(struct probe_flow *flow, uint64_t kind, unsigned char *w
 	return net_wait(flow->site->net, &request, err);
 }
 
-static int hear_wish(struct probe_flow *flow, uint32_t *count, uint32_t *length, struct error *err)
+static int receive_request(struct probe_flow *flow, uint32_t *count, uint32_t *length,
+			   struct error *err)
 {
 	unsigned char word[WORD];
 	struct wire wire;
@@ -238,7 +239,7 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 	size_t slot;
 	int status;
 
-	while ((status = hear_wish(flow, &count, &length, err)) == 0 && count > 0) {
+	while ((status = receive_request(flow, &count, &length, err)) == 0 && count > 0) {
 		while (count-- > 0 && status == 0) {
 			status = ring_slot(out, site->net, &slot, err);
 			if (status == 0)

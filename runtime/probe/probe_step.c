@@ -44,8 +44,8 @@ void probe_team_release(struct probe_team *team)
 }
 
 /* Sends the same command to all ranks. */
-static int probe_step_tell_all(const struct probe_team *team, uint64_t tag, const struct buf *text,
-			       struct error *err)
+static int probe_step_broadcast(const struct probe_team *team, uint64_t tag, const struct buf *text,
+				struct error *err)
 {
 	int world = net_world(team->net);
 	struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
@@ -58,8 +58,8 @@ static int probe_step_tell_all(const struct probe_team *team, uint64_t tag, cons
 	return status;
 }
 
-static int say(const struct probe_team *team, enum word word, const struct survey_step *step,
-	       struct error *err)
+static int send_command(const struct probe_team *team, enum word word,
+			const struct survey_step *step, struct error *err)
 {
 	struct buf text = { 0 }, flows = { 0 };
 	int status;
@@ -68,13 +68,13 @@ static int say(const struct probe_team *team, enum word word, const struct surve
 	wire_put_u32(&text, step ? step->kind : 0);
 	wire_put_u32(&text, step ? (uint32_t)step->count : 0);
 	wire_put_f64(&text, step ? step->seconds : 0);
-	status = probe_step_tell_all(team, TAG_WORD, &text, err);
+	status = probe_step_broadcast(team, TAG_WORD, &text, err);
 	for (size_t i = 0; step && i < step->count; i++) {
 		wire_put_u32(&flows, (uint32_t)step->flows[i].from);
 		wire_put_u32(&flows, (uint32_t)step->flows[i].to);
 	}
 	if (status == 0 && word == WORD_BEGIN)
-		status = probe_step_tell_all(team, TAG_FLOWS, &flows, err);
+		status = probe_step_broadcast(team, TAG_FLOWS, &flows, err);
 	buf_release(&text);
 	buf_release(&flows);
 	return status;
@@ -89,8 +89,8 @@ static int probe_step_receive(const struct probe_team *team, int peer, uint64_t 
 	return net_wait(team->net, &request, err);
 }
 
-static int hear(const struct probe_team *team, enum word *word, struct survey_step *step,
-		struct error *err)
+static int receive_command(const struct probe_team *team, enum word *word, struct survey_step *step,
+			   struct error *err)
 {
 	unsigned char bytes[WORD_BYTES];
 	struct wire wire;
@@ -110,14 +110,14 @@ static int expect(const struct probe_team *team, enum word word, struct error *e
 	struct survey_step ignored;
 	enum word is;
 
-	if (hear(team, &is, &ignored, err) < 0)
+	if (receive_command(team, &is, &ignored, err) < 0)
 		return -1;
 	return is == word ? 0
 			  : error_set(err, "rank 0 sent probe command %d, expected %d", is, word);
 }
 
 /* Receives the flows of a step that rank 0 has begun, step->count of them. Caller frees them. */
-static int hear_flows(const struct probe_team *team, struct survey_step *step, struct error *err)
+static int receive_flows(const struct probe_team *team, struct survey_step *step, struct error *err)
 {
 	uint32_t world = (uint32_t)net_world(team->net);
 	unsigned char *bytes;
@@ -150,7 +150,7 @@ static size_t judged_by(const struct survey_step *step, int rank)
 	size_t count = 0;
 
 	for (size_t i = 0; i < step->count; i++)
-		count += probe_threads_judge(step, i) == rank;
+		count += probe_threads_measuring_rank(step, i) == rank;
 	return count;
 }
 
@@ -172,7 +172,7 @@ static int report_results(const struct probe_team *team, const struct survey_ste
 
 	wire_put_f64(&text, bytes);
 	for (size_t i = 0; i < step->count; i++) {
-		if (probe_threads_judge(step, i) != net_rank(team->net))
+		if (probe_threads_measuring_rank(step, i) != net_rank(team->net))
 			continue;
 		wire_put_f64(&text, results[i].rtt_s);
 		wire_put_f64(&text, results[i].rtt_min_s);
@@ -199,7 +199,7 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 	wire = wire_reader(bytes, length);
 	team->bytes += wire_get_f64(&wire);
 	for (size_t i = 0; i < step->count; i++) {
-		if (probe_threads_judge(step, i) != rank)
+		if (probe_threads_measuring_rank(step, i) != rank)
 			continue;
 		results[i].rtt_s = wire_get_f64(&wire);
 		results[i].rtt_min_s = wire_get_f64(&wire);
@@ -213,12 +213,12 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 
 /* Blocks until the rates of all flows are ready. Only receivers report that. */
 static int await_rates(const struct probe_team *team, const struct survey_step *step,
-		       struct probe_threads *crew, struct error *err)
+		       struct probe_threads *threads, struct error *err)
 {
 	int rank = net_rank(team->net);
 	struct buf ready = { 0 };
 
-	if (probe_threads_wait_ready(crew, err) < 0)
+	if (probe_threads_wait_ready(threads, err) < 0)
 		return -1;
 	if (rank > 0 && judged_by(step, rank) > 0 && probe_step_report(team, &ready, err) < 0)
 		return -1;
@@ -228,7 +228,7 @@ static int await_rates(const struct probe_team *team, const struct survey_step *
 		if (judged_by(step, i) > 0 &&
 		    probe_step_receive(team, i, TAG_REPORT, NULL, 0, err) < 0)
 			return -1;
-	return say(team, WORD_END, NULL, err);
+	return send_command(team, WORD_END, NULL, err);
 }
 
 /* Runs this rank's part of a step. Outputs as of probe_threads_end. */
@@ -236,19 +236,19 @@ static int run_step(struct probe_team *team, const struct survey_step *step,
 		    struct survey_result *results, double *bytes, struct error *err)
 {
 	struct probe_site site = { .net = team->net, .noise = team->noise, .paths = team->paths };
-	struct probe_threads *crew = probe_threads_begin(&site, step, ++team->steps);
-	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, crew, err) : 0;
+	struct probe_threads *threads = probe_threads_begin(&site, step, ++team->steps);
+	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, threads, err) : 0;
 	struct error later;
 
 	if (status < 0)
 		net_abort(team->net, err->text);
-	return probe_threads_end(crew, results, bytes, status ? &later : err) < 0 ? -1 : status;
+	return probe_threads_end(threads, results, bytes, status ? &later : err) < 0 ? -1 : status;
 }
 
 int probe_team_lead(struct probe_team *team, const struct survey_step *step,
 		    struct survey_result *results, struct error *err)
 {
-	int status = say(team, WORD_BEGIN, step, err);
+	int status = send_command(team, WORD_BEGIN, step, err);
 
 	if (status == 0)
 		status = run_step(team, step, results, &team->bytes, err);
@@ -261,7 +261,7 @@ int probe_team_lead(struct probe_team *team, const struct survey_step *step,
 
 int probe_team_dismiss(struct probe_team *team, struct error *err)
 {
-	return say(team, WORD_DISMISS, NULL, err);
+	return send_command(team, WORD_DISMISS, NULL, err);
 }
 
 static int take_part(struct probe_team *team, struct survey_step *step, struct error *err)
@@ -270,7 +270,7 @@ static int take_part(struct probe_team *team, struct survey_step *step, struct e
 	double bytes = 0;
 	int status;
 
-	if (hear_flows(team, step, err) < 0)
+	if (receive_flows(team, step, err) < 0)
 		return -1;
 	results = xcalloc(step->count, sizeof(*results));
 	status = run_step(team, step, results, &bytes, err);
@@ -287,7 +287,7 @@ int probe_team_follow(struct probe_team *team, struct error *err)
 		enum word word;
 		int status;
 
-		if (hear(team, &word, &step, err) < 0)
+		if (receive_command(team, &word, &step, err) < 0)
 			return -1;
 		if (word == WORD_DISMISS)
 			return 0;

@@ -21,7 +21,7 @@ struct meter {
 
 struct member {
 	struct probe_flow flow; /* first member, for casts */
-	struct probe_threads *crew;
+	struct probe_threads *threads;
 	int (*work)(struct probe_flow *flow, struct error *err);
 	struct meter *meter; /* NULL unless it receives a flow; owned by the member of stream 0 */
 	pthread_t thread;
@@ -45,30 +45,30 @@ struct probe_threads {
 static bool probe_threads_arrived(struct probe_flow *flow, double now, size_t bytes)
 {
 	struct member *member = (struct member *)flow;
-	struct probe_threads *crew = member->crew;
+	struct probe_threads *threads = member->threads;
 	struct meter *meter = member->meter;
 	bool ending;
 
-	pthread_mutex_lock(&crew->lock);
+	pthread_mutex_lock(&threads->lock);
 	meter->tally.rtt_s = flow->rtt_min_s;
 	if (!meter->closed && probe_tally_add(&meter->tally, now, bytes) && !meter->ready) {
 		meter->ready = true;
-		crew->unready--;
-		pthread_cond_broadcast(&crew->changed);
+		threads->unready--;
+		pthread_cond_broadcast(&threads->changed);
 	}
-	meter->closed = ending = crew->ending;
-	pthread_mutex_unlock(&crew->lock);
+	meter->closed = ending = threads->ending;
+	pthread_mutex_unlock(&threads->lock);
 	return !ending;
 }
 
-static void probe_threads_fail(struct probe_threads *crew, const struct error *why)
+static void probe_threads_fail(struct probe_threads *threads, const struct error *why)
 {
-	pthread_mutex_lock(&crew->lock);
-	if (!crew->failed)
-		crew->why = *why;
-	crew->failed = true;
-	pthread_cond_broadcast(&crew->changed);
-	pthread_mutex_unlock(&crew->lock);
+	pthread_mutex_lock(&threads->lock);
+	if (!threads->failed)
+		threads->why = *why;
+	threads->failed = true;
+	pthread_cond_broadcast(&threads->changed);
+	pthread_mutex_unlock(&threads->lock);
 }
 
 static void *live(void *arg)
@@ -77,89 +77,89 @@ static void *live(void *arg)
 	struct error err;
 
 	if (member->work(&member->flow, &err) < 0)
-		probe_threads_fail(member->crew, &err);
+		probe_threads_fail(member->threads, &err);
 	return NULL;
 }
 
-int probe_threads_judge(const struct survey_step *step, size_t flow)
+int probe_threads_measuring_rank(const struct survey_step *step, size_t flow)
 {
 	return step->kind == SURVEY_PING ? step->flows[flow].from : step->flows[flow].to;
 }
 
 /* Adds a member for each stream of a flow that this rank takes part in. */
-static void add_members(struct probe_threads *crew, size_t number, uint32_t step)
+static void add_members(struct probe_threads *threads, size_t number, uint32_t step)
 {
-	const struct survey_flow *flow = &crew->step->flows[number];
-	int rank = net_rank(crew->site->net), streams;
-	bool pings = crew->step->kind == SURVEY_PING, sends = flow->from == rank;
-	struct member member = { .flow = { .site = crew->site,
+	const struct survey_flow *flow = &threads->step->flows[number];
+	int rank = net_rank(threads->site->net), streams;
+	bool pings = threads->step->kind == SURVEY_PING, sends = flow->from == rank;
+	struct member member = { .flow = { .site = threads->site,
 					   .peer = sends ? flow->to : flow->from,
 					   .step = step,
 					   .number = (uint32_t)number,
-					   .seconds = crew->step->seconds,
+					   .seconds = threads->step->seconds,
 					   .arrived = probe_threads_arrived,
 					   .rtt_s = NAN,
 					   .rtt_min_s = NAN },
-				 .crew = crew };
+				 .threads = threads };
 
 	if (flow->from != rank && flow->to != rank)
 		return;
-	streams = pings ? 1 : net_streams(crew->site->net, member.flow.peer);
+	streams = pings ? 1 : net_streams(threads->site->net, member.flow.peer);
 	if (sends)
 		member.work = pings ? probe_ping : probe_flow_send;
 	else
 		member.work = pings ? probe_pong : probe_flow_receive;
 	if (!pings && !sends) {
 		member.meter = xcalloc(1, sizeof(*member.meter));
-		member.meter->tally.seconds = crew->step->seconds;
+		member.meter->tally.seconds = threads->step->seconds;
 		member.meter->tally.streams = streams;
-		member.meter->tally.cold = crew->site->paths[member.flow.peer].bytes_per_s == 0;
-		crew->unready++;
+		member.meter->tally.cold = threads->site->paths[member.flow.peer].bytes_per_s == 0;
+		threads->unready++;
 	}
 	for (; member.flow.stream < streams; member.flow.stream++) {
-		crew->members = xgrow(crew->members, crew->count, sizeof(member));
-		crew->members[crew->count++] = member;
+		threads->members = xgrow(threads->members, threads->count, sizeof(member));
+		threads->members[threads->count++] = member;
 	}
 }
 
 struct probe_threads *probe_threads_begin(const struct probe_site *site,
 					  const struct survey_step *step, uint32_t number)
 {
-	struct probe_threads *crew = xcalloc(1, sizeof(*crew));
+	struct probe_threads *threads = xcalloc(1, sizeof(*threads));
 	struct error err;
 
-	crew->site = site;
-	crew->step = step;
-	pthread_mutex_init(&crew->lock, NULL);
-	clock_cond_init(&crew->changed);
+	threads->site = site;
+	threads->step = step;
+	pthread_mutex_init(&threads->lock, NULL);
+	clock_cond_init(&threads->changed);
 	for (size_t i = 0; i < step->count; i++)
-		add_members(crew, i, number);
-	for (size_t i = 0; i < crew->count; i++) {
-		struct member *member = &crew->members[i];
+		add_members(threads, i, number);
+	for (size_t i = 0; i < threads->count; i++) {
+		struct member *member = &threads->members[i];
 
 		member->started = pthread_create(&member->thread, NULL, live, member) == 0;
 		if (member->started)
 			continue;
 		error_set(&err, "cannot start the network probe threads");
-		probe_threads_fail(crew, &err);
+		probe_threads_fail(threads, &err);
 		net_abort(site->net, err.text);
 		break;
 	}
-	return crew;
+	return threads;
 }
 
-int probe_threads_wait_ready(struct probe_threads *crew, struct error *err)
+int probe_threads_wait_ready(struct probe_threads *threads, struct error *err)
 {
 	int status = 0;
 
-	pthread_mutex_lock(&crew->lock);
-	while (!crew->failed && crew->unready > 0)
-		pthread_cond_wait(&crew->changed, &crew->lock);
-	if (crew->failed) {
-		*err = crew->why;
+	pthread_mutex_lock(&threads->lock);
+	while (!threads->failed && threads->unready > 0)
+		pthread_cond_wait(&threads->changed, &threads->lock);
+	if (threads->failed) {
+		*err = threads->why;
 		status = -1;
 	}
-	pthread_mutex_unlock(&crew->lock);
+	pthread_mutex_unlock(&threads->lock);
 	return status;
 }
 
@@ -176,26 +176,27 @@ static void store_result(const struct member *member, struct survey_result *resu
 		result.bytes_per_s = path->bytes_per_s = probe_tally_rate(&member->meter->tally);
 		result.spread = probe_tally_spread(&member->meter->tally);
 	}
-	if (probe_threads_judge(member->crew->step, flow->number) == net_rank(flow->site->net))
+	if (probe_threads_measuring_rank(member->threads->step, flow->number) ==
+	    net_rank(flow->site->net))
 		results[flow->number] = result;
 }
 
-int probe_threads_end(struct probe_threads *crew, struct survey_result *results, double *bytes,
+int probe_threads_end(struct probe_threads *threads, struct survey_result *results, double *bytes,
 		      struct error *err)
 {
 	int status;
 
-	pthread_mutex_lock(&crew->lock);
-	crew->ending = true;
-	pthread_mutex_unlock(&crew->lock);
-	for (size_t i = 0; i < crew->count; i++)
-		if (crew->members[i].started)
-			pthread_join(crew->members[i].thread, NULL);
-	status = crew->failed ? -1 : 0;
+	pthread_mutex_lock(&threads->lock);
+	threads->ending = true;
+	pthread_mutex_unlock(&threads->lock);
+	for (size_t i = 0; i < threads->count; i++)
+		if (threads->members[i].started)
+			pthread_join(threads->members[i].thread, NULL);
+	status = threads->failed ? -1 : 0;
 	if (status < 0)
-		*err = crew->why;
-	for (size_t i = 0; i < crew->count; i++) {
-		struct member *member = &crew->members[i];
+		*err = threads->why;
+	for (size_t i = 0; i < threads->count; i++) {
+		struct member *member = &threads->members[i];
 
 		*bytes += member->flow.bytes;
 		if (member->flow.stream > 0)
@@ -204,9 +205,9 @@ int probe_threads_end(struct probe_threads *crew, struct survey_result *results,
 			store_result(member, results);
 		free(member->meter);
 	}
-	pthread_mutex_destroy(&crew->lock);
-	pthread_cond_destroy(&crew->changed);
-	free(crew->members);
-	free(crew);
+	pthread_mutex_destroy(&threads->lock);
+	pthread_cond_destroy(&threads->changed);
+	free(threads->members);
+	free(threads);
 	return status;
 }

@@ -33,13 +33,13 @@ struct probe_site {
 struct probe_threads *probe_threads_begin(const struct probe_site *site,
 					  const struct survey_step *step, uint32_t number);
 /* Blocks until the rates of all flows received here are ready; the flows continue. */
-int probe_threads_wait_ready(struct probe_threads *crew, struct error *err);
+int probe_threads_wait_ready(struct probe_threads *threads, struct error *err);
 /* Ends the flows, waits for the pings and frees the threads. Sets the results [step->count] that
  * this rank measured, and adds the bytes received here to *bytes. */
-int probe_threads_end(struct probe_threads *crew, struct survey_result *results, double *bytes,
+int probe_threads_end(struct probe_threads *threads, struct survey_result *results, double *bytes,
 		      struct error *err);
 
 /* The rank that measures a flow. */
-int probe_threads_judge(const struct survey_step *step, size_t flow);
+int probe_threads_measuring_rank(const struct survey_step *step, size_t flow);
 
 #endif

@@ -438,7 +438,7 @@ short conn_events(struct conn *conn, short revents)
 }
 
 /* Tells the peer that the end of the stream is the end of the connection. */
-static void conn_say_end(struct conn *conn)
+static void conn_write_end(struct conn *conn)
 {
 	struct error ignored; /* the next read fails as well */
 
@@ -451,7 +451,7 @@ static void conn_say_end(struct conn *conn)
 void conn_end(struct conn *conn)
 {
 	if (conn->keeps && !conn->said_end)
-		conn_say_end(conn);
+		conn_write_end(conn);
 	if (conn->ended || conn->blocked)
 		return;
 	conn->wire_end = stream_wire_sent(&conn->stream);

@@ -31,7 +31,7 @@ struct connector {
 	struct tls_setup *setup;
 	struct rendezvous *rendezvous; /* used by the thread alone */
 	struct pollfd *polls;
-	int bell; /* an eventfd: a connection broke, or the thread has to end */
+	int wake_fd; /* an eventfd: a connection broke, or the thread has to end */
 	pthread_t thread;
 	bool running;
 	atomic_bool closing;
@@ -48,7 +48,7 @@ static void connector_ring(void *arg)
 	const struct connector *self = arg;
 	const uint64_t one = 1;
 
-	while (write(self->bell, &one, sizeof(one)) < 0 && errno == EINTR)
+	while (write(self->wake_fd, &one, sizeof(one)) < 0 && errno == EINTR)
 		;
 }
 
@@ -66,12 +66,12 @@ static void enter(struct connector *self, enum stage stage, const struct error *
 static int connector_turn(struct connector *self, double until, struct error *err)
 {
 	size_t count = rendezvous_poll(self->rendezvous, self->polls + 1, &until);
-	uint64_t rings;
+	uint64_t wakeups;
 
-	self->polls[0] = (struct pollfd){ .fd = self->bell, .events = POLLIN };
+	self->polls[0] = (struct pollfd){ .fd = self->wake_fd, .events = POLLIN };
 	if (poll(self->polls, count + 1, clock_poll_ms(until)) < 0)
 		return 0;
-	if (self->polls[0].revents && read(self->bell, &rings, sizeof(rings)) > 0)
+	if (self->polls[0].revents && read(self->wake_fd, &wakeups, sizeof(wakeups)) > 0)
 		rendezvous_resume(self->rendezvous);
 	return rendezvous_step(self->rendezvous, self->polls + 1, err);
 }
@@ -110,10 +110,11 @@ struct connector *connector_new(struct rendezvous *rendezvous, struct engine *en
 	self->setup = setup;
 	self->rendezvous = rendezvous;
 	self->polls = xcalloc(rendezvous_poll_max(self->rendezvous) + 1, sizeof(struct pollfd));
-	self->bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	self->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (rendezvous_stays(self->rendezvous))
 		engine_on_break(engine, connector_ring, self);
-	status = self->bell < 0 ? errno : pthread_create(&self->thread, NULL, connector_main, self);
+	status = self->wake_fd < 0 ? errno
+				   : pthread_create(&self->thread, NULL, connector_main, self);
 	self->running = status == 0;
 	if (self->running)
 		return self;
@@ -145,7 +146,7 @@ void connector_free(struct connector *self)
 		pthread_join(self->thread, NULL);
 	}
 	rendezvous_free(self->rendezvous);
-	file_close(&self->bell);
+	file_close(&self->wake_fd);
 	pthread_cond_destroy(&self->change);
 	pthread_mutex_destroy(&self->lock);
 	free(self->polls);

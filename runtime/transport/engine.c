@@ -38,9 +38,9 @@ struct engine {
 	const int *streams; /* [world] */
 	double look_s;
 	struct peer *peers; /* [world] */
-	struct bell leader, progress;
+	struct wakeup leader, progress;
 	_Atomic(struct pipe_sleeper *) sleeper; /* NULL if this rank shares no memory */
-	int shared_bell;			/* set before `sleeper` */
+	int shared_wake_fd;			/* set before `sleeper` */
 	struct pollfd *polls;			/* used by the leader alone, if it waits */
 	void (*broken)(void *arg);		/* NULL: connections are not resumed */
 	void *arg;
@@ -56,8 +56,8 @@ static void lose(struct engine *engine, int rank, const struct error *why)
 	for (int number = 0; number < engine->streams[rank]; number++)
 		if (engine->peers[rank].conns[number])
 			conn_close(engine->peers[rank].conns[number]);
-	bell_ring(&engine->leader); /* a thread that polls the socket must close it */
-	bell_ring(&engine->progress);
+	wakeup_signal(&engine->leader); /* a thread that polls the socket must close it */
+	wakeup_signal(&engine->progress);
 }
 
 /* Caller holds the peer's lock. Reads complete messages from the other connections to a peer after
@@ -107,8 +107,8 @@ static void engine_break(struct engine *engine, int rank, int number, const stru
 		lose(engine, rank, why);
 		return;
 	}
-	bell_ring(&engine->leader); /* messages may have arrived */
-	bell_ring(&engine->progress);
+	wakeup_signal(&engine->leader); /* messages may have arrived */
+	wakeup_signal(&engine->progress);
 }
 
 /* Writes pending messages, unless another thread does: that one will see the request. */
@@ -132,8 +132,8 @@ static void engine_settle(struct engine *engine, int rank)
 		}
 		pthread_mutex_unlock(&peer->lock);
 		if (blocked) {
-			bell_ring(&engine->leader);
-			bell_ring(&engine->progress);
+			wakeup_signal(&engine->leader);
+			wakeup_signal(&engine->progress);
 		}
 	}
 }
@@ -161,7 +161,7 @@ static bool engine_move_bytes(struct engine *engine, int rank, int number, short
 	}
 	pthread_mutex_unlock(&peer->lock);
 	if (left)
-		bell_ring(&engine->progress); /* the progress thread may depend on this one's
+		wakeup_signal(&engine->progress); /* the progress thread may depend on this one's
 						 wake-up */
 	engine_settle(engine, rank);
 	return wrote || got;
@@ -173,7 +173,7 @@ static bool engine_prepare(struct engine *engine, struct pollfd *polls)
 {
 	bool ready = false;
 
-	*polls++ = (struct pollfd){ .fd = engine->sleeper ? engine->shared_bell : -1,
+	*polls++ = (struct pollfd){ .fd = engine->sleeper ? engine->shared_wake_fd : -1,
 				    .events = POLLIN };
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
@@ -215,7 +215,7 @@ static bool move_all(struct engine *engine, const struct pollfd *polls)
 	bool moved = false;
 
 	if (polls->fd >= 0 && polls->revents)
-		pipe_answer(engine->sleeper, engine->shared_bell);
+		pipe_clear_wakeup(engine->sleeper, engine->shared_wake_fd);
 	polls++;
 	for (int rank = 0; rank < engine->env->world; rank++)
 		for (int number = 0; number < engine->streams[rank]; number++, polls++)
@@ -240,12 +240,12 @@ static void sleep_and_move(struct engine *engine, double until)
 {
 	struct pollfd *polls = engine->polls;
 
-	if (!bell_sleep(&engine->leader, &polls[0]))
+	if (!wakeup_before_poll(&engine->leader, &polls[0]))
 		until = 0;
 	if (prepare_sleep(engine, PIPE_LEADER, polls + 1))
 		until = 0;
 	poll(polls, engine_polls(engine), clock_poll_ms(until));
-	bell_quiet(&engine->leader, &polls[0]);
+	wakeup_after_poll(&engine->leader, &polls[0]);
 	awake(engine, PIPE_LEADER);
 	move_all(engine, polls + 1);
 }
@@ -267,16 +267,16 @@ static void drive(void *arg, const struct net_request *awaited, double until)
 	} while (!moved && clock_now() - start < engine->look_s);
 	if (!moved)
 		sleep_and_move(engine, until);
-	if (mailbox_has_news(engine->box))
-		bell_ring(&engine->progress);
-	atomic_store(&engine->leader.state, BELL_AWAKE); /* waiting threads check for work now */
+	if (mailbox_has_unsolicited(engine->box))
+		wakeup_signal(&engine->progress);
+	atomic_store(&engine->leader.state, WAKEUP_AWAKE); /* waiting threads check for work now */
 }
 
 static void ring_leader(void *arg)
 {
 	struct engine *engine = arg;
 
-	bell_ring(&engine->leader);
+	wakeup_signal(&engine->leader);
 }
 
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
@@ -294,7 +294,7 @@ struct engine *engine_new(struct mailbox *box, const struct net_env *env, const 
 	for (int rank = 0; rank < env->world; rank++)
 		pthread_mutex_init(&engine->peers[rank].lock, NULL);
 	engine->polls = xcalloc(2 + (size_t)env->world * NET_STREAMS_MAX, sizeof(struct pollfd));
-	if (bell_init(&engine->leader, err) < 0 || bell_init(&engine->progress, err) < 0) {
+	if (wakeup_init(&engine->leader, err) < 0 || wakeup_init(&engine->progress, err) < 0) {
 		engine_free(engine);
 		return NULL;
 	}
@@ -384,8 +384,8 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 	else if (conn_resume(peer->conns[number], stream, received, &why) < 0)
 		lose(engine, rank, &why);
 	pthread_mutex_unlock(&peer->lock);
-	bell_ring(&engine->leader); /* both poll the new socket */
-	bell_ring(&engine->progress);
+	wakeup_signal(&engine->leader); /* both poll the new socket */
+	wakeup_signal(&engine->progress);
 }
 
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why)
@@ -460,9 +460,9 @@ void engine_limit(struct engine *engine, size_t bytes)
 	}
 }
 
-void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int bell)
+void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int wake_fd)
 {
-	engine->shared_bell = bell;
+	engine->shared_wake_fd = wake_fd;
 	engine->sleeper = sleeper;
 }
 
@@ -478,7 +478,7 @@ void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in
 	if (conn_poll(conn).fd >= 0 && conn_use_pipes(conn, in, out, &why) < 0)
 		lose(engine, rank, &why);
 	pthread_mutex_unlock(&peer->lock);
-	bell_ring(&engine->progress); /* makes it sleep on the shared memory */
+	wakeup_signal(&engine->progress); /* makes it sleep on the shared memory */
 }
 
 void engine_push(struct engine *engine, int rank, int number)
@@ -498,14 +498,14 @@ size_t engine_polls(const struct engine *engine)
 
 bool engine_watch(struct engine *engine, struct pollfd *polls)
 {
-	bool rung = !bell_sleep(&engine->progress, &polls[0]);
+	bool signalled = !wakeup_before_poll(&engine->progress, &polls[0]);
 
-	return prepare_sleep(engine, PIPE_PROGRESS, polls + 1) || rung;
+	return prepare_sleep(engine, PIPE_PROGRESS, polls + 1) || signalled;
 }
 
 void engine_awake(struct engine *engine, const struct pollfd *polls)
 {
-	bell_quiet(&engine->progress, &polls[0]);
+	wakeup_after_poll(&engine->progress, &polls[0]);
 	awake(engine, PIPE_PROGRESS);
 }
 
@@ -516,7 +516,7 @@ void engine_move(struct engine *engine, const struct pollfd *polls)
 
 void engine_wake(struct engine *engine)
 {
-	bell_ring(&engine->progress);
+	wakeup_signal(&engine->progress);
 }
 
 /* Caller holds the peer's lock. Signals the end to the peer when all is written; one stream must

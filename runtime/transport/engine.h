@@ -56,7 +56,7 @@ void engine_trim(struct engine *engine); /* frees memory of idle connections; ca
 /* Shared memory setup: call engine_share with the eventfd through which local ranks wake this rank,
  * then engine_use_pipes for each local rank, to carry all later messages. The arguments are
  * borrowed until engine_free. */
-void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int bell);
+void engine_share(struct engine *engine, struct pipe_sleeper *sleeper, int wake_fd);
 void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in,
 		      const struct pipe_end *out);
 /* Called after a send was posted or cancelled: writes as much as possible. Does not block. */

@@ -147,8 +147,8 @@ int fd_socket_open_named(struct fd_socket *fd_socket, uint64_t job, uint32_t ran
 }
 
 /* `name` is for messages. */
-static int knock_at(const struct sockaddr_un *address, socklen_t length, const char *name,
-		    struct error *err)
+static int connect_at(const struct sockaddr_un *address, socklen_t length, const char *name,
+		      struct error *err)
 {
 	int fd = new_socket(err);
 
@@ -164,15 +164,15 @@ static int knock_at(const struct sockaddr_un *address, socklen_t length, const c
 	return -1;
 }
 
-int fd_socket_knock_named(uint64_t job, uint32_t rank, struct error *err)
+int fd_socket_connect_named(uint64_t job, uint32_t rank, struct error *err)
 {
 	struct sockaddr_un address;
 	socklen_t length = name_address(&address, job, rank);
 
-	return knock_at(&address, length, address.sun_path + 1, err);
+	return connect_at(&address, length, address.sun_path + 1, err);
 }
 
-int fd_socket_admit(struct fd_socket *fd_socket)
+int fd_socket_accept(struct fd_socket *fd_socket)
 {
 	int fd;
 
@@ -197,7 +197,7 @@ void fd_socket_close(struct fd_socket *fd_socket)
 	fd_socket->path[0] = '\0';
 }
 
-int fd_socket_knock(const char *path, struct error *err)
+int fd_socket_connect(const char *path, struct error *err)
 {
 	struct sockaddr_un address = address_of(path);
 	char dir[FD_SOCKET_PATH];
@@ -207,7 +207,7 @@ int fd_socket_knock(const char *path, struct error *err)
 		*strrchr(dir, '/') = '\0';
 	if (check_directory(dir, err) < 0)
 		return -1;
-	return knock_at(&address, sizeof(address), path, err);
+	return connect_at(&address, sizeof(address), path, err);
 }
 
 /* Aligned buffer for the descriptors of a message. */

@@ -23,13 +23,13 @@ int fd_socket_open(struct fd_socket *fd_socket, uint64_t job, uint32_t view, int
 int fd_socket_open_named(struct fd_socket *fd_socket, uint64_t job, uint32_t rank,
 			 struct error *err);
 /* Accepts the next connection: a descriptor, or -1 if there is none. Rejects other users. */
-int fd_socket_admit(struct fd_socket *fd_socket);
+int fd_socket_accept(struct fd_socket *fd_socket);
 void fd_socket_close(struct fd_socket *fd_socket); /* also removes the socket file, and the
 						      directory if it is empty */
 
 /* Connects to another process's socket without blocking. Returns a descriptor, or -1. */
-int fd_socket_knock(const char *path, struct error *err);
-int fd_socket_knock_named(uint64_t job, uint32_t rank, struct error *err);
+int fd_socket_connect(const char *path, struct error *err);
+int fd_socket_connect_named(uint64_t job, uint32_t rank, struct error *err);
 
 /* Sends a message with descriptors. The sender's stay open; the received copies are close-on-exec.
  */

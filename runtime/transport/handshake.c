@@ -118,7 +118,7 @@ static int handshake_move(struct handshake *h, const struct step *step, struct e
 
 /* The accepting side answers with the number of bytes that it has, or without an attempt if it
  * cannot resume the connection. */
-static void answer_attempt(struct handshake *h)
+static void accept_attempt(struct handshake *h)
 {
 	if (h->resume && h->resume(h->arg, &h->theirs, &h->mine.received) == 0)
 		h->mine.attempt = h->theirs.attempt;
@@ -148,7 +148,7 @@ static int take_hello(struct handshake *h, struct error *err)
 		return -1;
 	h->greeted = hello_match(&h->mine, &h->theirs, &ignored) == 0;
 	if (h->greeted && !h->dials && h->theirs.attempt)
-		answer_attempt(h);
+		accept_attempt(h);
 	return 0;
 }
 
@@ -181,11 +181,11 @@ static enum handshake_result exchange(struct handshake *h, struct error *err)
 
 		h->ready = h->gated && step->sends && step->message == ACKNOWLEDGEMENT;
 		if (h->ready)
-			return HANDSHAKE_GOES_ON;
+			return HANDSHAKE_PENDING;
 		moved = handshake_move(h, step, err);
 		h->events = step->sends ? POLLOUT : POLLIN;
 		if (moved == 0)
-			return HANDSHAKE_GOES_ON;
+			return HANDSHAKE_PENDING;
 		if (moved < 0)
 			return tls_was_refused(h->stream.tls) ? HANDSHAKE_REFUSED
 							      : HANDSHAKE_BROKEN;
@@ -229,7 +229,7 @@ enum handshake_result handshake_step(struct handshake *h, struct error *err)
 		sock_peer_name(h->name, h->stream.fd);
 	}
 	if (!h->secure)
-		status = tls_shake(h->stream.tls, err);
+		status = tls_handshake(h->stream.tls, err);
 	if (status < 0 && !tls_was_refused(h->stream.tls))
 		return HANDSHAKE_BROKEN;
 	if (status < 0) {
@@ -238,7 +238,7 @@ enum handshake_result handshake_step(struct handshake *h, struct error *err)
 	}
 	h->events = tls_wants_write(h->stream.tls) ? POLLOUT : POLLIN;
 	if (status == 0)
-		return HANDSHAKE_GOES_ON;
+		return HANDSHAKE_PENDING;
 	if (!h->secure)
 		describe_path(h);
 	h->secure = true;

@@ -13,7 +13,7 @@
 enum { HANDSHAKE_PADDING_MAX = 9216 }; /* covers jumbo frames */
 
 enum handshake_result {
-	HANDSHAKE_GOES_ON,
+	HANDSHAKE_PENDING,
 	HANDSHAKE_DONE,
 	HANDSHAKE_BROKEN,  /* the connection failed: a retry may help */
 	HANDSHAKE_REFUSED, /* the peer is not the expected one */

@@ -57,7 +57,7 @@ struct host_memory {
 	struct net_shared shared;
 	int *places; /* shared.places */
 	int me, count;
-	int *bells; /* [count] eventfds, or -1 */
+	int *wake_fds; /* [count] eventfds, or -1 */
 };
 
 /* State during the set-up. The leader has index 0. */
@@ -103,11 +103,11 @@ static int pass(struct meeting *m, int to, const int *fds, int count, struct err
 	return fd_socket_pass(m->sockets[to], &card, sizeof(card), fds, count, err);
 }
 
-static int make_bell(struct host_memory *memory, struct error *err)
+static int make_wake_fd(struct host_memory *memory, struct error *err)
 {
 	int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 
-	memory->bells[memory->me] = fd;
+	memory->wake_fds[memory->me] = fd;
 	return fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
 }
 
@@ -115,7 +115,7 @@ static int open_fd_socket(struct meeting *m, struct error *err)
 {
 	const struct net_env *env = m->env;
 
-	if (make_bell(m->memory, err) < 0 ||
+	if (make_wake_fd(m->memory, err) < 0 ||
 	    segment_make(&m->memory_fd, m->memory->count, err) < 0 ||
 	    random_bytes(m->offer.nonce, NONCE_BYTES, err) < 0 ||
 	    fd_socket_open(&m->fd_socket, env->job, env->view, env->rank, err) < 0)
@@ -124,13 +124,13 @@ static int open_fd_socket(struct meeting *m, struct error *err)
 	return 0;
 }
 
-static int knock(struct meeting *m, struct error *err)
+static int connect_leader(struct meeting *m, struct error *err)
 {
-	if (make_bell(m->memory, err) < 0)
+	if (make_wake_fd(m->memory, err) < 0)
 		return -1;
 	m->offer.path[FD_SOCKET_PATH - 1] = '\0';
-	m->sockets[0] = fd_socket_knock(m->offer.path, err);
-	return m->sockets[0] < 0 ? -1 : pass(m, 0, &m->memory->bells[m->memory->me], 1, err);
+	m->sockets[0] = fd_socket_connect(m->offer.path, err);
+	return m->sockets[0] < 0 ? -1 : pass(m, 0, &m->memory->wake_fds[m->memory->me], 1, err);
 }
 
 /* Authenticates a connection that has sent its card. Drops strangers. */
@@ -139,17 +139,17 @@ static void admit(struct meeting *m, int fd)
 	struct host_memory *memory = m->memory;
 	struct card card;
 	struct error err;
-	int bell;
+	int wake_fd;
 
-	if (fd_socket_take(fd, &card, sizeof(card), &bell, 1, 0, &err) < 0) {
+	if (fd_socket_take(fd, &card, sizeof(card), &wake_fd, 1, 0, &err) < 0) {
 		close(fd);
 	} else if (card.number == 0 || card.number >= memory->count ||
 		   m->sockets[card.number] >= 0 || !is_proven(m, &card, 0)) {
 		close(fd);
-		close(bell);
+		close(wake_fd);
 	} else {
 		m->sockets[card.number] = fd;
-		memory->bells[card.number] = bell;
+		memory->wake_fds[card.number] = wake_fd;
 	}
 }
 
@@ -158,11 +158,11 @@ static int give_memory(struct meeting *m, struct error *err)
 	struct host_memory *memory = m->memory;
 	int fds[1 + RANKS_MAX], fd;
 
-	while ((fd = fd_socket_admit(&m->fd_socket)) >= 0)
+	while ((fd = fd_socket_accept(&m->fd_socket)) >= 0)
 		admit(m, fd);
 	fds[0] = m->memory_fd;
 	for (int i = 0; i < memory->count; i++) {
-		fds[1 + i] = memory->bells[i];
+		fds[1 + i] = memory->wake_fds[i];
 		if (fds[1 + i] < 0)
 			return error_set(err, "rank %d did not connect to the local socket",
 					 m->ranks[i]);
@@ -184,8 +184,8 @@ static int take_memory(struct meeting *m, struct error *err)
 		return -1;
 	m->memory_fd = fds[0];
 	for (int i = 0; i < memory->count; i++) {
-		file_close(&memory->bells[i]);
-		memory->bells[i] = fds[1 + i];
+		file_close(&memory->wake_fds[i]);
+		memory->wake_fds[i] = fds[1 + i];
 	}
 	if (card.number != 0 || !is_proven(m, &card, memory->me))
 		return error_set(err, "the peer at the local socket failed to authenticate");
@@ -211,11 +211,11 @@ static void end_text(struct vote *vote)
 	vote->text[VOTE_BYTES - 1] = '\0';
 }
 
-static int host_tell_all(const struct meeting *m, const void *bytes, size_t length,
-			 struct error *err)
+static int host_broadcast(const struct meeting *m, const void *bytes, size_t length,
+			  struct error *err)
 {
 	for (int i = 1; i < m->memory->count; i++)
-		if (m->link->tell(m->link->arg, m->ranks[i], bytes, length, err) < 0)
+		if (m->link->send_to(m->link->arg, m->ranks[i], bytes, length, err) < 0)
 			return -1;
 	return 0;
 }
@@ -227,21 +227,21 @@ static int host_agree(const struct meeting *m, struct vote *vote, struct error *
 	struct vote other;
 
 	if (m->memory->me > 0) {
-		if (link->tell(link->arg, m->ranks[0], vote, sizeof(*vote), err) < 0)
+		if (link->send_to(link->arg, m->ranks[0], vote, sizeof(*vote), err) < 0)
 			return -1;
-		if (link->hear(link->arg, m->ranks[0], vote, sizeof(*vote), err) < 0)
+		if (link->receive_from(link->arg, m->ranks[0], vote, sizeof(*vote), err) < 0)
 			return -1;
 		end_text(vote);
 		return 0;
 	}
 	for (int i = 1; i < m->memory->count; i++) {
-		if (link->hear(link->arg, m->ranks[i], &other, sizeof(other), err) < 0)
+		if (link->receive_from(link->arg, m->ranks[i], &other, sizeof(other), err) < 0)
 			return -1;
 		end_text(&other);
 		if (!vote->text[0])
 			*vote = other;
 	}
-	return host_tell_all(m, vote, sizeof(*vote), err);
+	return host_broadcast(m, vote, sizeof(*vote), err);
 }
 
 /* -1: the link failed. Otherwise the result is the same on all ranks. */
@@ -253,16 +253,16 @@ static int host_meet_others(struct meeting *m, struct vote *vote, struct error *
 
 	if (leads && open_fd_socket(m, &why) < 0)
 		vote_no(&m->offer.vote, rank, why.text);
-	if (leads && host_tell_all(m, &m->offer, sizeof(m->offer), err) < 0)
+	if (leads && host_broadcast(m, &m->offer, sizeof(m->offer), err) < 0)
 		return -1;
 	if (!leads &&
-	    m->link->hear(m->link->arg, m->ranks[0], &m->offer, sizeof(m->offer), err) < 0)
+	    m->link->receive_from(m->link->arg, m->ranks[0], &m->offer, sizeof(m->offer), err) < 0)
 		return -1;
 	*vote = m->offer.vote;
 	end_text(vote);
 	if (vote->text[0])
 		return 0;
-	if (!leads && knock(m, &why) < 0)
+	if (!leads && connect_leader(m, &why) < 0)
 		vote_no(vote, rank, why.text);
 	status = host_agree(m, vote, err);
 	if (status < 0 || vote->text[0])
@@ -276,7 +276,7 @@ static int host_meet_others(struct meeting *m, struct vote *vote, struct error *
 }
 
 /* The leader logs the result, once for each host. */
-static void tell_user(const struct meeting *m, const struct vote *vote)
+static void log_outcome(const struct meeting *m, const struct vote *vote)
 {
 	const char *host = m->env->peers[m->env->rank].host;
 
@@ -298,9 +298,9 @@ static struct host_memory *new_memory(const struct net_env *env, int *ranks)
 	size_t world = (size_t)env->world;
 
 	memory->places = xcalloc(world, sizeof(int));
-	memory->bells = xcalloc(world, sizeof(int));
+	memory->wake_fds = xcalloc(world, sizeof(int));
 	for (int rank = 0; rank < env->world; rank++) {
-		memory->bells[rank] = -1;
+		memory->wake_fds[rank] = -1;
 		memory->places[rank] = -1;
 		if (strcmp(env->peers[rank].host, env->peers[env->rank].host) != 0)
 			continue;
@@ -312,8 +312,8 @@ static struct host_memory *new_memory(const struct net_env *env, int *ranks)
 	return memory;
 }
 
-int host_meet(struct host_memory **out, const struct net_env *env, const struct host_link *link,
-	      struct error *err)
+int host_share_memory(struct host_memory **out, const struct net_env *env,
+		      const struct host_link *link, struct error *err)
 {
 	int *ranks = xcalloc((size_t)env->world, sizeof(int));
 	struct host_memory *memory = new_memory(env, ranks);
@@ -332,7 +332,7 @@ int host_meet(struct host_memory **out, const struct net_env *env, const struct 
 	if (memory->count > 1 && memory->count <= RANKS_MAX)
 		status = host_meet_others(&m, &vote, err);
 	if (memory->count > 1 && status == 0)
-		tell_user(&m, &vote);
+		log_outcome(&m, &vote);
 	fd_socket_close(&m.fd_socket);
 	close_all(m.sockets, memory->count);
 	file_close(&m.memory_fd);
@@ -355,8 +355,8 @@ void host_free(struct host_memory *memory)
 	if (!memory)
 		return;
 	segment_release(&memory->segment);
-	close_all(memory->bells, memory->count);
-	free(memory->bells);
+	close_all(memory->wake_fds, memory->count);
+	free(memory->wake_fds);
 	free(memory->places);
 	free(memory);
 }
@@ -371,9 +371,9 @@ struct pipe_sleeper *host_sleeper(const struct host_memory *memory)
 	return segment_sleeper(&memory->segment, memory->me);
 }
 
-int host_bell(const struct host_memory *memory)
+int host_wake_fd(const struct host_memory *memory)
 {
-	return memory->bells[memory->me];
+	return memory->wake_fds[memory->me];
 }
 
 bool host_pipes(const struct host_memory *memory, int peer, struct pipe_end *in,
@@ -385,7 +385,7 @@ bool host_pipes(const struct host_memory *memory, int peer, struct pipe_end *in,
 	if (number < 0 || number == memory->me)
 		return false;
 	end = (struct pipe_end){ .other = segment_sleeper(&memory->segment, number),
-				 .bell = memory->bells[number] };
+				 .wake_fd = memory->wake_fds[number] };
 	*in = *out = end;
 	in->memory = segment_pipe(&memory->segment, number, memory->me);
 	out->memory = segment_pipe(&memory->segment, memory->me, number);

@@ -18,8 +18,8 @@ struct pipe_sleeper;
 
 /* Existing link to another rank of the host: blocking, ordered, authenticated. */
 struct host_link {
-	int (*tell)(void *arg, int peer, const void *bytes, size_t length, struct error *err);
-	int (*hear)(void *arg, int peer, void *bytes, size_t length, struct error *err);
+	int (*send_to)(void *arg, int peer, const void *bytes, size_t length, struct error *err);
+	int (*receive_from)(void *arg, int peer, void *bytes, size_t length, struct error *err);
 	void *arg;
 };
 
@@ -28,14 +28,14 @@ struct host_link {
  * if the ranks cannot share memory, in which case the reason is logged. Returns -1 if the link
  * fails. Each message takes at most env->timeout_s. `env` is borrowed for the call.
  */
-int host_meet(struct host_memory **out, const struct net_env *env, const struct host_link *link,
-	      struct error *err);
+int host_share_memory(struct host_memory **out, const struct net_env *env,
+		      const struct host_link *link, struct error *err);
 void host_free(struct host_memory *memory); /* may be NULL */
 
 const struct net_shared *host_shared(const struct host_memory *memory);
 /* This rank's sleep state, and the eventfd by which the others wake it. */
 struct pipe_sleeper *host_sleeper(const struct host_memory *memory);
-int host_bell(const struct host_memory *memory);
+int host_wake_fd(const struct host_memory *memory);
 /* The two new pipes between this rank and `peer`; false: it is on another host. */
 bool host_pipes(const struct host_memory *memory, int peer, struct pipe_end *in,
 		struct pipe_end *out);

@@ -35,7 +35,7 @@ struct inproc {
 
 static size_t shared_bytes(const struct hub *hub)
 {
-	return (size_t)hub->world * NET_PLACE_BYTES;
+	return (size_t)hub->world * NET_REGION_BYTES;
 }
 
 /* Mapped instead of allocated: untouched pages use no memory. */

@@ -6,43 +6,44 @@
 
 #include "lib/system/clock.h"
 
-bool lead_take(struct lead *lead, const struct net_request *awaited)
+bool leader_take(struct leader *leader, const struct net_request *awaited)
 {
-	if (lead->taken)
+	if (leader->taken)
 		return false;
-	lead->taken = true;
-	lead->awaited = awaited;
+	leader->taken = true;
+	leader->awaited = awaited;
 	if (awaited)
-		lead->terms++;
+		leader->terms++;
 	return true;
 }
 
-void lead_drop(struct lead *lead, pthread_cond_t *freed)
+void leader_drop(struct leader *leader, pthread_cond_t *freed)
 {
-	lead->taken = false;
-	lead->awaited = NULL;
-	if (lead->resting)
+	leader->taken = false;
+	leader->awaited = NULL;
+	if (leader->resting)
 		pthread_cond_broadcast(freed);
 }
 
-bool lead_is_idle(const struct lead *lead)
+bool leader_is_idle(const struct leader *leader)
 {
-	return !lead->taken && lead->terms == lead->terms_seen;
+	return !leader->taken && leader->terms == leader->terms_seen;
 }
 
-void lead_rest(struct lead *lead, pthread_cond_t *freed, pthread_mutex_t *lock, double quiet_s)
+void leader_rest(struct leader *leader, pthread_cond_t *freed, pthread_mutex_t *lock,
+		 double quiet_s)
 {
-	bool waits_long = lead->taken && lead->terms == lead->terms_seen;
+	bool waits_long = leader->taken && leader->terms == leader->terms_seen;
 	struct timespec until;
 
 	if (waits_long) { /* sleeps without polling */
-		lead->resting = true;
+		leader->resting = true;
 		pthread_cond_wait(freed, lock);
-		lead->resting = false;
-		lead->terms_seen = lead->terms - 1; /* not idle yet: further waits may follow */
+		leader->resting = false;
+		leader->terms_seen = leader->terms - 1; /* not idle yet: further waits may follow */
 		return;
 	}
-	lead->terms_seen = lead->terms;
+	leader->terms_seen = leader->terms;
 	until = clock_timespec(clock_now() + quiet_s);
 	pthread_cond_timedwait(freed, lock, &until);
 }

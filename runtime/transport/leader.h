@@ -9,21 +9,23 @@
 
 struct net_request;
 
-struct lead {
+struct leader {
 	bool taken;
 	const struct net_request *awaited; /* request awaited by the leader, or NULL */
 	uint64_t terms;			   /* number of leaders that waited for a request */
-	uint64_t terms_seen;		   /* value at the last lead_rest */
-	bool resting; /* a thread in lead_rest needs a signal when the leader leaves */
+	uint64_t terms_seen;		   /* value at the last leader_rest */
+	bool resting; /* a thread in leader_rest needs a signal when the leader leaves */
 };
 
-bool lead_take(struct lead *lead, const struct net_request *awaited); /* false: there is a leader */
-void lead_drop(struct lead *lead, pthread_cond_t *freed);
+bool leader_take(struct leader *leader,
+		 const struct net_request *awaited); /* false: there is a leader */
+void leader_drop(struct leader *leader, pthread_cond_t *freed);
 
-/* True if no waiting thread has led during the last lead_rest. */
-bool lead_is_idle(const struct lead *lead);
+/* True if no waiting thread has led during the last leader_rest. */
+bool leader_is_idle(const struct leader *leader);
 /* Sleeps for quiet_s, or for as long as the same thread leads. Returns early when `freed`,
  * initialized by clock_cond_init, is signalled. */
-void lead_rest(struct lead *lead, pthread_cond_t *freed, pthread_mutex_t *lock, double quiet_s);
+void leader_rest(struct leader *leader, pthread_cond_t *freed, pthread_mutex_t *lock,
+		 double quiet_s);
 
 #endif

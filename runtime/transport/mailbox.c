@@ -20,13 +20,13 @@
 
 enum { UNSEEN_BYTES = 1 << 20 }; /* allocated for a message whose bytes have not arrived */
 
-struct pigeonhole {
+struct inbox {
 	struct queue receives; /* posted, without a message yet */
 	struct queue kept;     /* unexpected messages, without a receive yet */
 	char *problem;	       /* reason for the loss of the peer, or NULL */
 };
 
-struct outlet {
+struct send_queue {
 	struct queue sends;
 	bool begun;  /* the first send is partly sent */
 	bool pinned; /* the transport is reading the first send's bytes */
@@ -42,14 +42,14 @@ struct mailbox {
 	pthread_mutex_t lock;
 	pthread_cond_t
 		change; /* signals a completed request, unpinned bytes, a free lead, an abort */
-	pthread_cond_t news;	  /* signals an unsolicited message, a free lead, rouse, stop */
-	struct pigeonhole *holes; /* [world] */
-	struct outlet *outlets;	  /* [world * NET_STREAMS_MAX] */
-	struct lead lead;
-	struct queue told; /* unsolicited messages */
+	pthread_cond_t pending; /* signals an unsolicited message, a free lead, rouse, stop */
+	struct inbox *inboxes;	/* [world] */
+	struct send_queue *send_queues; /* [world * NET_STREAMS_MAX] */
+	struct leader leader;
+	struct queue unsolicited; /* unsolicited messages */
 	struct arrival *arrivals;
-	char **texts; /* [text_count] error texts of requests */
-	size_t text_count;
+	char **errors; /* [error_count] error texts of requests */
+	size_t error_count;
 	const char *why;    /* reason of the abort, or NULL */
 	size_t waiting;	    /* threads that wait without leading */
 	size_t withdrawing; /* threads that wait for bytes to be unpinned */
@@ -90,20 +90,20 @@ static void mailbox_finish_request(struct mailbox *box, struct net_request *requ
 	request->problem = problem;
 	request->done = true;
 	pthread_cond_broadcast(&box->change);
-	if (request == box->lead.awaited)
-		box->engine.ring(box->engine.arg);
+	if (request == box->leader.awaited)
+		box->engine.wake(box->engine.arg);
 }
 
 /* Error text for a message whose length does not match the receive; NULL: it does, and the receive
  * gets its length. */
-static const char *misfit(struct mailbox *box, struct net_request *request, size_t length)
+static const char *length_error(struct mailbox *box, struct net_request *request, size_t length)
 {
 	if (length < request->length && request->up_to)
 		request->length = length;
 	if (length == request->length) /* only written if it differs: the owner may read it */
 		return NULL;
-	box->texts = xgrow(box->texts, box->text_count, sizeof(*box->texts));
-	return box->texts[box->text_count++] =
+	box->errors = xgrow(box->errors, box->error_count, sizeof(*box->errors));
+	return box->errors[box->error_count++] =
 		       xasprintf("rank %d (%s) sent a message of %zu bytes instead of %s%zu",
 				 request->peer, box->env.peers[request->peer].host, length,
 				 request->up_to ? "at most " : "", request->length);
@@ -113,7 +113,7 @@ static const char *misfit(struct mailbox *box, struct net_request *request, size
 static void mailbox_hand_over(struct mailbox *box, struct net_request *message,
 			      struct net_request *request)
 {
-	const char *problem = misfit(box, request, message->length);
+	const char *problem = length_error(box, request, message->length);
 
 	if (!problem && message->length)
 		memcpy(request->bytes, message->bytes, message->length);
@@ -127,24 +127,24 @@ static void fail_all(struct mailbox *box, struct queue *queue, const char *probl
 		mailbox_finish_request(box, queue_take(queue), problem);
 }
 
-static struct outlet *outlet_of(struct mailbox *box, int peer, int stream)
+static struct send_queue *send_queue_of(struct mailbox *box, int peer, int stream)
 {
-	return &box->outlets[peer * NET_STREAMS_MAX + stream % box->streams[peer]];
+	return &box->send_queues[peer * NET_STREAMS_MAX + stream % box->streams[peer]];
 }
 
 static void fail_peer(struct mailbox *box, int peer, const char *why)
 {
-	struct pigeonhole *hole = &box->holes[peer];
+	struct inbox *inbox = &box->inboxes[peer];
 
-	if (!hole->problem)
-		hole->problem =
+	if (!inbox->problem)
+		inbox->problem =
 			xasprintf("lost rank %d (%s): %s", peer, box->env.peers[peer].host, why);
-	fail_all(box, &hole->receives, hole->problem);
+	fail_all(box, &inbox->receives, inbox->problem);
 	for (int stream = 0; stream < NET_STREAMS_MAX; stream++) {
-		struct outlet *outlet = &box->outlets[peer * NET_STREAMS_MAX + stream];
+		struct send_queue *send_queue = &box->send_queues[peer * NET_STREAMS_MAX + stream];
 
-		fail_all(box, &outlet->sends, hole->problem);
-		outlet->begun = false;
+		fail_all(box, &send_queue->sends, inbox->problem);
+		send_queue->begun = false;
 	}
 }
 
@@ -178,7 +178,7 @@ static void withdraw_receive(struct mailbox *box, struct net_request *request)
 {
 	struct arrival *arrival;
 
-	if (queue_remove(&box->holes[request->peer].receives, request))
+	if (queue_remove(&box->inboxes[request->peer].receives, request))
 		return;
 	while ((arrival = find_arrival(box, request)) && arrival->pinned)
 		wait_unpinned(box);
@@ -192,13 +192,13 @@ static void withdraw_receive(struct mailbox *box, struct net_request *request)
 /* A partly sent message cannot be cancelled: the connection is lost. */
 static void withdraw_send(struct mailbox *box, struct net_request *request)
 {
-	struct outlet *outlet = outlet_of(box, request->peer, NET_STREAM(request->tag));
+	struct send_queue *send_queue = send_queue_of(box, request->peer, NET_STREAM(request->tag));
 	bool first;
 
-	while (outlet->sends.first == request && outlet->pinned)
+	while (send_queue->sends.first == request && send_queue->pinned)
 		wait_unpinned(box);
-	first = outlet->sends.first == request;
-	if (queue_remove(&outlet->sends, request) && first && outlet->begun)
+	first = send_queue->sends.first == request;
+	if (queue_remove(&send_queue->sends, request) && first && send_queue->begun)
 		fail_peer(box, request->peer, "send timed out in the middle of a message");
 }
 
@@ -220,12 +220,12 @@ static int wait_problem(const struct mailbox *box, const struct net_request *req
 
 static bool take_lead(struct mailbox *box, const struct net_request *awaited)
 {
-	return box->engine.drive && lead_take(&box->lead, awaited);
+	return box->engine.drive && leader_take(&box->leader, awaited);
 }
 
 static void drop_lead(struct mailbox *box)
 {
-	lead_drop(&box->lead, &box->news);
+	leader_drop(&box->leader, &box->pending);
 	if (box->waiting)
 		pthread_cond_broadcast(&box->change); /* one of them leads next */
 }
@@ -276,27 +276,28 @@ void mailbox_post_send(struct mailbox *box, struct net_request *request)
 	const char *problem;
 
 	pthread_mutex_lock(&box->lock);
-	problem = box->holes[request->peer].problem;
+	problem = box->inboxes[request->peer].problem;
 	if (problem)
 		mailbox_finish_request(box, request, problem);
 	else
-		queue_add(&outlet_of(box, request->peer, NET_STREAM(request->tag))->sends, request);
+		queue_add(&send_queue_of(box, request->peer, NET_STREAM(request->tag))->sends,
+			  request);
 	pthread_mutex_unlock(&box->lock);
 }
 
 void mailbox_post_recv(struct mailbox *box, struct net_request *request)
 {
-	struct pigeonhole *hole = &box->holes[request->peer];
+	struct inbox *inbox = &box->inboxes[request->peer];
 	struct net_request *message;
 
 	pthread_mutex_lock(&box->lock);
-	message = queue_take_tag(&hole->kept, request->tag);
+	message = queue_take_tag(&inbox->kept, request->tag);
 	if (message)
 		mailbox_hand_over(box, message, request);
-	else if (hole->problem)
-		mailbox_finish_request(box, request, hole->problem);
+	else if (inbox->problem)
+		mailbox_finish_request(box, request, inbox->problem);
 	else
-		queue_add(&hole->receives, request);
+		queue_add(&inbox->receives, request);
 	pthread_mutex_unlock(&box->lock);
 }
 
@@ -305,7 +306,7 @@ int mailbox_check(struct mailbox *box, int peer, struct error *err)
 	const char *problem;
 
 	pthread_mutex_lock(&box->lock);
-	problem = box->why ? box->why : box->holes[peer].problem;
+	problem = box->why ? box->why : box->inboxes[peer].problem;
 	if (problem)
 		error_peer(err, "%s", problem);
 	pthread_mutex_unlock(&box->lock);
@@ -318,8 +319,8 @@ void mailbox_abort(struct mailbox *box, const char *why)
 	if (!box->why)
 		box->why = why;
 	pthread_cond_broadcast(&box->change);
-	if (box->lead.taken)
-		box->engine.ring(box->engine.arg);
+	if (box->leader.taken)
+		box->engine.wake(box->engine.arg);
 	pthread_mutex_unlock(&box->lock);
 }
 
@@ -343,8 +344,8 @@ void mailbox_leave(struct mailbox *box)
 void mailbox_rest(struct mailbox *box, double quiet_s)
 {
 	pthread_mutex_lock(&box->lock);
-	while (!box->told.first && !box->roused && !lead_is_idle(&box->lead))
-		lead_rest(&box->lead, &box->news, &box->lock, quiet_s);
+	while (!box->unsolicited.first && !box->roused && !leader_is_idle(&box->leader))
+		leader_rest(&box->leader, &box->pending, &box->lock, quiet_s);
 	pthread_mutex_unlock(&box->lock);
 }
 
@@ -352,7 +353,7 @@ void mailbox_rouse(struct mailbox *box)
 {
 	pthread_mutex_lock(&box->lock);
 	box->roused = true;
-	pthread_cond_broadcast(&box->news);
+	pthread_cond_broadcast(&box->pending);
 	pthread_mutex_unlock(&box->lock);
 }
 
@@ -360,7 +361,7 @@ static void drop_arrival(struct mailbox *box, struct arrival *arrival)
 {
 	unlink_arrival(box, arrival);
 	if (arrival->posted)
-		mailbox_finish_request(box, arrival->into, box->holes[arrival->peer].problem);
+		mailbox_finish_request(box, arrival->into, box->inboxes[arrival->peer].problem);
 	else
 		free(arrival->into);
 }
@@ -386,7 +387,7 @@ const char *mailbox_problem(struct mailbox *box, int peer)
 	const char *problem;
 
 	pthread_mutex_lock(&box->lock);
-	problem = box->holes[peer].problem;
+	problem = box->inboxes[peer].problem;
 	pthread_mutex_unlock(&box->lock);
 	return problem;
 }
@@ -400,26 +401,26 @@ void mailbox_finish(struct mailbox *box, struct net_request *request, const char
 
 struct net_request *mailbox_sending(struct mailbox *box, int peer, int stream)
 {
-	struct outlet *outlet = outlet_of(box, peer, stream);
+	struct send_queue *send_queue = send_queue_of(box, peer, stream);
 	struct net_request *request;
 
 	pthread_mutex_lock(&box->lock);
-	request = outlet->sends.first;
-	outlet->pinned = outlet->begun = request != NULL;
+	request = send_queue->sends.first;
+	send_queue->pinned = send_queue->begun = request != NULL;
 	pthread_mutex_unlock(&box->lock);
 	return request;
 }
 
 void mailbox_sent(struct mailbox *box, int peer, int stream, bool whole)
 {
-	struct outlet *outlet = outlet_of(box, peer, stream);
+	struct send_queue *send_queue = send_queue_of(box, peer, stream);
 
 	pthread_mutex_lock(&box->lock);
-	outlet->pinned = false;
+	send_queue->pinned = false;
 	if (whole) {
-		struct net_request *request = queue_take(&outlet->sends);
+		struct net_request *request = queue_take(&send_queue->sends);
 
-		outlet->begun = false;
+		send_queue->begun = false;
 		if (request->loan != NET_LENT)
 			mailbox_finish_request(box, request, NULL);
 	}
@@ -433,7 +434,7 @@ bool mailbox_has_sends(struct mailbox *box, int peer, int stream)
 	bool any;
 
 	pthread_mutex_lock(&box->lock);
-	any = outlet_of(box, peer, stream)->sends.first;
+	any = send_queue_of(box, peer, stream)->sends.first;
 	pthread_mutex_unlock(&box->lock);
 	return any;
 }
@@ -448,8 +449,8 @@ void mailbox_begin(struct mailbox *box, struct arrival *arrival, int peer,
 	pthread_mutex_lock(&box->lock);
 	arrival->dropped = box->stopped || envelope->view != box->env.view;
 	if (!arrival->dropped)
-		request = queue_take_tag(&box->holes[peer].receives, envelope->tag);
-	problem = request ? misfit(box, request, envelope->length) : NULL;
+		request = queue_take_tag(&box->inboxes[peer].receives, envelope->tag);
+	problem = request ? length_error(box, request, envelope->length) : NULL;
 	if (problem) {
 		mailbox_finish_request(box, request, problem);
 		request = NULL;
@@ -466,7 +467,8 @@ void mailbox_begin(struct mailbox *box, struct arrival *arrival, int peer,
 	pthread_mutex_unlock(&box->lock);
 }
 
-unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t at, size_t *room)
+unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t at,
+			   size_t *capacity)
 {
 	unsigned char *bytes;
 
@@ -477,7 +479,7 @@ unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t 
 	else if (at == arrival->capacity)
 		grow_message(arrival);
 	bytes = (unsigned char *)arrival->into->bytes + at;
-	*room = arrival->capacity - at;
+	*capacity = arrival->capacity - at;
 	pthread_mutex_unlock(&box->lock);
 	return bytes;
 }
@@ -503,12 +505,13 @@ void mailbox_end(struct mailbox *box, struct arrival *arrival)
 	} else if (arrival->dropped || box->stopped) {
 		free(message);
 	} else if (message->tag & NET_TAG_UNSOLICITED) {
-		queue_add(&box->told, message);
-		pthread_cond_signal(&box->news);
-	} else if ((request = queue_take_tag(&box->holes[arrival->peer].receives, message->tag))) {
+		queue_add(&box->unsolicited, message);
+		pthread_cond_signal(&box->pending);
+	} else if ((request =
+			    queue_take_tag(&box->inboxes[arrival->peer].receives, message->tag))) {
 		mailbox_hand_over(box, message, request);
 	} else {
-		queue_add(&box->holes[arrival->peer].kept, message);
+		queue_add(&box->inboxes[arrival->peer].kept, message);
 	}
 	pthread_mutex_unlock(&box->lock);
 }
@@ -518,12 +521,12 @@ void mailbox_deliver(struct mailbox *box, bool stay)
 	struct net_request *message;
 
 	pthread_mutex_lock(&box->lock);
-	while (!box->stopped && (box->told.first || stay)) {
-		if (!box->told.first) {
-			pthread_cond_wait(&box->news, &box->lock);
+	while (!box->stopped && (box->unsolicited.first || stay)) {
+		if (!box->unsolicited.first) {
+			pthread_cond_wait(&box->pending, &box->lock);
 			continue;
 		}
-		message = queue_take(&box->told);
+		message = queue_take(&box->unsolicited);
 		pthread_mutex_unlock(&box->lock);
 		box->deliver(box->arg, message->peer, message->tag, message->bytes,
 			     message->length);
@@ -533,12 +536,12 @@ void mailbox_deliver(struct mailbox *box, bool stay)
 	pthread_mutex_unlock(&box->lock);
 }
 
-bool mailbox_has_news(struct mailbox *box)
+bool mailbox_has_unsolicited(struct mailbox *box)
 {
 	bool any;
 
 	pthread_mutex_lock(&box->lock);
-	any = box->told.first;
+	any = box->unsolicited.first;
 	pthread_mutex_unlock(&box->lock);
 	return any;
 }
@@ -547,7 +550,7 @@ void mailbox_stop(struct mailbox *box)
 {
 	pthread_mutex_lock(&box->lock);
 	box->stopped = true;
-	pthread_cond_broadcast(&box->news);
+	pthread_cond_broadcast(&box->pending);
 	pthread_mutex_unlock(&box->lock);
 }
 
@@ -561,11 +564,11 @@ struct mailbox *mailbox_new(const struct net_env *env, const int *streams, net_h
 	box->streams = streams;
 	box->deliver = deliver;
 	box->arg = arg;
-	box->holes = xcalloc((size_t)env->world, sizeof(*box->holes));
-	box->outlets = xcalloc((size_t)env->world * NET_STREAMS_MAX, sizeof(*box->outlets));
+	box->inboxes = xcalloc((size_t)env->world, sizeof(*box->inboxes));
+	box->send_queues = xcalloc((size_t)env->world * NET_STREAMS_MAX, sizeof(*box->send_queues));
 	pthread_mutex_init(&box->lock, NULL);
 	clock_cond_init(&box->change);
-	clock_cond_init(&box->news);
+	clock_cond_init(&box->pending);
 	return box;
 }
 
@@ -579,21 +582,21 @@ void mailbox_free(struct mailbox *box)
 	if (!box)
 		return;
 	for (int i = 0; i < box->env.world; i++) {
-		queue_free(&box->holes[i].kept);
-		free(box->holes[i].problem);
+		queue_free(&box->inboxes[i].kept);
+		free(box->inboxes[i].problem);
 	}
 	for (int i = 0; i < box->env.world * NET_STREAMS_MAX; i++)
-		fail_all(box, &box->outlets[i].sends, "closed");
-	queue_free(&box->told);
+		fail_all(box, &box->send_queues[i].sends, "closed");
+	queue_free(&box->unsolicited);
 	for (struct arrival *arrival = box->arrivals; arrival; arrival = arrival->next)
 		if (!arrival->posted)
 			free(arrival->into);
-	for (size_t i = 0; i < box->text_count; i++)
-		free(box->texts[i]);
-	free(box->texts);
-	free(box->outlets);
-	free(box->holes);
-	pthread_cond_destroy(&box->news);
+	for (size_t i = 0; i < box->error_count; i++)
+		free(box->errors[i]);
+	free(box->errors);
+	free(box->send_queues);
+	free(box->inboxes);
+	pthread_cond_destroy(&box->pending);
 	pthread_cond_destroy(&box->change);
 	pthread_mutex_destroy(&box->lock);
 	free(box);

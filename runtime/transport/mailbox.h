@@ -20,12 +20,12 @@ void mailbox_free(struct mailbox *box); /* may be NULL */
 
 /*
  * I/O callbacks for a transport without threads, called by the leader among the waiting threads.
- * `drive` does I/O until an event that may affect `awaited`, or until `until` (clock_now). `ring`
+ * `drive` does I/O until an event that may affect `awaited`, or until `until` (clock_now). `wake`
  * makes it return early, and must not block or call the mailbox.
  */
 struct mailbox_engine {
 	void (*drive)(void *arg, const struct net_request *awaited, double until);
-	void (*ring)(void *arg);
+	void (*wake)(void *arg);
 	void *arg;
 };
 void mailbox_set_engine(struct mailbox *box, const struct mailbox_engine *engine); /* call first */
@@ -85,14 +85,15 @@ void mailbox_begin(struct mailbox *box, struct arrival *arrival, int peer,
 		   const struct envelope *envelope);
 /* Returns the buffer for the message's bytes from offset `at`, once all earlier bytes have arrived,
  * and sets its size, which is at least 1. Valid until mailbox_unpin, which must follow soon. */
-unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t at, size_t *room);
+unsigned char *mailbox_pin(struct mailbox *box, struct arrival *arrival, size_t at,
+			   size_t *capacity);
 void mailbox_unpin(struct mailbox *box, struct arrival *arrival);
 void mailbox_end(struct mailbox *box, struct arrival *arrival); /* all bytes have arrived */
 
 /* Calls the handler for each unsolicited message that has arrived; with `stay` it also waits for
  * more, until mailbox_stop. */
 void mailbox_deliver(struct mailbox *box, bool stay);
-bool mailbox_has_news(struct mailbox *box); /* unsolicited messages are waiting */
+bool mailbox_has_unsolicited(struct mailbox *box); /* unsolicited messages are waiting */
 void mailbox_stop(struct mailbox *box);
 
 #endif

@@ -33,8 +33,8 @@ static void pipe_ring(const struct pipe_end *end)
 {
 	const uint64_t one = 1;
 
-	if (sleeps(end->other) && !atomic_exchange(&end->other->rung, 1) &&
-	    write(end->bell, &one, sizeof(one)) < 0)
+	if (sleeps(end->other) && !atomic_exchange(&end->other->signalled, 1) &&
+	    write(end->wake_fd, &one, sizeof(one)) < 0)
 		log_debug("cannot wake a local rank: %s", strerror(errno));
 }
 
@@ -139,7 +139,7 @@ long pipe_write(struct pipe_end *end, const struct iovec *parts, int count, stru
 void pipe_sleeps(struct pipe_sleeper *self, enum pipe_thread thread)
 {
 	atomic_store(&self->asleep[thread], 1);
-	atomic_store(&self->rung,
+	atomic_store(&self->signalled,
 		     0); /* a peer may have ended between setting the flag and ringing */
 }
 
@@ -148,13 +148,13 @@ void pipe_awake(struct pipe_sleeper *self, enum pipe_thread thread)
 	atomic_store(&self->asleep[thread], 0);
 }
 
-void pipe_answer(struct pipe_sleeper *self, int bell)
+void pipe_clear_wakeup(struct pipe_sleeper *self, int wake_fd)
 {
-	uint64_t rings;
+	uint64_t wakeups;
 
-	if (read(bell, &rings, sizeof(rings)) < 0 && errno != EAGAIN)
+	if (read(wake_fd, &wakeups, sizeof(wakeups)) < 0 && errno != EAGAIN)
 		log_debug("cannot read an eventfd: %s", strerror(errno));
-	atomic_store(&self->rung, 0);
+	atomic_store(&self->signalled, 0);
 }
 
 bool pipe_has_input(const struct pipe_end *end)
@@ -162,7 +162,7 @@ bool pipe_has_input(const struct pipe_end *end)
 	return atomic_load(&end->memory->written) != end->at;
 }
 
-bool pipe_has_room(struct pipe_end *end)
+bool pipe_is_writable(struct pipe_end *end)
 {
 	atomic_store(&end->memory->full, 1);
 	return end->at - atomic_load(&end->memory->read) <= ROOM_WORTH;

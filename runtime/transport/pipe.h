@@ -31,14 +31,14 @@ enum pipe_thread { PIPE_LEADER, PIPE_PROGRESS, PIPE_THREADS };
 
 struct pipe_sleeper {
 	alignas(PIPE_LINE) _Atomic uint32_t asleep[PIPE_THREADS]; /* or about to be */
-	_Atomic uint32_t rung; /* set by the first side that wakes it */
+	_Atomic uint32_t signalled; /* set by the first side that wakes it */
 };
 
 /* One end, used by one thread at a time. Zeroed: no pipe. */
 struct pipe_end {
 	struct pipe_memory *memory; /* borrowed, like all pointers */
 	struct pipe_sleeper *other; /* rank at the other end */
-	int bell;		    /* eventfd of that rank */
+	int wake_fd;		    /* eventfd of that rank */
 	uint64_t at;	/* total bytes through this end; never read from shared memory */
 	uint64_t seen;	/* last known total of the other end */
 	uint64_t shown; /* writer only: total published to the reader */
@@ -51,12 +51,13 @@ long pipe_write(struct pipe_end *end, const struct iovec *parts, int count, stru
 /*
  * A thread that is about to sleep until the rank's eventfd is readable calls pipe_sleeps and then
  * checks every pipe: it must not sleep if one of them has work. pipe_awake follows. A thread that
- * finds the eventfd readable calls pipe_answer before it moves bytes.
+ * finds the eventfd readable calls pipe_clear_wakeup before it moves bytes.
  */
 void pipe_sleeps(struct pipe_sleeper *self, enum pipe_thread thread);
 void pipe_awake(struct pipe_sleeper *self, enum pipe_thread thread);
-void pipe_answer(struct pipe_sleeper *self, int bell);
+void pipe_clear_wakeup(struct pipe_sleeper *self, int wake_fd);
 bool pipe_has_input(const struct pipe_end *end);
-bool pipe_has_room(struct pipe_end *end); /* if false, the rank is woken when space is available */
+bool pipe_is_writable(
+	struct pipe_end *end); /* if false, the rank is woken when space is available */
 
 #endif

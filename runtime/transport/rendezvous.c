@@ -65,7 +65,7 @@ struct rendezvous *rendezvous_new(const struct route_env *shared)
 }
 
 /* Logs a single line for all refused connections. */
-static void tell_refused(struct rendezvous *r)
+static void log_refused(struct rendezvous *r)
 {
 	if (r->refused)
 		log_warn("rank %d refused %zu connection%s from outside this run, most recently "
@@ -81,7 +81,7 @@ void rendezvous_free(struct rendezvous *r)
 	file_close(&r->listener);
 	for (size_t i = 0; i < r->count; i++)
 		handshake_free(r->handshakes[i]);
-	tell_refused(r);
+	log_refused(r);
 	for (int rank = 0; rank < r->env->world; rank++)
 		free(r->routes[rank]);
 	free(r->routes);
@@ -168,7 +168,7 @@ static int rendezvous_fail(struct rendezvous *r, size_t i, enum handshake_result
 }
 
 /* An implementation of handshake_resume. */
-static int answer_resume(void *arg, const struct hello *theirs, uint64_t *received)
+static int accept_resume(void *arg, const struct hello *theirs, uint64_t *received)
 {
 	struct rendezvous *r = arg;
 
@@ -184,7 +184,7 @@ static enum handshake_result rendezvous_judge(struct route *route, struct handsh
 	error_set(why, "unexpected rank %d", h->theirs.rank);
 	switch (route ? route_judge(route, h, why) : ROUTE_REFUSE) {
 	case ROUTE_ACCEPT: h->gated = h->ready = false; return handshake_step(h, why);
-	case ROUTE_WAIT: return HANDSHAKE_GOES_ON;
+	case ROUTE_WAIT: return HANDSHAKE_PENDING;
 	case ROUTE_SUPERSEDED: error_set(why, "superseded"); return HANDSHAKE_BROKEN;
 	default: return HANDSHAKE_REFUSED;
 	}
@@ -193,7 +193,7 @@ static enum handshake_result rendezvous_judge(struct route *route, struct handsh
 static enum handshake_result rendezvous_advance(struct rendezvous *r, struct handshake *h,
 						short events, struct error *why)
 {
-	enum handshake_result result = HANDSHAKE_GOES_ON;
+	enum handshake_result result = HANDSHAKE_PENDING;
 	struct route *route = route_of(r, h);
 	bool was_secure = h->secure;
 
@@ -206,9 +206,9 @@ static enum handshake_result rendezvous_advance(struct rendezvous *r, struct han
 		route_observe(route, h);
 	if (!h->dials && h->secure && !was_secure)
 		h->deadline = clock_now() + greeting_s;
-	if (result == HANDSHAKE_GOES_ON && h->ready)
+	if (result == HANDSHAKE_PENDING && h->ready)
 		result = rendezvous_judge(route, h, why);
-	if (result != HANDSHAKE_GOES_ON || clock_now() < h->deadline)
+	if (result != HANDSHAKE_PENDING || clock_now() < h->deadline)
 		return result;
 	if (h->dials)
 		error_set(why, "no response");
@@ -225,7 +225,7 @@ static int step_one(struct rendezvous *r, size_t i, short events, struct error *
 	struct route *route = route_of(r, h);
 	bool was_open;
 
-	if (result == HANDSHAKE_GOES_ON)
+	if (result == HANDSHAKE_PENDING)
 		return 0;
 	if (result != HANDSHAKE_DONE)
 		return rendezvous_fail(r, i, result, &why, err);
@@ -284,7 +284,7 @@ static void accept_some(struct rendezvous *r)
 			log_debug("rank %d: %s", r->env->rank, err.text);
 			continue;
 		}
-		h->resume = answer_resume;
+		h->resume = accept_resume;
 		h->arg = r;
 		h->deadline = clock_now() + patience_s;
 		rendezvous_add(r, h);
@@ -347,6 +347,6 @@ int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct err
 					? HANDSHAKE_BROKEN
 					: HANDSHAKE_REFUSED,
 				&late, err);
-	tell_refused(r);
+	log_refused(r);
 	return 0;
 }

@@ -70,7 +70,7 @@ struct route *route_new(const struct route_env *env, int rank)
 	route->peer = &net->peers[rank];
 	route->remote = strcmp(route->peer->host, net->peers[net->rank].host) != 0;
 	route->selects = rank < net->rank;
-	route->two_way = route->remote && net->detours && net->detours->report;
+	route->two_way = route->remote && net->relay_service && net->relay_service->report;
 	route->started = clock_now();
 	route->greeted = INFINITY;
 	error_set(&route->problem, "no response");
@@ -117,7 +117,7 @@ static double direct_time(const struct route *route)
  * higher one waits for a sign that the lower one has tried as well. */
 static double direct_deadline(const struct route *route)
 {
-	const struct net_detours *detours = route->env->net->detours;
+	const struct net_relay *relay_service = route->env->net->relay_service;
 	double own = route->started + direct_time(route);
 
 	if (!is_searching(route) || route->connections[0].selected)
@@ -127,7 +127,8 @@ static double direct_deadline(const struct route *route)
 	if (isfinite(route->greeted))
 		return route->greeted + direct_time(route);
 	if (route->two_way)
-		return detours->reported[route->rank] ? own : fmax(own, clock_now() + redial_max_s);
+		return relay_service->reported[route->rank] ? own
+							    : fmax(own, clock_now() + redial_max_s);
 	return route->answered ? INFINITY : own;
 }
 
@@ -147,19 +148,19 @@ double route_due(const struct route *route)
 
 static _Atomic uint16_t *relay_port(const struct route *route, int number)
 {
-	return &route->env->net->detours->ports[route->rank * NET_STREAMS_MAX + number];
+	return &route->env->net->relay_service->ports[route->rank * NET_STREAMS_MAX + number];
 }
 
 /* Makes this side dial a connection. A port of the relay serves only one attempt. */
 static void schedule_dial(struct route *route, int number, double delay_s)
 {
-	const struct net_detours *detours = route->env->net->detours;
+	const struct net_relay *relay_service = route->env->net->relay_service;
 
 	route->connections[number].next_dial = clock_now() + delay_s;
 	if (!route->relayed)
 		return;
 	*relay_port(route, number) = 0;
-	detours->ask(detours->arg, route->rank, number, route->lost_mtu);
+	relay_service->ask(relay_service->arg, route->rank, number, route->lost_mtu);
 }
 
 /* Ends the attempts of a connection. A handshake that the peer may have accepted continues until
@@ -301,7 +302,7 @@ static void check_resuming(struct route *route, int number, double now)
 
 int route_check(struct route *route, struct error *err)
 {
-	const struct net_detours *detours = route->env->net->detours;
+	const struct net_relay *relay_service = route->env->net->relay_service;
 	double now = clock_now();
 
 	for (int number = 0; number < route_streams(route); number++)
@@ -314,7 +315,7 @@ int route_check(struct route *route, struct error *err)
 		return 0;
 	if (!route->selects) {
 		route->reported = true;
-		detours->report(detours->arg, route->rank);
+		relay_service->report(relay_service->arg, route->rank);
 		return 0;
 	}
 	if (!route->env->may_relay)

@@ -23,7 +23,7 @@ static size_t whole_pages(size_t bytes)
 
 static size_t sleepers_at(int count)
 {
-	return (size_t)count * NET_PLACE_BYTES;
+	return (size_t)count * NET_REGION_BYTES;
 }
 
 static size_t pipes_at(int count)

@@ -71,7 +71,7 @@ short stream_events(struct stream *stream, short revents, bool blocked)
 	if (revents & (POLLRDHUP | POLLHUP | POLLERR | POLLNVAL))
 		stream->hung_up = true;
 	readable = stream->hung_up || pipe_has_input(&stream->in);
-	writable = blocked && pipe_has_room(&stream->out);
+	writable = blocked && pipe_is_writable(&stream->out);
 	return (short)((readable ? POLLIN : 0) | (writable ? POLLOUT : 0));
 }
 

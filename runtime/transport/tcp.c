@@ -28,9 +28,9 @@
 #include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
 
-static const double flush_s = 1;      /* time without progress of posted sends at close */
-static const double resume_s = 5;     /* the same if they need a connection that broke */
-static const double glance_s = 0.002; /* interval of checks for undelivered bytes at close */
+static const double flush_s = 1;    /* time without progress of posted sends at close */
+static const double resume_s = 5;   /* the same if they need a connection that broke */
+static const double poll_s = 0.002; /* interval of checks for undelivered bytes at close */
 static const double quiet_s =
 	0.001; /* time without a waiting thread, then the progress thread leads */
 
@@ -128,7 +128,7 @@ static void *progress(void *arg)
 	       clock_now() < start + (engine_has_suspended(self->engine) ? resume_s : flush_s)) {
 		size_t before = left;
 
-		tcp_turn(self, clock_now() + glance_s);
+		tcp_turn(self, clock_now() + poll_s);
 		left = unsent(self);
 		if (left != before && !self->aborted)
 			start = clock_now();
@@ -184,7 +184,7 @@ static int tcp_wait(void *state, struct net_request *request, double deadline, s
 }
 
 /* Sends or receives one message of the set-up of shared memory. */
-static int tell_or_hear(struct tcp *self, struct net_request *request, struct error *err)
+static int transfer(struct tcp *self, struct net_request *request, struct error *err)
 {
 	request->tag = meeting_tag;
 	if (request->receive)
@@ -194,7 +194,7 @@ static int tell_or_hear(struct tcp *self, struct net_request *request, struct er
 	return tcp_wait(self, request, clock_now() + self->env->timeout_s, err);
 }
 
-static int tcp_tell(void *arg, int peer, const void *bytes, size_t length, struct error *err)
+static int tcp_send_to(void *arg, int peer, const void *bytes, size_t length, struct error *err)
 {
 	struct net_request request = { .peer = peer,
 				       .bytes = (void *)(uintptr_t)bytes,
@@ -202,16 +202,16 @@ static int tcp_tell(void *arg, int peer, const void *bytes, size_t length, struc
 	struct tcp *self = arg;
 
 	self->meeting_sent += length;
-	return tell_or_hear(self, &request, err);
+	return transfer(self, &request, err);
 }
 
-static int hear(void *arg, int peer, void *bytes, size_t length, struct error *err)
+static int receive_from(void *arg, int peer, void *bytes, size_t length, struct error *err)
 {
 	struct net_request request = {
 		.peer = peer, .bytes = bytes, .length = length, .receive = true
 	};
 
-	return tell_or_hear(arg, &request, err);
+	return transfer(arg, &request, err);
 }
 
 /* Barrier of the ranks of this host after the set-up: if a rank closed before another one reads its
@@ -226,29 +226,29 @@ static int await_sharers(struct tcp *self, struct error *err)
 		if (!host_pipes(self->host, rank, &in, &out))
 			continue;
 		if (rank < self->env->rank)
-			return tcp_tell(self, rank, &word, 1, err) < 0
+			return tcp_send_to(self, rank, &word, 1, err) < 0
 				       ? -1
-				       : hear(self, rank, &word, 1, err);
-		if (hear(self, rank, &word, 1, err) < 0)
+				       : receive_from(self, rank, &word, 1, err);
+		if (receive_from(self, rank, &word, 1, err) < 0)
 			return -1;
 	}
 	for (int rank = 0; rank < self->env->world; rank++)
 		if (host_pipes(self->host, rank, &in, &out) &&
-		    tcp_tell(self, rank, &word, 1, err) < 0)
+		    tcp_send_to(self, rank, &word, 1, err) < 0)
 			return -1;
 	return 0;
 }
 
 static int share_memory(struct tcp *self, struct error *err)
 {
-	const struct host_link link = { tcp_tell, hear, self };
+	const struct host_link link = { tcp_send_to, receive_from, self };
 	struct pipe_end in, out;
 
-	if (host_meet(&self->host, self->env, &link, err) < 0)
+	if (host_share_memory(&self->host, self->env, &link, err) < 0)
 		return -1;
 	if (!self->host)
 		return 0;
-	engine_share(self->engine, host_sleeper(self->host), host_bell(self->host));
+	engine_share(self->engine, host_sleeper(self->host), host_wake_fd(self->host));
 	for (int rank = 0; rank < self->env->world; rank++)
 		if (host_pipes(self->host, rank, &in, &out))
 			engine_use_pipes(self->engine, rank, &in, &out);
@@ -282,13 +282,14 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 		file_close(&listener);
 		return -1;
 	}
-	rendezvous = rendezvous_new(&(struct route_env){
-		.net = env,
-		.may_relay = tcp_params->relay == RELAY_AUTO && env->detours && env->detours->ask,
-		.setup = self->setup,
-		.mine = self->mine,
-		.engine = self->engine,
-		.streams = self->streams });
+	rendezvous = rendezvous_new(
+		&(struct route_env){ .net = env,
+				     .may_relay = tcp_params->relay == RELAY_AUTO &&
+						  env->relay_service && env->relay_service->ask,
+				     .setup = self->setup,
+				     .mine = self->mine,
+				     .engine = self->engine,
+				     .streams = self->streams });
 	self->connector = connector_new(rendezvous, self->engine, self->setup, err);
 	if (!self->connector || connector_wait(self->connector, err) < 0)
 		return -1;

@@ -305,7 +305,7 @@ int tls_flush(struct tls *tls, struct error *err)
 	return blocked ? 0 : error_set(err, "%s", strerror(errno));
 }
 
-int tls_shake(struct tls *tls, struct error *err)
+int tls_handshake(struct tls *tls, struct error *err)
 {
 	int result, flushed;
 

@@ -24,7 +24,7 @@ void tls_close(struct tls *tls); /* may be NULL */
 
 /* 1: done; 0: not yet; -1: failed. The dialling side's last bytes are sent by the next tls_flush,
  * together with its first message. */
-int tls_shake(struct tls *tls, struct error *err);
+int tls_handshake(struct tls *tls, struct error *err);
 /* As sock_read and sock_write. After a write returned 0 it has to be repeated with the same bytes.
  * Writes are buffered; tls_flush sends the rest. 1: complete; 0: not yet; -1: failed. */
 long tls_read(struct tls *tls, void *bytes, size_t length, struct error *err);

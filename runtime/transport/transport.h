@@ -48,7 +48,7 @@ struct net_peer {
 };
 
 /* Relay service of the orchestrator, for unreachable peers. Neither function may block. */
-struct net_detours {
+struct net_relay {
 	/* Requests a relay for connection `number`. The provider later stores in `ports` a local
 	 * port that forwards one connection to the peer. `lost_mtu` is the packet size that the
 	 * direct path drops, or 0. NULL if relaying is unavailable. */
@@ -75,7 +75,8 @@ struct net_env {
 	int listener; /* listening socket from transport->listen; -1: none; owned by net */
 	const struct net_peer *peers; /* [world] */
 	void *hub;		      /* hub of the ranks of one process (inproc); NULL elsewhere */
-	const struct net_detours *detours; /* may be NULL; an unreachable peer is then an error */
+	const struct net_relay
+		*relay_service; /* may be NULL; an unreachable peer is then an error */
 	double timeout_s; /* timeout of every wait and of connecting; INFINITY if the caller detects
 			     hangs */
 	/* Silence after which a peer's host counts as lost. Broken connections to other hosts are
@@ -107,15 +108,15 @@ struct net_request {
 	struct stripes *stripes; /* the parts of a striped message, or NULL */
 };
 
-/* Memory shared by the ranks of one host, NET_PLACE_BYTES for each of them. Zeroed initially,
+/* Memory shared by the ranks of one host, NET_REGION_BYTES for each of them. Zeroed initially,
  * mapped at a different address by each rank; untouched pages use no memory. */
 struct net_shared {
-	unsigned char *bytes; /* [count * NET_PLACE_BYTES], aligned to pages */
+	unsigned char *bytes; /* [count * NET_REGION_BYTES], aligned to pages */
 	int count;
 	const int *places; /* [world]: index of each rank on this host, or -1 */
 };
 
-#define NET_PLACE_BYTES ((size_t)4 << 20)
+#define NET_REGION_BYTES ((size_t)4 << 20)
 
 /* Bytes sent so far, excluding message contents. */
 struct net_overhead {

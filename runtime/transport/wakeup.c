@@ -11,34 +11,34 @@
 #include "lib/base/error.h"
 #include "lib/system/log.h"
 
-int bell_init(struct bell *bell, struct error *err)
+int wakeup_init(struct wakeup *wakeup, struct error *err)
 {
-	bell->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	return bell->fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
+	wakeup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	return wakeup->fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
 }
 
-void bell_ring(struct bell *bell)
+void wakeup_signal(struct wakeup *wakeup)
 {
 	const uint64_t one = 1;
 
-	if (atomic_exchange(&bell->state, BELL_RUNG) == BELL_ASLEEP &&
-	    write(bell->fd, &one, sizeof(one)) < 0)
+	if (atomic_exchange(&wakeup->state, WAKEUP_PENDING) == WAKEUP_ASLEEP &&
+	    write(wakeup->fd, &one, sizeof(one)) < 0)
 		log_debug("cannot wake a thread: %s", strerror(errno));
 }
 
-bool bell_sleep(struct bell *bell, struct pollfd *poll)
+bool wakeup_before_poll(struct wakeup *wakeup, struct pollfd *poll)
 {
-	int awake = BELL_AWAKE;
+	int awake = WAKEUP_AWAKE;
 
-	*poll = (struct pollfd){ .fd = bell->fd, .events = POLLIN };
-	return atomic_compare_exchange_strong(&bell->state, &awake, BELL_ASLEEP);
+	*poll = (struct pollfd){ .fd = wakeup->fd, .events = POLLIN };
+	return atomic_compare_exchange_strong(&wakeup->state, &awake, WAKEUP_ASLEEP);
 }
 
-void bell_quiet(struct bell *bell, const struct pollfd *poll)
+void wakeup_after_poll(struct wakeup *wakeup, const struct pollfd *poll)
 {
-	uint64_t rings;
+	uint64_t count;
 
-	if (poll->revents && read(bell->fd, &rings, sizeof(rings)) < 0)
+	if (poll->revents && read(wakeup->fd, &count, sizeof(count)) < 0)
 		log_debug("cannot read an eventfd: %s", strerror(errno));
-	atomic_store(&bell->state, BELL_AWAKE);
+	atomic_store(&wakeup->state, WAKEUP_AWAKE);
 }

@@ -8,18 +8,18 @@
 struct error;
 struct pollfd;
 
-enum { BELL_AWAKE, BELL_ASLEEP, BELL_RUNG };
+enum { WAKEUP_AWAKE, WAKEUP_ASLEEP, WAKEUP_PENDING };
 
-struct bell {
+struct wakeup {
 	int fd; /* an eventfd */
 	atomic_int state;
 };
 
-int bell_init(struct bell *bell, struct error *err);
-void bell_ring(struct bell *bell);
+int wakeup_init(struct wakeup *wakeup, struct error *err);
+void wakeup_signal(struct wakeup *wakeup);
 /* Call before poll. Returns false if a wakeup is already pending. */
-bool bell_sleep(struct bell *bell, struct pollfd *poll);
+bool wakeup_before_poll(struct wakeup *wakeup, struct pollfd *poll);
 /* Call after poll, and before checking for work. */
-void bell_quiet(struct bell *bell, const struct pollfd *poll);
+void wakeup_after_poll(struct wakeup *wakeup, const struct pollfd *poll);
 
 #endif

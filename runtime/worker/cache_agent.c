@@ -328,7 +328,7 @@ static struct json *states_new(const struct cache_store *store)
 	return states;
 }
 
-static void agent_answer(struct agent *agent, const struct json *request)
+static void agent_handle(struct agent *agent, const struct json *request)
 {
 	struct json *reply = json_object_new();
 	struct error err;
@@ -387,7 +387,7 @@ _Noreturn void cache_agent_main(void)
 		_exit(1);
 	}
 	while ((request = await_request(&agent, &err))) {
-		agent_answer(&agent, request);
+		agent_handle(&agent, request);
 		json_free(request);
 	}
 	log_error("%s", err.text);

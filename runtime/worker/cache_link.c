@@ -29,7 +29,7 @@ struct cache_link *cache_link_new(int fd, struct tls_setup *setup, bool dials, d
 
 	link->fd = fd;
 	link->tls = tls_new(setup, fd, dials, err);
-	while (link->tls && (status = tls_shake(link->tls, err)) == 0)
+	while (link->tls && (status = tls_handshake(link->tls, err)) == 0)
 		if (cache_link_wait(link, deadline, err) < 0)
 			break;
 	if (status != 1) {

@@ -32,7 +32,7 @@ enum { PARTS = 2, SEALS = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SE
 #define LOOK_S 0.002 /* interval of attempts to reach the first worker */
 
 /* The answer to the others. Without shared memory, each worker parses for itself. */
-enum answer { ALONE, SHARED };
+enum reply { ALONE, SHARED };
 
 static int load_both(const struct part *part, uint64_t seed, struct dataset *train,
 		     struct dataset *test, struct error *err)
@@ -80,18 +80,18 @@ static int move(struct dataset *dataset, struct error *err)
 }
 
 /* Answers each of the `others` as soon as it has come. */
-static int answer_all(struct fd_socket *door, uint32_t others, uint8_t answer, const int *fds,
-		      struct error *err)
+static int reply_all(struct fd_socket *door, uint32_t others, uint8_t reply, const int *fds,
+		     struct error *err)
 {
 	while (others > 0) {
 		struct pollfd there = { .fd = door->fd, .events = POLLIN };
 		int fd, status;
 
 		poll(&there, 1, -1);
-		fd = fd_socket_admit(door);
+		fd = fd_socket_accept(door);
 		if (fd < 0)
 			continue;
-		status = fd_socket_pass(fd, &answer, sizeof(answer), fds, PARTS, err);
+		status = fd_socket_pass(fd, &reply, sizeof(reply), fds, PARTS, err);
 		file_close(&fd);
 		if (status < 0)
 			return -1;
@@ -104,7 +104,7 @@ static int serve(struct fd_socket *door, uint32_t others, struct dataset *train,
 		 struct dataset *test, struct error *err)
 {
 	int fds[PARTS] = { move(train, err), -1 }, status;
-	uint8_t answer = SHARED;
+	uint8_t reply = SHARED;
 
 	if (fds[0] >= 0)
 		fds[1] = move(test, err);
@@ -112,14 +112,14 @@ static int serve(struct fd_socket *door, uint32_t others, struct dataset *train,
 		log_info("cannot share the dataset between ranks, so each rank loads its own copy: "
 			 "%s",
 			 err->text);
-		answer = ALONE;
+		reply = ALONE;
 		for (size_t i = 0; i < PARTS; i++) { /* a message needs descriptors */
 			file_close(&fds[i]);
 			fds[i] = door->fd;
 		}
 	}
-	status = answer_all(door, others, answer, fds, err);
-	for (size_t i = 0; i < PARTS && answer == SHARED; i++)
+	status = reply_all(door, others, reply, fds, err);
+	for (size_t i = 0; i < PARTS && reply == SHARED; i++)
 		file_close(&fds[i]);
 	return status;
 }
@@ -140,13 +140,13 @@ static int load_first(const struct control_plan *plan, const struct part *format
 }
 
 /* Waits for the answer of the first worker. If that never comes, the orchestrator ends this one. */
-static int ask(const struct control_plan *plan, uint8_t *answer, int *fds, struct error *err)
+static int ask(const struct control_plan *plan, uint8_t *reply, int *fds, struct error *err)
 {
 	int fd, status;
 
-	while ((fd = fd_socket_knock_named(plan->job, plan->host_first, err)) < 0)
+	while ((fd = fd_socket_connect_named(plan->job, plan->host_first, err)) < 0)
 		clock_sleep(LOOK_S);
-	status = fd_socket_take(fd, answer, sizeof(*answer), fds, PARTS, INFINITY, err);
+	status = fd_socket_take(fd, reply, sizeof(*reply), fds, PARTS, INFINITY, err);
 	file_close(&fd);
 	return status == 0
 		       ? 0
@@ -159,15 +159,15 @@ static int load_shared(const struct control_plan *plan, const struct part *forma
 		       struct dataset *train, struct dataset *test, struct error *err)
 {
 	int fds[PARTS], status;
-	uint8_t answer;
+	uint8_t reply;
 
 	if (!PART_AS(format, struct data_format)->parsed || plan->host_ranks <= plan->ranks)
 		return load_both(format, seed, train, test, err);
 	if (plan->first_rank == plan->host_first)
 		return load_first(plan, format, seed, train, test, err);
-	if (ask(plan, &answer, fds, err) < 0)
+	if (ask(plan, &reply, fds, err) < 0)
 		return -1;
-	status = answer == ALONE ? load_both(format, seed, train, test, err)
+	status = reply == ALONE ? load_both(format, seed, train, test, err)
 		 : dataset_image_map(train, fds[0], err) < 0 ||
 				 dataset_image_map(test, fds[1], err) < 0
 			 ? -1

@@ -233,7 +233,7 @@ static int start(struct launched *launched, struct error *err)
 }
 
 /* Asks the program alone to end: it may need its children until it has saved. */
-static void tell_to_end(struct launched *launched)
+static void request_exit(struct launched *launched)
 {
 	int pid = process_pid(&launched->process);
 
@@ -283,7 +283,7 @@ static int attend(struct launched *launched, struct gate *gate, struct error *er
 	while (!process_wait(&launched->process, clock_now() + LOOK_S, &status)) {
 		report_suspension(launched);
 		if (!gate_doze(gate, 0))
-			tell_to_end(launched);
+			request_exit(launched);
 	}
 	return judge_end(launched, &status, err);
 }

@@ -37,7 +37,7 @@ void orphan_listen(struct fd_socket *out, uint64_t run)
 
 int orphan_accept(struct fd_socket *fd_socket, struct error *err)
 {
-	int from = fd_socket_admit(fd_socket), streams[STREAMS], status;
+	int from = fd_socket_accept(fd_socket), streams[STREAMS], status;
 	char word;
 
 	if (from < 0)
@@ -123,7 +123,7 @@ int orphan_adopt(uint64_t run, struct error *err)
 
 		if (attempt == ORPHANS)
 			clock_sleep(EXEC_S);
-		to = fd_socket_knock_named(run, attempt % ORPHANS, err);
+		to = fd_socket_connect_named(run, attempt % ORPHANS, err);
 		if (to < 0)
 			continue;
 		process = give_streams(to, err);

@@ -25,7 +25,7 @@ enum { TOKEN_BYTES = 16, OPEN_MAX_SOCKETS = 256 };
 
 static const double dial_s = 4;	    /* at least three SYNs */
 static const double transfer_s = 3; /* for the token, and again for the padding */
-static const double glance_s = 0.01;
+static const double poll_s = 0.01;
 
 struct path_server {
 	int listener;
@@ -123,7 +123,7 @@ static int path_exchange(int fd, const char *token, struct json *result, struct 
 	if (got < 0)
 		return -1;
 	while (sock_unsent(fd) > 0 && clock_now() < deadline)
-		clock_sleep(glance_s);
+		clock_sleep(poll_s);
 	if (got > 0 && sock_unsent(fd) == 0)
 		return 0;
 	json_add_count(result, "mtu", tcp_path_mtu(fd));

@@ -88,7 +88,7 @@ static int probe_set_up(struct probe *probe, struct error *err)
 	return 0;
 }
 
-static void tell_compute(struct links *links, const double *compute_s)
+static void set_compute(struct links *links, const double *compute_s)
 {
 	links->compute_s = xcalloc(links->hosts, sizeof(*links->compute_s));
 	memcpy(links->compute_s, compute_s, links->hosts * sizeof(*links->compute_s));
@@ -112,7 +112,7 @@ static void probe_report(struct probe *probe, const char *why)
 	if (links)
 		links_copy(&known, survey_links(probe->survey));
 	if (links && probe->compute_s)
-		tell_compute(&known, probe->compute_s);
+		set_compute(&known, probe->compute_s);
 	survey_report_print(report, links ? &known : NULL, survey_streams(probe->survey), &text);
 	if (links)
 		probe->links_due = now + LINKS_S + LINKS_BYTES_S * (double)text.length;

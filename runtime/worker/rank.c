@@ -125,7 +125,7 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 			       .listener = rank->listener,
 			       .peers = rank->env->peers,
 			       .hub = rank->env->hub,
-			       .detours = &rank->detours,
+			       .relay_service = &rank->relay_service,
 			       /* The orchestrator detects dead workers: wait for living ones
 				* without a limit. */
 			       .timeout_s = INFINITY,
@@ -134,7 +134,7 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 	struct net *net;
 
 	if (transport->nccl) /* NCCL makes its own connections, which cannot use the relay */
-		rank->detours.ask = NULL;
+		rank->relay_service.ask = NULL;
 	memcpy(env.key, rank->key, sizeof(env.key));
 	memory_wipe(rank->key, sizeof(rank->key));
 	net = net_open(&job->transport, &env, err);

@@ -48,8 +48,8 @@ struct rank {
 	/* Receives checkpoint files between READY and START; NULL before that. */
 	struct checkpoint_reader *_Atomic reader;
 	pthread_t thread;
-	struct net_detours detours; /* see relay_client.h */
-	atomic_int program;	    /* pid of its script or launched program; 0: none */
+	struct net_relay relay_service; /* see relay_client.h */
+	atomic_int program;		/* pid of its script or launched program; 0: none */
 
 	/* For the next view. */
 	struct checkpoint_memory

@@ -7,37 +7,39 @@
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/worker/rank.h"
 
-static void detours_ask(void *arg, int peer, int number, unsigned lost_mtu)
+static void relay_client_request(void *arg, int peer, int number, unsigned lost_mtu)
 {
 	const struct rank *rank = arg;
 	struct buf frame = { 0 };
 
-	control_put_number(&frame, CONTROL_DETOUR, rank->rank,
+	control_put_number(&frame, CONTROL_RELAY, rank->rank,
 			   (uint64_t)peer << 32 | (uint64_t)number << 16 | (uint16_t)lost_mtu);
 	outbox_send(rank->env->outbox, &frame);
 }
 
-static void detours_report(void *arg, int peer)
+static void relay_client_report(void *arg, int peer)
 {
-	detours_ask(arg, peer, CONTROL_DETOUR_REPORT, 0);
+	relay_client_request(arg, peer, CONTROL_RELAY_REPORT, 0);
 }
 
-void detours_init(struct rank *rank, uint32_t world)
+void relay_client_init(struct rank *rank, uint32_t world)
 {
-	struct net_detours *detours = &rank->detours;
+	struct net_relay *relay_service = &rank->relay_service;
 
-	*detours =
-		(struct net_detours){ .ask = detours_ask, .report = detours_report, .arg = rank };
-	detours->ports = xcalloc((size_t)world * NET_STREAMS_MAX, sizeof(*detours->ports));
-	detours->reported = xcalloc(world, sizeof(*detours->reported));
+	*relay_service = (struct net_relay){ .ask = relay_client_request,
+					     .report = relay_client_report,
+					     .arg = rank };
+	relay_service->ports =
+		xcalloc((size_t)world * NET_STREAMS_MAX, sizeof(*relay_service->ports));
+	relay_service->reported = xcalloc(world, sizeof(*relay_service->reported));
 }
 
-void detours_take(struct rank *rank, uint32_t world, uint64_t message)
+void relay_client_take(struct rank *rank, uint32_t world, uint64_t message)
 {
 	uint64_t peer = message >> 32, number = message >> 16 & UINT16_MAX;
 
-	if (peer < world && number == CONTROL_DETOUR_REPORT)
-		rank->detours.reported[peer] = true;
+	if (peer < world && number == CONTROL_RELAY_REPORT)
+		rank->relay_service.reported[peer] = true;
 	else if (peer < world && number < NET_STREAMS_MAX)
-		rank->detours.ports[peer * NET_STREAMS_MAX + number] = (uint16_t)message;
+		rank->relay_service.ports[peer * NET_STREAMS_MAX + number] = (uint16_t)message;
 }

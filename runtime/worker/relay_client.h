@@ -6,9 +6,9 @@
 
 struct rank;
 
-/* Sets up rank->detours, whose arrays last until the process ends. */
-void detours_init(struct rank *rank, uint32_t world);
-/* Handles the payload of a CONTROL_DETOUR message, which may arrive before the rank connects. */
-void detours_take(struct rank *rank, uint32_t world, uint64_t message);
+/* Sets up rank->relay_service, whose arrays last until the process ends. */
+void relay_client_init(struct rank *rank, uint32_t world);
+/* Handles the payload of a CONTROL_RELAY message, which may arrive before the rank connects. */
+void relay_client_take(struct rank *rank, uint32_t world, uint64_t message);
 
 #endif

@@ -340,7 +340,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		activity_computes(&worker->ranks[i].activity, 0);
 		gate_init(&worker->ranks[i].gate, (size_t)worker->plan.start_step);
 		state_lock_init(&worker->ranks[i].state);
-		detours_init(&worker->ranks[i], worker->plan.world);
+		relay_client_init(&worker->ranks[i], worker->plan.world);
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
 	reexec_plan(&worker->reexec, worker->ranks, worker->plan.ranks);
@@ -378,16 +378,16 @@ static struct rank *find_rank(struct worker *worker, unsigned rank)
 	return i < worker->plan.ranks ? &worker->ranks[i] : NULL;
 }
 
-static int worker_take_detour(struct worker *worker, const struct control_frame *frame,
-			      struct error *err)
+static int worker_take_relay(struct worker *worker, const struct control_frame *frame,
+			     struct error *err)
 {
 	struct rank *rank = find_rank(worker, frame->rank);
-	uint64_t answer;
+	uint64_t reply;
 
-	if (!rank || control_get_number(&answer, frame, err) < 0)
+	if (!rank || control_get_number(&reply, frame, err) < 0)
 		return rank ? -1
 			    : error_set(err, "unexpected relay message for rank %u", frame->rank);
-	detours_take(rank, worker->plan.world, answer);
+	relay_client_take(rank, worker->plan.world, reply);
 	return 0;
 }
 
@@ -464,7 +464,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	switch (frame->type) {
 	case CONTROL_PEERS: return take_peers(worker, frame, err);
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
-	case CONTROL_DETOUR: return worker_take_detour(worker, frame, err);
+	case CONTROL_RELAY: return worker_take_relay(worker, frame, err);
 	case CONTROL_START: take_start(worker); return 0;
 	case CONTROL_HOLD: take_hold(worker); return 0;
 	case CONTROL_UNTIL:

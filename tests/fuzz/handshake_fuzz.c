@@ -40,12 +40,12 @@ static void shake_and_say(struct handshake *ours, struct stream *other, const ui
 	size_t done = 0;
 	char heard[256];
 
-	for (int turn = 0; turn < TURNS && *result == HANDSHAKE_GOES_ON; turn++) {
+	for (int turn = 0; turn < TURNS && *result == HANDSHAKE_PENDING; turn++) {
 		struct iovec part = { (void *)(uintptr_t)(bytes + done), length - done };
 		long put = 0;
 
 		if (shaken == 0)
-			shaken = tls_shake(other->tls, &err);
+			shaken = tls_handshake(other->tls, &err);
 		if (shaken > 0 && done < length)
 			put = stream_write(other, &part, 1, &err);
 		if (shaken > 0)
@@ -67,7 +67,7 @@ static void say(struct handshake *ours, int fd, const uint8_t *bytes, size_t len
 
 	if (file_write_all(fd, bytes, half) == 0)
 		*result = handshake_step(ours, &err);
-	if (*result == HANDSHAKE_GOES_ON && file_write_all(fd, bytes + half, length - half) == 0)
+	if (*result == HANDSHAKE_PENDING && file_write_all(fd, bytes + half, length - half) == 0)
 		*result = handshake_step(ours, &err);
 	assert(*result != HANDSHAKE_DONE); /* nobody gets in without the key */
 }
@@ -110,7 +110,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 			      .world = 3,
 			      .encrypt = kind & ENCRYPT,
 			      .streams = 2 };
-	enum handshake_result result = HANDSHAKE_GOES_ON;
+	enum handshake_result result = HANDSHAKE_PENDING;
 	struct handshake *ours;
 	struct stream other;
 	struct error err;

@@ -137,7 +137,7 @@ static const struct row {
 	[CONTROL_ABORT] = NEVER,
 	[CONTROL_DETACH] = NEVER,
 	[CONTROL_FETCH] = NEVER,
-	[CONTROL_DETOUR] = { "dfddddddsslll0f", "invalid request for a relay to rank 1" },
+	[CONTROL_RELAY] = { "dfddddddsslll0f", "invalid request for a relay to rank 1" },
 	[FAILED_PEER] = { "d2222d222222l02" },
 	[KILLED] = { "d2222d222222l02" },
 	[GARBAGE] = { "dffffffffffflrf", "invalid data on the control connection" },
@@ -239,7 +239,7 @@ static bool is_served(const struct fake *fake, enum control_type type)
 /* Plays a worker's answer to a message. */
 static void answer(struct run *run, struct fake *fake, enum control_type type)
 {
-	static const enum control_type answers[CONTROL_TYPES][3] = {
+	static const enum control_type reachable[CONTROL_TYPES][3] = {
 		[CONTROL_PLAN] = { CONTROL_LISTENING },
 		[CONTROL_PEERS] = { CONTROL_READY },
 		[CONTROL_START] = { CONTROL_STEP, CONTROL_DONE },
@@ -255,9 +255,9 @@ static void answer(struct run *run, struct fake *fake, enum control_type type)
 
 	if (type == CONTROL_ABORT || (type == CONTROL_START && rank == 1 && run->at->loses))
 		fake_leave(fake);
-	for (int i = 0; i < 3 && is_served(fake, type) && answers[type][i]; i++)
-		if (answers[type][i] != CONTROL_DONE || !goes_on(run, type))
-			worker_message(&frames, answers[type][i], rank, 2, run->pid);
+	for (int i = 0; i < 3 && is_served(fake, type) && reachable[type][i]; i++)
+		if (reachable[type][i] != CONTROL_DONE || !goes_on(run, type))
+			worker_message(&frames, reachable[type][i], rank, 2, run->pid);
 	fake_say(fake, &frames);
 }
 
@@ -348,9 +348,9 @@ static void plan_of(void *arg, size_t channel, struct control_plan *plan)
 	*plan = (struct control_plan){ 0 };
 }
 
-static int detour(void *arg, const struct channel *from, const struct channel *to,
-		  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
-		  struct error *err)
+static int open_relay(void *arg, const struct channel *from, const struct channel *to,
+		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
+		      struct error *err)
 {
 	(void)arg;
 	(void)from;
@@ -380,11 +380,11 @@ static void begun(void *arg, bool alone)
 		run->pause = SUPERVISE_LEAVE;
 }
 
-static void lose(void *arg, const struct host *host, bool answers, const char *why)
+static void lose(void *arg, const struct host *host, bool reachable, const char *why)
 {
 	struct run *run = arg;
 
-	(void)answers;
+	(void)reachable;
 	(void)why;
 	run->lost[host - run->hosts] = true;
 }
@@ -430,7 +430,7 @@ static enum supervise_end view(struct run *run, struct error *err)
 				     .save_s = run->at->saves || run->event == SAVING ? 0.3 : 0,
 				     .seconds = run->event == TIME_UP ? 1e-3 : 0,
 				     .grace_s = LIMIT_S,
-				     .detour = detour,
+				     .open_relay = open_relay,
 				     .elastic = &hooks };
 	end = supervise(&run->s, err);
 	heartbeat_free(run->s.heartbeat);

@@ -8,7 +8,7 @@ static void waits_as_long_as_it_should(void **state)
 {
 	static const struct {
 		enum outage before;
-		bool answers;
+		bool reachable;
 		double silent_s, patience_s, wait_s;
 		enum outage after;
 	} cases[] = {
@@ -25,7 +25,7 @@ static void waits_as_long_as_it_should(void **state)
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		enum outage outage = cases[i].before;
-		double wait_s = outage_wait(&outage, cases[i].answers, cases[i].silent_s,
+		double wait_s = outage_wait(&outage, cases[i].reachable, cases[i].silent_s,
 					    cases[i].patience_s);
 
 		if (wait_s != cases[i].wait_s || outage != cases[i].after)

@@ -50,8 +50,8 @@ static void kernels_are_compared_in_whatever_order_hosts_report(void **state)
 	const struct host host = { .name = name };
 	struct channel channels[4] = { 0 };
 	struct supervise s = { .channels = channels, .count = 4, .world = 4, .plan_of = plan_of };
-	struct seat seats[4] = { 0 };
-	struct watch w = { .s = &s, .seats = seats };
+	struct rank_state rank_states[4] = { 0 };
+	struct watch w = { .s = &s, .rank_states = rank_states };
 
 	(void)state;
 	for (size_t i = 0; i < 4; i++) {
@@ -93,8 +93,8 @@ static void hosts_without_slots_are_told_their_number_of_workers(void **state)
 	const struct host host = { .name = name, .one_slot = true };
 	struct channel channels[2] = { 0 };
 	struct supervise s = { .channels = channels, .count = 2, .world = 2, .plan_of = plan_of };
-	struct seat seats[2] = { 0 };
-	struct watch w = { .s = &s, .seats = seats };
+	struct rank_state rank_states[2] = { 0 };
+	struct watch w = { .s = &s, .rank_states = rank_states };
 
 	(void)state;
 	for (unsigned i = 0; i < 2; i++) {
@@ -114,7 +114,7 @@ static void hosts_without_slots_are_told_their_number_of_workers(void **state)
 	for (size_t i = 0; i < 2; i++) {
 		channels[i].process.in = channels[i].process.out = channels[i].process.err = -1;
 		channel_close(&channels[i]);
-		control_address_release(&seats[i].address);
+		control_address_release(&rank_states[i].address);
 	}
 }
 

@@ -376,7 +376,7 @@ static void a_server_may_hang_up_after_each_command(void **state)
 	expect_output(ssh, "echo second", "second\n");
 	for (int i = 0; i < 3; i++) {
 		hang_up(&host);
-		assert_true(ssh_answers(ssh));
+		assert_true(ssh_is_reachable(ssh));
 		expect_output(ssh, "echo next", "next\n"); /* notices it, if nobody has */
 		for (int k = 0; k < 2; k++) {
 			both[k] = start(ssh, "read x; echo got $x; exit 5");

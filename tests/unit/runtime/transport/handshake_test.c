@@ -51,7 +51,7 @@ static void relay(int from, int to, struct buf *kept)
 /* One connection through a relay, until both sides are content. What the dialling one said. */
 static struct buf record(struct tls_setup *setup)
 {
-	enum handshake_result accepted = HANDSHAKE_GOES_ON, dialled = HANDSHAKE_GOES_ON;
+	enum handshake_result accepted = HANDSHAKE_PENDING, dialled = HANDSHAKE_PENDING;
 	struct handshake *dials, *accepts;
 	struct buf said = { 0 };
 	struct error err;
@@ -65,12 +65,12 @@ static struct buf record(struct tls_setup *setup)
 	while ((from_dialler = sock_accept(listener)) < 0)
 		assert_int_equal(errno, EAGAIN);
 	accepts = answer(setup, &to_acceptor);
-	while ((accepted == HANDSHAKE_GOES_ON || dialled == HANDSHAKE_GOES_ON) &&
+	while ((accepted == HANDSHAKE_PENDING || dialled == HANDSHAKE_PENDING) &&
 	       clock_now() < end) {
-		if (dialled == HANDSHAKE_GOES_ON)
+		if (dialled == HANDSHAKE_PENDING)
 			dialled = handshake_step(dials, &err);
 		relay(from_dialler, to_acceptor, &said);
-		if (accepted == HANDSHAKE_GOES_ON)
+		if (accepted == HANDSHAKE_PENDING)
 			accepted = handshake_step(accepts, &err);
 		relay(to_acceptor, from_dialler, NULL);
 	}
@@ -87,7 +87,7 @@ static struct buf record(struct tls_setup *setup)
 /* All at once, or the first `count` bytes and the rest when an answer is there. */
 static enum handshake_result replay(struct tls_setup *setup, const struct buf *said, size_t count)
 {
-	enum handshake_result result = HANDSHAKE_GOES_ON;
+	enum handshake_result result = HANDSHAKE_PENDING;
 	struct handshake *ours;
 	struct error err;
 	bool secure;
@@ -96,7 +96,7 @@ static enum handshake_result replay(struct tls_setup *setup, const struct buf *s
 	ours = answer(setup, &other);
 	assert_int_equal(file_write_all(other, said->data, count), 0);
 	result = handshake_step(ours, &err);
-	if (result == HANDSHAKE_GOES_ON && count < said->length) {
+	if (result == HANDSHAKE_PENDING && count < said->length) {
 		assert_int_equal(file_write_all(other, said->data + count, said->length - count),
 				 0);
 		result = handshake_step(ours, &err);

@@ -45,7 +45,7 @@ struct rank {
 	int rank;
 };
 
-static int tell(void *arg, int peer, const void *bytes, size_t length, struct error *err)
+static int send_to(void *arg, int peer, const void *bytes, size_t length, struct error *err)
 {
 	struct rank *self = arg;
 
@@ -56,7 +56,7 @@ static int tell(void *arg, int peer, const void *bytes, size_t length, struct er
 	return 0;
 }
 
-static int hear(void *arg, int peer, void *bytes, size_t length, struct error *err)
+static int receive_from(void *arg, int peer, void *bytes, size_t length, struct error *err)
 {
 	struct rank *self = arg;
 	struct pollfd there = { .fd = self->run->to[self->rank][peer], .events = POLLIN };
@@ -100,11 +100,11 @@ static void run_init(struct run *run, const char *hosts, uint64_t job)
 static void *meet(void *arg)
 {
 	struct rank *self = arg;
-	const struct host_link link = { tell, hear, self };
+	const struct host_link link = { send_to, receive_from, self };
 	struct error err;
 
-	self->run->status[self->rank] =
-		host_meet(&self->run->memory[self->rank], &self->run->env[self->rank], &link, &err);
+	self->run->status[self->rank] = host_share_memory(&self->run->memory[self->rank],
+							  &self->run->env[self->rank], &link, &err);
 	return NULL;
 }
 
@@ -190,10 +190,11 @@ static void talk(struct run *run, int from, int to)
 	pipe_sleeps(host_sleeper(run->memory[to]), PIPE_LEADER);
 	assert_int_equal(pipe_write(&out, &part, 1, &err), 6);
 	assert_int_equal(
-		poll(&(struct pollfd){ .fd = host_bell(run->memory[to]), .events = POLLIN }, 1, 0),
+		poll(&(struct pollfd){ .fd = host_wake_fd(run->memory[to]), .events = POLLIN }, 1,
+		     0),
 		1);
 	pipe_awake(host_sleeper(run->memory[to]), PIPE_LEADER);
-	pipe_answer(host_sleeper(run->memory[to]), host_bell(run->memory[to]));
+	pipe_clear_wakeup(host_sleeper(run->memory[to]), host_wake_fd(run->memory[to]));
 	assert_int_equal(pipe_read(&in, got, 6, &err), 6);
 	assert_string_equal(got, "hello");
 }
@@ -220,12 +221,12 @@ static void ranks_of_one_host_share_memory_and_the_others_do_not(void **state)
 		assert_int_equal(shared->places[1], -1);
 		assert_int_equal(shared->places[3], 2);
 		assert_int_equal((uintptr_t)shared->bytes % 4096, 0);
-		assert_int_equal(shared->bytes[3 * NET_PLACE_BYTES - 1], 0);
+		assert_int_equal(shared->bytes[3 * NET_REGION_BYTES - 1], 0);
 		assert_false(host_pipes(run.memory[r], 1, &in, &out));
 		assert_false(host_pipes(run.memory[r], r, &in, &out));
 	}
-	host_shared(run.memory[0])->bytes[2 * NET_PLACE_BYTES] = 7;
-	assert_int_equal(host_shared(run.memory[3])->bytes[2 * NET_PLACE_BYTES], 7);
+	host_shared(run.memory[0])->bytes[2 * NET_REGION_BYTES] = 7;
+	assert_int_equal(host_shared(run.memory[3])->bytes[2 * NET_REGION_BYTES], 7);
 	for (int from = 0; from < WORLD; from++)
 		for (int to = 0; to < WORLD; to++)
 			if (from != to && from != 1 && to != 1)

@@ -21,7 +21,7 @@ enum { PATIENCE_MS = 60000 };
 /* One side of a pair. */
 struct side {
 	struct pipe_sleeper sleeper;
-	int bell;
+	int wake_fd;
 };
 
 struct pair {
@@ -34,40 +34,40 @@ static struct pair *pair_new(void)
 {
 	struct pair *pair = xaligned(sizeof(*pair));
 
-	pair->writer.bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	pair->reader.bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	pair->writer.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	pair->reader.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pair->in = (struct pipe_end){ .memory = &pair->memory,
 				      .other = &pair->writer.sleeper,
-				      .bell = pair->writer.bell };
+				      .wake_fd = pair->writer.wake_fd };
 	pair->out = (struct pipe_end){ .memory = &pair->memory,
 				       .other = &pair->reader.sleeper,
-				       .bell = pair->reader.bell };
+				       .wake_fd = pair->reader.wake_fd };
 	return pair;
 }
 
 static void pair_free(struct pair *pair)
 {
-	close(pair->writer.bell);
-	close(pair->reader.bell);
+	close(pair->writer.wake_fd);
+	close(pair->reader.wake_fd);
 	free(pair);
 }
 
-static bool rung(struct side *side)
+static bool signalled(struct side *side)
 {
-	struct pollfd bell = { .fd = side->bell, .events = POLLIN };
-	bool is = poll(&bell, 1, 0) == 1;
+	struct pollfd wake_fd = { .fd = side->wake_fd, .events = POLLIN };
+	bool is = poll(&wake_fd, 1, 0) == 1;
 
 	if (is)
-		pipe_answer(&side->sleeper, side->bell);
+		pipe_clear_wakeup(&side->sleeper, side->wake_fd);
 	return is;
 }
 
 static void sleep_on(struct side *side)
 {
-	struct pollfd bell = { .fd = side->bell, .events = POLLIN };
+	struct pollfd wake_fd = { .fd = side->wake_fd, .events = POLLIN };
 
-	assert(poll(&bell, 1, PATIENCE_MS) == 1);
-	pipe_answer(&side->sleeper, side->bell);
+	assert(poll(&wake_fd, 1, PATIENCE_MS) == 1);
+	pipe_clear_wakeup(&side->sleeper, side->wake_fd);
 }
 
 static unsigned char byte_at(uint64_t number)
@@ -111,7 +111,7 @@ static void *write_all(void *arg)
 		assert(put >= 0 && put <= (long)length);
 		at += (uint64_t)put;
 		pipe_sleeps(&pair->writer.sleeper, PIPE_LEADER);
-		if (put < (long)length && !pipe_has_room(&pair->out))
+		if (put < (long)length && !pipe_is_writable(&pair->out))
 			sleep_on(&pair->writer);
 		pipe_awake(&pair->writer.sleeper, PIPE_LEADER);
 	}
@@ -154,29 +154,29 @@ static void who_sleeps_is_rung_once_and_who_is_awake_is_not(void **state)
 {
 	struct pair *pair = pair_new();
 	char bytes[8];
-	uint64_t rings;
+	uint64_t wakeups;
 	struct error err;
 
 	(void)state;
 	assert_int_equal(write_bytes(&pair->out, "a", 1), 1);
-	assert_false(rung(&pair->reader));
+	assert_false(signalled(&pair->reader));
 	assert_int_equal(pipe_read(&pair->in, bytes, 8, &err), 1);
 	pipe_sleeps(&pair->reader.sleeper, PIPE_LEADER);
 	assert_false(pipe_has_input(&pair->in));
 	assert_int_equal(write_bytes(&pair->out, "bc", 2), 2);
 	assert_int_equal(write_bytes(&pair->out, "d", 1), 1);
-	assert_int_equal(read(pair->reader.bell, &rings, sizeof(rings)), sizeof(rings));
-	assert_int_equal(rings, 1);
+	assert_int_equal(read(pair->reader.wake_fd, &wakeups, sizeof(wakeups)), sizeof(wakeups));
+	assert_int_equal(wakeups, 1);
 	assert_true(pipe_has_input(&pair->in));
 	assert_int_equal(pipe_read(&pair->in, bytes, 8, &err), 3);
 	assert_memory_equal(bytes, "bcd", 3);
 	assert_int_equal(pipe_read(&pair->in, bytes, 8, &err), 0);
-	pipe_answer(&pair->reader.sleeper, pair->reader.bell);
+	pipe_clear_wakeup(&pair->reader.sleeper, pair->reader.wake_fd);
 	assert_int_equal(write_bytes(&pair->out, "e", 1), 1);
-	assert_true(rung(&pair->reader)); /* the other thread of the rank may still sleep */
+	assert_true(signalled(&pair->reader)); /* the other thread of the rank may still sleep */
 	pipe_awake(&pair->reader.sleeper, PIPE_LEADER);
 	assert_int_equal(write_bytes(&pair->out, "f", 1), 1);
-	assert_false(rung(&pair->reader));
+	assert_false(signalled(&pair->reader));
 	pair_free(pair);
 }
 
@@ -190,13 +190,13 @@ static void a_writer_that_waits_is_rung_when_there_is_room_worth_it(void **state
 	assert_int_equal(write_bytes(&pair->out, bytes, PIPE_BYTES + 1), PIPE_BYTES);
 	pipe_sleeps(&pair->writer.sleeper, PIPE_LEADER);
 	assert_int_equal(write_bytes(&pair->out, bytes, 1), 0);
-	assert_false(pipe_has_room(&pair->out));
+	assert_false(pipe_is_writable(&pair->out));
 	assert_int_equal(pipe_read(&pair->in, bytes, 100, &err), 100);
-	assert_false(rung(&pair->writer));
-	assert_false(pipe_has_room(&pair->out));
+	assert_false(signalled(&pair->writer));
+	assert_false(pipe_is_writable(&pair->out));
 	assert_int_equal(pipe_read(&pair->in, bytes, PIPE_BYTES, &err), PIPE_BYTES - 100);
-	assert_true(rung(&pair->writer));
-	assert_true(pipe_has_room(&pair->out));
+	assert_true(signalled(&pair->writer));
+	assert_true(pipe_is_writable(&pair->out));
 	free(bytes);
 	pair_free(pair);
 }

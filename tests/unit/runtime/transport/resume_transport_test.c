@@ -205,7 +205,7 @@ static void messages_arrive_whole_and_in_order_however_often_connections_break(v
 /* Between the hosts of two ranks that do not reach each other. What a relay holds is lost when it
  * is cut, though both kernels have confirmed it. */
 struct relays {
-	struct net_detours detours;
+	struct net_relay relay_service;
 	_Atomic uint16_t ports[2 * NET_STREAMS_MAX];
 	uint16_t to;
 	atomic_int cuts; /* still to come */
@@ -304,11 +304,11 @@ static void bytes_that_a_relay_has_lost_are_sent_again(void **state)
 	memcpy(seen, c.peers, sizeof(seen));
 	relays.to = seen[0].port;
 	seen[0].port = ntohs(closed.sin_port);
-	relays.detours =
-		(struct net_detours){ .ask = relay_ask, .arg = &relays, .ports = relays.ports };
+	relays.relay_service =
+		(struct net_relay){ .ask = relay_ask, .arg = &relays, .ports = relays.ports };
 	c.env[0].silence_s = c.env[1].silence_s = 60;
 	c.env[1].peers = seen;
-	c.env[1].detours = &relays.detours;
+	c.env[1].relay_service = &relays.relay_service;
 	cluster_start(&c, talk, &nobody);
 	cluster_release(&c);
 	close(reserved);

@@ -29,7 +29,7 @@ struct rogue {
 /* False if the time was up before the rank had heard of us. */
 static bool rogue_tries(struct rogue *rogue, const char *spec, double timeout_s)
 {
-	enum handshake_result result = HANDSHAKE_GOES_ON;
+	enum handshake_result result = HANDSHAKE_PENDING;
 	struct cluster *c = &rogue->cluster;
 	struct error err;
 	sigset_t pipe;
@@ -54,7 +54,7 @@ static bool rogue_tries(struct rogue *rogue, const char *spec, double timeout_s)
 	assert_int_equal(pthread_create(&rogue->opener.thread, NULL, opener_thread, &rogue->opener),
 			 0);
 	pthread_sigmask(SIG_BLOCK, &pipe, NULL);
-	while (result == HANDSHAKE_GOES_ON) {
+	while (result == HANDSHAKE_PENDING) {
 		struct pollfd wait = { .fd = rogue->handshake->stream.fd,
 				       .events = rogue->handshake->events };
 

@@ -51,14 +51,14 @@ static void open_staggered(struct cluster *c, struct opener *openers)
 static void race(const char *spec)
 {
 	static _Atomic bool reported[WORLD];
-	const struct net_detours detours = { .report = ignore_report, .reported = reported };
+	const struct net_relay relay_service = { .report = ignore_report, .reported = reported };
 	struct cluster c = { .spec = spec, .world = WORLD };
 	struct opener openers[WORLD];
 
 	cluster_prepare(&c);
 	for (int rank = 0; rank < WORLD; rank++) {
 		c.peers[rank].public_address = c.peers[rank].address;
-		c.env[rank].detours = &detours;
+		c.env[rank].relay_service = &relay_service;
 		c.env[rank].silence_s = 60;
 	}
 	open_staggered(&c, openers);

@@ -51,12 +51,13 @@ static void places_body(int rank, struct net *net, void *arg)
 		for (int peer = 0; peer < net_world(net); peer++)
 			assert((peer >= first && peer < first + count) ==
 			       (shared->places[peer] >= 0));
-		assert(shared->bytes[(size_t)(rank - first) * NET_PLACE_BYTES] == 0);
-		shared->bytes[(size_t)(rank - first) * NET_PLACE_BYTES] = (unsigned char)(rank + 1);
+		assert(shared->bytes[(size_t)(rank - first) * NET_REGION_BYTES] == 0);
+		shared->bytes[(size_t)(rank - first) * NET_REGION_BYTES] =
+			(unsigned char)(rank + 1);
 	}
 	exchange_all(net);
 	for (int peer = first; shared && peer < first + count; peer++)
-		assert(shared->bytes[(size_t)(peer - first) * NET_PLACE_BYTES] == peer + 1);
+		assert(shared->bytes[(size_t)(peer - first) * NET_REGION_BYTES] == peer + 1);
 	exchange_all(net);
 }
 
