@@ -59,13 +59,23 @@ void watch_fail(struct watch *w);
 void watch_fail_here(struct watch *w, const struct error *why);
 /* Records an invalid message from a worker as its failure. */
 void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why);
+/* Queue frames, or an empty message, for all workers that are still in the view. */
+void watch_send_all(struct watch *w, const struct buf *frames);
 void watch_broadcast(struct watch *w, enum control_type type);
-/* Sends more of the checkpoint being restored, if any, and then START. */
-void watch_restore(struct watch *w);
 /* After a rank is lost, finalizes the metrics of the steps that the survivors retained. */
 void watch_settle(struct watch *w);
 /* Handles a message from a worker. */
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err);
+
+/* Startup (watch_start.c): handlers for HELLO, LISTENING and READY. */
+int watch_take_hello(struct watch *w, struct channel *channel, const struct control_frame *frame,
+		     struct error *err);
+int watch_take_listening(struct watch *w, struct channel *channel, struct rank_state *state,
+			 const struct control_frame *frame, struct error *err);
+int watch_take_ready(struct watch *w, struct rank_state *state, const struct control_frame *frame,
+		     struct error *err);
+/* Sends more of the checkpoint being restored, if any, and then START. */
+void watch_restore(struct watch *w);
 
 #endif

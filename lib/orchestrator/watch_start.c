@@ -1,0 +1,189 @@
+/* Brings up the workers: hello, plan, address exchange, checkpoint restore and START. */
+#include "lib/orchestrator/watch.h"
+
+#include <stdlib.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/restore.h"
+#include "lib/orchestrator/supervise.h"
+#include "lib/rundir/collect.h"
+#include "lib/rundir/programs.h"
+#include "lib/rundir/progress.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+
+enum { MANY_CORES = 4 }; /* core count from which users expect several workers */
+
+/* A channel other than `except` that has sent its hello; if there is none, `except`. Until kernels
+ * differ, one stands for all. */
+static const struct channel *reported(const struct watch *w, const struct channel *except)
+{
+	for (size_t i = 0; i < w->s->count; i++)
+		if (&w->s->channels[i] != except && w->s->channels[i].hello.kernel)
+			return &w->s->channels[i];
+	return except;
+}
+
+int watch_take_hello(struct watch *w, struct channel *channel, const struct control_frame *frame,
+		     struct error *err)
+{
+	struct control_plan plan = { 0 };
+
+	if (channel->hello.digest)
+		return error_set(err, "received a duplicate hello message");
+	if (control_get_hello(&channel->hello, frame, err) < 0)
+		return -1;
+	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
+	plan.patience_s = channel->host->patience_s;
+	if (channel_check_program(channel, plan.cache_dir, err) < 0) {
+		memory_wipe(plan.key, sizeof(plan.key));
+		return -1;
+	}
+	if (!w->kernels_differ)
+		w->kernels_differ = channel_compare(reported(w, channel), channel);
+	control_put_plan(&channel->out, &plan);
+	memory_wipe(plan.key, sizeof(plan.key));
+	channel->left = false;
+	return 0;
+}
+
+/* Logs that multi-core hosts without a `slots` setting run only one worker. */
+static void report_slots(const struct watch *w)
+{
+	const struct channel *first = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < w->s->count; i++) {
+		const struct channel *channel = &w->s->channels[i];
+
+		if (!channel->host->one_slot || channel->hello.cores < MANY_CORES)
+			continue;
+		first = first ? first : channel;
+		count++;
+	}
+	if (count == 1)
+		log_info("'%s' has %u cores and no `slots` setting; running one worker that uses "
+			 "all cores",
+			 first->host->name, first->hello.cores);
+	else if (count > 1)
+		log_info("'%s' (%u cores) and %zu more hosts have no `slots` setting; running one "
+			 "worker per host, using all cores",
+			 first->host->name, first->hello.cores, count - 1);
+}
+
+static void send_peers(struct watch *w)
+{
+	struct control_address *peers = xcalloc(w->s->world, sizeof(*peers));
+	struct buf frame = { 0 };
+
+	for (uint32_t i = 0; i < w->s->world; i++)
+		peers[i] = w->rank_states[i].address; /* borrowed */
+	control_put_peers(&frame, peers, w->s->world);
+	watch_send_all(w, &frame);
+	buf_release(&frame);
+	free(peers);
+}
+
+int watch_take_listening(struct watch *w, struct channel *channel, struct rank_state *state,
+			 const struct control_frame *frame, struct error *err)
+{
+	if (state->listening)
+		return error_set(err, "rank %u reported its address twice", frame->rank);
+	if (control_get_address(&state->address, frame, err) < 0)
+		return -1;
+	free(state->address.host);
+	state->address.host = xstrdup(channel->host->name);
+	state->listening = true;
+	log_debug("rank %u on '%s', pid %u, listens on %s port %u", frame->rank,
+		  state->address.host, channel->hello.pid, state->address.address,
+		  state->address.port);
+	if (++w->listening == w->s->world) {
+		report_slots(w);
+		send_peers(w);
+	}
+	return 0;
+}
+
+static void start_ranks(struct watch *w)
+{
+	struct error err;
+
+	if (w->s->programs && programs_begin(w->s->programs, w->s->world, &err) < 0) {
+		watch_fail_here(w, &err);
+		return;
+	}
+	w->started = true;
+	w->saved = clock_now();
+	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;
+	watch_broadcast(w, CONTROL_START);
+	if (w->s->elastic && w->s->progress)
+		w->s->elastic->begun(w->s->elastic->arg,
+				     progress_totals(w->s->progress).parameters == 0);
+	if (!w->s->begun)
+		return;
+	for (size_t i = 0; i < w->s->count; i++)
+		channel_push(&w->s->channels[i]);
+	heartbeat_away(w->s->heartbeat); /* the disk may be slow */
+	w->s->begun(w->s->begun_arg);
+	heartbeat_back(w->s->heartbeat);
+}
+
+void watch_restore(struct watch *w)
+{
+	struct error err;
+	int status;
+
+	if (!w->restore || w->broken)
+		return;
+	status = restore_send(w->restore, &err);
+	if (status == 0)
+		return;
+	restore_free(w->restore);
+	w->restore = NULL;
+	if (status < 0)
+		watch_fail_here(w, &err);
+	else
+		start_ranks(w);
+}
+
+static void begin_training(struct watch *w, const struct control_ready *ready)
+{
+	log_warn_lines(ready->notes);
+	w->s->collect->likeness.steps_per_epoch = ready->steps_per_epoch;
+	w->s->collect->likeness.samples = ready->samples;
+	w->asynchronous = ready->asynchronous;
+	progress_begin(w->s->progress, ready);
+}
+
+int watch_take_ready(struct watch *w, struct rank_state *state, const struct control_frame *frame,
+		     struct error *err)
+{
+	struct control_ready ready;
+
+	if (state->ready || control_get_ready(&ready, frame, err) < 0)
+		return state->ready ? error_set(err, "rank %u reported ready twice", frame->rank)
+				    : -1;
+	state->ready = true;
+	if (w->s->progress)
+		progress_rank(w->s->progress, frame->rank, &ready);
+	if (++w->ready == w->s->world) {
+		if (w->s->progress)
+			begin_training(w, &ready);
+		if (w->s->restore_dir)
+			w->restore =
+				restore_new(&(struct restore_env){ .channels = w->s->channels,
+								   .count = w->s->count,
+								   .world = w->s->world,
+								   .heartbeat = w->s->heartbeat,
+								   .dir = w->s->restore_dir,
+								   .manifest = w->s->restore });
+		else
+			start_ranks(w);
+	}
+	control_ready_release(&ready);
+	return 0;
+}
