@@ -1,4 +1,4 @@
-/* Hosts that a batch system has given to the job that we run in. */
+/* Discovers the hosts that a batch scheduler has allocated to the current job. */
 #include "lib/hosts/allocation.h"
 
 #include <stdbool.h>

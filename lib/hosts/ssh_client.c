@@ -1,4 +1,4 @@
-/* The user's own ssh program, which knows the settings for a host. */
+/* Queries the user's OpenSSH client for a host's settings. */
 #include "lib/hosts/ssh_client.h"
 
 #include <pwd.h>

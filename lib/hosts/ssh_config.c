@@ -1,5 +1,4 @@
-/* Settings that the SSH configuration has for a host, with the keys of a hosts file; see
- * ssh_config(5). */
+/* Converts a host's SSH configuration to hosts file settings; see ssh_config(5). */
 #include "lib/hosts/ssh_config.h"
 
 #include <ctype.h>

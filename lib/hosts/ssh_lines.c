@@ -1,5 +1,4 @@
-/* Lines of the user's SSH configuration, those of included files in their place; see
- * ssh_config(5). */
+/* The lines of the user's SSH configuration, with Include files expanded; see ssh_config(5). */
 #include "lib/hosts/ssh_lines.h"
 
 #include <glob.h>

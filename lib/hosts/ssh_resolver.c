@@ -1,4 +1,4 @@
-/* Settings that the SSH configuration has for the hosts of a file. */
+/* Resolves the SSH configuration for the hosts of a file. */
 #include "lib/hosts/ssh_resolver.h"
 
 #include <ctype.h>

@@ -1,4 +1,4 @@
-/* Workers on a host that its owner needs. */
+/* Evicts workers from a host that its owner has reclaimed. */
 #include "lib/orchestrator/eviction.h"
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* Early end of a run: on request, by signal or at a time limit, with its deadline. */
+/* Stops a run early, on request, on a signal or at a time limit, and enforces the grace period. */
 #include "lib/orchestrator/halt.h"
 
 #include <math.h>

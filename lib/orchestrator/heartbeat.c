@@ -1,5 +1,5 @@
-/* Exchanges heartbeats with the workers and serves control clients, also while the main thread
- * waits for a disk or a host. */
+/* Exchanges heartbeats with the workers and serves control clients, even while the main thread is
+ * blocked on a disk or a host. */
 #include "lib/orchestrator/heartbeat.h"
 
 #include <pthread.h>

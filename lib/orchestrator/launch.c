@@ -1,5 +1,5 @@
-/* Launches a run: connects to hosts, provisions them, starts a worker per slot, and supervises them
- * to the end. */
+/* Launches a run: connects to the hosts, provisions them, starts one worker per slot, and
+ * supervises the workers until they exit. */
 #define _GNU_SOURCE /* pipe2 */
 #include "lib/orchestrator/launch.h"
 

@@ -1,4 +1,4 @@
-/* Decides how long a host is waited for whose link is down. */
+/* Decides how long to wait for a host whose link is down. */
 #include "lib/orchestrator/outage.h"
 
 #include "lib/system/sock.h"

@@ -1,4 +1,4 @@
-/* Describes the cause of a worker's end. */
+/* Explains why a worker died. */
 #define _GNU_SOURCE /* sigabbrev_np */
 #include "lib/orchestrator/postmortem.h"
 

@@ -1,4 +1,4 @@
-/* Writes a checkpoint from the state that workers have kept between two views. */
+/* Writes a checkpoint from the state that workers retain between two views. */
 #include "lib/orchestrator/rescue.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Status of a run as members of a JSON object. */
+/* Formats the status of a run as JSON, with the same fields during and after the run. */
 #include "lib/orchestrator/status.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
-/* Workers that have left a view of a run and wait for the next one. */
+/* Workers that have left a view of a run (see lib/protocol/view.h) and are waiting for the next,
+ * with the connections to their hosts. */
 #include "lib/orchestrator/survivors.h"
 
 #include <signal.h>

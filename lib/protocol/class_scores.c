@@ -1,4 +1,4 @@
-/* Correct and wrong predictions of each class. */
+/* Per-class prediction counts and their metrics: precision, recall, F1 and ROC AUC. */
 #include "lib/protocol/class_scores.h"
 
 #include <assert.h>

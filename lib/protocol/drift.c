@@ -1,4 +1,4 @@
-/* Staleness, participation and consensus distance of asynchronous ranks. */
+/* Staleness, participation and consensus distance, for asynchronous and partial averaging. */
 #include "lib/protocol/drift.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
-/* Plan for workers: the communication plan, its links, and the host of each rank. */
+/* The communication plan, link measurements and rank placement, sent to workers as JSON in struct
+ * control_plan. */
 #include "lib/protocol/rank_plan.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Files of a directory on their way to another host. */
+/* Archive format for uploading a directory. */
 #include "lib/protocol/snapshot.h"
 
 #include <stdbool.h>

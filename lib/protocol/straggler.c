@@ -1,4 +1,4 @@
-/* Finds the straggler that other ranks wait for. */
+/* Identifies and logs the straggler that other ranks are waiting for, from their status reports. */
 #include "lib/protocol/straggler.h"
 
 #include "lib/base/buf.h"

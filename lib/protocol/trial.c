@@ -1,4 +1,4 @@
-/* Estimates the transfer time of a checkpoint from a worker to the orchestrator. */
+/* Estimates how long a checkpoint will take to reach the orchestrator. */
 #include "lib/protocol/trial.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Addresses of hosts that only the orchestrator knows: those at which SSH reaches them. */
+/* Resolves the addresses at which SSH reaches the hosts, as hints for the workers. */
 #include "lib/provision/addresses.h"
 
 #include "lib/base/error.h"

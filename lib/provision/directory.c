@@ -1,4 +1,4 @@
-/* Files of a user's directory that belong to its program: without what .gitignore names. */
+/* Lists the files in a program's directory, honouring .gitignore. */
 #define _DEFAULT_SOURCE /* DT_DIR */
 #include "lib/provision/directory.h"
 

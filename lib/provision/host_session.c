@@ -1,4 +1,4 @@
-/* A host during a run: its SSH session, its cache directory, the programs started there. */
+/* A host's state during a run: its SSH session, cache directory and remote processes. */
 #define _DEFAULT_SOURCE /* strsep */
 #include "lib/provision/host_session.h"
 

@@ -1,4 +1,4 @@
-/* Patterns of .gitignore files, for directories that are in no git repository. */
+/* Matches .gitignore patterns, for directories outside a git repository. */
 #include "lib/provision/ignore.h"
 
 #include <fnmatch.h>

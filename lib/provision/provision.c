@@ -1,4 +1,4 @@
-/* The files that a run needs on its hosts, and the query for those that a host has already. */
+/* Collects the files that a run needs, and queries which of them a host already has. */
 #include "lib/provision/provision.h"
 
 #include <errno.h>

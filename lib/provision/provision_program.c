@@ -1,4 +1,5 @@
-/* The builds of this release that hosts may get. */
+/* The dstrain binaries that can be uploaded to hosts: the running binary, and static builds of the
+ * same sources, which need no C library. */
 #include "lib/provision/provision_program.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
-/* Connects to a lost host in the background until it answers. */
+/* Reconnects to a lost host in the background and uploads its missing files, so that the host can
+ * rejoin a run quickly. */
 #include "lib/provision/reconnect.h"
 
 #include <pthread.h>

@@ -1,4 +1,4 @@
-/* The hosts that have all files of a run. */
+/* Tracks the hosts that have all of a run's files, from which a joining host can fetch them. */
 #include "lib/provision/upload_sources.h"
 
 #include <pthread.h>

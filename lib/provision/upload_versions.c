@@ -1,4 +1,4 @@
-/* Earlier versions of data files in a host's cache. */
+/* Handles older versions of data files in a host's cache. */
 #define _GNU_SOURCE /* F_OFD_SETLK */
 #include "lib/provision/upload_versions.h"
 

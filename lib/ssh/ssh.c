@@ -1,4 +1,4 @@
-/* One SSH session to a host: connecting and closing, with libssh2 or the user's ssh program. */
+/* An SSH session to a host, or its srun or mpirun equivalent. */
 #include "lib/ssh/ssh.h"
 
 #include <errno.h>

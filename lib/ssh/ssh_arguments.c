@@ -1,4 +1,4 @@
-/* Arguments of the user's ssh program for a host. */
+/* Builds the OpenSSH command line for a host. */
 #include "lib/ssh/ssh_arguments.h"
 
 #include <math.h>

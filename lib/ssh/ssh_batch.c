@@ -1,4 +1,4 @@
-/* Commands on a host of the batch job that we run in, started by srun or mpirun in place of SSH. */
+/* Runs commands on a host of the current batch job with srun or mpirun instead of SSH. */
 #include "lib/ssh/ssh_batch.h"
 
 #include <netdb.h>

@@ -1,5 +1,5 @@
-/* A connection through the user's own ssh program: one process holds it, and each command is
- * another one that uses it (ControlMaster in ssh_config(5)). */
+/* A multiplexed connection through the user's OpenSSH client, which supports what libssh2 does not:
+ * certificates, security keys, Kerberos, proxy commands and newer features. */
 #include "lib/ssh/ssh_master.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Messages from each member of a group to the others, with lengths that only the senders know. */
+/* Pipelined all-to-all exchange of variable-length messages. */
 #include "runtime/coll/coll_round.h"
 
 #include <stdbool.h>

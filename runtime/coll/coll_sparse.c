@@ -1,4 +1,5 @@
-/* Allreduce of sparse vectors, by messages of variable length. */
+/* Allreduce of sparse vectors, after Renggli et al., "SparCML: high-performance sparse
+ * communication for machine learning", SC 2019. */
 #include "runtime/coll/coll_sparse.h"
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* Bytes that a rank sends in a collective on floats, from the arithmetic of its algorithm. */
+/* Computes the bytes that a rank sends in a collective on floats, without running it. */
 #include "runtime/coll/coll_volume.h"
 
 #include "lib/base/slice.h"

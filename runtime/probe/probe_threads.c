@@ -1,4 +1,4 @@
-/* This rank's ends of the flows and pings of a measurement step, each on its own thread. */
+/* Runs this rank's endpoints of the flows and pings in a measurement step. */
 #include "runtime/probe/probe_threads.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Measures how long messages queue on the way from each peer. */
+/* Measures the queueing delay of messages from each peer, to identify slow links. */
 #include "runtime/transport/queue_delay.h"
 
 #include <math.h>

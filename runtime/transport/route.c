@@ -1,4 +1,4 @@
-/* The connections of a rank to one peer: which side dials, at which address, and until when. */
+/* Connection policy for one peer: which side dials, at which address, and for how long. */
 #include "runtime/transport/route.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Shared memory of the ranks of a host: a memfd, which needs no file system. */
+/* Shared memory of the ranks of a host: one region per rank, and one pipe per ordered pair. */
 #define _GNU_SOURCE /* memfd_create, F_ADD_SEALS */
 #include "runtime/transport/segment.h"
 

@@ -1,5 +1,5 @@
-/* Bytes of one connection, in both directions: through TLS, or plain after an authenticated
- * handshake, or through shared memory. */
+/* A bidirectional byte stream over TLS, over plain TCP after an authenticated handshake, or over
+ * shared memory, in which case the socket only signals the end. */
 #define _GNU_SOURCE /* POLLRDHUP */
 #include "runtime/transport/stream.h"
 

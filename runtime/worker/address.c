@@ -1,4 +1,4 @@
-/* Chooses the address that this host listens on, and the one at which NAT forwards to it. */
+/* Chooses this host's listening address, and its public address if it is behind NAT. */
 #define _DEFAULT_SOURCE /* getifaddrs */
 #include "runtime/worker/address.h"
 

@@ -1,4 +1,4 @@
-/* A worker's input from its orchestrator, and its reaction when that ends or falls silent. */
+/* Reads a worker's input from the orchestrator, and decides what to do on EOF or a timeout. */
 #include "runtime/worker/contact.h"
 
 #include <errno.h>

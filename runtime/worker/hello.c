@@ -1,4 +1,4 @@
-/* The first message of a worker: its program and its machine. */
+/* Sends a worker's first message, which describes its binary and its machine. */
 #define _DEFAULT_SOURCE /* sysconf(_SC_NPROCESSORS_ONLN) */
 #include "runtime/worker/hello.h"
 

@@ -1,4 +1,4 @@
-/* Watches for the owner of this machine. */
+/* Detects when the owner is using this machine (lib/config/owner.h). */
 #include "runtime/worker/owner_watch.h"
 
 #include <ctype.h>

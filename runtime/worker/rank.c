@@ -1,4 +1,4 @@
-/* Life of a rank in a worker process: build, connect, restore, train, end. */
+/* Lifecycle of a rank in a worker process: build, connect, restore, train, finish. */
 #include "runtime/worker/rank.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Takes a worker from one view to the next. */
+/* Moves a worker from one view to the next. */
 #include "runtime/worker/reexec.h"
 
 #include <errno.h>

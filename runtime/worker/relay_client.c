@@ -1,4 +1,4 @@
-/* A rank's requests for the orchestrator's help with peers that it cannot dial. */
+/* Requests relays from the orchestrator for peers that a rank cannot reach directly. */
 #include "runtime/worker/relay_client.h"
 
 #include "lib/base/buf.h"

@@ -1,4 +1,5 @@
-/* Temporary copies of the programs that a local command names, from the run's snapshot. */
+/* Temporary snapshot copies of programs named in a local command, such as shell scripts, that have
+ * changed since the snapshot. */
 #include "runtime/worker/stand_in.h"
 
 #include <errno.h>
