@@ -133,14 +133,14 @@ def cost_of(runs, scheme, at, model):
 def tables(results, args):
     for problem in args.problems:
         runs = {r["scheme"]: r for r in results.of(part="cost", problem=problem, quick=args.quick)}
-        rows = [["scheme", "bytes a message", *(f"{model}, {target:g}" for target in TARGETS for model in COSTS),
-                 *(f"steps, {target:g}" for target in TARGETS)]]
+        rows = [["scheme", "bytes per message", *(f"{model}, {target:.1%}" for target in TARGETS for model in COSTS),
+                 *(f"steps, {target:.1%}" for target in TARGETS)]]
         for scheme, run in runs.items():
             costs = [cost_of(runs, scheme, at, model) for at in range(len(TARGETS)) for model in COSTS]
             rows.append([scheme, f"{run['size']:.0f}", *("" if cost == math.inf else f"{cost / 1e3:.1f}" for cost in costs),
                          *(found["steps"] if found else "" for found in run["reached"])])
         if len(rows) > 1:
-            show(f"{problem}: kilobytes that the messages of a rank cost, until so much of the loss is left", rows)
+            show(f"{problem}: message cost per rank to reach each target, in kB", rows)
             print()
             verdict(runs)
 
@@ -153,7 +153,7 @@ def verdict(runs):
             for variant in VARIANTS:
                 ours = cost_of(runs, f"{variant}-{model}", at, model)
                 if ours < math.inf > best:
-                    print(f"{target:g}, {model}: {variant} costs {ours / best - 1:+.0%} beside the best fixed number, "
-                          f"{fixed}, and 1/{full / ours:.1f} of the full gradient")
+                    print(f"- {target:.1%}, {model}: {variant} costs {ours / best - 1:+.0%} compared with the best fixed count "
+                          f"({fixed}), and 1/{full / ours:.1f} as much as the full gradient.")
                 else:
-                    print(f"{target:g}, {model}: {variant} or all fixed numbers never got there")
+                    print(f"- {target:.1%}, {model}: {variant if ours == math.inf else 'every fixed count'} missed the target.")

@@ -137,7 +137,7 @@ class Row:
 
     def cells(self, plain):
         if len(self.finished) < len(self.runs):
-            return [self.scheme, f"grew for ever in {len(self.runs) - len(self.finished)} of {len(self.runs)}",
+            return [self.scheme, f"diverged in {len(self.runs) - len(self.finished)} of {len(self.runs)}",
                     len(self.runs), "", "", "", ""]
         all_of = [r["accuracy"] for r in self.finished]
         return [self.scheme, f"{self.accuracy:.2%} ({min(all_of):.2%} to {max(all_of):.2%})",
@@ -154,8 +154,8 @@ def verdict(rows, suffix):
     if not dq or not dq.finished:
         return
     for row in sorted(fixed, key=lambda row: row.bits)[:1] + [row for row in rivals if row.finished]:
-        print(f"dq_sgd{suffix}: {-100 * dq.lost(plain):+.2f} points with {dq.bits / row.bits - 1:+.0%} bits beside {row.scheme}, "
-              f"which has {-100 * row.lost(plain):+.2f} points")
+        print(f"- dq_sgd{suffix} changes accuracy by {-100 * dq.lost(plain):+.2f} points and {row.scheme} by {-100 * row.lost(plain):+.2f}; "
+              f"dq_sgd{suffix} differs in bits sent by {dq.bits / row.bits - 1:+.0%}.")
 
 
 def tables(results, args):
@@ -167,10 +167,10 @@ def tables(results, args):
             continue
         plain = rows["none"]
         norms = plain.finished[0]["norms"]
-        show(f"{task}: {RANKS} ranks, {plain.finished[0]['steps']} steps; norm of the gradient "
-             f"{max(norms):.2f} at most, {norms[-1]:.2f} in the end",
-             [["scheme", "accuracy, mean (least to most)", "seeds", "points beside none", "bits per coordinate", "32 / bits",
-               "fewer bytes"], *(row.cells(plain) for row in rows.values())])
+        show(f"{task}: {RANKS} ranks, {plain.finished[0]['steps']} steps; gradient norm "
+             f"{max(norms):.2f} at its peak and {norms[-1]:.2f} at the end",
+             [["scheme", "mean accuracy (range)", "seeds", "change, points", "bits per coordinate", "compression ratio",
+               "traffic reduction"], *(row.cells(plain) for row in rows.values())])
         print()
         for suffix in ("-l2", ""):
             verdict(rows, suffix)

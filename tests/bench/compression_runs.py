@@ -78,6 +78,12 @@ def train(path, ranks, run_dir, enough):
     return 0 if stopped else process.returncode, said
 
 
+def diverged(run_dir):
+    """Whether a run failed on a non-finite value. The result has no key for this, so a test checks the wording."""
+    path = pathlib.Path(run_dir, "result.json")
+    return path.exists() and "finite" in json.loads(path.read_text(encoding="utf-8")).get("error", "")
+
+
 @contextlib.contextmanager
 def trained(recipe, ranks, enough=lambda records: False):
     """The directory of a run that has ended; None if its numbers grew for ever."""
@@ -86,7 +92,7 @@ def trained(recipe, ranks, enough=lambda records: False):
         with open(path, "w", encoding="ascii") as out:
             json.dump(recipe, out)
         status, said = train(path, ranks, run_dir, enough)
-        if status and "not finite" not in said:
+        if status and not diverged(run_dir):
             sys.exit(f"compression: {said}")
         yield None if status else pathlib.Path(run_dir)
 
@@ -120,7 +126,7 @@ def first_pictures(folder, count, label=lambda number: number, part="train"):
 
 def show(title, rows):
     """A table in Markdown; the first row are its heads."""
-    print(f"\n{title}\n")
+    print(f"\n{title}:\n")
     for i, row in enumerate(rows):
         print("| " + " | ".join(map(str, row)) + " |")
         if i == 0:

@@ -131,8 +131,8 @@ def row(results, nic, strategy, scheme, plain, quick):
     reached = full and ds_sync.reached(full["evals"])
     return [strategy, scheme, f"{1e3 * timed['step_s']:.1f}",
             f"{1e3 * timed['bytes'] * 8 / (nic * 1e6 * ds_sync.PAYLOAD):.1f}", f"{timed['bytes'] / 1e3:.1f}",
-            f"{steps:.0f}" if steps else "never" if curve else "", f"{curve['evals'][-1][1]:.1%}" if curve else "",
-            f"~{seconds:.1f}" if seconds else "", f"{reached[1]:.1f}" if reached else "",
+            f"{steps:.0f}" if steps else "not reached" if curve else "", f"{curve['evals'][-1][1]:.1%}" if curve else "",
+            f"{seconds:.1f}" if seconds else "", f"{reached[1]:.1f}" if reached else "",
             f"{plain / seconds:.1f}" if seconds and plain else ""]
 
 
@@ -144,9 +144,9 @@ def tables(results, args):
         plain = times.get(("ring", "none"))
         if not both:
             continue
-        show(f"{HOSTS} hosts with {nic:g} Mbit/s, to {ds_sync.TARGET:.0%}",
-             [["", "scheme", "ms a step", "ms that its bytes take", "KB a rank sends", "steps there", "last accuracy",
-               "seconds: steps x step", "seconds of a run", "times ring, none"],
+        show(f"{HOSTS} hosts at {nic:g} Mbit/s, training to {ds_sync.TARGET:.0%} accuracy",
+             [["strategy", "scheme", "step time, ms", "transfer time, ms", "sent per rank, kB", "steps to target", "final accuracy",
+               "estimated time, s", "measured time, s", "estimated speedup"],
               *(row(results, nic, *pair, plain, args.quick) for pair in both)])
         verdict(times, plain)
 
@@ -156,7 +156,7 @@ def verdict(times, plain):
     theirs = {pair: seconds for pair, seconds in times.items() if pair[0] == "pytorch" and seconds}
     if ours and plain:
         best = min(ours, key=ours.get)
-        print(f"\nbest: {' '.join(best)}, {plain / ours[best]:.1f} times as fast as ring, none")
+        print(f"\nBy estimated time, {' with '.join(best)} is fastest: {plain / ours[best]:.1f} times as fast as an uncompressed ring.")
     if ours and theirs:
         peer = min(theirs, key=theirs.get)
-        print(f"and {theirs[peer] / ours[best]:.1f} times as fast as the best of PyTorch, {peer[1]}")
+        print(f"Its estimated speedup over PyTorch's best hook ({peer[1]}) is {theirs[peer] / ours[best]:.1f}.")

@@ -28,8 +28,8 @@ PROGRAMS = {
 
 
 def build():
-    subprocess.run(["tests/deps", "bench"], cwd=ROOT, check=True)
-    subprocess.run(["make", "-s", "all", "build/libdstrain.a"], cwd=ROOT, check=True)
+    subprocess.run(["tests/deps", "bench"], cwd=ROOT, check=True, stdout=sys.stderr)
+    subprocess.run(["make", "-s", "all", "build/libdstrain.a"], cwd=ROOT, check=True, stdout=sys.stderr)
     os.makedirs(BUILD, exist_ok=True)
     for name, command in PROGRAMS.items():
         program = os.path.join(BUILD, name)

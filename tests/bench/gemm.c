@@ -161,17 +161,18 @@ static void measure(const size_t *layer, int pass, struct thread_pool *pool, dou
 		best = fastest(way, &gemm, seconds / ROUNDS);
 		took[way] = i < WAYS || best < took[way] ? best : took[way];
 	}
-	printf("%4zu x %4zu x %4zu %-7s %7zu %8.1f %8.1f %6.2f", gemm.m, gemm.n, gemm.k,
+	printf("| %zu x %zu x %zu | %s | %zu | %.1f | %.1f | %.2f |", gemm.m, gemm.n, gemm.k,
 	       passes[pass], thread_pool_threads(pool), work / took[OURS], work / took[OPENBLAS],
 	       took[OPENBLAS] / took[OURS]);
 	if (took[IN_PARTS] > 0)
-		printf(" %8.1f", work / took[IN_PARTS]);
+		printf(" %.1f |", work / took[IN_PARTS]);
 	else
-		printf("        -");
+		printf(" - |");
 	if (most > 0)
-		printf(" %5.0f %%",
+		printf(" %.0f %% |\n",
 		       1e11 * work / took[OURS] / (most * (double)thread_pool_threads(pool)));
-	printf("\n");
+	else
+		printf(" - |\n");
 	fflush(stdout);
 	free(a);
 	free(b);
@@ -184,9 +185,11 @@ int main(int argc, char **argv)
 	double seconds = quick ? 0.05 : 0.2, most = peak();
 
 	openblas_takes(2048, 2048, 2048); /* loads it, which resets its threads */
-	printf("%s here, %s in OpenBLAS; %.1f GFLOP/s at most for each thread\n", cpu_kernel(),
-	       openblas_get_corename(), most * 1e-9);
-	printf("   m x    n x    k pass    threads dstrain OpenBLAS  ratio in parts of peak\n");
+	printf("GFLOP/s with dstrain's %s kernel and OpenBLAS's %s; the peak is %.1f per "
+	       "thread:\n\n",
+	       cpu_kernel(), openblas_get_corename(), most * 1e-9);
+	printf("| m x n x k | pass | threads | dstrain | OpenBLAS | speedup | OpenBLAS, tiled "
+	       "| share of peak |\n|---|---|---|---|---|---|---|---|\n");
 	for (size_t threads = 1; threads <= 2; threads++) {
 		struct thread_pool *pool = thread_pool_new(threads);
 

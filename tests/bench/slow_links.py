@@ -114,7 +114,7 @@ def cells(results, name, plain, args):
     took, period = (whole and whole[1]) or seconds, ROWS[name]["period"]
     told = timed and period and [timed["bytes"] * period / 1e3, 1e3 * seconds_of(timed["bytes"] * period, args),
                                  1e3 * timed["step_s"] * period]
-    return [name, *(map("{:.0f}".format, told) if told else [""] * 3), f"{there[0]:.0f}" if there else "never" if last else "",
+    return [name, *(map("{:.0f}".format, told) if told else [""] * 3), f"{there[0]:.0f}" if there else "not reached" if last else "",
             f"{last[0]:.1%}" if last else "", *([f"{there[1] / 1e6:.1f}", f"{seconds_of(there[1], args):.1f}"] if there else ["", ""]), f"{seconds:.1f}" if seconds else "",
             f"{whole[1]:.1f}" if whole else "", f"{plain / took:.1f}" if plain and took else ""]
 
@@ -122,7 +122,8 @@ def cells(results, name, plain, args):
 def tables(results, args):
     there = [name for name in ROWS if any(found(results, kind, name, args) for kind in KINDS)]
     plain = expected(results, "`bsp`, ring", args)
-    show(f"{HOSTS} hosts with {args.nic:g} Mbit/s, to {ds_sync.TARGET:.0%}",
-         [["strategy, steps of a round", "KB a rank sends in a round", "ms that these take", "ms a round", "steps there",
-           "last accuracy", "MB a rank sends until there", "seconds these take", "seconds: steps x step", "seconds of a run", "times `bsp`"],
+    show(f"{HOSTS} hosts at {args.nic:g} Mbit/s, training to {ds_sync.TARGET:.0%} accuracy",
+         [["strategy, period", "sent per rank and round, kB", "transfer time per round, ms", "round time, ms", "steps to target",
+           "final accuracy", "total sent per rank, MB", "total transfer time, s", "estimated time, s", "measured time, s",
+           "estimated speedup over `bsp`"],
           *(cells(results, name, plain, args) for name in there)])
