@@ -166,3 +166,98 @@ refuses() { # TEXT FLAGS...
 	grep -q "error: rank 1 on 'h2' was killed by SIGKILL" said
 	lab down pair
 }
+
+# Creates a repository with tests/bench/publish and one page, which has a block for each command.
+benchmark_page() { # COMMAND...
+	mkdir -p repo/tests/bench repo/man/benchmarks
+	cp "$REPO/tests/bench/publish" repo/tests/bench
+	echo 'all:' >repo/Makefile
+	printf '| size | time |\n|---|---|\n| 1 | 2\\3 |\n' >repo/table
+	page=repo/man/benchmarks/topic.md
+	printf 'Before.\n<!-- begin: %s -->\nold result\n<!-- end -->\nAfter.\n' "$@" >$page
+	cp $page original
+	git -C repo init -q
+	git -C repo add .
+	git -C repo -c user.name=test -c user.email=test@example.org commit -qm 'Add a page'
+}
+
+@test "publish replaces marked results, stamps them and keeps the prose" {
+	benchmark_page 'cat table' 'sed s/size/ranks/ table'
+	repo/tests/bench/publish topic
+	repo/tests/bench/publish # an updated page does not count as a change to the source code
+	run -0 cat $page
+	refute_output --partial 'old result'
+	refute_output --partial "$PWD"
+	assert_line '| size | time |'
+	assert_line '| ranks | time |'
+	assert_line --regexp "^Measured with .cat table. at commit $(git -C repo rev-parse --short HEAD) \([0-9-]{10}\)\. .+, [0-9]+ cores?; "
+	assert_equal "$(grep -cxF '| 1 | 2\3 |' $page)" 2
+	assert_equal "$(sed '/<!-- begin/,/<!-- end/d' $page)" "$(sed '/<!-- begin/,/<!-- end/d' original)"
+}
+
+@test "publish leaves a page unchanged after a failed or partial run" {
+	# shellcheck disable=SC2016 # expanded by publish
+	for command in 'cat table; exit 3' 'echo nothing' 'head -n 2 table' 'head -c -5 table' 'cat table $UNSET_NAME'; do
+		rm -rf repo
+		benchmark_page 'cat table' "$command"
+		run -1 repo/tests/bench/publish topic
+		assert_output --partial "topic.md is unchanged: '"
+		cmp original $page
+	done
+}
+
+@test "publish rejects unknown topics, uncommitted code and unbalanced markers" {
+	benchmark_page 'cat table' 'cat ./table'
+	run -2 repo/tests/bench/publish other
+	assert_output --partial "unknown topic 'other'; choose from topic"
+	echo '# changed' >>repo/Makefile
+	run -1 repo/tests/bench/publish topic
+	assert_output --partial 'uncommitted changes'
+	cmp original $page
+	git -C repo checkout -q Makefile
+	sed -i 4d $page original
+	run -1 repo/tests/bench/publish topic
+	assert_output --partial 'unbalanced'
+	cmp original $page
+}
+
+@test "publish does not reuse the saved results of an earlier run" {
+	# shellcheck disable=SC2016 # expanded by publish
+	benchmark_page 'cat table >>"$BENCH_RESULTS"; cat "$BENCH_RESULTS"'
+	echo '| stale | row |' >results
+	BENCH_RESULTS=$PWD/results repo/tests/bench/publish topic
+	run -0 cat $page
+	assert_line '| size | time |'
+	refute_output --partial stale
+}
+
+@test "every benchmark page is indexed, and its commands and flags exist" {
+	"$REPO/tests/bench/publish" --list >commands
+	[ -s commands ]
+	while read -r topic command; do
+		echo "$topic: $command"
+		grep -qF "($topic.md)" "$REPO/man/benchmarks/README.md"
+		[[ $command = *tests/bench/* ]]
+		for word in $command; do
+			case $word in
+			tests/bench/*)
+				script=$REPO/$word
+				[ -x "$script" ]
+				;;
+			--*) grep -qF -- "\"$word\"" "$script" ;;
+			esac
+		done
+	done <commands
+}
+
+# dstrain has no JSON for either, so the benchmarks depend on the wording.
+@test "benchmarks recognise a diverged run and the settings that check suggests" {
+	run -1 train --set train.optimizer.lr=1e30
+	DSTRAIN=$PWD/dstrain PYTHONPATH=$REPO/tests/bench python3 -B - <<-'END'
+		import os, runpy
+		defaults = runpy.run_path(os.environ["PYTHONPATH"] + "/defaults")
+		assert defaults["diverged"]("run")
+		advice = defaults["advice"]("mlp", "compress.scheme", "randk")
+		assert advice == {"compress.unbiased": "yes", "compress.share": "0.25"}, advice
+	END
+}
