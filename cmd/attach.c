@@ -192,7 +192,7 @@ const struct command attach_command = {
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_JSON,
+	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "Watch a run from another terminal",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Prints the run's "
 		   "progress, then its summary, and exits with its exit status. Ctrl-C detaches; "

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
@@ -19,6 +20,13 @@
 #include "runtime/transport/transport.h"
 #include "runtime/worker/bench_kind.h"
 
+#define LARGEST_BYTES 8589934592.0 /* 8 GiB */
+
+struct bench_flags {
+	struct train_flags train;
+	size_t begin_bytes, end_bytes, factor, iters;
+};
+
 /* A recipe has to name a model and data; the workers of a benchmark build neither. */
 static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1, classes: 2}\n"
 			     "model: {preset: softmax}\n"
@@ -26,6 +34,7 @@ static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1,
 			     "hosts: local:2\n";
 
 struct bench {
+	const struct bench_flags *flags;
 	struct train train;
 	struct job_load load;
 	const struct bench_kind *kind;
@@ -62,7 +71,7 @@ static void keep_row(struct bench *bench, const struct control_row *row)
 {
 	bench->rows = xrealloc(bench->rows, bench->row_count + 1, sizeof(*bench->rows));
 	bench->rows[bench->row_count++] = *row;
-	if (bench->train.flags->json)
+	if (bench->flags->train.common.json)
 		return;
 	if (bench->row_count == 1)
 		print_head(bench);
@@ -137,13 +146,13 @@ static void bench_print_json(const struct bench *bench, int status, const struct
 /* Checks flags beyond the range of each. */
 static int check_flags(const struct bench *bench, struct error *err)
 {
-	const struct flags *flags = bench->train.flags;
+	const struct bench_flags *flags = bench->flags;
 
 	if (flags->begin_bytes > flags->end_bytes)
 		return error_set(err, "'--begin': %zu bytes are more than the %zu of '--end'",
 				 flags->begin_bytes, flags->end_bytes);
-	for (size_t i = 0; i < flags->set_count; i++) {
-		const char *key = flags->set[i];
+	for (size_t i = 0; i < flags->train.job.set.count; i++) {
+		const char *key = flags->train.job.set.values[i];
 
 		if (strncmp(key, "transport.", 10) != 0 && strncmp(key, "transport=", 10) != 0 &&
 		    strncmp(key, "sync.allreduce=", 15) != 0)
@@ -158,7 +167,7 @@ static int check_flags(const struct bench *bench, struct error *err)
 /* Checks the sizes against the number of ranks. */
 static int check_world(struct bench *bench, struct error *err)
 {
-	size_t ranks = hosts_slots(&bench->train.hosts), bytes = bench->train.flags->begin_bytes;
+	size_t ranks = hosts_slots(&bench->train.hosts), bytes = bench->flags->begin_bytes;
 
 	if (ranks < 2)
 		return error_set(err, "a collective needs 2 ranks or more; use --hosts local:2");
@@ -173,7 +182,7 @@ static int check_world(struct bench *bench, struct error *err)
 /* Starts the ranks and waits for their end. */
 static int bench_measure(struct bench *bench, struct error *err)
 {
-	const struct flags *flags = bench->train.flags;
+	const struct bench_flags *flags = bench->flags;
 	char *collective = xstrdup(bench->kind->name);
 	struct control_bench sizes = { .collective = collective,
 				       .first_bytes = flags->begin_bytes,
@@ -185,7 +194,7 @@ static int bench_measure(struct bench *bench, struct error *err)
 		.hosts = &bench->train.hosts,
 		.files = &bench->train.files,
 		.threads = PART_AS(&bench->load.job.transport, struct transport)->threads,
-		.fanout = flags->fanout,
+		.fanout = flags->train.fanout,
 		.bench = &sizes,
 		.supervise = { .measured = take_row, .measured_arg = bench },
 	};
@@ -227,15 +236,15 @@ static int refuse_unknown(const char *name, struct error *err)
 
 static int bench_prepare(struct bench *bench, struct error *err)
 {
-	const struct flags *flags = bench->train.flags;
-	const char *name = flags->operands[0];
+	const struct bench_flags *flags = bench->flags;
+	const char *name = flags->train.common.operands[0];
 
 	bench->kind = bench_kind_find(name);
 	if (!bench->kind)
 		return refuse_unknown(name, err);
 	if (check_flags(bench, err) < 0)
 		return -1;
-	if (job_load_text(&bench->load, recipe, "bench", flags) < 0) {
+	if (job_load_text(&bench->load, recipe, "bench", &flags->train.job) < 0) {
 		job_load_report(&bench->load);
 		return error_set(err, "nothing was started");
 	}
@@ -258,14 +267,15 @@ static int measure_and_tell(struct bench *bench)
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}
-	if (bench->train.flags->json)
+	if (bench->flags->train.common.json)
 		bench_print_json(bench, status, &err);
 	return status;
 }
 
-static int bench_main(const struct flags *flags)
+static int bench_main(const struct flags *common)
 {
-	struct bench bench = { .train = { .flags = flags } };
+	const struct bench_flags *flags = FLAGS_AS(common, struct bench_flags);
+	struct bench bench = { .flags = flags, .train = { .flags = &flags->train } };
 	struct error err;
 	int status = EXIT_USAGE;
 
@@ -281,6 +291,33 @@ static int bench_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct bench_flags, field)
+
+static const struct flag bench_flag_table[] = {
+	{ FLAG_HOSTS(TO(train.job.hosts)) },
+	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_EMULATE(TO(train.job.emulate)) },
+	{ FLAG_FANOUT(TO(train.fanout)) },
+	{ { "begin", OPT_BYTES, TO(begin_bytes), "4K", "smallest size", .min = 4,
+	    .max = LARGEST_BYTES },
+	  "SIZE",
+	  'b' },
+	{ { "end", OPT_BYTES, TO(end_bytes), "256M", "largest size", .min = 4,
+	    .max = LARGEST_BYTES },
+	  "SIZE",
+	  'e' },
+	{ { "factor", OPT_COUNT, TO(factor), "2", "ratio of successive sizes", .min = 2,
+	    .max = 1024 },
+	  "COUNT",
+	  'f' },
+	{ { "iters", OPT_COUNT, TO(iters), "0", "iterations of each size; default: 0.2 s of them",
+	    .min = 0, .max = 100000 },
+	  "COUNT",
+	  'n' },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command bench_command = {
 	.name = "bench",
 	.operands = "COLLECTIVE",
@@ -288,7 +325,8 @@ const struct command bench_command = {
 	.most = 1,
 	.operand_kind = OPERAND_WORD,
 	.words = bench_kind_names,
-	.flags = FLAG_HOSTS | FLAG_EMULATE | FLAG_SET | FLAG_SIZES | FLAG_FANOUT | FLAG_JSON,
+	.flags = bench_flag_table,
+	.flags_size = sizeof(struct bench_flags),
 	.summary = "Benchmark a collective between hosts",
 	.details =
 		"COLLECTIVE is allreduce, reduce_scatter, allgather, broadcast or sendrecv. "

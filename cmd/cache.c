@@ -11,7 +11,6 @@ static int cache_main(const struct flags *flags)
 const struct command cache_command = {
 	.name = "cache",
 	.operands = "",
-	.flags = FLAG_ALWAYS,
 	.summary = "Receive data files into the cache and pass them on to other hosts",
 	.hidden = true,
 	.run = cache_main,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/layers.h"
@@ -18,6 +19,12 @@
 #include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
 #include "runtime/job/class_weights.h"
+
+struct check_flags {
+	struct flags common;
+	struct job_flags job;
+	bool print;
+};
 
 static void check_add_value(struct json *to, const char *key, const char *text)
 {
@@ -138,7 +145,7 @@ static void print_gpus(const struct job *job)
 }
 
 static void check_print_text(const struct job_load *load, const struct model *model, size_t ranks,
-			     const struct flags *flags)
+			     const struct check_flags *flags)
 {
 	struct buf out = { 0 };
 
@@ -146,11 +153,11 @@ static void check_print_text(const struct job_load *load, const struct model *mo
 		settings_print(&load->resolved, &out);
 		fputs(buf_text(&out), stdout);
 		buf_release(&out);
-	} else if (!flags->quiet) {
+	} else if (!flags->common.quiet) {
 		if (model)
 			layers_print(load, model, ranks);
 		print_gpus(&load->job);
-		printf("%s: ok\n", flags->operands[0]);
+		printf("%s: ok\n", flags->common.operands[0]);
 	}
 }
 
@@ -242,14 +249,15 @@ static struct model *check_model(struct job_load *load, size_t ranks)
 	return model;
 }
 
-static int check_main(const struct flags *flags)
+static int check_main(const struct flags *common)
 {
+	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
 	struct job_load load = { .allocated = true };
 	struct model *model = NULL;
 	size_t ranks;
 	int status;
 
-	job_load(&load, flags->operands[0], flags);
+	job_load(&load, flags->common.operands[0], &flags->job);
 	ranks = check_hosts(&load);
 	if (load.problems.count == 0 && load.job.data.entry) /* a script knows its own model */
 		model = check_model(&load, ranks);
@@ -257,7 +265,7 @@ static int check_main(const struct flags *flags)
 	if (status == EXIT_DONE)
 		job_load_advise(&load, ranks);
 	job_load_report(&load);
-	if (flags->json)
+	if (flags->common.json)
 		check_print_json(&load, model, ranks);
 	else if (status == EXIT_DONE)
 		check_print_text(&load, model, ranks, flags);
@@ -266,13 +274,25 @@ static int check_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct check_flags, field)
+
+static const struct flag check_flag_table[] = {
+	{ FLAG_HOSTS(TO(job.hosts)) },
+	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_EMULATE(TO(job.emulate)) },
+	{ { "print", OPT_BOOL, TO(print), "no", "print the recipe with every default filled in" } },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command check_command = {
 	.name = "check",
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_HOSTS | FLAG_EMULATE | FLAG_SET | FLAG_PRINT | FLAG_JSON,
+	.flags = check_flag_table,
+	.flags_size = sizeof(struct check_flags),
 	.summary = "Check a recipe and report all its problems at once",
 	.details = "Starts no worker and opens no connection. For a valid recipe, prints the "
 		   "layers of the model with their output shapes, parameters, FLOPs and memory. "

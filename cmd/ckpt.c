@@ -372,7 +372,7 @@ const struct command ckpt_command = {
 	.most = 2,
 	.operand_kind = OPERAND_WORD,
 	.words = words,
-	.flags = FLAG_JSON,
+	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "List the checkpoints of a run, or verify every byte of them",
 	.details = "RUN is a run directory, a name as `dstrain ps` shows it, or the directory of "
 		   "one checkpoint. list reads the manifests and checks file sizes. verify also "

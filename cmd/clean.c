@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -19,6 +20,13 @@
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+
+struct clean_flags {
+	struct flags common;
+	char *hosts;
+	size_t fanout;
+	bool dry_run, force, yes;
+};
 
 struct cleaning {
 	const struct hosts *hosts;
@@ -237,14 +245,14 @@ static bool confirm(void)
 	return answer[0] == 'y' || answer[0] == 'Y';
 }
 
-static int act(struct cleaning *cleaning, const struct flags *flags)
+static int act(struct cleaning *cleaning, const struct clean_flags *flags)
 {
-	bool ask = !flags->dry_run && !flags->yes && !flags->json && isatty(STDIN_FILENO);
+	bool ask = !flags->dry_run && !flags->yes && !flags->common.json && isatty(STDIN_FILENO);
 	int status;
 
 	cleaning->order.dry = flags->dry_run || ask;
 	clean_all(cleaning, flags->fanout);
-	status = clean_report(cleaning, flags->json);
+	status = clean_report(cleaning, flags->common.json);
 	if (!ask || !found_any(cleaning) || stop_signal())
 		return status;
 	if (!confirm()) {
@@ -257,8 +265,9 @@ static int act(struct cleaning *cleaning, const struct flags *flags)
 	return clean_report(cleaning, false);
 }
 
-static int clean(const struct flags *flags)
+static int clean(const struct flags *common)
 {
+	const struct clean_flags *flags = FLAGS_AS(common, struct clean_flags);
 	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
 	struct cleaning cleaning = { .hosts = &hosts, .order = { .force = flags->force } };
@@ -289,10 +298,24 @@ static int clean(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct clean_flags, field)
+
+static const struct flag clean_flag_table[] = {
+	{ FLAG_HOSTS(TO(hosts)) },
+	{ FLAG_FANOUT(TO(fanout)) },
+	{ FLAG_DRY_RUN(TO(dry_run)) },
+	{ { "force", OPT_BOOL, TO(force), "no",
+	    "also clean hosts with an active run, and end it" } },
+	{ { "yes", OPT_BOOL, TO(yes), "no", "do not ask for confirmation" }, .letter = 'y' },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command clean_command = {
 	.name = "clean",
 	.operands = "",
-	.flags = FLAG_HOSTS | FLAG_FANOUT | FLAG_DRY_RUN | FLAG_JSON | FLAG_CLEAN,
+	.flags = clean_flag_table,
+	.flags_size = sizeof(struct clean_flags),
 	.summary = "Remove files and processes that runs left on hosts",
 	.details = "Removes cached copies of dstrain and of data files, stale sockets, and "
 		   "workers whose run is gone. Files that dstrain did not create are kept. A host "

@@ -4,19 +4,37 @@
 #include "cmd/sweep/comparison.h"
 #include "lib/system/log.h"
 
-static int compare(const struct flags *flags)
+struct compare_flags {
+	struct flags common;
+	char *sort;
+	bool markdown;
+};
+
+static int compare(const struct flags *common)
 {
-	struct run_words runs = run_words_expand(flags->operands, flags->operand_count);
+	const struct compare_flags *flags = FLAGS_AS(common, struct compare_flags);
+	struct run_words runs =
+		run_words_expand(flags->common.operands, flags->common.operand_count);
+	const struct comparison_format format = { flags->sort, flags->markdown, common->json };
 	int status = EXIT_USAGE;
 
 	if (runs.count > COMPARISON_RUNS)
 		log_error("%zu runs are more than the %d that a table compares", runs.count,
 			  COMPARISON_RUNS);
 	else
-		status = comparison_print((const char *const *)runs.words, runs.count, flags);
+		status = comparison_print((const char *const *)runs.words, runs.count, &format);
 	run_words_release(&runs);
 	return status;
 }
+
+#define TO(field) offsetof(struct compare_flags, field)
+
+static const struct flag compare_flag_table[] = {
+	{ FLAG_SORT(TO(sort)) },
+	{ FLAG_MARKDOWN(TO(markdown)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
 
 const struct command compare_command = {
 	.name = "compare",
@@ -24,7 +42,8 @@ const struct command compare_command = {
 	.least = 1,
 	.most = COMPARISON_RUNS,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_JSON | FLAG_MARKDOWN | FLAG_COMPARE,
+	.flags = compare_flag_table,
+	.flags_size = sizeof(struct compare_flags),
 	.summary = "Print a table of runs, with the best one marked",
 	.details = "Each RUN is a run directory, a name as `dstrain ps` shows it, or a directory "
 		   "with runs in it, such as that of a sweep. The table has the differences "

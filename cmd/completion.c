@@ -17,9 +17,9 @@ enum offer { OFFER_NOTHING, OFFER_FILES, OFFER_DIRECTORIES, OFFER_WORDS };
 
 static enum offer offer_for(const struct flag *flag)
 {
-	if (flag->opt.choices || flag->member == FLAG_SET)
+	if (flag->opt.choices || flag->completion == OPERAND_KEY)
 		return OFFER_WORDS;
-	if (flag->member == FLAG_RUN_DIR)
+	if (flag->completion == OPERAND_DIRECTORY)
 		return OFFER_DIRECTORIES;
 	return flag->opt.type == OPT_TEXT ? OFFER_FILES : OFFER_NOTHING;
 }
@@ -76,7 +76,7 @@ static struct buf words_for(const struct flag *flag)
 {
 	struct buf words = { 0 };
 
-	if (flag->member == FLAG_SET)
+	if (flag->completion == OPERAND_KEY)
 		add_recipe_keys(&words);
 	else
 		add_words(&words, flag->opt.choices);
@@ -203,7 +203,7 @@ static void zsh_flag(const struct flag *flag)
 		printf("'(-%c --%s)'{-%c,--%s}'", flag->letter, flag->opt.key, flag->letter,
 		       flag->opt.key);
 	else
-		printf("'%s--%s", flag->member == FLAG_SET ? "*" : "", flag->opt.key);
+		printf("'%s--%s", flag->repeat == FLAG_LIST ? "*" : "", flag->opt.key);
 	printf("[");
 	zsh_quoted(flag->opt.summary);
 	printf("]");

@@ -4,6 +4,7 @@
 #include "cmd/cli/class_table.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/train/split.h"
 #include "cmd/trained.h"
@@ -28,13 +29,14 @@ static void eval_print_text(const struct json *json)
 }
 
 static int print_evaluation(const struct trained *trained, const struct job *job,
-			    const struct flags *flags, struct error *err)
+			    const struct trained_flags *flags, struct error *err)
 {
 	struct evaluation evaluation;
 	int status = evaluate_file(&evaluation, job, trained->model, err);
 
 	if (status == 0) {
-		const char *split = split_name(trained->recipe, trained->run, trained->step, flags);
+		const char *split =
+			split_name(trained->recipe, trained->run, trained->step, &flags->job);
 		bool validation = strcmp(split, "validation") == 0;
 		struct json *json = json_object_new();
 
@@ -44,7 +46,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 		json_add_text(json, "split", split);
 		if (trained->overlap)
 			json_add_bool(json, "test_may_overlap_train", true);
-		if (flags->json)
+		if (flags->common.json)
 			output_json(json);
 		else
 			eval_print_text(json);
@@ -58,10 +60,22 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 	return status;
 }
 
-static int eval(const struct flags *flags)
+static int eval(const struct flags *common)
 {
-	return trained_run(flags, print_evaluation);
+	return trained_run(FLAGS_AS(common, struct trained_flags), print_evaluation);
 }
+
+#define TO(field) offsetof(struct trained_flags, field)
+
+static const struct flag eval_flag_table[] = {
+	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },
+	{ FLAG_RECIPE(TO(job.recipe)) },
+	{ { "data", OPT_TEXT, TO(job.data), "", "test data; short for --set data.test=FILE" },
+	  "FILE" },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
 
 const struct command eval_command = {
 	.name = "eval",
@@ -69,7 +83,8 @@ const struct command eval_command = {
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_RECIPE | FLAG_DATA | FLAG_SET | FLAG_JSON | FLAG_CHANGES,
+	.flags = eval_flag_table,
+	.flags_size = sizeof(struct trained_flags),
 	.summary = "Print a trained model's loss and accuracy on test data",
 	.details = "CHECKPOINT is a run directory, or a name as `dstrain ps` shows it, for its "
 		   "newest valid checkpoint, or the best one if its recipe has checkpoint.best; "

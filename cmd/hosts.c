@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/hosts_check.h"
 #include "cmd/train/job_load.h"
@@ -17,6 +18,12 @@
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+
+struct hosts_flags {
+	struct flags common;
+	struct job_flags job;
+	size_t fanout;
+};
 
 static void add_list(struct json *to, const char *key, char *const *texts, size_t count)
 {
@@ -111,9 +118,9 @@ static struct json *hosts_host_json(const struct host *host)
 	return json;
 }
 
-static int hosts_show(const struct hosts *hosts, const struct flags *flags)
+static int hosts_show(const struct hosts *hosts, const struct hosts_flags *flags)
 {
-	if (flags->json) {
+	if (flags->common.json) {
 		struct json *list = json_array_new();
 
 		for (size_t i = 0; i < hosts->count; i++)
@@ -134,30 +141,31 @@ static const char *const words[] = { "check", "show", NULL };
 
 /* `load` has the recipe, if there is one. */
 static int act_on(const struct hosts *loaded, const struct job_load *load,
-		  const struct flags *flags)
+		  const struct hosts_flags *flags)
 {
-	if (strcmp(flags->operands[0], "show") == 0)
+	if (strcmp(flags->common.operands[0], "show") == 0)
 		return hosts_show(loaded, flags);
-	if (flags->recipe && !load->job.script.file)
+	if (flags->job.recipe && !load->job.script.file)
 		log_info("'%s' has no script: it needs nothing of the hosts but dstrain's own "
 			 "checks",
-			 flags->recipe);
-	return hosts_check(loaded, &load->job, flags);
+			 flags->job.recipe);
+	return hosts_check(loaded, &load->job, flags->fanout, &flags->common);
 }
 
-static int hosts(const struct flags *flags)
+static int hosts(const struct flags *common)
 {
-	const char *word = flags->operands[0], *spec = flags->hosts;
+	const struct hosts_flags *flags = FLAGS_AS(common, struct hosts_flags);
+	const char *word = flags->common.operands[0], *spec = flags->job.hosts;
 	struct problems problems = { 0 };
 	struct job_load load = { .allocated = true };
 	struct hosts loaded = { 0 };
 	struct error err;
 	int status = EXIT_USAGE;
-	char *allocated = spec || flags->recipe ? NULL : allocation_hosts(NULL, false);
-	bool valid = !flags->recipe || job_load(&load, flags->recipe, flags) == 0;
+	char *allocated = spec || flags->job.recipe ? NULL : allocation_hosts(NULL, false);
+	bool valid = !flags->job.recipe || job_load(&load, flags->job.recipe, &flags->job) == 0;
 
 	stop_install(false);
-	if (flags->recipe && valid)
+	if (flags->job.recipe && valid)
 		spec = load.job.params.hosts;
 	else if (allocated)
 		spec = allocated;
@@ -178,6 +186,17 @@ static int hosts(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct hosts_flags, field)
+
+static const struct flag hosts_flag_table[] = {
+	{ FLAG_HOSTS(TO(job.hosts)) },
+	{ { "recipe", OPT_TEXT, TO(job.recipe), "", "compare what this recipe's script needs" },
+	  "FILE" },
+	{ FLAG_FANOUT(TO(fanout)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command hosts_command = {
 	.name = "hosts",
 	.operands = "check|show",
@@ -185,7 +204,8 @@ const struct command hosts_command = {
 	.most = 1,
 	.operand_kind = OPERAND_WORD,
 	.words = words,
-	.flags = FLAG_HOSTS | FLAG_SCRIPT | FLAG_FANOUT | FLAG_JSON,
+	.flags = hosts_flag_table,
+	.flags_size = sizeof(struct hosts_flags),
 	.summary = "Check that hosts can train together, or print their settings",
 	.details = "check connects to every host, prints its hardware and its problems with their "
 		   "fixes, a line each, and tests whether all pairs can connect at the addresses "

@@ -152,7 +152,8 @@ static void hosts_check_print_json(const struct findings *findings)
 	json_free(list);
 }
 
-int hosts_check(const struct hosts *hosts, const struct job *job, const struct flags *flags)
+int hosts_check(const struct hosts *hosts, const struct job *job, size_t fanout,
+		const struct flags *flags)
 {
 	struct json *script = job && job->script.file ? script_request(job) : NULL;
 	struct provision_files files = { 0 };
@@ -164,7 +165,7 @@ int hosts_check(const struct hosts *hosts, const struct job *job, const struct f
 		json_free(script);
 		return output_failure(EXIT_FAILED, &err);
 	}
-	status = doctor(hosts, &files, flags->fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
+	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
 	if (stop_signal())
 		status = 128 + stop_signal(); /* an interrupted check proves nothing */
 	else if (flags->json)

@@ -2,12 +2,15 @@
 #ifndef DSTRAIN_CMD_HOSTS_CHECK_H
 #define DSTRAIN_CMD_HOSTS_CHECK_H
 
+#include <stddef.h>
+
 struct flags;
 struct hosts;
 struct job;
 
 /* Prints the findings on each host and on their connections; returns the exit status. If `job` (may
  * be NULL) has a script, begins with a table of what that finds on the hosts. */
-int hosts_check(const struct hosts *hosts, const struct job *job, const struct flags *flags);
+int hosts_check(const struct hosts *hosts, const struct job *job, size_t fanout,
+		const struct flags *flags);
 
 #endif

@@ -15,6 +15,11 @@
 #include "lib/system/terminal.h"
 #include "runtime/job/job.h"
 
+struct list_flags {
+	struct flags common;
+	bool markdown;
+};
+
 static const struct job_section *section_of(const struct registry *registry)
 {
 	for (const struct job_section *s = job_sections; s->prefix; s++)
@@ -188,13 +193,14 @@ static const struct registry *find_category(const char *word)
 	return NULL;
 }
 
-static int list(const struct flags *flags)
+static int list(const struct flags *common)
 {
-	struct style style = terminal_style(STDOUT_FILENO, flags->color);
+	const struct list_flags *flags = FLAGS_AS(common, struct list_flags);
+	struct style style = terminal_style(STDOUT_FILENO, flags->common.color);
 	const struct registry *registry = NULL;
 
-	if (flags->operand_count) {
-		registry = find_category(flags->operands[0]);
+	if (flags->common.operand_count) {
+		registry = find_category(flags->common.operands[0]);
 		if (!registry)
 			return EXIT_USAGE;
 	}
@@ -202,7 +208,7 @@ static int list(const struct flags *flags)
 		log_error("'--markdown' needs a category, such as `dstrain list sync --markdown`");
 		return EXIT_USAGE;
 	}
-	if (flags->json)
+	if (flags->common.json)
 		list_print_json(registry);
 	else if (flags->markdown)
 		print_markdown(registry);
@@ -213,12 +219,21 @@ static int list(const struct flags *flags)
 	return EXIT_DONE;
 }
 
+#define TO(field) offsetof(struct list_flags, field)
+
+static const struct flag list_flag_table[] = {
+	{ FLAG_MARKDOWN(TO(markdown)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command list_command = {
 	.name = "list",
 	.operands = "[CATEGORY]",
 	.most = 1,
 	.operand_kind = OPERAND_CATEGORY,
-	.flags = FLAG_JSON | FLAG_MARKDOWN,
+	.flags = list_flag_table,
+	.flags_size = sizeof(struct list_flags),
 	.summary = "List strategies, compressors, models and other names for a recipe",
 	.details = "With a category, also lists the options of each entry with their defaults and "
 		   "ranges.",

@@ -23,6 +23,11 @@
 
 enum { READ_BYTES = 1 << 16, LOOK_MS = 500 };
 
+struct logs_flags {
+	struct flags common;
+	bool follow;
+};
+
 /* One file, read as it grows. */
 struct source {
 	char *path, *prefix;
@@ -182,9 +187,9 @@ static int logs_follow(struct sources *sources, const char *dir, struct error *e
 }
 
 /* Returns the exit status. */
-static int print_logs(const struct run *run, const struct flags *flags)
+static int print_logs(const struct run *run, const struct logs_flags *flags)
 {
-	const char *only = flags->operand_count > 1 ? flags->operands[1] : NULL;
+	const char *only = flags->common.operand_count > 1 ? flags->common.operands[1] : NULL;
 	struct sources sources = { .terminal = isatty(STDOUT_FILENO) };
 	int status = EXIT_DONE;
 	struct error err;
@@ -207,15 +212,16 @@ static int print_logs(const struct run *run, const struct flags *flags)
 	return status;
 }
 
-static int logs(const struct flags *flags)
+static int logs(const struct flags *common)
 {
+	const struct logs_flags *flags = FLAGS_AS(common, struct logs_flags);
 	struct run run;
 	struct error err;
 	int status;
 
 	if (flags->follow)
 		stop_install(false);
-	if (run_find(&run, flags->operands[0], &err) < 0) {
+	if (run_find(&run, flags->common.operands[0], &err) < 0) {
 		log_error("%s", err.text);
 		return EXIT_USAGE;
 	}
@@ -226,13 +232,22 @@ static int logs(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct logs_flags, field)
+
+static const struct flag logs_flag_table[] = {
+	{ { "follow", OPT_BOOL, TO(follow), "no", "keep printing until the run ends" },
+	  .letter = 'f' },
+	{ { 0 } },
+};
+
 const struct command logs_command = {
 	.name = "logs",
 	.operands = "RUN [RANK]",
 	.least = 1,
 	.most = 2,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_FOLLOW,
+	.flags = logs_flag_table,
+	.flags_size = sizeof(struct logs_flags),
 	.summary = "Print the logs of a run's ranks and orchestrator",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Each line begins "
 		   "with the rank and its host.",

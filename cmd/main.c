@@ -53,22 +53,22 @@ const struct command *const commands[] = {
 
 static int main_run(const struct command *command, int argc, char **argv)
 {
-	struct flags flags = { 0 };
+	struct flags *flags = flags_read(command, argc, argv);
 	int status = EXIT_DONE;
 
+	if (!flags)
+		return EXIT_USAGE;
 	if (!command->publishes)
 		umask(S_IRWXG | S_IRWXO); /* only the user may read the files of a run */
-	if (flags_read(&flags, command, argc, argv) < 0)
-		status = EXIT_USAGE;
-	else if (flags.help)
+	if (flags->help)
 		help_command(command);
-	else if (flags.version)
+	else if (flags->version)
 		printf("dstrain %s\n", DSTRAIN_VERSION);
 	else {
-		log_level_set(flags.quiet ? LOG_WARN : flags.verbose ? LOG_DEBUG : LOG_INFO);
-		status = command->run(&flags);
+		log_level_set(flags->quiet ? LOG_WARN : flags->verbose ? LOG_DEBUG : LOG_INFO);
+		status = command->run(flags);
 	}
-	flags_release(&flags, command);
+	flags_free(flags, command);
 	return status;
 }
 

@@ -47,7 +47,6 @@ static int owner_main(const struct flags *flags)
 const struct command owner_command = {
 	.name = "owner",
 	.operands = "",
-	.flags = FLAG_ALWAYS,
 	.summary = "Wait until the owner of this host does not need it",
 	.hidden = true,
 	.run = owner_main,

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/train/job_load.h"
@@ -24,9 +25,18 @@
 
 enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
 
+struct plan_flags {
+	struct flags common;
+	struct job_flags job;
+	char *rtt;
+	size_t bytes, period; /* 0: not given */
+	double compute_s;     /* 0: not given */
+	double search_s;
+};
+
 /* Request and result. */
 struct planning {
-	const struct flags *flags;
+	const struct plan_flags *flags;
 	struct links links; /* links of the hosts that take part */
 	size_t *slots;	    /* [hosts] */
 	int *host_of;	    /* [world] */
@@ -75,7 +85,8 @@ static int read_recipe(struct planning *planning, const char *path)
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (job_load(&load, path, planning->flags) == 0 && judge_recipe(planning, &load, &err) < 0)
+	if (job_load(&load, path, &planning->flags->job) == 0 &&
+	    judge_recipe(planning, &load, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	if (load.problems.count > 0)
 		status = EXIT_USAGE;
@@ -90,7 +101,7 @@ static int select_hosts(struct planning *planning, struct links *all, struct pro
 {
 	struct hosts hosts = { 0 };
 	const char **names;
-	int status = hosts_load(&hosts, planning->flags->hosts, problems, err);
+	int status = hosts_load(&hosts, planning->flags->job.hosts, problems, err);
 
 	if (status == 0) {
 		names = xcalloc(hosts.count, sizeof(*names));
@@ -101,7 +112,7 @@ static int select_hosts(struct planning *planning, struct links *all, struct pro
 		}
 		status = links_select(&planning->links, all, names, hosts.count, err);
 		if (status < 0)
-			error_prefix(err, "%s", planning->flags->links);
+			error_prefix(err, "%s", planning->flags->job.links);
 		free(names);
 	}
 	hosts_release(&hosts);
@@ -110,18 +121,18 @@ static int select_hosts(struct planning *planning, struct links *all, struct pro
 
 static int read_links(struct planning *planning)
 {
-	const struct flags *flags = planning->flags;
+	const struct plan_flags *flags = planning->flags;
 	struct links_script script = { 0 };
 	struct problems problems = { 0 };
 	struct links all = { 0 };
 	struct error err;
-	int status = links_load(&all, &script, flags->links, flags->rtt, &problems, &err);
+	int status = links_load(&all, &script, flags->job.links, flags->rtt, &problems, &err);
 
 	if (status == 0) {
 		planning->slots = xcalloc(all.hosts, sizeof(size_t));
 		for (size_t h = 0; h < all.hosts; h++)
 			planning->slots[h] = script.slots ? script.slots[h] : 1;
-		if (flags->hosts) {
+		if (flags->job.hosts) {
 			status = select_hosts(planning, &all, &problems, &err);
 		} else {
 			planning->links = all;
@@ -129,7 +140,7 @@ static int read_links(struct planning *planning)
 		}
 	}
 	if (status == 0 && script.table && links_check_rated(&planning->links, &err) < 0)
-		status = error_prefix(&err, "%s", flags->links);
+		status = error_prefix(&err, "%s", flags->job.links);
 	fputs(buf_text(&problems.text), stderr);
 	if (status < 0)
 		output_failure(EXIT_USAGE, &err);
@@ -156,7 +167,7 @@ static void add_groups(const struct planning *planning, const struct partition *
 		       struct buf *out)
 {
 	const int *ranks = phase->ranks;
-	bool all = planning->flags->verbose;
+	bool all = planning->flags->common.verbose;
 
 	PARTITION_GROUPS (phase, g, ranks) {
 		if (g == GROUPS_SHOWN && !all) {
@@ -207,7 +218,7 @@ static void plan_print_table(const struct planning *planning)
 						  "codec", "sent",	 "exact after",
 						  "apart", "bottleneck", NULL };
 	bool coded = planning->verdict;
-	struct style style = terminal_style(STDOUT_FILENO, planning->flags->color);
+	struct style style = terminal_style(STDOUT_FILENO, planning->flags->common.color);
 	struct table table = { .align = coded ? "lrrrrrrl" : "lrrrrrl" };
 	struct buf out = { 0 };
 	char *choice, *rest;
@@ -356,7 +367,7 @@ static void plan_print_json(const struct planning *planning)
 /* Exit status. */
 static int make_plan(struct planning *planning)
 {
-	const struct flags *flags = planning->flags;
+	const struct plan_flags *flags = planning->flags;
 	struct error err;
 	int status = read_links(planning);
 
@@ -367,12 +378,12 @@ static int make_plan(struct planning *planning)
 	planning->env.host_of = planning->host_of;
 	planning->env.bytes = DEFAULT_BYTES;
 	planning->env.compute_s = flags->compute_s > 0 ? flags->compute_s : NAN;
-	if (flags->operand_count > 0)
-		status = read_recipe(planning, flags->operands[0]);
+	if (flags->common.operand_count > 0)
+		status = read_recipe(planning, flags->common.operands[0]);
 	if (status != EXIT_DONE)
 		return status;
-	if (flags->plan_bytes > 0)
-		planning->env.bytes = (double)flags->plan_bytes;
+	if (flags->bytes > 0)
+		planning->env.bytes = (double)flags->bytes;
 	if (flags->period > 0)
 		planning->env.consensus_period = (int)flags->period;
 	if (plan_build(&planning->list, &planning->env, &err) < 0)
@@ -382,25 +393,26 @@ static int make_plan(struct planning *planning)
 	return EXIT_DONE;
 }
 
-static int plan_main(const struct flags *flags)
+static int plan_main(const struct flags *common)
 {
+	const struct plan_flags *flags = FLAGS_AS(common, struct plan_flags);
 	struct planning planning = { .flags = flags,
 				     .env = { .links = &planning.links,
 					      .consensus_period = PERIOD,
 					      .search_s = flags->search_s } };
 	int status;
 
-	if (!flags->links) {
+	if (!flags->job.links) {
 		log_error("no network given; measure it with `dstrain probe --save links.json`, "
 			  "and plan with --links links.json");
 		return EXIT_USAGE;
 	}
-	if (flags->set_count > 0 && flags->operand_count == 0) {
+	if (flags->job.set.count > 0 && flags->common.operand_count == 0) {
 		log_error("--set needs a RECIPE to change");
 		return EXIT_USAGE;
 	}
 	status = make_plan(&planning);
-	if (status == EXIT_DONE && flags->json)
+	if (status == EXIT_DONE && flags->common.json)
 		plan_print_json(&planning);
 	else if (status == EXIT_DONE)
 		plan_print_text(&planning);
@@ -413,13 +425,39 @@ static int plan_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct plan_flags, field)
+
+static const struct flag plan_flag_table[] = {
+	{ FLAG_HOSTS(TO(job.hosts)) },
+	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_LINKS(TO(job.links)) },
+	{ FLAG_RTT(TO(rtt)) },
+	{ { "bytes", OPT_BYTES, TO(bytes), "0",
+	    "size of the parameters; default: those of the recipe, or 4MiB", .min = 0,
+	    .max = 1e15 },
+	  "SIZE" },
+	{ { "compute", OPT_SECONDS, TO(compute_s), "0s",
+	    "compute time of a step; default: from the links file, or measured here", .min = 0,
+	    .max = 86400 },
+	  "TIME" },
+	{ { "period", OPT_COUNT, TO(period), "0",
+	    "steps within which averages are exact; default: the recipe's, or 8", .max = 1024 },
+	  "COUNT" },
+	{ { "search", OPT_SECONDS, TO(search_s), "1s",
+	    "time limit of the search for better rank orders", .min = 0, .max = 86400 },
+	  "TIME" },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command plan_command = {
 	.name = "plan",
 	.operands = "[RECIPE]",
 	.least = 0,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_HOSTS | FLAG_SET | FLAG_LINKS | FLAG_PLAN | FLAG_JSON,
+	.flags = plan_flag_table,
+	.flags_size = sizeof(struct plan_flags),
 	.summary = "Choose the fastest communication plan for a network",
 	.details = "Predicts the step time of ring, tree, halving-doubling and hierarchical "
 		   "allreduce, and of averaging in groups that change from step to step (ds_sync), "

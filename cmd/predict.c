@@ -1,5 +1,6 @@
 /* dstrain predict: a trained model's answers for new samples, on this machine. */
 #include "runtime/infer/predict.h"
+#include "cmd/cli/job_flags.h"
 #include "lib/base/shell.h"
 
 #include <errno.h>
@@ -12,6 +13,11 @@
 #include "lib/base/error.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+
+struct predict_flags {
+	struct trained_flags trained;
+	bool probabilities, keep, raw, skip_bad;
+};
 
 /* Why writing ended; 0: it has not. */
 struct output {
@@ -31,13 +37,16 @@ static bool print_lines(void *arg, const char *text, size_t length)
 }
 
 static int print_predictions(const struct trained *trained, const struct job *job,
-			     const struct flags *flags, struct error *err)
+			     const struct trained_flags *shared, struct error *err)
 {
+	const struct predict_flags *flags = FLAGS_AS(shared, struct predict_flags);
 	struct output output = { .terminal = isatty(STDOUT_FILENO) };
 	struct error ignored;
 	uint64_t bytes;
-	struct predict predict = { .path = flags->operand_count > 1 ? flags->operands[1] : "-",
-				   .json = flags->json,
+	struct predict predict = { .path = flags->trained.common.operand_count > 1
+						   ? flags->trained.common.operands[1]
+						   : "-",
+				   .json = flags->trained.common.json,
 				   .probabilities = flags->probabilities,
 				   .keep = flags->keep,
 				   .raw = flags->raw,
@@ -52,14 +61,30 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 				 strerror(output.failure));
 	if (predict.labelled && file_size(&bytes, predict.path, &ignored) == 0)
 		log_info("the file has labels, too: `dstrain eval %s --data %s` compares them",
-			 shell_path(flags->operands[0]).text, shell_path(predict.path).text);
+			 shell_path(flags->trained.common.operands[0]).text,
+			 shell_path(predict.path).text);
 	return 0;
 }
 
-static int predict(const struct flags *flags)
+static int predict(const struct flags *common)
 {
-	return trained_run_alone(flags, print_predictions);
+	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_predictions);
 }
+
+#define TO(field) offsetof(struct predict_flags, field)
+
+static const struct flag predict_flag_table[] = {
+	{ FLAG_SET(TO(trained.job.set)) },
+	{ FLAG_RECIPE(TO(trained.job.recipe)) },
+	{ { "probabilities", OPT_BOOL, TO(probabilities), "no",
+	    "print the probability of every class" } },
+	{ { "keep", OPT_BOOL, TO(keep), "no", "print the columns of the samples, too" } },
+	{ { "raw", OPT_BOOL, TO(raw), "no", "do not escape CSV cells that look like formulas" } },
+	{ { "skip-bad", OPT_BOOL, TO(skip_bad), "no",
+	    "print an empty answer for an invalid record, and go on" } },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
 
 const struct command predict_command = {
 	.name = "predict",
@@ -67,7 +92,8 @@ const struct command predict_command = {
 	.least = 1,
 	.most = 2,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_RECIPE | FLAG_SET | FLAG_PREDICT | FLAG_JSON,
+	.flags = predict_flag_table,
+	.flags_size = sizeof(struct predict_flags),
 	.summary = "Print a trained model's predictions for new samples",
 	.details = "RUN is as for `dstrain eval`; the training data are not needed. FILE has new "
 		   "samples in the format of the training data, with or without labels; a table's "

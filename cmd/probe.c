@@ -8,6 +8,7 @@
 #include "cmd/cli/heat_map.h"
 #include "cmd/cli/links_table.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/hosts_check.h"
 #include "cmd/train/job_load.h"
@@ -25,6 +26,14 @@
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
 
+struct probe_flags {
+	struct train_flags train;
+	char *save, *against;
+	double seconds;		  /* 0: automatic */
+	size_t bytes, concurrent; /* 0: no limit */
+	bool pairs_only, ssh_only;
+};
+
 /* A recipe has to name a model and data; the workers of a probe build neither. */
 static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1, classes: 2}\n"
 			     "model: {preset: softmax}\n"
@@ -40,7 +49,7 @@ static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1,
 #define USUAL_RTT_S   1e-3
 
 struct probe {
-	const struct flags *flags;
+	const struct probe_flags *flags;
 	struct train train;
 	struct job_load load;
 	struct probe_launch launched;
@@ -55,21 +64,21 @@ static int refuse_with(const char *flag, bool given, const char *why, struct err
 }
 
 /* Checks flags beyond the range of each. */
-static int check_flags(const struct flags *flags, struct error *err)
+static int check_flags(const struct probe_flags *flags, struct error *err)
 {
-	for (size_t i = 0; i < flags->set_count; i++)
-		if (strncmp(flags->set[i], "transport.", 10) != 0 &&
-		    strncmp(flags->set[i], "transport=", 10) != 0)
+	for (size_t i = 0; i < flags->train.job.set.count; i++)
+		if (strncmp(flags->train.job.set.values[i], "transport.", 10) != 0 &&
+		    strncmp(flags->train.job.set.values[i], "transport=", 10) != 0)
 			return error_set(
 				err, "--set: '%s' has no effect on a probe; only transport.* has",
-				flags->set[i]);
+				flags->train.job.set.values[i]);
 	if (flags->ssh_only && (refuse_with("save", flags->save, "ssh-only", err) < 0 ||
 				refuse_with("against", flags->against, "ssh-only", err) < 0 ||
 				refuse_with("pairs-only", flags->pairs_only, "ssh-only", err) < 0 ||
-				refuse_with("dry-run", flags->dry_run, "ssh-only", err) < 0))
+				refuse_with("dry-run", flags->train.dry_run, "ssh-only", err) < 0))
 		return -1;
-	if (flags->dry_run && (refuse_with("save", flags->save, "dry-run", err) < 0 ||
-			       refuse_with("against", flags->against, "dry-run", err) < 0))
+	if (flags->train.dry_run && (refuse_with("save", flags->save, "dry-run", err) < 0 ||
+				     refuse_with("against", flags->against, "dry-run", err) < 0))
 		return -1;
 	return 0;
 }
@@ -115,7 +124,8 @@ static int count_ranks(struct probe *probe, struct error *err)
 	probe->ranks = hosts_slots(hosts);
 	if (probe->ranks < 2)
 		return error_set(err, "one host has no links; name more, or use --hosts local:2");
-	probe->names = probe->flags->emulate ? emulated_names(probe, err) : probe_names(hosts);
+	probe->names =
+		probe->flags->train.job.emulate ? emulated_names(probe, err) : probe_names(hosts);
 	return probe->names ? 0 : -1;
 }
 
@@ -140,10 +150,10 @@ static int load_before(struct probe *probe, struct error *err)
 
 static int probe_prepare(struct probe *probe, struct error *err)
 {
-	const struct flags *flags = probe->flags;
+	const struct probe_flags *flags = probe->flags;
 
 	probe->load.allocated = true;
-	if (job_load_text(&probe->load, recipe, "probe", flags) < 0) {
+	if (job_load_text(&probe->load, recipe, "probe", &flags->train.job) < 0) {
 		job_load_report(&probe->load);
 		return error_set(err, "nothing was started");
 	}
@@ -157,16 +167,17 @@ static int probe_prepare(struct probe *probe, struct error *err)
 		.hosts = &probe->train.hosts,
 		.files = &probe->train.files,
 		.threads = PART_AS(&probe->load.job.transport, struct transport)->threads,
-		.fanout = flags->fanout,
-		.params = { .seconds = flags->probe_s > 0 ? flags->probe_s
+		.fanout = flags->train.fanout,
+		.params = { .seconds = flags->seconds > 0 ? flags->seconds
 							  : FEW_S + HOST_S * (double)probe->ranks,
-			    .adaptive = flags->probe_s == 0,
-			    .bytes = (double)flags->probe_bytes,
+			    .adaptive = flags->seconds == 0,
+			    .bytes = (double)flags->bytes,
 			    .precision = LINKS_PRECISION,
 			    .concurrent = flags->concurrent,
 			    .pairs_only = flags->pairs_only },
-		.live = !flags->quiet && !flags->verbose && terminal_rewrites(STDERR_FILENO),
-		.quiet = flags->quiet,
+		.live = !flags->train.common.quiet && !flags->train.common.verbose &&
+			terminal_rewrites(STDERR_FILENO),
+		.quiet = flags->train.common.quiet,
 	};
 	return 0;
 }
@@ -186,7 +197,7 @@ static int dry_run(const struct probe *probe)
 	json_add_count(json, "flows", cost.flows);
 	json_add_real(json, "seconds", cost.seconds);
 	json_add_real(json, "bytes", cost.bytes);
-	if (probe->flags->json)
+	if (probe->flags->train.common.json)
 		output_json(json);
 	else
 		printf("%zu hosts: %zu flows in %zu steps, about %s; %s if links carry 1 Gbit/s\n",
@@ -236,15 +247,16 @@ static void probe_print_json(const struct probe *probe, int status, const char *
 
 static void probe_print_text(const struct probe *probe, const char *why)
 {
-	const struct flags *flags = probe->flags;
+	const struct probe_flags *flags = probe->flags;
 	const struct survey_report *report = &probe->launched.report;
-	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)flags->color);
+	struct style style =
+		terminal_style(STDOUT_FILENO, (enum terminal_color)flags->train.common.color);
 	char bytes[32];
 	struct buf map = { 0 };
 
 	if (!report->has_links)
 		return;
-	links_table_pairs(&report->links, report->streams, flags->verbose);
+	links_table_pairs(&report->links, report->streams, flags->train.common.verbose);
 	heat_map_print(&report->links, terminal_width(STDOUT_FILENO), style.bold[0], &map);
 	printf("\n");
 	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
@@ -309,7 +321,7 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}
-	if (probe->flags->json)
+	if (probe->flags->train.common.json)
 		probe_print_json(probe, status, end == SUPERVISE_DONE ? NULL : why->text);
 	else
 		probe_print_text(probe, end == SUPERVISE_DONE ? NULL : why->text);
@@ -345,9 +357,10 @@ static void release(struct probe *probe)
 	job_load_release(&probe->load);
 }
 
-static int probe_main(const struct flags *flags)
+static int probe_main(const struct flags *common)
 {
-	struct probe probe = { .flags = flags, .train = { .flags = flags } };
+	const struct probe_flags *flags = FLAGS_AS(common, struct probe_flags);
+	struct probe probe = { .flags = flags, .train = { .flags = &flags->train } };
 	struct error err;
 	int status = EXIT_USAGE;
 
@@ -356,18 +369,47 @@ static int probe_main(const struct flags *flags)
 	if (check_flags(flags, &err) < 0 || probe_prepare(&probe, &err) < 0)
 		log_error("%s", err.text);
 	else if (flags->ssh_only)
-		status = hosts_check(&probe.train.hosts, NULL, flags);
+		status = hosts_check(&probe.train.hosts, NULL, flags->train.fanout, common);
 	else
-		status = flags->dry_run ? dry_run(&probe) : probe_measure(&probe);
+		status = flags->train.dry_run ? dry_run(&probe) : probe_measure(&probe);
 	release(&probe);
 	return status;
 }
 
+#define TO(field) offsetof(struct probe_flags, field)
+
+static const struct flag probe_flag_table[] = {
+	{ FLAG_HOSTS(TO(train.job.hosts)) },
+	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_EMULATE(TO(train.job.emulate)) },
+	{ FLAG_FANOUT(TO(train.fanout)) },
+	{ { "save", OPT_TEXT, TO(save), "",
+	    "write the measured links there, see dstrain-links(5)" },
+	  "FILE" },
+	{ { "against", OPT_TEXT, TO(against), "", "print changes since these links were saved" },
+	  "FILE" },
+	{ { "seconds", OPT_SECONDS, TO(seconds), "0s",
+	    "approximate time limit; default: depends on hosts and links", .min = 0, .max = 86400 },
+	  "TIME" },
+	{ { "bytes", OPT_BYTES, TO(bytes), "0", "approximate bytes to send; default: no limit" },
+	  "SIZE" },
+	{ { "concurrent", OPT_COUNT, TO(concurrent), "0",
+	    "limit of concurrent flows; default: none", .min = 0, .max = 1e6 },
+	  "COUNT" },
+	{ { "pairs-only", OPT_BOOL, TO(pairs_only), "no",
+	    "measure pairs only, not the segments that flows share" } },
+	{ { "ssh-only", OPT_BOOL, TO(ssh_only), "no",
+	    "measure nothing; check that all hosts can connect" } },
+	{ FLAG_DRY_RUN(TO(train.dry_run)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command probe_command = {
 	.name = "probe",
 	.operands = "",
-	.flags = FLAG_HOSTS | FLAG_EMULATE | FLAG_PROBE | FLAG_SET | FLAG_FANOUT | FLAG_DRY_RUN |
-		 FLAG_JSON,
+	.flags = probe_flag_table,
+	.flags_size = sizeof(struct probe_flags),
 	.summary = "Measure the links between hosts, and the segments that flows share",
 	.details = "Starts a worker on every host, connects them as a run would, and measures "
 		   "round-trip time and rate of every pair; then sends selected flows concurrently "

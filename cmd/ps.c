@@ -80,7 +80,7 @@ static int ps(const struct flags *flags)
 const struct command ps_command = {
 	.name = "ps",
 	.operands = "",
-	.flags = FLAG_JSON,
+	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "List your runs on this machine",
 	.details = "Lists active runs, and ended ones as long as their directories exist.",
 	.run = ps,

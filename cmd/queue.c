@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/queue/add.h"
 #include "cmd/queue/list.h"
@@ -64,12 +65,13 @@ static int check_change(const struct change *change, const struct queue_job *job
 
 /* Skips the jobs of a range to which the change does not apply. */
 static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
-		       const struct change *change, const struct flags *flags, struct error *err)
+		       const struct change *change, const struct queue_flags *flags,
+		       struct error *err)
 {
 	size_t kept = 0;
 
-	for (size_t i = 1; i < flags->operand_count; i++)
-		if (job_ids_parse(ids, queue, flags->operands[i], err) < 0)
+	for (size_t i = 1; i < flags->train.common.operand_count; i++)
+		if (job_ids_parse(ids, queue, flags->train.common.operands[i], err) < 0)
 			return -1;
 	for (size_t i = 0; i < ids->count; i++)
 		if (check_change(change, job_queue_find(queue, ids->entries[i].id), err) == 0)
@@ -82,7 +84,7 @@ static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
 
 /* Holds the journal's lock throughout, so that no selected job starts in between. */
 static int change_jobs(struct job_queue *queue, const struct change *change,
-		       const struct flags *flags)
+		       const struct queue_flags *flags)
 {
 	struct job_ids ids = { 0 };
 	int status = EXIT_DONE;
@@ -94,7 +96,7 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 	else if (select_jobs(&ids, queue, change, flags, &err) < 0)
 		status = EXIT_USAGE;
 	while (status == EXIT_DONE && done < ids.count)
-		if ((flags->allow_changes &&
+		if ((flags->train.allow_changes &&
 		     job_queue_note(queue, "allow", ids.entries[done].id, NULL, &err) < 0) ||
 		    job_queue_note(queue, change->event, ids.entries[done].id, NULL, &err) < 0)
 			status = EXIT_FAILED;
@@ -109,15 +111,15 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 }
 
 /* For the queue itself: the process of a job. It reads only the events of that job. */
-static int run_job_process(const struct flags *flags)
+static int run_job_process(const struct queue_flags *flags)
 {
 	struct job_queue queue;
 	uint64_t id, start;
 	struct error err;
 	int status;
 
-	if (units_count(&id, flags->operands[1], &err) < 0 ||
-	    units_count(&start, flags->operands[2], &err) < 0)
+	if (units_count(&id, flags->train.common.operands[1], &err) < 0 ||
+	    units_count(&start, flags->train.common.operands[2], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (job_queue_open(&queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
@@ -127,11 +129,12 @@ static int run_job_process(const struct flags *flags)
 	return status;
 }
 
-static bool has_flags_of_add(const struct flags *flags)
+static bool has_flags_of_add(const struct queue_flags *flags)
 {
-	return flags->hosts || flags->ranks || flags->run_dir || flags->set_count ||
-	       flags->emulate || flags->links || flags->notify || flags->patience_s > 0 ||
-	       flags->orphans_s > 0 || flags->after || flags->retries;
+	return flags->train.job.hosts || flags->train.job.ranks || flags->train.run_dir ||
+	       flags->train.job.set.count || flags->train.job.emulate || flags->train.job.links ||
+	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
+	       flags->after || flags->retries;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -146,31 +149,31 @@ static int refuse_word(const char *word, struct error *err)
 		    : error_set(err, "unexpected '%s'; see `dstrain queue --help`", word);
 }
 
-static int check_words(const struct flags *flags, struct error *err)
+static int check_words(const struct queue_flags *flags, struct error *err)
 {
-	const char *word = flags->operand_count ? flags->operands[0] : "";
+	const char *word = flags->train.common.operand_count ? flags->train.common.operands[0] : "";
 	bool adds = strcmp(word, "add") == 0;
 	size_t i = 0;
 
 	if (!adds && has_flags_of_add(flags))
 		return error_set(err, "only `dstrain queue add` takes such flags");
-	if (flags->allow_changes && strcmp(word, "resume") != 0)
+	if (flags->train.allow_changes && strcmp(word, "resume") != 0)
 		return error_set(err, "only `dstrain queue resume` takes --allow-changes");
-	if (!*word || (strcmp(word, "job") == 0 && flags->operand_count == 3))
+	if (!*word || (strcmp(word, "job") == 0 && flags->train.common.operand_count == 3))
 		return 0;
 	while (words[i] && strcmp(words[i], word) != 0)
 		i++;
 	if (!words[i])
 		return refuse_word(word, err);
 	if (strcmp(word, "serve") == 0)
-		return flags->operand_count == 1
+		return flags->train.common.operand_count == 1
 			       ? 0
 			       : error_set(err, "'dstrain queue serve' takes no operands");
-	if (flags->operand_count == 1)
+	if (flags->train.common.operand_count == 1)
 		return error_set(err, "'dstrain queue %s' needs %s", word,
 				 adds ? "a recipe, or a command after `--`"
 				      : "the number of a job");
-	if (adds && flags->plain_count > 1 && flags->operand_count > 2)
+	if (adds && flags->train.common.plain_count > 1 && flags->train.common.operand_count > 2)
 		return error_set(err, "one recipe at a time; a command stands after `--`, "
 				      "as in `dstrain queue add -- ./eval.sh`");
 	return 0;
@@ -192,16 +195,16 @@ static void suggest_command(const char *file)
 			 shell_path(file).text);
 }
 
-static int add_job(struct job_queue *queue, const struct flags *flags)
+static int add_job(struct job_queue *queue, const struct queue_flags *flags)
 {
 	int status = queue_add_job(queue, flags);
 
-	if (status == EXIT_USAGE && flags->plain_count > 1)
-		suggest_command(flags->operands[1]);
+	if (status == EXIT_USAGE && flags->train.common.plain_count > 1)
+		suggest_command(flags->train.common.operands[1]);
 	return status;
 }
 
-static int run_word(struct job_queue *queue, const char *word, const struct flags *flags)
+static int run_word(struct job_queue *queue, const char *word, const struct queue_flags *flags)
 {
 	struct error err;
 
@@ -214,12 +217,14 @@ static int run_word(struct job_queue *queue, const char *word, const struct flag
 		return run_job_process(flags);
 	if (job_queue_read(queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	return strcmp(word, "serve") == 0 ? queue_serve(queue) : queue_list(queue, flags);
+	return strcmp(word, "serve") == 0 ? queue_serve(queue)
+					  : queue_list(queue, &flags->train.common);
 }
 
-static int queue_main(const struct flags *flags)
+static int queue_main(const struct flags *common)
 {
-	const char *word = flags->operand_count ? flags->operands[0] : "";
+	const struct queue_flags *flags = FLAGS_AS(common, struct queue_flags);
+	const char *word = flags->train.common.operand_count ? flags->train.common.operands[0] : "";
 	struct job_queue queue;
 	struct error err;
 	int status;
@@ -235,14 +240,38 @@ static int queue_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct queue_flags, field)
+
+static const struct flag queue_flag_table[] = {
+	{ FLAG_HOSTS(TO(train.job.hosts)) },
+	{ FLAG_RANKS(TO(train.job.ranks)) },
+	{ FLAG_PATIENCE(TO(train.patience_s)) },
+	{ FLAG_ORPHANS(TO(train.orphans_s)) },
+	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },
+	{ FLAG_EMULATE(TO(train.job.emulate)) },
+	{ FLAG_RUN_DIR(TO(train.run_dir)) },
+	{ FLAG_LINKS(TO(train.job.links)) },
+	{ FLAG_NOTIFY(TO(train.notify)) },
+	{ { "after", OPT_TEXT, TO(after), "",
+	    "start once these jobs have succeeded, such as 3 or 3,5-7; repeatable" },
+	  "JOBS",
+	  .repeat = FLAG_JOINED },
+	{ { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
+	    .min = 0, .max = 1e6 },
+	  "COUNT" },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command queue_command = {
 	.name = "queue",
 	.operands = "[add|rm|pause|resume|top ...]",
 	.most = SIZE_MAX,
 	.operand_kind = OPERAND_WORD,
 	.words = words,
-	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR |
-		 FLAG_NOTIFY | FLAG_AFTER | FLAG_RETRIES | FLAG_CHANGES | FLAG_JSON,
+	.flags = queue_flag_table,
+	.flags_size = sizeof(struct queue_flags),
 	.summary = "Let many jobs share the same hosts",
 	.details =
 		"With no subcommand, lists the jobs: why each one waits, its slot time so far, its "

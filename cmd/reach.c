@@ -195,7 +195,6 @@ static int reach_main(const struct flags *flags)
 const struct command reach_command = {
 	.name = "reach",
 	.operands = "",
-	.flags = FLAG_ALWAYS,
 	.summary = "Report this host's hardware and its connections to others",
 	.hidden = true,
 	.run = reach_main,

@@ -93,7 +93,6 @@ static int relay(const struct flags *flags)
 const struct command relay_command = {
 	.name = "relay",
 	.operands = "",
-	.flags = FLAG_ALWAYS,
 	.summary = "Carry a connection between ranks through the orchestrator",
 	.hidden = true,
 	.run = relay,

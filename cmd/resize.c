@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/error.h"
@@ -16,6 +17,11 @@
 
 #define ANSWER_S 10.0 /* it reads the SSH configuration, too */
 
+struct resize_flags {
+	struct flags common;
+	char *hosts, *ranks;
+};
+
 /* The run has another working directory. Caller frees. */
 static char *hosts_there(const char *spec)
 {
@@ -23,7 +29,7 @@ static char *hosts_there(const char *spec)
 }
 
 /* Returns the run's status after the request; NULL: err has the reason. Caller frees. */
-static struct json *ask_to_resize(const struct run *run, const struct flags *flags,
+static struct json *ask_to_resize(const struct run *run, const struct resize_flags *flags,
 				  struct error *err)
 {
 	struct json *question = control_client_question("resize"), *answer = NULL;
@@ -53,8 +59,9 @@ static struct json *ask_to_resize(const struct run *run, const struct flags *fla
 	return answer;
 }
 
-static int resize(const struct flags *flags)
+static int resize(const struct flags *common)
 {
+	const struct resize_flags *flags = FLAGS_AS(common, struct resize_flags);
 	int status = EXIT_FAILED;
 	struct json *answer;
 	struct run run;
@@ -64,7 +71,7 @@ static int resize(const struct flags *flags)
 		log_error("resize needs --hosts, --ranks or both");
 		return EXIT_USAGE;
 	}
-	if (run_find(&run, flags->operands[0], &err) < 0)
+	if (run_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!run.live) {
 		log_error("'%s' is not active; to go on with other hosts: dstrain resume %s "
@@ -73,7 +80,7 @@ static int resize(const struct flags *flags)
 	} else if (!(answer = ask_to_resize(&run, flags, &err))) {
 		log_error("cannot resize '%s': %s", run.dir, err.text);
 	} else {
-		if (flags->json)
+		if (flags->common.json)
 			output_json(answer);
 		log_info("the run goes on with them as soon as they are ready; see: dstrain status "
 			 "%s",
@@ -85,13 +92,23 @@ static int resize(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct resize_flags, field)
+
+static const struct flag resize_flag_table[] = {
+	{ FLAG_HOSTS(TO(hosts)) },
+	{ FLAG_RANKS(TO(ranks)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command resize_command = {
 	.name = "resize",
 	.operands = "RUN",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_HOSTS | FLAG_RESIZE | FLAG_JSON,
+	.flags = resize_flag_table,
+	.flags_size = sizeof(struct resize_flags),
 	.summary = "Add hosts to an active run, or remove some",
 	.details = "RUN was started or resumed with --ranks. The hosts take the place of those it "
 		   "has; inline, names that it knows keep their settings. New ones are prepared "

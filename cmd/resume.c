@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
@@ -139,7 +140,7 @@ static void say_changes(const struct train *train)
 	struct job_load before = { .trained = true, .recorded = true };
 	char *recipe = rundir_file(&train->rundir, "recipe.yaml");
 	size_t world = hosts_slots(&train->hosts);
-	struct flags none = { 0 };
+	struct job_flags none = { 0 };
 
 	if (is_edited(recipe, manifest))
 		log_info("'%s' was edited since the checkpoint was written", recipe);
@@ -186,9 +187,9 @@ static void say_complete(const struct train *train)
 
 	/* The orchestrator was killed or stopped after the last checkpoint. With --set, the run may
 	 * be complete only for this command. */
-	if (!is_stored && !train->flags->set_count && !train->flags->dry_run)
+	if (!is_stored && !train->flags->job.set.count && !train->flags->dry_run)
 		train_store_result(train, result);
-	if (train->flags->json)
+	if (train->flags->common.json)
 		output_json(result);
 	json_free(result);
 	if (has_ended_early(train)) {
@@ -211,12 +212,12 @@ static void say_complete(const struct train *train)
 static bool plans_anew(const struct train *train)
 {
 	const struct sync_strategy *sync = PART_AS(&train->load->job.sync, struct sync_strategy);
-	const struct flags *flags = train->flags;
+	const struct train_flags *flags = train->flags;
 
 	if (sync && sync->chosen_by_plan)
 		return true;
-	for (size_t i = 0; i < flags->set_count; i++)
-		if (strncmp(flags->set[i], "plan.", 5) == 0)
+	for (size_t i = 0; i < flags->job.set.count; i++)
+		if (strncmp(flags->job.set.values[i], "plan.", 5) == 0)
 			return true;
 	return false;
 }
@@ -359,12 +360,12 @@ static char *resume_hosts(const struct train *train)
 	struct hosts before;
 	struct error err;
 
-	if (train->flags->ranks && file_exists(pool)) {
+	if (train->flags->job.ranks && file_exists(pool)) {
 		free(recorded);
 		recorded = xstrdup(pool);
 	}
 	free(pool);
-	if (!train->flags->hosts && hosts_load(&before, recorded, &ignored, &err) == 0) {
+	if (!train->flags->job.hosts && hosts_load(&before, recorded, &ignored, &err) == 0) {
 		allocated = allocation_hosts(&before, false);
 		hosts_release(&before);
 	}
@@ -414,34 +415,35 @@ static int resume_start(struct train *train)
 
 /* An elastic run stays one. A range of ranks may not suit other hosts, so --hosts ends that, unless
  * workers may be waiting for this orchestrator. */
-static void take_terms(struct flags *flags, struct terms *terms, const char *dir)
+static void take_terms(struct train_flags *flags, struct terms *terms, const char *dir)
 {
 	char *pool = path_join(dir, MEMBERS_FILE);
 	bool recorded = terms_read(terms, dir);
-	bool applies = recorded && (flags->ranks || !flags->hosts ||
+	bool applies = recorded && (flags->job.ranks || !flags->job.hosts ||
 				    (terms->orphans_s > 0 && orphans_may_wait(dir)));
 
-	if (applies && !flags->ranks)
+	if (applies && !flags->job.ranks)
 		log_info("resuming with --ranks %s, as before", terms->ranks);
-	else if (!flags->ranks && file_exists(pool))
+	else if (!flags->job.ranks && file_exists(pool))
 		log_warn("the run was elastic, and now ends with the first lost host; to keep it "
 			 "elastic, add --ranks %s",
 			 recorded ? terms->ranks : "MIN..MAX");
-	if (!applies && !flags->ranks && orphans_may_wait(dir))
+	if (!applies && !flags->job.ranks && orphans_may_wait(dir))
 		log_warn("without --ranks, newer weights that its workers may still hold are not "
 			 "used");
 	free(pool);
 	if (!applies)
 		return;
-	flags->ranks = flags->ranks ? flags->ranks : terms->ranks;
+	flags->job.ranks = flags->job.ranks ? flags->job.ranks : terms->ranks;
 	flags->patience_s = flags->patience_s > 0 ? flags->patience_s : terms->patience_s;
 	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : terms->orphans_s;
 }
 
-static int resume(const struct flags *flags)
+static int resume(const struct flags *common)
 {
+	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
 	struct job_load load = { .trained = true, .recorded = true };
-	struct flags own = *flags;
+	struct train_flags own = *flags;
 	struct train train = { .flags = &own, .load = &load };
 	struct terms terms = { 0 };
 	char *recipe = NULL, *dir;
@@ -452,13 +454,13 @@ static int resume(const struct flags *flags)
 		return status;
 	stop_install(flags->detach);
 	status = EXIT_USAGE;
-	dir = run_path(flags->operands[0], &err);
+	dir = run_path(flags->common.operands[0], &err);
 	if (!dir || rundir_open(&train.rundir, dir, &err) < 0) {
 		log_error("%s", err.text);
 	} else {
 		take_terms(&own, &terms, dir);
 		recipe = rundir_file(&train.rundir, "recipe.yaml");
-		if (job_load(&load, recipe, &own) == 0)
+		if (job_load(&load, recipe, &own.job) == 0)
 			status = resume_start(&train);
 		job_load_report(&load);
 	}
@@ -470,14 +472,32 @@ static int resume(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct train_flags, field)
+
+static const struct flag resume_flag_table[] = {
+	{ FLAG_HOSTS(TO(job.hosts)) },
+	{ FLAG_RANKS(TO(job.ranks)) },
+	{ FLAG_PATIENCE(TO(patience_s)) },
+	{ FLAG_ORPHANS(TO(orphans_s)) },
+	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },
+	{ FLAG_FANOUT(TO(fanout)) },
+	{ FLAG_DRY_RUN(TO(dry_run)) },
+	{ FLAG_GRACE(TO(grace_s)) },
+	{ FLAG_DETACH(TO(detach)) },
+	{ FLAG_NOTIFY(TO(notify)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command resume_command = {
 	.name = "resume",
 	.operands = "RUN",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_SET | FLAG_FANOUT | FLAG_DRY_RUN | FLAG_JSON |
-		 FLAG_GRACE | FLAG_DETACH | FLAG_NOTIFY | FLAG_CHANGES,
+	.flags = resume_flag_table,
+	.flags_size = sizeof(struct train_flags),
 	.summary = "Continue a run from its newest valid checkpoint",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Hosts and recipe "
 		   "are those of the run directory unless flags change them. With the same number "

@@ -1,5 +1,6 @@
 /* dstrain run: trains the model of a recipe. */
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
@@ -19,7 +20,7 @@ static int dry_run(struct train *train)
 static int run_start(struct train *train)
 {
 	const struct job_params *params = &train->load->job.params;
-	const struct flags *flags = train->flags;
+	const struct train_flags *flags = train->flags;
 	struct error err;
 
 	if (train_hosts(train, params->hosts, &err) < 0 || train_plan_prepare(train, &err) < 0)
@@ -36,8 +37,9 @@ static int run_start(struct train *train)
 	return train_launch(train);
 }
 
-static int run_main(const struct flags *flags)
+static int run_main(const struct flags *common)
 {
+	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
 	struct job_load load = { .allocated = true };
 	struct train train = { .flags = flags, .load = &load };
 	int status;
@@ -46,8 +48,8 @@ static int run_main(const struct flags *flags)
 		return status;
 	stop_install(flags->detach);
 	status = EXIT_USAGE;
-	if ((flags->launch ? job_load_command(&load, flags)
-			   : job_load(&load, flags->operands[0], flags)) == 0)
+	if ((flags->job.launch ? job_load_command(&load, common, &flags->job)
+			       : job_load(&load, flags->common.operands[0], &flags->job)) == 0)
 		status = run_start(&train);
 	job_load_report(&load);
 	train_release(&train);
@@ -55,15 +57,37 @@ static int run_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct train_flags, field)
+
+static const struct flag run_flag_table[] = {
+	{ FLAG_HOSTS(TO(job.hosts)) },
+	{ FLAG_RANKS(TO(job.ranks)) },
+	{ FLAG_PATIENCE(TO(patience_s)) },
+	{ FLAG_ORPHANS(TO(orphans_s)) },
+	{ { "launch", OPT_BOOL, TO(job.launch), "no",
+	    "run the command after -- in each slot, with the environment of torchrun" },
+	  .takes_command = true },
+	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_EMULATE(TO(job.emulate)) },
+	{ FLAG_RUN_DIR(TO(run_dir)) },
+	{ FLAG_LINKS(TO(job.links)) },
+	{ FLAG_FANOUT(TO(fanout)) },
+	{ FLAG_DRY_RUN(TO(dry_run)) },
+	{ FLAG_GRACE(TO(grace_s)) },
+	{ FLAG_DETACH(TO(detach)) },
+	{ FLAG_NOTIFY(TO(notify)) },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command run_command = {
 	.name = "run",
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_HOSTS | FLAG_RANKS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR |
-		 FLAG_FANOUT | FLAG_DRY_RUN | FLAG_JSON | FLAG_GRACE | FLAG_DETACH | FLAG_LAUNCH |
-		 FLAG_NOTIFY,
+	.flags = run_flag_table,
+	.flags_size = sizeof(struct train_flags),
 	.summary = "Train the model of a recipe",
 	.details =
 		"Copies itself and the data to hosts that lack them, measures the links between "

@@ -1,9 +1,17 @@
 /* dstrain sample: generates text with a trained model, on this machine. */
 #include <stdio.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/commands.h"
 #include "cmd/trained.h"
 #include "runtime/infer/generate.h"
+
+struct sample_flags {
+	struct trained_flags trained;
+	char *prompt;
+	size_t tokens, top_k, seed;
+	double temperature;
+};
 
 /* Prints each word as soon as it is generated. */
 static void print_word(void *arg, const char *word)
@@ -14,8 +22,9 @@ static void print_word(void *arg, const char *word)
 }
 
 static int print_sample(const struct trained *trained, const struct job *job,
-			const struct flags *flags, struct error *err)
+			const struct trained_flags *shared, struct error *err)
 {
+	const struct sample_flags *flags = FLAGS_AS(shared, struct sample_flags);
 	struct generate generate = { .prompt = flags->prompt,
 				     .tokens = flags->tokens,
 				     .temperature = flags->temperature,
@@ -29,10 +38,30 @@ static int print_sample(const struct trained *trained, const struct job *job,
 	return 0;
 }
 
-static int sample(const struct flags *flags)
+static int sample(const struct flags *common)
 {
-	return trained_run_alone(flags, print_sample);
+	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_sample);
 }
+
+#define TO(field) offsetof(struct sample_flags, field)
+
+static const struct flag sample_flag_table[] = {
+	{ FLAG_SET(TO(trained.job.set)) },
+	{ FLAG_RECIPE(TO(trained.job.recipe)) },
+	{ { "prompt", OPT_TEXT, TO(prompt), "", "start of the text; default: a new line" },
+	  "TEXT" },
+	{ { "tokens", OPT_COUNT, TO(tokens), "500", "words or characters to generate", .min = 0,
+	    .max = 1e9 },
+	  "COUNT" },
+	{ { "temperature", OPT_REAL, TO(temperature), "1",
+	    "sampling temperature; 0: always the most probable token", .min = 0, .max = 100 },
+	  "NUMBER" },
+	{ { "top-k", OPT_COUNT, TO(top_k), "0",
+	    "sample from this many of the most probable tokens; 0: all", .min = 0, .max = 1e9 },
+	  "COUNT" },
+	{ { "seed", OPT_COUNT, TO(seed), "0", "random seed", .min = 0, .max = 1e15 }, "COUNT" },
+	{ { 0 } },
+};
 
 const struct command sample_command = {
 	.name = "sample",
@@ -40,7 +69,8 @@ const struct command sample_command = {
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_RECIPE | FLAG_SET | FLAG_SAMPLE,
+	.flags = sample_flag_table,
+	.flags_size = sizeof(struct sample_flags),
 	.summary = "Generate text with a trained language model",
 	.details =
 		"CHECKPOINT is as for `dstrain eval`, of a language model such as preset gpt "

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/simulate/outcome.h"
@@ -112,8 +113,9 @@ static int write_page(const struct scenario *scenario, const struct outcome *out
 	return status;
 }
 
-static int simulate(const struct flags *flags)
+static int simulate(const struct flags *common)
 {
+	const struct simulate_flags *flags = FLAGS_AS(common, struct simulate_flags);
 	struct policies policies = { 0 };
 	struct scenario scenario = { 0 };
 	struct outcome outcomes[POLICIES];
@@ -131,8 +133,8 @@ static int simulate(const struct flags *flags)
 		outcome_make(&outcomes[i], &scenario.env);
 	}
 	scenario_explain(&scenario, &notes);
-	(flags->json ? print_json : print_text)(&scenario, outcomes, policies.count,
-						buf_text(&notes));
+	(flags->common.json ? print_json : print_text)(&scenario, outcomes, policies.count,
+						       buf_text(&notes));
 	if (flags->output)
 		status = write_page(&scenario, outcomes, policies.count, buf_text(&notes));
 	for (size_t i = 0; i < policies.count; i++)
@@ -142,13 +144,53 @@ static int simulate(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct simulate_flags, field)
+
+static const struct flag simulate_flag_table[] = {
+	{ FLAG_HOSTS(TO(hosts)) },
+	{ FLAG_LINKS(TO(links)) },
+	{ FLAG_RTT(TO(rtt)) },
+	{ { "policy", OPT_TEXT, TO(policy), "fifo,sjf,least",
+	    "policies to compare, see dstrain list policy" },
+	  "NAMES" },
+	{ { "elastic", OPT_REAL, TO(elastic), "1", "part of the jobs that can stretch", .min = 0,
+	    .max = 1 },
+	  "PART" },
+	{ { "stretch", OPT_TEXT, TO(stretch), "2",
+	    "their slots, as a multiple of what they ask for: 2 or 0.5..4" },
+	  "RANGE" },
+	{ { "lent", OPT_TEXT, TO(lent), "",
+	    "hosts that others lend: 40, for some of them by the time of day, or "
+	    "4@19:00-08:00" },
+	  "HOSTS" },
+	{ { "roaming", OPT_REAL, TO(roaming), "1", "part of the jobs that may use lent hosts",
+	    .min = 0, .max = 1 },
+	  "PART" },
+	{ { "pause", OPT_SECONDS, TO(pause_s), "10s", "time that a job loses when its slots change",
+	    .min = 0, .max = 86400 },
+	  "TIME" },
+	{ { "compute", OPT_SECONDS, TO(job_s), "0s",
+	    "with --links: compute time of a job's step in one slot", .min = 0, .max = 86400 },
+	  "TIME" },
+	{ { "bytes", OPT_BYTES, TO(job_bytes), "4MiB", "with --links: size of a job's parameters",
+	    .min = 1, .max = 1e15 },
+	  "SIZE" },
+	{ { "seed", OPT_COUNT, TO(seed), "0", "random seed of the jobs that stretch or roam",
+	    .min = 0, .max = 1e15 },
+	  "COUNT" },
+	{ { "output", OPT_TEXT, TO(output), "", "write a page with curves there" }, "FILE", 'o' },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command simulate_command = {
 	.name = "simulate",
 	.operands = "TRACE",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_HOSTS | FLAG_LINKS | FLAG_SIMULATE | FLAG_JSON,
+	.flags = simulate_flag_table,
+	.flags_size = sizeof(struct simulate_flags),
 	.summary = "Replay a trace of jobs under several scheduling policies",
 	.details =
 		"TRACE is a table of jobs with the time at which each came, its duration and its "

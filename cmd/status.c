@@ -213,7 +213,7 @@ const struct command status_command = {
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_JSON,
+	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "Show the progress of a run and the state of its ranks",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. For a run that has "
 		   "ended, shows its result.",

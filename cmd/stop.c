@@ -17,13 +17,19 @@
 #define ANSWER_S 5.0
 #define LEAVE_S	 10.0 /* time to end after the result, or after the loss of the connection */
 
+struct stop_flags {
+	struct flags common;
+	double grace_s; /* 0: the run's */
+	bool now;
+};
+
 static bool is_state(const struct run *run, const char *state)
 {
 	return strcmp(run_state(run), state) == 0;
 }
 
 /* The same for launched programs, which have neither steps nor checkpoints. */
-static int say_launched(const struct run *run, const struct flags *flags, bool asked)
+static int say_launched(const struct run *run, const struct stop_flags *flags, bool asked)
 {
 	double ran = json_get_real(run->facts, "elapsed_s", 0);
 	bool as_asked = is_state(run, "stopped") || is_state(run, "done") ||
@@ -43,12 +49,12 @@ static int say_launched(const struct run *run, const struct flags *flags, bool a
 }
 
 /* Reports how the run ended. `asked`: it was active until now. */
-static int say_end(const struct run *run, const struct flags *flags, bool asked)
+static int say_end(const struct run *run, const struct stop_flags *flags, bool asked)
 {
 	unsigned long long step = json_get_count(run->facts, "step", 0);
 	unsigned long long saved = json_get_count(run->facts, "checkpoint_step", 0);
 
-	if (flags->json)
+	if (flags->common.json)
 		output_json(run->facts);
 	if (is_state(run, "killed")) {
 		char *remedy = run_remedy(run);
@@ -106,14 +112,14 @@ static int await_result(struct control_client *client, struct error *err)
 	return 0;
 }
 
-static int ask_to_stop(struct run *run, const struct flags *flags, struct error *err)
+static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct error *err)
 {
 	struct json *question = control_client_question("stop");
 	struct control_client client;
 	int status;
 
-	if (flags->stop_grace_s > 0)
-		json_add_real(question, "grace_s", flags->stop_grace_s);
+	if (flags->grace_s > 0)
+		json_add_real(question, "grace_s", flags->grace_s);
 	json_add_bool(question, "now", flags->now);
 	status = run_ask(run, question, &client, err);
 	if (status == 0) {
@@ -126,14 +132,15 @@ static int ask_to_stop(struct run *run, const struct flags *flags, struct error 
 	return run->live ? status : 0;
 }
 
-static int stop(const struct flags *flags)
+static int stop(const struct flags *common)
 {
+	const struct stop_flags *flags = FLAGS_AS(common, struct stop_flags);
 	int status = EXIT_FAILED;
 	struct run run;
 	struct error err;
 	bool asked;
 
-	if (run_find(&run, flags->operands[0], &err) < 0) {
+	if (run_find(&run, flags->common.operands[0], &err) < 0) {
 		log_error("%s", err.text);
 		return EXIT_USAGE;
 	}
@@ -146,13 +153,25 @@ static int stop(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct stop_flags, field)
+
+static const struct flag stop_flag_table[] = {
+	{ { "grace", OPT_SECONDS, TO(grace_s), "0s",
+	    "time to save a checkpoint; default: the run's --grace" },
+	  "TIME" },
+	{ { "now", OPT_BOOL, TO(now), "no", "end at once, without a checkpoint" } },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command stop_command = {
 	.name = "stop",
 	.operands = "RUN",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_STOP | FLAG_JSON,
+	.flags = stop_flag_table,
+	.flags_size = sizeof(struct stop_flags),
 	.summary = "Stop a run after it has saved a checkpoint",
 	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Waits until the "
 		   "run has ended, and prints its last step.",

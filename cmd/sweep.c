@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/sweep/comparison.h"
 #include "cmd/sweep/parallel.h"
@@ -21,6 +22,12 @@
 
 static const char *const state_names[] = {
 	[SWEEP_NEW] = "new", [SWEEP_BEGUN] = "begun", [SWEEP_DONE] = "done"
+};
+
+struct sweep_flags {
+	struct train_flags train;
+	char *sort;
+	bool parallel;
 };
 
 struct sweep {
@@ -73,14 +80,15 @@ static bool is_separable(const char *key)
 	return found ? !commas : !is_within_list(key);
 }
 
-static int read_grid(struct sweep *sweep, const struct flags *flags, struct error *err)
+static int read_grid(struct sweep *sweep, const struct sweep_flags *flags, struct error *err)
 {
-	for (size_t i = 0; i < flags->set_count; i++) {
-		char *key = xstrndup(flags->set[i], strcspn(flags->set[i], "="));
+	for (size_t i = 0; i < flags->train.job.set.count; i++) {
+		char *key = xstrndup(flags->train.job.set.values[i],
+				     strcspn(flags->train.job.set.values[i], "="));
 		bool separable = is_separable(key);
 
 		free(key);
-		if (grid_add(&sweep->grid, flags->set[i], separable, err) < 0)
+		if (grid_add(&sweep->grid, flags->train.job.set.values[i], separable, err) < 0)
 			return -1;
 	}
 	sweep->count = grid_count(&sweep->grid);
@@ -95,12 +103,12 @@ static int read_grid(struct sweep *sweep, const struct flags *flags, struct erro
 }
 
 /* Checks all combinations before the first one trains. */
-static int open_runs(struct sweep *sweep, const struct flags *flags)
+static int open_runs(struct sweep *sweep, const struct sweep_flags *flags)
 {
 	sweep->runs = xcalloc(sweep->count, sizeof(*sweep->runs));
 	for (size_t i = 0; i < sweep->count; i++) {
 		struct sweep_run *run = &sweep->runs[i];
-		int status = sweep_run_open(run, &sweep->grid, i, flags);
+		int status = sweep_run_open(run, &sweep->grid, i, &flags->train);
 
 		if (status != EXIT_DONE) {
 			log_error("nothing was trained, as %s is invalid", run->name);
@@ -147,7 +155,7 @@ static void print_runs(const struct sweep *sweep)
 }
 
 /* Returns the status of the first run that failed. */
-static int train_runs(const struct sweep *sweep, const struct flags *flags)
+static int train_runs(const struct sweep *sweep, const struct sweep_flags *flags)
 {
 	int first = EXIT_DONE;
 
@@ -156,20 +164,22 @@ static int train_runs(const struct sweep *sweep, const struct flags *flags)
 		struct error err;
 		int status;
 
-		if (run->state != SWEEP_DONE && !flags->allow_changes &&
-		    sweep_run_check_current(run, flags, &err) < 0)
+		if (run->state != SWEEP_DONE && !flags->train.allow_changes &&
+		    sweep_run_check_current(run, &flags->train, &err) < 0)
 			return output_failure(EXIT_FAILED, &err);
 		log_info("run %zu of %zu: %s%s", i + 1, sweep->count, run->name,
 			 run->state == SWEEP_DONE ? " is complete" : "");
-		status = run->state == SWEEP_DONE ? EXIT_DONE : sweep_run_train(run, flags);
+		status = run->state == SWEEP_DONE ? EXIT_DONE : sweep_run_train(run, &flags->train);
 		if (first == EXIT_DONE)
 			first = status;
 	}
 	return stop_signal() ? 128 + stop_signal() : first;
 }
 
-static int print_results(const struct sweep *sweep, const struct flags *flags)
+static int print_results(const struct sweep *sweep, const struct sweep_flags *flags)
 {
+	const struct comparison_format format = { .sort = flags->sort,
+						  .json = flags->train.common.json };
 	const char **dirs = xcalloc(sweep->count, sizeof(*dirs));
 	size_t count = 0;
 	int status = EXIT_DONE;
@@ -178,40 +188,42 @@ static int print_results(const struct sweep *sweep, const struct flags *flags)
 	for (size_t i = 0; i < sweep->count && status == EXIT_DONE; i++) {
 		char *recipe = path_join(sweep->runs[i].dir, "recipe.yaml");
 
-		if (!flags->allow_changes && sweep_run_check_recorded(&sweep->runs[i], &err) < 0)
+		if (!flags->train.allow_changes &&
+		    sweep_run_check_recorded(&sweep->runs[i], &err) < 0)
 			status = output_failure(EXIT_FAILED, &err);
 		if (file_exists(recipe))
 			dirs[count++] = sweep->runs[i].dir;
 		free(recipe);
 	}
 	if (count && status == EXIT_DONE)
-		status = comparison_print(dirs, count, flags);
+		status = comparison_print(dirs, count, &format);
 	free(dirs);
 	return status;
 }
 
-static int sweep_main(const struct flags *flags)
+static int sweep_main(const struct flags *common)
 {
+	const struct sweep_flags *flags = FLAGS_AS(common, struct sweep_flags);
 	struct sweep sweep = { 0 };
 	struct error err;
 	int status, printed;
 
-	if (flags->ranks && !flags->parallel)
+	if (flags->train.job.ranks && !flags->parallel)
 		error_set(&err, "--ranks is for --parallel; without it, each run has all hosts");
-	if ((flags->ranks && !flags->parallel) || read_grid(&sweep, flags, &err) < 0)
+	if ((flags->train.job.ranks && !flags->parallel) || read_grid(&sweep, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else
 		status = open_runs(&sweep, flags);
-	if (status == EXIT_DONE && !flags->dry_run &&
-	    sweep_snapshots_prepare(sweep.runs, sweep.count, flags->allow_changes, &err) < 0)
+	if (status == EXIT_DONE && !flags->train.dry_run &&
+	    sweep_snapshots_prepare(sweep.runs, sweep.count, flags->train.allow_changes, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
-	if (status == EXIT_DONE && flags->dry_run && flags->json) {
+	if (status == EXIT_DONE && flags->train.dry_run && flags->train.common.json) {
 		print_runs_json(&sweep);
-	} else if (status == EXIT_DONE && flags->dry_run) {
+	} else if (status == EXIT_DONE && flags->train.dry_run) {
 		print_runs(&sweep);
 	} else if (status == EXIT_DONE) {
 		stop_install(false);
-		status = flags->parallel ? sweep_parallel(sweep.runs, sweep.count, flags)
+		status = flags->parallel ? sweep_parallel(sweep.runs, sweep.count, &flags->train)
 					 : train_runs(&sweep, flags);
 		printed = print_results(&sweep, flags);
 		status = status == EXIT_DONE ? printed : status;
@@ -225,14 +237,32 @@ static int sweep_main(const struct flags *flags)
 	return status;
 }
 
+#define TO(field) offsetof(struct sweep_flags, field)
+
+static const struct flag sweep_flag_table[] = {
+	{ FLAG_HOSTS(TO(train.job.hosts)) },
+	{ FLAG_RANKS(TO(train.job.ranks)) },
+	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },
+	{ FLAG_EMULATE(TO(train.job.emulate)) },
+	{ FLAG_RUN_DIR(TO(train.run_dir)) },
+	{ FLAG_LINKS(TO(train.job.links)) },
+	{ FLAG_DRY_RUN(TO(train.dry_run)) },
+	{ FLAG_SORT(TO(sort)) },
+	{ { "parallel", OPT_BOOL, TO(parallel), "no",
+	    "let the runs share the hosts, through `dstrain queue`" } },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command sweep_command = {
 	.name = "sweep",
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_HOSTS | FLAG_EMULATE | FLAG_SET | FLAG_LINKS | FLAG_RUN_DIR | FLAG_DRY_RUN |
-		 FLAG_JSON | FLAG_COMPARE | FLAG_SWEEP | FLAG_CHANGES,
+	.flags = sweep_flag_table,
+	.flags_size = sizeof(struct sweep_flags),
 	.summary = "Train a recipe with each combination of values",
 	.details =
 		"Each --set may have several values, as in `dstrain sweep r.yaml --set "

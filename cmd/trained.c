@@ -174,11 +174,11 @@ static bool scales_by_default(const struct job_load *load)
 /* Reads the recipe. Numbers stay as they are for a model that was trained so, by another program or
  * before standardising was the default. */
 static int load_recipe(struct job_load *load, const struct trained *trained,
-		       const struct flags *flags)
+		       const struct trained_flags *flags)
 {
 	const struct job_load fresh = *load;
-	struct flags raw = *flags;
-	int status = job_load(load, trained->recipe, flags);
+	struct job_flags raw = flags->job;
+	int status = job_load(load, trained->recipe, &flags->job);
 
 	if (status < 0 || !scales_by_default(load) || has_scale(trained->model))
 		return status;
@@ -186,22 +186,22 @@ static int load_recipe(struct job_load *load, const struct trained *trained,
 		 "see data.standardise");
 	job_load_release(load);
 	*load = fresh;
-	raw.set = xcalloc(flags->set_count + 1, sizeof(*raw.set));
-	for (size_t i = 0; i < flags->set_count; i++)
-		raw.set[i] = flags->set[i];
-	raw.set[raw.set_count++] = "data.standardise=no";
+	raw.set.values = xcalloc(flags->job.set.count + 1, sizeof(*raw.set.values));
+	for (size_t i = 0; i < flags->job.set.count; i++)
+		raw.set.values[i] = flags->job.set.values[i];
+	raw.set.values[raw.set.count++] = "data.standardise=no";
 	status = job_load(load, trained->recipe, &raw);
-	free(raw.set);
+	free(raw.set.values);
 	return status;
 }
 
 /* Reads the model's schema. Returns true if, thanks to it, evaluation has all the files it needs.
  */
-static bool read_schema(struct trained *trained, const struct flags *flags)
+static bool read_schema(struct trained *trained, const struct trained_flags *flags)
 {
-	struct job_load load = { .trained = true, .recorded = !flags->recipe, .alone = true };
+	struct job_load load = { .trained = true, .recorded = !flags->job.recipe, .alone = true };
 	struct error ignored; /* reported when the recipe and the weights are read */
-	bool enough = job_load(&load, trained->recipe, flags) == 0 &&
+	bool enough = job_load(&load, trained->recipe, &flags->job) == 0 &&
 		      job_record_schema(&trained->schema, &load, trained->model, &ignored) == 0 &&
 		      stored_is_complete(trained->schema) && trained_data_exist(&load);
 
@@ -225,7 +225,7 @@ static void warn_changed_code(const struct code_source *source, const char *run)
 }
 
 static int use_with_snapshot(const struct trained *trained, struct job_load *load,
-			     const struct flags *flags, trained_use *use, struct error *err)
+			     const struct trained_flags *flags, trained_use *use, struct error *err)
 {
 	struct code_source source = train_snapshot_source(&load->job);
 	bool current =
@@ -246,11 +246,11 @@ static int use_with_snapshot(const struct trained *trained, struct job_load *loa
 	return status;
 }
 
-static int use_with_job(struct trained *trained, const struct flags *flags, bool alone,
+static int use_with_job(struct trained *trained, const struct trained_flags *flags, bool alone,
 			trained_use *use)
 {
 	struct job_load load = { .trained = true,
-				 .recorded = !flags->recipe,
+				 .recorded = !flags->job.recipe,
 				 .alone = read_schema(trained, flags) || alone };
 	struct error err;
 	int status = EXIT_DONE;
@@ -269,11 +269,11 @@ static int use_with_job(struct trained *trained, const struct flags *flags, bool
 	return status;
 }
 
-static int run_with(const struct flags *flags, bool alone, trained_use *use)
+static int run_with(const struct trained_flags *flags, bool alone, trained_use *use)
 {
 	struct trained trained = { 0 };
 	struct error err;
-	int status = find_with_recipe(&trained, flags->operands[0], flags->recipe, &err);
+	int status = find_with_recipe(&trained, flags->common.operands[0], flags->job.recipe, &err);
 
 	if (status == EXIT_DONE)
 		status = use_with_job(&trained, flags, alone, use);
@@ -283,12 +283,12 @@ static int run_with(const struct flags *flags, bool alone, trained_use *use)
 	return status;
 }
 
-int trained_run(const struct flags *flags, trained_use *use)
+int trained_run(const struct trained_flags *flags, trained_use *use)
 {
 	return run_with(flags, false, use);
 }
 
-int trained_run_alone(const struct flags *flags, trained_use *use)
+int trained_run_alone(const struct trained_flags *flags, trained_use *use)
 {
 	return run_with(flags, true, use);
 }

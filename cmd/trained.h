@@ -5,10 +5,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cmd/cli/job_flags.h"
+
 struct error;
-struct flags;
 struct job;
 struct json;
+
+struct trained_flags {
+	struct flags common;
+	struct job_flags job;
+	bool allow_changes;
+};
 
 struct trained {
 	char *model;		/* the safetensors file */
@@ -20,7 +27,7 @@ struct trained {
 };
 
 typedef int trained_use(const struct trained *trained, const struct job *job,
-			const struct flags *flags, struct error *err);
+			const struct trained_flags *flags, struct error *err);
 
 /*
  * Calls `use` with the model that the first operand names, and the job of its recipe. The operand
@@ -28,9 +35,9 @@ typedef int trained_use(const struct trained *trained, const struct job *job,
  * checkpoint (which is verified), or a safetensors file. Returns an exit status, after logging why
  * it is not EXIT_DONE. Refuses test data that have changed since training.
  */
-int trained_run(const struct flags *flags, trained_use *use);
+int trained_run(const struct trained_flags *flags, trained_use *use);
 /* The same for inference, which needs no test data, and training data only for a model without a
  * stored schema. */
-int trained_run_alone(const struct flags *flags, trained_use *use);
+int trained_run_alone(const struct trained_flags *flags, trained_use *use);
 
 #endif

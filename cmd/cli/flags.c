@@ -1,4 +1,4 @@
-/* The command line as a table: one row gives a flag's name, type, default, range and help text. */
+/* Parses the command line. A table row gives a flag's name, type, default, range and help text. */
 #include "cmd/cli/flags.h"
 
 #include <stdio.h>
@@ -11,263 +11,17 @@
 #include "lib/config/setting.h"
 #include "lib/system/terminal.h"
 
-#define TO(field)     offsetof(struct flags, field)
-#define LARGEST_BYTES 8589934592.0 /* 8 GiB */
-#define SWITCH(key, field, summary)                     \
-	{                                               \
-		key, OPT_BOOL, TO(field), "no", summary \
-	}
+#define TO(field) offsetof(struct flags, field)
 
-static const struct flag table[] = {
-	{ FLAG_HOSTS,
-	  { "hosts", OPT_TEXT, TO(hosts), "", "a hosts file, 'local:4' or 'a:4,b:4'" },
-	  "WHERE",
-	  'H' },
-	{ FLAG_RANKS | FLAG_RESIZE | FLAG_SWEEP,
-	  { "ranks", OPT_TEXT, TO(ranks), "",
-	    "go on without lost hosts, with as many ranks as 2..8" },
-	  "RANGE" },
-	{ FLAG_RANKS,
-	  { "patience", OPT_SECONDS, TO(patience_s), "0s",
-	    "longest wait for hosts that do not answer; default: 20s, with --ranks 10m",
-	    .max = 1e7 },
-	  "TIME" },
-	{ FLAG_RANKS,
-	  { "orphans", OPT_SECONDS, TO(orphans_s), "0s",
-	    "longest wait of workers whose orchestrator has died, for attach or resume",
-	    .max = 1e7 },
-	  "TIME" },
-	{ FLAG_LAUNCH,
-	  SWITCH("launch", launch,
-		 "run the command after -- in each slot, with the environment of torchrun") },
-	{ FLAG_SET,
-	  { "set", OPT_TEXT, TO(set), "", "override a key of the recipe; repeatable" },
-	  "KEY=VALUE" },
-	{ FLAG_CHANGES, SWITCH("allow-changes", allow_changes,
-			       "accept input files that have changed since the run started") },
-	{ FLAG_EMULATE,
-	  { "emulate", OPT_TEXT, TO(emulate), "",
-	    "emulate a network on this machine: a topology, links.json or a table of rates" },
-	  "FILE" },
-	{ FLAG_RUN_DIR,
-	  { "run-dir", OPT_TEXT, TO(run_dir), "", "directory of the run; default: runs/NAME" },
-	  "DIR" },
-	{ FLAG_RECIPE,
-	  { "recipe", OPT_TEXT, TO(recipe), "", "the model's recipe, if no run directory has it" },
-	  "FILE" },
-	{ FLAG_SCRIPT,
-	  { "recipe", OPT_TEXT, TO(recipe), "", "compare what this recipe's script needs" },
-	  "FILE" },
-	{ FLAG_DATA,
-	  { "data", OPT_TEXT, TO(data), "", "test data; short for --set data.test=FILE" },
-	  "FILE" },
-	{ FLAG_SAMPLE,
-	  { "prompt", OPT_TEXT, TO(prompt), "", "start of the text; default: a new line" },
-	  "TEXT" },
-	{ FLAG_SAMPLE,
-	  { "tokens", OPT_COUNT, TO(tokens), "500", "words or characters to generate", .min = 0,
-	    .max = 1e9 },
-	  "COUNT" },
-	{ FLAG_SAMPLE,
-	  { "temperature", OPT_REAL, TO(temperature), "1",
-	    "sampling temperature; 0: always the most probable token", .min = 0, .max = 100 },
-	  "NUMBER" },
-	{ FLAG_SAMPLE,
-	  { "top-k", OPT_COUNT, TO(top_k), "0",
-	    "sample from this many of the most probable tokens; 0: all", .min = 0, .max = 1e9 },
-	  "COUNT" },
-	{ FLAG_SAMPLE,
-	  { "seed", OPT_COUNT, TO(seed), "0", "random seed", .min = 0, .max = 1e15 },
-	  "COUNT" },
-	{ FLAG_PREDICT,
-	  SWITCH("probabilities", probabilities, "print the probability of every class") },
-	{ FLAG_PREDICT, SWITCH("keep", keep, "print the columns of the samples, too") },
-	{ FLAG_PREDICT, SWITCH("raw", raw, "do not escape CSV cells that look like formulas") },
-	{ FLAG_PREDICT,
-	  SWITCH("skip-bad", skip_bad, "print an empty answer for an invalid record, and go on") },
-	{ FLAG_LINKS,
-	  { "links", OPT_TEXT, TO(links), "",
-	    "the network: links saved by dstrain probe, a topology, or a table of rates" },
-	  "FILE" },
-	{ FLAG_FANOUT,
-	  { "fanout", OPT_COUNT, TO(fanout), "32", "hosts to process in parallel", .min = 1,
-	    .max = 1024 },
-	  "COUNT" },
-	{ FLAG_SIZES,
-	  { "begin", OPT_BYTES, TO(begin_bytes), "4K", "smallest size", .min = 4,
-	    .max = LARGEST_BYTES },
-	  "SIZE",
-	  'b' },
-	{ FLAG_SIZES,
-	  { "end", OPT_BYTES, TO(end_bytes), "256M", "largest size", .min = 4,
-	    .max = LARGEST_BYTES },
-	  "SIZE",
-	  'e' },
-	{ FLAG_SIZES,
-	  { "factor", OPT_COUNT, TO(factor), "2", "ratio of successive sizes", .min = 2,
-	    .max = 1024 },
-	  "COUNT",
-	  'f' },
-	{ FLAG_SIZES,
-	  { "iters", OPT_COUNT, TO(iters), "0", "iterations of each size; default: 0.2 s of them",
-	    .min = 0, .max = 100000 },
-	  "COUNT",
-	  'n' },
-	{ FLAG_PLAN | FLAG_SIMULATE,
-	  { "rtt", OPT_TEXT, TO(rtt), "",
-	    "round-trip times in ms, if --links is a table of rates" },
-	  "FILE" },
-	{ FLAG_PLAN,
-	  { "bytes", OPT_BYTES, TO(plan_bytes), "0",
-	    "size of the parameters; default: those of the recipe, or 4MiB", .min = 0,
-	    .max = 1e15 },
-	  "SIZE" },
-	{ FLAG_PLAN,
-	  { "compute", OPT_SECONDS, TO(compute_s), "0s",
-	    "compute time of a step; default: from the links file, or measured here", .min = 0,
-	    .max = 86400 },
-	  "TIME" },
-	{ FLAG_PLAN,
-	  { "period", OPT_COUNT, TO(period), "0",
-	    "steps within which averages are exact; default: the recipe's, or 8", .max = 1024 },
-	  "COUNT" },
-	{ FLAG_PLAN,
-	  { "search", OPT_SECONDS, TO(search_s), "1s",
-	    "time limit of the search for better rank orders", .min = 0, .max = 86400 },
-	  "TIME" },
-	{ FLAG_REPORT,
-	  { "output", OPT_TEXT, TO(output), "",
-	    "write the page there; -: standard output; default: NAME.html" },
-	  "FILE",
-	  'o' },
-	{ FLAG_EXPORT,
-	  { "output", OPT_TEXT, TO(output), "", "file to write; default: model.onnx" },
-	  "FILE",
-	  'o' },
-	{ FLAG_REPORT, SWITCH("serve", serve, "serve the page on this machine while runs go on") },
-	{ FLAG_REPORT,
-	  { "port", OPT_COUNT, TO(port), "0", "port of --serve; default: any that is free",
-	    .min = 0, .max = 65535 },
-	  "PORT" },
-	{ FLAG_PROBE,
-	  { "save", OPT_TEXT, TO(save), "",
-	    "write the measured links there, see dstrain-links(5)" },
-	  "FILE" },
-	{ FLAG_PROBE,
-	  { "against", OPT_TEXT, TO(against), "", "print changes since these links were saved" },
-	  "FILE" },
-	{ FLAG_PROBE,
-	  { "seconds", OPT_SECONDS, TO(probe_s), "0s",
-	    "approximate time limit; default: depends on hosts and links", .min = 0, .max = 86400 },
-	  "TIME" },
-	{ FLAG_PROBE,
-	  { "bytes", OPT_BYTES, TO(probe_bytes), "0",
-	    "approximate bytes to send; default: no limit" },
-	  "SIZE" },
-	{ FLAG_PROBE,
-	  { "concurrent", OPT_COUNT, TO(concurrent), "0",
-	    "limit of concurrent flows; default: none", .min = 0, .max = 1e6 },
-	  "COUNT" },
-	{ FLAG_PROBE, SWITCH("pairs-only", pairs_only,
-			     "measure pairs only, not the segments that flows share") },
-	{ FLAG_PROBE,
-	  SWITCH("ssh-only", ssh_only, "measure nothing; check that all hosts can connect") },
-	{ FLAG_DRY_RUN, SWITCH("dry-run", dry_run, "show what would be done, and do nothing") },
-	{ FLAG_GRACE,
-	  { "grace", OPT_SECONDS, TO(grace_s), "30s",
-	    "time to save a checkpoint on a stop request, such as 90s or 2m", .min = 1,
-	    .max = 86400 },
-	  "TIME" },
-	{ FLAG_DETACH,
-	  SWITCH("detach", detach, "continue in the background once training has begun") },
-	{ FLAG_NOTIFY,
-	  { "notify", OPT_TEXT, TO(notify), "",
-	    "run this command once the run has ended, however it did" },
-	  "COMMAND" },
-	{ FLAG_AFTER,
-	  { "after", OPT_TEXT, TO(after), "",
-	    "start once these jobs have succeeded, such as 3 or 3,5-7; repeatable" },
-	  "JOBS" },
-	{ FLAG_RETRIES,
-	  { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
-	    .min = 0, .max = 1e6 },
-	  "COUNT" },
-	{ FLAG_STOP,
-	  { "grace", OPT_SECONDS, TO(stop_grace_s), "0s",
-	    "time to save a checkpoint; default: the run's --grace" },
-	  "TIME" },
-	{ FLAG_STOP, SWITCH("now", now, "end at once, without a checkpoint") },
-	{ FLAG_FOLLOW, SWITCH("follow", follow, "keep printing until the run ends"),
-	  .letter = 'f' },
-	{ FLAG_CLEAN, SWITCH("force", force, "also clean hosts with an active run, and end it") },
-	{ FLAG_CLEAN, SWITCH("yes", yes, "do not ask for confirmation"), .letter = 'y' },
-	{ FLAG_INIT,
-	  { "label", OPT_TEXT, TO(label), "",
-	    "column to predict: its name, or its number from 1; default: detected" },
-	  "COLUMN" },
-	{ FLAG_INIT,
-	  { "output", OPT_TEXT, TO(recipe_out), "",
-	    "file to write, or - for standard output; default: the data's name with .yaml" },
-	  "FILE",
-	  'o' },
-	{ FLAG_INIT, SWITCH("force", force, "replace an existing file") },
-	{ FLAG_SIMULATE,
-	  { "policy", OPT_TEXT, TO(policy), "fifo,sjf,least",
-	    "policies to compare, see dstrain list policy" },
-	  "NAMES" },
-	{ FLAG_SIMULATE,
-	  { "elastic", OPT_REAL, TO(elastic), "1", "part of the jobs that can stretch", .min = 0,
-	    .max = 1 },
-	  "PART" },
-	{ FLAG_SIMULATE,
-	  { "stretch", OPT_TEXT, TO(stretch), "2",
-	    "their slots, as a multiple of what they ask for: 2 or 0.5..4" },
-	  "RANGE" },
-	{ FLAG_SIMULATE,
-	  { "lent", OPT_TEXT, TO(lent), "",
-	    "hosts that others lend: 40, for some of them by the time of day, or 4@19:00-08:00" },
-	  "HOSTS" },
-	{ FLAG_SIMULATE,
-	  { "roaming", OPT_REAL, TO(roaming), "1", "part of the jobs that may use lent hosts",
-	    .min = 0, .max = 1 },
-	  "PART" },
-	{ FLAG_SIMULATE,
-	  { "pause", OPT_SECONDS, TO(pause_s), "10s", "time that a job loses when its slots change",
-	    .min = 0, .max = 86400 },
-	  "TIME" },
-	{ FLAG_SIMULATE,
-	  { "compute", OPT_SECONDS, TO(job_s), "0s",
-	    "with --links: compute time of a job's step in one slot", .min = 0, .max = 86400 },
-	  "TIME" },
-	{ FLAG_SIMULATE,
-	  { "bytes", OPT_BYTES, TO(job_bytes), "4MiB", "with --links: size of a job's parameters",
-	    .min = 1, .max = 1e15 },
-	  "SIZE" },
-	{ FLAG_SIMULATE,
-	  { "seed", OPT_COUNT, TO(seed), "0", "random seed of the jobs that stretch or roam",
-	    .min = 0, .max = 1e15 },
-	  "COUNT" },
-	{ FLAG_SIMULATE,
-	  { "output", OPT_TEXT, TO(output), "", "write a page with curves there" },
-	  "FILE",
-	  'o' },
-	{ FLAG_PRINT, SWITCH("print", print, "print the recipe with every default filled in") },
-	{ FLAG_COMPARE,
-	  { "sort", OPT_TEXT, TO(sort), "",
-	    "sort by this column, such as best, time or lr; default: as given" },
-	  "COLUMN" },
-	{ FLAG_SWEEP,
-	  SWITCH("parallel", parallel, "let the runs share the hosts, through `dstrain queue`") },
-	{ FLAG_MARKDOWN, SWITCH("markdown", markdown, "print a Markdown table") },
-	{ FLAG_JSON, SWITCH("json", json, "print results as JSON") },
-	{ FLAG_ALWAYS, SWITCH("quiet", quiet, "print only errors and warnings"), .letter = 'q' },
-	{ FLAG_ALWAYS, SWITCH("verbose", verbose, "print more messages"), .letter = 'v' },
-	{ FLAG_ALWAYS,
-	  { "color", OPT_CHOICE, TO(color), "auto", "colour: auto, always or never",
+static const struct flag common[] = {
+	{ { "quiet", OPT_BOOL, TO(quiet), "no", "print only errors and warnings" }, .letter = 'q' },
+	{ { "verbose", OPT_BOOL, TO(verbose), "no", "print more messages" }, .letter = 'v' },
+	{ { "color", OPT_CHOICE, TO(color), "auto", "colour: auto, always or never",
 	    .choices = terminal_color_names },
 	  "WHEN" },
-	{ FLAG_ALWAYS, SWITCH("help", help, "show this text"), .letter = 'h' },
-	{ FLAG_ALWAYS, SWITCH("version", version, "show the version") },
+	{ { "help", OPT_BOOL, TO(help), "no", "show this text" }, .letter = 'h' },
+	{ { "version", OPT_BOOL, TO(version), "no", "show the version" } },
+	{ { 0 } },
 };
 
 /* "dstrain: error: ...", as in the log. */
@@ -285,12 +39,16 @@ struct reading {
 
 const struct flag *flags_next(const struct command *command, const struct flag *previous)
 {
-	const struct flag *flag = previous ? previous + 1 : table;
+	const struct flag *flag = previous ? previous + 1 : command->flags;
 
-	for (; flag < table + ARRAY_SIZE(table); flag++)
-		if ((flag->member & (command->flags | FLAG_ALWAYS)) != 0)
-			return flag;
-	return NULL;
+	if (flag && flag->opt.key)
+		return flag;
+	return flag == &common[ARRAY_SIZE(common) - 1] ? NULL : common;
+}
+
+static void *flags_field(struct flags *flags, const struct flag *flag)
+{
+	return (char *)flags + flag->opt.offset;
 }
 
 /* Name of the flag in messages. Caller frees. */
@@ -301,13 +59,16 @@ static char *flags_name_of(const struct flag *flag)
 
 static void report_unknown(struct reading *r, const char *name)
 {
-	const char *names[ARRAY_SIZE(table)];
+	const char **names = NULL;
 	const char *near;
 	size_t count = 0;
 
-	for (const struct flag *f = NULL; (f = flags_next(r->command, f));)
+	for (const struct flag *f = NULL; (f = flags_next(r->command, f));) {
+		names = xgrow(names, count, sizeof(*names));
 		names[count++] = f->opt.key;
+	}
 	near = suggest(name, names, count);
+	free(names);
 	if (near)
 		problems_add(&r->problems, place, "unknown flag '--%s'; did you mean '--%s'?", name,
 			     near);
@@ -330,14 +91,15 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 			     flag->metavar ? flag->metavar : "yes or no");
 		return;
 	}
-	if (flag->member == FLAG_SET) {
-		r->flags->set =
-			xrealloc(r->flags->set, r->flags->set_count + 1, sizeof(*r->flags->set));
-		r->flags->set[r->flags->set_count++] = value;
+	if (flag->repeat == FLAG_LIST) {
+		struct flag_list *list = flags_field(r->flags, flag);
+
+		list->values = xgrow(list->values, list->count, sizeof(*list->values));
+		list->values[list->count++] = value;
 		return;
 	}
 	key = flags_name_of(flag);
-	entry = flag->member == FLAG_AFTER ? settings_find(&r->given, key) : NULL;
+	entry = flag->repeat == FLAG_JOINED ? settings_find(&r->given, key) : NULL;
 	text = entry ? xasprintf("%s,%s", entry->values[0], value) : xstrdup(value);
 	settings_remove(&r->given, key);
 	entry = settings_add(&r->given, key, SETTING_SCALAR, place);
@@ -420,9 +182,11 @@ static void check_operands(struct reading *r)
 
 	if (flags->help || flags->version)
 		return;
-	if (flags->launch) {
-		check_launched(r);
-		return;
+	for (const struct flag *f = NULL; (f = flags_next(r->command, f));) {
+		if (f->takes_command && *(bool *)flags_field(r->flags, f)) {
+			check_launched(r);
+			return;
+		}
 	}
 	if (flags->operand_count < r->command->least)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s", r->command->name,
@@ -432,8 +196,10 @@ static void check_operands(struct reading *r)
 			     flags->operands[r->command->most]);
 }
 
-int flags_read(struct flags *flags, const struct command *command, int argc, char **argv)
+struct flags *flags_read(const struct command *command, int argc, char **argv)
 {
+	struct flags *flags =
+		xcalloc(1, command->flags_size ? command->flags_size : sizeof(*flags));
 	struct reading r = { .command = command, .flags = flags, .argv = argv, .argc = argc };
 	struct settings resolved = { 0 };
 	size_t count;
@@ -444,7 +210,7 @@ int flags_read(struct flags *flags, const struct command *command, int argc, cha
 		char *key = flags_name_of(f);
 
 		rows[0].key = key;
-		if (f->member != FLAG_SET)
+		if (f->repeat != FLAG_LIST)
 			opt_read(rows, &r.given, "", flags, &resolved, &r.problems);
 		free(key);
 	}
@@ -456,18 +222,22 @@ int flags_read(struct flags *flags, const struct command *command, int argc, cha
 	settings_release(&r.given);
 	settings_release(&resolved);
 	problems_release(&r.problems);
-	return count ? -1 : 0;
+	if (count == 0)
+		return flags;
+	flags_free(flags, command);
+	return NULL;
 }
 
-void flags_release(struct flags *flags, const struct command *command)
+void flags_free(struct flags *flags, const struct command *command)
 {
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
 		struct opt rows[] = { f->opt, { 0 } };
 
-		if (f->member != FLAG_SET)
+		if (f->repeat == FLAG_LIST)
+			free(((struct flag_list *)flags_field(flags, f))->values);
+		else
 			opt_release(rows, flags);
 	}
-	free(flags->set);
 	free(flags->operands);
-	*flags = (struct flags){ 0 };
+	free(flags);
 }

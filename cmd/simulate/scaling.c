@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/simulate/scenario.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
@@ -40,7 +41,7 @@ struct network {
 	size_t ranks;
 };
 
-static int read_network(struct network *network, const struct flags *flags, size_t most,
+static int read_network(struct network *network, const struct simulate_flags *flags, size_t most,
 			struct error *err)
 {
 	struct problems problems = { 0 };
@@ -70,7 +71,7 @@ static int read_network(struct network *network, const struct flags *flags, size
 	return status;
 }
 
-double *scaling_planned(size_t most, const struct flags *flags, struct error *err)
+double *scaling_planned(size_t most, const struct simulate_flags *flags, struct error *err)
 {
 	struct network network = { 0 };
 	double *step_s = NULL;

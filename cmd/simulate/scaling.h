@@ -5,11 +5,11 @@
 #include <stddef.h>
 
 struct error;
-struct flags;
+struct simulate_flags;
 
 /* Both return [most + 1] numbers, of which [0] is not used; caller frees. */
 double *scaling_usual(size_t most);
 /* By the plans for the links of the hosts, filled in their order; NULL: see err. */
-double *scaling_planned(size_t most, const struct flags *flags, struct error *err);
+double *scaling_planned(size_t most, const struct simulate_flags *flags, struct error *err);
 
 #endif

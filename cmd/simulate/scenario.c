@@ -155,7 +155,7 @@ static void prepare_jobs(struct scenario *scenario)
 
 static int read_scaling(struct scenario *scenario, struct error *err)
 {
-	const struct flags *flags = scenario->flags;
+	const struct simulate_flags *flags = scenario->flags;
 	struct trace *trace = &scenario->trace;
 	size_t most = 1;
 
@@ -176,7 +176,7 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	return 0;
 }
 
-int scenario_open(struct scenario *scenario, const struct flags *flags, struct error *err)
+int scenario_open(struct scenario *scenario, const struct simulate_flags *flags, struct error *err)
 {
 	struct problems problems = { 0 };
 	int status;
@@ -187,10 +187,10 @@ int scenario_open(struct scenario *scenario, const struct flags *flags, struct e
 	problems_release(&problems);
 	if (status < 0 || read_loans(&scenario->env.loans, flags->lent, err) < 0 ||
 	    read_stretch(scenario, flags->stretch, err) < 0 ||
-	    trace_read(&scenario->trace, flags->operands[0], err) < 0)
+	    trace_read(&scenario->trace, flags->common.operands[0], err) < 0)
 		return -1;
 	if (!scenario->trace.count)
-		return error_set(err, "%s: there are no jobs %s", flags->operands[0],
+		return error_set(err, "%s: there are no jobs %s", flags->common.operands[0],
 				 scenario->trace.without_slots ? "with slots"
 							       : "below the names of the columns");
 	prepare_jobs(scenario);
@@ -270,7 +270,7 @@ static void explain_owners(const struct scenario *scenario, struct buf *out)
 
 static void explain_stretching(const struct scenario *scenario, struct buf *out)
 {
-	const struct flags *flags = scenario->flags;
+	const struct simulate_flags *flags = scenario->flags;
 	char bytes[TEXT], step[TEXT];
 
 	if (!scenario->elastic)

@@ -2,12 +2,20 @@
 #ifndef DSTRAIN_CMD_SIMULATE_SCENARIO_H
 #define DSTRAIN_CMD_SIMULATE_SCENARIO_H
 
+#include "cmd/cli/flags.h"
 #include "cmd/simulate/trace.h"
 #include "lib/schedule/replay.h"
 
 struct buf;
 struct error;
-struct flags;
+
+struct simulate_flags {
+	struct flags common;
+	char *hosts, *links, *rtt;
+	char *policy, *stretch, *lent, *output;
+	double elastic, roaming, pause_s, job_s;
+	size_t job_bytes, seed;
+};
 
 struct scenario {
 	struct trace trace;
@@ -20,10 +28,10 @@ struct scenario {
 	size_t hosts, too_large; /* jobs that are left out */
 	size_t elastic, roaming; /* jobs */
 	double low, high;	 /* of --stretch */
-	const struct flags *flags;
+	const struct simulate_flags *flags;
 };
 
-int scenario_open(struct scenario *scenario, const struct flags *flags, struct error *err);
+int scenario_open(struct scenario *scenario, const struct simulate_flags *flags, struct error *err);
 /* "27203 jobs on 78 hosts with 624 slots"; caller frees. */
 char *scenario_title(const struct scenario *scenario);
 /* Adds the assumptions, one a line. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/report/caveats.h"
 #include "cmd/report/subject.h"
@@ -49,7 +50,7 @@ struct comparison {
 static void complete_recipe(struct settings *out, const struct subject *run)
 {
 	struct job_load load = { .trained = true, .recorded = true, .alone = true };
-	const struct flags none = { 0 };
+	const struct job_flags none = { 0 };
 	bool valid = job_load(&load, run->recipe_path, &none) == 0;
 	const struct settings *from = valid ? &load.resolved : &run->recipe;
 
@@ -430,7 +431,7 @@ static void comparison_release(struct comparison *c)
 	subjects_free(c->runs, c->count);
 }
 
-int comparison_print(const char *const *runs, size_t count, const struct flags *flags)
+int comparison_print(const char *const *runs, size_t count, const struct comparison_format *format)
 {
 	struct comparison c = { .runs = xcalloc(count, sizeof(*c.runs)),
 				.count = count,
@@ -445,12 +446,12 @@ int comparison_print(const char *const *runs, size_t count, const struct flags *
 		find_differences(&c);
 		find_best(&c);
 		add_columns(&c);
-		if (comparison_sort(&c, flags->sort, &err) < 0)
+		if (comparison_sort(&c, format->sort, &err) < 0)
 			status = output_failure(EXIT_USAGE, &err);
-		else if (flags->json)
+		else if (format->json)
 			print_json(&c);
 		else
-			print_table(&c, flags->markdown);
+			print_table(&c, format->markdown);
 		if (status == EXIT_DONE)
 			say_best(&c);
 	}

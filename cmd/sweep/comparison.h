@@ -2,13 +2,22 @@
 #ifndef DSTRAIN_CMD_SWEEP_COMPARISON_H
 #define DSTRAIN_CMD_SWEEP_COMPARISON_H
 
+#include <stdbool.h>
 #include <stddef.h>
-
-struct flags;
 
 enum { COMPARISON_RUNS = 256 };
 
-/* Prints the table as --sort, --markdown and --json say. Returns the exit status. */
-int comparison_print(const char *const *runs, size_t count, const struct flags *flags);
+struct comparison_format {
+	const char *sort; /* column heading or recipe key; NULL: keep the order */
+	bool markdown, json;
+};
+
+#define FLAG_SORT(at)                                                                  \
+	.opt = { "sort", OPT_TEXT, at, "",                                             \
+		 "sort by this column, such as best, time or lr; default: as given" }, \
+	.metavar = "COLUMN"
+
+/* Prints the table and returns the exit status. */
+int comparison_print(const char *const *runs, size_t count, const struct comparison_format *format);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/queue/add.h"
 #include "cmd/queue/serve.h"
 #include "cmd/sweep/sweep_run.h"
@@ -27,25 +28,25 @@ struct parallel {
 };
 
 /* Adds a run to the queue; as many ranks as there are slots, unless --ranks says otherwise. */
-static int add(struct parallel *all, size_t i, const struct flags *flags)
+static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 {
 	const struct sweep_run *run = &all->runs[i];
-	const char *operands[] = { "add", flags->operands[0] };
+	const char *operands[] = { "add", flags->common.operands[0] };
 	char any[] = "1..65535";
-	struct flags own = sweep_run_flags(run, flags);
+	struct queue_flags own = { .train = sweep_run_flags(run, flags) };
 	struct error err;
 	int status;
 
-	own.operands = operands;
-	own.operand_count = own.plain_count = ARRAY_SIZE(operands);
-	own.run_dir = run->dir;
-	if (!own.ranks && !own.emulate)
-		own.ranks = any;
+	own.train.common.operands = operands;
+	own.train.common.operand_count = own.train.common.plain_count = ARRAY_SIZE(operands);
+	own.train.run_dir = run->dir;
+	if (!own.train.job.ranks && !own.train.job.emulate)
+		own.train.job.ranks = any;
 	if (sweep_run_prepare(run, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
 	else
 		status = queue_add_run(&all->queue, &own, run->name, &all->jobs[i]);
-	free(own.set);
+	free(own.train.job.set.values);
 	return status;
 }
 
@@ -110,7 +111,7 @@ static void remove_all(struct parallel *all)
 			break;
 }
 
-int sweep_parallel(const struct sweep_run *runs, size_t count, const struct flags *flags)
+int sweep_parallel(const struct sweep_run *runs, size_t count, const struct train_flags *flags)
 {
 	struct parallel all = { .runs = runs,
 				.jobs = xcalloc(count, sizeof(*all.jobs)),

@@ -4,11 +4,11 @@
 
 #include <stddef.h>
 
-struct flags;
+struct train_flags;
 struct sweep_run;
 
 /* Trains what is missing, and waits for its end. After a signal, the runs stop with a checkpoint.
  * Returns the status of the first run that failed. */
-int sweep_parallel(const struct sweep_run *runs, size_t count, const struct flags *flags);
+int sweep_parallel(const struct sweep_run *runs, size_t count, const struct train_flags *flags);
 
 #endif

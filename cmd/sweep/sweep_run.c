@@ -6,6 +6,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
@@ -27,7 +28,7 @@
 #define LOOK_S 0.1 /* for signals */
 
 /* Checks the model and that the hosts have room for it. */
-static int check_fit(struct job_load *load, const struct flags *flags)
+static int check_fit(struct job_load *load, const struct train_flags *flags)
 {
 	struct train train = { .flags = flags, .load = load };
 	struct error err;
@@ -141,37 +142,38 @@ int sweep_run_check_recorded(const struct sweep_run *run, struct error *err)
 	return status;
 }
 
-struct flags sweep_run_flags(const struct sweep_run *run, const struct flags *flags)
+struct train_flags sweep_run_flags(const struct sweep_run *run, const struct train_flags *flags)
 {
-	struct flags own = *flags;
+	struct train_flags own = *flags;
 
-	own.set = xcalloc(run->set_count, sizeof(*own.set));
+	own.job.set.values = xcalloc(run->set_count, sizeof(*own.job.set.values));
 	for (size_t k = 0; k < run->set_count; k++)
-		own.set[k] = run->set[k];
-	own.set_count = run->set_count;
+		own.job.set.values[k] = run->set[k];
+	own.job.set.count = run->set_count;
 	return own;
 }
 
-int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
+int sweep_run_check_current(const struct sweep_run *run, const struct train_flags *flags,
 			    struct error *err)
 {
-	struct flags own = sweep_run_flags(run, flags);
+	struct train_flags own = sweep_run_flags(run, flags);
 	struct job_load load = { .allocated = true };
 	struct inputs now = { 0 };
 	struct error ignored;
 	int status = 0;
 
 	/* The run itself reports a recipe or a file that has become unreadable. */
-	if (job_load(&load, flags->operands[0], &own) == 0 &&
+	if (job_load(&load, flags->common.operands[0], &own.job) == 0 &&
 	    job_record_collect(&now, &load, &ignored) == 0)
 		status = check_same(&run->inputs, &now, NULL, err);
 	inputs_release(&now);
 	job_load_release(&load);
-	free(own.set);
+	free(own.job.set.values);
 	return status;
 }
 
-static int check_earlier(const struct sweep_run *run, const struct flags *flags, struct error *err)
+static int check_earlier(const struct sweep_run *run, const struct train_flags *flags,
+			 struct error *err)
 {
 	char *record = path_join(run->dir, INPUTS_FILE);
 
@@ -183,7 +185,7 @@ static int check_earlier(const struct sweep_run *run, const struct flags *flags,
 							       : sweep_run_check_recorded(run, err);
 }
 
-static int settle(struct sweep_run *run, struct job_load *load, const struct flags *flags,
+static int settle(struct sweep_run *run, struct job_load *load, const struct train_flags *flags,
 		  struct error *err)
 {
 	char *base = flags->run_dir ? xstrdup(flags->run_dir)
@@ -210,10 +212,10 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct fla
 }
 
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
-		   const struct flags *flags)
+		   const struct train_flags *flags)
 {
 	struct job_load load = { .allocated = true };
-	struct flags own;
+	struct train_flags own;
 	struct error err;
 	int status = EXIT_USAGE;
 
@@ -223,13 +225,13 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		run->set[run->set_count++] =
 			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
 	own = sweep_run_flags(run, flags);
-	if (job_load(&load, flags->operands[0], &own) == 0)
+	if (job_load(&load, flags->common.operands[0], &own.job) == 0)
 		status = check_fit(&load, &own);
 	job_load_report(&load);
 	if (status == EXIT_DONE && settle(run, &load, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	job_load_release(&load);
-	free(own.set);
+	free(own.job.set.values);
 	return status;
 }
 
@@ -297,10 +299,10 @@ static int start(const struct sweep_run *run, char **arguments, struct error *er
 	return status;
 }
 
-int sweep_run_train(const struct sweep_run *run, const struct flags *flags)
+int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags)
 {
-	const char *const values[] = { "--hosts",      flags->hosts, "--emulate",
-				       flags->emulate, "--links",    flags->links };
+	const char *const values[] = { "--hosts",	   flags->job.hosts, "--emulate",
+				       flags->job.emulate, "--links",	     flags->job.links };
 	bool resumes = run->state == SWEEP_BEGUN;
 	char **arguments = xcalloc(2 * run->set_count + 16, sizeof(*arguments));
 	size_t count = 0;
@@ -324,10 +326,10 @@ int sweep_run_train(const struct sweep_run *run, const struct flags *flags)
 	}
 	if (resumes && flags->allow_changes)
 		arguments[count++] = xstrdup("--allow-changes");
-	if (flags->quiet)
+	if (flags->common.quiet)
 		arguments[count++] = xstrdup("--quiet");
 	arguments[count++] = xstrdup("--");
-	arguments[count++] = xstrdup(resumes ? run->dir : flags->operands[0]);
+	arguments[count++] = xstrdup(resumes ? run->dir : flags->common.operands[0]);
 	status = start(run, arguments, &err);
 	if (status < 0)
 		status = output_failure(EXIT_FAILED, &err);

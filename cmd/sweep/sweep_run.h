@@ -10,7 +10,7 @@
 #include "lib/rundir/inputs.h"
 
 struct error;
-struct flags;
+struct train_flags;
 struct settings;
 
 enum sweep_state { SWEEP_NEW, SWEEP_BEGUN, SWEEP_DONE };
@@ -31,19 +31,19 @@ struct sweep_run {
 /* Checks combination i of `grid` as `dstrain run` does, with all problems on stderr. The directory
  * is in --run-dir, or in one after the recipe's name. Returns the exit status. */
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
-		   const struct flags *flags);
+		   const struct train_flags *flags);
 /* Refuses a run that was trained on other inputs than those at the start of the sweep. */
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
 /* Returns the flags of `dstrain run` for this combination. Caller frees their `set`. */
-struct flags sweep_run_flags(const struct sweep_run *run, const struct flags *flags);
+struct train_flags sweep_run_flags(const struct sweep_run *run, const struct train_flags *flags);
 /* Refuses inputs that have changed since the start of the sweep. */
-int sweep_run_check_current(const struct sweep_run *run, const struct flags *flags,
+int sweep_run_check_current(const struct sweep_run *run, const struct train_flags *flags,
 			    struct error *err);
 /* Readies its directory for a run, and records the recipe. */
 int sweep_run_prepare(const struct sweep_run *run, struct error *err);
 /* Trains in a process of its own, from the newest checkpoint if there is one. Passes signals on to
  * it. Returns its exit status. */
-int sweep_run_train(const struct sweep_run *run, const struct flags *flags);
+int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags);
 void sweep_run_release(struct sweep_run *run);
 
 #endif

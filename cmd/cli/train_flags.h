@@ -1,0 +1,65 @@
+/* Flags of the commands that start workers. */
+#ifndef DSTRAIN_CMD_CLI_TRAIN_FLAGS_H
+#define DSTRAIN_CMD_CLI_TRAIN_FLAGS_H
+
+#include "cmd/cli/job_flags.h"
+
+/* Fields that a command has no flag for stay zero. */
+struct train_flags {
+	struct flags common;
+	struct job_flags job;
+	char *run_dir, *notify;
+	size_t fanout;
+	double grace_s;
+	double patience_s; /* 0: not given */
+	double orphans_s;  /* 0: workers exit with the orchestrator */
+	bool dry_run, detach, allow_changes;
+};
+
+/* Rows of flag tables; `at` is the offset of the field. */
+#define FLAG_PATIENCE(at)                                                                     \
+	.opt = { "patience",                                                                  \
+		 OPT_SECONDS,                                                                 \
+		 at,                                                                          \
+		 "0s",                                                                        \
+		 "longest wait for hosts that do not answer; default: 20s, with --ranks 10m", \
+		 .max = 1e7 },                                                                \
+	.metavar = "TIME"
+#define FLAG_ORPHANS(at)                                                                      \
+	.opt = { "orphans",                                                                   \
+		 OPT_SECONDS,                                                                 \
+		 at,                                                                          \
+		 "0s",                                                                        \
+		 "longest wait of workers whose orchestrator has died, for attach or resume", \
+		 .max = 1e7 },                                                                \
+	.metavar = "TIME"
+#define FLAG_ALLOW_CHANGES(at)                        \
+	.opt = { "allow-changes", OPT_BOOL, at, "no", \
+		 "accept input files that have changed since the run started" }
+#define FLAG_RUN_DIR(at)                                                                    \
+	.opt = { "run-dir", OPT_TEXT, at, "", "directory of the run; default: runs/NAME" }, \
+	.metavar = "DIR", .completion = OPERAND_DIRECTORY
+#define FLAG_FANOUT(at)                                                          \
+	.opt = { "fanout", OPT_COUNT,  at, "32", "hosts to process in parallel", \
+		 .min = 1, .max = 1024 },                                        \
+	.metavar = "COUNT"
+#define FLAG_DRY_RUN(at) \
+	.opt = { "dry-run", OPT_BOOL, at, "no", "show what would be done, and do nothing" }
+#define FLAG_GRACE(at)                                                             \
+	.opt = { "grace",                                                          \
+		 OPT_SECONDS,                                                      \
+		 at,                                                               \
+		 "30s",                                                            \
+		 "time to save a checkpoint on a stop request, such as 90s or 2m", \
+		 .min = 1,                                                         \
+		 .max = 86400 },                                                   \
+	.metavar = "TIME"
+#define FLAG_DETACH(at)                        \
+	.opt = { "detach", OPT_BOOL, at, "no", \
+		 "continue in the background once training has begun" }
+#define FLAG_NOTIFY(at)                                                       \
+	.opt = { "notify", OPT_TEXT, at, "",                                  \
+		 "run this command once the run has ended, however it did" }, \
+	.metavar = "COMMAND"
+
+#endif
