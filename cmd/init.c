@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/init/draft.h"
@@ -19,9 +20,15 @@
 #include "runtime/data/core/notes.h"
 #include "runtime/model/model.h"
 
+struct init_flags {
+	struct flags common;
+	char *label, *output;
+	bool force;
+};
+
 /* Paths and texts of one command. */
 struct init {
-	const struct flags *flags;
+	const struct init_flags *flags;
 	char *data, *name, *recipe; /* file, run, file to write ("-": standard output) */
 	struct draft draft;
 	struct dataset train;
@@ -93,7 +100,7 @@ static char *name_run(const char *path)
 static int read_samples(struct init *init, struct error *err)
 {
 	char *text = xasprintf("data:\n%smodel: mlp\n", buf_text(&init->draft.data));
-	struct flags none = { 0 };
+	struct job_flags none = { 0 };
 	struct job_load load = { 0 };
 	struct dataset test = { 0 };
 	int status = job_load_text(&load, text, init->recipe, &none);
@@ -171,7 +178,7 @@ static char *describe_samples(const struct dataset *train)
 /* Checks the recipe as `dstrain run` will. */
 static int check_text(struct init *init, struct error *err)
 {
-	struct flags none = { 0 };
+	struct job_flags none = { 0 };
 	struct job_load load = { 0 };
 	struct model *model = NULL;
 
@@ -214,7 +221,7 @@ static void init_print_json(const struct init *init)
 
 static int write_recipe(struct init *init, struct error *err)
 {
-	const struct flags *flags = init->flags;
+	const struct init_flags *flags = init->flags;
 	char *samples;
 	int status = 0;
 
@@ -225,33 +232,33 @@ static int write_recipe(struct init *init, struct error *err)
 	samples = describe_samples(&init->train);
 	init->text = draft_text(&init->draft, init->name, samples);
 	status = check_text(init, err);
-	if (status == 0 && flags->json && strcmp(init->recipe, "-") == 0)
+	if (status == 0 && flags->common.json && strcmp(init->recipe, "-") == 0)
 		status = error_set(err, "--json and --output - both need the standard output");
 	else if (status == 0 && strcmp(init->recipe, "-") == 0)
 		fputs(init->text, stdout);
 	else if (status == 0)
 		status = file_save(init->recipe, init->text, strlen(init->text), err);
-	if (status == 0 && flags->json)
+	if (status == 0 && flags->common.json)
 		init_print_json(init);
-	else if (status == 0 && !flags->quiet && strcmp(init->recipe, "-") != 0)
+	else if (status == 0 && !flags->common.quiet && strcmp(init->recipe, "-") != 0)
 		print_result(init, samples);
 	free(samples);
 	return status;
 }
 
-static int init_main(const struct flags *flags)
+static int init_main(const struct flags *common)
 {
+	const struct init_flags *flags = FLAGS_AS(common, struct init_flags);
 	struct init init = { .flags = flags };
 	struct error err;
 	int status = 0;
 
-	if (flags->operand_count)
-		init.data = xstrdup(flags->operands[0]);
+	if (flags->common.operand_count)
+		init.data = xstrdup(flags->common.operands[0]);
 	else
 		status = find_only(&init.data, &err);
 	init.name = init.data ? name_run(init.data) : xstrdup("first");
-	init.recipe =
-		flags->recipe_out ? xstrdup(flags->recipe_out) : xasprintf("%s.yaml", init.name);
+	init.recipe = flags->output ? xstrdup(flags->output) : xasprintf("%s.yaml", init.name);
 	init.draft = (struct draft){ .path = init.data,
 				     .label = flags->label,
 				     .absolute = strchr(init.recipe, '/') != NULL };
@@ -271,12 +278,28 @@ static int init_main(const struct flags *flags)
 	return status < 0 ? EXIT_FAILED : EXIT_DONE;
 }
 
+#define TO(field) offsetof(struct init_flags, field)
+
+static const struct flag init_flag_table[] = {
+	{ { "label", OPT_TEXT, TO(label), "",
+	    "column to predict: its name, or its number from 1; default: detected" },
+	  "COLUMN" },
+	{ { "output", OPT_TEXT, TO(output), "",
+	    "file to write, or - for standard output; default: the data's name with .yaml" },
+	  "FILE",
+	  'o' },
+	{ { "force", OPT_BOOL, TO(force), "no", "replace an existing file" } },
+	{ FLAG_JSON },
+	{ { 0 } },
+};
+
 const struct command init_command = {
 	.name = "init",
 	.operands = "[FILE]",
 	.most = 1,
 	.operand_kind = OPERAND_FILE,
-	.flags = FLAG_INIT | FLAG_JSON,
+	.flags = init_flag_table,
+	.flags_size = sizeof(struct init_flags),
 	.summary = "Write a recipe for a data file",
 	.details = "Detects the format of the data, the label among its columns, and whether it is "
 		   "a class or a quantity, and chooses a model that suits. The recipe has comments "

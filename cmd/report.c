@@ -18,6 +18,13 @@
 
 enum { RUNS = 64, MARK_WITHIN = 4096 };
 
+struct report_flags {
+	struct flags common;
+	char *output;
+	bool serve;
+	size_t port; /* 0: any */
+};
+
 /* True if there is a file that is no report. */
 static bool is_foreign(const char *path)
 {
@@ -44,7 +51,8 @@ static char *free_name(const struct subject *subjects, size_t count)
 	return path;
 }
 
-static int report_write(const struct flags *flags, const struct subject *subjects, size_t count)
+static int report_write(const struct report_flags *flags, const struct subject *subjects,
+			size_t count)
 {
 	struct buf page = { 0 };
 	struct error err;
@@ -67,7 +75,7 @@ static int report_write(const struct flags *flags, const struct subject *subject
 	return status;
 }
 
-static int report_runs(const struct flags *flags, const char *const *runs, size_t count)
+static int report_runs(const struct report_flags *flags, const char *const *runs, size_t count)
 {
 	struct subject *subjects;
 	struct error err;
@@ -96,14 +104,31 @@ static int report_runs(const struct flags *flags, const char *const *runs, size_
 	return status;
 }
 
-static int report(const struct flags *flags)
+static int report(const struct flags *common)
 {
-	struct run_words runs = run_words_expand(flags->operands, flags->operand_count);
+	const struct report_flags *flags = FLAGS_AS(common, struct report_flags);
+	struct run_words runs =
+		run_words_expand(flags->common.operands, flags->common.operand_count);
 	int status = report_runs(flags, (const char *const *)runs.words, runs.count);
 
 	run_words_release(&runs);
 	return status;
 }
+
+#define TO(field) offsetof(struct report_flags, field)
+
+static const struct flag report_flag_table[] = {
+	{ { "output", OPT_TEXT, TO(output), "",
+	    "write the page there; -: standard output; default: NAME.html" },
+	  "FILE",
+	  'o' },
+	{ { "serve", OPT_BOOL, TO(serve), "no",
+	    "serve the page on this machine while runs go on" } },
+	{ { "port", OPT_COUNT, TO(port), "0", "port of --serve; default: any that is free",
+	    .min = 0, .max = 65535 },
+	  "PORT" },
+	{ { 0 } },
+};
 
 const struct command report_command = {
 	.name = "report",
@@ -111,7 +136,8 @@ const struct command report_command = {
 	.least = 1,
 	.most = RUNS,
 	.operand_kind = OPERAND_DIRECTORY,
-	.flags = FLAG_REPORT,
+	.flags = report_flag_table,
+	.flags_size = sizeof(struct report_flags),
 	.summary = "Make a page with the curves, times and network of runs",
 	.details = "Each RUN is a run directory, a name as `dstrain ps` shows it, or a directory "
 		   "with runs in it, such as that of a sweep. The page is one "

@@ -32,7 +32,7 @@ enum { NAME = 24 }; /* longest word beside a command's name */
 extern char **environ;
 
 struct adding {
-	const struct flags *flags;
+	const struct queue_flags *flags;
 	const char *name; /* NULL: the recipe's; otherwise the run directory may exist */
 	struct json *facts;
 	struct members range; /* of ranks */
@@ -83,14 +83,14 @@ static void add_place(struct adding *adding)
 		*end = '\0';
 	json_add_text(adding->facts, "directory", here);
 	free(here);
-	if (adding->flags->notify)
-		json_add_text(adding->facts, "notify", adding->flags->notify);
+	if (adding->flags->train.notify)
+		json_add_text(adding->facts, "notify", adding->flags->train.notify);
 }
 
 /* Adds --run-dir. It must be free, except for a sweep, which resumes its earlier runs. */
 static int add_run_dir(struct adding *adding, struct job_queue *queue, struct error *err)
 {
-	const char *run_dir = adding->flags->run_dir;
+	const char *run_dir = adding->flags->train.run_dir;
 	char *path;
 	int status;
 
@@ -119,7 +119,7 @@ static int add_run_dir(struct adding *adding, struct job_queue *queue, struct er
 /* Adds --after and --retries. */
 static int add_chain(struct adding *adding, struct job_queue *queue, struct error *err)
 {
-	const struct flags *flags = adding->flags;
+	const struct queue_flags *flags = adding->flags;
 	struct job_ids ids = { 0 };
 	struct json *after;
 
@@ -152,7 +152,8 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fallback,
 		      struct error *err)
 {
-	const char *spec = adding->flags->hosts ? adding->flags->hosts : fallback;
+	const char *spec =
+		adding->flags->train.job.hosts ? adding->flags->train.job.hosts : fallback;
 	struct problems problems = { 0 };
 	int status = hosts_load(hosts, spec, &problems, err);
 	size_t slots;
@@ -164,7 +165,8 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 		return -1;
 	slots = hosts_slots(hosts);
 	adding->range.least = adding->range.most = slots;
-	if (adding->flags->ranks && members_parse(&adding->range, adding->flags->ranks, err) < 0)
+	if (adding->flags->train.job.ranks &&
+	    members_parse(&adding->range, adding->flags->train.job.ranks, err) < 0)
 		return -1;
 	if (adding->range.least > slots)
 		return error_set(err,
@@ -202,10 +204,10 @@ static void add_run(struct adding *adding, const struct train *train)
 	const struct job_load *load = train->load;
 	bool emulated = load->job.params.emulate != NULL;
 	bool elastic = !emulated && !job_launches(&load->job) &&
-		       (adding->flags->ranks || hosts_remote(&train->hosts));
+		       (adding->flags->train.job.ranks || hosts_remote(&train->hosts));
 
 	json_add_text(adding->facts, "name", adding->name ? adding->name : load->job.params.name);
-	json_add_text(adding->facts, "recipe", adding->flags->operands[1]);
+	json_add_text(adding->facts, "recipe", adding->flags->train.common.operands[1]);
 	json_add_bool(adding->facts, "emulated", emulated);
 	json_add_bool(adding->facts, "elastic", elastic);
 	if (load->steps || load->job.params.steps)
@@ -218,9 +220,9 @@ static void add_run(struct adding *adding, const struct train *train)
 		free(range);
 	}
 	add_links(adding->facts, load->job.plan.links);
-	add_time(adding->facts, "patience", adding->flags->patience_s);
-	add_time(adding->facts, "orphans", adding->flags->orphans_s);
-	if (adding->flags->allow_changes) /* of a sweep */
+	add_time(adding->facts, "patience", adding->flags->train.patience_s);
+	add_time(adding->facts, "orphans", adding->flags->train.orphans_s);
+	if (adding->flags->train.allow_changes) /* of a sweep */
 		json_add_bool(adding->facts, "allow_changes", true);
 	settings_print(&load->resolved, &adding->files[RECIPE].content);
 }
@@ -228,7 +230,7 @@ static void add_run(struct adding *adding, const struct train *train)
 /* Checks the hosts as `dstrain run` does. */
 static int check_hosts(struct train *train, struct error *err)
 {
-	if (train->flags->ranks)
+	if (train->flags->job.ranks)
 		return elastic_open(train, err);
 	if (train->flags->orphans_s > 0)
 		return error_set(err, "--orphans needs --ranks, such as --ranks 1..%zu",
@@ -256,11 +258,12 @@ static int add_snapshot(struct adding *adding, const struct job *job)
 static int take_recipe(struct adding *adding)
 {
 	struct job_load load = { .allocated = true, .deferred = adding->flags->after != NULL };
-	struct train train = { .flags = adding->flags, .load = &load };
+	struct train train = { .flags = &adding->flags->train, .load = &load };
 	int status = EXIT_USAGE;
 	struct error err;
 
-	if (job_load(&load, adding->flags->operands[1], adding->flags) == 0) {
+	if (job_load(&load, adding->flags->train.common.operands[1], &adding->flags->train.job) ==
+	    0) {
 		if (read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
 		    check_hosts(&train, &err) < 0)
 			output_failure(EXIT_USAGE, &err);
@@ -297,10 +300,11 @@ static int check_program(const char *program, struct error *err)
 }
 
 /* "eval.sh", or "python3 train.py". Caller frees. */
-static char *name_command(const struct flags *flags)
+static char *name_command(const struct queue_flags *flags)
 {
-	const char *program = flags->operands[1], *slash = strrchr(program, '/');
-	const char *next = flags->operand_count > 2 ? flags->operands[2] : "";
+	const char *program = flags->train.common.operands[1], *slash = strrchr(program, '/');
+	const char *next =
+		flags->train.common.operand_count > 2 ? flags->train.common.operands[2] : "";
 
 	program = slash && slash[1] ? slash + 1 : program;
 	return *next && *next != '-' && strlen(next) < NAME && !strpbrk(next, "\n\t")
@@ -310,27 +314,27 @@ static char *name_command(const struct flags *flags)
 
 static int take_command(struct adding *adding)
 {
-	const struct flags *flags = adding->flags;
+	const struct queue_flags *flags = adding->flags;
 	struct json *words = json_array_new();
 	struct hosts hosts = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 	char *name;
 
-	if (flags->set_count || flags->run_dir || flags->emulate || flags->links ||
-	    flags->patience_s > 0 || flags->orphans_s > 0) {
+	if (flags->train.job.set.count || flags->train.run_dir || flags->train.job.emulate ||
+	    flags->train.job.links || flags->train.patience_s > 0 || flags->train.orphans_s > 0) {
 		json_free(words);
 		log_error("a queued command accepts only --hosts, --ranks, --after, --retries and "
 			  "--notify before `--`; put the command's own options after `--`");
 		return EXIT_USAGE;
 	}
-	for (size_t i = 1; i < flags->operand_count; i++)
-		json_add_text(words, NULL, flags->operands[i]);
+	for (size_t i = 1; i < flags->train.common.operand_count; i++)
+		json_add_text(words, NULL, flags->train.common.operands[i]);
 	name = name_command(flags);
 	json_add_text(adding->facts, "name", name);
 	free(name);
 	json_add(adding->facts, "command", words);
-	if (check_program(flags->operands[1], &err) < 0 ||
+	if (check_program(flags->train.common.operands[1], &err) < 0 ||
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	hosts_release(&hosts);
@@ -367,9 +371,9 @@ static void tell_reboot(const struct job_queue *queue)
 	free(program);
 }
 
-static void tell(struct job_queue *queue, const struct flags *flags, unsigned id)
+static void tell(struct job_queue *queue, const struct queue_flags *flags, unsigned id)
 {
-	if (flags->json) {
+	if (flags->train.common.json) {
 		struct json *json = json_object_new();
 
 		json_add_count(json, "job", id);
@@ -380,7 +384,7 @@ static void tell(struct job_queue *queue, const struct flags *flags, unsigned id
 	}
 	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
 		 id);
-	if (flags->plain_count < 2) {
+	if (flags->train.common.plain_count < 2) {
 		char *path = job_queue_file(queue, id, "log");
 
 		log_info("output will be written to %s", path);
@@ -388,7 +392,7 @@ static void tell(struct job_queue *queue, const struct flags *flags, unsigned id
 	}
 }
 
-int queue_add_run(struct job_queue *queue, const struct flags *flags, const char *name,
+int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, const char *name,
 		  unsigned *id)
 {
 	struct adding adding = {
@@ -401,7 +405,7 @@ int queue_add_run(struct job_queue *queue, const struct flags *flags, const char
 			   { .name = "environment" },
 			   { .name = PROCESS_LIMITS_FILE } },
 	};
-	bool command = flags->plain_count < 2;
+	bool command = flags->train.common.plain_count < 2;
 	struct error err;
 	int status;
 
@@ -423,7 +427,7 @@ int queue_add_run(struct job_queue *queue, const struct flags *flags, const char
 	return status;
 }
 
-int queue_add_job(struct job_queue *queue, const struct flags *flags)
+int queue_add_job(struct job_queue *queue, const struct queue_flags *flags)
 {
 	unsigned id;
 	int status = queue_add_run(queue, flags, NULL, &id);

@@ -2,14 +2,21 @@
 #ifndef DSTRAIN_CMD_QUEUE_ADD_H
 #define DSTRAIN_CMD_QUEUE_ADD_H
 
-struct flags;
+#include "cmd/cli/train_flags.h"
+
 struct job_queue;
 
+struct queue_flags {
+	struct train_flags train;
+	char *after; /* all values of --after, separated by commas */
+	size_t retries;
+};
+
 /* Validates the job as `dstrain run` does, adds it, and prints its ID. Returns an exit status. */
-int queue_add_job(struct job_queue *queue, const struct flags *flags);
+int queue_add_job(struct job_queue *queue, const struct queue_flags *flags);
 /* Adds a recipe under this name without printing. The run directory may contain a checkpoint to
  * resume from. */
-int queue_add_run(struct job_queue *queue, const struct flags *flags, const char *name,
+int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, const char *name,
 		  unsigned *id);
 
 #endif

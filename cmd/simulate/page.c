@@ -40,7 +40,7 @@ static void print_trace(const void *arg, struct buf *out)
 	const struct page *page = arg;
 
 	html_text(out, "Scheduling policies compared on the job trace ");
-	html_text(out, page->scenario->flags->operands[0]);
+	html_text(out, page->scenario->flags->common.operands[0]);
 }
 
 static void print_results(const void *arg, struct buf *out)

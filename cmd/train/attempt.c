@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
@@ -18,15 +18,15 @@
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
-static bool shows_live(const struct flags *flags)
+static bool shows_live(const struct train_flags *flags)
 {
-	return !flags->quiet && !flags->verbose && !flags->detach &&
+	return !flags->common.quiet && !flags->common.verbose && !flags->detach &&
 	       terminal_rewrites(STDERR_FILENO);
 }
 
 static struct progress *open_progress(struct train *train, struct error *err)
 {
-	const struct flags *flags = train->flags;
+	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
 	char **names = train_network_hosts(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
@@ -38,7 +38,7 @@ static struct progress *open_progress(struct train *train, struct error *err)
 				    .most = train->elastic ? elastic_most(train->elastic) : 0,
 				    .hosts = (const char *const *)names,
 				    .live = shows_live(flags),
-				    .quiet = flags->quiet,
+				    .quiet = flags->common.quiet,
 				    .start_step = train->restore.step,
 				    .elapsed_s = train->restore.elapsed_s };
 	struct progress *progress = NULL;
@@ -154,7 +154,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	attempt->programs = (struct programs){ .command = train->load->command,
 					       .rundir = &train->rundir,
 					       .live = shows_live(train->flags),
-					       .quiet = train->flags->quiet };
+					       .quiet = train->flags->common.quiet };
 	settings_print(&train->load->resolved, &attempt->recipe);
 	if (train->plan.rank_plan.world)
 		rank_plan_print(&train->plan.rank_plan, &attempt->plan);

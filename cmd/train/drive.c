@@ -4,6 +4,7 @@
 #include <signal.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
@@ -44,8 +45,8 @@ static double link_patience(const struct train *train)
 
 double train_patience(const struct train *train)
 {
-	return train->flags->ranks && train->flags->patience_s == 0 ? HOSTS_S
-								    : link_patience(train);
+	return train->flags->job.ranks && train->flags->patience_s == 0 ? HOSTS_S
+									: link_patience(train);
 }
 
 static void drive_status(void *arg, struct json *status)

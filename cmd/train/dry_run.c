@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cmd/cli/flags.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
@@ -126,7 +126,7 @@ static void dry_run_print_json(const struct train *train)
 
 void train_dry_run(const struct train *train)
 {
-	if (train->flags->json)
+	if (train->flags->common.json)
 		dry_run_print_json(train);
 	else
 		dry_run_print_text(train);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/job_load.h"
@@ -359,7 +360,7 @@ int elastic_open(struct train *train, struct error *err)
 	train->elastic = elastic;
 	read_former_hosts(elastic);
 	if (check_job(&train->load->job, err) < 0 ||
-	    members_parse(members, train->flags->ranks, err) < 0)
+	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
 	if (members_slots(members) < members->least)
 		return error_set(err,
@@ -406,8 +407,8 @@ bool elastic_begin(struct elastic *elastic)
 	control_resize(train->server, elastic_resize, elastic);
 	if (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count)
 		elastic->takes_over =
-			orphans_begin(&train->rundir, train->flags->ranks, train->flags->orphans_s,
-				      elastic->views.survivors.mark);
+			orphans_begin(&train->rundir, train->flags->job.ranks,
+				      train->flags->orphans_s, elastic->views.survivors.mark);
 	if (elastic->takes_over)
 		elastic->unasked = former_hosts(elastic);
 	elastic_record(elastic);

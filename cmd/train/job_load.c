@@ -9,7 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/job_flags.h"
 #include "cmd/train/file_pattern.h"
 #include "cmd/train/recipe_path.h"
 #include "cmd/train/train_snapshot.h"
@@ -235,14 +235,14 @@ static bool is_part(const char *hosts)
 	return queued && strcmp(hosts, queued) == 0;
 }
 
-static void read_flags(struct job_load *load, const struct flags *flags)
+static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
 	static const struct place place = { .file = "--set" };
 	struct error err;
 
-	for (size_t i = 0; i < flags->set_count; i++) {
+	for (size_t i = 0; i < flags->set.count; i++) {
 		job_expand(&load->given);
-		if (recipe_set(&load->given, flags->set[i], &err) < 0)
+		if (recipe_set(&load->given, flags->set.values[i], &err) < 0)
 			problems_add(&load->problems, place, "%s", err.text);
 	}
 	if (flags->emulate)
@@ -388,7 +388,7 @@ static void keep_share(struct settings *given, const char *recorded)
 		settings_set(given, key, recorded, (struct place){ .file = "recipe" });
 }
 
-static int check_recipe(struct job_load *load, const char *path, const struct flags *flags)
+static int check_recipe(struct job_load *load, const char *path, const struct job_flags *flags)
 {
 	const struct setting *share =
 		load->recorded ? settings_find(&load->given, "data.test_share") : NULL;
@@ -412,7 +412,7 @@ void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
 	resolve(load);
 }
 
-int job_load(struct job_load *load, const char *name, const struct flags *flags)
+int job_load(struct job_load *load, const char *name, const struct job_flags *flags)
 {
 	const char *path = load->path = recipe_path(name);
 	struct error err;
@@ -430,18 +430,18 @@ int job_load(struct job_load *load, const char *name, const struct flags *flags)
 	return check_recipe(load, path, flags);
 }
 
-int job_load_command(struct job_load *load, const struct flags *flags)
+int job_load_command(struct job_load *load, const struct flags *line, const struct job_flags *flags)
 {
 	static const struct place place = { .file = "--launch" };
 	struct setting *command = settings_add(&load->given, "launch.command", SETTING_LIST, place);
 
-	for (size_t i = 0; i < flags->operand_count; i++)
-		setting_add_value(command, flags->operands[i], strlen(flags->operands[i]));
+	for (size_t i = 0; i < line->operand_count; i++)
+		setting_add_value(command, line->operands[i], strlen(line->operands[i]));
 	return check_recipe(load, place.file, flags);
 }
 
 int job_load_text(struct job_load *load, const char *text, const char *name,
-		  const struct flags *flags)
+		  const struct job_flags *flags)
 {
 	struct error err;
 

@@ -9,6 +9,7 @@
 
 struct error;
 struct flags;
+struct job_flags;
 struct model;
 struct plan;
 
@@ -36,12 +37,13 @@ struct job_load {
  * unreadable file. `load` must be zeroed except for its inputs ("in"), and can be released in
  * either case. Borrows `flags`.
  */
-int job_load(struct job_load *load, const char *name, const struct flags *flags);
+int job_load(struct job_load *load, const char *name, const struct job_flags *flags);
 /* Like job_load, for a --launch command line instead of a recipe. */
-int job_load_command(struct job_load *load, const struct flags *flags);
+int job_load_command(struct job_load *load, const struct flags *line,
+		     const struct job_flags *flags);
 /* Like job_load, for a recipe in memory. `name` is used in messages, and is borrowed. */
 int job_load_text(struct job_load *load, const char *text, const char *name,
-		  const struct flags *flags);
+		  const struct job_flags *flags);
 /* Replaces strategy auto with the choice of `plan`, which may be NULL. Keeps the recipe's
  * compressor if `keeps` is true. */
 void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps);

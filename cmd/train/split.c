@@ -1,7 +1,7 @@
 /* Distinguishes training, validation and test data. */
 #include "cmd/train/split.h"
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/job_flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "lib/base/error.h"
@@ -13,7 +13,7 @@
 /* Hashes the existing files of the recipe with these flags. Returns true if the recipe selects a
  * checkpoint. Errors were reported when the model was evaluated. */
 static bool read_recipe_inputs(struct inputs *out, const char *recipe, bool recorded,
-			       const struct flags *flags)
+			       const struct job_flags *flags)
 {
 	struct job_load load = { .trained = true, .recorded = recorded, .alone = true };
 	bool valid = job_load(&load, recipe, flags) == 0;
@@ -37,11 +37,11 @@ static bool is_evaluated(const struct input_history *history, const struct input
 }
 
 const char *split_name(const char *recipe, const char *run, uint64_t step,
-		       const struct flags *flags)
+		       const struct job_flags *flags)
 {
 	struct input_history history = { 0 };
 	struct inputs named = { 0 }, now = { 0 };
-	const struct flags none = { 0 };
+	const struct job_flags none = { 0 };
 	const char *name = "training";
 	struct error ignored;
 	bool selects;

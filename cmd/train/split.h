@@ -4,12 +4,12 @@
 
 #include <stdint.h>
 
-struct flags;
+struct job_flags;
 
 /* Classifies the evaluation data by content: "training" if the model was trained on any of the
  * files; "validation" if they were used to select it, through checkpoint.best or a sweep; otherwise
  * "test". `run` may be NULL, and `step` may be 0 if unknown. */
 const char *split_name(const char *recipe, const char *run, uint64_t step,
-		       const struct flags *flags);
+		       const struct job_flags *flags);
 
 #endif

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/elastic.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -18,7 +18,7 @@
 
 enum { TERMS_BYTES = 1 << 20 };
 
-void terms_record(const struct rundir *rundir, const struct flags *flags, const char *ranks)
+void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)
 {
 	struct json *json = json_object_new();
 	struct buf text = { 0 };

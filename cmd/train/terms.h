@@ -6,7 +6,7 @@
 
 #define TERMS_FILE "elastic.json"
 
-struct flags;
+struct train_flags;
 struct rundir;
 
 struct terms {
@@ -15,7 +15,7 @@ struct terms {
 };
 
 /* `ranks` is the current range, which a resize may have changed. Logs failures. */
-void terms_record(const struct rundir *rundir, const struct flags *flags, const char *ranks);
+void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks);
 /* Removes all records of elastic training when a run becomes fixed. */
 void terms_remove(const struct rundir *rundir);
 /* Returns false if the run was not elastic when it last trained, or has no record. */

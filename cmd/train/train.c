@@ -8,6 +8,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
@@ -28,12 +29,12 @@
 #include "lib/system/log.h"
 #include "runtime/gpu/device.h"
 
-static void say_detached(const struct flags *flags, const char *run_dir)
+static void say_detached(const struct train_flags *flags, const char *run_dir)
 {
 	struct json *json = json_object_new();
 
 	json_add_text(json, "run_dir", run_dir);
-	if (flags->json)
+	if (flags->common.json)
 		output_json(json);
 	else
 		printf("%s\n", run_dir);
@@ -43,7 +44,7 @@ static void say_detached(const struct flags *flags, const char *run_dir)
 	json_free(json);
 }
 
-bool train_detach(const struct flags *flags, int *status)
+bool train_detach(const struct train_flags *flags, int *status)
 {
 	struct error err;
 	char *run_dir;
@@ -64,7 +65,7 @@ bool train_detach(const struct flags *flags, int *status)
 
 int train_hosts(struct train *train, const char *fallback, struct error *err)
 {
-	const char *spec = train->flags->hosts ? train->flags->hosts : fallback;
+	const char *spec = train->flags->job.hosts ? train->flags->job.hosts : fallback;
 	struct problems problems = { 0 };
 	int status = hosts_load(&train->hosts, spec, &problems, err);
 
@@ -73,11 +74,12 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	problems_release(&problems);
 	if (status < 0)
 		return -1;
-	if (train->flags->orphans_s > 0 && !train->flags->ranks)
+	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans needs --ranks, such as --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
-	return train->flags->ranks ? elastic_open(train, err)
-				   : job_load_fits(train->load, hosts_slots(&train->hosts), err);
+	return train->flags->job.ranks
+		       ? elastic_open(train, err)
+		       : job_load_fits(train->load, hosts_slots(&train->hosts), err);
 }
 
 /* True if files have to be sent. */
@@ -163,9 +165,9 @@ int train_finish(struct train *train, struct summary *summary, struct collect *c
 		collect_abandon(collect); /* it may have filled the disk */
 	result = train_result(train, summary);
 	progress_hide();
-	if (train->flags->json) {
+	if (train->flags->common.json) {
 		output_json(result);
-	} else if (summary->end == SUPERVISE_DONE && !train->flags->quiet) {
+	} else if (summary->end == SUPERVISE_DONE && !train->flags->common.quiet) {
 		summary_print(result);
 		changes_print(result);
 	}

@@ -15,7 +15,7 @@
 #include "lib/rundir/progress.h"
 #include "lib/rundir/rundir.h"
 
-struct flags;
+struct train_flags;
 struct job_load;
 struct control_server;
 struct json;
@@ -26,7 +26,7 @@ struct summary;
 
 /* Zeroed is valid and empty. */
 struct train {
-	const struct flags *flags; /* borrowed, like `load` */
+	const struct train_flags *flags; /* borrowed, like `load` */
 	struct job_load *load;
 	struct hosts hosts;
 	struct provision_files files;
@@ -56,7 +56,7 @@ struct train {
  * has begun, prints the run directory, and returns true; it must then exit with *status. Call this
  * before anything else.
  */
-bool train_detach(const struct flags *flags, int *status);
+bool train_detach(const struct train_flags *flags, int *status);
 /* Reads the hosts from --hosts or else from `fallback`. Prints problems to stderr. */
 int train_hosts(struct train *train, const char *fallback, struct error *err);
 /* Collects the files that workers need. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/train.h"

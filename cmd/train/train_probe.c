@@ -7,6 +7,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/probe_launch.h"
@@ -90,7 +91,7 @@ static void print_recipe(const struct settings *resolved, struct buf *out)
 
 int train_probe(struct train *train)
 {
-	const struct flags *flags = train->flags;
+	const struct train_flags *flags = train->flags;
 	const struct job *job = &train->load->job;
 	struct hosts hosts = hosts_to_probe(train);
 	size_t *slots = xcalloc(hosts_slots(&hosts), sizeof(*slots));
@@ -103,8 +104,9 @@ int train_probe(struct train *train)
 		.params = { .seconds = job->plan.probe_s,
 			    .adaptive = !settings_find(&train->load->given, "plan.probe_seconds"),
 			    .precision = PRECISION },
-		.live = !flags->quiet && !flags->verbose && terminal_rewrites(STDERR_FILENO),
-		.quiet = flags->quiet,
+		.live = !flags->common.quiet && !flags->common.verbose &&
+			terminal_rewrites(STDERR_FILENO),
+		.quiet = flags->common.quiet,
 		.slots = slots,
 	};
 	struct error err = { "" };

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/train.h"

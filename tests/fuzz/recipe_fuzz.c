@@ -2,7 +2,7 @@
 #define _GNU_SOURCE
 #include "tests/fuzz/fuzz.h"
 
-#include "cmd/cli/flags.h"
+#include "cmd/cli/job_flags.h"
 #include "cmd/train/job_load.h"
 
 static struct fuzz_file file, again;
@@ -18,7 +18,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 {
-	struct flags flags = { 0 };
+	struct job_flags flags = { 0 };
 	struct job_load load = { 0 };
 	struct buf printed = { 0 };
 
