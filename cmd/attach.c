@@ -186,6 +186,11 @@ static int attach(const struct flags *flags)
 	return status;
 }
 
+static const struct help_item attach_examples[] = {
+	{ "attach runs/iris", "Watch a run that was started with --detach" },
+	{ 0 },
+};
+
 const struct command attach_command = {
 	.name = "attach",
 	.operands = "RUN",
@@ -194,9 +199,12 @@ const struct command attach_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "Watch a run from another terminal",
-	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Prints the run's "
-		   "progress, then its summary, and exits with its exit status. Ctrl-C detaches; "
-		   "the run continues. If its orchestrator has died and workers wait "
-		   "(--orphans), takes them over.",
+	.details = "RUN is a run directory or a run name from `dstrain ps`. Shows the run's "
+		   "progress and summary, then exits with the run's exit status. Ctrl-C detaches "
+		   "without stopping the run.\n"
+		   "If the orchestrator has died and its workers are still waiting (see `dstrain "
+		   "run --orphans`), starts a new orchestrator for them.",
+	.examples = attach_examples,
+	.manual = "dstrain-control",
 	.run = attach,
 };

@@ -298,24 +298,30 @@ static const struct flag bench_flag_table[] = {
 	{ FLAG_SET(TO(train.job.set)) },
 	{ FLAG_EMULATE(TO(train.job.emulate)) },
 	{ FLAG_FANOUT(TO(train.fanout)) },
-	{ { "begin", OPT_BYTES, TO(begin_bytes), "4K", "smallest size", .min = 4,
+	{ { "begin", OPT_BYTES, TO(begin_bytes), "4K", "smallest message size", .min = 4,
 	    .max = LARGEST_BYTES },
 	  "SIZE",
 	  'b' },
-	{ { "end", OPT_BYTES, TO(end_bytes), "256M", "largest size", .min = 4,
+	{ { "end", OPT_BYTES, TO(end_bytes), "256M", "largest message size", .min = 4,
 	    .max = LARGEST_BYTES },
 	  "SIZE",
 	  'e' },
-	{ { "factor", OPT_COUNT, TO(factor), "2", "ratio of successive sizes", .min = 2,
+	{ { "factor", OPT_COUNT, TO(factor), "2", "multiplier between sizes", .min = 2,
 	    .max = 1024 },
 	  "COUNT",
 	  'f' },
-	{ { "iters", OPT_COUNT, TO(iters), "0", "iterations of each size; default: 0.2 s of them",
-	    .min = 0, .max = 100000 },
+	{ { "iters", OPT_COUNT, TO(iters), "0",
+	    "iterations per size (default: enough to fill 0.2 s)", .min = 0, .max = 100000 },
 	  "COUNT",
 	  'n' },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item bench_examples[] = {
+	{ "bench allreduce -H node1:4,node2:4", "Benchmark allreduce on two hosts" },
+	{ "bench allgather -H local:4 -b 1M -e 64M", "Test sizes from 1 MiB to 64 MiB only" },
+	{ 0 },
 };
 
 const struct command bench_command = {
@@ -327,11 +333,14 @@ const struct command bench_command = {
 	.words = bench_kind_names,
 	.flags = bench_flag_table,
 	.flags_size = sizeof(struct bench_flags),
-	.summary = "Benchmark a collective between hosts",
-	.details =
-		"COLLECTIVE is allreduce, reduce_scatter, allgather, broadcast or sendrecv. "
-		"Starts a worker per slot, connects them as a run would, and measures and checks "
-		"the collective on floats, for sizes from --begin to --end. Columns and their "
-		"definitions are those of nccl-tests.",
+	.summary = "Benchmark a collective operation between hosts",
+	.details = "COLLECTIVE is allreduce, reduce_scatter, allgather, broadcast or sendrecv. "
+		   "Starts one worker per slot, then times and verifies the collective on floats "
+		   "for each size from --begin to --end.\n"
+		   "The columns are the same as in nccl-tests: algbw is size divided by time, "
+		   "busbw scales algbw to be comparable with the link bandwidth, and #wrong counts "
+		   "incorrect elements.",
+	.examples = bench_examples,
+	.manual = "dstrain-network",
 	.run = bench_main,
 };

@@ -285,6 +285,12 @@ static const struct flag check_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item check_examples[] = {
+	{ "check recipe.yaml", "Validate a recipe and show the model" },
+	{ "check recipe.yaml --print", "Print the recipe with all defaults filled in" },
+	{ 0 },
+};
+
 const struct command check_command = {
 	.name = "check",
 	.operands = "RECIPE",
@@ -293,10 +299,12 @@ const struct command check_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = check_flag_table,
 	.flags_size = sizeof(struct check_flags),
-	.summary = "Check a recipe and report all its problems at once",
-	.details = "Starts no worker and opens no connection. For a valid recipe, prints the "
-		   "layers of the model with their output shapes, parameters, FLOPs and memory. "
-		   "Data files must exist, and are read only as far as the model depends on them. "
-		   "--print prints the recipe with every default filled in, itself a valid recipe.",
+	.summary = "Validate a recipe and report all its errors",
+	.details =
+		"For a valid recipe, prints the model's layers with their output shapes, parameter "
+		"counts, FLOPs and memory. Does not start workers or connect to hosts. Data files "
+		"must exist, but only the parts needed to build the model are read.",
+	.examples = check_examples,
+	.manual = "dstrain-run",
 	.run = check_main,
 };

@@ -365,6 +365,18 @@ static int ckpt(const struct flags *flags)
 	return status;
 }
 
+static const struct help_item ckpt_examples[] = {
+	{ "ckpt list runs/iris", "List the checkpoints" },
+	{ "ckpt verify runs/iris", "Check them for corruption" },
+	{ 0 },
+};
+
+static const struct help_item ckpt_subcommands[] = {
+	{ "list RUN", "list the checkpoints and check their file sizes" },
+	{ "verify RUN", "also check the SHA-256 of every file" },
+	{ 0 },
+};
+
 const struct command ckpt_command = {
 	.name = "ckpt",
 	.operands = "list|verify RUN",
@@ -373,11 +385,12 @@ const struct command ckpt_command = {
 	.operand_kind = OPERAND_WORD,
 	.words = words,
 	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
-	.summary = "List the checkpoints of a run, or verify every byte of them",
-	.details = "RUN is a run directory, a name as `dstrain ps` shows it, or the directory of "
-		   "one checkpoint. list reads the manifests and checks file sizes. verify also "
-		   "compares the SHA-256 of every file with the manifest. Both name the newest "
-		   "valid checkpoint, which resume loads, and exit with 1 if a checkpoint is "
-		   "invalid or none is valid.",
+	.summary = "List or verify the checkpoints of a run",
+	.details = "RUN is a run directory, a run name from `dstrain ps`, or a single checkpoint "
+		   "directory. verify exits with status 1 if any checkpoint is invalid or none is "
+		   "valid.",
+	.subcommands = ckpt_subcommands,
+	.examples = ckpt_examples,
+	.manual = "dstrain-control",
 	.run = ckpt,
 };

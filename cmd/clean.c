@@ -305,10 +305,16 @@ static const struct flag clean_flag_table[] = {
 	{ FLAG_FANOUT(TO(fanout)) },
 	{ FLAG_DRY_RUN(TO(dry_run)) },
 	{ { "force", OPT_BOOL, TO(force), "no",
-	    "also clean hosts with an active run, and end it" } },
+	    "also clean hosts with an active run, which stops the run" } },
 	{ { "yes", OPT_BOOL, TO(yes), "no", "do not ask for confirmation" }, .letter = 'y' },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item clean_examples[] = {
+	{ "clean -H hosts.yaml --dry-run", "Show what would be removed" },
+	{ "clean -H hosts.yaml --yes", "Remove it without prompting" },
+	{ 0 },
 };
 
 const struct command clean_command = {
@@ -317,9 +323,11 @@ const struct command clean_command = {
 	.flags = clean_flag_table,
 	.flags_size = sizeof(struct clean_flags),
 	.summary = "Remove files and processes that runs left on hosts",
-	.details = "Removes cached copies of dstrain and of data files, stale sockets, and "
-		   "workers whose run is gone. Files that dstrain did not create are kept. A host "
-		   "whose cache is in use is left unchanged without --force. Asks first on a "
-		   "terminal.",
+	.details = "Removes cached copies of dstrain and of data files, stale sockets, and workers "
+		   "whose run has ended. Files that dstrain did not create are kept. Hosts whose "
+		   "cache is in use are skipped unless you pass --force. On a terminal, asks for "
+		   "confirmation first.",
+	.examples = clean_examples,
+	.manual = "dstrain-control",
 	.run = clean,
 };

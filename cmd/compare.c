@@ -36,6 +36,12 @@ static const struct flag compare_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item compare_examples[] = {
+	{ "compare runs/iris runs/iris-2", "Compare two runs" },
+	{ "compare runs/iris-sweep --sort best", "Rank the runs of a sweep" },
+	{ 0 },
+};
+
 const struct command compare_command = {
 	.name = "compare",
 	.operands = "RUN...",
@@ -44,9 +50,12 @@ const struct command compare_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = compare_flag_table,
 	.flags_size = sizeof(struct compare_flags),
-	.summary = "Print a table of runs, with the best one marked",
-	.details = "Each RUN is a run directory, a name as `dstrain ps` shows it, or a directory "
-		   "with runs in it, such as that of a sweep. The table has the differences "
-		   "between their recipes, and their results.",
+	.summary = "Compare runs in a table and mark the best",
+	.details = "Each RUN is a run directory, a run name from `dstrain ps`, or a directory of "
+		   "runs such as a sweep. The table shows the recipe keys that differ and the "
+		   "results of each run. * marks the best run; loss is the training loss, and sent "
+		   "is the network traffic.",
+	.examples = compare_examples,
+	.manual = "dstrain-results",
 	.run = compare,
 };

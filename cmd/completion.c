@@ -323,6 +323,15 @@ static int completion(const struct flags *flags)
 	return EXIT_USAGE;
 }
 
+static const struct help_item completion_examples[] = {
+	{ "completion bash > ~/.local/share/bash-completion/completions/dstrain",
+	  "Enable completion in bash" },
+	{ "completion zsh > ~/.zfunc/_dstrain", "Enable completion in zsh" },
+	{ "completion fish > ~/.config/fish/completions/dstrain.fish",
+	  "Enable completion in fish" },
+	{ 0 },
+};
+
 const struct command completion_command = {
 	.name = "completion",
 	.operands = "bash|zsh|fish",
@@ -330,8 +339,9 @@ const struct command completion_command = {
 	.most = 1,
 	.operand_kind = OPERAND_WORD,
 	.words = shells,
-	.summary = "Print a completion script for a shell",
-	.details = "For bash: `dstrain completion bash > "
-		   "~/.local/share/bash-completion/completions/dstrain`.",
+	.summary = "Print a shell completion script",
+	.details = "The script completes commands, flags, file names and recipe keys.",
+	.examples = completion_examples,
+	.manual = "dstrain",
 	.run = completion,
 };

@@ -71,10 +71,16 @@ static const struct flag eval_flag_table[] = {
 	{ FLAG_SET(TO(job.set)) },
 	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },
 	{ FLAG_RECIPE(TO(job.recipe)) },
-	{ { "data", OPT_TEXT, TO(job.data), "", "test data; short for --set data.test=FILE" },
+	{ { "data", OPT_TEXT, TO(job.data), "", "test data; shorthand for --set data.test=FILE" },
 	  "FILE" },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item eval_examples[] = {
+	{ "eval runs/iris", "Evaluate on the recipe's test data" },
+	{ "eval runs/iris --data holdout.csv", "Evaluate on another file" },
+	{ 0 },
 };
 
 const struct command eval_command = {
@@ -85,12 +91,15 @@ const struct command eval_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = eval_flag_table,
 	.flags_size = sizeof(struct trained_flags),
-	.summary = "Print a trained model's loss and accuracy on test data",
-	.details = "CHECKPOINT is a run directory, or a name as `dstrain ps` shows it, for its "
-		   "newest valid checkpoint, or the best one if its recipe has checkpoint.best; "
-		   "one checkpoint's directory; or a safetensors file, "
-		   "such as one written by PyTorch. The test data are those of the run's recipe "
-		   "unless --data or --set names others; if they have changed since training, "
-		   "--allow-changes is needed. Runs on this machine alone.",
+	.summary = "Evaluate a trained model on test data",
+	.details = "CHECKPOINT is a run, a checkpoint directory, or a safetensors file such as "
+		   "PyTorch writes. For a run (a directory or a name from `dstrain ps`), uses the "
+		   "best checkpoint if the recipe sets checkpoint.best, otherwise the latest valid "
+		   "one.\n"
+		   "Uses the recipe's test data unless --data or --set selects other data. Test "
+		   "data that has changed since training requires --allow-changes. Runs on this "
+		   "machine only.",
+	.examples = eval_examples,
+	.manual = "dstrain-results",
 	.run = eval,
 };

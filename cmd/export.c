@@ -37,10 +37,16 @@ static int export(const struct flags *common)
 static const struct flag export_flag_table[] = {
 	{ FLAG_SET(TO(trained.job.set)) },
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
-	{ { "output", OPT_TEXT, TO(output), "", "file to write; default: model.onnx" },
+	{ { "output", OPT_TEXT, TO(output), "", "output file (default: model.onnx)" },
 	  "FILE",
 	  'o' },
 	{ { 0 } },
+};
+
+static const struct help_item export_examples[] = {
+	{ "export runs/iris", "Write model.onnx" },
+	{ "export runs/iris -o iris.safetensors", "Export the weights for PyTorch" },
+	{ 0 },
 };
 
 const struct command export_command = {
@@ -51,11 +57,14 @@ const struct command export_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = export_flag_table,
 	.flags_size = sizeof(struct export_flags),
-	.summary = "Write a trained model as ONNX, for other programs",
-	.details = "RUN is as for `dstrain eval`; the training data are not needed. The input has "
-		   "any number of samples, unscaled, as they are in "
-		   "the data. A file that ends with .safetensors gets the weights alone, in the "
-		   "layout of PyTorch, and those of GPT-2 in that of Hugging Face's transformers.",
+	.summary = "Export a trained model to ONNX or safetensors",
+	.details = "RUN is a run, a checkpoint or a safetensors file, as for `dstrain eval`. The "
+		   "training data is not needed. The ONNX model takes a batch of any size, with "
+		   "unscaled features as they appear in the data.\n"
+		   "An output file ending in .safetensors contains only the weights, in PyTorch's "
+		   "layout (for GPT-2, the Hugging Face Transformers layout).",
+	.examples = export_examples,
+	.manual = "dstrain-results",
 	.publishes = true,
 	.run = export,
 };

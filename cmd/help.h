@@ -4,8 +4,9 @@
 
 struct command;
 
-void help_overview(void); /* on stdout */
+void help_overview(void);
 void help_command(const struct command *command);
-void help_unknown(const char *word); /* on stderr: no such command */
+void help_version(void);
+void help_unknown(const char *word); /* logs an unknown command, with a suggestion */
 
 #endif

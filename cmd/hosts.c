@@ -190,11 +190,26 @@ static int hosts(const struct flags *common)
 
 static const struct flag hosts_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
-	{ { "recipe", OPT_TEXT, TO(job.recipe), "", "compare what this recipe's script needs" },
+	{ { "recipe", OPT_TEXT, TO(job.recipe), "",
+	    "also check the requirements of this recipe's script" },
 	  "FILE" },
 	{ FLAG_FANOUT(TO(fanout)) },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item hosts_examples[] = {
+	{ "hosts check -H node1,node2", "Check two hosts before the first run" },
+	{ "hosts show -H hosts.yaml", "Show the effective SSH settings" },
+	{ 0 },
+};
+
+static const struct help_item hosts_subcommands[] = {
+	{ "check", "connect to every host, print its hardware and any problems with their fixes, "
+		   "and test that all hosts can reach each other" },
+	{ "show",
+	  "print each host's settings, including those from ~/.ssh/config, without connecting" },
+	{ 0 },
 };
 
 const struct command hosts_command = {
@@ -206,11 +221,11 @@ const struct command hosts_command = {
 	.words = words,
 	.flags = hosts_flag_table,
 	.flags_size = sizeof(struct hosts_flags),
-	.summary = "Check that hosts can train together, or print their settings",
-	.details = "check connects to every host, prints its hardware and its problems with their "
-		   "fixes, a line each, and tests whether all pairs can connect at the addresses "
-		   "that a run would use. With the recipe of a script it compares Python, PyTorch, "
-		   "GPUs and data of the hosts, too. show prints the hosts with their settings "
-		   "from ~/.ssh/config filled in, without connecting.",
+	.summary = "Check that hosts are ready for training, or show settings",
+	.details = "With --recipe and a recipe that runs a script, check also compares Python, "
+		   "PyTorch, GPUs and data files across the hosts.",
+	.subcommands = hosts_subcommands,
+	.examples = hosts_examples,
+	.manual = "dstrain-network",
 	.run = hosts,
 };

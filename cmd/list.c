@@ -48,34 +48,70 @@ static void print_overview(const struct style *style)
 		printf("\n");
 		print_entries(job_registries[i]);
 	}
-	printf("\nSee `dstrain list CATEGORY` for the options of each.\n");
+	printf("\nSee `dstrain list CATEGORY` for the options of each entry.\n");
 }
 
-static const char *default_text(const struct opt *row)
+/* Adds "[auto, ring, tree; default: auto]". */
+static void add_values(struct table *table, const struct opt *row)
 {
+	struct buf type = { 0 }, text = { 0 };
+
+	opt_describe(row, &type);
+	for (const char *c = buf_text(&type); *c; c++)
+		buf_add(&text, *c == '|' ? ", " : c, *c == '|' ? 2 : 1);
 	if (!row->fallback)
-		return "required";
-	return row->fallback[0] ? row->fallback : "-";
+		buf_addf(&text, "; required");
+	else if (row->fallback[0])
+		buf_addf(&text, "; default: %s", row->fallback);
+	table_add(table, "[%s]", buf_text(&text));
+	buf_release(&type);
+	buf_release(&text);
 }
 
 static void print_options(const struct opt *options)
 {
-	struct table table = { .align = "llll",
-			       .indent = 4,
-			       .width = terminal_width(STDOUT_FILENO) };
+	struct table table = { .align = "ll", .indent = 4, .width = terminal_width(STDOUT_FILENO) };
 
 	for (const struct opt *row = options; row && row->key; row++) {
-		struct buf type = { 0 };
-
-		opt_describe(row, &type);
 		table_add(&table, "%s", row->key);
-		table_add(&table, "%s", default_text(row));
-		table_add(&table, "%s", buf_text(&type));
 		table_add(&table, "%s", row->summary);
-		buf_release(&type);
+		table_add(&table, "%s", "");
+		add_values(&table, row);
 	}
 	output_table(&table);
 	table_release(&table);
+}
+
+/* Prints the name in bold, followed by the wrapped summary. */
+static void print_heading(const struct entry *entry, const struct style *style)
+{
+	struct table table = { .align = "ll", .width = terminal_width(STDOUT_FILENO) };
+	struct buf out = { 0 };
+
+	table_add(&table, "%s", entry->name);
+	table_add(&table, "%s", entry->summary);
+	table_print(&table, &out);
+	terminal_print_styled(style->bold, entry->name);
+	fputs(buf_text(&out) + strlen(entry->name), stdout);
+	buf_release(&out);
+	table_release(&table);
+}
+
+static const char *manual_of(const struct registry *registry)
+{
+	static const struct {
+		const char *category, *page;
+	} pages[] = {
+		{ "sync", "sync" },	 { "compress", "compress" }, { "transport", "sync" },
+		{ "model", "models" },	 { "layer", "models" },	     { "loss", "models" },
+		{ "optim", "training" }, { "schedule", "training" }, { "device", "training" },
+		{ "data", "data" },	 { "policy", "network" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(pages); i++)
+		if (strcmp(pages[i].category, registry->category) == 0)
+			return pages[i].page;
+	return "recipe";
 }
 
 static void print_category(const struct registry *registry, const struct style *style)
@@ -87,20 +123,20 @@ static void print_category(const struct registry *registry, const struct style *
 
 		if (i && (entry->options || registry->entries[i - 1]->options))
 			printf("\n");
-		terminal_print_styled(style->bold, entry->name);
-		printf("  %s\n", entry->summary);
+		print_heading(entry, style);
 		print_options(entry->options);
 	}
 	if (section && section->options) {
-		printf("\nWith every %s:\n", registry->noun);
+		printf("\nOptions for every %s:\n", registry->noun);
 		print_options(section->options);
 	}
+	printf("\n");
 	if (section)
-		printf("\nIn a recipe: `%s: {%s: %s}`\n", section->prefix, section->key,
+		printf("In a recipe: `%s: {%s: %s}`\n", section->prefix, section->key,
 		       registry->entries[0]->name);
+	printf("See `man dstrain-%s` for details.\n", manual_of(registry));
 }
 
-/* The README has this table; a test compares the two. */
 static void print_markdown(const struct registry *registry)
 {
 	struct table table = { .align = "lll" };
@@ -185,6 +221,13 @@ static const struct registry *find_category(const char *word)
 		if (strcmp(names[count], word) == 0)
 			return job_registries[count];
 	}
+	for (size_t i = 0; i < count; i++) {
+		if (registry_find(job_registries[i], word)) {
+			log_error("'%s' is not a category; it is listed in `dstrain list %s`", word,
+				  names[i]);
+			return NULL;
+		}
+	}
 	near = suggest(word, names, count);
 	if (near)
 		log_error("no category '%s'; did you mean '%s'?", word, near);
@@ -227,6 +270,12 @@ static const struct flag list_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item list_examples[] = {
+	{ "list", "List everything that a recipe can use" },
+	{ "list sync", "Show the sync strategies and their options" },
+	{ 0 },
+};
+
 const struct command list_command = {
 	.name = "list",
 	.operands = "[CATEGORY]",
@@ -234,8 +283,10 @@ const struct command list_command = {
 	.operand_kind = OPERAND_CATEGORY,
 	.flags = list_flag_table,
 	.flags_size = sizeof(struct list_flags),
-	.summary = "List strategies, compressors, models and other names for a recipe",
-	.details = "With a category, also lists the options of each entry with their defaults and "
-		   "ranges.",
+	.summary = "List the strategies, compressors, models and other options",
+	.details = "With a CATEGORY, also shows the options of each entry, with their ranges and "
+		   "defaults.",
+	.examples = list_examples,
+	.manual = "dstrain",
 	.run = list,
 };

@@ -240,6 +240,12 @@ static const struct flag logs_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item logs_examples[] = {
+	{ "logs runs/iris", "Print all logs" },
+	{ "logs runs/iris 0 --follow", "Follow the log of rank 0" },
+	{ 0 },
+};
+
 const struct command logs_command = {
 	.name = "logs",
 	.operands = "RUN [RANK]",
@@ -249,7 +255,9 @@ const struct command logs_command = {
 	.flags = logs_flag_table,
 	.flags_size = sizeof(struct logs_flags),
 	.summary = "Print the logs of a run's ranks and orchestrator",
-	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Each line begins "
-		   "with the rank and its host.",
+	.details = "RUN is a run directory or a run name from `dstrain ps`. Each line starts with "
+		   "its rank and host.",
+	.examples = logs_examples,
+	.manual = "dstrain-control",
 	.run = logs,
 };

@@ -63,7 +63,7 @@ static int main_run(const struct command *command, int argc, char **argv)
 	if (flags->help)
 		help_command(command);
 	else if (flags->version)
-		printf("dstrain %s\n", DSTRAIN_VERSION);
+		help_version();
 	else {
 		log_level_set(flags->quiet ? LOG_WARN : flags->verbose ? LOG_DEBUG : LOG_INFO);
 		status = command->run(flags);
@@ -72,25 +72,38 @@ static int main_run(const struct command *command, int argc, char **argv)
 	return status;
 }
 
+static const struct command *main_find(const char *name)
+{
+	for (size_t i = 0; commands[i]; i++)
+		if (strcmp(commands[i]->name, name) == 0)
+			return commands[i];
+	return NULL;
+}
+
 static int dispatch(int argc, char **argv)
 {
 	const char *word = argv[1];
+	const struct command *command;
 
 	if (argc < 2) {
 		log_error("no command given; see `dstrain --help`");
 		return EXIT_USAGE;
 	}
 	if (strcmp(word, "--version") == 0) {
-		printf("dstrain %s\n", DSTRAIN_VERSION);
+		help_version();
 		return EXIT_DONE;
 	}
 	if (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0 || strcmp(word, "help") == 0) {
-		help_overview();
+		command = argc > 2 ? main_find(argv[2]) : NULL;
+		if (command)
+			help_command(command);
+		else
+			help_overview();
 		return EXIT_DONE;
 	}
-	for (size_t i = 0; commands[i]; i++)
-		if (strcmp(commands[i]->name, word) == 0)
-			return main_run(commands[i], argc - 2, argv + 2);
+	command = main_find(word);
+	if (command)
+		return main_run(command, argc - 2, argv + 2);
 	help_unknown(word);
 	return EXIT_USAGE;
 }

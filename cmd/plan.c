@@ -433,21 +433,30 @@ static const struct flag plan_flag_table[] = {
 	{ FLAG_LINKS(TO(job.links)) },
 	{ FLAG_RTT(TO(rtt)) },
 	{ { "bytes", OPT_BYTES, TO(bytes), "0",
-	    "size of the parameters; default: those of the recipe, or 4MiB", .min = 0,
+	    "size of the model's parameters (default: from the recipe, or 4MiB)", .min = 0,
 	    .max = 1e15 },
 	  "SIZE" },
 	{ { "compute", OPT_SECONDS, TO(compute_s), "0s",
-	    "compute time of a step; default: from the links file, or measured here", .min = 0,
-	    .max = 86400 },
+	    "compute time per step (default: from the links file, or measured on this machine)",
+	    .min = 0, .max = 86400 },
 	  "TIME" },
 	{ { "period", OPT_COUNT, TO(period), "0",
-	    "steps within which averages are exact; default: the recipe's, or 8", .max = 1024 },
+	    "maximum steps to reach the exact average of all ranks (default: from the recipe, or "
+	    "8)",
+	    .max = 1024 },
 	  "COUNT" },
 	{ { "search", OPT_SECONDS, TO(search_s), "1s",
-	    "time limit of the search for better rank orders", .min = 0, .max = 86400 },
+	    "time limit for searching for a better rank order", .min = 0, .max = 86400 },
 	  "TIME" },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item plan_examples[] = {
+	{ "plan recipe.yaml --links links.json", "Plan a recipe on a measured network" },
+	{ "plan --links links.json --bytes 100MiB --compute 200ms",
+	  "Plan for a model size and compute time" },
+	{ 0 },
 };
 
 const struct command plan_command = {
@@ -458,14 +467,15 @@ const struct command plan_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = plan_flag_table,
 	.flags_size = sizeof(struct plan_flags),
-	.summary = "Choose the fastest communication plan for a network",
-	.details = "Predicts the step time of ring, tree, halving-doubling and hierarchical "
-		   "allreduce, and of averaging in groups that change from step to step (ds_sync), "
-		   "on the network of --links, shared links included, and names the bottleneck of "
-		   "each. Starts no worker and opens no connection, so any network can be planned "
-		   "for. --hosts selects hosts and sets their slots. The compute time of a step "
-		   "comes from --compute or the links file, or is briefly measured on this "
-		   "machine. The ratio and speed of the recipe's compressor, if it has one, are "
-		   "measured too, and each plan is listed with and without it.",
+	.summary = "Choose the fastest way to synchronise on a network",
+	.details = "Predicts the step time and bottleneck of each allreduce algorithm, and of "
+		   "ds_sync (averaging in small groups that change every step), on the network in "
+		   "--links. Does not start workers or connect to hosts, so it also works for "
+		   "networks you do not have. --hosts selects hosts and sets their slots.\n"
+		   "The compute time per step comes from --compute, the links file, or a short "
+		   "measurement on this machine. If the recipe has a compressor, its ratio and "
+		   "speed are measured too, and each plan is listed with and without it.",
+	.examples = plan_examples,
+	.manual = "dstrain-network",
 	.run = plan_main,
 };

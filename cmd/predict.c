@@ -78,12 +78,19 @@ static const struct flag predict_flag_table[] = {
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
 	{ { "probabilities", OPT_BOOL, TO(probabilities), "no",
 	    "print the probability of every class" } },
-	{ { "keep", OPT_BOOL, TO(keep), "no", "print the columns of the samples, too" } },
+	{ { "keep", OPT_BOOL, TO(keep), "no", "also print the input columns" } },
 	{ { "raw", OPT_BOOL, TO(raw), "no", "do not escape CSV cells that look like formulas" } },
 	{ { "skip-bad", OPT_BOOL, TO(skip_bad), "no",
-	    "print an empty answer for an invalid record, and go on" } },
+	    "print an empty prediction for an invalid record instead of failing" } },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item predict_examples[] = {
+	{ "predict runs/iris new.csv", "Predict a label for each row" },
+	{ "predict runs/iris new.csv --keep --probabilities",
+	  "Include the input columns and class probabilities" },
+	{ 0 },
 };
 
 const struct command predict_command = {
@@ -94,12 +101,14 @@ const struct command predict_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = predict_flag_table,
 	.flags_size = sizeof(struct predict_flags),
-	.summary = "Print a trained model's predictions for new samples",
-	.details = "RUN is as for `dstrain eval`; the training data are not needed. FILE has new "
-		   "samples in the format of the training data, with or without labels; a table's "
-		   "columns may be in any order. Without FILE, samples come from standard input, "
-		   "and are answered as they come. Prints CSV, or JSON lines with --json. "
-		   "In CSV, an apostrophe precedes cells that a spreadsheet would evaluate as "
-		   "formulas, unless --raw is given.",
+	.summary = "Predict labels for new samples with a trained model",
+	.details = "RUN is a run, a checkpoint or a safetensors file, as for `dstrain eval`. The "
+		   "training data is not needed. FILE has the same format as the training data; "
+		   "labels are optional, and columns can be in any order. Without FILE, reads "
+		   "standard input and prints each prediction immediately.\n"
+		   "Prints CSV, or JSON lines with --json. CSV cells that a spreadsheet would "
+		   "treat as formulas are prefixed with an apostrophe unless you pass --raw.",
+	.examples = predict_examples,
+	.manual = "dstrain-results",
 	.run = predict,
 };

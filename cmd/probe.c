@@ -383,26 +383,30 @@ static const struct flag probe_flag_table[] = {
 	{ FLAG_SET(TO(train.job.set)) },
 	{ FLAG_EMULATE(TO(train.job.emulate)) },
 	{ FLAG_FANOUT(TO(train.fanout)) },
-	{ { "save", OPT_TEXT, TO(save), "",
-	    "write the measured links there, see dstrain-links(5)" },
+	{ { "save", OPT_TEXT, TO(save), "", "save the measurements; see dstrain-links(5)" },
 	  "FILE" },
-	{ { "against", OPT_TEXT, TO(against), "", "print changes since these links were saved" },
-	  "FILE" },
+	{ { "against", OPT_TEXT, TO(against), "", "compare with earlier measurements" }, "FILE" },
 	{ { "seconds", OPT_SECONDS, TO(seconds), "0s",
-	    "approximate time limit; default: depends on hosts and links", .min = 0, .max = 86400 },
+	    "approximate time limit (default: depends on the network)", .min = 0, .max = 86400 },
 	  "TIME" },
-	{ { "bytes", OPT_BYTES, TO(bytes), "0", "approximate bytes to send; default: no limit" },
+	{ { "bytes", OPT_BYTES, TO(bytes), "0",
+	    "approximate limit on the data sent (default: none)" },
 	  "SIZE" },
 	{ { "concurrent", OPT_COUNT, TO(concurrent), "0",
-	    "limit of concurrent flows; default: none", .min = 0, .max = 1e6 },
+	    "maximum number of concurrent flows (default: no limit)", .min = 0, .max = 1e6 },
 	  "COUNT" },
-	{ { "pairs-only", OPT_BOOL, TO(pairs_only), "no",
-	    "measure pairs only, not the segments that flows share" } },
-	{ { "ssh-only", OPT_BOOL, TO(ssh_only), "no",
-	    "measure nothing; check that all hosts can connect" } },
+	{ { "pairs-only", OPT_BOOL, TO(pairs_only), "no", "skip the search for shared segments" } },
+	{ { "ssh-only", OPT_BOOL, TO(ssh_only), "no", "only check that all hosts can connect" } },
 	{ FLAG_DRY_RUN(TO(train.dry_run)) },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item probe_examples[] = {
+	{ "probe -H hosts.yaml --save links.json",
+	  "Measure the network and save it for `dstrain plan`" },
+	{ "probe -H hosts.yaml --against links.json", "Show what has changed since then" },
+	{ 0 },
 };
 
 const struct command probe_command = {
@@ -410,10 +414,13 @@ const struct command probe_command = {
 	.operands = "",
 	.flags = probe_flag_table,
 	.flags_size = sizeof(struct probe_flags),
-	.summary = "Measure the links between hosts, and the segments that flows share",
-	.details = "Starts a worker on every host, connects them as a run would, and measures "
-		   "round-trip time and rate of every pair; then sends selected flows concurrently "
-		   "to find the segments that they share: NICs, uplinks, switches. On a single "
-		   "host, such as local:4, it measures between the slots.",
+	.summary = "Measure bandwidth, latency and shared links between hosts",
+	.details = "Starts a worker on every host and measures the round-trip time and bandwidth "
+		   "of every pair. Then sends several flows at once to find shared segments such "
+		   "as NICs, rack uplinks and switches. With a single host, such as local:4, "
+		   "measures between its slots.\n"
+		   "In the tables, +-% is the 95% confidence interval of the bandwidth.",
+	.examples = probe_examples,
+	.manual = "dstrain-network",
 	.run = probe_main,
 };

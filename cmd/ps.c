@@ -77,11 +77,19 @@ static int ps(const struct flags *flags)
 	return EXIT_DONE;
 }
 
+static const struct help_item ps_examples[] = {
+	{ "ps", "List runs" },
+	{ "ps --json", "List runs for a script" },
+	{ 0 },
+};
+
 const struct command ps_command = {
 	.name = "ps",
 	.operands = "",
 	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "List your runs on this machine",
-	.details = "Lists active runs, and ended ones as long as their directories exist.",
+	.details = "Lists active runs, and finished runs whose directories still exist.",
+	.examples = ps_examples,
+	.manual = "dstrain-control",
 	.run = ps,
 };

@@ -254,7 +254,7 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_LINKS(TO(train.job.links)) },
 	{ FLAG_NOTIFY(TO(train.notify)) },
 	{ { "after", OPT_TEXT, TO(after), "",
-	    "start once these jobs have succeeded, such as 3 or 3,5-7; repeatable" },
+	    "start after these jobs succeed, such as 3 or 3,5-7; can be repeated" },
 	  "JOBS",
 	  .repeat = FLAG_JOINED },
 	{ { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
@@ -264,23 +264,47 @@ static const struct flag queue_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item queue_examples[] = {
+	{ "queue", "List the jobs" },
+	{ "queue add recipe.yaml -H hosts.yaml --ranks 1..8", "Add an elastic training job" },
+	{ "queue add --after 1 -- ./eval.sh", "Run a command after job 1 succeeds" },
+	{ "queue pause 3", "Pause a job, then continue it" },
+	{ "queue resume 3", NULL },
+	{ "queue top 4", "Run job 4 next" },
+	{ "queue rm 3 5-9", "Remove several jobs" },
+	{ "queue serve", "Restart the queue, for example from cron" },
+	{ 0 },
+};
+
+static const struct help_item queue_subcommands[] = {
+	{ "add RECIPE", "validate a training job, queue it and print its ID" },
+	{ "add -- COMMAND...", "queue any command" },
+	{ "rm JOBS", "stop and remove jobs; run directories are kept" },
+	{ "pause JOBS", "save a checkpoint and release the jobs' slots" },
+	{ "resume JOBS", "queue paused or failed jobs again" },
+	{ "top JOBS", "move jobs to the front of the queue" },
+	{ "serve", "run the queue server; normally started automatically" },
+	{ 0 },
+};
+
 const struct command queue_command = {
 	.name = "queue",
-	.operands = "[add|rm|pause|resume|top ...]",
+	.operands = "[SUBCOMMAND ...]",
 	.most = SIZE_MAX,
 	.operand_kind = OPERAND_WORD,
 	.words = words,
 	.flags = queue_flag_table,
 	.flags_size = sizeof(struct queue_flags),
-	.summary = "Let many jobs share the same hosts",
-	.details =
-		"With no subcommand, lists the jobs: why each one waits, its slot time so far, its "
-		"remaining time, and its expected end. `add RECIPE` or `add -- COMMAND...` checks "
-		"a job, prints its ID and returns; the job starts as soon as slots are free and "
-		"the jobs of --after have succeeded. With --ranks 1..8, it grows into free slots, "
-		"and shrinks or pauses for jobs that have had less. `rm`, `pause`, `resume` and "
-		"`top` take job IDs and ranges, such as 3 5-9. The queue continues after you log "
-		"out; after a reboot, the next `dstrain queue` restarts it.",
+	.summary = "Queue jobs that share the same hosts",
+	.details = "With no subcommand, lists the jobs with their state, slot time used, remaining "
+		   "time and expected end. The queue keeps running after you log out; after a "
+		   "reboot, the next `dstrain queue` restarts it.\n"
+		   "A job starts when enough slots are free and its --after jobs have succeeded. "
+		   "With --ranks, it grows into free slots, and shrinks or pauses for jobs that "
+		   "have used less slot time. JOBS are job IDs and ranges, such as 3 5-9.",
+	.subcommands = queue_subcommands,
+	.examples = queue_examples,
+	.manual = "dstrain-queue",
 	.publishes = true, /* jobs inherit the umask; the queue sets the modes of its own files */
 	.run = queue_main,
 };

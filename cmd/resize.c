@@ -101,6 +101,12 @@ static const struct flag resize_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item resize_examples[] = {
+	{ "resize runs/iris -H node1:4,node2:4,node3:4", "Add node3 to a run on node1 and node2" },
+	{ "resize runs/iris --ranks 1..4", "Use at most four ranks" },
+	{ 0 },
+};
+
 const struct command resize_command = {
 	.name = "resize",
 	.operands = "RUN",
@@ -109,9 +115,11 @@ const struct command resize_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = resize_flag_table,
 	.flags_size = sizeof(struct resize_flags),
-	.summary = "Add hosts to an active run, or remove some",
-	.details = "RUN was started or resumed with --ranks. The hosts take the place of those it "
-		   "has; inline, names that it knows keep their settings. New ones are prepared "
-		   "while the others train.",
+	.summary = "Add or remove hosts while a run is training",
+	.details = "RUN must have been started or resumed with --ranks. --hosts replaces the run's "
+		   "host list; in an inline list, hosts that the run already uses keep their "
+		   "settings. Training continues while new hosts are prepared.",
+	.examples = resize_examples,
+	.manual = "dstrain-control",
 	.run = resize,
 };

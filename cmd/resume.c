@@ -490,6 +490,13 @@ static const struct flag resume_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item resume_examples[] = {
+	{ "resume runs/iris", "Continue a stopped run" },
+	{ "resume runs/iris --set train.epochs=40 -H node3:4",
+	  "Train for longer, on different hosts" },
+	{ 0 },
+};
+
 const struct command resume_command = {
 	.name = "resume",
 	.operands = "RUN",
@@ -498,11 +505,14 @@ const struct command resume_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = resume_flag_table,
 	.flags_size = sizeof(struct train_flags),
-	.summary = "Continue a run from its newest valid checkpoint",
-	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Hosts and recipe "
-		   "are those of the run directory unless flags change them. With the same number "
-		   "of ranks, the losses are the same as if the run had never stopped. Refuses "
-		   "input files that have changed, unless --allow-changes or --set accepts them. "
-		   "Of a run with --launch, starts the command again.",
+	.summary = "Continue a run from its latest valid checkpoint",
+	.details = "RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
+		   "hosts and recipe unless flags override them. With the same number of ranks, "
+		   "the losses are identical to those of an uninterrupted run. A run that was "
+		   "started with --launch runs its command again.\n"
+		   "Changed input files are an error unless you pass --allow-changes or select "
+		   "them with --set.",
+	.examples = resume_examples,
+	.manual = "dstrain-run",
 	.run = resume,
 };

@@ -65,7 +65,7 @@ static const struct flag run_flag_table[] = {
 	{ FLAG_PATIENCE(TO(patience_s)) },
 	{ FLAG_ORPHANS(TO(orphans_s)) },
 	{ { "launch", OPT_BOOL, TO(job.launch), "no",
-	    "run the command after -- in each slot, with the environment of torchrun" },
+	    "run the command after -- in every slot, with torchrun's environment variables" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
@@ -80,6 +80,16 @@ static const struct flag run_flag_table[] = {
 	{ { 0 } },
 };
 
+static const struct help_item run_examples[] = {
+	{ "run recipe.yaml --set train.epochs=20",
+	  "Train on this machine, overriding a recipe key" },
+	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },
+	{ "run recipe.yaml -H hosts.yaml --ranks 2..8", "Keep training when hosts fail" },
+	{ "run --launch -H local:4 -- python train.py",
+	  "Launch your own program, as torchrun does" },
+	{ 0 },
+};
+
 const struct command run_command = {
 	.name = "run",
 	.operands = "RECIPE",
@@ -88,13 +98,13 @@ const struct command run_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = run_flag_table,
 	.flags_size = sizeof(struct train_flags),
-	.summary = "Train the model of a recipe",
-	.details =
-		"Copies itself and the data to hosts that lack them, measures the links between "
-		"them if the recipe leaves a choice to the plan, starts a worker per slot, trains, "
-		"and writes model, metrics and logs to the run directory. Ctrl-C finishes the "
-		"step, saves a checkpoint and ends; a second one within a second aborts. With "
-		"--launch, workers only run a program of your own, as in `dstrain run --launch -H "
-		"local:4 -- python train.py`.",
+	.summary = "Train a model from a recipe",
+	.details = "Copies dstrain and the data to the hosts, measures the network if the plan "
+		   "needs it, and starts one worker per slot. The model, metrics and logs are "
+		   "written to the run directory.\n"
+		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
+		   "Ctrl-C within a second aborts.",
+	.examples = run_examples,
+	.manual = "dstrain-run",
 	.run = run_main,
 };

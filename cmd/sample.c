@@ -48,19 +48,26 @@ static int sample(const struct flags *common)
 static const struct flag sample_flag_table[] = {
 	{ FLAG_SET(TO(trained.job.set)) },
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
-	{ { "prompt", OPT_TEXT, TO(prompt), "", "start of the text; default: a new line" },
-	  "TEXT" },
-	{ { "tokens", OPT_COUNT, TO(tokens), "500", "words or characters to generate", .min = 0,
+	{ { "prompt", OPT_TEXT, TO(prompt), "", "text to continue (default: a newline)" }, "TEXT" },
+	{ { "tokens", OPT_COUNT, TO(tokens), "500", "number of tokens to generate", .min = 0,
 	    .max = 1e9 },
 	  "COUNT" },
 	{ { "temperature", OPT_REAL, TO(temperature), "1",
-	    "sampling temperature; 0: always the most probable token", .min = 0, .max = 100 },
+	    "sampling temperature; 0 always picks the most likely token", .min = 0, .max = 100 },
 	  "NUMBER" },
 	{ { "top-k", OPT_COUNT, TO(top_k), "0",
-	    "sample from this many of the most probable tokens; 0: all", .min = 0, .max = 1e9 },
+	    "sample only from this many of the most likely tokens (default: all)", .min = 0,
+	    .max = 1e9 },
 	  "COUNT" },
-	{ { "seed", OPT_COUNT, TO(seed), "0", "random seed", .min = 0, .max = 1e15 }, "COUNT" },
+	{ { "seed", OPT_COUNT, TO(seed), "0", "random seed (default: 0)", .min = 0, .max = 1e15 },
+	  "COUNT" },
 	{ { 0 } },
+};
+
+static const struct help_item sample_examples[] = {
+	{ "sample runs/gpt --prompt ROMEO: --tokens 200", "Continue a prompt for 200 tokens" },
+	{ "sample runs/gpt --temperature 0.7 --top-k 40", "Sample more conservatively" },
+	{ 0 },
 };
 
 const struct command sample_command = {
@@ -72,10 +79,11 @@ const struct command sample_command = {
 	.flags = sample_flag_table,
 	.flags_size = sizeof(struct sample_flags),
 	.summary = "Generate text with a trained language model",
-	.details =
-		"CHECKPOINT is as for `dstrain eval`, of a language model such as preset gpt "
-		"trained on data of format text. The vocabulary is stored in the model's file, or "
-		"comes from the recipe's data.tokenizer, which data of format tokens "
-		"need. The same seed gives the same text.",
+	.details = "CHECKPOINT is a run, a checkpoint or a safetensors file, as for `dstrain "
+		   "eval`, and must hold a language model such as the gpt preset. The vocabulary "
+		   "comes from the model file, or from data.tokenizer in the recipe (required for "
+		   "the tokens data format). The same seed generates the same text.",
+	.examples = sample_examples,
+	.manual = "dstrain-results",
 	.run = sample,
 };

@@ -151,36 +151,45 @@ static const struct flag simulate_flag_table[] = {
 	{ FLAG_LINKS(TO(links)) },
 	{ FLAG_RTT(TO(rtt)) },
 	{ { "policy", OPT_TEXT, TO(policy), "fifo,sjf,least",
-	    "policies to compare, see dstrain list policy" },
+	    "policies to compare; see `dstrain list policy`" },
 	  "NAMES" },
-	{ { "elastic", OPT_REAL, TO(elastic), "1", "part of the jobs that can stretch", .min = 0,
+	{ { "elastic", OPT_REAL, TO(elastic), "1", "fraction of jobs that are elastic", .min = 0,
 	    .max = 1 },
-	  "PART" },
+	  "FRACTION" },
 	{ { "stretch", OPT_TEXT, TO(stretch), "2",
-	    "their slots, as a multiple of what they ask for: 2 or 0.5..4" },
+	    "slots that an elastic job can use, as a multiple of its request, such as 2 or "
+	    "0.5..4" },
 	  "RANGE" },
 	{ { "lent", OPT_TEXT, TO(lent), "",
-	    "hosts that others lend: 40, for some of them by the time of day, or "
-	    "4@19:00-08:00" },
+	    "extra borrowed hosts: 40 for a pool whose availability varies over the day, or "
+	    "4@19:00-08:00 for fixed hours" },
 	  "HOSTS" },
-	{ { "roaming", OPT_REAL, TO(roaming), "1", "part of the jobs that may use lent hosts",
+	{ { "roaming", OPT_REAL, TO(roaming), "1", "fraction of jobs that may use borrowed hosts",
 	    .min = 0, .max = 1 },
-	  "PART" },
-	{ { "pause", OPT_SECONDS, TO(pause_s), "10s", "time that a job loses when its slots change",
+	  "FRACTION" },
+	{ { "pause", OPT_SECONDS, TO(pause_s), "10s", "time a job loses whenever it is resized",
 	    .min = 0, .max = 86400 },
 	  "TIME" },
 	{ { "compute", OPT_SECONDS, TO(job_s), "0s",
-	    "with --links: compute time of a job's step in one slot", .min = 0, .max = 86400 },
+	    "with --links: compute time per step on one slot", .min = 0, .max = 86400 },
 	  "TIME" },
 	{ { "bytes", OPT_BYTES, TO(job_bytes), "4MiB", "with --links: size of a job's parameters",
 	    .min = 1, .max = 1e15 },
 	  "SIZE" },
-	{ { "seed", OPT_COUNT, TO(seed), "0", "random seed of the jobs that stretch or roam",
-	    .min = 0, .max = 1e15 },
+	{ { "seed", OPT_COUNT, TO(seed), "0",
+	    "random seed for choosing the elastic and roaming jobs (default: 0)", .min = 0,
+	    .max = 1e15 },
 	  "COUNT" },
-	{ { "output", OPT_TEXT, TO(output), "", "write a page with curves there" }, "FILE", 'o' },
+	{ { "output", OPT_TEXT, TO(output), "", "write an HTML page with charts" }, "FILE", 'o' },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item simulate_examples[] = {
+	{ "simulate trace.csv -H local:64", "Compare the default policies on 64 slots" },
+	{ "simulate trace.csv -H hosts.yaml --policy fifo,aryl -o policies.html",
+	  "Compare two policies and write charts" },
+	{ 0 },
 };
 
 const struct command simulate_command = {
@@ -191,11 +200,12 @@ const struct command simulate_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = simulate_flag_table,
 	.flags_size = sizeof(struct simulate_flags),
-	.summary = "Replay a trace of jobs under several scheduling policies",
-	.details =
-		"TRACE is a table of jobs with the time at which each came, its duration and its "
-		"number of slots, such as timestamp,duration,num_gpus; other columns are "
-		"ignored. Nothing is started, and no host is asked.",
+	.summary = "Compare scheduling policies on a trace of jobs",
+	.details = "TRACE is a CSV file with the submission time, duration and slot count of each "
+		   "job, such as the columns timestamp,duration,num_gpus. Other columns are "
+		   "ignored. Does not start jobs or connect to hosts.",
+	.examples = simulate_examples,
+	.manual = "dstrain-network",
 	.publishes = true,
 	.run = simulate,
 };

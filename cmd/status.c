@@ -207,6 +207,11 @@ static int status(const struct flags *flags)
 	return EXIT_DONE;
 }
 
+static const struct help_item status_examples[] = {
+	{ "status runs/iris", "Show the progress of a run" },
+	{ 0 },
+};
+
 const struct command status_command = {
 	.name = "status",
 	.operands = "RUN",
@@ -215,7 +220,9 @@ const struct command status_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = (const struct flag[]){ { FLAG_JSON }, { { 0 } } },
 	.summary = "Show the progress of a run and the state of its ranks",
-	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. For a run that has "
-		   "ended, shows its result.",
+	.details = "RUN is a run directory or a run name from `dstrain ps`. For a finished run, "
+		   "shows the result.",
+	.examples = status_examples,
+	.manual = "dstrain-control",
 	.run = status,
 };

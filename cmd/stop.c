@@ -157,11 +157,17 @@ static int stop(const struct flags *common)
 
 static const struct flag stop_flag_table[] = {
 	{ { "grace", OPT_SECONDS, TO(grace_s), "0s",
-	    "time to save a checkpoint; default: the run's --grace" },
+	    "time limit for saving the checkpoint (default: the run's --grace)" },
 	  "TIME" },
-	{ { "now", OPT_BOOL, TO(now), "no", "end at once, without a checkpoint" } },
+	{ { "now", OPT_BOOL, TO(now), "no", "stop immediately, without a checkpoint" } },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item stop_examples[] = {
+	{ "stop runs/iris", "Save a checkpoint and stop" },
+	{ "stop runs/iris --now", "Stop immediately" },
+	{ 0 },
 };
 
 const struct command stop_command = {
@@ -172,8 +178,10 @@ const struct command stop_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = stop_flag_table,
 	.flags_size = sizeof(struct stop_flags),
-	.summary = "Stop a run after it has saved a checkpoint",
-	.details = "RUN is a run directory, or a name as `dstrain ps` shows it. Waits until the "
-		   "run has ended, and prints its last step.",
+	.summary = "Save a checkpoint and stop a run",
+	.details = "RUN is a run directory or a run name from `dstrain ps`. Waits until the run "
+		   "has stopped, and prints its last step. Continue later with `dstrain resume`.",
+	.examples = stop_examples,
+	.manual = "dstrain-control",
 	.run = stop,
 };

@@ -250,9 +250,17 @@ static const struct flag sweep_flag_table[] = {
 	{ FLAG_DRY_RUN(TO(train.dry_run)) },
 	{ FLAG_SORT(TO(sort)) },
 	{ { "parallel", OPT_BOOL, TO(parallel), "no",
-	    "let the runs share the hosts, through `dstrain queue`" } },
+	    "train the runs concurrently, using `dstrain queue`" } },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item sweep_examples[] = {
+	{ "sweep recipe.yaml --set train.optimizer.lr=0.1,0.03 --set train.batch=64,256",
+	  "Try two learning rates with two batch sizes" },
+	{ "sweep recipe.yaml --set 'model.hidden=[64],[64,32]'",
+	  "Put values that are lists in brackets" },
+	{ 0 },
 };
 
 const struct command sweep_command = {
@@ -263,13 +271,13 @@ const struct command sweep_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = sweep_flag_table,
 	.flags_size = sizeof(struct sweep_flags),
-	.summary = "Train a recipe with each combination of values",
-	.details =
-		"Each --set may have several values, as in `dstrain sweep r.yaml --set "
-		"train.optimizer.lr=0.1,0.03 --set train.batch=64,256`. The runs follow one "
-		"another on all hosts, or share them with --parallel, in directories below "
-		"runs/NAME-sweep or --run-dir. In the "
-		"end, a table as of `dstrain compare` marks the best one. The same command again "
-		"trains only what is missing, and refuses input files that have changed.",
+	.summary = "Train every combination of hyperparameter values",
+	.details = "Each --set can list several values, separated by commas. The runs train one at "
+		   "a time on all hosts, or share the hosts with --parallel. They are stored under "
+		   "runs/NAME-sweep or --run-dir, and compared in a table at the end.\n"
+		   "Repeating the command trains only the unfinished runs. Changed input files are "
+		   "an error unless you pass --allow-changes.",
+	.examples = sweep_examples,
+	.manual = "dstrain-run",
 	.run = sweep_main,
 };

@@ -15,12 +15,12 @@
 
 static const struct flag common[] = {
 	{ { "quiet", OPT_BOOL, TO(quiet), "no", "print only errors and warnings" }, .letter = 'q' },
-	{ { "verbose", OPT_BOOL, TO(verbose), "no", "print more messages" }, .letter = 'v' },
-	{ { "color", OPT_CHOICE, TO(color), "auto", "colour: auto, always or never",
+	{ { "verbose", OPT_BOOL, TO(verbose), "no", "print debug messages" }, .letter = 'v' },
+	{ { "color", OPT_CHOICE, TO(color), "auto", "use colour: auto, always or never",
 	    .choices = terminal_color_names },
 	  "WHEN" },
-	{ { "help", OPT_BOOL, TO(help), "no", "show this text" }, .letter = 'h' },
-	{ { "version", OPT_BOOL, TO(version), "no", "show the version" } },
+	{ { "help", OPT_BOOL, TO(help), "no", "show this help" }, .letter = 'h' },
+	{ { "version", OPT_BOOL, TO(version), "no", "show the version and build ID" } },
 	{ { 0 } },
 };
 

@@ -14,30 +14,34 @@ struct job_flags {
 
 /* Rows of flag tables; `at` is the offset of the field. */
 #define FLAG_HOSTS(at)                                                                \
-	.opt = { "hosts", OPT_TEXT, at, "", "a hosts file, 'local:4' or 'a:4,b:4'" }, \
-	.metavar = "WHERE", .letter = 'H'
-#define FLAG_RANKS(at)                                                     \
-	.opt = { "ranks", OPT_TEXT, at, "",                                \
-		 "go on without lost hosts, with as many ranks as 2..8" }, \
+	.opt = { "hosts", OPT_TEXT, at, "",                                           \
+		 "a hosts file, or hosts with their slot counts, such as local:4 or " \
+		 "node1:4,node2:4" },                                                 \
+	.metavar = "HOSTS", .letter = 'H'
+#define FLAG_RANKS(at)                                                                           \
+	.opt = { "ranks", OPT_TEXT, at, "",                                                      \
+		 "train elastically with MIN..MAX ranks, such as 2..8, and continue when hosts " \
+		 "fail" },                                                                       \
 	.metavar = "RANGE"
-#define FLAG_SET(at)                                                                    \
-	.opt = { "set", OPT_TEXT, at, "", "override a key of the recipe; repeatable" }, \
+#define FLAG_SET(at)                                                                  \
+	.opt = { "set", OPT_TEXT, at, "", "override a recipe key; can be repeated" }, \
 	.metavar = "KEY=VALUE", .repeat = FLAG_LIST, .completion = OPERAND_KEY
-#define FLAG_EMULATE(at)                                                                    \
-	.opt = { "emulate", OPT_TEXT, at, "",                                               \
-		 "emulate a network on this machine: a topology, links.json or a table of " \
-		 "rates" },                                                                 \
+#define FLAG_EMULATE(at)                                                                          \
+	.opt = { "emulate", OPT_TEXT, at, "",                                                     \
+		 "emulate a network on this machine, from a topology, links.json or a bandwidth " \
+		 "table" },                                                                       \
 	.metavar = "FILE"
-#define FLAG_RECIPE(at)                                                                          \
-	.opt = { "recipe", OPT_TEXT, at, "", "the model's recipe, if no run directory has it" }, \
+#define FLAG_RECIPE(at)                                                                            \
+	.opt = { "recipe", OPT_TEXT, at, "", "recipe of a model that is not in a run directory" }, \
 	.metavar = "FILE"
-#define FLAG_LINKS(at)                                                                           \
-	.opt = { "links", OPT_TEXT, at, "",                                                      \
-		 "the network: links saved by dstrain probe, a topology, or a table of rates" }, \
+#define FLAG_LINKS(at)                                                                    \
+	.opt = { "links", OPT_TEXT, at, "",                                               \
+		 "network description: a file saved by `dstrain probe`, a topology or a " \
+		 "bandwidth table" },                                                     \
 	.metavar = "FILE"
-#define FLAG_RTT(at)                                                         \
-	.opt = { "rtt", OPT_TEXT, at, "",                                    \
-		 "round-trip times in ms, if --links is a table of rates" }, \
+#define FLAG_RTT(at)                                                                     \
+	.opt = { "rtt", OPT_TEXT, at, "",                                                \
+		 "table of round-trip times in ms, when --links is a bandwidth table" }, \
 	.metavar = "FILE"
 
 #endif

@@ -1,13 +1,18 @@
-/* Prints results on standard output; logs failures. */
+/* Prints results to standard output and logs failures. */
 #include "cmd/cli/output.h"
 
+#include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
+#include "lib/system/terminal.h"
 
 void output_json(const struct json *json)
 {
@@ -25,6 +30,33 @@ void output_table(const struct table *table)
 	table_print(table, &out);
 	fputs(buf_text(&out), stdout);
 	buf_release(&out);
+}
+
+void output_definition(size_t indent, int term_width, const char *term, const char *text)
+{
+	struct table table = { .align = "ll",
+			       .indent = indent,
+			       .width = terminal_width(STDOUT_FILENO) };
+
+	table_add(&table, "%-*s", term_width, term);
+	table_add(&table, "%s", text);
+	output_table(&table);
+	table_release(&table);
+}
+
+void output_paragraph(const char *format, ...)
+{
+	struct table table = { .align = "l", .width = terminal_width(STDOUT_FILENO) };
+	va_list args;
+	char *text;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	table_add(&table, "%s", text);
+	output_table(&table);
+	table_release(&table);
+	free(text);
 }
 
 int output_failure(int status, const struct error *why)

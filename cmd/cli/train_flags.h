@@ -17,49 +17,50 @@ struct train_flags {
 };
 
 /* Rows of flag tables; `at` is the offset of the field. */
-#define FLAG_PATIENCE(at)                                                                     \
-	.opt = { "patience",                                                                  \
-		 OPT_SECONDS,                                                                 \
-		 at,                                                                          \
-		 "0s",                                                                        \
-		 "longest wait for hosts that do not answer; default: 20s, with --ranks 10m", \
-		 .max = 1e7 },                                                                \
+#define FLAG_PATIENCE(at)                                                                       \
+	.opt = { "patience",                                                                    \
+		 OPT_SECONDS,                                                                   \
+		 at,                                                                            \
+		 "0s",                                                                          \
+		 "how long to wait for unresponsive hosts (default: 20s, or 10m with --ranks)", \
+		 .max = 1e7 },                                                                  \
 	.metavar = "TIME"
-#define FLAG_ORPHANS(at)                                                                      \
-	.opt = { "orphans",                                                                   \
-		 OPT_SECONDS,                                                                 \
-		 at,                                                                          \
-		 "0s",                                                                        \
-		 "longest wait of workers whose orchestrator has died, for attach or resume", \
-		 .max = 1e7 },                                                                \
+#define FLAG_ORPHANS(at)                                                                    \
+	.opt = { "orphans",                                                                 \
+		 OPT_SECONDS,                                                               \
+		 at,                                                                        \
+		 "0s",                                                                      \
+		 "if the orchestrator dies, how long workers wait for `dstrain attach` or " \
+		 "`dstrain resume`; requires --ranks",                                      \
+		 .max = 1e7 },                                                              \
 	.metavar = "TIME"
 #define FLAG_ALLOW_CHANGES(at)                        \
 	.opt = { "allow-changes", OPT_BOOL, at, "no", \
 		 "accept input files that have changed since the run started" }
-#define FLAG_RUN_DIR(at)                                                                    \
-	.opt = { "run-dir", OPT_TEXT, at, "", "directory of the run; default: runs/NAME" }, \
+#define FLAG_RUN_DIR(at)                                                                   \
+	.opt = { "run-dir", OPT_TEXT, at, "", "output directory (default: under runs/)" }, \
 	.metavar = "DIR", .completion = OPERAND_DIRECTORY
-#define FLAG_FANOUT(at)                                                          \
-	.opt = { "fanout", OPT_COUNT,  at, "32", "hosts to process in parallel", \
-		 .min = 1, .max = 1024 },                                        \
+#define FLAG_FANOUT(at)                                                                       \
+	.opt = { "fanout", OPT_COUNT,  at, "32", "number of hosts to connect to in parallel", \
+		 .min = 1, .max = 1024 },                                                     \
 	.metavar = "COUNT"
 #define FLAG_DRY_RUN(at) \
-	.opt = { "dry-run", OPT_BOOL, at, "no", "show what would be done, and do nothing" }
-#define FLAG_GRACE(at)                                                             \
-	.opt = { "grace",                                                          \
-		 OPT_SECONDS,                                                      \
-		 at,                                                               \
-		 "30s",                                                            \
-		 "time to save a checkpoint on a stop request, such as 90s or 2m", \
-		 .min = 1,                                                         \
-		 .max = 86400 },                                                   \
+	.opt = { "dry-run", OPT_BOOL, at, "no", "show what would be done without doing it" }
+#define FLAG_GRACE(at)                                                         \
+	.opt = { "grace",                                                      \
+		 OPT_SECONDS,                                                  \
+		 at,                                                           \
+		 "30s",                                                        \
+		 "time limit for saving a checkpoint when the run is stopped", \
+		 .min = 1,                                                     \
+		 .max = 86400 },                                               \
 	.metavar = "TIME"
 #define FLAG_DETACH(at)                        \
 	.opt = { "detach", OPT_BOOL, at, "no", \
-		 "continue in the background once training has begun" }
-#define FLAG_NOTIFY(at)                                                       \
-	.opt = { "notify", OPT_TEXT, at, "",                                  \
-		 "run this command once the run has ended, however it did" }, \
+		 "continue in the background once training has started" }
+#define FLAG_NOTIFY(at)                                                        \
+	.opt = { "notify", OPT_TEXT, at, "",                                   \
+		 "shell command to run when the run ends, even if it fails" }, \
 	.metavar = "COMMAND"
 
 #endif

@@ -12,9 +12,8 @@ struct comparison_format {
 	bool markdown, json;
 };
 
-#define FLAG_SORT(at)                                                                  \
-	.opt = { "sort", OPT_TEXT, at, "",                                             \
-		 "sort by this column, such as best, time or lr; default: as given" }, \
+#define FLAG_SORT(at)                                                                      \
+	.opt = { "sort", OPT_TEXT, at, "", "sort by a column, such as best, time or lr" }, \
 	.metavar = "COLUMN"
 
 /* Prints the table and returns the exit status. */
