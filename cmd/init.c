@@ -282,15 +282,22 @@ static int init_main(const struct flags *common)
 
 static const struct flag init_flag_table[] = {
 	{ { "label", OPT_TEXT, TO(label), "",
-	    "column to predict: its name, or its number from 1; default: detected" },
+	    "column to predict, by name or 1-based number (default: detected)" },
 	  "COLUMN" },
 	{ { "output", OPT_TEXT, TO(output), "",
-	    "file to write, or - for standard output; default: the data's name with .yaml" },
+	    "output file, or - for standard output (default: named after the data file)" },
 	  "FILE",
 	  'o' },
-	{ { "force", OPT_BOOL, TO(force), "no", "replace an existing file" } },
+	{ { "force", OPT_BOOL, TO(force), "no", "overwrite an existing file" } },
 	{ FLAG_JSON },
 	{ { 0 } },
+};
+
+static const struct help_item init_examples[] = {
+	{ "init iris.csv", "Write iris.yaml for a table" },
+	{ "init houses.csv --label price -o houses.yaml",
+	  "Choose the label column and the output file" },
+	{ 0 },
 };
 
 const struct command init_command = {
@@ -301,10 +308,13 @@ const struct command init_command = {
 	.flags = init_flag_table,
 	.flags_size = sizeof(struct init_flags),
 	.summary = "Write a recipe for a data file",
-	.details = "Detects the format of the data, the label among its columns, and whether it is "
-		   "a class or a quantity, and chooses a model that suits. The recipe has comments "
-		   "for what you may want to change. Without FILE, it is for the only data file in "
-		   "this directory, or else for made-up samples.",
+	.details = "Detects the data format, the label column and the task (classification or "
+		   "regression), then chooses a suitable model. Comments in the recipe explain the "
+		   "settings you may want to change.\n"
+		   "Without FILE, uses the only data file in the current directory, or synthetic "
+		   "data if there is none.",
+	.examples = init_examples,
+	.manual = "dstrain-run",
 	.publishes = true,
 	.run = init_main,
 };

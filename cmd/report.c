@@ -119,15 +119,21 @@ static int report(const struct flags *common)
 
 static const struct flag report_flag_table[] = {
 	{ { "output", OPT_TEXT, TO(output), "",
-	    "write the page there; -: standard output; default: NAME.html" },
+	    "output file, or - for standard output (default: NAME.html)" },
 	  "FILE",
 	  'o' },
-	{ { "serve", OPT_BOOL, TO(serve), "no",
-	    "serve the page on this machine while runs go on" } },
-	{ { "port", OPT_COUNT, TO(port), "0", "port of --serve; default: any that is free",
-	    .min = 0, .max = 65535 },
+	{ { "serve", OPT_BOOL, TO(serve), "no", "serve a live report on this machine" } },
+	{ { "port", OPT_COUNT, TO(port), "0", "port for --serve (default: any free port)", .min = 0,
+	    .max = 65535 },
 	  "PORT" },
 	{ { 0 } },
+};
+
+static const struct help_item report_examples[] = {
+	{ "report runs/iris", "Write iris.html" },
+	{ "report runs/iris runs/iris-2 -o both.html", "Compare two runs in one report" },
+	{ "report runs/iris --serve", "Watch a run in the browser while it trains" },
+	{ 0 },
 };
 
 const struct command report_command = {
@@ -138,11 +144,13 @@ const struct command report_command = {
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = report_flag_table,
 	.flags_size = sizeof(struct report_flags),
-	.summary = "Make a page with the curves, times and network of runs",
-	.details = "Each RUN is a run directory, a name as `dstrain ps` shows it, or a directory "
-		   "with runs in it, such as that of a sweep. The page is one "
-		   "HTML file that loads nothing else. Several runs share its curves, with a table "
-		   "of the differences between their recipes.",
+	.summary = "Write an HTML report with curves, timings and the network",
+	.details =
+		"Each RUN is a run directory, a run name from `dstrain ps`, or a directory of runs "
+		"such as a sweep. The report is one self-contained HTML file. Several runs are "
+		"drawn in the same charts, with a table of the differences between their recipes.",
+	.examples = report_examples,
+	.manual = "dstrain-results",
 	.publishes = true,
 	.run = report,
 };
