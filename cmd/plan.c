@@ -7,6 +7,7 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
 #include "cmd/train/job_load.h"
 #include "lib/base/error.h"
@@ -193,9 +194,10 @@ static void add_milliseconds(struct table *table, double seconds)
 
 static void plan_add_row(struct table *table, const struct plan *plan, bool coded)
 {
-	char text[TEXT];
+	char text[TEXT], *label = plan_label(plan->name);
 
-	table_add(table, "%s", plan->name);
+	table_add(table, "%s", label);
+	free(label);
 	add_milliseconds(table, plan->step_s);
 	add_milliseconds(table, plan->comm_s);
 	if (coded)
@@ -212,11 +214,11 @@ static void plan_add_row(struct table *table, const struct plan *plan, bool code
 /* Prints all candidates, the chosen one first. */
 static void plan_print_table(const struct planning *planning)
 {
-	static const char *const head[] = { "plan",	   "ms/step", "comm",	    "sent",
-					    "exact after", "apart",   "bottleneck", NULL };
-	static const char *const coded_head[] = { "plan",  "ms/step",	 "comm",
-						  "codec", "sent",	 "exact after",
-						  "apart", "bottleneck", NULL };
+	static const char *const head[] = { "plan",	  "step ms", "comm ms",	   "sent/step",
+					    "sync steps", "drift",   "bottleneck", NULL };
+	static const char *const coded_head[] = { "plan",     "step ms",    "comm ms",
+						  "codec ms", "sent/step",  "sync steps",
+						  "drift",    "bottleneck", NULL };
 	bool coded = planning->verdict;
 	struct style style = terminal_style(STDOUT_FILENO, planning->flags->common.color);
 	struct table table = { .align = coded ? "lrrrrrrl" : "lrrrrrl" };
@@ -287,12 +289,16 @@ static bool add_steps(const struct schedule *schedule, int p, struct buf *out)
 static void print_choice(const struct planning *planning)
 {
 	const struct plan *chosen = &planning->list.plans[0];
+	char *label = plan_label(chosen->name);
 	struct buf out = { 0 };
 
-	printf("\nchosen: %s", chosen->name);
+	printf("\nchosen: %s", label);
+	free(label);
 	if (!is_reference(chosen))
 		printf(", %.2f times as fast as a ring in the given order", gain(planning));
 	printf("\n");
+	if (chosen->kind == PLAN_DS_SYNC)
+		printf("averaging groups, separated by |:\n");
 	for (int p = 0; p < chosen->schedule.phases; p++) {
 		if (chosen->kind != PLAN_DS_SYNC)
 			buf_addf(&out, "order: ");
@@ -312,18 +318,20 @@ static void print_choice(const struct planning *planning)
 static void plan_print_text(const struct planning *planning)
 {
 	double compute_s = planning->list.plans[0].compute_s;
-	const char *source = compute_s > 0 ? "" : " (from --compute)";
+	const char *source = compute_s > 0 ? "" : " (set it with --compute)";
 	char bytes[TEXT];
 
 	if (planning->measured)
-		source = " (measured here)";
-	printf("%d rank%s on %zu host%s, %s of parameters, computing %.3g ms a step%s\n\n",
+		source = " (measured on this machine)";
+	printf("%d rank%s on %zu host%s, %s of parameters, %.3g ms of compute per step%s\n\n",
 	       planning->env.world, planning->env.world == 1 ? "" : "s", planning->links.hosts,
 	       planning->links.hosts == 1 ? "" : "s",
 	       units_show_bytes(bytes, sizeof(bytes), planning->env.bytes), compute_s * 1e3,
 	       source);
 	plan_print_table(planning);
 	print_choice(planning);
+	if (!planning->flags->common.quiet)
+		plan_label_legend(&planning->list);
 }
 
 /* Ratio and speed of the recipe's compressor, measured here. */

@@ -71,7 +71,11 @@ static void print_text(const struct scenario *scenario, const struct outcome *ou
 	printf("%s\n\n", title);
 	outcome_table(&table, outcomes, count);
 	output_table(&table);
-	printf("\nassumed:\n%s", notes);
+	printf("\n");
+	output_paragraph(
+		"wait is the time in the queue, and JCT (job completion time) the time from "
+		"submission to finish. speedup compares the mean JCT with the first policy's.");
+	printf("\nassumptions:\n%s", notes);
 	table_release(&table);
 	free(title);
 }

@@ -63,7 +63,7 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 	if (json_get(facts, "command")) {
 		table_add(table, "command");
 		table_add(table, "%s", json_get_text(facts, "command"));
-		add_seconds(table, facts, "elapsed_s", "ran for");
+		add_seconds(table, facts, "elapsed_s", "elapsed");
 	}
 	if (!json_get_count(facts, "steps", 0))
 		return;
@@ -84,7 +84,7 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 		scores_add_rows(table, model, "test loss");
 	}
 	add_speed(table, facts, live);
-	add_seconds(table, facts, "elapsed_s", "trained for");
+	add_seconds(table, facts, "elapsed_s", "training time");
 	if (json_get_count(facts, "checkpoint_step", 0)) {
 		table_add(table, "last checkpoint");
 		table_add(table, "step %llu", json_get_count(facts, "checkpoint_step", 0));
@@ -107,14 +107,14 @@ static void print_run(const struct run *run)
 			  run_remote_host(run));
 	}
 	if (error) {
-		table_add(&table, "why");
+		table_add(&table, "error");
 		table_add(&table, "%s", error);
 	}
 	table_add(&table, "started");
 	table_add(&table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
 	add_training(&table, run->facts, run->live);
 	if (run->live)
-		add_seconds(&table, run->facts, "left_s", "left");
+		add_seconds(&table, run->facts, "left_s", "time left");
 	output_table(&table);
 	table_release(&table);
 }
@@ -140,7 +140,7 @@ static void print_ranks(const struct json *ranks)
 	if (!ranks || !json_size(ranks))
 		return;
 	table_head(&table,
-		   (const char *const[]){ "rank", "host", "state", "heard", "memory", NULL });
+		   (const char *const[]){ "rank", "host", "state", "last seen", "memory", NULL });
 	for (size_t i = 0; i < json_size(ranks); i++)
 		status_add_row(&table, json_at(ranks, i));
 	printf("\n");

@@ -81,7 +81,7 @@ static void add_legend(const struct links *links, double most, bool color, struc
 	for (size_t i = 0; i < links->hosts * links->hosts; i++)
 		if (isfinite(links->pairs[i].bytes_per_s) && i % (links->hosts + 1) != 0)
 			used[shade_of(links->pairs[i].bytes_per_s, most)] = true;
-	buf_addf(out, "rows send, columns receive; Mbit/s from:");
+	buf_addf(out, "rows send, columns receive; minimum Mbit/s:");
 	for (size_t i = 0; i < SHADES; i++) {
 		if (!used[i])
 			continue;

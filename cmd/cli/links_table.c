@@ -118,7 +118,8 @@ static void print_segments(const struct links *links)
 {
 	struct table table = { .align = "lrrll" };
 
-	table_head(&table, (const char *const[]){ "segment", "Mbit/s", "+-%", "from", "to", NULL });
+	table_head(&table,
+		   (const char *const[]){ "shared segment", "Mbit/s", "+-%", "from", "to", NULL });
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
 		char *from = name_side(links, segment->from), *to = name_side(links, segment->to);
@@ -252,7 +253,8 @@ void links_table_changes(const struct links *before, const struct links *links)
 	size_t count;
 	struct links_change *changes = links_compare(before, links, LEAST_CHANGE, &count);
 
-	table_head(&table, (const char *const[]){ "changed", "before", "Mbit/s", "%", NULL });
+	table_head(&table, (const char *const[]){ "changed link", "old Mbit/s", "new Mbit/s",
+						  "change %", NULL });
 	for (size_t i = 0; i < count; i++) {
 		const struct links_change *change = &changes[i];
 

@@ -38,9 +38,9 @@ static void add_spread(struct table *table, const struct outcome_spread *spread)
 
 void outcome_table(struct table *table, const struct outcome *outcomes, size_t count)
 {
-	static const char *const head[] = { "policy",  "queued", "median",  "95 %",
-					    "done in", "median", "95 %",    "faster",
-					    "in use",  "pauses", "resizes", NULL };
+	static const char *const head[] = { "policy",	   "mean wait", "median",  "p95",
+					    "mean JCT",	   "median",	"p95",	   "speedup",
+					    "utilisation", "pauses",	"resizes", NULL };
 
 	table->align = "lrrrrrrrrrr";
 	table_head(table, head);

@@ -1,0 +1,104 @@
+/* Display names of communication plans, and a legend for the table of `dstrain plan`. */
+#include "cmd/cli/plan_label.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/cli/output.h"
+#include "lib/base/memory.h"
+#include "lib/plan/plan.h"
+
+enum { TERM_WIDTH = 16 };
+
+static const struct {
+	const char *stored, *shown;
+} spellings[] = {
+	{ " near, 1 of all)", " near, 1 global)" },
+	{ "rack-major", "rack order" },
+	{ "own order", "searched order" },
+	{ "compressed across", "compressed across groups" },
+};
+
+struct legend_row {
+	const char *needle; /* the row is shown if a label contains this; "": always */
+	const char *term, *text;
+};
+
+static const struct legend_row columns[] = {
+	{ "", "step ms", "predicted time per training step" },
+	{ "", "comm ms", "communication time per step, including any that overlaps compute" },
+	{ "compressed", "codec ms", "time to compress and decompress per step" },
+	{ "", "sent/step", "data sent per step by the busiest rank" },
+	{ "", "sync steps",
+	  "steps needed to average exactly over all ranks; 1 is fully synchronous" },
+	{ "", "drift",
+	  "RMS distance of the ranks' weights from their mean, in units of one update; more drift "
+	  "can cost accuracy" },
+	{ "", "bottleneck",
+	  "the link or delay that limits the slowest phase; NAME.up and NAME.down are the uplink "
+	  "and downlink of a host or rack" },
+	{ 0 },
+};
+
+static const struct legend_row terms[] = {
+	{ "ring,", "ring, tree, ...", "allreduce algorithms: all ranks average in every step" },
+	{ "hierarchical", "hierarchical", "allreduce within each rack or group, then across them" },
+	{ "ds_sync", "ds_sync 2x4",
+	  "ranks average in small groups that change every step; 2x4 means groups of 2, then "
+	  "groups of 4" },
+	{ " near,", "(N near, 1 ...)",
+	  "N steps in groups with fast links, then 1 step with all ranks (global) or in groups "
+	  "that cross slow links (far)" },
+	{ "local_sgd", "local_sgd",
+	  "ranks train independently between averages; shown for comparison and never chosen" },
+	{ "given order", "given order", "ranks in the order in which the hosts are listed" },
+	{ "rack order", "rack order", "ranks of the same rack are adjacent" },
+	{ "interleaved", "interleaved", "one rank from each rack in turn" },
+	{ "searched order", "searched order", "the fastest rank order that a search found" },
+	{ 0 },
+};
+
+char *plan_label(const char *name)
+{
+	char *label = xstrdup(name);
+
+	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++) {
+		char *before = label, *at = strstr(before, spellings[i].stored);
+
+		if (!at)
+			continue;
+		label = xasprintf("%.*s%s%s", (int)(at - before), before, spellings[i].shown,
+				  at + strlen(spellings[i].stored));
+		free(before);
+	}
+	return label;
+}
+
+static bool plan_label_occurs(const struct plan_list *list, const char *needle)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < list->count && !found; i++) {
+		char *label = plan_label(list->plans[i].name);
+
+		found = strstr(label, needle);
+		free(label);
+	}
+	return found;
+}
+
+static void plan_label_section(const char *title, const struct legend_row *rows,
+			       const struct plan_list *list)
+{
+	printf("\n%s:\n", title);
+	for (; rows->term; rows++)
+		if (plan_label_occurs(list, rows->needle))
+			output_definition(2, TERM_WIDTH, rows->term, rows->text);
+}
+
+void plan_label_legend(const struct plan_list *list)
+{
+	plan_label_section("Columns", columns, list);
+	plan_label_section("Plans", terms, list);
+}

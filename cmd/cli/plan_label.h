@@ -1,0 +1,12 @@
+/* Display names of communication plans, and a legend for the table of `dstrain plan`. */
+#ifndef DSTRAIN_CMD_CLI_PLAN_LABEL_H
+#define DSTRAIN_CMD_CLI_PLAN_LABEL_H
+
+struct plan_list;
+
+/* Returns the display form of a plan's name; JSON keeps the name itself. Caller frees. */
+char *plan_label(const char *name);
+/* Explains the table's columns, and the terms that occur in the labels of these plans. */
+void plan_label_legend(const struct plan_list *list);
+
+#endif
