@@ -131,7 +131,8 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 	} else if (run_await_end(run, LEAVE_S)) {
 		status = show_end(run, flags);
 	} else {
-		status = error_set(err, "the orchestrator of '%s' no longer answers", run->dir);
+		status =
+			error_set(err, "the orchestrator of '%s' has stopped responding", run->dir);
 	}
 	return status;
 }
@@ -153,7 +154,8 @@ static void revive(struct run *run)
 		terms_release(&terms);
 		return;
 	}
-	log_info("the orchestrator of '%s' was killed; taking its workers over", run->dir);
+	log_info("the orchestrator of '%s' was killed; starting a new one for its waiting workers",
+		 run->dir);
 	argv[4] = terms.notify ? notify : NULL;
 	argv[5] = terms.notify;
 	if (process_start_joining(&process, &resume, &err) < 0)

@@ -149,7 +149,8 @@ static int check_flags(const struct bench *bench, struct error *err)
 	const struct bench_flags *flags = bench->flags;
 
 	if (flags->begin_bytes > flags->end_bytes)
-		return error_set(err, "'--begin': %zu bytes are more than the %zu of '--end'",
+		return error_set(err,
+				 "--begin (%zu bytes) must not be larger than --end (%zu bytes)",
 				 flags->begin_bytes, flags->end_bytes);
 	for (size_t i = 0; i < flags->train.job.set.count; i++) {
 		const char *key = flags->train.job.set.values[i];
@@ -158,7 +159,7 @@ static int check_flags(const struct bench *bench, struct error *err)
 		    strncmp(key, "sync.allreduce=", 15) != 0)
 			return error_set(err,
 					 "--set: '%s' has no effect on a benchmark; only "
-					 "transport.* and sync.allreduce have",
+					 "transport.* and sync.allreduce can be set",
 					 key);
 	}
 	return 0;
@@ -170,13 +171,13 @@ static int check_world(struct bench *bench, struct error *err)
 	size_t ranks = hosts_slots(&bench->train.hosts), bytes = bench->flags->begin_bytes;
 
 	if (ranks < 2)
-		return error_set(err, "a collective needs 2 ranks or more; use --hosts local:2");
+		return error_set(err, "a collective needs at least 2 ranks; use --hosts local:2");
 	bench->world = (uint32_t)ranks;
 	if (bench_kind_count(bench->kind, bytes, bench->world) > 0)
 		return 0;
-	return error_set(
-		err, "'--begin': %zu bytes are too few for %s over %zu ranks; the minimum is %zu",
-		bytes, bench->kind->name, ranks, ranks * 16);
+	return error_set(err,
+			 "--begin: %zu bytes is too small for %s on %zu ranks; the minimum is %zu",
+			 bytes, bench->kind->name, ranks, ranks * 16);
 }
 
 /* Starts the ranks and waits for their end. */
@@ -230,8 +231,8 @@ static int refuse_unknown(const char *name, struct error *err)
 	while (bench_kind_names[count])
 		count++;
 	near = suggest(name, bench_kind_names, count);
-	return near ? error_set(err, "no collective '%s'; did you mean '%s'?", name, near)
-		    : error_set(err, "no collective '%s'; see `dstrain bench --help`", name);
+	return near ? error_set(err, "unknown collective '%s'; did you mean '%s'?", name, near)
+		    : error_set(err, "unknown collective '%s'; see `dstrain bench --help`", name);
 }
 
 static int bench_prepare(struct bench *bench, struct error *err)
@@ -246,7 +247,7 @@ static int bench_prepare(struct bench *bench, struct error *err)
 		return -1;
 	if (job_load_text(&bench->load, recipe, "bench", &flags->train.job) < 0) {
 		job_load_report(&bench->load);
-		return error_set(err, "nothing was started");
+		return error_set(err, "the benchmark was not started");
 	}
 	if (train_hosts(&bench->train, bench->load.job.params.hosts, err) < 0)
 		return -1;
@@ -263,7 +264,8 @@ static int measure_and_tell(struct bench *bench)
 	else
 		status = bench_measure(bench, &err);
 	if (status == EXIT_DONE && count_wrong(bench) > 0) {
-		error_set(&err, "%llu elements are wrong", (unsigned long long)count_wrong(bench));
+		error_set(&err, "verification failed: %llu elements have incorrect values",
+			  (unsigned long long)count_wrong(bench));
 		log_error("%s", err.text);
 		status = EXIT_FAILED;
 	}

@@ -58,8 +58,8 @@ static void examine(struct checkpoint *checkpoint, bool quick)
 		checkpoint->written = about.st_mtime;
 	free(path);
 	if (checkpoint->found.unfinished) {
-		add_problem(checkpoint, "unfinished: still being written, or left by a dstrain "
-					"that was killed; the next checkpoint removes it");
+		add_problem(checkpoint, "unfinished: still being written, or left by a killed run; "
+					"it is removed when the next checkpoint is saved");
 		return;
 	}
 	if (collect_parse(&checkpoint->manifest, &checkpoint->found, &err) < 0) {
@@ -109,7 +109,7 @@ static int ckpt_find(struct survey *survey, const char *path, struct error *err)
 	free(dir);
 	return survey->found_count
 		       ? 0
-		       : error_set(err, "there is no checkpoint in '%s/checkpoints'", path);
+		       : error_set(err, "no checkpoints found in '%s/checkpoints'", path);
 }
 
 static void checkpoint_release(struct checkpoint *checkpoint)
@@ -192,7 +192,7 @@ static void print_list(const struct survey *survey)
 					   (double)manifest_bytes(&entry->manifest)));
 		table_add(&table, "%u", entry->manifest.world);
 		if (entry == best)
-			table_add(&table, "yes, the best: %s",
+			table_add(&table, "yes (best: %s)",
 				  best_show(figure, &entry->manifest.best));
 		else
 			table_add(&table, "%s%.*s", entry->problem_count ? "no: " : "yes",
@@ -284,11 +284,12 @@ static int report_validity(const struct survey *survey, const char *path)
 	if (!newest)
 		log_error("no valid checkpoint in '%s'", path);
 	else if (invalid)
-		log_error("%zu checkpoint%s not valid; `dstrain resume` loads the newest valid "
+		log_error("%zu checkpoint%s invalid; `dstrain resume` will load the latest valid "
 			  "one: %s",
 			  invalid, invalid == 1 ? " is" : "s are", newest->found.path);
 	else if (survey->count > 1)
-		log_info("`dstrain resume` loads the newest: %s", newest->found.path);
+		log_info("`dstrain resume` will load the latest checkpoint: %s",
+			 newest->found.path);
 	return invalid || !newest ? EXIT_FAILED : EXIT_DONE;
 }
 
@@ -353,7 +354,7 @@ static int ckpt(const struct flags *flags)
 	char *dir;
 
 	if (!verify && strcmp(word, "list") != 0) {
-		log_error("ckpt: unknown action '%s'; use list or verify", word);
+		log_error("unknown ckpt subcommand '%s'; use list or verify", word);
 		return EXIT_USAGE;
 	}
 	dir = dir_of(flags->operands[1], &err);

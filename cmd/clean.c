@@ -113,7 +113,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		       list.data, units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
 	for (size_t k = 0; k < result->count; k++)
 		if (result->items[k].kind == CLEAN_KEPT)
-			log_info("%s: kept '%s': it may not be dstrain's", name,
+			log_info("%s: kept '%s', which may not belong to dstrain", name,
 				 result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
@@ -237,7 +237,7 @@ static bool confirm(void)
 	char answer[16] = "";
 
 	fflush(stdout);
-	fprintf(stderr, "remove it? [y/N] ");
+	fprintf(stderr, "proceed? [y/N] ");
 	while (poll(heard, ARRAY_SIZE(heard), -1) < 0)
 		;
 	if (heard[1].revents || !fgets(answer, sizeof(answer), stdin))

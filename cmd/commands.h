@@ -1,4 +1,4 @@
-/* All commands. Each has a file of its own and a row in cmd/main.c. */
+/* All commands. Each has its own file and a row in cmd/main.c. */
 #ifndef DSTRAIN_CMD_COMMANDS_H
 #define DSTRAIN_CMD_COMMANDS_H
 

@@ -19,7 +19,7 @@ static int compare(const struct flags *common)
 	int status = EXIT_USAGE;
 
 	if (runs.count > COMPARISON_RUNS)
-		log_error("%zu runs are more than the %d that a table compares", runs.count,
+		log_error("too many runs to compare: %zu; the limit is %d", runs.count,
 			  COMPARISON_RUNS);
 	else
 		status = comparison_print((const char *const *)runs.words, runs.count, &format);

@@ -51,8 +51,8 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 		else
 			eval_print_text(json);
 		if (validation)
-			log_info("these data selected the model, so its scores on them are "
-				 "optimistic; for test scores, give other data with --data");
+			log_info("this validation data was used to select the model, so the scores "
+				 "are optimistic; pass a separate test set with --data");
 		scores_warn(json);
 		json_free(json);
 	}

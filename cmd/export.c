@@ -20,7 +20,8 @@ static int write_model(const struct trained *trained, const struct job *job,
 	const char *path = flags->output ? flags->output : "model.onnx";
 
 	if (!flags->output && file_exists(path))
-		return error_set(err, "'%s' exists; to replace it: -o %s", path, path);
+		return error_set(err, "'%s' already exists; to overwrite it, pass -o %s", path,
+				 path);
 	if (export_file(job, trained->model, path, err) < 0)
 		return -1;
 	printf("%s\n", path);

@@ -190,8 +190,8 @@ void help_unknown(const char *word)
 	}
 	near = suggest(word, names, count);
 	if (near)
-		log_error("no command '%s'; did you mean '%s'?", word, near);
+		log_error("unknown command '%s'; did you mean '%s'?", word, near);
 	else
-		log_error("no command '%s'; see `dstrain --help`", word);
+		log_error("unknown command '%s'; see `dstrain --help`", word);
 	free(names);
 }

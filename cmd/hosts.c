@@ -146,8 +146,7 @@ static int act_on(const struct hosts *loaded, const struct job_load *load,
 	if (strcmp(flags->common.operands[0], "show") == 0)
 		return hosts_show(loaded, flags);
 	if (flags->job.recipe && !load->job.script.file)
-		log_info("'%s' has no script: it needs nothing of the hosts but dstrain's own "
-			 "checks",
+		log_info("'%s' does not use a script, so only the standard host checks are run",
 			 flags->job.recipe);
 	return hosts_check(loaded, &load->job, flags->fanout, &flags->common);
 }
@@ -171,7 +170,7 @@ static int hosts(const struct flags *common)
 		spec = allocated;
 	job_load_report(&load);
 	if (strcmp(word, "check") != 0 && strcmp(word, "show") != 0)
-		log_error("hosts: unknown action '%s'; use check or show", word);
+		log_error("unknown hosts subcommand '%s'; use check or show", word);
 	else if (!spec)
 		log_error("no hosts given; use --hosts FILE or --hosts a:4,b:4");
 	else if (valid && hosts_load(&loaded, spec, &problems, &err) < 0)

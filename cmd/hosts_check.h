@@ -9,7 +9,7 @@ struct hosts;
 struct job;
 
 /* Prints the findings on each host and on their connections; returns the exit status. If `job` (may
- * be NULL) has a script, begins with a table of what that finds on the hosts. */
+ * be NULL) has a script, first prints each host's Python, PyTorch, GPUs and data files. */
 int hosts_check(const struct hosts *hosts, const struct job *job, size_t fanout,
 		const struct flags *flags);
 

@@ -61,7 +61,7 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	char text[6][TEXT], parts[2 * TEXT] = "";
 
 	layers_print_table(model);
-	printf("a step of %zu samples: %sFLOP\n", job->params.batch,
+	printf("compute per step of %zu samples: %sFLOP\n", job->params.batch,
 	       units_show_count(text[0], TEXT, model_flops(model) * (double)job->params.batch));
 	if (part < samples)
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);

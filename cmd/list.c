@@ -230,9 +230,9 @@ static const struct registry *find_category(const char *word)
 	}
 	near = suggest(word, names, count);
 	if (near)
-		log_error("no category '%s'; did you mean '%s'?", word, near);
+		log_error("unknown category '%s'; did you mean '%s'?", word, near);
 	else
-		log_error("no category '%s'; see `dstrain list`", word);
+		log_error("unknown category '%s'; see `dstrain list`", word);
 	return NULL;
 }
 

@@ -82,7 +82,9 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 				   xstrdup("orchestrator: "));
 		add_ranks(sources, dir, &hosts, only);
 		if (!sources->count)
-			status = error_set(err, "no rank '%s'; this run has %zu, numbered from 0",
+			status = error_set(err,
+					   "invalid rank '%s'; ranks are numbered from 0, and this "
+					   "run has %zu",
 					   only, hosts_slots(&hosts));
 	}
 	problems_release(&problems);

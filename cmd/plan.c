@@ -416,7 +416,7 @@ static int plan_main(const struct flags *common)
 		return EXIT_USAGE;
 	}
 	if (flags->job.set.count > 0 && flags->common.operand_count == 0) {
-		log_error("--set needs a RECIPE to change");
+		log_error("--set needs a RECIPE argument");
 		return EXIT_USAGE;
 	}
 	status = make_plan(&planning);

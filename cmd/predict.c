@@ -1,4 +1,4 @@
-/* dstrain predict: a trained model's answers for new samples, on this machine. */
+/* dstrain predict: prints a trained model's predictions for new samples, on this machine. */
 #include "runtime/infer/predict.h"
 #include "cmd/cli/job_flags.h"
 #include "lib/base/shell.h"
@@ -60,7 +60,8 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 		return error_set(err, "cannot write to standard output: %s",
 				 strerror(output.failure));
 	if (predict.labelled && file_size(&bytes, predict.path, &ignored) == 0)
-		log_info("the file has labels, too: `dstrain eval %s --data %s` compares them",
+		log_info("the file also has labels; to score the predictions, run `dstrain eval %s "
+			 "--data %s`",
 			 shell_path(flags->trained.common.operands[0]).text,
 			 shell_path(predict.path).text);
 	return 0;

@@ -70,7 +70,8 @@ static int check_flags(const struct probe_flags *flags, struct error *err)
 		if (strncmp(flags->train.job.set.values[i], "transport.", 10) != 0 &&
 		    strncmp(flags->train.job.set.values[i], "transport=", 10) != 0)
 			return error_set(
-				err, "--set: '%s' has no effect on a probe; only transport.* has",
+				err,
+				"--set: '%s' has no effect on a probe; only transport.* can be set",
 				flags->train.job.set.values[i]);
 	if (flags->ssh_only && (refuse_with("save", flags->save, "ssh-only", err) < 0 ||
 				refuse_with("against", flags->against, "ssh-only", err) < 0 ||
@@ -123,7 +124,8 @@ static int count_ranks(struct probe *probe, struct error *err)
 		hosts->entries[i].slots = 1;
 	probe->ranks = hosts_slots(hosts);
 	if (probe->ranks < 2)
-		return error_set(err, "one host has no links; name more, or use --hosts local:2");
+		return error_set(err, "a probe needs at least 2 hosts or slots; add hosts, or use "
+				      "--hosts local:2");
 	probe->names =
 		probe->flags->train.job.emulate ? emulated_names(probe, err) : probe_names(hosts);
 	return probe->names ? 0 : -1;
@@ -155,7 +157,7 @@ static int probe_prepare(struct probe *probe, struct error *err)
 	probe->load.allocated = true;
 	if (job_load_text(&probe->load, recipe, "probe", &flags->train.job) < 0) {
 		job_load_report(&probe->load);
-		return error_set(err, "nothing was started");
+		return error_set(err, "the probe was not started");
 	}
 	if (!settings_find(&probe->load.given, "hosts"))
 		return error_set(
@@ -200,7 +202,8 @@ static int dry_run(const struct probe *probe)
 	if (probe->flags->train.common.json)
 		output_json(json);
 	else
-		printf("%zu hosts: %zu flows in %zu steps, about %s; %s if links carry 1 Gbit/s\n",
+		printf("%zu hosts: would measure %zu flows in %zu steps, take about %s and send %s "
+		       "on 1 Gbit/s links\n",
 		       probe->ranks, cost.flows, cost.steps, seconds, bytes);
 	json_free(json);
 	survey_free(survey);
@@ -266,7 +269,7 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	links_table_unsure(&report->links, report->streams);
 	if (flags->against)
 		links_table_changes(&probe->before, &report->links);
-	printf("%zu flows in %zu steps, %.1f s, %s%s\n", report->flows, report->steps,
+	printf("measured %zu flows in %zu steps, %.1f s, %s sent%s\n", report->flows, report->steps,
 	       report->done_s, units_show_bytes(bytes, sizeof(bytes), report->bytes),
 	       why ? "; incomplete" : "");
 	buf_release(&map);
@@ -286,7 +289,9 @@ static int save(const struct probe *probe, const char *why, struct error *err)
 	json_print(json, 1, &text);
 	status = file_write(path, text.data, text.length, err);
 	if (status == 0 && why)
-		log_warn("'%s' is incomplete: it has the measurements made until then", path);
+		log_warn("'%s' is incomplete: it contains only the measurements made before the "
+			 "probe ended",
+			 path);
 	json_free(json);
 	buf_release(&text);
 	return status;
@@ -314,7 +319,8 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 	if (end == SUPERVISE_ABORTED)
 		return status;
 	if (end == SUPERVISE_DONE && count_measured(&probe->launched.report) == 0) {
-		log_error("no rate was measured within the limit; increase or omit --seconds and "
+		log_error("no bandwidth measurement finished within the limit; increase or omit "
+			  "--seconds and "
 			  "--bytes");
 		status = EXIT_FAILED;
 	} else if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {

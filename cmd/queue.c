@@ -27,10 +27,10 @@ static const char *const words[] = { "add", "rm", "pause", "resume", "top", "ser
 static const struct change {
 	const char *word, *event, *said;
 } changes[] = {
-	{ "rm", "remove", "is out of the queue; its run directory stays" },
-	{ "pause", "pause", "pauses; to go on: dstrain queue resume" },
-	{ "resume", "resume", "waits for its turn" },
-	{ "top", "top", "goes before all others" },
+	{ "rm", "remove", "was removed from the queue; its run directory is kept" },
+	{ "pause", "pause", "is paused; continue it with `dstrain queue resume`" },
+	{ "resume", "resume", "is queued again" },
+	{ "top", "top", "was moved to the front of the queue" },
 };
 
 /* Words of other queues. */
@@ -48,17 +48,17 @@ static const struct {
 static int check_change(const struct change *change, const struct queue_job *job, struct error *err)
 {
 	if (job->state == QUEUE_DONE && strcmp(change->word, "rm") != 0)
-		return error_set(err, "job %u, %s, is done", job->id, job->name);
+		return error_set(err, "job %u (%s) has already finished", job->id, job->name);
 	if (job->state == QUEUE_FAILED && strcmp(change->word, "pause") == 0)
 		return error_set(err,
-				 "job %u, %s, has failed; to start it again: dstrain queue "
+				 "job %u (%s) has failed; to restart it: dstrain queue "
 				 "resume %u",
 				 job->id, job->name, job->id);
 	if (job->state == QUEUE_RUNNING && strcmp(change->word, "pause") == 0 &&
 	    queue_job_command(job))
 		return error_set(err,
-				 "job %u, %s, is a command, which has no checkpoint to go on "
-				 "from; to end it: dstrain queue rm %u",
+				 "cannot pause job %u (%s): a command has no checkpoint to resume "
+				 "from; to stop it: dstrain queue rm %u",
 				 job->id, job->name, job->id);
 	return 0;
 }
@@ -104,7 +104,7 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 			done++;
 	journal_unlock(&queue->journal);
 	for (size_t i = 0; i < done; i++)
-		log_info("job %u, %s, %s", ids.entries[i].id,
+		log_info("job %u (%s) %s", ids.entries[i].id,
 			 job_queue_find(queue, ids.entries[i].id)->name, change->said);
 	job_ids_release(&ids);
 	return status == EXIT_DONE ? status : output_failure(status, &err);
@@ -143,10 +143,12 @@ static int refuse_word(const char *word, struct error *err)
 
 	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
 		if (strcmp(word, synonyms[i].theirs) == 0)
-			return error_set(err, "no '%s' for a queue; use `%s`", word,
+			return error_set(err, "unknown queue subcommand '%s'; use `%s`", word,
 					 synonyms[i].ours);
-	return near ? error_set(err, "no '%s' for a queue; did you mean '%s'?", word, near)
-		    : error_set(err, "unexpected '%s'; see `dstrain queue --help`", word);
+	return near ? error_set(err, "unknown queue subcommand '%s'; did you mean '%s'?", word,
+				near)
+		    : error_set(err, "unknown queue subcommand '%s'; see `dstrain queue --help`",
+				word);
 }
 
 static int check_words(const struct queue_flags *flags, struct error *err)
@@ -156,9 +158,10 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	size_t i = 0;
 
 	if (!adds && has_flags_of_add(flags))
-		return error_set(err, "only `dstrain queue add` takes such flags");
+		return error_set(err, "job flags such as --hosts and --set are only valid with "
+				      "`dstrain queue add`");
 	if (flags->train.allow_changes && strcmp(word, "resume") != 0)
-		return error_set(err, "only `dstrain queue resume` takes --allow-changes");
+		return error_set(err, "--allow-changes is only valid with `dstrain queue resume`");
 	if (!*word || (strcmp(word, "job") == 0 && flags->train.common.operand_count == 3))
 		return 0;
 	while (words[i] && strcmp(words[i], word) != 0)
@@ -168,14 +171,13 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	if (strcmp(word, "serve") == 0)
 		return flags->train.common.operand_count == 1
 			       ? 0
-			       : error_set(err, "'dstrain queue serve' takes no operands");
+			       : error_set(err, "'dstrain queue serve' takes no arguments");
 	if (flags->train.common.operand_count == 1)
 		return error_set(err, "'dstrain queue %s' needs %s", word,
-				 adds ? "a recipe, or a command after `--`"
-				      : "the number of a job");
+				 adds ? "a recipe, or a command after `--`" : "a job ID");
 	if (adds && flags->train.common.plain_count > 1 && flags->train.common.operand_count > 2)
-		return error_set(err, "one recipe at a time; a command stands after `--`, "
-				      "as in `dstrain queue add -- ./eval.sh`");
+		return error_set(err, "only one recipe can be added at a time; to add a command, "
+				      "put it after `--`, as in `dstrain queue add -- ./eval.sh`");
 	return 0;
 }
 
@@ -191,8 +193,8 @@ static void suggest_command(const char *file)
 	else if (end && strcmp(end, ".sh") == 0)
 		before = "sh ";
 	if (before)
-		log_info("to add a program, not a recipe: dstrain queue add -- %s%s", before,
-			 shell_path(file).text);
+		log_info("to queue a program instead of a recipe, run: dstrain queue add -- %s%s",
+			 before, shell_path(file).text);
 }
 
 static int add_job(struct job_queue *queue, const struct queue_flags *flags)

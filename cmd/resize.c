@@ -46,7 +46,7 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 		json_add_text(question, "ranks", flags->ranks);
 	if (run_ask(run, question, &client, err) == 0) {
 		if (control_client_next(&client, clock_now() + ANSWER_S, &answer, err) <= 0)
-			error_set(err, "its orchestrator does not answer");
+			error_set(err, "its orchestrator is not responding");
 		control_client_close(&client);
 	}
 	json_free(question);
@@ -74,7 +74,7 @@ static int resize(const struct flags *common)
 	if (run_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!run.live) {
-		log_error("'%s' is not active; to go on with other hosts: dstrain resume %s "
+		log_error("'%s' is not running; to continue it on other hosts: dstrain resume %s "
 			  "--hosts ...",
 			  run.dir, shell_path(run.dir).text);
 	} else if (!(answer = ask_to_resize(&run, flags, &err))) {
@@ -82,7 +82,8 @@ static int resize(const struct flags *common)
 	} else {
 		if (flags->common.json)
 			output_json(answer);
-		log_info("the run goes on with them as soon as they are ready; see: dstrain status "
+		log_info("resize requested; it takes effect when the hosts are ready; see: dstrain "
+			 "status "
 			 "%s",
 			 shell_path(run.dir).text);
 		json_free(answer);

@@ -71,7 +71,8 @@ static void say_schedule(const struct job *before, const struct job *now,
 	was = rate_at(before, ended, manifest->step - 1);
 	is = rate_at(now, ends, manifest->step);
 	if (fabs(is - was) > JUMP * fmax(is, was))
-		log_info("train.schedule now ends at step %llu: lr goes on at %.2g, was %.2g",
+		log_info("train.schedule now ends at step %llu: the learning rate resumes at %.2g "
+			 "(was %.2g)",
 			 (unsigned long long)ends, is, was);
 }
 
@@ -118,7 +119,7 @@ static void say_keys(const struct settings *before, const struct settings *now)
 	if (changed > KEYS_TOLD)
 		buf_addf(&text, "; and %zu more", changed - KEYS_TOLD);
 	if (changed)
-		log_info("changed: %s", buf_text(&text));
+		log_info("recipe changed: %s", buf_text(&text));
 	buf_release(&text);
 }
 
@@ -193,7 +194,7 @@ static void say_complete(const struct train *train)
 		output_json(result);
 	json_free(result);
 	if (has_ended_early(train)) {
-		log_info("already complete: training ended early at step %llu, after %llu "
+		log_info("already complete: early stopping ended training at step %llu, after %llu "
 			 "evaluations without a better %s; to continue: dstrain resume %s --set "
 			 "train.patience=MORE",
 			 (unsigned long long)summary.totals.step,
@@ -201,7 +202,7 @@ static void say_complete(const struct train *train)
 			 best_names[train->restore.best.by], shell_path(train->rundir.path).text);
 		return;
 	}
-	log_info("already complete: %llu steps are done, the recipe asks for %llu; to continue "
+	log_info("already complete: %llu steps are done and the recipe requests %llu; to continue "
 		 "training: dstrain resume %s --set train.%s=MORE",
 		 (unsigned long long)summary.totals.step, (unsigned long long)summary.totals.steps,
 		 shell_path(train->rundir.path).text,
@@ -296,7 +297,7 @@ static int find_checkpoint(struct train *train, struct error *err)
 	train_find_checkpoint(train, &why);
 	if (train->restore_dir)
 		return 0;
-	return error_set(err, "%s; to start anew: dstrain run %s/recipe.yaml --run-dir ANOTHER",
+	return error_set(err, "%s; to start over: dstrain run %s/recipe.yaml --run-dir NEW_DIR",
 			 why.text, shell_path(train->rundir.path).text);
 }
 
@@ -425,12 +426,12 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 	if (applies && !flags->job.ranks)
 		log_info("resuming with --ranks %s, as before", terms->ranks);
 	else if (!flags->job.ranks && file_exists(pool))
-		log_warn("the run was elastic, and now ends with the first lost host; to keep it "
+		log_warn("the run was elastic, but will now fail if a host is lost; to keep it "
 			 "elastic, add --ranks %s",
 			 recorded ? terms->ranks : "MIN..MAX");
 	if (!applies && !flags->job.ranks && orphans_may_wait(dir))
-		log_warn("without --ranks, newer weights that its workers may still hold are not "
-			 "used");
+		log_warn("waiting workers may hold newer weights than the checkpoint; add --ranks "
+			 "to use them");
 	free(pool);
 	if (!applies)
 		return;

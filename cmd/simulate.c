@@ -33,8 +33,8 @@ static int refuse_policy(const char *name, struct error *err)
 	for (; schedule_policies.entries[count]; count++)
 		names[count] = schedule_policies.entries[count]->name;
 	near = suggest(name, names, count);
-	return near ? error_set(err, "no policy '%s'; did you mean '%s'?", name, near)
-		    : error_set(err, "no policy '%s'; see `dstrain list policy`", name);
+	return near ? error_set(err, "unknown policy '%s'; did you mean '%s'?", name, near)
+		    : error_set(err, "unknown policy '%s'; see `dstrain list policy`", name);
 }
 
 /* "fifo,least" */
@@ -50,7 +50,7 @@ static int read_policies(struct policies *policies, const char *text, struct err
 		if (!entry)
 			status = refuse_policy(name, err);
 		else if (policies->count == POLICIES)
-			status = error_set(err, "--policy names more than %d policies", POLICIES);
+			status = error_set(err, "--policy lists more than %d policies", POLICIES);
 		else
 			policies->items[policies->count++] =
 				(const struct schedule_policy *)(const void *)entry;

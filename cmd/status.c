@@ -157,9 +157,9 @@ static void print_lost(const struct json *lost)
 		const char *error = json_get_text(host, "error");
 
 		units_show_seconds(seconds, sizeof(seconds), json_get_real(host, "for_s", 0));
-		printf("%s'%s' has been left out for %s: %s%s%s\n", i ? "" : "\n",
+		printf("%s'%s' has been excluded for %s: %s%s%s\n", i ? "" : "\n",
 		       json_get_text(host, "host"), seconds, json_get_text(host, "why"),
-		       error ? "; asked again: " : "", error ? error : "");
+		       error ? "; last retry: " : "", error ? error : "");
 	}
 }
 
@@ -199,7 +199,7 @@ static int status(const struct flags *flags)
 		if (strcmp(run_state(&run), "killed") == 0) {
 			char *remedy = run_remedy(&run);
 
-			log_info("its orchestrator was killed; %s", remedy);
+			log_info("the run's orchestrator was killed; %s", remedy);
 			free(remedy);
 		}
 	}

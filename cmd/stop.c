@@ -44,7 +44,7 @@ static int say_launched(const struct run *run, const struct stop_flags *flags, b
 	if (asked)
 		log_info("%s after %s", run_state(run), time);
 	else
-		log_info("'%s' has ended already: %s after %s", run->dir, run_state(run), time);
+		log_info("'%s' has already ended: %s after %s", run->dir, run_state(run), time);
 	return EXIT_DONE;
 }
 
@@ -60,25 +60,26 @@ static int say_end(const struct run *run, const struct stop_flags *flags, bool a
 		char *remedy = run_remedy(run);
 
 		log_error("'%s' %s: its orchestrator was killed; %s", run->dir,
-			  run_is_orphaned(run) ? "cannot be stopped yet" : "is not active", remedy);
+			  run_is_orphaned(run) ? "cannot be stopped yet" : "is not running",
+			  remedy);
 		free(remedy);
 		return EXIT_FAILED;
 	}
 	if (json_get(run->facts, "command"))
 		return say_launched(run, flags, asked);
 	if (!asked) {
-		log_info("'%s' has ended already: %s after step %llu", run->dir, run_state(run),
+		log_info("'%s' has already ended: %s after step %llu", run->dir, run_state(run),
 			 step);
 		return EXIT_DONE;
 	}
 	if (is_state(run, "stopped") || is_state(run, "done")) {
-		log_info("%s after step %llu; the checkpoint is that of step %llu", run_state(run),
-			 step, saved);
+		log_info("%s after step %llu; the latest checkpoint is at step %llu",
+			 run_state(run), step, saved);
 		return EXIT_DONE;
 	}
 	if (is_state(run, "aborted") && (flags->now || !step)) {
-		log_info("aborted after step %llu; the newest checkpoint is that of step %llu",
-			 step, saved);
+		log_info("aborted after step %llu; the latest checkpoint is at step %llu", step,
+			 saved);
 		return EXIT_DONE;
 	}
 	summary_tell(run->facts);
@@ -99,7 +100,7 @@ static int await_result(struct control_client *client, struct error *err)
 		if (got < 0)
 			return 0;
 		if (got == 0)
-			return error_set(err, "its orchestrator does not answer");
+			return error_set(err, "its orchestrator is not responding");
 		kind = json_get_text(answer, "kind");
 		ended = kind && strcmp(kind, "result") == 0;
 		if (kind && strcmp(kind, "error") == 0)
@@ -128,7 +129,7 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 	}
 	json_free(question);
 	if (!run_await_end(run, status == 0 ? LEAVE_S : 0) && status == 0)
-		status = error_set(err, "the run received the request, but has not ended");
+		status = error_set(err, "the run received the request but has not stopped yet");
 	return run->live ? status : 0;
 }
 

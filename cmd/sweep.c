@@ -93,11 +93,11 @@ static int read_grid(struct sweep *sweep, const struct sweep_flags *flags, struc
 	}
 	sweep->count = grid_count(&sweep->grid);
 	if (sweep->count < 2)
-		return error_set(err, "no key has several values, as in --set "
-				      "train.optimizer.lr=0.1,0.03; those of lists and texts need "
+		return error_set(err, "nothing to sweep; give a key several values, as in --set "
+				      "train.optimizer.lr=0.1,0.03; put list and string values in "
 				      "brackets: --set model.hidden=[64],[64,32]");
 	if (sweep->count > COMPARISON_RUNS)
-		return error_set(err, "these values have more than %d combinations",
+		return error_set(err, "the sweep has more than %d combinations; use fewer values",
 				 COMPARISON_RUNS);
 	return 0;
 }
@@ -111,12 +111,14 @@ static int open_runs(struct sweep *sweep, const struct sweep_flags *flags)
 		int status = sweep_run_open(run, &sweep->grid, i, &flags->train);
 
 		if (status != EXIT_DONE) {
-			log_error("nothing was trained, as %s is invalid", run->name);
+			log_error("the sweep was not started because %s is invalid", run->name);
 			return status;
 		}
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(sweep->runs[k].dir, run->dir) == 0) {
-				log_error("two combinations are both named '%s'", run->name);
+				log_error("two combinations have the same name '%s'; remove the "
+					  "duplicate value",
+					  run->name);
 				return EXIT_USAGE;
 			}
 	}
@@ -168,7 +170,7 @@ static int train_runs(const struct sweep *sweep, const struct sweep_flags *flags
 		    sweep_run_check_current(run, &flags->train, &err) < 0)
 			return output_failure(EXIT_FAILED, &err);
 		log_info("run %zu of %zu: %s%s", i + 1, sweep->count, run->name,
-			 run->state == SWEEP_DONE ? " is complete" : "");
+			 run->state == SWEEP_DONE ? " is already complete" : "");
 		status = run->state == SWEEP_DONE ? EXIT_DONE : sweep_run_train(run, &flags->train);
 		if (first == EXIT_DONE)
 			first = status;
@@ -209,7 +211,7 @@ static int sweep_main(const struct flags *common)
 	int status, printed;
 
 	if (flags->train.job.ranks && !flags->parallel)
-		error_set(&err, "--ranks is for --parallel; without it, each run has all hosts");
+		error_set(&err, "--ranks requires --parallel; otherwise each run uses all hosts");
 	if ((flags->train.job.ranks && !flags->parallel) || read_grid(&sweep, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else
@@ -228,7 +230,7 @@ static int sweep_main(const struct flags *common)
 		printed = print_results(&sweep, flags);
 		status = status == EXIT_DONE ? printed : status;
 		if (stop_signal())
-			log_info("the same command goes on with what is missing");
+			log_info("run the same command again to continue the sweep");
 	}
 	for (size_t i = 0; sweep.runs && i < sweep.count; i++)
 		sweep_run_release(&sweep.runs[i]);

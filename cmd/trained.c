@@ -128,7 +128,7 @@ static int find_with_recipe(struct trained *out, const char *word, const char *r
 		out->recipe = xstrdup(recipe);
 	}
 	if (status == EXIT_DONE && !out->recipe) {
-		error_set(err, "'%s' is not in a run directory; name its recipe with --recipe",
+		error_set(err, "'%s' is not in a run directory; specify its recipe with --recipe",
 			  word);
 		status = EXIT_USAGE;
 	}
@@ -182,7 +182,8 @@ static int load_recipe(struct job_load *load, const struct trained *trained,
 
 	if (status < 0 || !scales_by_default(load) || has_scale(trained->model))
 		return status;
-	log_info("numbers are used as they are, as the model's file records no scaling of them; "
+	log_info("numeric features are not standardised, because the model file has no scaling "
+		 "parameters; "
 		 "see data.standardise");
 	job_load_release(load);
 	*load = fresh;

@@ -1,4 +1,4 @@
-/* Finds the trained model that a command names by a run, a checkpoint or a file. */
+/* Loads a trained model from a run, a checkpoint or a safetensors file. */
 #ifndef DSTRAIN_CMD_TRAINED_H
 #define DSTRAIN_CMD_TRAINED_H
 
@@ -20,7 +20,7 @@ struct trained_flags {
 struct trained {
 	char *model;		/* the safetensors file */
 	char *recipe;		/* recipe of its run, or --recipe */
-	char *run;		/* directory of its run; NULL: it lies elsewhere */
+	char *run;		/* its run directory; NULL: not part of a run */
 	uint64_t step, samples; /* as in its manifest; 0: unknown */
 	struct json *schema;	/* stored in the file; NULL: none */
 	bool overlap;		/* the test samples may have been trained on */
@@ -32,12 +32,12 @@ typedef int trained_use(const struct trained *trained, const struct job *job,
 /*
  * Calls `use` with the model that the first operand names, and the job of its recipe. The operand
  * is a run directory or the name of a run (for its newest valid checkpoint), the directory of a
- * checkpoint (which is verified), or a safetensors file. Returns an exit status, after logging why
- * it is not EXIT_DONE. Refuses test data that have changed since training.
+ * checkpoint (which is verified), or a safetensors file. Returns an exit status, after logging any
+ * error. Rejects test data that has changed since training.
  */
 int trained_run(const struct trained_flags *flags, trained_use *use);
-/* The same for inference, which needs no test data, and training data only for a model without a
- * stored schema. */
+/* Like trained_run, for inference: needs no test data, and needs training data only if the model
+ * has no stored schema. */
 int trained_run_alone(const struct trained_flags *flags, trained_use *use);
 
 #endif

@@ -121,8 +121,8 @@ static int choose_encoding(const struct data_state *state, const struct trained 
 		return 0;
 	if (option && changed && !job_record_is_set(load, "data.train"))
 		return error_set(err,
-				 "%s cannot be set, as the training data have changed and the "
-				 "model's stored encoding is used",
+				 "%s cannot be set: the training data has changed, so the encoding "
+				 "stored in the model is used",
 				 option);
 	if (!option && (changed || unverified))
 		*stored = (struct stored){ .schema = trained->schema,
@@ -155,8 +155,8 @@ static int prepare_test(struct data_state *state, struct trained *trained, struc
 		if (!allow_changes)
 			return error_set(
 				err,
-				"the data differ from those the model was trained with: %s; "
-				"restore them, name test data with --data FILE, or evaluate "
+				"the data has changed since the model was trained: %s; restore it, "
+				"select test data with --data FILE, or evaluate "
 				"anyway with --allow-changes",
 				change.text);
 		log_warn("%s", change.text);
@@ -190,9 +190,9 @@ int trained_data_for_inference(struct trained *trained, struct job_load *load, s
 	status = data_state_read(&state, trained, load, err);
 	if (status == 0 && state.train_differs && !job_record_is_set(load, "data"))
 		status = error_set(err,
-				   "the model's vocabulary and encoding come from its training "
-				   "data, which differ now: %s; restore them, or name the original "
-				   "with --set data.train=FILE",
+				   "the model's vocabulary and encoding depend on its training "
+				   "data, which has changed: %s; restore it, or select the "
+				   "original with --set data.train=FILE",
 				   state.train_change.text);
 	data_state_release(&state);
 	return status;

@@ -1,4 +1,4 @@
-/* Decides how the data for a trained model are read, given that they may have changed. */
+/* Decides how to read data for a trained model when the files may have changed since training. */
 #ifndef DSTRAIN_CMD_TRAINED_DATA_H
 #define DSTRAIN_CMD_TRAINED_DATA_H
 
@@ -8,9 +8,9 @@ struct error;
 struct job_load;
 struct trained;
 
-/* True if every file exists that evaluation needs, when the model has a stored schema. */
+/* True if all files needed to evaluate a model with a stored schema exist. */
 bool trained_data_exist(struct job_load *load);
-/* For evaluation: refuses test data that have changed since training, unless `allow_changes`, and
+/* For evaluation: rejects test data that has changed since training, unless `allow_changes`, and
  * sets trained->overlap. The job borrows trained->schema. */
 int trained_data_for_test(struct trained *trained, struct job_load *load, bool allow_changes,
 			  struct error *err);

@@ -80,7 +80,8 @@ void class_table_print(const struct json *classes, const struct json *means)
 		output_table(&table);
 	}
 	if (shown < count)
-		printf("the %zu classes with the lowest F1 of %zu; --json has all\n", shown, count);
+		printf("showing the %zu lowest-F1 classes of %zu; use --json for all\n", shown,
+		       count);
 	table_release(&table);
 	free(order);
 }

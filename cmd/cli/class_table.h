@@ -4,8 +4,8 @@
 
 struct json;
 
-/* Prints what class_scores_json returned: all classes, or the worst of many; and `means`, the
- * object of class_scores_add_means. Nothing without classes. */
+/* Prints `classes` (from class_scores_json) and `means` (from class_scores_add_means). Shows only
+ * the worst classes if there are many, and nothing if there are none. */
 void class_table_print(const struct json *classes, const struct json *means);
 
 #endif

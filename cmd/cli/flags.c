@@ -192,7 +192,7 @@ static void check_operands(struct reading *r)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s", r->command->name,
 			     r->command->operands);
 	if (flags->operand_count > r->command->most)
-		problems_add(&r->problems, place, "unexpected '%s'",
+		problems_add(&r->problems, place, "unexpected argument '%s'",
 			     flags->operands[r->command->most]);
 }
 

@@ -86,7 +86,8 @@ void links_table_pairs(const struct links *links, const int *streams, bool all)
 			if (i % (links->hosts + 1) != 0)
 				add_pair(&table, links, streams, i);
 	} else {
-		printf("the %d slowest pairs, the median and the fastest; --verbose shows all\n",
+		printf("showing the %d slowest pairs, the median and the fastest; use --verbose "
+		       "for all\n",
 		       EXTREMES);
 		add_extremes(&table, links, streams);
 	}
@@ -141,10 +142,10 @@ void links_table_segments(const struct links *links, bool complete)
 	if (links->segment_count > 0)
 		print_segments(links);
 	if (!complete)
-		printf("the search for shared segments is incomplete, needs more time "
-		       "(--seconds)\n");
+		printf("the search for shared segments is incomplete; allow more time with "
+		       "--seconds\n");
 	else if (links->segment_count == 0)
-		printf("no shared segment limits these flows\n");
+		printf("no shared bottlenecks found\n");
 }
 
 static bool is_unsure(double rate, double spread)
@@ -229,7 +230,7 @@ void links_table_unsure(const struct links *links, const int *streams)
 	struct buf names = name_pairs(links, streams, DOUBT_IMPRECISE);
 	size_t segments = 0;
 
-	print_names("not measured, needs more time (--seconds)",
+	print_names("not measured (allow more time with --seconds)",
 		    name_pairs(links, streams, DOUBT_UNKNOWN));
 	print_names("not measured, estimated from similar pairs",
 		    name_pairs(links, streams, DOUBT_ESTIMATED));
@@ -242,7 +243,7 @@ void links_table_unsure(const struct links *links, const int *streams)
 	if (segments > NAMED)
 		buf_addf(&names, " and %zu more", segments - NAMED);
 	if (names.length)
-		printf("uncertain by more than %.0f %%, needs more time (--seconds): %s\n",
+		printf("uncertain by more than %.0f %% (allow more time with --seconds): %s\n",
 		       LINKS_PRECISION * 100, buf_text(&names));
 	buf_release(&names);
 }

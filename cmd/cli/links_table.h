@@ -10,7 +10,7 @@ struct json;
 
 /* `streams` [hosts * hosts] is the number of streams of each pair, or 0 if it was not measured. */
 
-/* Prints a row for every pair; for more than a few hosts, unless `all`, only the extremes. */
+/* Prints a row for every pair; with many hosts, prints only the extremes unless `all` is set. */
 void links_table_pairs(const struct links *links, const int *streams, bool all);
 /* `complete`: the search for segments was completed. */
 void links_table_segments(const struct links *links, bool complete);
@@ -19,7 +19,7 @@ void links_table_segments(const struct links *links, bool complete);
 void links_table_unsure(const struct links *links, const int *streams);
 struct json *links_unmeasured_json(const struct links *links, const int *streams);
 struct json *links_unsure_json(const struct links *links);
-/* Prints the changes since `before`, or that there are none. */
+/* Prints the changes since `before`, or a note that nothing changed. */
 void links_table_changes(const struct links *before, const struct links *links);
 struct json *links_changes_json(const struct links *before, const struct links *links);
 

@@ -1,4 +1,4 @@
-/* Result of a policy in a few numbers. */
+/* Summary statistics of a simulated policy. */
 #ifndef DSTRAIN_CMD_SIMULATE_OUTCOME_H
 #define DSTRAIN_CMD_SIMULATE_OUTCOME_H
 
@@ -13,15 +13,15 @@ struct outcome_spread {
 
 struct outcome {
 	const char *policy;
-	struct outcome_spread waited, took; /* seconds of each job */
+	struct outcome_spread waited, took; /* queueing and completion time, in seconds */
 	struct replay replay;		    /* its times are sorted */
 };
 
 void outcome_make(struct outcome *outcome, const struct replay_env *env);
-/* The first outcome is what the others are compared with. `table` must be zeroed. */
+/* The first outcome is the baseline for speedups. `table` must be zeroed. */
 void outcome_table(struct table *table, const struct outcome *outcomes, size_t count);
 struct json *outcome_json(const struct outcome *outcomes, size_t count);
-/* Curves and figures for the page. */
+/* Returns the curves and statistics for the HTML page. */
 struct json *outcome_curves(const struct outcome *outcomes, size_t count, size_t jobs);
 void outcome_release(struct outcome *outcome);
 

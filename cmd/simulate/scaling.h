@@ -9,7 +9,7 @@ struct simulate_flags;
 
 /* Both return [most + 1] numbers, of which [0] is not used; caller frees. */
 double *scaling_usual(size_t most);
-/* By the plans for the links of the hosts, filled in their order; NULL: see err. */
+/* Uses the planner's predictions for --links, filling the hosts in order. Returns NULL on error. */
 double *scaling_planned(size_t most, const struct simulate_flags *flags, struct error *err);
 
 #endif

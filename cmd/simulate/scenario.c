@@ -93,7 +93,7 @@ static int read_loans(struct capacity_loans *loans, const char *text, struct err
 			return 0;
 	}
 	return error_set(err,
-			 "--lent is '%s'; use a number of hosts such as 40, or one with hours "
+			 "invalid --lent '%s'; use a host count such as 40, or a count with hours "
 			 "such as 4@19:00-08:00",
 			 text);
 }
@@ -111,8 +111,8 @@ static int read_stretch(struct scenario *scenario, const char *text, struct erro
 	if (status < 0 || scenario->low < 0 || scenario->low > 1 || scenario->high < 1 ||
 	    scenario->high > 1000)
 		return error_set(err,
-				 "--stretch is '%s'; use a number from 1, such as 2, or a "
-				 "range around 1, such as 0.5..4",
+				 "invalid --stretch '%s'; use a number of at least 1, such as 2, "
+				 "or a range that includes 1, such as 0.5..4",
 				 text);
 	return 0;
 }
@@ -163,8 +163,8 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 		most = trace->jobs[i].most > most ? trace->jobs[i].most : most;
 	scenario->most = most;
 	if (flags->links && !(flags->job_s > 0))
-		return error_set(err, "--links needs --compute, the time that a step of a job "
-				      "computes in one slot, such as 400ms");
+		return error_set(err, "--links needs --compute, the compute time per step on one "
+				      "slot, such as 400ms");
 	scenario->step_s = flags->links ? scaling_planned(most, flags, err) : scaling_usual(most);
 	if (!scenario->step_s)
 		return -1;
@@ -190,13 +190,15 @@ int scenario_open(struct scenario *scenario, const struct simulate_flags *flags,
 	    trace_read(&scenario->trace, flags->common.operands[0], err) < 0)
 		return -1;
 	if (!scenario->trace.count)
-		return error_set(err, "%s: there are no jobs %s", flags->common.operands[0],
-				 scenario->trace.without_slots ? "with slots"
-							       : "below the names of the columns");
+		return error_set(err, "%s: the trace has no jobs %s", flags->common.operands[0],
+				 scenario->trace.without_slots ? "that use slots"
+							       : "after the header row");
 	prepare_jobs(scenario);
 	if (!scenario->trace.count)
-		return error_set(err, "every job needs more than the %zu slots of the hosts",
-				 scenario->most_slots);
+		return error_set(
+			err,
+			"every job needs more than the %zu available slots; add slots with --hosts",
+			scenario->most_slots);
 	return read_scaling(scenario, err);
 }
 
@@ -214,24 +216,26 @@ static void explain_jobs(const struct scenario *scenario, struct buf *out)
 	const struct trace *trace = &scenario->trace;
 
 	if (scenario->too_large)
-		buf_addf(out, "%zu job%s left out, as there are never more than %zu slots\n",
+		buf_addf(out, "%zu job%s skipped for needing more than the %zu available slots\n",
 			 scenario->too_large, scenario->too_large == 1 ? " is" : "s are",
 			 scenario->most_slots);
 	if (trace->without_slots)
-		buf_addf(out, "%zu job%s with 0 slots in the trace %s left out\n",
+		buf_addf(out, "%zu job%s with 0 slots in the trace %s skipped\n",
 			 trace->without_slots, trace->without_slots == 1 ? "" : "s",
 			 trace->without_slots == 1 ? "is" : "are");
 	if (trace->unordered)
-		buf_addf(out, "%zu job%s stood below a later one; all are sorted by time\n",
+		buf_addf(out,
+			 "%zu job%s appeared out of order; the trace was sorted by submission "
+			 "time\n",
 			 trace->unordered, trace->unordered == 1 ? "" : "s");
 	if (trace->like_days)
-		buf_addf(out, "the times count seconds, not days as in spreadsheets\n");
+		buf_addf(out, "timestamps are read as seconds, not as spreadsheet dates\n");
 	if (trace->by_application)
-		buf_addf(out, "the trace has no durations: applications take 0.3 to 300 hours of "
-			      "slot time, the middle of their class in Pollux's workloads\n");
+		buf_addf(out,
+			 "the trace has no durations: each application takes 0.3 to 300 "
+			 "slot-hours, the midpoint of its size class in the Pollux workloads\n");
 	else
-		buf_addf(out, "a job takes as long as in the trace with the slots that it asked "
-			      "for there\n");
+		buf_addf(out, "with the slots it requested, a job takes as long as in the trace\n");
 }
 
 static void explain_loans(const struct scenario *scenario, struct buf *out)
@@ -240,12 +244,12 @@ static void explain_loans(const struct scenario *scenario, struct buf *out)
 
 	if (!loans->hosts)
 		return;
-	buf_addf(out, "there are %zu more hosts of %zu slots, ", loans->hosts, loans->each);
+	buf_addf(out, "%zu extra hosts with %zu slots each can be borrowed, ", loans->hosts,
+		 loans->each);
 	if (strchr(scenario->flags->lent, '@'))
-		buf_addf(out, "on loan %s", strchr(scenario->flags->lent, '@') + 1);
+		buf_addf(out, "available %s", strchr(scenario->flags->lent, '@') + 1);
 	else
-		buf_addf(out,
-			 "%.0f %% of them on loan at 16:00 and %.0f %% at 4:00, which is made up",
+		buf_addf(out, "%.0f %% of them at 16:00 and %.0f %% at 4:00 (a synthetic pattern)",
 			 100 * loans->low, 100 * loans->high);
 	buf_addf(out, "; %zu jobs may use them\n", scenario->roaming);
 }
@@ -258,13 +262,13 @@ static void explain_owners(const struct scenario *scenario, struct buf *out)
 		slots += scenario->owned[i].slots;
 	if (hosts)
 		buf_addf(out,
-			 "%zu host%s with %zu slots %s there only within the hours of the owners, "
-			 "by the clock of the trace\n",
+			 "%zu host%s with %zu slots %s available only during owner.hours, in the "
+			 "trace's time\n",
 			 hosts, hosts == 1 ? "" : "s", slots, hosts == 1 ? "is" : "are");
 	if (watched)
 		buf_addf(out,
-			 "cpu and idle of %zu host%s are ignored: a trace does not tell what the "
-			 "owners do there\n",
+			 "owner.cpu and owner.idle are ignored on %zu host%s: the trace does not "
+			 "record owner activity\n",
 			 watched, watched == 1 ? "" : "s");
 }
 
@@ -275,19 +279,19 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 
 	if (!scenario->elastic)
 		return;
-	buf_addf(out, "%zu jobs can stretch, from %g to %g times those slots\n", scenario->elastic,
-		 scenario->low, scenario->high);
+	buf_addf(out, "%zu jobs are elastic and can use %g to %g times their requested slots\n",
+		 scenario->elastic, scenario->low, scenario->high);
 	for (size_t slots = 2; slots <= scenario->most && slots <= SPEEDS; slots *= 2)
 		buf_addf(out, "%s%zu slots are %.1f", slots > 2 ? ", " : "", slots,
 			 scenario->step_s[1] / scenario->step_s[slots]);
 	if (scenario->most > 1)
-		buf_addf(out, " times as fast as one, as ");
+		buf_addf(out, " times as fast as one, ");
 	if (scenario->most > 1 && flags->links)
-		buf_addf(out, "planned for %s of parameters and steps of %s on these links\n",
+		buf_addf(out, "as predicted for %s of parameters and steps of %s on these links\n",
 			 units_show_bytes(bytes, sizeof(bytes), (double)flags->job_bytes),
 			 units_show_seconds(step, sizeof(step), flags->job_s));
 	else if (scenario->most > 1)
-		buf_addf(out, "the median of measured applications\n");
+		buf_addf(out, "based on the median of the applications measured for Pollux\n");
 }
 
 /* Slot time that all jobs need, to that until the last one came. */
@@ -307,14 +311,14 @@ void scenario_explain(const struct scenario *scenario, struct buf *out)
 
 	if (load > 1 && scenario->env.job_count >= CROWD)
 		buf_addf(out,
-			 "the jobs need %.1f times the slot time of the hosts until the last one "
-			 "came, so that queues grow under every policy\n",
+			 "the cluster is overloaded: jobs arrive at %.1f times its capacity, so "
+			 "the queue grows under every policy\n",
 			 load);
 	explain_jobs(scenario, out);
 	explain_owners(scenario, out);
 	explain_loans(scenario, out);
 	explain_stretching(scenario, out);
-	buf_addf(out, "a change of slots costs a job %s, and its length is known\n",
+	buf_addf(out, "resizing a job costs %s, and job durations are known in advance\n",
 		 units_show_seconds(pause, sizeof(pause), scenario->flags->pause_s));
 }
 

@@ -22,19 +22,19 @@ struct scenario {
 	struct replay_env env; /* without a policy */
 	struct capacity_owned *owned;
 	size_t watched;		 /* hosts whose owners also care about load or input */
-	size_t most_slots;	 /* for a job */
+	size_t most_slots;	 /* maximum available to one job */
 	double *step_s;		 /* [most + 1] */
 	size_t most;		 /* slots that a job can use */
-	size_t hosts, too_large; /* jobs that are left out */
-	size_t elastic, roaming; /* jobs */
-	double low, high;	 /* of --stretch */
+	size_t hosts, too_large; /* too_large: number of skipped jobs */
+	size_t elastic, roaming; /* job counts */
+	double low, high;	 /* range of --stretch */
 	const struct simulate_flags *flags;
 };
 
 int scenario_open(struct scenario *scenario, const struct simulate_flags *flags, struct error *err);
 /* "27203 jobs on 78 hosts with 624 slots"; caller frees. */
 char *scenario_title(const struct scenario *scenario);
-/* Adds the assumptions, one a line. */
+/* Adds the assumptions, one per line. */
 void scenario_explain(const struct scenario *scenario, struct buf *out);
 void scenario_release(struct scenario *scenario);
 

@@ -31,12 +31,11 @@ static const struct {
 	const char *what;
 	const char *names[6]; /* the first is the one to recommend */
 } columns[] = {
-	[CAME] = { "the time at which a job came",
-		   { "timestamp", "time", "submit_time", "submit" } },
-	[DURATION] = { "how long a job took", { "duration", "seconds", "runtime", "elapsed" } },
-	[SLOTS] = { "the number of slots",
+	[CAME] = { "submission time", { "timestamp", "time", "submit_time", "submit" } },
+	[DURATION] = { "duration", { "duration", "seconds", "runtime", "elapsed" } },
+	[SLOTS] = { "slot count",
 		    { "num_gpus", "num_replicas", "gpus", "gpu_num", "slots", "ranks" } },
-	[APPLICATION] = { "the application", { "application" } },
+	[APPLICATION] = { "application", { "application" } },
 };
 
 /*
@@ -102,11 +101,12 @@ static int read_time(double *out, const char *text, struct error *err)
 {
 	if (units_real(out, text, err) < 0 && !read_date(out, text))
 		return error_set(err,
-				 "'%s' is neither seconds nor a time such as "
+				 "invalid timestamp '%s'; use seconds, or a date and time such as "
 				 "2017-10-04 13:01:55",
 				 text);
 	if (fabs(*out) > latest_s)
-		return error_set(err, "'%s' is no time in seconds; are these milliseconds?", text);
+		return error_set(err, "timestamp '%s' is too large; use seconds, not milliseconds",
+				 text);
 	return 0;
 }
 
@@ -131,10 +131,11 @@ static bool read_clock(double *out, const char *text)
 static int read_duration(double *out, const char *text, struct error *err)
 {
 	if (units_real(out, text, err) < 0 && !read_clock(out, text))
-		return error_set(err,
-				 "'%s' is no duration; use seconds, or hours, minutes and seconds "
-				 "such as 0:05:10",
-				 text);
+		return error_set(
+			err,
+			"invalid duration '%s'; use seconds, or hours, minutes and seconds "
+			"such as 0:05:10",
+			text);
 	if (*out < 0)
 		return error_set(err, "the duration '%s' is negative", text);
 	if (*out > longest_s)
@@ -150,10 +151,7 @@ static int read_application(double *out, const char *text, struct error *err)
 			return 0;
 		}
 	}
-	return error_set(err,
-			 "no length is known for the application '%s'; add a column "
-			 "'duration'",
-			 text);
+	return error_set(err, "unknown application '%s'; add a 'duration' column", text);
 }
 
 static int read_slots(size_t *out, const char *text, struct error *err)
@@ -161,7 +159,7 @@ static int read_slots(size_t *out, const char *text, struct error *err)
 	double slots; /* tables of other programs have "1.0" */
 
 	if (units_real(&slots, text, err) < 0 || slots < 0 || slots > 1e6 || slots != floor(slots))
-		return error_set(err, "'%s' is no number of slots", text);
+		return error_set(err, "invalid slot count '%s'", text);
 	*out = (size_t)slots;
 	return 0;
 }
@@ -195,7 +193,7 @@ static int read_head(struct reading *reading, struct error *err)
 		reading->at[DURATION] == ABSENT && reading->at[APPLICATION] != ABSENT;
 	for (size_t i = 0; i < APPLICATION; i++)
 		if (reading->at[i] == ABSENT && (i != DURATION || !reading->trace->by_application))
-			return error_set(err, "no column with %s; name one of them '%s'",
+			return error_set(err, "the trace has no %s column; add one named '%s'",
 					 columns[i].what, columns[i].names[0]);
 	reading->width = head->count;
 	return 0;
@@ -207,7 +205,7 @@ static int read_job(const struct reading *reading, struct replay_job *job, struc
 	const size_t *at = reading->at;
 
 	if (reading->records.count != reading->width)
-		return error_set(err, "%zu fields, but there are %zu columns",
+		return error_set(err, "the row has %zu fields, but the header has %zu",
 				 reading->records.count, reading->width);
 	*job = (struct replay_job){ 0 };
 	if (read_time(&job->came, fields[at[CAME]], err) < 0 ||
@@ -289,7 +287,9 @@ static int read_text(struct trace *trace, struct buf *text, const char *path, st
 	if (status == 0)
 		status = read_jobs(&reading, err);
 	if (status == 0 && records->swallowed)
-		status = error_set(err, "a quote opens that ends lines later");
+		status = error_set(
+			err,
+			"a quoted field spans several lines; check for a missing closing quote");
 	if (status < 0 && records->line)
 		error_prefix(err, "%s:%zu", path,
 			     records->swallowed ? records->swallowed : records->line);
@@ -310,8 +310,8 @@ static int check_days(struct trace *trace, const char *path, struct error *err)
 	for (size_t i = 0; trace->like_days && i < trace->count; i++)
 		if (trace->jobs[i].came > floor(trace->jobs[i].came))
 			return error_set(err,
-					 "%s: times such as %.10g look like a spreadsheet's dates, "
-					 "which count days; show them as 2017-10-04 13:01:55 there",
+					 "%s: timestamps such as %.10g look like spreadsheet day "
+					 "numbers; export them in the format 2017-10-04 13:01:55",
 					 path, trace->jobs[i].came);
 	return 0;
 }

@@ -9,15 +9,16 @@ struct error;
 struct replay_job;
 
 struct trace {
-	struct replay_job *jobs; /* by arrival, with `came`, `seconds` and `slots` alone; owned */
+	struct replay_job
+		*jobs; /* sorted by arrival; only `came`, `seconds` and `slots` are set; owned */
 	size_t count;
 	bool by_application; /* no durations: `seconds` is the usual slot time of the application */
 	bool like_days;	     /* the times are seconds, but could be a spreadsheet's days */
-	size_t without_slots; /* jobs that are left out, as they used no GPU */
-	size_t unordered;     /* jobs that stood behind a later one */
+	size_t without_slots; /* jobs skipped because they used no GPU */
+	size_t unordered;     /* jobs that were out of order in the file */
 };
 
-/* An error names the line. */
+/* Errors include the line number. */
 int trace_read(struct trace *trace, const char *path, struct error *err);
 void trace_release(struct trace *trace);
 

@@ -140,9 +140,9 @@ static void say_best(const struct comparison *c)
 	for (size_t i = 0; i < c->caveats.count; i++)
 		log_warn("%s", c->caveats.texts[i]);
 	if (c->best == c->count) {
-		log_info("no run is the best: %s",
-			 c->validated + c->tested ? "their scores cannot be compared"
-						  : "they have no results on test data to compare");
+		log_info("cannot pick a best run: %s", c->validated + c->tested
+							       ? "the scores are not comparable"
+							       : "the runs have no test results");
 		return;
 	}
 	best.value = outcome_value(&c->runs[c->best], c->by);
@@ -342,7 +342,7 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 		buf_addf(&known, "%s'%s'", i ? ", " : "", column->name);
 	}
 	if (word)
-		error_set(err, "--sort: the table has no column '%s', but %s", word,
+		error_set(err, "--sort: unknown column '%s'; choose from %s", word,
 			  buf_text(&known));
 	buf_release(&known);
 	return word ? -1 : 0;

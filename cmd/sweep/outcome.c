@@ -1,4 +1,4 @@
-/* Results of a run, as figures to compare. */
+/* Metrics by which runs are compared. */
 #include "cmd/sweep/outcome.h"
 
 #include <math.h>
@@ -76,7 +76,7 @@ static bool all_have(const struct subject *runs, size_t count, enum best_by by)
 	return found > 0;
 }
 
-/* The figure by which all of them keep their best checkpoint. */
+/* The metric by which all of them keep their best checkpoint. */
 static enum best_by kept_by(const struct subject *runs, size_t count)
 {
 	enum best_by by = BEST_NONE;

@@ -1,4 +1,4 @@
-/* Results of a run, as figures to compare. */
+/* Metrics by which runs are compared. */
 #ifndef DSTRAIN_CMD_SWEEP_OUTCOME_H
 #define DSTRAIN_CMD_SWEEP_OUTCOME_H
 
@@ -11,27 +11,27 @@ struct subject;
 
 enum { OUTCOME_TEXT = 64 };
 
-/* A figure, as a row of `outcomes`. */
+/* A metric, as a row of `outcomes`. */
 struct outcome {
 	const char *name;	     /* as a heading: "test loss" */
 	const char *validation_name; /* the heading for validation data; NULL: not a score */
 	const char *fact;	     /* in result.json, and the key in our JSON; NULL: none */
 	const char *score;	     /* in the result's `model`; NULL: not a score */
-	bool grows;		     /* more is better */
+	bool grows;		     /* higher is better */
 	bool counts;		     /* a whole number */
 	char *(*show)(char *out, size_t size, double value);
 };
 
 extern const struct outcome outcomes[]; /* ends with name NULL */
 
-/* Scores are those of the model that the run leaves; the rest covers the whole run. NAN: unknown.
+/* Scores refer to the run's final model; other metrics cover the whole run. NAN: unknown.
  */
 double outcome_of(const struct subject *run, const struct outcome *outcome);
 
-/* The figure that all these runs can be compared by; BEST_NONE: they have no results in common. */
+/* Returns a metric that all these runs have; BEST_NONE if there is none. */
 enum best_by outcome_choose(const struct subject *runs, size_t count);
-/* Value of the model that the run leaves: of its best evaluation if it keeps that checkpoint, else
- * of the latest one. */
+/* Returns the score of the best evaluation if the run keeps that checkpoint, otherwise of the
+ * latest evaluation. */
 double outcome_value(const struct subject *run, enum best_by by);
 
 #endif

@@ -128,7 +128,7 @@ int sweep_parallel(const struct sweep_run *runs, size_t count, const struct trai
 			status = add(&all, i, flags);
 	queue_serve_start(&all.queue);
 	if (status == EXIT_DONE) {
-		log_info("the runs share the hosts; see: dstrain queue");
+		log_info("the runs were added to the queue; see: dstrain queue");
 		status = await_all(&all);
 	}
 	if (stop_signal() || status != EXIT_DONE)

@@ -7,7 +7,7 @@
 struct train_flags;
 struct sweep_run;
 
-/* Trains what is missing, and waits for its end. After a signal, the runs stop with a checkpoint.
+/* Queues the unfinished runs and waits for them. After a signal, the runs stop with a checkpoint.
  * Returns the status of the first run that failed. */
 int sweep_parallel(const struct sweep_run *runs, size_t count, const struct train_flags *flags);
 

@@ -57,11 +57,11 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 		const struct setting *entry = &differences.entries[i];
 
 		if (settings_find(&before, entry->key)) /* a newer version may have more keys */
-			status =
-				error_set(err,
-					  "'%s' has a run with another recipe: its %s is '%s', "
-					  "not '%s'; choose another --run-dir",
-					  run->dir, entry->key, entry->values[0], entry->values[1]);
+			status = error_set(
+				err,
+				"'%s' contains a run with a different recipe: %s is '%s', "
+				"not '%s'; choose another --run-dir",
+				run->dir, entry->key, entry->values[0], entry->values[1]);
 	}
 	settings_release(&before);
 	settings_release(&differences);
@@ -92,16 +92,18 @@ static int find_state(struct sweep_run *run, const struct settings *wanted, stru
 
 	if (file_exists(recipe)) {
 		if (!file_exists(run->record))
-			status = error_set(err,
-					   "'%s' has a run that is not of a sweep; choose another "
-					   "--run-dir",
-					   run->dir);
+			status = error_set(
+				err,
+				"'%s' contains a run that is not part of a sweep; choose another "
+				"--run-dir",
+				run->dir);
 		else
 			status = check_record(run, wanted, err);
 		if (status == 0)
 			status = run_find(&found, run->dir, err);
 		if (status == 0 && found.live)
-			status = error_set(err, "'%s' is in use by another dstrain", run->dir);
+			status = error_set(err, "'%s' is in use by another dstrain process",
+					   run->dir);
 		else if (status == 0 && strcmp(run_state(&found), "done") == 0)
 			run->state = SWEEP_DONE;
 		else if (status == 0 && can_resume(run->dir))
@@ -198,7 +200,7 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 	settings_print(&load->resolved, &run->recipe);
 	run->source = train_snapshot_source(&load->job);
 	if (file_exists(recipe))
-		status = error_set(err, "'%s' is the directory of a run; choose another --run-dir",
+		status = error_set(err, "'%s' is already a run directory; choose another --run-dir",
 				   base);
 	else
 		status = find_state(run, &load->resolved, err);

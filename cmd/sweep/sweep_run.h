@@ -21,28 +21,28 @@ struct sweep_run {
 	char **set; /* KEY=VALUE, for --set */
 	size_t set_count;
 	struct code_source source;
-	char *snapshot;	   /* file with the packed snapshot of `source`; NULL: none */
-	struct buf recipe; /* with every default */
-	char *record;	   /* file with the recipe, as the run's own may have choices of a plan */
+	char *snapshot;	      /* file with the packed snapshot of `source`; NULL: none */
+	struct buf recipe;    /* with every default */
+	char *record;	      /* copy of the recipe without the planner's choices */
 	struct inputs inputs; /* when the sweep started */
 	enum sweep_state state;
 };
 
-/* Checks combination i of `grid` as `dstrain run` does, with all problems on stderr. The directory
- * is in --run-dir, or in one after the recipe's name. Returns the exit status. */
+/* Checks combination i of `grid` as `dstrain run` does, and prints all problems to stderr. The run
+ * directory is under --run-dir, or under runs/NAME-sweep. Returns the exit status. */
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct train_flags *flags);
-/* Refuses a run that was trained on other inputs than those at the start of the sweep. */
+/* Fails if the run was trained on inputs that differ from those at the start of the sweep. */
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
-/* Returns the flags of `dstrain run` for this combination. Caller frees their `set`. */
+/* Returns the flags of `dstrain run` for this combination. Caller frees job.set.values. */
 struct train_flags sweep_run_flags(const struct sweep_run *run, const struct train_flags *flags);
-/* Refuses inputs that have changed since the start of the sweep. */
+/* Fails if the inputs have changed since the start of the sweep. */
 int sweep_run_check_current(const struct sweep_run *run, const struct train_flags *flags,
 			    struct error *err);
-/* Readies its directory for a run, and records the recipe. */
+/* Prepares the run directory and records the recipe. */
 int sweep_run_prepare(const struct sweep_run *run, struct error *err);
-/* Trains in a process of its own, from the newest checkpoint if there is one. Passes signals on to
- * it. Returns its exit status. */
+/* Trains in a child process, from the latest checkpoint if there is one. Forwards signals to the
+ * child and returns its exit status. */
 int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags);
 void sweep_run_release(struct sweep_run *run);
 
