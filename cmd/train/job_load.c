@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cmd/cli/data_file.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/train/file_pattern.h"
 #include "cmd/train/recipe_path.h"
@@ -418,6 +419,8 @@ int job_load(struct job_load *load, const char *name, const struct job_flags *fl
 	struct error err;
 
 	if (recipe_load(&load->given, path, &load->problems, &err) < 0) {
+		if (data_file_reject(path, &load->problems) < 0)
+			return -1;
 		if (load->problems.count == 0)
 			problems_add(&load->problems, (struct place){ .file = "dstrain: error" },
 				     "%s", err.text);
