@@ -69,7 +69,7 @@ report compare ckpt eval predict sample export hosts probe plan bench clean list
 	run --keep-empty-lines "$DSTRAIN" --help
 	assert [ "${#lines[@]}" -le 45 ]
 	assert_line "Train:"
-	assert_line "  run         Train the model of a recipe"
+	assert_line "  run         Train a model from a recipe"
 	refute_line --regexp '^   '
 }
 
@@ -88,10 +88,72 @@ report compare ckpt eval predict sample export hosts probe plan bench clean list
 	done
 }
 
+# Prints the examples of a command, one per line, without "dstrain COMMAND" and redirections.
+examples_of() {
+	"$DSTRAIN" "$1" --help | sed -n '/^Examples:/,/^$/p' | sed -e :a -e '/\\$/N; s/\\\n *//; ta' |
+		sed -n "s/ >.*//; s/^  dstrain $1//p"
+}
+
+# The parser reports all errors at once, so an unknown flag lets it check an example without
+# running it.
+@test "every command has examples, and they parse" {
+	local examples words
+
+	for command in $(commands); do
+		mapfile -t examples < <(examples_of "$command")
+		[ "${#examples[@]}" -gt 0 ] || fail "$command has no example"
+		for example in "${examples[@]}"; do
+			eval "words=($example)"
+			run "$DSTRAIN" "$command" --xyzzy "${words[@]}"
+			assert_output "dstrain: error: unknown flag '--xyzzy'
+dstrain: see \`dstrain $command --help\`"
+		done
+	done
+}
+
+@test "every subcommand has an example" {
+	for command in queue hosts ckpt; do
+		words=$(complete_words dstrain "$command" "")
+		assert [ -n "$words" ]
+		for word in $words; do
+			assert grep -qE "^ $word( |$)" <(examples_of "$command")
+		done
+	done
+}
+
+@test "the recipe keys in examples exist" {
+	keys=$(for command in $(commands); do examples_of "$command"; done |
+		grep -oP -e "--set '?\K[^=]+=")
+	assert [ -n "$keys" ]
+	assert_equal "$(grep -vxFf <(complete_words dstrain run --set "") <<<"$keys")" ""
+}
+
+@test "dstrain help COMMAND shows the help of that command" {
+	assert_equal "$("$DSTRAIN" help plan)" "$("$DSTRAIN" plan --help)"
+}
+
+@test "a data file given as a recipe is an error that suggests init" {
+	printf 'a,b\n1,2\n' >'my data.csv'
+	seq 300000 >large.csv
+	for command in run check; do
+		run "$DSTRAIN" "$command" 'my data.csv'
+		assert_failure 2
+		assert_output "dstrain: error: 'my data.csv' is a data file, not a recipe; create a recipe \
+for it with \`dstrain init 'my data.csv'\`"
+	done
+	run "$DSTRAIN" run large.csv
+	assert_output --partial "dstrain init large.csv"
+	run "$DSTRAIN" run missing.csv
+	assert_output --partial "No such file"
+	cp r.yaml recipe.data
+	"$DSTRAIN" check recipe.data
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
-	assert_output --regexp '^dstrain [0-9]+\.[0-9]+\.[0-9]+$'
+	assert_line --index 0 --regexp '^dstrain [0-9]+\.[0-9]+\.[0-9]+$'
+	assert_line --index 1 --regexp '^build [0-9a-f]{16,}$'
 	assert_equal "$("$DSTRAIN" list --version)" "$output"
 }
 
@@ -105,10 +167,10 @@ report compare ckpt eval predict sample export hosts probe plan bench clean list
 @test "an unknown command is a usage error, with the nearest one" {
 	run --separate-stderr "$DSTRAIN" chekc
 	assert_equal "$status" 2
-	assert_equal "$stderr" "dstrain: error: no command 'chekc'; did you mean 'check'?"
+	assert_equal "$stderr" "dstrain: error: unknown command 'chekc'; did you mean 'check'?"
 	run --separate-stderr "$DSTRAIN" xyzzy
 	assert_equal "$status" 2
-	assert_equal "$stderr" "dstrain: error: no command 'xyzzy'; see \`dstrain --help\`"
+	assert_equal "$stderr" "dstrain: error: unknown command 'xyzzy'; see \`dstrain --help\`"
 }
 
 @test "unknown flags are usage errors of every command, all at once, with the nearest ones" {
@@ -130,7 +192,7 @@ dstrain: error: unknown flag '--xyzzy'"
 	assert_line "dstrain: error: 'dstrain check' needs RECIPE"
 	run "$DSTRAIN" check a b c
 	assert_failure 2
-	assert_line "dstrain: error: unexpected 'b'"
+	assert_line "dstrain: error: unexpected argument 'b'"
 }
 
 @test "flags stand before and behind operands, with blank or '=', '_' or '-'" {
@@ -161,7 +223,7 @@ dstrain: error: unknown flag '--xyzzy'"
 @test "values that are missing or wrong" {
 	run "$DSTRAIN" check r.yaml --hosts
 	assert_failure 2
-	assert_line "dstrain: error: '--hosts' needs a value (WHERE)"
+	assert_line "dstrain: error: '--hosts' needs a value (HOSTS)"
 	run "$DSTRAIN" check r.yaml --color sometimes --json=perhaps
 	assert_failure 2
 	assert_line "dstrain: error: --color: unknown value 'sometimes'; expected one of auto, always, never"
@@ -258,5 +320,5 @@ complete_words() {
 @test "completion for an unknown shell is a usage error" {
 	run "$DSTRAIN" completion tcsh
 	assert_failure 2
-	assert_output "dstrain: error: no completion for 'tcsh'; one of bash, zsh, fish"
+	assert_output "dstrain: error: unsupported shell 'tcsh'; use bash, zsh or fish"
 }

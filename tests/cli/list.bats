@@ -43,19 +43,35 @@ for category, entries in json.load(sys.stdin).items():
 	run "$DSTRAIN" list optim
 	assert_success
 	assert_line --regexp '^sgd  [a-z]'
-	assert_line --regexp '^    momentum +0 +number from 0 to 0.9999 +[a-z]'
+	assert_line --regexp '^    momentum +[a-z]'
+	assert_line --regexp '^ +\[number from 0 to 0.9999; default: 0\]$'
 	assert_line "In a recipe: \`train.optimizer: {name: sgd}\`"
 }
 
 @test "a category shows the options that stand beside those of all its entries" {
 	run "$DSTRAIN" list sync
-	assert_line "With every sync strategy:"
-	assert_line --regexp '^    allreduce +auto +auto\|ring\|halving_doubling\|tree\|direct\|flat\|hierarchical +[a-z]'
+	assert_line "Options for every sync strategy:"
+	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" \
+		' allreduce [a-z][^[]*\[auto, ring, halving_doubling, tree, direct, flat, hierarchical; default: auto\]'
 }
 
 @test "required options are marked" {
 	run "$DSTRAIN" list data
-	assert_line --regexp '^    train.images +required +file '
+	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" ' train.images [^[]*\[file; required\]'
+}
+
+@test "the overview and every category fit into 80 columns" {
+	for category in "" "${categories[@]}"; do
+		run "$DSTRAIN" list ${category:+"$category"}
+		assert_success
+		assert_equal "$(grep -E '^.{81}' <<<"$output")" ""
+	done
+}
+
+@test "an entry given as a category is an error that names its category" {
+	run "$DSTRAIN" list diloco
+	assert_failure 2
+	assert_output --partial "\`dstrain list sync\`"
 }
 
 @test "the JSON of a category is that part of the whole" {
@@ -89,10 +105,10 @@ for category, entries in json.load(sys.stdin).items():
 @test "an unknown category is a usage error, with the nearest one" {
 	run "$DSTRAIN" list snyc
 	assert_failure 2
-	assert_output "dstrain: error: no category 'snyc'; did you mean 'sync'?"
+	assert_output "dstrain: error: unknown category 'snyc'; did you mean 'sync'?"
 	run "$DSTRAIN" list xyzzy
 	assert_failure 2
-	assert_output "dstrain: error: no category 'xyzzy'; see \`dstrain list\`"
+	assert_output "dstrain: error: unknown category 'xyzzy'; see \`dstrain list\`"
 }
 
 @test "--markdown is a table with a row for each entry" {

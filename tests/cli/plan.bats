@@ -39,14 +39,29 @@ refused() { # TEXT FLAGS...
 @test "the table shows the choice first, its groups by name, and what holds each back" {
 	run plan --links racks.yaml --bytes 1MiB --compute 2ms
 	assert_success
-	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, computing 2 ms a step"
-	assert_line --index 1 --regexp "^plan +ms/step +comm +sent +exact after +apart +bottleneck$"
-	assert_line --index 2 --regexp "^ds_sync 2x2 \(7 near, 1 of all\), rack-major .* crossed by 1 flow$"
+	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per step"
+	assert_line --index 1 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +bottleneck$"
+	assert_line --index 2 --regexp "^ds_sync 2x2 \(7 near, 1 global\), rack order .* crossed by 1 flow$"
 	assert_line --regexp "^ring, given order .* 1 +0\.0  a.up, 191 Mbit/s, crossed by 1 flow$"
 	assert_line --regexp "^chosen: ds_sync 2x2 .* times as fast as a ring in the given order$"
 	assert_line "steps 1 2 3 4 5 6 7: h1 h2 | h3 h4"
 	assert_line "step 8: h1 h2 h3 h4"
 	refute_output --partial "note:"
+}
+
+@test "the legend explains every column and only the terms in use, unless --quiet" {
+	run plan --links racks.yaml --bytes 1MiB --compute 2ms
+	for term in "step ms" "comm ms" sent/step "sync steps" drift bottleneck "rack order" local_sgd; do
+		assert_line --regexp "^  $term  +[a-zA-Z]"
+	done
+	refute_output --partial codec
+	run plan --links racks.yaml --period 1
+	refute_output --partial local_sgd
+	run compressing racks.yaml
+	assert_line --regexp "^  codec ms  +[a-z]"
+	run plan --links racks.yaml --quiet
+	assert_line --regexp "^chosen: "
+	refute_line "Columns:"
 }
 
 # The mean variance over 8 steps alone is 3.5 updates, less the part that 4 ranks have in common.
@@ -96,7 +111,7 @@ refused() { # TEXT FLAGS...
 	run json '[it["bytes"], 0 < it["compute_s"] < 1]' < <(plan recipe.yaml --links racks.yaml --json)
 	assert_output "400.0 True"
 	run plan recipe.yaml --links racks.yaml
-	assert_line --index 0 --regexp "^4 ranks .* computing [0-9.e-]+ ms a step \(measured here\)$"
+	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ ms of compute per step \(measured on this machine\)$"
 	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us)
 	assert_output 400.0
 	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us --set sync.momentum=yes)
@@ -121,7 +136,7 @@ compressing() { # LINKS [FLAGS]
 	printf 'nic: 400gbit\nhosts: 4\n' >fast.yaml
 	run compressing fast.yaml --period 1
 	assert_success
-	assert_line --regexp "^plan +ms/step +comm +codec +sent +exact after +apart +bottleneck$"
+	assert_line --regexp "^plan +step ms +comm ms +codec ms +sent/step +sync steps +drift +bottleneck$"
 	assert_line --regexp "^ring, given order, compressed "
 	refute_line --regexp "^chosen: .*compressed"
 	assert_line --regexp "^note: compressing with qsgd would make a step [0-9.]+ ms longer here \(codec [0-9.]+ ms, .* on the wire\): not compressed$"
@@ -153,7 +168,7 @@ compressing() { # LINKS [FLAGS]
 	printf 'nic: 100gbit\nuplink: 10mbit\nracks: {a: "h[1-4]", b: "h[5-8]"}\n' >thin.yaml
 	run compressing thin.yaml --period 1
 	assert_success
-	assert_line --regexp "^chosen: hierarchical, 2 racks, compressed across, "
+	assert_line --regexp "^chosen: hierarchical, 2 racks, compressed across groups, "
 	assert_line "order: h1 h2 h3 h4 | h5 h6 h7 h8"
 }
 
