@@ -97,15 +97,15 @@ refuses() { # TEXT FLAGS...
 @test "what cannot be measured is refused with exit status 2" {
 	refuses "needs COLLECTIVE"
 	refuses "unknown collective 'alreduce'; did you mean 'allreduce'?" alreduce
-	refuses "'--begin': 8388608 bytes are more than the 4096 of '--end'" allreduce -b 8M -e 4K
+	refuses "--begin (8388608 bytes) must not be larger than --end (4096 bytes)" allreduce -b 8M -e 4K
 	refuses "--begin: '2' is out of range; expected 4 to 8589934592" allreduce -b 2
 	refuses "--begin: '4Q' is not a size such as 4096 or 64MiB" allreduce -b 4Q
 	refuses "--end: '9G' is out of range" allreduce -e 9G
 	refuses "--factor: '1' is out of range" allreduce -f 1
-	refuses "16 bytes are too few for allgather over 3 ranks; the minimum is 48" allgather -b 16 -H local:3
+	refuses "16 bytes is too small for allgather on 3 ranks; the minimum is 48" allgather -b 16 -H local:3
 	refuses "'train.batch=3' has no effect on a benchmark" allreduce --set train.batch=3
 	refuses "unknown key 'transport.encript'; did you mean 'encrypt'?" allreduce --set transport.encript=no
-	refuses "a collective needs 2 ranks or more; use --hosts local:2" allreduce -H local:1
+	refuses "a collective needs at least 2 ranks; use --hosts local:2" allreduce -H local:1
 	refuses "cannot open 'nowhere.yaml'" allreduce -H nowhere.yaml
 }
 

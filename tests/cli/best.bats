@@ -38,10 +38,10 @@ ended_well() {
 	assert_output --partial "\"step\": $best,"
 	assert_regex "$stderr" "step $best has the best validation score, loss "
 	run ./dstrain ckpt list run
-	assert_line --regexp "^ *$best .*the best: loss "
+	assert_line --regexp "^ *$best .*yes \(best: loss "
 	run ./dstrain resume run
 	assert_success
-	assert_output --partial "training ended early"
+	assert_output --partial "early stopping ended training"
 }
 
 @test "a resumed run knows the best one so far" {

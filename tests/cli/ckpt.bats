@@ -57,7 +57,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_failure 1
 	assert_line --regexp "^problem step-60: checksum mismatch for 'model.safetensors'$"
 	assert_line --regexp "^problem step-60: 'optimizer.safetensors' has [0-9]+ bytes instead of [0-9]+$"
-	assert_line --regexp "1 checkpoint is not valid; .*: run/checkpoints/step-40$"
+	assert_line --regexp "1 checkpoint is invalid; .*: run/checkpoints/step-40$"
 	run --separate-stderr ./dstrain ckpt verify run --json
 	assert_failure 1
 	json 'c["newest_valid"] == "run/checkpoints/step-40" and len(c["checkpoints"][2]["problems"]) == 2'
@@ -99,7 +99,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	run ./dstrain ckpt verify run
 	assert_success
 	assert_line --regexp '^warning .step-80.tmp: unfinished: '
-	assert_line --partial 'loads the newest: run/checkpoints/step-60'
+	assert_line --partial 'will load the latest checkpoint: run/checkpoints/step-60'
 }
 
 @test "verifying beside a run that goes on finds nothing wrong" {
@@ -119,8 +119,8 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	mkdir empty
 	run ./dstrain ckpt verify empty
 	assert_failure 1
-	assert_output "dstrain: error: there is no checkpoint in 'empty/checkpoints'"
+	assert_output "dstrain: error: no checkpoints found in 'empty/checkpoints'"
 	run ./dstrain ckpt prune run
 	assert_failure 2
-	assert_output --partial "unknown action 'prune'; use list or verify"
+	assert_output --partial "unknown ckpt subcommand 'prune'; use list or verify"
 }

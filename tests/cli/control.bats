@@ -140,7 +140,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	assert_success
 	run ./dstrain stop run
 	assert_success
-	assert_output --partial "has ended already: done after step"
+	assert_output --partial "has already ended: done after step"
 	run ./dstrain attach run
 	assert_success
 	assert_line --regexp '^model file  '"$PWD"'/run/checkpoints/step-[0-9]+/model.safetensors$'
@@ -208,7 +208,7 @@ all_suspended() { # PID
 	assert_line --regexp '^run +silent +- '
 	run timeout 60 ./dstrain stop run
 	assert_failure 1
-	assert_output --partial "does not answer"
+	assert_output --partial "is not responding"
 	kill -CONT "$orchestrator"
 	wait_for 60 is_state run stopped
 }
@@ -226,7 +226,7 @@ all_suspended() { # PID
 	refute_output --partial hello
 	run ./dstrain logs run 2
 	assert_failure 2
-	assert_output --partial "no rank '2'; this run has 2, numbered from 0"
+	assert_output --partial "invalid rank '2'; ranks are numbered from 0, and this run has 2"
 	./dstrain stop run
 	wait "$follower"
 	grep -q "^orchestrator: dstrain: stopped after step" followed

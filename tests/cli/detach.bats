@@ -13,7 +13,7 @@ load ../support/dstrain
 	wait_for 60 has_steps runs/small $((seen + 30))
 	run ./dstrain stop small
 	assert_success
-	assert_output --regexp '^dstrain: stopped after step [0-9]+; the checkpoint is that of step [0-9]+$'
+	assert_output --regexp '^dstrain: stopped after step [0-9]+; the latest checkpoint is at step [0-9]+$'
 	nothing_runs
 	assert_equal "runs/small/checkpoints/step-$(member small step)" "$(newest runs/small)"
 	[ ! -e runs/small/socket ]

@@ -145,7 +145,7 @@ samples() { # COUNT SEED
 	cp run/checkpoints/step-20/model.safetensors other.safetensors
 	run ./dstrain eval other.safetensors
 	assert_failure 2
-	assert_output --partial "name its recipe with --recipe"
+	assert_output --partial "specify its recipe with --recipe"
 	run ./dstrain eval other.safetensors --recipe recipe.yaml
 	assert_success
 	run ./dstrain eval other.safetensors --recipe recipe.yaml --set 'model.hidden=[32, 7]'

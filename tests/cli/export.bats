@@ -63,7 +63,7 @@ model() { # NAME DATA MODEL SAMPLES [FLAGS]
 	touch model.onnx
 	run ./dstrain export run
 	assert_failure 1
-	assert_output --partial "'model.onnx' exists; to replace it: -o model.onnx"
+	assert_output --partial "'model.onnx' already exists; to overwrite it, pass -o model.onnx"
 	[ ! -s model.onnx ]
 	./dstrain run --launch --run-dir other --quiet -H local:1 -- true
 	run ./dstrain export other/recipe.yaml --recipe other/recipe.yaml -o other.onnx

@@ -95,7 +95,7 @@ more=(--set train.steps=20)
 	assert_equal "$(json 'it["test_may_overlap_train"]' <<<"$output")" True
 	run --separate-stderr ./dstrain compare before run
 	[[ $stderr == *"run used different data from before: '$PWD/t.csv'"* ]]
-	[[ $stderr == *'no run is the best: their scores cannot be compared' ]]
+	[[ $stderr == *'cannot pick a best run: the scores are not comparable' ]]
 	refute_line --regexp '^\*'
 	run ./dstrain status run
 	assert_output --partial 'may have been trained on'

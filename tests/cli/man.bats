@@ -122,7 +122,7 @@ for category, entries in json.load(sys.stdin).items():
 
 @test "every scheduling policy" {
 	assert [ "$("$DSTRAIN" list policy | wc -l)" -gt 3 ]
-	for policy in $("$DSTRAIN" list policy | awk '{ print $1 }'); do
+	for policy in $("$DSTRAIN" list policy | awk '/^[a-z]/ { print $1 }'); do
 		has dstrain-network.1 "$policy"
 	done
 }
@@ -256,7 +256,7 @@ for entries in json.load(sys.stdin).values():
 		grep -v '^\.Ed' >"$BATS_TEST_TMPDIR/r.yaml"
 	sed -n '/^layer  *kind/,/^\.Ed/p' man/dstrain-models.5 | grep -v '^\.Ed' >"$BATS_TEST_TMPDIR/shown"
 	assert [ "$(wc -l <"$BATS_TEST_TMPDIR/shown")" -gt 5 ]
-	run diff <("$DSTRAIN" check "$BATS_TEST_TMPDIR/r.yaml" | sed '/^a step/,$d') "$BATS_TEST_TMPDIR/shown"
+	run diff <("$DSTRAIN" check "$BATS_TEST_TMPDIR/r.yaml" | sed '/^compute per step/,$d') "$BATS_TEST_TMPDIR/shown"
 	assert_success
 }
 

@@ -84,7 +84,7 @@ add_once() { # NAME
 	assert_output --partial "no job '5' in the queue; run \`dstrain queue\` to list job IDs"
 	run queue cancel 5
 	assert_failure 2
-	assert_output --partial "no 'cancel' for a queue; use \`dstrain queue rm\`"
+	assert_output --partial "unknown queue subcommand 'cancel'; use \`dstrain queue rm\`"
 	run queue add -- recipe.yaml
 	assert_failure 2
 	assert_output --partial "program 'recipe.yaml' not found in PATH; to run the local file, use './recipe.yaml'"

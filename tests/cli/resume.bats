@@ -317,8 +317,8 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	run ./dstrain resume run
 	assert_failure 1
 	assert_output "dstrain: error: no valid checkpoint in 'run/checkpoints'; to start over: dstrain run run/recipe.yaml --run-dir NEW_DIR"
-	./dstrain run run/recipe.yaml --run-dir ANOTHER --quiet
-	diff <(losses run) <(losses ANOTHER)
+	./dstrain run run/recipe.yaml --run-dir NEW_DIR --quiet
+	diff <(losses run) <(losses NEW_DIR)
 	rm -r run
 	train --quiet
 	run train
@@ -376,13 +376,13 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	train --quiet --set train.steps=20
 	run ./dstrain resume run --dry-run --set train.steps=40 --set train.batch=50 --set model.hidden='[32, 16]'
 	assert_success
-	assert_line 'dstrain: changed: model.hidden is [32, 16], was [32]; train.steps is 40, was 20; train.batch is 50, was 64'
+	assert_line 'dstrain: recipe changed: model.hidden is [32, 16], was [32]; train.steps is 40, was 20; train.batch is 50, was 64'
 	# One that an earlier version began lacks keys, and has a digest of what it had.
 	sed -i '/^version:/d; /^  clip:/d' run/recipe.yaml
 	digest=$(sha256sum <run/recipe.yaml | cut -d ' ' -f 1)
 	sed -i "s/\"recipe_sha256\": \"[0-9a-f]*\"/\"recipe_sha256\": \"$digest\"/" "$(newest run)/manifest.json"
 	run ./dstrain resume run --dry-run --set train.steps=40
-	assert_line 'dstrain: changed: train.steps is 40, was 20'
+	assert_line 'dstrain: recipe changed: train.steps is 40, was 20'
 	refute_output --partial edited
 	sed -i 's/^  steps: 20/  steps: 60/' run/recipe.yaml
 	run ./dstrain resume run --dry-run
@@ -394,7 +394,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	train --quiet --set train.steps=40 --set train.schedule=cosine
 	run ./dstrain resume run --set train.steps=80
 	assert_success
-	assert_line 'dstrain: train.schedule now ends at step 80: lr goes on at 0.05, was 0.00015'
+	assert_line 'dstrain: train.schedule now ends at step 80: the learning rate resumes at 0.05 (was 0.00015)'
 	assert_equal "$(grep '"step":41,' run/metrics.jsonl | grep -o '"lr":0.05[^,]*' | cut -c 1-9)" '"lr":0.05'
 	train --quiet --run-dir constant --set train.steps=40
 	run ./dstrain resume constant --set train.steps=80

@@ -21,8 +21,8 @@ setup() {
 		[fifo] = found["policies"]
 		assert (found["hosts"], found["slots"], found["jobs"]) == (2, 65, 2)
 		assert fifo["completion_s"]["mean"] == 30 and fifo["queued_s"]["mean"] == 0, fifo
-		assert "1 job stood below a later one" in " ".join(found["assumed"]), found["assumed"]
-		assert "1 job with 0 slots in the trace is left out" in found["assumed"], found["assumed"]
+		assert "1 job appeared out of order" in " ".join(found["assumed"]), found["assumed"]
+		assert "1 job with 0 slots in the trace is skipped" in found["assumed"], found["assumed"]
 		assert "own.csv" in open(sys.argv[1]).read()
 	END
 	assert_success
@@ -30,7 +30,7 @@ setup() {
 	run "$DSTRAIN" simulate sia.csv -H local:4
 	assert_success
 	assert_line --partial "1 job on 1 host with 4 slots"
-	assert_line --partial "1 job is left out"
+	assert_line --partial "1 job is skipped"
 }
 
 @test "a mistake is named with its line" {
@@ -41,23 +41,23 @@ setup() {
 		assert_output --partial "$message"
 	done <<-'END'
 		|trace.csv: the file is empty
-		time,duration,num_gpus\n|there are no jobs below the names of the columns
-		time,length,num_gpus\n1,2,3\n|trace.csv:1: no column with how long a job took; name one of them 'duration'
+		time,duration,num_gpus\n|the trace has no jobs after the header row
+		time,length,num_gpus\n1,2,3\n|trace.csv:1: the trace has no duration column; add one named 'duration'
 		time,duration,num_gpus\n1,2,3\n\n1,-2,3\n|trace.csv:4: the duration '-2' is negative
-		time,duration,num_gpus\n1,2,3\n1,2\n|trace.csv:3: 2 fields, but there are 3 columns
-		time,duration,num_gpus\nnoon,2,3\n|trace.csv:2: 'noon' is neither seconds nor a time
-		time,duration,num_gpus\n2017-10-04 01:00:00 PM,2,3\n|trace.csv:2: '2017-10-04 01:00:00 PM' is neither seconds nor a time
-		time,duration,num_gpus\n1507075315000,2,3\n|trace.csv:2: '1507075315000' is no time in seconds; are these milliseconds?
-		time,duration,num_gpus\n44927.5,2,3\n44941,2,3\n|trace.csv: times such as 44927.5 look like a spreadsheet's dates
-		time,duration,num_gpus\n1,5:10,3\n|trace.csv:2: '5:10' is no duration; use seconds, or hours, minutes and seconds such as 0:05:10
-		time,duration,num_gpus\n1,2,0\n|trace.csv: there are no jobs with slots
-		time,duration,num_gpus\n1,2,-1\n|trace.csv:2: '-1' is no number of slots
-		time,duration,num_gpus\n1,2,5\n|every job needs more than the 4 slots
-		time,application,num_gpus\n1,chess,1\n|trace.csv:2: no length is known for the application 'chess'
+		time,duration,num_gpus\n1,2,3\n1,2\n|trace.csv:3: the row has 2 fields, but the header has 3
+		time,duration,num_gpus\nnoon,2,3\n|trace.csv:2: invalid timestamp 'noon'
+		time,duration,num_gpus\n2017-10-04 01:00:00 PM,2,3\n|trace.csv:2: invalid timestamp '2017-10-04 01:00:00 PM'
+		time,duration,num_gpus\n1507075315000,2,3\n|trace.csv:2: timestamp '1507075315000' is too large; use seconds, not milliseconds
+		time,duration,num_gpus\n44927.5,2,3\n44941,2,3\n|trace.csv: timestamps such as 44927.5 look like spreadsheet day numbers
+		time,duration,num_gpus\n1,5:10,3\n|trace.csv:2: invalid duration '5:10'; use seconds, or hours, minutes and seconds such as 0:05:10
+		time,duration,num_gpus\n1,2,0\n|trace.csv: the trace has no jobs that use slots
+		time,duration,num_gpus\n1,2,-1\n|trace.csv:2: invalid slot count '-1'
+		time,duration,num_gpus\n1,2,5\n|every job needs more than the 4 available slots
+		time,application,num_gpus\n1,chess,1\n|trace.csv:2: unknown application 'chess'
 	END
 	run "$DSTRAIN" simulate trace.csv -H local:4 --policy fifo,leest
 	assert_failure 2
-	assert_output --partial "no policy 'leest'; did you mean 'least'?"
+	assert_output --partial "unknown policy 'leest'; did you mean 'least'?"
 }
 
 @test "hosts are there within the hours of their owners" {
@@ -72,8 +72,8 @@ setup() {
 		# Seven hours until the evening, 13 in the night, 11 by day, and what is left with a pause.
 		assert fifo["queued_s"]["mean"] * 2 == 18 * 3600, fifo
 		assert fifo["completion_s"]["p95"] == 18 * 3600 + 60010 and fifo["pauses"] == 1, fifo
-		assert "1 host with 2 slots is there only" in " ".join(found["assumed"]), found["assumed"]
-		assert "cpu and idle of 1 host are ignored" in " ".join(found["assumed"]), found["assumed"]
+		assert "1 host with 2 slots is available only" in " ".join(found["assumed"]), found["assumed"]
+		assert "owner.cpu and owner.idle are ignored on 1 host" in " ".join(found["assumed"]), found["assumed"]
 	END
 	assert_success
 }

@@ -70,7 +70,7 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 	for what in half full; do
 		run cat $what
 		assert_line --regexp '^state +failed$'
-		assert_line --regexp "^why +.*cannot write 'disk/run/.*No space left on device"
+		assert_line --regexp "^error +.*cannot write 'disk/run/.*No space left on device"
 	done
 }
 

@@ -22,7 +22,7 @@ assert found["by"] == "accuracy" and found["best"].endswith("/runs/b"), found
 assert [run["recipe"]["train.optimizer.lr"] for run in found["runs"]] == ["1e-4", "0.1"], found'
 	run ./dstrain compare a b --sort speed
 	assert_failure 2
-	assert_output --partial "no column 'speed'"
+	assert_output --partial "unknown column 'speed'"
 }
 
 sweep() { # FLAGS
@@ -42,7 +42,7 @@ sweep() { # FLAGS
 	assert_equal "$(stat -c %Y%i runs/small-sweep/lr=0.1*/result.json)" "$before"
 	sweep --set train.optimizer.lr=0.1,0.01 --set 'model.hidden=[32],[32,16]' --set train.clip=1
 	assert_failure 2
-	[[ $stderr == *"its train.clip is '0', not '1'"* ]]
+	[[ $stderr == *"different recipe: train.clip is '0', not '1'"* ]]
 }
 
 @test "a sweep checks all values first, and takes no list for several values" {

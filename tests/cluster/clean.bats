@@ -122,7 +122,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	for answer in n '' y; do
 		run script -qec "lab run -- $DSTRAIN clean --hosts hosts.yaml" /dev/null < <(sleep 1; echo "$answer")
 		assert_output --partial 'h1: would remove 1 program'
-		assert_output --partial 'remove it? [y/N]'
+		assert_output --partial 'proceed? [y/N]'
 		[ "$answer" = y ] || [ -n "$(cache_of h1)" ]
 	done
 	assert_output --partial 'h1: removed 1 program'

@@ -31,7 +31,7 @@ json() {
 	done
 	assert_line --regexp '^  2 local/1 (.)\1\1\\\\\\(.)\2\2$'
 	assert_line --partial 'rows send, columns receive'
-	assert_output --regexp '[0-9]+ flows in [0-9]+ steps, [0-9.]+ s, [0-9.]+ [KMG]iB$'
+	assert_output --regexp '[0-9]+ flows in [0-9]+ steps, [0-9.]+ s, [0-9.]+ [KMG]iB sent$'
 	refute_output --partial $'\033'
 	[ -z "$(find . -newer dstrain -mindepth 1 -type d)" ]
 }
@@ -76,7 +76,7 @@ json() {
 	printf '%s\n' 'hosts: 4' 'nic: 10mbit' 'delay: 25ms' >far.yaml
 	run -0 ./dstrain probe --emulate far.yaml --quiet --seconds 4
 	assert_line --regexp '^h[1-4] +h[1-4] +[0-9.]+ +- +-$'
-	assert_line --partial 'not measured, needs more time (--seconds): h1 to h'
+	assert_line --partial 'not measured (allow more time with --seconds): h1 to h'
 	assert_line --partial 'the search for shared segments is incomplete'
 }
 
@@ -84,8 +84,8 @@ json() {
 	printf '%s\n' 'hosts: 2' 'delay: 25ms' >far.yaml
 	echo earlier >links.json
 	run -1 ./dstrain probe --emulate far.yaml --seconds 0.2 --save links.json
-	assert_output --partial 'no rate was measured within the limit; increase or omit --seconds'
-	refute_output --partial 'no shared segment'
+	assert_output --partial 'no bandwidth measurement finished within the limit; increase or omit --seconds'
+	refute_output --partial 'no shared bottlenecks'
 	assert_equal "$(cat links.json)" earlier
 }
 
@@ -98,7 +98,7 @@ json() {
 
 @test "a dry run says what it would take, and starts nothing" {
 	run -0 ./dstrain probe -H nowhere1,nowhere2,nowhere3 --dry-run
-	assert_output --regexp '^3 hosts: [0-9]+ flows in [0-9]+ steps, about [0-9.]+s; [0-9.]+ [KMG]iB if links carry 1 Gbit/s$'
+	assert_output --regexp '^3 hosts: would measure [0-9]+ flows in [0-9]+ steps, take about [0-9.]+s and send [0-9.]+ [KMG]iB on 1 Gbit/s links$'
 	./dstrain probe -H nowhere1,nowhere2 --dry-run --json >out
 	json out 'd["hosts"] == 2 and d["steps"] > 1 and d["flows"] > 2 and d["seconds"] > 0 and d["bytes"] > 0'
 }
@@ -113,13 +113,13 @@ refuses() { # TEXT FLAGS...
 
 @test "what cannot be measured is refused with exit status 2" {
 	refuses 'no hosts given'
-	refuses 'one host has no links; name more, or use --hosts local:2' -H local:1
+	refuses 'a probe needs at least 2 hosts or slots; add hosts, or use --hosts local:2' -H local:1
 	refuses "'train.batch=3' has no effect on a probe" -H local:2 --set train.batch=3
 	refuses "'--save' cannot be combined with '--ssh-only'" -H local:2 --ssh-only --save x
 	refuses "'--against' cannot be combined with '--dry-run'" -H local:2 --dry-run --against x
 	refuses 'nowhere.json' -H local:2 --against nowhere.json
 	refuses "cannot open 'nowhere.yaml'" -H nowhere.yaml
-	refuses "unexpected 'word'" -H local:2 word
+	refuses "unexpected argument 'word'" -H local:2 word
 	echo '{"hosts": ["a", "b"], "bytes_per_s": [[null, 1], [1, null]]}' >old.json
 	refuses 'old.json: ' -H local:2 --against old.json
 }
@@ -145,7 +145,7 @@ begin_probe() { # FLAGS...
 	cat said
 	assert_equal $status 3
 	grep -q "error: rank 1 on 'local' was killed by SIGKILL" said
-	grep -q "'part.json' is incomplete: it has the measurements made until then" said
+	grep -q "'part.json' is incomplete: it contains only the measurements made before the probe ended" said
 	json out 'd["exit_status"] == 3 and "killed" in d["incomplete"]'
 	json part.json '"killed" in d["incomplete"] and len(d["hosts"]) == 3'
 }
