@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/cli/output.h"
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/plan/plan.h"
 
@@ -73,6 +74,14 @@ char *plan_label(const char *name)
 		free(before);
 	}
 	return label;
+}
+
+void plan_label_add(struct buf *out, const char *name)
+{
+	char *label = plan_label(name);
+
+	buf_addf(out, "%s", label);
+	free(label);
 }
 
 static bool plan_label_occurs(const struct plan_list *list, const char *needle)
