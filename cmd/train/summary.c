@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
 #include "cmd/cli/scores.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -102,11 +103,16 @@ static void print_plan(struct table *table, const struct json *plan)
 {
 	double measured = json_get_real(plan, "measured_s", NAN);
 	double predicted = json_get_real(plan, "predicted_s", NAN);
+	const char *name;
+	char *label;
 
 	if (!plan)
 		return;
+	name = json_get_text(plan, "name");
 	table_add(table, "plan");
-	table_add(table, "%s", json_get_text(plan, "name"));
+	label = plan_label(name ? name : "unknown");
+	table_add(table, "%s", label);
+	free(label);
 	table_add(table, "step");
 	if (isnan(predicted) && isnan(measured))
 		table_add(table, "not predicted");

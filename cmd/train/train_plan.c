@@ -8,6 +8,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_links.h"
@@ -133,12 +134,18 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 	const struct plan *rival = rival_of(list, chosen);
 	struct buf text = { 0 };
 
-	if (isnan(chosen->step_s) || !predicts(chosen, job))
-		return xasprintf("%s, step time not predicted", chosen->name);
-	buf_addf(&text, "%s, predicted %.3g s per step, bottleneck %s", chosen->name,
-		 chosen->step_s, chosen->bottleneck);
-	if (rival)
-		buf_addf(&text, "; %s: %.3g s", rival->name, rival->step_s);
+	plan_label_add(&text, chosen->name);
+	if (isnan(chosen->step_s) || !predicts(chosen, job)) {
+		buf_addf(&text, ", step time not predicted");
+		return buf_take(&text);
+	}
+	buf_addf(&text, ", predicted %.3g s per step, bottleneck %s", chosen->step_s,
+		 chosen->bottleneck);
+	if (rival) {
+		buf_addf(&text, "; ");
+		plan_label_add(&text, rival->name);
+		buf_addf(&text, ": %.3g s", rival->step_s);
+	}
 	return buf_take(&text);
 }
 
@@ -366,6 +373,15 @@ int train_plan_renew(struct train *train)
 	return status;
 }
 
+static char *saved_reason(const struct plan *plan)
+{
+	struct buf text = { 0 };
+
+	plan_label_add(&text, plan->name);
+	buf_addf(&text, " (saved plan)");
+	return buf_take(&text);
+}
+
 static int take_plan(struct train *train, const struct json *json, struct error *err)
 {
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
@@ -387,7 +403,7 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 			xasprintf("reusing only the saved rank order, because sync.strategy is %s",
 				  train->load->job.sync.entry->name);
 	else
-		train->plan.why = xasprintf("%s (saved plan)", rank_plan->plan.name);
+		train->plan.why = saved_reason(&rank_plan->plan);
 	return 0;
 }
 
