@@ -17,6 +17,7 @@
 #include "lib/base/units.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/rundir/collect.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -101,7 +102,7 @@ static size_t find_single(const char *path, struct collect_found **found)
 
 static int ckpt_find(struct survey *survey, const char *path, struct error *err)
 {
-	char *dir = path_join(path, "checkpoints");
+	char *dir = path_join(path, RUNDIR_CHECKPOINTS);
 
 	survey->found_count = find_single(path, &survey->found);
 	if (!survey->found_count)

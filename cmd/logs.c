@@ -61,7 +61,7 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 
 			if (!only || strcmp(number, only) == 0)
 				add_source(
-					sources, xasprintf("%s/logs/rank-%u.log", dir, rank),
+					sources, xasprintf("%s/" RUNDIR_RANK_LOG, dir, rank),
 					xasprintf("rank %u (%s): ", rank, hosts->entries[i].name));
 			free(number);
 		}
@@ -71,15 +71,14 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 static int find_sources(struct sources *sources, const char *dir, const char *only,
 			struct error *err)
 {
-	char *path = path_join(dir, "hosts.yaml");
+	char *path = path_join(dir, RUNDIR_HOSTS);
 	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
 	int status = hosts_load(&hosts, path, &problems, err);
 
 	if (status == 0) {
 		if (!only)
-			add_source(sources, path_join(dir, "logs/orchestrator.log"),
-				   xstrdup("orchestrator: "));
+			add_source(sources, path_join(dir, RUNDIR_LOG), xstrdup("orchestrator: "));
 		add_ranks(sources, dir, &hosts, only);
 		if (!sources->count)
 			status = error_set(err,
@@ -166,7 +165,7 @@ static void print_new(struct sources *sources, bool all)
 /* Wakes up on writes, and periodically to check whether the run has ended. */
 static int logs_follow(struct sources *sources, const char *dir, struct error *err)
 {
-	char *logs = path_join(dir, "logs");
+	char *logs = path_join(dir, RUNDIR_LOGS);
 	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
 	struct pollfd polls[] = { { .fd = watch, .events = POLLIN },
 				  { .fd = stop_fd(), .events = POLLIN },

@@ -20,6 +20,7 @@
 #include "lib/elastic/members.h"
 #include "lib/elastic/orphans.h"
 #include "lib/hosts/allocation.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -139,7 +140,7 @@ static void say_changes(const struct train *train)
 {
 	const struct manifest *manifest = &train->restore;
 	struct job_load before = { .trained = true, .recorded = true };
-	char *recipe = rundir_file(&train->rundir, "recipe.yaml");
+	char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	size_t world = hosts_slots(&train->hosts);
 	struct job_flags none = { 0 };
 
@@ -231,8 +232,8 @@ static int prepare_plan(struct train *train, struct error *err)
 }
 
 /* Files of a run directory that define its training. */
-static const char *const records[] = { "recipe.yaml", "hosts.yaml", "links.json", "plan.json",
-				       TERMS_FILE,    MEMBERS_FILE, INPUTS_FILE };
+static const char *const records[] = { RUNDIR_RECIPE,  RUNDIR_HOSTS, RUNDIR_LINKS, RUNDIR_PLAN,
+				       RUNDIR_ELASTIC, RUNDIR_POOL,  RUNDIR_INPUTS };
 
 struct before {
 	bool there;
@@ -292,13 +293,8 @@ static int go_on(struct train *train)
 
 static int find_checkpoint(struct train *train, struct error *err)
 {
-	struct error why;
-
-	train_find_checkpoint(train, &why);
-	if (train->restore_dir)
-		return 0;
-	return error_set(err, "%s; to start over: dstrain run %s/recipe.yaml --run-dir NEW_DIR",
-			 why.text, shell_path(train->rundir.path).text);
+	train_find_checkpoint(train, err);
+	return train->restore_dir ? 0 : rundir_advise_restart(train->rundir.path, err);
 }
 
 /* Returns the first rank on the host of that name; SIZE_MAX if there is none. */
@@ -315,7 +311,7 @@ static size_t first_rank_on(const struct hosts *hosts, const char *name)
 /* A program finds the files that it wrote for a rank only on that rank's former host. */
 static void warn_moved_ranks(const struct train *train)
 {
-	char *path = rundir_file(&train->rundir, "hosts.yaml");
+	char *path = rundir_file(&train->rundir, RUNDIR_HOSTS);
 	struct problems problems = { 0 };
 	struct hosts before = { 0 };
 	struct error ignored;
@@ -355,8 +351,8 @@ static int launch_again(struct train *train)
  * another one. Caller frees. */
 static char *resume_hosts(const struct train *train)
 {
-	char *recorded = rundir_file(&train->rundir, "hosts.yaml"), *allocated = NULL;
-	char *pool = rundir_file(&train->rundir, MEMBERS_FILE);
+	char *recorded = rundir_file(&train->rundir, RUNDIR_HOSTS), *allocated = NULL;
+	char *pool = rundir_file(&train->rundir, RUNDIR_POOL);
 	struct problems ignored = { 0 }; /* train_hosts reports them */
 	struct hosts before;
 	struct error err;
@@ -418,7 +414,7 @@ static int resume_start(struct train *train)
  * workers may be waiting for this orchestrator. */
 static void take_terms(struct train_flags *flags, struct terms *terms, const char *dir)
 {
-	char *pool = path_join(dir, MEMBERS_FILE);
+	char *pool = path_join(dir, RUNDIR_POOL);
 	bool recorded = terms_read(terms, dir);
 	bool applies = recorded && (flags->job.ranks || !flags->job.hosts ||
 				    (terms->orphans_s > 0 && orphans_may_wait(dir)));
@@ -460,7 +456,7 @@ static int resume(const struct flags *common)
 		log_error("%s", err.text);
 	} else {
 		take_terms(&own, &terms, dir);
-		recipe = rundir_file(&train.rundir, "recipe.yaml");
+		recipe = rundir_file(&train.rundir, RUNDIR_RECIPE);
 		if (job_load(&load, recipe, &own.job) == 0)
 			status = resume_start(&train);
 		job_load_report(&load);

@@ -15,6 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
 #include "lib/config/grid.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -188,7 +189,7 @@ static int print_results(const struct sweep *sweep, const struct sweep_flags *fl
 	struct error err;
 
 	for (size_t i = 0; i < sweep->count && status == EXIT_DONE; i++) {
-		char *recipe = path_join(sweep->runs[i].dir, "recipe.yaml");
+		char *recipe = path_join(sweep->runs[i].dir, RUNDIR_RECIPE);
 
 		if (!flags->train.allow_changes &&
 		    sweep_run_check_recorded(&sweep->runs[i], &err) < 0)

@@ -15,6 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/rundir/collect.h"
+#include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -27,7 +28,7 @@
 /* Sets the run and the recipe, if `dir` is RUN/checkpoints/step-N. */
 static void find_run_of(struct trained *out, const char *dir)
 {
-	char *recipe = path_join(dir, "../../recipe.yaml");
+	char *recipe = path_join(dir, "../../" RUNDIR_RECIPE);
 
 	if (file_exists(recipe)) {
 		out->run = path_join(dir, "../..");
@@ -56,18 +57,17 @@ static void say_best(const struct manifest *manifest)
 
 static int find_in_run(struct trained *out, const char *word, struct error *err)
 {
-	char *run = run_path(word, err), *dir, *chosen;
+	char *run = run_path(word, err), *chosen;
 	struct manifest manifest = { 0 };
 
 	if (!run) {
 		error_prefix(err, "no safetensors file or checkpoint");
 		return EXIT_USAGE;
 	}
-	dir = path_join(run, "checkpoints");
-	chosen = collect_best(dir, &manifest, err);
+	chosen = rundir_best_checkpoint(run, &manifest, err);
 	if (chosen) {
 		out->model = path_join(chosen, MODEL);
-		out->recipe = path_join(run, "recipe.yaml");
+		out->recipe = path_join(run, RUNDIR_RECIPE);
 		out->run = xstrdup(run);
 		out->step = manifest.step;
 		out->samples = manifest.samples;
@@ -75,7 +75,6 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 	}
 	manifest_release(&manifest);
 	free(chosen);
-	free(dir);
 	free(run);
 	return out->model ? EXIT_DONE : EXIT_FAILED;
 }

@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan_layout.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
@@ -74,7 +75,7 @@ void network_add_links(struct json *to, const char *dir)
 	struct links links;
 	struct error ignored;
 
-	if (read_text(&text, dir, "links.json") &&
+	if (read_text(&text, dir, RUNDIR_LINKS) &&
 	    links_parse(&links, text.data, text.length, &ignored) == 0) {
 		json_add(to, "network", bandwidth_json(&links));
 		json_add(to, "topology", racks_json(&links));
@@ -89,7 +90,7 @@ struct json *network_read_plan(const char *dir)
 	struct buf text = { 0 };
 	struct error ignored;
 
-	if (read_text(&text, dir, "plan.json"))
+	if (read_text(&text, dir, RUNDIR_PLAN))
 		plan = json_parse(text.data, text.length, &ignored);
 	buf_release(&text);
 	return plan;

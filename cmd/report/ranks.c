@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 enum { OWN_VALUES = 6000, OWN_PERIODS = 60 }; /* more would make the page large */
@@ -144,7 +145,7 @@ static struct json *lines_json(struct rank_lines *r)
 struct json *ranks_json(const char *dir)
 {
 	struct rank_lines r = { .starts = json_array_new() };
-	char *path = path_join(dir, "ranks.jsonl");
+	char *path = path_join(dir, RUNDIR_RANK_TIMES);
 	struct buf text = { 0 };
 	struct error ignored;
 	struct json *json = NULL;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 static void add_word(struct run_words *runs, char *word)
@@ -16,7 +17,7 @@ static void add_word(struct run_words *runs, char *word)
 
 static bool is_run(const char *dir)
 {
-	char *recipe = path_join(dir, "recipe.yaml");
+	char *recipe = path_join(dir, RUNDIR_RECIPE);
 	bool found = file_exists(recipe);
 
 	free(recipe);

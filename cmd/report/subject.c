@@ -13,6 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 /* Facts that the page draws. Paths and process ids of this machine stay out of it. */
@@ -24,7 +25,7 @@ static void read_recipe(struct subject *subject)
 	struct problems problems = { 0 };
 	struct error ignored;
 
-	subject->recipe_path = path_join(subject->run.dir, "recipe.yaml");
+	subject->recipe_path = path_join(subject->run.dir, RUNDIR_RECIPE);
 	recipe_load(&subject->recipe, subject->recipe_path, &problems, &ignored);
 	file_read(&subject->recipe_text, subject->recipe_path, SIZE_MAX / 2, &ignored);
 	problems_release(&problems);
@@ -84,7 +85,7 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 			if (strcmp(subjects[k].run.dir, subjects[i].run.dir) == 0)
 				return error_set(err, "'%s' and '%s' are the same run", words[k],
 						 words[i]);
-		subjects[i].metrics.path = path_join(subjects[i].run.dir, "metrics.jsonl");
+		subjects[i].metrics.path = path_join(subjects[i].run.dir, RUNDIR_METRICS);
 		read_metrics(&subjects[i]);
 		read_recipe(&subjects[i]);
 	}

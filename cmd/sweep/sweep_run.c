@@ -69,24 +69,9 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 	return status;
 }
 
-/* True for launched programs, too, which may have checkpoints of their own. */
-static bool can_resume(const char *dir)
-{
-	char *checkpoints = path_join(dir, "checkpoints");
-	struct manifest manifest = { 0 };
-	struct error ignored;
-	char *newest = collect_newest(checkpoints, &manifest, &ignored);
-	bool found = newest || rundir_launches(dir);
-
-	free(newest);
-	manifest_release(&manifest);
-	free(checkpoints);
-	return found;
-}
-
 static int find_state(struct sweep_run *run, const struct settings *wanted, struct error *err)
 {
-	char *recipe = path_join(run->dir, "recipe.yaml");
+	char *recipe = path_join(run->dir, RUNDIR_RECIPE);
 	struct run found = { 0 };
 	int status = 0;
 
@@ -106,7 +91,8 @@ static int find_state(struct sweep_run *run, const struct settings *wanted, stru
 					   run->dir);
 		else if (status == 0 && strcmp(run_state(&found), "done") == 0)
 			run->state = SWEEP_DONE;
-		else if (status == 0 && can_resume(run->dir))
+		else if (status == 0 &&
+			 rundir_check_resumable(run->dir, &(struct error){ "" }) == 0)
 			run->state = SWEEP_BEGUN;
 	}
 	run_release(&found);
@@ -177,7 +163,7 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 static int check_earlier(const struct sweep_run *run, const struct train_flags *flags,
 			 struct error *err)
 {
-	char *record = path_join(run->dir, INPUTS_FILE);
+	char *record = path_join(run->dir, RUNDIR_INPUTS);
 
 	if (run->state == SWEEP_DONE && run->inputs.count && !file_exists(record))
 		log_info("%s has no record of its input files, so changes cannot be detected",
@@ -192,7 +178,7 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 {
 	char *base = flags->run_dir ? xstrdup(flags->run_dir)
 				    : xasprintf("runs/%s-sweep", load->job.params.name);
-	char *recipe = path_join(base, "recipe.yaml");
+	char *recipe = path_join(base, RUNDIR_RECIPE);
 	int status = 0;
 
 	run->dir = path_join(base, run->name);
@@ -241,8 +227,8 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
  * damaged: then the new run refuses their directory. */
 static int clear_failed(const struct sweep_run *run, struct error *err)
 {
-	char *checkpoints = path_join(run->dir, "checkpoints");
-	char *recipe = path_join(run->dir, "recipe.yaml");
+	char *checkpoints = path_join(run->dir, RUNDIR_CHECKPOINTS);
+	char *recipe = path_join(run->dir, RUNDIR_RECIPE);
 	struct rundir rundir = { 0 };
 	size_t count = 0;
 	int status = 0;

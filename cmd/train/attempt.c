@@ -13,6 +13,7 @@
 #include "cmd/train/train_network.h"
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/transport/transport.h"
@@ -60,7 +61,7 @@ struct collect attempt_collect(const struct train *train)
 {
 	struct buf recipe = { 0 };
 	const struct job_params *params = &train->load->job.params;
-	struct collect collect = { .dir = rundir_file(&train->rundir, "checkpoints"),
+	struct collect collect = { .dir = rundir_file(&train->rundir, RUNDIR_CHECKPOINTS),
 				   .keep = params->checkpoint_keep,
 				   .last_step = train->restore_dir ? train->restore.step
 								   : train->saved_step };
@@ -76,7 +77,7 @@ struct collect attempt_collect(const struct train *train)
 static void begun(void *arg)
 {
 	struct train *train = arg;
-	char *log = rundir_file(&train->rundir, "logs/orchestrator.log");
+	char *log = rundir_file(&train->rundir, RUNDIR_LOG);
 	struct error err;
 
 	if (rundir_sync(&train->rundir, &err) < 0)

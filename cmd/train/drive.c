@@ -17,6 +17,7 @@
 #include "lib/elastic/owners.h"
 #include "lib/orchestrator/status.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -224,8 +225,7 @@ static void drive_begin(struct drive *drive)
 						  .best = train->restore.best,
 						  .last_loss = NAN };
 	train->gave_up = SUPERVISE_FAILED;
-	error_set(&train->reason, "planning failed; see %s/logs/orchestrator.log",
-		  train->rundir.path);
+	error_set(&train->reason, "planning failed; see %s/" RUNDIR_LOG, train->rundir.path);
 	train_open(train);
 	drive_observe(drive);
 	if (train->elastic) {

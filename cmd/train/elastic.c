@@ -25,6 +25,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -329,7 +330,7 @@ static void read_former_hosts(struct elastic *elastic)
 
 	if (!rundir->path || !orphans_may_wait(rundir->path))
 		return;
-	pool = rundir_file(rundir, MEMBERS_FILE);
+	pool = rundir_file(rundir, RUNDIR_POOL);
 	read_hosts(&elastic->former, pool, &ignored);
 	free(pool);
 }

@@ -21,6 +21,7 @@
 #include "lib/orchestrator/status.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
@@ -93,7 +94,7 @@ static void print_evals(const struct json *result)
 	}
 	output_table(&table);
 	if (every > 1)
-		printf("showing %zu of %zu evaluations; see %s/metrics.jsonl for all\n",
+		printf("showing %zu of %zu evaluations; see %s/" RUNDIR_METRICS " for all\n",
 		       (count + every - 1) / every, count, json_get_text(result, "run_dir"));
 	printf("\n");
 	table_release(&table);
@@ -165,7 +166,7 @@ static void print_launched(const struct json *result)
 		  hosts, hosts == 1 ? "" : "s",
 		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
 	table_add(&table, "output");
-	table_add(&table, "%s/logs", json_get_text(result, "run_dir"));
+	table_add(&table, "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
 	table_release(&table);
 }
@@ -215,7 +216,7 @@ static void print_model(struct table *table, const struct json *result)
 	}
 	scores_add_rows(table, json_get(result, "model"), "test loss");
 	table_add(table, "model file");
-	table_add(table, "%s/checkpoints/step-%llu/model.safetensors",
+	table_add(table, "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
 		  json_get_text(result, "run_dir"),
 		  best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
 }
@@ -391,7 +392,7 @@ static bool is_done(const struct json *result)
 
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 {
-	char *path = path_join(summary->rundir, RUN_RESULT);
+	char *path = path_join(summary->rundir, RUNDIR_RESULT);
 	struct json *stored = file_read_json(path, SIZE_MAX);
 
 	free(path);

@@ -30,7 +30,7 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 	if (flags->notify)
 		json_add_text(json, "notify", flags->notify);
 	json_print(json, 2, &text);
-	if (rundir_write(rundir, TERMS_FILE, text.data, text.length, &err) < 0)
+	if (rundir_write(rundir, RUNDIR_ELASTIC, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	json_free(json);
@@ -38,7 +38,7 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 
 void terms_remove(const struct rundir *rundir)
 {
-	static const char *const names[] = { TERMS_FILE, MEMBERS_FILE, RUN_ORPHANS };
+	static const char *const names[] = { RUNDIR_ELASTIC, RUNDIR_POOL, RUNDIR_ORPHANS };
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		char *path = rundir_file(rundir, names[i]);
@@ -70,7 +70,8 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 /* Older runs have only the record of their orphans, which has the same keys. */
 bool terms_read(struct terms *out, const char *run_dir)
 {
-	return terms_parse(out, run_dir, TERMS_FILE) || terms_parse(out, run_dir, RUN_ORPHANS);
+	return terms_parse(out, run_dir, RUNDIR_ELASTIC) ||
+	       terms_parse(out, run_dir, RUNDIR_ORPHANS);
 }
 
 void terms_release(struct terms *terms)

@@ -4,8 +4,6 @@
 
 #include <stdbool.h>
 
-#define TERMS_FILE "elastic.json"
-
 struct train_flags;
 struct rundir;
 

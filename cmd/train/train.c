@@ -129,10 +129,7 @@ int train_files(struct train *train, struct error *err)
 
 void train_find_checkpoint(struct train *train, struct error *why)
 {
-	char *checkpoints = rundir_file(&train->rundir, "checkpoints");
-
-	train->restore_dir = collect_newest(checkpoints, &train->restore, why);
-	free(checkpoints);
+	train->restore_dir = rundir_newest_checkpoint(train->rundir.path, &train->restore, why);
 }
 
 int train_record(struct train *train, struct error *err)

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/log.h"
 #include "runtime/transport/emulate.h"
 
@@ -18,7 +19,7 @@ static void record_links(const struct train *train, const struct links *links)
 	struct error err;
 
 	links_print(links, &text);
-	if (rundir_write(&train->rundir, "links.json", text.data, text.length, &err) < 0)
+	if (rundir_write(&train->rundir, RUNDIR_LINKS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 }

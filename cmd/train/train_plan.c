@@ -16,11 +16,11 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/log.h"
 #include "runtime/sync/auto.h"
 #include "runtime/train/calibrate.h"
 
-static const char links_name[] = "links.json", plan_name[] = "plan.json";
 static const char no_plan[] = "none"; /* kind in plan.json if no plan fits the recipe */
 
 enum { CANDIDATES_KEPT = 20, SEARCH_S = 2 };
@@ -326,10 +326,10 @@ static int write_files(const struct train *train, struct error *err)
 	int status;
 
 	links_print(&plan->rank_plan.links, &links);
-	status = rundir_write(&train->rundir, links_name, links.data, links.length, err);
+	status = rundir_write(&train->rundir, RUNDIR_LINKS, links.data, links.length, err);
 	if (status == 0 && plan->record) {
 		json_print(plan->record, 2, &chosen);
-		status = rundir_write(&train->rundir, plan_name, chosen.data, chosen.length, err);
+		status = rundir_write(&train->rundir, RUNDIR_PLAN, chosen.data, chosen.length, err);
 	}
 	buf_release(&links);
 	buf_release(&chosen);
@@ -388,14 +388,14 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	size_t world = hosts_slots(&train->hosts);
 
 	if (plan_from_json(&rank_plan->plan, json, err) < 0)
-		return error_prefix(err, "%s/%s", train->rundir.path, plan_name);
+		return error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	if (rank_plan->plan.schedule.world != (int)world)
 		return error_set(err,
 				 "%s/%s is for %d ranks, not %zu; to make a new plan, use --set "
 				 "plan.links=probe",
-				 train->rundir.path, plan_name, rank_plan->plan.schedule.world,
+				 train->rundir.path, RUNDIR_PLAN, rank_plan->plan.schedule.world,
 				 world);
-	if (train_links_restore(train, links_name, err) < 0)
+	if (train_links_restore(train, RUNDIR_LINKS, err) < 0)
 		return -1;
 	rank_plan->world = (int)world;
 	if (rank_plan->plan.kind == PLAN_DS_SYNC && !predicts(&rank_plan->plan, &train->load->job))
@@ -417,10 +417,10 @@ int train_plan_restore(struct train *train, struct error *err)
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
 		return 0;
-	status = train_links_file(train, plan_name, &text, err);
+	status = train_links_file(train, RUNDIR_PLAN, &text, err);
 	if (status == 0) {
 		json = json_parse(text.data, text.length, err);
-		status = json ? 0 : error_prefix(err, "%s/%s", train->rundir.path, plan_name);
+		status = json ? 0 : error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	}
 	kind = status == 0 ? json_get_text(json, "kind") : NULL;
 	if (status == 0 && kind && strcmp(kind, no_plan) == 0)

@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -38,8 +39,8 @@ void train_open(struct train *train)
 	if (train->started > 0)
 		return;
 	train->started = clock_wall();
-	log = rundir_file(&train->rundir, "logs/orchestrator.log");
-	old = rundir_file(&train->rundir, RUN_RESULT);
+	log = rundir_file(&train->rundir, RUNDIR_LOG);
+	old = rundir_file(&train->rundir, RUNDIR_RESULT);
 	unlink(old);
 	if (runs_enter(train->rundir.path, NULL, &err) < 0)
 		log_warn("`dstrain ps` will not show this run: %s", err.text);
@@ -59,7 +60,7 @@ void train_store_result(const struct train *train, const struct json *result)
 
 	json_print(result, 2, &text);
 	if (rundir_check(&train->rundir, &err) == 0 &&
-	    rundir_write(&train->rundir, RUN_RESULT, text.data, text.length, &err) < 0) {
+	    rundir_write(&train->rundir, RUNDIR_RESULT, text.data, text.length, &err) < 0) {
 		log_warn("%s", err.text);
 		runs_enter(train->rundir.path, result, &err); /* another disk may have room */
 	}

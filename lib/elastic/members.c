@@ -262,7 +262,7 @@ void members_record(const struct members *members, const struct rundir *rundir)
 	struct error err;
 
 	hosts_print(&all, &text);
-	if (rundir_write(rundir, MEMBERS_FILE, text.data, text.length, &err) < 0)
+	if (rundir_write(rundir, RUNDIR_POOL, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	free(all.entries);

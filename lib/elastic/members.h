@@ -7,8 +7,6 @@
 
 #include "lib/hosts/hosts.h"
 
-#define MEMBERS_FILE "pool.yaml" /* in the run directory: all hosts, including excluded ones */
-
 struct buf;
 struct error;
 struct json;

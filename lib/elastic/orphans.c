@@ -23,7 +23,7 @@ enum { RECORD_BYTES = 1 << 16, MARK = 16 };
 /* Reads the mark of the run's workers. */
 static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
-	char *path = path_join(run_dir, RUN_ORPHANS);
+	char *path = path_join(run_dir, RUNDIR_ORPHANS);
 	struct json *json = file_read_json(path, RECORD_BYTES);
 	const char *run = json ? json_get_text(json, "run") : NULL;
 	bool valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
@@ -53,7 +53,7 @@ static void orphans_record(const struct rundir *rundir, const char *ranks, doubl
 	json_add_text(json, "ranks", ranks);
 	json_add_real(json, "orphans_s", orphans_s);
 	json_print(json, 2, &text);
-	if (rundir_write(rundir, RUN_ORPHANS, text.data, text.length, &err) < 0)
+	if (rundir_write(rundir, RUNDIR_ORPHANS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
 	json_free(json);
@@ -74,7 +74,7 @@ bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphan
 
 void orphans_end(const struct rundir *rundir)
 {
-	char *path = rundir_file(rundir, RUN_ORPHANS);
+	char *path = rundir_file(rundir, RUNDIR_ORPHANS);
 
 	unlink(path);
 	free(path);

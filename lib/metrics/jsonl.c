@@ -116,7 +116,7 @@ static void *jsonl_open(const struct metrics_env *env, struct error *err)
 {
 	struct jsonl *jsonl = xcalloc(1, sizeof(*jsonl));
 
-	jsonl->path = path_join(env->dir, "metrics.jsonl");
+	jsonl->path = path_join(env->dir, METRICS_FILE);
 	if (jsonl_trim(jsonl->path, env->start_step, err) == 0) {
 		jsonl->file = fopen(jsonl->path, "ae");
 		if (jsonl->file)

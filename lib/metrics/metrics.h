@@ -12,6 +12,8 @@ struct metrics;
 struct opt_texts;
 struct settings;
 
+#define METRICS_FILE "metrics.jsonl" /* written by the first sink */
+
 /* Borrowed until metrics_open returns. */
 struct metrics_env {
 	const char *dir;	       /* run directory, where all sinks write */

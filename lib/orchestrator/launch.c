@@ -207,7 +207,7 @@ static int open_sessions(struct start *start, struct error *err)
 static char *log_of(const struct start *start, uint32_t first_rank)
 {
 	const struct rundir *rundir = start->launch->rundir;
-	char *name = xasprintf("logs/rank-%u.log", first_rank);
+	char *name = xasprintf(RUNDIR_RANK_LOG, first_rank);
 	char *log = rundir ? rundir_file(rundir, name) : NULL;
 
 	free(name);

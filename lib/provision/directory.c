@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/provision/ignore.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/process_run.h"
 
@@ -55,7 +56,7 @@ static bool is_foreign(const char *root, const char *name, size_t length)
 {
 	static const char *const signs[][3] = { { "pyvenv.cfg" },
 						{ "conda-meta/history" },
-						{ "recipe.yaml", "hosts.yaml", "lock" } };
+						{ RUNDIR_RECIPE, RUNDIR_HOSTS, RUNDIR_LOCK } };
 	bool foreign = false;
 
 	for (size_t i = 0; i < ARRAY_SIZE(signs) && !foreign; i++) {

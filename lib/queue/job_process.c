@@ -141,7 +141,7 @@ static char *last_line(const struct job_queue *queue, const struct queue_job *jo
 
 static struct json *result_of(const struct queue_job *job)
 {
-	char *path = job->run_dir ? path_join(job->run_dir, RUN_RESULT) : NULL;
+	char *path = job->run_dir ? path_join(job->run_dir, RUNDIR_RESULT) : NULL;
 	struct json *result = job_run_is_own(job) ? file_read_json(path, SIZE_MAX / 2) : NULL;
 
 	free(path);

@@ -38,8 +38,8 @@ static void add_flag(struct words *words, const char *flag, const char *value)
  * directory again. Any other file may be the user's, and stays. */
 static void clear_results(const char *dir)
 {
-	static const char *const names[] = { "metrics.jsonl", "ranks.jsonl", RUN_RESULT,
-					     "checkpoints", "logs" };
+	static const char *const names[] = { RUNDIR_METRICS, RUNDIR_RANK_TIMES, RUNDIR_RESULT,
+					     RUNDIR_CHECKPOINTS, RUNDIR_LOGS };
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		char *path = path_join(dir, names[i]);

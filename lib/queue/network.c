@@ -14,6 +14,7 @@
 #include "lib/plan/plan_scaling.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/step_times.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -21,8 +22,6 @@ enum {
 	RECENT = 65536, /* bytes at the end of metrics.jsonl */
 	HOSTS = 64	/* in a plan, unless the job has more: the planner takes long for them */
 };
-
-static const char links_name[] = "links.json";
 
 /* Sums over steps. */
 struct exchanged {
@@ -33,7 +32,7 @@ struct exchanged {
 
 static struct exchanged read_steps(const struct queue_job *job, uint64_t from)
 {
-	char *path = path_join(job->run_dir, "metrics.jsonl"), *line = NULL;
+	char *path = path_join(job->run_dir, RUNDIR_METRICS), *line = NULL;
 	FILE *in = fopen(path, "re");
 	struct exchanged sum = { 0 };
 	size_t size = 0;
@@ -143,8 +142,8 @@ static void read_links(struct network *out, const struct queue_job *job, const c
 static struct network find_network(const struct queue_job *job)
 {
 	const char *given = json_get_text(job->facts, "links");
-	char *paths[] = { xstrdup(given ? given : ""), path_join(job->run_dir, links_name),
-			  path_join(json_get_text(job->facts, "directory"), links_name) };
+	char *paths[] = { xstrdup(given ? given : ""), path_join(job->run_dir, RUNDIR_LINKS),
+			  path_join(json_get_text(job->facts, "directory"), RUNDIR_LINKS) };
 	struct network best = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {

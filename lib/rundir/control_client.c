@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/local.h"
@@ -33,7 +34,7 @@ int control_client_open(struct control_client *client, const char *dir, const st
 	int status = 0;
 
 	*client = (struct control_client){ .fd = -1 };
-	if (local_connect(&client->fd, dir, CONTROL_SERVER_SOCKET, err) < 0)
+	if (local_connect(&client->fd, dir, RUNDIR_SOCKET, err) < 0)
 		return -1;
 	json_print(question, 0, &line);
 	buf_add(&line, "\n", 1);

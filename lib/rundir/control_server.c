@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/local.h"
@@ -236,7 +237,7 @@ struct control_server *control_server_open(const char *dir, const char *log_path
 {
 	struct control_server *server = xcalloc(1, sizeof(*server));
 
-	if (local_listen(&server->listener, dir, CONTROL_SERVER_SOCKET, err) < 0) {
+	if (local_listen(&server->listener, dir, RUNDIR_SOCKET, err) < 0) {
 		free(server);
 		return NULL;
 	}
@@ -369,7 +370,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	say_farewell(server, result);
 	while (server->count)
 		drop(server, 0);
-	path = path_join(server->dir, CONTROL_SERVER_SOCKET);
+	path = path_join(server->dir, RUNDIR_SOCKET);
 	unlink(path);
 	close(server->listener);
 	file_close(&server->log);

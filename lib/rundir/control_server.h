@@ -19,7 +19,6 @@ struct pollfd;
 struct control_server;
 struct progress;
 
-#define CONTROL_SERVER_SOCKET "socket" /* in the run directory */
 enum { CONTROL_SERVER_CLIENTS = 32, CONTROL_SERVER_POLLS = CONTROL_SERVER_CLIENTS + 1 };
 
 /* The handlers of requests, which change with the phase of the run. */

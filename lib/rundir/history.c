@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 static void take_eval(struct history *history, const char *line, uint64_t best_step)
@@ -26,7 +27,7 @@ static void take_eval(struct history *history, const char *line, uint64_t best_s
 /* Parses only the last of the step rows: a million of them would take seconds. */
 struct history history_read(const char *dir, uint64_t best_step)
 {
-	char *path = path_join(dir, "metrics.jsonl"), *line = NULL;
+	char *path = path_join(dir, RUNDIR_METRICS), *line = NULL;
 	FILE *in = fopen(path, "re");
 	struct history history = { 0 };
 	struct buf step = { 0 };

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -236,7 +237,7 @@ static int parse_history(struct input_history *history, const struct json *json,
 int input_history_read(struct input_history *out, const char *run_dir, uint64_t step,
 		       struct error *err)
 {
-	char *path = path_join(run_dir, INPUTS_FILE);
+	char *path = path_join(run_dir, RUNDIR_INPUTS);
 	struct input_history history = { 0 };
 	struct json *json = NULL;
 	struct buf text = { 0 };
@@ -351,7 +352,7 @@ static struct json *inputs_json(const struct inputs *inputs)
 int input_history_write(const struct input_history *history, const char *run_dir, struct error *err)
 {
 	struct json *json = json_object_new(), *versions = json_array_new();
-	char *path = path_join(run_dir, INPUTS_FILE);
+	char *path = path_join(run_dir, RUNDIR_INPUTS);
 	struct buf text = { 0 };
 	int status = 0;
 

@@ -6,11 +6,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/rundir/layout.h"
 #include "lib/system/digest.h"
 
 struct error;
 
-#define INPUTS_FILE "inputs.json"
 /* Key of the files in the snapshot of a script. The key "" excludes them: editing the originals
  * does not change what a run reads. */
 #define INPUTS_SNAPSHOT "snapshot"

@@ -38,7 +38,7 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 	json_add_count(json, "world", count);
 	json_print(json, 0, &line);
 	buf_add(&line, "\n", 1);
-	status = rundir_write(programs->rundir, "metrics.jsonl", line.data, line.length, err);
+	status = rundir_write(programs->rundir, RUNDIR_METRICS, line.data, line.length, err);
 	buf_release(&line);
 	json_free(json);
 	programs->began = programs->shown = clock_now();

@@ -100,7 +100,7 @@ struct rank_times *rank_times_open(const struct rundir *rundir, const char *cons
 	struct rank_times *times = xcalloc(1, sizeof(*times));
 	struct error err;
 
-	times->path = rundir_file(rundir, "ranks.jsonl");
+	times->path = rundir_file(rundir, RUNDIR_RANK_TIMES);
 	times->world = world;
 	times->sums = xcalloc(world, sizeof(*times->sums));
 	times->step = times->written = start_step;

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
 bool result_in_sweep(const char *dir)
@@ -29,7 +30,7 @@ bool result_in_sweep(const char *dir)
 
 bool result_is_validation(const char *dir)
 {
-	char *path = path_join(dir, "metrics.jsonl"), *line = NULL;
+	char *path = path_join(dir, RUNDIR_METRICS), *line = NULL;
 	FILE *rows = fopen(path, "re");
 	bool found = result_in_sweep(dir);
 	size_t size = 0;

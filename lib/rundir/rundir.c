@@ -59,7 +59,7 @@ static bool rundir_is_empty(const char *path)
 
 bool rundir_has_checkpoint(const char *path)
 {
-	char *checkpoints = path_join(path, "checkpoints");
+	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
 	size_t count;
 	struct collect_found *found = collect_list(checkpoints, &count);
 	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
@@ -69,11 +69,49 @@ bool rundir_has_checkpoint(const char *path)
 	return finished;
 }
 
+char *rundir_newest_checkpoint(const char *path, struct manifest *manifest, struct error *err)
+{
+	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
+	char *newest = collect_newest(checkpoints, manifest, err);
+
+	free(checkpoints);
+	return newest;
+}
+
+char *rundir_best_checkpoint(const char *path, struct manifest *manifest, struct error *err)
+{
+	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
+	char *best = collect_best(checkpoints, manifest, err);
+
+	free(checkpoints);
+	return best;
+}
+
+int rundir_advise_restart(const char *path, struct error *err)
+{
+	struct error why = *err;
+
+	return error_set(err,
+			 "%s; to start over: dstrain run %s/" RUNDIR_RECIPE " --run-dir NEW_DIR",
+			 why.text, shell_path(path).text);
+}
+
+int rundir_check_resumable(const char *path, struct error *err)
+{
+	struct manifest manifest = { 0 };
+	char *newest = rundir_newest_checkpoint(path, &manifest, err);
+	bool resumable = newest || rundir_launches(path);
+
+	manifest_release(&manifest);
+	free(newest);
+	return resumable ? 0 : rundir_advise_restart(path, err);
+}
+
 /* True for a run that ended before its first step, and has no results. The lock distinguishes it
  * from a directory in which the user keeps a recipe. */
 static bool untrained(const char *path)
 {
-	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
+	char *recipe = path_join(path, RUNDIR_RECIPE), *metrics = path_join(path, RUNDIR_METRICS);
 	char *lock_file = path_join(path, RUNDIR_LOCK);
 	struct error ignored;
 	uint64_t bytes = 0;
@@ -129,7 +167,7 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 /* Leaves `recipe` empty if it cannot be read. */
 static void read_recipe(struct settings *recipe, const char *path)
 {
-	char *file = path_join(path, "recipe.yaml");
+	char *file = path_join(path, RUNDIR_RECIPE);
 	struct problems problems = { 0 };
 	struct error ignored;
 
@@ -166,7 +204,7 @@ bool rundir_launches(const char *path)
 /* Sets the reason why a new run cannot use the directory. Returns -1. */
 static int refuse(const char *path, struct error *err)
 {
-	char *recipe = path_join(path, "recipe.yaml"), *metrics = path_join(path, "metrics.jsonl");
+	char *recipe = path_join(path, RUNDIR_RECIPE), *metrics = path_join(path, RUNDIR_METRICS);
 
 	if (!file_exists(recipe) ||
 	    !(file_exists(metrics) || rundir_in_use(path) || rundir_has_checkpoint(path)))
@@ -237,8 +275,8 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 	if (status == 0)
 		status = record_creator(&rundir, err);
 	if (status == 0) {
-		char *logs = rundir_file(&rundir, "logs");
-		char *checkpoints = rundir_file(&rundir, "checkpoints");
+		char *logs = rundir_file(&rundir, RUNDIR_LOGS);
+		char *checkpoints = rundir_file(&rundir, RUNDIR_CHECKPOINTS);
 
 		status = owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
 					 dir_make(checkpoints, err) < 0
@@ -257,8 +295,8 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 int rundir_open(struct rundir *out, const char *path, struct error *err)
 {
 	struct rundir rundir = { .path = xstrdup(path) };
-	char *recipe = rundir_file(&rundir, "recipe.yaml");
-	char *logs = rundir_file(&rundir, "logs");
+	char *recipe = rundir_file(&rundir, RUNDIR_RECIPE);
+	char *logs = rundir_file(&rundir, RUNDIR_LOGS);
 	int status = 0;
 
 	if (!file_exists(recipe))
@@ -278,8 +316,10 @@ int rundir_open(struct rundir *out, const char *path, struct error *err)
 
 int rundir_reset(const struct rundir *rundir, struct error *err)
 {
-	static const char *const results[] = { "@(metrics|ranks).jsonl", "metrics.prom",
-					       "@(result|links|plan).json", "pool.yaml", NULL };
+	static const char *const results[] = { RUNDIR_METRICS, RUNDIR_RANK_TIMES,
+					       "metrics.prom", RUNDIR_RESULT,
+					       RUNDIR_LINKS,   RUNDIR_PLAN,
+					       RUNDIR_POOL,    NULL };
 	char *inside = rundir_file(rundir, ".");
 	int status = owned_remove(inside, NULL, results, err);
 
@@ -358,15 +398,15 @@ static int record(const struct rundir *rundir, const char *name, const struct bu
 int rundir_record(const struct rundir *rundir, const struct buf *recipe, const struct buf *hosts,
 		  struct error *err)
 {
-	return record(rundir, "recipe.yaml", recipe, err) < 0 ||
-			       record(rundir, "hosts.yaml", hosts, err) < 0
+	return record(rundir, RUNDIR_RECIPE, recipe, err) < 0 ||
+			       record(rundir, RUNDIR_HOSTS, hosts, err) < 0
 		       ? -1
 		       : 0;
 }
 
 int rundir_sync(const struct rundir *rundir, struct error *err)
 {
-	static const char *const names[] = { "recipe.yaml", "hosts.yaml", "." };
+	static const char *const names[] = { RUNDIR_RECIPE, RUNDIR_HOSTS, "." };
 	int status = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(names) && status == 0; i++) {

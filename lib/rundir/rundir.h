@@ -5,12 +5,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/rundir/layout.h"
+
 struct buf;
 struct error;
 struct lock;
+struct manifest;
 struct lock_holder;
-
-#define RUNDIR_LOCK "lock" /* its modification time is the creation time of the run */
 
 /* Environment variable with which the queue marks the directory of a new run as that of a job. */
 #define RUNDIR_CREATOR "DSTRAIN_QUEUE_KEY"
@@ -42,6 +43,14 @@ bool rundir_holder(const char *path, struct lock_holder *holder); /* also identi
 char *rundir_name(const char *path);
 /* True if the run has a complete checkpoint, valid or not. */
 bool rundir_has_checkpoint(const char *path);
+/* Return the directory of the newest, or the best, valid checkpoint, as collect_newest and
+ * collect_best do. Caller frees. */
+char *rundir_newest_checkpoint(const char *path, struct manifest *manifest, struct error *err);
+char *rundir_best_checkpoint(const char *path, struct manifest *manifest, struct error *err);
+/* Appends to `err` how to start the run over. Always returns -1. */
+int rundir_advise_restart(const char *path, struct error *err);
+/* Fails, with that advice, unless the run has a valid checkpoint or uses --launch. */
+int rundir_check_resumable(const char *path, struct error *err);
 /* True if the run uses --launch, and so can be restarted without a checkpoint. */
 bool rundir_launches(const char *path);
 /* Returns -1 if the directory was removed, renamed or taken over by another process. */

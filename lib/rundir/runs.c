@@ -187,7 +187,7 @@ static double file_time(const char *dir, const char *name)
 /* A killed orchestrator died within one interval after the last reexec of its lock. */
 static bool has_orphans(const char *dir)
 {
-	char *path = path_join(dir, RUN_ORPHANS);
+	char *path = path_join(dir, RUNDIR_ORPHANS);
 	struct json *record = read_object(path);
 	double wait_s = record ? json_get_real(record, "orphans_s", 0) : 0;
 
@@ -199,7 +199,7 @@ static bool has_orphans(const char *dir)
 
 void run_look(struct run *run)
 {
-	char *result = path_join(run->dir, RUN_RESULT);
+	char *result = path_join(run->dir, RUNDIR_RESULT);
 	struct lock_holder holder;
 
 	json_free(run->facts);
@@ -237,25 +237,15 @@ bool run_is_orphaned(const struct run *run)
 
 char *run_remedy(const struct run *run)
 {
-	char *checkpoints = path_join(run->dir, "checkpoints"), *remedy;
-	struct manifest manifest = { 0 };
 	struct error why;
-	char *newest = collect_newest(checkpoints, &manifest, &why);
 
 	if (run_is_orphaned(run))
-		remedy = xasprintf(
+		return xasprintf(
 			"its workers are still waiting; reconnect to them with: dstrain attach %s",
 			shell_path(run->dir).text);
-	else if (newest || rundir_launches(run->dir))
-		remedy = xasprintf("continue with: dstrain resume %s", shell_path(run->dir).text);
-	else
-		remedy =
-			xasprintf("%s; to start over: dstrain run %s/recipe.yaml --run-dir NEW_DIR",
-				  why.text, shell_path(run->dir).text);
-	manifest_release(&manifest);
-	free(newest);
-	free(checkpoints);
-	return remedy;
+	if (rundir_check_resumable(run->dir, &why) < 0)
+		return xstrdup(why.text);
+	return xasprintf("continue with: dstrain resume %s", shell_path(run->dir).text);
 }
 
 bool run_await_end(struct run *run, double seconds)
@@ -272,7 +262,7 @@ bool run_await_end(struct run *run, double seconds)
 static bool look_at(struct run *run, const char *dir)
 {
 	char *real = realpath(dir, NULL);
-	char *recipe = real ? path_join(real, "recipe.yaml") : NULL;
+	char *recipe = real ? path_join(real, RUNDIR_RECIPE) : NULL;
 	bool is_run = recipe && file_exists(recipe);
 
 	*run = (struct run){ 0 };
@@ -477,7 +467,7 @@ int run_find(struct run *out, const char *word, struct error *err)
 
 char *run_path(const char *word, struct error *err)
 {
-	char *recipe = path_join(word, "recipe.yaml"), *path = NULL;
+	char *recipe = path_join(word, RUNDIR_RECIPE), *path = NULL;
 	struct run run = { 0 };
 
 	if (file_exists(recipe))

@@ -26,9 +26,6 @@ struct run {
 	struct json *facts;
 };
 
-#define RUN_RESULT  "result.json"  /* in the run directory: the facts of an ended run */
-#define RUN_ORPHANS "orphans.json" /* there too, while workers may outlive the orchestrator */
-
 /* Registers a run; called by the orchestrator that holds the lock on `dir`. `result` is NULL unless
  * the result could not be written to `dir`. */
 int runs_enter(const char *dir, const struct json *result, struct error *err);

@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/local.h"
@@ -102,13 +103,13 @@ static void status_is_told_and_that_is_all(void **state)
 	struct stat about;
 
 	(void)state;
-	assert_int_equal(stat(CONTROL_SERVER_SOCKET, &about), 0);
+	assert_int_equal(stat(RUNDIR_SOCKET, &about), 0);
 	assert_int_equal(about.st_mode & 0777, 0600);
 	assert_int_equal(answer_is(server, &client, "status", NULL), 1);
 	assert_int_equal(answer_is(server, &client, "", NULL), -1);
 	control_client_close(&client);
 	control_server_close(server, NULL);
-	assert_false(file_exists(CONTROL_SERVER_SOCKET));
+	assert_false(file_exists(RUNDIR_SOCKET));
 }
 
 static void who_asks_to_stop_waits_for_the_result(void **state)
@@ -180,7 +181,7 @@ static void nonsense_is_refused(void **state)
 		struct iovec part = { (void *)(uintptr_t)texts[i], strlen(texts[i]) };
 		struct control_client client = { 0 };
 
-		assert_int_equal(local_connect(&client.fd, ".", CONTROL_SERVER_SOCKET, &err), 0);
+		assert_int_equal(local_connect(&client.fd, ".", RUNDIR_SOCKET, &err), 0);
 		assert_int_equal(sock_write(client.fd, &part, 1, &err), strlen(texts[i]));
 		assert_int_equal(answer_is(server, &client, "error", "invalid request"), 1);
 		assert_int_equal(answer_is(server, &client, "", NULL), -1);

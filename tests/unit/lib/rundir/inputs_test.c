@@ -6,6 +6,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/file_watch.h"
@@ -74,7 +75,7 @@ static void a_checkpoint_has_the_versions_before_its_step(void **state)
 		assert_string_equal(history.versions[0].files[0].path, "b");
 	}
 	input_history_release(&history);
-	write_text(INPUTS_FILE, "{");
+	write_text(RUNDIR_INPUTS, "{");
 	assert_int_equal(input_history_read(&history, ".", 1, &err), -1);
 }
 

@@ -51,11 +51,12 @@ static void a_run_lasts_as_long_as_its_lock(void **state)
 	assert_false(rundir_in_use("one"));
 	state_is("one", "killed");
 	assert_int_equal(rundir_open(&rundir, "one", &err), 0);
-	assert_int_equal(rundir_write(&rundir, RUN_RESULT, "{\"state\": \"done\"}", 17, &err), 0);
+	assert_int_equal(rundir_write(&rundir, RUNDIR_RESULT, "{\"state\": \"done\"}", 17, &err),
+			 0);
 	state_is("one", "starting"); /* what it ended with before does not count */
 	rundir_release(&rundir);
 	state_is("one", "done");
-	assert_int_equal(file_write("one/" RUN_RESULT, "{", 1, &err), 0);
+	assert_int_equal(file_write("one/" RUNDIR_RESULT, "{", 1, &err), 0);
 	state_is("one", "killed"); /* torn */
 }
 

@@ -1,0 +1,30 @@
+/* The files of a run directory, as documented in dstrain-rundir(5). No other file spells them. */
+#ifndef DSTRAIN_LIB_RUNDIR_LAYOUT_H
+#define DSTRAIN_LIB_RUNDIR_LAYOUT_H
+
+#include "lib/metrics/metrics.h"
+
+/* The definition of the run. */
+#define RUNDIR_RECIPE  "recipe.yaml"
+#define RUNDIR_HOSTS   "hosts.yaml"
+#define RUNDIR_INPUTS  "inputs.json"
+#define RUNDIR_LINKS   "links.json"
+#define RUNDIR_PLAN    "plan.json"
+#define RUNDIR_ELASTIC "elastic.json" /* options of an elastic run */
+#define RUNDIR_POOL    "pool.yaml"    /* all of its hosts, including excluded ones */
+
+/* Its results. */
+#define RUNDIR_CHECKPOINTS "checkpoints"
+#define RUNDIR_METRICS	   METRICS_FILE
+#define RUNDIR_RANK_TIMES  "ranks.jsonl"
+#define RUNDIR_RESULT	   "result.json"
+#define RUNDIR_LOGS	   "logs"
+#define RUNDIR_LOG	   RUNDIR_LOGS "/orchestrator.log"
+#define RUNDIR_RANK_LOG	   RUNDIR_LOGS "/rank-%u.log" /* a format for the rank number */
+
+/* Its processes. */
+#define RUNDIR_LOCK    "lock" /* the modification time is the creation time of the run */
+#define RUNDIR_SOCKET  "socket"
+#define RUNDIR_ORPHANS "orphans.json" /* exists while workers may outlive the orchestrator */
+
+#endif
