@@ -8,6 +8,7 @@
 
 #include "cmd/report/racks.h"
 #include "cmd/report/series.h"
+#include "cmd/cli/plan_label.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -96,6 +97,16 @@ struct json *network_read_plan(const char *dir)
 	return plan;
 }
 
+/* Adds the name of a plan as `dstrain plan` shows it. */
+static void add_label(struct json *to, const struct json *plan)
+{
+	const char *name = json_get_text(plan, "name");
+	char *label = plan_label(name ? name : "unknown");
+
+	json_add_text(to, "name", label);
+	free(label);
+}
+
 struct json *network_plan_json(const struct json *plan)
 {
 	struct json *json, *shown;
@@ -104,14 +115,14 @@ struct json *network_plan_json(const struct json *plan)
 	if (!json_get_text(plan, "name"))
 		return NULL;
 	json = json_object_new();
-	json_add_text(json, "name", json_get_text(plan, "name"));
+	add_label(json, plan);
 	json_add_text(json, "bottleneck", json_get_text(plan, "bottleneck"));
 	candidates = json_get(plan, "candidates");
 	shown = json_array_new();
 	for (size_t i = 0; i < json_size(candidates) && i < CANDIDATES_SHOWN; i++) {
 		struct json *candidate = json_object_new();
 
-		json_add_text(candidate, "name", json_get_text(json_at(candidates, i), "name"));
+		add_label(candidate, json_at(candidates, i));
 		json_add_real(candidate, "step_s",
 			      json_get_real(json_at(candidates, i), "step_s", NAN));
 		json_add(shown, NULL, candidate);

@@ -77,7 +77,7 @@ static void print_evals(const struct json *result)
 	if (!evals)
 		return;
 	table_head(&table, worst ? (const char *const[]){ "epoch", "step", "train loss", loss,
-							  quality, "seconds", "worst rank", NULL }
+							  quality, "seconds", "lowest rank accuracy", NULL }
 				 : (const char *const[]){ "epoch", "step", "train loss", loss,
 							  quality, "seconds", NULL });
 	for (size_t i = (count - 1) % every; i < count; i += every) {
