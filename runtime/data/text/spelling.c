@@ -8,7 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/letters.h"
+#include "runtime/data/text/unicode.h"
 
 /* Unicode's canonical compositions for European languages: each letter, then the letter with the
  * accent. */
@@ -95,8 +95,8 @@ static char *fold(const char *word)
 
 		if (code >= 0xff01 && code <= 0xff5e) /* full width */
 			code -= 0xfee0;
-		if (letters_has(code))
-			buf_add(&out, bytes, utf8_put(bytes, letters_small(code)));
+		if (unicode_class(code) == UNICODE_LETTER || unicode_class(code) == UNICODE_NUMBER)
+			buf_add(&out, bytes, utf8_put(bytes, unicode_casefold(code)));
 		at += taken;
 	}
 	return buf_take(&out);

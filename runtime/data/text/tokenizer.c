@@ -15,7 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/system/file.h"
-#include "runtime/data/text/letters.h"
+#include "runtime/data/text/unicode.h"
 
 enum { LARGEST_FILE = 1 << 28, MOST_WORDS = 1 << 24, BYTES = 256 };
 
@@ -247,6 +247,7 @@ static bool is_space(uint32_t code)
 
 static enum kind kind_at(const char *text, size_t left, size_t *step)
 {
+	enum unicode_class class;
 	uint32_t code;
 
 	*step = utf8_next((const unsigned char *)text, left, &code);
@@ -256,9 +257,8 @@ static enum kind kind_at(const char *text, size_t left, size_t *step)
 	}
 	if (is_space(code))
 		return SPACE;
-	if (!letters_has(code))
-		return OTHER;
-	return letters_is_number(code) ? NUMBER : LETTER;
+	class = unicode_class(code);
+	return class == UNICODE_LETTER ? LETTER : class == UNICODE_NUMBER ? NUMBER : OTHER;
 }
 
 /* Length of characters of the kind. *last: start of the last one. */

@@ -8,7 +8,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/letters.h"
+#include "runtime/data/text/unicode.h"
 
 enum { FIRST_ROOM = 1024 };
 
@@ -105,6 +105,7 @@ void vocabulary_release(struct vocabulary *v)
 static uint32_t next_letter(const char *at, bool begun, size_t *length)
 {
 	uint32_t code = (unsigned char)*at, small = code | 0x20;
+	enum unicode_class class;
 
 	*length = 1;
 	if (code < 0x80) /* fast path */
@@ -114,7 +115,9 @@ static uint32_t next_letter(const char *at, bool begun, size_t *length)
 		*length = 1;
 		return 0;
 	}
-	return letters_has(code) || (begun && letters_joins(code)) ? letters_small(code) : 0;
+	class = unicode_class(code);
+	return class == UNICODE_OTHER || (class == UNICODE_MARK && !begun) ? 0
+									   : unicode_casefold(code);
 }
 
 char *vocabulary_word(char **next, size_t *length)

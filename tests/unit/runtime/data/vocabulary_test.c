@@ -6,7 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/letters.h"
+#include "runtime/data/text/unicode.h"
 #include "runtime/data/text/vocabulary.h"
 
 typedef char *next_word(char **next, size_t *length);
@@ -48,6 +48,8 @@ static void words_are_letters_and_digits_of_any_script(void **state)
 		{ "5\u212a and \u023a",
 		  "5k|and|\u023a" }, /* shorter, and not longer, than before */
 		{ "\u2c65", "\u023a" },
+		{ "\u0130z \u1e9e\u00df \ufb01", "iz|\u00df\u00df|\ufb01" },
+		{ "a\U00031350b\u0cf3c", "a|b|c" }, /* a letter and a mark of Unicode 15 */
 	};
 
 	(void)state;
@@ -62,17 +64,31 @@ static void version_1_has_words_of_bytes(void **state)
 		     "\u00dcbel|\u201cgo\u201d");
 }
 
-static void cases_unite_and_never_take_more_room(void **state)
+static void case_folding_is_idempotent_and_never_grows_text(void **state)
 {
 	(void)state;
 	for (uint32_t code = 1; code <= UTF8_MOST; code++) {
 		unsigned char bytes[2][4];
-		uint32_t letter = letters_small(code);
+		uint32_t letter = unicode_casefold(code);
 
-		assert_int_equal(letters_small(letter), letter);
+		assert_int_equal(unicode_casefold(letter), letter);
 		assert_true(utf8_put(bytes[0], letter) <= utf8_put(bytes[1], code));
-		assert_true(letters_has(code) == letters_has(letter));
+		assert_true(unicode_class(code) == unicode_class(letter));
 	}
+}
+
+/* Stored vocabularies were built with these classes and this folding. The expected value is the
+ * FNV-1a digest of the Unicode 14 tables that dstrain 0.1.0 contained; if a new utf8proc changes
+ * it, extend `added` in unicode.c and keep the value. */
+static void every_code_point_is_classified_and_folded_as_in_stored_vocabularies(void **state)
+{
+	uint64_t digest = 14695981039346656037u;
+
+	(void)state;
+	for (uint32_t code = 0; code <= UTF8_MOST; code++)
+		digest = (digest ^ (unicode_casefold(code) << 2 | unicode_class(code))) *
+			 1099511628211u;
+	assert_int_equal(digest, 0xa689ce551e12184f);
 }
 
 int main(void)
@@ -80,7 +96,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(words_are_letters_and_digits_of_any_script),
 		cmocka_unit_test(version_1_has_words_of_bytes),
-		cmocka_unit_test(cases_unite_and_never_take_more_room),
+		cmocka_unit_test(case_folding_is_idempotent_and_never_grows_text),
+		cmocka_unit_test(
+			every_code_point_is_classified_and_folded_as_in_stored_vocabularies),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,20 @@
+/* Character classes and case folding of Unicode 14, independent of the locale and of the version of
+ * utf8proc: stored vocabularies depend on them, so the results must never change. */
+#ifndef DSTRAIN_RUNTIME_DATA_TEXT_UNICODE_H
+#define DSTRAIN_RUNTIME_DATA_TEXT_UNICODE_H
+
+#include <stdint.h>
+
+enum unicode_class {
+	UNICODE_OTHER,
+	UNICODE_LETTER,
+	UNICODE_NUMBER,
+	UNICODE_MARK, /* an accent, vowel sign or joiner, which continues a word */
+};
+
+enum unicode_class unicode_class(uint32_t code);
+/* Maps all cases of a letter to one code point, whose UTF-8 encoding is never longer than that of
+ * `code`, so that text can be folded in place. */
+uint32_t unicode_casefold(uint32_t code);
+
+#endif
