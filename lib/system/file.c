@@ -162,6 +162,8 @@ int file_size(uint64_t *out, const char *path, struct error *err)
 
 	if (stat(path, &about) < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	if (S_ISDIR(about.st_mode))
+		return error_set(err, "'%s' is a directory; name a file inside it", path);
 	if (!S_ISREG(about.st_mode))
 		return error_set(err, "'%s' is not a regular file", path);
 	*out = (uint64_t)about.st_size;
