@@ -62,7 +62,7 @@ static int find_only(char **data, struct error *err)
 		if (*data)
 			status = error_set(err,
 					   "this directory has several data files, such as '%s' "
-					   "and '%s'; name one: dstrain init FILE",
+					   "and '%s'; choose one with `dstrain init FILE`",
 					   *data, entry->d_name);
 		else
 			*data = xstrdup(entry->d_name);
@@ -130,7 +130,7 @@ static void draft_synthetic(struct init *init)
 	struct buf *out = &init->draft.data;
 
 	init->draft.format = "synthetic";
-	draft_add(out, "made-up samples; for yours: dstrain init FILE", "  format: synthetic");
+	draft_add(out, "random data; for real data: dstrain init FILE", "  format: synthetic");
 	draft_add(out, NULL, "  samples: 10000");
 	draft_add(out, NULL, "  classes: 4");
 }
@@ -149,7 +149,7 @@ static int draft_samples(struct init *init, struct error *err)
 		return 0;
 	if (!draft->alone)
 		return -1;
-	log_warn("the test samples are left out: %s", err->text);
+	log_warn("not using the test file: %s", err->text);
 	draft_release(draft);
 	*draft = (struct draft){ .path = init->data,
 				 .label = init->flags->label,
@@ -158,21 +158,27 @@ static int draft_samples(struct init *init, struct error *err)
 	return draft_data(draft, err) < 0 || read_samples(init, err) < 0 ? -1 : 0;
 }
 
-/* "150 samples of 4 numbers, in 3 classes" */
-static char *describe_samples(const struct dataset *train)
+/* Returns a line such as "classification, 3 classes, 120 training samples, 4 features". */
+static char *describe_samples(const struct draft *draft, const struct dataset *train)
 {
-	char *kind;
-	char *text;
+	size_t features = shape_count(&train->shape);
+	struct buf text = { 0 };
+	char shape[SHAPE_TEXT];
 
 	if (train->vocabulary)
-		return xasprintf("%zu sequences of %zu tokens, of %zu distinct ones", train->count,
-				 train->labels, train->vocabulary);
-	kind = train->classes ? xasprintf("in %zu classes", train->classes)
-			      : xstrdup("with a quantity to predict");
-	text = xasprintf("%zu training samples of %zu inputs, %s", train->count,
-			 shape_count(&train->shape), kind);
-	free(kind);
-	return text;
+		return xasprintf("%slanguage model, vocabulary %zu, %zu training sequences",
+				 strcmp(draft->format, "text") == 0 ? "character-level " : "",
+				 train->vocabulary, train->count);
+	if (train->classes)
+		buf_addf(&text, "classification, %zu classes", train->classes);
+	else
+		buf_addf(&text, "regression");
+	buf_addf(&text, ", %zu training sample%s", train->count, train->count == 1 ? "" : "s");
+	if (train->shape.rank > 1)
+		buf_addf(&text, " of shape %s", shape_show(shape, &train->shape));
+	else
+		buf_addf(&text, ", %zu feature%s", features, features == 1 ? "" : "s");
+	return buf_take(&text);
 }
 
 /* Checks the recipe as `dstrain run` will. */
@@ -196,14 +202,13 @@ static void print_result(const struct init *init, const char *samples)
 {
 	const struct draft *draft = &init->draft;
 
-	printf("%s: %s\n", init->recipe, samples);
+	printf("wrote %s: %s\n", init->recipe, samples);
 	if (draft->target)
-		printf("the label is column %s: %s; to predict another: --label COLUMN\n",
-		       draft->target, draft->reason);
+		printf("label column: %s (%s); change it with --label COLUMN\n", draft->target,
+		       draft->reason);
 	printf("next: dstrain run %s\n", shell_path(init->recipe).text);
 	if (draft->target)
-		printf("then: dstrain predict %s FILE, with new samples\n",
-		       shell_path(init->name).text);
+		printf("then: dstrain predict %s NEW_DATA.csv\n", shell_path(init->name).text);
 }
 
 static void init_print_json(const struct init *init)
@@ -229,11 +234,13 @@ static int write_recipe(struct init *init, struct error *err)
 		return -1;
 	draft_training(&init->draft, &init->train);
 	log_warn_lines(init->draft.notes.data);
-	samples = describe_samples(&init->train);
+	samples = describe_samples(&init->draft, &init->train);
 	init->text = draft_text(&init->draft, init->name, samples);
 	status = check_text(init, err);
 	if (status == 0 && flags->common.json && strcmp(init->recipe, "-") == 0)
-		status = error_set(err, "--json and --output - both need the standard output");
+		status = error_set(
+			err,
+			"cannot combine --json with --output -: both write to standard output");
 	else if (status == 0 && strcmp(init->recipe, "-") == 0)
 		fputs(init->text, stdout);
 	else if (status == 0)
@@ -263,7 +270,9 @@ static int init_main(const struct flags *common)
 				     .label = flags->label,
 				     .absolute = strchr(init.recipe, '/') != NULL };
 	if (status == 0 && !flags->force && file_exists(init.recipe))
-		status = error_set(&err, "'%s' exists; --force replaces it, --output names another",
+		status = error_set(&err,
+				   "'%s' already exists; use --force to overwrite it, or --output "
+				   "to choose another name",
 				   init.recipe);
 	if (status == 0)
 		status = write_recipe(&init, &err);
@@ -282,7 +291,8 @@ static int init_main(const struct flags *common)
 
 static const struct flag init_flag_table[] = {
 	{ { "label", OPT_TEXT, TO(label), "",
-	    "column to predict, by name or 1-based number (default: detected)" },
+	    "column to predict, by name or 1-based number; for .npy and IDX data, the label file "
+	    "(default: detected)" },
 	  "COLUMN" },
 	{ { "output", OPT_TEXT, TO(output), "",
 	    "output file, or - for standard output (default: named after the data file)" },

@@ -74,7 +74,8 @@ char *draft_text(const struct draft *draft, const char *name, const char *about)
 	struct buf out = { 0 };
 
 	add_comment(&out, about);
-	buf_addf(&out, "\nname: ");
+	buf_addf(&out, "\n# All settings: `man dstrain-recipe`. Models and optimizers: `dstrain "
+		       "list`.\nname: ");
 	setting_print_value(&out, name);
 	buf_addf(&out, "\ndata:\n%s%s", buf_text(&draft->data), buf_text(&draft->rest));
 	return buf_take(&out);

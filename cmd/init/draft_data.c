@@ -14,6 +14,7 @@
 #include "lib/system/gzip.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/npy_file.h"
+#include "runtime/data/table/label.h"
 #include "runtime/data/table/profile.h"
 #include "runtime/data/text/text_file.h"
 
@@ -62,7 +63,8 @@ static char *find_beside(const char *path, const struct swap *swaps, size_t coun
 	return NULL;
 }
 
-static char *find_test(const struct draft *draft)
+/* Returns the test file that belongs to the training file `path`, or NULL. Caller frees. */
+static char *find_test(const struct draft *draft, const char *path)
 {
 	static const struct swap swaps[] = {
 		{ "train", "test" }, { "train", "t10k" },
@@ -71,10 +73,10 @@ static char *find_test(const struct draft *draft)
 		{ "", ".test" },     { ".data", ".test" },
 		{ ".trn", ".tst" },  { "data_batch_1", "test_batch" }
 	};
-	char *found = draft->alone ? NULL : find_beside(draft->path, swaps, ARRAY_SIZE(swaps));
+	char *found = draft->alone ? NULL : find_beside(path, swaps, ARRAY_SIZE(swaps));
 
 	if (!found && !draft->alone) { /* as LIBSVM's collection names them */
-		found = xasprintf("%s.t", draft->path);
+		found = xasprintf("%s.t", path);
 		if (!file_exists(found)) {
 			free(found);
 			found = NULL;
@@ -96,16 +98,16 @@ static bool format_has(const char *format, const char *key)
 static void add_test_share(struct draft *draft, const char *share)
 {
 	if (format_has(draft->format, "test_share"))
-		draft_add(&draft->data, "part held out, to measure the accuracy on",
-			  "  test_share: %s", share);
+		draft_add(&draft->data, "fraction held out for evaluation", "  test_share: %s",
+			  share);
 }
 
 /* The test file, or else a part of the training samples. */
 static void add_test(struct draft *draft, const char *share)
 {
-	draft->test = find_test(draft);
+	draft->test = find_test(draft, draft->path);
 	if (draft->test)
-		draft_add_path(draft, "test", draft->test, "samples to measure the accuracy on");
+		draft_add_path(draft, "test", draft->test, "evaluation data");
 	else
 		add_test_share(draft, share);
 }
@@ -117,29 +119,41 @@ static void add_files(struct draft *draft, const char *share)
 	add_test(draft, share);
 }
 
-/* Samples and their labels in two files each. */
+/* Returns the file given with --label, or else the one named after the samples' file, or NULL.
+ * Caller frees. */
+static char *find_labels(const struct draft *draft, const struct swap *swaps, size_t count)
+{
+	return draft->label ? xstrdup(draft->label) : find_beside(draft->path, swaps, count);
+}
+
+/* Writes `train` and `test` for formats that keep samples and labels in separate files. */
 static int add_pairs(struct draft *draft, const struct swap *swaps, size_t count,
 		     const char *const key[2], struct error *err)
 {
-	char *labels = find_beside(draft->path, swaps, count), *test_labels = NULL;
-	size_t named = 0;
+	char *labels = find_labels(draft, swaps, count), *test_labels = NULL;
 
-	if (!labels) {
-		while (named + 1 < count && !find_last(draft->path, swaps[named].from))
-			named++;
+	if (!labels)
 		return error_set(err,
-				 "'%s' has samples without labels, and no file beside it has them; "
-				 "expected '%s' in the place of '%s' in its name",
-				 draft->path, swaps[named].to, swaps[named].from);
+				 "no label file found for '%s'; name it with --label FILE "
+				 "(data.train.%s in a recipe)",
+				 draft->path, key[1] + strspn(key[1], " "));
+	if (!file_exists(labels)) {
+		error_set(err,
+			  "label file '%s' does not exist; for %s data, --label takes a file, not "
+			  "a column",
+			  labels, draft->format);
+		free(labels);
+		return -1;
 	}
 	draft_add(&draft->data, NULL, "  train:");
 	draft_add_path(draft, key[0], draft->path, NULL);
 	draft_add_path(draft, key[1], labels, NULL);
-	draft->test = find_test(draft);
+	draft->test = find_test(draft, draft->path);
 	if (draft->test)
-		test_labels = find_beside(draft->test, swaps, count);
+		test_labels = draft->label ? find_test(draft, labels)
+					   : find_beside(draft->test, swaps, count);
 	if (test_labels) {
-		draft_add(&draft->data, "to measure the accuracy on", "  test:");
+		draft_add(&draft->data, "evaluation data", "  test:");
 		draft_add_path(draft, key[0], draft->test, NULL);
 		draft_add_path(draft, key[1], test_labels, NULL);
 	} else {
@@ -167,7 +181,7 @@ static int write_idx(struct draft *draft, struct error *err)
 
 	if (add_pairs(draft, swaps, ARRAY_SIZE(swaps), keys, err) < 0)
 		return -1;
-	draft_add(&draft->data, "pixels to mean 0 and variance 1", "  standardise: yes");
+	draft_add(&draft->data, "normalise pixels to mean 0, variance 1", "  standardise: yes");
 	return 0;
 }
 
@@ -176,8 +190,8 @@ static bool is_npy(const struct head *head)
 	return memcmp(head->bytes, "\x93NUMPY", 6) == 0;
 }
 
-/* True if a label is no whole number. */
-static bool is_quantity(const char *path)
+/* True if a label is not an integer, or float labels would give nearly one class per sample. */
+static bool is_continuous(const char *path)
 {
 	struct error ignored;
 	struct npy_file y;
@@ -185,8 +199,13 @@ static bool is_quantity(const char *path)
 
 	if (npy_file_open(&y, path, &ignored) < 0)
 		return false;
-	for (size_t i = 0; !found && i < y.count; i++)
-		found = npy_file_element(&y, i) != floor(npy_file_element(&y, i));
+	for (size_t i = 0; !found && i < y.count; i++) {
+		double label = npy_file_element(&y, i);
+
+		found = label != floor(label) ||
+			(y.kind == 'f' &&
+			 label_classes_many((size_t)fmin(fmax(label, 0), UINT32_MAX) + 1, y.count));
+	}
 	npy_file_release(&y);
 	return found;
 }
@@ -199,17 +218,20 @@ static int write_npy(struct draft *draft, struct error *err)
 					     { "images", "labels" },
 					     { "data", "labels" },
 					     { "data", "target" },
-					     { "features", "labels" } };
+					     { "features", "labels" },
+					     { "inputs", "labels" },
+					     { "inputs", "targets" } };
 	static const char *const keys[] = { "  x", "  y" };
-	char *labels = find_beside(draft->path, swaps, ARRAY_SIZE(swaps));
-	bool quantity = labels && is_quantity(labels);
+	char *labels = find_labels(draft, swaps, ARRAY_SIZE(swaps));
+	bool continuous = labels && is_continuous(labels);
 
 	free(labels);
 	if (add_pairs(draft, swaps, ARRAY_SIZE(swaps), keys, err) < 0)
 		return -1;
-	if (quantity)
-		draft_add(&draft->data, "a quantity", "  task: regress");
-	draft_add(&draft->data, "numbers to mean 0 and variance 1", "  standardise: yes");
+	if (continuous)
+		draft_add(&draft->data, "the labels look continuous; or 'classify'",
+			  "  task: regress");
+	draft_add(&draft->data, "normalise features to mean 0, variance 1", "  standardise: yes");
 	return 0;
 }
 
@@ -225,7 +247,7 @@ static int write_tokens(struct draft *draft, struct error *err)
 {
 	(void)err;
 	add_files(draft, "0.1");
-	draft_add(&draft->data, "tokens that the model sees at once", "  context: 64");
+	draft_add(&draft->data, "context length, in tokens", "  context: 64");
 	return 0;
 }
 
@@ -277,7 +299,7 @@ static int write_cifar(struct draft *draft, struct error *err)
 	draft_add(&draft->data, NULL, "  train: [%s]", buf_text(&files));
 	buf_release(&files);
 	add_test(draft, "0.1");
-	draft_add(&draft->data, "pixels to mean 0 and variance 1", "  standardise: yes");
+	draft_add(&draft->data, "normalise pixels to mean 0, variance 1", "  standardise: yes");
 	return 0;
 }
 
@@ -348,8 +370,8 @@ static int write_text(struct draft *draft, struct error *err)
 	if (status < 0)
 		return -1;
 	add_files(draft, "0.1");
-	draft_add(&draft->data, "characters that the model sees at once", "  context: 64");
-	draft_add(&draft->data, "characters between the starts of samples", "  stride: 16");
+	draft_add(&draft->data, "context length, in characters", "  context: 64");
+	draft_add(&draft->data, "characters between sequence starts", "  stride: 16");
 	return 0;
 }
 

@@ -4,9 +4,11 @@
 #include <string.h>
 
 #include "cmd/init/draft.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/dialect.h"
 #include "runtime/data/table/profile.h"
 #include "runtime/data/text/numeral.h"
@@ -51,7 +53,7 @@ static void add_group(struct draft *draft, const struct profile *profile)
 	if (group == profile->width)
 		return;
 	add_column(&name, profile, group);
-	draft_add(&draft->data, "equal values are held out together; no input", "  group: %s",
+	draft_add(&draft->data, "group split by this column; not a feature", "  group: %s",
 		  buf_text(&name));
 	buf_release(&name);
 }
@@ -65,10 +67,9 @@ static void note_dates(struct draft *draft, const struct profile *profile)
 	    10 * first->distinct < 9 * profile_sampled(profile))
 		return;
 	buf_addf(&draft->notes,
-		 "'%s': column 1 has dates, and the samples held out are of any date; to measure "
-		 "how well the future is predicted, put the last samples into a file of their own, "
-		 "data.test\n",
-		 draft->path);
+		 "'%s': %s contains dates, but the test split is random; to evaluate forecasting, "
+		 "move the latest rows to a separate file and set data.test\n",
+		 draft->path, column_show(first->name, 0).text);
 }
 
 /* Reasons of the omitted columns, each once. */
@@ -82,7 +83,8 @@ static char *collect_reasons(const struct profile *profile)
 
 		if (column->kind == CELL_OMITTED && i != profile->label && !column->nameless &&
 		    i != group && !strstr(buf_text(&reasons), column->reason))
-			buf_addf(&reasons, "%s%s", reasons.length ? "; " : "", column->reason);
+			buf_addf(&reasons, "%s%s",
+				 reasons.length ? ", " : "ignored: ", column->reason);
 	}
 	return buf_take(&reasons);
 }
@@ -121,11 +123,11 @@ static void add_missing(struct draft *draft, const struct profile *profile)
 		if (profile->columns[i].kind == CELL_NUMBER && i != profile->label)
 			missing += profile->columns[i].missing;
 	if (label->missing) {
-		comment = xasprintf("%zu samples have no label", label->missing);
+		comment = xasprintf("drop incomplete rows (%zu without a label)", label->missing);
 		draft_add(&draft->data, comment, "  missing: drop");
 		free(comment);
 	} else if (missing) {
-		comment = xasprintf("%zu numbers are missing; or drop these samples", missing);
+		comment = xasprintf("impute missing values (%zu); or 'drop' rows", missing);
 		draft_add(&draft->data, comment, "  missing: mean");
 		free(comment);
 	}
@@ -141,9 +143,10 @@ static void note_odd(struct draft *draft, const struct profile *profile)
 		    column->numbers <= column->words || !column->words)
 			continue;
 		buf_addf(&draft->notes,
-			 "'%s': column %zu is left out, as '%s' on line %zu is not a number; to "
-			 "train on it, correct that and run init again\n",
-			 draft->path, i + 1, column->odd, column->odd_line);
+			 "'%s': ignoring %s because '%s' on line %zu is not a number; to use the "
+			 "column, fix that value and run `dstrain init` again\n",
+			 draft->path, column_show(column->name, i).text, column->odd,
+			 column->odd_line);
 	}
 }
 
@@ -155,7 +158,22 @@ static void add_dialect(struct draft *draft, const struct profile *profile)
 	if (found && *found && *found != ',')
 		draft_add(&draft->data, NULL, "  delimiter: %s", dialect_name(*found));
 	if (profile->decimals[DECIMAL_COMMA] && !profile->decimals[DECIMAL_POINT])
-		draft_add(&draft->data, "as in 1.234,5", "  decimal: comma");
+		draft_add(&draft->data, "numbers are written like 1.234,5", "  decimal: comma");
+}
+
+/* Fails with the reasons if every column except the label would be omitted. */
+static int check_features(const struct profile *profile, struct error *err)
+{
+	char *reasons;
+
+	for (size_t i = 0; i < profile->width; i++)
+		if (i != profile->label && profile->columns[i].kind != CELL_OMITTED)
+			return 0;
+	reasons = collect_reasons(profile);
+	error_set(err, "'%s' has no usable feature columns%s%s", profile->path,
+		  reasons[0] ? "; " : "", reasons);
+	free(reasons);
+	return -1;
 }
 
 int draft_table(struct draft *draft, struct error *err)
@@ -167,26 +185,31 @@ int draft_table(struct draft *draft, struct error *err)
 
 	if (status == 0)
 		status = profile_choose_label(&profile, draft->label, err);
+	if (status == 0)
+		status = check_features(&profile, err);
 	if (status < 0) {
 		profile_release(&profile);
 		return -1;
 	}
 	add_dialect(draft, &profile);
+	if (!profile.columns[0].name)
+		draft_add(&draft->data, NULL,
+			  "  # no header found, so columns are numbered from 1");
 	add_column(&label, &profile, profile.label);
-	reason = xasprintf("the column to predict (%s)", profile.columns[profile.label].reason);
+	reason = xasprintf("column to predict (%s)", profile.columns[profile.label].reason);
 	draft_add(&draft->data, reason, "  label: %s", buf_text(&label));
 	free(reason);
 	draft->target = buf_take(&label);
 	draft->reason = profile.columns[profile.label].reason;
 	if (!profile_classifies(&profile))
-		draft_add(&draft->data, "a quantity; classify: each value is a class",
+		draft_add(&draft->data, "or 'classify' to treat values as classes",
 			  "  task: regress");
 	else if (profile.columns[profile.label].words == 0)
-		draft_add(&draft->data, "each value is a class; regress: a quantity",
+		draft_add(&draft->data, "or 'regress' to predict a continuous value",
 			  "  task: classify");
 	add_group(draft, &profile);
-	add_columns(draft, &profile, CELL_CATEGORY, "categorical", "columns of words");
-	add_columns(draft, &profile, CELL_TEXT, "text", "columns of sentences");
+	add_columns(draft, &profile, CELL_CATEGORY, "categorical", "one-hot encoded");
+	add_columns(draft, &profile, CELL_TEXT, "text", "free text, encoded as a bag of words");
 	reason = collect_reasons(&profile);
 	add_columns(draft, &profile, CELL_OMITTED, "omit", reason);
 	free(reason);

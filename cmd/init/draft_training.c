@@ -22,11 +22,11 @@ static void train_language(struct draft *draft, const struct dataset *train)
 	struct buf *out = &draft->rest;
 	size_t steps = train->count / 16 > 2000 ? 2000 : 1000;
 
-	draft_add(out, "layers, width and heads make it larger",
+	draft_add(out, "a small transformer",
 		  "model: {preset: gpt, layers: 2, width: 64, heads: 4}");
 	draft_add(out, NULL, "train:");
-	draft_add(out, "or epochs; more gives better text", "  steps: %zu", steps);
-	draft_add(out, "sequences of a step, over all ranks", "  batch: %zu",
+	draft_add(out, "more steps give better text", "  steps: %zu", steps);
+	draft_add(out, "global batch size, split across ranks", "  batch: %zu",
 		  choose_batch(train, 0, 16));
 	draft_add(out, NULL, "  clip: 1");
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 2e-3, weight_decay: 0.1}");
@@ -37,10 +37,11 @@ static void train_images(struct draft *draft, const struct dataset *train)
 {
 	struct buf *out = &draft->rest;
 
-	draft_add(out, "a small convolutional network; or resnet20", "model: lenet5");
+	draft_add(out, "a small CNN; resnet20 is larger and slower", "model: lenet5");
 	draft_add(out, NULL, "train:");
-	draft_add(out, "passes over the samples", "  epochs: %d", train->count < 20000 ? 20 : 5);
-	draft_add(out, "images of a step, over all ranks", "  batch: %zu",
+	draft_add(out, "passes over the training data", "  epochs: %d",
+		  train->count < 20000 ? 20 : 5);
+	draft_add(out, "global batch size, split across ranks", "  batch: %zu",
 		  choose_batch(train, 0.01, 128));
 	draft_add(out, NULL, "  optimizer: {name: sgd, lr: 0.05, momentum: 0.9}");
 	draft_add(out, NULL, "  schedule: {name: cosine}");
@@ -62,15 +63,15 @@ static void train_table(struct draft *draft, const struct dataset *train)
 	size_t batch = choose_batch(train, 0.02, 256);
 	double epochs = choose_epochs((double)train->count, (double)batch);
 
-	draft_add(out, "hidden: [] is a linear model", "model: {preset: mlp, hidden: [%d]%s}",
+	draft_add(out, "hidden: [] is linear", "model: {preset: mlp, hidden: [%d]%s}",
 		  train->count < 2000 ? 32 : 64, train->count < 10000 ? ", dropout: 0.2" : "");
 	draft_add(out, NULL, "train:");
-	draft_add(out, "passes over the samples", "  epochs: %.0f", epochs);
+	draft_add(out, "passes over the training data", "  epochs: %.0f", epochs);
 	draft_add(out, "epochs between evaluations", "  eval_every: %.0f", ceil(epochs / 10));
-	draft_add(out, "samples of a step, over all ranks", "  batch: %zu", batch);
+	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 0.005, weight_decay: 0.1}");
 	draft_add(out, NULL, "  schedule: {name: cosine}");
-	draft_add(out, "the evaluation whose model is kept", "checkpoint: {best: %s}",
+	draft_add(out, "keep the model with the best validation score", "checkpoint: {best: %s}",
 		  train->classes ? "accuracy" : "r2");
 }
 

@@ -29,7 +29,7 @@ static const char *const label_names[] = { "fine", "coarse", NULL };
 /* clang-format off */
 #define CIFAR_OPTIONS \
 	{ "train", OPT_PATHS, offsetof(struct cifar_params, paths[DATA_TRAIN]), NULL, \
-	  "training images, may be gzipped" }, \
+	  "training images, optionally gzipped" }, \
 	{ "test", OPT_PATHS, offsetof(struct cifar_params, paths[DATA_TEST]), "", \
 	  "images held out for evaluation" }, \
 	HOLDOUT_OPTION(cifar_params, test_share), \
@@ -41,7 +41,7 @@ static const struct opt cifar10_options[] = { CIFAR_OPTIONS, { 0 } };
 static const struct opt cifar100_options[] = {
 	CIFAR_OPTIONS,
 	{ "label", OPT_CHOICE, offsetof(struct cifar_params, label), "fine",
-	  "fine labels, of 100 classes, or coarse ones, of 20", .choices = label_names },
+	  "label set: fine (100 classes) or coarse (20 classes)", .choices = label_names },
 	{ 0 }
 };
 
@@ -78,7 +78,7 @@ static int open_file(struct mapped *file, const char *path, const struct layout 
 		error_set(err, "'%s' is empty", path);
 	else
 		error_set(err,
-			  "'%s' is cut short or not in CIFAR's binary format: %zu bytes are left "
+			  "'%s' is truncated or not in CIFAR's binary format: %zu bytes are left "
 			  "after %zu records of %zu bytes",
 			  path, file->length % record, file->length / record, record);
 	mapped_release(file);
@@ -104,9 +104,9 @@ static int cifar_add_file(const char *path, const struct layout *layout, struct 
 	dataset_add_file(out, &file, file.bytes + layout->labels, out->count);
 	out->count += count;
 	if (out->count > UINT32_MAX)
-		return error_set(err,
-				 "'%s' exceeds the maximum of %u images of all files; leave it out",
-				 path, UINT32_MAX);
+		return error_set(
+			err, "'%s' brings the total above the limit of %u images; use fewer files",
+			path, UINT32_MAX);
 	return 0;
 }
 
@@ -262,7 +262,7 @@ static const struct rows_source rows_10 = ROWS_OF_FILES(load_new_10),
 
 const struct data_format format_cifar10 = {
 	.entry = { .name = "cifar10",
-		   .summary = "images of 10 classes, in CIFAR-10's binary format",
+		   .summary = "images in CIFAR-10's binary format (10 classes)",
 		   .options = cifar10_options,
 		   .params_size = sizeof(struct cifar_params) },
 	.load = load_cifar10,
@@ -273,7 +273,7 @@ const struct data_format format_cifar10 = {
 
 const struct data_format format_cifar100 = {
 	.entry = { .name = "cifar100",
-		   .summary = "images of 100 classes, in CIFAR-100's binary format",
+		   .summary = "images in CIFAR-100's binary format (100 classes)",
 		   .options = cifar100_options,
 		   .params_size = sizeof(struct cifar_params) },
 	.load = load_cifar100,

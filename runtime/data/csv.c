@@ -14,6 +14,7 @@
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/rows.h"
 #include "runtime/data/table/cells.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/csv_rows.h"
 #include "runtime/data/table/dialect.h"
@@ -47,47 +48,48 @@ struct csv_params {
 #define ROW(field) offsetof(struct csv_params, field)
 
 static const struct opt csv_options[] = {
-	{ "train", OPT_PATHS, ROW(paths[DATA_TRAIN]), NULL, "training samples, may be gzipped" },
+	{ "train", OPT_PATHS, ROW(paths[DATA_TRAIN]), NULL,
+	  "training samples, optionally gzipped" },
 	{ "test", OPT_PATHS, ROW(paths[DATA_TEST]), "", "samples held out for evaluation" },
 	HOLDOUT_OPTION(csv_params, test_share),
 	{ "label", OPT_TEXT, ROW(frame.label), "",
-	  "column of the label: its name or number from 1; empty: the last" },
+	  "label column, by name or 1-based number; empty: the last column" },
 	{ "group", OPT_TEXT, ROW(frame.group), "",
-	  "column whose equal values, such as a patient's, are held out together; no feature" },
+	  "column for a group split, such as a patient ID: rows with the same value are held out "
+	  "together; not a feature" },
 	{ "header", OPT_CHOICE, ROW(frame.header), "auto",
-	  "first line names the columns; auto: detected", .choices = headers },
+	  "whether the first line is a header; auto: detect it", .choices = headers },
 	{ "delimiter", OPT_CHOICE, ROW(frame.delimiter), "auto",
-	  "column separator; auto: detected from the first lines", .choices = dialect_names,
+	  "column separator; auto: detect it from the first lines", .choices = dialect_names,
 	  .was = "comma" },
 	{ "quote", OPT_BOOL, ROW(frame.quote), "yes",
-	  "quotes enclose fields; no: they are ordinary characters" },
+	  "allow quoted fields; no: treat quotes as ordinary characters" },
 	{ "decimal", OPT_CHOICE, ROW(frame.decimal), "auto",
-	  "decimal separator; auto: detected from the first numbers", .choices = decimals },
+	  "decimal separator; auto: detect it from the first numbers", .choices = decimals },
 	{ "missing", OPT_CHOICE, ROW(frame.missing), "error",
-	  "missing numbers: reject the file, impute the mean of the training samples, or drop the "
-	  "sample",
+	  "how to handle missing numbers: fail, impute the training mean, or drop the row",
 	  .choices = missing },
 	{ "task", OPT_CHOICE, ROW(task), "classify", "classification or regression",
 	  .choices = tasks },
 	{ "classes", OPT_COUNT, ROW(classes), "0",
-	  "number of classes, with labels from 0; 0: the distinct labels of the training samples, "
-	  "in order",
+	  "number of classes, for labels numbered from 0; 0: use the distinct training labels, "
+	  "sorted",
 	  .min = 0, .max = 1 << 20 },
 	{ "standardise", OPT_BOOL, ROW(standardise), "yes",
-	  "normalise numbers, and regression targets, to mean 0 and variance 1 over the training "
-	  "samples",
+	  "normalise numeric features and regression targets to mean 0 and variance 1 on the "
+	  "training set",
 	  .was = "no" },
 	{ "categorical", OPT_TEXTS, ROW(frame.categorical), "",
-	  "categorical columns, one-hot encoded: a feature for each distinct word of the training "
-	  "samples" },
-	{ "text", OPT_TEXTS, ROW(frame.text), "",
-	  "text columns, as bags of words: a feature for each word of the training samples" },
+	  "categorical columns, one-hot encoded with the categories of the training set" },
+	{ "text", OPT_TEXTS, ROW(frame.text), "", "free-text columns, encoded as a bag of words" },
 	{ "omit", OPT_TEXTS, ROW(frame.omit), "", "columns to ignore" },
 	{ "vocabulary", OPT_COUNT, ROW(vocabulary), "100000",
-	  "maximum vocabulary size of texts: the most frequent words", .min = 1, .max = 1 << 24 },
+	  "maximum vocabulary size for text columns; keeps the most frequent words", .min = 1,
+	  .max = 1 << 24 },
 	{ "version", OPT_COUNT, ROW(frame.version), "3",
-	  "version of the rules for names, classes and numbers; a run keeps its own", .min = 1,
-	  .max = 3, .was = "1" },
+	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
+	  "version",
+	  .min = 1, .max = 3, .was = "1" },
 	{ 0 }
 };
 
@@ -119,13 +121,9 @@ static void tables_release(struct tables *tables)
 static int blame_label(const struct frame *frame, size_t i, struct error *err)
 {
 	size_t column = frame_label(frame);
-	const char *name = frame->columns[column].name;
 
-	if (name && name[0])
-		return error_prefix(err, "%s:%zu: column %zu ('%s')", frame_path(frame, i),
-				    frame->lines[i], column + 1, name);
-	return error_prefix(err, "%s:%zu: column %zu", frame_path(frame, i), frame->lines[i],
-			    column + 1);
+	return error_prefix(err, "%s:%zu: %s", frame_path(frame, i), frame->lines[i],
+			    column_show(frame->columns[column].name, column).text);
 }
 
 static int read_value(const struct tables *tables, const struct frame *frame, size_t i,
@@ -135,12 +133,13 @@ static int read_value(const struct tables *tables, const struct frame *frame, si
 	const char *label = frame->labels[i];
 
 	if (label_missing(label))
-		error_set(err, "the regression target is missing; see data.missing");
+		error_set(err, "the regression target is missing; set data.missing: drop to skip "
+			       "such rows");
 	else if (numeral_read(value, label, frame->decimal, err) == 0 &&
 		 numeral_match_percent(label, percent, err) == 0) {
 		if (fabs(*value) <= FLT_MAX)
 			return 0;
-		error_set(err, "'%s' is too large", label);
+		error_set(err, "'%s' is too large for float32", label);
 	}
 	return blame_label(frame, i, err);
 }
@@ -297,7 +296,9 @@ static int learn_words(struct tables *tables, struct error *err)
 		tables->code = cells_learn(&cells, tables->params->vocabulary);
 	free(cells.kinds);
 	if (cells.words && tables->code.columns == 0)
-		return error_set(err, "no column of '%s' has any word", tables->train.path);
+		return error_set(err,
+				 "'%s' has no features: its categorical and text columns are empty",
+				 tables->train.path);
 	if (cells.words)
 		csv_note_categories(&tables->train, &tables->code, &tables->notes);
 	return 0;
@@ -342,7 +343,7 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 			return -1;
 	}
 	if (out->count > UINT32_MAX)
-		return error_set(err, "'%s' and the other files have more than %u records",
+		return error_set(err, "'%s' and the other files have more than %u rows in total",
 				 out->path, UINT32_MAX);
 	return 0;
 }
@@ -490,7 +491,7 @@ static const struct rows_source csv_rows = {
 
 const struct data_format format_csv = {
 	.entry = { .name = "csv",
-		   .summary = "rows of numbers, categories or text with a label column",
+		   .summary = "table of numeric, categorical or text columns with a label column",
 		   .options = csv_options,
 		   .params_size = sizeof(struct csv_params) },
 	.load = csv_load,

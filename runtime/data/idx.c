@@ -26,16 +26,16 @@ struct idx_params {
 
 static const struct opt idx_options[] = {
 	{ "train.images", OPT_PATH, offsetof(struct idx_params, images[DATA_TRAIN]), NULL,
-	  "training images, may be gzipped" },
+	  "training images, optionally gzipped" },
 	{ "train.labels", OPT_PATH, offsetof(struct idx_params, labels[DATA_TRAIN]), NULL,
 	  "training labels" },
 	{ "test.images", OPT_PATH, offsetof(struct idx_params, images[DATA_TEST]), "",
 	  "images held out for evaluation" },
 	{ "test.labels", OPT_PATH, offsetof(struct idx_params, labels[DATA_TEST]), "",
-	  "their labels" },
+	  "labels of the test images" },
 	HOLDOUT_OPTION(idx_params, test_share),
 	{ "classes", OPT_COUNT, offsetof(struct idx_params, classes), "0",
-	  "number of classes; 0: from the training labels", .min = 0, .max = 256 },
+	  "number of classes; 0: infer it from the training labels", .min = 0, .max = 256 },
 	CHANNEL_OPTIONS(idx_params, channels),
 	{ 0 }
 };
@@ -62,26 +62,28 @@ static int idx_read_header(struct idx *idx, const char *path, size_t rank, struc
 		return error_set(err, "'%s' is not an IDX file", path);
 	if (header[2] != TYPE_BYTE)
 		return error_set(
-			err, "'%s' has elements of type 0x%02x; only bytes (0x08) are supported",
+			err,
+			"'%s' has element type 0x%02x; only unsigned bytes (0x08) are supported",
 			path, (unsigned)header[2]);
 	idx->rank = header[3];
 	if (rank && idx->rank != rank)
-		return error_set(err, "'%s' has %zu dimensions, not %zu", path, idx->rank, rank);
+		return error_set(err, "'%s' has %zu dimensions, expected %zu", path, idx->rank,
+				 rank);
 	if (length < 4 + 4 * idx->rank)
-		return error_set(err, "'%s' is cut short within its header", path);
+		return error_set(err, "'%s' is truncated: its header is incomplete", path);
 	for (size_t i = 0; i < idx->rank; i++) {
 		idx->dim[i] = big_endian(header + 4 + 4 * i);
 		if (idx->dim[i] == 0)
 			return error_set(err, "'%s' is empty: dimension %zu is 0", path, i);
 		if (idx->dim[i] > SIZE_MAX / 2 / bytes)
-			return error_set(err, "'%s' declares more elements than a file can hold",
+			return error_set(err, "'%s' has an invalid header: the array is too large",
 					 path);
 		bytes *= idx->dim[i];
 	}
 	idx->elements = header + 4 + 4 * idx->rank;
 	there = length - 4 - 4 * idx->rank;
 	if (there < bytes)
-		return error_set(err, "'%s' is cut short: it has %zu of %zu elements", path, there,
+		return error_set(err, "'%s' is truncated: it has %zu of %zu elements", path, there,
 				 bytes);
 	if (there > bytes)
 		return error_set(err, "'%s' has extra bytes after its %zu elements", path, bytes);
@@ -198,7 +200,7 @@ static int fit_images(const struct idx_params *params, enum data_part part, uint
 		return -1;
 	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 	if (memcmp(&train.shape, &out->shape, sizeof(train.shape)) != 0)
-		status = error_set(err, "'%s' has images of another size than '%s'",
+		status = error_set(err, "'%s' and '%s' have different image sizes",
 				   params->images[DATA_TEST], params->images[DATA_TRAIN]);
 	else
 		channels_set(&params->channels, &train, out);
@@ -233,9 +235,10 @@ static int idx_load(const void *params_of_format, enum data_part part, uint64_t 
 	if (!images && !labels)
 		return 0;
 	if (!images || !labels)
-		return error_set(err,
-				 "'test.images' and 'test.labels' belong together; '%s' is missing",
-				 images ? "test.labels" : "test.images");
+		return error_set(
+			err,
+			"'test.images' and 'test.labels' must be set together; '%s' is missing",
+			images ? "test.labels" : "test.images");
 	status = load_images(images, out, err) < 0 ? -1 : load_labels(params, from, out, err);
 	if (status == 0 && from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
@@ -258,7 +261,7 @@ static const struct rows_source idx_rows = ROWS_OF_FILES(load_new);
 
 const struct data_format format_idx = {
 	.entry = { .name = "idx",
-		   .summary = "images and labels in MNIST's IDX format, gzipped or not",
+		   .summary = "images and labels in MNIST's IDX format, optionally gzipped",
 		   .options = idx_options,
 		   .params_size = sizeof(struct idx_params) },
 	.load = idx_load,

@@ -36,19 +36,19 @@ struct libsvm_params {
 
 static const struct opt libsvm_options[] = {
 	{ "train", OPT_PATHS, offsetof(struct libsvm_params, paths[DATA_TRAIN]), NULL,
-	  "training samples, may be gzipped" },
+	  "training samples, optionally gzipped" },
 	{ "test", OPT_PATHS, offsetof(struct libsvm_params, paths[DATA_TEST]), "",
 	  "samples held out for evaluation" },
 	HOLDOUT_OPTION(libsvm_params, test_share),
 	{ "features", OPT_COUNT, offsetof(struct libsvm_params, features), "0",
-	  "number of features; 0: from the training samples", .min = 0, .max = MOST_FEATURES },
+	  "number of features; 0: infer it from the training set", .min = 0, .max = MOST_FEATURES },
 	{ "first_index", OPT_COUNT, offsetof(struct libsvm_params, first), "1",
 	  "index of the first feature", .min = 0, .max = 1 },
 	{ "task", OPT_CHOICE, offsetof(struct libsvm_params, task), "classify",
 	  "classification or regression", .choices = tasks },
 	{ "classes", OPT_COUNT, offsetof(struct libsvm_params, classes), "0",
-	  "number of classes, with labels from 0; 0: the distinct labels of the training samples, "
-	  "in order",
+	  "number of classes, for labels numbered from 0; 0: use the distinct training labels, "
+	  "sorted",
 	  .min = 0, .max = 1 << 20 },
 	{ 0 }
 };
@@ -138,7 +138,7 @@ static char *read_value(char *at, float *out, struct error *err)
 		*end = '\0';
 		status = units_real(&value, at, err);
 		if (status == 0 && fabs(value) > FLT_MAX)
-			status = error_set(err, "'%s' is too large", at);
+			status = error_set(err, "'%s' is too large for float32", at);
 		*end = kept;
 		if (status < 0)
 			return NULL;
@@ -171,17 +171,19 @@ static char *libsvm_read_pair(struct libsvm *file, size_t first, char *at, uint6
 	while (is_digit(*at) && index <= MOST_FEATURES)
 		index = index * 10 + (uint64_t)(*at++ - '0');
 	if (at == word || (*at != ':' && !is_digit(*at))) {
-		error_set(err, "'%.*s' is not INDEX:VALUE", (int)(word_end(word) - word), word);
+		error_set(err, "expected INDEX:VALUE, found '%.*s'", (int)(word_end(word) - word),
+			  word);
 		return NULL;
 	}
 	if (index < first || index - first >= MOST_FEATURES) {
-		error_set(err, "index %.*s is out of range %zu..%zu%s", (int)strcspn(word, ":"),
-			  word, first, MOST_FEATURES - 1 + first,
+		error_set(err, "feature index %.*s is out of range %zu..%zu%s",
+			  (int)strcspn(word, ":"), word, first, MOST_FEATURES - 1 + first,
 			  index < first ? "; see data.first_index" : "");
 		return NULL;
 	}
 	if (index < *next) {
-		error_set(err, "index %llu is not larger than the one before",
+		error_set(err,
+			  "feature index %llu is out of order; indices must increase along a line",
 			  (unsigned long long)index);
 		return NULL;
 	}
@@ -210,7 +212,7 @@ static int read_row(struct libsvm *file, size_t first, char **at, struct origin 
 
 	if (memchr(*at, ':', (size_t)(label_end - *at))) {
 		if (!file->bare)
-			return error_set(err, "no label before '%.*s'", (int)(label_end - *at),
+			return error_set(err, "missing label before '%.*s'", (int)(label_end - *at),
 					 *at);
 		pair = *at;
 		label_end = NULL;
@@ -258,7 +260,7 @@ static int libsvm_read_file(struct libsvm *file, const char *path, size_t first,
 	if (file->count == before)
 		return error_set(err, "'%s' is empty", path);
 	if (file->count > UINT32_MAX)
-		return error_set(err, "'%s' has more than %u records", path, UINT32_MAX);
+		return error_set(err, "'%s' has more than %u samples", path, UINT32_MAX);
 	return 0;
 }
 
@@ -287,7 +289,7 @@ static int label_value(const char *label, double *out, struct error *err)
 	if (units_real(out, label, err) < 0)
 		return error_set(err, "label '%s' is not a number", label);
 	if (fabs(*out) > FLT_MAX)
-		return error_set(err, "label '%s' is too large", label);
+		return error_set(err, "label '%s' is too large for float32", label);
 	return 0;
 }
 
@@ -346,8 +348,8 @@ static int libsvm_take_labels(const struct libsvm_params *params, const struct l
 
 	if (status == 0 && file == train && !params->classes &&
 	    label_classes_many(classes.count, train->count))
-		out->notes = xasprintf("'%s': %zu distinct labels in %zu samples, each a class of "
-				       "its own; is it data.task: regress?\n",
+		out->notes = xasprintf("'%s': %zu distinct labels in %zu samples, each treated as "
+				       "a class; for regression set data.task: regress\n",
 				       train->origins[0].path, classes.count, train->count);
 	out->labels = 1;
 	out->classes = classify && params->classes ? params->classes : classes.count;
@@ -377,11 +379,14 @@ static int take_rows(const struct libsvm_params *params, struct libsvm *file,
 		json_count(json_at(shape, 0), params->features ? params->features : train->columns);
 
 	if (columns == 0)
-		return error_set(err, "'%s' has no values", train->origins[0].path);
+		return error_set(err, "'%s' has no features", train->origins[0].path);
 	if (file->columns > columns) {
-		error_set(err, "index %zu, but %s %zu columns; see data.features",
+		error_set(err,
+			  "feature index %zu is out of range: %s %zu features; increase "
+			  "data.features",
 			  file->columns - 1 + params->first,
-			  params->features ? "there are" : "the training samples have", columns);
+			  params->features ? "the recipe declares" : "the training set has",
+			  columns);
 		return libsvm_blame(file, file->widest, err);
 	}
 	out->shape = (struct shape){ .dim = { columns }, .rank = 1 };
@@ -483,7 +488,8 @@ static int read_new(struct libsvm_rows *r, struct libsvm *file, char **at, struc
 		*at += strcspn(*at, "\n");
 		*at += **at == '\n';
 	} else if (file->columns > columns) {
-		status = error_set(err, "index %zu, but the model has %zu features",
+		status = error_set(err,
+				   "feature index %zu is out of range: the model has %zu features",
 				   file->columns - 1 + r->first, columns);
 	}
 	if (status < 0) {
@@ -547,7 +553,7 @@ static const struct rows_source libsvm_rows = { .open = open_rows,
 
 const struct data_format format_libsvm = {
 	.entry = { .name = "libsvm",
-		   .summary = "sparse samples: lines of a label and INDEX:VALUE pairs",
+		   .summary = "sparse samples, one per line: a label and INDEX:VALUE pairs",
 		   .options = libsvm_options,
 		   .params_size = sizeof(struct libsvm_params) },
 	.load = libsvm_load,

@@ -32,16 +32,19 @@ struct npy_params {
 
 static const struct opt npy_options[] = {
 	{ "train.x", OPT_PATHS, offsetof(struct npy_params, x[DATA_TRAIN]), NULL,
-	  "training samples, may be gzipped" },
-	{ "train.y", OPT_PATHS, offsetof(struct npy_params, y[DATA_TRAIN]), NULL, "their labels" },
+	  "training samples, optionally gzipped" },
+	{ "train.y", OPT_PATHS, offsetof(struct npy_params, y[DATA_TRAIN]), NULL,
+	  "training labels" },
 	{ "test.x", OPT_PATHS, offsetof(struct npy_params, x[DATA_TEST]), "",
 	  "samples held out for evaluation" },
-	{ "test.y", OPT_PATHS, offsetof(struct npy_params, y[DATA_TEST]), "", "their labels" },
+	{ "test.y", OPT_PATHS, offsetof(struct npy_params, y[DATA_TEST]), "",
+	  "labels of the test samples" },
 	HOLDOUT_OPTION(npy_params, test_share),
 	{ "task", OPT_CHOICE, offsetof(struct npy_params, task), "classify",
 	  "classification or regression", .choices = tasks },
 	{ "classes", OPT_COUNT, offsetof(struct npy_params, classes), "0",
-	  "number of classes; 0: from the training labels", .min = 0, .max = MOST_CLASSES },
+	  "number of classes; 0: infer it from the training labels", .min = 0,
+	  .max = MOST_CLASSES },
 	CHANNEL_OPTIONS(npy_params, channels),
 	{ 0 }
 };
@@ -63,16 +66,20 @@ static struct shape sample_shape(const struct npy_file *x)
 	return shape;
 }
 
+static const char *describe_non_finite(double value)
+{
+	return isnan(value) ? "NaN" : "infinite or too large for float32";
+}
+
 static int check_floats(const struct npy_file *x, const float *floats, struct error *err)
 {
 	size_t features = x->count / x->dim[0];
 
 	for (size_t i = 0; i < x->count; i++)
 		if (!isfinite(floats[i]))
-			return error_set(
-				err,
-				"'%s': record %zu: element %zu is not a finite number of 32 bits",
-				x->path, i / features + 1, i % features + 1);
+			return error_set(err, "'%s': sample %zu: feature %zu is %s", x->path,
+					 i / features + 1, i % features + 1,
+					 describe_non_finite(npy_file_element(x, i)));
 	return 0;
 }
 
@@ -113,14 +120,13 @@ static int take_samples(struct npy_file *x, struct dataset *out, struct error *e
 	struct shape shape = sample_shape(x);
 
 	if (out->count + x->dim[0] > UINT32_MAX)
-		return error_set(err, "'%s' has more than %u records%s", x->path, UINT32_MAX,
-				 out->count ? " with the files before it" : "");
+		return error_set(err, "'%s' has more than %u samples%s", x->path, UINT32_MAX,
+				 out->count ? " together with the previous files" : "");
 	if (out->count &&
 	    (memcmp(&shape, &out->shape, sizeof(shape)) != 0 || stride != out->stride))
-		return error_set(err,
-				 "'%s' has samples of another shape or type than the file before "
-				 "it",
-				 x->path);
+		return error_set(
+			err, "'%s' has a different sample shape or dtype than the previous file",
+			x->path);
 	out->shape = shape;
 	out->stride = stride;
 	if ((maps ? map_samples(x, floats, out, err) : convert(x, out, err)) < 0)
@@ -156,7 +162,8 @@ static int open_labels(struct npy_file *y, const char *path, struct error *err)
 	if (y->count == y->dim[0])
 		return 0;
 	error_set(err,
-		  "'%s' has %zu labels per record, not one; of one-hot vectors, save y.argmax(1)",
+		  "'%s' has %zu labels per sample, expected 1; convert one-hot labels with "
+		  "y.argmax(1)",
 		  path, y->count / y->dim[0]);
 	npy_file_release(y);
 	return -1;
@@ -191,15 +198,15 @@ static int npy_take_labels(const struct npy_file *y, const struct dataset *out, 
 		double label = npy_file_element(y, i);
 
 		if (!(fabs(label) <= FLT_MAX))
-			return error_set(err, "'%s': record %zu: the label is not a finite number",
-					 y->path, i + 1);
+			return error_set(err, "'%s': sample %zu: the label is %s", y->path, i + 1,
+					 describe_non_finite(label));
 		if (out->classes && label != floor(label))
 			return error_set(err,
-					 "'%s': record %zu: label %g is not a class number; for "
+					 "'%s': sample %zu: label %g is not an integer; for "
 					 "regression set data.task: regress",
 					 y->path, i + 1, label);
 		if (out->classes && (label < 0 || label >= (double)out->classes))
-			return error_set(err, "'%s': record %zu: label %.0f is out of range 0..%zu",
+			return error_set(err, "'%s': sample %zu: label %.0f is out of range 0..%zu",
 					 y->path, i + 1, label, out->classes - 1);
 		targets[i] = (float)label;
 	}
@@ -231,7 +238,7 @@ static int load_labels(const struct npy_params *params, enum data_part part, str
 	if (count != out->count)
 		return error_set(err, "'%s' has %zu labels, but '%s' has %zu samples%s",
 				 paths->values[0], count, params->x[part].values[0], out->count,
-				 paths->count > 1 ? ", each with the files after it" : "");
+				 paths->count > 1 ? " (totals over all files)" : "");
 	return 0;
 }
 
@@ -275,7 +282,7 @@ static int fit_samples(const struct npy_params *params, enum data_part part, uin
 		status = load_labels(params, DATA_TRAIN, &train, err);
 	if (status == 0 &&
 	    (memcmp(&train.shape, &out->shape, sizeof(train.shape)) != 0 || !train.floats != bytes))
-		status = error_set(err, "'%s' has samples of another shape or type than '%s'",
+		status = error_set(err, "'%s' has a different sample shape or dtype than '%s'",
 				   params->x[DATA_TEST].values[0], params->x[DATA_TRAIN].values[0]);
 	else if (status == 0 && scaled) {
 		holdout_take(&train, params->test_share, seed, DATA_TRAIN);
@@ -300,7 +307,7 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 	if (!x->count && !y->count)
 		return 0;
 	if (!x->count || !y->count)
-		return error_set(err, "'test.x' and 'test.y' belong together; '%s' is missing",
+		return error_set(err, "'test.x' and 'test.y' must be set together; '%s' is missing",
 				 x->count ? "test.y" : "test.x");
 	status = load_samples(x, out, err) < 0 ? -1 : load_labels(params, from, out, err);
 	if (status == 0 && from == DATA_TRAIN)

@@ -31,16 +31,17 @@ struct synthetic_params {
 
 static const struct opt synthetic_options[] = {
 	{ "samples", OPT_COUNT, offsetof(struct synthetic_params, count[DATA_TRAIN]), "10000",
-	  "training samples", .min = 1, .max = 100e6 },
+	  "number of training samples", .min = 1, .max = 100e6 },
 	{ "test_samples", OPT_COUNT, offsetof(struct synthetic_params, count[DATA_TEST]), "2000",
-	  "samples held out for evaluation", .min = 0, .max = 100e6 },
+	  "number of test samples", .min = 0, .max = 100e6 },
 	{ "test_share", OPT_REAL, offsetof(struct synthetic_params, test_share), "0",
-	  "fraction of the training samples to hold out for evaluation in their place", .min = 0,
-	  .max = 0.9 },
+	  "fraction of the training samples to hold out for evaluation, instead of generating test "
+	  "samples",
+	  .min = 0, .max = 0.9 },
 	{ "features", OPT_COUNT, offsetof(struct synthetic_params, features), "20",
-	  "features of a sample", .min = 1, .max = MOST_FEATURES },
+	  "number of features", .min = 1, .max = MOST_FEATURES },
 	{ "shape", OPT_COUNTS, offsetof(struct synthetic_params, shape), "",
-	  "shape of a sample, in place of features: [3, 32, 32]", .min = 1, .max = 65536 },
+	  "sample shape, such as [3, 32, 32]; overrides features", .min = 1, .max = 65536 },
 	{ "classes", OPT_COUNT, offsetof(struct synthetic_params, classes), "10",
 	  "number of classes, for classification", .min = 2, .max = 1e6 },
 	{ "noise", OPT_REAL, offsetof(struct synthetic_params, noise), "1",
@@ -66,8 +67,9 @@ static int find_shape(const struct synthetic_params *params, struct shape *out, 
 		out->dim[i] = given->values[i];
 		features *= out->dim[i];
 		if (features > MOST_FEATURES)
-			return error_set(err, "data.shape gives a sample of more than %d numbers",
-					 MOST_FEATURES);
+			return error_set(
+				err, "data.shape is too large: a sample can have at most %d values",
+				MOST_FEATURES);
 	}
 	return 0;
 }
@@ -206,7 +208,7 @@ static int synthetic_load(const void *params_of_format, enum data_part part, uin
 
 const struct data_format format_synthetic = {
 	.entry = { .name = "synthetic",
-		   .summary = "clusters of Gaussian samples, or a noisy linear function",
+		   .summary = "generated data: Gaussian clusters, or a noisy linear function",
 		   .options = synthetic_options,
 		   .params_size = sizeof(struct synthetic_params) },
 	.load = synthetic_load,

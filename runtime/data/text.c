@@ -15,6 +15,7 @@
 #include "runtime/data/core/sequence.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/data/text/spelling.h"
+#include "runtime/data/text/text_file.h"
 #include "runtime/data/text/tokenizer.h"
 
 enum { CODE_POINTS = 0x110000 };
@@ -34,15 +35,17 @@ struct text_params {
 
 static const struct opt text_options[] = {
 	{ "train", OPT_PATHS, offsetof(struct text_params, paths[DATA_TRAIN]), NULL,
-	  "text to train on, may be gzipped" },
+	  "training text, optionally gzipped" },
 	{ "test", OPT_PATHS, offsetof(struct text_params, paths[DATA_TEST]), "",
 	  "text held out for evaluation" },
 	{ "test_share", OPT_REAL, offsetof(struct text_params, test_share), "0",
-	  "fraction of the training text to hold out from its end instead", .min = 0, .max = 0.9 },
+	  "fraction at the end of the training text to hold out for evaluation, if there is no "
+	  "test file",
+	  .min = 0, .max = 0.9 },
 	{ "unit", OPT_CHOICE, offsetof(struct text_params, unit), "character",
-	  "token: a UTF-8 character, or a byte", .choices = units },
+	  "token type: UTF-8 character or byte", .choices = units },
 	{ "raw", OPT_BOOL, offsetof(struct text_params, raw), "no",
-	  "keep byte order marks and Windows line ends as characters", .was = "yes" },
+	  "keep byte order marks and Windows line endings as characters", .was = "yes" },
 	TOKENIZER_OPTION(text_params, tokenizer),
 	SEQUENCE_OPTIONS(text_params, sequence),
 	{ 0 }
@@ -86,12 +89,12 @@ static int check_text(struct text *text, struct error *err)
 	for (size_t at = 0, step; at < length; at += step, text->count++) {
 		step = text->unit == UNIT_BYTE ? 1 : utf8_next(bytes + at, length - at, &unit);
 		if (bytes[at] == '\0')
-			return error_set(err, "'%s' is not a text file: byte %zu is 0", text->path,
-					 at + 1);
+			return error_set(err, "'%s' is not a text file: byte %zu is NUL",
+					 text->path, at + 1);
 		if (step == 0)
 			return error_set(err,
-					 "%s:%zu: byte %zu of the file is not UTF-8; to accept any "
-					 "bytes set data.unit: byte",
+					 "%s:%zu: invalid UTF-8 at byte %zu of the file; set "
+					 "data.unit: byte to train on raw bytes",
 					 text->path, line, at + 1);
 		line += bytes[at] == '\n';
 	}
@@ -122,6 +125,8 @@ static int clean(struct text *text, struct error *err)
 	buf_add(&copy, text->file.bytes, text->file.length);
 	mapped_release(&text->file);
 	if (decode_text(&copy, text->path, err) < 0) {
+		text_file_check_binary(copy.data, copy.length, text->path,
+				       err); /* a better reason */
 		buf_release(&copy);
 		return -1;
 	}
@@ -409,7 +414,7 @@ static int text_describe_stored(const void *params_of_format, struct dataset *ou
 
 const struct data_format format_text = {
 	.entry = { .name = "text",
-		   .summary = "plain text, character by character",
+		   .summary = "plain text for language modelling",
 		   .options = text_options,
 		   .params_size = sizeof(struct text_params) },
 	.load = text_load,

@@ -29,18 +29,19 @@ struct tokens_params {
 
 static const struct opt tokens_options[] = {
 	{ "train", OPT_PATHS, offsetof(struct tokens_params, paths[DATA_TRAIN]), NULL,
-	  "tokens to train on, may be gzipped" },
+	  "training tokens, optionally gzipped" },
 	{ "test", OPT_PATHS, offsetof(struct tokens_params, paths[DATA_TEST]), "",
 	  "tokens held out for evaluation" },
 	{ "test_share", OPT_REAL, offsetof(struct tokens_params, test_share), "0",
-	  "fraction of the training tokens to hold out from their end instead", .min = 0,
-	  .max = 0.9 },
+	  "fraction at the end of the training tokens to hold out for evaluation, if there is no "
+	  "test file",
+	  .min = 0, .max = 0.9 },
 	{ "layout", OPT_CHOICE, offsetof(struct tokens_params, layout), "llmc",
-	  "llmc: with llm.c's header; else raw little-endian integers", .choices = layouts },
+	  "file layout; llmc: with llm.c's header; others: raw little-endian integers",
+	  .choices = layouts },
 	SEQUENCE_OPTIONS(tokens_params, sequence),
 	{ "vocabulary", OPT_COUNT, offsetof(struct tokens_params, vocabulary), "0",
-	  "vocabulary size; 0: one more than the largest training token", .min = 0,
-	  .max = MOST_TOKENS },
+	  "vocabulary size; 0: the largest training token plus one", .min = 0, .max = MOST_TOKENS },
 	TOKENIZER_OPTION(tokens_params, tokenizer),
 	{ 0 }
 };
@@ -53,18 +54,18 @@ static int tokens_read_header(const char *path, const struct mapped *file, struc
 	uint32_t count = wire_get_u32(&wire);
 
 	if (magic != MAGIC_16 && magic != MAGIC_32)
-		return error_set(
-			err,
-			"'%s' is not a token file of llm.c; if it has no header, set data.layout",
-			path);
+		return error_set(err,
+				 "'%s' is not an llm.c token file; for raw tokens without a "
+				 "header, set data.layout",
+				 path);
 	if (version != (magic == MAGIC_16 ? 1 : 7))
-		return error_set(err, "'%s' has the unsupported format version %u", path, version);
+		return error_set(err, "'%s' has unsupported format version %u", path, version);
 	row->width = magic == MAGIC_16 ? 2 : 4;
 	row->start = file->bytes + HEADER;
 	row->count = (file->length - HEADER) / row->width;
 	if (row->count != count || (file->length - HEADER) % row->width)
 		return error_set(err, "'%s' %s: its header declares %u tokens, but it has %zu",
-				 path, row->count < count ? "is cut short" : "has extra bytes",
+				 path, row->count < count ? "is truncated" : "has extra bytes",
 				 count, row->count);
 	return 0;
 }
@@ -79,7 +80,8 @@ static int find_row(const struct tokens_params *params, const char *path, const 
 	row->count = file->length / row->width;
 	if (file->length % row->width)
 		return error_set(err,
-				 "'%s' is cut short: %zu bytes are not a whole number of tokens",
+				 "'%s' is truncated: its size of %zu bytes is not a multiple of "
+				 "the token size",
 				 path, file->length);
 	return 0;
 }
@@ -183,8 +185,8 @@ static int add_rows(const struct tokens_params *params, const struct opt_texts *
 	}
 	return out->count ? 0
 			  : error_set(err,
-				      "data.test_share: too few tokens for a sample of %zu and its "
-				      "last target; see data.context",
+				      "data.test_share leaves too few tokens for the context "
+				      "length of %zu; change it or reduce data.context",
 				      params->sequence.length);
 }
 

@@ -210,8 +210,7 @@ static int compare_products(const struct openblas *library, struct error *err)
 						  .relu = beta == 0 };
 
 			if (!trial_agrees(library, part, i & 1, i & 2))
-				return error_set(err, "it computes wrong products on this "
-						      "processor");
+				return error_set(err, "it gives wrong results on this CPU");
 		}
 	return 0;
 }
@@ -225,10 +224,10 @@ static int check_build(const struct openblas *library, struct error *err)
 	    (major == 0 && (minor < 3 || (minor == 3 && patch < OLDEST))))
 		return error_set(err, "it is older than 0.3.%d", OLDEST);
 	if (strstr(config, "USE64BITINT"))
-		return error_set(err, "it is built for integers of 64 bits");
+		return error_set(err, "it is built with 64-bit integers");
 	if (library->openblas_get_parallel() != THREADS_OF_POSIX)
-		return error_set(err, "it is built without pthreads, and then not thread-safe; "
-				      "install the build with pthreads");
+		return error_set(err, "it is built without pthreads and is not thread-safe; "
+				      "install the pthreads build");
 	return 0;
 }
 
@@ -261,7 +260,7 @@ int openblas_load(struct openblas *out, const char *path, struct error *err)
 	if (!library)
 		return error_set(err, "%s", dlerror());
 	if (!library_find(out, library, calls, &missing))
-		return error_set(err, "it has no '%s'", missing);
+		return error_set(err, "it has no symbol '%s'", missing);
 	if (check_build(out, err) < 0)
 		return -1;
 	out->openblas_set_num_threads(1);
@@ -276,21 +275,21 @@ static void openblas_begin(void)
 	if (blas.linked) {
 		blas.usable = compare_products(&blas.library, &err) == 0;
 		if (blas.usable)
-			log_info("matrix products are computed by the OpenBLAS in this program");
+			log_info("using the built-in OpenBLAS for matrix multiplication");
 		else
-			log_warn("the OpenBLAS in this program is not used: %s", err.text);
+			log_warn("not using the built-in OpenBLAS: %s", err.text);
 		return;
 	}
 	if (!blas.path[0]) {
-		log_warn("DSTRAIN_OPENBLAS: this host has no OpenBLAS");
+		log_warn("DSTRAIN_OPENBLAS is set, but OpenBLAS was not found on this host");
 		return;
 	}
 	blas.usable = openblas_load(&blas.library, blas.path, &err) == 0;
 	if (blas.usable)
-		log_info("large matrix products are computed by '%s': %s", blas.path,
+		log_info("using '%s' for large matrix multiplications: %s", blas.path,
 			 blas.library.openblas_get_config());
 	else
-		log_warn("'%s' is not used for matrix products: %s", blas.path, err.text);
+		log_warn("not using '%s' for matrix multiplication: %s", blas.path, err.text);
 }
 
 bool openblas_takes(size_t m, size_t n, size_t k)

@@ -28,11 +28,10 @@ static int judge_count(size_t count, size_t ranks_here, struct error *err)
 {
 	if (count >= ranks_here)
 		return 0;
-	return error_set(
-		err,
-		"train.device: cuda: %zu ranks on %zu GPU%s; set slots: %zu for this host, or "
-		"train.device: cpu",
-		ranks_here, count, count == 1 ? "" : "s", count);
+	return error_set(err,
+			 "train.device: cuda needs one GPU per rank, but this host has %zu ranks "
+			 "and %zu GPU%s; set slots: %zu for the host, or use train.device: cpu",
+			 ranks_here, count, count == 1 ? "" : "s", count);
 }
 
 static int fits_cuda(size_t ranks_here, struct error *err)
@@ -42,7 +41,8 @@ static int fits_cuda(size_t ranks_here, struct error *err)
 	int count = gpu_count(name, &reason);
 
 	if (count == 0)
-		return error_set(err, "train.device: cuda: %s; cpu and auto need none",
+		return error_set(err,
+				 "train.device: cuda: %s; use cpu or auto to train without a GPU",
 				 reason.text);
 	return judge_count((size_t)count, ranks_here, err);
 }
@@ -94,13 +94,14 @@ char *device_describe(const struct gpu *gpu, const char *precision, size_t ranks
 		return xstrdup("");
 	count = (size_t)gpu_count(name, &none); /* one of several instances */
 	idle = count > ranks_here ? count - ranks_here : 0;
-	buf_addf(&text, "%s, %s products", gpu_name(gpu),
+	buf_addf(&text, "%s, %s matmul", gpu_name(gpu),
 		 gpu_has_blas(gpu) ? precision : "slow float32");
 	if (!gpu_has_blas(gpu))
-		buf_addf(&text, ", as the host has no working cuBLAS (see train.libraries)");
+		buf_addf(&text, " because cuBLAS is not available (see train.libraries)");
 	if (idle > 0)
-		buf_addf(&text, "; %zu GPU%s of the host stay%s idle: raise its slots", idle,
-			 idle == 1 ? "" : "s", idle == 1 ? "s" : "");
+		buf_addf(&text,
+			 "; %zu GPU%s on this host stay%s idle, so consider raising its slots",
+			 idle, idle == 1 ? "" : "s", idle == 1 ? "s" : "");
 	return buf_take(&text);
 }
 
@@ -115,8 +116,8 @@ char *device_find(size_t *count)
 		return xstrdup(name);
 	nccl = gpu_ring_version();
 	if (nccl == 0)
-		return xasprintf("%s; no NCCL, so that processors add up gradients: see "
-				 "train.libraries",
+		return xasprintf("%s; NCCL not found, so gradients are reduced on the CPU (see "
+				 "train.libraries)",
 				 name);
 	return xasprintf("%s; NCCL %d.%d.%d", name, nccl / 10000, nccl / 100 % 100, nccl % 100);
 }
@@ -136,28 +137,27 @@ void device_note(const struct device *device, const struct gpu *gpu, size_t rank
 	int count = device->has_gpus && !gpu ? gpu_count(name, &reason) : 0;
 
 	if (device->has_gpus && !gpu && device_fails(&reason))
-		buf_addf(notes, "processors compute: %s\n", reason.text);
+		buf_addf(notes, "training on the CPU: %s\n", reason.text);
 	if (count > 0)
 		buf_addf(notes,
-			 "processors compute, as this host has %zu ranks and %d GPU%s (%s); set "
-			 "slots: %d to train on %s\n",
+			 "training on the CPU because this host has %zu ranks but only %d GPU%s "
+			 "(%s); set slots: %d to train on %s\n",
 			 ranks_here, count, count == 1 ? "" : "s", name, count,
 			 count == 1 ? "it" : "them");
 }
 
 static const struct device cpu = {
-	.entry = { .name = "cpu", .summary = "the processor" },
+	.entry = { .name = "cpu", .summary = "train on the CPU" },
 	.fits = fits_cpu,
 	.open = open_cpu,
 }, cuda = {
-	.entry = { .name = "cuda", .summary = "an NVIDIA GPU for each rank" },
+	.entry = { .name = "cuda", .summary = "one NVIDIA GPU per rank" },
 	.has_gpus = true,
 	.needs_gpus = true,
 	.fits = fits_cuda,
 	.open = open_cuda,
 }, any = {
-	.entry = { .name = "auto", .summary = "GPUs where each rank of a host has one, else the "
-					      "processor" },
+	.entry = { .name = "auto", .summary = "GPUs if the host has one per rank, otherwise the CPU" },
 	.has_gpus = true,
 	.fits = fits_cpu,
 	.open = open_auto,

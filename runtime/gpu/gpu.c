@@ -36,7 +36,7 @@ static const char *text_of(const struct gpu *gpu, int status)
 {
 	const char *text = NULL;
 
-	return gpu->cuGetErrorString(status, &text) == 0 && text ? text : "an unknown error";
+	return gpu->cuGetErrorString(status, &text) == 0 && text ? text : "unknown error";
 }
 
 /* Counts the GPUs that can run the kernels, and sets gpu->device to the one with this number. */
@@ -70,19 +70,20 @@ static int open_driver(struct gpu *gpu, int number, struct error *err)
 	int status, count;
 
 	if (!library && !library_possible())
-		return error_set(err, "the static dstrain cannot use GPUs");
+		return error_set(err, "the statically linked dstrain cannot use GPUs");
 	if (!library)
-		return error_set(err, "no NVIDIA driver: there is no libcuda.so.1");
+		return error_set(err, "no NVIDIA driver: libcuda.so.1 not found");
 	if (!library_find(gpu, library, driver_calls, &missing))
-		return error_set(err, "the NVIDIA driver is too old: it has no '%s'", missing);
+		return error_set(err, "the NVIDIA driver is too old: symbol '%s' not found",
+				 missing);
 	status = gpu->cuInit(0);
 	if (status)
-		return error_set(err, "the NVIDIA driver finds no GPU: %s%s", text_of(gpu, status),
+		return error_set(err, "the NVIDIA driver found no GPU: %s%s", text_of(gpu, status),
 				 gpu_remedy(status));
 	count = find_device(gpu, number);
 	if (count == 0)
-		return error_set(err, "the NVIDIA driver finds no GPU that may compute and has "
-				      "compute capability 6.0");
+		return error_set(err, "the NVIDIA driver found no usable GPU with compute "
+				      "capability 6.0 or higher");
 	return count;
 }
 
@@ -124,7 +125,8 @@ int gpu_check(struct gpu *gpu, struct error *err)
 		return 0;
 	if (gpu->problem > NCCL_FAILURES)
 		return error_set(
-			err, "GPU %d (%s): NCCL failed with status %d; NCCL_DEBUG=INFO says why",
+			err,
+			"GPU %d (%s): NCCL failed with status %d; set NCCL_DEBUG=INFO for details",
 			gpu->device, gpu->name, gpu->problem - NCCL_FAILURES);
 	if (gpu->problem > BLAS_FAILURES)
 		return error_set(err, "GPU %d (%s): cuBLAS failed with status %d%s", gpu->device,
@@ -176,8 +178,9 @@ static int open_blas(struct gpu *gpu, struct error *err)
 	}
 	if (gpu->precision != GPU_BF16)
 		return 0;
-	return error_set(err, "train.precision: bf16: this host has no cuBLAS that its driver "
-			      "takes; install version 11 or later, or set train.precision: tf32");
+	return error_set(err,
+			 "train.precision: bf16 needs a cuBLAS that is compatible with this host's "
+			 "driver; install cuBLAS 11 or later, or set train.precision: tf32");
 }
 
 static int open_device(struct gpu *gpu, int number, struct error *err)
@@ -187,7 +190,7 @@ static int open_device(struct gpu *gpu, int number, struct error *err)
 	if (count < 0)
 		return -1;
 	if (number >= count)
-		return error_set(err, "there is no GPU %d: this host has %d", number, count);
+		return error_set(err, "GPU %d does not exist: this host has %d", number, count);
 	gpu_note(gpu, gpu->cuDeviceGetName(gpu->name, sizeof(gpu->name), gpu->device));
 	gpu_note(gpu, gpu->cuDevicePrimaryCtxRetain(&gpu->context, gpu->device));
 	if (gpu->problem == 0)
@@ -250,8 +253,8 @@ int gpu_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err)
 	int status = gpu->cuMemAlloc_v2(&at, bytes ? bytes : 1);
 
 	if (status == FOREIGN_OUT_OF_MEMORY)
-		return error_set(err, "GPU %d (%s): no %zu bytes of memory are left", gpu->device,
-				 gpu->name, bytes);
+		return error_set(err, "GPU %d (%s): out of memory allocating %zu bytes",
+				 gpu->device, gpu->name, bytes);
 	if (status) { /* of earlier work */
 		gpu_note(gpu, status);
 		return gpu_check(gpu, err);
@@ -274,7 +277,8 @@ void gpu_free(struct gpu *gpu, void *memory)
 int gpu_host_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err)
 {
 	if (gpu->cuMemHostAlloc(out, bytes ? bytes : 1, 0))
-		return error_set(err, "cannot lock %zu bytes of memory for the GPU", bytes);
+		return error_set(err, "cannot allocate %zu bytes of pinned host memory for the GPU",
+				 bytes);
 	return 0;
 }
 

@@ -10,24 +10,24 @@ const char *gpu_remedy(int status)
 {
 	switch (status) {
 	case FOREIGN_BUSY:
-		return "; another process has the GPU for itself, or its compute mode forbids all: "
-		       "see nvidia-smi";
+		return "; another process has exclusive use of the GPU, or its compute mode is "
+		       "Prohibited: check nvidia-smi";
 	case FOREIGN_NO_DEVICE:
-		return getenv("CUDA_VISIBLE_DEVICES") ? "; CUDA_VISIBLE_DEVICES may hide it" : "";
-	case FOREIGN_NO_BINARY: return "; dstrain needs compute capability 6.0";
+		return getenv("CUDA_VISIBLE_DEVICES") ? "; check CUDA_VISIBLE_DEVICES" : "";
+	case FOREIGN_NO_BINARY: return "; dstrain needs compute capability 6.0 or higher";
 	case FOREIGN_NO_COMPILER:
-		return "; a container needs the driver's libnvidia-ptxjitcompiler.so.1, too";
+		return "; in a container, also mount the driver's libnvidia-ptxjitcompiler.so.1";
 	case FOREIGN_NO_COMPILATION: return "; unset CUDA_DISABLE_PTX_JIT";
 	case FOREIGN_NOT_READY: return "; start nvidia-fabricmanager on the host";
-	case FOREIGN_MISMATCH: return "; restart the host, whose driver was updated";
+	case FOREIGN_MISMATCH: return "; the driver was updated, so reboot the host";
 	case FOREIGN_COMPAT:
-		return "; use the host's libcuda.so.1, not that of a package cuda-compat";
+		return "; use the host's libcuda.so.1, not the one from the cuda-compat package";
 	case FOREIGN_SYSTEM:
 	case FOREIGN_UNKNOWN:
 		return file_exists("/dev/nvidia-uvm")
 			       ? ""
-			       : "; there is no /dev/nvidia-uvm: run `nvidia-modprobe -u` on the "
-				 "host, and pass the device to its containers";
+			       : "; /dev/nvidia-uvm is missing: run `nvidia-modprobe -u` on the "
+				 "host, and pass the device to any container";
 	default: return "";
 	}
 }

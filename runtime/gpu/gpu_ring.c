@@ -46,7 +46,7 @@ int gpu_ring_id(unsigned char id[GPU_RING_ID], struct error *err)
 	struct nccl_id own;
 
 	if (!open_nccl(&ring) || ring.ncclGetUniqueId(&own))
-		return error_set(err, "NCCL finds no network interface");
+		return error_set(err, "NCCL found no network interface");
 	memcpy(id, own.bytes, GPU_RING_ID);
 	return 0;
 }
@@ -61,7 +61,7 @@ int gpu_ring_join(struct gpu_ring **out, struct gpu *gpu, const unsigned char id
 	memcpy(own.bytes, id, GPU_RING_ID);
 	if (!open_nccl(ring) || ring->ncclCommInitRank(&ring->members, count, own, rank)) {
 		free(ring);
-		return error_set(err, "NCCL does not connect the %d GPUs of this host", count);
+		return error_set(err, "NCCL cannot connect the %d GPUs of this host", count);
 	}
 	*out = ring;
 	return 0;

@@ -124,7 +124,7 @@ static bool list_is_name(const char *name)
 /* Reads KEY.name, with the default `fallback`; `above` is the name of the enclosing block. */
 static char *read_name(struct reading *r, const char *key, const char *above, const char *fallback)
 {
-	const struct opt row[] = { { "name", OPT_TEXT, 0, fallback, "name of the layer" }, { 0 } };
+	const struct opt row[] = { { "name", OPT_TEXT, 0, fallback, "layer name" }, { 0 } };
 	char *full_key = xasprintf("%s.name", key), *own = NULL, *name;
 	size_t before = r->problems->count;
 	struct place place;
@@ -134,15 +134,14 @@ static char *read_name(struct reading *r, const char *key, const char *above, co
 	name = xasprintf("%s%s%s", above, above[0] ? "." : "", own ? own : "");
 	if (r->problems->count == before && !list_is_name(own ? own : ""))
 		problems_add(r->problems, place,
-			     "%s: invalid name '%s'; use letters, digits, '_' and '-', with '.' "
-			     "between them",
+			     "%s: invalid name '%s'; use letters, digits, '_' and '-', with '.' as "
+			     "a separator",
 			     full_key, own ? own : "");
 	else if (strlen(name) > NAME_BYTES)
 		problems_add(r->problems, place, "%s: '%s' is longer than %d bytes", full_key, name,
 			     NAME_BYTES);
 	if (settings_find(&r->names, name))
-		problems_add(r->problems, place, "%s: two layers have the name '%s'", full_key,
-			     name);
+		problems_add(r->problems, place, "%s: duplicate layer name '%s'", full_key, name);
 	settings_add(&r->names, name, SETTING_SECTION, place);
 	free(own);
 	free(full_key);
@@ -180,7 +179,9 @@ static void read_layer(struct reading *r, const char *key, struct layer_item *it
 
 	if (!settings_has(r->given, full)) {
 		problems_add(r->problems, item->place,
-			     "%s: needs a word, a key 'layer' or a key 'residual'", key);
+			     "%s: expected a layer type, or a mapping with the key 'layer' or "
+			     "'residual'",
+			     key);
 		ignore(r->given, key);
 		free(full);
 		return;
@@ -188,8 +189,8 @@ static void read_layer(struct reading *r, const char *key, struct layer_item *it
 	registry_read(&layers, r->given, key, "layer", NULL, &item->part, r->resolved, r->problems);
 	if (item->part.entry && PART_AS(&item->part, struct layer)->joins)
 		problems_add(r->problems, settings_find(r->given, full)->value_place,
-			     "%s: '%s' has two inputs; write residual: {layers: [...]}", full,
-			     item->part.entry->name);
+			     "%s: '%s' takes two inputs; use residual: {layers: [...]} instead",
+			     full, item->part.entry->name);
 	free(full);
 }
 
@@ -267,7 +268,7 @@ void layer_list_read(struct layer_list *list, struct settings *given, const char
 	preset = settings_find(given, preset_key);
 	if (preset) {
 		problems_add(problems, preset->place,
-			     "a model has either a preset or layers, not both");
+			     "set either model.preset or model.layers, not both");
 		ignore(given, prefix);
 	}
 	settings_release(&r.names);

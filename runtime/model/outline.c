@@ -4,7 +4,8 @@
 #include "lib/base/memory.h"
 #include "runtime/model/stage.h"
 
-static const struct loss own_loss = { .entry = { .name = "loss", .summary = "the script's own" } };
+static const struct loss own_loss = { .entry = { .name = "loss",
+						 .summary = "defined by the script" } };
 
 struct model *model_outline(const struct tensor *tensors, size_t count)
 {

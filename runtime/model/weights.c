@@ -91,7 +91,7 @@ static int weights_check(const struct tensor *tensors, size_t count, const struc
 	list_end(&unexpected, &all);
 	list_end(&shapes, &all);
 	if (all.length)
-		status = error_set(err, "not this model's weights: %s", buf_text(&all));
+		status = error_set(err, "the weights do not match the model: %s", buf_text(&all));
 	buf_release(&all);
 	return status;
 }

@@ -293,8 +293,7 @@ int graph_write(const struct graph *graph, const char *path, struct error *err)
 	int status;
 
 	if ((double)onnx__model__get_packed_size(&graph->model) > LARGEST_BYTES)
-		return error_set(err, "the model takes more than the 2 GB that a file of ONNX "
-				      "can have");
+		return error_set(err, "the model exceeds ONNX's file size limit of 2 GB");
 	temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	sink.file = fopen(temporary, "we");
 	status = sink.file ? 0 : -1;

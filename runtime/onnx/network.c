@@ -29,7 +29,7 @@ static const char *add_stage(const struct operators_call *call, struct error *er
 	const char *out;
 
 	if (!add) {
-		error_set(err, "layer '%s' cannot be exported: ONNX has no operators for '%s'",
+		error_set(err, "cannot export layer '%s': ONNX export does not support '%s'",
 			  stage->name, stage->layer->entry.name);
 		return NULL;
 	}

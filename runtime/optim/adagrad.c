@@ -13,11 +13,12 @@ static const struct opt options[] = {
 	{ "lr", OPT_REAL, ROW(lr), "0.01", "learning rate", .min = 1e-12, .max = 1e30 },
 	{ "lr_decay", OPT_REAL, ROW(lr_decay), "0",
 	  "learning rate decay: lr is divided by 1 + lr_decay * step", .min = 0, .max = 1e6 },
-	{ "weight_decay", OPT_REAL, ROW(weight_decay), "0",
-	  "L2 regularisation: coefficient of the weights in the gradient", .min = 0, .max = 1e6 },
+	{ "weight_decay", OPT_REAL, ROW(weight_decay), "0", "weight decay (L2 penalty)", .min = 0,
+	  .max = 1e6 },
 	{ "initial_accumulator", OPT_REAL, ROW(initial_accumulator), "0",
-	  "initial value of the sums of squares", .min = 0, .max = 1e30 },
-	{ "eps", OPT_REAL, ROW(eps), "1e-10", "added to the denominator", .min = 1e-20, .max = 1 },
+	  "initial value of the sum of squared gradients", .min = 0, .max = 1e30 },
+	{ "eps", OPT_REAL, ROW(eps), "1e-10", "added to the denominator for numerical stability",
+	  .min = 1e-20, .max = 1 },
 	{ 0 }
 };
 
@@ -37,7 +38,8 @@ static void adagrad_update(const void *params, const struct optim_update *u)
 
 const struct optimizer optimizer_adagrad = {
 	.entry = { .name = "adagrad",
-		   .summary = "learning rates from summed squared gradients, for sparse data",
+		   .summary = "per-parameter learning rates from summed squared gradients, for "
+			      "sparse data",
 		   .options = options,
 		   .params_size = sizeof(struct adagrad_params) },
 	.slot_names = { "sum" },

@@ -7,9 +7,7 @@
 #include "runtime/optim/optim.h"
 
 static const struct opt options[] = {
-	ADAM_OPTIONS("0.001", "1e-8", "0",
-		     "L2 regularisation: coefficient of the weights in the gradient"),
-	{ 0 }
+	ADAM_OPTIONS("0.001", "1e-8", "0", "weight decay (L2 penalty)"), { 0 }
 };
 
 /* As PyTorch: w -= lr / (1 - beta1^t) * m / (sqrt(v) / root + eps), where root is

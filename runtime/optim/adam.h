@@ -19,7 +19,7 @@ struct adam_params {
 	{ "beta2", OPT_REAL, offsetof(struct adam_params, beta2), "0.999", \
 	  "decay rate of the second moment", .min = 0, .max = 0.999999 }, \
 	{ "eps", OPT_REAL, offsetof(struct adam_params, eps), eps_default, \
-	  "added to the denominator", .min = 1e-20, .max = 1 }, \
+	  "added to the denominator for numerical stability", .min = 1e-20, .max = 1 }, \
 	{ "weight_decay", OPT_REAL, offsetof(struct adam_params, weight_decay), decay_default, \
 	  decay_summary, .min = 0, .max = 1e6 }
 /* clang-format on */

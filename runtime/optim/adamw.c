@@ -5,7 +5,7 @@
 
 static const struct opt options[] = {
 	ADAM_OPTIONS("0.001", "1e-8", "0.01",
-		     "decoupled weight decay: fraction of the weights per step, times lr"),
+		     "decoupled weight decay: each step shrinks the weights by lr * weight_decay"),
 	{ 0 }
 };
 
@@ -20,7 +20,7 @@ static void adamw_update(const void *params, const struct optim_update *u)
 
 const struct optimizer optimizer_adamw = {
 	.entry = { .name = "adamw",
-		   .summary = "adam with decoupled weight decay",
+		   .summary = "Adam with decoupled weight decay",
 		   .options = options,
 		   .params_size = sizeof(struct adam_params) },
 	.slot_names = { "exp_avg", "exp_avg_sq" },

@@ -11,7 +11,7 @@
 
 static const struct opt options[] = {
 	ADAM_OPTIONS("0.001", "1e-6", "0.01",
-		     "weight decay: coefficient of the weights in the direction"),
+		     "weight decay, added to the update before the trust ratio is applied"),
 	{ 0 }
 };
 
@@ -49,7 +49,7 @@ static void lamb_update(const void *params, const struct optim_update *u)
 
 const struct optimizer optimizer_lamb = {
 	.entry = { .name = "lamb",
-		   .summary = "adam with layer-wise trust ratios, for large batches",
+		   .summary = "Adam with layer-wise trust ratios, for large batches",
 		   .options = options,
 		   .params_size = sizeof(struct adam_params) },
 	.slot_names = { "exp_avg", "exp_avg_sq" },

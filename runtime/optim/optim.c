@@ -45,14 +45,14 @@ static const char *const decay_names[] = { "all", "matrices", NULL };
 
 const struct opt optim_options[] = {
 	{ "decay", OPT_CHOICE, offsetof(struct optim_params, decayed), "all",
-	  "tensors with weight decay: all, or those of two or more dimensions",
+	  "tensors that weight decay applies to: all, or only those with two or more dimensions",
 	  .choices = decay_names },
 	{ 0 }
 };
 
 const struct opt schedule_options[] = { { "warmup", OPT_COUNT,
 					  offsetof(struct schedule_params, warmup), "0",
-					  "linear warmup of the learning rate, in steps" },
+					  "steps of linear learning rate warmup" },
 					{ 0 } };
 
 static void optim_cut(struct optim *optim, size_t offset, size_t count, double decays)

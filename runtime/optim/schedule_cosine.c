@@ -7,11 +7,10 @@ struct cosine_params {
 	double floor;
 };
 
-static const struct opt options[] = {
-	{ "floor", OPT_REAL, offsetof(struct cosine_params, floor), "0",
-	  "final learning rate, as a fraction of the initial one", .min = 0, .max = 1 },
-	{ 0 }
-};
+static const struct opt options[] = { { "floor", OPT_REAL, offsetof(struct cosine_params, floor),
+					"0", "final learning rate, as a fraction of lr", .min = 0,
+					.max = 1 },
+				      { 0 } };
 
 static double schedule_cosine_factor(const void *params, size_t step, size_t steps)
 {

@@ -24,7 +24,7 @@ static double schedule_step_factor(const void *params, size_t step, size_t steps
 
 const struct lr_schedule schedule_step = {
 	.entry = { .name = "step",
-		   .summary = "step decay: a factor on the learning rate every `every` steps",
+		   .summary = "multiplies the learning rate by a factor at fixed intervals",
 		   .options = options,
 		   .params_size = sizeof(struct step_params) },
 	.factor = schedule_step_factor,

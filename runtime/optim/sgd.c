@@ -19,10 +19,10 @@ static const struct opt options[] = {
 	{ "momentum", OPT_REAL, ROW(momentum), "0", "momentum coefficient", .min = 0,
 	  .max = 0.9999 },
 	{ "dampening", OPT_REAL, ROW(dampening), "0",
-	  "dampening of the momentum, except in the first step", .min = 0, .max = 1 },
-	{ "nesterov", OPT_BOOL, ROW(nesterov), "no", "Nesterov momentum" },
-	{ "weight_decay", OPT_REAL, ROW(weight_decay), "0",
-	  "L2 regularisation: coefficient of the weights in the gradient", .min = 0, .max = 1e6 },
+	  "momentum dampening, applied after the first step", .min = 0, .max = 1 },
+	{ "nesterov", OPT_BOOL, ROW(nesterov), "no", "use Nesterov momentum" },
+	{ "weight_decay", OPT_REAL, ROW(weight_decay), "0", "weight decay (L2 penalty)", .min = 0,
+	  .max = 1e6 },
 	{ 0 }
 };
 

@@ -22,8 +22,7 @@ int augment_check(const struct augment_params *params, const struct shape *shape
 {
 	if (!augment_wanted(params) || shape->rank == 3)
 		return 0;
-	return error_set(err,
-			 "data.augment needs images, but a sample of this data has %zu dimension%s",
+	return error_set(err, "data.augment needs images, but the samples have %zu dimension%s",
 			 shape->rank, shape->rank == 1 ? "" : "s");
 }
 

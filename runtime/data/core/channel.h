@@ -17,11 +17,11 @@ struct channel_params {
 /* clang-format off */
 #define CHANNEL_OPTIONS(params, field) \
 	{ "scale", OPT_REAL, offsetof(struct params, field.scale), "0.00392156862745098", \
-	  "factor on each byte" }, \
+	  "factor that multiplies each byte value" }, \
 	{ "shift", OPT_REAL, offsetof(struct params, field.shift), "0", \
 	  "offset, added after scaling" }, \
 	{ "standardise", OPT_BOOL, offsetof(struct params, field.standardise), "no", \
-	  "instead normalise each channel to mean 0 and variance 1 over the training samples" }
+	  "normalise each channel to mean 0 and variance 1 on the training set, instead of using scale and shift" }
 /* clang-format on */
 
 /* Sets out->scale and out->shift. `train` may be `out`. */

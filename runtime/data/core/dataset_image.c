@@ -107,7 +107,8 @@ int dataset_image_write(int fd, const struct dataset *dataset, struct error *err
 	put_bytes(&writer, length.data, length.length);
 	buf_release(&writer.head);
 	buf_release(&length);
-	return writer.failed ? error_set(err, "cannot write shared memory: %s", strerror(errno))
+	return writer.failed ? error_set(err, "cannot write the dataset to shared memory: %s",
+					 strerror(errno))
 			     : 0;
 }
 
@@ -124,10 +125,11 @@ static int map_file(struct mapped *out, int fd, struct error *err)
 	void *bytes;
 
 	if (fstat(fd, &about) < 0 || about.st_size < TAIL)
-		return error_set(err, "received no dataset");
+		return error_set(err,
+				 "did not receive the shared dataset from the rank that loads it");
 	bytes = mmap(NULL, (size_t)about.st_size, PROT_READ, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
-		return error_set(err, "cannot map memory: %s", strerror(errno));
+		return error_set(err, "cannot map the shared dataset: %s", strerror(errno));
 	*out = (struct mapped){ .bytes = bytes, .length = (size_t)about.st_size, .shared = true };
 	return 0;
 }
@@ -146,7 +148,8 @@ int dataset_image_map(struct dataset *out, int fd, struct error *err)
 	length = wire_get_u64(&wire);
 	if (length > file.length - TAIL) {
 		mapped_release(&file);
-		return error_set(err, "received no dataset");
+		return error_set(err,
+				 "did not receive the shared dataset from the rank that loads it");
 	}
 	wire = wire_reader(file.bytes + file.length - TAIL - length, length);
 	get_numbers(&wire, out);

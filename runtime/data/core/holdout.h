@@ -13,7 +13,7 @@
 /* clang-format off */
 #define HOLDOUT_OPTION(params, field) \
 	{ "test_share", OPT_REAL, offsetof(struct params, field), "0", \
-	  "fraction of the training samples to hold out at random for evaluation instead", \
+	  "fraction of the training samples to hold out at random for evaluation, if there is no test file", \
 	  .min = 0, .max = 0.9 }
 /* clang-format on */
 

@@ -37,14 +37,14 @@ static const char *const prefetches[] = { "auto", "no", "yes", NULL };
 
 const struct opt loader_options[] = {
 	{ "augment.crop", OPT_COUNT, offsetof(struct loader_params, augment.crop), "0",
-	  "random crops: padding of a training image, in pixels, before the crop", .min = 0,
-	  .max = 1024 },
+	  "pad training images by this many pixels, then crop at random", .min = 0, .max = 1024 },
 	{ "augment.flip", OPT_BOOL, offsetof(struct loader_params, augment.flip), "no",
-	  "random horizontal flips of the training images" },
+	  "flip training images horizontally at random" },
 	{ "drop_last", OPT_BOOL, offsetof(struct loader_params, drop_last), "no",
 	  "drop the last, incomplete batch of an epoch", .was = "yes" },
 	{ "prefetch", OPT_CHOICE, offsetof(struct loader_params, prefetch), "auto",
-	  "load the next batch during a step; auto: if it takes long", .choices = prefetches },
+	  "load the next batch in the background; auto: when loading is slow",
+	  .choices = prefetches },
 	{ 0 }
 };
 

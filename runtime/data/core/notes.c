@@ -14,7 +14,8 @@ static void note_labels(const struct dataset *train, struct buf *out)
 		if (train->targets[i] < 1)
 			return;
 	buf_addf(out,
-		 "no training sample has label 0, but labels count from 0: there are %zu classes\n",
+		 "no training sample has label 0; labels start at 0, so the model gets %zu "
+		 "classes\n",
 		 train->classes);
 }
 
@@ -26,8 +27,9 @@ static void note_layout(const struct dataset *train, struct buf *out)
 	if (train->shape.rank == 3 && dim[0] >= 8 && dim[1] >= 8 &&
 	    (dim[2] == 1 || dim[2] == 3 || dim[2] == 4))
 		buf_addf(out,
-			 "samples of %zu x %zu x %zu look like images with channels last, but they "
-			 "are read with channels first; save numpy.moveaxis(x, -1, 1)\n",
+			 "samples of shape %zu x %zu x %zu look like channels-last images, but "
+			 "dstrain expects channels first; convert them with numpy.moveaxis(x, -1, "
+			 "1)\n",
 			 dim[0], dim[1], dim[2]);
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "runtime/data/text/text_file.h"
 
 enum { MAGIC = 6, MOST_HEADER = 1 << 16 };
 
@@ -38,11 +39,11 @@ static int read_type(struct npy_file *out, const char *header, struct error *err
 		}
 	}
 	return error_set(err,
-			 "'%s' has elements of type '%.*s'; only little-endian integers and floats "
-			 "of 4 or 8 bytes are supported%s",
+			 "'%s' has unsupported dtype '%.*s'; use little-endian integers, float32 "
+			 "or float64%s",
 			 out->path, (int)(length < 20 ? length : 20), length ? type + 1 : "",
 			 length > 2 && type[2] == 'U'
-				 ? "; of names, save numpy.unique(names, return_inverse=True)[1]"
+				 ? "; encode strings with numpy.unique(y, return_inverse=True)[1]"
 				 : "");
 }
 
@@ -63,14 +64,16 @@ static int read_shape(struct npy_file *out, const char *header, struct error *er
 			return error_set(err, "'%s' is empty: dimension %zu is 0", out->path,
 					 out->rank);
 		if (dim > SIZE_MAX / 64 / out->count)
-			return error_set(err, "'%s' declares more elements than a file can hold",
+			return error_set(err, "'%s' has an invalid header: the array is too large",
 					 out->path);
 		out->dim[out->rank++] = dim;
 		out->count *= dim;
 		at += strspn(at, ", ");
 	}
 	if (*at != ')' || out->rank == 0)
-		return error_set(err, "'%s' has no array, or a damaged header", out->path);
+		return error_set(
+			err, "'%s' contains a scalar or has a corrupt header; expected an array",
+			out->path);
 	return 0;
 }
 
@@ -79,11 +82,11 @@ static int npy_file_read_header(struct npy_file *out, const char *header, struct
 	const char *fortran = value_of(header, "'fortran_order'");
 
 	if (!fortran || (strncmp(fortran, "False", 5) != 0 && strncmp(fortran, "True", 4) != 0))
-		return error_set(err, "'%s' has no array, or a damaged header", out->path);
+		return error_set(err, "'%s' has a corrupt .npy header", out->path);
 	if (*fortran == 'T')
-		return error_set(err,
-				 "'%s' is in Fortran order; save numpy.ascontiguousarray() of it",
-				 out->path);
+		return error_set(
+			err, "'%s' is in Fortran order; convert it with numpy.ascontiguousarray()",
+			out->path);
 	if (read_type(out, header, err) < 0)
 		return -1;
 	return read_shape(out, header, err);
@@ -94,7 +97,7 @@ static int check_length(const struct npy_file *out, size_t start, struct error *
 	size_t there = (out->file.length - start) / out->width;
 
 	if (there < out->count)
-		return error_set(err, "'%s' is cut short: it has %zu of %zu elements", out->path,
+		return error_set(err, "'%s' is truncated: it has %zu of %zu elements", out->path,
 				 there, out->count);
 	if (out->file.length - start > out->count * out->width)
 		return error_set(err, "'%s' has extra bytes after its %zu elements", out->path,
@@ -109,20 +112,19 @@ static int parse(struct npy_file *out, struct error *err)
 	char *header;
 	int status;
 
-	if (out->file.length >= 4 && memcmp(out->file.bytes, "PK\3\4", 4) == 0)
-		return error_set(err,
-				 "'%s' is an archive, probably .npz; unzip the .npy file in it",
-				 out->path);
-	if (out->file.length < MAGIC + 4 || memcmp(out->file.bytes, "\x93NUMPY", MAGIC) != 0)
-		return error_set(err, "'%s' is not a .npy file", out->path);
+	if (out->file.length < MAGIC || memcmp(out->file.bytes, "\x93NUMPY", MAGIC) != 0)
+		return text_file_check_binary(out->file.bytes, out->file.length, out->path, err) < 0
+			       ? -1
+			       : error_set(err, "'%s' is not a .npy file", out->path);
+	if (out->file.length < MAGIC + 4)
+		return error_set(err, "'%s' is truncated: its header is incomplete", out->path);
 	wire = wire_reader(out->file.bytes + MAGIC, out->file.length - MAGIC);
 	length = wire_get_u16(&wire) & 0xff; /* version: major, minor */
 	if (length < 1 || length > 3)
-		return error_set(err, "'%s' has the unsupported .npy version %zu", out->path,
-				 length);
+		return error_set(err, "'%s' has unsupported .npy version %zu", out->path, length);
 	length = length == 1 ? wire_get_u16(&wire) : wire_get_u32(&wire);
 	if (wire.failed || length > wire.left || length > MOST_HEADER)
-		return error_set(err, "'%s' is cut short within its header", out->path);
+		return error_set(err, "'%s' is truncated: its header is incomplete", out->path);
 	header = xstrndup((const char *)wire.next, length);
 	start = out->file.length - wire.left + length;
 	status = npy_file_read_header(out, header, err);

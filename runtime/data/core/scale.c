@@ -85,10 +85,10 @@ void scale_note(const struct dataset *train, const struct part *format, struct b
 	if (most < FACTOR * least || most == 0)
 		return;
 	buf_addf(notes,
-		 "the magnitudes of columns differ by a factor of %.0f, from %.3g to %.3g, which "
-		 "harms training: %s\n",
+		 "feature scales differ by a factor of %.0f (%.3g to %.3g), which hurts training; "
+		 "%s\n",
 		 most / least, least, most,
 		 done && PART_AS(format, struct data_format)->standardises
 			 ? "set data.standardise: yes"
-			 : "scale them to similar magnitudes first");
+			 : "rescale the features first");
 }

@@ -51,14 +51,15 @@ static int sequence_check(const struct sequence_params *params, enum data_part p
 		return error_set(err, "'%s' is empty", path);
 	if (row->count <= params->length)
 		return error_set(err,
-				 "'%s' has %zu %stokens, too few for a sample of %zu and its last "
-				 "target; see data.context",
+				 "'%s' has only %zu %stokens, but needs more than the context "
+				 "length of %zu; reduce data.context or add data",
 				 path, row->count, part == DATA_TEST ? "test " : "",
 				 params->length);
 	if (out->token_width && out->token_width != row->width)
-		return error_set(err,
-				 "'%s' has tokens of %zu bytes, but the files before it have %zu",
-				 path, row->width, out->token_width);
+		return error_set(
+			err,
+			"'%s' has %zu-byte tokens, but the previous files have %zu-byte tokens",
+			path, row->width, out->token_width);
 	return 0;
 }
 
@@ -85,8 +86,8 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 	dataset_add_file(out, file, row->start, out->count);
 	out->count += (row->count - params->length - 1) / stride + 1;
 	if (out->count > UINT32_MAX)
-		return error_set(err, "'%s' makes more than %u samples; increase data.stride", path,
-				 UINT32_MAX);
+		return error_set(err, "'%s' yields more than %u samples; increase data.stride",
+				 path, UINT32_MAX);
 	return 0;
 }
 

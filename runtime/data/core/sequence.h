@@ -16,9 +16,9 @@ struct sequence_params {
 /* clang-format off */
 #define SEQUENCE_OPTIONS(params, field) \
 	{ "context", OPT_COUNT, offsetof(struct params, field.length), "128", \
-	  "context length: tokens of a sample", .min = 1, .max = 1 << 20 }, \
+	  "context length, in tokens", .min = 1, .max = 1 << 20 }, \
 	{ "stride", OPT_COUNT, offsetof(struct params, field.stride), "0", \
-	  "tokens from one training sample to the next; 0: the context length", .min = 0, \
+	  "tokens between the starts of training sequences; 0: the context length", .min = 0, \
 	  .max = 1 << 20 }
 /* clang-format on */
 

@@ -31,12 +31,12 @@ struct shard {
 
 static const char *const shard_kinds[] = { "iid", "by_label", "classes", "dirichlet", NULL };
 
-static const struct opt kind_options[] = {
-	{ "shard", OPT_CHOICE, offsetof(struct shard_params, kind), "iid",
-	  "distribution of samples over ranks; {classes: COUNT} and {dirichlet: ALPHA} skew labels",
-	  .choices = shard_kinds },
-	{ 0 }
-};
+static const struct opt kind_options[] = { { "shard", OPT_CHOICE,
+					     offsetof(struct shard_params, kind), "iid",
+					     "how samples are split across ranks; {classes: COUNT} "
+					     "and {dirichlet: ALPHA} give non-IID labels",
+					     .choices = shard_kinds },
+					   { 0 } };
 
 /* "shard: dirichlet" takes the default; "shard: {dirichlet: 0.3}" requires a value. */
 static void read_measure(struct settings *given, bool required, struct shard_params *params,
@@ -44,12 +44,12 @@ static void read_measure(struct settings *given, bool required, struct shard_par
 {
 	const struct opt measures[][2] = {
 		[SHARD_CLASSES] = { { "classes", OPT_COUNT, offsetof(struct shard_params, classes),
-				      required ? NULL : "2", "classes of a rank", .min = 1,
+				      required ? NULL : "2", "number of classes per rank", .min = 1,
 				      .max = 1e6 } },
 		[SHARD_DIRICHLET] = { { "dirichlet", OPT_REAL, offsetof(struct shard_params, alpha),
 					required ? NULL : "0.5",
-					"concentration of the Dirichlet distribution of labels; "
-					"lower is more skewed",
+					"Dirichlet concentration of the label distribution; lower "
+					"is more skewed",
 					.min = 1e-3, .max = 1e6 } },
 	};
 

@@ -3,6 +3,7 @@
 #include "runtime/data/table/column.h"
 
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,9 +11,23 @@
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
+#include "lib/base/utf8.h"
 #include "runtime/data/table/frame.h"
 
-enum { LISTED = 5 };
+enum { LISTED = 5, SHOWN_BYTES = 80 };
+
+struct column_text column_show(const char *name, size_t index)
+{
+	size_t length = name ? utf8_printable(name, strnlen(name, SHOWN_BYTES)) : 0;
+	struct column_text out;
+
+	if (length)
+		snprintf(out.text, sizeof(out.text), "column '%.*s%s'", (int)length, name,
+			 name[length] ? "..." : "");
+	else
+		snprintf(out.text, sizeof(out.text), "column %zu", index + 1);
+	return out;
+}
 
 static int refuse_name(const struct frame *frame, const char *wanted, struct error *err)
 {
@@ -27,8 +42,8 @@ static int refuse_name(const struct frame *frame, const char *wanted, struct err
 		error_set(err, "'%s' has no column '%s'; did you mean '%s'?", frame->path, wanted,
 			  near);
 	else
-		error_set(err, "'%s' has no column '%s' among its %zu%s", frame->path, wanted,
-			  frame->width, names[0] ? "" : " and no line that names them");
+		error_set(err, "'%s' has no column '%s' (%zu columns%s)", frame->path, wanted,
+			  frame->width, names[0] ? "" : ", no header found");
 	free(names);
 	return -1;
 }
@@ -86,8 +101,9 @@ static int find_range(const struct frame *frame, const char *wanted, size_t *fir
 			 : find_column(frame, dash + 1, last, err);
 	free(start);
 	return status == 0 && *last < *first
-		       ? error_set(err, "'%s': the columns %s are in descending order", frame->path,
-				   wanted)
+		       ? error_set(err,
+				   "'%s': column range %s is reversed; put the first column first",
+				   frame->path, wanted)
 		       : status;
 }
 
@@ -96,11 +112,12 @@ static int mark_column(struct frame *frame, size_t column, const char *name, enu
 {
 	if (frame->columns[column].kind == CELL_LABEL)
 		return error_set(err,
-				 "'%s': column '%s' is the label, and cannot be a feature; "
-				 "see data.label",
+				 "'%s': column '%s' is the label, so it cannot also be listed "
+				 "here; check data.label",
 				 frame->path, name);
 	if (chosen[column])
-		return error_set(err, "'%s': column '%s' is used twice", frame->path, name);
+		return error_set(err, "'%s': column '%s' is listed more than once", frame->path,
+				 name);
 	frame->columns[column].kind = kind;
 	chosen[column] = true;
 	return 0;
@@ -171,7 +188,9 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 	}
 	free(chosen);
 	if (status == 0 && frame->numbers + frame->words == 0)
-		return error_set(err, "'%s' has no column except the label", frame->path);
+		return error_set(err,
+				 "'%s' has no features: every column except the label is omitted",
+				 frame->path);
 	return status;
 }
 
@@ -198,8 +217,8 @@ static void omit_unknown(struct frame *frame, const struct frame *train, const b
 			buf_addf(&names, "%s'%s'", count > 1 ? ", " : "", frame->columns[i].name);
 	}
 	if (count)
-		buf_addf(notes, "'%s': ignored columns that '%s' does not have: %s%s\n",
-			 frame->path, train->path, buf_text(&names), count > LISTED ? ", ..." : "");
+		buf_addf(notes, "'%s': ignoring columns that are not in '%s': %s%s\n", frame->path,
+			 train->path, buf_text(&names), count > LISTED ? ", ..." : "");
 	buf_release(&names);
 }
 
@@ -214,8 +233,8 @@ static int match_names(struct frame *frame, const struct frame *train, bool *use
 			take_column(&frame->columns[found], column);
 			used[found] = true;
 		} else if (column->kind != CELL_OMITTED) {
-			return error_set(err, "'%s' has no column '%s', which '%s' has",
-					 frame->path, column->name, train->path);
+			return error_set(err, "'%s' has no column '%s', but '%s' does", frame->path,
+					 column->name, train->path);
 		}
 	}
 	omit_unknown(frame, train, used, notes);
@@ -248,9 +267,8 @@ int columns_match(struct frame *frame, const struct frame *train, bool by_place,
 
 	if (named != train_named && !by_place)
 		buf_addf(notes,
-			 "'%s' has %s line of column names, '%s' has %s: columns are matched by "
-			 "their order\n",
-			 frame->path, named ? "a" : "no", train->path, named ? "none" : "one");
+			 "'%s' has %s header but '%s' %s, so columns are matched by position\n",
+			 frame->path, named ? "a" : "no", train->path, named ? "does not" : "does");
 	frame->numbers = train->numbers;
 	frame->words = train->words;
 	free(used);

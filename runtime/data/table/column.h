@@ -4,11 +4,20 @@
 #define DSTRAIN_RUNTIME_DATA_TABLE_COLUMN_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct buf;
 struct error;
 struct frame;
 struct frame_params;
+
+struct column_text {
+	char text[96];
+};
+
+/* Formats a column for a message: "column 'age'", or "column 3" for index 2 if `name` is NULL or
+ * empty. The text is valid until the end of the full expression. */
+struct column_text column_show(const char *name, size_t index);
 
 /* Chooses the columns of the training part by its names: finds the label, applies the recipe's
  * options, and assigns slots. Columns already omitted stay so unless the recipe names them. */

@@ -177,8 +177,9 @@ static int name_columns(struct csv_form *out, const struct ahead *ahead,
 	if (header->names == header->samples)
 		return 0;
 	if (names->count + lacks != out->width)
-		return error_set(err, "%s:%zu: %zu names, but %zu columns", name, names->line,
-				 names->count, out->width);
+		return error_set(err,
+				 "%s:%zu: the header has %zu names, but the rows have %zu columns",
+				 name, names->line, names->count, out->width);
 	if (header->samples < ahead->count && sample->count == out->width &&
 	    !sample->fields[out->width - 1][0])
 		shift = 0;

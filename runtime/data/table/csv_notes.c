@@ -7,9 +7,15 @@
 #include <strings.h>
 
 #include "lib/base/memory.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/label.h"
 #include "runtime/data/text/spelling.h"
+
+static struct column_text show(const struct frame *frame, size_t column)
+{
+	return column_show(frame->columns[column].name, column);
+}
 
 /* Squared errors of targets such as 1 and 100000 are those of the largest. */
 void csv_note_magnitudes(const struct frame *train, const double *values, struct buf *notes)
@@ -26,10 +32,9 @@ void csv_note_magnitudes(const struct frame *train, const double *values, struct
 	}
 	if (train->count >= 20 && squares - mean * mean > 1.5 * 1.5)
 		buf_addf(notes,
-			 "'%s': column %zu, the label, ranges from %g to %g, and training would "
-			 "fit only the largest values; add a column of its logarithm, name that "
-			 "in data.label, and this one in data.omit\n",
-			 train->path, frame_label(train) + 1, least, most);
+			 "'%s': the target, %s, is heavily skewed (%g to %g), so the largest "
+			 "values will dominate the loss; consider log-transforming it\n",
+			 train->path, show(train, frame_label(train)).text, least, most);
 }
 
 static void note_classes(const struct frame *train, size_t classes, struct buf *notes)
@@ -39,9 +44,9 @@ static void note_classes(const struct frame *train, size_t classes, struct buf *
 	if (!label_classes_many(classes, samples))
 		return;
 	buf_addf(notes,
-		 "'%s': column %zu has %zu distinct labels in %zu samples, each a class of its "
-		 "own; check data.label, or set data.task: regress\n",
-		 train->path, frame_label(train) + 1, classes, samples);
+		 "'%s': %s has %zu distinct labels in %zu samples, each treated as a class; check "
+		 "data.label, or set data.task: regress\n",
+		 train->path, show(train, frame_label(train)).text, classes, samples);
 }
 
 /* "NA" may be Namibia, North America, or a missing label. */
@@ -54,11 +59,10 @@ static void note_absent(const struct frame *train, const struct label_classes *c
 		for (size_t k = 0; k < ARRAY_SIZE(absent); k++)
 			if (strcasecmp(classes->entries[i].text, absent[k]) == 0)
 				buf_addf(notes,
-					 "'%s': column %zu has the label '%s', which counts as a "
-					 "class; if it means that the label is missing, leave the "
-					 "field empty\n",
-					 train->path, frame_label(train) + 1,
-					 classes->entries[i].text);
+					 "'%s': label '%s' in %s is treated as a class; if it "
+					 "marks a missing label, leave the field empty\n",
+					 train->path, classes->entries[i].text,
+					 show(train, frame_label(train)).text);
 }
 
 static void note_alike(const struct frame *train, const char *const *words, size_t count,
@@ -68,14 +72,15 @@ static void note_alike(const struct frame *train, const char *const *words, size
 
 	if (spelling_alike(words, count, &one, &other))
 		buf_addf(notes,
-			 "'%s': column %zu has '%s' and '%s', which count as different words\n",
-			 train->path, column + 1, one, other);
+			 "'%s': %s has both '%s' and '%s', which are treated as different "
+			 "categories\n",
+			 train->path, show(train, column).text, one, other);
 }
 
 void csv_note_labels(const struct frame *train, const struct label_classes *classes, bool declared,
 		     struct buf *notes)
 {
-	char *where = xasprintf("'%s': column %zu", train->path, frame_label(train) + 1);
+	char *where = xasprintf("'%s': %s", train->path, show(train, frame_label(train)).text);
 	const char **words = xcalloc(classes->count, sizeof(*words));
 
 	if (!declared)
@@ -101,9 +106,9 @@ void csv_note_categories(const struct frame *train, const struct cells_code *cod
 			continue;
 		if (found->count > 20 && 2 * found->count > train->count)
 			buf_addf(notes,
-				 "'%s': column %zu has %zu distinct words in %zu samples, each a "
-				 "feature of its own; see data.text and data.omit\n",
-				 train->path, i + 1, found->count, train->count);
+				 "'%s': %s has %zu categories in %zu samples, each a one-hot "
+				 "feature; consider moving it to data.text or data.omit\n",
+				 train->path, show(train, i).text, found->count, train->count);
 		words = xcalloc(found->count, sizeof(*words));
 		for (size_t k = 0; k < found->count; k++)
 			words[k] = found->words[k].text;
@@ -130,8 +135,8 @@ void csv_note_unknown(const struct frame *test, const struct cells_code *code, s
 		}
 		if (times)
 			buf_addf(notes,
-				 "'%s': column %zu has words that the training samples do not "
-				 "have, in %zu of %zu samples, the first '%s'; they are ignored\n",
-				 test->path, c + 1, times, test->count, first);
+				 "'%s': %s has unseen categories in %zu of %zu samples, such as "
+				 "'%s'; they are encoded as all zeros\n",
+				 test->path, show(test, c).text, times, test->count, first);
 	}
 }

@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/core/rows.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_look.h"
 #include "runtime/data/table/csv_writer.h"
 #include "runtime/data/table/frame.h"
@@ -138,9 +139,8 @@ static void keep(const struct csv_rows *r, const struct record_reader *record, s
 
 static int refuse_number(const struct csv_rows *r, size_t at, const char *why, struct error *err)
 {
-	if (r->form.names && r->form.names[at][0])
-		return error_set(err, "column %zu ('%s'): %s", at + 1, r->form.names[at], why);
-	return error_set(err, "column %zu: %s", at + 1, why);
+	return error_set(err, "%s: %s",
+			 column_show(r->form.names ? r->form.names[at] : NULL, at).text, why);
 }
 
 static int rows_read_number(const struct csv_rows *r, size_t at, const char *text, float *out,
@@ -157,15 +157,15 @@ static int rows_read_number(const struct csv_rows *r, size_t at, const char *tex
 			return refuse_number(r, at, why.text, err);
 		x = table->missing[k];
 		if (isnan(x))
-			return refuse_number(r, at,
-					     "the number is missing; fill it in, or train with "
-					     "data.missing: mean",
-					     err);
+			return refuse_number(
+				r, at,
+				"missing value; fill it in, or retrain with data.missing: mean",
+				err);
 	} else if (numeral_match_percent(text, &percent, &why) < 0) {
 		return refuse_number(r, at, why.text, err);
 	}
 	if (!(fabs(x) <= FLT_MAX))
-		return refuse_number(r, at, "the number is too large", err);
+		return refuse_number(r, at, "the value is too large for float32", err);
 	*out = (float)((x - table->shift[k]) / table->scale[k]);
 	return 0;
 }
@@ -187,7 +187,7 @@ static int add_record(const struct csv_rows *r, struct slice *slice,
 	const struct schema_table *table = &r->table;
 
 	if (record->count != r->form.width)
-		return error_set(err, "%zu fields, but there are %zu columns", record->count,
+		return error_set(err, "found %zu fields, expected %zu", record->count,
 				 r->form.width);
 	if (slice->count == slice->room) {
 		slice->room = slice->room ? 2 * slice->room : 16;
@@ -390,14 +390,12 @@ static void note_unknown(struct csv_rows *r, const struct slice *slice, struct b
 		    r->told[column->slot])
 			continue;
 		r->told[column->slot] = true;
-		buf_addf(notes, "%s:%zu: the training data have no '%s' in column ",
+		buf_addf(notes,
+			 "%s:%zu: %s has the unseen category '%s'; unseen categories are encoded "
+			 "as all zeros\n",
 			 text_stream_name(&r->stream), slice->unknown[column->slot],
+			 column_show(column->name, column->place).text,
 			 slice->strange[column->slot]);
-		if (column->name)
-			buf_addf(notes, "'%s'", column->name);
-		else
-			buf_addf(notes, "%zu", column->place + 1);
-		buf_addf(notes, "; such words are ignored\n");
 	}
 }
 
@@ -408,8 +406,8 @@ static void add_notes(struct csv_rows *r, const struct slice *slice, struct rows
 	note_unknown(r, slice, &notes);
 	if (slice->swallowed)
 		buf_addf(&notes,
-			 "%s:%zu: the quoted field contains whole records; if quotes are ordinary "
-			 "characters, use --set data.quote=no\n",
+			 "%s:%zu: a quoted field seems to span several rows; if quotes are "
+			 "ordinary characters in this file, use --set data.quote=no\n",
 			 text_stream_name(&r->stream), slice->swallowed);
 	if (notes.length)
 		rows->data.notes = buf_take(&notes);

@@ -123,8 +123,8 @@ void csv_writer_unique(struct csv_writer *writer, char **names, size_t count,
 		if (kept[i])
 			continue;
 		variant = claim_variant(&used, reserved, names[i]);
-		log_warn("the output already has a column '%s'; the other is named '%s'", names[i],
-			 variant);
+		log_warn("the output already has a column '%s'; renaming the duplicate to '%s'",
+			 names[i], variant);
 		free(names[i]);
 		names[i] = variant;
 	}

@@ -100,7 +100,7 @@ const char *dialect_name(char delimiter)
 	const char *found = memchr(dialect_delimiters, delimiter, DELIMITERS);
 
 	return found ? dialect_names[1 + (found - dialect_delimiters)]
-		     : "character of the line \"sep=\"";
+		     : "character from the \"sep=\" line";
 }
 
 bool dialect_told(const char *text, const char **next, char *delimiter)

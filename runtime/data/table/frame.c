@@ -75,7 +75,9 @@ static int open_source(struct source *source, struct frame *frame, struct error 
 	if (!reader->delimiter)
 		reader->delimiter = ',';
 	else if (reader->delimiter != ',')
-		buf_addf(source->notes, "'%s': columns are separated by a %s; see data.delimiter\n",
+		buf_addf(source->notes,
+			 "'%s': detected %s as the delimiter; set data.delimiter to confirm or "
+			 "override\n",
 			 frame->path, dialect_name(reader->delimiter));
 	return 0;
 }
@@ -143,8 +145,8 @@ static struct header choose_header(const struct source *source, const char *path
 		header = guess_header(source);
 		if (header.doubt)
 			buf_addf(source->notes,
-				 "'%s': line %zu is taken for the column names, as %s; if it is a "
-				 "sample, set data.header: no\n",
+				 "'%s': treating line %zu as the header because %s; if it is data, "
+				 "set data.header: no\n",
 				 path, source->ahead[header.names].line, header.doubt);
 		return header;
 	}
@@ -182,8 +184,8 @@ static void omit_nameless(struct frame *frame, const struct source *source,
 		return;
 	frame->columns[0].kind = CELL_OMITTED;
 	buf_addf(source->notes,
-		 "'%s': column 1 has no name and is ignored, as it looks like an index written by "
-		 "pandas or R; to train on it, name it\n",
+		 "'%s': ignoring unnamed column 1, which looks like a pandas or R index; to use it "
+		 "as a feature, give it a name\n",
 		 frame->path);
 }
 
@@ -199,8 +201,10 @@ static int name_columns(struct frame *frame, const struct source *source,
 	frame->columns = xcalloc(frame->width, sizeof(*frame->columns));
 	if (header->names < header->samples) {
 		if (names->count != frame->width && names->count + 1 != frame->width)
-			return error_set(err, "%s:%zu: %zu names, but %zu columns", frame->path,
-					 names->line, names->count, frame->width);
+			return error_set(
+				err,
+				"%s:%zu: the header has %zu names, but the rows have %zu columns",
+				frame->path, names->line, names->count, frame->width);
 		shift = names->count < frame->width &&
 			!frame_is_empty(source, header, frame->width - 1);
 		for (size_t i = 0; i < frame->width; i++)
@@ -228,7 +232,8 @@ static enum decimal find_decimal(const struct frame *frame, const struct source 
 	if (times[DECIMAL_POINT] && times[DECIMAL_COMMA])
 		return DECIMAL_AUTO;
 	if (times[DECIMAL_COMMA])
-		buf_addf(source->notes, "'%s': detected decimal commas; see data.decimal\n",
+		buf_addf(source->notes,
+			 "'%s': detected decimal commas; set data.decimal to confirm or override\n",
 			 frame->path);
 	return times[DECIMAL_COMMA]   ? DECIMAL_COMMA
 	       : times[DECIMAL_POINT] ? DECIMAL_POINT
@@ -244,8 +249,9 @@ static int find_columns(struct frame *frame, struct source *source, const struct
 
 	*first = header.samples;
 	if (header.width == 1)
-		return error_set(err, "'%s' has only one column; is the delimiter a %s?",
-				 frame->path, dialect_name(source->reader.delimiter));
+		return error_set(
+			err, "'%s' has only one column when split at each %s; check data.delimiter",
+			frame->path, dialect_name(source->reader.delimiter));
 	if (name_columns(frame, source, &header, err) < 0)
 		return -1;
 	status = train ? columns_match(frame, train, source->params->version == 1, source->notes,
@@ -276,9 +282,10 @@ static int check_points(const struct frame *frame, struct error *err)
 
 		if (column->whole && column->pointed)
 			return error_set(err,
-					 "%s:%zu: column %zu: '%s' has a point, which may separate "
-					 "decimals or thousands; set data.decimal (point, comma)",
-					 frame->path, column->pointed_line, i + 1, column->pointed);
+					 "%s:%zu: %s: the point in '%s' could be a decimal or "
+					 "thousands separator; set data.decimal to point or comma",
+					 frame->path, column->pointed_line,
+					 column_show(column->name, i).text, column->pointed);
 	}
 	return 0;
 }
@@ -288,7 +295,7 @@ static const char *advice(const char *text)
 {
 	if (strpbrk(text, "0123456789") || strncasecmp(text + strspn(text, "+-"), "inf", 3) == 0)
 		return "";
-	return "; declare a column of words in data.categorical, data.text or data.omit";
+	return "; list non-numeric columns in data.categorical, data.text or data.omit";
 }
 
 /* Returns NAN for a missing number. */
@@ -302,7 +309,7 @@ static int frame_read_number(struct frame *frame, size_t at, const char *text, s
 		if (frame->decimal == DECIMAL_AUTO)
 			watch_points(frame, column, text, line);
 		if (fabs(*x) > FLT_MAX)
-			error_set(&why, "'%s' is too large", text);
+			error_set(&why, "'%s' is too large for float32", text);
 		else if (numeral_match_percent(text, &column->percent, &why) == 0)
 			return 0;
 	} else if (numeral_missing(text)) {
@@ -311,10 +318,8 @@ static int frame_read_number(struct frame *frame, size_t at, const char *text, s
 		*x = NAN;
 		return 0;
 	}
-	if (column->name && column->name[0])
-		return error_set(err, "column %zu ('%s'): %s%s", at + 1, column->name, why.text,
-				 advice(text));
-	return error_set(err, "column %zu: %s%s", at + 1, why.text, advice(text));
+	return error_set(err, "%s: %s%s", column_show(column->name, at).text, why.text,
+			 advice(text));
 }
 
 static int add_record(struct frame *frame, const struct record *record, bool floats,
@@ -324,7 +329,7 @@ static int add_record(struct frame *frame, const struct record *record, bool flo
 	char **cells;
 
 	if (record->count != frame->width)
-		return error_set(err, "%zu fields, but the first record has %zu", record->count,
+		return error_set(err, "found %zu fields, but the first row has %zu", record->count,
 				 frame->width);
 	if (frame->count == frame->room) /* doubled, as a line may be long */
 		frame_make_room(frame, frame->room ? 2 * frame->room : 1);
@@ -369,13 +374,13 @@ static int read_records(struct frame *frame, struct source *source, size_t first
 	if (got != 0)
 		return error_prefix(err, "%s:%zu", frame->path, reader->line);
 	if (frame->count == 0)
-		return error_set(err, "'%s' has no records below its header", frame->path);
+		return error_set(err, "'%s' has a header but no data rows", frame->path);
 	if (frame->count > UINT32_MAX)
-		return error_set(err, "'%s' has more than %u records", frame->path, UINT32_MAX);
+		return error_set(err, "'%s' has more than %u rows", frame->path, UINT32_MAX);
 	if (reader->swallowed)
 		buf_addf(source->notes,
-			 "'%s': the quoted field on line %zu contains whole records; if quotes are "
-			 "ordinary characters, set data.quote: no\n",
+			 "'%s': the quoted field on line %zu seems to span several rows; if quotes "
+			 "are ordinary characters in this file, set data.quote: no\n",
 			 frame->path, reader->swallowed);
 	return 0;
 }
@@ -409,8 +414,8 @@ static void drop_total(struct frame *frame, struct buf *notes)
 
 	if (frame->count < 10 || !is_total(frame))
 		return;
-	buf_addf(notes, "'%s': line %zu has the sums of the numbers above it, and is ignored\n",
-		 frame->path, frame->lines[frame->count - 1]);
+	buf_addf(notes, "'%s': ignoring line %zu, which looks like a row of totals\n", frame->path,
+		 frame->lines[frame->count - 1]);
 	for (size_t i = 0; i < frame->width; i++)
 		frame->columns[i].missing -= frame->columns[i].kind == CELL_NUMBER &&
 					     isnan(last[frame->columns[i].slot]);

@@ -171,20 +171,20 @@ static bool has_names(const struct view *view, size_t at, const char **doubt)
 		for (size_t i = at + 1; i < view->count && record->count == 2; i++)
 			fractions = fractions && strpbrk(view->records[i].fields[0], ".,");
 		if (record->fields[0][0])
-			*doubt = "it counts the columns from 0, as pandas does";
+			*doubt = "it numbers the columns from 0, as pandas does";
 		return record->count > 2 || fractions;
 	}
 	if (recurs(view, at))
 		return false;
 	if (counts.words > 0) {
 		if (counts.numbers > 0)
-			*doubt = "it has words above numbers, but also years";
+			*doubt = "it has only text and years above numeric columns";
 		return counts.numbers == 0 || has_years(view, at);
 	}
 	if (count_cells(record).numbers > 0)
 		return false;
 	if (view->count > at + 1)
-		*doubt = "none of its words occurs again below it";
+		*doubt = "none of its values appears in later rows";
 	return true;
 }
 

@@ -30,8 +30,9 @@ bool label_missing(const char *label)
 
 static int refuse_missing(const char *label, struct error *err)
 {
-	return error_set(err, "the label is missing%s%s%s; see data.missing", label[0] ? " ('" : "",
-			 label, label[0] ? "')" : "");
+	return error_set(err,
+			 "the label is missing%s%s%s; set data.missing: drop to skip such rows",
+			 label[0] ? " ('" : "", label, label[0] ? "')" : "");
 }
 
 static int class_number(const char *label, size_t classes, size_t *out, struct error *err)
@@ -39,7 +40,7 @@ static int class_number(const char *label, size_t classes, size_t *out, struct e
 	double number;
 
 	if (units_real(&number, label, err) < 0 || number != floor(number))
-		return error_set(err, "label '%s' is not a class number", label);
+		return error_set(err, "label '%s' is not an integer class index", label);
 	if (number < 0 || number >= (double)classes)
 		return error_set(err, "label %s is out of range 0..%zu", label, classes - 1);
 	*out = (size_t)number;
@@ -107,8 +108,7 @@ static int whole_number(const char *label, double *out, struct error *err)
 		return error_set(err, "label '%s' is not a number", label);
 	if (*out != floor(*out))
 		return error_set(
-			err,
-			"label '%s' is not a whole number; for regression set data.task: regress",
+			err, "label '%s' is not an integer; for regression set data.task: regress",
 			label);
 	return 0;
 }
@@ -143,7 +143,7 @@ static int check_word(const struct label_classes *classes, const char *label, st
 	if (label_missing(label))
 		return refuse_missing(label, err);
 	if (!classes->as_text && is_number(label))
-		return error_set(err, "label '%s' is a number, but others are words", label);
+		return error_set(err, "label '%s' is a number, but other labels are text", label);
 	return 0;
 }
 
@@ -177,7 +177,7 @@ static int refuse_class(const struct label_classes *classes, char *const *labels
 {
 	for (*at = 0; strcmp(labels[*at], classes->entries[wanted].text) != 0;)
 		++*at;
-	return error_set(err, "label '%s' is one of %zu classes, but data.classes is %zu",
+	return error_set(err, "label '%s' is one of %zu distinct labels, but data.classes is %zu",
 			 labels[*at], classes->count, wanted);
 }
 
@@ -241,8 +241,8 @@ static void note_mixed(const struct label_classes *classes, const char *where, s
 		*(is_number(classes->entries[i].text) ? &number : &word) = classes->entries[i].text;
 	if (number && word)
 		buf_addf(notes,
-			 "%s has both numbers and words, such as '%s' and '%s'; each distinct text "
-			 "is a class\n",
+			 "%s mixes numeric and text labels, such as '%s' and '%s'; each distinct "
+			 "value is treated as a class\n",
 			 where, number, word);
 }
 
@@ -262,8 +262,8 @@ void label_classes_note(const struct label_classes *classes, char *const *labels
 
 		if (strcmp(first, labels[i]) == 0)
 			continue;
-		buf_addf(notes, "%s has '%s' and '%s', which count as one class\n", where, first,
-			 labels[i]);
+		buf_addf(notes, "%s has both '%s' and '%s', which are treated as the same class\n",
+			 where, first, labels[i]);
 		return;
 	}
 }

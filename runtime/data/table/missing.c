@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/label.h"
@@ -22,14 +23,12 @@ static int refuse_missing(const struct frame *frame, struct error *err)
 
 		if (!column->missing || listed++ >= LISTED)
 			continue;
-		buf_addf(&text, "%s column %zu", listed > 1 ? "," : "", i + 1);
-		if (column->name && column->name[0])
-			buf_addf(&text, " ('%s')", column->name);
-		buf_addf(&text, " lacks %zu of %zu numbers, the first on line %zu", column->missing,
-			 frame->count, column->missing_line);
+		buf_addf(&text, "%s %s", listed > 1 ? "," : "", column_show(column->name, i).text);
+		buf_addf(&text, " is missing %zu of %zu values (first on line %zu)",
+			 column->missing, frame->count, column->missing_line);
 	}
 	if (listed > LISTED)
-		buf_addf(&text, ", and %zu more columns lack some", listed - LISTED);
+		buf_addf(&text, ", and %zu more with missing values", listed - LISTED);
 	error_set(err, "'%s':%s; set data.missing to mean or drop", frame->path, buf_text(&text));
 	buf_release(&text);
 	return -1;
@@ -51,8 +50,7 @@ static void drop_records(struct frame *frame, struct buf *notes)
 		if (!lacks_number(frame, i))
 			frame_copy_row(frame, kept++, frame, i);
 	if (kept < frame->count)
-		buf_addf(notes,
-			 "'%s': dropped %zu of %zu records, which lack a number or the label\n",
+		buf_addf(notes, "'%s': dropped %zu of %zu rows with a missing value or label\n",
 			 frame->path, frame->count - kept, frame->count);
 	frame->count = kept;
 }
@@ -83,8 +81,9 @@ int missing_fill(struct frame *frame, struct frame *train, struct error *err)
 		const struct column *column = &frame->columns[c];
 
 		if (column->kind == CELL_NUMBER && isnan(train->mean[column->slot]))
-			return error_set(err, "'%s': column %zu has no numbers; see data.omit",
-					 train->path, c + 1);
+			return error_set(err,
+					 "'%s': %s has only missing values; add it to data.omit",
+					 train->path, column_show(column->name, c).text);
 	}
 	for (size_t i = 0; i < frame->count; i++)
 		for (size_t k = 0; k < frame->numbers; k++) {
@@ -108,8 +107,8 @@ int missing_settle(struct frame *frame, const struct frame_params *params, struc
 		drop_records(frame, notes);
 	if (frame->count == 0)
 		return error_set(err,
-				 "'%s' has no record without a missing number; see "
-				 "data.missing",
+				 "'%s': every row has a missing value; set data.missing: mean, or "
+				 "add mostly empty columns to data.omit",
 				 frame->path);
 	return 0;
 }

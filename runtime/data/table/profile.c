@@ -230,13 +230,13 @@ static enum cell_kind number_kind(struct column_profile *column, size_t at,
 	bool distinct = 10 * column->distinct >= 9 * spread->present && spread->present >= 5;
 
 	if (spread->counts && spread->present >= 5)
-		return omit(column, "it counts the samples");
+		return omit(column, "row number");
 	if (distinct && names_identifier(column->name))
-		return omit(column, "it identifies the samples");
+		return omit(column, "unique ID");
 	if (distinct && !column->name && at == 0 && column->whole && spread->present >= 50 &&
 	    (column->distinct == spread->present ||
 	     spread->greatest > 10 * (double)spread->present))
-		return omit(column, "it seems to identify the samples");
+		return omit(column, "unique ID");
 	return CELL_NUMBER;
 }
 
@@ -247,15 +247,14 @@ static enum cell_kind word_kind(struct column_profile *column, const struct spre
 		(distinct > 20 && 5 * distinct > present) || (distinct == present && present >= 8);
 
 	if (distinct > 20 && 2 * column->dates > column->words)
-		return omit(column, "it has dates");
+		return omit(column, "dates");
 	if (many && column->numbers > column->words)
-		return omit(column, "it has words among its numbers");
+		return omit(column, "mixed numbers and text");
 	if (!many)
 		return CELL_CATEGORY;
 	if (spread->words >= 2)
 		return CELL_TEXT;
-	return 2 * distinct > present ? omit(column, "nearly each sample has another value")
-				      : CELL_CATEGORY;
+	return 2 * distinct > present ? omit(column, "nearly all values unique") : CELL_CATEGORY;
 }
 
 static void find_kind(struct profile *profile, size_t at)
@@ -275,11 +274,11 @@ static void find_kind(struct profile *profile, size_t at)
 	column->person = spread.present >= 10 && column->distinct > 2 &&
 			 column->distinct < spread.present && names_person(column->name);
 	if (column->nameless)
-		column->kind = omit(column, "it has no name");
+		column->kind = omit(column, "unnamed");
 	else if (50 * (column->numbers + column->words) < profile->count)
-		column->kind = omit(column, "nearly all its values are missing");
+		column->kind = omit(column, "mostly missing");
 	else if (column->person)
-		column->kind = omit(column, "it names whom the others are about");
+		column->kind = omit(column, "subject ID");
 	else
 		column->kind = column->words ? word_kind(column, &spread)
 					     : number_kind(column, at, &spread);

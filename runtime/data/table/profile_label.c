@@ -78,7 +78,7 @@ static int guess_label(struct profile *profile, struct error *err)
 
 	if (found != SIZE_MAX) {
 		profile->label = found;
-		profile->columns[found].reason = "its name says so";
+		profile->columns[found].reason = "guessed from its name";
 		return 0;
 	}
 	while (first < profile->width && !can_be_label(&profile->columns[first]))
@@ -87,15 +87,16 @@ static int guess_label(struct profile *profile, struct error *err)
 		last--;
 	if (first >= last)
 		return error_set(err,
-				 "'%s' has no column that can be a label; name one with --label",
+				 "'%s' has no column that looks like a label; choose one with "
+				 "--label COLUMN",
 				 profile->path);
 	profile->label = last - 1;
 	profile->columns[last - 1].reason =
-		last == profile->width ? "the last column" : "the last that can be one";
+		last == profile->width ? "last column" : "last usable column";
 	if (first < last - 1 && is_first(profile, first, last - 1)) {
 		profile->label = first;
 		profile->columns[last - 1].reason = NULL;
-		profile->columns[first].reason = "the first column, which the others predict best";
+		profile->columns[first].reason = "first column, best predicted by the others";
 	}
 	return 0;
 }
@@ -113,9 +114,8 @@ static int refuse_label(const struct profile *profile, const char *wanted, struc
 		error_set(err, "'%s' has no column '%s'; did you mean '%s'?", profile->path, wanted,
 			  near);
 	else
-		error_set(err, "'%s' has no column '%s' among its %zu%s", profile->path, wanted,
-			  profile->width,
-			  names[0] ? "" : ", which have no names but numbers from 1");
+		error_set(err, "'%s' has no column '%s' (%zu columns%s)", profile->path, wanted,
+			  profile->width, names[0] ? "" : ", no header found; use a column number");
 	free(names);
 	return -1;
 }
@@ -140,15 +140,17 @@ int profile_choose_label(struct profile *profile, const char *wanted, struct err
 	struct column_profile *label;
 
 	if (profile->count == 0)
-		return error_set(err, "'%s' has no records below its header", profile->path);
+		return error_set(err, "'%s' has a header but no data rows", profile->path);
 	if (profile->width < 2)
-		return error_set(err, "'%s' has only one column, which nothing can predict",
-				 profile->path);
+		return error_set(
+			err,
+			"'%s' has only one column; training needs a label and at least one feature",
+			profile->path);
 	if ((wanted ? find_label(profile, wanted, err) : guess_label(profile, err)) < 0)
 		return -1;
 	label = &profile->columns[profile->label];
 	if (wanted)
-		label->reason = "as --label says";
+		label->reason = "set with --label";
 	label->missing = 0; /* "none" is a class, but no number */
 	for (size_t i = 0; i < profile->count; i++)
 		label->missing += label_missing(profile->records[i].fields[profile->label]);

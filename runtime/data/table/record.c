@@ -89,12 +89,13 @@ static int take_field(struct record_reader *reader, char **field, int *more, str
 	if (quoted) {
 		*field = quoted_field(reader, at + 1, &stop, &text_stop);
 		if (!*field)
-			return error_set(err, "the quote that opens here is never closed; if "
-					      "quotes are ordinary characters, set data.quote: no");
+			return error_set(err, "unterminated quote; if quotes are ordinary "
+					      "characters in this file, set data.quote: no");
 		if (!ends_field(reader, *stop) && line_end(reader, stop) < 0 &&
 		    !(reader->delimiter == ' ' && stop[-1] != '"'))
-			return error_set(err, "text follows the closing quote; if quotes are "
-					      "ordinary characters, set data.quote: no");
+			return error_set(err,
+					 "unexpected text after the closing quote; if quotes are "
+					 "ordinary characters in this file, set data.quote: no");
 	} else {
 		*field = plain_field(reader, at, &stop);
 		text_stop = stop;

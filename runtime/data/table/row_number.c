@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
 
 enum { LEAST_SAMPLES = 20 }; /* a quantity may have that few distinct values by chance */
@@ -48,11 +49,10 @@ void row_number_note(const struct frame *train, struct buf *notes)
 
 		if (column->kind != CELL_NUMBER || !is_numbering(train, column->slot))
 			continue;
-		buf_addf(notes, "'%s': column %zu", train->path, i + 1);
-		if (column->name && column->name[0])
-			buf_addf(notes, " ('%s')", column->name);
-		buf_addf(notes, " seems to number the samples, which tells nothing of new ones; to "
-				"leave it out, set data.omit: ");
+		buf_addf(notes,
+			 "'%s': %s looks like a row number, which is not a useful feature; to "
+			 "ignore it, set data.omit: ",
+			 train->path, column_show(column->name, i).text);
 		if (column->name && column->name[0])
 			buf_addf(notes, "%s\n", column->name);
 		else

@@ -139,8 +139,9 @@ static int check_words(const struct schema_table *table, struct error *err)
 	for (size_t i = 0; i < table->words; i++)
 		inputs += table->code.categories[i].count;
 	if (inputs != table->code.columns || inputs == 0)
-		return error_set(err, "the schema in the model's file is damaged, or has several "
-				      "columns of the same name");
+		return error_set(
+			err,
+			"the schema in the model file is corrupt or has duplicate column names");
 	return 0;
 }
 
@@ -245,8 +246,7 @@ static int match_names(const struct schema_table *table, const char *path, struc
 {
 	const char **names = xcalloc(width, sizeof(*names));
 	bool *used = xcalloc(width, sizeof(*used));
-	const char *more =
-		width > 1 ? "" : "; if its first line is a sample, use --set data.header=no";
+	const char *more = width > 1 ? "" : "; if the file has no header, use --set data.header=no";
 	int status = 0;
 
 	for (size_t i = 0; i < width; i++)
@@ -287,15 +287,15 @@ static int match_places(const struct schema_table *table, const char *path, stru
 	for (size_t i = 0; i < table->count; i++)
 		known = known && table->columns[i].place != SIZE_MAX;
 	if (!known)
-		return error_set(err,
-				 "'%s' has no line that names its columns, which the model needs",
-				 path);
-	if (!whole && width != used)
 		return error_set(
 			err,
-			"'%s' has %zu columns and no line that names them, but the training "
-			"data had %zu; name them in the first line",
-			path, width, table->width);
+			"'%s' has no header; the model needs column names to find its features",
+			path);
+	if (!whole && width != used)
+		return error_set(err,
+				 "'%s' has %zu columns and no header, but the training data had "
+				 "%zu columns; add a header line",
+				 path, width, table->width);
 	for (size_t place = 0, next = 0; place < table->width; place++)
 		for (size_t i = 0; i < used; i++) {
 			size_t at = whole ? place : bare ? place - (place > label) : next;

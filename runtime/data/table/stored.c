@@ -90,7 +90,7 @@ const char *stored_difference(const struct json *a, const struct json *b)
 	for (size_t i = 0; i < json_size(one); i++)
 		if (members_differ(json_at(one, i), json_at(two, i), "column") ||
 		    members_differ(json_at(one, i), json_at(two, i), "word"))
-			return "input columns";
+			return "feature columns";
 	if (values_differ(one, two) || members_differ(a, b, "channels") ||
 	    members_differ(json_get(a, "label"), json_get(b, "label"), "scale"))
 		return "normalisation";
@@ -148,8 +148,9 @@ int stored_scale(const struct json *schema, const char *path, struct dataset *sa
 
 	if (status == 0 && (memcmp(&model.shape, &samples->shape, sizeof(model.shape)) != 0 ||
 			    (model.stride != 0) != !samples->floats))
-		status = error_set(err, "'%s' has samples of another shape or type than the model",
-				   path);
+		status = error_set(
+			err, "'%s' has a different sample shape or dtype than the model expects",
+			path);
 	if (status == 0) {
 		samples->scale = model.scale;
 		samples->shift = model.shift;

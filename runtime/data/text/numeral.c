@@ -139,7 +139,7 @@ int numeral_match_percent(const char *text, signed char *column, struct error *e
 	if (*column == here)
 		return 0;
 	return error_set(err,
-			 "'%s' has %s per cent sign, unlike others in its column or in the "
+			 "'%s' has %s percent sign, unlike other values of this column or of the "
 			 "training data",
 			 text, here > 0 ? "a" : "no");
 }
@@ -186,12 +186,11 @@ static int numeral_refuse(const char *text, const char *number, enum decimal dec
 
 	if (numeral_is_date(text))
 		return error_set(
-			err,
-			"'%s' is a date or a time, not a number; omit its column with data.omit",
+			err, "'%s' is a date or time, not a number; add its column to data.omit",
 			text);
 	if (marks && decimal != DECIMAL_AUTO && strpbrk(number, ".,"))
-		return error_set(err, "'%s' does not have a decimal %s; see data.decimal", text,
-				 decimal == DECIMAL_COMMA ? "comma" : "point");
+		return error_set(err, "'%s' is not a number with a decimal %s; check data.decimal",
+				 text, decimal == DECIMAL_COMMA ? "comma" : "point");
 	return error_set(err, "'%s' is not a finite number", text);
 }
 
@@ -208,14 +207,14 @@ int numeral_read(double *out, const char *text, enum decimal decimal, struct err
 	if (!spell(number, text) || !is_digit(number[strcspn(number, "0123456789")]))
 		return error_set(err, "'%s' is not a finite number", text);
 	if (decimal == DECIMAL_AUTO && mark_of(number) == DECIMAL_COMMA)
-		return error_set(err, "'%s' has %s; see data.decimal", text,
+		return error_set(err, "'%s' has %s; set data.decimal: comma", text,
 				 strchr(number, ',') ? "a decimal comma"
-						     : "points between thousands");
+						     : "points as thousands separators");
 	if (decimal == DECIMAL_AUTO && mark_of(number) == DECIMAL_AUTO &&
 	    is_grouped(number + 1, strlen(number + 1)) && strchr(number, ','))
 		return error_set(err,
-				 "'%s' has a comma, which may separate decimals or thousands; set "
-				 "data.decimal",
+				 "the comma in '%s' could be a decimal or thousands separator; set "
+				 "data.decimal to point or comma",
 				 text);
 	if (!simplify(number, decimal == DECIMAL_COMMA ? ',' : '.') ||
 	    units_real(out, number, err) < 0)

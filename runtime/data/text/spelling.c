@@ -1,6 +1,7 @@
 /* Detects different spellings of one word. */
 #include "runtime/data/text/spelling.h"
 
+#include <ctype.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -82,7 +83,19 @@ struct folded {
 	const char *word;
 };
 
-/* Reduces a word to its letters and digits in lower case. */
+/* True for symbols that distinguish categories, as in "+ve" and "-ve", "C" and "C#", or "<5" and
+ * ">5". Within a word, a hyphen or a point is only punctuation, unless it is between digits. */
+static bool is_significant(uint32_t code, char before, char after)
+{
+	if (code == '-' && (!before || !after))
+		return true;
+	if (code == '-' || code == '.')
+		return isdigit((unsigned char)before) && isdigit((unsigned char)after);
+	return code < 0x80 ? strchr("+#*<=>", (int)code) != NULL
+			   : code >= 0x2200 && code <= 0x22ff; /* mathematical operators */
+}
+
+/* Reduces a word to its significant symbols, digits and case-folded letters. */
 static char *fold(const char *word)
 {
 	const unsigned char *at = (const unsigned char *)word;
@@ -95,7 +108,9 @@ static char *fold(const char *word)
 
 		if (code >= 0xff01 && code <= 0xff5e) /* full width */
 			code -= 0xfee0;
-		if (unicode_class(code) == UNICODE_LETTER || unicode_class(code) == UNICODE_NUMBER)
+		if (unicode_class(code) == UNICODE_LETTER ||
+		    unicode_class(code) == UNICODE_NUMBER ||
+		    is_significant(code, out.length ? (char)at[-1] : '\0', (char)at[taken]))
 			buf_add(&out, bytes, utf8_put(bytes, unicode_casefold(code)));
 		at += taken;
 	}

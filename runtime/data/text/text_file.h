@@ -2,13 +2,18 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_TEXT_FILE_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_TEXT_FILE_H
 
+#include <stddef.h>
+
 struct buf;
 struct error;
 
-/* Reads the file, gzipped or not, into an empty buf as UTF-8 (lib/system/decode.h); no byte of it
- * is 0. */
+/* Reads a file, optionally gzipped, into an empty buffer and converts it to UTF-8 (see
+ * lib/system/decode.h). The result contains no NUL bytes. */
 int text_file_read(struct buf *text, const char *path, struct error *err);
-/* Refuses the first bytes of common files that are no text, such as a workbook. */
+/* Fails if `bytes`, the start of a file, belong to a known binary format such as Parquet or tar.
+ * The error names the format and how to convert it. */
+int text_file_check_binary(const void *bytes, size_t length, const char *path, struct error *err);
+/* Like text_file_check_binary, but also rejects HTML, XML and JSON. */
 int text_file_check(const struct buf *text, const char *path, struct error *err);
 
 #endif

@@ -97,7 +97,7 @@ static int read_bytes(struct tokenizer *t, const struct json *vocabulary, struct
 		show_byte(shown, byte);
 		t->bytes[byte] = number_of(vocabulary, shown);
 		if (t->bytes[byte] == MOST_WORDS)
-			return error_set(err, "its vocabulary lacks byte %u", byte);
+			return error_set(err, "its vocabulary has no token for byte %u", byte);
 		set_word(t, t->bytes[byte], xstrndup(&raw, 1));
 	}
 	return 0;
@@ -122,7 +122,7 @@ static int read_merge(struct tokenizer *t, const struct json *vocabulary, const 
 	free(word);
 	if (merge.left >= t->size || merge.right >= t->size || merge.token == MOST_WORDS ||
 	    !t->words[merge.left] || !t->words[merge.right])
-		return error_set(err, "its merge %u is not of its vocabulary", rank);
+		return error_set(err, "merge %u uses a token that is not in its vocabulary", rank);
 	*slot_of(t, merge.left, merge.right) = merge;
 	set_word(t, merge.token, xasprintf("%s%s", t->words[merge.left], t->words[merge.right]));
 	return 0;
@@ -138,7 +138,7 @@ static int read_merges(struct tokenizer *t, const struct json *model, struct err
 		t->room *= 2;
 	t->merges = xcalloc(t->room, sizeof(*t->merges));
 	if (!vocabulary || count == 0 || count >= MOST_WORDS)
-		return error_set(err, "it has no byte-pair encoding");
+		return error_set(err, "it is not a BPE tokenizer");
 	if (read_bytes(t, vocabulary, err) < 0)
 		return -1;
 	for (size_t i = 0; i < count; i++)
@@ -172,7 +172,7 @@ static int check_kind(const struct json *file, struct error *err)
 	if (!kind || strcmp(kind, "ByteLevel") != 0 ||
 	    json_get_bool(split, "add_prefix_space", false) ||
 	    !json_get_bool(split, "use_regex", true) || (normalizer && !json_unset(normalizer)))
-		return error_set(err, "it splits text in another way than GPT-2's");
+		return error_set(err, "only GPT-2's pre-tokenizer is supported");
 	return 0;
 }
 
@@ -197,7 +197,7 @@ struct tokenizer *tokenizer_read(const char *path, struct error *err)
 	int status = file_read(&text, path, LARGEST_FILE, err);
 
 	if (status == 0 && tokenizer_parse(t, &text, err) < 0)
-		status = error_prefix(err, "'%s' is no tokenizer.json that dstrain can use", path);
+		status = error_prefix(err, "cannot use '%s' as a tokenizer.json", path);
 	buf_release(&text);
 	if (status == 0)
 		return t;

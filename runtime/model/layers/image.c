@@ -6,13 +6,14 @@
 
 int image_check(const struct shape *input, struct error *err)
 {
-	static const char *const what[] = { "a scalar", "one row of features",
-					    "a sequence, [positions][channels]", NULL,
-					    "four dimensions" };
+	static const char *const what[] = { "a scalar", "a flat feature vector",
+					    "a sequence [positions, channels]", NULL,
+					    "a 4-dimensional tensor" };
 
 	if (input->rank == 3)
 		return 0;
-	return error_set(err, "needs images, [channels][height][width], not %s", what[input->rank]);
+	return error_set(err, "expects images [channels, height, width], but its input is %s",
+			 what[input->rank]);
 }
 
 int image_windows(const struct shape *input, size_t kernel, size_t stride, size_t padding,
@@ -25,10 +26,10 @@ int image_windows(const struct shape *input, size_t kernel, size_t stride, size_
 	height = input->dim[1] + 2 * padding;
 	width = input->dim[2] + 2 * padding;
 	if (height < kernel || width < kernel)
-		return error_set(err,
-				 "a window of %zu x %zu is larger than an image of %zu x %zu with "
-				 "a padding of %zu",
-				 kernel, kernel, input->dim[1], input->dim[2], padding);
+		return error_set(
+			err,
+			"the %zu x %zu kernel is larger than the %zu x %zu input with padding %zu",
+			kernel, kernel, input->dim[1], input->dim[2], padding);
 	*output = *input;
 	output->dim[1] = (height - kernel) / stride + 1;
 	output->dim[2] = (width - kernel) / stride + 1;

@@ -15,10 +15,10 @@
 enum { ATTN_WEIGHT, PROJ_WEIGHT, ATTN_BIAS, PROJ_BIAS };
 
 static const struct opt options[] = {
-	{ "heads", OPT_COUNT, offsetof(struct attention_params, heads), "1", "attention heads",
-	  .min = 1, .max = 4096 },
+	{ "heads", OPT_COUNT, offsetof(struct attention_params, heads), "1",
+	  "number of attention heads", .min = 1, .max = 4096 },
 	{ "causal", OPT_BOOL, offsetof(struct attention_params, causal), "yes",
-	  "causal mask: no attention to later positions" },
+	  "apply a causal mask, which hides later positions" },
 	{ "bias", OPT_BOOL, offsetof(struct attention_params, bias), "yes",
 	  "add a bias to queries, keys, values and outputs" },
 	{ 0 }
@@ -56,10 +56,10 @@ static int plan_attention(const void *params, const struct shape *input,
 
 	(void)env;
 	if (input->rank != 2)
-		return error_set(err,
-				 "needs a sequence of vectors, such as the output of 'embedding'");
+		return error_set(
+			err, "expects a sequence of vectors, such as the output of 'embedding'");
 	if (width % p->heads != 0)
-		return error_set(err, "%zu channels are not a multiple of %zu heads", width,
+		return error_set(err, "%zu channels are not divisible by %zu heads", width,
 				 p->heads);
 	plan->tensor[ATTN_WEIGHT] = weight("c_attn.weight", 3 * width, width, p->deviation);
 	plan->tensor[PROJ_WEIGHT] = weight("c_proj.weight", width, width, p->last_deviation);

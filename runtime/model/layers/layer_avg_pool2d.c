@@ -72,7 +72,7 @@ static void avg_pool2d_backward(const struct layer_call *call, const float *in, 
 
 const struct layer layer_avg_pool2d = {
 	.entry = { .name = "avg_pool2d",
-		   .summary = "mean of each window, by channel",
+		   .summary = "2D average pooling",
 		   .options = options,
 		   .params_size = sizeof(struct pool2d_params) },
 	.plan = plan_avg_pool2d,

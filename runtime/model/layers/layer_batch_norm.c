@@ -22,12 +22,12 @@
 enum { WEIGHT, BIAS, RUNNING_MEAN, RUNNING_VAR, BATCHES, TENSORS };
 
 static const struct opt options[] = {
-	{ "eps", OPT_REAL, offsetof(struct batch_norm_params, eps), "1e-5", "added to the variance",
-	  .min = 1e-12, .max = 1 },
+	{ "eps", OPT_REAL, offsetof(struct batch_norm_params, eps), "1e-5",
+	  "added to the variance for numerical stability", .min = 1e-12, .max = 1 },
 	{ "momentum", OPT_REAL, offsetof(struct batch_norm_params, momentum), "0.1",
-	  "weight of a batch in the running statistics", .min = 1e-6, .max = 1 },
+	  "weight of the current batch in the running statistics", .min = 1e-6, .max = 1 },
 	{ "sync", OPT_BOOL, offsetof(struct batch_norm_params, sync), "yes",
-	  "synchronised batch norm: statistics over the samples of all ranks", .was = "no" },
+	  "synchronised batch norm: compute statistics across all ranks", .was = "no" },
 	{ 0 }
 };
 
@@ -59,9 +59,9 @@ static int plan_batch_norm(const void *params, const struct shape *input,
 	size_t channels = extent_of(input).channels;
 
 	if (env->in_parts)
-		return error_set(err, "needs the statistics of the whole batch, which "
-				      "train.micro_batch divides; use 'group_norm', or set "
-				      "train.micro_batch: 0");
+		return error_set(err,
+				 "needs the whole batch for its statistics, but train.micro_batch "
+				 "splits it; use 'group_norm', or set train.micro_batch: 0");
 	memcpy(plan->tensor, tensors, sizeof(tensors));
 	for (size_t i = 0; i < BATCHES; i++)
 		plan->tensor[i].shape = (struct shape){ .dim = { channels }, .rank = 1 };
@@ -465,7 +465,7 @@ static void batch_norm_backward(const struct layer_call *call, const float *in, 
 
 const struct layer layer_batch_norm = {
 	.entry = { .name = "batch_norm",
-		   .summary = "normalises each channel over the batch",
+		   .summary = "batch normalisation",
 		   .options = options,
 		   .params_size = sizeof(struct batch_norm_params) },
 	.reads_in = true,

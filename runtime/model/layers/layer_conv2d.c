@@ -11,19 +11,18 @@
 enum { WEIGHT, BIAS };
 
 static const struct opt options[] = {
-	{ "channels", OPT_COUNT, offsetof(struct conv2d_params, channels), NULL, "output channels",
-	  .min = 1, .max = 65536 },
+	{ "channels", OPT_COUNT, offsetof(struct conv2d_params, channels), NULL,
+	  "number of output channels", .min = 1, .max = 65536 },
 	{ "kernel", OPT_COUNT, offsetof(struct conv2d_params, kernel), "3",
-	  "side of the kernel, in pixels", .min = 1, .max = 64 },
+	  "kernel size, in pixels", .min = 1, .max = 64 },
 	{ "stride", OPT_COUNT, offsetof(struct conv2d_params, stride), "1", "stride, in pixels",
 	  .min = 1, .max = CONV_MAX_STRIDE },
 	{ "padding", OPT_COUNT, offsetof(struct conv2d_params, padding), "0",
 	  "zero padding, in pixels", .min = 0, .max = 64 },
 	{ "groups", OPT_COUNT, offsetof(struct conv2d_params, groups), "1",
-	  "groups of a grouped convolution; as many as channels: depthwise", .min = 1,
-	  .max = 65536 },
-	{ "bias", OPT_BOOL, offsetof(struct conv2d_params, bias), "yes",
-	  "add a bias to the channels" },
+	  "number of groups; set it to the number of channels for a depthwise convolution",
+	  .min = 1, .max = 65536 },
+	{ "bias", OPT_BOOL, offsetof(struct conv2d_params, bias), "yes", "add a learnable bias" },
 	{ 0 }
 };
 
@@ -48,14 +47,13 @@ static int conv2d_check(const struct conv2d_params *params, const struct shape *
 			struct error *err)
 {
 	if (params->padding >= params->kernel)
-		return error_set(err,
-				 "a padding of %zu has to be less than the kernel's side of %zu",
+		return error_set(err, "padding %zu must be less than the kernel size %zu",
 				 params->padding, params->kernel);
 	if (input->dim[0] % params->groups != 0)
-		return error_set(err, "%zu input channels are not a multiple of %zu groups",
+		return error_set(err, "%zu input channels are not divisible by %zu groups",
 				 input->dim[0], params->groups);
 	if (params->channels % params->groups != 0)
-		return error_set(err, "%zu output channels are not a multiple of %zu groups",
+		return error_set(err, "%zu output channels are not divisible by %zu groups",
 				 params->channels, params->groups);
 	return 0;
 }
@@ -142,7 +140,7 @@ static void conv2d_backward(const struct layer_call *call, const float *in, cons
 
 const struct layer layer_conv2d = {
 	.entry = { .name = "conv2d",
-		   .summary = "two-dimensional convolution",
+		   .summary = "2D convolution",
 		   .options = options,
 		   .params_size = sizeof(struct conv2d_params) },
 	.reads_in = true,

@@ -77,7 +77,7 @@ static void dropout_backward(const struct layer_call *call, const float *in, con
 
 const struct layer layer_dropout = {
 	.entry = { .name = "dropout",
-		   .summary = "zeroes random features in training",
+		   .summary = "randomly zeroes features during training",
 		   .options = options,
 		   .params_size = sizeof(struct dropout_params) },
 	.in_place = true,

@@ -11,7 +11,7 @@
 
 static const struct opt options[] = {
 	{ "rows", OPT_COUNT, offsetof(struct embedding_params, rows), "0",
-	  "vocabulary size; 0: that of the data", .min = 0, .max = 1 << 24 },
+	  "vocabulary size; 0: take it from the data", .min = 0, .max = 1 << 24 },
 	{ "width", OPT_COUNT, offsetof(struct embedding_params, width), NULL, "embedding size",
 	  .min = 1, .max = 65536 },
 	{ 0 }
@@ -23,12 +23,14 @@ static int plan_embedding(const void *params, const struct shape *input,
 	const struct embedding_params *embedding = params;
 
 	if (env->vocabulary == 0)
-		return error_set(
-			err, "the data has quantities instead of tokens; begin with another layer");
+		return error_set(err, "expects tokens, but the data has numeric features; start "
+				      "the model with another layer");
 	if (input->rank != 1)
-		return error_set(err, "tokens have to be a plain sequence");
+		return error_set(err, "expects a one-dimensional sequence of tokens");
 	if (embedding->rows && embedding->rows < env->vocabulary)
-		return error_set(err, "the data has %zu distinct tokens, more than 'rows'",
+		return error_set(err,
+				 "the vocabulary has %zu tokens, more than 'rows'; increase it or "
+				 "set it to 0",
 				 env->vocabulary);
 	plan->output = (struct shape){ .dim = { input->dim[0], embedding->width }, .rank = 2 };
 	plan->tensor[0] = (struct layer_tensor){

@@ -15,7 +15,7 @@ static const struct opt options[] = {
 	{ "width", OPT_COUNT, offsetof(struct embedding_bag_params, width), NULL, "embedding size",
 	  .min = 1, .max = 1 << 20 },
 	{ "mode", OPT_CHOICE, offsetof(struct embedding_bag_params, mode), "mean",
-	  "reduction of the embeddings", .choices = modes },
+	  "how the embeddings are combined", .choices = modes },
 	{ 0 }
 };
 
@@ -25,8 +25,8 @@ static int plan_bag(const void *params, const struct shape *input, const struct 
 	const struct embedding_bag_params *bag = params;
 
 	if (!env->sparse)
-		return error_set(
-			err, "needs sparse samples, such as of format 'libsvm' or text columns");
+		return error_set(err,
+				 "expects sparse input, such as format 'libsvm' or text columns");
 	plan->output = (struct shape){ .dim = { bag->width }, .rank = 1 };
 	plan->tensor[0] = (struct layer_tensor){
 		.suffix = "weight",
@@ -90,7 +90,7 @@ static void embedding_bag_backward(const struct layer_call *call, const float *i
 
 const struct layer layer_embedding_bag = {
 	.entry = { .name = "embedding_bag",
-		   .summary = "mean or sum of the embeddings of a sample's words",
+		   .summary = "mean or sum of a sample's word embeddings",
 		   .options = options,
 		   .params_size = sizeof(struct embedding_bag_params) },
 	.takes_sparse = true,

@@ -38,7 +38,7 @@ static void layer_gelu_backward(const struct layer_call *call, const float *in, 
 
 const struct layer layer_gelu = {
 	.entry = { .name = "gelu",
-		   .summary = "smooth relu: x times the normal distribution function",
+		   .summary = "Gaussian error linear unit",
 		   .options = options,
 		   .params_size = sizeof(struct gelu_params) },
 	.reads_in = true,

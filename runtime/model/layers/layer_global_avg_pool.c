@@ -40,7 +40,8 @@ static void global_avg_pool_backward(const struct layer_call *call, const float 
 }
 
 const struct layer layer_global_avg_pool = {
-	.entry = { .name = "global_avg_pool", .summary = "mean of each channel" },
+	.entry = { .name = "global_avg_pool",
+		   .summary = "global average pooling over each channel" },
 	.plan = plan_global_avg_pool,
 	.forward = global_avg_pool_forward,
 	.backward = global_avg_pool_backward,

@@ -15,9 +15,9 @@ enum { WEIGHT, BIAS, TENSORS };
 
 static const struct opt options[] = {
 	{ "groups", OPT_COUNT, offsetof(struct group_norm_params, groups), "1",
-	  "number of groups; the channels must be a multiple", .min = 1, .max = 65536 },
-	{ "eps", OPT_REAL, offsetof(struct group_norm_params, eps), "1e-5", "added to the variance",
-	  .min = 1e-12, .max = 1 },
+	  "number of groups; must divide the number of channels", .min = 1, .max = 65536 },
+	{ "eps", OPT_REAL, offsetof(struct group_norm_params, eps), "1e-5",
+	  "added to the variance for numerical stability", .min = 1e-12, .max = 1 },
 	{ 0 }
 };
 
@@ -37,9 +37,10 @@ static int plan_group_norm(const void *params, const struct shape *input,
 
 	(void)env;
 	if (input->rank != 3 && input->rank != 1)
-		return error_set(err, "needs images, [channels][height][width], or features");
+		return error_set(err,
+				 "expects images [channels, height, width] or a feature vector");
 	if (channels % norm->groups != 0)
-		return error_set(err, "%zu channels are not a multiple of %zu groups", channels,
+		return error_set(err, "%zu channels are not divisible by %zu groups", channels,
 				 norm->groups);
 	plan->tensor[WEIGHT] =
 		(struct layer_tensor){ .suffix = "weight", .shape = shape, .value = 1 };
@@ -181,7 +182,7 @@ static void group_norm_backward(const struct layer_call *call, const float *in, 
 
 const struct layer layer_group_norm = {
 	.entry = { .name = "group_norm",
-		   .summary = "normalises groups of channels of each sample",
+		   .summary = "group normalisation",
 		   .options = options,
 		   .params_size = sizeof(struct group_norm_params) },
 	.reads_in = true,

@@ -26,9 +26,8 @@ static int plan_norm(const void *params, const struct shape *input, const struct
 	(void)params;
 	(void)env;
 	if (input->rank > 2)
-		return error_set(
-			err,
-			"needs features, or a sequence of vectors; for images see 'group_norm'");
+		return error_set(err, "expects a feature vector or a sequence of vectors; for "
+				      "images use 'group_norm'");
 	tensor.suffix = "weight";
 	tensor.value = 1;
 	plan->tensor[WEIGHT] = tensor;
@@ -128,7 +127,7 @@ static void layer_norm_backward(const struct layer_call *call, const float *in, 
 }
 
 const struct layer layer_layer_norm = {
-	.entry = { .name = "layer_norm", .summary = "normalises each position over its channels" },
+	.entry = { .name = "layer_norm", .summary = "layer normalisation over the last dimension" },
 	.reads_in = true,
 	.in_place = true,
 	.plan = plan_norm,

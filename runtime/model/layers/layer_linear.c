@@ -17,11 +17,11 @@ enum { WEIGHT, BIAS };
 
 static const struct opt options[] = {
 	{ "outputs", OPT_COUNT, offsetof(struct linear_params, outputs), "0",
-	  "output features; 0: one per class, or one for regression", .min = 0, .max = 1 << 24 },
-	{ "bias", OPT_BOOL, offsetof(struct linear_params, bias), "yes",
-	  "add a bias to the outputs" },
+	  "number of output features; 0: one per class, or one for regression", .min = 0,
+	  .max = 1 << 24 },
+	{ "bias", OPT_BOOL, offsetof(struct linear_params, bias), "yes", "add a learnable bias" },
 	{ "tie", OPT_TEXT, offsetof(struct linear_params, tie), "",
-	  "weight tying: tensor of an earlier layer to use as the weight" },
+	  "weight tying: name of an earlier layer's tensor to use as the weight" },
 	{ 0 }
 };
 

@@ -5,7 +5,7 @@
 #include "runtime/model/layers/pool2d.h"
 
 static const struct opt options[] = {
-	POOL2D_OPTIONS(15, 7, "padding in pixels, which the maximum ignores"), { 0 }
+	POOL2D_OPTIONS(15, 7, "padding in pixels, ignored by the maximum"), { 0 }
 };
 
 static int plan_max_pool2d(const void *params, const struct shape *input,
@@ -39,7 +39,7 @@ static void max_pool2d_backward(const struct layer_call *call, const float *in, 
 
 const struct layer layer_max_pool2d = {
 	.entry = { .name = "max_pool2d",
-		   .summary = "maximum of each window, by channel",
+		   .summary = "2D max pooling",
 		   .options = options,
 		   .params_size = sizeof(struct pool2d_params) },
 	.plan = plan_max_pool2d,

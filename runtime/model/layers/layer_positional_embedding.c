@@ -13,8 +13,8 @@ static int plan_positions(const void *params, const struct shape *input,
 
 	(void)env;
 	if (input->rank != 2)
-		return error_set(err,
-				 "needs a sequence of vectors, such as the output of 'embedding'");
+		return error_set(
+			err, "expects a sequence of vectors, such as the output of 'embedding'");
 	plan->tensor[0] = (struct layer_tensor){
 		.suffix = "weight",
 		.shape = *input,

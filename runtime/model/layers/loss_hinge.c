@@ -15,8 +15,8 @@ static int hinge_check(size_t classes, size_t outputs, struct error *err)
 				      "regression use model 'mlp'");
 	if (outputs == classes || (classes == 2 && outputs == 1))
 		return 0;
-	return error_set(err, "loss 'hinge' needs one output per class: %zu, not %zu", classes,
-			 outputs);
+	return error_set(err, "loss 'hinge' needs one output per class: expected %zu, found %zu",
+			 classes, outputs);
 }
 
 static void evaluate_two(const struct loss_call *call, struct score *score)

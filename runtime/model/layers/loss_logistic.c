@@ -10,7 +10,7 @@ static int logistic_check(size_t classes, size_t outputs, struct error *err)
 	if (classes != 2)
 		return error_set(err,
 				 "loss 'logistic' needs data with 2 classes, not %zu; use model "
-				 "'softmax' for more, 'mlp' for regression",
+				 "'softmax' for more classes or 'mlp' for regression",
 				 classes);
 	if (outputs != 1)
 		return error_set(err, "loss 'logistic' needs one output, not %zu", outputs);
@@ -36,7 +36,7 @@ static void logistic_evaluate(const struct loss_call *call, struct score *score)
 }
 
 const struct loss loss_logistic = {
-	.entry = { .name = "logistic", .summary = "binary cross-entropy of the logistic function" },
+	.entry = { .name = "logistic", .summary = "binary cross-entropy with logits" },
 	.check = logistic_check,
 	.evaluate = logistic_evaluate,
 };

@@ -13,8 +13,8 @@ static int softmax_cross_entropy_check(size_t classes, size_t outputs, struct er
 				      "classes; for regression use model 'mlp'");
 	if (outputs != classes)
 		return error_set(err,
-				 "loss 'softmax_cross_entropy' needs one output per class: %zu, "
-				 "not %zu",
+				 "loss 'softmax_cross_entropy' needs one output per class: "
+				 "expected %zu, found %zu",
 				 classes, outputs);
 	return 0;
 }
@@ -66,7 +66,7 @@ static void softmax_cross_entropy_evaluate(const struct loss_call *call, struct 
 
 const struct loss loss_softmax_cross_entropy = {
 	.entry = { .name = "softmax_cross_entropy",
-		   .summary = "cross-entropy of softmax over the classes" },
+		   .summary = "softmax cross-entropy, for classification" },
 	.check = softmax_cross_entropy_check,
 	.evaluate = softmax_cross_entropy_evaluate,
 	.has_kernel = true,

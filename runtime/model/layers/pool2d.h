@@ -11,12 +11,12 @@ struct shape;
 
 /* clang-format off */
 #define POOL2D_OPTIONS(kernel_max, padding_max, padding_summary) \
-	{ "kernel", OPT_COUNT, offsetof(struct pool2d_params, kernel), "2", "side of the window, in pixels", \
+	{ "kernel", OPT_COUNT, offsetof(struct pool2d_params, kernel), "2", "kernel size, in pixels", \
 	  .min = 1, .max = kernel_max }, \
 	{ "stride", OPT_COUNT, offsetof(struct pool2d_params, stride), "0", \
-	  "stride, in pixels; 0: the kernel's side", .min = 0, .max = 64 }, \
+	  "stride, in pixels; 0: the kernel size", .min = 0, .max = 64 }, \
 	{ "padding", OPT_COUNT, offsetof(struct pool2d_params, padding), "0", \
-	  padding_summary "; at most half the kernel's side", .min = 0, .max = padding_max }
+	  padding_summary "; at most half the kernel size", .min = 0, .max = padding_max }
 /* clang-format on */
 
 /* Computes the output shape. */

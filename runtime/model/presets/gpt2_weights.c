@@ -47,8 +47,8 @@ static int check_names(const struct safetensors *file, struct error *err)
 	for (size_t i = 0; i < file->count; i++)
 		if (safetensors_find(file, file->entries[i].name) != &file->entries[i])
 			return error_set(err,
-					 "two tensors are '%s', with and without 'transformer.'; "
-					 "remove the wrong one",
+					 "tensor '%s' appears both with and without the prefix "
+					 "'transformer.'; remove one of them",
 					 file->entries[i].name);
 	return 0;
 }
@@ -79,8 +79,8 @@ static int drop_head(struct safetensors *file, struct error *err)
 		return 0;
 	if (!safetensor_equal(head, words))
 		return error_set(err,
-				 "'lm_head.weight' differs from 'wte.weight', and preset gpt "
-				 "has one weight for both; remove it to begin with the latter");
+				 "'lm_head.weight' differs from 'wte.weight', but preset gpt ties "
+				 "them; remove 'lm_head.weight' to use 'wte.weight' for both");
 	drop(file, (size_t)(head - file->entries));
 	return 0;
 }
@@ -193,7 +193,9 @@ static int check_size(const struct model *model, const struct safetensors *file,
 	if (found.positions < wanted.positions)
 		suggest(&keys, "data.context", found.positions);
 	if (keys.length)
-		status = error_set(err, "weights of another model; set %s", buf_text(&keys));
+		status = error_set(err,
+				   "the weights are for a different model configuration; set %s",
+				   buf_text(&keys));
 	buf_release(&keys);
 	return status;
 }

@@ -28,7 +28,7 @@ static int fasttext_build(const void *params, const struct model_env *env,
 
 const struct preset preset_fasttext = {
 	.entry = { .name = "fasttext",
-		   .summary = "mean of word embeddings, then one linear layer, for text",
+		   .summary = "text classifier: averaged word embeddings and one linear layer",
 		   .options = options,
 		   .params_size = sizeof(struct fasttext_params) },
 	.build = fasttext_build,

@@ -21,14 +21,14 @@ struct gpt_params {
 static const char *const gelus[] = { "erf", "tanh", NULL };
 
 static const struct opt options[] = {
-	{ "layers", OPT_COUNT, offsetof(struct gpt_params, layers), "4", "transformer blocks",
-	  .min = 1, .max = 1000 },
+	{ "layers", OPT_COUNT, offsetof(struct gpt_params, layers), "4",
+	  "number of transformer blocks", .min = 1, .max = 1000 },
 	{ "width", OPT_COUNT, offsetof(struct gpt_params, width), "128",
-	  "embedding size; a multiple of heads", .min = 1, .max = 65536 },
-	{ "heads", OPT_COUNT, offsetof(struct gpt_params, heads), "4", "attention heads of a block",
+	  "embedding size; must be divisible by heads", .min = 1, .max = 65536 },
+	{ "heads", OPT_COUNT, offsetof(struct gpt_params, heads), "4", "attention heads per block",
 	  .min = 1, .max = 4096 },
 	{ "dropout", OPT_REAL, offsetof(struct gpt_params, dropout), "0",
-	  "dropout rate of embeddings and residual branches", .min = 0, .max = 0.95 },
+	  "dropout rate for embeddings and residual branches", .min = 0, .max = 0.95 },
 	{ "gelu", OPT_CHOICE, offsetof(struct gpt_params, gelu), "erf",
 	  "exact GELU, or GPT-2's tanh approximation", .choices = gelus },
 	{ 0 }

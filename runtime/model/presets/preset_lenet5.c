@@ -46,6 +46,7 @@ static int lenet5_build(const void *params, const struct model_env *env,
 }
 
 const struct preset preset_lenet5 = {
-	.entry = { .name = "lenet5", .summary = "two convolutions and three linear layers" },
+	.entry = { .name = "lenet5",
+		   .summary = "LeNet-5: two convolutions and three linear layers" },
 	.build = lenet5_build,
 };

@@ -17,10 +17,10 @@ struct resnet_params {
 
 static const struct opt options[] = {
 	{ "width", OPT_COUNT, offsetof(struct resnet_params, width), "16",
-	  "channels of the first stage; the next have 2 and 4 times as many", .min = 1,
+	  "channels in the first stage; later stages have 2 and 4 times as many", .min = 1,
 	  .max = 4096 },
 	{ "batch_norm.sync", OPT_BOOL, offsetof(struct resnet_params, sync), "yes",
-	  "synchronised batch norm: statistics over the samples of all ranks", .was = "no" },
+	  "synchronised batch norm: compute statistics across all ranks", .was = "no" },
 	{ 0 }
 };
 
@@ -114,7 +114,7 @@ static int resnet20_build(const void *params, const struct model_env *env,
 
 const struct preset preset_resnet20 = {
 	.entry = { .name = "resnet20",
-		   .summary = "nine residual blocks, for small images",
+		   .summary = "ResNet-20: nine residual blocks, for small images",
 		   .options = options,
 		   .params_size = sizeof(struct resnet_params) },
 	.build = resnet20_build,

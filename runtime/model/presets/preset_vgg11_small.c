@@ -17,10 +17,10 @@ struct vgg_params {
 
 static const struct opt options[] = {
 	{ "width", OPT_COUNT, offsetof(struct vgg_params, width), "32",
-	  "channels of the first convolution; the next have 2, 4 and 8 times as many", .min = 1,
+	  "channels in the first convolution; later ones have 2, 4 and 8 times as many", .min = 1,
 	  .max = 1024 },
 	{ "batch_norm.sync", OPT_BOOL, offsetof(struct vgg_params, sync), "yes",
-	  "synchronised batch norm: statistics over the samples of all ranks", .was = "no" },
+	  "synchronised batch norm: compute statistics across all ranks", .was = "no" },
 	{ 0 }
 };
 
@@ -75,7 +75,7 @@ static int vgg11_small_build(const void *params, const struct model_env *env,
 
 const struct preset preset_vgg11_small = {
 	.entry = { .name = "vgg11-small",
-		   .summary = "eight convolutions with batch norm, for small images",
+		   .summary = "VGG-11: eight convolutions with batch norm, for small images",
 		   .options = options,
 		   .params_size = sizeof(struct vgg_params) },
 	.build = vgg11_small_build,
