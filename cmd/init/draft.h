@@ -1,4 +1,4 @@
-/* Draft of a recipe: its sections as text, with comments for those who will change it. */
+/* A recipe that `dstrain init` is writing: YAML text with explanatory comments. */
 #ifndef DSTRAIN_CMD_INIT_DRAFT_H
 #define DSTRAIN_CMD_INIT_DRAFT_H
 
@@ -11,38 +11,38 @@ struct dataset;
 struct error;
 
 struct draft {
-	const char *path;  /* of the data; borrowed, as the next */
-	const char *label; /* the wanted label; NULL: to be detected */
-	bool absolute;	   /* the recipe has absolute paths, as it is elsewhere */
-	bool alone;	   /* test files beside the data are not used */
+	const char *path;  /* data file; borrowed */
+	const char *label; /* value of --label, borrowed; NULL: detect the label */
+	bool absolute;	   /* write absolute paths, because the recipe is in another directory */
+	bool alone;	   /* ignore test files next to the data file */
 
 	const char *format;    /* name of the data format */
-	char *test;	       /* file of test samples; NULL: none found */
-	char *target;	       /* the label as a recipe names it, or NULL */
-	const char *reason;    /* of that choice */
-	struct buf data, rest; /* lines of `data`, and those after it */
-	struct buf notes;      /* what the user should know or correct, one per line */
+	char *test;	       /* test file; NULL: none found */
+	char *target;	       /* label column as written in the recipe, or NULL */
+	const char *reason;    /* why that column was chosen */
+	struct buf data, rest; /* lines of the `data` section and of the later sections */
+	struct buf notes;      /* warnings for the user, one per line */
 };
 
-/* Adds a line, with the comment in a column of its own if it is not NULL. */
+/* Appends a line, followed by an aligned comment unless `comment` is NULL. */
 void draft_add(struct buf *out, const char *comment, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* A path as the recipe names it; caller frees. */
+/* Returns a path as a YAML value for the recipe. Caller frees. */
 char *draft_path(const struct draft *draft, const char *path);
-/* Adds a key of `data` that names a file. */
+/* Adds a key whose value is a path to the `data` section. */
 void draft_add_path(struct draft *draft, const char *key, const char *path, const char *comment);
 
-/* Length of a file's name without its ending, ".csv" or ".csv.gz". */
+/* Returns the length of a file name without its extension, such as ".csv" or ".csv.gz". */
 size_t draft_stem(const char *name);
-/* Detects the format of the data and writes the section `data`. */
+/* Detects the data format and writes the `data` section. */
 int draft_data(struct draft *draft, struct error *err);
-/* Writes a model and its training, which suit the samples. */
+/* Chooses a model and hyperparameters for the dataset and writes their sections. */
 void draft_training(struct draft *draft, const struct dataset *train);
-/* The whole recipe. `name` is that of the run. Caller frees. */
+/* Returns the whole recipe for the run `name`, with `about` as its first comment. Caller frees. */
 char *draft_text(const struct draft *draft, const char *name, const char *about);
 void draft_release(struct draft *draft);
 
-/* A column of `data.label` and the like: the section of CSV files. */
+/* Writes the CSV keys of the `data` section: label, task and column types. */
 int draft_table(struct draft *draft, struct error *err);
 
 #endif

@@ -1,8 +1,8 @@
 /*
  * Parameters of the attention kernels, for one head and one sequence. Vaswani et al., "Attention is
- * all you need", 2017: y = softmax(q k^T / sqrt(width)) v. Neither pass stores the scores: they are
- * computed by blocks of queries and, in the backward pass, again from `norm`, as in Dao et al.,
- * "FlashAttention", 2022.
+ * all you need", 2017: y = softmax(q k^T / sqrt(width)) v. Neither pass stores the scores. They are
+ * computed in blocks of queries, and the backward pass recomputes them from `norm`, as in Dao et
+ * al., "FlashAttention", 2022.
  */
 #ifndef DSTRAIN_RUNTIME_ATTENTION_H
 #define DSTRAIN_RUNTIME_ATTENTION_H
@@ -13,19 +13,20 @@
 #include "lib/base/slice.h"
 
 struct attention {
-	size_t positions, width; /* width: of q, k, v and y at one position */
-	size_t step, y_step;	 /* floats between positions, in q k v, in y */
+	size_t positions, width; /* sequence length and head dimension */
+	size_t step, y_step;	 /* floats between positions in q, k and v, and in y */
 	bool causal;		 /* causal mask: no attention to later positions */
 	const float *q, *k, *v, *dy;
 	float *y;
-	float *norm; /* [positions] of the maximum score and 1 / the sum of exp(score - maximum) */
-	float *dq, *dk, *dv; /* with `step`; may alias q, k, v */
-	float *room;	     /* 64-byte aligned, of attention_room floats */
+	float *norm;	     /* [positions][2]: maximum score, 1 / sum of exp(score - maximum) */
+	float *dq, *dk, *dv; /* same stride as q; may alias q, k, v */
+	float *room;	     /* attention_room floats, 64-byte aligned */
 };
 
 typedef void attention_kernel(const struct attention *head);
 
-/* Queries per block; lengths are padded to multiples of it, widths to half of it. */
+/* Queries per block. Lengths are padded to a multiple of it, and widths to a multiple of half of
+ * it. */
 enum { ATTENTION_BLOCK = 32 };
 
 static inline size_t attention_room(size_t positions, size_t width)

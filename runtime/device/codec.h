@@ -5,20 +5,20 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Statistics of a vector, computed in a fixed order; 0 for an empty one. */
+/* Statistics of a vector, summed in a fixed order; all 0 for an empty vector. */
 struct code_measure {
-	double below, above; /* sums of negative elements, and of the others */
+	double below, above; /* sums of the negative and of the non-negative elements */
 	size_t negative;     /* number of negative elements */
 };
 
-/* Quantisation of elements. */
+/* Quantisation parameters. */
 struct code_rule {
-	float up, inverse; /* levels: |x| * up * inverse is in units of a level; powers: in units of
-			      the lowest */
-	uint32_t most;	   /* levels: the highest, to which larger ones are clamped */
+	float up, inverse; /* |x| * up * inverse is in units of one level (levels) or of the
+			      smallest power (powers) */
+	uint32_t most;	   /* levels: the highest level; larger values are clamped */
 	uint32_t sign;	   /* sign bit */
-	uint32_t low;	   /* powers: the exponent, biased by 127, of code 1 */
-	float scale;	   /* votes: factor on x before the comparison */
+	uint32_t low;	   /* powers: exponent of code 1, biased by 127 */
+	float scale;	   /* votes: multiplies x before the comparison */
 };
 
 #endif

@@ -1,5 +1,5 @@
-/* Convolutions of images, [batch][channels][height][width], on a thread pool: each thread computes
- * one sample at a time, from a copy of its planes that stays in the cache. */
+/* Multithreaded 2D convolution of images [batch][channels][height][width]. Each thread computes one
+ * sample at a time from a copy of its planes that stays in cache. */
 #ifndef DSTRAIN_RUNTIME_CONV_H
 #define DSTRAIN_RUNTIME_CONV_H
 
@@ -22,17 +22,17 @@ struct conv_call {
 	const float *weight; /* [outputs][channels / groups][kernel][kernel] */
 	const float *bias;   /* [outputs]; NULL: none */
 	bool relu;
-	void *room;		  /* conv_room_bytes */
-	struct thread_pool *pool; /* not NULL; with conv_workspace_bytes */
+	void *room;		  /* conv_room_bytes bytes */
+	struct thread_pool *pool; /* not NULL; conv_workspace_bytes reserved per thread */
 };
 
-size_t conv_room_bytes(const struct conv *conv); /* overwritten by each call */
+size_t conv_room_bytes(const struct conv *conv); /* temporary memory for one call */
 size_t conv_workspace_bytes(const struct conv *conv);
 
 void conv_forward(const struct conv_call *call, const float *in, float *out);
 
 /* Overwrites weight_gradient, bias_gradient (NULL without bias) and din (may be NULL). With relu,
- * out is forward's, and dout is overwritten. */
+ * `out` is the forward result, and dout is overwritten. */
 void conv_backward(const struct conv_call *call, const float *in, const float *out, float *dout,
 		   float *weight_gradient, float *bias_gradient, float *din);
 

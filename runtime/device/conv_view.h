@@ -1,8 +1,7 @@
 /*
- * Parameters of the convolution kernels. Pixels of an output plane are processed in groups of
- * LANES; a tap is one element of the window, in one channel. The input planes are copied to a
- * layout where the LANES numbers of tap t for the pixels of group g are contiguous, at tap_at[t] +
- * group_at[g].
+ * Parameters of the convolution kernels. Output pixels are processed in groups of LANES. A tap is
+ * one element of the window in one channel. The input planes are copied to a layout in which the
+ * LANES values of tap t for pixel group g are contiguous, at tap_at[t] + group_at[g].
  */
 #ifndef DSTRAIN_RUNTIME_CONV_VIEW_H
 #define DSTRAIN_RUNTIME_CONV_VIEW_H
@@ -13,12 +12,12 @@
 enum { CONV_LANES = 16, CONV_BLOCK = 8 };
 
 /*
- * Windows of rows x columns elements over zero-padded planes, the first at (top, left), with stride
+ * Windows of rows x columns elements over zero-padded planes, starting at (top, left), with stride
  * `step`.
  *
- * If rows of the output are whole groups, the copy has each padded row once (or `step` times: the
- * columns 0, step, 2 step, ...; 1, step + 1, ...). Otherwise it has one plane, as narrow as the
- * output, for each column of the window and each row modulo `step`.
+ * If the output rows consist of whole groups, the copy holds each padded row once, or `step` times
+ * (columns 0, step, 2 step, ...; then 1, step + 1, ...). Otherwise it holds one plane, as wide as
+ * the output, for each window column and each row modulo `step`.
  */
 struct conv_view {
 	size_t channels, height, width;
@@ -29,7 +28,7 @@ struct conv_view {
 	bool by_row;
 	size_t copies_down, copies_across; /* number of copies of each plane */
 	size_t lines, pitch;		   /* size of one copy of a plane */
-	size_t row_step;		   /* rows of the plane from one line to the next */
+	size_t row_step;		   /* plane rows between consecutive lines */
 };
 
 /* out[k][pixel] = bias[k] + the sum over taps of weight * input of the tap */

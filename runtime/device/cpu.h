@@ -1,4 +1,4 @@
-/* Arithmetic on float vectors and matrices on the processor. No call allocates. */
+/* Float vector and matrix arithmetic on the CPU. No call allocates. */
 #ifndef DSTRAIN_RUNTIME_CPU_H
 #define DSTRAIN_RUNTIME_CPU_H
 
@@ -7,13 +7,14 @@
 
 struct thread_pool;
 
-/* Name of this processor's kernels: "avx512". Kernels differ in the rounding of products. */
+/* Returns the instruction set in use, such as "avx512". GEMM rounding differs between instruction
+ * sets. */
 const char *cpu_kernel(void);
 
 /*
- * Row-major C[m][n] = A[m][k] * B[k][n] + beta * C, then + bias in every row, then relu. ta: A is
- * stored [k][m]; tb: B is stored [n][k]. With beta 0, C is not read. The result is the same for any
- * number of threads. Within a pool's work `pool` has to be NULL.
+ * Row-major C[m][n] = A[m][k] * B[k][n] + beta * C, then adds bias to every row, then applies relu.
+ * ta: A is stored [k][m]; tb: B is stored [n][k]. With beta 0, C is not read. The result does not
+ * depend on the thread count. `pool` must be NULL when called from pool work.
  */
 struct cpu_gemm {
 	bool ta, tb, relu;
@@ -22,15 +23,15 @@ struct cpu_gemm {
 	const float *a, *b;
 	float beta;
 	const float *bias;	  /* [n]; may be NULL */
-	float *c;		  /* must not overlap the others */
+	float *c;		  /* must not overlap a, b or bias */
 	struct thread_pool *pool; /* may be NULL */
-	bool alike;		  /* the same with and without OpenBLAS on this host */
+	bool alike;		  /* give the same result with and without OpenBLAS */
 };
 void cpu_gemm(const struct cpu_gemm *gemm);
 
-/* The same on every processor, bit for bit, except cpu_axpy. */
+/* These are bit-identical on every CPU, except cpu_axpy. */
 void cpu_add(float *y, const float *x, size_t count); /* y += x */
-/* y = x[0] + x[1] + ... + x[n - 1], n > 1, added from the left; y may alias one of them. */
+/* y = x[0] + x[1] + ... + x[n - 1], n > 1, added left to right; y may alias an input. */
 void cpu_sum(float *y, const float *const *x, size_t n, size_t count);
 void cpu_scale(float *y, float factor, size_t count);		     /* y *= factor */
 void cpu_axpy(float *y, float factor, const float *x, size_t count); /* y += factor * x */

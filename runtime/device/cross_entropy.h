@@ -8,7 +8,7 @@ struct cross_entropy {
 	size_t rows, outputs;
 	const float *logits, *targets;
 	float scale;
-	float *gradients; /* times scale; NULL: not needed; may alias logits */
+	float *gradients; /* multiplied by scale; NULL: not needed; may alias logits */
 };
 
 #endif

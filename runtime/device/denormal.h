@@ -1,7 +1,7 @@
 /*
- * Flush-to-zero mode: operations on denormal numbers cost a hundred cycles each, and values that
- * decay by a factor at every step become denormal. Between these two calls they are treated as zero
- * on this thread, where the processor supports that.
+ * Flush-to-zero mode. Operations on denormals cost about a hundred cycles each, and values that
+ * decay at every step become denormal. Between denormal_flush and denormal_restore, this thread
+ * treats them as zero, if the CPU supports that.
  */
 #ifndef DSTRAIN_RUNTIME_DENORMAL_H
 #define DSTRAIN_RUNTIME_DENORMAL_H

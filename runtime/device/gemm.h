@@ -1,4 +1,4 @@
-/* Parameters of the matrix product kernel. */
+/* Parameters of the GEMM kernel. */
 #ifndef DSTRAIN_RUNTIME_GEMM_H
 #define DSTRAIN_RUNTIME_GEMM_H
 
@@ -6,12 +6,12 @@
 #include <stddef.h>
 
 /*
- * C[y][x] = S[y][k] * V[k][x] + beta * C + bias, then relu. V is loaded as vectors, S as single
- * elements. Element (i, j) of each is at i * its first step + j * its second; one of both steps is
- * 1. The division of y and x into parts does not change the result of an element, except by
+ * C[y][x] = S[y][k] * V[k][x] + beta * C + bias, then relu. V is loaded as vectors and S as
+ * scalars. Element (i, j) of a matrix is at i * its first stride + j * its second stride; one of
+ * the two strides is 1. Splitting y and x into parts does not change any element, except with
  * OpenBLAS.
  */
-enum { GEMM_COLUMNS = 32 }; /* parts of x begin at multiples of this */
+enum { GEMM_COLUMNS = 32 }; /* parts of x start at multiples of this */
 
 struct gemm_part {
 	size_t y, x, k;
@@ -20,7 +20,7 @@ struct gemm_part {
 	float *c;
 	size_t c_y, c_x;
 	float beta;
-	const float *bias; /* along the direction of C with step 1; may be NULL */
+	const float *bias; /* along the dimension of C with stride 1; may be NULL */
 	bool relu;
 };
 

@@ -1,7 +1,7 @@
 /*
- * Inner loops, compiled once for each instruction set from the files in simd/. A kernel is a
- * function KERNEL(name) there and one line here. Kernels run on the calling thread, do not
- * allocate, and give the same result for the same arguments on one instruction set.
+ * Inner loops, compiled from the files in simd/ once for each instruction set. To add a kernel,
+ * define KERNEL(name) there and add a line here. Kernels run on the calling thread, do not
+ * allocate, and are deterministic for a given instruction set.
  */
 #ifndef DSTRAIN_RUNTIME_KERNELS_H
 #define DSTRAIN_RUNTIME_KERNELS_H
@@ -39,7 +39,7 @@ struct sgd_step;
 	X(void, axpy, (float *y, float factor, const float *x, size_t count)) \
 	X(void, sum, (float *y, const float *x, const float *z, size_t count, bool relu)) /* y may alias x */
 
-#define FUNCTION_KERNELS(X) /* y may alias x, dx may alias dy or the other */ \
+#define FUNCTION_KERNELS(X) /* y may alias x; dx may alias either input */ \
 	X(void, sigmoid, (float *y, const float *x, size_t count)) \
 	X(void, sigmoid_backward, (float *dx, const float *y, const float *dy, size_t count)) \
 	X(void, tanh, (float *y, const float *x, size_t count)) \
@@ -69,7 +69,7 @@ struct sgd_step;
 	X(void, max_pool, (const struct pool *pool, const float *plane, float *out, unsigned char *which)) \
 	X(void, max_pool_backward, (const struct pool *pool, const float *dout, const unsigned char *which, float *din))
 
-/* For planes: `count` contiguous elements of one channel. */
+/* A plane is `count` contiguous elements of one channel. */
 #define PLANE_KERNELS(X) \
 	X(void, plane_moments, (const float *x, size_t count, float *mean, float *squares)) /* sum of (x - mean)^2 */ \
 	X(void, plane_scale, (float *y, const float *x, size_t count, const struct plane_norm *norm)) \
@@ -78,12 +78,12 @@ struct sgd_step;
 
 #define BYTE_KERNELS(X) \
 	X(void, scale_bytes, (float *y, const uint8_t *x, size_t count, float scale, float shift)) \
-	/* adds to both */ \
+	/* adds to *sum and *squares */ \
 	X(void, sum_bytes, (const uint8_t *x, size_t count, uint64_t *sum, uint64_t *squares))
 
 /* See optim_step.h. No two arrays overlap. */
 #define OPTIM_KERNELS(X) \
-	X(double, sum_squares, (const float *x, size_t count)) /* the same on all instruction sets */ \
+	X(double, sum_squares, (const float *x, size_t count)) /* identical on all instruction sets */ \
 	X(void, sgd, (const struct sgd_step *step, float *w, const float *grad, size_t count)) \
 	X(void, sgd_momentum, (const struct sgd_step *step, float *w, float *velocity, \
 			       const float *grad, size_t count)) \
@@ -96,18 +96,18 @@ struct sgd_step;
 	X(void, lamb, (const struct lamb_step *step, float *w, const float *mean, \
 		       const float *square, size_t count))
 
-/* Compression: the same bytes and sums on all instruction sets. Codes are stored in 16 bits, with
- * the value in the lower ones; see codec.h. Floats of 16 bits are rounded to the nearest even. */
+/* Compression kernels, bit-identical on all instruction sets. A code occupies the low bits of a
+ * uint16_t; see codec.h. Conversions to 16-bit floats round to nearest even. */
 #define CODE_ARGUMENTS \
 	(const struct code_rule *rule, const float *x, const uint32_t *words, uint16_t *codes, size_t count)
 #define CODEC_KERNELS(X) \
 	X(void, random_words, (const struct rng *rng, uint64_t chunk, uint32_t *words, size_t chunks)) /* as in rng.h */ \
-	/* for the draws of a chunk, bounds of (float)(size * rng_normal()), [RNG_CHUNK / 4] */ \
+	/* bounds [RNG_CHUNK / 4] on (float)(size * rng_normal()) for the draws of a chunk */ \
 	X(void, normal_bounds, (const uint64_t *draws, double size, float *low, float *high)) \
-	/* groups of 8 codes; write and read up to 8 bytes beyond the end */ \
+	/* groups of 8 codes; may access up to 8 bytes past the end */ \
 	X(void, bits_pack, (unsigned char *out, const uint16_t *codes, size_t groups, unsigned width)) \
 	X(void, bits_unpack, (uint16_t *codes, const unsigned char *bytes, size_t groups, unsigned width)) \
-	/* five codes of 2 bits per byte, codes[j + k * bytes] at position k */ \
+	/* five 2-bit codes per byte, with codes[j + k * bytes] at position k */ \
 	X(void, trits_pack, (unsigned char *out, const uint16_t *codes, size_t bytes)) \
 	X(void, trits_unpack, (uint16_t *codes, const unsigned char *in, size_t bytes)) \
 	X(void, code_measure, (const float *x, size_t count, struct code_measure *measure)) \
@@ -121,7 +121,7 @@ struct sgd_step;
 	X(void, half_add, (float *y, const unsigned char *bytes, float scale, size_t count)) \
 	X(void, bfloat_pack, (unsigned char *out, const float *x, size_t count)) \
 	X(void, bfloat_add, (float *y, const unsigned char *bytes, float scale, size_t count)) \
-	/* the first i where the bits of |x[i]| are at least `least`, at most infinity's; or count */ \
+	/* first i where the bits of |x[i]| are >= `least` (at most those of infinity), or count */ \
 	X(size_t, find_size, (const float *x, size_t count, uint32_t least)) \
 	X(void, range, (const float *x, size_t count, float *low, float *high)) /* count > 0 */ \
 	X(void, range_pack, (unsigned char *out, const float *x, size_t count, float low, float inverse)) /* (x - low) * inverse */ \
@@ -129,7 +129,7 @@ struct sgd_step;
 
 #define GEMM_KERNELS(X) \
 	X(void, gemm, (const struct gemm_part *part)) /* see runtime/device/gemm.h */ \
-	X(void, dots, (const struct gemm_part *part)) /* the same, with contiguous k (s_k and v_k are 1) */
+	X(void, dots, (const struct gemm_part *part)) /* like gemm, with contiguous k (s_k and v_k are 1) */
 
 #define KERNELS(X) \
 	POINTWISE_KERNELS(X) \
@@ -152,13 +152,13 @@ struct kernels {
 	KERNELS(KERNEL_POINTER)
 };
 
-/* The best instruction set of this processor, or the one named by DSTRAIN_ISA. */
+/* Returns the kernels for this CPU's best instruction set, or for the set named by DSTRAIN_ISA. */
 const struct kernels *kernels(void);
 
-/* All instruction sets of this processor, the plainest first; NULL-terminated. For tests. */
+/* Returns the instruction sets of this CPU, simplest first, NULL-terminated. For tests. */
 const struct kernels *const *kernels_all(void);
 
-/* Switches to another instruction set; NULL: the initial one. For tests, while no kernel runs. */
+/* Switches instruction set; NULL restores the initial set. For tests; no kernel may be running. */
 void kernels_choose(const struct kernels *set);
 
 #endif

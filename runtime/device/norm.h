@@ -11,7 +11,7 @@ struct norm_rows {
 	size_t rows, count; /* `count` elements in each row */
 	const float *x, *weight, *bias;
 	float epsilon;
-	float *stats; /* output: [rows] of mean, 1 / sqrt(...) */
+	float *stats; /* output [rows][2]: mean, 1 / sqrt(variance + epsilon) */
 	float *y;
 };
 

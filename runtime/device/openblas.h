@@ -1,7 +1,7 @@
 /*
- * Matrix products by OpenBLAS, where it is faster than our kernels. See tests/bench/README.md for
- * the measurements. Programs for ARM have its kernel within; elsewhere this host may have the
- * library, which is found at once, but loaded only by the first product that it computes.
+ * GEMM through OpenBLAS, where it is faster than the built-in kernels (measured by
+ * tests/bench/gemm). ARM builds link its kernel statically. Elsewhere the host's library is located
+ * at startup but loaded only on first use.
  */
 #ifndef DSTRAIN_RUNTIME_DEVICE_OPENBLAS_H
 #define DSTRAIN_RUNTIME_DEVICE_OPENBLAS_H
@@ -21,18 +21,19 @@ struct openblas {
 	void (*openblas_set_num_threads)(int threads);
 };
 
-/* Loads a library and compares its products with ours. On failure *out is undefined. */
+/* Loads a library and checks its results against the built-in GEMM. On failure *out is undefined.
+ */
 int openblas_load(struct openblas *out, const char *path, struct error *err);
 
-/* OpenBLAS's kernel for ARM, if it is linked into this program: of *out, only cblas_sgemm. */
+/* Returns true if OpenBLAS's ARM kernel is linked in, and then sets only out->cblas_sgemm. */
 bool openblas_linked(struct openblas *out);
 
-/* File name of the library that large products on this host use; NULL: none. Does not load it. */
+/* Returns the file name of the library used for large GEMMs, or NULL. Does not load it. */
 const char *openblas_name(void);
 
-/* OpenBLAS computes products of this size here. The same in every run on a machine. */
+/* True if OpenBLAS handles GEMMs of this size. The result is the same in every run on a machine. */
 bool openblas_takes(size_t m, size_t n, size_t k);
-/* The division of a product into parts changes no bit. */
+/* True if splitting a GEMM into parts gives bit-identical results. */
 bool openblas_adds_alike(void);
 /* Like kernels()->gemm, for parts whose rows of C are contiguous. */
 void openblas_gemm(const struct gemm_part *part);

@@ -1,5 +1,5 @@
-/* Coefficients of an optimizer's step, as its kernels need them. In each formula, g is scale *
- * gradient + decay * w, and w the weight before the step. */
+/* Coefficients for the optimizer kernels. In each formula, g is scale * gradient + decay * w, and w
+ * is the weight before the step. */
 #ifndef DSTRAIN_RUNTIME_OPTIM_STEP_H
 #define DSTRAIN_RUNTIME_OPTIM_STEP_H
 
@@ -23,7 +23,7 @@ struct adagrad_step {
 	float initial, eps;
 };
 
-/* mean, square: as Adam, of the gradient alone; direction = correction * mean / (sqrt(square) +
+/* mean and square as in Adam, without weight decay; direction = correction * mean / (sqrt(square) +
  * eps) + decay * w; w -= lr * direction */
 struct lamb_step {
 	float scale, decay, lr;

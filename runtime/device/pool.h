@@ -9,7 +9,7 @@ struct pool {
 	size_t height, width, out_height, out_width;
 };
 
-/* The part of window `i` of a row or column that is inside the plane: [*begin, *end). */
+/* Clips window `i` of a row or column to the plane: [*begin, *end). */
 static inline void pool_window(const struct pool *pool, size_t i, size_t length, size_t *begin,
 			       size_t *end)
 {

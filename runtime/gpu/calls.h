@@ -1,6 +1,6 @@
 /*
- * The kernels of the GPU. Each has one struct as its parameter, which C, nvcc, clang and g++ read
- * from here. Pointers are to memory of the device; matrices are row-major.
+ * Argument structs of the GPU kernels, shared by C, nvcc, clang and g++. Each kernel takes one
+ * struct. Pointers are device pointers; matrices are row-major.
  */
 #ifndef DSTRAIN_RUNTIME_GPU_CALLS_H
 #define DSTRAIN_RUNTIME_GPU_CALLS_H
@@ -11,8 +11,7 @@
 #include "runtime/gpu/optim_calls.h"
 #include "runtime/gpu/sequence_calls.h"
 
-/* Sparse samples: row i has the values start[i] to start[i + 1] - 1, and their columns, ascending.
- */
+/* Sparse samples in CSR form: row i has entries start[i] to start[i + 1] - 1, in column order. */
 struct rows_there {
 	const uint32_t *start, *index;
 	const float *value;
@@ -29,8 +28,8 @@ struct product_call {
 };
 enum { PRODUCT_TILE = 64, PRODUCT_THREADS = 256 };
 
-/* Rounds rows of `count` floats, which are `step` floats apart, to `pairs` pairs of bfloat16, with
- * 0 behind them. */
+/* Rounds rows of `count` floats, `step` floats apart, to `pairs` pairs of bfloat16, padded with
+ * zeros. */
 struct round_call {
 	uint32_t *to;
 	const float *from;
@@ -38,7 +37,7 @@ struct round_call {
 	uint32_t count, pairs;
 };
 
-/* c[i][j] += bias[j], then relu: after a product of cuBLAS. */
+/* Epilogue of a cuBLAS GEMM: c[i][j] += bias[j], then relu. */
 struct finish_call {
 	float *c;
 	const float *bias; /* may be NULL */
@@ -56,7 +55,7 @@ struct map_call {
 	uint32_t function;
 };
 
-/* dx = f'(x) dy; x is the result for relu, sigmoid and tanh, the argument for the others. */
+/* dx = f'(x) dy; x is the forward output for relu, sigmoid and tanh, and the input otherwise. */
 struct map_backward_call {
 	float *dx;
 	const float *x, *dy;
@@ -72,8 +71,8 @@ struct sum_call {
 	uint32_t relu;
 };
 
-/* sum[j] = the sum over rows of x[i][j]: a block of SUM_ROWS_THREADS for each `width` columns, a
- * power of two */
+/* sum[j] = the sum over rows of x[i][j]. One block of SUM_ROWS_THREADS per `width` columns; `width`
+ * is a power of two. */
 struct sum_rows_call {
 	float *sum;
 	const float *x;
@@ -81,8 +80,8 @@ struct sum_rows_call {
 };
 enum { SUM_ROWS_THREADS = 1024 };
 
-/* Softmax cross-entropy: a warp for each row. loss[i]; correct[i]: 1 or 0; gradients may be NULL,
- * or logits. */
+/* Softmax cross-entropy, one warp per row. Writes loss[i] and correct[i] (1 or 0). `gradients` may
+ * be NULL or alias logits. */
 struct cross_entropy_call {
 	const float *logits, *targets;
 	float *gradients, *loss, *correct;
@@ -98,7 +97,7 @@ struct sparse_linear_call {
 	uint32_t count, inputs, outputs, relu;
 };
 
-/* grad[o][column] += dout[i][o] * value: a warp for each output, rows in order */
+/* grad[o][column] += dout[i][o] * value. One warp per output; rows are added in order. */
 struct sparse_linear_backward_call {
 	struct rows_there rows;
 	const float *dout;
@@ -106,8 +105,8 @@ struct sparse_linear_backward_call {
 	uint32_t count, inputs, outputs;
 };
 
-/* out[i] = the sum of value * weight[column] over a row; `mean`: divided by the sum of its values
- */
+/* out[i] = the sum of value * weight[column] over row i, divided by the sum of its values if `mean`
+ * is set. */
 struct bag_call {
 	struct rows_there rows;
 	const float *weight; /* [columns][width] */
@@ -115,8 +114,8 @@ struct bag_call {
 	uint32_t count, width, mean;
 };
 
-/* grad[column] += dout[i] * value, likewise: a thread for each element of the width, rows in order
- */
+/* grad[column] += dout[i] * value, scaled as in bag_call. One thread per embedding dimension; rows
+ * are added in order. */
 struct bag_backward_call {
 	struct rows_there rows;
 	const float *dout;

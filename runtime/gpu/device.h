@@ -1,4 +1,4 @@
-/* The devices that compute a model's passes, selected by train.device. */
+/* Compute devices, selected by train.device. */
 #ifndef DSTRAIN_RUNTIME_GPU_DEVICE_H
 #define DSTRAIN_RUNTIME_GPU_DEVICE_H
 
@@ -12,34 +12,34 @@ struct buf;
 struct error;
 
 struct device_env {
-	size_t index, ranks_here; /* this rank among those of its host, and their number */
+	size_t index, ranks_here; /* local rank, and number of ranks on this host */
 	enum gpu_precision precision;
-	const struct opt_texts *libraries; /* files of NVIDIA's libraries, for hosts without them */
+	const struct opt_texts *libraries; /* paths of NVIDIA libraries, for hosts that lack them */
 };
 
 struct device {
 	struct entry entry;
-	bool has_gpus, needs_gpus; /* where a host has some; on each host */
+	bool has_gpus, needs_gpus; /* uses GPUs if present; requires them on every host */
 	/* Checks whether this host has enough devices for its ranks. */
 	int (*fits)(size_t ranks_here, struct error *err);
-	/* *out is the rank's GPU; NULL: the processor. */
+	/* Sets *out to the rank's GPU, or to NULL for the CPU. */
 	int (*open)(struct gpu **out, const struct device_env *env, struct error *err);
 };
 
-/* "NVIDIA H200; NCCL 2.28.9": the first of this host's GPUs, and what adds up gradients among them;
- * "": there is none. Caller frees. */
+/* Describes this host's first GPU and its NCCL, as in "NVIDIA H200; NCCL 2.28.9"; "" without a GPU.
+ * Caller frees. */
 char *device_find(size_t *count);
 
-/* True if this host has GPUs, but its driver finds none. */
+/* True if this host has NVIDIA devices but the driver finds no usable GPU. */
 bool device_fails(struct error *why);
 
 /*
- * "NVIDIA H200, tf32 products", and what makes the host slower than it could be; "": the processor.
- * Caller frees.
+ * Describes a rank's GPU, as in "NVIDIA H200, tf32 matmul", followed by any performance warnings;
+ * "" for the CPU. Caller frees.
  */
 char *device_describe(const struct gpu *gpu, const char *precision, size_t ranks_here);
 
-/* Adds a line if the rank computes without one of its host's GPUs, although it could have one. */
+/* Appends a warning if the rank falls back to the CPU although its host has GPUs. */
 void device_note(const struct device *device, const struct gpu *gpu, size_t ranks_here,
 		 struct buf *notes);
 

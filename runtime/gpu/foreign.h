@@ -1,5 +1,5 @@
-/* The functions of NVIDIA's libraries that dstrain calls, declared as cuda.h and cublas_v2.h do, so
- * that a build needs no toolkit. tests/gpu/foreign_test.cc compares them. */
+/* Declarations of the NVIDIA library functions that dstrain calls, so that building needs no CUDA
+ * toolkit. tests/gpu/foreign_test.cc checks them against cuda.h and cublas_v2.h. */
 #ifndef DSTRAIN_RUNTIME_GPU_FOREIGN_H
 #define DSTRAIN_RUNTIME_GPU_FOREIGN_H
 

@@ -1,7 +1,7 @@
 /*
- * One GPU, through the driver and cuBLAS of this host, which are opened at run time. Work is queued
- * in streams, and calls return at once. A failure stays until gpu_check reports it. A gpu belongs
- * to one thread.
+ * One GPU, accessed through the host's driver and cuBLAS, which are loaded at run time. Calls queue
+ * work on streams and return immediately. Errors are sticky and reported by gpu_check. A gpu
+ * belongs to one thread.
  */
 #ifndef DSTRAIN_RUNTIME_GPU_H
 #define DSTRAIN_RUNTIME_GPU_H
@@ -23,46 +23,46 @@ enum gpu_kernel {
 	GPU_KERNELS(GPU_NUMBER) GPU_KERNEL_COUNT
 };
 
-/* Rounding of the factors of products. Sums are in float32. */
+/* Precision of GEMM inputs. Accumulation is always in float32. */
 enum gpu_precision { GPU_TF32, GPU_FLOAT32, GPU_BF16 };
 
 enum { GPU_NAME = 64 };
-/* Number of GPUs of this host that can train, and the first one's name; 0 and err: none, and the
- * reason. */
+/* Returns the number of usable GPUs on this host and sets the name of the first. If there are none,
+ * returns 0 with the reason in err. */
 int gpu_count(char name[GPU_NAME], struct error *err);
 int gpu_open(struct gpu **out, int number, enum gpu_precision precision, struct error *err);
 void gpu_close(struct gpu *gpu);	     /* may be NULL */
 const char *gpu_name(const struct gpu *gpu); /* "NVIDIA H200" */
-bool gpu_has_blas(const struct gpu *gpu);    /* false: products are our own, of float32 */
+bool gpu_has_blas(const struct gpu *gpu);    /* false: GEMMs use the built-in float32 kernel */
 /* Reports the first failure since gpu_open. */
 int gpu_check(struct gpu *gpu, struct error *err);
-/* Record a failure for gpu_check: a lack of memory; the status of a call of the driver, or of NCCL,
- * 0 if it succeeded. */
+/* Record a failure for gpu_check: out of memory, a driver status, or an NCCL status. Status 0 means
+ * success. */
 void gpu_fail(struct gpu *gpu);
 void gpu_note(struct gpu *gpu, int status);
 void gpu_note_nccl(struct gpu *gpu, int status);
 
-/* Memory of the device, aligned to 256 bytes, undefined. */
+/* Allocates uninitialised device memory, aligned to 256 bytes. */
 int gpu_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err);
 void gpu_free(struct gpu *gpu, void *memory); /* may be NULL */
-/* Page-locked memory of the host, from which copies are fastest. */
+/* Allocates pinned host memory, for fast copies. */
 int gpu_host_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err);
 void gpu_host_free(struct gpu *gpu, void *memory); /* may be NULL */
 
-/* Host memory must stay unchanged until the stream has passed the copy. */
+/* Copy to and from the device. Host memory must not change until the copy has completed. */
 void gpu_up(struct gpu *gpu, enum gpu_stream stream, void *to, const void *from, size_t bytes);
 void gpu_down(struct gpu *gpu, enum gpu_stream stream, void *to, const void *from, size_t bytes);
-/* In the stream of computation: */
+/* These run on the compute stream. */
 void gpu_copy(struct gpu *gpu, void *to, const void *from, size_t bytes);
 void gpu_clear(struct gpu *gpu, void *at, size_t bytes);
-/* `call` is the kernel's struct. */
+/* `call` is the kernel's argument struct. */
 void gpu_launch(struct gpu *gpu, enum gpu_kernel kernel, const uint32_t grid[3], uint32_t threads,
 		const void *call);
-/* Enough warps or threads for `count` elements, with a loop over the rest in the kernel. */
+/* Launch one warp or thread per element, up to a limit; the kernel loops over the rest. */
 void gpu_launch_warps(struct gpu *gpu, enum gpu_kernel kernel, uint64_t count, const void *call);
 void gpu_launch_each(struct gpu *gpu, enum gpu_kernel kernel, uint64_t count, const void *call);
 
-/* As struct cpu_gemm. */
+/* See struct cpu_gemm. */
 struct gpu_gemm {
 	bool ta, tb, relu;
 	size_t m, n, k;
@@ -74,16 +74,16 @@ struct gpu_gemm {
 };
 void gpu_gemm(struct gpu *gpu, const struct gpu_gemm *gemm);
 
-/* sum[j] = the sum over rows of x[i][j] */
 void gpu_relu_backward(struct gpu *gpu, float *dx, const float *y, const float *dy, uint64_t count);
+/* sum[j] = the sum over rows of x[i][j] */
 void gpu_sum_rows(struct gpu *gpu, float *sum, const float *x, size_t rows, size_t count);
 
 struct CUevent_st *gpu_event_new(struct gpu *gpu);
 void gpu_event_free(struct gpu *gpu, struct CUevent_st *event); /* may be NULL */
-/* The event is all work that the stream has so far. */
+/* gpu_record captures the work queued on a stream so far; gpu_after makes a stream wait for it. */
 void gpu_record(struct gpu *gpu, enum gpu_stream stream, struct CUevent_st *event);
 void gpu_after(struct gpu *gpu, enum gpu_stream stream, struct CUevent_st *event);
-/* Blocks until the event, or all work of a stream, is done. */
+/* Block until the event, or all work on the stream, has completed. */
 void gpu_until(struct gpu *gpu, struct CUevent_st *event);
 void gpu_wait(struct gpu *gpu, enum gpu_stream stream);
 

@@ -1,7 +1,6 @@
 /*
- * Work of a GPU that repeats: recorded once as a CUDA graph, then launched by one call. Between
- * begin and end only kernels and copies within the device may be queued, in the stream of
- * computation.
+ * Captures repeated GPU work as a CUDA graph and replays it with one call. Between begin and end,
+ * only kernels and device-to-device copies may be queued, on the compute stream.
  */
 #ifndef DSTRAIN_RUNTIME_GPU_GRAPH_H
 #define DSTRAIN_RUNTIME_GPU_GRAPH_H
@@ -14,14 +13,15 @@ struct gpu_graph;
 
 enum { GPU_GRAPH_KEY = 64 };
 
-/* Always valid; on drivers without graphs all work is queued as usual. */
+/* Never fails; if the driver lacks graphs, all work is queued as usual. */
 struct gpu_graph *gpu_graph_new(struct gpu *gpu);
 void gpu_graph_free(struct gpu_graph *graph); /* may be NULL */
 /*
- * `key`, of at most GPU_GRAPH_KEY bytes, determines the work. False: it was just launched, and the
- * caller leaves it out. The first time, it runs as usual, so that libraries set themselves up.
+ * `key`, at most GPU_GRAPH_KEY bytes, identifies the work. Returns false if the graph was replayed,
+ * in which case the caller skips the work. The first run is not captured, so that libraries can
+ * initialise.
  */
 bool gpu_graph_begin(struct gpu_graph *graph, const void *key, size_t length);
-void gpu_graph_end(struct gpu_graph *graph); /* after true */
+void gpu_graph_end(struct gpu_graph *graph); /* only if gpu_graph_begin returned true */
 
 #endif

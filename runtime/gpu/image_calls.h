@@ -1,5 +1,5 @@
-/* Kernels of layers for images; see calls.h. Images are [sample][channel][height][width]; a plane
- * is one channel of one sample. */
+/* Kernels of image layers; see calls.h. Images are [sample][channel][height][width]; a plane is one
+ * channel of one sample. */
 #ifndef DSTRAIN_RUNTIME_GPU_IMAGE_CALLS_H
 #define DSTRAIN_RUNTIME_GPU_IMAGE_CALLS_H
 
@@ -12,14 +12,14 @@ struct image_window {
 };
 
 /*
- * im2col: to[channel][ky][kx][sample][oy][ox] is the pixel at (ky, kx) of a window, 0 outside of
- * the image. col2im: each pixel is the sum of the elements that im2col copies it to. Pooling, and
- * the gradient by its input: `from` and `to` are images.
+ * im2col: to[channel][ky][kx][sample][oy][ox] is the pixel at (ky, kx) of a window, or 0 outside
+ * the image. col2im: each pixel is the sum of the elements that im2col copies it to. For pooling
+ * and its backward pass, `from` and `to` are images.
  */
 struct window_call {
 	const float *from;
 	float *to;
-	unsigned char *which; /* position of each maximum in its window; NULL: averages */
+	unsigned char *which; /* index of each window's maximum; NULL: average pooling */
 	struct image_window window;
 	uint32_t samples, channels;
 };
@@ -31,7 +31,7 @@ struct swap_call {
 	uint32_t rows, columns, inner, relu;
 };
 
-/* sum[c] = scale * the sum of x[sample][c][k] over samples and k: a block for each channel */
+/* sum[c] = scale * the sum of x[sample][c][k] over samples and k. One block per channel. */
 struct sum_planes_call {
 	float *sum;
 	const float *x;
@@ -43,7 +43,7 @@ struct sum_planes_call {
 struct spread_call {
 	float *to;
 	const float *from;
-	uint64_t count; /* of `to` */
+	uint64_t count; /* elements of `to` */
 	uint32_t inner;
 	float scale;
 };
@@ -55,19 +55,20 @@ struct norm_there {
 	float mean, s, weight, bias, q, r;
 };
 
-/* Numbers that are normalised alike: element j of plane i is at i * next + j * step. */
+/* Groups of values that are normalised together: element j of plane i is at i * next + j * step. */
 struct planes {
 	uint32_t count, next, step;
 };
 
-/* moments[i]: mean of plane i, and the sum of squared distances from it. A block for each plane. */
+/* moments[i] = { mean, sum of squared deviations } of plane i. One block per plane. */
 struct plane_moments_call {
 	const float *x;
 	float *moments; /* [planes][2] */
 	struct planes planes;
 };
 
-/* sums[i] = { sum(dy), sum(dy (x - mean)) } of plane i, with norm[i % norms]. A block for each. */
+/* sums[i] = { sum(dy), sum(dy (x - mean)) } of plane i, using norm[i % norms]. One block per plane.
+ */
 struct plane_sums_call {
 	const float *x, *dy;
 	const struct norm_there *norm;
@@ -76,7 +77,7 @@ struct plane_sums_call {
 	uint32_t norms, relu;
 };
 
-/* Element i has norm[i / inner % norms]. */
+/* Element i uses norm[i / inner % norms]. */
 struct plane_scale_call {
 	float *y; /* plane_backward: dx */
 	const float *x, *dy;
@@ -85,14 +86,14 @@ struct plane_scale_call {
 	uint32_t inner, norms, relu;
 };
 
-/* Merges the moments of planes [samples][channels] of `count` numbers: a warp for each channel. */
+/* Merges the moments of planes [samples][channels] of `count` values each. One warp per channel. */
 struct batch_moments_call {
 	const float *moments;
 	float *mean, *variance;
 	uint32_t samples, channels, count;
 };
 
-/* Batch norm's scales, from the moments of each channel */
+/* Computes batch norm's coefficients from the moments of each channel. */
 struct batch_norms_call {
 	const float *weight, *bias, *mean, *variance;
 	struct norm_there *norm;
@@ -100,7 +101,7 @@ struct batch_norms_call {
 	float eps;
 };
 
-/* first[c * step], second[c * step] = the sums of pairs[sample][c]: a warp for each channel */
+/* first[c * step], second[c * step] = the sums of pairs[sample][c]. One warp per channel. */
 struct sum_pairs_call {
 	const float *pairs;
 	float *first, *second;
@@ -109,16 +110,17 @@ struct sum_pairs_call {
 
 /* Batch norm's gradients: see layer_batch_norm.c. */
 struct batch_gradients_call {
-	const float *own, *all; /* [channels][2] sums over the samples of this rank, of all ranks */
+	const float *own,
+		*all; /* [channels][2] sums over this rank's samples, and over all ranks */
 	const float *running_mean, *running_var, *mean, *variance;
 	float *dweight, *dbias, *drunning_mean, *drunning_var, *dbatches;
 	struct norm_there *norm; /* sets q and r */
 	uint32_t channels, training;
-	float numbers;	       /* behind a channel's statistics */
-	float unbiased, share; /* factors on the variance, on gradients of running statistics */
+	float numbers;	       /* values behind each channel's statistics */
+	float unbiased, share; /* factors for the variance, and for running-statistic gradients */
 };
 
-/* Group norm: `groups` groups in all samples, each of `members` channels with `count` numbers. */
+/* Group norm: `groups` groups over all samples, each with `members` channels of `count` values. */
 struct group_norm_call {
 	const float *moments; /* [groups][2] */
 	const float *weight, *bias;

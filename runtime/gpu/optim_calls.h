@@ -1,4 +1,4 @@
-/* Kernels of optimizers; see calls.h. Formulas are those of runtime/device/optim_step.h. */
+/* Optimizer kernels; see calls.h. The formulas are in runtime/device/optim_step.h. */
 #ifndef DSTRAIN_RUNTIME_GPU_OPTIM_CALLS_H
 #define DSTRAIN_RUNTIME_GPU_OPTIM_CALLS_H
 
@@ -27,7 +27,8 @@ struct adagrad_call {
 	struct adagrad_step step;
 };
 
-/* Updates mean and square, and sums the squares of weights and direction: [SUM_BLOCKS] each. */
+/* Updates mean and square, and writes partial sums of squares of the weights and the direction,
+ * [SUM_BLOCKS] each. */
 struct lamb_measure_call {
 	const float *weight, *grad;
 	float *mean, *square;
@@ -43,7 +44,7 @@ struct lamb_call {
 	struct lamb_step step;
 };
 
-/* The sum of squares as one part for each of SUM_BLOCKS blocks. */
+/* Sum of squares, as one partial sum for each of SUM_BLOCKS blocks. */
 struct squares_call {
 	const float *x;
 	double *sums;
@@ -51,7 +52,7 @@ struct squares_call {
 };
 enum { SUM_BLOCKS = 128, SUM_THREADS = 256 };
 
-/* Blocks that a vector needs; the parts of others stay 0. */
+/* Returns the number of blocks for a vector; the partial sums of unused blocks stay 0. */
 static inline uint32_t sum_blocks(uint64_t count)
 {
 	uint64_t blocks = (count + SUM_THREADS - 1) / SUM_THREADS;

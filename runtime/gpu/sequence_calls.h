@@ -1,4 +1,4 @@
-/* Kernels of layers for sequences; see calls.h. */
+/* Kernels of sequence layers; see calls.h. */
 #ifndef DSTRAIN_RUNTIME_GPU_SEQUENCE_CALLS_H
 #define DSTRAIN_RUNTIME_GPU_SEQUENCE_CALLS_H
 
@@ -12,8 +12,8 @@ struct embedding_call {
 	uint32_t width;
 };
 
-/* grad[token] = the sum of dout[i] over this token's places, in order; `add`: adds it to grad. A
- * block for each token of the vocabulary (x) and for each EMBEDDING_THREADS channels (y). */
+/* grad[token] = the sum of dout[i] over the token's positions, in order; accumulates if `add` is
+ * set. One block per vocabulary token (x) and per EMBEDDING_THREADS channels (y). */
 struct embedding_backward_call {
 	const float *tokens, *dout;
 	float *grad;
@@ -26,11 +26,11 @@ enum { EMBEDDING_THREADS = 256 };
 struct add_row_call {
 	float *y;
 	const float *x, *row;
-	uint64_t count; /* of x */
+	uint64_t count; /* elements of x */
 	uint32_t width;
 };
 
-/* Normalises rows as struct norm_rows of runtime/device/norm.h says: a warp for each. */
+/* Layer norm; see struct norm_rows in runtime/device/norm.h. One warp per row. */
 struct layer_norm_call {
 	const float *x, *weight, *bias;
 	float *y, *stats; /* y may be x */
@@ -38,8 +38,8 @@ struct layer_norm_call {
 	float epsilon;
 };
 
-/* layer_norm_backward sets dx, which may be dy: a warp for each row. layer_norm_grads sets dweight
- * and dbias: a block of LAYER_NORM_THREADS for each 32 columns. */
+/* layer_norm_backward sets dx, which may alias dy, with one warp per row. layer_norm_grads sets
+ * dweight and dbias, with one block of LAYER_NORM_THREADS per 32 columns. */
 struct layer_norm_backward_call {
 	const float *x, *weight, *stats, *dy;
 	float *dx, *dweight, *dbias;
@@ -48,10 +48,10 @@ struct layer_norm_backward_call {
 enum { LAYER_NORM_THREADS = 1024 };
 
 /*
- * Attention of all heads, without their scores in memory. A block of ATTENTION_THREADS for each
- * ATTENTION_TILE positions of each head (x), and for each ATTENTION_WIDTH channels of it (y); in
- * attention_backward, also for queries, keys and values (z). attention_dots, which has to run
- * before, has a warp for each of `dots`.
+ * Attention for all heads, without materialising the scores. One block of ATTENTION_THREADS per
+ * ATTENTION_TILE positions of each head (x) and per ATTENTION_WIDTH channels (y);
+ * attention_backward also has one each for queries, keys and values (z). attention_dots must run
+ * before attention_backward, with one warp per element of `dots`.
  */
 struct attention_call {
 	float *qkv;  /* [samples][positions][3][heads][width]: queries, keys and values */
@@ -61,12 +61,12 @@ struct attention_call {
 	float *dy, *dqkv;
 	float *dots; /* [samples][positions][heads]: the sum of y dy */
 	uint32_t samples, positions, heads, width, causal;
-	float scale; /* factor on scores */
+	float scale; /* multiplies the scores */
 };
 enum { ATTENTION_TILE = 64, ATTENTION_WIDTH = 128, ATTENTION_THREADS = 256 };
 
-/* y = x * scale where a random number is not below the threshold, else 0: the same numbers as
- * runtime/device/rng.c draws, of which each serves two features. */
+/* y = x * scale where a random number is at least the threshold, else 0. Uses the same draws as
+ * runtime/device/rng.c, one for every two features. */
 struct dropout_call {
 	float *y;
 	const float *x; /* [samples][features] */

@@ -6,12 +6,12 @@
 
 struct arena_item {
 	size_t bytes;
-	size_t begin, end; /* first and last moment of its lifetime */
+	size_t begin, end; /* first and last time step of its lifetime */
 	size_t offset;	   /* output; a multiple of 64 */
 };
 
-/* Places items so that none with a common moment overlap; returns the total bytes. Largest first,
- * each at the lowest offset that is free for its lifetime. */
+/* Assigns offsets so that items with overlapping lifetimes do not overlap in memory, and returns
+ * the total bytes. Places the largest item first, each at the lowest free offset. */
 size_t arena_place(struct arena_item *items, size_t count);
 
 #endif

@@ -26,29 +26,29 @@ struct sparse_row {
 	size_t count;
 };
 
-/* Samples are either dense, [count][features] in x, or sparse, in rows[count]; the other pointer is
- * NULL. Where features are tokens (a vocabulary), x has integers. */
+/* Samples are either dense, in x[count][features], or sparse, in rows[count]; the other pointer is
+ * NULL. Tokens are stored in x as integers. */
 struct batch {
 	float *x;
 	struct sparse_row *rows;
 	float *targets; /* [count][labels]: one per sample, or one per position of a sequence */
 	size_t count;
 	size_t first; /* position of sample 0 in the global batch */
-	size_t total; /* size of the global batch, by which gradients are divided */
+	size_t total; /* global batch size, by which gradients are divided */
 	size_t step;
 	bool training; /* enables dropout */
-	/* Parts of a batch, whose gradients add up: backward adds to the gradient of the parts
-	 * before this one; it is not final yet. */
+	/* Gradient accumulation over micro-batches. adds: backward adds to the gradient of earlier
+	 * micro-batches. partial: more micro-batches follow. */
 	bool adds, partial;
-	/* Factors of the samples in the gradient, by class, which is then divided by their sum over
-	 * the global batch instead of `total`. NULL: all samples count alike. */
+	/* Per-class sample weights. If set, the gradient is divided by weight_sum, their sum over
+	 * the global batch, instead of by `total`. NULL: unweighted. */
 	const float *class_weights;
 	double weight_sum;
 };
 
 struct score {
 	double loss_sum; /* sum over the samples, without class weights */
-	double weighted; /* the same with them; unused without */
+	double weighted; /* sum with class weights; otherwise unused */
 	size_t correct;	 /* correct predictions; unused for regression */
 	size_t count;	 /* number of targets: samples * labels */
 };

@@ -1,6 +1,6 @@
 /*
- * Layers on a GPU: the same calls as struct layer, with pointers to memory of the device.
- * Parameters, shapes and tensors are those of the layer of this name.
+ * GPU implementation of a layer: the calls of struct layer, with device pointers. Parameters,
+ * shapes and tensors come from the CPU layer of the same name.
  */
 #ifndef DSTRAIN_RUNTIME_MODEL_GPU_LAYER_H
 #define DSTRAIN_RUNTIME_MODEL_GPU_LAYER_H
@@ -9,8 +9,8 @@
 
 struct gpu_layer {
 	const char *name;
-	bool varies; /* its work depends on the step */
-	/* Optional: replaces the memory sizes of the layer's own plan. */
+	bool varies; /* its kernel arguments change with every step */
+	/* Optional: overrides the memory sizes in the CPU layer's plan. */
 	void (*plan)(const void *params, const struct shape *input, const struct model_env *env,
 		     struct layer_plan *plan);
 	void (*forward)(const struct layer_call *call, const float *in, float *out);
@@ -18,7 +18,7 @@ struct gpu_layer {
 			 float *dout, float *din);
 };
 
-/* NULL: that layer has no kernels yet. */
+/* Returns NULL if the layer has no GPU implementation. */
 const struct gpu_layer *gpu_layer_find(const char *name);
 
 #endif

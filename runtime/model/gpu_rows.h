@@ -13,7 +13,7 @@ struct sparse_row;
 
 struct gpu_rows *gpu_rows_new(struct gpu *gpu);
 void gpu_rows_free(struct gpu_rows *rows); /* may be NULL */
-/* Replaces the samples. Allocates if the batch has more values than any before. */
+/* Uploads the samples, growing the buffers if this batch has more values than any before. */
 int gpu_rows_load(struct gpu_rows *rows, const struct sparse_row *from, size_t count,
 		  struct error *err);
 const struct rows_there *gpu_rows_there(const struct gpu_rows *rows);

@@ -9,16 +9,16 @@ struct linear_params {
 	size_t outputs;
 	bool bias;
 	const char *tie;  /* borrowed; NULL: none */
-	double deviation; /* deviation of initial weights; 0: PyTorch's default; not an option */
+	double deviation; /* initial weight std; 0: PyTorch's default; not an option */
 };
 
 struct embedding_params {
 	size_t rows, width;
-	double deviation; /* deviation of initial weights; 0: 1; not an option */
+	double deviation; /* initial weight std; 0 means 1; not an option */
 };
 
 struct position_params {
-	double deviation; /* the same */
+	double deviation; /* as in embedding_params */
 };
 
 struct gelu_params {
@@ -28,7 +28,7 @@ struct gelu_params {
 struct attention_params {
 	size_t heads;
 	bool causal, bias;
-	/* Deviation of initial weights, as for linear layers; last_deviation: of c_proj. */
+	/* Initial weight std, as for linear layers; last_deviation applies to c_proj. */
 	double deviation, last_deviation;
 };
 
@@ -49,12 +49,12 @@ struct conv2d_params {
 };
 
 struct pool2d_params {
-	size_t kernel, stride, padding; /* stride 0: the kernel's side */
+	size_t kernel, stride, padding; /* stride 0: the kernel size */
 };
 
 struct batch_norm_params {
 	double eps, momentum;
-	bool sync; /* statistics over the global batch, if ranks have peers */
+	bool sync; /* compute statistics over the global batch if there are peers */
 };
 
 struct group_norm_params {

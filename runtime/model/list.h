@@ -28,22 +28,23 @@ struct layer_list {
 	struct place loss_place;
 };
 
-/* True if the recipe lists layers as "PREFIX.layers". Presets may have a number of that name. */
+/* True if the recipe lists layers in "PREFIX.layers". For a preset, that key may be a layer count
+ * instead. */
 bool layer_list_given(const struct settings *given, const char *prefix);
 
 /* Expands a bare word in the list to {layer: WORD}, so that --set can add to it. */
 void layer_list_expand(struct settings *given, const char *prefix);
 
 /*
- * Reads PREFIX.layers and PREFIX.loss. Errors go to `problems`; `resolved` gets every key with its
- * effective value. Borrows from the places of `given`. `list` must be zeroed, and is releasable
- * after errors, too.
+ * Reads PREFIX.layers and PREFIX.loss. Errors go to `problems`, and `resolved` gets every key with
+ * its effective value. Borrows the source locations of `given`. `list` must be zeroed, and must be
+ * released even after errors.
  */
 void layer_list_read(struct layer_list *list, struct settings *given, const char *prefix,
 		     struct settings *resolved, struct problems *problems);
 
-/* Adds the layers and sets the loss, like a preset. An error begins with the place of the invalid
- * layer. */
+/* Adds the layers and sets the loss, like a preset. Errors start with the source location of the
+ * invalid layer. */
 int layer_list_build(const struct layer_list *list, struct model_builder *builder,
 		     struct error *err);
 void layer_list_release(struct layer_list *list);

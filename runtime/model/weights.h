@@ -12,24 +12,23 @@ struct part;
 struct safetensors;
 
 /*
- * Reads the bytes of a file, which has to have exactly the model's tensors, with their names and
- * shapes; the error lists all missing, unexpected or misshapen ones. Converts other types to
- * float32. Changes weight only on success.
+ * Reads weights from the bytes of a file, whose tensor names and shapes must match the model
+ * exactly. The error lists all missing, unexpected and misshapen tensors. Converts other dtypes to
+ * float32. Changes `weight` only on success.
  */
 int weights_read(float *weight, const struct model *model, const void *bytes, size_t length,
 		 struct error *err);
-/* The same for a file of which only the header is known: sets to[i] to the place of its array i. */
+/* Checks only a file's header, and sets to[i] to the destination of its array i within `weight`. */
 int weights_place(float *weight, const struct model *model, const struct safetensors *file,
 		  float **to, struct error *err);
-/* The same from a file, which may also have another program's layout that the model's preset
- * reads. */
+/* Like weights_read, from a path. Also accepts other layouts that the model's preset can read. */
 int weights_read_file(float *weight, const struct model *model, const char *path,
 		      struct error *err);
-/* Writes a safetensors file that PyTorch reads, and Hugging Face's transformers if they have the
- * model. `schema`: as for safetensors_header. */
+/* Writes a safetensors file for PyTorch, and for Hugging Face transformers if it has the
+ * architecture. For `schema`, see safetensors_header. */
 int weights_write_file(const float *weight, const struct model *model, const struct json *schema,
 		       const char *path, struct error *err);
-/* True if weights_read_file takes a file for a longer context, too. The preset may be empty. */
+/* True if weights_read_file also accepts weights with a longer context. The preset may be empty. */
 bool weights_shorten(const struct part *preset);
 
 #endif

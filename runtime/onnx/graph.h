@@ -1,5 +1,4 @@
-/* A graph of ONNX operators, to be written as a file. Names of values are strings that the graph
- * owns. */
+/* Builds an ONNX graph and writes it to a file. The graph owns the names of its values. */
 #ifndef DSTRAIN_RUNTIME_ONNX_GRAPH_H
 #define DSTRAIN_RUNTIME_ONNX_GRAPH_H
 
@@ -12,12 +11,12 @@
 struct error;
 struct graph;
 
-enum { GRAPH_FLOAT = 1 }; /* the type float as an attribute of Cast */
+enum { GRAPH_FLOAT = 1 }; /* float, as the target type of Cast */
 
 struct graph *graph_new(void);
 void graph_free(struct graph *graph); /* may be NULL */
 
-/* Shapes are those of one sample: the first dimension, the batch, may have any size. */
+/* Shapes describe one sample; a dynamic batch dimension is prepended. */
 const char *graph_input(struct graph *graph, const char *name, const struct shape *shape,
 			bool integers);
 void graph_output(struct graph *graph, const char *name, const char *value,
@@ -28,16 +27,16 @@ const char *graph_floats(struct graph *graph, const char *name, const struct sha
 			 const float *x);
 const char *graph_float(struct graph *graph, float x); /* a scalar */
 const char *graph_integers(struct graph *graph, const int64_t *x, size_t count);
-/* Memory for constants, which the graph frees. */
+/* Allocates memory for constants, which is freed with the graph. */
 void *graph_memory(struct graph *graph, size_t bytes);
 
-/* Adds an operator with up to three inputs (NULL: fewer), and returns its output. */
+/* Adds an operator with up to three inputs (NULL if unused), and returns its output. */
 const char *graph_node(struct graph *graph, const char *operator, const char * a, const char *b,
 		       const char *c);
-/* The same with any number of inputs. */
+/* Like graph_node, with any number of inputs. */
 const char *graph_node_of(struct graph *graph, const char *operator, const char * const * inputs,
 			  size_t count);
-/* Attributes of the last operator. */
+/* Set attributes of the most recently added operator. */
 void graph_set_integer(struct graph *graph, const char *name, int64_t value);
 void graph_set_integers(struct graph *graph, const char *name, const int64_t *values, size_t count);
 void graph_set_float(struct graph *graph, const char *name, double value);

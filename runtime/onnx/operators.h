@@ -1,5 +1,5 @@
-/* Each layer in operators of ONNX. To add one, write its function in operators.c, and a row there.
- */
+/* ONNX translation of each layer type. To add a layer, add a function and a table row in
+ * operators.c. */
 #ifndef DSTRAIN_RUNTIME_ONNX_OPERATORS_H
 #define DSTRAIN_RUNTIME_ONNX_OPERATORS_H
 
@@ -7,18 +7,18 @@ struct graph;
 struct model;
 struct stage;
 
-/* One layer of a model, whose inputs are in the graph. */
+/* One layer of a model, whose inputs are already in the graph. */
 struct operators_call {
 	struct graph *graph;
 	const struct model *model;
 	const float *weight;  /* all parameters of the model */
-	const char **tensors; /* [tensor_count] names of those that are in the graph; others NULL */
+	const char **tensors; /* [tensor_count] graph name of each tensor; NULL: not added yet */
 	const struct stage *stage;
-	const char *in, *in2; /* in2: of a layer with two inputs */
+	const char *in, *in2; /* in2: second input, if the layer has two */
 };
 
 typedef const char *operators_add(const struct operators_call *call); /* returns the output */
 
-operators_add *operators_find(const char *layer); /* NULL: it has none */
+operators_add *operators_find(const char *layer); /* NULL: unsupported layer */
 
 #endif

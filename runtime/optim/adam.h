@@ -1,4 +1,4 @@
-/* Common part of Adam and its variants. */
+/* Code shared by Adam and its variants. */
 #ifndef DSTRAIN_RUNTIME_ADAM_H
 #define DSTRAIN_RUNTIME_ADAM_H
 
@@ -24,7 +24,7 @@ struct adam_params {
 	  decay_summary, .min = 0, .max = 1e6 }
 /* clang-format on */
 
-/* An update without weight decay. */
+/* Returns the coefficients of an update without weight decay. */
 struct adam_step adam_step(const struct adam_params *params, const struct optim_update *update);
 
 #endif

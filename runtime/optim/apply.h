@@ -1,4 +1,4 @@
-/* Applies an optimizer's step to a piece of the parameters, on the processor or a GPU. */
+/* Applies an optimizer step to a slice of the parameters, on the CPU or a GPU. */
 #ifndef DSTRAIN_RUNTIME_OPTIM_APPLY_H
 #define DSTRAIN_RUNTIME_OPTIM_APPLY_H
 
@@ -12,7 +12,7 @@ void apply_sgd(const struct optim_update *update, const struct sgd_step *step);
 void apply_adam(const struct optim_update *update, const struct adam_step *step);
 void apply_adagrad(const struct optim_update *update, const struct adagrad_step *step);
 void apply_lamb(const struct optim_update *update, const struct lamb_step *step);
-/* As the kernel: moments, and the sums of squares of weights and direction. */
+/* Updates the moments, and sums the squares of the weights and of the direction. */
 void apply_lamb_measure(const struct optim_update *update, const struct lamb_step *step);
 
 #endif

@@ -1,4 +1,4 @@
-/* State of an optimizer on a GPU. */
+/* Optimizer state on a GPU. */
 #ifndef DSTRAIN_RUNTIME_OPTIM_GPU_H
 #define DSTRAIN_RUNTIME_OPTIM_GPU_H
 
@@ -12,17 +12,17 @@ struct tensor;
 
 struct optim_gpu *optim_gpu_new(struct gpu *gpu);
 void optim_gpu_free(struct optim_gpu *there); /* may be NULL */
-/* Copies the slots, [count] each, to the GPU, or back; NULL ones are not used. */
+/* Copy the slots, [count] each, to or from the GPU; NULL slots are skipped. */
 int optim_gpu_move(struct optim_gpu *there, float *const *slot, size_t count, size_t pieces,
 		   struct error *err);
 void optim_gpu_fetch(struct optim_gpu *there, float *const *slot);
 
-/* Sets the arrays of the update of piece i, which begins at `offset`, to those there. */
+/* Points `update` at the device arrays of slice i, which starts at `offset`. */
 void optim_gpu_update(const struct optim_gpu *there, size_t i, size_t offset,
 		      struct optim_update *update);
-/* Sums the squares of a piece's gradient, as sum OPTIM_SUMS. */
+/* Sums the squares of a slice's gradient into sum number OPTIM_SUMS. */
 void optim_gpu_squares(const struct optim_gpu *there, size_t i, const float *grad, size_t count);
-/* Waits for the sums of all pieces. */
+/* Waits for the sums of all slices. */
 void optim_gpu_wait(struct optim_gpu *there);
 double optim_gpu_sum(const struct optim_gpu *there, size_t i, size_t sum);
 /* Subtracts rate * gradient from a running statistic. */

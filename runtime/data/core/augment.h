@@ -10,15 +10,15 @@ struct rng;
 struct shape;
 
 struct augment_params {
-	size_t crop; /* padding in pixels, before a crop to the image's size */
-	bool flip;   /* mirrors half of the images, left to right */
+	size_t crop; /* padding in pixels before cropping back to the image size */
+	bool flip;   /* flip horizontally with probability 0.5 */
 };
 
 bool augment_wanted(const struct augment_params *params);
 int augment_check(const struct augment_params *params, const struct shape *shape,
 		  struct error *err);
-/* Augments one image [channels][rows][columns]. The padding has the value `around[channel]`, or 0
- * if that is NULL. */
+/* Augments one image [channels][rows][columns]. Pads with `around[channel]`, or with 0 if `around`
+ * is NULL. */
 void augment(const struct augment_params *params, const struct rng *rng, const struct shape *shape,
 	     const float *around, const float *image, float *out);
 

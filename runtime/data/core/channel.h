@@ -1,4 +1,4 @@
-/* Scaling of bytes and floats: value = x * scale + shift, by channel. */
+/* Per-channel scaling of bytes and floats: value = x * scale + shift. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_CHANNEL_H
 #define DSTRAIN_RUNTIME_DATA_CORE_CHANNEL_H
 

@@ -1,13 +1,14 @@
-/* A parsed dataset as the bytes of a file, which other processes map instead of parsing again. */
+/* Serialises a parsed dataset to a file, so that other processes can map it instead of parsing
+ * again. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_DATASET_IMAGE_H
 #define DSTRAIN_RUNTIME_DATA_CORE_DATASET_IMAGE_H
 
 struct dataset;
 struct error;
 
-/* Writes to an empty file. Of formats that are `parsed`; without words and schema. */
+/* Writes a dataset of a `parsed` format to an empty file, without its words and schema. */
 int dataset_image_write(int fd, const struct dataset *dataset, struct error *err);
-/* Maps what dataset_image_write wrote; the descriptor may be closed then. */
+/* Maps a file from dataset_image_write. The descriptor may be closed afterwards. */
 int dataset_image_map(struct dataset *out, int fd, struct error *err);
 
 #endif

@@ -1,4 +1,4 @@
-/* Samples held out of the training data for evaluation, where there is no test part. */
+/* Random train/test split, for data without a test file. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_HOLDOUT_H
 #define DSTRAIN_RUNTIME_DATA_CORE_HOLDOUT_H
 
@@ -20,20 +20,20 @@
 size_t holdout_count(size_t count, double share); /* number of samples that are held out */
 
 /*
- * [count] true: held out; caller frees. A random choice that depends on the seed, the count and the
- * share alone. `labels` (NULL: none) are class numbers below `classes`: each class keeps at least
- * one of its samples for training.
+ * Returns a mask [count] of the held-out samples; caller frees. The random draw depends only on the
+ * seed, count and share. `labels`, which may be NULL, are class indices below `classes`: each class
+ * keeps at least one training sample.
  */
 bool *holdout_choose(size_t count, double share, uint64_t seed, const float *labels,
 		     size_t classes);
 
-/* The same for samples in groups, numbered below `count`, none of which is split. At least one
- * group is held out, and one is not. */
+/* Like holdout_choose, but never splits a group. Group IDs are below `count`. Each split gets at
+ * least one group. */
 bool *holdout_choose_groups(size_t count, double share, uint64_t seed, const uint32_t *groups);
 
-/* Keeps the samples of one part in a dataset that has all training samples. */
+/* Reduces a dataset that holds all samples to one split. */
 void holdout_keep(struct dataset *dataset, const bool *held, enum data_part part);
-/* The same with a choice that heeds no labels. */
+/* Draws a split without regard to labels and calls holdout_keep. */
 void holdout_take(struct dataset *dataset, double share, uint64_t seed, enum data_part part);
 
 #endif

@@ -24,23 +24,23 @@ struct loader_params {
 	bool drop_last; /* see shard_drop_last */
 };
 
-extern const struct opt loader_options[]; /* below "data" */
+extern const struct opt loader_options[]; /* keys of the `data` section */
 
 struct loader_env {
 	const struct loader_params *params;
 	const struct dataset *train, *test;
-	struct shard *shard; /* used by the loader alone while it exists */
+	struct shard *shard; /* used only by the loader while the loader exists */
 	uint64_t seed;
 };
 
 int loader_new(struct loader **out, const struct loader_env *env, struct error *err);
 /* The training batch of this rank for `step`. Fastest for consecutive steps. */
 const struct batch *loader_step(struct loader *loader, size_t step);
-/* Test samples from `first` on: at most `most`, limited by the batch's capacity. */
+/* Returns up to `most` test samples starting at `first`, limited by the batch capacity. */
 const struct batch *loader_test(struct loader *loader, size_t first, size_t most);
-/* As shard_share, while the loader exists. */
+/* Replaces shard_share while the loader exists. */
 void loader_share(struct loader *loader, size_t first, size_t count);
-/* The result of either is valid until the next call of either. */
+/* A batch is valid until the next call of loader_step or loader_test. */
 void loader_free(struct loader *loader); /* may be NULL */
 
 #endif

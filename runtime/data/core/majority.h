@@ -1,4 +1,4 @@
-/* Baseline of classification: always predicting the most frequent class of the training data. */
+/* Majority-class baseline: always predicting the most frequent training class. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_MAJORITY_H
 #define DSTRAIN_RUNTIME_DATA_CORE_MAJORITY_H
 
@@ -8,7 +8,7 @@ struct dataset;
 
 struct majority {
 	size_t class;
-	double accuracy; /* on the test data; NAN: no classes, no test data, or texts */
+	double accuracy; /* on the test split; NAN for regression, tokens or no test data */
 };
 
 struct majority majority_of(const struct dataset *train, const struct dataset *test);

@@ -1,4 +1,4 @@
-/* File contents in memory, mapped and thus shared by all processes of a host where possible. */
+/* File contents in memory, mapped where possible so that the processes of a host share them. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_MAPPED_H
 #define DSTRAIN_RUNTIME_DATA_CORE_MAPPED_H
 
@@ -12,15 +12,16 @@ struct error;
 struct mapped {
 	const uint8_t *bytes;
 	size_t length;
-	bool shared; /* mapped; else private memory */
+	bool shared; /* true: mapped; false: private memory */
 };
 
-/* Regular files only. Unpacks gzipped files: large ones into the cache (lib/system/unpacked.h). */
+/* Opens a regular file. Decompresses gzipped files, large ones into the cache
+ * (lib/system/unpacked.h). */
 int mapped_open(struct mapped *out, const char *path, struct error *err);
 /* Takes ownership of allocated memory and presents it as a file. */
 struct mapped mapped_own(void *bytes, size_t length);
-/* Removes the pages read so far from the memory of this process, until they are read again. */
+/* Drops the resident pages from this process; they are faulted in again on access. */
 void mapped_forget(const struct mapped *file);
-void mapped_release(struct mapped *file); /* zeroed is fine */
+void mapped_release(struct mapped *file); /* accepts a zeroed struct */
 
 #endif

@@ -1,4 +1,4 @@
-/* NumPy's file of one array: parsed header and elements. */
+/* Reader of NumPy .npy files. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_NPY_FILE_H
 #define DSTRAIN_RUNTIME_DATA_CORE_NPY_FILE_H
 
@@ -15,7 +15,7 @@ struct npy_file {
 	const char *path; /* borrowed */
 	struct mapped file;
 	char kind;    /* 'f', 'i' or 'u' */
-	size_t width; /* bytes of an element */
+	size_t width; /* bytes per element */
 	size_t rank, dim[NPY_MOST_RANK];
 	size_t count; /* number of elements */
 	const uint8_t *elements;

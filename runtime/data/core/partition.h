@@ -1,4 +1,4 @@
-/* Partition of non-IID data: the samples of each rank. */
+/* Non-IID partitioning of samples across ranks. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_PARTITION_H
 #define DSTRAIN_RUNTIME_DATA_CORE_PARTITION_H
 
@@ -9,9 +9,9 @@ struct dataset;
 struct shard_params;
 
 /*
- * The samples of this rank; caller frees. Over all ranks every sample occurs exactly once, and each
- * rank has at least one if there are enough; sizes[world]: number of samples of each rank. Not for
- * SHARD_IID.
+ * Returns this rank's sample indices; caller frees. Every sample belongs to exactly one rank, and
+ * each rank gets at least one if there are enough. Fills sizes[world] with each rank's sample
+ * count. Not for SHARD_IID.
  */
 uint32_t *partition_of(const struct shard_params *params, const struct dataset *dataset, int rank,
 		       int world, uint64_t seed, size_t *sizes);

@@ -1,4 +1,4 @@
-/* Detects columns of very different magnitude, which harm training. */
+/* Detects features with very different scales, which hurt training. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_SCALE_H
 #define DSTRAIN_RUNTIME_DATA_CORE_SCALE_H
 
@@ -6,8 +6,8 @@ struct buf;
 struct dataset;
 struct part;
 
-/* Adds a line to `notes` if the magnitudes of training columns differ by a factor of a thousand and
- * `format` has not standardised them. Examines a subset of the samples. */
+/* Appends a warning to `notes` if feature scales differ by a factor of a thousand and `format` has
+ * not standardised them. Examines a subset of the samples. */
 void scale_note(const struct dataset *train, const struct part *format, struct buf *notes);
 
 #endif

@@ -5,7 +5,7 @@
 #include "lib/config/opt.h"
 #include "runtime/data/core/data.h"
 
-/* Features are floats, which represent integers exactly up to here. */
+/* Tokens are passed as floats, which represent integers exactly up to this value. */
 enum { MOST_TOKENS = 1 << 24 };
 
 struct sequence_params {
@@ -22,7 +22,7 @@ struct sequence_params {
 	  .max = 1 << 20 }
 /* clang-format on */
 
-/* The tokenizer that the user names, for a format whose params struct has it as `field`. */
+/* Option row for the tokenizer path, for a format whose params struct has it as `field`. */
 /* clang-format off */
 #define TOKENIZER_OPTION(params, field) \
 	{ "tokenizer", OPT_PATH, offsetof(struct params, field), "", \
@@ -31,7 +31,7 @@ struct sequence_params {
 
 struct row {
 	const uint8_t *start;
-	size_t width; /* bytes of a token: 1, 2 or 4 */
+	size_t width; /* bytes per token: 1, 2 or 4 */
 	size_t count; /* tokens */
 };
 
@@ -39,18 +39,18 @@ uint32_t row_largest(const struct row *row);
 /* Checks that all tokens are below `vocabulary`. */
 int row_check(const struct row *row, size_t vocabulary, const char *path, struct error *err);
 
-/* Adds the samples of a row, which lies in *file; takes ownership of that. */
+/* Adds the sequences of `row`, which points into *file, and takes ownership of *file. */
 int sequence_add(const struct sequence_params *params, enum data_part part, const char *path,
 		 struct mapped *file, const struct row *row, struct dataset *out,
 		 struct error *err);
 
-/* Reads the tokenizer at `path`, if there is one: the vocabulary is its own, or at least as large.
- * Refuses a tokenizer whose tokens differ from those in `schema`, which may be NULL. */
+/* Reads the tokenizer at `path`, if one is given, and makes the vocabulary at least as large as the
+ * tokenizer's. Fails if its tokens differ from those recorded in `schema`, which may be NULL. */
 int sequence_name_tokens(const char *path, const struct json *schema, struct dataset *out,
 			 struct error *err);
 /* Sets the shape of a sample. */
 void sequence_describe(const struct sequence_params *params, struct dataset *out);
-/* Returns a schema with the size of the vocabulary and a digest of the tokenizer's tokens. */
+/* Returns a schema with the vocabulary size and a digest of the tokenizer's tokens. */
 struct json *sequence_schema(const struct dataset *dataset);
 
 #endif

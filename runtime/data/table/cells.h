@@ -1,4 +1,4 @@
-/* Encoder of numbers, categories and texts of a table as sparse rows of numbers. */
+/* Encodes the numeric, categorical and text columns of a table as sparse feature rows. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CELLS_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CELLS_H
 
@@ -10,36 +10,36 @@ struct sparse_rows;
 
 enum cell_kind { CELL_NUMBER, CELL_LABEL, CELL_CATEGORY, CELL_TEXT, CELL_OMITTED };
 
-/* As vocabulary_word. */
+/* Word splitter; see vocabulary_word. */
 typedef char *cells_next_word(char **next, size_t *length);
 
 struct cells {
 	size_t count;		    /* rows */
-	size_t numbers;		    /* a row */
+	size_t numbers;		    /* numeric columns */
 	const float *x;		    /* [count][numbers] */
-	size_t words;		    /* a row */
-	char **word;		    /* [count][words]; texts are changed to lower case */
+	size_t words;		    /* categorical and text columns */
+	char **word;		    /* [count][words]; text is case-folded in place */
 	enum cell_kind *kinds;	    /* [words]: CELL_CATEGORY or CELL_TEXT */
-	cells_next_word *next_word; /* splits texts into words, for the training part */
+	cells_next_word *next_word; /* word splitter, used when learning the encoding */
 };
 
-/* Vocabularies of the training part. Zeroed is valid and empty. */
+/* Encoding learned from the training split. Zeroed is valid and empty. */
 struct cells_code {
 	cells_next_word *next_word;
-	size_t words;		       /* a row */
-	struct vocabulary *categories; /* [words], empty for texts */
-	size_t *first;		       /* [words], first output column of each */
+	size_t words;		       /* categorical and text columns */
+	struct vocabulary *categories; /* [words]; empty for text columns */
+	size_t *first;		       /* [words] first feature index of each column */
 	struct vocabulary texts;       /* shared by all text columns */
 	size_t columns;
 };
 
 /*
- * Learns the encoding. Output columns are the numbers, then a one-hot column for each distinct word
- * of each category column of `train`, then a count for each of its `most_words` most frequent words
- * of texts.
+ * Learns the encoding from `train`. The features are the numeric columns, then a one-hot feature
+ * for each category of each categorical column, then a count for each of the `most_words` most
+ * frequent words of the text columns.
  */
 struct cells_code cells_learn(const struct cells *train, size_t most_words);
-/* Drops words that the training part does not have. The caller owns the arrays of *rows. */
+/* Encodes rows, ignoring unseen categories and words. The caller owns the arrays of *rows. */
 void cells_encode(const struct cells *cells, const struct cells_code *code,
 		  struct sparse_rows *rows);
 void cells_code_release(struct cells_code *code);

@@ -1,5 +1,4 @@
-/* Columns of a table, by name or place: their kinds, and matching of test columns to training
- * columns. */
+/* Table columns: selects them by name or position, and matches test columns to training columns. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_COLUMN_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_COLUMN_H
 
@@ -19,15 +18,15 @@ struct column_text {
  * empty. The text is valid until the end of the full expression. */
 struct column_text column_show(const char *name, size_t index);
 
-/* Chooses the columns of the training part by its names: finds the label, applies the recipe's
- * options, and assigns slots. Columns already omitted stay so unless the recipe names them. */
+/* Sets up the columns of the training split: finds the label, applies the recipe's options, and
+ * assigns slots. Columns that are already omitted stay omitted unless the recipe names them. */
 int columns_choose(struct frame *frame, const struct frame_params *params, struct error *err);
 
-/* Marks the column of that name or number as the group. */
+/* Marks the column with this name or number as the key of the group split. */
 int columns_mark_group(struct frame *frame, const char *name, struct error *err);
 
-/* Matches the test part: each column gets the kind and the slot of the training column of the same
- * name, or of the same place if either part has no names or `by_place` is set. */
+/* Gives each test column the kind and slot of the training column with the same name. Matches by
+ * position if either file has no header or `by_place` is set. */
 int columns_match(struct frame *frame, const struct frame *train, bool by_place, struct buf *notes,
 		  struct error *err);
 

@@ -1,4 +1,4 @@
-/* Finds the form of a new table for a trained model from its first lines. */
+/* Detects the layout of a table of inference inputs from its first lines. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CSV_LOOK_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_LOOK_H
 
@@ -15,17 +15,18 @@ struct schema_table;
 
 struct csv_form {
 	char delimiter;		/* as in struct record_reader */
-	char **names;		/* [width], owned; NULL: the table has none */
+	char **names;		/* [width], owned; NULL: no header */
 	struct column *columns; /* [width], owned */
 	size_t width;
-	size_t start, lines; /* the samples begin there; lines before that */
-	bool labelled;	     /* has the column of the label */
+	size_t start, lines; /* byte offset of the first sample, and lines before it */
+	bool labelled;	     /* the label column is present */
 };
 
-/* The recipe's options on the training files hold for the new table if it is alike. */
+/* Detects the layout. The recipe's options for the training files apply if this table looks like
+ * them. */
 int csv_look(struct csv_form *out, const struct buf *text, const struct schema_table *table,
 	     const struct frame_params *params, const char *name, struct error *err);
-/* Decimal separator of the first numbers of `text`, which begins with a sample; AUTO: unclear. */
+/* Detects the decimal separator in `text`, which starts with a sample; DECIMAL_AUTO if unclear. */
 enum decimal csv_look_decimal(const struct csv_form *form, const struct buf *text, bool plain);
 void csv_form_release(struct csv_form *form);
 

@@ -1,4 +1,4 @@
-/* Warnings about the labels and words of a table that may not mean what their author intended. */
+/* Warnings about likely mistakes in the labels and categories of a table. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
 

@@ -1,4 +1,4 @@
-/* New rows of a table for a trained model. See struct rows_source. */
+/* Streams inference inputs from a table. See struct rows_source. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CSV_ROWS_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_ROWS_H
 

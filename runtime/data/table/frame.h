@@ -1,4 +1,4 @@
-/* A table of samples: columns of numbers, of words, and one of labels. */
+/* A parsed table: numeric, categorical and text columns, and one label column. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_FRAME_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_FRAME_H
 
@@ -16,61 +16,60 @@ enum frame_header { HEADER_AUTO, HEADER_YES, HEADER_NO };
 enum frame_missing { MISSING_ERROR, MISSING_MEAN, MISSING_DROP };
 
 struct frame_params {
-	char *label, *group;	/* empty or NULL: the last, and none */
+	char *label, *group;	/* empty or NULL: the last column, and no group split */
 	int header, missing;	/* enum frame_header, frame_missing */
-	int delimiter, decimal; /* in dialect_names, enum decimal */
+	int delimiter, decimal; /* index into dialect_names, and enum decimal */
 	bool quote;
 	struct opt_texts categorical, text, omit;
-	size_t version; /* 1: columns by place, names in the first line, numbers as floats */
+	size_t version; /* 1: match columns by position, header on line 1, parse as float */
 };
 
 struct column {
-	const char *name; /* NULL: the file has no column names */
+	const char *name; /* NULL: the file has no header */
 	enum cell_kind kind;
-	bool groups;		      /* no input: its values are frame.groups */
-	size_t slot;		      /* index in a row of numbers or of words */
-	size_t missing, missing_line; /* missing numbers, and the line of the first */
+	bool groups; /* key of the group split, stored in frame.groups; not a feature */
+	size_t slot; /* index into a row of frame.x or frame.cells */
+	size_t missing, missing_line; /* count of missing values, and the line of the first */
 	bool whole;		      /* has a number without a decimal separator */
-	signed char percent;	      /* 1: its numbers have per cent signs, -1: none, 0: unknown */
-	const char *pointed;	      /* the first number whose point may separate thousands */
+	signed char percent; /* 1: values have percent signs; -1: they do not; 0: unknown */
+	const char *pointed; /* first value whose point may be a thousands separator */
 	size_t pointed_line;
 };
 
-/* One file in memory, or several. Zeroed is valid and empty. */
+/* One or more files in memory. Zeroed is valid and empty. */
 struct frame {
-	const char *path;   /* of the first file */
-	const char **paths; /* [room] file of each sample; NULL: all are in one */
-	struct buf text;    /* holds the names, words and labels */
-	struct buf *texts;  /* [text_count] of the other files */
+	const char *path;   /* path of the first file */
+	const char **paths; /* [room] file of each sample; NULL: a single file */
+	struct buf text;    /* storage for names, cells and labels */
+	struct buf *texts;  /* [text_count] storage for the other files */
 	size_t text_count;
 	size_t count, room;
 	struct column *columns; /* [width] */
 	size_t width;
-	size_t numbers, words;	  /* number of numeric columns, and of category and text columns */
-	double *x;		  /* [count][numbers] */
-	char **cells;		  /* [count][words] */
-	char **labels;		  /* [count] */
-	char **groups;		  /* [count]; NULL: no group */
-	size_t *lines;		  /* [count], line of each sample */
-	double *mean, *deviation; /* [numbers], of the training samples */
+	size_t numbers, words; /* count of numeric columns, and of categorical and text columns */
+	double *x;	       /* [count][numbers] */
+	char **cells;	       /* [count][words] */
+	char **labels;	       /* [count] */
+	char **groups;	       /* [count]; NULL: no group */
+	size_t *lines;	       /* [count], line of each sample */
+	double *mean, *deviation; /* [numbers] statistics of the training split */
 	enum decimal decimal;
 };
 
 /*
- * Reads a file into a zeroed frame, which is releasable after failure, too. Missing numbers are
- * refused, dropped, or NAN until missing_fill. `train`: the first file of the training part, whose
- * columns and decimal separator are used; NULL: this is it. Adds each assumption that may be wrong
- * to `notes`, one per line.
+ * Reads a file into a zeroed frame, which must be released even after failure. Missing values are
+ * an error, are dropped, or stay NAN until missing_fill. `train` is the first training file, whose
+ * columns and decimal separator apply, or NULL when reading that file. Appends a line to `notes`
+ * for each uncertain guess.
  */
 int frame_read(struct frame *frame, const char *path, const struct frame_params *params,
 	       const struct frame *train, struct buf *notes, struct error *err);
-/* Subtracts the means of `train` and divides by its deviations; `train` may be this frame, but only
- * in the last call. */
+/* Standardises with the means and standard deviations of `train`. `train` may be `frame` itself,
+ * but only in the last call. */
 void frame_standardise(struct frame *frame, struct frame *train);
-/* Converts the numbers to floats, [count][numbers], owned by the caller, and removes them from the
- * frame. */
+/* Moves the numeric columns out of the frame as floats [count][numbers]. Caller frees. */
 float *frame_take_floats(struct frame *frame);
-const char *frame_path(const struct frame *frame, size_t i); /* of the file of a sample */
+const char *frame_path(const struct frame *frame, size_t i); /* file that contains sample i */
 size_t frame_label(const struct frame *frame);		     /* index of the label column */
 void frame_release(struct frame *frame);
 

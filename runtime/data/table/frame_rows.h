@@ -1,4 +1,4 @@
-/* Rows of tables: several files as one table, and a table as two. */
+/* Row operations on frames: concatenating files and splitting off test rows. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_FRAME_ROWS_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_FRAME_ROWS_H
 
@@ -7,12 +7,12 @@
 
 struct frame;
 
-void frame_make_room(struct frame *frame, size_t room); /* for that many rows */
+void frame_make_room(struct frame *frame, size_t room); /* sets the capacity, in rows */
 void frame_copy_row(struct frame *to, size_t row, const struct frame *from, size_t i);
-/* Moves all rows of `more`, whose columns match those of `frame`, to its end. An empty frame takes
- * over the whole one. */
+/* Moves all rows of `more` to the end of `frame`; their columns must match. An empty `frame` takes
+ * over `more` entirely. */
 void frame_join(struct frame *frame, struct frame *more);
-/* Moves the rows that are held to `out`; their words stay in `frame`, which has to outlive it. */
+/* Moves the held-out rows to `out`. Their strings stay in `frame`, which must outlive `out`. */
 void frame_split(struct frame *frame, const bool *held, struct frame *out);
 
 #endif

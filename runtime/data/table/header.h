@@ -1,4 +1,4 @@
-/* Detects the lines above the samples of a table: titles, column names, units. */
+/* Detects the lines above the data of a table: titles, column names and units. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_HEADER_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_HEADER_H
 
@@ -7,16 +7,16 @@
 
 #include "runtime/data/table/record.h"
 
-/* Places of the names and samples among the first records. */
+/* Positions of the header and the data among the first records. */
 struct header {
 	size_t width;	   /* number of columns */
-	size_t names;	   /* record with the column names; `samples`: none */
-	size_t samples;	   /* the first sample */
-	const char *doubt; /* reason why this may be wrong; NULL: certain */
+	size_t names;	   /* index of the header record; equal to `samples` if none */
+	size_t samples;	   /* index of the first data record */
+	const char *doubt; /* basis of an uncertain guess; NULL: certain */
 };
 
-/* Compares the first records with the following ones. `named` are column names used by the recipe:
- * a record that contains one is not a sample. */
+/* Finds the header by comparing the first records with later ones. `named` lists column names that
+ * the recipe uses: a record that contains one of them is not data. */
 struct header header_find(const struct record *records, size_t count, const char *const *named,
 			  size_t named_count);
 

@@ -1,4 +1,4 @@
-/* Mapping of class labels, read as texts, to class numbers. */
+/* Maps label strings to class indices. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_LABEL_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_LABEL_H
 
@@ -9,22 +9,22 @@ struct buf;
 struct error;
 
 struct label_rules {
-	bool counted;	/* numeric labels are class numbers from 0 */
+	bool counted;	/* numeric labels are class indices from 0 */
 	size_t classes; /* number of classes; 0: taken from the labels */
-	bool as_text;	/* classes keep their text; otherwise numbers are compared as doubles */
-	bool words;	/* the labels are known to be words; otherwise this is detected */
+	bool as_text;	/* compare labels as strings; otherwise numbers compare as doubles */
+	bool words;	/* the labels are known to be strings; otherwise this is detected */
 };
 
 enum label_kind {
-	LABEL_COUNTED, /* class numbers */
-	LABEL_NUMBERS, /* whole numbers, in ascending order */
-	LABEL_WORDS,   /* texts, in byte order */
+	LABEL_COUNTED, /* class indices */
+	LABEL_NUMBERS, /* integers, in ascending order */
+	LABEL_WORDS,   /* strings, in byte order */
 };
 
 struct label_class {
-	const char *text; /* first spelling, borrowed; NULL: a class number without a sample */
-	double value;	  /* 0 for words */
-	bool by_text;	  /* other spellings of the value are other classes */
+	const char *text; /* first spelling seen, borrowed; NULL: the class has no sample */
+	double value;	  /* 0 for strings */
+	bool by_text;	  /* other spellings of the same value are separate classes */
 };
 
 /* The distinct labels of the training samples. */
@@ -35,23 +35,22 @@ struct label_classes {
 	bool as_text; /* from the rules */
 };
 
-/* True if the text means a missing label. More texts mean a missing number: "none" and "-" are
+/* True if the string denotes a missing label. Stricter than numeral_missing: "none" and "-" are
  * classes. */
 bool label_missing(const char *label);
 
-/* True for a number that a double does not identify: it has leading zeros or over 15 digits. */
+/* True for a number that a double cannot preserve: it has leading zeros or over 15 digits. */
 bool label_is_code(const char *label);
-/* True for a whole number in JSON's syntax that is not a code. */
+/* True for an integer in JSON syntax for which label_is_code is false. */
 bool label_is_json_number(const char *label);
 
 /* Finds the classes of the training labels. On failure *at is the index of the invalid label. */
 int label_classes_find(struct label_classes *out, char *const *labels, size_t count,
 		       struct label_rules rules, size_t *at, struct error *err);
-/* Appends a line to `notes` about labels that may not mean what their author intended, or nothing.
- * `where` names their column. */
+/* Appends a warning to `notes` if the labels look mistaken. `where` names their column. */
 void label_classes_note(const struct label_classes *classes, char *const *labels, size_t count,
 			const char *where, struct buf *notes);
-/* True if nearly every sample has a distinct label, which suggests quantities or names. */
+/* True if nearly every sample has its own label, which suggests a continuous target or IDs. */
 bool label_classes_many(size_t classes, size_t samples);
 int label_number(const struct label_classes *classes, const char *label, float *out,
 		 struct error *err);

@@ -1,4 +1,4 @@
-/* Missing numbers of a table: an error, replaced by means, or dropped with their samples. */
+/* Missing values in a table: rejected, imputed with the mean, or dropped with their rows. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_MISSING_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_MISSING_H
 
@@ -7,11 +7,11 @@ struct error;
 struct frame;
 struct frame_params;
 
-/* Refuses or drops samples without a number, as the recipe says; else they stay NAN. */
+/* Fails or drops incomplete rows according to data.missing. For imputation, the values stay NAN. */
 int missing_settle(struct frame *frame, const struct frame_params *params, struct buf *notes,
 		   struct error *err);
-/* Puts the means of the training part (which may be `frame`), found in the first call, in place of
- * NAN. */
+/* Replaces NAN with the column means of `train`, which may be `frame`. The first call computes the
+ * means. */
 int missing_fill(struct frame *frame, struct frame *train, struct error *err);
 
 #endif

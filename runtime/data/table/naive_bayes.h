@@ -1,4 +1,5 @@
-/* Naive Bayes classifier, which tells how well the other columns of a table predict one of them. */
+/* Naive Bayes classifier that estimates how well the other columns of a table predict one column.
+ */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_NAIVE_BAYES_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_NAIVE_BAYES_H
 
@@ -6,8 +7,8 @@
 
 struct profile;
 
-/* Share of the errors of always guessing the most frequent class that the classifier avoids on
- * samples it has not seen: 1 is perfect, 0 or less is useless. Reads a few thousand samples. */
+/* Returns the relative error reduction over the majority-class baseline on held-out samples: 1 is
+ * perfect, 0 or less is useless. Reads a few thousand samples. */
 double naive_bayes_skill(const struct profile *profile, size_t column);
 
 #endif

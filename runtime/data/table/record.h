@@ -10,7 +10,7 @@ struct error;
 struct record {
 	char **fields;
 	size_t count;
-	size_t line; /* from 1 */
+	size_t line; /* 1-based */
 };
 
 /* Initialise `next` and `end` with writable text that is followed by a NUL. */
@@ -18,17 +18,18 @@ struct record_reader {
 	char *next, *end;
 	char delimiter;	   /* ' ': one or more blanks */
 	bool plain_quotes; /* quotes are ordinary characters */
-	size_t swallowed;  /* output: first line of a quoted field that contains whole records */
+	size_t swallowed;  /* output: first line of a quoted field that seems to span rows */
 	size_t next_line;  /* lines before `next` */
-	size_t line;	   /* line of the record, from 1 */
-	char **fields;	   /* owned array; its texts are in the input, with blanks trimmed */
+	size_t line;	   /* 1-based line of the current record */
+	char **fields;	   /* owned array of trimmed strings, which point into the input */
 	size_t count, room;
-	size_t width; /* number of fields of the previous record */
+	size_t width; /* field count of the previous record */
 };
 
-/* 1: a record; 0: end of text; -1: an error, with the column in err. Skips blank lines. */
+/* Reads the next record, skipping blank lines. Returns 1, 0 at the end of the text, or -1 with the
+ * column in err. */
 int record_next(struct record_reader *reader, struct error *err);
-/* True if all of its fields are: spreadsheets write such records below a table. */
+/* True if all fields are empty, as in the rows that spreadsheets write below a table. */
 bool record_is_empty(const struct record_reader *reader);
 void record_release(struct record_reader *reader);
 

@@ -1,4 +1,4 @@
-/* Mapping of samples to model inputs, and of labels to outputs, as the model's file records it:
+/* The schema stored in a model file, which maps columns to features and labels to outputs. See
  * dstrain-model(5). */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_H
@@ -13,33 +13,33 @@ struct frame;
 struct json;
 struct label_classes;
 
-/* The training part of a table. All pointers are borrowed. */
+/* The training split of a table. All pointers are borrowed. */
 struct schema {
 	const struct frame *train;
 	const struct cells_code *code;
-	bool fills;			     /* missing numbers are replaced by means */
+	bool fills;			     /* missing values are imputed with the mean */
 	const struct label_classes *classes; /* empty: regression */
-	size_t outputs;	     /* classes that the recipe declares; 0: those of the samples */
+	size_t outputs;	     /* class count from the recipe; 0: inferred from the samples */
 	double shift, scale; /* scaling of regression targets; scale 0: unscaled */
 };
 
 /*
- * "label" has the column and its "classes" in order, or the "shift" and "scale" of regression
- * targets; "inputs" has for each input its column, and either the "word" that it counts, or the
- * scaling of the number, (x - shift) / scale, and its replacement if "missing". Columns without
- * names have their number from 1. Caller frees.
+ * Returns the schema of a table; caller frees. "label" has the column and either its "classes" in
+ * order or the "shift" and "scale" of regression targets. "inputs" has one entry per feature: its
+ * column and either the "word" that it counts, or its scaling (x - shift) / scale and the value
+ * imputed if "missing". Unnamed columns are identified by their 1-based number.
  */
 struct json *schema_json(const struct schema *schema);
-/* Schema of samples that are no table: "label", "shape", and of bytes the scaling of "channels".
- * `classes` NULL: labels are class numbers. */
+/* Returns the schema of non-tabular samples: "label", "shape" and, for bytes, the scaling of
+ * "channels". If `classes` is NULL, the labels are class indices. */
 struct json *schema_of_samples(const struct dataset *dataset, const struct label_classes *classes);
 
-/* Reads back what a model needs to know of its samples (job_model_env); stride 0: not bytes. `out`
- * is releasable after failure, too. */
+/* Restores the dataset metadata needed to build the model (job_model_env); the stride is 0 unless
+ * the samples are bytes. Release `out` even after failure. */
 int schema_describe(const struct json *schema, struct dataset *out, struct error *err);
 
-/* Ends the load of a format whose files are mapped: adds the schema, or releases the dataset if
- * `status` is a failure. Returns `status`. */
+/* Finishes loading a memory-mapped format: adds the schema, or releases the dataset if `status` is
+ * a failure. Returns `status`. */
 int schema_finish(struct dataset *dataset, int status);
 
 #endif

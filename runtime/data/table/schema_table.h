@@ -1,4 +1,4 @@
-/* Columns, vocabularies and scaling of a table, as the schema of a trained model has them. */
+/* The columns, vocabularies and scaling of a table, parsed from a trained model's schema. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_TABLE_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_TABLE_H
 
@@ -14,38 +14,40 @@ struct frame_params;
 struct json;
 struct record;
 
-/* A column that the model reads, or the label. */
+/* A feature column or the label column. */
 struct schema_column {
-	char *name;   /* owned; NULL: known by its place */
-	size_t place; /* in the training file, from 0; SIZE_MAX: unknown */
+	char *name;   /* owned; NULL: identified by position */
+	size_t place; /* 0-based position in the training file; SIZE_MAX: unknown */
 	enum cell_kind kind;
 	size_t slot;	     /* as in struct column */
-	signed char percent; /* likewise */
+	signed char percent; /* as in struct column */
 };
 
 /* Zeroed is valid and empty. */
 struct schema_table {
 	struct schema_column *columns; /* [count]; the label is the last */
 	size_t count;
-	size_t width; /* columns of the training file; 0: unknown */
+	size_t width; /* column count of the training file; 0: unknown */
 	size_t numbers, words;
-	double *missing;       /* [numbers] replacement; NAN: none */
+	double *missing;       /* [numbers] imputed values; NAN: none */
 	double *shift, *scale; /* [numbers] */
 	enum cell_kind *kinds; /* [words] */
 	struct cells_code code;
-	struct vocabulary labels; /* names of the classes; empty: regression */
+	struct vocabulary labels; /* class names; empty: regression */
 	enum decimal decimal;
 };
 
-/* `params`: the recipe's, for models whose schema lacks the text columns. */
+/* Parses a schema. `params` come from the recipe and supply the text columns if the schema lacks
+ * them. */
 int schema_table_read(struct schema_table *out, const struct json *schema,
 		      const struct frame_params *params, struct error *err);
-/* True if `names` has every column that the model reads. False for a table without names. */
+/* True if the header `names` contains every feature column. False if the model has no column names.
+ */
 bool schema_table_fits(const struct schema_table *table, const struct record *names);
-/* True if the text is a class, or for regression a number. */
+/* True if `text` is a valid label: a known class, or a number for regression. */
 bool schema_table_has_label(const struct schema_table *table, const char *text);
-/* Sets kind and slot of columns[width] by their names, or by their places if they have none.
- * *labelled: the label is among them; it is omitted. */
+/* Sets the kind and slot of columns[width], matching by name, or by position if they have no names.
+ * If the label column is present, omits it and sets *labelled. */
 int schema_table_match(const struct schema_table *table, const char *path, struct column *columns,
 		       size_t width, bool *labelled, struct error *err);
 void schema_table_release(struct schema_table *table);

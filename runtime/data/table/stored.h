@@ -20,16 +20,16 @@ struct stored {
 	bool without_train;	   /* the training files must not be read: see stored_load_train */
 };
 
-/* Returns NULL for a format that reads no files, and for a script. */
+/* Returns NULL for scripts and for formats that read no files. */
 struct stored *stored_of(const struct part *format);
-/* True if the schema is of the kind that the format stores: tables, tokens or other samples. */
+/* True if the schema has the kind that the format uses: table, tokens or other samples. */
 bool stored_fits(const struct part *format, const struct json *schema);
 /* False for NULL, and for a table schema of an early release that does not list its columns. */
 bool stored_is_complete(const struct json *schema);
 /* Returns the first aspect in which two schemas encode data differently, such as "classes", or
  * NULL. Either may be NULL. */
 const char *stored_difference(const struct json *a, const struct json *b);
-/* Loads the training part, or with `without_train` only its metadata (count 0). */
+/* Loads the training split, or only its metadata (count 0) if `without_train` is set. */
 int stored_load_train(const struct part *format, uint64_t seed, struct dataset *out,
 		      struct error *err);
 
@@ -42,9 +42,9 @@ struct stored_labels {
 	size_t count;
 };
 
-/* Lists one label for each class of the schema; none for a regression. */
+/* Lists one label for each class of the schema; none for regression. */
 void stored_labels_read(struct stored_labels *out, const struct json *schema);
-/* Finds the classes that the original training labels gave. `out` borrows the texts. */
+/* Rebuilds the classes of the original training labels. `out` borrows the strings. */
 int stored_labels_classes(const struct stored_labels *labels, struct label_rules rules,
 			  struct label_classes *out, struct error *err);
 void stored_labels_release(struct stored_labels *labels);

@@ -8,9 +8,9 @@ struct frame;
 struct frame_params;
 struct json;
 
-/* Fills a zeroed frame without samples, which replaces the training part in frame_read,
+/* Fills a zeroed frame without samples, which stands in for the training split in frame_read,
  * missing_fill and frame_standardise. Its `deviation` is NULL if the model does not standardise.
- * Borrows the names in `schema`. Both outputs are releasable after failure. */
+ * Borrows the names in `schema`. Release both outputs even after failure. */
 int stored_table_read(struct frame *frame, struct cells_code *code, const struct json *schema,
 		      const struct frame_params *params, struct error *err);
 /* Checks that the columns have not moved, for data.version 1, which matches them by position. */

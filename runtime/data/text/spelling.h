@@ -1,4 +1,4 @@
-/* Detects different spellings of one word. */
+/* Normalises accents, and detects spelling variants of a category. */
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_SPELLING_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_SPELLING_H
 
@@ -7,11 +7,12 @@
 
 struct buf;
 
-/* Composes accents that are separate characters, as macOS writes them, with their letters. */
+/* Composes letters with their combining accents, which macOS writes separately. Stored vocabularies
+ * depend on the fixed set of pairs, so this is deliberately not full NFC. */
 void spelling_compose(struct buf *text);
 
-/* Finds two of the words that differ only in letter case, in width, or in blanks and punctuation
- * around and within them. */
+/* Finds two words that differ only in letter case, character width, white space or punctuation.
+ * Signs such as '+' and '<' count as real differences. */
 bool spelling_alike(const char *const *words, size_t count, const char **one, const char **other);
 
 #endif

@@ -1,4 +1,4 @@
-/* Byte-level byte-pair encoding: text as tokens of a vocabulary such as GPT-2's. */
+/* Byte-level BPE tokenizer, as used by GPT-2. */
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_TOKENIZER_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_TOKENIZER_H
 
@@ -9,16 +9,16 @@ struct buf;
 struct error;
 struct tokenizer;
 
-/* Reads a tokenizer.json of Hugging Face's tokenizers, which has to split words as GPT-2's does.
- * NULL: an error. */
+/* Reads a Hugging Face tokenizer.json, which must use GPT-2's pre-tokenizer. Returns NULL on error.
+ */
 struct tokenizer *tokenizer_read(const char *path, struct error *err);
 void tokenizer_free(struct tokenizer *tokenizer); /* may be NULL */
 
 size_t tokenizer_size(const struct tokenizer *tokenizer);  /* one more than the largest token */
-size_t tokenizer_width(const struct tokenizer *tokenizer); /* bytes that a token needs: 2 or 4 */
-/* Bytes of a token, maybe a part of a character; "" for one that has no text. */
+size_t tokenizer_width(const struct tokenizer *tokenizer); /* bytes per token: 2 or 4 */
+/* Returns the bytes of a token, which may be part of a character; "" if the token has no text. */
 const char *tokenizer_word(const struct tokenizer *tokenizer, size_t token);
-/* Appends the tokens of a text, little-endian integers of tokenizer_width. */
+/* Appends the tokens of `text` as little-endian integers of tokenizer_width bytes. */
 void tokenizer_encode(const struct tokenizer *tokenizer, const char *text, size_t length,
 		      struct buf *out);
 

@@ -1,4 +1,4 @@
-/* Vocabulary: words and their numbers, the most frequent first. */
+/* Vocabulary: maps words to IDs, most frequent first. */
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_VOCABULARY_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_VOCABULARY_H
 
@@ -10,8 +10,8 @@ struct vocabulary {
 	struct word {
 		char *text; /* owned */
 		size_t length, times;
-	} * words;	 /* [count]; by number after ranking */
-	uint32_t *slots; /* [room], a power of two: 1 + the number of a word; 0: free */
+	} * words;	 /* [count], indexed by ID */
+	uint32_t *slots; /* hash table [room], a power of two: word ID + 1; 0: free */
 	size_t count, room;
 };
 
@@ -19,18 +19,18 @@ struct vocabulary {
 
 /* Counts an occurrence of a word. */
 void vocabulary_add(struct vocabulary *vocabulary, const char *text, size_t length);
-/* Numbers the words by descending frequency, equally frequent ones by their bytes; drops all from
- * number `most` on. */
+/* Assigns IDs by descending frequency, breaking ties by byte order, and keeps the first `most`
+ * words. */
 void vocabulary_rank(struct vocabulary *vocabulary, size_t most);
 /* Returns VOCABULARY_NONE for an unknown word. */
 uint32_t vocabulary_find(const struct vocabulary *vocabulary, const char *text, size_t length);
 void vocabulary_release(struct vocabulary *vocabulary);
 
-/* The next word of a text: letters and digits of any script, folded to lower case in place. NULL:
- * end of text. */
+/* Returns the next word, a run of letters and digits in any script, case-folded in place. Returns
+ * NULL at the end of the text. */
 char *vocabulary_word(char **next, size_t *length);
-/* As in version 1 of a recipe: only ASCII letters change their case, and all other characters count
- * as letters. */
+/* Word splitter for data.version 1: lower-cases only ASCII, and treats all non-ASCII characters as
+ * letters. */
 char *vocabulary_word_ascii(char **next, size_t *length);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * Vector functions, accurate to a few units in the last place of a float; they keep NaN.
- * Polynomials: expf and tanhf of S. Moshier's Cephes library; that of normal_tail interpolates at
+ * Vector maths functions, accurate to a few ULP; they propagate NaN. The polynomials for expf and
+ * tanhf are from S. Moshier's Cephes library. The polynomial of normal_tail interpolates at
  * Chebyshev nodes, with a relative error of 3e-8.
  */
 #ifndef DSTRAIN_RUNTIME_MATH_H
@@ -10,8 +10,8 @@
 
 #include "runtime/device/simd/simd.h"
 
-/* As vec_load_part and vec_store_part, for any iteration of a loop: `count` is the number of
- * remaining elements. */
+/* Like vec_load_part and vec_store_part, for any loop iteration: `count` is the number of remaining
+ * elements. */
 static inline vec vec_load_rest(const float *from, size_t count)
 {
 	return count < WIDTH ? vec_load_part(from, count) : vec_load(from);
@@ -25,7 +25,7 @@ static inline void vec_store_rest(float *to, vec x, size_t count)
 		vec_store(to, x);
 }
 
-/* Sets the elements from `count` on to 0. */
+/* Zeroes the lanes at index `count` and above. */
 static inline vec vec_keep(vec x, size_t count)
 {
 	float lanes[WIDTH];
@@ -46,7 +46,7 @@ static inline vec vec_max(vec x, vec y)
 	return vec_pick(x > y, x, y);
 }
 
-/* In an order that depends on WIDTH alone. */
+/* Sums the lanes in an order that depends only on WIDTH. */
 static inline float vec_sum(vec x)
 {
 #if WIDTH == 16
@@ -75,8 +75,8 @@ static inline float vec_largest(vec x)
 #endif
 }
 
-/* 0 below -87.3, where results would be subnormal; constant from 88.3 on, where they would
- * overflow. */
+/* Returns 0 below -87.3, where results would be subnormal, and saturates at 88.3 to avoid overflow.
+ */
 static inline vec vec_exp(vec x)
 {
 	const float low = -87.3f, high = 88.3f, shift = 0x1.8p23f;

@@ -1,5 +1,5 @@
-/* Vectors of the instruction set for which a file of simd/ is compiled. The Makefile compiles each
- * one several times with another ISA; its functions are named KERNEL(name). */
+/* Vector types for the target instruction set. The Makefile compiles each file in simd/ once per
+ * ISA, and KERNEL(name) gives each copy of a function a distinct name. */
 #ifndef DSTRAIN_RUNTIME_SIMD_H
 #define DSTRAIN_RUNTIME_SIMD_H
 
@@ -21,15 +21,15 @@
 #define WIDTH 4
 #endif
 
-/* Vector registers, which tiles of sums fill. */
+/* Number of vector registers, which sets the size of accumulator tiles. */
 #if defined(__AVX512F__) || defined(__aarch64__)
 #define REGISTERS 32
 #else
 #define REGISTERS 16
 #endif
 
-/* For loops over arrays of vectors that should stay in registers. With sanitizers, which would
- * check every unrolled iteration for minutes, functions are not inlined and loops not unrolled. */
+/* For loops over arrays of vectors that should stay in registers. Sanitizer builds skip the
+ * inlining and unrolling, because instrumenting every unrolled iteration takes minutes. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define INLINE		   static inline
 #define UNROLLED(i, count) for (size_t i = 0; i < (count); i++)
@@ -58,7 +58,7 @@ INLINE float float_of(uint32_t bits)
 	return value;
 }
 
-/* With masks, as compilers turn `yes ? a : b` into a branch. */
+/* Branch-free select; compilers turn `yes ? a : b` into a branch. */
 INLINE uint32_t pick(bool yes, uint32_t a, uint32_t b)
 {
 	uint32_t mask = -(uint32_t)yes;
@@ -95,7 +95,7 @@ static inline __m256i vec_first(size_t count)
 }
 #endif
 
-/* Loads the first `count` <= WIDTH elements; neither reads nor writes beyond them. */
+/* Loads the first `count` <= WIDTH elements without accessing memory beyond them. */
 static inline vec vec_load_part(const float *from, size_t count)
 {
 #if WIDTH == 16
@@ -122,7 +122,7 @@ static inline vec vec_load_part(const float *from, size_t count)
 }
 
 #if WIDTH == 8
-/* In halves, as a masked store takes many times as long as a whole one on AMD's processors. */
+/* Stores in pieces, because masked stores are many times slower than full stores on AMD CPUs. */
 static inline void vec_store_part(float *to, vec x, size_t count)
 {
 	__m128 left = _mm256_castps256_ps128(x);
@@ -170,7 +170,7 @@ static inline vec vec_all(float x)
 	return x - (vec){ 0 };
 }
 
-/* Element i of a row of whole vectors, in all lanes. ARM multiplies by one lane of a register. */
+/* Broadcasts element i of a row of whole vectors. ARM can multiply by a register lane directly. */
 INLINE vec vec_element(const float *row, size_t i)
 {
 #ifdef __aarch64__
@@ -180,7 +180,7 @@ INLINE vec vec_element(const float *row, size_t i)
 #endif
 }
 
-/* Keeps NaN. */
+/* Propagates NaN. */
 static inline vec vec_relu(vec x)
 {
 	return vec_pick(x < (vec){ 0 }, (vec){ 0 }, x);
@@ -203,7 +203,7 @@ static inline vec vec_above(vec x, vec y)
 #define VEC_HIGH 2, 6, 3, 7
 #endif
 
-/* Transposes a matrix: shuffles row i and row i + WIDTH / 2 into each other, log2(WIDTH) times. */
+/* Transposes a matrix by interleaving row i with row i + WIDTH / 2, log2(WIDTH) times. */
 INLINE void vec_transpose(vec row[WIDTH])
 {
 	for (int bit = 1; bit < WIDTH; bit *= 2) {

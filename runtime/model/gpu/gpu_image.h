@@ -1,4 +1,4 @@
-/* Common part of image layers on a GPU. */
+/* Code shared by the GPU image layers. */
 #ifndef DSTRAIN_RUNTIME_MODEL_GPU_GPU_IMAGE_H
 #define DSTRAIN_RUNTIME_MODEL_GPU_GPU_IMAGE_H
 
@@ -17,7 +17,7 @@ static inline struct image_window gpu_image_window(const struct layer_call *call
 				      .out_width = (uint32_t)call->output->dim[2] };
 }
 
-/* A block for each plane, with a thread for about four of its `count` numbers. */
+/* Launches one block per plane, with one thread for about every four of its `count` values. */
 static inline void gpu_launch_planes(struct gpu *gpu, enum gpu_kernel kernel, uint64_t planes,
 				     uint64_t count, const void *call)
 {

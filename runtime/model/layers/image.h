@@ -1,4 +1,4 @@
-/* Common part of image layers: input check and output shape. */
+/* Code shared by image layers: input check and output shape. */
 #ifndef DSTRAIN_RUNTIME_MODEL_LAYERS_IMAGE_H
 #define DSTRAIN_RUNTIME_MODEL_LAYERS_IMAGE_H
 
@@ -7,10 +7,10 @@
 struct error;
 struct shape;
 
-/* 0 if a sample is [channels][height][width]. */
+/* Fails unless a sample is [channels][height][width]. */
 int image_check(const struct shape *input, struct error *err);
 
-/* Shape of each channel after windows of kernel x kernel. */
+/* Computes the output shape for a sliding kernel x kernel window. */
 int image_windows(const struct shape *input, size_t kernel, size_t stride, size_t padding,
 		  struct shape *output, struct error *err);
 

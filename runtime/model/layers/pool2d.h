@@ -1,4 +1,4 @@
-/* Common part of pooling layers: everything but the kernel for one plane. */
+/* Code shared by pooling layers: everything except the per-plane kernel. */
 #ifndef DSTRAIN_RUNTIME_MODEL_LAYERS_POOL2D_H
 #define DSTRAIN_RUNTIME_MODEL_LAYERS_POOL2D_H
 
@@ -23,12 +23,12 @@ struct shape;
 int pool2d_shape(const struct pool2d_params *params, const struct shape *input,
 		 struct shape *output, struct error *err);
 
-/* Pools one channel of one sample. `which`: a byte for each output, kept from forward to backward,
- * if the layer's plan asks for scratch. */
+/* Pools one channel of one sample. `which` has one byte per output, kept from forward to backward,
+ * if the layer's plan requests scratch. */
 typedef void pool2d_plane(const struct pool *pool, const float *from, float *to,
 			  unsigned char *which);
 
-/* All planes of a batch, on the layer's thread pool. */
+/* Run `plane` on every plane of a batch, on the layer's thread pool. */
 void pool2d_forward(const struct layer_call *call, pool2d_plane *plane, const float *in,
 		    float *out);
 void pool2d_backward(const struct layer_call *call, pool2d_plane *plane, const float *dout,

@@ -1,4 +1,4 @@
-/* Reads weights of GPT-2 in the layouts of other programs. */
+/* Reads GPT-2 weights in the layouts of other programs. */
 #ifndef DSTRAIN_RUNTIME_MODEL_PRESETS_GPT2_WEIGHTS_H
 #define DSTRAIN_RUNTIME_MODEL_PRESETS_GPT2_WEIGHTS_H
 
@@ -9,7 +9,7 @@ struct error;
 struct model;
 struct safetensors;
 
-/* See struct preset. The model is of preset gpt. */
+/* See struct preset. The model must come from preset gpt. */
 int gpt2_weights_read(const struct model *model, const void *bytes, size_t length,
 		      struct safetensors *out, struct error *err);
 bool gpt2_weights_transposes(const char *tensor);
