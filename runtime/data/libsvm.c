@@ -67,8 +67,8 @@ struct libsvm {
 	char **labels;		/* [count] */
 	struct origin *origins; /* [count] */
 	struct sparse_rows rows;
-	size_t values, room;	/* size and capacity of rows.index and rows.value */
-	size_t columns, widest; /* one more than the largest index from 0, and its row */
+	size_t values, capacity; /* size and capacity of rows.index and rows.value */
+	size_t columns, widest;	 /* one more than the largest index from 0, and its row */
 };
 
 static void libsvm_release(struct libsvm *file)
@@ -149,12 +149,12 @@ static char *read_value(char *at, float *out, struct error *err)
 
 static void libsvm_add_value(struct libsvm *file, uint32_t index, float value)
 {
-	if (file->values == file->room) {
-		file->room = file->room ? 2 * file->room : 1024;
+	if (file->values == file->capacity) {
+		file->capacity = file->capacity ? 2 * file->capacity : 1024;
 		file->rows.index =
-			xrealloc(file->rows.index, file->room, sizeof(*file->rows.index));
+			xrealloc(file->rows.index, file->capacity, sizeof(*file->rows.index));
 		file->rows.value =
-			xrealloc(file->rows.value, file->room, sizeof(*file->rows.value));
+			xrealloc(file->rows.value, file->capacity, sizeof(*file->rows.value));
 	}
 	file->rows.index[file->values] = index;
 	file->rows.value[file->values++] = value;

@@ -20,7 +20,7 @@ struct attention {
 	float *y;
 	float *norm;	     /* [positions][2]: maximum score, 1 / sum of exp(score - maximum) */
 	float *dq, *dk, *dv; /* same stride as q; may alias q, k, v */
-	float *room;	     /* attention_room floats, 64-byte aligned */
+	float *temp;	     /* attention_temp_floats floats, 64-byte aligned */
 };
 
 typedef void attention_kernel(const struct attention *head);
@@ -29,7 +29,7 @@ typedef void attention_kernel(const struct attention *head);
  * it. */
 enum { ATTENTION_BLOCK = 32 };
 
-static inline size_t attention_room(size_t positions, size_t width)
+static inline size_t attention_temp_floats(size_t positions, size_t width)
 {
 	size_t block = ATTENTION_BLOCK, half = block / 2;
 	size_t rows = slice_round_up(positions, block);

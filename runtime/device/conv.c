@@ -12,16 +12,16 @@
 enum { LANES = CONV_LANES, PARTS = 8, LINE = 64, MOST_PASSES = CONV_MAX_STRIDE * CONV_MAX_STRIDE };
 
 /* Allocates from a buffer; with `at` NULL, only counts bytes. */
-struct room {
+struct temp {
 	char *at;
 	size_t bytes;
 };
 
-static void *conv_take(struct room *room, size_t bytes)
+static void *conv_take(struct temp *temp, size_t bytes)
 {
-	void *taken = room->at ? room->at + room->bytes : NULL;
+	void *taken = temp->at ? temp->at + temp->bytes : NULL;
 
-	room->bytes += slice_round_up(bytes, LINE);
+	temp->bytes += slice_round_up(bytes, LINE);
 	return taken;
 }
 
@@ -71,7 +71,7 @@ static size_t group_at(const struct conv_view *view, size_t group)
 	return view->by_row ? y * view->step * view->pitch + x : group * LANES;
 }
 
-static void plan_pass(struct pass *pass, size_t groups, size_t channels, struct room *room)
+static void plan_pass(struct pass *pass, size_t groups, size_t channels, struct temp *temp)
 {
 	struct conv_view *view = &pass->view;
 
@@ -85,12 +85,12 @@ static void plan_pass(struct pass *pass, size_t groups, size_t channels, struct 
 	pass->channels = channels;
 	pass->blocks = slice_pieces(channels, CONV_BLOCK);
 	pass->block = slice_pieces(channels, pass->blocks);
-	pass->tap_at = conv_take(room, pass->taps * sizeof(size_t));
-	pass->group_at = conv_take(room, pass->pixel_groups * sizeof(size_t));
+	pass->tap_at = conv_take(temp, pass->taps * sizeof(size_t));
+	pass->group_at = conv_take(temp, pass->pixel_groups * sizeof(size_t));
 	pass->weight =
-		conv_take(room, groups * pass->blocks * pass->block * pass->taps * sizeof(float));
-	pass->bias = conv_take(room, groups * pass->blocks * pass->block * sizeof(float));
-	if (!room->at)
+		conv_take(temp, groups * pass->blocks * pass->block * pass->taps * sizeof(float));
+	pass->bias = conv_take(temp, groups * pass->blocks * pass->block * sizeof(float));
+	if (!temp->at)
 		return;
 	for (size_t c = 0, t = 0; c < view->channels; c++)
 		for (size_t i = 0; i < view->rows; i++)
@@ -100,7 +100,7 @@ static void plan_pass(struct pass *pass, size_t groups, size_t channels, struct 
 		pass->group_at[g] = group_at(view, g);
 }
 
-static void plan_forward(const struct conv *conv, struct pass *pass, struct room *room)
+static void plan_forward(const struct conv *conv, struct pass *pass, struct temp *temp)
 {
 	pass->view = (struct conv_view){
 		.channels = conv->channels / conv->groups,
@@ -114,7 +114,7 @@ static void plan_forward(const struct conv *conv, struct pass *pass, struct room
 		.out_height = conv->out_height,
 		.out_width = conv->out_width,
 	};
-	plan_pass(pass, conv->groups, conv->outputs / conv->groups, room);
+	plan_pass(pass, conv->groups, conv->outputs / conv->groups, temp);
 }
 
 /* Kernel rows that contribute to rows a, a + stride, ... of din, the last one first, and the rows
@@ -141,7 +141,7 @@ static struct reach reach_of(const struct conv *conv, size_t a, size_t length)
 
 /* The pass for the pixels (a + i * stride, b + j * stride) of din; pixels without taps are 0. */
 static void plan_backward(const struct conv *conv, size_t a, size_t b, struct pass *pass,
-			  struct room *room)
+			  struct temp *temp)
 {
 	struct reach down = reach_of(conv, a, conv->height);
 	struct reach across = reach_of(conv, b, conv->width);
@@ -160,7 +160,7 @@ static void plan_backward(const struct conv *conv, size_t a, size_t b, struct pa
 		.out_width = across.length,
 	};
 	if (down.taps * across.taps * down.length * across.length > 0)
-		plan_pass(pass, conv->groups, conv->channels / conv->groups, room);
+		plan_pass(pass, conv->groups, conv->channels / conv->groups, temp);
 }
 
 struct work {
@@ -177,27 +177,27 @@ struct work {
 };
 
 /* One layout for all uses: computing the size, the forward pass, the backward pass. */
-static struct room conv_plan(const struct conv *conv, struct work *work, char *memory)
+static struct temp conv_plan(const struct conv *conv, struct work *work, char *memory)
 {
-	struct room room = { .at = memory };
+	struct temp temp = { .at = memory };
 
 	*work = (struct work){ .conv = conv, .passes = conv->stride * conv->stride };
-	plan_forward(conv, &work->forward, &room);
+	plan_forward(conv, &work->forward, &temp);
 	work->copy_floats = work->forward.copy_floats;
 	for (size_t i = 0; i < work->passes; i++) {
-		plan_backward(conv, i / conv->stride, i % conv->stride, &work->backward[i], &room);
+		plan_backward(conv, i / conv->stride, i % conv->stride, &work->backward[i], &temp);
 		if (work->backward[i].copy_floats > work->copy_floats)
 			work->copy_floats = work->backward[i].copy_floats;
 	}
 	work->lanes = conv->outputs / conv->groups > LANES ? 2 * LANES : LANES;
 	work->slabs = slice_pieces(conv->outputs / conv->groups, work->lanes);
 	work->part_floats = conv->groups * work->slabs * (work->forward.taps + 1) * work->lanes;
-	work->parts = conv_take(&room, PARTS * work->part_floats * sizeof(float));
+	work->parts = conv_take(&temp, PARTS * work->part_floats * sizeof(float));
 	work->turned_floats = work->forward.pixel_groups * LANES * work->lanes;
-	return room;
+	return temp;
 }
 
-size_t conv_room_bytes(const struct conv *conv)
+size_t conv_temp_bytes(const struct conv *conv)
 {
 	struct work work;
 
@@ -284,7 +284,7 @@ void conv_forward(const struct conv_call *call, const float *in, float *out)
 {
 	struct work work;
 
-	conv_plan(call->conv, &work, call->room);
+	conv_plan(call->conv, &work, call->temp);
 	work.call = call;
 	work.in = in;
 	work.to = out;
@@ -461,7 +461,7 @@ void conv_backward(const struct conv_call *call, const float *in, const float *o
 {
 	struct work work;
 
-	conv_plan(call->conv, &work, call->room);
+	conv_plan(call->conv, &work, call->temp);
 	work.call = call;
 	work.in = in;
 	work.out = out;

@@ -22,11 +22,11 @@ struct conv_call {
 	const float *weight; /* [outputs][channels / groups][kernel][kernel] */
 	const float *bias;   /* [outputs]; NULL: none */
 	bool relu;
-	void *room;		  /* conv_room_bytes bytes */
+	void *temp;		  /* conv_temp_bytes bytes */
 	struct thread_pool *pool; /* not NULL; conv_workspace_bytes reserved per thread */
 };
 
-size_t conv_room_bytes(const struct conv *conv); /* temporary memory for one call */
+size_t conv_temp_bytes(const struct conv *conv); /* temporary memory for one call */
 size_t conv_workspace_bytes(const struct conv *conv);
 
 void conv_forward(const struct conv_call *call, const float *in, float *out);

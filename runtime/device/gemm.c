@@ -153,7 +153,7 @@ void cpu_gemm(const struct cpu_gemm *gemm)
 		return;
 	if (!gemm->alike && openblas_takes(gemm->m, gemm->n, gemm->k)) {
 		shared.kernel = openblas_gemm;
-		if (openblas_adds_alike())
+		if (openblas_split_is_exact())
 			gemm_share(&shared, threads < most ? threads : most);
 		else
 			share_alike(&shared);

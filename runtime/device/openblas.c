@@ -113,7 +113,7 @@ const char *openblas_name(void)
 	return blas.path[0] ? strrchr(blas.path, '/') + 1 : NULL;
 }
 
-bool openblas_adds_alike(void)
+bool openblas_split_is_exact(void)
 {
 	return blas.linked;
 }

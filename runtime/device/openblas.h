@@ -34,7 +34,7 @@ const char *openblas_name(void);
 /* True if OpenBLAS handles GEMMs of this size. The result is the same in every run on a machine. */
 bool openblas_takes(size_t m, size_t n, size_t k);
 /* True if splitting a GEMM into parts gives bit-identical results. */
-bool openblas_adds_alike(void);
+bool openblas_split_is_exact(void);
 /* Like kernels()->gemm, for parts whose rows of C are contiguous. */
 void openblas_gemm(const struct gemm_part *part);
 

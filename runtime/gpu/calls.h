@@ -12,7 +12,7 @@
 #include "runtime/gpu/sequence_calls.h"
 
 /* Sparse samples in CSR form: row i has entries start[i] to start[i + 1] - 1, in column order. */
-struct rows_there {
+struct device_rows {
 	const uint32_t *start, *index;
 	const float *value;
 };
@@ -91,7 +91,7 @@ struct cross_entropy_call {
 
 /* out[i][o] = the sum of the row's values times weight[o][column], + bias, then relu */
 struct sparse_linear_call {
-	struct rows_there rows;
+	struct device_rows rows;
 	const float *weight, *bias; /* [outputs][inputs]; bias may be NULL */
 	float *out;
 	uint32_t count, inputs, outputs, relu;
@@ -99,7 +99,7 @@ struct sparse_linear_call {
 
 /* grad[o][column] += dout[i][o] * value. One warp per output; rows are added in order. */
 struct sparse_linear_backward_call {
-	struct rows_there rows;
+	struct device_rows rows;
 	const float *dout;
 	float *grad;
 	uint32_t count, inputs, outputs;
@@ -108,7 +108,7 @@ struct sparse_linear_backward_call {
 /* out[i] = the sum of value * weight[column] over row i, divided by the sum of its values if `mean`
  * is set. */
 struct bag_call {
-	struct rows_there rows;
+	struct device_rows rows;
 	const float *weight; /* [columns][width] */
 	float *out;
 	uint32_t count, width, mean;
@@ -117,7 +117,7 @@ struct bag_call {
 /* grad[column] += dout[i] * value, scaled as in bag_call. One thread per embedding dimension; rows
  * are added in order. */
 struct bag_backward_call {
-	struct rows_there rows;
+	struct device_rows rows;
 	const float *dout;
 	float *grad;
 	uint32_t count, width, mean;

@@ -51,7 +51,7 @@ struct spread_call {
 /* Normalisation of a plane: y = weight s (x - mean) + bias, then relu, where s is the inverse
  * standard deviation. dx = s (weight dy - r - q (x - mean)), where dy counts only if y > 0 with
  * relu. */
-struct norm_there {
+struct device_norm {
 	float mean, s, weight, bias, q, r;
 };
 
@@ -71,7 +71,7 @@ struct plane_moments_call {
  */
 struct plane_sums_call {
 	const float *x, *dy;
-	const struct norm_there *norm;
+	const struct device_norm *norm;
 	float *sums; /* [planes][2] */
 	struct planes planes;
 	uint32_t norms, relu;
@@ -81,7 +81,7 @@ struct plane_sums_call {
 struct plane_scale_call {
 	float *y; /* plane_backward: dx */
 	const float *x, *dy;
-	const struct norm_there *norm;
+	const struct device_norm *norm;
 	uint64_t count;
 	uint32_t inner, norms, relu;
 };
@@ -96,7 +96,7 @@ struct batch_moments_call {
 /* Computes batch norm's coefficients from the moments of each channel. */
 struct batch_norms_call {
 	const float *weight, *bias, *mean, *variance;
-	struct norm_there *norm;
+	struct device_norm *norm;
 	uint32_t channels;
 	float eps;
 };
@@ -114,7 +114,7 @@ struct batch_gradients_call {
 		*all; /* [channels][2] sums over this rank's samples, and over all ranks */
 	const float *running_mean, *running_var, *mean, *variance;
 	float *dweight, *dbias, *drunning_mean, *drunning_var, *dbatches;
-	struct norm_there *norm; /* sets q and r */
+	struct device_norm *norm; /* sets q and r */
 	uint32_t channels, training;
 	float numbers;	       /* values behind each channel's statistics */
 	float unbiased, share; /* factors for the variance, and for running-statistic gradients */
@@ -124,8 +124,8 @@ struct batch_gradients_call {
 struct group_norm_call {
 	const float *moments; /* [groups][2] */
 	const float *weight, *bias;
-	struct norm_there *norm; /* [groups][members] */
-	float *sums;		 /* [groups][members][2]; group_gradients scales the second */
+	struct device_norm *norm; /* [groups][members] */
+	float *sums;		  /* [groups][members][2]; group_gradients scales the second */
 	uint32_t groups, members, channels, count;
 	float eps;
 };

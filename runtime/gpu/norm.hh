@@ -36,9 +36,10 @@ KERNEL(batch_moments)(struct batch_moments_call b)
 
 KERNEL(batch_norms)(struct batch_norms_call b)
 {
-	FOR_EACH (c, b.channels)
-		b.norm[c] = norm_there{ b.mean[c], 1 / sqrtf(b.variance[c] + b.eps), b.weight[c],
-					b.bias[c], 0, 0 };
+	FOR_EACH(c, b.channels)
+	b.norm[c] =
+		device_norm{ b.mean[c], 1 / sqrtf(b.variance[c] + b.eps), b.weight[c], b.bias[c], 0,
+			     0 };
 }
 
 KERNEL(sum_pairs)(struct sum_pairs_call s)
@@ -65,8 +66,9 @@ KERNEL(sum_pairs)(struct sum_pairs_call s)
 
 KERNEL(batch_gradients)(struct batch_gradients_call b)
 {
-	FOR_EACH (c, b.channels) {
-		norm_there *norm = &b.norm[c];
+	FOR_EACH(c, b.channels)
+	{
+		device_norm *norm = &b.norm[c];
 
 		b.dbias[c] = b.own[2 * c];
 		b.dweight[c] = b.own[2 * c + 1] * norm->s;
@@ -85,12 +87,17 @@ KERNEL(group_norms)(struct group_norm_call g)
 {
 	float numbers = (float)((uint64_t)g.members * g.count);
 
-	FOR_EACH (i, (uint64_t)g.groups * g.members) {
+	FOR_EACH(i, (uint64_t)g.groups * g.members)
+	{
 		const float *moments = g.moments + i / g.members * 2;
 		uint32_t channel = (uint32_t)(i % g.channels);
 
-		g.norm[i] = norm_there{ moments[0], 1 / sqrtf(moments[1] / numbers + g.eps),
-					g.weight[channel], g.bias[channel], 0, 0 };
+		g.norm[i] = device_norm{ moments[0],
+					 1 / sqrtf(moments[1] / numbers + g.eps),
+					 g.weight[channel],
+					 g.bias[channel],
+					 0,
+					 0 };
 	}
 }
 
@@ -101,7 +108,7 @@ KERNEL(group_gradients)(struct group_norm_call g)
 	float numbers = (float)((uint64_t)g.members * g.count);
 
 	for (uint32_t group = warp_number(); group < g.groups; group += warps) {
-		norm_there *norm = g.norm + (uint64_t)group * g.members;
+		device_norm *norm = g.norm + (uint64_t)group * g.members;
 		float *sums = g.sums + 2 * (uint64_t)group * g.members, sum = 0, product = 0;
 
 		for (uint32_t i = lane; i < g.members; i += WARP) {

@@ -4,7 +4,8 @@
 
 KERNEL(swap)(struct swap_call s)
 {
-	FOR_EACH (i, (uint64_t)s.rows * s.columns * s.inner) {
+	FOR_EACH(i, (uint64_t)s.rows * s.columns * s.inner)
+	{
 		uint32_t plane = (uint32_t)(i / s.inner), row = plane % s.rows;
 		uint64_t from = (uint64_t)row * s.columns + plane / s.rows;
 		float x = s.from[from * s.inner + i % s.inner];
@@ -31,8 +32,8 @@ KERNEL(sum_planes)(struct sum_planes_call s)
 
 KERNEL(spread)(struct spread_call s)
 {
-	FOR_EACH (i, s.count)
-		s.to[i] = s.scale * s.from[i / s.inner];
+	FOR_EACH(i, s.count)
+	s.to[i] = s.scale * s.from[i / s.inner];
 }
 
 KERNEL(plane_moments)(struct plane_moments_call p)
@@ -56,7 +57,7 @@ KERNEL(plane_moments)(struct plane_moments_call p)
 	}
 }
 
-static __device__ float normalised(const norm_there &norm, float x)
+static __device__ float normalised(const device_norm &norm, float x)
 {
 	return norm.weight * norm.s * (x - norm.mean) + norm.bias;
 }
@@ -65,7 +66,7 @@ KERNEL(plane_sums)(struct plane_sums_call p)
 {
 	__shared__ float room[WARP];
 	uint64_t first = (uint64_t)blockIdx.x * p.planes.next;
-	const norm_there norm = p.norm[blockIdx.x % p.norms];
+	const device_norm norm = p.norm[blockIdx.x % p.norms];
 	float sum = 0, product = 0;
 
 	for (uint32_t i = threadIdx.x; i < p.planes.count; i += blockDim.x) {
@@ -85,7 +86,8 @@ KERNEL(plane_sums)(struct plane_sums_call p)
 
 KERNEL(plane_scale)(struct plane_scale_call p)
 {
-	FOR_EACH (i, p.count) {
+	FOR_EACH(i, p.count)
+	{
 		float y = normalised(p.norm[i / p.inner % p.norms], p.x[i]);
 
 		p.y[i] = p.relu && y < 0 ? 0 : y;
@@ -95,8 +97,9 @@ KERNEL(plane_scale)(struct plane_scale_call p)
 /* Without a fused product, a plane of one number gets a gradient of exactly 0. */
 KERNEL(plane_backward)(struct plane_scale_call p)
 {
-	FOR_EACH (i, p.count) {
-		const norm_there norm = p.norm[i / p.inner % p.norms];
+	FOR_EACH(i, p.count)
+	{
+		const device_norm norm = p.norm[i / p.inner % p.norms];
 		float x = p.x[i], dy = p.relu && !(normalised(norm, x) > 0) ? 0 : p.dy[i];
 
 		p.y[i] = norm.s * (__fmul_rn(norm.weight, dy) - norm.r - norm.q * (x - norm.mean));

@@ -34,7 +34,8 @@ KERNEL(sparse_linear_backward)(struct sparse_linear_backward_call s)
 		for (uint32_t i = 0; i < s.count; i++) {
 			float dout = s.dout[(uint64_t)i * s.outputs + o];
 
-			for (uint32_t k = s.rows.start[i] + lane; k < s.rows.start[i + 1]; k += WARP)
+			for (uint32_t k = s.rows.start[i] + lane; k < s.rows.start[i + 1];
+			     k += WARP)
 				grad[s.rows.index[k]] += dout * s.rows.value[k];
 			__syncwarp(~0u);
 		}
@@ -42,7 +43,7 @@ KERNEL(sparse_linear_backward)(struct sparse_linear_backward_call s)
 }
 
 /* Factor on each embedding of the row, beside its value. */
-static __device__ float bag_share(const struct rows_there *rows, uint32_t row, uint32_t mean)
+static __device__ float bag_share(const struct device_rows *rows, uint32_t row, uint32_t mean)
 {
 	float sum = 0;
 
@@ -55,7 +56,8 @@ static __device__ float bag_share(const struct rows_there *rows, uint32_t row, u
 
 KERNEL(bag)(struct bag_call b)
 {
-	FOR_EACH (i, (uint64_t)b.count * b.width) {
+	FOR_EACH(i, (uint64_t)b.count * b.width)
+	{
 		uint32_t row = (uint32_t)(i / b.width), j = (uint32_t)(i % b.width);
 		float each = bag_share(&b.rows, row, b.mean), sum = 0;
 
@@ -68,9 +70,11 @@ KERNEL(bag)(struct bag_call b)
 
 KERNEL(bag_backward)(struct bag_backward_call b)
 {
-	FOR_EACH (j, b.width) {
+	FOR_EACH(j, b.width)
+	{
 		for (uint32_t i = 0; i < b.count; i++) {
-			float dout = bag_share(&b.rows, i, b.mean) * b.dout[(uint64_t)i * b.width + j];
+			float dout =
+				bag_share(&b.rows, i, b.mean) * b.dout[(uint64_t)i * b.width + j];
 
 			for (uint32_t k = b.rows.start[i]; k < b.rows.start[i + 1]; k++)
 				b.grad[(uint64_t)b.rows.index[k] * b.width + j] +=

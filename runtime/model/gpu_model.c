@@ -53,7 +53,7 @@ static size_t loss_bytes(const struct model *model)
 
 static int allocate(struct model *model, struct error *err)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 	struct gpu *gpu = model->env.gpu;
 	size_t batch = model->env.max_batch;
 	const struct {
@@ -61,72 +61,72 @@ static int allocate(struct model *model, struct error *err)
 		size_t bytes;
 	} arrays[] = {
 		{ &model->arena, model->arena_bytes },
-		{ &there->weight, model->count * sizeof(float) },
-		{ &there->grad, model->env.forward_only ? 0 : model->count * sizeof(float) },
-		{ &there->x,
+		{ &resident->weight, model->count * sizeof(float) },
+		{ &resident->grad, model->env.forward_only ? 0 : model->count * sizeof(float) },
+		{ &resident->x,
 		  model->env.sparse ? 0 : batch * shape_count(&model->env.input) * sizeof(float) },
-		{ &there->targets, most_rows(model) * sizeof(float) },
-		{ &there->rows, 2 * most_rows(model) * sizeof(float) },
+		{ &resident->targets, most_rows(model) * sizeof(float) },
+		{ &resident->rows, 2 * most_rows(model) * sizeof(float) },
 	};
 
 	for (size_t i = 0; i < sizeof(arrays) / sizeof(arrays[0]); i++)
 		if (gpu_alloc(gpu, arrays[i].to, arrays[i].bytes, err) < 0)
 			return -1;
-	if (gpu_host_alloc(gpu, (void **)&there->out, batch * most_outputs(model) * sizeof(float),
-			   err) < 0)
+	if (gpu_host_alloc(gpu, (void **)&resident->out,
+			   batch * most_outputs(model) * sizeof(float), err) < 0)
 		return -1;
-	return gpu_host_alloc(gpu, (void **)&there->dlogits, loss_bytes(model), err);
+	return gpu_host_alloc(gpu, (void **)&resident->dlogits, loss_bytes(model), err);
 }
 
 int gpu_model_new(struct model *model, struct error *err)
 {
 	struct gpu *gpu = model->env.gpu;
 
-	model->there = xcalloc(1, sizeof(*model->there));
-	model->there->fetched = xcalloc(model->stage_count, sizeof(*model->there->fetched));
+	model->resident = xcalloc(1, sizeof(*model->resident));
+	model->resident->fetched = xcalloc(model->stage_count, sizeof(*model->resident->fetched));
 	if (allocate(model, err) < 0)
 		return -1;
 	if (model->env.sparse)
-		model->there->sparse = gpu_rows_new(gpu);
+		model->resident->sparse = gpu_rows_new(gpu);
 	for (int i = 0; i < GPU_PASSES; i++)
-		model->there->graph[i] = gpu_graph_new(gpu);
-	model->there->computed = gpu_event_new(gpu);
+		model->resident->graph[i] = gpu_graph_new(gpu);
+	model->resident->computed = gpu_event_new(gpu);
 	for (size_t i = 0; i < model->stage_count; i++)
-		model->there->fetched[i] = gpu_event_new(gpu);
+		model->resident->fetched[i] = gpu_event_new(gpu);
 	return gpu_check(gpu, err);
 }
 
 void gpu_model_free(struct model *model)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 	struct gpu *gpu = model->env.gpu;
 
-	if (!there)
+	if (!resident)
 		return;
 	for (size_t i = 0; i < model->stage_count; i++)
-		gpu_event_free(gpu, there->fetched[i]);
+		gpu_event_free(gpu, resident->fetched[i]);
 	for (int i = 0; i < GPU_PASSES; i++)
-		gpu_graph_free(there->graph[i]);
-	gpu_event_free(gpu, there->computed);
-	gpu_rows_free(there->sparse);
+		gpu_graph_free(resident->graph[i]);
+	gpu_event_free(gpu, resident->computed);
+	gpu_rows_free(resident->sparse);
 	gpu_free(gpu, model->arena);
-	gpu_free(gpu, there->weight);
-	gpu_free(gpu, there->grad);
-	gpu_free(gpu, there->x);
-	gpu_free(gpu, there->targets);
-	gpu_free(gpu, there->rows);
-	gpu_host_free(gpu, there->out);
-	gpu_host_free(gpu, there->dlogits);
-	free(there->fetched);
-	free(there);
-	model->there = NULL;
+	gpu_free(gpu, resident->weight);
+	gpu_free(gpu, resident->grad);
+	gpu_free(gpu, resident->x);
+	gpu_free(gpu, resident->targets);
+	gpu_free(gpu, resident->rows);
+	gpu_host_free(gpu, resident->out);
+	gpu_host_free(gpu, resident->dlogits);
+	free(resident->fetched);
+	free(resident);
+	model->resident = NULL;
 	model->arena = NULL;
 }
 
 /* True if a pass is the same work in each step, without waits for the host. */
 static bool repeats(const struct model *model, enum gpu_pass pass)
 {
-	if (model->env.sparse || (pass == GPU_BACKWARD && !model->there->keeps_gradient))
+	if (model->env.sparse || (pass == GPU_BACKWARD && !model->resident->keeps_gradient))
 		return false;
 	for (size_t i = 0; i < model->stage_count; i++)
 		if (model->stages[i].on_gpu->varies || (model->peers && model->stages[i].plan.sums))
@@ -139,85 +139,86 @@ bool gpu_model_begin(struct model *model, enum gpu_pass pass, const struct batch
 	const size_t key[] = { batch->count, batch->total,   batch->training,
 			       batch->adds,  batch->partial, model->peers != NULL };
 	bool recorded = repeats(model, pass);
-	bool queues = !recorded || gpu_graph_begin(model->there->graph[pass], key, sizeof(key));
+	bool queues = !recorded || gpu_graph_begin(model->resident->graph[pass], key, sizeof(key));
 
-	model->there->begun[pass] = recorded && queues;
+	model->resident->begun[pass] = recorded && queues;
 	return queues;
 }
 
 void gpu_model_end(struct model *model, enum gpu_pass pass)
 {
-	if (model->there->begun[pass])
-		gpu_graph_end(model->there->graph[pass]);
-	model->there->begun[pass] = false;
+	if (model->resident->begun[pass])
+		gpu_graph_end(model->resident->graph[pass]);
+	model->resident->begun[pass] = false;
 }
 
 static void load_weights(struct model *model, const float *weight)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 
-	if (weight == there->kept && there->newest != NEWEST_HERE)
+	if (weight == resident->kept && resident->newest != NEWEST_HERE)
 		return;
-	assert(there->newest != NEWEST_THERE); /* they would be lost */
-	gpu_up(model->env.gpu, GPU_COMPUTE, there->weight, weight, model->count * sizeof(*weight));
-	there->newest = weight == there->kept ? NEWEST_BOTH : NEWEST_HERE;
+	assert(resident->newest != NEWEST_THERE); /* they would be lost */
+	gpu_up(model->env.gpu, GPU_COMPUTE, resident->weight, weight,
+	       model->count * sizeof(*weight));
+	resident->newest = weight == resident->kept ? NEWEST_BOTH : NEWEST_HERE;
 }
 
 void gpu_model_keep(struct model *model, const float *weight, bool gradients)
 {
-	model->there->kept = weight;
-	model->there->newest = NEWEST_HERE;
-	model->there->keeps_gradient = gradients;
+	model->resident->kept = weight;
+	model->resident->newest = NEWEST_HERE;
+	model->resident->keeps_gradient = gradients;
 }
 
 void gpu_model_changed(struct model *model)
 {
-	model->there->newest = NEWEST_THERE;
+	model->resident->newest = NEWEST_THERE;
 }
 
 void gpu_model_fetch_weights(struct model *model, float *weight)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 
-	if (there->newest != NEWEST_THERE)
+	if (resident->newest != NEWEST_THERE)
 		return;
-	gpu_down(model->env.gpu, GPU_COMPUTE, weight, there->weight,
+	gpu_down(model->env.gpu, GPU_COMPUTE, weight, resident->weight,
 		 model->count * sizeof(*weight));
 	gpu_wait(model->env.gpu, GPU_COMPUTE);
-	there->newest = NEWEST_BOTH;
+	resident->newest = NEWEST_BOTH;
 }
 
 void gpu_model_join(struct model *model, struct gpu_ring *ring, bool across, bool leads)
 {
-	model->there->ring = ring;
-	model->there->across = across;
-	model->there->leads = leads;
+	model->resident->ring = ring;
+	model->resident->across = across;
+	model->resident->leads = leads;
 }
 
 /* True if the host gets a copy of the gradient. */
-static bool descends(const struct gpu_model *there)
+static bool descends(const struct gpu_model *resident)
 {
-	return !there->keeps_gradient && (!there->ring || there->leads);
+	return !resident->keeps_gradient && (!resident->ring || resident->leads);
 }
 
 void gpu_model_load_gradient(struct model *model, const float *grad)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 
-	if (descends(there))
-		gpu_up(model->env.gpu, GPU_COMPUTE, there->grad, grad,
+	if (descends(resident))
+		gpu_up(model->env.gpu, GPU_COMPUTE, resident->grad, grad,
 		       model->count * sizeof(*grad));
-	if (there->ring && there->across)
-		gpu_ring_broadcast(there->ring, GPU_COMPUTE, there->grad, model->count);
+	if (resident->ring && resident->across)
+		gpu_ring_broadcast(resident->ring, GPU_COMPUTE, resident->grad, model->count);
 }
 
 void gpu_model_spread_gradient(struct model *model, float *grad)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 
 	gpu_model_load_gradient(model, grad);
-	if (!descends(there))
-		gpu_down(model->env.gpu, GPU_COMPUTE, grad, there->grad,
+	if (!descends(resident))
+		gpu_down(model->env.gpu, GPU_COMPUTE, grad, resident->grad,
 			 model->count * sizeof(*grad));
 	gpu_wait(model->env.gpu, GPU_COMPUTE);
 }
@@ -230,35 +231,36 @@ void gpu_model_load(struct model *model, const float *weight, const struct batch
 
 	load_weights(model, weight);
 	if (!batch->rows)
-		gpu_up(gpu, GPU_COMPUTE, model->there->x, batch->x, features * sizeof(float));
-	else if (gpu_rows_load(model->there->sparse, batch->rows, batch->count, &err) < 0)
+		gpu_up(gpu, GPU_COMPUTE, model->resident->x, batch->x, features * sizeof(float));
+	else if (gpu_rows_load(model->resident->sparse, batch->rows, batch->count, &err) < 0)
 		gpu_fail(gpu);
-	gpu_up(gpu, GPU_COMPUTE, model->there->targets, batch->targets,
+	gpu_up(gpu, GPU_COMPUTE, model->resident->targets, batch->targets,
 	       batch->count * model_labels(model) * sizeof(float));
 }
 
 float *gpu_model_weight(const struct model *model)
 {
-	return model->there->weight;
+	return model->resident->weight;
 }
 
 float *gpu_model_gradient(const struct model *model)
 {
-	return model->there->grad;
+	return model->resident->grad;
 }
 
 struct batch gpu_model_batch(const struct model *model, const struct batch *batch)
 {
-	struct batch there = *batch;
+	struct batch resident = *batch;
 
-	there.x = batch->rows ? NULL : model->there->x;
-	there.targets = model->there->targets;
-	return there;
+	resident.x = batch->rows ? NULL : model->resident->x;
+	resident.targets = model->resident->targets;
+	return resident;
 }
 
-const struct rows_there *gpu_model_rows(const struct model *model)
+const struct device_rows *gpu_model_rows(const struct model *model)
 {
-	return model->there && model->there->sparse ? gpu_rows_there(model->there->sparse) : NULL;
+	return model->resident && model->resident->sparse ? gpu_rows_device(model->resident->sparse)
+							  : NULL;
 }
 
 /* A warp for each row. */
@@ -266,7 +268,7 @@ static void cross_entropy(struct model *model, const struct loss_call *call, str
 {
 	enum { THREADS = 128, ROWS = THREADS / 32 };
 	struct gpu *gpu = model->env.gpu;
-	float *loss = model->there->rows, *here = model->there->out;
+	float *loss = model->resident->rows, *here = model->resident->out;
 	uint32_t grid[] = { (uint32_t)((call->rows + ROWS - 1) / ROWS), 1, 1 };
 
 	gpu_launch(gpu, GPU_cross_entropy, grid, THREADS,
@@ -294,11 +296,11 @@ static void on_host(struct model *model, const struct loss_call *call, const flo
 	size_t bytes = call->rows * call->outputs * sizeof(float);
 	struct loss_call here = *call;
 
-	gpu_down(gpu, GPU_COMPUTE, model->there->out, call->logits, bytes);
+	gpu_down(gpu, GPU_COMPUTE, model->resident->out, call->logits, bytes);
 	gpu_wait(gpu, GPU_COMPUTE);
-	here.logits = model->there->out;
+	here.logits = model->resident->out;
 	here.targets = targets;
-	here.dlogits = call->dlogits ? model->there->dlogits : NULL;
+	here.dlogits = call->dlogits ? model->resident->dlogits : NULL;
 	loss_evaluate(model->loss, &here, score);
 	if (call->dlogits)
 		gpu_up(gpu, GPU_COMPUTE, call->dlogits, here.dlogits, bytes);
@@ -315,36 +317,37 @@ void gpu_model_loss(struct model *model, const struct loss_call *call, const flo
 
 void gpu_model_fetch(struct model *model, size_t stage, float *grad)
 {
-	struct gpu_model *there = model->there;
+	struct gpu_model *resident = model->resident;
 	struct gpu *gpu = model->env.gpu;
 	const struct stage *done = &model->stages[stage];
 
-	if (there->keeps_gradient)
+	if (resident->keeps_gradient)
 		return;
-	gpu_record(gpu, GPU_COMPUTE, there->computed);
-	gpu_after(gpu, GPU_TRAFFIC, there->computed);
-	if (there->ring)
-		gpu_ring_sum(there->ring, GPU_TRAFFIC, there->grad + done->offset, done->count);
-	if (descends(there))
-		gpu_down(gpu, GPU_TRAFFIC, grad + done->offset, there->grad + done->offset,
+	gpu_record(gpu, GPU_COMPUTE, resident->computed);
+	gpu_after(gpu, GPU_TRAFFIC, resident->computed);
+	if (resident->ring)
+		gpu_ring_sum(resident->ring, GPU_TRAFFIC, resident->grad + done->offset,
+			     done->count);
+	if (descends(resident))
+		gpu_down(gpu, GPU_TRAFFIC, grad + done->offset, resident->grad + done->offset,
 			 done->count * sizeof(*grad));
-	gpu_record(gpu, GPU_TRAFFIC, there->fetched[stage]);
+	gpu_record(gpu, GPU_TRAFFIC, resident->fetched[stage]);
 }
 
 void gpu_model_await(struct model *model, size_t stage)
 {
-	if (descends(model->there))
-		gpu_until(model->env.gpu, model->there->fetched[stage]);
-	else if (!model->there->keeps_gradient)
-		gpu_after(model->env.gpu, GPU_COMPUTE, model->there->fetched[stage]);
+	if (descends(model->resident))
+		gpu_until(model->env.gpu, model->resident->fetched[stage]);
+	else if (!model->resident->keeps_gradient)
+		gpu_after(model->env.gpu, GPU_COMPUTE, model->resident->fetched[stage]);
 }
 
 const float *gpu_model_outputs(const struct model *model, size_t stage, size_t samples)
 {
 	const struct stage *of = &model->stages[stage];
 
-	gpu_down(model->env.gpu, GPU_COMPUTE, model->there->out, of->out,
+	gpu_down(model->env.gpu, GPU_COMPUTE, model->resident->out, of->out,
 		 samples * of->outputs * sizeof(float));
 	gpu_wait(model->env.gpu, GPU_COMPUTE);
-	return model->there->out;
+	return model->resident->out;
 }

@@ -10,7 +10,7 @@ struct gpu_ring;
 struct error;
 struct loss_call;
 struct model;
-struct rows_there;
+struct device_rows;
 struct score;
 
 /* Allocates the arrays and the arena on model->env.gpu. */
@@ -53,7 +53,7 @@ void gpu_model_end(struct model *model, enum gpu_pass pass);
 
 float *gpu_model_gradient(const struct model *model);
 struct batch gpu_model_batch(const struct model *model, const struct batch *batch);
-const struct rows_there *gpu_model_rows(const struct model *model); /* NULL: dense samples */
+const struct device_rows *gpu_model_rows(const struct model *model); /* NULL: dense samples */
 /* Evaluates the loss on device arrays; `targets` is the host copy. */
 void gpu_model_loss(struct model *model, const struct loss_call *call, const float *targets,
 		    struct score *score);

@@ -10,7 +10,7 @@
 
 struct gpu_rows {
 	struct gpu *gpu;
-	struct rows_there there;
+	struct device_rows resident;
 	size_t rows, values; /* capacity */
 	void *here, *device; /* start, index and value, one after the other */
 };
@@ -78,13 +78,13 @@ int gpu_rows_load(struct gpu_rows *rows, const struct sparse_row *from, size_t c
 	}
 	start[count] = at;
 	gpu_up(rows->gpu, GPU_COMPUTE, rows->device, rows->here, bytes_of(count, values));
-	rows->there.start = rows->device;
-	rows->there.index = rows->there.start + count + 1;
-	rows->there.value = (const float *)(const void *)(rows->there.index + values);
+	rows->resident.start = rows->device;
+	rows->resident.index = rows->resident.start + count + 1;
+	rows->resident.value = (const float *)(const void *)(rows->resident.index + values);
 	return 0;
 }
 
-const struct rows_there *gpu_rows_there(const struct gpu_rows *rows)
+const struct device_rows *gpu_rows_device(const struct gpu_rows *rows)
 {
-	return &rows->there;
+	return &rows->resident;
 }

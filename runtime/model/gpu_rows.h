@@ -16,6 +16,6 @@ void gpu_rows_free(struct gpu_rows *rows); /* may be NULL */
 /* Uploads the samples, growing the buffers if this batch has more values than any before. */
 int gpu_rows_load(struct gpu_rows *rows, const struct sparse_row *from, size_t count,
 		  struct error *err);
-const struct rows_there *gpu_rows_there(const struct gpu_rows *rows);
+const struct device_rows *gpu_rows_device(const struct gpu_rows *rows);
 
 #endif

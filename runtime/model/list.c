@@ -57,9 +57,9 @@ static void expand(struct settings *given, const char *key);
 static bool expand_item(struct settings *given, const char *key, size_t i)
 {
 	char *item = xasprintf("%s.%zu", key, i);
-	bool there = settings_has(given, item);
+	bool resident = settings_has(given, item);
 
-	if (there) {
+	if (resident) {
 		char *layers_key = xasprintf("%s.residual.layers", item);
 		char *shortcut_key = xasprintf("%s.residual.shortcut", item);
 
@@ -70,7 +70,7 @@ static bool expand_item(struct settings *given, const char *key, size_t i)
 		free(shortcut_key);
 	}
 	free(item);
-	return there;
+	return resident;
 }
 
 static void expand(struct settings *given, const char *key)
@@ -200,9 +200,9 @@ static bool read_item(struct reading *r, const char *list_key, size_t i, const c
 {
 	char *key = xasprintf("%s.%zu", list_key, i), *block_key, *number;
 	struct layer_item *item;
-	bool there = settings_has(r->given, key);
+	bool resident = settings_has(r->given, key);
 
-	if (there) {
+	if (resident) {
 		block_key = xasprintf("%s.residual", key);
 		number = xasprintf("%s%s%zu", word, word[0] ? "." : "", i);
 		list->items = xgrow(list->items, list->count, sizeof(*item));
@@ -217,7 +217,7 @@ static bool read_item(struct reading *r, const char *list_key, size_t i, const c
 		free(block_key);
 	}
 	free(key);
-	return there;
+	return resident;
 }
 
 /* `word` precedes an item's number in its default name. */

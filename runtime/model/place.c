@@ -77,7 +77,7 @@ static bool may_be_in_place(const struct model *model, const struct stage *stage
 /* The output of a segment that is computed again has an array of its own. */
 static bool keeps_output(const struct model *model, size_t i)
 {
-	return model->stages[i].again && !stage_forgets(model, i);
+	return model->stages[i].again && !stage_drops_output(model, i);
 }
 
 static void choose_in_place(struct model *model)
@@ -98,7 +98,7 @@ static void choose_in_place(struct model *model)
 /* Extends the lifetime of the output of stage i to a moment of the passes after the loss. */
 static void live_back(const struct model *model, size_t i, size_t moment, struct life *life)
 {
-	size_t *ends = stage_forgets(model, i) ? &life->again_ends : &life->out_ends;
+	size_t *ends = stage_drops_output(model, i) ? &life->again_ends : &life->out_ends;
 
 	if (!model->env.forward_only)
 		*ends = later(*ends, moment);
@@ -222,14 +222,14 @@ static void plan_forward(const struct model *model, const struct life *life, siz
 	if (model->env.extends)
 		live(&items[i][SCRATCH], 0, 0, model->stage_count);
 	items[i][KEPT] = arena_item_at(plan->kept_bytes, i, end);
-	items[i][ROOM] = arena_item_at(plan->room_bytes, i, i);
+	items[i][ROOM] = arena_item_at(plan->temp_bytes, i, i);
 	if (!stage->again)
 		return;
-	if (stage_forgets(model, i))
+	if (stage_drops_output(model, i))
 		live(&items[life->out_owner][OUT_AGAIN], out_bytes, again, life->again_ends);
 	items[i][SCRATCH_AGAIN] = arena_item_at(batch * plan->scratch_bytes, again, back);
 	items[i][KEPT_AGAIN] = arena_item_at(plan->kept_bytes, again, back);
-	items[i][ROOM_AGAIN] = arena_item_at(plan->room_bytes, again, again);
+	items[i][ROOM_AGAIN] = arena_item_at(plan->temp_bytes, again, again);
 }
 
 static void plan_backward(const struct model *model, const struct life *lives, size_t i,
@@ -238,7 +238,7 @@ static void plan_backward(const struct model *model, const struct life *lives, s
 	const struct stage *stage = &model->stages[i];
 	size_t sample = model->env.max_batch * sizeof(float), back = backward_at(model, i);
 
-	items[i][ROOM_BACK] = arena_item_at(stage->plan.room_bytes, back, back);
+	items[i][ROOM_BACK] = arena_item_at(stage->plan.temp_bytes, back, back);
 	items[i][PART_GRAD] = arena_item_at(part_grad_bytes(model, stage), back, back);
 	if (!loss_overwrites(model, i))
 		live(&items[lives[i].gradient_owner][GRADIENT], sample * stage->outputs,
@@ -261,14 +261,14 @@ static void point_forward(struct model *model, const struct life *life, size_t i
 	int again = stage->again ? 1 : 0;
 
 	stage->out = stage->out_back = floats_at(model, &items[life->out_owner][OUT]);
-	if (stage_forgets(model, i))
+	if (stage_drops_output(model, i))
 		stage->out_back = floats_at(model, &items[life->out_owner][OUT_AGAIN]);
 	stage->scratch[FORWARD] = arena + items[i][SCRATCH].offset;
 	stage->kept[FORWARD] = arena + items[i][KEPT].offset;
 	stage->scratch[AGAIN] = stage->scratch[BACKWARD] = arena + items[i][SCRATCH + again].offset;
 	stage->kept[AGAIN] = stage->kept[BACKWARD] = arena + items[i][KEPT + again].offset;
 	for (int pass = FORWARD; pass < PASSES; pass++)
-		stage->room[pass] = arena + items[i][ROOM + pass].offset;
+		stage->temp[pass] = arena + items[i][ROOM + pass].offset;
 }
 
 static void point_backward(struct model *model, const struct life *lives, size_t i,

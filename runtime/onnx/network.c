@@ -15,7 +15,7 @@ static const char *value_of(const struct operators_call *call, const char *const
 	const char *value = outputs[call->stage->from[k] + 1];
 
 	if (call->stage->from[k] != FROM_BATCH || !call->model->env.vocabulary ||
-	    call->stage->layer->takes_words)
+	    call->stage->layer->takes_tokens)
 		return value;
 	value = graph_node(call->graph, "Cast", value, NULL, NULL);
 	graph_set_integer(call->graph, "to", GRAPH_FLOAT);

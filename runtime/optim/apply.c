@@ -58,8 +58,8 @@ void apply_lamb_measure(const struct optim_update *u, const struct lamb_step *st
 							.grad = u->grad,
 							.mean = u->slot[0],
 							.square = u->slot[1],
-							.weights = u->sums_there,
-							.directions = u->sums_there + SUM_BLOCKS,
+							.weights = u->device_sums,
+							.directions = u->device_sums + SUM_BLOCKS,
 							.count = u->count,
 							.step = *step });
 	else

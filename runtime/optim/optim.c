@@ -30,7 +30,7 @@ struct optim {
 	float *slot[OPTIM_SLOTS]; /* [parameters], owned; NULL: not used */
 	struct piece *pieces;	  /* pieces of all trainable tensors; owned */
 	size_t piece_count;
-	struct optim_gpu *there; /* owned; NULL: the processor */
+	struct optim_gpu *resident; /* owned; NULL: the processor */
 };
 
 /* A pass over all pieces. */
@@ -60,7 +60,7 @@ static void optim_cut(struct optim *optim, size_t offset, size_t count, double d
 	size_t first = optim->piece_count, length;
 
 	for (; count > 0; offset += length, count -= length) {
-		length = count < PIECE || optim->there ? count : PIECE;
+		length = count < PIECE || optim->resident ? count : PIECE;
 		optim->pieces = xgrow(optim->pieces, optim->piece_count, sizeof(*optim->pieces));
 		optim->pieces[optim->piece_count++] = (struct piece){
 			.offset = offset, .count = length, .first = first, .decays = decays
@@ -124,16 +124,16 @@ int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 	free(optim->pieces);
 	optim->pieces = NULL;
 	optim->piece_count = 0;
-	optim->there = optim_gpu_new(gpu);
+	optim->resident = optim_gpu_new(gpu);
 	cut_all(optim);
-	return optim_gpu_move(optim->there, optim->slot, last->offset + last->count,
+	return optim_gpu_move(optim->resident, optim->slot, last->offset + last->count,
 			      optim->piece_count, err);
 }
 
 void optim_fetch(struct optim *optim)
 {
-	if (optim->there)
-		optim_gpu_fetch(optim->there, optim->slot);
+	if (optim->resident)
+		optim_gpu_fetch(optim->resident, optim->slot);
 }
 
 double optim_lr(const struct optim *optim, size_t step)
@@ -191,30 +191,30 @@ static void pass_all_there(const struct pass *pass)
 		struct piece *piece = &optim->pieces[i];
 		struct optim_update update = update_of(pass, piece);
 
-		optim_gpu_update(optim->there, i, piece->offset, &update);
+		optim_gpu_update(optim->resident, i, piece->offset, &update);
 		update.sums = piece->sums;
 		if (pass->squares)
-			optim_gpu_squares(optim->there, i, update.grad, update.count);
+			optim_gpu_squares(optim->resident, i, update.grad, update.count);
 		if (pass->call)
 			pass->call(optim->env.optimizer->params, &update);
 	}
 	if (!pass->squares && !measures)
 		return;
-	optim_gpu_wait(optim->there);
+	optim_gpu_wait(optim->resident);
 	for (size_t i = 0; i < optim->piece_count; i++) {
 		struct piece *piece = &optim->pieces[i];
 
 		if (pass->squares)
-			piece->squares = optim_gpu_sum(optim->there, i, OPTIM_SUMS);
+			piece->squares = optim_gpu_sum(optim->resident, i, OPTIM_SUMS);
 		for (size_t j = 0; j < OPTIM_SUMS && measures; j++)
-			piece->sums[j] = optim_gpu_sum(optim->there, i, j);
+			piece->sums[j] = optim_gpu_sum(optim->resident, i, j);
 	}
 }
 
 static void pass_all(struct pass *pass, optim_pass *call)
 {
 	pass->call = call;
-	if (pass->optim->there)
+	if (pass->optim->resident)
 		pass_all_there(pass);
 	else
 		thread_pool_run(pass->optim->env.pool, pass->optim->piece_count, pass_piece, pass);
@@ -260,8 +260,8 @@ static void follow_statistics(const struct optim *optim, float *weight, const fl
 	for (size_t i = 0; i < env->tensor_count; i++) {
 		const struct tensor *tensor = &env->tensors[i];
 
-		if (tensor->rate != 0 && optim->there)
-			optim_gpu_follow(optim->there, weight + tensor->offset,
+		if (tensor->rate != 0 && optim->resident)
+			optim_gpu_follow(optim->resident, weight + tensor->offset,
 					 grad + tensor->offset, tensor);
 		else if (tensor->rate != 0)
 			cpu_axpy(weight + tensor->offset, (float)-tensor->rate,
@@ -302,7 +302,7 @@ void optim_free(struct optim *optim)
 {
 	if (!optim)
 		return;
-	optim_gpu_free(optim->there);
+	optim_gpu_free(optim->resident);
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		free(optim->slot[i]);
 	free(optim->pieces);

@@ -28,7 +28,7 @@ struct optim_update {
 	float *slot[OPTIM_SLOTS]; /* [count] each, zero before step 0, updated */
 	double *sums;		  /* [OPTIM_SUMS], see `measure` */
 	struct gpu *gpu;	  /* NULL: the CPU; otherwise the arrays above are on this GPU */
-	double *sums_there;	  /* on a GPU, `measure` writes here: [OPTIM_SUMS][SUM_BLOCKS] */
+	double *device_sums;	  /* on a GPU, `measure` writes here: [OPTIM_SUMS][SUM_BLOCKS] */
 };
 
 /* Momentum that error feedback applies to gradients instead of the optimizer. */

@@ -19,57 +19,58 @@ struct optim_gpu {
 
 struct optim_gpu *optim_gpu_new(struct gpu *gpu)
 {
-	struct optim_gpu *there = xcalloc(1, sizeof(*there));
+	struct optim_gpu *resident = xcalloc(1, sizeof(*resident));
 
-	there->gpu = gpu;
-	return there;
+	resident->gpu = gpu;
+	return resident;
 }
 
-void optim_gpu_free(struct optim_gpu *there)
+void optim_gpu_free(struct optim_gpu *resident)
 {
-	if (!there)
+	if (!resident)
 		return;
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
-		gpu_free(there->gpu, there->slot[i]);
-	gpu_free(there->gpu, there->sums);
-	gpu_host_free(there->gpu, there->sums_here);
-	free(there);
+		gpu_free(resident->gpu, resident->slot[i]);
+	gpu_free(resident->gpu, resident->sums);
+	gpu_host_free(resident->gpu, resident->sums_here);
+	free(resident);
 }
 
-static size_t sums_bytes(const struct optim_gpu *there)
+static size_t sums_bytes(const struct optim_gpu *resident)
 {
-	return there->pieces * ALL_SUMS * SUM_BLOCKS * sizeof(double);
+	return resident->pieces * ALL_SUMS * SUM_BLOCKS * sizeof(double);
 }
 
-int optim_gpu_move(struct optim_gpu *there, float *const *slot, size_t count, size_t pieces,
+int optim_gpu_move(struct optim_gpu *resident, float *const *slot, size_t count, size_t pieces,
 		   struct error *err)
 {
 	size_t bytes = count * sizeof(float);
 
-	there->count = count;
-	there->pieces = pieces;
+	resident->count = count;
+	resident->pieces = pieces;
 	for (size_t i = 0; i < OPTIM_SLOTS; i++) {
 		if (!slot[i])
 			continue;
-		if (gpu_alloc(there->gpu, (void **)&there->slot[i], bytes, err) < 0)
+		if (gpu_alloc(resident->gpu, (void **)&resident->slot[i], bytes, err) < 0)
 			return -1;
-		gpu_up(there->gpu, GPU_COMPUTE, there->slot[i], slot[i], bytes);
+		gpu_up(resident->gpu, GPU_COMPUTE, resident->slot[i], slot[i], bytes);
 	}
-	if (gpu_alloc(there->gpu, (void **)&there->sums, sums_bytes(there), err) < 0 ||
-	    gpu_host_alloc(there->gpu, (void **)&there->sums_here, sums_bytes(there), err) < 0)
+	if (gpu_alloc(resident->gpu, (void **)&resident->sums, sums_bytes(resident), err) < 0 ||
+	    gpu_host_alloc(resident->gpu, (void **)&resident->sums_here, sums_bytes(resident),
+			   err) < 0)
 		return -1;
-	gpu_clear(there->gpu, there->sums, sums_bytes(there));
-	gpu_wait(there->gpu, GPU_COMPUTE);
-	return gpu_check(there->gpu, err);
+	gpu_clear(resident->gpu, resident->sums, sums_bytes(resident));
+	gpu_wait(resident->gpu, GPU_COMPUTE);
+	return gpu_check(resident->gpu, err);
 }
 
-void optim_gpu_fetch(struct optim_gpu *there, float *const *slot)
+void optim_gpu_fetch(struct optim_gpu *resident, float *const *slot)
 {
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		if (slot[i])
-			gpu_down(there->gpu, GPU_COMPUTE, slot[i], there->slot[i],
-				 there->count * sizeof(float));
-	gpu_wait(there->gpu, GPU_COMPUTE);
+			gpu_down(resident->gpu, GPU_COMPUTE, slot[i], resident->slot[i],
+				 resident->count * sizeof(float));
+	gpu_wait(resident->gpu, GPU_COMPUTE);
 }
 
 /* First of a sum's parts, one for each block. */
@@ -78,34 +79,35 @@ static size_t place_of_sum(size_t piece, size_t sum)
 	return (piece * ALL_SUMS + sum) * SUM_BLOCKS;
 }
 
-void optim_gpu_update(const struct optim_gpu *there, size_t i, size_t offset,
+void optim_gpu_update(const struct optim_gpu *resident, size_t i, size_t offset,
 		      struct optim_update *update)
 {
 	for (size_t k = 0; k < OPTIM_SLOTS; k++)
-		update->slot[k] = there->slot[k] ? there->slot[k] + offset : NULL;
-	update->gpu = there->gpu;
-	update->sums_there = there->sums + place_of_sum(i, 0);
+		update->slot[k] = resident->slot[k] ? resident->slot[k] + offset : NULL;
+	update->gpu = resident->gpu;
+	update->device_sums = resident->sums + place_of_sum(i, 0);
 }
 
-void optim_gpu_squares(const struct optim_gpu *there, size_t i, const float *grad, size_t count)
+void optim_gpu_squares(const struct optim_gpu *resident, size_t i, const float *grad, size_t count)
 {
 	uint32_t grid[] = { sum_blocks(count), 1, 1 };
 
-	gpu_launch(there->gpu, GPU_squares, grid, SUM_THREADS,
+	gpu_launch(resident->gpu, GPU_squares, grid, SUM_THREADS,
 		   &(struct squares_call){ .x = grad,
-					   .sums = there->sums + place_of_sum(i, OPTIM_SUMS),
+					   .sums = resident->sums + place_of_sum(i, OPTIM_SUMS),
 					   .count = count });
 }
 
-void optim_gpu_wait(struct optim_gpu *there)
+void optim_gpu_wait(struct optim_gpu *resident)
 {
-	gpu_down(there->gpu, GPU_COMPUTE, there->sums_here, there->sums, sums_bytes(there));
-	gpu_wait(there->gpu, GPU_COMPUTE);
+	gpu_down(resident->gpu, GPU_COMPUTE, resident->sums_here, resident->sums,
+		 sums_bytes(resident));
+	gpu_wait(resident->gpu, GPU_COMPUTE);
 }
 
-double optim_gpu_sum(const struct optim_gpu *there, size_t i, size_t sum)
+double optim_gpu_sum(const struct optim_gpu *resident, size_t i, size_t sum)
 {
-	const double *part = there->sums_here + place_of_sum(i, sum);
+	const double *part = resident->sums_here + place_of_sum(i, sum);
 	double total = 0;
 
 	for (size_t k = 0; k < SUM_BLOCKS; k++)
@@ -113,10 +115,10 @@ double optim_gpu_sum(const struct optim_gpu *there, size_t i, size_t sum)
 	return total;
 }
 
-void optim_gpu_follow(const struct optim_gpu *there, float *weight, const float *grad,
+void optim_gpu_follow(const struct optim_gpu *resident, float *weight, const float *grad,
 		      const struct tensor *tensor)
 {
-	gpu_launch_each(there->gpu, GPU_sgd, tensor->count,
+	gpu_launch_each(resident->gpu, GPU_sgd, tensor->count,
 			&(struct sgd_call){ .weight = weight,
 					    .grad = grad,
 					    .count = tensor->count,

@@ -11,22 +11,22 @@ struct optim_update;
 struct tensor;
 
 struct optim_gpu *optim_gpu_new(struct gpu *gpu);
-void optim_gpu_free(struct optim_gpu *there); /* may be NULL */
+void optim_gpu_free(struct optim_gpu *resident); /* may be NULL */
 /* Copy the slots, [count] each, to or from the GPU; NULL slots are skipped. */
-int optim_gpu_move(struct optim_gpu *there, float *const *slot, size_t count, size_t pieces,
+int optim_gpu_move(struct optim_gpu *resident, float *const *slot, size_t count, size_t pieces,
 		   struct error *err);
-void optim_gpu_fetch(struct optim_gpu *there, float *const *slot);
+void optim_gpu_fetch(struct optim_gpu *resident, float *const *slot);
 
 /* Points `update` at the device arrays of slice i, which starts at `offset`. */
-void optim_gpu_update(const struct optim_gpu *there, size_t i, size_t offset,
+void optim_gpu_update(const struct optim_gpu *resident, size_t i, size_t offset,
 		      struct optim_update *update);
 /* Sums the squares of a slice's gradient into sum number OPTIM_SUMS. */
-void optim_gpu_squares(const struct optim_gpu *there, size_t i, const float *grad, size_t count);
+void optim_gpu_squares(const struct optim_gpu *resident, size_t i, const float *grad, size_t count);
 /* Waits for the sums of all slices. */
-void optim_gpu_wait(struct optim_gpu *there);
-double optim_gpu_sum(const struct optim_gpu *there, size_t i, size_t sum);
+void optim_gpu_wait(struct optim_gpu *resident);
+double optim_gpu_sum(const struct optim_gpu *resident, size_t i, size_t sum);
 /* Subtracts rate * gradient from a running statistic. */
-void optim_gpu_follow(const struct optim_gpu *there, float *weight, const float *grad,
+void optim_gpu_follow(const struct optim_gpu *resident, float *weight, const float *grad,
 		      const struct tensor *tensor);
 
 #endif

@@ -51,20 +51,20 @@ static bool map_unpacked(struct mapped *out, const char *path)
 
 static int mapped_read_all(struct mapped *out, const char *path, struct error *err)
 {
-	size_t room = FIRST_READ, length = 0, got;
+	size_t capacity = FIRST_READ, length = 0, got;
 	struct gzip *file;
 	char *bytes;
 	int status;
 
 	if (gzip_open(&file, path, err) < 0)
 		return -1;
-	bytes = xmalloc(room);
-	while ((status = gzip_read(file, bytes + length, room - length, &got, err)) == 0) {
+	bytes = xmalloc(capacity);
+	while ((status = gzip_read(file, bytes + length, capacity - length, &got, err)) == 0) {
 		length += got;
-		if (length < room)
+		if (length < capacity)
 			break;
-		room *= 2;
-		bytes = xrealloc(bytes, room, 1);
+		capacity *= 2;
+		bytes = xrealloc(bytes, capacity, 1);
 	}
 	gzip_close(file);
 	*out = mapped_own(xrealloc(bytes, length ? length : 1, 1), length);

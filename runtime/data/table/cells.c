@@ -60,15 +60,17 @@ void cells_code_release(struct cells_code *code)
 /* Rows encoded so far, with spare capacity. */
 struct growing {
 	struct sparse_rows *rows;
-	size_t used, room;
+	size_t used, capacity;
 };
 
 static void cells_put(struct growing *out, size_t column, float value)
 {
-	if (out->used == out->room) {
-		out->room = out->room ? 2 * out->room : 4096;
-		out->rows->index = xrealloc(out->rows->index, out->room, sizeof(*out->rows->index));
-		out->rows->value = xrealloc(out->rows->value, out->room, sizeof(*out->rows->value));
+	if (out->used == out->capacity) {
+		out->capacity = out->capacity ? 2 * out->capacity : 4096;
+		out->rows->index =
+			xrealloc(out->rows->index, out->capacity, sizeof(*out->rows->index));
+		out->rows->value =
+			xrealloc(out->rows->value, out->capacity, sizeof(*out->rows->value));
 	}
 	out->rows->index[out->used] = (uint32_t)column;
 	out->rows->value[out->used++] = value;

@@ -257,15 +257,16 @@ static int match_places(struct frame *frame, const struct frame *train, struct e
 	return 0;
 }
 
-int columns_match(struct frame *frame, const struct frame *train, bool by_place, struct buf *notes,
-		  struct error *err)
+int columns_match(struct frame *frame, const struct frame *train, bool by_position,
+		  struct buf *notes, struct error *err)
 {
 	bool named = frame->columns[0].name != NULL, train_named = train->columns[0].name != NULL;
 	bool *used = xcalloc(frame->width, sizeof(*used));
-	int status = named && train_named && !by_place ? match_names(frame, train, used, notes, err)
-						       : match_places(frame, train, err);
+	int status = named && train_named && !by_position
+			     ? match_names(frame, train, used, notes, err)
+			     : match_places(frame, train, err);
 
-	if (named != train_named && !by_place)
+	if (named != train_named && !by_position)
 		buf_addf(notes,
 			 "'%s' has %s header but '%s' %s, so columns are matched by position\n",
 			 frame->path, named ? "a" : "no", train->path, named ? "does not" : "does");

@@ -26,8 +26,8 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 int columns_mark_group(struct frame *frame, const char *name, struct error *err);
 
 /* Gives each test column the kind and slot of the training column with the same name. Matches by
- * position if either file has no header or `by_place` is set. */
-int columns_match(struct frame *frame, const struct frame *train, bool by_place, struct buf *notes,
-		  struct error *err);
+ * position if either file has no header or `by_position` is set. */
+int columns_match(struct frame *frame, const struct frame *train, bool by_position,
+		  struct buf *notes, struct error *err);
 
 #endif

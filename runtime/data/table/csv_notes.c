@@ -70,7 +70,7 @@ static void note_alike(const struct frame *train, const char *const *words, size
 {
 	const char *one, *other;
 
-	if (spelling_alike(words, count, &one, &other))
+	if (spelling_find_variants(words, count, &one, &other))
 		buf_addf(notes,
 			 "'%s': %s has both '%s' and '%s', which are treated as different "
 			 "categories\n",

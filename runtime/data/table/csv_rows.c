@@ -30,14 +30,14 @@ enum {
 /* Whole records, and what became of them. */
 struct slice {
 	const char *start;
-	size_t length, lines; /* lines before it */
-	size_t count, room;   /* samples */
-	float *x;	      /* [room][numbers] */
-	char **word;	      /* [room][words] */
-	struct buf text;      /* holds the words */
-	size_t *unknown;      /* [words] line of the first word that the training data lack */
-	const char **strange; /* [words] that word */
-	size_t swallowed;     /* see record.h */
+	size_t length, lines;	/* lines before it */
+	size_t count, capacity; /* samples */
+	float *x;		/* [capacity][numbers] */
+	char **word;		/* [capacity][words] */
+	struct buf text;	/* holds the words */
+	size_t *unknown;	/* [words] line of the first word that the training data lack */
+	const char **strange;	/* [words] that word */
+	size_t swallowed;	/* see record.h */
 };
 
 struct csv_rows {
@@ -189,11 +189,11 @@ static int add_record(const struct csv_rows *r, struct slice *slice,
 	if (record->count != r->form.width)
 		return error_set(err, "found %zu fields, expected %zu", record->count,
 				 r->form.width);
-	if (slice->count == slice->room) {
-		slice->room = slice->room ? 2 * slice->room : 16;
-		slice->x = xrealloc(slice->x, slice->room, table->numbers * sizeof(*slice->x));
+	if (slice->count == slice->capacity) {
+		slice->capacity = slice->capacity ? 2 * slice->capacity : 16;
+		slice->x = xrealloc(slice->x, slice->capacity, table->numbers * sizeof(*slice->x));
 		slice->word =
-			xrealloc(slice->word, slice->room, table->words * sizeof(*slice->word));
+			xrealloc(slice->word, slice->capacity, table->words * sizeof(*slice->word));
 	}
 	for (size_t i = 0; i < record->count; i++) {
 		const struct column *column = &r->form.columns[i];

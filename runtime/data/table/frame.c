@@ -331,8 +331,8 @@ static int add_record(struct frame *frame, const struct record *record, bool flo
 	if (record->count != frame->width)
 		return error_set(err, "found %zu fields, but the first row has %zu", record->count,
 				 frame->width);
-	if (frame->count == frame->room) /* doubled, as a line may be long */
-		frame_make_room(frame, frame->room ? 2 * frame->room : 1);
+	if (frame->count == frame->capacity) /* doubled, as a line may be long */
+		frame_reserve(frame, frame->capacity ? 2 * frame->capacity : 1);
 	x = frame->x + frame->count * frame->numbers;
 	cells = frame->cells + frame->count * frame->words;
 	frame->groups[frame->count] = NULL;
@@ -440,7 +440,7 @@ int frame_read(struct frame *frame, const char *path, const struct frame_params 
 		 read_records(frame, &source, first, err) == 0 && check_points(frame, err) == 0) {
 		if (params->version > 1)
 			drop_total(frame, notes);
-		status = missing_settle(frame, params, notes, err);
+		status = missing_apply_policy(frame, params, notes, err);
 	}
 	for (size_t i = 0; i < source.ahead_count; i++)
 		free(source.ahead[i].fields);

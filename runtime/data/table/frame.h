@@ -39,11 +39,11 @@ struct column {
 /* One or more files in memory. Zeroed is valid and empty. */
 struct frame {
 	const char *path;   /* path of the first file */
-	const char **paths; /* [room] file of each sample; NULL: a single file */
+	const char **paths; /* [capacity] file of each sample; NULL: a single file */
 	struct buf text;    /* storage for names, cells and labels */
 	struct buf *texts;  /* [text_count] storage for the other files */
 	size_t text_count;
-	size_t count, room;
+	size_t count, capacity;
 	struct column *columns; /* [width] */
 	size_t width;
 	size_t numbers, words; /* count of numeric columns, and of categorical and text columns */

@@ -6,18 +6,18 @@
 #include "lib/base/memory.h"
 #include "runtime/data/table/frame.h"
 
-void frame_make_room(struct frame *frame, size_t room)
+void frame_reserve(struct frame *frame, size_t capacity)
 {
-	if (room <= frame->room)
+	if (capacity <= frame->capacity)
 		return;
-	frame->room = room;
-	frame->x = xrealloc(frame->x, room, frame->numbers * sizeof(*frame->x));
-	frame->cells = xrealloc(frame->cells, room, frame->words * sizeof(*frame->cells));
-	frame->labels = xrealloc(frame->labels, room, sizeof(*frame->labels));
-	frame->groups = xrealloc(frame->groups, room, sizeof(*frame->groups));
-	frame->lines = xrealloc(frame->lines, room, sizeof(*frame->lines));
+	frame->capacity = capacity;
+	frame->x = xrealloc(frame->x, capacity, frame->numbers * sizeof(*frame->x));
+	frame->cells = xrealloc(frame->cells, capacity, frame->words * sizeof(*frame->cells));
+	frame->labels = xrealloc(frame->labels, capacity, sizeof(*frame->labels));
+	frame->groups = xrealloc(frame->groups, capacity, sizeof(*frame->groups));
+	frame->lines = xrealloc(frame->lines, capacity, sizeof(*frame->lines));
 	if (frame->paths)
-		frame->paths = xrealloc(frame->paths, room, sizeof(*frame->paths));
+		frame->paths = xrealloc(frame->paths, capacity, sizeof(*frame->paths));
 }
 
 void frame_copy_row(struct frame *to, size_t row, const struct frame *from, size_t i)
@@ -37,7 +37,7 @@ static void name_paths(struct frame *frame)
 {
 	if (frame->paths)
 		return;
-	frame->paths = xcalloc(frame->room, sizeof(*frame->paths));
+	frame->paths = xcalloc(frame->capacity, sizeof(*frame->paths));
 	for (size_t i = 0; i < frame->count; i++)
 		frame->paths[i] = frame->path;
 }
@@ -50,7 +50,7 @@ void frame_join(struct frame *frame, struct frame *more)
 		return;
 	}
 	name_paths(frame);
-	frame_make_room(frame, frame->count + more->count);
+	frame_reserve(frame, frame->count + more->count);
 	for (size_t i = 0; i < more->count; i++)
 		frame_copy_row(frame, frame->count++, more, i);
 	frame->texts = xgrow(frame->texts, frame->text_count, sizeof(*frame->texts));
@@ -72,7 +72,7 @@ void frame_split(struct frame *frame, const bool *held, struct frame *out)
 			       .decimal = frame->decimal };
 	out->columns = xcalloc(frame->width, sizeof(*out->columns));
 	memcpy(out->columns, frame->columns, frame->width * sizeof(*out->columns));
-	frame_make_room(out, count);
+	frame_reserve(out, count);
 	if (frame->paths)
 		name_paths(out);
 	for (size_t i = 0; i < frame->count; i++) {

@@ -7,7 +7,7 @@
 
 struct frame;
 
-void frame_make_room(struct frame *frame, size_t room); /* sets the capacity, in rows */
+void frame_reserve(struct frame *frame, size_t capacity); /* in rows */
 void frame_copy_row(struct frame *to, size_t row, const struct frame *from, size_t i);
 /* Moves all rows of `more` to the end of `frame`; their columns must match. An empty `frame` takes
  * over `more` entirely. */

@@ -94,8 +94,8 @@ int missing_fill(struct frame *frame, struct frame *train, struct error *err)
 	return 0;
 }
 
-int missing_settle(struct frame *frame, const struct frame_params *params, struct buf *notes,
-		   struct error *err)
+int missing_apply_policy(struct frame *frame, const struct frame_params *params, struct buf *notes,
+			 struct error *err)
 {
 	size_t missing = 0;
 

@@ -8,8 +8,8 @@ struct frame;
 struct frame_params;
 
 /* Fails or drops incomplete rows according to data.missing. For imputation, the values stay NAN. */
-int missing_settle(struct frame *frame, const struct frame_params *params, struct buf *notes,
-		   struct error *err);
+int missing_apply_policy(struct frame *frame, const struct frame_params *params, struct buf *notes,
+			 struct error *err);
 /* Replaces NAN with the column means of `train`, which may be `frame`. The first call computes the
  * means. */
 int missing_fill(struct frame *frame, struct frame *train, struct error *err);

@@ -137,9 +137,9 @@ int record_next(struct record_reader *reader, struct error *err)
 		return 0;
 	reader->line = reader->next_line + 1;
 	for (reader->count = 0; more; reader->count++) {
-		if (reader->count == reader->room) {
-			reader->room = reader->room ? 2 * reader->room : 16;
-			reader->fields = xrealloc(reader->fields, reader->room, sizeof(char *));
+		if (reader->count == reader->capacity) {
+			reader->capacity = reader->capacity ? 2 * reader->capacity : 16;
+			reader->fields = xrealloc(reader->fields, reader->capacity, sizeof(char *));
 		}
 		if (take_field(reader, &reader->fields[reader->count], &more, err) < 0)
 			return error_prefix(err, "column %zu", reader->count + 1);
@@ -152,7 +152,7 @@ void record_release(struct record_reader *reader)
 {
 	free(reader->fields);
 	reader->fields = NULL;
-	reader->count = reader->room = 0;
+	reader->count = reader->capacity = 0;
 }
 
 bool record_is_empty(const struct record_reader *reader)

@@ -22,7 +22,7 @@ struct record_reader {
 	size_t next_line;  /* lines before `next` */
 	size_t line;	   /* 1-based line of the current record */
 	char **fields;	   /* owned array of trimmed strings, which point into the input */
-	size_t count, room;
+	size_t count, capacity;
 	size_t width; /* field count of the previous record */
 };
 

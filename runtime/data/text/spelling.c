@@ -122,7 +122,8 @@ static int by_text(const void *a, const void *b)
 	return strcmp(((const struct folded *)a)->text, ((const struct folded *)b)->text);
 }
 
-bool spelling_alike(const char *const *words, size_t count, const char **one, const char **other)
+bool spelling_find_variants(const char *const *words, size_t count, const char **one,
+			    const char **other)
 {
 	struct folded *folded = xcalloc(count, sizeof(*folded));
 	bool found = false;

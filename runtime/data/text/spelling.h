@@ -13,6 +13,7 @@ void spelling_compose(struct buf *text);
 
 /* Finds two words that differ only in letter case, character width, white space or punctuation.
  * Signs such as '+' and '<' count as real differences. */
-bool spelling_alike(const char *const *words, size_t count, const char **one, const char **other);
+bool spelling_find_variants(const char *const *words, size_t count, const char **one,
+			    const char **other);
 
 #endif

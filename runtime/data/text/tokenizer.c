@@ -33,8 +33,8 @@ struct tokenizer {
 	char **words; /* [size], owned; NULL: no text */
 	size_t size;
 	uint32_t bytes[BYTES]; /* token of each byte */
-	struct merge *merges;  /* [room], a power of two: a hash table */
-	size_t room;
+	struct merge *merges;  /* [capacity], a power of two: a hash table */
+	size_t capacity;
 	struct special *specials; /* [special_count] whole in a text, such as <|endoftext|> */
 	size_t special_count;
 };
@@ -45,7 +45,7 @@ static struct merge *slot_of(const struct tokenizer *t, uint32_t left, uint32_t 
 	uint64_t key = ((uint64_t)left << 32 | right) * 11400714819323198485u;
 
 	for (size_t at = (size_t)(key >> 32);; at++) {
-		struct merge *merge = &t->merges[at & (t->room - 1)];
+		struct merge *merge = &t->merges[at & (t->capacity - 1)];
 
 		if (!merge->rank || (merge->left == left && merge->right == right))
 			return merge;
@@ -134,9 +134,9 @@ static int read_merges(struct tokenizer *t, const struct json *model, struct err
 			  *merges = json_get(model, "merges");
 	size_t count = merges ? json_size(merges) : 0;
 
-	for (t->room = BYTES; t->room < 2 * count + 2;)
-		t->room *= 2;
-	t->merges = xcalloc(t->room, sizeof(*t->merges));
+	for (t->capacity = BYTES; t->capacity < 2 * count + 2;)
+		t->capacity *= 2;
+	t->merges = xcalloc(t->capacity, sizeof(*t->merges));
 	if (!vocabulary || count == 0 || count >= MOST_WORDS)
 		return error_set(err, "it is not a BPE tokenizer");
 	if (read_bytes(t, vocabulary, err) < 0)
@@ -360,14 +360,14 @@ static void encode_words(const struct tokenizer *t, const char *text, size_t len
 			 struct buf *out)
 {
 	struct symbol *symbols = NULL;
-	size_t room = 0, word;
+	size_t capacity = 0, word;
 
 	for (size_t at = 0; at < length; at += word) {
 		size_t count = word = word_length(text + at, length - at);
 
-		if (word > room) {
-			room = 2 * word;
-			symbols = xrealloc(symbols, room, sizeof(*symbols));
+		if (word > capacity) {
+			capacity = 2 * word;
+			symbols = xrealloc(symbols, capacity, sizeof(*symbols));
 		}
 		for (size_t i = 0; i < word; i++)
 			symbols[i].token = t->bytes[(unsigned char)text[at + i]];

@@ -26,7 +26,7 @@ static size_t hash(const char *text, size_t length)
 static uint32_t *slot_of(const struct vocabulary *v, const char *text, size_t length)
 {
 	for (size_t at = hash(text, length);; at++) {
-		uint32_t *slot = &v->slots[at & (v->room - 1)];
+		uint32_t *slot = &v->slots[at & (v->capacity - 1)];
 		const struct word *word = *slot ? &v->words[*slot - 1] : NULL;
 
 		if (!word || (word->length == length && memcmp(word->text, text, length) == 0))
@@ -36,17 +36,17 @@ static uint32_t *slot_of(const struct vocabulary *v, const char *text, size_t le
 
 static void fill_slots(struct vocabulary *v)
 {
-	memset(v->slots, 0, v->room * sizeof(*v->slots));
+	memset(v->slots, 0, v->capacity * sizeof(*v->slots));
 	for (size_t i = 0; i < v->count; i++)
 		*slot_of(v, v->words[i].text, v->words[i].length) = (uint32_t)i + 1;
 }
 
 static void vocabulary_make_room(struct vocabulary *v)
 {
-	if (2 * (v->count + 1) <= v->room)
+	if (2 * (v->count + 1) <= v->capacity)
 		return;
-	v->room = v->room ? 2 * v->room : FIRST_ROOM;
-	v->slots = xrealloc(v->slots, v->room, sizeof(*v->slots));
+	v->capacity = v->capacity ? 2 * v->capacity : FIRST_ROOM;
+	v->slots = xrealloc(v->slots, v->capacity, sizeof(*v->slots));
 	fill_slots(v);
 }
 

@@ -11,8 +11,8 @@ struct vocabulary {
 		char *text; /* owned */
 		size_t length, times;
 	} * words;	 /* [count], indexed by ID */
-	uint32_t *slots; /* hash table [room], a power of two: word ID + 1; 0: free */
-	size_t count, room;
+	uint32_t *slots; /* hash table [capacity], a power of two: word ID + 1; 0: free */
+	size_t count, capacity;
 };
 
 #define VOCABULARY_NONE UINT32_MAX

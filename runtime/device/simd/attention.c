@@ -73,7 +73,7 @@ static void multiply(const struct product *p)
 
 /* Arrays of one call. Rows of scores have extra padding, so that rows of long sequences do not all
  * map to the same cache sets. */
-struct room {
+struct temp {
 	size_t positions, width, scores_step;
 	float *q, *dy, *y, *dq;	    /* rows of one block */
 	float *scores, *gradients;  /* [BLOCK][scores_step] */
@@ -81,18 +81,18 @@ struct room {
 	float *k, *v, *dk, *dv;	    /* [positions][width] */
 };
 
-static float *take(float **room, size_t count)
+static float *take(float **temp, size_t count)
 {
-	float *taken = *room;
+	float *taken = *temp;
 
-	*room += count;
+	*temp += count;
 	return taken;
 }
 
-static struct room lay_out(const struct attention *a)
+static struct temp lay_out(const struct attention *a)
 {
-	float *free = a->room;
-	struct room r = { .positions = padded(a->positions, BLOCK),
+	float *free = a->temp;
+	struct temp r = { .positions = padded(a->positions, BLOCK),
 			  .width = padded(a->width, BLOCK / 2) };
 	size_t block = BLOCK * r.width, all = r.positions * r.width;
 
@@ -129,7 +129,7 @@ static void copy_rows(float *to, size_t to_width, const float *from, size_t step
 }
 
 /* Packs columns of B from the rows of its transpose. */
-static void make_panels(const struct room *r, float *panels, const float *rows)
+static void make_panels(const struct temp *r, float *panels, const float *rows)
 {
 	for (size_t at = 0; at < r->positions; at += WIDTH)
 		for (size_t j = 0; j < r->width; j += WIDTH) {
@@ -145,7 +145,7 @@ static void make_panels(const struct room *r, float *panels, const float *rows)
 }
 
 /* Multiplies a block of rows by the panels of all positions up to `seen`. */
-static void against_all(const struct room *r, const float *block, const float *panels, float *out,
+static void against_all(const struct temp *r, const float *block, const float *panels, float *out,
 			size_t seen)
 {
 	multiply(&(struct product){ .m = BLOCK,
@@ -162,7 +162,7 @@ static void against_all(const struct room *r, const float *block, const float *p
 }
 
 /* Sums of rows of `from`, weighted by each row of scores. */
-static void sum_seen(const struct room *r, const float *scores, const float *from, float *out,
+static void sum_seen(const struct temp *r, const float *scores, const float *from, float *out,
 		     size_t seen)
 {
 	multiply(&(struct product){ .m = BLOCK,
@@ -179,7 +179,7 @@ static void sum_seen(const struct room *r, const float *scores, const float *fro
 }
 
 /* The same, weighted by each column of scores, and accumulated. */
-static void add_to_seen(const struct room *r, const float *scores, const float *block, float *out,
+static void add_to_seen(const struct temp *r, const float *scores, const float *block, float *out,
 			size_t seen)
 {
 	multiply(&(struct product){ .m = seen,
@@ -237,7 +237,7 @@ static void exponentials(float *row, size_t count, size_t seen, float *norm)
 	norm[1] = 1 / vec_sum(total);
 }
 
-static void attend(const struct attention *a, const struct room *r, size_t first, size_t seen)
+static void attend(const struct attention *a, const struct temp *r, size_t first, size_t seen)
 {
 	float *norm = a->norm + 2 * first;
 
@@ -262,7 +262,7 @@ static float factor(const struct attention *a)
 
 void KERNEL(attention)(const struct attention *a)
 {
-	struct room r = lay_out(a);
+	struct temp r = lay_out(a);
 	size_t all = r.positions;
 
 	copy_rows(r.k, r.width, a->k, a->step, a->width, 0, all, a->positions, 1);
@@ -294,7 +294,7 @@ static void score_gradients(float *p, float *dp, const float *norm, size_t count
 		vec_store(dp + j, vec_load(p + j) * (vec_load(dp + j) - sum));
 }
 
-static void attend_back(const struct attention *a, const struct room *r, size_t first, size_t seen)
+static void attend_back(const struct attention *a, const struct temp *r, size_t first, size_t seen)
 {
 	against_all(r, r->q, r->k_panels, r->scores, seen);
 	against_all(r, r->dy, r->v_panels, r->gradients, seen);
@@ -311,7 +311,7 @@ static void attend_back(const struct attention *a, const struct room *r, size_t 
 	add_to_seen(r, r->scores, r->dy, r->dv, seen);
 }
 
-static void write_rows(const struct attention *a, const struct room *r, const float *from,
+static void write_rows(const struct attention *a, const struct temp *r, const float *from,
 		       float *to, size_t first, size_t rows, float by)
 {
 	for (size_t i = 0; i < rows && first + i < a->positions; i++)
@@ -322,7 +322,7 @@ static void write_rows(const struct attention *a, const struct room *r, const fl
 
 void KERNEL(attention_backward)(const struct attention *a)
 {
-	struct room r = lay_out(a);
+	struct temp r = lay_out(a);
 	size_t all = r.positions, bytes = all * r.width * sizeof(float);
 
 	copy_rows(r.v, r.width, a->v, a->step, a->width, 0, all, a->positions, 1);

@@ -8,7 +8,7 @@
 enum { ATTN_WEIGHT, PROJ_WEIGHT, ATTN_BIAS, PROJ_BIAS };
 
 /* Blocks of a backward pass read what others would overwrite, so that gradients need memory of
- * their own: room has dy, dqkv and dots. */
+ * their own: temp has dy, dqkv and dots. */
 static void plan_attention(const void *params, const struct shape *input,
 			   const struct model_env *env, struct layer_plan *plan)
 {
@@ -16,7 +16,7 @@ static void plan_attention(const void *params, const struct shape *input,
 	size_t rows = env->max_batch * input->dim[0];
 
 	plan->workspace_bytes = 0;
-	plan->room_bytes = rows * (4 * input->dim[1] + p->heads) * sizeof(float);
+	plan->temp_bytes = rows * (4 * input->dim[1] + p->heads) * sizeof(float);
 }
 
 static struct attention_call heads_of(const struct layer_call *call)
@@ -24,14 +24,14 @@ static struct attention_call heads_of(const struct layer_call *call)
 	const struct attention_params *params = call->params;
 	size_t positions = call->input->dim[0], width = call->input->dim[1];
 	size_t rows = call->batch * positions;
-	float *scratch = call->scratch, *room = call->room;
+	float *scratch = call->scratch, *temp = call->temp;
 
 	return (struct attention_call){ .qkv = scratch,
 					.y = scratch + rows * 3 * width,
 					.norm = scratch + rows * 4 * width,
-					.dy = room,
-					.dqkv = room + rows * width,
-					.dots = room + rows * 4 * width,
+					.dy = temp,
+					.dqkv = temp + rows * width,
+					.dots = temp + rows * 4 * width,
 					.samples = (uint32_t)call->batch,
 					.positions = (uint32_t)positions,
 					.heads = (uint32_t)params->heads,

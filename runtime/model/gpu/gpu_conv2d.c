@@ -1,6 +1,6 @@
 /*
  * Two-dimensional convolution on a GPU: products with the columns of im2col, for as many samples at
- * a time as room memory holds. Of C input and O output channels and P windows of n samples, columns
+ * a time as temp memory holds. Of C input and O output channels and P windows of n samples, columns
  * are [C][kernel][kernel][n][P] and outputs, or their gradients, [O][n][P].
  */
 #include "runtime/model/gpu/gpu_image.h"
@@ -25,7 +25,7 @@ static void conv2d_plan(const void *params, const struct shape *input, const str
 	size_t each = sample_bytes(params, input, &plan->output), samples = ROOM / each;
 
 	samples = samples < env->max_batch ? samples : env->max_batch;
-	plan->room_bytes = (samples ? samples : 1) * each;
+	plan->temp_bytes = (samples ? samples : 1) * each;
 	plan->workspace_bytes = 0;
 }
 
@@ -48,10 +48,10 @@ static bool next_chunk(struct chunk *chunk)
 	chunk->conv = call->params;
 	chunk->first += chunk->count;
 	left = call->batch - chunk->first;
-	most = call->plan->room_bytes / sample_bytes(chunk->conv, call->input, output);
+	most = call->plan->temp_bytes / sample_bytes(chunk->conv, call->input, output);
 	chunk->count = left < most ? left : most;
 	chunk->windows = chunk->count * output->dim[1] * output->dim[2];
-	chunk->results = call->room;
+	chunk->results = call->temp;
 	chunk->columns = chunk->results + chunk->count * call->outputs;
 	return chunk->count > 0;
 }

@@ -14,7 +14,7 @@ static void embedding_bag_forward(const struct layer_call *call, const float *in
 {
 	(void)in;
 	gpu_launch_each(call->gpu, GPU_bag, (uint64_t)call->batch * call->outputs,
-			&(struct bag_call){ .rows = *call->rows_there,
+			&(struct bag_call){ .rows = *call->device_rows,
 					    .weight = call->weight[0],
 					    .out = out,
 					    .count = (uint32_t)call->batch,
@@ -31,7 +31,7 @@ static void embedding_bag_backward(const struct layer_call *call, const float *i
 	if (!call->accumulate)
 		gpu_clear(call->gpu, call->grad[0], call->inputs * call->outputs * sizeof(float));
 	gpu_launch_each(call->gpu, GPU_bag_backward, call->outputs,
-			&(struct bag_backward_call){ .rows = *call->rows_there,
+			&(struct bag_backward_call){ .rows = *call->device_rows,
 						     .dout = dout,
 						     .grad = call->grad[0],
 						     .count = (uint32_t)call->batch,

@@ -24,7 +24,7 @@ static void forward_sparse(const struct layer_call *call, float *out)
 
 	gpu_launch_warps(
 		call->gpu, GPU_sparse_linear, (uint64_t)call->batch * call->outputs,
-		&(struct sparse_linear_call){ .rows = *call->rows_there,
+		&(struct sparse_linear_call){ .rows = *call->device_rows,
 					      .weight = call->weight[WEIGHT],
 					      .bias = linear->bias ? call->weight[BIAS] : NULL,
 					      .out = out,
@@ -39,7 +39,7 @@ static void backward_sparse(const struct layer_call *call, const float *dout)
 	gpu_clear(call->gpu, call->grad[WEIGHT], call->inputs * call->outputs * sizeof(float));
 	gpu_launch_warps(
 		call->gpu, GPU_sparse_linear_backward, call->outputs,
-		&(struct sparse_linear_backward_call){ .rows = *call->rows_there,
+		&(struct sparse_linear_backward_call){ .rows = *call->device_rows,
 						       .dout = dout,
 						       .grad = call->grad[WEIGHT],
 						       .count = (uint32_t)call->batch,
@@ -52,7 +52,7 @@ static void linear_forward(const struct layer_call *call, const float *in, float
 	const struct linear_params *linear = call->params;
 	struct rows rows = rows_of(call);
 
-	if (call->rows_there) {
+	if (call->device_rows) {
 		forward_sparse(call, out);
 		return;
 	}
@@ -77,7 +77,7 @@ static void linear_backward(const struct layer_call *call, const float *in, cons
 
 	if (call->relu)
 		gpu_relu_backward(call->gpu, dout, out, dout, count);
-	if (call->rows_there)
+	if (call->device_rows)
 		backward_sparse(call, dout);
 	else
 		gpu_gemm(call->gpu, &(struct gpu_gemm){ .ta = true,

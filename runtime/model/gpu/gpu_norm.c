@@ -16,7 +16,7 @@ enum { WEIGHT, BIAS, RUNNING_MEAN, RUNNING_VAR, BATCHES };
 /* Scales: number i of the batch has norm[i / inner % norms]. */
 struct scales {
 	const struct layer_call *call;
-	struct norm_there *norm;
+	struct device_norm *norm;
 	size_t norms, inner;
 };
 
@@ -70,8 +70,8 @@ static void batch_norm_plan(const void *params, const struct shape *input,
 	size_t channels = batch_channels(input);
 
 	plan->scratch_bytes = 0;
-	plan->kept_bytes = channels * (sizeof(struct norm_there) + 2 * sizeof(float));
-	plan->room_bytes = 2 * channels * (env->max_batch + 2) * sizeof(float);
+	plan->kept_bytes = channels * (sizeof(struct device_norm) + 2 * sizeof(float));
+	plan->temp_bytes = 2 * channels * (env->max_batch + 2) * sizeof(float);
 	/* for sums over all ranks */
 	plan->workspace_bytes =
 		norm->sync ? channels * (3 * sizeof(double) + 4 * sizeof(float)) : 0;
@@ -94,11 +94,11 @@ static struct batch_norm batch_norm_of(const struct layer_call *call)
 	const struct batch_norm_params *params = call->params;
 	size_t channels = batch_channels(call->input), inner = call->inputs / channels;
 	bool images = call->input->rank == 3;
-	float *kept = call->kept, *room = call->room;
+	float *kept = call->kept, *temp = call->temp;
 
 	return (struct batch_norm){
 		.scales = { .call = call,
-			    .norm = (struct norm_there *)(void *)(kept + 2 * channels),
+			    .norm = (struct device_norm *)(void *)(kept + 2 * channels),
 			    .norms = channels,
 			    .inner = images ? inner : 1 },
 		.params = params,
@@ -110,9 +110,9 @@ static struct batch_norm batch_norm_of(const struct layer_call *call)
 						    (uint32_t)channels },
 		.mean = kept,
 		.variance = kept + channels,
-		.own = room,
-		.all = room + 2 * channels,
-		.pairs = room + 4 * channels,
+		.own = temp,
+		.all = temp + 2 * channels,
+		.pairs = temp + 4 * channels,
 	};
 }
 
@@ -267,7 +267,7 @@ static void group_norm_plan(const void *params, const struct shape *input,
 
 	(void)env;
 	plan->scratch_bytes = 2 * norm->groups * sizeof(float) +
-			      input->dim[0] * (sizeof(struct norm_there) + 2 * sizeof(float));
+			      input->dim[0] * (sizeof(struct device_norm) + 2 * sizeof(float));
 }
 
 struct group_norm {
@@ -281,7 +281,7 @@ static struct group_norm group_norm_of(const struct layer_call *call)
 	const struct group_norm_params *params = call->params;
 	size_t channels = call->input->dim[0], groups = call->batch * params->groups;
 	float *moments = call->scratch, *sums = moments + 2 * groups;
-	struct norm_there *norm = (void *)(sums + 2 * call->batch * channels);
+	struct device_norm *norm = (void *)(sums + 2 * call->batch * channels);
 
 	return (struct group_norm){
 		.scales = { .call = call,

@@ -67,7 +67,7 @@ static int plan_attention(const void *params, const struct shape *input,
 	plan->tensor[PROJ_BIAS] = bias("c_proj.bias", width, width, p->deviation);
 	plan->tensors = p->bias ? 4 : 2;
 	plan->scratch_bytes = positions * (4 * width + 2 * p->heads) * sizeof(float);
-	plan->workspace_bytes = attention_room(positions, width / p->heads) * sizeof(float);
+	plan->workspace_bytes = attention_temp_floats(positions, width / p->heads) * sizeof(float);
 	plan->flops = 2.0 * (double)(positions * width * (4 * width + 2 * positions));
 	return 0;
 }
@@ -121,7 +121,7 @@ static void one_head(void *arg, size_t chunk, size_t member)
 		.dq = q,
 		.dk = k,
 		.dv = v,
-		.room = thread_pool_workspace(h->call->pool, member),
+		.temp = thread_pool_workspace(h->call->pool, member),
 	});
 }
 

@@ -69,14 +69,14 @@ static int plan_batch_norm(const void *params, const struct shape *input,
 	plan->tensors = TENSORS;
 	plan->scratch_bytes = 2 * channels * sizeof(float);
 	plan->kept_bytes = channels * sizeof(struct plane_norm) + 2 * channels * sizeof(double);
-	plan->room_bytes = 2 * channels * (sizeof(double) + sizeof(float));
+	plan->temp_bytes = 2 * channels * (sizeof(double) + sizeof(float));
 	plan->sums = norm->sync ? 2 : 0;
 	plan->flops = 2.0 * (double)shape_count(input);
 	return 0;
 }
 
 /* kept: scale, mean and variance of each channel of the batch. scratch: two sums for each channel
- * and sample. room: their totals, and the message to other ranks. */
+ * and sample. temp: their totals, and the message to other ranks. */
 struct work {
 	const struct layer_call *call;
 	const struct model_peers *peers; /* NULL: statistics of this rank's samples */
@@ -102,7 +102,7 @@ static struct work work_of(const struct layer_call *call)
 	work.variance = work.mean + work.extent.channels;
 	work.norm = (struct plane_norm *)(void *)(work.variance + work.extent.channels);
 	work.sums = call->scratch;
-	work.totals = call->room;
+	work.totals = call->temp;
 	work.message = (float *)(void *)(work.totals + 2 * work.extent.channels);
 	return work;
 }

@@ -20,7 +20,7 @@ static const struct size {
 struct head {
 	struct size size;
 	size_t step, y_step;
-	float *qkv, *dqkv, *y, *dy, *norm, *room;
+	float *qkv, *dqkv, *y, *dy, *norm, *temp;
 	double *score, *out, *gradient; /* what the formulas say: [T][T], [T][W], [T][3 W] */
 };
 
@@ -34,9 +34,9 @@ static void head_init(struct head *h, struct size size)
 	h->y = filled(t * h->y_step, 3, 0);
 	h->dy = filled(t * h->y_step, 4, 0);
 	h->norm = xaligned(2 * t * sizeof(float));
-	h->room = xaligned(attention_room(t, w) * sizeof(float));
-	for (size_t i = 0; i < attention_room(t, w); i++)
-		h->room[i] = NAN; /* what others left there */
+	h->temp = xaligned(attention_temp_floats(t, w) * sizeof(float));
+	for (size_t i = 0; i < attention_temp_floats(t, w); i++)
+		h->temp[i] = NAN; /* what others left there */
 	for (size_t i = 0; i < t * h->step; i++)
 		h->qkv[i] *= 3;
 	h->score = xcalloc(t * t, sizeof(double));
@@ -51,7 +51,7 @@ static void head_release(struct head *h)
 	free(h->y);
 	free(h->dy);
 	free(h->norm);
-	free(h->room);
+	free(h->temp);
 	free(h->score);
 	free(h->out);
 	free(h->gradient);
@@ -148,7 +148,7 @@ static void run(struct head *h, attention_kernel *kernel)
 				    .dq = h->dqkv,
 				    .dk = h->dqkv + w,
 				    .dv = h->dqkv + 2 * w,
-				    .room = h->room });
+				    .temp = h->temp });
 }
 
 static void compare(const struct kernels *set, const struct head *h, const char *what,

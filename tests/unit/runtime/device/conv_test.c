@@ -74,14 +74,14 @@ static void run(struct bench *b, size_t threads, bool relu)
 	float *dout = xaligned(b->outs * sizeof(float));
 
 	thread_pool_reserve(pool, conv_workspace_bytes(&b->conv));
-	call.room = xaligned(conv_room_bytes(&b->conv));
+	call.temp = xaligned(conv_temp_bytes(&b->conv));
 	memcpy(dout, b->dout, b->outs * sizeof(float));
 	for (size_t i = 0; i < b->ins; i++)
 		b->din[i] = NAN; /* all is overwritten */
 	conv_forward(&call, b->in, b->out);
 	conv_backward(&call, b->in, b->out, dout, b->weight_gradient, b->bias_gradient, b->din);
 	free(dout);
-	free(call.room);
+	free(call.temp);
 	thread_pool_free(pool);
 }
 

@@ -43,7 +43,7 @@ static void there_init(struct there *t, struct bench *b, const struct gpu_layer 
 	if (b->trial.sparse && gpu_rows_load(t->rows, b->rows, b->call.batch, &err) < 0)
 		fail_msg("%s", err.text);
 	t->call.gpu = gpu;
-	t->call.rows_there = b->trial.sparse ? gpu_rows_there(t->rows) : NULL;
+	t->call.device_rows = b->trial.sparse ? gpu_rows_device(t->rows) : NULL;
 	t->call.plan = &t->plan;
 	t->call.weight = (const float *const *)t->tensor;
 	t->call.grad = t->grad;
@@ -51,7 +51,7 @@ static void there_init(struct there *t, struct bench *b, const struct gpu_layer 
 	t->call.din2 = b->layer->joins ? t->din2 : NULL;
 	t->call.scratch = gpu_copied(gpu, NULL, b->call.batch * t->plan.scratch_bytes);
 	t->call.kept = gpu_copied(gpu, NULL, t->plan.kept_bytes);
-	t->call.room = gpu_copied(gpu, NULL, t->plan.room_bytes);
+	t->call.temp = gpu_copied(gpu, NULL, t->plan.temp_bytes);
 }
 
 static void there_release(struct there *t, const struct bench *b)
@@ -66,7 +66,7 @@ static void there_release(struct there *t, const struct bench *b)
 	}
 	gpu_free(gpu, t->call.scratch);
 	gpu_free(gpu, t->call.kept);
-	gpu_free(gpu, t->call.room);
+	gpu_free(gpu, t->call.temp);
 	gpu_rows_free(t->rows);
 }
 
@@ -153,7 +153,7 @@ static void large_inputs_compute_the_same_in_parts(void **state)
 		const char *layer, *options[5];
 		struct shape input;
 	} large[] = {
-		/* more than the room memory of a convolution holds */
+		/* more than the temp memory of a convolution holds */
 		{ "conv2d", { "channels", "1", "kernel", "16" }, { { 4, 80, 72 }, 3 } },
 		/* three tiles of keys, of which the last is not full */
 		{ "attention", { "heads", "2", "causal", "no" }, { { 150, 12 }, 2 } },

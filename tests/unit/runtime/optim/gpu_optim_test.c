@@ -44,13 +44,13 @@ static void compare_steps(struct bench *b)
 	moved = gpu_copied(gpu, b->weight, sizeof(b->weight));
 	grad = gpu_copied(gpu, NULL, sizeof(b->grad));
 	for (size_t step = 0; step < STEPS; step++) {
-		double norm, norm_there;
+		double norm, device_norm;
 
 		slope(b, b->weight);
 		gpu_up(gpu, GPU_COMPUTE, grad, b->grad, sizeof(b->grad));
-		norm_there = optim_step(there, step, moved, grad);
+		device_norm = optim_step(there, step, moved, grad);
 		norm = optim_step(b->optim, step, b->weight, b->grad);
-		assert_true(fabs(norm - norm_there) <= 1e-6 * norm);
+		assert_true(fabs(norm - device_norm) <= 1e-6 * norm);
 	}
 	gpu_fetched(gpu, weight, moved, sizeof(weight));
 	for (size_t i = 0; i < COUNT; i++)
