@@ -44,7 +44,7 @@ data() { # what is below "data", MODEL
 	run ./dstrain check recipe.yaml
 	assert_failure 2
 	assert_line "recipe.yaml:1:32: data.train: cannot open 'none': No such file or directory"
-	assert_line "recipe.yaml:1:32: data.train: '.' is not a regular file"
+	assert_line "recipe.yaml:1:32: data.train: '.' is a directory; name a file inside it"
 }
 
 @test "a broken file ends the run before it starts, with the record" {
@@ -81,8 +81,8 @@ print(len(csv) == len(svm) == 100 and all(abs(a - b) < 1e-5 for a, b in zip(csv,
 	data 'format: csv, train: rows.csv, test: test.csv, categorical: town, standardise: yes' logistic
 	run ./dstrain run recipe.yaml --run-dir run --set train.batch=4 --set train.epochs=60
 	assert_success
-	assert_line "dstrain: warning: '$PWD/rows.csv': column 1 has no name and is ignored, as it looks like an index written by pandas or R; to train on it, name it"
-	assert_line "dstrain: warning: '$PWD/test.csv': columns are separated by a semicolon; see data.delimiter"
+	assert_line "dstrain: warning: '$PWD/rows.csv': ignoring unnamed column 1, which looks like a pandas or R index; to use it as a feature, give it a name"
+	assert_line "dstrain: warning: '$PWD/test.csv': detected semicolon as the delimiter; set data.delimiter to confirm or override"
 	assert_output --partial "100.00 %"
 	run python3 -c 'import json, struct, sys
 file = open(sys.argv[1], "rb")
@@ -153,10 +153,10 @@ print(len(one), max(abs(a - b) for run in sys.argv[1:] for a, b in zip(one, loss
 	data 'format: synthetic, augment: {flip: yes}' softmax
 	run ./dstrain check recipe.yaml
 	assert_failure 2
-	assert_output "recipe.yaml:1:43: data.augment needs images, but a sample of this data has 1 dimension"
+	assert_output "recipe.yaml:1:43: data.augment needs images, but the samples have 1 dimension"
 	run ./dstrain run recipe.yaml --run-dir run --set data.augment.crop=1
 	assert_failure 2
-	assert_output "--set: data.augment needs images, but a sample of this data has 1 dimension"
+	assert_output "--set: data.augment needs images, but the samples have 1 dimension"
 	assert [ ! -e run ]
 }
 
@@ -180,7 +180,7 @@ shared() { # FILE
 	assert_samples 32561 16281
 	run ./dstrain run recipe.yaml --run-dir run --set "data.train=$dir/a9a.t" --set "data.test=$dir/a9a"
 	assert_failure
-	assert_output --partial "a9a:19610: index 123, but the training samples have 122 columns; see data.features"
+	assert_output --partial "a9a:19610: feature index 123 is out of range: the training set has 122 features; increase data.features"
 }
 
 @test "a text, most of which is to train on" {
@@ -271,12 +271,12 @@ sharers() {
 	printf 'data: {format: csv, train: table.csv, standardise: no}\nmodel: softmax\ntrain: {epochs: 1, batch: 50}\n' >r.yaml
 	run ./dstrain run r.yaml --hosts local:3 --run-dir plain
 	assert_success
-	assert_equal "$(grep -c 'the magnitudes of columns differ by a factor of .*: set data.standardise: yes' <<<"$output")" 1
+	assert_equal "$(grep -c 'feature scales differ by a factor of .*; set data.standardise: yes' <<<"$output")" 1
 	run ./dstrain check r.yaml
-	assert_output --partial 'the magnitudes of columns differ by a factor of'
+	assert_output --partial 'feature scales differ by a factor of'
 	run ./dstrain run r.yaml --run-dir standardised --set data.standardise=yes
 	assert_success
-	refute_output --partial 'columns differ'
+	refute_output --partial 'scales differ'
 }
 
 @test "a share of several files is held out, the same for all ranks, after a resume, and for eval" {
@@ -287,7 +287,7 @@ sharers() {
 	run ./dstrain run recipe.yaml --run-dir run --hosts local:3 --set train.epochs=2
 	assert_success
 	assert_output --partial '160 training and 40 test samples'
-	assert_output --partial "column 1 ('n') seems to number the samples"
+	assert_output --partial "column 'n' looks like a row number"
 	run ./dstrain resume run --set train.epochs=3
 	assert_success
 	run python3 -c 'import json, subprocess

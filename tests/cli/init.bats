@@ -78,7 +78,8 @@ print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
 	houses >'my houses.csv'
 	run ./dstrain init 'my houses.csv'
 	assert_success
-	assert_line --partial "the label is column price"
+	assert_line "wrote my-houses.yaml: regression, 64 training samples, 4 features"
+	assert_line --partial "label column: price (guessed from its name)"
 	assert_line "next: dstrain run my-houses.yaml"
 	run sed 's/ *#.*//' my-houses.yaml
 	assert_line '  train: "my houses.csv"'
@@ -102,9 +103,9 @@ print(last["r2"] > 0.8)')" True
 	}' >visits.csv
 	run ./dstrain init visits.csv -o -
 	assert_success
-	assert_line --partial "column 1 has dates"
+	assert_line --partial "column 'taken' contains dates"
 	assert_line --partial '  group: "Patient ID"'
-	assert_line --regexp '  omit: \[taken\] .*it has dates'
+	assert_line --regexp '  omit: \[taken\] .*ignored: dates'
 	refute_output --partial categorical
 	./dstrain init visits.csv
 	./dstrain run visits.yaml --quiet --set train.epochs=1
@@ -112,7 +113,7 @@ print(last["r2"] > 0.8)')" True
 	sed 's/\(.*\),\([0-9]*\)\..*%/\1,0.\2/' visits.csv >saved.csv
 	run ./dstrain predict visits saved.csv
 	assert_failure 1
-	assert_output --partial "saved.csv:2: column 3 ('lungs'): '0.0' has no per cent sign"
+	assert_output --partial "saved.csv:2: column 'lungs': '0.0' has no percent sign"
 }
 
 @test "the label: first where the others predict it, by name, or as the user says" {
@@ -133,8 +134,8 @@ print(last["r2"] > 0.8)')" True
 	cut -d , -f 1-5 train.csv >test.csv
 	run ./dstrain init train.csv -o -
 	assert_success
-	assert_output --partial "column 3 is left out, as 'about 90' on line 5 is not a number"
-	assert_output --partial "the test samples are left out"
+	assert_output --partial "ignoring column 'area' because 'about 90' on line 5 is not a number"
+	assert_output --partial "not using the test file"
 	assert_output --partial "test.csv' has no column 'price'"
 	assert_output --partial "test_share: 0.2"
 }
@@ -147,7 +148,7 @@ print(last["r2"] > 0.8)')" True
 	echo mine >houses.yaml
 	run ./dstrain init
 	assert_failure 1
-	assert_output --partial "'houses.yaml' exists; --force replaces it"
+	assert_output --partial "'houses.yaml' already exists; use --force to overwrite it"
 	assert_equal "$(cat houses.yaml)" mine
 	./dstrain init --force
 	./dstrain check houses.yaml
@@ -155,4 +156,52 @@ print(last["r2"] > 0.8)')" True
 	run ./dstrain init
 	assert_failure 1
 	assert_output --partial "this directory has several data files"
+}
+
+@test "init takes the label file of an array from --label, and detects a regression target" {
+	sample npy
+	mv x.npy measurements.npy
+	run ./dstrain init measurements.npy
+	assert_failure 1
+	assert_output --partial "no label file found for 'measurements.npy'; name it with --label FILE (data.train.y"
+	run ./dstrain init measurements.npy --label y
+	assert_failure 1
+	assert_output --partial "label file 'y' does not exist"
+	run ./dstrain init measurements.npy --label y.npy
+	assert_success
+	assert_line "wrote measurements.yaml: classification, 3 classes, 24 training samples, 4 features"
+	python3 - <<-'END'
+		import struct
+		head = open("y.npy", "rb").read(128).replace(b"|u1", b"<f4")
+		open("prices.npy", "wb").write(head + struct.pack("<30f", *range(100, 130)))
+	END
+	run ./dstrain init measurements.npy --label prices.npy --force
+	assert_success
+	assert_line "wrote measurements.yaml: regression, 24 training samples, 4 features"
+}
+
+@test "init names an unsupported format and how to convert it" {
+	refused() { # FILE TEXT
+		run ./dstrain init "$1"
+		assert_failure 1
+		assert_output --partial "'$1' $2"
+	}
+	houses >houses.csv
+	mkdir images
+	refused images "is a directory; name a file inside it"
+	tar -czf houses.tar.gz houses.csv
+	refused houses.tar.gz "is a tar archive; extract it"
+	python3 -c 'import bz2, lzma, zipfile
+open("houses.xz", "wb").write(lzma.compress(b"a,b"))
+open("houses.bz2", "wb").write(bz2.compress(b"a,b"))
+with zipfile.ZipFile("arrays.npz", "w") as archive: archive.writestr("x.npy", "")'
+	refused houses.xz "is xz-compressed; decompress it"
+	refused houses.bz2 "is bzip2-compressed; decompress it"
+	refused arrays.npz "is a NumPy .npz archive; extract its .npy files"
+	printf '\x28\xb5\x2f\xfd\0' >houses.zst
+	refused houses.zst "is zstd-compressed; decompress it"
+	printf 'ARROW1\0\0' >houses.arrow
+	refused houses.arrow "is an Arrow (Feather) file; convert it to CSV"
+	cut -d , -f 1,6 houses.csv >prices.csv
+	refused prices.csv "has no usable feature columns; ignored: row number"
 }

@@ -66,7 +66,7 @@ on_a_terminal() {
 	table 1.0 1 2
 	run train -q --set 'train.class_weights=[1=2]'
 	assert_success
-	assert_output --partial "has '1.0' and '1', which count as one class"
+	assert_output --partial "has both '1.0' and '1', which are treated as the same class"
 	assert_equal "$(predictions 3)" "1.0|1.0|2"
 }
 

@@ -114,15 +114,16 @@ static void broken_files_are_refused(void **state)
 	(void)state;
 	refuses("", 0, "'broken' is empty");
 	refuses("some text\n", 10,
-		"'broken' is cut short or not in CIFAR's binary format: 10 bytes are left after 0 "
+		"'broken' is truncated or not in CIFAR's binary format: 10 bytes are left after 0 "
 		"records of 3073 bytes");
 	refuses(bytes.data, 3074,
-		"'broken' is cut short or not in CIFAR's binary format: 1 bytes are left after 1 "
+		"'broken' is truncated or not in CIFAR's binary format: 1 bytes are left after 1 "
 		"records of 3073 bytes");
 	bytes.data[3073] = 10;
 	refuses(bytes.data, bytes.length, "'broken': record 2: label 10 is out of range 0..9");
 	buf_release(&bytes);
-	format_refuses("cifar10", "train=.", DATA_TRAIN, "'.' is not a regular file");
+	format_refuses("cifar10", "train=.", DATA_TRAIN,
+		       "'.' is a directory; name a file inside it");
 	format_refuses("cifar10", "train=[one,missing]", DATA_TRAIN,
 		       "cannot open 'missing': No such file or directory");
 	format_refuses("cifar10", "train=one test=missing", DATA_TEST,

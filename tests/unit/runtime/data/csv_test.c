@@ -74,9 +74,9 @@ static void the_label_is_found_by_name_or_number(void **state)
 	assert_usual(read_text("\"a, or\n\"\"b\"\"\",b,c\n1,2,1\n-3.5,4e2,0\n", ""));
 	refuses_text("width,kind\n1,2\n", "label=knid",
 		     "'rows.csv' has no column 'knid'; did you mean 'kind'?");
-	refuses_text("width,kind\n1,2\n", "label=3", "'rows.csv' has no column '3' among its 2");
+	refuses_text("width,kind\n1,2\n", "label=3", "'rows.csv' has no column '3' (2 columns)");
 	refuses_text("1,2\n1,2\n", "label=kind",
-		     "'rows.csv' has no column 'kind' among its 2 and no line that names them");
+		     "'rows.csv' has no column 'kind' (2 columns, no header found)");
 }
 
 static void words_are_numbered_in_sorted_order(void **state)
@@ -98,8 +98,8 @@ static void words_are_numbered_in_sorted_order(void **state)
 	format_refuses("csv", "train=train.csv test=test.csv", DATA_TEST,
 		       "test.csv:3: column 2: label 'cow' does not occur in the training data");
 	format_refuses("csv", "train=train.csv classes=2", DATA_TRAIN,
-		       "train.csv:3: column 2: label 'dog' is one of 3 classes, but data.classes "
-		       "is 2");
+		       "train.csv:3: column 2: label 'dog' is one of 3 distinct labels, but "
+		       "data.classes is 2");
 }
 
 /* Whatever they are called: each file has the classes 0, 1, 0, 1. */
@@ -163,14 +163,16 @@ static void class_numbers_are_checked(void **state)
 {
 	(void)state;
 	refuses_text("1,0\n1,1.5\n", "",
-		     "rows.csv:2: column 2: label '1.5' is not a whole number; for regression set "
+		     "rows.csv:2: column 2: label '1.5' is not an integer; for regression set "
 		     "data.task: regress");
 	refuses_text("1,cat\n1,0\n", "version=2",
-		     "rows.csv:2: column 2: label '0' is a number, but others are words");
+		     "rows.csv:2: column 2: label '0' is a number, but other labels are text");
 	refuses_text("a,b\n1,cat\n1,\n", "",
-		     "rows.csv:3: column 2 ('b'): the label is missing; see data.missing");
+		     "rows.csv:3: column 'b': the label is missing; set data.missing: drop to skip "
+		     "such rows");
 	refuses_text("1,n/a\n1,0\n1,1\n", "",
-		     "rows.csv:1: column 2: the label is missing ('n/a'); see data.missing");
+		     "rows.csv:1: column 2: the label is missing ('n/a'); set data.missing: drop "
+		     "to skip such rows");
 	refuses_text("1,0\n1,2\n", "classes=2",
 		     "rows.csv:2: column 2: label 2 is out of range 0..1");
 	refuses_text("1,0\n1,-1\n", "classes=2",
@@ -186,8 +188,8 @@ static void values_to_regress_are_numbers(void **state)
 	assert_floats(dataset.targets, (float[]){ 2.5f, -1000 }, 2);
 	dataset_release(&dataset);
 	refuses_text("1,50%\n2,0.5\n", "task=regress",
-		     "rows.csv:2: column 2: '0.5' has no per cent sign, unlike others in its "
-		     "column or in the training data");
+		     "rows.csv:2: column 2: '0.5' has no percent sign, unlike other values of this "
+		     "column or of the training data");
 	refuses_text("1,2\n2,x\n", "task=regress",
 		     "rows.csv:2: column 2: 'x' is not a finite number");
 }
@@ -197,30 +199,33 @@ static void broken_files_are_refused_with_line_and_column(void **state)
 	(void)state;
 	refuses_text("", "", "'rows.csv' is empty");
 	refuses_text("\n \n", "", "'rows.csv' is empty");
-	refuses_text("a,b\n", "", "'rows.csv' has no records below its header");
-	refuses_text("1\n2\n", "", "'rows.csv' has only one column; is the delimiter a comma?");
-	refuses_text("1,2,0\n\n1,0\n", "", "rows.csv:3: 2 fields, but the first record has 3");
-	refuses_text("1,2,0\n1,2,3,0\n", "", "rows.csv:2: 4 fields, but the first record has 3");
+	refuses_text("a,b\n", "", "'rows.csv' has a header but no data rows");
+	refuses_text(
+		"1\n2\n", "",
+		"'rows.csv' has only one column when split at each comma; check data.delimiter");
+	refuses_text("1,2,0\n\n1,0\n", "", "rows.csv:3: found 2 fields, but the first row has 3");
+	refuses_text("1,2,0\n1,2,3,0\n", "", "rows.csv:2: found 4 fields, but the first row has 3");
 	refuses_text("1,2,0\n1,x,0\n", "",
-		     "rows.csv:2: column 2: 'x' is not a finite number; declare a column of words "
+		     "rows.csv:2: column 2: 'x' is not a finite number; list non-numeric columns "
 		     "in data.categorical, data.text or data.omit");
 	refuses_text("a,b,c\n1,2,0\n1,x,0\n", "",
-		     "rows.csv:3: column 2 ('b'): 'x' is not a finite number; declare a column of "
-		     "words in data.categorical, data.text or data.omit");
+		     "rows.csv:3: column 'b': 'x' is not a finite number; list non-numeric columns "
+		     "in data.categorical, data.text or data.omit");
 	refuses_text("1,2,0\n2023-05-17,1,0\n", "",
-		     "rows.csv:2: column 1: '2023-05-17' is a date or a time, not a number; omit "
-		     "its column with data.omit");
+		     "rows.csv:2: column 1: '2023-05-17' is a date or time, not a number; add its "
+		     "column to data.omit");
 	refuses_text("1,2,0\ninf,1,0\n", "", "rows.csv:2: column 1: 'inf' is not a finite number");
-	refuses_text("1,2,0\n1e39,1,0\n", "", "rows.csv:2: column 1: '1e39' is too large");
+	refuses_text("1,2,0\n1e39,1,0\n", "",
+		     "rows.csv:2: column 1: '1e39' is too large for float32");
 	refuses_text("1,2,0\n\"1\n\n\n,2,0\n", "",
-		     "rows.csv:2: column 1: the quote that opens here is never closed; if quotes "
-		     "are ordinary characters, set data.quote: no");
+		     "rows.csv:2: column 1: unterminated quote; if quotes are ordinary characters "
+		     "in this file, set data.quote: no");
 	refuses_text("1,2,0\n1,\"2\"x,0\n", "",
-		     "rows.csv:2: column 2: text follows the closing quote; if quotes are ordinary "
-		     "characters, set data.quote: no");
+		     "rows.csv:2: column 2: unexpected text after the closing quote; if quotes are "
+		     "ordinary characters in this file, set data.quote: no");
 	refuses_text("a,b,\"c\nd\"\n1,2,0\n1,$,0\n", "",
-		     "rows.csv:4: column 2 ('b'): '$' is not a finite number; declare a column of "
-		     "words in data.categorical, data.text or data.omit");
+		     "rows.csv:4: column 'b': '$' is not a finite number; list non-numeric columns "
+		     "in data.categorical, data.text or data.omit");
 	scratch_write("rows.csv", "1,2\0,0\n", 7);
 	format_refuses("csv", "train=rows.csv", DATA_TRAIN, "'rows.csv' is not a text file");
 }
@@ -229,12 +234,10 @@ static void files_of_another_kind_are_named(void **state)
 {
 	static const char *const files[][2] = {
 		{ "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n",
-		  "'rows.csv' is a pointer of Git LFS; fetch the data with `git lfs pull`" },
+		  "'rows.csv' is a Git LFS pointer; fetch the data with `git lfs pull`" },
 		{ "<HTML>404 Not Found</HTML>",
-		  "'rows.csv' is a web page; was the download refused?" },
-		{ "PK\3\4\x14",
-		  "'rows.csv' is a zip file or a workbook; unpack it, or save the sheet "
-		  "as CSV" },
+		  "'rows.csv' is an HTML page; check that the download succeeded" },
+		{ "PK\3\4\x14", "'rows.csv' is a zip archive; extract it with `unzip`" },
 	};
 
 	(void)state;
@@ -296,37 +299,44 @@ static void names_are_told_from_samples(void **state)
 	takes("kind,said\nham,see you\nspam,win a prize\nham,call me\n", "label=kind text=said", 3,
 	      "");
 	takes("kind,said\nham,see you\nspam,win a prize\nham,call me\n", "label=1 text=2", 3,
-	      "line 1 is taken for the column names, as none of its words occurs again");
-	takes("0,1,2\n.5,.1,0\n.3,.2,1\n", "", 2, "as it counts the columns from 0");
-	takes(",0,1,2\n0,.5,.1,0\n1,.3,.2,1\n", "", 2, "column 1 has no name and is ignored");
+	      "treating line 1 as the header because none of its values appears in later rows");
+	takes("0,1,2\n.5,.1,0\n.3,.2,1\n", "", 2, "because it numbers the columns from 0");
+	takes(",0,1,2\n0,.5,.1,0\n1,.3,.2,1\n", "", 2, "ignoring unnamed column 1");
 	takes("0,1\n5,0\n7,1\n", "", 3, "");
-	takes("id,2019,2020,y\n1,5,3,0\n2,5,6,1\n", "", 2, "but also years");
+	takes("id,2019,2020,y\n1,5,3,0\n2,5,6,1\n", "", 2, "only text and years");
 	takes("n/k,3,0\n1,5,1\n2,5,1\n", "header=yes", 2, "");
 	refuses_text("sep=a\n1\n2\n", "",
-		     "'rows.csv' has only one column; is the delimiter a character of the line "
-		     "\"sep=\"?");
+		     "'rows.csv' has only one column when split at each character from the "
+		     "\"sep=\" line; check data.delimiter");
 	refuses_text("n/k,3,0\n1,5,1\n2,5,1\n", "",
-		     "rows.csv:1: column 1: 'n/k' is not a finite number; declare a column of "
-		     "words in data.categorical, data.text or data.omit");
+		     "rows.csv:1: column 1: 'n/k' is not a finite number; list non-numeric columns "
+		     "in data.categorical, data.text or data.omit");
 }
 
 static void doubtful_tables_are_named(void **state)
 {
 	(void)state;
-	takes("1;2;1\n5;4;0\n", "", 2, "columns are separated by a semicolon; see data.delimiter");
+	takes("1;2;1\n5;4;0\n", "", 2, "detected semicolon as the delimiter; set data.delimiter");
 	takes("1;2;1\n5;4;0\n", "delimiter=semicolon", 2, "");
 	takes("1,14,1065\n2,12,520\n1,13,1050\n3,12,630\n", "", 4,
-	      "column 3 has 4 distinct labels in 4 samples, each a class of its own; check "
+	      "column 3 has 4 distinct labels in 4 samples, each treated as a class; check "
 	      "data.label");
 	takes("1,yes\n2,no\n3,Yes\n4,no\n5,yes\n6,no\n", "", 6,
-	      "column 2 has 'Yes' and 'yes', which count as different words");
+	      "column 2 has both 'Yes' and 'yes', which are treated as different categories");
 	takes("1,cat\n2,NA\n3,cat\n4,dog\n5,cat\n6,dog\n7,NA\n", "", 7,
-	      "column 2 has the label 'NA', which counts as a class");
-	takes("Oslo,1\nOSLO,0\nOslo,1\nBern,0\n", "categorical=1", 4, "has 'Oslo' and 'OSLO'");
+	      "label 'NA' in column 2 is treated as a class");
+	takes("Oslo,1\nOSLO,0\nOslo,1\nBern,0\n", "categorical=1", 4, "has both 'Oslo' and 'OSLO'");
+	takes("x,test\n1,+ve\n2,-ve\n4,+ve\n5,-ve\n", "", 4, "");
+	takes("kind,y\nA,1\nA-,0\nA+,1\n<5,0\n>5,1\nv1.5,0\nv15,1\n", "categorical=kind", 7, "");
+	takes("job,y\npart-time,1\npart time,0\npart-time,1\nfull,0\n", "categorical=job", 4,
+	      "column 'job' has both 'part");
+	takes("x,pay\n1,<=50K\n2,<=50K.\n4,<=50K\n5,<=50K\n", "", 4,
+	      "column 'pay' has both '<=50K");
 	takes("1,3,a\n2,1,b\n1,3,b\n2,1,a\n1,3,b\n2,1,a\n1,3,b\n2,1,a\n1,3,b\n13,19,Total\n", "", 9,
-	      "line 10 has the sums of the numbers above it, and is ignored");
+	      "ignoring line 10, which looks like a row of totals");
 	takes("ham\t\"win\nspam\tcall me\nham\tgo\nspam\tnow\"\nham\tyes\nspam\tno\n",
-	      "label=1 text=2 header=no", 3, "the quoted field on line 1 contains whole records");
+	      "label=1 text=2 header=no", 3,
+	      "the quoted field on line 1 seems to span several rows");
 }
 
 static void quotes_may_be_characters(void **state)
@@ -353,13 +363,13 @@ static void decimals_and_thousands_are_told_apart(void **state)
 	assert_floats(dataset.floats, (float[]){ 950, 1207.5f, 1266, 2008 }, 4);
 	dataset_release(&dataset);
 	refuses_text("a;y\n950;0\n1.266;1\n", "",
-		     "rows.csv:3: column 1: '1.266' has a point, which may separate decimals or "
-		     "thousands; set data.decimal (point, comma)");
+		     "rows.csv:3: column 'a': the point in '1.266' could be a decimal or thousands "
+		     "separator; set data.decimal to point or comma");
 	refuses_text("a;y\n950;0\n1,266;1\n", "",
-		     "rows.csv:3: column 1 ('a'): '1,266' has a comma, which may separate decimals "
-		     "or thousands; set data.decimal");
+		     "rows.csv:3: column 'a': the comma in '1,266' could be a decimal or "
+		     "thousands separator; set data.decimal to point or comma");
 	refuses_text("a;y\n9,5;0\n1.5;1\n", "decimal=comma",
-		     "rows.csv:3: column 1 ('a'): '1.5' does not have a decimal comma; see "
+		     "rows.csv:3: column 'a': '1.5' is not a number with a decimal comma; check "
 		     "data.decimal");
 }
 
@@ -370,13 +380,13 @@ static void missing_numbers_are_counted_filled_or_dropped(void **state)
 
 	(void)state;
 	refuses_text(train, "",
-		     "'rows.csv': column 1 ('age') lacks 1 of 4 numbers, the first on line 3, "
-		     "column 2 ('fare') lacks 1 of 4 numbers, the first on line 5; set "
-		     "data.missing to mean or drop");
+		     "'rows.csv': column 'age' is missing 1 of 4 values (first on line 3), column "
+		     "'fare' is missing 1 of 4 values (first on line 5); set data.missing to mean "
+		     "or drop");
 	dataset = read_text(train, "missing=mean");
 	assert_floats(dataset.floats, (float[]){ 22, 7, 30, 8, 31, 9, 37, 8 }, 8);
 	dataset_release(&dataset);
-	takes(train, "missing=drop", 2, "dropped 2 of 4 records, which lack a number or the label");
+	takes(train, "missing=drop", 2, "dropped 2 of 4 rows with a missing value or label");
 	write_text("train.csv", train);
 	write_text("test.csv", "age,fare,y\nNA,5,0\n");
 	dataset = format_read("csv", "train=train.csv test=test.csv missing=mean standardise=no",
@@ -384,7 +394,7 @@ static void missing_numbers_are_counted_filled_or_dropped(void **state)
 	assert_floats(dataset.floats, (float[]){ 30, 5 }, 2); /* the mean of the training part */
 	dataset_release(&dataset);
 	refuses_text("a,b,y\n1,NA,0\n2,NA,1\n", "missing=mean",
-		     "'rows.csv': column 2 has no numbers; see data.omit");
+		     "'rows.csv': column 'b' has only missing values; add it to data.omit");
 }
 
 /* What is said of a test part that is read. */
@@ -415,14 +425,14 @@ static void test_samples_have_the_columns_of_the_training_ones(void **state)
 	dataset_release(&dataset);
 	write_text("test.csv", "a,c,y\n1,6,0\n");
 	format_refuses("csv", both, DATA_TEST,
-		       "'test.csv' has no column 'b', which 'train.csv' has");
+		       "'test.csv' has no column 'b', but 'train.csv' does");
 	notes_on_test("a,b,c,y\n1,6,2,0\n",
-		      "'test.csv': ignored columns that 'train.csv' does not have: 'c'\n");
+		      "'test.csv': ignoring columns that are not in 'train.csv': 'c'\n");
 	notes_on_test("c,a,b,d,y\nx,1,6,,0\n",
-		      "'test.csv': ignored columns that 'train.csv' does not have: 'c', 'd'\n");
+		      "'test.csv': ignoring columns that are not in 'train.csv': 'c', 'd'\n");
 	write_text("test.csv", "5,6,1\n");
 	dataset = format_read("csv", both, DATA_TEST);
-	assert_non_null(strstr(dataset.notes, "columns are matched by their order"));
+	assert_non_null(strstr(dataset.notes, "columns are matched by position"));
 	dataset_release(&dataset);
 }
 
@@ -520,9 +530,8 @@ static void words_become_sparse_rows(void **state)
 	assert_floats(train.sparse.value, value, ARRAY_SIZE(value));
 	assert_int_equal(test.shape.dim[0], 6);
 	assert_int_equal(test.sparse.start[1], 2); /* nobody knows Bern, nor what */
-	assert_string_equal(test.notes,
-			    "'test.csv': column 2 has words that the training samples do not have, "
-			    "in 1 of 1 samples, the first 'Bern'; they are ignored\n");
+	assert_string_equal(test.notes, "'test.csv': column 'city' has unseen categories in 1 of 1 "
+					"samples, such as 'Bern'; they are encoded as all zeros\n");
 	assert_memory_equal(test.sparse.index, ((uint32_t[]){ 0, 4 }), 2 * sizeof(uint32_t));
 	assert_floats(test.sparse.value, (float[]){ 5, 2 }, 2);
 	dataset_release(&train);
@@ -532,13 +541,14 @@ static void words_become_sparse_rows(void **state)
 static void columns_of_words_exist_and_are_used_once(void **state)
 {
 	(void)state;
-	refuses_text("a,b,c\n1,x,0\n", "categorical=d", "'rows.csv' has no column 'd' among its 3");
+	refuses_text("a,b,c\n1,x,0\n", "categorical=d", "'rows.csv' has no column 'd' (3 columns)");
 	refuses_text("a,b,c\n1,x,0\n", "categorical=b text=1-2",
-		     "'rows.csv': column '1-2' is used twice");
-	refuses_text(
-		"a,b,c\n1,x,0\n", "text=c",
-		"'rows.csv': column 'c' is the label, and cannot be a feature; see data.label");
-	refuses_text("a,b\n?!,0\n--,1\n", "text=a", "no column of 'rows.csv' has any word");
+		     "'rows.csv': column '1-2' is listed more than once");
+	refuses_text("a,b,c\n1,x,0\n", "text=c",
+		     "'rows.csv': column 'c' is the label, so it cannot also be listed here; check "
+		     "data.label");
+	refuses_text("a,b\n?!,0\n--,1\n", "text=a",
+		     "'rows.csv' has no features: its categorical and text columns are empty");
 }
 
 /* Cuts and changes a file in every place: refused or read, but never a crash. */

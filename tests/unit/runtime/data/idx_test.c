@@ -103,10 +103,12 @@ static void an_absent_test_part_is_empty(void **state)
 	(void)state;
 	assert_int_equal(test.count, 0);
 	dataset_release(&test);
-	format_refuses("idx", PLAIN "test.images=images", DATA_TEST,
-		       "'test.images' and 'test.labels' belong together; 'test.labels' is missing");
-	format_refuses("idx", PLAIN "test.labels=labels", DATA_TEST,
-		       "'test.images' and 'test.labels' belong together; 'test.images' is missing");
+	format_refuses(
+		"idx", PLAIN "test.images=images", DATA_TEST,
+		"'test.images' and 'test.labels' must be set together; 'test.labels' is missing");
+	format_refuses(
+		"idx", PLAIN "test.labels=labels", DATA_TEST,
+		"'test.images' and 'test.labels' must be set together; 'test.images' is missing");
 }
 
 static void the_training_labels_set_the_classes_of_the_test_part(void **state)
@@ -136,12 +138,12 @@ static void parts_that_do_not_fit_each_other_are_refused(void **state)
 	(void)state;
 	write_idx("wide", 3, (size_t[]){ 4, 3, 2 }, 24);
 	format_refuses("idx", PLAIN "test.images=wide test.labels=labels", DATA_TEST,
-		       "'wide' has images of another size than 'images'");
+		       "'wide' and 'images' have different image sizes");
 	write_labels("many", 5);
 	format_refuses("idx", "train.images=images train.labels=many", DATA_TRAIN,
 		       "'many' has 5 labels, but 'images' has 4 images");
 	format_refuses("idx", "train.images=images train.labels=images", DATA_TRAIN,
-		       "'images' has 3 dimensions, not 1");
+		       "'images' has 3 dimensions, expected 1");
 }
 
 static void refuses_bytes(const void *bytes, size_t length, const char *message)
@@ -161,24 +163,24 @@ static void broken_files_are_refused(void **state)
 	refuses_bytes("\0\0\10\0", 4, "'broken' is not an IDX file");
 	refuses_bytes("\0\0\10\5", 4, "'broken' is not an IDX file");
 	refuses_bytes("\0\0\15\1\0\0\0\1....", 12,
-		      "'broken' has elements of type 0x0d; only bytes (0x08) are supported");
-	refuses_bytes(good.data, 15, "'broken' is cut short within its header");
-	refuses_bytes(good.data, 16, "'broken' is cut short: it has 0 of 24 elements");
-	refuses_bytes(good.data, 39, "'broken' is cut short: it has 23 of 24 elements");
+		      "'broken' has element type 0x0d; only unsigned bytes (0x08) are supported");
+	refuses_bytes(good.data, 15, "'broken' is truncated: its header is incomplete");
+	refuses_bytes(good.data, 16, "'broken' is truncated: it has 0 of 24 elements");
+	refuses_bytes(good.data, 39, "'broken' is truncated: it has 23 of 24 elements");
 	refuses_bytes(good.data, 41, "'broken' has extra bytes after its 24 elements");
 	refuses_bytes("\0\0\10\2\0\0\0\4\0\0\0\0", 12, "'broken' is empty: dimension 1 is 0");
 	buf_release(&good);
 	format_refuses("idx", "train.images=. train.labels=labels", DATA_TRAIN,
-		       "'.' is not a regular file");
+		       "'.' is a directory; name a file inside it");
 }
 
 static void a_huge_claim_costs_no_memory(void **state)
 {
 	(void)state;
 	refuses_bytes("\0\0\10\2\177\377\377\377\177\377\377\377....", 16,
-		      "'broken' is cut short: it has 4 of 4611686014132420609 elements");
+		      "'broken' is truncated: it has 4 of 4611686014132420609 elements");
 	refuses_bytes("\0\0\10\2\377\377\377\377\377\377\377\377....", 16,
-		      "'broken' declares more elements than a file can hold");
+		      "'broken' has an invalid header: the array is too large");
 }
 
 static void a_cut_gzip_file_is_refused_at_every_length(void **state)

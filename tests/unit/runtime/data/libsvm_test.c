@@ -69,13 +69,15 @@ static void the_training_part_sets_classes_and_columns(void **state)
 	dataset_release(&test);
 	write_text("test", "9 1:1\n5 5:1\n");
 	format_refuses("libsvm", "train=train test=test", DATA_TEST,
-		       "test:2: index 5, but the training samples have 4 columns; see "
-		       "data.features");
+		       "test:2: feature index 5 is out of range: the training set has 4 features; "
+		       "increase data.features");
 	test = format_read("libsvm", "train=train test=test features=7", DATA_TEST);
 	assert_int_equal(test.shape.dim[0], 7);
 	dataset_release(&test);
 	format_refuses("libsvm", "train=train features=3", DATA_TRAIN,
-		       "train:2: index 4, but there are 3 columns; see data.features");
+		       "train:2: feature index 4 is out of range: the recipe declares 3 features; "
+		       "increase "
+		       "data.features");
 	write_text("test", "9 1:1\n4 1:1\n");
 	format_refuses("libsvm", "train=train test=test", DATA_TEST,
 		       "test:2: label '4' does not occur in the training data");
@@ -97,13 +99,14 @@ static void labels_are_checked(void **state)
 	(void)state;
 	refuses_text(
 		"1 1:1\n0.5 1:1\n", "",
-		"rows:2: label '0.5' is not a whole number; for regression set data.task: regress");
+		"rows:2: label '0.5' is not an integer; for regression set data.task: regress");
 	refuses_text("1 1:1\n2 1:1\n", "classes=2", "rows:2: label 2 is out of range 0..1");
 	refuses_text("1 1:1\n-1 1:1\n", "classes=2", "rows:2: label -1 is out of range 0..1");
 	refuses_text("1 1:1\ncat 1:1\n", "", "rows:2: label 'cat' is not a number");
-	refuses_text("cat 1:1\n1 1:1\n", "", "rows:2: label '1' is a number, but others are words");
+	refuses_text("cat 1:1\n1 1:1\n", "",
+		     "rows:2: label '1' is a number, but other labels are text");
 	refuses_text("1,2 1:1\n3,4 1:1\n", "", "rows:1: label '1,2' is not a single number");
-	refuses_text("1 1:1\n3:1 4:1\n", "", "rows:2: no label before '3:1'");
+	refuses_text("1 1:1\n3:1 4:1\n", "", "rows:2: missing label before '3:1'");
 }
 
 /* As Windows and old Macs save them. */
@@ -112,8 +115,8 @@ static void values_that_count_as_classes_are_named(void **state)
 	struct dataset rows = read_text("20 1:1\n31 1:2\n25 1:3\n", "");
 
 	(void)state;
-	assert_string_equal(rows.notes, "'rows': 3 distinct labels in 3 samples, each a class of "
-					"its own; is it data.task: regress?\n");
+	assert_string_equal(rows.notes, "'rows': 3 distinct labels in 3 samples, each treated as a "
+					"class; for regression set data.task: regress\n");
 	dataset_release(&rows);
 }
 
@@ -140,26 +143,30 @@ static void broken_lines_are_refused(void **state)
 	(void)state;
 	refuses_text("", "", "'rows' is empty");
 	refuses_text("\n# nothing\n", "", "'rows' is empty");
-	refuses_text("1\n2\n", "", "'rows' has no values");
-	refuses_text("1 1:1\n\n1 2\n", "", "rows:3: '2' is not INDEX:VALUE");
-	refuses_text("1 x:1\n", "", "rows:1: 'x:1' is not INDEX:VALUE");
-	refuses_text("1 qid:3 1:1\n", "", "rows:1: 'qid:3' is not INDEX:VALUE");
-	refuses_text("1 -1:1\n", "", "rows:1: '-1:1' is not INDEX:VALUE");
+	refuses_text("1\n2\n", "", "'rows' has no features");
+	refuses_text("1 1:1\n\n1 2\n", "", "rows:3: expected INDEX:VALUE, found '2'");
+	refuses_text("1 x:1\n", "", "rows:1: expected INDEX:VALUE, found 'x:1'");
+	refuses_text("1 qid:3 1:1\n", "", "rows:1: expected INDEX:VALUE, found 'qid:3'");
+	refuses_text("1 -1:1\n", "", "rows:1: expected INDEX:VALUE, found '-1:1'");
 	refuses_text("1 1:\n", "", "rows:1: '' is not a finite number");
 	refuses_text("1 1:one\n", "", "rows:1: 'one' is not a finite number");
 	refuses_text("1 1:nan\n", "", "rows:1: 'nan' is not a finite number");
-	refuses_text("1 1:1e39\n", "", "rows:1: '1e39' is too large");
+	refuses_text("1 1:1e39\n", "", "rows:1: '1e39' is too large for float32");
 	refuses_text("1 1:1:1\n", "", "rows:1: '1:1' is not a finite number");
 	refuses_text("1 0:1\n", "",
-		     "rows:1: index 0 is out of range 1..16777216; see data.first_index");
-	refuses_text("1 16777217:1\n", "", "rows:1: index 16777217 is out of range 1..16777216");
+		     "rows:1: feature index 0 is out of range 1..16777216; see data.first_index");
+	refuses_text("1 16777217:1\n", "",
+		     "rows:1: feature index 16777217 is out of range 1..16777216");
 	refuses_text("1 99999999999999999999:1\n", "",
-		     "rows:1: index 99999999999999999999 is out of range 1..16777216");
-	refuses_text("1 2:1 2:1\n", "", "rows:1: index 2 is not larger than the one before");
-	refuses_text("1 3:1 2:1\n", "", "rows:1: index 2 is not larger than the one before");
+		     "rows:1: feature index 99999999999999999999 is out of range 1..16777216");
+	refuses_text("1 2:1 2:1\n", "",
+		     "rows:1: feature index 2 is out of order; indices must increase along a line");
+	refuses_text("1 3:1 2:1\n", "",
+		     "rows:1: feature index 2 is out of order; indices must increase along a line");
 	scratch_write("rows", "1 1:1\0\n", 7);
 	format_refuses("libsvm", "train=rows", DATA_TRAIN, "'rows' is not a text file");
-	format_refuses("libsvm", "train=.", DATA_TRAIN, "'.' is not a regular file");
+	format_refuses("libsvm", "train=.", DATA_TRAIN,
+		       "'.' is a directory; name a file inside it");
 }
 
 int main(void)

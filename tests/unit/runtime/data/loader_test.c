@@ -253,7 +253,7 @@ static void only_images_can_be_changed(void **state)
 	assert_int_equal(augment_check(&flip, &dataset.shape, &err), 0);
 	assert_int_equal(augment_check(&flip, &row, &err), -1);
 	assert_string_equal(err.text,
-			    "data.augment needs images, but a sample of this data has 1 dimension");
+			    "data.augment needs images, but the samples have 1 dimension");
 }
 
 static void a_share_holds_from_the_next_batch_on(void **state)

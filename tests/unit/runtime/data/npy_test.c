@@ -79,9 +79,9 @@ static void bytes_are_scaled_planes(void **state)
 	assert_memory_equal(dataset_floats(&train, 4), train.floats + 2, 2 * sizeof(float));
 	dataset_release(&train);
 	format_refuses("npy", "train.x=[bytes,x] train.y=[y,y]", DATA_TRAIN,
-		       "'x' has samples of another shape or type than the file before it");
+		       "'x' has a different sample shape or dtype than the previous file");
 	format_refuses("npy", "train.x=bytes train.y=y test.x=x test.y=y", DATA_TEST,
-		       "'x' has samples of another shape or type than 'bytes'");
+		       "'x' has a different sample shape or dtype than 'bytes'");
 }
 
 static void assert_converted(const char *type, const void *elements, size_t length)
@@ -105,10 +105,10 @@ static void other_numbers_become_floats(void **state)
 	assert_converted("<i8", (int64_t[]){ 1, 100, -3 }, 24);
 	npy_write("large", "<f8", "3, 1", (double[]){ 1, 1e39, 1 }, 24);
 	format_refuses("npy", "train.x=large train.y=y", DATA_TRAIN,
-		       "'large': record 2: element 1 is not a finite number of 32 bits");
+		       "'large': sample 2: feature 1 is infinite or too large for float32");
 	npy_write("nan", "<f4", "3, 2", (float[]){ 1, 1, 1, 1, 1, NAN }, 24);
 	format_refuses("npy", "train.x=nan train.y=y", DATA_TRAIN,
-		       "'nan': record 3: element 2 is not a finite number of 32 bits");
+		       "'nan': sample 3: feature 2 is NaN");
 }
 
 static void labels_are_classes_or_values(void **state)
@@ -122,13 +122,13 @@ static void labels_are_classes_or_values(void **state)
 	assert_true(train.targets[0] == 4);
 	dataset_release(&train);
 	format_refuses("npy", "train.x=x train.y=whole classes=3", DATA_TRAIN,
-		       "'whole': record 1: label 4 is out of range 0..2");
+		       "'whole': sample 1: label 4 is out of range 0..2");
 	npy_write("negative", "<i4", "3,", (int32_t[]){ 1, 0, -1 }, 12);
 	format_refuses("npy", "train.x=x train.y=negative", DATA_TRAIN,
-		       "'negative': record 3: label -1 is out of range 0..1");
+		       "'negative': sample 3: label -1 is out of range 0..1");
 	npy_write("real", "<f4", "3,", (float[]){ 1, 0.5, -1 }, 12);
 	format_refuses("npy", "train.x=x train.y=real", DATA_TRAIN,
-		       "'real': record 2: label 0.5 is not a class number; for regression set "
+		       "'real': sample 2: label 0.5 is not an integer; for regression set "
 		       "data.task: regress");
 	train = format_read("npy", "train.x=x train.y=real task=regress", DATA_TRAIN);
 	assert_int_equal(train.classes, 0);
@@ -136,7 +136,7 @@ static void labels_are_classes_or_values(void **state)
 	dataset_release(&train);
 	npy_write("pairs", "<f4", "3, 2", (float[]){ 1, 2, 3, 4, 5, 6 }, 24);
 	format_refuses("npy", "train.x=x train.y=pairs task=regress", DATA_TRAIN,
-		       "'pairs' has 2 labels per record, not one; of one-hot vectors, save "
+		       "'pairs' has 2 labels per sample, expected 1; convert one-hot labels with "
 		       "y.argmax(1)");
 	train = format_read("npy", "train.x=x train.y=real task=regress standardise=yes",
 			    DATA_TRAIN);
@@ -147,7 +147,7 @@ static void labels_are_classes_or_values(void **state)
 	format_refuses("npy", "train.x=x train.y=few", DATA_TRAIN,
 		       "'few' has 2 labels, but 'x' has 3 samples");
 	format_refuses("npy", PLAIN "test.x=x", DATA_TEST,
-		       "'test.x' and 'test.y' belong together; 'test.y' is missing");
+		       "'test.x' and 'test.y' must be set together; 'test.y' is missing");
 }
 
 static void refuses_header(const char *header, const char *message)
@@ -167,27 +167,27 @@ static void what_a_header_says_is_checked(void **state)
 {
 	(void)state;
 	refuses_header("{'descr': '<f4', 'fortran_order': True, 'shape': (2,), }",
-		       "'broken' is in Fortran order; save numpy.ascontiguousarray() of it");
+		       "'broken' is in Fortran order; convert it with numpy.ascontiguousarray()");
 	refuses_header("{'descr': '>f4', 'fortran_order': False, 'shape': (2,), }",
-		       "'broken' has elements of type '>f4'; only little-endian integers and "
-		       "floats of 4 or 8 bytes are supported");
+		       "'broken' has unsupported dtype '>f4'; use little-endian integers, float32 "
+		       "or float64");
 	refuses_header("{'descr': [('a', '<f4')], 'fortran_order': False, 'shape': (2,), }",
-		       "'broken' has elements of type ''; only little-endian integers and floats "
-		       "of 4 or 8 bytes are supported");
+		       "'broken' has unsupported dtype ''; use little-endian integers, float32 or "
+		       "float64");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (), }",
-		       "'broken' has no array, or a damaged header");
-	refuses_header("{'descr': '<f4'}", "'broken' has no array, or a damaged header");
+		       "'broken' contains a scalar or has a corrupt header; expected an array");
+	refuses_header("{'descr': '<f4'}", "'broken' has a corrupt .npy header");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (2, 0), }",
 		       "'broken' is empty: dimension 1 is 0");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (1, 1, 1, 1, 1, 2)}",
 		       "'broken' has more than 5 dimensions");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (3,)}",
-		       "'broken' is cut short: it has 2 of 3 elements");
+		       "'broken' is truncated: it has 2 of 3 elements");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (1,)}",
 		       "'broken' has extra bytes after its 1 elements");
 	refuses_header("{'descr': '<f4', 'fortran_order': False, 'shape': (4000000000, "
 		       "4000000000)}",
-		       "'broken' declares more elements than a file can hold");
+		       "'broken' has an invalid header: the array is too large");
 }
 
 static void refuses_bytes(const void *bytes, size_t length, const char *message)
@@ -205,14 +205,14 @@ static void broken_files_are_refused(void **state)
 	assert_int_equal(file_read(&good, "x", 10000, &err), 0);
 	refuses_bytes("", 0, "'broken' is not a .npy file");
 	refuses_bytes("1,2,3\n4,5,6\n", 12, "'broken' is not a .npy file");
-	refuses_bytes("PK\3\4 and more", 13,
-		      "'broken' is an archive, probably .npz; unzip the .npy file in it");
-	refuses_bytes("\x93NUMPY\4\0\0\0", 10, "'broken' has the unsupported .npy version 4");
+	refuses_bytes("PK\3\4 and more", 13, "'broken' is a zip archive; extract it with `unzip`");
+	refuses_bytes("\x93NUMPY\4\0\0\0", 10, "'broken' has unsupported .npy version 4");
 	for (size_t length = 10; length < 128; length += 7)
-		refuses_bytes(good.data, length, "'broken' is cut short within its header");
-	refuses_bytes(good.data, good.length - 1, "'broken' is cut short: it has 5 of 6 elements");
+		refuses_bytes(good.data, length, "'broken' is truncated: its header is incomplete");
+	refuses_bytes(good.data, good.length - 1, "'broken' is truncated: it has 5 of 6 elements");
 	buf_release(&good);
-	format_refuses("npy", "train.x=. train.y=y", DATA_TRAIN, "'.' is not a regular file");
+	format_refuses("npy", "train.x=. train.y=y", DATA_TRAIN,
+		       "'.' is a directory; name a file inside it");
 }
 
 int main(void)

@@ -21,8 +21,8 @@ static void percentages_are_numbers(void **state)
 	}
 	assert_int_equal(numeral_read(&x, "%", DECIMAL_POINT, &err), -1);
 	format_refuses_text("csv", "rows.csv", "50%,1\n0.5,0\n", "",
-			    "rows.csv:2: column 1: '0.5' has no per cent sign, unlike others in "
-			    "its column or in the training data");
+			    "rows.csv:2: column 1: '0.5' has no percent sign, unlike other values "
+			    "of this column or of the training data");
 }
 
 static void targets_of_many_magnitudes_are_noted(void **state)
@@ -34,7 +34,7 @@ static void targets_of_many_magnitudes_are_noted(void **state)
 	for (int i = 0; i < 20; i++)
 		buf_addf(&text, "%d,%de%d\n", i % 7, i + 1, i % 6);
 	dataset = format_read_text("csv", "rows.csv", buf_text(&text), "task=regress");
-	assert_non_null(strstr(dataset.notes, "column 2, the label, ranges from 1 to "));
+	assert_non_null(strstr(dataset.notes, "the target, column 2, is heavily skewed (1 to "));
 	dataset_release(&dataset);
 	buf_release(&text);
 }

@@ -57,7 +57,7 @@ static void assert_noted(const float *row, bool standardised, const char *said)
 			assert_non_null(strstr(buf_text(&notes), said));
 		if (notes.length)
 			assert_non_null(strstr(notes.data, i < 2 ? "set data.standardise: yes\n"
-								 : "scale them to"));
+								 : "rescale the features"));
 		buf_release(&notes);
 	}
 }
@@ -65,8 +65,8 @@ static void assert_noted(const float *row, bool standardised, const char *said)
 static void columns_that_differ_by_a_factor_of_a_thousand_are_said(void **state)
 {
 	(void)state;
-	assert_noted((const float[]){ 0.5F, 1, 750 }, false, "a factor of 1500, from 0.5 to 750");
-	assert_noted((const float[]){ 0.5F, 0, 750 }, false, "a factor of 1500, from 0.5 to 750");
+	assert_noted((const float[]){ 0.5F, 1, 750 }, false, "a factor of 1500 (0.5 to 750)");
+	assert_noted((const float[]){ 0.5F, 0, 750 }, false, "a factor of 1500 (0.5 to 750)");
 	assert_noted((const float[]){ 1, 1, 900 }, false, NULL);
 	assert_noted((const float[]){ 0, 0, 0 }, false, NULL);
 	assert_noted((const float[]){ 0.5F, 1, 750 }, true, "a factor of 1500");

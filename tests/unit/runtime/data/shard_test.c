@@ -474,8 +474,8 @@ static void wrong_kinds_and_alphas_are_problems(void **state)
 	assert_read("data.shard.dirichlet", "nan", 0, 0, "",
 		    "recipe.yaml:8:10: data.shard.dirichlet: 'nan' is not a finite number\n");
 	assert_read("data.shard", NULL, 0, 0, "",
-		    "recipe.yaml: missing key 'data.shard.dirichlet' (concentration of the "
-		    "Dirichlet distribution of labels; lower is more skewed)\n");
+		    "recipe.yaml: missing key 'data.shard.dirichlet' (Dirichlet concentration of "
+		    "the label distribution; lower is more skewed)\n");
 }
 
 static void a_text_is_dealt_in_stretches(void **state)

@@ -134,7 +134,7 @@ static void shapes_beyond_reason_are_refused(void **state)
 	format_refuses("synthetic", "shape=[2,2,2,2,2,2,2,2,2]", DATA_TRAIN,
 		       "data.shape has 9 dimensions; the maximum is 8");
 	format_refuses("synthetic", "shape=[65536,65536,65536,65536]", DATA_TRAIN,
-		       "data.shape gives a sample of more than 1000000 numbers");
+		       "data.shape is too large: a sample can have at most 1000000 values");
 }
 
 int main(void)

@@ -99,7 +99,7 @@ static void test_other_tokenizers_are_refused(void **state)
 
 	(void)state;
 	assert_null(tokenizer_of("{\"type\": \"Metaspace\"}", &err));
-	assert_non_null(strstr(err.text, "it splits text in another way than GPT-2's"));
+	assert_non_null(strstr(err.text, "only GPT-2's pre-tokenizer is supported"));
 	assert_null(tokenizer_of("{\"type\": \"ByteLevel\", \"add_prefix_space\": true}", &err));
 }
 

@@ -118,8 +118,9 @@ static void plain_numbers_are_read_if_the_recipe_says_so(void **state)
 	format_refuses("tokens", "train=ten layout=uint32 context=2", DATA_TRAIN,
 		       "'ten': token 1 is 20240520, out of range 0..16777215");
 	scratch_write("plain", "\1\0\0", 3);
-	format_refuses("tokens", "train=plain layout=uint16", DATA_TRAIN,
-		       "'plain' is cut short: 3 bytes are not a whole number of tokens");
+	format_refuses(
+		"tokens", "train=plain layout=uint16", DATA_TRAIN,
+		"'plain' is truncated: its size of 3 bytes is not a multiple of the token size");
 	scratch_write("plain", "", 0);
 	format_refuses("tokens", "train=plain layout=uint16", DATA_TRAIN, "'plain' is empty");
 }
@@ -130,24 +131,25 @@ static void broken_token_files_are_refused(void **state)
 
 	(void)state;
 	format_refuses("tokens", "train=text", DATA_TRAIN,
-		       "'text' is not a token file of llm.c; if it has no header, set data.layout");
+		       "'text' is not an llm.c token file; for raw tokens without a header, set "
+		       "data.layout");
 	write_tokens("odd", 20240520, 2, 4, 4, ids);
-	format_refuses("tokens", "train=odd", DATA_TRAIN,
-		       "'odd' has the unsupported format version 2");
+	format_refuses("tokens", "train=odd", DATA_TRAIN, "'odd' has unsupported format version 2");
 	write_tokens("odd", 20240520, 1, 5, 4, ids);
 	format_refuses("tokens", "train=odd", DATA_TRAIN,
-		       "'odd' is cut short: its header declares 5 tokens, but it has 4");
+		       "'odd' is truncated: its header declares 5 tokens, but it has 4");
 	write_tokens("odd", 20240520, 1, 3, 4, ids);
 	format_refuses("tokens", "train=odd", DATA_TRAIN,
 		       "'odd' has extra bytes: its header declares 3 tokens, but it has 4");
 	format_refuses("tokens", "train=ten context=10", DATA_TRAIN,
-		       "'ten' has 10 tokens, too few for a sample of 10 and its last target; see "
-		       "data.context");
+		       "'ten' has only 10 tokens, but needs more than the context length of 10; "
+		       "reduce data.context or add data");
 	format_refuses("tokens", "train=seven test=ten context=2", DATA_TEST,
 		       "'ten': token 2 is 300, out of range 0..9");
 	format_refuses("tokens", "train=[ten,wide] context=2", DATA_TRAIN,
-		       "'wide' has tokens of 4 bytes, but the files before it have 2");
-	format_refuses("tokens", "train=.", DATA_TRAIN, "'.' is not a regular file");
+		       "'wide' has 4-byte tokens, but the previous files have 2-byte tokens");
+	format_refuses("tokens", "train=.", DATA_TRAIN,
+		       "'.' is a directory; name a file inside it");
 }
 
 static void a_text_is_its_characters_in_sorted_order(void **state)
@@ -257,8 +259,8 @@ static void marks_and_line_ends_are_no_characters(void **state)
 	write_text("saved", "\xef\xbb\xbf"
 			    "ab\r\nba\r\n");
 	format_refuses("text", "train=saved context=9 raw=yes", DATA_TRAIN,
-		       "'saved' has 9 tokens, too few for a sample of 9 and its last target; see "
-		       "data.context");
+		       "'saved' has only 9 tokens, but needs more than the context length of 9; "
+		       "reduce data.context or add data");
 }
 
 static void what_is_no_text_is_refused(void **state)
@@ -269,18 +271,18 @@ static void what_is_no_text_is_refused(void **state)
 	scratch_write("broken", "a\0b", 3);
 	format_refuses("text", "train=broken", DATA_TRAIN, "'broken' is not a text file");
 	format_refuses("text", "train=broken unit=byte", DATA_TRAIN,
-		       "'broken' is not a text file: byte 2 is 0");
+		       "'broken' is not a text file: byte 2 is NUL");
 	write_text("broken", "a\nb\x81");
 	format_refuses("text", "train=broken", DATA_TRAIN,
 		       "'broken' is not UTF-8, and its encoding cannot be detected (line 2, byte "
 		       "0x81); save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING");
 	format_refuses("text", "train=broken raw=yes", DATA_TRAIN,
-		       "broken:2: byte 4 of the file is not UTF-8; to accept any bytes set "
-		       "data.unit: byte");
+		       "broken:2: invalid UTF-8 at byte 4 of the file; set data.unit: byte to "
+		       "train on raw bytes");
 	format_refuses("text", TEXT "context=18", DATA_TRAIN,
-		       "'text' has 18 tokens, too few for a sample of 18 and its last target; see "
-		       "data.context");
-	format_refuses("text", "train=.", DATA_TRAIN, "'.' is not a regular file");
+		       "'text' has only 18 tokens, but needs more than the context length of 18; "
+		       "reduce data.context or add data");
+	format_refuses("text", "train=.", DATA_TRAIN, "'.' is a directory; name a file inside it");
 }
 
 static void every_character_is_what_it_was(void **state)

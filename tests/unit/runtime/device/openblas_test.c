@@ -227,7 +227,7 @@ static void load(const char *name, const char *config, const char *flags, const 
 static void only_a_library_without_faults_is_used(void **state)
 {
 	static const char now[] = "OpenBLAS 0.3.21 DYNAMIC_ARCH MAX_THREADS=64";
-	static const char wrong[] = "wrong products";
+	static const char wrong[] = "wrong results";
 
 	(void)state;
 	load("right", now, "-DPARALLEL=1 -DBROKEN=", NULL);
@@ -237,7 +237,7 @@ static void only_a_library_without_faults_is_used(void **state)
 	load("turned", now, "-DPARALLEL=1 -DBROKEN='ta == 112 && tb == 112 ? 1 :'", wrong);
 	load("old", "OpenBLAS 0.3.3 DYNAMIC_ARCH", "-DPARALLEL=1 -DBROKEN=", "older than 0.3.12");
 	load("older", "NO_AFFINITY", "-DPARALLEL=1 -DBROKEN=", "older than 0.3.12");
-	load("wide", "OpenBLAS 0.3.21 USE64BITINT", "-DPARALLEL=1 -DBROKEN=", "64 bits");
+	load("wide", "OpenBLAS 0.3.21 USE64BITINT", "-DPARALLEL=1 -DBROKEN=", "64-bit integers");
 	load("serial", now, "-DPARALLEL=0 -DBROKEN=", "not thread-safe");
 	load("openmp", now, "-DPARALLEL=2 -DBROKEN=", "not thread-safe");
 	load("lacks", now, "-DPARALLEL=1 -DLACKS -DBROKEN=", "openblas_set_num_threads");

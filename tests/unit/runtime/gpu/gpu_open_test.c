@@ -22,7 +22,7 @@ static void a_hidden_gpu_is_an_error_with_a_remedy(void **state)
 	(void)state;
 	setenv("CUDA_VISIBLE_DEVICES", "7", 1);
 	assert_int_equal(gpu_count(name, &err), 0);
-	assert_non_null(strstr(err.text, "CUDA_VISIBLE_DEVICES may hide it"));
+	assert_non_null(strstr(err.text, "check CUDA_VISIBLE_DEVICES"));
 }
 
 /* The driver shows the first of several alone. */
@@ -34,7 +34,7 @@ static void each_rank_has_its_instance_of_a_divided_gpu(void **state)
 	(void)state;
 	setenv("CUDA_VISIBLE_DEVICES", "MIG-a", 1);
 	assert_int_equal(open_as("cuda", &gpu, 0, &err), -1);
-	assert_non_null(strstr(err.text, "2 ranks on 1 GPU;"));
+	assert_non_null(strstr(err.text, "2 ranks and 1 GPU;"));
 	setenv("CUDA_VISIBLE_DEVICES", "MIG-a,MIG-b", 1);
 	assert_int_equal(open_as("auto", &gpu, 1, &err), 0);
 	assert_non_null(gpu);

@@ -504,7 +504,7 @@ static void a_preset_says_what_data_it_lacks(void **state)
 	assert_int_equal(model_new(&model, &logistic, &env, &err), -1);
 	assert_string_equal(err.text,
 			    "model 'logistic': loss 'logistic' needs data with 2 classes, not 10; "
-			    "use model 'softmax' for more, 'mlp' for regression");
+			    "use model 'softmax' for more classes or 'mlp' for regression");
 	part_release(&logistic);
 }
 

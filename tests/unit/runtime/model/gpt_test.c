@@ -226,12 +226,12 @@ static void quantities_and_odd_heads_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(model_new(&model, &preset, &env, &err), -1);
-	assert_non_null(strstr(err.text, "the data has quantities instead of tokens"));
+	assert_non_null(strstr(err.text, "expects tokens, but the data has numeric features"));
 	env.vocabulary = WORDS;
 	assert_int_equal(model_new(&model, &preset, &env, &err), -1);
 	assert_string_equal(
 		err.text,
-		"model 'gpt': layer 'h.0.attn': 10 channels are not a multiple of 4 heads");
+		"model 'gpt': layer 'h.0.attn': 10 channels are not divisible by 4 heads");
 	part_release(&preset);
 }
 

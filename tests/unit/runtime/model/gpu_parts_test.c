@@ -154,7 +154,7 @@ static void statistics_of_a_batch_have_no_parts(void **state)
 	env.max_batch = 1;
 	env.in_parts = env.plan_only = true;
 	assert_int_equal(model_new(&model, &b.preset, &env, &err), -1);
-	assert_non_null(strstr(err.text, "needs the statistics of the whole batch"));
+	assert_non_null(strstr(err.text, "needs the whole batch for its statistics"));
 	bench_release(&b);
 }
 

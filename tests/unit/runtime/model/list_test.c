@@ -260,7 +260,7 @@ static void nothing_comes_between_words_and_their_table(void **state)
 	(void)state;
 	env.vocabulary = 5;
 	refused("[" LINEAR(4) ", {layer: embedding, width: 2}, linear]", &env,
-		"layer '1': a layer of kind 'embedding' reads the tokens of the samples");
+		"layer '1': 'embedding' reads the input tokens");
 }
 
 /* Of two that share a table the one that runs backward last would forget the other's gradient. */
@@ -273,7 +273,7 @@ static void a_table_is_shared_but_once(void **state)
 	refused("[{layer: embedding, width: 5, name: words}, "
 		"{layer: linear, outputs: 5, tie: words.weight}, tanh, "
 		"{layer: linear, outputs: 5, tie: words.weight}]",
-		&env, "layer '3': 'words.weight' is shared by another layer already");
+		&env, "layer '3': 'words.weight' is already shared with another layer");
 }
 
 static void sizes_that_would_overflow_are_refused(void **state)
@@ -285,11 +285,14 @@ static void sizes_that_would_overflow_are_refused(void **state)
 	env.max_batch = 32;
 	env.input = (struct shape){ .dim = { 1 << 20, 1 }, .rank = 2 };
 	refused("[{layer: linear, outputs: 16777216}, flatten, linear]", &env,
-		"layer '0': 32 samples of [1048576, 16777216] exceed any memory");
+		"layer '0': the output is too large to allocate: 32 samples of shape [1048576, "
+		"16777216]");
 	env.max_batch = 1;
 	refused("[{layer: linear, outputs: 16777216}, flatten, {layer: linear, outputs: "
 		"16777216}]",
-		&env, "layer '2': a 'weight' of [16777216, 17592186044416] exceeds any memory");
+		&env,
+		"layer '2': tensor 'weight' of shape [16777216, 17592186044416] is too large to "
+		"allocate");
 }
 
 static const struct model_row *row_named(const struct model *model, const char *name)
