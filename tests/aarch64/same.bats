@@ -35,5 +35,5 @@ both() { # RECIPE [FLAGS]
 		--set train.steps=2 --set model.hidden=[64] --set train.batch=64
 	assert_success
 	assert_output --partial "uses CPU kernels neon and openblas"
-	assert grep -rqs "matrix products are computed by the OpenBLAS in this program" run
+	assert grep -rqs "using the built-in OpenBLAS for matrix multiplication" run
 }

@@ -217,13 +217,13 @@ r.yaml: ok"
 
 @test "a directory as data file" {
 	printf 'data: {format: csv, train: .}\nmodel: softmax\n' >r.yaml
-	refused "r.yaml:1:28: data.train: '.' is not a regular file"
+	refused "r.yaml:1:28: data.train: '.' is a directory; name a file inside it"
 }
 
 @test "data that cannot be read, and more samples in a batch than there are" {
 	printf '1,2\n3\n' >data.csv
 	printf 'data: {format: csv, train: data.csv}\nmodel: softmax\n' >r.yaml
-	refused "r.yaml:1:16: $PWD/data.csv:2: 1 fields, but the first record has 2"
+	refused "r.yaml:1:16: $PWD/data.csv:2: found 1 fields, but the first row has 2"
 	recipe <<<$'train: {batch: 10001}'
 	refused "r.yaml:3:16: train.batch: 10001 exceeds the number of training samples (10000)"
 }
@@ -233,7 +233,7 @@ r.yaml: ok"
 	printf 'data: {format: csv, train: data.csv, header: no, classes: 5}\nmodel: softmax\ntrain: {batch: 2}\n' >r.yaml
 	run --separate-stderr "$DSTRAIN" check r.yaml
 	assert_success
-	assert_equal "$stderr" "dstrain: warning: no training sample has label 0, but labels count from 0: there are 5 classes"
+	assert_equal "$stderr" "dstrain: warning: no training sample has label 0; labels start at 0, so the model gets 5 classes"
 	sed -i 's/, classes: 5//' r.yaml
 	for rows in $'0,0\n1,1' $'0,cat\n1,dog' $'0,1\n1,2'; do
 		echo "$rows" >data.csv
@@ -246,14 +246,14 @@ r.yaml: ok"
 @test "a label that is the same in all samples is named as the cause" {
 	printf 'a,b,y,note\n0,1,0,ok\n1,2,1,ok\n' >data.csv
 	printf 'data: {format: csv, train: data.csv}\nmodel: softmax\ntrain: {batch: 2}\n' >r.yaml
-	refused "r.yaml:2:8: model 'softmax': all training samples have the same class, so there is nothing to learn; is it the right label?"
+	refused "r.yaml:2:8: model 'softmax': all training samples have the same class, so there is nothing to learn; check the labels"
 }
 
 @test "tables to test on are checked beside those to train on" {
 	printf 'a,b,y\n0,1,0\n1,2,1\n' >data.csv
 	printf 'a,c,y\n0,1,0\n' >test.csv
 	printf 'data: {format: csv, train: data.csv, test: test.csv}\nmodel: softmax\ntrain: {batch: 2}\n' >r.yaml
-	refused "r.yaml:1:16: '$PWD/test.csv' has no column 'b', which '$PWD/data.csv' has"
+	refused "r.yaml:1:16: '$PWD/test.csv' has no column 'b', but '$PWD/data.csv' does"
 }
 
 @test "several problems of all kinds come in one go, in the order of the lines" {

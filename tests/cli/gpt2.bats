@@ -46,14 +46,14 @@ refused() { # ERROR FILE [FLAGS]
 }
 
 @test "a file for another model says what to set" {
-	refused "weights of another model; set model.layers: 2, model.width: 32, data.vocabulary: 50" \
+	refused "the weights are for a different model configuration; set model.layers: 2, model.width: 32, data.vocabulary: 50" \
 		hub.safetensors --set model.layers=3 --set model.width=64 --set data.vocabulary=41
-	refused "weights of another model; set model.heads: 4, model.gelu: tanh" \
+	refused "the weights are for a different model configuration; set model.heads: 4, model.gelu: tanh" \
 		llmc.bin --set model.heads=8 --set model.gelu=erf
-	refused "weights of another model; set data.context: 24" \
+	refused "the weights are for a different model configuration; set data.context: 24" \
 		nanogpt.safetensors --set data.context=25 --set train.batch=2
 	refused "'lm_head.weight' differs from 'wte.weight'" untied.safetensors
-	refused "two tensors are 'ln_f.bias', with and without 'transformer.'" twice.safetensors
+	refused "tensor 'ln_f.bias' appears both with and without the prefix 'transformer.'" twice.safetensors
 }
 
 @test "damaged files of llm.c are refused" {

@@ -28,7 +28,7 @@ like() { # A B: within 1 %
 	own=$(loss_of train --set train.steps=30)
 	got=$(loss_of with 2 train --run-dir there --set train.steps=30 --set train.device=cuda)
 	like "$got" "$own" || fail "$got instead of $own"
-	grep -q "2 of 2 ranks compute on GPUs: played by the processor, tf32 products; NCCL adds up gradients within 1 host$" said
+	grep -q "2 of 2 ranks compute on GPUs: played by the processor, tf32 matmul; NCCL adds up gradients within 1 host$" said
 }
 
 @test "with bsp, weights and gradients stay on the GPUs, and graphs launch the passes" {
@@ -86,11 +86,11 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	got=$(LD_LIBRARY_PATH=$PWD/alone loss_of train --run-dir there --set train.steps=30 --hosts local:1 \
 		--set train.device=cuda)
 	like "$got" "$own" || fail "$got instead of $own"
-	grep -q "slow float32 products, as the host has no working cuBLAS" said
+	grep -q "slow float32 matmul because cuBLAS is not available" said
 	LD_LIBRARY_PATH=$PWD/alone run train --run-dir short --hosts local:1 --set train.device=cuda \
 		--set train.precision=bf16
 	assert_failure 1
-	assert_output --partial "train.precision: bf16: this host has no cuBLAS that its driver takes; install"
+	assert_output --partial "train.precision: bf16 needs a cuBLAS that is compatible with this host's driver; install"
 }
 
 @test "a run of a GPU is evaluated and goes on without one, and the reverse" {
@@ -99,7 +99,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	assert_output --partial "accuracy"
 	run ./dstrain resume run --set train.steps=40
 	assert_failure 1
-	assert_output --partial "train.device: cuda: no NVIDIA driver: there is no libcuda.so.1"
+	assert_output --partial "train.device: cuda: no NVIDIA driver: libcuda.so.1 not found"
 	./dstrain resume run --set train.steps=40 --set train.device=cpu
 	with 2 ./dstrain resume run --set train.steps=60 --set train.device=cuda
 }
@@ -107,17 +107,17 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 @test "more ranks than GPUs are an error, or with auto trained by the processor" {
 	run with 1 train --set train.device=cuda --set train.steps=5
 	assert_failure 1
-	assert_output --partial "2 ranks on 1 GPU; set slots: 1 for this host, or train.device: cpu"
+	assert_output --partial "2 ranks and 1 GPU; set slots: 1 for the host, or use train.device: cpu"
 	run with 1 ./dstrain check recipe.yaml --set train.device=cuda
 	assert_failure 2
-	assert_output --partial "2 ranks on 1 GPU"
+	assert_output --partial "2 ranks and 1 GPU"
 	run -0 with 2 ./dstrain check recipe.yaml --set train.device=cuda
 	assert_output --partial "device 'cuda': this machine has 2 GPUs (played by the processor)"
 	run -0 ./dstrain check recipe.yaml --set train.device=auto
 	assert_output --partial "device 'auto': this machine has no GPU: no NVIDIA driver"
 	run -0 with 1 train --run-dir processor --set train.device=auto --set train.steps=5
 	refute_output --partial "on GPUs"
-	assert_output --partial "as this host has 2 ranks and 1 GPU (played by the processor); set slots: 1"
+	assert_output --partial "because this host has 2 ranks but only 1 GPU (played by the processor); set slots: 1"
 	run -0 with 2 train --run-dir gpus --set train.device=auto --set train.steps=5
 	assert_output --partial "2 of 2 ranks compute on GPUs"
 }

@@ -74,11 +74,11 @@ tensors() { # FILE: names and shapes
 	refused "recipe.yaml:8:13: unknown layer 'linaer'; did you mean 'linear'?" \
 		"recipe.yaml:9:30: model.layers.1.outputs: 'x' is not a whole number" \
 		"recipe.yaml:10:21: unknown key 'model.layers.2.output'; did you mean 'outputs'?" \
-		"recipe.yaml:10:38: model.layers.2.name: two layers have the name 'a'" \
-		"recipe.yaml:11:27: model.layers.3.name: invalid name 'a b'; use letters, digits, '_' and '-', with '.' between them" \
-		"recipe.yaml:12:5: model.layers.4.layer: 'add' has two inputs; write residual: {layers: [...]}" \
-		"recipe.yaml:13:5: model.layers.5: needs a word, a key 'layer' or a key 'residual'" \
-		"recipe.yaml:14:5: model.layers.6: needs a word, a key 'layer' or a key 'residual'" \
+		"recipe.yaml:10:38: model.layers.2.name: duplicate layer name 'a'" \
+		"recipe.yaml:11:27: model.layers.3.name: invalid name 'a b'; use letters, digits, '_' and '-', with '.' as a separator" \
+		"recipe.yaml:12:5: model.layers.4.layer: 'add' takes two inputs; use residual: {layers: [...]} instead" \
+		"recipe.yaml:13:5: model.layers.5: expected a layer type, or a mapping with the key 'layer' or 'residual'" \
+		"recipe.yaml:14:5: model.layers.6: expected a layer type, or a mapping with the key 'layer' or 'residual'" \
 		"recipe.yaml:15:5: model.layers.7.residual.layers: the list is empty" \
 		"recipe.yaml:16:5: unknown layer 'tahn'; did you mean 'tanh'?" \
 		"recipe.yaml:17:27: model.layers.9.name: 'abcdefghijklmnopqrstuvwxyz_abcdefghijklmnopqrstuvwxyz' is longer than 40 bytes" \
@@ -101,13 +101,13 @@ tensors() { # FILE: names and shapes
 	flags=(--set model.layers.2.residual.shortcut.0.outputs=9)
 	refused "recipe.yaml:10:5: layer '2': cannot add [8] and [9]; the shortcut needs the same output shape as the block"
 	flags=(--set model.layers.4.outputs=5)
-	refused "recipe.yaml:19:5: layer '4': loss 'softmax_cross_entropy' needs one output per class: 4, not 5"
+	refused "recipe.yaml:19:5: layer '4': loss 'softmax_cross_entropy' needs one output per class: expected 4, found 5"
 	flags=(--set model.layers.4.tie=nothing)
-	refused "recipe.yaml:19:5: layer '4': no layer before it has a tensor 'nothing' to share"
+	refused "recipe.yaml:19:5: layer '4': no earlier layer has a tensor 'nothing' to share"
 	flags=(--set model.loss=logistic)
-	refused "--set: layer '4': loss 'logistic' needs data with 2 classes, not 4; use model 'softmax' for more, 'mlp' for regression"
+	refused "--set: layer '4': loss 'logistic' needs data with 2 classes, not 4; use model 'softmax' for more classes or 'mlp' for regression"
 	flags=(--set 'model.layers=[relu]' --set data.features=4)
-	refused "--set: no layer has trainable weights"
+	refused "--set: the model has no trainable weights"
 	flags=(--set data.classes=x --set model.loss=hnige)
 	refused "--set: data.classes: 'x' is not a whole number" \
 		"--set: unknown loss 'hnige'; did you mean 'hinge'?"
@@ -117,14 +117,14 @@ tensors() { # FILE: names and shapes
 	block
 	run ./dstrain run recipe.yaml --run-dir run --set model.layers.4.outputs=5
 	assert_failure 2
-	assert_output "recipe.yaml:19:5: layer '4': loss 'softmax_cross_entropy' needs one output per class: 4, not 5"
+	assert_output "recipe.yaml:19:5: layer '4': loss 'softmax_cross_entropy' needs one output per class: expected 4, found 5"
 	[ ! -e run ]
 }
 
 @test "a preset or layers, not both, and one of them" {
 	block
 	flags=(--set model.preset=mlp)
-	refused "--set: a model has either a preset or layers, not both"
+	refused "--set: set either model.preset or model.layers, not both"
 	layers <<<''
 	flags=()
 	refused "recipe.yaml:7:10: 'model.layers' needs a value" \
@@ -142,7 +142,7 @@ tensors() { # FILE: names and shapes
 	assert_success
 	run ./dstrain check recipe.yaml --set 'model.layers=[linear]'
 	assert_failure 2
-	assert_output "recipe.yaml:2:9: a model has either a preset or layers, not both"
+	assert_output "recipe.yaml:2:9: set either model.preset or model.layers, not both"
 }
 
 @test "a list of words is a list of layers" {
@@ -240,10 +240,10 @@ stem.weight [32, 16]"
 	echo 'to be or not to be' >text
 	run ./dstrain check recipe.yaml --set model.layers.0.outputs=7
 	assert_failure 2
-	assert_output "recipe.yaml:2:17: layer '0': 7 outputs are not a multiple of 4 targets; use model 'gpt' for text, or begin with 'embedding'"
+	assert_output "recipe.yaml:2:17: layer '0': the model has 7 outputs, not a multiple of the 4 targets per sample; for text use model 'gpt', or start with an 'embedding' layer"
 	run ./dstrain run recipe.yaml --run-dir run --set model.layers.0.outputs=7
 	assert_failure 1
-	assert_output --regexp "recipe\.yaml:[0-9]+:[0-9]+: layer '0': 7 outputs are not"
+	assert_output --regexp "recipe\.yaml:[0-9]+:[0-9]+: layer '0': the model has 7 outputs, not"
 	line=$(grep -oE 'recipe\.yaml:[0-9]+' <<<"$output" | cut -d: -f2)
 	assert_equal "$(sed -n "${line}s/^ *//p" run/recipe.yaml)" "- name: 0"
 }

@@ -56,7 +56,7 @@ near() { # A B: within rounding, which steps amplify
 	sed -i 's/^model: .*/model: {layers: [linear, batch_norm, linear]}/' recipe.yaml
 	./dstrain check recipe.yaml --set train.micro_batch=32
 	run -2 ./dstrain check recipe.yaml --set train.micro_batch=31
-	assert_output "recipe.yaml:4:17: layer '1': needs the statistics of the whole batch, which train.micro_batch divides; use 'group_norm', or set train.micro_batch: 0"
+	assert_output "recipe.yaml:4:17: layer '1': needs the whole batch for its statistics, but train.micro_batch splits it; use 'group_norm', or set train.micro_batch: 0"
 }
 
 arena() { # FLAGS...: bytes of activations

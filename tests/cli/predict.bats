@@ -116,7 +116,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	assert_equal "$(sort <<<"$output" | uniq -c | awk '{ print $1 }' | xargs)" "15000 1 15000"
 	predict towns < <(cat large.csv; echo 'old,Bern,x')
 	assert_failure 1
-	[[ $stderr == *"standard input:390002: column 3 ('area'): 'x' "* ]]
+	[[ $stderr == *"standard input:390002: column 'area': 'x' "* ]]
 }
 
 @test "an invalid record is refused with its place, or has an empty answer" {
@@ -125,12 +125,12 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	predict towns new.csv
 	assert_failure 1
 	assert_equal "${#lines[@]}" 3
-	[[ $stderr == *"new.csv:5: column 2 ('area'): 'x' is not a finite number"* ]]
+	[[ $stderr == *"new.csv:5: column 'area': 'x' is not a finite number"* ]]
 	predict towns new.csv --skip-bad --keep
 	assert_success
 	assert_line Bern,x,old,,
 	assert_line --regexp '^Oslo,90,nice,yes,'
-	[[ $stderr == *"new.csv:6: the training data have no 'Oslo' in column 'town'"* ]]
+	[[ $stderr == *"new.csv:6: column 'town' has the unseen category 'Oslo'"* ]]
 }
 
 @test "a regression answers in the label's unit, with decimal commas and without names" {

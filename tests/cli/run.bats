@@ -315,7 +315,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	END
 	run train
 	assert_failure 1
-	assert_output --partial "/pictures' is cut short"
+	assert_output --partial "/pictures' is truncated"
 	assert_output --partial "rank 0 on 'local'"
 	wait_for 8 nothing_runs
 }
@@ -400,6 +400,6 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 		./dstrain check w.yaml 2>&1 | grep warning: >checked
 		./dstrain run w.yaml 2>&1 | grep warning: | grep -v 'baseline\|imbalanced' >ran
 		diff checked ran
-		grep "no training sample has label 0, but labels count from 0: there are 3 classes" ran
+		grep "no training sample has label 0; labels start at 0, so the model gets 3 classes" ran
 	done
 }

@@ -53,7 +53,7 @@ for line in open(sys.argv[1] + "/metrics.jsonl"):
 	./dstrain run recipe.yaml "${flags[@]}" --run-dir three --set train.steps=40 --set train.threads=3
 	./dstrain run recipe.yaml "${flags[@]}" --run-dir half --set train.steps=20
 	./dstrain resume half --quiet --set train.steps=40
-	grep "large matrix products are computed by '.*libopenblas.*OpenBLAS 0" one/logs/rank-0.log
+	grep "using '.*libopenblas.*' for large matrix multiplications: OpenBLAS 0" one/logs/rank-0.log
 	for run in three half; do
 		cmp one/checkpoints/step-40/model.safetensors $run/checkpoints/step-40/model.safetensors
 	done

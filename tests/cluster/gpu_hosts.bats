@@ -54,7 +54,7 @@ nccl_is() { # FILE HOST...
 	sed -i 's/{address/{slots: 2, address/' hosts.yaml
 	run -0 user hosts check --hosts hosts.yaml
 	nccl_is libcuda.so.1 h2
-	assert_output --partial "2 GPUs (played by the processor; no NCCL, so that processors add up gradients: see train.libraries)"
+	assert_output --partial "2 GPUs (played by the processor; NCCL not found, so gradients are reduced on the CPU (see train.libraries))"
 	assert_output --partial "warning h2: /dev/shm has only 64.0 MiB; fix: start the container with --shm-size=1g"
 	lab exec h2 mount -o remount,size=1g /dev/shm
 }

@@ -19,8 +19,8 @@ train() { # [FLAGS]
 	run train
 	assert_success
 	refute_output --partial 'depend on rank placement'
-	grep 'large matrix products are computed by' run/logs/rank-0.log
-	grep 'large matrix products are computed by' run/logs/rank-1.log
+	grep 'for large matrix multiplications' run/logs/rank-0.log
+	grep 'for large matrix multiplications' run/logs/rank-1.log
 }
 
 @test "-v shows the kernels of each host" {

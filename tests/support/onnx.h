@@ -30,7 +30,7 @@ static inline void case_write(const char *what, const struct model *model, const
 
 	out = network_add(graph, model, weight, out, &shape, &err);
 	if (!out) { /* refused by name */
-		assert_non_null(strstr(err.text, "ONNX has no operators for"));
+		assert_non_null(strstr(err.text, "ONNX export does not support"));
 		graph_free(graph);
 		return;
 	}
