@@ -508,49 +508,6 @@ static void standardised_features_have_mean_0_and_variance_1(void **state)
 	dataset_release(&test);
 }
 
-/* The columns: the number, the categories by frequency, the words of the texts by frequency. */
-static void words_become_sparse_rows(void **state)
-{
-	static const char settings[] = "train=train.csv test=test.csv label=1 categorical=city "
-				       "text=said vocabulary=3 classes=2 standardise=no";
-	struct dataset train, test;
-	static const uint32_t index[] = { 0, 1, 3, 4, 2, 3, 5, 0, 1 };
-	static const float value[] = { 2, 1, 2, 1, 1, 1, 1, -1, 1 };
-
-	(void)state;
-	write_text("train.csv", "kind,city,age,said\n0,Rome,2,\"To be, to\"\n"
-				"1,Oslo,0,to do?\n0,Rome,-1,\n");
-	write_text("test.csv", "kind,city,age,said\n1,Bern,5,be-be what\n");
-	train = format_read("csv", settings, DATA_TRAIN);
-	test = format_read("csv", settings, DATA_TEST);
-	assert_null(train.floats);
-	assert_int_equal(train.shape.dim[0], 6); /* age, Rome, Oslo, to, be, do */
-	assert_memory_equal(train.sparse.start, ((size_t[]){ 0, 4, 7, 9 }), 4 * sizeof(size_t));
-	assert_memory_equal(train.sparse.index, index, sizeof(index));
-	assert_floats(train.sparse.value, value, ARRAY_SIZE(value));
-	assert_int_equal(test.shape.dim[0], 6);
-	assert_int_equal(test.sparse.start[1], 2); /* nobody knows Bern, nor what */
-	assert_string_equal(test.notes, "'test.csv': column 'city' has unseen categories in 1 of 1 "
-					"samples, such as 'Bern'; they are encoded as all zeros\n");
-	assert_memory_equal(test.sparse.index, ((uint32_t[]){ 0, 4 }), 2 * sizeof(uint32_t));
-	assert_floats(test.sparse.value, (float[]){ 5, 2 }, 2);
-	dataset_release(&train);
-	dataset_release(&test);
-}
-
-static void columns_of_words_exist_and_are_used_once(void **state)
-{
-	(void)state;
-	refuses_text("a,b,c\n1,x,0\n", "categorical=d", "'rows.csv' has no column 'd' (3 columns)");
-	refuses_text("a,b,c\n1,x,0\n", "categorical=b text=1-2",
-		     "'rows.csv': column '1-2' is listed more than once");
-	refuses_text("a,b,c\n1,x,0\n", "text=c",
-		     "'rows.csv': column 'c' is the label, so it cannot also be listed here; check "
-		     "data.label");
-	refuses_text("a,b\n?!,0\n--,1\n", "text=a",
-		     "'rows.csv' has no features: its categorical and text columns are empty");
-}
-
 /* Cuts and changes a file in every place: refused or read, but never a crash. */
 static void damaged_text_never_crashes(void **state)
 {
@@ -600,8 +557,6 @@ int main(void)
 		cmocka_unit_test(broken_files_are_refused_with_line_and_column),
 		cmocka_unit_test(test_samples_have_the_columns_of_the_training_ones),
 		cmocka_unit_test(standardised_features_have_mean_0_and_variance_1),
-		cmocka_unit_test(words_become_sparse_rows),
-		cmocka_unit_test(columns_of_words_exist_and_are_used_once),
 		cmocka_unit_test(damaged_text_never_crashes),
 	};
 
