@@ -106,6 +106,7 @@ finds() { # CHECK MESSAGE-LINE
 
 @test "names: a file or a type whose name says nothing" {
 	write lib/ssh/ssh_utils.h "struct links_info {" $'\tint a;' "};" "struct information;"
+	write lib/ssh/signal_handler.h "struct ssh_context {" $'\tint a;' "};"
 	finds names 'lib/ssh/ssh_utils.h:1: a name says what a thing is; "utils" does not'
 	assert_line 'lib/ssh/ssh_utils.h:1: a name says what a thing is; type "links_info" does not'
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
@@ -192,9 +193,23 @@ finds() { # CHECK MESSAGE-LINE
 
 @test "paths: documents name what is here" {
 	write README.md "See lib/links/links.c, lib/, lib/*.c and runs/NAME; not lib/gone.c or ../elsewhere."
-	finds paths "README.md:1: there is no lib/gone.c"
-	assert_line "README.md:1: names a place outside the repository"
+	finds paths "README.md:1: lib/gone.c does not exist"
+	assert_line "README.md:1: path is outside the repository"
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
+}
+
+@test "paths: relative Markdown links must resolve inside the repository" {
+	mkdir man/guides
+	printf '\211PNG ../\0' >man/report.png
+	write man/guides/a.md "[a](../../README.md#top), ![b](../report.png), [c](#c), [d](https://example.org/../d)" \
+		"[../../lib](../../lib/), [f](./a.md 'title')" '```' 'f[0](x)' '```' "\`f[0](x)\`" "[g]: ../report.png"
+	lint paths manual
+	assert_success
+	write man/guides/a.md "[a](b.md)" "[b](../../../README.md)" "[c]: ../gone.md"
+	finds paths "man/guides/a.md:1: broken link: man/guides/b.md does not exist"
+	assert_line "man/guides/a.md:2: path is outside the repository"
+	assert_line "man/guides/a.md:3: broken link: man/gone.md does not exist"
+	assert_line --partial "3 problems"
 }
 
 @test "kernels: the compiled ones are older than their sources" {
