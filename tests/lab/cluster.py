@@ -19,28 +19,33 @@ import processes
 from topology import LabError, Topology
 
 NETNS = pathlib.Path("/run/netns")
-SSHD = "/usr/sbin/sshd"
+UNPACKED = pathlib.Path(__file__).resolve().parents[2] / "build/daemons/root/usr"  # by tests/deps
+USR = UNPACKED if (UNPACKED / "sbin/sshd").exists() else pathlib.Path("/usr")
+DAEMONS = "/run/daemons"  # USR within a host, whose mounts may hide the repository
+SSHD = f"{DAEMONS}/sbin/sshd"
 READY_S = 60  # how long the ssh servers may take to answer
 MARK = ".dstrain-owned-lab"
 KILL_S = 60  # how long killed processes may take to vanish
 PACKAGES = {"ip": "iproute2", "tc": "iproute2", "unshare": "util-linux", "nsenter": "util-linux",
-            "ssh-keygen": "openssh-client", SSHD: "openssh-server"}
+            "ssh-keygen": "openssh-client"}
 
-# What a host does when it starts: $1 is its name, $2 its state directory. Each path below is mounted from there, so
-# that hosts share no file they could write by accident. -c: the mounts hide the very directory they come from, and
-# only a relative path still reaches it.
+# What a host does when it starts: $1 is its name, $2 its state directory, $3 is USR. Each path below is mounted from
+# the state directory, so that hosts share no file they could write by accident. -c: the mounts hide the very directory
+# they come from, and only a relative path still reaches it.
 BOOT = """
 set -e
 hostname "$1"
 cd "$2"
+mount -t tmpfs -o mode=755 run /run
+mkdir /run/sshd /run/daemons
+mount --bind "$3" /run/daemons
 mount -c --bind home /root
 mount -c --bind tmp /tmp
 mount -c --bind ssh /etc/ssh
 [ ! -e /etc/hosts ] || mount -c --bind hosts /etc/hosts
+mount -c --bind passwd /etc/passwd
 mount -c --bind shadow /etc/shadow
 mount -t tmpfs -o mode=1777 shm /dev/shm
-mount -t tmpfs -o mode=755 run /run
-mkdir /run/sshd
 cd /root
 exec """ + SSHD + " -D -e\n"
 
@@ -54,7 +59,11 @@ UseDNS no
 PrintMotd no
 PrintLastLog no
 Subsystem sftp internal-sftp
-"""
+""" + "".join(f"Sshd{name.title()}Path {DAEMONS}/lib/openssh/sshd-{name}\n"  # in recent versions of OpenSSH
+              for name in ("session", "auth") if (USR / f"lib/openssh/sshd-{name}").exists())
+if (USR / "lib/openssh/sshd-session").exists():
+    SSHD_CONFIG += "PerSourcePenalties no\n"  # tests fail to log in on purpose
+SSHD_USER = "sshd:*:65533:65534::/run/sshd:/usr/sbin/nologin\n"  # for privilege separation
 
 # NAT within the host: its public address is on no interface, and all such hosts have the same private one.
 PRIVATE = "192.168.1.10"
@@ -142,6 +151,8 @@ class Cluster:
         for program, package in PACKAGES.items():
             if not shutil.which(program):
                 raise LabError(f"'{program}' is missing (Debian: {package})")
+        if not (USR / "sbin/sshd").exists():
+            raise LabError("'sshd' is missing; run tests/deps lab")
         self.topology = Topology(topology_path)
         if self.topology.nat and not shutil.which("nft"):
             raise LabError("'nft' is missing (Debian: nftables)")
@@ -262,6 +273,7 @@ class Cluster:
         place = self.dir / "hosts" / host
         files = {"ssh/sshd_config": SSHD_CONFIG + os.environ.get("LAB_SSHD", "") + "\n",
                  "shadow": "root:*:19000:0:99999:7:::\n",  # sshd refuses a locked root, which some systems have
+                 "passwd": pathlib.Path("/etc/passwd").read_text() + SSHD_USER,
                  "hosts": self.etc_hosts(host),
                  "home/.ssh/authorized_keys":
                      (self.dir / "id_ed25519.pub").read_text() + (self.dir / "id_rsa.pub").read_text()}
@@ -274,7 +286,7 @@ class Cluster:
         with open(place / "sshd.log", "w", encoding="utf-8") as log:
             server = subprocess.Popen(
                 ["ip", "netns", "exec", self.netns(host), "unshare", "--mount", "--uts", "--ipc", "--pid", "--fork",
-                 "--kill-child", "--mount-proc", "sh", "-c", BOOT, "sh", host, place],
+                 "--kill-child", "--mount-proc", "sh", "-c", BOOT, "sh", host, place, USR],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         (place / "pid").write_text(f"{server.pid} {processes.start_time(server.pid)}\n")
         return server
