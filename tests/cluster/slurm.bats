@@ -5,10 +5,14 @@
 load ../support/assertions
 
 setup_file() {
-	local missing
+	local missing usr=$REPO/build/daemons/root/usr plugins=''
 
 	if [ "$(id -u)" -ne 0 ] || ! unshare --net --pid --fork --mount-proc true 2>/dev/null; then
 		skip 'needs root and network namespaces (missing hardware)'
+	fi
+	if [ -d "$usr" ]; then # unpacked by tests/deps
+		plugins=$(echo "$usr"/lib/*/slurm-wlm)
+		export PATH=$usr/sbin:$usr/bin:$PATH LD_LIBRARY_PATH=$plugins
 	fi
 	for missing in munged slurmctld slurmd salloc; do
 		command -v $missing >/dev/null || skip "no Slurm: $missing is missing; see tests/deps"
@@ -18,6 +22,7 @@ setup_file() {
 	cd "$BATS_FILE_TMPDIR" || return
 	mkdir home state
 	configure
+	[ -z "$plugins" ] || echo "PluginDir=$plugins" >>slurm.conf
 	head -c 128 /dev/urandom >key
 	chmod 600 key
 	# Its processes end with the first one of its namespace.
@@ -31,8 +36,8 @@ setup_file() {
 		munged --force --key-file="$PWD/key" --socket="$PWD/munge" --pid-file="$PWD/munged.pid" \
 			--log-file="$PWD/munged.log" --seed-file="$PWD/seed"
 		slurmctld
-		slurmd -N n1
-		slurmd -N n2' 3>&- || { cat ./*.log && return 1; }
+		slurmd -N n1 -d "$(command -v slurmstepd)"
+		slurmd -N n2 -d "$(command -v slurmstepd)"' 3>&- || { cat ./*.log && return 1; }
 	until_idle || { cat ./*.log && return 1; }
 }
 

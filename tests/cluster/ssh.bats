@@ -424,7 +424,7 @@ goes_on_or_ended() { # STEPS
 
 # Nothing that was started over SSH is left on a host.
 no_shell_on() {
-	! lab exec "$1" sh -c 'ps -A -o comm=' | grep -vE '^(sshd|sh|ps)$'
+	! lab exec "$1" sh -c 'ps -A -o comm=' | grep -vE '^(sshd(-session|-auth)?|sh|ps)$'
 }
 
 @test "when the user's machine is gone, no worker is left on any host" {

@@ -4,7 +4,7 @@
 here=$INSIDE
 export HOME=/root USER=root LOGNAME=root
 unset SSH_AUTH_SOCK SSH_CONNECTION DISPLAY SSH_ASKPASS XDG_CACHE_HOME XDG_STATE_HOME XDG_CONFIG_HOME XDG_RUNTIME_DIR
-program_of_ssh=$(command -v sshd || echo /usr/sbin/sshd)
+program_of_ssh=$PWD/tests/support/sshd
 
 ip link set lo up
 for i in $(seq 1 40); do
@@ -23,6 +23,7 @@ user() { # NAME SHELL
 	echo "$1:x:0:0::/run/homes/$1:$2" >>"$here/passwd"
 }
 cp /etc/passwd /etc/hosts /etc/shadow "$here"
+grep ^sshd: tests/support/sshd.passwd >>"$here/passwd"
 user host /bin/bash
 mount --bind "$here/passwd" /etc/passwd
 mount --bind "$here/hosts" /etc/hosts

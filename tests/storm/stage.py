@@ -50,6 +50,10 @@ def wait_until(condition, seconds):
     return True
 
 
+def is_sshd(pid: int) -> bool:
+    return os.path.basename(executable(pid)) in ("sshd", "sshd-session", "sshd-auth")
+
+
 def executable(pid):
     try:
         return os.readlink(f"/proc/{pid}/exe")
@@ -131,7 +135,7 @@ class Stage:
     def started(self, host):
         """Whatever was started on a host over SSH: workers, shells, copies."""
         its_own = {self.lab.recorded(host), self.init(host)}
-        return [pid for pid in self.inside(host) if pid not in its_own and executable(pid) not in (cluster.SSHD, "") and
+        return [pid for pid in self.inside(host) if pid not in its_own and executable(pid) and not is_sshd(pid) and
                 command_line(pid) != "sleep\0001\000"]
 
     def init(self, host):
@@ -142,7 +146,7 @@ class Stage:
 
     def sshd(self, host):
         """The listening process of a host's sshd, and those of its sessions."""
-        servers = [pid for pid in self.inside(host) if executable(pid) == cluster.SSHD]
+        servers = [pid for pid in self.inside(host) if is_sshd(pid)]
         listening = [pid for pid in servers if "[listener]" in command_line(pid)]
         return listening, [pid for pid in servers if pid not in listening]
 

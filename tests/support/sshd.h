@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
@@ -29,6 +30,8 @@
 #include "tests/support/remove_tree.h"
 
 static char directory[] = "/tmp/dstrain-ssh-XXXXXX";
+
+static char sshd_program[PATH_MAX]; /* absolute, because the tests change directory */
 
 static struct process server; /* the one that most tests talk to */
 
@@ -103,8 +106,8 @@ static inline bool answers(int port)
  * from reading this account's ~/.bashrc, whatever it may do.) */
 static inline int start_server(struct process *process, const char *lines)
 {
-	char program[] = "/usr/sbin/sshd", stay[] = "-De", flag[] = "-f", path[256];
-	char *argv[] = { program, stay, flag, path, NULL };
+	char stay[] = "-De", flag[] = "-f", path[256];
+	char *argv[] = { sshd_program, stay, flag, path, NULL };
 	struct buf text = { 0 };
 	struct error err;
 	double deadline = clock_now() + 60;
@@ -193,13 +196,20 @@ static inline void expect_output(struct ssh *ssh, const char *command, const cha
 static inline int set_up(void **state)
 {
 	(void)state;
+	if (!sshd_program[0]) {
+		char repository[PATH_MAX - 32];
+
+		if (!getcwd(repository, sizeof(repository)))
+			return -1;
+		snprintf(sshd_program, sizeof(sshd_program), "%s/tests/support/sshd", repository);
+	}
+	/* If this fails, run tests/deps lab. */
+	shell("'%s' -V 2>&1 | grep -q OpenSSH", sshd_program);
 	memset(strrchr(directory, '-') + 1, 'X', 6); /* a second group has its own */
 	if (!mkdtemp(directory) || chdir(directory) != 0)
 		return -1;
 	unsetenv("SSH_AUTH_SOCK");
 	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
-	if (geteuid() == 0)
-		shell("mkdir -p /run/sshd");
 	shell("for t in ed25519 ecdsa; do ssh-keygen -q -N '' -t $t -f host_$t; done; "
 	      "for n in id_ed25519 stranger; do ssh-keygen -q -N '' -t ed25519 -f $n; done; "
 	      "ssh-keygen -q -N '' -t rsa -b 1024 -f id_rsa; "

@@ -302,9 +302,5 @@ int main(int argc, char **argv)
 	};
 
 	play_agent(argc, argv);
-	if (!file_exists("/usr/sbin/sshd")) {
-		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
-		return 0;
-	}
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

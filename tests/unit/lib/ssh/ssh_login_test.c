@@ -119,19 +119,19 @@ static void keys_of_all_kinds_log_in(void **state)
 
 static void proxies_lead_to_the_host(void **state)
 {
-	char lines[256];
+	char lines[PATH_MAX + 256];
 
 	(void)state;
 	know_the_host(server_port);
 	snprintf(lines, sizeof(lines),
-		 " IdentityFile ~/id_ed25519\n ProxyCommand /usr/sbin/sshd -i -f ~/sshd.%d",
+		 " IdentityFile ~/id_ed25519\n ProxyCommand '%s' -i -f ~/sshd.%d", sshd_program,
 		 server_port);
 	succeeds("proxy command", server_port, lines);
 	shell("echo \"127.0.0.1 $(cat host_ed25519.pub)\" >> known_hosts");
 	snprintf(lines, sizeof(lines),
-		 " ProxyJump gate\nHost gate\n ProxyCommand /usr/sbin/sshd -i -f ~/sshd.%d\n"
+		 " ProxyJump gate\nHost gate\n ProxyCommand '%s' -i -f ~/sshd.%d\n"
 		 "Host *\n IdentityFile ~/id_ed25519",
-		 server_port);
+		 sshd_program, server_port);
 	succeeds("proxy command of a jump host", server_port, lines);
 }
 
@@ -403,10 +403,6 @@ int main(void)
 
 	int status;
 
-	if (!file_exists("/usr/sbin/sshd")) {
-		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
-		return 0;
-	}
 	top = getcwd(NULL, 0);
 	if (!top || !mkdtemp(left) || !mkdtemp(fresh))
 		return 1;

@@ -424,10 +424,6 @@ int main(void)
 		cmocka_unit_test(an_idle_connection_lives_and_its_end_is_noticed),
 	};
 
-	if (!file_exists("/usr/sbin/sshd")) {
-		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
-		return 0;
-	}
 	if (cmocka_run_group_tests_name("libssh2", tests, set_up, tear_down) != 0)
 		return 1;
 	client = HOST_CLIENT_OPENSSH;
