@@ -14,14 +14,32 @@
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
 
-extern const char script_module[], startup_module[];
-__asm__(".section .rodata\n.globl script_module\nscript_module:\n"
-	".incbin \"runtime/script/dstrain.py\"\n"
-	".byte 0\n.globl startup_module\nstartup_module:\n"
-	".incbin \"runtime/script/startup/sitecustomize.py\"\n"
+#define EMBED(name) ".asciz \"" name "\"\n.incbin \"runtime/script/" name "\"\n.byte 0\n"
+
+/* Pairs of strings, a file's name and its contents, ended by an empty name. `dstrain clean` must
+ * recognise every name: see lib/provision/clean.c. */
+extern const char script_files[];
+/* clang-format off */
+__asm__(".section .rodata\n.globl script_files\nscript_files:\n"
+	EMBED("dstrain/__init__.py")
+	EMBED("dstrain/__main__.py")
+	EMBED("dstrain/_arrays.py")
+	EMBED("dstrain/_connection.py")
+	EMBED("dstrain/_fork_server.py")
+	EMBED("dstrain/_process_group.py")
+	EMBED("dstrain/_pytorch.py")
+	EMBED("dstrain/_run.py")
+	EMBED("dstrain/_standalone.py")
+	EMBED("startup/sitecustomize.py")
 	".byte 0\n.previous\n");
+/* clang-format on */
 
 enum { DIGITS_KEPT = 12 };
+
+static const char *next_string(const char *string)
+{
+	return string + strlen(string) + 1;
+}
 
 /* Ranks may write the same module at the same time. */
 static int write_module(const char *dir, const char *name, const char *text, unsigned rank,
@@ -33,7 +51,10 @@ static int write_module(const char *dir, const char *name, const char *text, uns
 	int status = 0;
 
 	if (file_size(&bytes, path, &ignored) < 0 || bytes != strlen(text)) {
-		status = dir_make(dir, err) < 0 ? -1 : file_write(own, text, strlen(text), err);
+		char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+
+		status = dir_make(parent, err) < 0 ? -1 : file_write(own, text, strlen(text), err);
+		free(parent);
 		if (status == 0 && rename(own, path) < 0)
 			status = error_set(err, "cannot rename '%s': %s", own, strerror(errno));
 	}
@@ -42,27 +63,27 @@ static int write_module(const char *dir, const char *name, const char *text, uns
 	return status;
 }
 
+/* The directory is named after its contents, so that versions never share one. */
 char *modules_install(unsigned rank, struct error *err)
 {
-	struct digest *both = digest_begin();
-	char digest[DIGEST_HEX], *dir, *startup;
+	struct digest *all = digest_begin();
+	char digest[DIGEST_HEX], *dir;
 
-	digest_add(both, script_module, strlen(script_module));
-	digest_add(both, startup_module, strlen(startup_module));
-	digest_end(both, digest);
+	for (const char *name = script_files; *name; name = next_string(next_string(name)))
+		digest_add(all, name, strlen(name) + 1 + strlen(next_string(name)));
+	digest_end(all, digest);
 	digest[DIGITS_KEPT] = '\0';
 	dir = cache_path("python", digest, err);
 	if (!dir)
 		return NULL;
-	startup = path_join(dir, "startup");
-	if (write_module(dir, "dstrain.py", script_module, rank, err) < 0 ||
-	    write_module(startup, "sitecustomize.py", startup_module, rank, err) < 0) {
-		error_prefix(err,
-			     "the module for scripts needs a writable cache; see XDG_CACHE_HOME");
-		free(dir);
-		dir = NULL;
+	for (const char *name = script_files; *name; name = next_string(next_string(name))) {
+		if (write_module(dir, name, next_string(name), rank, err) < 0) {
+			error_prefix(err, "the module for scripts needs a writable cache; see "
+					  "XDG_CACHE_HOME");
+			free(dir);
+			return NULL;
+		}
 	}
-	free(startup);
 	return dir;
 }
 

@@ -71,7 +71,7 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	const char *python = getenv("DSTRAIN_PYTHON"); /* of the hosts file */
 	char **argv = xcalloc(params->arguments.count + 4, sizeof(*argv));
 	char *modules = modules_install(env->rank, err), *directory = job_directory(env->job);
-	char *module = modules ? path_join(modules, "dstrain.py") : NULL;
+	char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
 	char **environment = variables(env, modules);
 	char *program = path_expand(python && *python ? python : params->python);
 	struct link_env start = { .argv = argv,

@@ -1,0 +1,55 @@
+"""The launcher that workers run: python dstrain/__main__.py SCRIPT [ARGUMENT...]."""
+
+from __future__ import annotations
+
+import importlib
+import os
+import sys
+import types
+from collections.abc import Iterable
+
+
+def main() -> None:
+    """Runs the script that is the first argument, as Python would."""
+    # Import this copy of the package, even if another version is installed.
+    if not getattr(sys.flags, "safe_path", False):
+        del sys.path[0]
+    sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+    from dstrain import _connection
+    from dstrain._connection import FAILED, Link, Note, report
+    from dstrain._fork_server import ForkServer, die_with_parent
+
+    die_with_parent()
+    _connection.current = Link(int(os.environ.pop("DSTRAIN_SOCKET")))
+    if "DSTRAIN_SNAPSHOT" in os.environ and "_dstrain_snapshot" not in sys.modules:
+        sys.path.insert(0, os.path.join(sys.path[0], "startup"))  # a wrapper has reset PYTHONPATH
+        sys.modules.pop("sitecustomize", None)
+        importlib.import_module("sitecustomize")
+    del sys.argv[0]
+    path = os.path.abspath(sys.argv[0])
+    sys.path.append(sys.path[0])  # of this module
+    sys.path[0] = os.path.dirname(path)
+    script = types.ModuleType("__main__")
+    script.__file__ = path
+    sys.modules["__main__"] = script
+    try:
+        with open(path, "rb") as file:
+            text = file.read()
+        codes: Iterable[types.CodeType] = [compile(text, path, "exec", dont_inherit=True)]
+        forks = os.environ.pop("DSTRAIN_FORKS", "")
+        if forks:
+            codes = ForkServer(text, path, forks == "once").codes()
+        for code in codes:
+            exec(code, script.__dict__)  # here, as tracebacks begin below this function
+    except SystemExit as end:
+        if isinstance(end.code, str):
+            _connection.current.tell(
+                Note(FAILED, text=f"the script ended: {end.code}"[:900].encode()))
+        raise
+    except BaseException as error:
+        report(error)
+        raise SystemExit(1) from None
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,93 @@
+"""Training of NumPy or JAX arrays: dstrain.attach_arrays."""
+
+from __future__ import annotations
+
+import pickle
+import random
+import sys
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note
+from ._run import Keep, Run
+from ._standalone import Alone
+
+
+class Arrays(Run):
+    """Arrays of floats, whatever computes their gradients."""
+
+    def __init__(self, link: Link | Alone, arrays: Sequence[Any], samples: int, test: Any,
+                 keep: Keep) -> None:
+        import numpy
+
+        self._numpy, self._test, self._keep = numpy, test, keep
+        first = [numpy.asarray(array, dtype=numpy.float32) for array in arrays]
+        super().__init__(link, {
+            "tensors": [(f"array.{i}", False, list(a.shape)) for i, a in enumerate(first)],
+            "samples": samples, "test": test[0] if test else 0, "accuracy": bool(test),
+            "software": f"Python {sys.version.split()[0]}, NumPy {numpy.__version__}", "lr": 0.0,
+        })
+        floats = numpy.frombuffer(self._memory, dtype=numpy.float32)
+        self._at: list[list[Any]] = []
+        for block in range(BLOCKS):
+            offset, views = block * self._block, []
+            for array in first:
+                views.append(floats[offset : offset + array.size].reshape(array.shape))
+                offset += array.size
+            self._at.append(views)
+        for at, array in zip(self._at[WEIGHT], first):
+            at[...] = array
+        self.arrays = self._at[WEIGHT]
+        self._link.tell(Note(INITIAL))
+        self._next()
+
+    def sum(self, gradients: Sequence[Any]) -> list[Any]:
+        """The gradient of all ranks: the mean over the samples of the whole batch."""
+        for at, gradient in zip(self._at[GRADIENT], gradients):
+            self._numpy.multiply(gradient, self._part, out=at)
+        self._link.tell(Note(READY, 0))
+        self._summed = self._serve(SUMMED)
+        return self._at[GRADIENT]
+
+    def update(self, arrays: Sequence[Any], lr: float = 0.0) -> list[Any]:
+        """Ends a step with these weights. Returns those of the next one, which may be averages."""
+        for at, array in zip(self._at[WEIGHT], arrays):
+            if at is not array:
+                at[...] = array
+        self._updated(lr)
+        return self.arrays
+
+    def batches(self) -> Iterator[list[int]]:
+        """Numbers of this rank's samples, one batch a step, until training is over."""
+        self._iterates = True
+        while not self.ended:
+            yield self.samples()
+
+    def _take(self, block: int) -> None:
+        self.arrays = self._at[block]
+
+    def _fetch(self) -> None:
+        pass  # update has written them
+
+    def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
+        if not self._test:
+            raise RuntimeError("this strategy compares losses: give dstrain.attach_arrays "
+                               "test=(samples, score)")
+        loss, right = self._test[1](self.arrays, samples, test)
+        return float(loss), int(right)
+
+    def _state(self, common: bool, own: bool) -> bytes:
+        state: dict[str, Any] = {}
+        if common:
+            state["keep"] = [thing.state_dict() for thing in self._keep]
+        if own:
+            state["random"] = [random.getstate(), self._numpy.random.get_state()]
+        return pickle.dumps(state)
+
+    def _restore(self, data: bytes) -> None:
+        state = pickle.loads(data)
+        for thing, saved in zip(self._keep, state.get("keep", [])):
+            thing.load_state_dict(saved)
+        if "random" in state:
+            random.setstate(state["random"][0])
+            self._numpy.random.set_state(state["random"][1])

@@ -1,0 +1,161 @@
+"""The training protocol that PyTorch scripts and array scripts share."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from ._connection import (
+    BLOCKS,
+    END,
+    EVALUATE,
+    FETCH,
+    FETCHED,
+    LOSS,
+    NOTHING,
+    ORDER,
+    RESTORE,
+    SAVE,
+    SCORE,
+    STATE,
+    STEP,
+    UPDATED,
+    WEIGHT,
+    Link,
+    Note,
+    say,
+)
+from ._standalone import Alone
+
+Keep = Sequence[Any]  # what has state_dict and load_state_dict
+
+
+class Run:
+    """A rank of a run, as its script sees it: its place in it, and the samples to train on."""
+
+    rank: int  # from 0
+    world: int  # number of ranks
+    step: int  # from 0
+    steps: int  # of the whole run
+    count: int  # samples of this rank in this step
+    _most = 0  # samples to evaluate at once; 0: any number
+
+    def __init__(self, link: Link | Alone, about: dict[str, Any]) -> None:
+        self.rank = int(os.environ.get("DSTRAIN_RANK", 0))
+        self.world = int(os.environ.get("DSTRAIN_WORLD", 1))
+        self.step, self.count, self.ended = 0, 0, False
+        self._link, self._part, self._iterates = link, 1.0, False
+        self._known: list[list[int]] = []  # samples of the steps from _first on
+        self._first = 0
+        self._loss: Any = None
+        self._right: Any = 0
+        self._summed = NOTHING  # the note with the last gradient
+        self._memory, note = link.join(about)
+        self._block, self._leaves, self.steps = note.a, bool(note.x), int(note.y)
+
+    # What a kind of script adds.
+
+    def _take(self, block: int) -> None:
+        """Uses the weights of a block."""
+        raise NotImplementedError
+
+    def _fetch(self) -> None:
+        """Writes the weights to their block."""
+        raise NotImplementedError
+
+    def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
+        raise NotImplementedError
+
+    def _state(self, common: bool, own: bool) -> bytes:
+        raise NotImplementedError
+
+    def _restore(self, state: bytes) -> None:
+        raise NotImplementedError
+
+    # Notes of the rank.
+
+    def _serve(self, wanted: int) -> Note:
+        """Does what the rank asks for, until it says `wanted`, or that no step follows."""
+        with self._link.lock:
+            while True:
+                note = self._link.hear()
+                if note.type == STEP:
+                    self.step, self.count, self._part = note.a, note.b, note.x
+                elif note.type in (EVALUATE, LOSS):
+                    self._evaluate(note)
+                elif note.type == FETCH:
+                    self._fetch()
+                    self._link.tell(Note(FETCHED))
+                elif note.type == SAVE:
+                    self._link.tell(Note(STATE, text=self._state(bool(note.a), bool(note.b))))
+                elif note.type == RESTORE:
+                    self._restore(note.text)
+                self.ended = note.type == END
+                if note.type == wanted or self.ended:
+                    return note
+
+    def _evaluate(self, note: Note) -> None:
+        loss, right, many = 0.0, 0, self._most or max(self.count, 64)
+        if note.type == LOSS:
+            samples: Sequence[int] = self.samples(note.b)
+        else:
+            samples = range(int(note.x), int(note.x) + note.b)
+        self._take(note.a)
+        for at in range(0, len(samples), many):
+            part = self._score(note.type == EVALUATE, samples[at : at + many])
+            loss, right = loss + part[0], right + part[1]
+        self._take(WEIGHT)
+        if note.type == LOSS:
+            loss /= max(len(samples), 1)
+        self._link.tell(Note(SCORE, right, 0, loss))
+
+    def _next(self) -> Note:
+        """The last step is done: waits for the next one, unless the rank has announced it."""
+        if self._summed.y:
+            self.step, self.count, self._part = self.step + 1, self._summed.b, self._summed.x
+            self._summed = NOTHING
+            return NOTHING
+        note = self._serve(STEP)
+        if self.ended and not self._iterates:
+            say("training is complete, and ends the script in its own loop")
+            raise SystemExit(0)
+        return note
+
+    def _updated(self, lr: float, norm: float = float("nan")) -> Note:
+        logged, loss = self._loss is not None, float("nan")
+        if logged:
+            loss = float(self._loss)
+        self._link.tell(Note(UPDATED, int(self._right), logged, loss, lr, norm))
+        self._loss, self._right = None, 0
+        return self._next()
+
+    # For scripts.
+
+    def samples(self, step: int | None = None) -> list[int]:
+        """Numbers of this rank's samples in a step; None: the present one."""
+        step = self.step if step is None else step
+        with self._link.lock:
+            if not self._first <= step < self._first + len(self._known):
+                self._link.tell(Note(ORDER, step))
+                self._take_order(self._link.hear())
+            return self._known[step - self._first]
+
+    def _take_order(self, note: Note) -> None:
+        room = memoryview(self._memory)[4 * BLOCKS * self._block :].cast("I")
+        self._first, self._known, at = note.a, [], 0
+        for _ in range(note.b):
+            end = at + 1 + room[at]
+            self._known.append(room[at + 1 : end].tolist())
+            at = end
+
+    def sampler(self) -> Iterator[list[int]]:
+        """The samples of each step, as a batch sampler for loaders of your own."""
+        step = self.step
+        while not self.ended:
+            yield self.samples(step)
+            step += 1
+
+    def log(self, loss: Any, right: Any = 0) -> None:
+        """Reports the mean loss of this step's samples, and how many predictions were right."""
+        self._loss, self._right = loss.detach() if hasattr(loss, "detach") else loss, right

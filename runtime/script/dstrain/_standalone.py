@@ -1,0 +1,85 @@
+"""Single-process training, for a script that was started without dstrain."""
+
+from __future__ import annotations
+
+import collections
+import math
+import mmap
+import os
+import random
+import struct
+import threading
+from typing import Any
+
+from ._connection import (
+    BLOCKS,
+    END,
+    EVALUATE,
+    INITIAL,
+    MEMORY,
+    ORDER,
+    ORDERED,
+    READY,
+    SCORE,
+    STEP,
+    SUMMED,
+    UPDATED,
+    WEIGHT,
+    Note,
+    say,
+)
+
+
+class Alone:
+    """Stands in for a rank where a script is started without dstrain: one process trains."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self.notes: collections.deque[Note] = collections.deque()
+        self.batch = int(os.environ.get("DSTRAIN_BATCH", 64))
+        self.epochs = int(os.environ.get("DSTRAIN_EPOCHS", 1))
+        self.step, self.seen, self.losses = 0, 0, 0.0
+        self.order: list[int] = []  # of the epoch `shuffled`
+        self.shuffled = -1
+
+    def hear(self) -> Note:
+        return self.notes.popleft()
+
+    def join(self, about: dict[str, Any]) -> tuple[mmap.mmap, Note]:
+        self.samples, self.test = about["samples"], about["test"]
+        self.epoch = self.samples // self.batch or 1  # steps
+        self.steps = int(os.environ.get("DSTRAIN_STEPS", self.epochs * self.epoch))
+        say(f"no run has started this script: it trains alone, {self.steps} steps with batches "
+            f"of {self.batch} (see DSTRAIN_BATCH, DSTRAIN_EPOCHS, DSTRAIN_STEPS)")
+        block = max(sum(math.prod(shape) for _, _, shape in about["tensors"]), 1)
+        self.room = 4 * BLOCKS * block  # offset of what ORDER asks for
+        self.memory = mmap.mmap(-1, self.room + 4 * (self.batch + 1))
+        return self.memory, Note(MEMORY, block, y=self.steps)
+
+    def tell(self, note: Note) -> None:
+        if note.type == ORDER:
+            epoch, at = note.a // self.epoch, note.a % self.epoch * self.batch
+            if epoch != self.shuffled:
+                self.order, self.shuffled = list(range(self.samples)), epoch
+                random.Random(epoch).shuffle(self.order)
+            taken = self.order[at : at + self.batch]
+            struct.pack_into(f"{1 + len(taken)}I", self.memory, self.room, len(taken), *taken)
+            self.notes.append(Note(ORDERED, note.a, 1))
+        elif note.type == READY and note.a == 0:
+            self.notes.append(Note(SUMMED))
+        elif note.type == UPDATED:
+            self.losses, self.seen, self.step = self.losses + note.x, self.seen + 1, self.step + 1
+            if self.step % self.epoch == 0 or self.step == self.steps:
+                say(f"step {self.step}: loss {self.losses / self.seen:.4g}")
+                self.losses, self.seen = 0.0, 0
+                if self.test:
+                    self.notes.append(Note(EVALUATE, WEIGHT, self.test))
+            self._go_on()
+        elif note.type == SCORE:
+            say(f"test loss {note.x / self.test:.4g}, {100 * note.a / self.test:.2f} % right")
+        elif note.type == INITIAL:
+            self._go_on()
+
+    def _go_on(self) -> None:
+        more = self.step < self.steps
+        self.notes.append(Note(STEP, self.step, self.batch, 1.0) if more else Note(END))
