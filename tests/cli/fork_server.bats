@@ -113,10 +113,10 @@ views() {
 
 @test "survivors import nothing again, and no process outlives its worker" {
 	begin 5 --ranks 1..2 --hosts local:2 --set train.share=equal --set train.steps=1000000
-	kill -9 "$(pgrep -o -f "dstrain.py $PWD/script.py")"
+	kill -9 "$(pgrep -o -f "dstrain/__main__.py $PWD/script.py")"
 	wait_for 60 views 2
 	assert_equal "$(count imports) $(count starts)" "2 4"
-	kill -9 "$(pgrep -o -f "dstrain.py $PWD/script.py")"
+	kill -9 "$(pgrep -o -f "dstrain/__main__.py $PWD/script.py")"
 	wait_for 60 views 3
 	assert_equal "$(count imports) $(count starts)" "2 6"
 	kill -9 "$orchestrator" "$(worker_of 0)" "$(worker_of 1)"
