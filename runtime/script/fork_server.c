@@ -107,7 +107,7 @@ int fork_server_open(struct fork_server *server, struct error *err)
 	/* Its new processes are orphans, and so become our children. */
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot make a socket: %s", strerror(errno));
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	server->socket = pair[0];
 	return pair[1];
 }

@@ -8,7 +8,7 @@
 #include "runtime/coll/coll.h"
 #include "runtime/script/script.h"
 
-/* The same numbers are in dstrain.py. */
+/* Keep in sync with dstrain/_process_group.py. */
 enum collective { SUM, BROADCAST, GATHER, BARRIER };
 
 /* Gathers `bytes` of each rank, in order of their numbers, in the blocks that follow the first. */
@@ -22,7 +22,8 @@ static int group_gather(struct script *script, struct net *net, const struct gro
 	int status;
 
 	if (bytes * (size_t)world->count > room)
-		status = error_set(err, "the script gathers more than %zu bytes at once", room);
+		status = error_set(err, "the script's all_gather exceeds the limit of %zu bytes",
+				   room);
 	else
 		status = coll_allgather_bytes(net, world, script->backend.weight, bytes, &all,
 					      starts, lengths, err);
@@ -41,7 +42,7 @@ static int group_collect(struct script *script, struct net *net, const struct gr
 	size_t count = (size_t)note->b;
 
 	if (count > script->block * sizeof(float))
-		return error_set(err, "the script sums more than its memory has");
+		return error_set(err, "the script's collective exceeds the shared memory size");
 	switch (note->a) {
 	case SUM: return coll_allreduce(net, world, COLL_AUTO, x, count, err);
 	case BROADCAST: return coll_broadcast(net, world, (int)note->x, x, count, err);
@@ -58,19 +59,20 @@ int script_serve(struct backend *backend, struct net *net, const struct group *w
 
 	script->link.stops = stops;
 	script->link.stops_arg = arg;
-	if (link_tell(&script->link, &note, NULL, err) < 0)
+	if (link_send(&script->link, &note, NULL, err) < 0)
 		return -1;
 	for (;;) {
 		link_pass_stop(&script->link);
-		if (link_hear(&script->link, &note, err) < 0)
-			return script->link.told ? 1 : -1;
+		if (link_receive(&script->link, &note, err) < 0)
+			return script->link.stop_sent ? 1 : -1;
 		if (note.type == NOTE_LEAVE)
 			return 0;
 		if (note.type != NOTE_COLLECT)
-			return error_set(err, "the script sent note %u within a process group",
+			return error_set(err,
+					 "unexpected message %u from the script's process group",
 					 note.type);
 		if (group_collect(script, net, world, &note, err) < 0 ||
-		    link_tell(&script->link, &done, NULL, err) < 0)
+		    link_send(&script->link, &done, NULL, err) < 0)
 			return stops(arg) ? 1 : -1; /* other ranks may have left already */
 	}
 }

@@ -1,4 +1,4 @@
-/* The process of a user's script, and the notes between it and this rank. */
+/* The process of a user's script, and the messages between it and this rank. */
 #define _GNU_SOURCE /* sigabbrev_np */
 #include "runtime/script/link.h"
 
@@ -38,15 +38,15 @@ static int link_fail_by(struct link *link, const struct process_status *status, 
 		const char *name = sigabbrev_np(status->signal);
 
 		error_set(&why, "the script was killed by SIG%s%s", name ? name : "?",
-			  status->signal == SIGKILL ? "; its host may be short of memory" : "");
+			  status->signal == SIGKILL ? "; the host may have run out of memory" : "");
 		why.kind = status->signal == SIGKILL ? ERROR_KILLED : ERROR_OWN;
 	} else if (status->code) {
-		error_set(&why, "the script ended with status %d%s; its log may say why",
-			  status->code, link->attached ? "" : " before it called dstrain.attach");
+		error_set(&why, "the script exited with status %d%s; see its log", status->code,
+			  link->attached ? "" : " before calling dstrain.attach");
 	} else {
-		error_set(&why, "the script ended %s",
-			  link->attached ? "before training did"
-					 : "without having called dstrain.attach");
+		error_set(&why, "the script exited %s",
+			  link->attached ? "before training finished"
+					 : "without calling dstrain.attach");
 	}
 	link_fail(link, why.text, err);
 	link->problem.kind = err->kind = why.kind;
@@ -60,14 +60,14 @@ static int link_lost(struct link *link, struct error *err)
 
 	if (process_wait(&link->process, clock_now() + END_S, &status))
 		return link_fail_by(link, &status, err);
-	return link_fail(link, "the script has closed its connection to dstrain", err);
+	return link_fail(link, "the script closed its connection to dstrain", err);
 }
 
 void link_pass_stop(struct link *link)
 {
-	if (!link->stops || link->told || !link->stops(link->stops_arg))
+	if (!link->stops || link->stop_sent || !link->stops(link->stops_arg))
 		return;
-	link->told = true;
+	link->stop_sent = true;
 	kill(process_pid(&link->process), SIGTERM);
 }
 
@@ -125,7 +125,7 @@ static int link_write(struct link *link, const void *bytes, size_t length, struc
 	return 0;
 }
 
-int link_tell(struct link *link, const struct note *note, const void *text, struct error *err)
+int link_send(struct link *link, const struct note *note, const void *text, struct error *err)
 {
 	if (link->failed) {
 		*err = link->problem;
@@ -136,7 +136,7 @@ int link_tell(struct link *link, const struct note *note, const void *text, stru
 	return link_write(link, text, note->length, err);
 }
 
-int link_tell_memory(struct link *link, const struct note *note, int memory, struct error *err)
+int link_send_memory(struct link *link, const struct note *note, int memory, struct error *err)
 {
 	struct iovec bytes = { (void *)(uintptr_t)note, sizeof(*note) };
 	union {
@@ -168,7 +168,7 @@ static int link_open_first(struct link *link, const struct process_joining *prog
 	struct error later; /* the next note fails for the same reason */
 
 	if (status == 0)
-		link_tell_memory(link, &note, worker, &later);
+		link_send_memory(link, &note, worker, &later);
 	file_close(&worker);
 	return status;
 }
@@ -183,7 +183,7 @@ int link_open(struct link *link, const struct link_env *env, struct error *err)
 	int pair[2], status = 0;
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot make a socket: %s", strerror(errno));
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	link->socket = pair[0];
 	joining.passed = pair[1];
 	setsockopt(link->socket, SOL_SOCKET, SO_RCVTIMEO, &look, sizeof(look));
@@ -195,7 +195,7 @@ int link_open(struct link *link, const struct link_env *env, struct error *err)
 	return status;
 }
 
-int link_hear(struct link *link, struct note *note, struct error *err)
+int link_receive(struct link *link, struct note *note, struct error *err)
 {
 	if (link->failed) {
 		*err = link->problem;
@@ -217,9 +217,9 @@ int link_end(struct link *link, struct error *err)
 {
 	struct note ignored;
 
-	while (link_hear(link, &ignored, err) == 0)
+	while (link_receive(link, &ignored, err) == 0)
 		;
-	return link->finished ? 0 : error_prefix(err, "training is complete, but after it");
+	return link->finished ? 0 : error_prefix(err, "error after training finished");
 }
 
 void link_close(struct link *link)

@@ -78,8 +78,8 @@ char *modules_install(unsigned rank, struct error *err)
 		return NULL;
 	for (const char *name = script_files; *name; name = next_string(next_string(name))) {
 		if (write_module(dir, name, next_string(name), rank, err) < 0) {
-			error_prefix(err, "the module for scripts needs a writable cache; see "
-					  "XDG_CACHE_HOME");
+			error_prefix(err, "cannot install the Python package; set XDG_CACHE_HOME "
+					  "to a writable directory");
 			free(dir);
 			return NULL;
 		}

@@ -7,8 +7,8 @@ struct job;
 
 enum { MODULES_VARIABLES = 3 };
 
-/* Writes dstrain.py and startup/sitecustomize.py to the cache, unless they are there. Returns their
- * directory, which the caller frees. */
+/* Writes the dstrain package and startup/sitecustomize.py to the cache, unless they are already
+ * there. Returns their directory, which the caller frees. */
 char *modules_install(unsigned rank, struct error *err);
 
 /* Sets the "NAME=value" strings that make Python read job->snapshot. Caller frees each. */

@@ -1,4 +1,4 @@
-/* Starts a user's script: its command, its environment, the module that it imports. */
+/* Builds the command line and environment of a user's script, and starts it. */
 #include "runtime/script/start.h"
 
 #include <stdlib.h>
@@ -89,11 +89,11 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 		argv[3 + i] = params->arguments.values[i];
 	if (status == 0 && directory[0] && !file_exists(directory))
 		status = error_set(err,
-				   "the directory of the script, '%s', does not exist; if it has "
-				   "moved, name the script with --set model.script=FILE",
+				   "script directory '%s' does not exist; if it has moved, use "
+				   "--set model.script=FILE",
 				   directory);
 	if (status == 0 && link_open(link, &start, &why) < 0)
-		status = error_set(err, "%s; see model.python, and python in the hosts file",
+		status = error_set(err, "%s; check model.python and the hosts file's python key",
 				   why.text);
 	for (size_t i = 0; environment[i]; i++)
 		free(environment[i]);

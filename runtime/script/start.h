@@ -1,4 +1,4 @@
-/* Starts a user's script: its command, its environment, the module that it imports. */
+/* Builds the command line and environment of a user's script, and starts it. */
 #ifndef DSTRAIN_RUNTIME_SCRIPT_START_H
 #define DSTRAIN_RUNTIME_SCRIPT_START_H
 

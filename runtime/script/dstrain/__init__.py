@@ -1,16 +1,16 @@
-"""Trains your own script on any machines: see dstrain-script(7).
+"""Distributed training for your own script. See dstrain-script(7).
 
     run = dstrain.attach(model, optimizer, dataset)
     for x, y in run.batches():
         optimizer.zero_grad()
         loss = loss_function(model(x), y)
-        loss.backward()        # gradients leave while it runs, and are those of all ranks after it
+        loss.backward()        # sends gradients as they are computed, and averages them over ranks
         run.log(loss)
-        optimizer.step()       # weights leave after it, if the strategy averages them
+        optimizer.step()       # then averages the weights, if the strategy does so
 
-`dstrain run` starts the script once for each rank, with this module at hand. Started by itself, the
-script trains in one process. The other end is runtime/script/ of dstrain's source: both share
-memory with weights and gradients, and tell each other by notes what is next.
+`dstrain run` starts the script once per rank and provides this package. The script exchanges
+weights and gradients with its worker through shared memory. When you start the script directly, it
+trains in a single process.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from ._process_group import init_process_group
 from ._pytorch import Script as Script
 from ._run import Keep as Keep
 from ._run import Run as Run
-from ._standalone import Alone
+from ._standalone import Standalone
 
 if TYPE_CHECKING:
     import torch
@@ -35,17 +35,30 @@ __all__ = ["attach", "attach_arrays", "init_process_group"]
 
 def attach(model: torch.nn.Module, optimizer: torch.optim.Optimizer, data: Any = None,
            test: tuple[Any, Callable[[Any], Any]] | None = None, keep: Keep = ()) -> Script:
-    """Joins the run with a PyTorch model. data: a dataset with numbered samples, or a loader of
-    one, for batches(). test: the same of test samples, and a function that gets a batch of them,
-    and returns the sum of the losses, or that and the number of right predictions. keep: what else
-    has a state_dict that checkpoints should hold, such as a scheduler."""
-    return Script(_connection.current or Alone(), model, optimizer, data, test, keep)
+    """Joins the run with a PyTorch model.
+
+    Args:
+        model: The model, already on its device.
+        optimizer: The optimizer of the model's parameters.
+        data: A map-style dataset, or a DataLoader over one, for `batches()`.
+        test: A pair of a test dataset (or DataLoader) and a function. The function takes a batch
+            and returns the sum of its losses, or that sum and the number of correct predictions.
+        keep: Other objects whose `state_dict()` checkpoints should include, such as a scheduler.
+    """
+    return Script(_connection.current or Standalone(), model, optimizer, data, test, keep)
 
 
 def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
                   keep: Keep = ()) -> Arrays:
-    """Joins the run with arrays of floats, as NumPy and JAX have them. samples: the number of
-    training samples. test: the number of test samples, and a function that gets the arrays, numbers
-    of samples, and whether these are test samples (strategies may compare training losses); it
-    returns the sum of the losses and the number of right predictions."""
-    return Arrays(_connection.current or Alone(), arrays, samples, test, keep)
+    """Joins the run with NumPy or JAX arrays.
+
+    Args:
+        arrays: The initial weights.
+        samples: The number of training samples.
+        test: A pair of the number of test samples and a function. The function takes the arrays,
+            a list of sample indices, and whether they index the test set (some strategies compare
+            training losses). It returns the sum of the losses and the number of correct
+            predictions.
+        keep: Other objects whose `state_dict()` checkpoints should include.
+    """
+    return Arrays(_connection.current or Standalone(), arrays, samples, test, keep)

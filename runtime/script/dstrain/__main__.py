@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 
 def main() -> None:
-    """Runs the script that is the first argument, as Python would."""
+    """Runs the script named by the first argument, as Python would."""
     # Import this copy of the package, even if another version is installed.
     if not getattr(sys.flags, "safe_path", False):
         del sys.path[0]
@@ -27,7 +27,7 @@ def main() -> None:
         importlib.import_module("sitecustomize")
     del sys.argv[0]
     path = os.path.abspath(sys.argv[0])
-    sys.path.append(sys.path[0])  # of this module
+    sys.path.append(sys.path[0])  # the directory that contains this package
     sys.path[0] = os.path.dirname(path)
     script = types.ModuleType("__main__")
     script.__file__ = path
@@ -40,11 +40,11 @@ def main() -> None:
         if forks:
             codes = ForkServer(text, path, forks == "once").codes()
         for code in codes:
-            exec(code, script.__dict__)  # here, as tracebacks begin below this function
+            exec(code, script.__dict__)  # inline, because report() omits exactly one frame
     except SystemExit as end:
         if isinstance(end.code, str):
-            _connection.current.tell(
-                Note(FAILED, text=f"the script ended: {end.code}"[:900].encode()))
+            _connection.current.send(
+                Note(FAILED, text=f"the script exited: {end.code}"[:900].encode()))
         raise
     except BaseException as error:
         report(error)

@@ -10,13 +10,13 @@ from typing import Any
 
 from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note
 from ._run import Keep, Run
-from ._standalone import Alone
+from ._standalone import Standalone
 
 
 class Arrays(Run):
-    """Arrays of floats, whatever computes their gradients."""
+    """A run over float arrays, whose gradients any framework may compute."""
 
-    def __init__(self, link: Link | Alone, arrays: Sequence[Any], samples: int, test: Any,
+    def __init__(self, link: Link | Standalone, arrays: Sequence[Any], samples: int, test: Any,
                  keep: Keep) -> None:
         import numpy
 
@@ -38,19 +38,19 @@ class Arrays(Run):
         for at, array in zip(self._at[WEIGHT], first):
             at[...] = array
         self.arrays = self._at[WEIGHT]
-        self._link.tell(Note(INITIAL))
+        self._link.send(Note(INITIAL))
         self._next()
 
     def sum(self, gradients: Sequence[Any]) -> list[Any]:
-        """The gradient of all ranks: the mean over the samples of the whole batch."""
+        """Combines this rank's gradients with the others'. Returns the global batch's mean."""
         for at, gradient in zip(self._at[GRADIENT], gradients):
             self._numpy.multiply(gradient, self._part, out=at)
-        self._link.tell(Note(READY, 0))
+        self._link.send(Note(READY, 0))
         self._summed = self._serve(SUMMED)
         return self._at[GRADIENT]
 
     def update(self, arrays: Sequence[Any], lr: float = 0.0) -> list[Any]:
-        """Ends a step with these weights. Returns those of the next one, which may be averages."""
+        """Ends a step with these weights. Returns the next step's, which may have been averaged."""
         for at, array in zip(self._at[WEIGHT], arrays):
             if at is not array:
                 at[...] = array
@@ -58,7 +58,7 @@ class Arrays(Run):
         return self.arrays
 
     def batches(self) -> Iterator[list[int]]:
-        """Numbers of this rank's samples, one batch a step, until training is over."""
+        """Yields this rank's sample indices, one batch per step, until training ends."""
         self._iterates = True
         while not self.ended:
             yield self.samples()
@@ -67,12 +67,12 @@ class Arrays(Run):
         self.arrays = self._at[block]
 
     def _fetch(self) -> None:
-        pass  # update has written them
+        pass  # update() has already written them
 
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         if not self._test:
-            raise RuntimeError("this strategy compares losses: give dstrain.attach_arrays "
-                               "test=(samples, score)")
+            raise RuntimeError("this strategy needs to evaluate losses; call "
+                               "dstrain.attach_arrays with test=(samples, score)")
         loss, right = self._test[1](self.arrays, samples, test)
         return float(loss), int(right)
 

@@ -13,11 +13,11 @@ import traceback
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-# Types of notes, as in runtime/script/link.h.
+# Message types, as in runtime/script/link.h.
 ATTACH, INITIAL, READY, UPDATED, SCORE, STATE, FETCHED, ORDER, FAILED, COLLECT, LEAVE = range(1, 12)
 (MEMORY, STEP, SUMMED, EVALUATE, LOSS, FETCH, SAVE, RESTORE, ORDERED, END,
  COLLECTED) = range(101, 112)
-WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # of the shared memory
+WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
 
 
 class Note(NamedTuple):
@@ -34,19 +34,19 @@ NOTHING = Note(0)
 
 
 class Link:
-    """Notes to and from the rank that started this script."""
+    """The socket to the worker that started this script."""
 
     FORM = struct.Struct("<IIQQQddd")
 
     def __init__(self, number: int) -> None:
         os.set_inheritable(number, False)
         self.socket = socket.socket(fileno=number)
-        self.lock = threading.RLock()  # loaders may ask for samples from a thread
-        os.register_at_fork(after_in_child=self.socket.close)  # or nobody sees when we end
+        self.lock = threading.RLock()  # data loaders may request samples from another thread
+        os.register_at_fork(after_in_child=self.socket.close)  # or a child would hide our exit
         self.joined = False
         self.on_join: Callable[[], None] | None = None
 
-    def tell(self, note: Note) -> None:
+    def send(self, note: Note) -> None:
         head = self.FORM.pack(note.type, 0, len(note.text), *note[1:6])
         self.socket.sendall(head + note.text if note.text else head)
 
@@ -55,23 +55,24 @@ class Link:
         while length:
             part = self.socket.recv(min(length, 1 << 30), socket.MSG_WAITALL)
             if not part:
-                os._exit(1)  # the rank is gone, and nobody waits for this script
+                os._exit(1)  # the worker has exited
             parts.append(part)
             length -= len(part)
         return b"".join(parts)
 
-    def hear(self) -> Note:
+    def receive(self) -> Note:
         kind, _, length, a, b, x, y, z = self.FORM.unpack(self._read(self.FORM.size))
         return Note(kind, a, b, x, y, z, self._read(length))
 
     def join(self, about: dict[str, Any]) -> tuple[mmap.mmap, Note]:
-        """The shared memory, and what the rank tells with it."""
+        """Describes the model to the worker. Returns the shared memory and its layout."""
         if self.joined:
-            raise RuntimeError("the script has joined its run already, which it can only once")
+            raise RuntimeError("the script has already joined the run; call dstrain.attach or "
+                               "dstrain.init_process_group only once")
         self.joined = True
         if self.on_join:
             self.on_join()
-        self.tell(Note(ATTACH, text=json.dumps(about).encode()))
+        self.send(Note(ATTACH, text=json.dumps(about).encode()))
         data, descriptors, _, _ = socket.recv_fds(self.socket, self.FORM.size, 1)
         if not data:
             os._exit(1)
@@ -84,14 +85,14 @@ class Link:
 current: Link | None = None
 
 
-def say(text: str) -> None:
+def notify(text: str) -> None:
     print("dstrain:", text, file=sys.stderr)
 
 
 def report(error: BaseException) -> None:
-    """Tells the rank why the script fails, with the last line of its own that was reached."""
-    trace = error.__traceback__ and error.__traceback__.tb_next  # without main
-    traceback.print_exception(type(error), error, trace)  # before the rank ends this process
+    """Sends an exception to the worker, with the innermost line of the user's own code."""
+    trace = error.__traceback__ and error.__traceback__.tb_next  # skips main()
+    traceback.print_exception(type(error), error, trace)  # before the worker kills this process
     lines = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(trace)]
     text = " ".join(str(error).split())
     if isinstance(error, SyntaxError):
@@ -103,9 +104,10 @@ def report(error: BaseException) -> None:
         file, number = (own or lines)[-1]
         text += f" ({os.path.basename(file)}, line {number})"
     if isinstance(error, ModuleNotFoundError):
-        text += f"; it ran with {sys.executable}, see model.python, and python in the hosts file"
+        text += (f"; install it for {sys.executable}, or select another interpreter with "
+                 "model.python or the hosts file's python key")
     if "environment variable RANK expected" in text:
-        text += ("; call dstrain.init_process_group() in place of PyTorch's, or start the script "
-                 "as it is by `dstrain run --launch`")
+        text += ("; call dstrain.init_process_group() instead of PyTorch's, or run the script "
+                 "unchanged with `dstrain run --launch`")
     if current:
-        current.tell(Note(FAILED, text=f"the script failed: {text}"[:900].encode()))
+        current.send(Note(FAILED, text=f"the script failed: {text}"[:900].encode()))

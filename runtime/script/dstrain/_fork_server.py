@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from . import _connection
-from ._connection import Link, say
+from ._connection import Link, notify
 
 if TYPE_CHECKING:
     import ast
@@ -31,33 +31,33 @@ PACKAGES = {
     "torchaudio", "torchvision", "tqdm", "transformers", "yaml",
 }
 GPUS = ("/dev/accel", "/dev/dri", "/dev/kfd", "/dev/nvidia")
-# Variables that starts with the same imports may have of their own.
-OF_START = {
+# Variables that may differ between processes forked from one server.
+PER_START = {
     "CUDA_VISIBLE_DEVICES", "DSTRAIN_FORKS", "DSTRAIN_LOCAL_RANK", "DSTRAIN_RANK",
     "DSTRAIN_SOCKET", "DSTRAIN_WORLD",
 }
 
 
 def begin_session() -> None:
-    """As lib/system/process.c does for the first start: with the low priority that it may have."""
+    """Starts a session and keeps a low priority, like lib/system/process.c."""
     os.setsid()
     for _ in range(60 if os.getpriority(os.PRIO_PROCESS, 0) == 19 else 0):
         try:
             with open("/proc/self/autogroup", "w", encoding="ascii") as file:
                 file.write("19")
             break
-        except BlockingIOError:  # the kernel allows few changes at once
+        except BlockingIOError:  # the kernel rate-limits this file
             time.sleep(0.06)
         except OSError:
             break
 
 
 def fork_away(judge: Callable[[], str]) -> tuple[bool, str]:
-    """Forks a process that is no child of this one, with a session of its own. True in it. It only
-    lives if `judge`, which this process calls right after the fork, finds no obstacle."""
+    """Forks a detached process in a new session. Returns (True, "") in that process.
+    The caller runs `judge` after the fork; if that returns an obstacle, the new process exits."""
     reader, writer = os.pipe()
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # of threads: that is for `judge`
+        warnings.simplefilter("ignore")  # about threads, which `judge` checks
         between = os.fork()
     if between == 0:
         try:
@@ -71,8 +71,8 @@ def fork_away(judge: Callable[[], str]) -> tuple[bool, str]:
         return True, ""
     obstacle = judge()
     os.close(reader)
-    if os.waitpid(between, 0)[1]:  # after it, the other one has its new parent
-        obstacle = "no memory"
+    if os.waitpid(between, 0)[1]:  # afterwards the grandchild has its new parent
+        obstacle = "out of memory"
     elif not obstacle:
         os.write(writer, b"1")
     os.close(writer)
@@ -80,9 +80,8 @@ def fork_away(judge: Callable[[], str]) -> tuple[bool, str]:
 
 
 class ForkServer:
-    """A copy of a script's first process, made after the imports at its top. It forks the later
-    starts, which so need not import PyTorch again, when the worker asks for them. The other end is
-    runtime/script/fork_server.c."""
+    """A copy of the script's first process, made after its leading imports. The worker restarts the
+    script by forking this copy, which avoids importing PyTorch again."""
 
     def __init__(self, text: bytes, path: str, once: bool) -> None:
         assert _connection.current
@@ -93,19 +92,19 @@ class ForkServer:
         self.text, self.path, self.once = text, path, once
 
     def codes(self) -> Iterator[types.CodeType]:
-        """The code of the script in two parts. Later starts begin between them."""
+        """Yields the script's imports, then its remaining code. Forks begin between the two."""
         import __future__
 
         import ast
 
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # they came when `main` compiled the whole text
+            warnings.simplefilter("ignore")  # already shown when `main` compiled the script
             body = ast.parse(self.text, self.path).body
             count = self._imports(body)
             first = compile(ast.Module(body[:count], []), self.path, "exec", dont_inherit=True)
             features = [getattr(__future__, name) for name in __future__.all_feature_names]
             flags = sum({f.compiler_flag for f in features if f.compiler_flag & first.co_flags})
-            if count:  # a text that follows is no docstring
+            if count:  # keeps a following string from becoming the docstring
                 body[count:count] = ast.parse("pass").body
             rest = ast.Module(body[count:], [])
             second = compile(rest, self.path, "exec", flags, dont_inherit=True)
@@ -116,7 +115,7 @@ class ForkServer:
         yield second
 
     def _imports(self, body: Sequence[ast.stmt]) -> int:
-        """Number of statements at the top that only import what is known, up to a package."""
+        """Counts the leading imports of known modules, up to the last import from PACKAGES."""
         import ast
         from importlib.machinery import PathFinder
 
@@ -136,7 +135,7 @@ class ForkServer:
             else:
                 break
             if names - known or any(PathFinder.find_spec(name, sys.path[:1]) for name in names):
-                break  # what it does is not known, as with any module beside the script
+                break  # unknown modules and the user's own may have side effects
             if names & PACKAGES:
                 count = i + 1
         return count
@@ -157,13 +156,13 @@ class ForkServer:
             return
         copy.close()
         if obstacle:
-            say(f"its later starts will repeat the imports of this script: {obstacle}")
+            notify(f"restarts of this script will have to repeat its imports: {obstacle}")
         else:
             self.first, self.modules = first, set(sys.modules)
-            _connection.current.on_join = self.tell_copy
+            _connection.current.on_join = self.send_imports
 
-    def tell_copy(self) -> None:
-        """The script attaches: by now, packages have imported more of their modules."""
+    def send_imports(self) -> None:
+        """Sends the server the submodules that were imported before the script attached."""
         names = [name for name in sys.modules
                  if name not in self.modules and name.partition(".")[0] in PACKAGES]
         with contextlib.suppress(OSError):
@@ -172,23 +171,23 @@ class ForkServer:
         self.first.close()
 
     def _obstacle(self) -> str:
-        """Why no copy of this process works. Called after a fork, before which some libraries end
-        their threads."""
+        """Returns the reason why a fork of this process would not work, or "". Call it after a
+        fork, because some libraries stop their threads before forking."""
         for _ in range(10):
             threads = len(os.listdir("/proc/self/task")) - 1
             if not threads:
                 break
-            time.sleep(0.005)  # those that have ended vanish
+            time.sleep(0.005)  # lets finished threads disappear
         else:
-            return f"{threads} of their threads would be lost"
+            return f"the imported modules started threads ({threads} running)"
         for number in os.listdir("/proc/self/fd"):
             with contextlib.suppress(OSError):
                 if os.readlink(f"/proc/self/fd/{number}").startswith(GPUS):
-                    return "they have opened a GPU"
+                    return "the imported modules opened a GPU"
         return ""
 
     def _serve(self, first: socket.socket) -> None:
-        """Forks the starts that the worker asks for, in which it returns. Ends with the worker."""
+        """Forks a process for each request until the worker exits. Returns only in the forks."""
         null = os.open(os.devnull, os.O_RDWR)
         os.dup2(null, 1)
         os.dup2(null, 2)
@@ -206,15 +205,15 @@ class ForkServer:
                 self.others = self._take_report(self.others[0])
 
     def _take_report(self, other: socket.socket) -> list[socket.socket]:
-        """From the first process: what it has imported since. A copy of this one does the same, and
-        takes over, unless the script has changed the environment. Returns whom to hear next."""
+        """Receives the first process's later imports. A successor imports them too and takes over,
+        unless the script changed the environment. Returns the sockets to watch next."""
         report = other.recv(1 << 20)
         other.close()
         if report == b"ready":
             os._exit(0)
         if not report:
             with contextlib.suppress(ChildProcessError):
-                os.wait()  # for a copy that has given up
+                os.wait()  # reaps a successor that gave up
             return []
         names, variables = json.loads(report)
         here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -229,19 +228,19 @@ class ForkServer:
             os._exit(0)
         die_with_parent(0)
         there.send(b"ready")
-        there.recv(1)  # the end of the other one
+        there.recv(1)  # waits for the old server to exit
         there.close()
         return []
 
     def _take_request(self) -> bool:
-        """True in the new process."""
+        """Handles one request of the worker. Returns True in the new process."""
         request, descriptors, _, _ = socket.recv_fds(self.worker, 1 << 20, 3)
         if not request:
             os._exit(0)
         words = [os.fsdecode(word) for word in request[:-1].split(b"\0")]
         count = int(words[1])
         variables = dict(word.split("=", 1) for word in words[2 + count :])
-        obstacle, server = "it would import something else", os.getpid()
+        obstacle, server = "the script or its environment has changed", os.getpid()
         if self._serves(words[0], words[2 : 2 + count], variables):
             forked, obstacle = fork_away(self._obstacle)
             if forked:
@@ -254,7 +253,7 @@ class ForkServer:
         return False
 
     def _serves(self, directory: str, command: list[str], variables: dict[str, str]) -> bool:
-        """Whether a start would import the same in the same way."""
+        """Checks that the requested process would perform the same imports."""
         try:
             with open(self.path, "rb") as file:
                 same = file.read() == self.text and os.path.samefile(directory, ".")
@@ -262,7 +261,7 @@ class ForkServer:
             return False
         return same and command == sys.orig_argv and all(
             os.environ.get(name) == value for name, value in variables.items()
-            if name not in OF_START)
+            if name not in PER_START)
 
     def _begin(self, descriptors: list[int], variables: dict[str, str], server: int) -> None:
         link, output, started = descriptors
@@ -284,14 +283,14 @@ class ForkServer:
             os.close(link)
         _connection.current = Link(3)
         numpy, torch = sys.modules.get("numpy"), sys.modules.get("torch")
-        if numpy:  # anew, as at the import
+        if numpy:  # reseed, as a fresh import would
             numpy.random.seed()
         if torch:
             torch.default_generator.seed()
 
 
 class Title:
-    """The command line of this process, as others see it."""
+    """The command line of this process, as ps shows it."""
 
     def __init__(self) -> None:
         with open("/proc/self/stat", encoding="ascii", errors="replace") as file:

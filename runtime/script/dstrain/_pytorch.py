@@ -10,15 +10,15 @@ import types
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note, say
+from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note, notify
 from ._run import Keep, Run
-from ._standalone import Alone
+from ._standalone import Standalone
 
-BUCKET = 1 << 18  # floats of a gradient before the rank is told of more
+BUCKET = 1 << 18  # gradient floats to accumulate before notifying the worker
 
 
 class Part:
-    """A parameter or a buffer of a PyTorch model, and its places in the shared blocks."""
+    """A parameter or buffer of a PyTorch model, with its view into each shared block."""
 
     def __init__(self, tensor: Any, at: list[Any], buffer: bool) -> None:
         import torch
@@ -35,9 +35,9 @@ class Part:
 
 
 class Script(Run):
-    """A PyTorch model and its optimizer."""
+    """A run over a PyTorch model and its optimizer."""
 
-    def __init__(self, link: Link | Alone, model: Any, optimizer: Any, data: Any, test: Any,
+    def __init__(self, link: Link | Standalone, model: Any, optimizer: Any, data: Any, test: Any,
                  keep: Keep) -> None:
         import torch
 
@@ -45,16 +45,16 @@ class Script(Run):
         self._data: Any = None if data is None else Samples(data)
         self._test, self._score_of = (Samples(test[0]), test[1]) if test else (None, test)
         self._most = self._test.most if self._test else 0
-        self._keep, self._told = [optimizer, *keep], False
-        # Running statistics are averaged like weights. What is not trained stays here.
+        self._keep, self._warned = [optimizer, *keep], False
+        # Running statistics are averaged like weights. Frozen parameters are not sent.
         statistics = [(n, b) for n, b in model.named_buffers() if b.is_floating_point()]
         weights = [(n, p) for n, p in model.named_parameters() if p.requires_grad]
         self._frozen = [(n, p) for n, p in model.named_parameters() if not p.requires_grad]
         check_model(optimizer, weights)
         self._accuracy = isinstance(self._tried(), tuple)
         if any(isinstance(module, torch.nn.SyncBatchNorm) for module in model.modules()):
-            say("SyncBatchNorm normalises with the samples of its own rank here; ranks share the "
-                "running statistics alone")
+            notify("SyncBatchNorm uses only each rank's own batch under dstrain; only its running "
+                   "statistics are synchronised")
         named = statistics + weights
         super().__init__(link, {
             "tensors": [(clean(n), i < len(statistics), list(t.shape))
@@ -69,14 +69,14 @@ class Script(Run):
         })
         self._yield_momentum()
         self._place(named, len(statistics))
-        self._link.tell(Note(INITIAL))
+        self._link.send(Note(INITIAL))
         self._hook()
-        if self.rank:  # or dropout would be the same on all ranks
+        if self.rank:  # otherwise dropout would be identical on all ranks
             torch.manual_seed(torch.initial_seed() + self.rank)
         self._begin_step(self._next())
 
     def _yield_momentum(self) -> None:
-        """Error feedback of some schemes comes with the momentum, which then is the rank's."""
+        """Disables the optimizer's momentum if the compression scheme applies momentum itself."""
         self._momenta = [group.get("momentum") for group in self._optimizer.param_groups]
         if self._leaves:
             for group in self._optimizer.param_groups:
@@ -103,7 +103,7 @@ class Script(Run):
         self._copied = [part for part in self._weights if not part.shared]
         self._side = None
         if any(part.tensor.is_cuda for part in self._copied):
-            self._side = torch.cuda.Stream()  # gradients leave beside the backward pass
+            self._side = torch.cuda.Stream()  # copies gradients during the backward pass
             torch.cuda.cudart().cudaHostRegister(floats.data_ptr(), len(self._memory), 0)
         self._take(WEIGHT)
 
@@ -111,7 +111,7 @@ class Script(Run):
         torch, optimizer = self._torch, self._optimizer
         self._depth, self._open, self._due = 0, False, False
         self._expect()
-        self._leaving: list[tuple[Any, int]] = []  # copies that a GPU still makes
+        self._leaving: list[tuple[Any, int]] = []  # pending copies from the GPU
         self._nodes = []
         for i, part in enumerate(self._weights, len(self._statistics)):
             hook = functools.partial(self._arrived, i)
@@ -124,7 +124,7 @@ class Script(Run):
         inner, step = torch.autograd.backward, optimizer.step
 
         def backward(*args: Any, **options: Any) -> None:
-            self._depth += 1  # checkpointed layers call it within itself
+            self._depth += 1  # activation checkpointing calls backward recursively
             try:
                 inner(*args, **options)
             finally:
@@ -143,15 +143,15 @@ class Script(Run):
         self._kind, self._count = kind_of(self._weights), count_parameters(optimizer)
         self._model.register_forward_pre_hook(self._entered)
 
-    # The backward pass: gradients leave in pieces, from the last parameter to the first.
+    # The backward pass: gradients are sent in buckets, from the last parameter to the first.
 
     def _expect(self) -> None:
         self._there = [False] * len(self._parts)
-        self._final = len(self._parts)  # the first part whose gradient has left
-        self._waiting = 0  # floats of gradients that are there, and have not left
+        self._final = len(self._parts)  # the first part whose gradient has been sent
+        self._waiting = 0  # gradient floats that are computed but not sent
 
     def _arrived(self, i: int, *_: Any) -> None:
-        if self._due:  # the forward pass was not the whole model's, or _entered would have done it
+        if self._due:  # only a submodule ran, so _entered has not ended the last step
             self._stepped()
         if self.ended:
             return
@@ -161,7 +161,7 @@ class Script(Run):
             self._leave()
 
     def _leave(self) -> None:
-        """Passes on the gradients after the last one that is missing, if they fill a bucket."""
+        """Sends the completed gradients at the end of the model, if they fill a bucket."""
         first = self._final
         while first > len(self._statistics) and self._there[first - 1]:
             first -= 1
@@ -173,8 +173,8 @@ class Script(Run):
                 self._copy(part)
         self._final = first
         self._waiting -= floats
-        if self._offsets[first] > 0:  # _finish tells of the end
-            self._tell_ready(self._offsets[first])
+        if self._offsets[first] > 0:  # _finish sends the last bucket
+            self._send_ready(self._offsets[first])
 
     def _copy(self, part: Part) -> None:
         torch, gradient, at = self._torch, part.tensor.grad, part.at[GRADIENT]
@@ -193,9 +193,9 @@ class Script(Run):
                 at.copy_(gradient.float() * self._part, non_blocking=True)
             gradient.record_stream(self._side)
 
-    def _tell_ready(self, offset: int) -> None:
+    def _send_ready(self, offset: int) -> None:
         if self._side is None:
-            self._link.tell(Note(READY, offset))
+            self._link.send(Note(READY, offset))
             return
         event = self._torch.cuda.Event()
         event.record(self._side)
@@ -203,10 +203,10 @@ class Script(Run):
         while self._leaving and (offset == 0 or self._leaving[0][0].query()):
             event, ready = self._leaving.pop(0)
             event.synchronize()
-            self._link.tell(Note(READY, ready))
+            self._link.send(Note(READY, ready))
 
     def _finish(self) -> None:
-        """All gradients are there: waits for those of the other ranks."""
+        """Sends the remaining gradients and waits for the sum over all ranks."""
         self._open = False
         unused = [part for part in self._weights if part.tensor.grad is None]
         with self._torch.no_grad():
@@ -218,7 +218,7 @@ class Script(Run):
                                  for part in self._statistics], out=change)
                 self._torch.sub(old, change, out=change).mul_(self._part)
         self._expect()
-        self._tell_ready(0)
+        self._send_ready(0)
         self._summed = self._serve(SUMMED)
         for part in self._weights:
             if part.shared:
@@ -227,7 +227,7 @@ class Script(Run):
                 part.tensor.grad.copy_(part.at[GRADIENT], non_blocking=True)
             else:
                 part.tensor.grad = part.at[GRADIENT].to(part.tensor)
-        for part in unused:  # optimizers pass over what no rank has used
+        for part in unused:  # optimizers must skip parameters that no rank used
             if not part.at[GRADIENT].any():
                 part.tensor.grad = None
         self._due = True
@@ -260,24 +260,24 @@ class Script(Run):
                 part.take(WEIGHT)
 
     def _entered(self, *_: Any) -> None:
-        """The forward pass begins."""
+        """Runs before each forward pass."""
         self._check_same()
         # After a backward pass without an update: accumulation, or a loss scaler saw infinity.
         if self._due and self._model.training and self._torch.is_grad_enabled():
             self._stepped()
 
     def _check_same(self) -> None:
-        """Model and optimizer have to stay as dstrain.attach got them."""
+        """Raises an error if the model or optimizer has changed since dstrain.attach."""
         if self._kind != kind_of(self._weights):
             raise RuntimeError("the model was moved or converted after dstrain.attach was called; "
-                               "do that before")
+                               "move or convert it first")
         if self._count != count_parameters(self._optimizer):
-            raise RuntimeError("the optimizer has other parameters than when dstrain.attach was "
-                               "called")
+            raise RuntimeError("the optimizer's parameters changed after dstrain.attach was "
+                               "called; add all parameters first")
         for name, parameter in self._frozen:
             if parameter.requires_grad:
-                raise RuntimeError(f"parameter '{name}' is trained now, and was not when "
-                                   "dstrain.attach was called")
+                raise RuntimeError(f"parameter '{name}' was unfrozen after dstrain.attach was "
+                                   "called; set requires_grad first")
 
     # Evaluation and checkpoints.
 
@@ -287,7 +287,7 @@ class Script(Run):
                 part.take(block)
 
     def _tried(self) -> Any:
-        """The score of one test sample: mistakes in it show before training."""
+        """Scores one test sample, so that a faulty score function fails before training."""
         return self._test and self._evaluated(self._test.batch([0]))
 
     def _evaluated(self, batch: Any) -> Any:
@@ -301,29 +301,29 @@ class Script(Run):
 
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         if not self._test:
-            raise RuntimeError("this strategy compares losses: give dstrain.attach "
+            raise RuntimeError("this strategy needs to evaluate losses; call dstrain.attach with "
                                "test=(dataset, score)")
         data = self._test if test else self._data
         result = self._evaluated(data.batch(samples))
         return (float(result[0]), int(result[1])) if self._accuracy else (float(result), 0)
 
-    def _miss_schedule(self) -> None:
-        """Schedulers have wrapped the optimizer's step."""
+    def _check_scheduler(self) -> None:
+        """Warns if a scheduler has wrapped the optimizer's step but is missing from `keep`."""
         marks = "_wrapped_by_lr_sched", "_with_counter"  # the second before PyTorch 2.4
-        if self._told or not any(hasattr(self._optimizer.step, mark) for mark in marks):
+        if self._warned or not any(hasattr(self._optimizer.step, mark) for mark in marks):
             return
-        self._told = True
+        self._warned = True
         if not any(hasattr(thing, "get_last_lr") for thing in self._keep):
-            say("the learning-rate scheduler begins anew when the run goes on from a checkpoint; "
-                "make it before dstrain.attach, and add keep=[scheduler] there")
+            notify("the learning-rate scheduler is not checkpointed and will restart on resume; "
+                   "create it before dstrain.attach and pass keep=[scheduler]")
 
     def _state(self, common: bool, own: bool) -> bytes:
         torch, out = self._torch, io.BytesIO()
         state: dict[str, Any] = {}
         if common:
-            self._miss_schedule()
+            self._check_scheduler()
             state["keep"] = [thing.state_dict() for thing in self._keep]
-            if self._leaves:  # another scheme may follow
+            if self._leaves:  # the run may resume with another scheme
                 for group, momentum in zip(state["keep"][0]["param_groups"], self._momenta):
                     group["momentum"] = momentum
             state["buffers"] = {n: b for n, b in self._model.named_buffers()
@@ -337,7 +337,7 @@ class Script(Run):
 
     def _restore(self, data: bytes) -> None:
         torch = self._torch
-        # The checkpoint is of this script, whose code runs anyway: it may have any objects.
+        # This script wrote the checkpoint, which may contain arbitrary objects from `keep`.
         state = torch.load(io.BytesIO(data), map_location="cpu", weights_only=False)
         for thing, saved in zip(self._keep, state.get("keep", [])):
             thing.load_state_dict(saved)
@@ -353,17 +353,17 @@ class Script(Run):
                 torch.cuda.set_rng_state(state["random"][2])
 
     def batches(self, **options: Any) -> Iterator[Any]:
-        """This rank's samples, one batch a step, until training is over. Options: DataLoader's."""
+        """Yields this rank's batch for each step until training ends. Takes DataLoader options."""
         data = self._data
         if data is None:
-            raise RuntimeError("dstrain.attach got no data to make batches of")
+            raise RuntimeError("batches() needs a dataset; pass one to dstrain.attach")
         data.options.update(options)
         options = dict(data.options)
         self._iterates = True
         batches: Iterator[Any]
         if options:
             if options.get("num_workers") and "multiprocessing_context" not in options:
-                options["multiprocessing_context"] = "fork"  # others start this script again
+                options["multiprocessing_context"] = "fork"  # other methods would rerun the script
             seeds = self._torch.Generator().manual_seed(self._torch.initial_seed() + self.step)
             options.setdefault("generator", seeds)
             batches = iter(self._torch.utils.data.DataLoader(
@@ -382,7 +382,7 @@ def check_model(optimizer: Any, weights: list[tuple[str, Any]]) -> None:
         for parameter in group["params"]:
             if parameter.requires_grad and id(parameter) not in known:
                 raise ValueError(f"the optimizer has a parameter of shape {tuple(parameter.shape)} "
-                                 "that is not the model's")
+                                 "that does not belong to the model")
 
 
 def kind_of(weights: list[Part]) -> Any:
@@ -394,7 +394,7 @@ def count_parameters(optimizer: Any) -> int:
 
 
 def momentum_of(optimizer: Any) -> dict[str, Any] | None:
-    """That of torch.optim.SGD, the only one that schemes know."""
+    """Returns the momentum settings of torch.optim.SGD, or None for other optimizers."""
     group = optimizer.param_groups[0]
     if not {"momentum", "dampening", "nesterov"} <= group.keys():
         return None
@@ -403,7 +403,7 @@ def momentum_of(optimizer: Any) -> dict[str, Any] | None:
 
 
 def clean(name: str) -> str:
-    """The name without what torch.compile adds."""
+    """Removes the prefix that torch.compile adds to parameter names."""
     return name.replace("_orig_mod.", "")
 
 
@@ -415,13 +415,13 @@ def gpu_name(weights: list[tuple[str, Any]]) -> str:
 
 
 class Samples:
-    """A dataset, or that of a loader with the loader's options."""
+    """A dataset, with the options of the DataLoader that it came from."""
 
     def __init__(self, data: Any) -> None:
         from torch.utils.data import DataLoader, IterableDataset, TensorDataset, default_collate
 
         self.options: dict[str, Any] = {}
-        self.most = 0  # samples of a batch; 0: any number
+        self.most = 0  # the loader's batch size, or 0
         self.collate = default_collate
         if isinstance(data, DataLoader):
             names = ["pin_memory"]
@@ -433,8 +433,8 @@ class Samples:
             self.most = data.batch_size or 0
             data = data.dataset
         if isinstance(data, IterableDataset) or not hasattr(data, "__getitem__"):
-            raise TypeError("data has no numbered samples; leave it out, read it by run.rank and "
-                            "run.world, and set train.steps in the recipe")
+            raise TypeError("data must be a map-style dataset; for an iterable dataset, omit data, "
+                            "shard it by run.rank and run.world, and set train.steps in the recipe")
         self.dataset = data
         self.whole = isinstance(data, TensorDataset)
 
@@ -443,7 +443,7 @@ class Samples:
 
         collate = self.options.get("collate_fn")
         if self.whole and not collate:
-            return self.dataset[torch.tensor(samples)]  # converts them once for all its tensors
+            return self.dataset[torch.tensor(samples)]  # one index tensor for all its tensors
         if hasattr(self.dataset, "__getitems__"):
             parts = self.dataset.__getitems__(list(samples))
         else:

@@ -24,40 +24,40 @@ from ._connection import (
     WEIGHT,
     Link,
     Note,
-    say,
+    notify,
 )
-from ._standalone import Alone
+from ._standalone import Standalone
 
-Keep = Sequence[Any]  # what has state_dict and load_state_dict
+Keep = Sequence[Any]  # objects with state_dict and load_state_dict
 
 
 class Run:
-    """A rank of a run, as its script sees it: its place in it, and the samples to train on."""
+    """One rank of a training run: its position, its progress and its samples."""
 
     rank: int  # from 0
     world: int  # number of ranks
     step: int  # from 0
-    steps: int  # of the whole run
-    count: int  # samples of this rank in this step
-    _most = 0  # samples to evaluate at once; 0: any number
+    steps: int  # total number of steps
+    count: int  # this rank's batch size in the current step
+    _most = 0  # evaluation batch size; 0 selects the default
 
-    def __init__(self, link: Link | Alone, about: dict[str, Any]) -> None:
+    def __init__(self, link: Link | Standalone, about: dict[str, Any]) -> None:
         self.rank = int(os.environ.get("DSTRAIN_RANK", 0))
         self.world = int(os.environ.get("DSTRAIN_WORLD", 1))
         self.step, self.count, self.ended = 0, 0, False
         self._link, self._part, self._iterates = link, 1.0, False
-        self._known: list[list[int]] = []  # samples of the steps from _first on
+        self._known: list[list[int]] = []  # sample indices per step, starting at step _first
         self._first = 0
         self._loss: Any = None
         self._right: Any = 0
-        self._summed = NOTHING  # the note with the last gradient
+        self._summed = NOTHING  # the last SUMMED message
         self._memory, note = link.join(about)
         self._block, self._leaves, self.steps = note.a, bool(note.x), int(note.y)
 
-    # What a kind of script adds.
+    # Implemented by subclasses.
 
     def _take(self, block: int) -> None:
-        """Uses the weights of a block."""
+        """Switches the model to the weights in a block."""
         raise NotImplementedError
 
     def _fetch(self) -> None:
@@ -73,22 +73,22 @@ class Run:
     def _restore(self, state: bytes) -> None:
         raise NotImplementedError
 
-    # Notes of the rank.
+    # Messages from the worker.
 
     def _serve(self, wanted: int) -> Note:
-        """Does what the rank asks for, until it says `wanted`, or that no step follows."""
+        """Handles the worker's requests until a message of type `wanted` or END arrives."""
         with self._link.lock:
             while True:
-                note = self._link.hear()
+                note = self._link.receive()
                 if note.type == STEP:
                     self.step, self.count, self._part = note.a, note.b, note.x
                 elif note.type in (EVALUATE, LOSS):
                     self._evaluate(note)
                 elif note.type == FETCH:
                     self._fetch()
-                    self._link.tell(Note(FETCHED))
+                    self._link.send(Note(FETCHED))
                 elif note.type == SAVE:
-                    self._link.tell(Note(STATE, text=self._state(bool(note.a), bool(note.b))))
+                    self._link.send(Note(STATE, text=self._state(bool(note.a), bool(note.b))))
                 elif note.type == RESTORE:
                     self._restore(note.text)
                 self.ended = note.type == END
@@ -108,17 +108,17 @@ class Run:
         self._take(WEIGHT)
         if note.type == LOSS:
             loss /= max(len(samples), 1)
-        self._link.tell(Note(SCORE, right, 0, loss))
+        self._link.send(Note(SCORE, right, 0, loss))
 
     def _next(self) -> Note:
-        """The last step is done: waits for the next one, unless the rank has announced it."""
+        """Waits for the next step, unless the worker has already announced it."""
         if self._summed.y:
             self.step, self.count, self._part = self.step + 1, self._summed.b, self._summed.x
             self._summed = NOTHING
             return NOTHING
         note = self._serve(STEP)
         if self.ended and not self._iterates:
-            say("training is complete, and ends the script in its own loop")
+            notify("training is complete; exiting from the script's training loop")
             raise SystemExit(0)
         return note
 
@@ -126,36 +126,36 @@ class Run:
         logged, loss = self._loss is not None, float("nan")
         if logged:
             loss = float(self._loss)
-        self._link.tell(Note(UPDATED, int(self._right), logged, loss, lr, norm))
+        self._link.send(Note(UPDATED, int(self._right), logged, loss, lr, norm))
         self._loss, self._right = None, 0
         return self._next()
 
-    # For scripts.
+    # Public methods.
 
     def samples(self, step: int | None = None) -> list[int]:
-        """Numbers of this rank's samples in a step; None: the present one."""
+        """Returns this rank's sample indices for a step, by default the current step."""
         step = self.step if step is None else step
         with self._link.lock:
             if not self._first <= step < self._first + len(self._known):
-                self._link.tell(Note(ORDER, step))
-                self._take_order(self._link.hear())
+                self._link.send(Note(ORDER, step))
+                self._take_order(self._link.receive())
             return self._known[step - self._first]
 
     def _take_order(self, note: Note) -> None:
-        room = memoryview(self._memory)[4 * BLOCKS * self._block :].cast("I")
+        order = memoryview(self._memory)[4 * BLOCKS * self._block :].cast("I")
         self._first, self._known, at = note.a, [], 0
         for _ in range(note.b):
-            end = at + 1 + room[at]
-            self._known.append(room[at + 1 : end].tolist())
+            end = at + 1 + order[at]
+            self._known.append(order[at + 1 : end].tolist())
             at = end
 
     def sampler(self) -> Iterator[list[int]]:
-        """The samples of each step, as a batch sampler for loaders of your own."""
+        """Yields the sample indices of each step. Use it as a DataLoader's `batch_sampler`."""
         step = self.step
         while not self.ended:
             yield self.samples(step)
             step += 1
 
     def log(self, loss: Any, right: Any = 0) -> None:
-        """Reports the mean loss of this step's samples, and how many predictions were right."""
+        """Records this step's mean loss and, optionally, its number of correct predictions."""
         self._loss, self._right = loss.detach() if hasattr(loss, "detach") else loss, right

@@ -26,12 +26,12 @@ from ._connection import (
     UPDATED,
     WEIGHT,
     Note,
-    say,
+    notify,
 )
 
 
-class Alone:
-    """Stands in for a rank where a script is started without dstrain: one process trains."""
+class Standalone:
+    """Replaces the connection to the worker and replies to messages locally."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
@@ -39,47 +39,49 @@ class Alone:
         self.batch = int(os.environ.get("DSTRAIN_BATCH", 64))
         self.epochs = int(os.environ.get("DSTRAIN_EPOCHS", 1))
         self.step, self.seen, self.losses = 0, 0, 0.0
-        self.order: list[int] = []  # of the epoch `shuffled`
+        self.order: list[int] = []  # the sample order of epoch `shuffled`
         self.shuffled = -1
 
-    def hear(self) -> Note:
+    def receive(self) -> Note:
         return self.notes.popleft()
 
     def join(self, about: dict[str, Any]) -> tuple[mmap.mmap, Note]:
         self.samples, self.test = about["samples"], about["test"]
-        self.epoch = self.samples // self.batch or 1  # steps
+        self.epoch = self.samples // self.batch or 1  # steps per epoch
         self.steps = int(os.environ.get("DSTRAIN_STEPS", self.epochs * self.epoch))
-        say(f"no run has started this script: it trains alone, {self.steps} steps with batches "
-            f"of {self.batch} (see DSTRAIN_BATCH, DSTRAIN_EPOCHS, DSTRAIN_STEPS)")
+        notify(f"not started by `dstrain run`; training in one process for {self.steps} steps with "
+               f"batch size {self.batch} (set DSTRAIN_BATCH, DSTRAIN_EPOCHS or DSTRAIN_STEPS)")
         block = max(sum(math.prod(shape) for _, _, shape in about["tensors"]), 1)
-        self.room = 4 * BLOCKS * block  # offset of what ORDER asks for
-        self.memory = mmap.mmap(-1, self.room + 4 * (self.batch + 1))
+        self.order_offset = 4 * BLOCKS * block  # offset of the sample indices
+        self.memory = mmap.mmap(-1, self.order_offset + 4 * (self.batch + 1))
         return self.memory, Note(MEMORY, block, y=self.steps)
 
-    def tell(self, note: Note) -> None:
+    def send(self, note: Note) -> None:
         if note.type == ORDER:
             epoch, at = note.a // self.epoch, note.a % self.epoch * self.batch
             if epoch != self.shuffled:
                 self.order, self.shuffled = list(range(self.samples)), epoch
                 random.Random(epoch).shuffle(self.order)
             taken = self.order[at : at + self.batch]
-            struct.pack_into(f"{1 + len(taken)}I", self.memory, self.room, len(taken), *taken)
+            struct.pack_into(f"{1 + len(taken)}I", self.memory, self.order_offset,
+                             len(taken), *taken)
             self.notes.append(Note(ORDERED, note.a, 1))
         elif note.type == READY and note.a == 0:
             self.notes.append(Note(SUMMED))
         elif note.type == UPDATED:
             self.losses, self.seen, self.step = self.losses + note.x, self.seen + 1, self.step + 1
             if self.step % self.epoch == 0 or self.step == self.steps:
-                say(f"step {self.step}: loss {self.losses / self.seen:.4g}")
+                notify(f"step {self.step}: loss {self.losses / self.seen:.4g}")
                 self.losses, self.seen = 0.0, 0
                 if self.test:
                     self.notes.append(Note(EVALUATE, WEIGHT, self.test))
-            self._go_on()
+            self._advance()
         elif note.type == SCORE:
-            say(f"test loss {note.x / self.test:.4g}, {100 * note.a / self.test:.2f} % right")
+            accuracy = 100 * note.a / self.test
+            notify(f"test loss {note.x / self.test:.4g}, accuracy {accuracy:.2f} %")
         elif note.type == INITIAL:
-            self._go_on()
+            self._advance()
 
-    def _go_on(self) -> None:
+    def _advance(self) -> None:
         more = self.step < self.steps
         self.notes.append(Note(STEP, self.step, self.batch, 1.0) if more else Note(END))
