@@ -89,7 +89,7 @@ count() { # FILE: of imports or starts
 	assert_fails "the script failed: ValueError: no more pictures (script.py, line 13)" "raise ValueError('no more pictures')"
 	run grep -A 1 "^Traceback" run1/logs/rank-0.log
 	assert_line --index 1 "  File \"$PWD/script.py\", line 13, in <module>"
-	assert_fails "the script ended with status 3" "sys.exit(3)"
+	assert_fails "the script exited with status 3" "sys.exit(3)"
 	assert_fails "the script was killed by SIGKILL" "os.kill(os.getpid(), 9)"
 }
 
@@ -104,7 +104,7 @@ count() { # FILE: of imports or starts
 	echo 'import threading; threading.Thread(target=threading.Event().wait, daemon=True).start()' >>packages/einops.py
 	train --run-dir threads
 	assert_equal "$(count imports)" 4
-	grep -q "its later starts will repeat the imports of this script: 1 of their threads would be lost" threads/logs/rank-0.log
+	grep -q "will have to repeat its imports: the imported modules started threads (1 running)" threads/logs/rank-0.log
 }
 
 views() {

@@ -109,29 +109,29 @@ if run.step == 79:
 	assert_line --index 1 --partial "File \"$PWD/arrays.py\", line"
 	assert_line "ValueError: no more pictures"
 	assert_fails "the script failed: ModuleNotFoundError: No module named 'numpi' (arrays.py, line" "import numpi" ""
-	assert_output --partial "; it ran with /usr/bin/python3, see model.python"
+	assert_output --partial "; install it for /usr/bin/python3, or select another interpreter with model.python"
 	assert_fails "the script failed: RuntimeError: one two (arrays.py, line" "raise RuntimeError('one\\n  two')" ""
-	assert_fails "the script ended without having called dstrain.attach" "sys.exit(0)" ""
-	assert_fails "the script ended before training did" "" "sys.exit(0)"
-	assert_fails "the script ended with status 7" "" "sys.exit(7)"
-	assert_fails "the script ended: no data" "sys.exit('no data')" ""
+	assert_fails "the script exited without calling dstrain.attach" "sys.exit(0)" ""
+	assert_fails "the script exited before training finished" "" "sys.exit(0)"
+	assert_fails "the script exited with status 7" "" "sys.exit(7)"
+	assert_fails "the script exited: no data" "sys.exit('no data')" ""
 	assert_fails "the script was killed by SIGKILL" "" "os.kill(os.getpid(), 9)"
 	assert_fails "the script is suspended (SIGSTOP)" "" "if run.rank == 0: os.kill(os.getpid(), 19)"
-	assert_fails "the script has joined its run already" "" "dstrain.attach_arrays([])"
+	assert_fails "the script has already joined the run" "" "dstrain.attach_arrays([])"
 	assert_fails "the loss is not finite at step" "" "run.arrays[0][:] = float('nan')"
 	script=tiny.py
-	assert_fails "TypeError: data has no numbered samples; leave it out" "data = zip; torch.utils.data.TensorDataset = lambda *_: data" ""
-	assert_fails "parameter '0.weight' is trained now" "model[0].requires_grad_(False)" \
+	assert_fails "TypeError: data must be a map-style dataset" "data = zip; torch.utils.data.TensorDataset = lambda *_: data" ""
+	assert_fails "parameter '0.weight' was unfrozen" "model[0].requires_grad_(False)" \
 		"model[0].requires_grad_(True)"
 	assert_fails "the model was moved or converted after dstrain.attach" "" "model.double()"
-	assert_fails "the optimizer has other parameters than when" "" \
+	assert_fails "the optimizer's parameters changed" "" \
 		"optimizer.add_param_group({'params': torch.nn.Parameter(x)})"
 }
 
 @test "a program that cannot run the script is named" {
 	run train --quiet --set model.python=/nonexistent/python3
 	assert_failure
-	assert_output --partial "cannot start '/nonexistent/python3': No such file or directory; see model.python"
+	assert_output --partial "cannot start '/nonexistent/python3': No such file or directory; check model.python"
 }
 
 @test "a recipe finds the script beside it, from any directory" {
@@ -170,7 +170,7 @@ if run.step == 79:
 
 @test "a run goes on with another number of ranks, and dstrain eval evaluates its model as it did" {
 	EACH="seen or torch.optim.lr_scheduler.ConstantLR(optimizer, 1)" train --quiet --hosts local:1 --set train.steps=40
-	grep -r "the learning-rate scheduler begins anew when the run goes on" run/logs
+	grep -r "the learning-rate scheduler is not checkpointed" run/logs
 	./dstrain resume run --quiet --hosts local:2 --set train.steps=80
 	assert_learns
 	run ./dstrain eval run --json
@@ -184,10 +184,10 @@ assert now["samples"] == 512 and now["accuracy"] == then["accuracy"], (now, then
 @test "DistributedDataParallel over dstrain is that over gloo" {
 	train --quiet --set model.script=group.py --set model.arguments=[]
 	assert_equal "$(grep -h "^rank" run/logs/rank-1.log run/logs/rank-0.log)" "$(/usr/bin/python3 group.py "$PWD/meeting")"
-	grep -q "dstrain's process group has no bitwise reductions" run/logs/rank-0.log
+	grep -q "dstrain's process group does not support bitwise reductions" run/logs/rank-0.log
 	run train --run-dir other --set model.script=group.py --set compress=topk --hosts local:1
 	assert_failure
-	assert_output --partial "dstrain.init_process_group only sums gradients"
+	assert_output --partial "dstrain.init_process_group supports only plain gradient summation"
 }
 
 @test "a script with DistributedDataParallel can be stopped" {
@@ -203,7 +203,7 @@ assert now["samples"] == 512 and now["accuracy"] == then["accuracy"], (now, then
 @test "without dstrain, the same script trains alone" {
 	run env PYTHONPATH="$REPO/runtime/script:$PYTHONPATH" DSTRAIN_EPOCHS=10 /usr/bin/python3 tiny.py
 	assert_success
-	assert_output --partial "it trains alone, 80 steps with batches of 64"
+	assert_output --partial "training in one process for 80 steps with batch size 64"
 	assert_output --regexp "step 80: loss .*"
-	assert_output --regexp "test loss 0.*, 9[0-9].[0-9]* % right"
+	assert_output --regexp "test loss 0.*, accuracy 9[0-9].[0-9]* %"
 }

@@ -54,20 +54,20 @@ setup() {
 	./dstrain run recipe.yaml --quiet --run-dir run
 	for rank in 0 1; do
 		run cat "run/logs/rank-$rank.log"
-		assert_line --index 0 --partial "each of the 2 ranks trained alone"
+		assert_line --index 0 --partial "the 2 ranks trained independently"
 		assert_line --index 1 "$rank 2 0 1 true"
 		assert_line --index 2 "[[0], [1]]"
-		assert_line --partial "dstrain's process group has no scatter; start the script by"
+		assert_line --partial "dstrain's process group does not support scatter; run the script with"
 	done
 	grep -qxF "3.0 [1.0, 2.0] ['0', '1']" run/logs/rank-0.log
 	sed -i '/1002/s/1002/3/; /^names/,$d' train.py
 	run ./dstrain run recipe.yaml --quiet --run-dir short
 	assert_failure
-	assert_output --partial "each of the 2 ranks trained alone"
+	assert_output --partial "the 2 ranks trained independently"
 	printf 'import torch.distributed as dist\ndist.init_process_group("gloo")\n' >train.py
 	run ./dstrain run recipe.yaml --quiet --run-dir unchanged
 	assert_failure
-	assert_output --partial "call dstrain.init_process_group() in place of PyTorch's"
+	assert_output --partial "call dstrain.init_process_group() instead of PyTorch's"
 }
 
 @test "a launched program is told to use processors where there is no GPU, unless the user chose" {
