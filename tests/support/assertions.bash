@@ -17,6 +17,12 @@ else # several directories
 	bats_load_library bats-assert
 fi
 
+# For functions whose output is compared: "$(f a)" and "$(f b)" must not be equal just because both failed.
+missing() { # NAME
+	echo "no result for $1"
+	return 1
+}
+
 # Prints the value of a Python expression about `it`, the JSON on standard input.
 json() {
 	python3 -c 'import json, sys

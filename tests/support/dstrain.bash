@@ -148,7 +148,8 @@ steps_of() { # DIR
 
 # Prints metrics.jsonl without times, and without the figures of ranks' own weights at the end.
 losses() { # DIR
-	sed -E 's/,"(samples_per_s|elapsed_s)".*//; s/,"(worst_[a-z]+|train_loss)":[^,}]+//g' "$1/metrics.jsonl"
+	sed -E 's/,"(samples_per_s|elapsed_s)".*//; s/,"(worst_[a-z]+|train_loss)":[^,}]+//g' "$1/metrics.jsonl" ||
+		missing "$1"
 }
 
 # Succeeds if ranks went at their own pace, which no two runs have in common.
@@ -161,11 +162,11 @@ newest() { # DIR: the newest checkpoint's directory
 }
 
 digests() { # DIR: of the newest checkpoint's files, without the manifest
-	(cd "$(newest "$1")" && sha256sum -- *.safetensors)
+	(cd "$(newest "$1")" && sha256sum -- *.safetensors) || missing "$1"
 }
 
 assert_same_training() { # DIR DIR
-	diff <(losses "$1") <(losses "$2")
+	diff <(losses "$1") <(losses "$2") || return
 	assert_equal "$(digests "$1")" "$(digests "$2")"
 }
 

@@ -94,5 +94,5 @@ no_worker_on() {
 }
 
 losses() { # DIR
-	sed -E 's/,"(samples_per_s|elapsed_s)".*//' "$1/metrics.jsonl"
+	sed -E 's/,"(samples_per_s|elapsed_s)".*//' "$1/metrics.jsonl" || missing "$1"
 }
