@@ -33,7 +33,7 @@ finds() { # CHECK MESSAGE-LINE
 @test "a clean tree has no problems" {
 	lint
 	assert_success
-	assert_output "lint: 12 checks, 0 problems"
+	assert_output "lint: 13 checks, 0 problems"
 }
 
 @test "format: what clang-format would change" {
@@ -104,11 +104,25 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line "lint: 1 checks, 1 problems; see .github/CONTRIBUTING.md"
 }
 
+@test "lengths: Python files and functions" {
+	mkdir runtime/script
+	{ printf 'class A:\n    def long_one(self):\n' && yes "        pass" | head -599; } >runtime/script/a.py
+	finds lengths "runtime/script/a.py:601: 601 lines; a file has at most 600"
+	assert_line "runtime/script/a.py:2: long_one is 600 lines long; a function has at most 60"
+}
+
+@test "assertions: negated commands and lists that cannot fail" {
+	write tests/a.bats 'f() {' '! grep a b' '[ -e a ] && [ -e b ]' '! grep a b || fail' '! grep a b' '}'
+	finds assertions "tests/a.bats:2: a negated command cannot fail here; use refute"
+	assert_line --partial "tests/a.bats:3: only the last command of this list can fail"
+	assert_line --partial "2 problems"
+}
+
 @test "names: a file or a type whose name says nothing" {
 	write lib/ssh/ssh_utils.h "struct links_info {" $'\tint a;' "};" "struct information;"
 	write lib/ssh/signal_handler.h "struct ssh_context {" $'\tint a;' "};"
-	finds names 'lib/ssh/ssh_utils.h:1: a name says what a thing is; "utils" does not'
-	assert_line 'lib/ssh/ssh_utils.h:1: a name says what a thing is; type "links_info" does not'
+	finds names 'lib/ssh/ssh_utils.h:1: "utils" is too generic for a file name'
+	assert_line 'lib/ssh/ssh_utils.h:1: "links_info" is too generic for a type name'
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
 }
 
