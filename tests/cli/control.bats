@@ -217,7 +217,7 @@ all_suspended() { # PID
 	detached run
 	./dstrain logs run -f >followed 2>&1 3>&- &
 	follower=$!
-	wait_for 60 grep -q orchestrator followed || true
+	wait_for 60 grep -q orchestrator followed
 	echo "hello from nowhere" >>run/logs/rank-1.log
 	wait_for 60 grep -qx "rank 1 (local): hello from nowhere" followed
 	run ./dstrain logs run 1

@@ -47,7 +47,8 @@ groups_at() { # STEP
 	assert_equal "$(said 'all ranks have switched')" 1
 	step=$(grep -oP 'step \K[0-9]+(?=: all ranks have switched)' run/logs/rank-0.log)
 	grep -q "new groups from step $step on" run/logs/rank-0.log
-	assert [ "$step" -gt 50 ] && assert [ "$step" -le 130 ]
+	assert [ "$step" -gt 50 ]
+	assert [ "$step" -le 130 ]
 	assert_equal "$(groups_at 40 | cut -d ' ' -f 1)" 0 # those of the plan
 	assert [ "$(groups_at 130 | cut -d ' ' -f 1)" -gt 2 ]
 	# The model is that of all ranks.
@@ -59,12 +60,14 @@ groups_at() { # STEP
 	./dstrain resume run --quiet
 	# Weights; ranks but the first one have no opinion of links, until they are resumed.
 	assert_equal "$(digests run | head -n 3)" "$(digests whole | head -n 3)"
-	assert_equal "$(groups_at 140)" "$(groups_at 130)"
+	groups=$(groups_at 140)
+	assert_equal "$groups" "$(groups_at 130)"
 }
 
 @test "links that stay as they are leave the groups alone" {
 	divide calm --set train.steps=100
 	cat run/logs/rank-0.log
 	assert_equal "$(said 'carries|new groups')" 0
-	assert_equal "$(groups_at 100 | tr -d ' 0')" ''
+	run groups_at 100
+	assert_output --regexp '^[0 ]+$'
 }

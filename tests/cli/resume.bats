@@ -243,7 +243,8 @@ debts_at() { # STEP
 	assert_success
 	assert_output --partial "compression residuals"
 	# One rank sends nothing: with momentum it would, and go on owing.
-	assert_equal "$(debts_at 41)" "$(debts_at 40)"
+	residuals=$(debts_at 41)
+	assert_equal "$residuals" "$(debts_at 40)"
 }
 
 @test "ranks that differ go on from their mean with another number of ranks" {

@@ -185,7 +185,6 @@ long_training() {
 	for transport in $(registry transport); do
 		train --hosts local:3 --run-dir "$transport" --set train.steps=40 \
 			--set transport.name="$transport"
-		assert_same_training "$transport" inproc || [ ! -e inproc ]
 	done
 	for transport in $(registry transport); do
 		assert_same_training "$transport" inproc
@@ -373,7 +372,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 
 @test "without stdin, stdout or stderr it trains all the same" {
 	./dstrain run recipe.yaml --run-dir a --quiet <&-
-	./dstrain run recipe.yaml --run-dir b --quiet <&- >&- 2>&- || true
+	./dstrain run recipe.yaml --run-dir b --quiet <&- >&- 2>&-
 	assert_same_training a b
 }
 

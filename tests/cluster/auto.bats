@@ -49,7 +49,7 @@ steps() { # DIR: their losses
 }
 
 digests() { # DIR: of its last checkpoint
-	(cd "$1/checkpoints/step-12" && sha256sum -- *.safetensors)
+	(cd "$1/checkpoints/step-12" && sha256sum -- *.safetensors) || missing "$1"
 }
 
 @test "strategy auto trains by what the plan chose, and says what it expected" {

@@ -16,7 +16,7 @@ cut_h1() { # RUN
 }
 
 weights() { # RUN
-	(cd "$1/checkpoints"/step-* && sha256sum ./*.safetensors)
+	(cd "$1/checkpoints"/step-* && sha256sum ./*.safetensors) || missing "$1"
 }
 
 # Ends the run, and does its steps once more without a fault.

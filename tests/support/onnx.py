@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compare onnxruntime with dstrain: tests/support/onnx.py DIRECTORY, as tests/support/onnx.h fills it."""
+"""Compare onnxruntime with dstrain on the directory that tests/support/onnx.h has filled."""
 
 import pathlib
 import sys
