@@ -179,7 +179,14 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 train: {steps: 12, batch: 32}' >script.yaml
 	echo 'python: /usr/bin/python3' >>hosts.yaml
 	user clean --hosts hosts.yaml
+	# An earlier release cached its module as a single file. The run must not import it, and clean must remove it.
+	local old=/root/.cache/dstrain/python/0123456789ab
+	lab exec h1 sh -c "mkdir -p $old && echo 'raise SystemExit(9)' >$old/dstrain.py && touch $old/notes.py"
+	echo "env: {PYTHONPATH: $old}" >>hosts.yaml
 	user run script.yaml --hosts hosts.yaml --run-dir there --quiet
+	lab exec h1 sh -c 'ls /root/.cache/dstrain/python/*/dstrain/__pycache__/_run.*.pyc'
+	user clean --hosts hosts.yaml
+	assert_equal "$(lab exec h1 find /root/.cache/dstrain/python -type f)" $old/notes.py
 	user run script.yaml --hosts local:2 --run-dir here --quiet --set model.python=/usr/bin/python3
 	assert_equal "$(losses there)" "$(losses here)"
 	assert_equal "$(grep -c '"kind":"step"' there/metrics.jsonl)" 12
