@@ -26,6 +26,19 @@ make_here() { # TARGET VARIABLE=VALUE...
 	assert_equal "$(find stage ! -type d | sort)" "$before"
 }
 
+@test "the Debian package has the program's version, and documentation whose links work" {
+	command -v dpkg-deb >/dev/null || skip "dpkg-deb is missing"
+	DPKG_DEB_COMPRESSOR_LEVEL=0 make_here deb DEB="$PWD/a.deb"
+	assert_equal "$(dpkg-deb -f a.deb Version)" "$(./dstrain --version | awk 'NR == 1 { print $2 }')"
+	dpkg-deb -x a.deb .
+	cd usr/share/doc/dstrain
+	assert_equal "$(find README.md man recipes -name '*.md' | sort)" "$(cd "$REPO" && find README.md man recipes -name '*.md' | sort)"
+	# shellcheck disable=SC2046 # these names have no spaces
+	find . -type f -printf '%P\n' | awk -f "$REPO/tests/lint/paths.awk" - $(find . -name '*.md' -printf '%P\n') >"$BATS_TEST_TMPDIR/problems"
+	run grep -P 'broken link: (?!(cmd|lib|runtime|tests)[/ ])' "$BATS_TEST_TMPDIR/problems" # sources are not installed
+	assert_failure 1
+}
+
 @test "uninstall leaves nothing of dstrain in a prefix below ~" {
 	mkdir user
 	# shellcheck disable=SC2088 # expanded by make

@@ -57,6 +57,8 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 @test "pip installs the module, with types" {
 	/usr/bin/python3 -m venv --system-site-packages --without-pip env # Debian's will do
 	env/bin/python -m pip install -q --no-index --no-build-isolation "$module" # Debian's hatchling, not PyPI's
+	run env/bin/python -c 'from importlib.metadata import version; print(version("dstrain"))'
+	assert_output "$(./dstrain --version | awk 'NR == 1 { print $2 }')"
 	cd env
 	run env DSTRAIN_STEPS=20 bin/python "$scripts/fashion-mnist.py"
 	assert_success
