@@ -72,7 +72,7 @@ last_line_is() {
 	unit a_test 'exec sleep 60' <<<$'1..1'
 	LIMIT=1 run tests/run units build
 	assert_failure
-	assert_line --partial "it took more than 1 s"
+	assert_line --partial "timed out after 1 s"
 	last_line_is "0 passed, 1 failed"
 }
 
@@ -119,7 +119,7 @@ both='touch "$BATS_TEST_DESCRIPTION"; until [ -e one ] && [ -e two ]; do sleep 0
 	LIMIT=60 run tests/run bats
 	assert_failure
 	last_line_is "1 passed, 2 failed"
-	assert_output --regexp $'tests/cli/two.bats +0 passed, 1 failed, 0 skipped, [0-9]+ s, on processors [0-9]+ s\n1..1\nnot ok 1 two\n(#.*\n)+# words of two\n'
+	assert_output --regexp $'tests/cli/two.bats +0 passed, 1 failed, 0 skipped, [0-9]+ s \\(CPU [0-9]+ s\\)\n1..1\nnot ok 1 two\n(#.*\n)+# words of two\n'
 }
 
 @test "each file has a network and labs of its own, and the network works" {
