@@ -83,9 +83,5 @@ int main(void)
 	};
 	int failed = cmocka_run_group_tests(here, NULL, NULL);
 
-	if (!file_exists("/usr/sbin/sshd")) {
-		print_message("skipped: no /usr/sbin/sshd (package openssh-server)\n");
-		return failed;
-	}
 	return failed + cmocka_run_group_tests(there, set_up, tear_down);
 }
