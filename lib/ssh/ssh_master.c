@@ -36,6 +36,8 @@ enum {
 	STDERR_BYTES = 800,
 };
 
+#define DROPPED "connection closed before login"
+
 #define LOOK_S 0.02 /* interval of looking whether ssh has logged in */
 #define END_S  1.0  /* time for ssh to end, or for its end to be seen */
 
@@ -213,7 +215,7 @@ static int await_login(struct ssh_master *master, const struct host *host, struc
 		if (ssh_is_stopped(until))
 			return error_set(err, "interrupted");
 		if (process_wait(&master->process, clock_now() + LOOK_S, &status))
-			return error_set(err, "%s", or_else(quote_ssh(master), "ssh exited"));
+			return error_set(err, "%s", or_else(quote_ssh(master), DROPPED));
 		if (clock_now() >= until.deadline)
 			return error_set(
 				err, "login to %s port %u timed out after %g s; %s", host->address,
@@ -239,13 +241,14 @@ static int log_in_once(struct ssh_master *master, const struct host *host, struc
 	return status < 0 ? -1 : await_login(master, host, until, err);
 }
 
-/* True if the server has hung up first of all. Behind a jump host, ssh also says that of a login
- * that was refused there, but after its reason. */
-static bool master_is_dropped(const struct ssh_master *master)
+/* True if the server closed the connection before the key exchange. Newer versions of ssh log that
+ * below LogLevel ERROR, and so exit silently. If a jump host refuses the login, ssh prints the same
+ * line, but after the real reason. */
+static bool master_is_dropped(const struct ssh_master *master, const struct error *err)
 {
 	static const char words[] = "kex_exchange_identification";
 
-	return strncmp(master->words, words, strlen(words)) == 0;
+	return strncmp(master->words, words, strlen(words)) == 0 || strcmp(err->text, DROPPED) == 0;
 }
 
 /* As long as the server drops connections, it is tried again; see ssh_pause. */
@@ -257,7 +260,7 @@ static int log_in(struct ssh_master *master, const struct host *host, struct ssh
 	free(master->socket);
 	master->socket = path_join(master->directory.path, "s");
 	for (int tries = 0; log_in_once(master, host, until, err) < 0; tries++) {
-		if (!master_is_dropped(master) || !ssh_pause(tries, until))
+		if (!master_is_dropped(master, err) || !ssh_pause(tries, until))
 			return -1;
 		process_release(&master->process);
 		file_close(&master->said);
