@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -13,7 +14,6 @@
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
-#include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "tests/support/scratch.h"
 
@@ -527,7 +527,7 @@ static void printing_loads_back_to_the_same(void **state)
 /* Each of them against all before takes minutes. */
 static void as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more(void **state)
 {
-	double began = clock_now();
+	clock_t began = clock(); /* CPU time, which other programs do not affect */
 	struct buf text = { 0 };
 	struct outcome o;
 
@@ -549,7 +549,7 @@ static void as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more(voi
 			    "many.yaml:8:3: too many hosts; the limit is 65535\n");
 	outcome_release(&o);
 	buf_release(&text);
-	assert_true(clock_now() - began < 90);
+	assert_true(clock() - began < 90 * CLOCKS_PER_SEC);
 }
 #endif
 
