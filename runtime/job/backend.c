@@ -23,6 +23,11 @@ void backend_free(struct backend *backend)
 	backend->ops->free(backend);
 }
 
+int backend_fetch(struct backend *backend, struct error *err)
+{
+	return backend->ops->fetch ? backend->ops->fetch(backend, err) : 0;
+}
+
 size_t backend_slots(const struct backend *backend)
 {
 	const char *name;

@@ -115,7 +115,7 @@ struct backend {
 	struct shard *shard;
 	size_t steps, steps_per_epoch;
 	bool tolerates; /* in: infinite losses, as a fault is injected */
-	bool goes_on;	/* in, of an update: the next step follows at once, with its weights */
+	bool continues; /* in, of an update: the next step follows at once, with its weights */
 
 	struct exchange_params *exchange; /* owned; NULL: the job's */
 	char *outline; /* owned; what tells others its tensors; NULL: they read the recipe */
@@ -143,6 +143,8 @@ int script_new(struct backend **out, const struct backend_env *env, struct error
 int script_outline(struct model **out, const struct job *job, const char *outline,
 		   struct error *err);
 void backend_free(struct backend *backend); /* may be NULL */
+/* Copies the weights and the optimizer state to host memory, if they live elsewhere. */
+int backend_fetch(struct backend *backend, struct error *err);
 size_t backend_slots(const struct backend *backend);
 
 #endif

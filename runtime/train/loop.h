@@ -13,60 +13,42 @@
 #include "runtime/job/job.h"
 #include "runtime/train/early_stop.h"
 #include "runtime/train/metrics.h"
+#include "runtime/train/recovery.h"
 
 struct activity;
-struct checkpoint_memory;
 struct error;
 struct gate;
-struct state_lock;
 struct sync;
 struct backend;
 
-/* State for the next view of the run, with other ranks, and from the last one. Initialise the first
- * members. */
-struct loop_keeping {
-	struct state_lock *lock; /* NULL: no view follows */
-	bool inherits;		 /* the first step was done in another view ... */
-	bool evaluated, saved;	 /* ... and this after it, where it was due */
-
-	bool outside;	  /* other threads can read the state while this one computes */
-	size_t completed; /* steps of this state */
-	bool common;	  /* as of struct checkpoint_memory */
-	const float *weight;
-	float *copy; /* weights before the average in which a peer may be lost; NULL: not needed */
-};
-
-/* Parts of the training loop. All pointers are borrowed. */
+/* Components of the training loop. All pointers are borrowed. */
 struct loop {
 	struct backend *backend;
 	struct sync *sync;
 	struct net *net;
 	struct group world;
 	struct checkpoint_parts parts;
-	struct checkpoint_sender sender; /* may send until checkpoint_sender_end */
+	struct checkpoint_sender sender; /* may be sending until checkpoint_sender_end */
 	struct gate *gate;
 	struct activity *activity;
 	struct metrics metrics;
 	struct fault fault;
 	size_t first_step, steps;
 	size_t eval_every, checkpoint_every; /* steps; 0: only at the end */
+	size_t saved_step;		     /* step of the latest checkpoint */
 	enum eval_ranks eval_ranks;
 	struct early_stop early;
-	struct loop_keeping keeping;
+	struct recovery recovery;
 };
 
-/* Trains from first_step to `steps`, or to where the gate stops it; evaluates and writes
- * checkpoints on the way and at the end. *completed: steps done. */
+/* Trains from first_step to `steps`, or until the gate or early stopping ends the run, with
+ * evaluations and checkpoints. Sets *completed to the number of completed steps. */
 int loop_run(struct loop *loop, size_t *completed, struct error *err);
-/* The same for asynchronous strategies: sync_budget sets the length of training and its cuts. */
-int loop_run_paced(struct loop *loop, size_t *completed, struct error *err);
+/* Like loop_run, for asynchronous strategies. sync_budget sets the length of training and the
+ * cuts. */
+int loop_run_async(struct loop *loop, size_t *completed, struct error *err);
 
-/* Prepares for loop_write; before loop_run. */
-void loop_keep(struct loop *loop);
-/* Writes the state after the last completed step. While no other thread uses the loop. */
-int loop_write(struct loop *loop, struct checkpoint_memory *memory, struct error *err);
-
-/* As sync_env.rate and sync_env.loss, with the loop as argument. */
+/* Callbacks for sync_env.rate and sync_env.loss; `arg` is the loop. */
 double loop_rate(void *arg, size_t step);
 double loop_loss(void *arg, size_t step, const float *weight);
 

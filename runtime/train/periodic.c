@@ -1,0 +1,170 @@
+/* Evaluations and checkpoints between training steps. */
+#include "runtime/train/periodic.h"
+
+#include <math.h>
+
+#include "lib/base/error.h"
+#include "lib/base/slice.h"
+#include "lib/protocol/class_scores.h"
+#include "runtime/device/cpu.h"
+#include "runtime/job/backend.h"
+#include "runtime/sync/core/sync.h"
+#include "runtime/train/activity.h"
+#include "runtime/train/gate.h"
+#include "runtime/train/loop.h"
+
+static bool evaluates_own_weights(const struct loop *loop, bool last)
+{
+	return !loop->parts.replicated && (loop->eval_ranks == EVAL_RANKS_ALWAYS ||
+					   (loop->eval_ranks == EVAL_RANKS_END && last));
+}
+
+/* Each rank evaluates the trained model on its slice of the test data. */
+static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct error *err)
+{
+	struct backend *backend = loop->backend;
+	struct class_scores classes;
+	struct backend_test slice = { .classes = &classes },
+			    own = { .count = backend->test_samples };
+	const float *mean;
+	int status;
+
+	if (backend->test_samples == 0)
+		return 0;
+	if (backend_fetch(backend, err) < 0 ||
+	    sync_mean(loop->sync, backend->weight, &mean, err) < 0)
+		return -1;
+	slice.first = slice_start(own.count, loop->world.count, loop->world.index, &slice.count);
+	class_scores_new(&classes, backend->classes, false);
+	activity_computes(loop->activity, completed);
+	status = backend->ops->evaluate(backend, mean, &slice, err);
+	if (status == 0 && evaluates_own_weights(loop, last))
+		status = backend->ops->evaluate(backend, backend->weight, &own, err);
+	activity_waits(loop->activity);
+	if (status == 0)
+		status = early_stop_judge(&loop->early, loop->net, &loop->world, &slice.score,
+					  completed, err);
+	if (status == 0)
+		metrics_eval(&loop->metrics, completed, &slice, own.score.count ? &own.score : NULL,
+			     &loop->early.best);
+	class_scores_release(&classes);
+	return status;
+}
+
+static int save(struct loop *loop, size_t completed, bool last, struct error *err)
+{
+	struct backend *backend = loop->backend;
+
+	loop->saved_step = completed;
+	loop->early.fresh = false;
+	if (backend_fetch(backend, err) < 0)
+		return -1;
+	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
+	if (!isfinite(cpu_sum_squares(backend->weight, model_count(backend->model))))
+		return error_diverged(
+			err,
+			"the weights are not finite at step %zu, first in '%s'; a smaller "
+			"learning rate or gradient clipping may help",
+			completed, model_nonfinite(backend->model, backend->weight, NULL));
+	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);
+}
+
+static bool is_due(const struct loop *loop, size_t every, size_t completed)
+{
+	return completed == loop->steps || (every && completed % every == 0);
+}
+
+/* Returns true if the last evaluation calls for a checkpoint that has not been written yet. */
+static bool evaluation_needs_checkpoint(const struct loop *loop)
+{
+	return loop->early.fresh && (loop->early.better || loop->early.ends);
+}
+
+static bool needs_checkpoint(const struct loop *loop, size_t completed)
+{
+	return is_due(loop, loop->checkpoint_every, completed) || evaluation_needs_checkpoint(loop);
+}
+
+bool periodic_is_due(const struct loop *loop, size_t completed)
+{
+	return is_due(loop, loop->eval_every, completed) ||
+	       is_due(loop, loop->checkpoint_every, completed);
+}
+
+int periodic_resume(struct loop *loop, struct error *err)
+{
+	const struct recovery *recovery = &loop->recovery;
+	size_t step = loop->first_step;
+	bool last = step == loop->steps;
+
+	loop->saved_step = step;
+	if (step == 0 || !recovery->inherits)
+		return 0;
+	if (!recovery->evaluated && is_due(loop, loop->eval_every, step) &&
+	    evaluate_slice(loop, step, last, err) < 0)
+		return -1;
+	if (recovery->saved)
+		return 0;
+	if (needs_checkpoint(loop, step) || (recovery->evaluated && loop->early.best.step == step))
+		return save(loop, step, last || loop->early.ends, err);
+	loop->saved_step = step - 1; /* the inherited state is not on disk */
+	return 0;
+}
+
+int periodic_evaluate(struct loop *loop, size_t completed, struct error *err)
+{
+	int status;
+
+	if (!is_due(loop, loop->eval_every, completed))
+		return 0;
+	recovery_unlock(loop);
+	status = evaluate_slice(loop, completed, completed == loop->steps, err);
+	recovery_lock(loop);
+	return status;
+}
+
+int periodic_checkpoint(struct loop *loop, size_t completed, struct error *err)
+{
+	int status;
+
+	if (!needs_checkpoint(loop, completed))
+		return 0;
+	recovery_unlock(loop);
+	status = save(loop, completed, completed == loop->steps || loop->early.ends, err);
+	recovery_lock(loop);
+	return status;
+}
+
+int periodic_requested(struct loop *loop, size_t completed, struct error *err)
+{
+	if (completed > loop->saved_step && gate_saves(loop->gate, completed))
+		return save(loop, completed, false, err);
+	return 0;
+}
+
+int periodic_finish(struct loop *loop, size_t completed, struct error *err)
+{
+	if (!is_due(loop, loop->eval_every, completed) && gate_ends(loop->gate) &&
+	    evaluate_slice(loop, completed, true, err) < 0)
+		return -1;
+	if (completed > loop->saved_step || loop->early.fresh)
+		return save(loop, completed, true, err);
+	return 0;
+}
+
+int periodic_cut(struct loop *loop, struct sync_cut *cut, struct error *err)
+{
+	const struct recovery *recovery = &loop->recovery;
+	bool unsaved = recovery->inherits && !recovery->saved && cut->completed == loop->first_step;
+	int status = 0;
+
+	recovery_unlock(loop);
+	if (cut->evaluate)
+		status = evaluate_slice(loop, cut->completed, cut->stop, err);
+	cut->save |= evaluation_needs_checkpoint(loop) || (cut->stop && unsaved);
+	cut->stop |= loop->early.ends;
+	if (status == 0 && cut->save)
+		status = save(loop, cut->completed, cut->stop, err);
+	recovery_lock(loop);
+	return status;
+}

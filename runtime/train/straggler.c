@@ -1,0 +1,25 @@
+/* Injected stragglers. */
+#include "runtime/train/straggler.h"
+
+#include <math.h>
+
+#include "lib/base/error.h"
+#include "lib/system/clock.h"
+#include "runtime/train/gate.h"
+#include "runtime/train/loop.h"
+#include "runtime/transport/transport.h"
+
+static const double CHECK_INTERVAL_S = 0.1;
+
+void straggler_delay(struct loop *loop, size_t step, double start)
+{
+	struct error ignored;
+	double now = clock_now();
+	double until = start + fault_lasts(&loop->fault, step, now - start);
+
+	while (now < until && net_check_all(loop->net, &ignored) == 0) {
+		if (!gate_doze(loop->gate, fmin(until, now + CHECK_INTERVAL_S)))
+			return;
+		now = clock_now();
+	}
+}
