@@ -54,14 +54,14 @@ static size_t ranks_here(const struct rank *rank, uint32_t limit)
 	return count;
 }
 
-static struct loop_keeping keeping_of(struct rank *rank)
+static struct recovery recovery_of(struct rank *rank)
 {
 	const struct control_plan *plan = rank->env->plan;
 
-	return (struct loop_keeping){ .lock = plan->elastic ? &rank->state : NULL,
-				      .inherits = plan->state_source.count > 0,
-				      .evaluated = plan->state_source.evaluated,
-				      .saved = plan->state_source.saved };
+	return (struct recovery){ .lock = plan->elastic ? &rank->state : NULL,
+				  .inherits = plan->state_source.count > 0,
+				  .evaluated = plan->state_source.evaluated,
+				  .saved = plan->state_source.saved };
 }
 
 /* A script starts again in each view, and after a measurement. */
@@ -109,7 +109,7 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				     .eval_every = job->params.eval_every * own->steps_per_epoch,
 				     .checkpoint_every = job->params.checkpoint_every.count,
 				     .eval_ranks = (enum eval_ranks)job->params.eval_ranks,
-				     .keeping = keeping_of(rank) };
+				     .recovery = recovery_of(rank) };
 	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best, own, err);
 }
 
@@ -394,13 +394,13 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 
 	if (take_state(rank, parts, err) < 0)
 		return -1;
-	if (loop->keeping.lock) {
-		state_lock_hold(loop->keeping.lock);
+	if (loop->recovery.lock) {
+		state_lock_hold(loop->recovery.lock);
 		checkpoint_memory_release(rank->memory);
-		loop_keep(loop);
+		recovery_init(loop);
 		rank->parts = parts;
 	}
-	status = (is_paced(rank) ? loop_run_paced : loop_run)(loop, completed, err);
+	status = (is_paced(rank) ? loop_run_async : loop_run)(loop, completed, err);
 	if (status == 0) /* the orchestrator expects no files after the end */
 		checkpoint_sender_end(&loop->sender);
 	return status;
@@ -423,7 +423,7 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 					     err);
 	else
 		status = train(rank, parts, completed, err);
-	if (status > 0 || (status == 0 && parts->loop.keeping.common))
+	if (status > 0 || (status == 0 && parts->loop.recovery.common))
 		return 0;
 	/* No rank may still wait for data of this one. */
 	if (status < 0 || coll_barrier(parts->net, world, err) < 0)
@@ -498,7 +498,7 @@ void rank_keep(struct rank *rank, double deadline)
 	if (!state_lock_take(&rank->state, deadline))
 		return;
 	parts = atomic_exchange(&rank->parts, NULL);
-	if (parts && loop_write(&parts->loop, rank->memory, &err) < 0)
+	if (parts && recovery_write(&parts->loop, rank->memory, &err) < 0)
 		log_warn("%s", err.text);
 }
 
@@ -508,9 +508,9 @@ static void leave_view(struct rank *rank, struct parts *parts, bool done)
 {
 	struct error err;
 
-	if (rank->parts && !parts->loop.keeping.outside) {
+	if (rank->parts && !parts->loop.recovery.readable) {
 		rank->parts = NULL;
-		if (!done && loop_write(&parts->loop, rank->memory, &err) < 0)
+		if (!done && recovery_write(&parts->loop, rank->memory, &err) < 0)
 			log_warn("%s", err.text);
 	}
 	state_lock_yield(&rank->state);
@@ -554,7 +554,7 @@ void *rank_main(void *arg)
 	size_t completed = 0;
 	struct error err;
 	int status = rank_live(rank, parts, &completed, &err);
-	bool done = status == 0 && !parts->loop.keeping.common;
+	bool done = status == 0 && !parts->loop.recovery.common;
 
 	if (status < 0)
 		rank_fail(rank, parts->net, &err);
