@@ -16,10 +16,10 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/share_rule.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"
-#include "runtime/train/share.h"
 
 /* Uses more threads than processors only if the recipe asks for it, and then logs a warning. */
 static struct thread_pool *build_threads(const struct backend_env *env)

@@ -1,5 +1,5 @@
 /* Measures the computation of a training step. */
-#include "runtime/train/calibrate.h"
+#include "runtime/backend/calibrate.h"
 
 #include <math.h>
 

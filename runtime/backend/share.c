@@ -1,5 +1,5 @@
 /* Split of a batch over the ranks: equal, or in proportion to their speed. */
-#include "runtime/train/share.h"
+#include "runtime/backend/share.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -10,11 +10,11 @@
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "lib/system/log.h"
+#include "runtime/backend/calibrate.h"
 #include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/fault.h"
 #include "runtime/job/job.h"
-#include "runtime/train/calibrate.h"
 
 enum { STEPS = 9 }; /* draws of injected stragglers in a speed measurement */
 

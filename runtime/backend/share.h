@@ -3,8 +3,8 @@
  * once, before the first step, and the resulting parts are stored in checkpoints: a resumed run
  * keeps them.
  */
-#ifndef DSTRAIN_RUNTIME_TRAIN_SHARE_H
-#define DSTRAIN_RUNTIME_TRAIN_SHARE_H
+#ifndef DSTRAIN_RUNTIME_BACKEND_SHARE_H
+#define DSTRAIN_RUNTIME_BACKEND_SHARE_H
 
 #include <stddef.h>
 

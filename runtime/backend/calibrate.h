@@ -1,7 +1,7 @@
 /* Measures the computation of a training step and the throughput of the compressor, which a plan
  * needs beside the links. */
-#ifndef DSTRAIN_RUNTIME_TRAIN_CALIBRATE_H
-#define DSTRAIN_RUNTIME_TRAIN_CALIBRATE_H
+#ifndef DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
+#define DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
 
 #include <stddef.h>
 

@@ -6,8 +6,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
+#include "runtime/backend/share.h"
 #include "runtime/device/rng.h"
-#include "runtime/train/share.h"
 
 enum { MOST = 16 };
 

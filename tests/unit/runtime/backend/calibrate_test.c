@@ -9,10 +9,10 @@
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
 #include "lib/plan/cost.h"
+#include "runtime/backend/calibrate.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/train/calibrate.h"
 
 static int try_out(size_t hidden, size_t batch, double *step_s, struct error *err)
 {

@@ -1,5 +1,5 @@
 /* Measures the throughput and ratio of a recipe's compressor on synthetic gradients. */
-#include "runtime/train/calibrate.h"
+#include "runtime/backend/calibrate.h"
 
 #include <assert.h>
 #include <math.h>
