@@ -22,7 +22,7 @@
 #include "lib/protocol/rank_plan.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
-#include "runtime/train/calibrate.h"
+#include "runtime/backend/calibrate.h"
 
 enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
 

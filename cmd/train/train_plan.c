@@ -18,8 +18,8 @@
 #include "lib/base/memory.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/log.h"
+#include "runtime/backend/calibrate.h"
 #include "runtime/sync/auto.h"
-#include "runtime/train/calibrate.h"
 
 static const char no_plan[] = "none"; /* kind in plan.json if no plan fits the recipe */
 

@@ -13,6 +13,7 @@
 #include "lib/protocol/trial.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "runtime/backend/share.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll_measure.h"
@@ -25,7 +26,6 @@
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/loop.h"
-#include "runtime/train/share.h"
 
 /* State of the rank. Zeroed is valid. */
 struct parts {

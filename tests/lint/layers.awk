@@ -28,6 +28,7 @@ BEGIN {
 		"runtime/checkpoint runtime/infer\n" \
 		"runtime/train\n" \
 		"runtime/script\n" \
+		"runtime/backend\n" \
 		"runtime/worker\n" \
 		"cmd/cli\n" \
 		"cmd/train\n" \
