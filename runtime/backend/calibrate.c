@@ -8,6 +8,7 @@
 #include "lib/plan/plan.h"
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
+#include "runtime/backend/registry.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"

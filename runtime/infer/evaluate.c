@@ -11,7 +11,6 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/infer/frozen.h"
-#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
@@ -138,8 +137,8 @@ static struct json *names_of(const struct dataset *train)
 	return copy;
 }
 
-static int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
-			    struct error *err)
+int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
+		     struct error *err)
 {
 	struct parts parts = { 0 };
 	const struct frozen *frozen = &parts.frozen;
@@ -166,43 +165,6 @@ static int evaluate_builtin(struct evaluation *out, const struct job *job, const
 	}
 	parts_release(&parts);
 	return status;
-}
-
-/* The model and the test data of a script, which is started here. */
-static int evaluate_script(struct evaluation *out, const struct job *job, const char *path,
-			   struct error *err)
-{
-	struct backend_env env = { .job = job, .world = 1, .ranks_here = 1, .quiet = true };
-	struct backend_test test = { 0 };
-	struct backend *backend;
-	int status;
-
-	if (backend_new(&backend, &env, err) < 0)
-		return -1;
-	*out = (struct evaluation){ .samples = backend->test_samples,
-				    .parameters = model_count(backend->model),
-				    .accuracy = backend->accuracy,
-				    .mean_loss = NAN,
-				    .majority = { .accuracy = NAN } };
-	test.count = out->samples;
-	if (backend->test_samples == 0)
-		status = error_set(err, "the script has no test data; see test= of dstrain.attach");
-	else
-		status = weights_read_file(backend->weight, backend->model, path, err);
-	if (status == 0)
-		status = backend->ops->evaluate(backend, backend->weight, &test, err);
-	out->score = test.score;
-	backend_free(backend);
-	return status;
-}
-
-int evaluate_file(struct evaluation *out, const struct job *job, const char *path,
-		  struct error *err)
-{
-	*out = (struct evaluation){ 0 };
-	if (!job->data.entry)
-		return evaluate_script(out, job, path, err);
-	return evaluate_builtin(out, job, path, err);
 }
 
 void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation)

@@ -34,10 +34,10 @@ struct evaluation {
 	struct majority majority; /* baseline of the accuracy */
 };
 
-/* Evaluates on all test samples in this process: reads the job's data, builds its model, and takes
- * the weights from the safetensors file at `path`. */
-int evaluate_file(struct evaluation *out, const struct job *job, const char *path,
-		  struct error *err);
+/* Loads the job's test data and built-in model, reads the weights from the safetensors file at
+ * `path`, and evaluates all test samples in this process. */
+int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
+		     struct error *err);
 /* Adds all metrics, as `dstrain eval --json` prints them. */
 void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation);
 void evaluation_release(struct evaluation *evaluation); /* also after a failure */

@@ -1,15 +1,7 @@
-/* What a rank trains: a built-in model with its data and its optimizer, or a script of the user's.
- */
+/* Operations common to all training backends. */
 #include "runtime/job/backend.h"
 
 #include <stdlib.h>
-
-#include "runtime/job/job.h"
-
-int backend_new(struct backend **out, const struct backend_env *env, struct error *err)
-{
-	return env->job->script.file ? script_new(out, env, err) : builtin_new(out, env, err);
-}
 
 void backend_free(struct backend *backend)
 {

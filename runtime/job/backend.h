@@ -135,13 +135,6 @@ struct backend {
 	char *notes;		   /* owned; lines on the data; "": none */
 };
 
-/* Makes the backend that the job names, which is one of the kinds below. */
-int backend_new(struct backend **out, const struct backend_env *env, struct error *err);
-int builtin_new(struct backend **out, const struct backend_env *env, struct error *err);
-int script_new(struct backend **out, const struct backend_env *env, struct error *err);
-/* Model of the tensors that a script's outline tells. NULL: starts the script here to know it. */
-int script_outline(struct model **out, const struct job *job, const char *outline,
-		   struct error *err);
 void backend_free(struct backend *backend); /* may be NULL */
 /* Copies the weights and the optimizer state to host memory, if they live elsewhere. */
 int backend_fetch(struct backend *backend, struct error *err);

@@ -1,4 +1,6 @@
 /* A built-in model as a rank trains it, with its data and its optimizer. */
+#include "runtime/train/builtin.h"
+
 #include <math.h>
 #include <stdlib.h>
 
