@@ -11,7 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
-#include "runtime/infer/evaluate.h"
+#include "runtime/backend/evaluate_file.h"
 
 static void eval_print_text(const struct json *json)
 {

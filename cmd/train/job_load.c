@@ -22,7 +22,7 @@
 #include "lib/hosts/allocation.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/job/backend.h"
+#include "runtime/script/script.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"

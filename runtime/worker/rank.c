@@ -13,6 +13,7 @@
 #include "lib/protocol/trial.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "runtime/backend/registry.h"
 #include "runtime/backend/share.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
