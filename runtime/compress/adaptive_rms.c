@@ -46,6 +46,5 @@ const struct compressor compress_adaptive_rms = {
 		   .options = options,
 		   .params_size = sizeof(struct rms_params) },
 	WIDTH_COMPRESSOR,
-	.state_count = STATE,
-	.adapt = adaptive_rms_adapt,
+	.adaptive = { .state_count = STATE, .adapt = adaptive_rms_adapt },
 };

@@ -70,6 +70,5 @@ const struct compressor compress_adaqs = {
 		   .options = options,
 		   .params_size = sizeof(struct adaqs_params) },
 	WIDTH_COMPRESSOR,
-	.state_count = STATE,
-	.adapt = adaqs_adapt,
+	.adaptive = { .state_count = STATE, .adapt = adaqs_adapt },
 };

@@ -47,7 +47,7 @@ static double bf16_largest_error(const void *params, const struct compress_input
 const struct compressor compress_bf16 = {
 	.entry = { .name = "bf16", .summary = "bfloat16" },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = FEEDBACK_CLASSIC,
+	.feedback = { .kind = FEEDBACK_CLASSIC },
 	.bound = bf16_bound,
 	.encode = bf16_encode,
 	.decode_add = bf16_decode_add,

@@ -335,7 +335,7 @@ static bool joint(const void *params)
 	return ((const struct cat_params *)params)->joint;
 }
 
-static bool runs_away(const void *params)
+static bool diverges(const void *params)
 {
 	return ((const struct cat_params *)params)->variant == STOCHASTIC;
 }
@@ -354,22 +354,19 @@ static void cat_advise(const void *params, const struct compress_conditions *con
 			conditions->steps);
 }
 
+static const struct compress_sparse sparse = { .chosen = any, .pairs = cat_pairs };
+
 const struct compressor compress_cat = {
 	.entry = { .name = "cat",
 		   .summary = "communication-aware top-k: the best gain per cost of a message",
 		   .options = options,
 		   .params_size = sizeof(struct cat_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.sparse = true,
-	.feedback = FEEDBACK_CLASSIC,
-	.corrected = true,
-	.advise = cat_advise,
-	.runs_away = runs_away,
+	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true, .diverges = diverges },
+	.planning = { .advise = cat_advise, .joint = joint },
+	.sparse = &sparse,
 	.bound = cat_bound,
 	.encode = cat_encode,
 	.decode_add = cat_decode_add,
 	.error = cat_largest_error,
-	.chosen = any,
-	.pairs = cat_pairs,
-	.joint = joint,
 };

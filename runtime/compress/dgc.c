@@ -125,22 +125,20 @@ static void dgc_advise(const void *params, const struct compress_conditions *con
 			 conditions->steps);
 }
 
+static const struct compress_sparse sparse = { .chosen = most, .pairs = dgc_pairs };
+
 const struct compressor compress_dgc = {
 	.entry = { .name = "dgc",
 		   .summary = "deep gradient compression: top-k with momentum correction",
 		   .options = options,
 		   .params_size = sizeof(struct dgc_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.sparse = true,
-	.feedback = FEEDBACK_MOMENTUM_CORRECTED,
-	.advise = dgc_advise,
-	.fit = fit,
+	.feedback = { .kind = FEEDBACK_MOMENTUM_CORRECTED },
+	.planning = { .advise = dgc_advise, .fit = fit },
+	.adaptive = { .state_count = 1, .adapt = dgc_adapt },
+	.sparse = &sparse,
 	.bound = dgc_bound,
 	.encode = dgc_encode,
 	.decode_add = dgc_decode_add,
 	.error = dgc_left_out,
-	.chosen = most,
-	.pairs = dgc_pairs,
-	.state_count = 1,
-	.adapt = dgc_adapt,
 };

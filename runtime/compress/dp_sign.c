@@ -135,11 +135,11 @@ const struct compressor compress_dp_sign = {
 		   .options = options,
 		   .params_size = sizeof(struct dp_sign_params) },
 	.payload = PAYLOAD_OPAQUE,
+	.planning = { .advise = dp_sign_advise },
 	.bound = dp_sign_bound,
 	.encode = dp_sign_encode,
 	.decode_add = dp_sign_decode_add,
 	.error = dp_sign_largest_error,
 	.vote = vote,
 	.spent = spent,
-	.advise = dp_sign_advise,
 };

@@ -178,6 +178,5 @@ const struct compressor compress_dq_sgd = {
 		   .options = options,
 		   .params_size = sizeof(struct dq_params) },
 	WIDTH_COMPRESSOR,
-	.state_count = STATE,
-	.adapt = dq_sgd_adapt,
+	.adaptive = { .state_count = STATE, .adapt = dq_sgd_adapt },
 };

@@ -47,7 +47,7 @@ static double fp16_largest_error(const void *params, const struct compress_input
 const struct compressor compress_fp16 = {
 	.entry = { .name = "fp16", .summary = "float16 with error feedback" },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = FEEDBACK_CLASSIC,
+	.feedback = { .kind = FEEDBACK_CLASSIC },
 	.bound = fp16_bound,
 	.encode = fp16_encode,
 	.decode_add = fp16_decode_add,

@@ -115,7 +115,7 @@ const struct compressor compress_int8 = {
 		   .options = options,
 		   .params_size = sizeof(struct int8_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = FEEDBACK_CLASSIC,
+	.feedback = { .kind = FEEDBACK_CLASSIC },
 	.bound = int8_bound,
 	.encode = int8_encode,
 	.decode_add = int8_decode_add,

@@ -28,6 +28,6 @@ const struct compressor compress_powersgd = {
 		   .options = options,
 		   .params_size = sizeof(struct powersgd_params) },
 	.payload = PAYLOAD_FACTORS,
-	.feedback = FEEDBACK_CLASSIC,
+	.feedback = { .kind = FEEDBACK_CLASSIC },
 	.rank = powersgd_rank_of,
 };

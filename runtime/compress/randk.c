@@ -180,10 +180,12 @@ static void randk_advise(const void *params, const struct compress_conditions *c
 			 1 / randk->share);
 }
 
-static bool runs_away(const void *params)
+static bool diverges(const void *params)
 {
 	return ((const struct randk_params *)params)->unbiased;
 }
+
+static const struct compress_sparse sparse = { .chosen = randk_chosen_of, .pairs = randk_pairs };
 
 const struct compressor compress_randk = {
 	.entry = { .name = "randk",
@@ -191,15 +193,11 @@ const struct compressor compress_randk = {
 		   .options = options,
 		   .params_size = sizeof(struct randk_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.sparse = true,
-	.feedback = FEEDBACK_CLASSIC,
-	.delays = true,
-	.runs_away = runs_away,
-	.advise = randk_advise,
+	.feedback = { .kind = FEEDBACK_CLASSIC, .delays = true, .diverges = diverges },
+	.planning = { .advise = randk_advise },
+	.sparse = &sparse,
 	.bound = randk_bound,
 	.encode = randk_encode,
 	.decode_add = randk_decode_add,
 	.error = randk_largest_error,
-	.chosen = randk_chosen_of,
-	.pairs = randk_pairs,
 };

@@ -15,11 +15,11 @@ const struct compressor compress_signum = {
 		   .options = options,
 		   .params_size = sizeof(struct signs_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = FEEDBACK_MOMENTUM,
+	.feedback = { .kind = FEEDBACK_MOMENTUM },
+	.planning = { .advise = signs_advise },
 	.bound = signs_bound,
 	.encode = signs_encode,
 	.decode_add = signs_decode_add,
 	.error = signs_error,
 	.vote = signs_vote,
-	.advise = signs_advise,
 };

@@ -127,11 +127,11 @@ const struct compressor compress_sto_sign = {
 		   .options = options,
 		   .params_size = sizeof(struct sto_sign_params) },
 	.payload = PAYLOAD_OPAQUE,
+	.planning = { .advise = sto_sign_advise },
 	.bound = sto_sign_bound,
 	.encode = sto_sign_encode,
 	.decode_add = sto_sign_decode_add,
 	.error = sto_sign_largest_error,
 	.vote = vote,
-	.advise = sto_sign_advise,
 	.size = clipped,
 };

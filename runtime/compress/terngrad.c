@@ -151,9 +151,9 @@ const struct compressor compress_terngrad = {
 		   .options = options,
 		   .params_size = sizeof(struct terngrad_params) },
 	.payload = PAYLOAD_OPAQUE,
+	.planning = { .advise = terngrad_advise },
 	.bound = terngrad_bound,
 	.encode = terngrad_encode,
 	.decode_add = terngrad_decode_add,
 	.error = terngrad_largest_error,
-	.advise = terngrad_advise,
 };

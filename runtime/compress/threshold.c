@@ -68,18 +68,18 @@ static double threshold_left_out(const void *params, const struct compress_input
 	return sparse_error(input->x, input->count, reaching(params));
 }
 
+static const struct compress_sparse sparse = { .chosen = any, .pairs = threshold_pairs };
+
 const struct compressor compress_threshold = {
 	.entry = { .name = "threshold",
 		   .summary = "sparsification by a magnitude threshold, with error feedback",
 		   .options = options,
 		   .params_size = sizeof(struct threshold_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.sparse = true,
-	.feedback = FEEDBACK_CLASSIC,
+	.feedback = { .kind = FEEDBACK_CLASSIC },
+	.sparse = &sparse,
 	.bound = threshold_bound,
 	.encode = threshold_encode,
 	.decode_add = threshold_decode_add,
 	.error = threshold_left_out,
-	.chosen = any,
-	.pairs = threshold_pairs,
 };

@@ -68,20 +68,19 @@ static void topk_advise(const void *params, const struct compress_conditions *co
 	sparse_advise(conditions, out);
 }
 
+static const struct compress_sparse sparse = { .chosen = topk_chosen_of, .pairs = topk_pairs };
+
 const struct compressor compress_topk = {
 	.entry = { .name = "topk",
 		   .summary = "top-k sparsification with error feedback",
 		   .options = options,
 		   .params_size = sizeof(struct topk_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.sparse = true,
-	.feedback = FEEDBACK_CLASSIC,
-	.corrected = true,
-	.advise = topk_advise,
+	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true },
+	.planning = { .advise = topk_advise },
+	.sparse = &sparse,
 	.bound = topk_bound,
 	.encode = topk_encode,
 	.decode_add = topk_decode_add,
 	.error = topk_left_out,
-	.chosen = topk_chosen_of,
-	.pairs = topk_pairs,
 };

@@ -470,8 +470,9 @@ int coder_decode(const struct coder *coder, const unsigned char *message, size_t
 
 static size_t coder_chosen_of(const struct coder_piece *piece)
 {
-	return piece->compressor->chosen ? piece->compressor->chosen(piece->params, piece->count)
-					 : piece->count;
+	return piece->compressor->sparse
+		       ? piece->compressor->sparse->chosen(piece->params, piece->count)
+		       : piece->count;
 }
 
 size_t coder_chosen(const struct coder *coder, size_t offset, size_t count)
@@ -513,10 +514,10 @@ int coder_pairs(const struct coder *coder, const unsigned char *message, size_t 
 
 		if (payloads_next(&rest, &payload, err) < 0)
 			return -1;
-		status = piece.compressor->pairs
-				 ? piece.compressor->pairs(piece.params, payload.bytes,
-							   payload.length, first, piece.count,
-							   &some, err)
+		status = piece.compressor->sparse
+				 ? piece.compressor->sparse->pairs(piece.params, payload.bytes,
+								   payload.length, first,
+								   piece.count, &some, err)
 				 : decode_all(&piece, &payload, first, &some, err);
 		if (status < 0)
 			return error_prefix(err, "'%s'", piece.span->name);

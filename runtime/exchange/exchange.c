@@ -43,8 +43,9 @@ enum feedback exchange_feedback(const struct exchange_params *params, const stru
 		return (enum feedback)(params->feedback - 1);
 	if (scheme->payload == PAYLOAD_SUMS)
 		return FEEDBACK_NONE;
-	return scheme->runs_away && scheme->runs_away(compressor->params) ? FEEDBACK_NONE
-									  : scheme->feedback;
+	return scheme->feedback.diverges && scheme->feedback.diverges(compressor->params)
+		       ? FEEDBACK_NONE
+		       : scheme->feedback.kind;
 }
 
 bool exchange_is_lossy(const struct exchange *exchange)

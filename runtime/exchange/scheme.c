@@ -12,14 +12,14 @@ struct scheme scheme_open(const struct part *part, size_t steps)
 	const struct compressor *compressor = PART_AS(part, struct compressor);
 	struct scheme scheme = { .compressor = compressor, .params = part->params };
 
-	if (compressor->fit) {
+	if (compressor->planning.fit) {
 		scheme.fitted = xmalloc(compressor->entry.params_size);
 		memcpy(scheme.fitted, part->params, compressor->entry.params_size);
-		compressor->fit(scheme.fitted, steps);
+		compressor->planning.fit(scheme.fitted, steps);
 		scheme.params = scheme.fitted;
 	}
 	scheme.vote = compressor->vote ? compressor->vote(scheme.params) : VOTE_NO;
-	scheme.joint = compressor->joint && compressor->joint(scheme.params);
+	scheme.joint = compressor->planning.joint && compressor->planning.joint(scheme.params);
 	return scheme;
 }
 
@@ -31,7 +31,7 @@ void scheme_release(struct scheme *scheme)
 
 size_t scheme_states(const struct scheme *scheme)
 {
-	size_t count = scheme->compressor->state_count;
+	size_t count = scheme->compressor->adaptive.state_count;
 
 	return count ? count + MOMENTS_KEPT : 0;
 }
@@ -39,7 +39,8 @@ size_t scheme_states(const struct scheme *scheme)
 void scheme_close_step(struct scheme *scheme)
 {
 	if (scheme->state)
-		moments_keep(&scheme->moments, scheme->state + scheme->compressor->state_count);
+		moments_keep(&scheme->moments,
+			     scheme->state + scheme->compressor->adaptive.state_count);
 }
 
 void scheme_begin_step(struct scheme *scheme, size_t step, size_t steps)
@@ -48,10 +49,10 @@ void scheme_begin_step(struct scheme *scheme, size_t step, size_t steps)
 
 	scheme->messages = 0;
 	scheme_close_step(scheme);
-	if (!scheme->compressor->adapt)
+	if (!scheme->compressor->adaptive.adapt)
 		return;
-	moments_tell(scheme->state + scheme->compressor->state_count, &about);
-	scheme->compressor->adapt(scheme->params, &about, scheme->state);
+	moments_tell(scheme->state + scheme->compressor->adaptive.state_count, &about);
+	scheme->compressor->adaptive.adapt(scheme->params, &about, scheme->state);
 }
 
 void scheme_count_message(struct scheme *scheme)

@@ -9,6 +9,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/job.h"
+#include "runtime/job/version1.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 
@@ -33,7 +34,7 @@ static bool has_momentum(enum feedback feedback)
 static bool has_feedback(const struct job *job)
 {
 	return job->compressor.entry && job->sync.entry &&
-	       !PART_AS(&job->sync, struct sync_strategy)->differences;
+	       !sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy));
 }
 
 /* The scheme of all tensors, or that of the first rule if others are uncompressed. */
@@ -58,10 +59,9 @@ static bool any_rule_votes(const struct compress_rules *rules)
 /* Default of version 1. */
 static enum feedback feedback_before(const struct job *job)
 {
-	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
-
-	return scheme->forgot ? FEEDBACK_NONE
-			      : exchange_feedback(&job->exchange_params, &job->compressor);
+	if (version1_lacks_feedback(&job->compressor))
+		return FEEDBACK_NONE;
+	return exchange_feedback(&job->exchange_params, &job->compressor);
 }
 
 static enum feedback suiting(const struct job *job, bool moves, bool momentum)
@@ -72,13 +72,13 @@ static enum feedback suiting(const struct job *job, bool moves, bool momentum)
 
 	if (job->params.version == 1)
 		return feedback_before(job);
-	if (scheme->forgot && any_rule_votes(&job->compress_rules))
+	if (version1_lacks_feedback(part) && any_rule_votes(&job->compress_rules))
 		return FEEDBACK_NONE;
 	/* Sparse gradients of a rank with few classes: momentum that is reset with each sent
 	 * coordinate has no effect. */
 	if (scheme->sparse && job->shard.kind != SHARD_IID)
 		return feedback;
-	if (feedback == FEEDBACK_CLASSIC && scheme->corrected && moves && momentum)
+	if (feedback == FEEDBACK_CLASSIC && scheme->feedback.corrected && moves && momentum)
 		return FEEDBACK_MOMENTUM_CORRECTED;
 	return feedback;
 }
@@ -88,7 +88,7 @@ static bool delays(const struct job *job)
 {
 	return job->params.version != 1 &&
 	       job->exchange_params.feedback == 1 + (int)FEEDBACK_CLASSIC &&
-	       PART_AS(scheme_of(job), struct compressor)->delays;
+	       PART_AS(scheme_of(job), struct compressor)->feedback.delays;
 }
 
 /* Error feedback needs clipping before accumulation, not after. That takes the whole gradient at

@@ -67,12 +67,22 @@ static const char *objection(const struct sync_strategy *strategy, const struct 
 	const struct compressor *compressor = PART_AS(scheme, struct compressor);
 	enum payload payload = compressor ? compressor->payload : PAYLOAD_SUMS;
 
-	if (strategy->plain && payload != PAYLOAD_SUMS)
-		return strategy->plain;
-	if (strategy->pairs && payload == PAYLOAD_FACTORS)
+	if (payload == PAYLOAD_SUMS)
+		return NULL;
+	switch (strategy->payload) {
+	case SYNC_PAYLOAD_RAW_WEIGHTS:
+		return "sends uncompressed weights; leave out compress, or use 'choco' or "
+		       "'push_sum_compressed', which compress differences";
+	case SYNC_PAYLOAD_RAW_GRADIENTS:
+		return "aggregates uncompressed gradients; leave out compress";
+	case SYNC_PAYLOAD_UPDATES:
+	case SYNC_PAYLOAD_NEIGHBOUR_DELTAS:
+		if (payload != PAYLOAD_FACTORS)
+			return NULL;
 		return "sends single messages to each rank, and low-rank factors need sums; use a "
 		       "scheme without factors";
-	return NULL;
+	default: return NULL;
+	}
 }
 
 static void check_schemes(const struct job *job, const struct settings *resolved,
@@ -360,8 +370,8 @@ bool job_wants_plan(const struct job *job)
 
 	return strategy->chosen_by_plan || job->sync_params.order == SYNC_ORDER_PLANNED ||
 	       job->sync_params.allreduce == COLL_HIERARCHICAL ||
-	       (strategy->wants_plan && strategy->wants_plan(job->sync.params)) ||
-	       (strategy->wants_links && strategy->wants_links(job->sync.params));
+	       (strategy->planning.wants_plan && strategy->planning.wants_plan(job->sync.params)) ||
+	       (strategy->planning.wants_links && strategy->planning.wants_links(job->sync.params));
 }
 
 static bool is_opaque(const struct part *scheme)
@@ -391,8 +401,8 @@ void job_foresee(const struct job *job, double bytes, struct plan_env *env)
 	env->scheme = job_scheme(job);
 	env->consensus_period = (int)job->plan.consensus_period;
 	env->bsp_overlap = plan_bsp_overlap(bytes, (double)job->sync_params.bucket_bytes);
-	if (strategy->foresee)
-		strategy->foresee(job->sync.params, env);
+	if (strategy->planning.configure)
+		strategy->planning.configure(job->sync.params, env);
 }
 
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list)

@@ -212,7 +212,7 @@ static int go_active(struct state *state, size_t step, float *weight, struct err
 	return 1;
 }
 
-static int go(void *memory, size_t step, float *weight, struct error *err)
+static int may_step(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
 	int status;
@@ -269,20 +269,19 @@ static void adpsgd_fini(void *memory)
 	free(state->moved);
 }
 
+static const struct sync_async async = { .may_step = may_step, .settle = adpsgd_settle };
+
 const struct sync_strategy sync_adpsgd = {
 	.entry = { .name = "adpsgd",
 		   .summary = "asynchronous gossip: averages in random pairs of ranks",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
-	.plain = SYNC_PLAIN_WEIGHTS,
-	.asynchronous = true,
-	.margin = 1,
+	.async = &async,
 	.init = adpsgd_init,
 	.weights = adpsgd_weights,
-	.go = go,
-	.settle = adpsgd_settle,
 	.report = adpsgd_report,
 	.serve = adpsgd_serve,
 	.fini = adpsgd_fini,

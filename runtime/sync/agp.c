@@ -186,7 +186,7 @@ static int agp_weights(void *memory, size_t step, float *weight, struct error *e
 	return status;
 }
 
-static int go(void *memory, size_t step, float *weight, struct error *err)
+static int may_step(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
 	int degree, status;
@@ -246,20 +246,19 @@ static void agp_fini(void *memory)
 	free(state->sum);
 }
 
+static const struct sync_async async = { .may_step = may_step, .settle = agp_settle };
+
 const struct sync_strategy sync_agp = {
 	.entry = { .name = "agp",
 		   .summary = "asynchronous gradient push on a directed graph",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
-	.plain = SYNC_PLAIN_WEIGHTS,
-	.asynchronous = true,
-	.margin = 8,
+	.async = &async,
 	.init = agp_init,
 	.weights = agp_weights,
-	.go = go,
-	.settle = agp_settle,
 	.report = agp_report,
 	.serve = agp_serve,
 	.state = agp_arrays_of,

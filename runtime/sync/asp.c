@@ -38,7 +38,6 @@ const struct sync_strategy sync_asp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
-	.margin = 4,
 	.init = asp_init,
 	SERVER_STRATEGY,
 	.fini = asp_fini,

@@ -70,7 +70,7 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 	if (chooses(wish))
 		return true;
 	/* Strategies and plans that need each other match only as a pair. */
-	if (named->wants_plan || needed->wants_plan)
+	if (named->planning.wants_plan || needed->planning.wants_plan)
 		return named == needed;
 	if (params->order == SYNC_ORDER_GIVEN && plan->kind != PLAN_HIERARCHICAL &&
 	    !plan_is_in_given_order(plan))
@@ -139,15 +139,15 @@ void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps)
 }
 
 /* Merges the declarations of all strategies that the plan may choose, with their options. */
-static void foresee(const void *params, struct plan_env *env)
+static void configure_plan(const void *params, struct plan_env *env)
 {
 	(void)params;
 	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
 		struct part part = part_default(&sync_strategies, ways[i].strategy);
 		const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
 
-		if (strategy->foresee)
-			strategy->foresee(part.params, env);
+		if (strategy->planning.configure)
+			strategy->planning.configure(part.params, env);
 		part_release(&part);
 	}
 }
@@ -164,6 +164,6 @@ static int auto_init(void *state, const void *params, const struct sync_env *env
 const struct sync_strategy sync_auto = {
 	.entry = { .name = "auto", .summary = "the strategy that the plan predicts to be fastest" },
 	.chosen_by_plan = true,
-	.foresee = foresee,
+	.planning = { .configure = configure_plan },
 	.init = auto_init,
 };

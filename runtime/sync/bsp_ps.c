@@ -38,7 +38,6 @@ const struct sync_strategy sync_bsp_ps = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
-	.margin = 1,
 	.init = bsp_ps_init,
 	SERVER_STRATEGY,
 	.fini = bsp_ps_fini,

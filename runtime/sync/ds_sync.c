@@ -78,7 +78,7 @@ static bool wants_plan(const void *params)
 }
 
 /* Averages that overlap with the step's computation cost nothing until that ends. */
-static void foresee(const void *params, struct plan_env *env)
+static void configure_plan(const void *params, struct plan_env *env)
 {
 	const struct params *given = params;
 
@@ -290,12 +290,11 @@ const struct sync_strategy sync_ds_sync = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
-	.margin = 1,
+	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
-	.differences = true,
-	.wants_plan = wants_plan,
-	.advise = ds_sync_advise,
-	.foresee = foresee,
+	.planning = { .advise = ds_sync_advise,
+		      .wants_plan = wants_plan,
+		      .configure = configure_plan },
 	.init = ds_sync_init,
 	.average = ds_sync_average,
 	.weights = ds_sync_weights,

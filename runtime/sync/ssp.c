@@ -53,7 +53,6 @@ const struct sync_strategy sync_ssp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
-	.margin = 4,
 	.init = ssp_init,
 	SERVER_STRATEGY,
 	.fini = ssp_fini,

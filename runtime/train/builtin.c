@@ -101,7 +101,7 @@ static int builtin_start(struct backend *backend, struct sync *sync, struct erro
 	const struct sync_strategy *strategy = PART_AS(&builtin->job->sync, struct sync_strategy);
 
 	builtin->sync = sync;
-	if (!builtin->own.gpu || strategy->asynchronous || !sync_leaves_weights(sync) ||
+	if (!builtin->own.gpu || strategy->async || !sync_leaves_weights(sync) ||
 	    !builtin->gpus.everywhere)
 		return 0;
 	if (optim_move(builtin->own.optim, builtin->own.gpu, err) < 0)

@@ -33,13 +33,13 @@ static void check_pairs(const struct part *part, const unsigned char *payload, s
 			size_t count, bool fine)
 {
 	const struct compressor *compressor = PART_AS(part, struct compressor);
-	size_t most = count ? compressor->chosen(part->params, count) : 0;
+	size_t most = count ? compressor->sparse->chosen(part->params, count) : 0;
 	struct compress_pairs pairs = { .indices = xcalloc(most, sizeof(*pairs.indices)),
 					.values = xcalloc(most, sizeof(*pairs.values)) };
 	struct error err = { "" };
-	int status =
-		count ? compressor->pairs(part->params, payload, length, 5, count, &pairs, &err)
-		      : -1;
+	int status = count ? compressor->sparse->pairs(part->params, payload, length, 5, count,
+						       &pairs, &err)
+			   : -1;
 
 	assert(count == 0 || (status == 0) == fine);
 	assert(status < 0 || pairs.count <= most);
@@ -71,7 +71,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 		assert(length <= compressor->bound(part->params, count));
 	else
 		assert(err.text[0] != '\0');
-	if (compressor->pairs)
+	if (compressor->sparse)
 		check_pairs(part, payload, length, count, fine);
 	free(payload);
 	free(y);

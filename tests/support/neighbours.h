@@ -108,12 +108,11 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 			  trial->scheme_options ? trial->scheme_options : none);
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, trial->world, rank);
-	struct exchange_env exchange_env = {
-		.net = net,
-		.count = COUNT,
-		.differences = PART_AS(&part, struct sync_strategy)->differences,
-		.coder = { .compressor = &scheme, .seed = 42 }
-	};
+	struct exchange_env exchange_env = { .net = net,
+					     .count = COUNT,
+					     .differences = sync_sends_deltas(
+						     PART_AS(&part, struct sync_strategy)),
+					     .coder = { .compressor = &scheme, .seed = 42 } };
 	struct sync_params params = { .bucket_bytes = 1024 };
 	struct sync_env env = { .net = net, .world = &world, .count = COUNT, .seed = 42 };
 	struct keepsake *end = &trial->end[rank];

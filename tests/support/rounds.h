@@ -182,12 +182,11 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 	struct group world = group_world(ranks, trial->world, rank);
 	float x[COUNT], *slots[] = { trial->slot[rank] };
 	struct trial_samples samples = { .trial = trial, .rank = rank };
-	struct exchange_env exchange = {
-		.net = net,
-		.count = COUNT,
-		.differences = PART_AS(&strategy, struct sync_strategy)->differences,
-		.coder = { .compressor = &compressor, .seed = 42 }
-	};
+	struct exchange_env exchange = { .net = net,
+					 .count = COUNT,
+					 .differences = sync_sends_deltas(
+						 PART_AS(&strategy, struct sync_strategy)),
+					 .coder = { .compressor = &compressor, .seed = 42 } };
 	struct sync_params params = { .bucket_bytes = 64 };
 	struct sync_env env = { .net = net,
 				.world = &world,

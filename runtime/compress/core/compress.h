@@ -82,66 +82,74 @@ struct compress_pairs {
 	size_t count;
 };
 
+/* Properties that determine a scheme's default error feedback (runtime/job/feedback.h). */
+struct compress_feedback {
+	enum feedback kind; /* the default */
+	bool corrected;	    /* with a momentum optimizer, default to FEEDBACK_MOMENTUM_CORRECTED */
+	bool delays; /* coordinates are delayed regardless of magnitude, which rules out momentum */
+	/* Optional. Returns true if the residuals would grow without bound with these options. The
+	 * default is then no feedback. */
+	bool (*diverges)(const void *params);
+};
+
+/* Callbacks that run before training, on the scheme's options alone. All are optional. */
+struct compress_planning {
+	/* Appends a warning and a remedy if the options do not suit a run with summed gradients. */
+	void (*advise)(const void *params, const struct compress_conditions *conditions,
+		       struct buf *out);
+	/* Sets the options whose defaults depend on the number of steps (0: unknown). `params` is a
+	 * shallow copy. */
+	void (*fit)(void *params, size_t steps);
+	/* Returns true to encode adjacent tensors as one span, which saves per-message costs. */
+	bool (*joint)(const void *params);
+};
+
+/* Callbacks of a scheme that sends only selected coordinates. */
+struct compress_sparse {
+	/* Returns the maximum number of coordinates in a payload for `count` elements. */
+	size_t (*chosen)(const void *params, size_t count);
+	/* Decodes a payload into index-value pairs, with indices offset by `first`. Validates the
+	 * bytes as decode_add does. */
+	int (*pairs)(const void *params, const unsigned char *bytes, size_t length, size_t first,
+		     size_t count, struct compress_pairs *pairs, struct error *err);
+};
+
+/* State of a scheme that adapts during training. state[0] is the level shown in the metrics: bits
+ * per coordinate, or the fraction of coordinates sent. The rest is private to the scheme. */
+struct compress_adaptive {
+	size_t state_count; /* 0: the scheme does not adapt */
+	void (*adapt)(const void *params, const struct compress_step *step, float *state);
+};
+
 struct compressor {
 	struct entry entry;
 	enum payload payload;
-	bool sparse;		/* sends only a few coordinates */
-	enum feedback feedback; /* default kind */
-	bool corrected;		/* default with momentum: FEEDBACK_MOMENTUM_CORRECTED */
-	bool delays; /* delays coordinates whatever their size, which excludes momentum */
-	bool forgot; /* no feedback by default in version 1 */
-	/* Optional: with these params residuals would grow without bounds, so that the default is
-	 * no feedback. */
-	bool (*runs_away)(const void *params);
+	struct compress_feedback feedback;
+	struct compress_planning planning;
+	struct compress_adaptive adaptive;
+	const struct compress_sparse *sparse; /* NULL: the scheme sends every coordinate */
 
-	/* PAYLOAD_FACTORS only, for which the four operations below are absent: the rank of a
-	 * matrix's factors, less than its rows and columns; 0: uncompressed. */
-	size_t (*rank)(const void *params, size_t rows, size_t columns);
-
-	/* Maximum bytes written by encode for `count` elements, in any state. */
+	/* Returns the maximum bytes that encode writes for `count` elements, in any state. */
 	size_t (*bound)(const void *params, size_t count);
-	/* Writes at most bound() bytes to out and returns their number. `count` is never 0. */
+	/* Writes at most bound() bytes to `out` and returns their number. `count` is never 0. */
 	size_t (*encode)(const void *params, const struct compress_input *input,
 			 unsigned char *out);
-	/* y[i] += scale * decoded[i]. The bytes come from a peer: it is an error if encode cannot
-	 * have written them for `count` elements, or if they are truncated or too long. */
+	/* Computes y[i] += scale * decoded[i]. The bytes come from a peer: fails if encode could
+	 * not have written them for `count` elements, or if they are truncated or too long. */
 	int (*decode_add)(const void *params, const unsigned char *bytes, size_t length,
 			  float scale, float *y, size_t count, struct error *err);
-	/* Upper bound of the Euclidean norm of decoded - x, for this very input. */
+	/* Returns an upper bound on the Euclidean norm of decoded - x for this input. */
 	double (*error)(const void *params, const struct compress_input *input);
-	/*
-	 * Optional, both or neither, for schemes that choose coordinates: the maximum number of
-	 * coordinates of `count` in a payload, and those of this payload, with indices relative to
-	 * `first`. Bytes as for decode_add.
-	 */
-	size_t (*chosen)(const void *params, size_t count);
-	int (*pairs)(const void *params, const unsigned char *bytes, size_t length, size_t first,
-		     size_t count, struct compress_pairs *pairs, struct error *err);
 
-	enum vote (*vote)(const void *params); /* optional; absent: VOTE_NO */
-	/* Optional. Sets parameters whose defaults depend on the length of training; steps 0:
-	 * unknown. `params` is a plain copy. */
-	void (*fit)(void *params, size_t steps);
-	/* Optional. Whether contiguous tensors are one span: for schemes that consider the cost of
-	 * a message. */
-	bool (*joint)(const void *params);
-	/* Optional. Adds a warning why these params do not suit such a training with summed
-	 * gradients, and a remedy; nothing where they do. */
-	void (*advise)(const void *params, const struct compress_conditions *conditions,
-		       struct buf *out);
-	/* VOTE_SIZED only: this rank's value for compress_input.size. */
+	/* Replaces the four callbacks above for PAYLOAD_FACTORS. Returns the rank of a matrix's
+	 * factors, which is less than both dimensions, or 0 to send the matrix uncompressed. */
+	size_t (*rank)(const void *params, size_t rows, size_t columns);
+
+	enum vote (*vote)(const void *params); /* optional; the default is VOTE_NO */
+	/* For VOTE_SIZED. Returns this rank's contribution to compress_input.size. */
 	float (*size)(const void *params, const float *x, size_t count);
-	/* Optional, for differentially private schemes: the epsilon of `messages` messages
-	 * together. */
+	/* For differentially private schemes. Returns the total epsilon of `messages` messages. */
 	double (*spent)(const void *params, double messages);
-
-	/*
-	 * Optional: adapts parameters while training. state[0] is the level shown in metrics (bits
-	 * per coordinate, or the fraction of coordinates sent); the rest is private to the
-	 * scheme.
-	 */
-	size_t state_count;
-	void (*adapt)(const void *params, const struct compress_step *step, float *state);
 };
 
 extern const struct registry compressors;

@@ -18,6 +18,6 @@ double signs_error(const void *params, const struct compress_input *input);
 enum vote signs_vote(const void *params);
 void signs_advise(const void *params, const struct compress_conditions *conditions,
 		  struct buf *out);
-bool signs_votes(const void *params); /* as runs_away: votes have no error to feed back */
+bool signs_votes(const void *params); /* as diverges: votes have no error to feed back */
 
 #endif

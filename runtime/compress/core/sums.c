@@ -27,7 +27,7 @@ static float sums_width_of(const struct compressor *compressor, const void *para
 static size_t sums_chosen_of(const struct compressor *compressor, const void *params,
 			     const float *state, size_t count)
 {
-	size_t most = compressor->chosen(params, count);
+	size_t most = compressor->sparse->chosen(params, count);
 	size_t now = state ? sparse_share((double)state[0], count) : most;
 	size_t chosen = MORE * (now < most ? now : most);
 

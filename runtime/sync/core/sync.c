@@ -59,8 +59,8 @@ struct sync {
 	float scale;  /* factor on gradients */
 	bool begun;   /* the strategy has seen the initial weights */
 	double waited_s;
-	/* Checkpoint record: steps of this rank, over all resumes; 1 while go() has yet to return
-	 * 1. */
+	/* Checkpoint record: steps of this rank, over all resumes; 1 while may_step() has yet to
+	 * return 1. */
 	float clock[2];
 
 	pthread_mutex_t lock; /* guards all below */
@@ -276,7 +276,7 @@ int sync_new(struct sync **out, const struct part *strategy, const struct sync_p
 	pthread_mutex_init(&sync->lock, NULL);
 	pthread_cond_init(&sync->changed, NULL);
 	sync->clock[0] = (float)env->budget.first;
-	if (sync->strategy->asynchronous)
+	if (sync->strategy->async)
 		sync->pace = pace_new(env->net, env->world, &env->budget);
 	if (sync->strategy->init(sync->state, strategy->params, &own, err) < 0) {
 		sync_free(sync);
@@ -416,7 +416,7 @@ int sync_weights(struct sync *sync, size_t step, float *weight, struct error *er
 		return 0;
 	}
 	sync->clock[0] = (float)(step + 1);
-	sync->clock[1] = sync->strategy->go != NULL;
+	sync->clock[1] = 1;
 	return pace_step(sync->pace, err);
 }
 
@@ -429,7 +429,8 @@ static int await(struct sync *sync, float *weight, struct error *err)
 	while (!cut && (sync->clock[1] != 0 || !pace_may_step(sync->pace))) {
 		int may = sync->clock[1] == 0
 				  ? 1
-				  : strategy->go(sync->state, sync_steps(sync) - 1, weight, err);
+				  : strategy->async->may_step(sync->state, sync_steps(sync) - 1,
+							      weight, err);
 
 		if (may < 0)
 			return -1;
@@ -446,9 +447,9 @@ static int await(struct sync *sync, float *weight, struct error *err)
 static int sync_begin(struct sync *sync, float *weight, struct error *err)
 {
 	sync->begun = true;
-	if (!sync->strategy->begin)
+	if (!sync->strategy->async->begin)
 		return 0;
-	if (sync->strategy->begin(sync->state, weight, err) < 0)
+	if (sync->strategy->async->begin(sync->state, weight, err) < 0)
 		return -1;
 	return coll_barrier(sync->net, sync->world, err);
 }
@@ -472,7 +473,7 @@ int sync_cut(struct sync *sync, float *weight, struct sync_cut *cut, struct erro
 
 	*cut = pace_begin_cut(sync->pace);
 	if (pace_settle(sync->pace, err) < 0 ||
-	    (strategy->settle && strategy->settle(sync->state, weight, err) < 0) ||
+	    strategy->async->settle(sync->state, weight, err) < 0 ||
 	    coll_barrier(sync->net, sync->world, err) < 0)
 		return -1;
 	pace_end_cut(sync->pace);

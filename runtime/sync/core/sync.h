@@ -75,81 +75,92 @@ struct sync_conditions {
 	bool uneven_labels; /* each rank has its own samples, with its own distribution of labels */
 };
 
-/* Value of sync_strategy.plain for strategies that average weights. */
-#define SYNC_PLAIN_WEIGHTS                                                   \
-	"sends uncompressed weights; leave out compress, or use 'choco' or " \
-	"'push_sum_compressed', which compress differences"
+/* The data that a strategy sends, which determines how it can be compressed. */
+enum sync_payload {
+	SYNC_PAYLOAD_SUMS,    /* vectors summed over a group: any compressor, with error feedback */
+	SYNC_PAYLOAD_UPDATES, /* weight updates for single ranks: no low-rank factors */
+	/* Differences from a shared reference. They need no error feedback, because the next
+	 * difference includes the compression error. */
+	SYNC_PAYLOAD_GROUP_DELTAS,     /* summed over a group (exchange_average) */
+	SYNC_PAYLOAD_NEIGHBOUR_DELTAS, /* for single ranks (exchange_neighbours): no factors */
+	/* Always float32. A compressor in the recipe is an error. */
+	SYNC_PAYLOAD_RAW_WEIGHTS,
+	SYNC_PAYLOAD_RAW_GRADIENTS
+};
+
+/* Callbacks that run before training, on the strategy's options alone. All are optional. */
+struct sync_planning {
+	/* Appends a warning and a remedy if the options do not suit these conditions. */
+	void (*advise)(const void *params, const struct sync_conditions *conditions,
+		       struct buf *out);
+	bool (*wants_plan)(const void *params);	 /* the strategy uses sync_env.plan */
+	bool (*wants_links)(const void *params); /* the strategy requires sync_env.links */
+	/* Sets the planner inputs that depend on the options: `momentum` and `ds_overlap`. */
+	void (*configure)(const void *params, struct plan_env *env);
+};
+
+/*
+ * Callbacks of an asynchronous strategy, in which every rank trains at its own pace. All ranks
+ * pause together only at a cut (sync_cut): to evaluate, to write a checkpoint, or to stop. The
+ * callbacks run on the training thread.
+ */
+struct sync_async {
+	/* Optional. Receives the initial weights, which are equal on all ranks, after state() has
+	 * been restored. No rank sends a message until this has returned on all ranks. */
+	int (*begin)(void *state, const float *weight, struct error *err);
+	/* Returns 1 if the next step may start, or 0 to be called again after sync_wake. Called
+	 * after weights(). May change the weights, and may block only for messages in flight. */
+	int (*may_step)(void *state, size_t step, float *weight, struct error *err);
+	/* Called on all ranks at a cut, once every message has been served. Cancels any wait; a
+	 * pending may_step() is called again afterwards. May run a collective, but must not block
+	 * otherwise. No rank sends a message until this has returned on all ranks. */
+	int (*settle)(void *state, float *weight, struct error *err);
+};
 
 struct sync_strategy {
 	struct entry entry;
-	size_t state_size; /* the framework allocates the state zeroed and frees it */
-	bool replicated;  /* after every step all ranks have the same weights and optimizer state */
-	bool only_sums;	  /* all that it does is to sum gradients, over sync_env.summing */
-	bool own_samples; /* a rank's gradient is the mean over its own samples alone */
-	bool weighs;	  /* weights ranks by their samples (sync_part) in its averages; for others,
-			     which weight them equally, `sync` scales what is averaged */
-	bool weighed;	  /* did so in version 1 of the defaults */
-	bool differences; /* compresses by exchange_average and exchange_neighbours alone, which
-			   * need no residual */
-	bool pairs;	  /* compresses only messages to single ranks, not sums */
-	const char *plain; /* sends float32 alone, and a compression scheme in a recipe is an error:
-			      its message, with the remedy. NULL: compresses */
-	bool chosen_by_plan; /* placeholder for a strategy that the plan chooses */
-	double margin;	     /* accuracy lost against bsp at equal speed of all ranks, in points */
-	/* Asynchronous: each rank takes as many steps as it can. Ranks meet only at cuts
-	 * (sync_cut), between two steps of each, for an evaluation, a checkpoint, the end. */
-	bool asynchronous;
-	/* Optional. Adds a warning why these params do not suit such ranks, and a remedy; nothing
-	 * where they do. Shown before a run begins. */
-	void (*advise)(const void *params, const struct sync_conditions *conditions,
-		       struct buf *out);
-	/* Optional: whether sync_env.plan makes a difference with these params. */
-	bool (*wants_plan)(const void *params);
-	/* Optional. Whether these params require sync_env.links. */
-	bool (*wants_links)(const void *params);
-	/* Optional. Sets the fields on which a plan depends: `momentum`, `ds_overlap`. */
-	void (*foresee)(const void *params, struct plan_env *env);
+	size_t state_size; /* `sync` allocates the state zeroed, and frees it */
+	enum sync_payload payload;
+	bool replicated;     /* all ranks have equal weights and optimizer state after every step */
+	bool only_sums;	     /* the strategy only sums gradients, over sync_env.summing */
+	bool own_samples;    /* a rank's gradient is the mean over its own samples */
+	bool weighs;	     /* its averages are weighted by sample count (sync_part); otherwise
+				`sync` scales each rank's update to the same effect */
+	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
+	struct sync_planning planning;
+	const struct sync_async *async; /* NULL: all ranks take the same steps */
 
 	int (*init)(void *state, const void *params, const struct sync_env *env, struct error *err);
-	/* Optional. During backward, on the communication thread, once per batch of buckets and in
-	 * the same order on all ranks. Batches depend on the network, so results must not depend on
-	 * them. This rank's gradient is already scaled so that the sum over ranks is that of the
-	 * mean loss, unless `own_samples`. */
-	int (*gradients)(void *state, size_t step, const struct buckets *batch, struct error *err);
-	/* Optional. On the communication thread, from before forward of a step until sync_gradients
-	 * returns: the weights that the step begins with, read-only. */
+	void (*fini)(void *state); /* optional; also called after a failed init */
+
+	/* The three hooks of a step, in order. All are optional. */
+
+	/* Receives the step's initial weights, read-only. Runs on the communication thread, from
+	 * before the forward pass until sync_gradients returns. */
 	int (*average)(void *state, size_t step, const float *weight, struct error *err);
-	/* Optional. After the optimizer's update, on the training thread: all parameters. */
+	/* Receives each batch of buckets during the backward pass, on the communication thread, in
+	 * the same order on all ranks. Batch boundaries depend on the network and must not affect
+	 * the result. Unless `own_samples` is set, the gradients are scaled so that their sum over
+	 * ranks is the gradient of the mean loss. */
+	int (*gradients)(void *state, size_t step, const struct buckets *batch, struct error *err);
+	/* Receives all weights after the optimizer's update, on the training thread. */
 	int (*weights)(void *state, size_t step, float *weight, struct error *err);
-	/*
-	 * Optional, for asynchronous strategies. Called before the first step, on the training
-	 * thread, after state() was restored from a checkpoint: the initial weights, the same on
-	 * all ranks. No rank sends anything before all have returned.
-	 */
-	int (*begin)(void *state, const float *weight, struct error *err);
-	/*
-	 * Optional, for asynchronous strategies. Called after weights(), on the training thread,
-	 * and again after each sync_wake: 1 once the next step may begin; 0: not yet. May change
-	 * the weights. Must not block longer than messages in flight take to arrive.
-	 */
-	int (*go)(void *state, size_t step, float *weight, struct error *err);
-	/*
-	 * Optional, for asynchronous strategies. Called at a cut, when all messages have been
-	 * served; no rank sends anything before all have returned. Forgets the state of waiting:
-	 * go() is called again if it had not returned 1. On the training thread of all ranks, so
-	 * that it may be a collective; must not wait otherwise.
-	 */
-	int (*settle)(void *state, float *weight, struct error *err);
-	/* Optional. Called on the training thread for the last step: fills in the fields that have
-	 * a meaning for the strategy, except waited_s. */
-	void (*report)(void *state, struct drift *drift);
-	/* Optional. An unsolicited message of a peer, on the progress thread; must not block. Tags
-	 * are as given to sync_tell. */
+
+	/* Optional. Handles an unsolicited message, with the tag that was passed to sync_tell. Runs
+	 * on the progress thread and must not block. */
 	void (*serve)(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
-	/* Optional. Fills arrays[] (at most STATE_ARRAYS) and returns how many. */
+	/* Optional. Fills in the metrics of the last step that apply to this strategy, except
+	 * waited_s. Runs on the training thread. */
+	void (*report)(void *state, struct drift *drift);
+	/* Optional. Lists the arrays to checkpoint, at most STATE_ARRAYS; returns their number. */
 	size_t (*state)(void *state, struct state_array *arrays);
-	void (*fini)(void *state); /* optional; also after a failed init */
 };
+
+static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
+{
+	return strategy->payload == SYNC_PAYLOAD_GROUP_DELTAS ||
+	       strategy->payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
+}
 
 /* Order of the ranks in a ring. */
 enum sync_order { SYNC_ORDER_GIVEN, SYNC_ORDER_PLANNED };

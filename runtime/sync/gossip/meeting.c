@@ -313,7 +313,7 @@ static void meeting_mix(struct meeting *meeting, float *weight)
 	meeting->stage = MET;
 }
 
-int meeting_go(void *state, size_t step, float *weight, struct error *err)
+static int meeting_go(void *state, size_t step, float *weight, struct error *err)
 {
 	struct meeting *meeting = meeting_of(state);
 	int status = 0;
@@ -351,7 +351,7 @@ static void begin_anew(struct meeting *meeting)
 }
 
 /* At a cut, the members of each meeting have received all weights. */
-int meeting_settle(void *state, float *weight, struct error *err)
+static int meeting_settle(void *state, float *weight, struct error *err)
 {
 	struct meeting *meeting = meeting_of(state);
 	int status = 0;
@@ -370,6 +370,8 @@ int meeting_settle(void *state, float *weight, struct error *err)
 	pthread_mutex_unlock(&meeting->lock);
 	return status;
 }
+
+const struct sync_async meeting_async = { .may_step = meeting_go, .settle = meeting_settle };
 
 void meeting_report(void *state, struct drift *drift)
 {

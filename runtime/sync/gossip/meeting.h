@@ -52,8 +52,7 @@ struct meeting *meeting_new(const struct sync_env *env, const struct meeting_rul
 void meeting_free(struct meeting *meeting); /* may be NULL */
 
 /* Operations of these names for strategies whose state begins with its meeting. */
-int meeting_go(void *state, size_t step, float *weight, struct error *err);
-int meeting_settle(void *state, float *weight, struct error *err);
+extern const struct sync_async meeting_async;
 void meeting_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
 void meeting_report(void *state, struct drift *drift);
 

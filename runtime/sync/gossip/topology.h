@@ -40,7 +40,7 @@ extern const char *const topology_varied_names[]; /* directed, and `one_peer` */
 	  "edge probability of a random graph", .min = 0.001, .max = 1 }
 /* clang-format on */
 
-/* As sync_strategy.wants_links. */
+/* As sync_planning.wants_links. */
 bool topology_wants_links(const struct topology_params *params);
 
 /* Graph of TOPOLOGY_UNDIRECTED. Unknown links are an error. The caller owns the graph. */

@@ -318,7 +318,7 @@ static void server_begin_step(struct server *server, const float *weight)
 	memcpy(server->from, weight, env->count * sizeof(*weight));
 }
 
-int server_go(void *memory, size_t step, float *weight, struct error *err)
+static int server_go(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct server *server = *(struct server **)memory;
 	int may;
@@ -396,7 +396,7 @@ static int restore_counts(struct server *server, struct error *err)
 }
 
 /* The shard's values are the weights of the checkpoint. */
-int server_begin(void *memory, const float *weight, struct error *err)
+static int server_begin(void *memory, const float *weight, struct error *err)
 {
 	struct server *server = *(struct server **)memory;
 	int status;
@@ -410,7 +410,7 @@ int server_begin(void *memory, const float *weight, struct error *err)
 	return status;
 }
 
-int server_settle(void *memory, float *weight, struct error *err)
+static int server_settle(void *memory, float *weight, struct error *err)
 {
 	struct server *server = *(struct server **)memory;
 	int status;
@@ -520,3 +520,9 @@ void server_free(struct server *server)
 	free(server->heard);
 	free(server);
 }
+
+const struct sync_async server_async = {
+	.begin = server_begin,
+	.may_step = server_go,
+	.settle = server_settle,
+};

@@ -54,10 +54,12 @@ struct server_rule {
 };
 
 /* Members of strategies whose state begins with a pointer to their server. */
-#define SERVER_STRATEGY                                                                  \
-	.asynchronous = true, .own_samples = true, .pairs = true, .begin = server_begin, \
-	.weights = server_weights, .go = server_go, .settle = server_settle,             \
-	.report = server_report, .serve = server_serve, .state = server_state
+#define SERVER_STRATEGY                                                               \
+	.payload = SYNC_PAYLOAD_UPDATES, .own_samples = true, .async = &server_async, \
+	.weights = server_weights, .report = server_report, .serve = server_serve,    \
+	.state = server_state
+
+extern const struct sync_async server_async;
 
 struct server *server_new(const struct server_params *params, const struct server_rule *rule,
 			  const struct sync_env *env, struct error *err);
@@ -65,9 +67,6 @@ size_t server_holds(const struct server *server); /* number of parameters of thi
 void server_free(struct server *server);	  /* may be NULL */
 
 int server_weights(void *memory, size_t step, float *weight, struct error *err);
-int server_go(void *memory, size_t step, float *weight, struct error *err);
-int server_begin(void *memory, const float *weight, struct error *err);
-int server_settle(void *memory, float *weight, struct error *err);
 void server_report(void *memory, struct drift *drift);
 void server_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length);
 size_t server_state(void *memory, struct state_array *arrays);

@@ -56,7 +56,7 @@ static double share_in(const char *share, size_t steps)
 	struct part part = part_with(registry_find(&compressors, "dgc"), options);
 	double fitted;
 
-	PART_AS(&part, struct compressor)->fit(part.params, steps);
+	PART_AS(&part, struct compressor)->planning.fit(part.params, steps);
 	fitted = (double)share_at(&part, 0);
 	part_release(&part);
 	return fitted;

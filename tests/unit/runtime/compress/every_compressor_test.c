@@ -142,13 +142,13 @@ static void check_pairs(const struct part *part, size_t count)
 	struct compress_pairs pairs = { .count = 0 };
 	struct error err = { "" };
 
-	assert_true(!compressor->pairs == !compressor->chosen);
-	if (compressor->pairs && count > 0) {
-		most = compressor->chosen(part->params, count);
+	if (compressor->sparse && count > 0) {
+		most = compressor->sparse->chosen(part->params, count);
 		pairs.indices = xcalloc(most, sizeof(*pairs.indices));
 		pairs.values = xcalloc(most, sizeof(*pairs.values));
-		assert_int_equal(compressor->pairs(part->params, encoded.bytes, encoded.length,
-						   first, count, &pairs, &err),
+		assert_int_equal(compressor->sparse->pairs(part->params, encoded.bytes,
+							   encoded.length, first, count, &pairs,
+							   &err),
 				 0);
 		assert_true(pairs.count <= most && most <= count);
 		for (size_t k = 0; k < pairs.count; k++) {
@@ -160,8 +160,8 @@ static void check_pairs(const struct part *part, size_t count)
 		assert_memory_equal(y, z, count * sizeof(*y));
 		for (size_t length = 0; length < encoded.length; length++)
 			assert_int_equal(
-				compressor->pairs(part->params, encoded.bytes, length, first, count,
-						  &pairs, &err) < 0,
+				compressor->sparse->pairs(part->params, encoded.bytes, length,
+							  first, count, &pairs, &err) < 0,
 				decode_add(part, encoded.bytes, length, 1, y, count, &err) < 0);
 	}
 	free(encoded.bytes);
@@ -221,8 +221,8 @@ static void check_feedback(const struct part *part, size_t count)
 	struct compress_input input = { .x = x, .count = count };
 	bool little = compressor->error(part->params, &input) <= norm(x, count);
 
-	assert_true(little || compressor->feedback == FEEDBACK_NONE ||
-		    compressor->feedback == FEEDBACK_MOMENTUM);
+	assert_true(little || compressor->feedback.kind == FEEDBACK_NONE ||
+		    compressor->feedback.kind == FEEDBACK_MOMENTUM);
 	if (little)
 		feed_back(part, count);
 	free(x);

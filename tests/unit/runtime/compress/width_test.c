@@ -21,7 +21,7 @@ static struct run begin(const char *scheme, const char *const *options, size_t s
 	struct run run = { .part = part_with(registry_find(&compressors, scheme), options),
 			   .steps = steps };
 
-	assert_true(PART_AS(&run.part, struct compressor)->state_count <= STATE_MOST);
+	assert_true(PART_AS(&run.part, struct compressor)->adaptive.state_count <= STATE_MOST);
 	return run;
 }
 
@@ -35,7 +35,7 @@ static double next(struct run *run, double norm)
 				      .norm2 = norm,
 				      .norm_inf = norm };
 
-	compressor->adapt(run->part.params, &step, run->state);
+	compressor->adaptive.adapt(run->part.params, &step, run->state);
 	run->step++;
 	return (double)run->state[0];
 }
@@ -226,7 +226,7 @@ static double next_noisy(struct run *run, double mean)
 				      .mean_norm2 = sqrt(mean * mean + 1.0 / RANKS),
 				      .ranks = RANKS };
 
-	compressor->adapt(run->part.params, &step, run->state);
+	compressor->adaptive.adapt(run->part.params, &step, run->state);
 	return (double)run->state[0];
 }
 

@@ -465,8 +465,8 @@ static void what_a_scheme_has_learnt_survives_a_resume(void **state)
 	struct trial trial = { .compressor = &part };
 
 	(void)state;
-	learning.state_count = 2;
-	learning.adapt = adapt;
+	learning.adaptive.state_count = 2;
+	learning.adaptive.adapt = adapt;
 	cluster_run_every(2, 0, adapting_body, &trial);
 }
 

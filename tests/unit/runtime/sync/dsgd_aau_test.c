@@ -65,16 +65,19 @@ static int settle(void *state, float *weight, struct error *err)
 	pthread_mutex_lock(&heard.lock);
 	replay(&heard.graph);
 	pthread_mutex_unlock(&heard.lock);
-	return sync_dsgd_aau.settle(state, weight, err);
+	return sync_dsgd_aau.async->settle(state, weight, err);
 }
 
 static const struct sync_strategy *spied(void)
 {
 	static struct sync_strategy strategy;
+	static struct sync_async async;
 
 	strategy = sync_dsgd_aau;
 	strategy.serve = hear;
-	strategy.settle = settle;
+	strategy.async = &async;
+	async = *sync_dsgd_aau.async;
+	async.settle = settle;
 	return &strategy;
 }
 

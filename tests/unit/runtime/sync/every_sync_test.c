@@ -103,9 +103,15 @@ static void train_step(struct sync *sync, size_t step, float rate, float *weight
 	cluster_must(sync_weights(sync, step, weight, &err), &err);
 }
 
+static bool is_point_to_point(const struct sync_strategy *strategy)
+{
+	return strategy->payload == SYNC_PAYLOAD_UPDATES ||
+	       strategy->payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
+}
+
 static bool is_asynchronous(const struct part *strategy)
 {
-	return PART_AS(strategy, struct sync_strategy)->asynchronous;
+	return PART_AS(strategy, struct sync_strategy)->async;
 }
 
 /* Waits for ranks that have begun fewer steps: late updates count less. */
@@ -294,7 +300,7 @@ static void check_agreement(const struct sync_strategy *strategy, const struct c
 {
 	bool lossy = scheme->payload != PAYLOAD_SUMS;
 	/* Neighbours hear nothing but each other's noise where a scheme is made of it. */
-	double noisy = strategy->pairs ? 8 : 4, exact = strategy->asynchronous ? 0.4 : 0.15;
+	double noisy = is_point_to_point(strategy) ? 8 : 4, exact = strategy->async ? 0.4 : 0.15;
 	double most = strategy->replicated ? 0 : lossy ? noisy : exact;
 
 	for (int r = 0; r < world && strategy->replicated; r++)
@@ -315,11 +321,13 @@ static bool repeats(const struct entry *strategy)
 static bool fits(const struct entry *strategy, const struct entry *compressor)
 {
 	struct part part = { .entry = strategy }, scheme = { .entry = compressor };
+	const struct sync_strategy *sync = PART_AS(&part, struct sync_strategy);
 	enum payload payload = PART_AS(&scheme, struct compressor)->payload;
 
-	if (PART_AS(&part, struct sync_strategy)->plain)
+	if (sync->payload == SYNC_PAYLOAD_RAW_WEIGHTS ||
+	    sync->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
 		return strcmp(compressor->name, "none") == 0;
-	return !PART_AS(&part, struct sync_strategy)->pairs || payload != PAYLOAD_FACTORS;
+	return !is_point_to_point(sync) || payload != PAYLOAD_FACTORS;
 }
 
 static void check_pair(const struct entry *strategy, const struct entry *compressor, int world)
@@ -431,7 +439,7 @@ static bool averages(const struct entry *entry)
 	struct part part = { .entry = entry };
 	const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
 
-	return strategy->replicated || (strategy->differences && !strategy->pairs);
+	return strategy->replicated || strategy->payload == SYNC_PAYLOAD_GROUP_DELTAS;
 }
 
 static void equal_weights_that_learn_nothing_stay_as_they_are(void **state)

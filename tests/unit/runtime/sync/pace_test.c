@@ -108,15 +108,15 @@ static void purse_fini(void *memory)
 	pthread_mutex_destroy(&((struct purse *)memory)->lock);
 }
 
+static const struct sync_async purse_async = { .may_step = purse_go, .settle = purse_settle };
+
 static const struct sync_strategy purse_strategy = {
 	.entry = { .name = "purse" },
 	.state_size = sizeof(struct purse),
 	.own_samples = true,
-	.asynchronous = true,
+	.async = &purse_async,
 	.init = purse_init,
 	.weights = purse_weights,
-	.go = purse_go,
-	.settle = purse_settle,
 	.serve = purse_serve,
 	.fini = purse_fini,
 };

@@ -180,7 +180,7 @@ static void open_sync(struct worker *worker, struct sync_env *env, struct exchan
 	env->loss = loss_of;
 	env->loss_arg = worker;
 	exchange->net = env->net;
-	exchange->differences = PART_AS(&job->sync, struct sync_strategy)->differences;
+	exchange->differences = sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy));
 	exchange->coder.compressor = &job->compressor;
 	env->exchange = exchange_new(exchange);
 	cluster_must(sync_new(&worker->sync, &job->sync, &job->sync_params, env, &err), &err);
@@ -207,7 +207,7 @@ static void work(int rank, struct net *net, void *arg)
 	cluster_must(rank_state_build(&worker.own, &rank_state, &err), &err);
 	open_sync(&worker, &env, &exchange, slots);
 	cluster_must(coll_barrier(net, &world, &err), &err);
-	if (PART_AS(&contest->job.sync, struct sync_strategy)->asynchronous)
+	if (PART_AS(&contest->job.sync, struct sync_strategy)->async)
 		train_paced(&worker);
 	else
 		for (size_t step = 0; step < worker.own.steps; step++)
@@ -245,12 +245,30 @@ static bool is_advised_against(const struct entry *entry, const struct job *job)
 	struct buf advice = { 0 };
 	bool against;
 
-	if (strategy->advise)
-		strategy->advise(part.params, &conditions, &advice);
+	if (strategy->planning.advise)
+		strategy->planning.advise(part.params, &conditions, &advice);
 	against = advice.length > 0;
 	buf_release(&advice);
 	part_release(&part);
 	return against;
+}
+
+/* Returns the accuracy that a strategy may lose against bsp, in percentage points. */
+static double margin_of(const char *strategy)
+{
+	static const struct {
+		const char *strategy;
+		double points;
+	} margins[] = {
+		{ "fedavg", 2 },   { "fedchain", 2 }, { "fedprox", 2 }, { "local_sgd", 2 },
+		{ "scaffold", 2 }, { "asp", 4 },      { "diloco", 4 },	{ "ssp", 4 },
+		{ "agp", 8 },	   { "kardam", 8 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(margins); i++)
+		if (strcmp(margins[i].strategy, strategy) == 0)
+			return margins[i].points;
+	return 1;
 }
 
 /* `more`: settings beside the recipe's; `margin`: beside what strategies say, in points. */
@@ -279,8 +297,8 @@ static void compare(const char *const *more, double margin)
 		const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
 		/* A rank that gets no processor for a while has less part in the model, and then so
 		 * have the labels that it alone knows: some are learnt, of ten. */
-		bool paced = strategy->asynchronous, apart = contest.job.shard.kind != SHARD_IID;
-		double least = paced && apart ? 30 : bsp - strategy->margin - margin;
+		bool paced = strategy->async, apart = contest.job.shard.kind != SHARD_IID;
+		double least = paced && apart ? 30 : bsp - margin_of(part.entry->name) - margin;
 		int tries = paced && JUDGED ? 5 : 1;
 
 		if (strategy->chosen_by_plan || is_advised_against(part.entry, &contest.job))
