@@ -15,8 +15,8 @@ static void advise_on_strategy(const struct job *job, size_t ranks)
 					      .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 
-	if (strategy->advise && ranks > 1)
-		strategy->advise(job->sync.params, &conditions, &advice);
+	if (strategy->planning.advise && ranks > 1)
+		strategy->planning.advise(job->sync.params, &conditions, &advice);
 	if (advice.length)
 		log_warn("sync.strategy=%s: %s", strategy->entry.name, buf_text(&advice));
 	buf_release(&advice);
@@ -52,8 +52,8 @@ static void advise_on_scheme(const struct job_load *load, size_t ranks)
 	if (optimizer->momentum)
 		conditions.momentum = optimizer->momentum(job->optimizer.params, false).keep;
 	conditions.rate = *(const double *)job->optimizer.params / (1 - conditions.momentum);
-	if (scheme->advise && sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
-		scheme->advise(job->compressor.params, &conditions, &advice);
+	if (scheme->planning.advise && sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
+		scheme->planning.advise(job->compressor.params, &conditions, &advice);
 	if (advice.length)
 		log_warn("compress.scheme=%s: %s", scheme->entry.name, buf_text(&advice));
 	buf_release(&advice);

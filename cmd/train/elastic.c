@@ -65,7 +65,7 @@ static struct views_run run_state_of(const struct train *train)
 	return (struct views_run){ .totals = &train->totals,
 				   .saved_step = train->saved_step,
 				   .replicated = strategy->replicated,
-				   .asynchronous = strategy->asynchronous,
+				   .asynchronous = strategy->async,
 				   .server = train->server };
 }
 

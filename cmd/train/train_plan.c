@@ -125,7 +125,7 @@ static bool predicts(const struct plan *plan, const struct job *job)
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
 
 	if (plan->kind == PLAN_DS_SYNC)
-		return strategy->wants_plan || strategy->chosen_by_plan;
+		return strategy->planning.wants_plan || strategy->chosen_by_plan;
 	return strategy->only_sums || strategy->chosen_by_plan;
 }
 
@@ -219,7 +219,8 @@ static void judge_compression(struct train_plan *plan, const struct job *job,
 		plan->compression = plan_verdict(scheme, list);
 		return;
 	}
-	if (!chosen->compressed || !dense || (strategy->differences && !strategy->wants_plan))
+	if (!chosen->compressed || !dense ||
+	    (sync_sends_deltas(strategy) && !strategy->planning.wants_plan))
 		return; /* nothing to compare, or plans do not predict its steps */
 	costs = plan_compression(scheme, dense, chosen, true);
 	plan->warns = chosen->step_s > dense->step_s;

@@ -23,6 +23,7 @@
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/version1.h"
 #include "runtime/model/model.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"
@@ -211,7 +212,7 @@ static size_t backend_bytes(const struct backend *backend)
 
 static bool is_paced(const struct rank *rank)
 {
-	return PART_AS(&rank->env->job->sync, struct sync_strategy)->asynchronous;
+	return PART_AS(&rank->env->job->sync, struct sync_strategy)->async;
 }
 
 static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
@@ -223,8 +224,8 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
 								       : job->exchange_params,
 				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
 				    .count = model_count(loop->backend->model),
-				    .differences =
-					    PART_AS(&job->sync, struct sync_strategy)->differences,
+				    .differences = sync_sends_deltas(
+					    PART_AS(&job->sync, struct sync_strategy)),
 				    .coder = { .compressor = &job->compressor,
 					       .ties_up = job->params.version == 1,
 					       .rules = &job->compress_rules,
@@ -240,11 +241,10 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
  * rank. */
 static void add_slots(struct parts *parts, const struct job *job, struct sync_env *env)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
 	const struct backend *backend = parts->backend;
 	const char *name;
 
-	if (job->params.version == 1 && !strategy->weighed)
+	if (job->params.version == 1 && !version1_weighs_ranks(&job->sync))
 		env->samples = NULL;
 	env->slot_count = backend_slots(backend);
 	env->slots = parts->slots = xcalloc(env->slot_count, sizeof(*parts->slots));
