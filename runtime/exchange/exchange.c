@@ -10,7 +10,7 @@
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/device/cpu.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 

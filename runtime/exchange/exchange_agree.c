@@ -1,5 +1,5 @@
 /* Agreement of all members on the sizes that votes depend on. */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <string.h>
 

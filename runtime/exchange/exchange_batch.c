@@ -5,7 +5,7 @@
  * Hierarchical sums exchange floats within the parts of a group, and compressed messages across
  * them. A rank that holds a piece of its part's sum sends it, and keeps the residual.
  */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <stdlib.h>
 #include <string.h>

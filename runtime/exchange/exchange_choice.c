@@ -8,7 +8,7 @@
 #include "lib/plan/cost_work.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
 
 /* Changing these figures changes the results of stored runs. */

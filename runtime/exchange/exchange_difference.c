@@ -1,5 +1,5 @@
 /* Averages of weights by compressed differences to a reference. */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -13,7 +13,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/low_rank.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
 
 /* One piece of a vector being summed. */

@@ -1,5 +1,5 @@
 /* Compressed sums by an allgather of whole messages. */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <string.h>
 

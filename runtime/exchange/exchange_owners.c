@@ -1,6 +1,6 @@
 /* Compressed reduce-scatter and allgather: the owner of a slice adds the messages, and sends the
  * encoded sum. */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <string.h>
 

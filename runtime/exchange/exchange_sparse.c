@@ -3,7 +3,7 @@
  * vectors of a batch are concatenated for one allreduce, whose order of additions is the same for
  * every index.
  */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <stdint.h>
 #include <string.h>

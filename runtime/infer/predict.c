@@ -13,8 +13,8 @@
 #include "runtime/data/table/csv_writer.h"
 #include "runtime/data/table/schema.h"
 #include "runtime/device/thread_pool.h"
-#include "runtime/infer/answer.h"
 #include "runtime/infer/frozen.h"
+#include "runtime/infer/prediction.h"
 #include "runtime/job/job.h"
 #include "runtime/model/model.h"
 

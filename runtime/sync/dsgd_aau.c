@@ -6,7 +6,7 @@
 #include "runtime/sync/core/sync.h"
 
 #include "lib/base/error.h"
-#include "runtime/sync/gossip/meeting.h"
+#include "runtime/sync/gossip/group_average.h"
 #include "runtime/sync/gossip/pathsearch.h"
 #include "runtime/sync/gossip/topology.h"
 

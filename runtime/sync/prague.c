@@ -11,7 +11,7 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include "runtime/sync/gossip/meeting.h"
+#include "runtime/sync/gossip/group_average.h"
 #include "runtime/sync/gossip/prague_groups.h"
 
 struct params {

@@ -1,5 +1,5 @@
 /*
- * Meetings of ranks that go at their own pace (runtime/sync/gossip/meeting.c) under the forest rule
+ * Meetings of ranks that go at their own pace (runtime/sync/gossip/group_average.c) under the forest rule
  * (runtime/sync/gossip/pathsearch.c), for all orders in which steps end and messages come. N ranks, on a
  * ring (GRAPH 0), a path (1) or a complete graph (2); until CYCLES cycles are done. With STOPPED
  * one rank, whichever it is, never finishes its step, and only its messages are served.

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/sync/gossip/meeting.h"
+#include "runtime/sync/gossip/group_average.h"
 
 struct prague_groups;
 

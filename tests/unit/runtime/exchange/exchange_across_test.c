@@ -3,7 +3,7 @@
 
 #include "lib/plan/groups.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
 
 enum { BLOCK = 3000, STEPS = 10, MOST_PARTS = 3 };

@@ -5,7 +5,7 @@
 #include "lib/system/clock.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/sync.h"
 #include "tests/support/exchange.h"

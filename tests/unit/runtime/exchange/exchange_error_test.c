@@ -3,7 +3,7 @@
 
 #include "runtime/compress/core/compress.h"
 #include "runtime/device/rng.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
 
 enum { BLOCK = 5000 };

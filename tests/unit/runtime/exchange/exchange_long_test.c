@@ -3,7 +3,7 @@
 
 #include "runtime/coll/coll_cost.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
 
 /* Slices of three ranks are of three segments, of which the last is shorter. */

@@ -3,7 +3,7 @@
 
 #include "runtime/coll/coll_cost.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
 
 enum { BLOCK = SPACING > 1 ? 1200 : 3000, STEPS = SPACING > 1 ? 8 : 20 };

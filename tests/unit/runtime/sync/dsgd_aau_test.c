@@ -3,7 +3,7 @@
 #include "tests/support/unit.h"
 
 #include "runtime/sync/gossip/graph.h"
-#include "runtime/sync/gossip/meeting.h"
+#include "runtime/sync/gossip/group_average.h"
 #include "runtime/sync/gossip/pathsearch.h"
 #include "runtime/sync/registry.h"
 #include "tests/support/paced.h"

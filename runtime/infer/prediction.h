@@ -1,6 +1,6 @@
 /* Predictions as lines of text, in CSV or JSON. */
-#ifndef DSTRAIN_RUNTIME_INFER_ANSWER_H
-#define DSTRAIN_RUNTIME_INFER_ANSWER_H
+#ifndef DSTRAIN_RUNTIME_INFER_PREDICTION_H
+#define DSTRAIN_RUNTIME_INFER_PREDICTION_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -18,8 +18,8 @@
  * Messages are sent only in answer to a served one, or by ranks that finish a step: so at a cut,
  * meetings that were started are complete, and meeting_settle does the rest.
  */
-#ifndef DSTRAIN_RUNTIME_MEETING_H
-#define DSTRAIN_RUNTIME_MEETING_H
+#ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
+#define DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
 
 #include <stddef.h>
 #include <stdint.h>

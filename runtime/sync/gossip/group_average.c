@@ -1,5 +1,5 @@
 /* Averages among waiting ranks, started by the rank that holds the token. */
-#include "runtime/sync/gossip/meeting.h"
+#include "runtime/sync/gossip/group_average.h"
 
 #include <assert.h>
 #include <math.h>

@@ -8,7 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "runtime/infer/answer.h"
+#include "runtime/infer/prediction.h"
 
 /* The line for one sample; `label` is that of a schema. */
 static void assert_line(struct answer answer, const char *label, const float *outputs, size_t count,

@@ -1,5 +1,5 @@
 /* Common part of the collectives for compressed vectors: segments, buffers, traffic, failures. */
-#include "runtime/exchange/exchange_way.h"
+#include "runtime/exchange/exchange_internal.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* Collectives for payloads that cannot be added in flight: one file each. */
-#ifndef DSTRAIN_RUNTIME_EXCHANGE_EXCHANGE_WAY_H
-#define DSTRAIN_RUNTIME_EXCHANGE_EXCHANGE_WAY_H
+#ifndef DSTRAIN_RUNTIME_EXCHANGE_EXCHANGE_INTERNAL_H
+#define DSTRAIN_RUNTIME_EXCHANGE_EXCHANGE_INTERNAL_H
 
 #include <stddef.h>
 

@@ -1,5 +1,5 @@
 /* Predictions as lines of text, in CSV or JSON. */
-#include "runtime/infer/answer.h"
+#include "runtime/infer/prediction.h"
 
 #include <math.h>
 #include <stdio.h>
