@@ -130,7 +130,7 @@ size_t shares_first(const struct shares *shares, unsigned rank)
 	return (size_t)first;
 }
 
-void shares_tell(const struct shares *shares)
+void shares_log(const struct shares *shares)
 {
 	struct buf text = { 0 };
 

@@ -39,7 +39,7 @@ int shares_agree(struct shares *shares, struct net *net, const struct group *wor
 int shares_settle(struct shares *shares, struct error *err);
 /* Start of a rank's samples within the batch. */
 size_t shares_first(const struct shares *shares, unsigned rank);
-void shares_tell(const struct shares *shares); /* writes them to the log */
+void shares_log(const struct shares *shares); /* writes them to the log */
 void shares_release(struct shares *shares);
 
 #endif

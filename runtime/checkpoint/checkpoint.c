@@ -50,7 +50,7 @@ static int add_states(struct checkpoint_sender *sender, const struct checkpoint_
 			 parts->replicated ? BACKEND_OWN : BACKEND_WHOLE, err);
 }
 
-int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes_on,
+int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
 		    struct checkpoint_sender *sender, struct error *err)
 {
 	bool in_pieces = checkpoint_pieces_pay(&sender->pieces, parts);
@@ -76,6 +76,6 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes
 		add_arrays(sender, name, NULL, &arrays);
 	if (add_states(sender, parts, err) < 0)
 		return -1;
-	checkpoint_sender_send(sender, goes_on);
+	checkpoint_sender_send(sender, continues);
 	return 0;
 }

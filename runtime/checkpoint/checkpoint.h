@@ -30,9 +30,9 @@ struct checkpoint_parts {
 	bool replicated; /* weights and optimizer state are the same on all ranks */
 };
 
-/* A collective where ranks differ: every rank calls it at the same step. `goes_on`: more steps
+/* A collective where ranks differ: every rank calls it at the same step. `continues`: more steps
  * follow, which wait no longer than for a copy, if there is memory for one. */
-int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool goes_on,
+int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
 		    struct checkpoint_sender *sender, struct error *err);
 
 /*

@@ -136,14 +136,14 @@ void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkp
 	added->size = file->head.length + arrays_bytes(&file->arrays);
 }
 
-void checkpoint_sender_send(struct checkpoint_sender *sender, bool goes_on)
+void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
 {
 	size_t bytes = 0;
 
 	for (size_t i = 0; i < sender->count; i++)
 		bytes += arrays_bytes(&sender->files[i].arrays);
 	sender->deadline = clock_now() + MOST_PATIENT_S;
-	if (goes_on && bytes > QUEUED_BYTES && copy_arrays(sender, bytes))
+	if (continues && bytes > QUEUED_BYTES && copy_arrays(sender, bytes))
 		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;
 	if (sender->threaded)
 		return;

@@ -43,8 +43,8 @@ struct checkpoint_sender {
 void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step);
 /* Takes ownership of what is in *file, which is whole. */
 void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file);
-/* Sends all files. `goes_on`: their arrays change afterwards, so that a copy saves time. */
-void checkpoint_sender_send(struct checkpoint_sender *sender, bool goes_on);
+/* Sends all files. `continues`: their arrays change afterwards, so that a copy saves time. */
+void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues);
 /* Blocks until all is sent. */
 void checkpoint_sender_end(struct checkpoint_sender *sender);
 

@@ -162,7 +162,7 @@ static size_t encode_drawn(const struct cat_params *cat, const struct compress_i
 	struct probabilities probabilities = draw_of(cat, input);
 	unsigned char *values = out + SPARSE_HEADER;
 	size_t chosen = 0, at, drawn, count = input->count;
-	uint16_t places[PROBABILITIES_BLOCK];
+	uint16_t positions[PROBABILITIES_BLOCK];
 	struct index_writer writer;
 
 	if (probabilities.dense)
@@ -171,7 +171,7 @@ static size_t encode_drawn(const struct cat_params *cat, const struct compress_i
 		chosen += probabilities_draw(
 			&probabilities, &input->rng, input->first, input->x, at,
 			count - at < PROBABILITIES_BLOCK ? count - at : PROBABILITIES_BLOCK,
-			places);
+			positions);
 	sparse_put_header(out, chosen);
 	if (chosen == 0)
 		return SPARSE_HEADER;
@@ -180,12 +180,13 @@ static size_t encode_drawn(const struct cat_params *cat, const struct compress_i
 		drawn = probabilities_draw(&probabilities, &input->rng, input->first, input->x, at,
 					   count - at < PROBABILITIES_BLOCK ? count - at
 									    : PROBABILITIES_BLOCK,
-					   places);
+					   positions);
 		for (size_t k = 0; k < drawn; k++, values += sizeof(float)) {
-			float value = probabilities_value(&probabilities, input->x[at + places[k]]);
+			float value =
+				probabilities_value(&probabilities, input->x[at + positions[k]]);
 
 			memcpy(values, &value, sizeof(value));
-			indices_put(&writer, at + places[k]);
+			indices_put(&writer, at + positions[k]);
 		}
 	}
 	return (size_t)(indices_end(&writer) - out);

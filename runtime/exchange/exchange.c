@@ -110,7 +110,7 @@ void exchange_free(struct exchange *exchange)
 
 float *exchange_residual(struct exchange *exchange)
 {
-	return residual_owed(exchange->residual);
+	return residual_values(exchange->residual);
 }
 
 size_t exchange_state(struct exchange *exchange, struct state_array *arrays)

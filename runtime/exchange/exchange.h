@@ -121,14 +121,14 @@ struct exchange_edges {
  * become such sums. Waits for the in-neighbours only. Schemes with factors are not supported, as a
  * message cannot hold their product.
  */
-struct exchange_told {
+struct exchange_gossip {
 	float *x, *sum;
 	float *riders; /* [rider_count]; may be NULL if that is 0 */
 	size_t rider_count;
 	bool exact;
 };
 int exchange_neighbours(struct exchange *exchange, const struct group *group, size_t step,
-			const struct exchange_edges *edges, const struct exchange_told *told,
+			const struct exchange_edges *edges, const struct exchange_gossip *gossip,
 			struct error *err);
 
 /*

@@ -153,7 +153,7 @@ int exchange_batch(struct exchange *exchange, const struct exchange_batch *given
 			       .first = given->lossy,
 			       .hierarchical = exchange->env.algorithm == COLL_HIERARCHICAL &&
 					       coll_parts_count(group->parts) > 1 };
-	int status = batch_sum(&batch, given, err) < 0 ? exchange_give_up(exchange, err) : 0;
+	int status = batch_sum(&batch, given, err) < 0 ? exchange_abort(exchange, err) : 0;
 
 	while (batch.holders) {
 		struct holders *next = batch.holders->next;

@@ -43,7 +43,7 @@ static bool loses_sums(const struct exchange *exchange, const struct vector *vec
 	size_t span = 0;
 
 	while (coder_next(exchange->coder, vector->offset, vector->count, &span, &piece))
-		if (piece.compressor->sparse && !residual_owed(exchange->residual))
+		if (piece.compressor->sparse && !residual_values(exchange->residual))
 			return true;
 	return false;
 }

@@ -96,7 +96,7 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 	if (pipeline_start(exchange->pipeline, transfers, count, false, err) < 0 ||
 	    exchange_factors(exchange, difference, 1, x, err) < 0 ||
 	    pipeline_finish(exchange->pipeline, err) < 0)
-		status = exchange_give_up(exchange, err);
+		status = exchange_abort(exchange, err);
 	free(transfers);
 	return status;
 }

@@ -37,7 +37,7 @@ struct factors {
 	struct term *terms; /* [count] pieces of the vectors */
 	size_t count;
 	float *sums; /* [room] memory of the terms: all left, all right, all own */
-	size_t room, lefts, rights;
+	size_t capacity, lefts, rights;
 };
 
 static bool is_opaque(const struct coder_piece *piece)
@@ -157,22 +157,22 @@ static size_t left_count(const struct term *term)
 	return term->rank ? term->rank * term->rows : term->piece.count;
 }
 
-static void exchange_factors_make_room(struct factors *factors)
+static void exchange_factors_reserve(struct factors *factors)
 {
 	size_t wanted = factors->lefts + 2 * factors->rights;
 
-	if (wanted <= factors->room)
+	if (wanted <= factors->capacity)
 		return;
 	free(factors->sums);
 	factors->sums = xaligned(wanted * sizeof(*factors->sums));
-	factors->room = wanted;
+	factors->capacity = wanted;
 }
 
 static void exchange_factors_lay_out(struct factors *factors)
 {
 	float *left, *right;
 
-	exchange_factors_make_room(factors);
+	exchange_factors_reserve(factors);
 	left = factors->sums;
 	right = left + factors->lefts;
 	for (size_t i = 0; i < factors->count; i++) {
@@ -342,7 +342,7 @@ int exchange_factors(struct exchange *exchange, const struct vector *vectors, si
 		     float *weights, struct error *err)
 {
 	struct factors *factors = exchange->factors;
-	float *from = weights ? weights : residual_owed(exchange->residual);
+	float *from = weights ? weights : residual_values(exchange->residual);
 
 	if (!factors)
 		return 0;

@@ -41,7 +41,7 @@ struct vector exchange_segment(const struct vector *vector, const struct segment
 	return exchange_part(vector, start, count);
 }
 
-enum coll_way exchange_way(const struct segment *segment, size_t bytes)
+enum coll_way exchange_gather_algorithm(const struct segment *segment, size_t bytes)
 {
 	const struct group *group = segment->transfer->sum.group;
 	const struct coll_cost *cost = coll_cost_of(group);
@@ -60,7 +60,7 @@ int exchange_decode(struct exchange *exchange, int rank, const unsigned char *me
 	return error_prefix(err, "rank %d", rank);
 }
 
-int exchange_give_up(struct exchange *exchange, const struct error *err)
+int exchange_abort(struct exchange *exchange, const struct error *err)
 {
 	net_abort(exchange->env.net, err->text);
 	pipeline_abandon(exchange->pipeline);
@@ -68,11 +68,11 @@ int exchange_give_up(struct exchange *exchange, const struct error *err)
 	return -1;
 }
 
-void exchange_make_room(struct exchange *exchange, size_t bytes)
+void exchange_reserve(struct exchange *exchange, size_t bytes)
 {
-	if (bytes <= exchange->room)
+	if (bytes <= exchange->capacity)
 		return;
 	free(exchange->message);
 	exchange->message = xmalloc(bytes);
-	exchange->room = bytes;
+	exchange->capacity = bytes;
 }

@@ -26,7 +26,7 @@ struct exchange {
 	float *difference;	 /* [2 * env.count] of exchange_average, and its value as sent */
 	float *sent;		 /* [EXCHANGE_SEGMENT], decoded for one peer; NULL until needed */
 	unsigned char *message;	 /* grows to the longest message so far */
-	size_t room;
+	size_t capacity;
 	size_t *numbers;   /* [4 * world]: bounds, or starts and lengths */
 	bool has_momentum; /* momentum applies to uncompressed tensors, too */
 	bool acts_alone;   /* even a group of one changes its vector, by votes or momentum */
@@ -42,19 +42,19 @@ void exchange_count_dense(struct exchange *exchange, const struct group *group, 
 void exchange_count_sent(struct exchange *exchange);
 
 /* Grows exchange->message to at least `bytes`. */
-void exchange_make_room(struct exchange *exchange, size_t bytes);
+void exchange_reserve(struct exchange *exchange, size_t bytes);
 /* The part of the vector that starts at element `start`. */
 struct vector exchange_part(const struct vector *of, size_t start, size_t count);
 /* The part of the vector that belongs to the segment. */
 struct vector exchange_segment(const struct vector *vector, const struct segment *segment);
 /* Path of an allgather with `bytes` of all members together: a ring if it is not slower, since it
  * crosses shared links least often. */
-enum coll_way exchange_way(const struct segment *segment, size_t bytes);
+enum coll_way exchange_gather_algorithm(const struct segment *segment, size_t bytes);
 /* Adds a peer's message to y. */
 int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
 		    size_t length, size_t offset, float *y, size_t count, struct error *err);
 /* After a failure: aborts the net, so that nothing remains in flight. */
-int exchange_give_up(struct exchange *exchange, const struct error *err);
+int exchange_abort(struct exchange *exchange, const struct error *err);
 
 /* Encoding of segments as messages. */
 struct exchange_codec {

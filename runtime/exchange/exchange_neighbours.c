@@ -15,14 +15,14 @@ enum { RIDERS = 4 }; /* maximum */
 struct talk {
 	struct exchange *exchange;
 	const struct exchange_edges *edges;
-	const struct exchange_told *told;
+	const struct exchange_gossip *gossip;
 	bool exact;
 };
 
 /* Number of riders in segment k: all are in the first one. */
 static size_t riders_in(const struct talk *talk, size_t k)
 {
-	return k == 0 ? talk->told->rider_count * sizeof(float) : 0;
+	return k == 0 ? talk->gossip->rider_count * sizeof(float) : 0;
 }
 
 static size_t bound_of(const struct talk *talk, const struct vector *segment, size_t k)
@@ -41,7 +41,7 @@ static size_t write_message(const struct talk *talk, const struct vector *segmen
 	size_t ahead = riders_in(talk, k), bytes = segment->count * sizeof(float), length;
 
 	if (ahead)
-		memcpy(message, talk->told->riders, ahead);
+		memcpy(message, talk->gossip->riders, ahead);
 	if (talk->exact) {
 		memcpy(message + ahead, segment->x, bytes);
 		return ahead + bytes;
@@ -70,7 +70,7 @@ static int exchange_neighbours_begin(struct exchange *exchange, const struct seg
 	}
 	coll_round_begin(round, exchange->env.net, group, COLL_EACH_ITS_OWN, segment->number, in,
 			 out);
-	exchange_make_room(exchange, most);
+	exchange_reserve(exchange, most);
 	length = write_message(talk, &due, k, exchange->message, err);
 	if (length == 0)
 		return -1;
@@ -114,9 +114,9 @@ static void add_own(const struct talk *talk, const struct vector *sum, size_t k,
 {
 	float weight = talk->edges->weight[sum->group->index];
 
-	cpu_axpy(sum->x, weight, talk->told->x + sum->offset, sum->count);
+	cpu_axpy(sum->x, weight, talk->gossip->x + sum->offset, sum->count);
 	for (size_t r = 0; r < riders_in(talk, k) / sizeof(float); r++)
-		riders[r] += weight * talk->told->riders[r];
+		riders[r] += weight * talk->gossip->riders[r];
 }
 
 static int exchange_neighbours_finish(struct exchange *exchange, const struct segment *segment,
@@ -143,37 +143,37 @@ static int exchange_neighbours_finish(struct exchange *exchange, const struct se
 			return -1;
 	}
 	if (riders_in(talk, k))
-		memcpy(talk->told->riders, riders, riders_in(talk, k));
+		memcpy(talk->gossip->riders, riders, riders_in(talk, k));
 	return coll_round_end(round, err);
 }
 
 int exchange_neighbours(struct exchange *exchange, const struct group *group, size_t step,
-			const struct exchange_edges *edges, const struct exchange_told *told,
+			const struct exchange_edges *edges, const struct exchange_gossip *gossip,
 			struct error *err)
 {
 	struct talk talk = { .exchange = exchange,
 			     .edges = edges,
-			     .told = told,
-			     .exact = told->exact || !exchange_is_lossy(exchange) };
+			     .gossip = gossip,
+			     .exact = gossip->exact || !exchange_is_lossy(exchange) };
 	size_t count = exchange->env.count, targets = 0;
 	struct transfer transfer = {
-		.sum = { .group = group, .step = step, .x = told->sum, .count = count },
-		.due = { .group = group, .step = step, .x = told->x, .count = count },
+		.sum = { .group = group, .step = step, .x = gossip->sum, .count = count },
+		.due = { .group = group, .step = step, .x = gossip->x, .count = count },
 		.segments = slice_pieces(count, EXCHANGE_SEGMENT),
 		.stages = { exchange_neighbours_begin, exchange_neighbours_finish },
 		.arg = &talk,
 	};
 
-	assert(told->rider_count <= RIDERS);
+	assert(gossip->rider_count <= RIDERS);
 	for (int i = 0; i < group->count; i++)
 		targets += edges->to[i];
 	transfer.bytes = targets * bound_of(&talk, &transfer.due, 0);
 	if (!talk.exact && !exchange->sent)
 		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
 	if (!talk.exact)
-		coder_begin(exchange->coder, step, 1, 0, told->x, count);
+		coder_begin(exchange->coder, step, 1, 0, gossip->x, count);
 	if (pipeline_start(exchange->pipeline, &transfer, 1, false, err) < 0 ||
 	    pipeline_finish(exchange->pipeline, err) < 0)
-		return exchange_give_up(exchange, err);
+		return exchange_abort(exchange, err);
 	return 0;
 }

@@ -86,7 +86,7 @@ static void begin_sums(struct exchange *exchange, const struct segment *segment)
 		bytes += most[i];
 	}
 	coll_round_begin(segment->round, exchange->env.net, due->group,
-			 exchange_way(segment, bytes), segment->number, most, most);
+			 exchange_gather_algorithm(segment, bytes), segment->number, most, most);
 }
 
 static int exchange_owners_decode(struct exchange *exchange, struct coll_round *round, int from,
@@ -110,7 +110,7 @@ static int exchange_owners_add(struct exchange *exchange, const struct segment *
 	struct vector own = owned_by(&segment->transfer->due, segment, group->index);
 
 	begin_sums(exchange, segment);
-	exchange_make_room(exchange, bound_of(exchange, segment, group->index));
+	exchange_reserve(exchange, bound_of(exchange, segment, group->index));
 	if (coder_cast_votes(exchange->coder, own.offset, own.x, own.count, exchange->message,
 			     err) < 0)
 		return -1;

@@ -22,7 +22,7 @@ static int exchange_sparse_append(struct exchange *exchange, const struct vector
 	struct compress_pairs pairs;
 	size_t length;
 
-	exchange_make_room(exchange, coder_bound(coder, due->offset, due->count));
+	exchange_reserve(exchange, coder_bound(coder, due->offset, due->count));
 	length = coder_encode(coder, due->offset, due->x, due->count, exchange->message, err);
 	sparse_vector_reserve(all, all->count + coder_chosen(coder, due->offset, due->count));
 	pairs = (struct compress_pairs){ .indices = all->indices + all->count,

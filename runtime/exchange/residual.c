@@ -14,7 +14,7 @@ struct residual {
 	enum feedback kind;
 	struct optim_momentum momentum;
 	size_t count;
-	float *owed;	 /* [count] residual; NULL: no feedback */
+	float *values;	 /* [count] residual; NULL: no feedback */
 	float *velocity; /* [count]; NULL: no momentum */
 	float *sent;	 /* [count], scratch for resetting velocities */
 };
@@ -29,7 +29,7 @@ struct residual *residual_new(enum feedback kind, const struct optim_momentum *m
 	residual->momentum = *momentum;
 	residual->count = count;
 	if (kind == FEEDBACK_CLASSIC || kind == FEEDBACK_MOMENTUM_CORRECTED)
-		residual->owed = xaligned(bytes);
+		residual->values = xaligned(bytes);
 	if (kind == FEEDBACK_MOMENTUM || kind == FEEDBACK_MOMENTUM_CORRECTED)
 		residual->velocity = xaligned(bytes);
 	if (kind == FEEDBACK_MOMENTUM_CORRECTED)
@@ -41,24 +41,24 @@ void residual_free(struct residual *residual)
 {
 	if (!residual)
 		return;
-	free(residual->owed);
+	free(residual->values);
 	free(residual->velocity);
 	free(residual->sent);
 	free(residual);
 }
 
-float *residual_owed(struct residual *residual)
+float *residual_values(struct residual *residual)
 {
-	return residual->owed;
+	return residual->values;
 }
 
 size_t residual_state(struct residual *residual, struct state_array *arrays)
 {
 	size_t count = 0;
 
-	if (residual->owed)
+	if (residual->values)
 		arrays[count++] =
-			(struct state_array){ "residual", residual->owed, residual->count };
+			(struct state_array){ "residual", residual->values, residual->count };
 	if (residual->velocity)
 		arrays[count++] =
 			(struct state_array){ "velocity", residual->velocity, residual->count };
@@ -81,13 +81,13 @@ static void add_velocity(const struct residual *residual, size_t offset, const f
 			 size_t count)
 {
 	const struct optim_momentum *momentum = &residual->momentum;
-	float *velocity = residual->velocity + offset, *owed = residual->owed + offset;
+	float *velocity = residual->velocity + offset, *values = residual->values + offset;
 
 	cpu_scale(velocity, (float)momentum->keep, count);
 	cpu_axpy(velocity, (float)(1 - momentum->dampening), x, count);
 	if (momentum->nesterov)
-		cpu_add(owed, x, count);
-	cpu_axpy(owed, momentum->nesterov ? (float)momentum->keep : 1, velocity, count);
+		cpu_add(values, x, count);
+	cpu_axpy(values, momentum->nesterov ? (float)momentum->keep : 1, velocity, count);
 }
 
 float *residual_due(struct residual *residual, size_t offset, float *x, size_t count)
@@ -96,10 +96,10 @@ float *residual_due(struct residual *residual, size_t offset, float *x, size_t c
 	switch (residual->kind) {
 	case FEEDBACK_NONE: return x;
 	case FEEDBACK_MOMENTUM: run_mean(residual, offset, x, count); return x;
-	case FEEDBACK_CLASSIC: cpu_add(residual->owed + offset, x, count); break;
+	case FEEDBACK_CLASSIC: cpu_add(residual->values + offset, x, count); break;
 	case FEEDBACK_MOMENTUM_CORRECTED: add_velocity(residual, offset, x, count); break;
 	}
-	return residual->owed + offset;
+	return residual->values + offset;
 }
 
 /* Momentum factor masking: resets the momentum of coordinates in a sparse message, which has been
@@ -131,8 +131,8 @@ static void forget_overflow(float *x, size_t count)
 
 void residual_settled(struct residual *residual, size_t offset, size_t count)
 {
-	if (residual->owed)
-		forget_overflow(residual->owed + offset, count);
+	if (residual->values)
+		forget_overflow(residual->values + offset, count);
 	if (residual->kind == FEEDBACK_MOMENTUM_CORRECTED)
 		forget_overflow(residual->velocity + offset, count);
 }
@@ -141,14 +141,14 @@ int residual_settle(struct residual *residual, const struct coder *coder,
 		    const unsigned char *message, size_t length, size_t offset, size_t count,
 		    struct error *err)
 {
-	float *owed = residual->owed;
+	float *values = residual->values;
 
-	if (!owed)
+	if (!values)
 		return 0;
-	owed += offset;
-	if (coder_decode(coder, message, length, -1, offset, owed, count, err) < 0)
+	values += offset;
+	if (coder_decode(coder, message, length, -1, offset, values, count, err) < 0)
 		return -1;
-	forget_overflow(owed, count);
+	forget_overflow(values, count);
 	if (residual->kind == FEEDBACK_MOMENTUM_CORRECTED)
 		return restart_momentum(residual, coder, message, length, offset, count, err);
 	return 0;

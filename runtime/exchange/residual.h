@@ -35,10 +35,10 @@ int residual_settle(struct residual *residual, const struct coder *coder,
 		    struct error *err);
 
 /* The same after the caller itself has subtracted the sent part of block[offset ..) from
- * residual_owed(). */
+ * residual_values(). */
 void residual_settled(struct residual *residual, size_t offset, size_t count);
 
-float *residual_owed(struct residual *residual); /* [count]; NULL: no feedback */
+float *residual_values(struct residual *residual); /* [count]; NULL: no feedback */
 /* Fills arrays[], at most two, and returns their number. */
 size_t residual_state(struct residual *residual, struct state_array *arrays);
 void residual_free(struct residual *residual); /* may be NULL */

@@ -39,8 +39,8 @@ size_t scheme_states(const struct scheme *scheme)
 void scheme_close_step(struct scheme *scheme)
 {
 	if (scheme->state)
-		moments_keep(&scheme->moments,
-			     scheme->state + scheme->compressor->adaptive.state_count);
+		moments_store(&scheme->moments,
+			      scheme->state + scheme->compressor->adaptive.state_count);
 }
 
 void scheme_begin_step(struct scheme *scheme, size_t step, size_t steps)
@@ -51,7 +51,7 @@ void scheme_begin_step(struct scheme *scheme, size_t step, size_t steps)
 	scheme_close_step(scheme);
 	if (!scheme->compressor->adaptive.adapt)
 		return;
-	moments_tell(scheme->state + scheme->compressor->adaptive.state_count, &about);
+	moments_load(scheme->state + scheme->compressor->adaptive.state_count, &about);
 	scheme->compressor->adaptive.adapt(scheme->params, &about, scheme->state);
 }
 

@@ -131,7 +131,7 @@ static int encode_prompt(struct writer *w, const char *prompt, struct error *err
 	return 0;
 }
 
-static void say(struct writer *w, const struct generate *g, uint32_t word)
+static void emit(struct writer *w, const struct generate *g, uint32_t word)
 {
 	if (w->count == w->seen) {
 		memmove(w->x, w->x + 1, (w->seen - 1) * sizeof(*w->x));
@@ -139,7 +139,7 @@ static void say(struct writer *w, const struct generate *g, uint32_t word)
 		w->done = 0; /* all positions have changed */
 	}
 	w->x[w->count++] = (float)word;
-	g->say(g->arg, w->data->words[word]);
+	g->emit(g->arg, w->data->words[word]);
 }
 
 /* Scores of the token after the last one, from the tokens since the last call where the model keeps
@@ -212,9 +212,9 @@ int generate_file(const struct generate *generate, const struct job *job, const 
 	if (generate_load(&w, job, err) == 0 && encode_prompt(&w, generate->prompt, err) == 0 &&
 	    generate_build(&w, job, path, generate->tokens, err) == 0) {
 		for (size_t i = 0; i < w.prompt_count; i++)
-			say(&w, generate, w.prompt[i]);
+			emit(&w, generate, w.prompt[i]);
 		for (size_t i = 0; i < generate->tokens; i++)
-			say(&w, generate, generate_draw(&w, generate, i));
+			emit(&w, generate, generate_draw(&w, generate, i));
 		status = 0;
 	}
 	writer_release(&w);

@@ -15,12 +15,12 @@ struct generate {
 	size_t top_k;	    /* samples from the most probable tokens only; 0: from all */
 	uint64_t seed;
 	/* Called with each token, those of the prompt first. */
-	void (*say)(void *arg, const char *word);
+	void (*emit)(void *arg, const char *word);
 	void *arg;
 };
 
 /* Reads the vocabulary from the job's training data, builds its model, and takes the weights from
- * the safetensors file at `path`. Calls `say` only if that succeeds. */
+ * the safetensors file at `path`. Calls `emit` only if that succeeds. */
 int generate_file(const struct generate *generate, const struct job *job, const char *path,
 		  struct error *err);
 

@@ -27,14 +27,14 @@ struct predictor {
 	struct frozen frozen;
 	const struct rows_source *source;
 	struct rows_reader *reader;
-	struct answer answer;
+	struct prediction_format output_format;
 	struct csv_writer writer;
 	bool escape_reported;
 	struct batch batch; /* with room for `most` samples */
 	uint32_t *index;
 	size_t most;
 	struct buf *lines; /* [threads] */
-	bool told;	   /* an invalid record was reported */
+	bool warned;	   /* an invalid record was reported */
 	size_t threads;
 };
 
@@ -92,7 +92,7 @@ static int find_source(struct predictor *p, const struct job *job, struct error 
 	return 0;
 }
 
-static void make_room(struct predictor *p, size_t features)
+static void reserve(struct predictor *p, size_t features)
 {
 	size_t images = p->frozen.train.shape.rank > 1, limit = images ? MOST_IMAGES : MOST_TABLE;
 	bool sparse = p->frozen.train.sparse.start != NULL;
@@ -114,26 +114,27 @@ static int predict_open(struct predictor *p, const struct job *job, const char *
 	struct rows_env env = { .path = predict->path,
 				.about = &frozen->train,
 				.writer = &p->writer,
-				.reserved = &p->answer.columns,
+				.reserved = &p->output_format.columns,
 				.skips = predict->skips };
 
 	if (find_source(p, job, err) < 0 || predict_schema(&p->schema, model, err) < 0 ||
 	    (!p->schema && learn_schema(p, job, err) < 0) ||
 	    schema_describe(p->schema, &frozen->train, err) < 0)
 		return -1;
-	make_room(p, shape_count(&frozen->train.shape));
+	reserve(p, shape_count(&frozen->train.shape));
 	if (frozen_build(frozen, job, p->most, model, err) < 0)
 		return -1;
 	p->writer.raw = predict->raw || predict->json;
-	p->answer = (struct answer){ .json = predict->json,
-				     .writer = &p->writer,
-				     .all = predict->probabilities,
-				     .margins = model_has_margins(frozen->model) };
-	if (p->answer.all && (p->answer.margins || !frozen->train.classes))
+	p->output_format =
+		(struct prediction_format){ .json = predict->json,
+					    .writer = &p->writer,
+					    .all = predict->probabilities,
+					    .margins = model_has_margins(frozen->model) };
+	if (p->output_format.all && (p->output_format.margins || !frozen->train.classes))
 		return error_set(err, "the model gives no probabilities: %s",
-				 p->answer.margins ? "its loss is 'hinge', see model.loss"
-						   : "it predicts a value");
-	answer_begin(&p->answer, json_get(p->schema, "label"));
+				 p->output_format.margins ? "its loss is 'hinge', see model.loss"
+							  : "it predicts a value");
+	prediction_format_init(&p->output_format, json_get(p->schema, "label"));
 	p->threads = thread_pool_threads(frozen->pool);
 	p->lines = xcalloc(p->threads, sizeof(*p->lines));
 	if (predict->keep && !p->source->tables)
@@ -157,7 +158,7 @@ static void predictor_release(struct predictor *p)
 	free(p->batch.x);
 	free(p->batch.rows);
 	free(p->batch.targets);
-	answer_release(&p->answer);
+	prediction_format_release(&p->output_format);
 	frozen_release(&p->frozen);
 	json_free(p->schema);
 }
@@ -187,7 +188,7 @@ static void write_bad(const struct writing *w, size_t i, size_t *bad, struct buf
 		size_t length;
 		const char *kept = kept_text(w->rows, w->rows->bad[*bad] + *bad, &length);
 
-		answer_add_nothing(&w->p->answer, kept, length, out);
+		prediction_add_empty(&w->p->output_format, kept, length, out);
 	}
 }
 
@@ -208,19 +209,19 @@ static void write_part(void *arg, size_t part, size_t member)
 
 		write_bad(w, w->first + i, &bad, out);
 		kept = kept_text(rows, w->first + i + bad, &length);
-		w->failed[part] = !answer_add(&w->p->answer, kept, length,
-					      w->outputs + i * w->width, w->width, out);
+		w->failed[part] = !prediction_add(&w->p->output_format, kept, length,
+						  w->outputs + i * w->width, w->width, out);
 	}
 }
 
 /* 1: the reader of the answers is gone. */
-static int say(const struct predictor *p, const struct buf *lines)
+static int emit(const struct predictor *p, const struct buf *lines)
 {
-	return lines->length > 0 && !p->predict->say(p->predict->arg, lines->data, lines->length);
+	return lines->length > 0 && !p->predict->emit(p->predict->arg, lines->data, lines->length);
 }
 
-/* Returns 1 as `say` does. */
-static int write_answers(struct writing *w, struct error *err)
+/* Returns 1 as `emit` does. */
+static int write_predictions(struct writing *w, struct error *err)
 {
 	struct predictor *p = w->p;
 	int status = 0;
@@ -228,7 +229,7 @@ static int write_answers(struct writing *w, struct error *err)
 	w->failed = xcalloc(p->threads, sizeof(*w->failed));
 	thread_pool_run(p->frozen.pool, p->threads, write_part, w);
 	for (size_t i = 0; status == 0 && i < p->threads; i++) {
-		status = say(p, &p->lines[i]);
+		status = emit(p, &p->lines[i]);
 		if (status == 0 && w->failed[i])
 			status = error_set(err, "the model's output is no finite number: its "
 						"training diverged, or the sample is far from "
@@ -258,7 +259,7 @@ static int predict_batch(struct predictor *p, const struct rows *rows, size_t fi
 				    .first = first,
 				    .count = p->batch.count };
 	writing.width = width;
-	return write_answers(&writing, err);
+	return write_predictions(&writing, err);
 }
 
 static int predict_rows(struct predictor *p, const struct rows *rows, struct error *err)
@@ -269,16 +270,16 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 	int status = 0;
 
 	log_warn_lines(rows->data.notes);
-	if (rows->why && !p->told)
+	if (rows->why && !p->warned)
 		log_warn("%s; the answer is empty, as for all invalid records", rows->why);
-	p->told = p->told || rows->why;
+	p->warned = p->warned || rows->why;
 	for (size_t first = 0; status == 0 && first < rows->data.count; first += p->most)
 		status = predict_batch(p, rows, first, err);
 	while (bad < rows->bad_count && rows->bad[bad] < rows->data.count)
 		bad++;
 	write_bad(&rest, rows->data.count, &bad, &lines);
 	if (status == 0)
-		status = say(p, &lines);
+		status = emit(p, &lines);
 	buf_release(&lines);
 	if (status == 0 && rows->failed) {
 		*err = rows->err;
@@ -287,15 +288,15 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 	return status;
 }
 
-static int say_header(const struct predictor *p)
+static int emit_header(const struct predictor *p)
 {
 	struct buf header = { 0 };
 	int status;
 
 	if (p->predict->json)
 		return 0;
-	answer_header(&p->answer, &p->reader->names, &header);
-	status = say(p, &header);
+	prediction_header(&p->output_format, &p->reader->names, &header);
+	status = emit(p, &header);
 	buf_release(&header);
 	return status;
 }
@@ -321,7 +322,7 @@ static int predict_all(struct predictor *p, struct error *err)
 		if (got < 0)
 			return -1;
 		if (!begun)
-			status = say_header(p);
+			status = emit_header(p);
 		begun = true;
 		for (size_t i = 0; got > 0 && status == 0 && i < count; i++)
 			status = predict_rows(p, &rows[i], err);

@@ -17,7 +17,7 @@ struct predict {
 	bool keep;	    /* the samples' own columns, too */
 	bool skips;	    /* an invalid record has an empty answer, and does not end the rest */
 	/* Called with whole lines, for samples as they come. False ends the predictions. */
-	bool (*say)(void *arg, const char *text, size_t length);
+	bool (*emit)(void *arg, const char *text, size_t length);
 	void *arg;
 	bool labelled; /* out: the samples have labels, too */
 };

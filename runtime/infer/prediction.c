@@ -34,7 +34,7 @@ static bool are_json_numbers(const struct json *classes)
 	return true;
 }
 
-static void name_classes(struct answer *out, const struct json *classes)
+static void name_classes(struct prediction_format *out, const struct json *classes)
 {
 	bool numbers = are_json_numbers(classes);
 
@@ -53,46 +53,47 @@ static void name_classes(struct answer *out, const struct json *classes)
 	}
 }
 
-static void answer_add_column(struct answer *out, const char *name)
+static void prediction_add_column(struct prediction_format *out, const char *name)
 {
 	vocabulary_add(&out->columns, name, strlen(name));
 }
 
-void answer_begin(struct answer *out, const struct json *label)
+void prediction_format_init(struct prediction_format *out, const struct json *label)
 {
 	const struct json *classes = json_get(label, "classes");
 
 	out->classes = json_size(classes);
 	name_classes(out, classes);
-	answer_add_column(out, "prediction");
+	prediction_add_column(out, "prediction");
 	if (out->classes)
-		answer_add_column(out, out->margins ? "margin" : "probability");
+		prediction_add_column(out, out->margins ? "margin" : "probability");
 	if (out->all && out->json)
-		answer_add_column(out, "probabilities");
+		prediction_add_column(out, "probabilities");
 	for (size_t i = 0; out->all && !out->json && i < out->classes; i++)
-		answer_add_column(out, out->keys[i]);
+		prediction_add_column(out, out->keys[i]);
 	out->shift = json_get_real(label, "shift", 0);
 	out->scale = json_get_real(label, "scale", 1);
 }
 
-void answer_release(struct answer *answer)
+void prediction_format_release(struct prediction_format *format)
 {
-	for (size_t i = 0; i < answer->classes; i++) {
-		free(answer->names[i]);
-		free(answer->keys[i]);
+	for (size_t i = 0; i < format->classes; i++) {
+		free(format->names[i]);
+		free(format->keys[i]);
 	}
-	free(answer->names);
-	free(answer->keys);
-	vocabulary_release(&answer->columns);
-	*answer = (struct answer){ 0 };
+	free(format->names);
+	free(format->keys);
+	vocabulary_release(&format->columns);
+	*format = (struct prediction_format){ 0 };
 }
 
-void answer_header(const struct answer *answer, const struct buf *kept, struct buf *out)
+void prediction_header(const struct prediction_format *format, const struct buf *kept,
+		       struct buf *out)
 {
 	buf_add(out, kept->data, kept->length);
-	for (size_t i = 0; i < answer->columns.count; i++) {
-		csv_writer_cell(answer->writer, answer->columns.words[i].text, out);
-		buf_add(out, i + 1 < answer->columns.count ? "," : "\n", 1);
+	for (size_t i = 0; i < format->columns.count; i++) {
+		csv_writer_cell(format->writer, format->columns.words[i].text, out);
+		buf_add(out, i + 1 < format->columns.count ? "," : "\n", 1);
 	}
 }
 
@@ -174,26 +175,27 @@ static double margin(const struct scores *scores)
 	return scores->count > 1 ? scores->most - next : scores->most;
 }
 
-static void put_class(const struct answer *answer, const struct scores *scores, struct buf *out)
+static void put_class(const struct prediction_format *format, const struct scores *scores,
+		      struct buf *out)
 {
-	bool json = answer->json;
+	bool json = format->json;
 
 	if (json)
-		put_text(out, answer->names[scores->best]);
+		put_text(out, format->names[scores->best]);
 	else
-		csv_writer_cell(answer->writer, answer->names[scores->best], out);
-	put_text(out, !json ? "," : answer->margins ? ", \"margin\": " : ", \"probability\": ");
-	if (answer->margins)
+		csv_writer_cell(format->writer, format->names[scores->best], out);
+	put_text(out, !json ? "," : format->margins ? ", \"margin\": " : ", \"probability\": ");
+	if (format->margins)
 		put_value(out, margin(scores));
 	else
 		put_probability(out, probability(scores, scores->best));
-	if (!answer->all)
+	if (!format->all)
 		return;
 	put_text(out, json ? ", \"probabilities\": {" : "");
-	for (size_t i = 0; i < answer->classes; i++) {
+	for (size_t i = 0; i < format->classes; i++) {
 		put_text(out, !json ? "," : i ? ", " : "");
 		if (json) {
-			put_text(out, answer->keys[i]);
+			put_text(out, format->keys[i]);
 			put_text(out, ": ");
 		}
 		put_probability(out, probability(scores, i));
@@ -201,33 +203,33 @@ static void put_class(const struct answer *answer, const struct scores *scores, 
 	put_text(out, json ? "}" : "");
 }
 
-bool answer_add(const struct answer *answer, const char *kept, size_t length, const float *outputs,
-		size_t count, struct buf *out)
+bool prediction_add(const struct prediction_format *format, const char *kept, size_t length,
+		    const float *outputs, size_t count, struct buf *out)
 {
 	for (size_t i = 0; i < count; i++)
 		if (!isfinite(outputs[i]))
 			return false;
-	put_text(out, answer->json ? "{" : "");
+	put_text(out, format->json ? "{" : "");
 	buf_add(out, kept, length);
-	put_text(out, answer->json ? "\"prediction\": " : "");
-	if (answer->classes) {
+	put_text(out, format->json ? "\"prediction\": " : "");
+	if (format->classes) {
 		struct scores scores = find_best(outputs, count);
 
-		put_class(answer, &scores, out);
+		put_class(format, &scores, out);
 	} else {
-		put_value(out, outputs[0] * answer->scale + answer->shift);
+		put_value(out, outputs[0] * format->scale + format->shift);
 	}
-	put_text(out, answer->json ? "}\n" : "\n");
+	put_text(out, format->json ? "}\n" : "\n");
 	return true;
 }
 
-void answer_add_nothing(const struct answer *answer, const char *kept, size_t length,
-			struct buf *out)
+void prediction_add_empty(const struct prediction_format *format, const char *kept, size_t length,
+			  struct buf *out)
 {
-	put_text(out, answer->json ? "{" : "");
+	put_text(out, format->json ? "{" : "");
 	buf_add(out, kept, length);
-	put_text(out, answer->json ? "\"prediction\": null}" : "");
-	for (size_t i = 1; !answer->json && i < answer->columns.count; i++)
+	put_text(out, format->json ? "\"prediction\": null}" : "");
+	for (size_t i = 1; !format->json && i < format->columns.count; i++)
 		put_text(out, ",");
 	put_text(out, "\n");
 }

@@ -12,7 +12,7 @@ struct csv_writer;
 struct json;
 
 /* Zeroed is valid. */
-struct answer {
+struct prediction_format {
 	bool json;
 	bool all;		   /* the probability of every class */
 	bool margins;		   /* see model_has_margins */
@@ -25,15 +25,16 @@ struct answer {
 };
 
 /* `label`: that of the schema. `out` has json, all, margins and writer set. */
-void answer_begin(struct answer *out, const struct json *label);
+void prediction_format_init(struct prediction_format *out, const struct json *label);
 /* Names of the columns in CSV. `kept`: those of the input, before ours. */
-void answer_header(const struct answer *answer, const struct buf *kept, struct buf *out);
+void prediction_header(const struct prediction_format *format, const struct buf *kept,
+		       struct buf *out);
 /* Appends a line for one sample. False: a number is not finite. */
-bool answer_add(const struct answer *answer, const char *kept, size_t length, const float *outputs,
-		size_t count, struct buf *out);
+bool prediction_add(const struct prediction_format *format, const char *kept, size_t length,
+		    const float *outputs, size_t count, struct buf *out);
 /* Appends the line of an invalid record. */
-void answer_add_nothing(const struct answer *answer, const char *kept, size_t length,
-			struct buf *out);
-void answer_release(struct answer *answer);
+void prediction_add_empty(const struct prediction_format *format, const char *kept, size_t length,
+			  struct buf *out);
+void prediction_format_release(struct prediction_format *format);
 
 #endif

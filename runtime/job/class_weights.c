@@ -95,18 +95,18 @@ void class_weights_check(const struct opt_texts *texts, const struct settings *r
 static int refuse_class(const struct dataset *train, const struct json *names, const char *name,
 			struct error *err)
 {
-	enum { TOLD = 10 };
+	enum { LISTED = 10 };
 	struct buf list = { 0 };
 	char text[CLASS_TEXT], other[CLASS_TEXT];
 
-	for (size_t i = 0; i < train->classes && i < TOLD; i++) {
+	for (size_t i = 0; i < train->classes && i < LISTED; i++) {
 		char *class = class_name(names, i);
 
 		buf_addf(&list, "%s'%s'", i ? ", " : "", class_show(other, class));
 		free(class);
 	}
 	error_set(err, KEY ": there is no class '%s'; the classes are %s%s", class_show(text, name),
-		  buf_text(&list), train->classes > TOLD ? ", ..." : "");
+		  buf_text(&list), train->classes > LISTED ? ", ..." : "");
 	buf_release(&list);
 	return -1;
 }

@@ -392,7 +392,7 @@ const char *job_scheme(const struct job *job)
 	return is_opaque(&job->compressor) ? job->compressor.entry->name : "compress.rules";
 }
 
-void job_foresee(const struct job *job, double bytes, struct plan_env *env)
+void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
 

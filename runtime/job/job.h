@@ -159,7 +159,7 @@ bool job_compresses(const struct job *job);
 const char *job_scheme(const struct job *job);
 /* Fills in the job's part of plan_env, for `bytes` of parameters; the caller adds the network and
  * the measurements. */
-void job_foresee(const struct job *job, double bytes, struct plan_env *env);
+void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env);
 /* The first plan of the list that this job can follow; NULL: none. */
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list);
 

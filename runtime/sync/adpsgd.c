@@ -32,10 +32,10 @@ static const struct opt options[] = {
 };
 
 /* Message tags. An answer is empty while no weights are published. */
-enum { ASK, ANSWER };
+enum { REQUEST, REPLY };
 
 /* States of an active rank: computing, waiting for an answer, averaged. */
-enum stage { AWAY, ASKED, MET };
+enum stage { COMPUTING, WAITING, AVERAGED };
 
 struct state {
 	struct sync_env env;
@@ -45,13 +45,13 @@ struct state {
 
 	pthread_mutex_t lock; /* guards all below */
 	enum stage stage;
-	bool answered, alone;
+	bool replied, alone;
 	float *other;	  /* [count] the peer's weights: from an answer, or from a request */
 	float *published; /* [count] published weights of a passive rank, moved by averages since */
 	float *moved;	  /* [count] movement by averages */
 	bool is_published;
 	size_t steps_alone;
-	size_t met, met_before; /* averages since the last step, and in the one before */
+	size_t averages, last_averages; /* averages since the last step, and in the one before */
 	double consensus;
 	bool failed;
 	struct error problem;
@@ -101,12 +101,12 @@ static void halve(float *other, const float *weight, size_t count)
 }
 
 /* On a passive rank: the published weights and the peer's both move to their mean. */
-static void adpsgd_answer(struct state *state, int peer, const void *bytes)
+static void adpsgd_reply(struct state *state, int peer, const void *bytes)
 {
 	size_t count = state->env.count, length = state->is_published ? count * sizeof(float) : 0;
 	struct error err;
 
-	if (sync_give(state->env.sync, peer, ANSWER, state->published, length, &err) < 0)
+	if (sync_send_payload(state->env.sync, peer, REPLY, state->published, length, &err) < 0)
 		adpsgd_fail(state, &err);
 	if (!state->is_published)
 		return;
@@ -114,7 +114,7 @@ static void adpsgd_answer(struct state *state, int peer, const void *bytes)
 	halve(state->other, state->published, count);
 	cpu_add(state->published, state->other, count);
 	cpu_add(state->moved, state->other, count);
-	state->met++;
+	state->averages++;
 	sync_wake(state->env.sync);
 }
 
@@ -125,11 +125,11 @@ static void adpsgd_serve(void *memory, int peer, uint64_t tag, const void *bytes
 	struct error err;
 
 	pthread_mutex_lock(&state->lock);
-	if (tag == ASK && length == whole && !state->active) {
-		adpsgd_answer(state, peer, bytes);
-	} else if (tag == ANSWER && (length == whole || length == 0) && state->stage == ASKED) {
+	if (tag == REQUEST && length == whole && !state->active) {
+		adpsgd_reply(state, peer, bytes);
+	} else if (tag == REPLY && (length == whole || length == 0) && state->stage == WAITING) {
 		memcpy(state->other, bytes, length);
-		state->answered = true;
+		state->replied = true;
 		state->alone = length == 0;
 		sync_wake(state->env.sync);
 	} else {
@@ -147,16 +147,16 @@ static void publish(struct state *state, float *weight)
 {
 	size_t count = state->env.count;
 
-	if (state->met > 0)
+	if (state->averages > 0)
 		state->consensus =
 			sqrt(cpu_sum_squares(state->moved, count) / cpu_sum_squares(weight, count));
 	cpu_add(weight, state->moved, count);
 	memset(state->moved, 0, count * sizeof(*weight));
 	memcpy(state->published, weight, count * sizeof(*weight));
 	state->is_published = true;
-	state->steps_alone = state->met > 0 ? 0 : state->steps_alone + 1;
-	state->met_before = state->met;
-	state->met = 0;
+	state->steps_alone = state->averages > 0 ? 0 : state->steps_alone + 1;
+	state->last_averages = state->averages;
+	state->averages = 0;
 }
 
 static int adpsgd_weights(void *memory, size_t step, float *weight, struct error *err)
@@ -174,24 +174,24 @@ static int adpsgd_weights(void *memory, size_t step, float *weight, struct error
 }
 
 /* Sends a request to a random passive rank. */
-static int adpsgd_ask(struct state *state, size_t step, const float *weight, struct error *err)
+static int adpsgd_request(struct state *state, size_t step, const float *weight, struct error *err)
 {
 	const struct group *world = state->env.world;
 	struct rng rng = rng_make(state->env.seed, RNG_GRAPH, (uint64_t)world->index, step);
 	uint64_t drawn = rng_below(&rng, 0, (uint64_t)(world->count / 2));
 
-	state->stage = ASKED;
-	state->answered = false;
-	return sync_give(state->env.sync, world->ranks[2 * drawn + 1], ASK, weight,
-			 state->env.count * sizeof(*weight), err);
+	state->stage = WAITING;
+	state->replied = false;
+	return sync_send_payload(state->env.sync, world->ranks[2 * drawn + 1], REQUEST, weight,
+				 state->env.count * sizeof(*weight), err);
 }
 
-static void take_answer(struct state *state, float *weight)
+static void take_reply(struct state *state, float *weight)
 {
 	size_t count = state->env.count;
 
-	state->stage = MET;
-	state->met_before = !state->alone;
+	state->stage = AVERAGED;
+	state->last_averages = !state->alone;
 	if (state->alone)
 		return;
 	halve(state->other, weight, count);
@@ -200,15 +200,15 @@ static void take_answer(struct state *state, float *weight)
 		sqrt(cpu_sum_squares(state->other, count) / cpu_sum_squares(weight, count));
 }
 
-static int go_active(struct state *state, size_t step, float *weight, struct error *err)
+static int active_may_step(struct state *state, size_t step, float *weight, struct error *err)
 {
-	if (state->stage == AWAY && adpsgd_ask(state, step, weight, err) < 0)
+	if (state->stage == COMPUTING && adpsgd_request(state, step, weight, err) < 0)
 		return -1;
-	if (state->stage == ASKED && state->answered)
-		take_answer(state, weight);
-	if (state->stage != MET)
+	if (state->stage == WAITING && state->replied)
+		take_reply(state, weight);
+	if (state->stage != AVERAGED)
 		return 0;
-	state->stage = AWAY;
+	state->stage = COMPUTING;
 	return 1;
 }
 
@@ -222,9 +222,9 @@ static int may_step(void *memory, size_t step, float *weight, struct error *err)
 	pthread_mutex_lock(&state->lock);
 	status = adpsgd_check(state, err);
 	if (status == 0 && state->active)
-		status = go_active(state, step, weight, err);
+		status = active_may_step(state, step, weight, err);
 	else if (status == 0)
-		status = state->met > 0 || state->steps_alone < state->most_alone;
+		status = state->averages > 0 || state->steps_alone < state->most_alone;
 	pthread_mutex_unlock(&state->lock);
 	return status;
 }
@@ -238,8 +238,8 @@ static int adpsgd_settle(void *memory, float *weight, struct error *err)
 	pthread_mutex_lock(&state->lock);
 	if (!state->active)
 		publish(state, weight);
-	else if (state->stage == ASKED && state->answered)
-		take_answer(state, weight);
+	else if (state->stage == WAITING && state->replied)
+		take_reply(state, weight);
 	status = adpsgd_check(state, err);
 	pthread_mutex_unlock(&state->lock);
 	return status;
@@ -250,11 +250,11 @@ static void adpsgd_report(void *memory, struct drift *drift)
 	struct state *state = memory;
 
 	pthread_mutex_lock(&state->lock);
-	if (state->met_before > 0) {
+	if (state->last_averages > 0) {
 		drift->participants = 2;
 		drift->consensus = state->consensus;
 	}
-	drift->staleness = state->active ? 0 : (double)state->met_before;
+	drift->staleness = state->active ? 0 : (double)state->last_averages;
 	drift->staleness_most = drift->staleness;
 	pthread_mutex_unlock(&state->lock);
 }

@@ -35,7 +35,7 @@ static const struct opt options[] = { TOPOLOGY_PUSHED(params, graph), { 0 } };
 #define LEAST (1.0 / 64) /* minimum mass to divide further */
 
 /* Message tags: a mass with weights behind it; its acknowledgement. */
-enum { PUSH, CAME };
+enum { PUSH, ACK };
 
 struct state {
 	struct sync_env env;
@@ -46,10 +46,11 @@ struct state {
 	float mass[2]; /* this rank's; two floats, as repeated division needs precision */
 
 	pthread_mutex_t lock; /* guards all below */
-	size_t under_way;     /* messages in flight */
+	size_t in_flight;     /* messages in flight */
 	float *sum;	      /* [count] received since the last step: sum of mass times weights */
 	double sum_mass;
-	size_t came, came_before; /* messages received since the last step, and in the one before */
+	size_t received,
+		last_received; /* messages received since the last step, and in the one before */
 	double consensus;
 	bool failed;
 	struct error problem;
@@ -95,8 +96,8 @@ static void agp_take(struct state *state, int peer, const float *message)
 
 	state->sum_mass += (double)message[0];
 	cpu_axpy(state->sum, message[0], message + 1, state->env.count);
-	state->came++;
-	if (sync_tell(state->env.sync, peer, CAME, NULL, 0, &err) < 0)
+	state->received++;
+	if (sync_send(state->env.sync, peer, ACK, NULL, 0, &err) < 0)
 		agp_fail(state, &err);
 }
 
@@ -106,8 +107,8 @@ static void agp_serve(void *memory, int peer, uint64_t tag, const void *bytes, s
 	struct error err;
 
 	pthread_mutex_lock(&state->lock);
-	if (tag == CAME && state->under_way > 0) {
-		state->under_way--;
+	if (tag == ACK && state->in_flight > 0) {
+		state->in_flight--;
 		sync_wake(state->env.sync);
 	} else if (tag == PUSH && length == (1 + state->env.count) * sizeof(float)) {
 		agp_take(state, peer, bytes);
@@ -128,8 +129,8 @@ static void absorb(struct state *state, float *weight)
 	size_t count = state->env.count;
 	double mass = mass_of(state) + state->sum_mass;
 
-	state->came_before = state->came;
-	if (state->came == 0)
+	state->last_received = state->received;
+	if (state->received == 0)
 		return;
 	cpu_axpy(state->sum, (float)-state->sum_mass, base, count);
 	cpu_scale(state->sum, (float)(1 / mass), count);
@@ -138,7 +139,7 @@ static void absorb(struct state *state, float *weight)
 		sqrt(cpu_sum_squares(state->sum, count) / cpu_sum_squares(weight, count));
 	memset(state->sum, 0, count * sizeof(*weight));
 	state->sum_mass = 0;
-	state->came = 0;
+	state->received = 0;
 	set_mass(state, mass);
 }
 
@@ -156,10 +157,10 @@ static int agp_push(struct state *state, const float *weight, struct error *err)
 	if (mass < LEAST)
 		return 0;
 	for (int i = 0; i < degree; i++) {
-		state->under_way++;
+		state->in_flight++;
 		mass -= (double)part;
-		if (sync_give(state->env.sync, world->ranks[ends[i]], PUSH, state->message,
-			      (1 + state->env.count) * sizeof(float), err) < 0)
+		if (sync_send_payload(state->env.sync, world->ranks[ends[i]], PUSH, state->message,
+				      (1 + state->env.count) * sizeof(float), err) < 0)
 			return -1;
 	}
 	set_mass(state, mass);
@@ -195,7 +196,7 @@ static int may_step(void *memory, size_t step, float *weight, struct error *err)
 	(void)weight;
 	graph_ends(state->graph, state->env.world->index, &degree);
 	pthread_mutex_lock(&state->lock);
-	status = agp_check(state, err) < 0 ? -1 : state->under_way <= (size_t)degree;
+	status = agp_check(state, err) < 0 ? -1 : state->in_flight <= (size_t)degree;
 	pthread_mutex_unlock(&state->lock);
 	return status;
 }
@@ -219,9 +220,9 @@ static void agp_report(void *memory, struct drift *drift)
 	struct state *state = memory;
 
 	pthread_mutex_lock(&state->lock);
-	drift->participants = (double)state->came_before + 1;
-	drift->staleness = drift->staleness_most = (double)state->came_before;
-	if (state->came_before > 0)
+	drift->participants = (double)state->last_received + 1;
+	drift->staleness = drift->staleness_most = (double)state->last_received;
+	if (state->last_received > 0)
 		drift->consensus = state->consensus;
 	pthread_mutex_unlock(&state->lock);
 }

@@ -14,11 +14,11 @@
 #include "runtime/sync/registry.h"
 
 /* The strategy that follows each kind of plan. */
-static const struct way {
+static const struct candidate {
 	enum plan_kind kind;
 	const char *strategy;
 	enum coll_algorithm allreduce;
-} ways[] = {
+} candidates[] = {
 	{ PLAN_RING, "bsp", COLL_RING },
 	{ PLAN_DIRECT, "bsp", COLL_DIRECT },
 	{ PLAN_FLAT, "bsp", COLL_FLAT },
@@ -28,17 +28,19 @@ static const struct way {
 	{ PLAN_DS_SYNC, "ds_sync", COLL_AUTO },
 };
 
-static const struct way *way_of(const struct plan *plan)
+static const struct candidate *candidate_of(const struct plan *plan)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
-		if (ways[i].kind == plan->kind)
-			return &ways[i];
+	for (size_t i = 0; i < ARRAY_SIZE(candidates); i++)
+		if (candidates[i].kind == plan->kind)
+			return &candidates[i];
 	return NULL;
 }
 
-static const struct sync_strategy *strategy_of(const struct way *way)
+static const struct sync_strategy *strategy_of(const struct candidate *candidate)
 {
-	struct part part = { .entry = way ? registry_find(&sync_strategies, way->strategy) : NULL };
+	struct part part = { .entry = candidate
+					      ? registry_find(&sync_strategies, candidate->strategy)
+					      : NULL };
 
 	return PART_AS(&part, struct sync_strategy);
 }
@@ -55,15 +57,15 @@ static bool runs_algorithm(const struct sync_wish *wish, const struct plan *plan
 
 	if (allreduce == COLL_AUTO || (plan->compressed && allreduce != COLL_HIERARCHICAL))
 		return plan->automatic;
-	return way_of(plan)->allreduce == allreduce;
+	return candidate_of(plan)->allreduce == allreduce;
 }
 
 static bool follows(const struct sync_wish *wish, const struct plan *plan)
 {
 	const struct sync_strategy *named = PART_AS(wish->strategy, struct sync_strategy);
 	const struct sync_params *params = wish->params;
-	const struct way *way = way_of(plan);
-	const struct sync_strategy *needed = strategy_of(way);
+	const struct candidate *candidate = candidate_of(plan);
+	const struct sync_strategy *needed = strategy_of(candidate);
 
 	if (!needed)
 		return false;
@@ -95,7 +97,7 @@ const struct plan *sync_choose(const struct plan_list *list, const struct sync_w
 	return found;
 }
 
-static bool knows(const struct entry *entry, const char *key)
+static bool has_option(const struct entry *entry, const char *key)
 {
 	for (const struct opt *row = entry->options; row && row->key; row++)
 		if (strcmp(row->key, key) == 0)
@@ -112,7 +114,7 @@ static void drop_unknown(struct settings *recipe, const struct entry *chosen)
 	for (const struct opt *row = before->options; row && row->key; row++) {
 		char *key = xasprintf("sync.%s", row->key);
 
-		if (!knows(chosen, row->key))
+		if (!has_option(chosen, row->key))
 			settings_remove(recipe, key);
 		free(key);
 	}
@@ -121,16 +123,17 @@ static void drop_unknown(struct settings *recipe, const struct entry *chosen)
 void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps)
 {
 	static const struct place place = { .file = "plan" };
-	const struct way *way = plan ? way_of(plan) : &ways[0];
+	const struct candidate *candidate = plan ? candidate_of(plan) : &candidates[0];
 
-	drop_unknown(recipe, &strategy_of(way)->entry);
-	settings_set(recipe, "sync.strategy", way->strategy, place);
+	drop_unknown(recipe, &strategy_of(candidate)->entry);
+	settings_set(recipe, "sync.strategy", candidate->strategy, place);
 	if (!plan)
 		return;
-	settings_set(recipe, "sync.allreduce",
-		     coll_algorithm_names[plan->compressed && plan->automatic ? COLL_AUTO
-									      : way->allreduce],
-		     place);
+	settings_set(
+		recipe, "sync.allreduce",
+		coll_algorithm_names[plan->compressed && plan->automatic ? COLL_AUTO
+									 : candidate->allreduce],
+		place);
 	settings_set(recipe, "sync.order", "planned", place);
 	if (!keeps) {
 		settings_remove(recipe, "compress");
@@ -142,8 +145,8 @@ void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps)
 static void configure_plan(const void *params, struct plan_env *env)
 {
 	(void)params;
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
-		struct part part = part_default(&sync_strategies, ways[i].strategy);
+	for (size_t i = 0; i < ARRAY_SIZE(candidates); i++) {
+		struct part part = part_default(&sync_strategies, candidates[i].strategy);
 		const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
 
 		if (strategy->planning.configure)

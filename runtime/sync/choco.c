@@ -32,7 +32,7 @@ static const struct opt options[] = { TOPOLOGY_UNDIRECTED(params, topology),
 struct state {
 	struct estimate estimate;
 	float *before; /* [count], the weights after the last mixing */
-	float met;     /* 1: `before` and all copies are known */
+	float primed;  /* 1: `before` and all copies are known */
 	double consensus;
 };
 
@@ -64,15 +64,16 @@ static int choco_weights(void *memory, size_t step, float *weight, struct error 
 	struct state *state = memory;
 	struct estimate *estimate = &state->estimate;
 	size_t count = estimate->env.count;
-	bool met = state->met != 0;
-	double stepped = met ? estimate_subtract(estimate, weight, state->before) : 0, mixed;
+	bool primed = state->primed != 0;
+	double stepped = primed ? estimate_subtract(estimate, weight, state->before) : 0, mixed;
 
-	if (estimate_exchange(estimate, step, weight, !met, NULL, err) < 0)
+	if (estimate_exchange(estimate, step, weight, !primed, NULL, err) < 0)
 		return -1;
-	state->met = 1;
+	state->primed = 1;
 	mixed = estimate_mix(estimate, weight);
 	memcpy(state->before, weight, count * sizeof(*weight));
-	state->consensus = sqrt(mixed / fmax(cpu_sum_squares(estimate->heard, count), 1e-30));
+	state->consensus =
+		sqrt(mixed / fmax(cpu_sum_squares(estimate->neighbour_sum, count), 1e-30));
 	gamma_step(&estimate->gamma, step, mixed * pow(estimate->gamma.state.value, 2), stepped);
 	return 0;
 }
@@ -92,7 +93,7 @@ static size_t choco_arrays_of(void *memory, struct state_array *arrays)
 
 	arrays[count++] =
 		(struct state_array){ "before", state->before, state->estimate.env.count };
-	arrays[count++] = (struct state_array){ "met", &state->met, 1 };
+	arrays[count++] = (struct state_array){ "met", &state->primed, 1 };
 	return count;
 }
 

@@ -57,12 +57,12 @@ static int dpsgd_weights(void *memory, size_t step, float *weight, struct error 
 {
 	struct state *state = memory;
 	const struct sync_env *env = &state->env;
-	const struct exchange_told told = { .x = weight, .sum = state->mix, .exact = true };
+	const struct exchange_gossip gossip = { .x = weight, .sum = state->mix, .exact = true };
 	size_t bytes = env->count * sizeof(*weight);
 
 	memset(state->mix, 0, bytes);
-	if (exchange_neighbours(env->exchange, env->world, step, &state->mixing.edges, &told, err) <
-	    0)
+	if (exchange_neighbours(env->exchange, env->world, step, &state->mixing.edges, &gossip,
+				err) < 0)
 		return -1;
 	state->consensus = mixing_distance(weight, state->mix, env->count);
 	memcpy(weight, state->mix, bytes);

@@ -29,16 +29,16 @@ static const struct opt options[] = {
 };
 
 struct state {
-	struct meeting *meeting; /* first */
+	struct group_average *average; /* first */
 	struct graph graph;
 	struct pathsearch search;
 };
 
-static int dsgd_aau_ready(void *search, int place, const int **members)
+static int dsgd_aau_ready(void *search, int index, const int **members)
 {
 	struct pathsearch_event event;
 
-	if (!pathsearch_ready(search, place, &event))
+	if (!pathsearch_ready(search, index, &event))
 		return 0;
 	*members = event.members;
 	return event.count;
@@ -66,11 +66,11 @@ static void parts(const void *search, const int *members, int count, int of, dou
 	pathsearch_parts(own->graph, members, count, of, part);
 }
 
-static const struct meeting_rule rule = { .ready = dsgd_aau_ready,
-					  .reset = reset,
-					  .put = dsgd_aau_put,
-					  .get = dsgd_aau_get,
-					  .parts = parts };
+static const struct group_rule rule = { .ready = dsgd_aau_ready,
+					.reset = reset,
+					.put = dsgd_aau_put,
+					.get = dsgd_aau_get,
+					.parts = parts };
 
 static int dsgd_aau_init(void *memory, const void *params, const struct sync_env *env,
 			 struct error *err)
@@ -87,7 +87,7 @@ static int dsgd_aau_init(void *memory, const void *params, const struct sync_env
 	}
 	state->search =
 		pathsearch_new(&state->graph, (enum pathsearch_rule)given->edges, given->repeats);
-	state->meeting = meeting_new(env, &rule, &state->search, most);
+	state->average = group_average_new(env, &rule, &state->search, most);
 	sync_follow(env);
 	return 0;
 }
@@ -96,7 +96,7 @@ static void dsgd_aau_fini(void *memory)
 {
 	struct state *state = memory;
 
-	meeting_free(state->meeting);
+	group_average_free(state->average);
 	pathsearch_release(&state->search);
 	graph_release(&state->graph);
 }
@@ -115,9 +115,9 @@ const struct sync_strategy sync_dsgd_aau = {
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.planning = { .wants_links = dsgd_aau_wants_links },
-	.async = &meeting_async,
+	.async = &group_average_async,
 	.init = dsgd_aau_init,
-	.report = meeting_report,
-	.serve = meeting_serve,
+	.report = group_average_report,
+	.serve = group_average_serve,
 	.fini = dsgd_aau_fini,
 };

@@ -50,9 +50,9 @@ struct state {
 
 	/* State of the holder, guarded by the server's lock. */
 	size_t count, ranks;
-	float *given; /* [ranks * count] values last sent to each rank */
-	double *way;  /* [ranks] their distance from the previous ones */
-	float *last;  /* [count] the last accepted update */
+	float *given;	  /* [ranks * count] values last sent to each rank */
+	double *distance; /* [ranks] their distance from the previous ones */
+	float *last;	  /* [count] the last accepted update */
 	bool took;
 
 	/* State of the training thread. */
@@ -85,9 +85,9 @@ static enum param_shard_verdict kardam_judge(void *arg, size_t worker, const flo
 				      .growth = NAN,
 				      .own = own };
 
-	if (state->took && state->way[worker] > 0)
-		seen.growth =
-			kardam_distance(update, state->last, state->count) / state->way[worker];
+	if (state->took && state->distance[worker] > 0)
+		seen.growth = kardam_distance(update, state->last, state->count) /
+			      state->distance[worker];
 	switch (kardam_filter_judge(state->filter, &seen)) {
 	case KARDAM_ACCEPTED: kardam_take(state, update); return PARAM_SHARD_TAKEN;
 	case KARDAM_FREQUENT: return PARAM_SHARD_WAITS;
@@ -105,24 +105,24 @@ static bool takes(void *arg, size_t worker, const float *update)
 	return true;
 }
 
-static void answered(void *arg, size_t worker, const float *values)
+static void replied(void *arg, size_t worker, const float *values)
 {
 	struct state *state = arg;
 	float *given = state->given + worker * state->count;
 
-	state->way[worker] = kardam_distance(values, given, state->count);
+	state->distance[worker] = kardam_distance(values, given, state->count);
 	memcpy(given, values, state->count * sizeof(*values));
 }
 
-static double kardam_tell(void *arg, const float *from, const float *update, size_t offset,
-			  size_t count)
+static double kardam_report(void *arg, const float *from, const float *update, size_t offset,
+			    size_t count)
 {
 	struct state *state = arg;
-	double way = kardam_distance(from + offset, state->from_before + offset, count);
+	double distance = kardam_distance(from + offset, state->from_before + offset, count);
 
-	if (!state->stepped || way == 0)
+	if (!state->stepped || distance == 0)
 		return NAN;
-	return kardam_distance(update + offset, state->update_before + offset, count) / way;
+	return kardam_distance(update + offset, state->update_before + offset, count) / distance;
 }
 
 static void done(void *arg, const float *from, const float *update)
@@ -166,8 +166,8 @@ static int kardam_init(void *memory, const void *params, const struct sync_env *
 
 	state->ranks = (size_t)env->world->count;
 	state->total = env->count;
-	state->judge = (struct param_shard_judge){ state, kardam_judge, takes, answered };
-	state->witness = (struct server_witness){ state, kardam_tell, done };
+	state->judge = (struct param_shard_judge){ state, kardam_judge, takes, replied };
+	state->witness = (struct server_witness){ state, kardam_report, done };
 	if (open_filter(state, given, err) < 0)
 		return -1;
 	state->server = server_new(&given->server, &rule, env, err);
@@ -175,7 +175,7 @@ static int kardam_init(void *memory, const void *params, const struct sync_env *
 		return -1;
 	state->count = server_holds(state->server);
 	state->given = xaligned(state->ranks * state->count * sizeof(float));
-	state->way = xcalloc(state->ranks, sizeof(*state->way));
+	state->distance = xcalloc(state->ranks, sizeof(*state->distance));
 	state->last = xaligned(state->count * sizeof(float));
 	state->from_before = xaligned(state->total * sizeof(float));
 	state->update_before = xaligned(state->total * sizeof(float));
@@ -189,7 +189,7 @@ static void kardam_fini(void *memory)
 	server_free(state->server);
 	kardam_filter_free(state->filter);
 	free(state->given);
-	free(state->way);
+	free(state->distance);
 	free(state->last);
 	free(state->from_before);
 	free(state->update_before);

@@ -41,10 +41,10 @@ struct state {
 	struct params params;
 	struct references references;
 	float *origin;	  /* [count] the last average; NULL: not needed */
-	float met_before; /* 1: `origin` is valid */
+	float has_origin; /* 1: `origin` is valid */
 	float pace[2];	  /* adaptive period, and the steps since the last average */
 	float *before;	  /* [count] weights before an average; NULL: constant period */
-	bool met;	  /* the last step ended with an average */
+	bool averaged;	  /* the last step ended with an average */
 	double distance;  /* distance from the mean before it, relative to the mean */
 };
 
@@ -125,7 +125,7 @@ static size_t due(struct state *state, size_t step)
 static void local_sgd_weigh(const struct state *state, float *weight)
 {
 	const struct references *references = &state->references;
-	bool known = references->x && references->met[0] != 0;
+	bool known = references->x && references->valid[0] != 0;
 
 	sync_weigh(weight, known ? references->x : NULL,
 		   (float)sync_part(&state->env, state->env.world), state->env.count);
@@ -134,11 +134,11 @@ static void local_sgd_weigh(const struct state *state, float *weight)
 /* Called from the second average on. */
 static void local_sgd_follow(struct state *state, size_t step, size_t steps, const float *weight)
 {
-	if (state->met_before != 0)
+	if (state->has_origin != 0)
 		velocity_follow(&state->env, velocity_rates(&state->env, step, steps),
 				state->origin, weight);
 	memcpy(state->origin, weight, state->env.count * sizeof(*weight));
-	state->met_before = 1;
+	state->has_origin = 1;
 }
 
 static int local_sgd_weights(void *memory, size_t step, float *weight, struct error *err)
@@ -147,8 +147,8 @@ static int local_sgd_weights(void *memory, size_t step, float *weight, struct er
 	const struct sync_env *env = &state->env;
 	size_t steps = due(state, step);
 
-	state->met = steps > 0;
-	if (!state->met)
+	state->averaged = steps > 0;
+	if (!state->averaged)
 		return 0;
 	if (state->before)
 		memcpy(state->before, weight, env->count * sizeof(*weight));
@@ -164,7 +164,7 @@ static void local_sgd_report(void *memory, struct drift *drift)
 {
 	const struct state *state = memory;
 
-	if (!state->met)
+	if (!state->averaged)
 		return;
 	drift->participants = state->env.world->count;
 	drift->consensus = state->distance;
@@ -179,7 +179,7 @@ static size_t local_sgd_arrays_of(void *memory, struct state_array *arrays)
 		arrays[count++] = (struct state_array){ "pace", state->pace, 2 };
 	if (state->origin) {
 		arrays[count++] = (struct state_array){ "origin", state->origin, state->env.count };
-		arrays[count++] = (struct state_array){ "met_before", &state->met_before, 1 };
+		arrays[count++] = (struct state_array){ "met_before", &state->has_origin, 1 };
 	}
 	return count;
 }

@@ -27,7 +27,7 @@ static const struct opt options[] = {
 };
 
 struct state {
-	struct meeting *meeting; /* first */
+	struct group_average *average; /* first */
 	struct prague_groups *groups;
 };
 
@@ -40,8 +40,8 @@ static int prague_init(void *memory, const void *params, const struct sync_env *
 
 	(void)err;
 	state->groups = prague_groups_new(env->world->count, given->group, given->lag, env->seed);
-	state->meeting = meeting_new(env, &prague_rule, state->groups,
-				     (int)(given->group < world ? given->group : world) - 1);
+	state->average = group_average_new(env, &prague_rule, state->groups,
+					   (int)(given->group < world ? given->group : world) - 1);
 	sync_follow(env);
 	return 0;
 }
@@ -50,7 +50,7 @@ static void prague_fini(void *memory)
 {
 	struct state *state = memory;
 
-	meeting_free(state->meeting);
+	group_average_free(state->average);
 	prague_groups_free(state->groups);
 }
 
@@ -62,9 +62,9 @@ const struct sync_strategy sync_prague = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
-	.async = &meeting_async,
+	.async = &group_average_async,
 	.init = prague_init,
-	.report = meeting_report,
-	.serve = meeting_serve,
+	.report = group_average_report,
+	.serve = group_average_serve,
 	.fini = prague_fini,
 };

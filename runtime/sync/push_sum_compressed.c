@@ -67,9 +67,9 @@ static double push_sum_compressed_distance(struct state *state, float mass)
 	size_t count = estimate->env.count;
 	float *own = state->pushing.scratch;
 
-	memcpy(own, estimate->known, count * sizeof(*own));
+	memcpy(own, estimate->own_copy, count * sizeof(*own));
 	cpu_scale(own, 1 / state->pushing.y, count);
-	memcpy(estimate->change, estimate->heard, count * sizeof(*own));
+	memcpy(estimate->change, estimate->neighbour_sum, count * sizeof(*own));
 	cpu_scale(estimate->change, 1 / mass, count);
 	return mixing_distance(own, estimate->change, count);
 }
@@ -93,7 +93,7 @@ static int push_sum_compressed_weights(void *memory, size_t step, float *weight,
 	mixed = estimate_mix(estimate, pushing->x) * (double)gamma * (double)gamma;
 	pushing->y += gamma * (mass - pushing->y);
 	assert(pushing->y > 0);
-	pushing_give(pushing, weight);
+	pushing_unbias(pushing, weight);
 	gamma_step(&estimate->gamma, step, mixed, stepped);
 	return 0;
 }

@@ -103,7 +103,7 @@ static int move_variates(struct state *state, size_t step, struct error *err)
 		if (average_changes(state, step, change, err) < 0)
 			return -1;
 	}
-	if (round_tell(round, change, err) < 0)
+	if (round_broadcast(round, change, err) < 0)
 		return -1;
 	cpu_scale(change, (float)round->clients.count / (float)round->env.world->count, count);
 	cpu_add(state->all, change, count);

@@ -72,18 +72,18 @@ static int sgp_weights(void *memory, size_t step, float *weight, struct error *e
 	const struct sync_env *env = &state->env;
 	const struct mixing *mixing = &state->mixings[step % state->mixing_count];
 	struct pushing *pushing = &state->pushing;
-	struct exchange_told told = { .riders = &pushing->y, .rider_count = 1, .exact = true };
+	struct exchange_gossip gossip = { .riders = &pushing->y, .rider_count = 1, .exact = true };
 	float before;
 
 	pushing_take(pushing, weight);
 	before = pushing->y;
-	told.x = pushing->x;
-	told.sum = pushing->scratch;
-	memset(told.sum, 0, env->count * sizeof(*told.sum));
-	if (exchange_neighbours(env->exchange, env->world, step, &mixing->edges, &told, err) < 0)
+	gossip.x = pushing->x;
+	gossip.sum = pushing->scratch;
+	memset(gossip.sum, 0, env->count * sizeof(*gossip.sum));
+	if (exchange_neighbours(env->exchange, env->world, step, &mixing->edges, &gossip, err) < 0)
 		return -1;
 	replace(pushing);
-	pushing_give(pushing, weight);
+	pushing_unbias(pushing, weight);
 	cpu_scale(pushing->scratch, 1 / before, env->count);
 	state->consensus = mixing_distance(pushing->scratch, weight, env->count);
 	state->sources = mixing->sources;

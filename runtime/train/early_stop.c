@@ -15,7 +15,7 @@
 #include "runtime/job/job.h"
 #include "runtime/model/batch.h"
 
-static int check_figure(enum best_by by, const struct backend *backend, struct error *err)
+static int check_metric(enum best_by by, const struct backend *backend, struct error *err)
 {
 	if (backend->test_samples == 0)
 		return error_set(err,
@@ -48,12 +48,12 @@ int early_stop_new(struct early_stop *out, const struct job_params *params,
 			eval_r2((1 - before->value) * backend->mean_loss, backend->label_variance);
 		out->best.legacy_r2 = false;
 	}
-	return check_figure((enum best_by)params->best, backend, err);
+	return check_metric((enum best_by)params->best, backend, err);
 }
 
 /* Adds in the order of the ranks, and takes scale and variance from rank 0, so that all ranks
  * compute the same number. */
-static double figure_of(enum best_by by, const unsigned char *all, const size_t *starts,
+static double metric_of(enum best_by by, const unsigned char *all, const size_t *starts,
 			const size_t *lengths, int count)
 {
 	double loss = 0, correct = 0, samples = 0, scale = 1, variance = NAN;
@@ -97,10 +97,10 @@ int early_stop_judge(struct early_stop *stop, struct net *net, const struct grou
 	status = coll_allgather_bytes(net, world, mine.data, mine.length, &all, starts, lengths,
 				      err);
 	if (status == 0) {
-		double figure =
-			figure_of((enum best_by)stop->best.by, all, starts, lengths, world->count);
+		double metric =
+			metric_of((enum best_by)stop->best.by, all, starts, lengths, world->count);
 
-		stop->better = best_take(&stop->best, step, figure);
+		stop->better = best_take(&stop->best, step, metric);
 		stop->ends = best_ends(&stop->best, stop->patience);
 		stop->fresh = true;
 		free(all);

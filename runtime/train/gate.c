@@ -102,7 +102,7 @@ bool gate_ends(struct gate *gate)
 	return ends;
 }
 
-bool gate_doze(struct gate *gate, double until)
+bool gate_sleep(struct gate *gate, double until)
 {
 	struct timespec at = clock_timespec(until);
 	bool late = false, held;

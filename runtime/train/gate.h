@@ -37,7 +37,7 @@ bool gate_try(struct gate *gate, size_t step);
 size_t gate_hold(struct gate *gate);		 /* returns the step held at */
 void gate_until(struct gate *gate, size_t step); /* ends the hold */
 /* Sleeps until `until` (clock_now); false if the rank has to hold or stop earlier. */
-bool gate_doze(struct gate *gate, double until);
+bool gate_sleep(struct gate *gate, double until);
 bool gate_closes(struct gate *gate);		 /* gate_until was called */
 void gate_end(struct gate *gate, size_t step);	 /* as gate_until, and training is complete there */
 bool gate_ends(struct gate *gate);		 /* gate_end was called */

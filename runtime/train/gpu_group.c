@@ -41,7 +41,7 @@ static bool suits(const struct job *job, const struct rank_state *own)
 }
 
 /* All ranks learn each other's obstacles. */
-static int tell(struct joining *j, enum obstacle own, struct error *err)
+static int share_obstacle(struct joining *j, enum obstacle own, struct error *err)
 {
 	const int *members = j->parts->ranks;
 
@@ -100,7 +100,7 @@ static int join_rings(struct joining *j, struct gpu *gpu, struct error *err)
 			return -1;
 		obstacle = j->out->ring ? NOTHING : NCCL_FAILS;
 	}
-	if (tell(j, obstacle, err) < 0)
+	if (share_obstacle(j, obstacle, err) < 0)
 		return -1;
 	if (obstacle_of(j, own) != NOTHING) {
 		gpu_ring_leave(j->out->ring);
@@ -184,7 +184,7 @@ static int join(struct joining *j, const struct job *job, const struct rank_stat
 	bool joins = suits(job, own);
 	bool lacks = joins && j->here.count > 1 && gpu_ring_version() == 0;
 
-	if (tell(j, !own->gpu ? NO_GPU : lacks ? NO_NCCL : NOTHING, err) < 0)
+	if (share_obstacle(j, !own->gpu ? NO_GPU : lacks ? NO_NCCL : NOTHING, err) < 0)
 		return -1;
 	out->everywhere = true;
 	for (int rank = 0; rank < j->world->count; rank++)

@@ -181,7 +181,7 @@ int loop_run_async(struct loop *loop, size_t *completed, struct error *err)
 		int status;
 
 		recovery_begin_average(loop);
-		status = sync_go(loop->sync, loop->backend->weight, err);
+		status = sync_await_step(loop->sync, loop->backend->weight, err);
 		if (status < 0)
 			return -1;
 		recovery_end_average(loop);

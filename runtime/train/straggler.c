@@ -18,7 +18,7 @@ void straggler_delay(struct loop *loop, size_t step, double start)
 	double until = start + fault_lasts(&loop->fault, step, now - start);
 
 	while (now < until && net_check_all(loop->net, &ignored) == 0) {
-		if (!gate_doze(loop->gate, fmin(until, now + CHECK_INTERVAL_S)))
+		if (!gate_sleep(loop->gate, fmin(until, now + CHECK_INTERVAL_S)))
 			return;
 		now = clock_now();
 	}

@@ -120,7 +120,7 @@ static inline void paced_body(int rank, struct net *net, void *arg)
 	cluster_must(sync_new(&sync, &part, &params, &env, &err), &err);
 	cluster_must(coll_barrier(net, &world, &err), &err);
 	while (!cut.stop) {
-		int go = sync_go(sync, weight, &err);
+		int go = sync_await_step(sync, weight, &err);
 
 		cluster_must(go < 0 ? -1 : 0, &err);
 		if (go) {

@@ -23,7 +23,7 @@ void moments_add_mean(struct moments *moments, int ranks, double scale, const fl
 	moments->ranks = ranks;
 }
 
-void moments_keep(struct moments *moments, float *kept)
+void moments_store(struct moments *moments, float *kept)
 {
 	if (moments->count == 0)
 		return;
@@ -35,7 +35,7 @@ void moments_keep(struct moments *moments, float *kept)
 	*moments = (struct moments){ 0 };
 }
 
-void moments_tell(const float *kept, struct compress_step *step)
+void moments_load(const float *kept, struct compress_step *step)
 {
 	step->count = (size_t)kept[COUNT];
 	step->norm2 = (double)kept[NORM2];

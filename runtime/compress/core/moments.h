@@ -22,7 +22,7 @@ void moments_add(struct moments *moments, double scale, const float *x, size_t c
 void moments_add_mean(struct moments *moments, int ranks, double scale, const float *x,
 		      size_t count);
 /* Moves the moments to kept[MOMENTS_KEPT], which stays as it is without any vector. */
-void moments_keep(struct moments *moments, float *kept);
-void moments_tell(const float *kept, struct compress_step *step);
+void moments_store(struct moments *moments, float *kept);
+void moments_load(const float *kept, struct compress_step *step);
 
 #endif

@@ -162,7 +162,8 @@ struct probabilities probabilities_choose(const struct cutoff_rule *rule, const 
 }
 
 size_t probabilities_draw(const struct probabilities *probabilities, const struct rng *rng,
-			  size_t first, const float *x, size_t at, size_t length, uint16_t *places)
+			  size_t first, const float *x, size_t at, size_t length,
+			  uint16_t *positions)
 {
 	uint32_t words[PROBABILITIES_BLOCK + RNG_CHUNK];
 	size_t skip = (first + at) % RNG_CHUNK, drawn = 0;
@@ -173,7 +174,7 @@ size_t probabilities_draw(const struct probabilities *probabilities, const struc
 	for (size_t i = 0; i < length; i++) {
 		float uniform = (float)(words[skip + i] >> 8) * 0x1p-24f;
 
-		places[drawn] = (uint16_t)i;
+		positions[drawn] = (uint16_t)i;
 		drawn += uniform * probabilities->size < fabsf(x[at + i]);
 	}
 	return drawn;

@@ -29,7 +29,8 @@ enum { PROBABILITIES_BLOCK = 1024 };
 /* Draws coordinates of x[at .. at + length), at most PROBABILITIES_BLOCK, where x[0] uses the
  * random word `first`. Returns their number, and their indices from `at` in places[]. */
 size_t probabilities_draw(const struct probabilities *probabilities, const struct rng *rng,
-			  size_t first, const float *x, size_t at, size_t length, uint16_t *places);
+			  size_t first, const float *x, size_t at, size_t length,
+			  uint16_t *positions);
 /* Value to send for a drawn coordinate. */
 float probabilities_value(const struct probabilities *probabilities, float x);
 

@@ -41,9 +41,9 @@ int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, f
 	return votes_add(bytes + header, size, scale, y, count, err);
 }
 
-bool votes_tie(uint64_t place, uint64_t step)
+bool votes_tie(uint64_t position, uint64_t step)
 {
-	uint64_t mixed = (place + 1) * UINT64_C(0x9e3779b97f4a7c15) +
+	uint64_t mixed = (position + 1) * UINT64_C(0x9e3779b97f4a7c15) +
 			 (step + 1) * UINT64_C(0xbf58476d1ce4e5b9);
 
 	return (mixed ^ mixed >> 31) * UINT64_C(0x94d049bb133111eb) >> 63;

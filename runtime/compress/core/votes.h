@@ -26,7 +26,7 @@ double votes_error(const float *x, size_t count, double size);
 
 /* Breaks ties of votes: plus in half of all places and steps, as a constant sign would move all
  * weights in one direction. */
-bool votes_tie(uint64_t place, uint64_t step);
+bool votes_tie(uint64_t position, uint64_t step);
 
 struct buf;
 struct compress_conditions;

@@ -12,8 +12,8 @@
 #include "lib/system/clock.h"
 #include "runtime/transport/transport.h"
 
-enum { TELLINGS = 200 }; /* progress reports in a run */
-#define GLANCE_S 0.05	 /* seconds between checks for lost peers and stop requests */
+enum { REPORTS = 200 }; /* progress reports in a run */
+#define POLL_S 0.05	/* seconds between checks for lost peers and stop requests */
 
 /* Message tags. */
 enum { STEP, PROGRESS, CUT };
@@ -33,7 +33,7 @@ struct pace {
 	pthread_mutex_t lock; /* guards all below */
 	pthread_cond_t changed;
 	uint64_t wakes;
-	uint64_t told, served;	/* messages of the strategy sent and served since the last cut */
+	uint64_t sent, served;	/* messages of the strategy sent and served since the last cut */
 	uint64_t steps;		/* rank 0: steps of all ranks in this run */
 	struct credit *credits; /* rank 0: [world]; others: only their own */
 	size_t progress, announced;
@@ -76,10 +76,10 @@ void pace_wake(struct pace *pace)
 	pthread_mutex_unlock(&pace->lock);
 }
 
-void pace_told(struct pace *pace)
+void pace_sent(struct pace *pace)
 {
 	pthread_mutex_lock(&pace->lock);
-	pace->told++;
+	pace->sent++;
 	pthread_mutex_unlock(&pace->lock);
 }
 
@@ -93,7 +93,7 @@ void pace_served(struct pace *pace)
 }
 
 /* Sends to all other ranks. A lost peer is detected by the ranks that wait for it. */
-static void pace_tell_all(struct pace *pace, uint64_t kind, struct buf *message)
+static void pace_broadcast(struct pace *pace, uint64_t kind, struct buf *message)
 {
 	struct error ignored;
 
@@ -117,7 +117,7 @@ static bool is_spent(const struct pace *pace, const struct credit *credit)
 }
 
 /* Rank 0, locked: sends the progress of all ranks, and how many steps of this one are counted. */
-static void tell_progress(struct pace *pace, int peer)
+static void send_progress(struct pace *pace, int peer)
 {
 	struct credit *credit = &pace->credits[peer];
 	struct buf message = { 0 };
@@ -154,7 +154,7 @@ static bool is_due(struct pace *pace)
 		pace->cut = (struct sync_cut){ budget->steps, true, true, true };
 		return true;
 	}
-	stop = budget->stop ? budget->stop(budget->arg) : SYNC_GO_ON;
+	stop = budget->stop ? budget->stop(budget->arg) : SYNC_CONTINUE;
 	asked = stop == SYNC_SAVE && done > pace->last;
 	if (stop == SYNC_STOP || stop == SYNC_END) {
 		pace->cut = (struct sync_cut){ done, stop == SYNC_END, done > pace->last, true };
@@ -176,7 +176,7 @@ static bool is_due(struct pace *pace)
 /* Rank 0, locked: calls a cut when one is due. */
 static void pace_look(struct pace *pace)
 {
-	size_t most = pace->budget.steps / TELLINGS, soon;
+	size_t most = pace->budget.steps / REPORTS, soon;
 	struct buf message = { 0 };
 
 	pace->progress = pace->budget.first + pace->steps / (uint64_t)pace->world->count;
@@ -184,7 +184,7 @@ static void pace_look(struct pace *pace)
 	if (pace->progress > pace->announced + (soon < most ? soon : most)) {
 		pace->announced = pace->progress;
 		for (int i = 1; i < net_world(pace->net); i++)
-			tell_progress(pace, i);
+			send_progress(pace, i);
 	}
 	if (!is_due(pace))
 		return;
@@ -194,7 +194,7 @@ static void pace_look(struct pace *pace)
 	wire_put_u8(&message, pace->cut.evaluate);
 	wire_put_u8(&message, pace->cut.save);
 	wire_put_u8(&message, pace->cut.stop);
-	pace_tell_all(pace, CUT, &message);
+	pace_broadcast(pace, CUT, &message);
 	pthread_cond_broadcast(&pace->changed);
 }
 
@@ -205,7 +205,7 @@ static void count_step(struct pace *pace, int rank)
 	pace->credits[rank].done++;
 	pace_look(pace);
 	if (rank != 0 && is_spent(pace, &pace->credits[rank]))
-		tell_progress(pace, rank);
+		send_progress(pace, rank);
 	pthread_mutex_unlock(&pace->lock);
 }
 
@@ -281,7 +281,7 @@ int pace_wait(struct pace *pace, uint64_t wakes, struct error *err)
 {
 	pthread_mutex_lock(&pace->lock);
 	while (pace->wakes == wakes && !pace->called) {
-		struct timespec until = clock_timespec(clock_now() + GLANCE_S);
+		struct timespec until = clock_timespec(clock_now() + POLL_S);
 
 		if (pthread_cond_timedwait(&pace->changed, &pace->lock, &until) == 0)
 			continue;
@@ -299,19 +299,19 @@ int pace_wait(struct pace *pace, uint64_t wakes, struct error *err)
 /* Counts are split so that floats, which collectives add up, hold them exactly. */
 enum { LOW = 1 << 12 };
 
-static int sum_counts(struct pace *pace, uint64_t *told, uint64_t *served, struct error *err)
+static int sum_counts(struct pace *pace, uint64_t *sent, uint64_t *served, struct error *err)
 {
 	float sums[4];
 
 	pthread_mutex_lock(&pace->lock);
-	sums[0] = (float)(pace->told % LOW);
-	sums[1] = (float)(pace->told / LOW);
+	sums[0] = (float)(pace->sent % LOW);
+	sums[1] = (float)(pace->sent / LOW);
 	sums[2] = (float)(pace->served % LOW);
 	sums[3] = (float)(pace->served / LOW);
 	pthread_mutex_unlock(&pace->lock);
 	if (coll_allreduce(pace->net, pace->world, COLL_AUTO, sums, 4, err) < 0)
 		return -1;
-	*told = (uint64_t)sums[0] + LOW * (uint64_t)sums[1];
+	*sent = (uint64_t)sums[0] + LOW * (uint64_t)sums[1];
 	*served = (uint64_t)sums[2] + LOW * (uint64_t)sums[3];
 	return 0;
 }
@@ -324,11 +324,11 @@ static int sum_counts(struct pace *pace, uint64_t *told, uint64_t *served, struc
  */
 int pace_settle(struct pace *pace, struct error *err)
 {
-	uint64_t told = 0, served = 1, before = UINT64_MAX;
+	uint64_t sent = 0, served = 1, before = UINT64_MAX;
 
-	while (told != served || told != before) {
-		before = told == served ? told : UINT64_MAX;
-		if (sum_counts(pace, &told, &served, err) < 0)
+	while (sent != served || sent != before) {
+		before = sent == served ? sent : UINT64_MAX;
+		if (sum_counts(pace, &sent, &served, err) < 0)
 			return -1;
 	}
 	return 0;

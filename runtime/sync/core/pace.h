@@ -21,7 +21,7 @@ void pace_free(struct pace *pace); /* may be NULL */
 int pace_step(struct pace *pace, struct error *err);
 /* A message of `peer` with a tag from SYNC_TAG_END on; on the progress thread. */
 void pace_serve(struct pace *pace, int peer, uint64_t tag, const void *bytes, size_t length);
-void pace_told(struct pace *pace);   /* called before a message of the strategy is sent */
+void pace_sent(struct pace *pace);   /* called before a message of the strategy is sent */
 void pace_served(struct pace *pace); /* called after one was received and processed */
 void pace_wake(struct pace *pace);   /* wakes a rank that waits in pace_wait */
 

@@ -158,19 +158,19 @@ static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t
 	pace_served(sync->pace);
 }
 
-int sync_tell(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
+int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
 	      struct error *err)
 {
 	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
-	pace_told(sync->pace);
+	pace_sent(sync->pace);
 	return net_tell(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
 }
 
-int sync_give(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
-	      struct error *err)
+int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
+		      struct error *err)
 {
 	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
-	pace_told(sync->pace);
+	pace_sent(sync->pace);
 	return net_give(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
 }
 
@@ -454,7 +454,7 @@ static int sync_begin(struct sync *sync, float *weight, struct error *err)
 	return coll_barrier(sync->net, sync->world, err);
 }
 
-int sync_go(struct sync *sync, float *weight, struct error *err)
+int sync_await_step(struct sync *sync, float *weight, struct error *err)
 {
 	double began = clock_now();
 	int status = sync->begun ? 0 : sync_begin(sync, weight, err);

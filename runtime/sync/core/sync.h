@@ -24,7 +24,7 @@ struct plan_env;
 struct sync;
 
 enum sync_stop {
-	SYNC_GO_ON,
+	SYNC_CONTINUE,
 	SYNC_STOP, /* requested; the run may be resumed later */
 	SYNC_END,  /* as if all steps were completed */
 	SYNC_SAVE  /* write a checkpoint, and go on; told once */
@@ -59,7 +59,7 @@ struct sync_env {
 	 * there is no such slot, or all ranks draw from the same samples. */
 	float *velocity;
 	double (*rate)(void *arg, size_t step); /* the learning rate; called with loss_arg */
-	struct sync *sync;			/* argument of sync_tell and sync_wake */
+	struct sync *sync;			/* argument of sync_send and sync_wake */
 	const double *share;   /* [world] each rank's initial part of a batch; NULL: equal parts */
 	const size_t *samples; /* [world] own samples of each rank; NULL: common ones */
 	struct sync_budget budget;
@@ -146,7 +146,7 @@ struct sync_strategy {
 	/* Receives all weights after the optimizer's update, on the training thread. */
 	int (*weights)(void *state, size_t step, float *weight, struct error *err);
 
-	/* Optional. Handles an unsolicited message, with the tag that was passed to sync_tell. Runs
+	/* Optional. Handles an unsolicited message, with the tag that was passed to sync_send. Runs
 	 * on the progress thread and must not block. */
 	void (*serve)(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
 	/* Optional. Fills in the metrics of the last step that apply to this strategy, except
@@ -178,11 +178,11 @@ extern const struct opt sync_options[];
 #define SYNC_TAG_END (UINT64_C(1) << 48)
 /* net_tell for strategies, from any thread: counted, so that a cut can wait until the message is
  * served. `peer` is another rank. */
-int sync_tell(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
+int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
 	      struct error *err);
 /* The same for weights and gradients, which count as payload. */
-int sync_give(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
-	      struct error *err);
+int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
+		      struct error *err);
 /* Requests another call of go(); for strategies, from any thread. Asynchronous strategies lock
  * their state themselves: serve() runs at the same time as the training thread's calls. */
 void sync_wake(struct sync *sync);
@@ -198,7 +198,7 @@ void sync_weigh(float *x, const float *from, float part, size_t count);
 struct sync_times {
 	double comm_s;	  /* the communication thread was busy, or weights() ran */
 	double exposed_s; /* the training thread waited for communication */
-	double waited_s;  /* part of exposed_s: for other ranks, in sync_go */
+	double waited_s;  /* part of exposed_s: for other ranks, in sync_await_step */
 	double sums_s;	  /* part of exposed_s: in sync_sum */
 };
 
@@ -227,8 +227,8 @@ bool sync_sum(struct sync *sync, float *x, size_t count, bool derivatives);
 int sync_gradients(struct sync *sync, struct error *err);
 int sync_weights(struct sync *sync, size_t step, float *weight, struct error *err);
 /* Waits for the next step of an asynchronous strategy. 1: it may begin; 0: a cut is due first, and
- * sync_go has to be called again after it. Fails once a peer is lost. */
-int sync_go(struct sync *sync, float *weight, struct error *err);
+ * sync_await_step has to be called again after it. Fails once a peer is lost. */
+int sync_await_step(struct sync *sync, float *weight, struct error *err);
 struct sync_cut {
 	size_t completed; /* steps, counted over all ranks and divided by their number */
 	bool evaluate, save, stop;

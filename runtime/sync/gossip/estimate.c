@@ -7,7 +7,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 
-enum { ANEW = 1024 }; /* steps between uncompressed messages */
+enum { REFRESH_STEPS = 1024 }; /* steps between uncompressed messages */
 
 struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, double gamma)
 {
@@ -16,16 +16,16 @@ struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, d
 	return (struct estimate){ .env = *env,
 				  .mixing = mixing,
 				  .gamma = gamma_new(gamma, env->world->count),
-				  .known = xaligned(bytes),
-				  .heard = xaligned(bytes),
+				  .own_copy = xaligned(bytes),
+				  .neighbour_sum = xaligned(bytes),
 				  .change = xaligned(bytes) };
 }
 
 void estimate_release(struct estimate *estimate)
 {
 	mixing_release(&estimate->mixing);
-	free(estimate->known);
-	free(estimate->heard);
+	free(estimate->own_copy);
+	free(estimate->neighbour_sum);
 	free(estimate->change);
 }
 
@@ -40,28 +40,29 @@ int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bo
 		      float *mass, struct error *err)
 {
 	const struct sync_env *env = &estimate->env;
-	float riders[] = { estimate->gamma.state.said, mass ? *mass : 0 };
-	const struct exchange_told told = { .x = estimate->change,
-					    .sum = estimate->heard,
-					    .riders = riders,
-					    .rider_count = mass ? 2 : 1,
-					    .exact = first || !exchange_is_lossy(env->exchange) ||
-						     step % ANEW == 0 };
+	float riders[] = { estimate->gamma.state.flagged, mass ? *mass : 0 };
+	const struct exchange_gossip gossip = { .x = estimate->change,
+						.sum = estimate->neighbour_sum,
+						.riders = riders,
+						.rider_count = mass ? 2 : 1,
+						.exact = first ||
+							 !exchange_is_lossy(env->exchange) ||
+							 step % REFRESH_STEPS == 0 };
 	double whole;
 
-	if (told.exact) {
-		memset(estimate->known, 0, env->count * sizeof(*estimate->known));
-		memset(estimate->heard, 0, env->count * sizeof(*estimate->heard));
+	if (gossip.exact) {
+		memset(estimate->own_copy, 0, env->count * sizeof(*estimate->own_copy));
+		memset(estimate->neighbour_sum, 0, env->count * sizeof(*estimate->neighbour_sum));
 	}
-	whole = estimate_subtract(estimate, x, estimate->known);
-	if (exchange_neighbours(env->exchange, env->world, step, &estimate->mixing.edges, &told,
+	whole = estimate_subtract(estimate, x, estimate->own_copy);
+	if (exchange_neighbours(env->exchange, env->world, step, &estimate->mixing.edges, &gossip,
 				err) < 0)
 		return -1;
-	cpu_add(estimate->known, estimate->change, env->count);
-	estimate->gamma.state.said = riders[0];
+	cpu_add(estimate->own_copy, estimate->change, env->count);
+	estimate->gamma.state.flagged = riders[0];
 	if (mass)
 		*mass = riders[1];
-	if (told.exact)
+	if (gossip.exact)
 		return 0;
 	return gamma_begin(&estimate->gamma, env, cpu_sum_squares(estimate->change, env->count),
 			   whole, err);
@@ -69,7 +70,7 @@ int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bo
 
 double estimate_mix(struct estimate *estimate, float *x)
 {
-	double square = estimate_subtract(estimate, estimate->heard, estimate->known);
+	double square = estimate_subtract(estimate, estimate->neighbour_sum, estimate->own_copy);
 
 	cpu_axpy(x, estimate->gamma.state.value, estimate->change, estimate->env.count);
 	return square;
@@ -79,8 +80,8 @@ size_t estimate_state(struct estimate *estimate, struct state_array *arrays)
 {
 	size_t count = estimate->env.count;
 
-	arrays[0] = (struct state_array){ "known", estimate->known, count };
-	arrays[1] = (struct state_array){ "heard", estimate->heard, count };
+	arrays[0] = (struct state_array){ "known", estimate->own_copy, count };
+	arrays[1] = (struct state_array){ "heard", estimate->neighbour_sum, count };
 	arrays[2] = gamma_array(&estimate->gamma);
 	return 3;
 }

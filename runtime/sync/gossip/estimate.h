@@ -21,9 +21,9 @@ struct estimate {
 	struct sync_env env;
 	struct mixing mixing;
 	struct gamma gamma;
-	float *known;  /* [env.count], xhat_i */
-	float *heard;  /* [env.count], s_i */
-	float *change; /* [env.count], scratch */
+	float *own_copy;      /* [env.count], xhat_i */
+	float *neighbour_sum; /* [env.count], s_i */
+	float *change;	      /* [env.count], scratch */
 };
 
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */

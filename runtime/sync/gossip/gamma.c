@@ -27,10 +27,10 @@ struct gamma gamma_new(double given, int world)
 }
 
 /* The largest stable value grows with the part of a message's square that is sent. */
-int gamma_begin(struct gamma *gamma, const struct sync_env *env, double told, double whole,
+int gamma_begin(struct gamma *gamma, const struct sync_env *env, double sent, double whole,
 		struct error *err)
 {
-	float part = whole > 0 ? (float)(told / whole) : 1;
+	float part = whole > 0 ? (float)(sent / whole) : 1;
 
 	if (gamma->window == 0 || gamma->state.begun > 0)
 		return 0;
@@ -46,7 +46,7 @@ void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped)
 	struct gamma_state *state = &gamma->state;
 	bool too_large;
 
-	state->said = state->said > 0;
+	state->flagged = state->flagged > 0;
 	if (gamma->window == 0)
 		return;
 	state->mixed += (float)mixed;
@@ -55,11 +55,11 @@ void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped)
 		return;
 	too_large = state->mixed > FARTHER * state->stepped && state->mixed > state->before &&
 		    state->before > 0;
-	if (state->said > 0 && state->value > LEAST) {
+	if (state->flagged > 0 && state->value > LEAST) {
 		state->value /= 2;
 		too_large = false; /* applied to the larger value */
 	}
-	state->said = too_large;
+	state->flagged = too_large;
 	state->before = state->mixed;
 	state->mixed = state->stepped = 0;
 }

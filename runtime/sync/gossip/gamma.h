@@ -19,8 +19,8 @@ struct gamma {
 	/* Checkpoint record, which consists of floats. */
 	struct gamma_state {
 		float value;
-		float begun; /* 1: lossy messages have been sent */
-		float said;  /* 1: some rank's value was too large in the window before */
+		float begun;   /* 1: lossy messages have been sent */
+		float flagged; /* 1: some rank's value was too large in the window before */
 		/* Squared movement by mixing and by the optimizer in this window; by mixing in the
 		 * one before. */
 		float mixed, stepped, before;
@@ -37,7 +37,7 @@ struct gamma {
 struct gamma gamma_new(double given, int world);
 /* Called after lossy messages, before mixing; its first call is a collective of the world. Takes
  * the squares of the sent and of the complete differences. */
-int gamma_begin(struct gamma *gamma, const struct sync_env *env, double told, double whole,
+int gamma_begin(struct gamma *gamma, const struct sync_env *env, double sent, double whole,
 		struct error *err);
 /* Called after a step in which state.said went to the neighbours and became the weighted sum of
  * theirs. Takes the squared movement by mixing and by the optimizer. */

@@ -14,11 +14,11 @@
 #include "runtime/device/cpu.h"
 
 /* Messages: a tag is the number of a meeting and one of these. */
-enum { READY, GO, TOKEN, WEIGHTS, KINDS };
+enum { READY, START, TOKEN, WEIGHTS, KINDS };
 
 /* Stages of a rank: computing, waiting for a meeting, waiting for the members' weights,
  * averaged. */
-enum stage { AWAY, WAITING, MEETING, MET };
+enum stage { COMPUTING, WAITING, AVERAGING, AVERAGED };
 
 /* Weights of a member, which may arrive before the meeting's `go`. */
 struct parcel {
@@ -27,16 +27,17 @@ struct parcel {
 	float *x; /* [count] */
 };
 
-struct meeting {
+struct group_average {
 	struct sync_env env;
-	const struct meeting_rule *rule;
+	const struct group_rule *rule;
 	int self, world;
 
 	pthread_mutex_t lock; /* guards all below */
 	void *search;	      /* state of the rule; valid with the token only */
 	bool holding;	      /* this rank has the token */
-	int at; /* place to which the token went with meeting `known`, the last one known here */
-	uint64_t known;
+	int holder; /* place to which the token went with meeting `latest`, the last one known here
+		     */
+	uint64_t latest;
 	int *kept; /* [world] `ready` messages kept until the token arrives */
 	int kept_count;
 
@@ -56,374 +57,376 @@ struct meeting {
 	struct error problem;
 };
 
-static void meeting_fail(struct meeting *meeting, const struct error *err)
+static void average_fail(struct group_average *average, const struct error *err)
 {
-	if (!meeting->failed)
-		meeting->problem = *err;
-	meeting->failed = true;
-	sync_wake(meeting->env.sync);
+	if (!average->failed)
+		average->problem = *err;
+	average->failed = true;
+	sync_wake(average->env.sync);
 }
 
-static void malformed(struct meeting *meeting, int peer)
+static void malformed(struct group_average *average, int peer)
 {
 	struct error err;
 
 	error_peer(&err,
 		   "invalid message from rank %d in a group average; check that all hosts run the "
 		   "same version",
-		   meeting->env.world->ranks[peer]);
-	meeting_fail(meeting, &err);
+		   average->env.world->ranks[peer]);
+	average_fail(average, &err);
 }
 
 /* Sends meeting->message. */
-static void meeting_tell(struct meeting *meeting, int place, uint64_t number, int kind)
+static void average_send(struct group_average *average, int index, uint64_t number, int kind)
 {
 	struct error err;
 
-	if (sync_tell(meeting->env.sync, meeting->env.world->ranks[place],
-		      number * KINDS + (uint64_t)kind, meeting->message.data,
-		      meeting->message.length, &err) < 0)
-		meeting_fail(meeting, &err);
+	if (sync_send(average->env.sync, average->env.world->ranks[index],
+		      number * KINDS + (uint64_t)kind, average->message.data,
+		      average->message.length, &err) < 0)
+		average_fail(average, &err);
 }
 
-static struct buf *meeting_begin_message(struct meeting *meeting)
+static struct buf *average_begin_message(struct group_average *average)
 {
-	buf_consume(&meeting->message, meeting->message.length);
-	return &meeting->message;
+	buf_consume(&average->message, average->message.length);
+	return &average->message;
 }
 
-static void give_weights(struct meeting *meeting, int place)
+static void send_weights(struct group_average *average, int index)
 {
 	struct error err;
 
-	if (sync_give(meeting->env.sync, meeting->env.world->ranks[place],
-		      meeting->number * KINDS + WEIGHTS, meeting->weight,
-		      meeting->env.count * sizeof(float), &err) < 0)
-		meeting_fail(meeting, &err);
+	if (sync_send_payload(average->env.sync, average->env.world->ranks[index],
+			      average->number * KINDS + WEIGHTS, average->weight,
+			      average->env.count * sizeof(float), &err) < 0)
+		average_fail(average, &err);
 }
 
 /* Joins a meeting of members[count], which include this rank. */
-static void attend(struct meeting *meeting, uint64_t number, const int *members, int count)
+static void join_average(struct group_average *average, uint64_t number, const int *members,
+			 int count)
 {
 	int of = 0;
 
-	assert(meeting->stage == WAITING);
-	meeting->stage = MEETING;
-	meeting->number = number;
-	meeting->count = count;
-	memmove(meeting->members, members, (size_t)count * sizeof(*members));
-	while (members[of] != meeting->self)
+	assert(average->stage == WAITING);
+	average->stage = AVERAGING;
+	average->number = number;
+	average->count = count;
+	memmove(average->members, members, (size_t)count * sizeof(*members));
+	while (members[of] != average->self)
 		of++;
-	meeting->rule->parts(meeting->search, meeting->members, count, of, meeting->part);
-	meeting->wanted = 0;
+	average->rule->parts(average->search, average->members, count, of, average->part);
+	average->wanted = 0;
 	for (int i = 0; i < count; i++) {
-		if (i == of || meeting->part[i] == 0)
+		if (i == of || average->part[i] == 0)
 			continue;
-		meeting->wanted++;
-		give_weights(meeting, members[i]);
+		average->wanted++;
+		send_weights(average, members[i]);
 	}
-	if (number > meeting->known) {
-		meeting->known = number;
-		meeting->at = members[count - 1];
+	if (number > average->latest) {
+		average->latest = number;
+		average->holder = members[count - 1];
 	}
-	sync_wake(meeting->env.sync);
+	sync_wake(average->env.sync);
 }
 
-static void call(struct meeting *meeting, const int *members, int count)
+static void start_average(struct group_average *average, const int *members, int count)
 {
-	uint64_t number = ++meeting->known;
-	struct buf *message = meeting_begin_message(meeting);
+	uint64_t number = ++average->latest;
+	struct buf *message = average_begin_message(average);
 	bool self = false;
 
 	for (int i = 0; i < count; i++)
 		wire_put_u32(message, (uint32_t)members[i]);
 	for (int i = 0; i < count; i++) {
-		if (members[i] == meeting->self)
+		if (members[i] == average->self)
 			self = true;
 		else
-			meeting_tell(meeting, members[i], number, GO);
+			average_send(average, members[i], number, START);
 	}
-	meeting->at = members[count - 1];
+	average->holder = members[count - 1];
 	if (self)
-		attend(meeting, number, members, count);
-	if (meeting->at == meeting->self)
+		join_average(average, number, members, count);
+	if (average->holder == average->self)
 		return;
-	meeting->holding = false;
-	meeting->rule->put(meeting->search, meeting_begin_message(meeting));
-	meeting_tell(meeting, meeting->at, number, TOKEN);
+	average->holding = false;
+	average->rule->put(average->search, average_begin_message(average));
+	average_send(average, average->holder, number, TOKEN);
 }
 
-/* `place` waits, and knows that the token came to this rank with meeting `number`. */
-static void take_ready(struct meeting *meeting, int place, uint64_t number)
+/* `index` waits, and knows that the token came to this rank with meeting `number`. */
+static void take_ready(struct group_average *average, int index, uint64_t number)
 {
 	const int *members;
 	int count;
 
-	if (meeting->holding) {
-		count = meeting->rule->ready(meeting->search, place, &members);
+	if (average->holding) {
+		count = average->rule->ready(average->search, index, &members);
 		if (count > 0)
-			call(meeting, members, count);
-	} else if (meeting->at == meeting->self || number > meeting->known) {
-		meeting->kept[meeting->kept_count++] = place;
+			start_average(average, members, count);
+	} else if (average->holder == average->self || number > average->latest) {
+		average->kept[average->kept_count++] = index;
 	} else {
-		wire_put_u32(meeting_begin_message(meeting), (uint32_t)place);
-		meeting_tell(meeting, meeting->at, meeting->known, READY);
+		wire_put_u32(average_begin_message(average), (uint32_t)index);
+		average_send(average, average->holder, average->latest, READY);
 	}
 }
 
-static void take_token(struct meeting *meeting, int peer, uint64_t number, struct wire *from)
+static void take_token(struct group_average *average, int peer, uint64_t number, struct wire *from)
 {
-	int count = meeting->kept_count;
+	int count = average->kept_count;
 
-	if (meeting->holding || meeting->rule->get(meeting->search, from) < 0 || from->left) {
-		malformed(meeting, peer);
+	if (average->holding || average->rule->get(average->search, from) < 0 || from->left) {
+		malformed(average, peer);
 		return;
 	}
-	meeting->holding = true;
-	meeting->at = meeting->self;
-	meeting->known = number;
-	meeting->kept_count = 0;
+	average->holding = true;
+	average->holder = average->self;
+	average->latest = number;
+	average->kept_count = 0;
 	/* The token may leave before all are served: then the others are forwarded to it. */
 	for (int i = 0; i < count; i++)
-		take_ready(meeting, meeting->kept[i], number);
+		take_ready(average, average->kept[i], number);
 }
 
-static void take_weights(struct meeting *meeting, int peer, uint64_t number, const void *bytes,
-			 size_t length)
+static void take_weights(struct group_average *average, int peer, uint64_t number,
+			 const void *bytes, size_t length)
 {
 	int i = 0;
 
-	while (i < meeting->partners && meeting->parcels[i].from >= 0)
+	while (i < average->partners && average->parcels[i].from >= 0)
 		i++;
-	if (i == meeting->partners || length != meeting->env.count * sizeof(float)) {
-		malformed(meeting, peer);
+	if (i == average->partners || length != average->env.count * sizeof(float)) {
+		malformed(average, peer);
 		return;
 	}
-	memcpy(meeting->parcels[i].x, bytes, length);
-	meeting->parcels[i].from = peer;
-	meeting->parcels[i].number = number;
-	sync_wake(meeting->env.sync);
+	memcpy(average->parcels[i].x, bytes, length);
+	average->parcels[i].from = peer;
+	average->parcels[i].number = number;
+	sync_wake(average->env.sync);
 }
 
-int meeting_called(uint64_t tag, const void *bytes, size_t length, int *members, int most,
-		   uint64_t *number)
+int group_average_members(uint64_t tag, const void *bytes, size_t length, int *members, int most,
+			  uint64_t *number)
 {
 	struct wire message = wire_reader(bytes, length);
 	int count = 0;
 
 	*number = tag / KINDS;
-	if (tag % KINDS != GO)
+	if (tag % KINDS != START)
 		return 0;
 	for (; message.left && count < most; count++)
 		members[count] = (int)wire_get_u32(&message);
 	return message.left || message.failed ? 0 : count;
 }
 
-static void take_call(struct meeting *meeting, int peer, uint64_t tag, const void *bytes,
-		      size_t length)
+static void take_start(struct group_average *average, int peer, uint64_t tag, const void *bytes,
+		       size_t length)
 {
 	uint64_t number;
-	int *members = meeting->members;
-	int count = meeting->stage == WAITING
-			    ? meeting_called(tag, bytes, length, members, meeting->world, &number)
-			    : 0;
+	int *members = average->members;
+	int count = average->stage == WAITING ? group_average_members(tag, bytes, length, members,
+								      average->world, &number)
+					      : 0;
 	bool own = false, inside = true;
 
 	for (int i = 0; i < count; i++) {
-		own = own || members[i] == meeting->self;
-		inside = inside && members[i] >= 0 && members[i] < meeting->world;
+		own = own || members[i] == average->self;
+		inside = inside && members[i] >= 0 && members[i] < average->world;
 	}
 	if (own && inside)
-		attend(meeting, number, members, count);
+		join_average(average, number, members, count);
 	else
-		malformed(meeting, peer);
+		malformed(average, peer);
 }
 
-static struct meeting *meeting_of(void *state)
+static struct group_average *average_of(void *state)
 {
-	return *(struct meeting **)state;
+	return *(struct group_average **)state;
 }
 
-void meeting_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length)
+void group_average_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length)
 {
-	struct meeting *meeting = meeting_of(state);
-	int from = group_index(meeting->env.world, peer);
+	struct group_average *average = average_of(state);
+	int from = group_index(average->env.world, peer);
 	struct wire message = wire_reader(bytes, length);
-	uint32_t place;
+	uint32_t index;
 
-	pthread_mutex_lock(&meeting->lock);
+	pthread_mutex_lock(&average->lock);
 	switch (tag % KINDS) {
 	case READY:
-		place = wire_get_u32(&message);
-		if (message.failed || place >= (uint32_t)meeting->world ||
-		    meeting->kept_count == meeting->world)
-			malformed(meeting, from);
+		index = wire_get_u32(&message);
+		if (message.failed || index >= (uint32_t)average->world ||
+		    average->kept_count == average->world)
+			malformed(average, from);
 		else
-			take_ready(meeting, (int)place, tag / KINDS);
+			take_ready(average, (int)index, tag / KINDS);
 		break;
-	case GO: take_call(meeting, from, tag, bytes, length); break;
-	case TOKEN: take_token(meeting, from, tag / KINDS, &message); break;
-	default: take_weights(meeting, from, tag / KINDS, bytes, length);
+	case START: take_start(average, from, tag, bytes, length); break;
+	case TOKEN: take_token(average, from, tag / KINDS, &message); break;
+	default: take_weights(average, from, tag / KINDS, bytes, length);
 	}
-	pthread_mutex_unlock(&meeting->lock);
+	pthread_mutex_unlock(&average->lock);
 }
 
-static struct parcel *find_parcel(struct meeting *meeting, int from)
+static struct parcel *find_parcel(struct group_average *average, int from)
 {
-	for (int i = 0; i < meeting->partners; i++)
-		if (meeting->parcels[i].from == from &&
-		    meeting->parcels[i].number == meeting->number)
-			return &meeting->parcels[i];
+	for (int i = 0; i < average->partners; i++)
+		if (average->parcels[i].from == from &&
+		    average->parcels[i].number == average->number)
+			return &average->parcels[i];
 	return NULL;
 }
 
-static bool is_whole(struct meeting *meeting)
+static bool has_all_weights(struct group_average *average)
 {
 	int here = 0;
 
-	for (int i = 0; i < meeting->partners; i++)
-		here += meeting->parcels[i].from >= 0 &&
-			meeting->parcels[i].number == meeting->number;
-	return meeting->stage == MEETING && here == meeting->wanted;
+	for (int i = 0; i < average->partners; i++)
+		here += average->parcels[i].from >= 0 &&
+			average->parcels[i].number == average->number;
+	return average->stage == AVERAGING && here == average->wanted;
 }
 
 /* Adds differences, so that equal weights stay equal; in the order of places. */
-static void meeting_mix(struct meeting *meeting, float *weight)
+static void average_mix(struct group_average *average, float *weight)
 {
-	size_t count = meeting->env.count;
-	float *move = meeting->move;
+	size_t count = average->env.count;
+	float *move = average->move;
 
 	memset(move, 0, count * sizeof(*move));
-	for (int place = 0; place < meeting->world; place++) {
-		struct parcel *parcel = find_parcel(meeting, place);
+	for (int index = 0; index < average->world; index++) {
+		struct parcel *parcel = find_parcel(average, index);
 		int i = 0;
 
 		if (!parcel)
 			continue;
-		while (meeting->members[i] != place)
+		while (average->members[i] != index)
 			i++;
 		cpu_axpy(parcel->x, -1, weight, count);
-		cpu_axpy(move, (float)meeting->part[i], parcel->x, count);
+		cpu_axpy(move, (float)average->part[i], parcel->x, count);
 		parcel->from = -1;
 	}
 	cpu_add(weight, move, count);
-	meeting->consensus = sqrt(cpu_sum_squares(move, count) / cpu_sum_squares(weight, count));
-	meeting->staleness = (double)(meeting->number - meeting->last - 1);
-	meeting->last = meeting->number;
-	meeting->stage = MET;
+	average->consensus = sqrt(cpu_sum_squares(move, count) / cpu_sum_squares(weight, count));
+	average->staleness = (double)(average->number - average->last - 1);
+	average->last = average->number;
+	average->stage = AVERAGED;
 }
 
-static int meeting_go(void *state, size_t step, float *weight, struct error *err)
+static int average_may_step(void *state, size_t step, float *weight, struct error *err)
 {
-	struct meeting *meeting = meeting_of(state);
+	struct group_average *average = average_of(state);
 	int status = 0;
 
 	(void)step;
-	if (meeting->world == 1)
+	if (average->world == 1)
 		return 1;
-	pthread_mutex_lock(&meeting->lock);
-	if (meeting->stage == AWAY) {
-		meeting->stage = WAITING;
-		meeting->weight = weight;
-		take_ready(meeting, meeting->self, meeting->known);
+	pthread_mutex_lock(&average->lock);
+	if (average->stage == COMPUTING) {
+		average->stage = WAITING;
+		average->weight = weight;
+		take_ready(average, average->self, average->latest);
 	}
-	if (is_whole(meeting))
-		meeting_mix(meeting, weight);
-	if (meeting->stage == MET) {
-		meeting->stage = AWAY;
+	if (has_all_weights(average))
+		average_mix(average, weight);
+	if (average->stage == AVERAGED) {
+		average->stage = COMPUTING;
 		status = 1;
 	}
-	if (meeting->failed) {
-		*err = meeting->problem;
+	if (average->failed) {
+		*err = average->problem;
 		status = -1;
 	}
-	pthread_mutex_unlock(&meeting->lock);
+	pthread_mutex_unlock(&average->lock);
 	return status;
 }
 
-static void begin_anew(struct meeting *meeting)
+static void reset(struct group_average *average)
 {
-	meeting->rule->reset(meeting->search);
-	meeting->holding = meeting->self == 0;
-	meeting->at = 0;
-	meeting->known = meeting->number = meeting->last = 0;
-	meeting->kept_count = 0;
+	average->rule->reset(average->search);
+	average->holding = average->self == 0;
+	average->holder = 0;
+	average->latest = average->number = average->last = 0;
+	average->kept_count = 0;
 }
 
 /* At a cut, the members of each meeting have received all weights. */
-static int meeting_settle(void *state, float *weight, struct error *err)
+static int average_settle(void *state, float *weight, struct error *err)
 {
-	struct meeting *meeting = meeting_of(state);
+	struct group_average *average = average_of(state);
 	int status = 0;
 
-	pthread_mutex_lock(&meeting->lock);
-	if (is_whole(meeting))
-		meeting_mix(meeting, weight);
-	assert(meeting->failed || meeting->stage != MEETING);
-	if (meeting->stage == WAITING)
-		meeting->stage = AWAY;
-	begin_anew(meeting);
-	if (meeting->failed) {
-		*err = meeting->problem;
+	pthread_mutex_lock(&average->lock);
+	if (has_all_weights(average))
+		average_mix(average, weight);
+	assert(average->failed || average->stage != AVERAGING);
+	if (average->stage == WAITING)
+		average->stage = COMPUTING;
+	reset(average);
+	if (average->failed) {
+		*err = average->problem;
 		status = -1;
 	}
-	pthread_mutex_unlock(&meeting->lock);
+	pthread_mutex_unlock(&average->lock);
 	return status;
 }
 
-const struct sync_async meeting_async = { .may_step = meeting_go, .settle = meeting_settle };
+const struct sync_async group_average_async = { .may_step = average_may_step,
+						.settle = average_settle };
 
-void meeting_report(void *state, struct drift *drift)
+void group_average_report(void *state, struct drift *drift)
 {
-	struct meeting *meeting = meeting_of(state);
+	struct group_average *average = average_of(state);
 
-	pthread_mutex_lock(&meeting->lock);
-	if (meeting->count > 0) {
-		drift->participants = meeting->count;
-		drift->consensus = meeting->consensus;
-		drift->staleness = drift->staleness_most = meeting->staleness;
+	pthread_mutex_lock(&average->lock);
+	if (average->count > 0) {
+		drift->participants = average->count;
+		drift->consensus = average->consensus;
+		drift->staleness = drift->staleness_most = average->staleness;
 	}
-	pthread_mutex_unlock(&meeting->lock);
+	pthread_mutex_unlock(&average->lock);
 }
 
-struct meeting *meeting_new(const struct sync_env *env, const struct meeting_rule *rule,
-			    void *search, int partners)
+struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
+					void *search, int partners)
 {
-	struct meeting *meeting = xcalloc(1, sizeof(*meeting));
+	struct group_average *average = xcalloc(1, sizeof(*average));
 	size_t world = (size_t)env->world->count;
 
-	meeting->env = *env;
-	meeting->rule = rule;
-	meeting->search = search;
-	meeting->self = env->world->index;
-	meeting->world = env->world->count;
-	meeting->kept = xcalloc(world, sizeof(*meeting->kept));
-	meeting->members = xcalloc(world, sizeof(*meeting->members));
-	meeting->part = xcalloc(world, sizeof(*meeting->part));
-	meeting->move = xaligned(env->count * sizeof(*meeting->move));
-	meeting->partners = partners;
-	meeting->parcels = xcalloc((size_t)partners + 1, sizeof(*meeting->parcels));
+	average->env = *env;
+	average->rule = rule;
+	average->search = search;
+	average->self = env->world->index;
+	average->world = env->world->count;
+	average->kept = xcalloc(world, sizeof(*average->kept));
+	average->members = xcalloc(world, sizeof(*average->members));
+	average->part = xcalloc(world, sizeof(*average->part));
+	average->move = xaligned(env->count * sizeof(*average->move));
+	average->partners = partners;
+	average->parcels = xcalloc((size_t)partners + 1, sizeof(*average->parcels));
 	for (int i = 0; i < partners; i++) {
-		meeting->parcels[i].x = xaligned(env->count * sizeof(float));
-		meeting->parcels[i].from = -1;
+		average->parcels[i].x = xaligned(env->count * sizeof(float));
+		average->parcels[i].from = -1;
 	}
-	pthread_mutex_init(&meeting->lock, NULL);
-	begin_anew(meeting);
-	return meeting;
+	pthread_mutex_init(&average->lock, NULL);
+	reset(average);
+	return average;
 }
 
-void meeting_free(struct meeting *meeting)
+void group_average_free(struct group_average *average)
 {
-	if (!meeting)
+	if (!average)
 		return;
-	for (int i = 0; i < meeting->partners; i++)
-		free(meeting->parcels[i].x);
-	buf_release(&meeting->message);
-	pthread_mutex_destroy(&meeting->lock);
-	free(meeting->kept);
-	free(meeting->members);
-	free(meeting->part);
-	free(meeting->move);
-	free(meeting->parcels);
-	free(meeting);
+	for (int i = 0; i < average->partners; i++)
+		free(average->parcels[i].x);
+	buf_release(&average->message);
+	pthread_mutex_destroy(&average->lock);
+	free(average->kept);
+	free(average->members);
+	free(average->part);
+	free(average->move);
+	free(average->parcels);
+	free(average);
 }

@@ -16,7 +16,7 @@
  * the rule makes ranks wait for one that computes. tests/spin/aau.pml is a model of this.
  *
  * Messages are sent only in answer to a served one, or by ranks that finish a step: so at a cut,
- * meetings that were started are complete, and meeting_settle does the rest.
+ * meetings that were started are complete, and average_settle does the rest.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
 #define DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
@@ -27,15 +27,15 @@
 #include "runtime/sync/core/sync.h"
 
 struct buf;
-struct meeting;
+struct group_average;
 struct wire;
 
 /* Ranks are identified by their places in the world. `search` is the state of a rule; calls are
  * serialised. */
-struct meeting_rule {
-	/* `place` finished a step, and waits. Returns the size of the meeting that starts now; 0:
-	 * none. All members wait, and *members (borrowed until the next call) ends with `place`. */
-	int (*ready)(void *search, int place, const int **members);
+struct group_rule {
+	/* `index` finished a step, and waits. Returns the size of the meeting that starts now; 0:
+	 * none. All members wait, and *members (borrowed until the next call) ends with `index`. */
+	int (*ready)(void *search, int index, const int **members);
 	/* Resets the state: no rank waits. */
 	void (*reset)(void *search);
 	/* Serialises the state that differs between ranks, for the next holder; -1: malformed. */
@@ -47,18 +47,18 @@ struct meeting_rule {
 };
 
 /* Borrows all arguments. No rank mixes with more than `partners` others at once. */
-struct meeting *meeting_new(const struct sync_env *env, const struct meeting_rule *rule,
-			    void *search, int partners);
-void meeting_free(struct meeting *meeting); /* may be NULL */
+struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
+					void *search, int partners);
+void group_average_free(struct group_average *average); /* may be NULL */
 
 /* Operations of these names for strategies whose state begins with its meeting. */
-extern const struct sync_async meeting_async;
-void meeting_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
-void meeting_report(void *state, struct drift *drift);
+extern const struct sync_async group_average_async;
+void group_average_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
+void group_average_report(void *state, struct drift *drift);
 
 /* Decodes a `go`, for tests: members[most], their number, the meeting's number; 0: another
  * message. */
-int meeting_called(uint64_t tag, const void *bytes, size_t length, int *members, int most,
-		   uint64_t *number);
+int group_average_members(uint64_t tag, const void *bytes, size_t length, int *members, int most,
+			  uint64_t *number);
 
 #endif

@@ -57,7 +57,7 @@ static bool is_established(const struct pathsearch *search, int a, int b)
 	return false;
 }
 
-static bool brings_news(const struct pathsearch *search, int a, int b)
+static bool adds_edge(const struct pathsearch *search, int a, int b)
 {
 	if (!graph_has(search->graph, a, b))
 		return false;
@@ -80,13 +80,13 @@ static void establish(struct pathsearch *search, struct pathsearch_edge edge)
 }
 
 /* The first waiting worker with an edge to `vertex` that makes an event; -1: none. */
-static int find_other(const struct pathsearch *search, int vertex, bool *news)
+static int find_other(const struct pathsearch *search, int vertex, bool *is_new)
 {
 	int any = -1;
 
 	for (int i = 0; i < search->ready_count; i++) {
-		*news = brings_news(search, search->ready[i], vertex);
-		if (*news)
+		*is_new = adds_edge(search, search->ready[i], vertex);
+		if (*is_new)
 			return i;
 		if (any < 0 && graph_has(search->graph, search->ready[i], vertex))
 			any = i;
@@ -96,8 +96,8 @@ static int find_other(const struct pathsearch *search, int vertex, bool *news)
 
 bool pathsearch_ready(struct pathsearch *search, int vertex, struct pathsearch_event *event)
 {
-	bool news = false;
-	int other = find_other(search, vertex, &news);
+	bool is_new = false;
+	int other = find_other(search, vertex, &is_new);
 
 	assert(search->ready_count < search->graph->count);
 	search->ready[search->ready_count++] = vertex;
@@ -108,7 +108,7 @@ bool pathsearch_ready(struct pathsearch *search, int vertex, struct pathsearch_e
 					    .edge = { search->ready[other], vertex },
 					    .cycle = search->cycle };
 	search->ready_count = 0;
-	if (news)
+	if (is_new)
 		establish(search, event->edge);
 	else
 		search->repeats++;

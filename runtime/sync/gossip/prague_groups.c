@@ -35,7 +35,7 @@ struct prague_groups {
  * and a rank completes the group that it draws only if it came last. A group of one goes on
  * waiting.
  */
-static void prague_groups_draw(struct prague_groups *groups, int place)
+static void prague_groups_draw(struct prague_groups *groups, int index)
 {
 	struct rng rng = rng_make(groups->seed, RNG_GRAPH, 0, ++groups->drawn);
 	size_t others = 0;
@@ -44,7 +44,7 @@ static void prague_groups_draw(struct prague_groups *groups, int place)
 	for (int i = 0; i < groups->world; i++) {
 		const struct seat *seat = &groups->seats[i];
 
-		if (i != place && seat->group == 0 &&
+		if (i != index && seat->group == 0 &&
 		    (seat->waits || seat->lag <= (double)groups->lag))
 			order[others++] = (uint32_t)i;
 	}
@@ -59,13 +59,13 @@ static void prague_groups_draw(struct prague_groups *groups, int place)
 			order[i] = first;
 		}
 	}
-	groups->seats[place].group = groups->drawn;
+	groups->seats[index].group = groups->drawn;
 	for (size_t i = 0; i < others && i + 1 < groups->group; i++)
 		groups->seats[order[i]].group = groups->drawn;
 }
 
 /* The members compute again. A rank that waits without a group may find one among them. */
-static void let_go(struct prague_groups *groups, int count)
+static void release_members(struct prague_groups *groups, int count)
 {
 	for (int i = 0; i < count; i++) {
 		struct seat *seat = &groups->seats[groups->members[i]];
@@ -90,15 +90,15 @@ static void prague_groups_finish_step(struct prague_groups *groups, struct seat 
 }
 
 /* The last member is the rank that became ready last. */
-static int prague_groups_ready(void *search, int place, const int **members)
+static int prague_groups_ready(void *search, int index, const int **members)
 {
 	struct prague_groups *groups = search;
-	struct seat *own = &groups->seats[place];
+	struct seat *own = &groups->seats[index];
 	int count = 0;
 
 	prague_groups_finish_step(groups, own);
 	if (own->group == 0)
-		prague_groups_draw(groups, place);
+		prague_groups_draw(groups, index);
 	if (own->group == 0)
 		return 0;
 	for (int i = 0; i < groups->world; i++) {
@@ -106,11 +106,11 @@ static int prague_groups_ready(void *search, int place, const int **members)
 			continue;
 		if (!groups->seats[i].waits)
 			return 0;
-		if (i != place)
+		if (i != index)
 			groups->members[count++] = i;
 	}
-	groups->members[count++] = place;
-	let_go(groups, count);
+	groups->members[count++] = index;
+	release_members(groups, count);
 	*members = groups->members;
 	return count;
 }
@@ -162,11 +162,11 @@ static void parts(const void *search, const int *members, int count, int of, dou
 		part[i] = 1 / (double)count;
 }
 
-const struct meeting_rule prague_rule = { .ready = prague_groups_ready,
-					  .reset = reset,
-					  .put = prague_groups_put,
-					  .get = prague_groups_get,
-					  .parts = parts };
+const struct group_rule prague_rule = { .ready = prague_groups_ready,
+					.reset = reset,
+					.put = prague_groups_put,
+					.get = prague_groups_get,
+					.parts = parts };
 
 struct prague_groups *prague_groups_new(int world, size_t group, size_t lag, uint64_t seed)
 {

@@ -14,6 +14,6 @@ struct prague_groups;
 struct prague_groups *prague_groups_new(int world, size_t group, size_t lag, uint64_t seed);
 void prague_groups_free(struct prague_groups *groups); /* may be NULL */
 
-extern const struct meeting_rule prague_rule; /* `search` is a struct prague_groups */
+extern const struct group_rule prague_rule; /* `search` is a struct prague_groups */
 
 #endif

@@ -21,7 +21,7 @@ void pushing_release(struct pushing *pushing)
 	*pushing = (struct pushing){ 0 };
 }
 
-void pushing_give(const struct pushing *pushing, float *weight)
+void pushing_unbias(const struct pushing *pushing, float *weight)
 {
 	memcpy(weight, pushing->x, pushing->count * sizeof(*weight));
 	cpu_scale(weight, 1 / pushing->y, pushing->count);
@@ -34,7 +34,7 @@ void pushing_take(struct pushing *pushing, float *weight)
 		memcpy(pushing->x, weight, pushing->count * sizeof(*weight));
 		return;
 	}
-	pushing_give(pushing, pushing->scratch);
+	pushing_unbias(pushing, pushing->scratch);
 	cpu_axpy(weight, -1, pushing->scratch, pushing->count);
 	cpu_add(pushing->x, weight, pushing->count);
 }

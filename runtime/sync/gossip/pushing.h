@@ -17,11 +17,11 @@ struct pushing {
 
 struct pushing pushing_new(size_t count);
 void pushing_release(struct pushing *pushing);
-/* Moves x by the change of the weights since pushing_give; the first call sets x to the weights and
- * y to 1. Afterwards `weight` and scratch are undefined. */
+/* Moves x by the change of the weights since pushing_unbias; the first call sets x to the weights
+ * and y to 1. Afterwards `weight` and scratch are undefined. */
 void pushing_take(struct pushing *pushing, float *weight);
 /* weight = x / y. */
-void pushing_give(const struct pushing *pushing, float *weight);
+void pushing_unbias(const struct pushing *pushing, float *weight);
 /* Fills two arrays, as sync_strategy.state. */
 size_t pushing_state(struct pushing *pushing, struct state_array *arrays);
 

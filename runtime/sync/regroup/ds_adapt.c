@@ -262,7 +262,7 @@ int ds_adapt_took(struct ds_adapt *adapt, uint64_t step, double seconds, struct 
 	return ds_adapt_report(adapt, number, err);
 }
 
-static void hear_report(struct ds_adapt *adapt, int peer, const void *bytes, size_t length)
+static void receive_report(struct ds_adapt *adapt, int peer, const void *bytes, size_t length)
 {
 	size_t every = adapt->params.every;
 	struct wire wire = wire_reader(bytes, length);
@@ -282,7 +282,7 @@ void ds_adapt_serve(struct ds_adapt *adapt, int peer, uint64_t tag, const void *
 		    size_t length)
 {
 	if (tag == REPORT)
-		hear_report(adapt, peer, bytes, length);
+		receive_report(adapt, peer, bytes, length);
 	else
 		ds_agree_serve(adapt->agree, peer, tag, bytes, length);
 }

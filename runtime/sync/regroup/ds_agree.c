@@ -17,7 +17,7 @@
 
 /* Message tags. */
 #define PROPOSAL (NET_TAG_UNSOLICITED + 0x20)
-#define ANSWER	 (NET_TAG_UNSOLICITED + 0x21)
+#define VOTE	 (NET_TAG_UNSOLICITED + 0x21)
 #define VERDICT	 (NET_TAG_UNSOLICITED + 0x22)
 
 static const double LOOK_S =
@@ -40,7 +40,7 @@ struct ds_agree {
 	struct schedule proposed;
 	uint64_t from; /* first step of the proposed schedule */
 	uint64_t next; /* first step whose group was not formed yet */
-	int answers;   /* rank 0: answers received */
+	int replies;   /* rank 0: answers received */
 	bool late;     /* one of them too late */
 };
 
@@ -71,11 +71,11 @@ static void ds_agree_encode(const struct schedule *schedule, uint32_t *codes)
 {
 	for (int p = 0; p < schedule->phases; p++) {
 		const struct partition *partition = &schedule->phase[p];
-		int place = 0;
+		int position = 0;
 
 		for (int g = 0; g < partition->groups; g++)
-			for (int i = 0; i < partition->sizes[g]; i++, place++)
-				*codes++ = 2 * (uint32_t)partition->ranks[place] + (i == 0);
+			for (int i = 0; i < partition->sizes[g]; i++, position++)
+				*codes++ = 2 * (uint32_t)partition->ranks[position] + (i == 0);
 	}
 }
 
@@ -110,8 +110,8 @@ static int ds_agree_decode(struct schedule *out, int world, uint32_t phases, con
 	return 0;
 }
 
-static int tell_others(struct ds_agree *agree, uint64_t tag, const struct buf *message,
-		       struct error *err)
+static int broadcast(struct ds_agree *agree, uint64_t tag, const struct buf *message,
+		     struct error *err)
 {
 	for (int i = 0; i < agree->world->count; i++)
 		if (i != agree->world->index && net_tell(agree->net, agree->world->ranks[i], tag,
@@ -146,7 +146,7 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 	assert(from >= agree->next);
 	set_proposal(agree, schedule, from);
 	agree->number++;
-	agree->answers = 0;
+	agree->replies = 0;
 	agree->late = false;
 	if (agree->world->count == 1)
 		agree->stage = AGREED;
@@ -156,7 +156,7 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 	wire_put_u32(&message, (uint32_t)schedule->phases);
 	for (size_t i = 0; i < count; i++)
 		wire_put_u32(&message, codes[i]);
-	status = tell_others(agree, PROPOSAL, &message, err);
+	status = broadcast(agree, PROPOSAL, &message, err);
 	buf_release(&message);
 	free(codes);
 	return status;
@@ -174,7 +174,7 @@ bool ds_agree_was_refused(struct ds_agree *agree)
 
 /* Sends a number and a yes or no, for answers and verdicts. An error means a lost peer, which all
  * other ranks detect in time. */
-static void tell_word(struct ds_agree *agree, int peer, uint64_t tag, uint32_t number, bool yes)
+static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32_t number, bool yes)
 {
 	struct buf message = { 0 };
 	struct error ignored;
@@ -184,11 +184,11 @@ static void tell_word(struct ds_agree *agree, int peer, uint64_t tag, uint32_t n
 	if (peer >= 0)
 		net_tell(agree->net, peer, tag, message.data, message.length, &ignored);
 	else
-		tell_others(agree, tag, &message, &ignored);
+		broadcast(agree, tag, &message, &ignored);
 	buf_release(&message);
 }
 
-static void hear_proposal(struct ds_agree *agree, int peer, struct wire *wire)
+static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire)
 {
 	uint32_t number = wire_get_u32(wire), phases, *codes;
 	uint64_t from = wire_get_u64(wire);
@@ -212,19 +212,19 @@ static void hear_proposal(struct ds_agree *agree, int peer, struct wire *wire)
 			set_proposal(agree, &schedule, from);
 		pthread_mutex_unlock(&agree->lock);
 		schedule_release(&schedule);
-		tell_word(agree, peer, ANSWER, number, in_time);
+		send_decision(agree, peer, VOTE, number, in_time);
 	}
 	free(codes);
 }
 
-static void hear_answer(struct ds_agree *agree, uint32_t number, bool in_time)
+static void receive_vote(struct ds_agree *agree, uint32_t number, bool in_time)
 {
 	bool last = false, agreed = false;
 
 	pthread_mutex_lock(&agree->lock);
 	if (agree->stage == PROPOSED && number == agree->number) {
 		agree->late |= !in_time;
-		last = ++agree->answers == agree->world->count - 1;
+		last = ++agree->replies == agree->world->count - 1;
 		agreed = !agree->late;
 		if (last)
 			agree->stage = agreed ? AGREED : REFUSED;
@@ -232,10 +232,10 @@ static void hear_answer(struct ds_agree *agree, uint32_t number, bool in_time)
 	}
 	pthread_mutex_unlock(&agree->lock);
 	if (last)
-		tell_word(agree, -1, VERDICT, number, agreed);
+		send_decision(agree, -1, VERDICT, number, agreed);
 }
 
-static void hear_verdict(struct ds_agree *agree, uint32_t number, bool agreed)
+static void receive_verdict(struct ds_agree *agree, uint32_t number, bool agreed)
 {
 	pthread_mutex_lock(&agree->lock);
 	if (agree->stage == PROPOSED && number == agree->number) {
@@ -254,17 +254,17 @@ bool ds_agree_serve(struct ds_agree *agree, int peer, uint64_t tag, const void *
 	if (tag < PROPOSAL || tag > VERDICT)
 		return false;
 	if (tag == PROPOSAL && peer == 0) {
-		hear_proposal(agree, peer, &wire);
+		receive_proposal(agree, peer, &wire);
 	} else if (tag != PROPOSAL && (leads || peer == 0)) {
 		uint32_t number = wire_get_u32(&wire);
 		bool yes = wire_get_u8(&wire) != 0;
 
 		if (wire.failed)
 			return true;
-		if (leads && tag == ANSWER)
-			hear_answer(agree, number, yes);
+		if (leads && tag == VOTE)
+			receive_vote(agree, number, yes);
 		else if (!leads && tag == VERDICT)
-			hear_verdict(agree, number, yes);
+			receive_verdict(agree, number, yes);
 	}
 	return true;
 }
@@ -329,7 +329,7 @@ static void ds_agree_put(const struct schedule *schedule, float *numbers)
 
 void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, float *record)
 {
-	size_t room = (size_t)DS_PHASES * (size_t)agree->world->count;
+	size_t capacity = (size_t)DS_PHASES * (size_t)agree->world->count;
 
 	memset(record, 0, ds_agree_record_size(agree) * sizeof(*record));
 	if (in_force) {
@@ -341,7 +341,7 @@ void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, floa
 		record[PHASES_LATER] = (float)agree->proposed.phases;
 		record[STEP_HIGH] = (float)(agree->from / STEP_UNIT);
 		record[STEP_LOW] = (float)(agree->from % STEP_UNIT);
-		ds_agree_put(&agree->proposed, record + HEAD + room);
+		ds_agree_put(&agree->proposed, record + HEAD + capacity);
 	}
 	pthread_mutex_unlock(&agree->lock);
 }
@@ -372,7 +372,7 @@ int ds_agree_restore(struct ds_agree *agree, const float *record, struct schedul
 		     bool *replaced, struct error *err)
 {
 	int world = agree->world->count;
-	size_t room = (size_t)DS_PHASES * (size_t)world;
+	size_t capacity = (size_t)DS_PHASES * (size_t)world;
 	struct schedule read;
 	uint64_t from;
 
@@ -385,7 +385,7 @@ int ds_agree_restore(struct ds_agree *agree, const float *record, struct schedul
 	}
 	if (record[PHASES_LATER] == 0)
 		return 0;
-	if (ds_agree_get(&read, world, record[PHASES_LATER], record + HEAD + room, err) < 0)
+	if (ds_agree_get(&read, world, record[PHASES_LATER], record + HEAD + capacity, err) < 0)
 		return error_prefix(err, "the checkpoint's next groups");
 	from = whole(record[STEP_HIGH]) * STEP_UNIT + whole(record[STEP_LOW]);
 	pthread_mutex_lock(&agree->lock);

@@ -15,12 +15,12 @@ struct references references_new(const struct sync_env *env, size_t groups)
 	if (!exchange_is_lossy(env->exchange))
 		return (struct references){ 0 };
 	references.x = xaligned(groups * env->count * sizeof(*references.x));
-	references.met = xcalloc(groups, sizeof(*references.met));
+	references.valid = xcalloc(groups, sizeof(*references.valid));
 	return references;
 }
 
-static int meet_first(const struct sync_env *env, const struct group *group, float *reference,
-		      float *x, struct error *err)
+static int average_first(const struct sync_env *env, const struct group *group, float *reference,
+			 float *x, struct error *err)
 {
 	if (coll_allreduce(env->net, group, COLL_AUTO, x, env->count, err) < 0)
 		return -1;
@@ -38,10 +38,10 @@ int reference_average(struct references *references, const struct sync_env *env,
 	if (!references->x)
 		return exchange_average(env->exchange, group, step, x, NULL, err);
 	reference = references->x + which * env->count;
-	if (references->met[which] != 0)
+	if (references->valid[which] != 0)
 		return exchange_average(env->exchange, group, step, x, reference, err);
-	references->met[which] = 1;
-	return meet_first(env, group, reference, x, err);
+	references->valid[which] = 1;
+	return average_first(env, group, reference, x, err);
 }
 
 size_t references_state(const struct references *references, struct state_array *arrays)
@@ -50,13 +50,13 @@ size_t references_state(const struct references *references, struct state_array 
 		return 0;
 	arrays[0] = (struct state_array){ "reference", references->x,
 					  references->groups * references->count };
-	arrays[1] = (struct state_array){ "met", references->met, references->groups };
+	arrays[1] = (struct state_array){ "met", references->valid, references->groups };
 	return 2;
 }
 
 void references_release(struct references *references)
 {
 	free(references->x);
-	free(references->met);
+	free(references->valid);
 	*references = (struct references){ 0 };
 }

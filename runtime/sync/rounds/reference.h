@@ -9,8 +9,8 @@
 /* Zeroed is valid: averages are uncompressed. */
 struct references {
 	size_t groups, count;
-	float *x;   /* [groups * count] */
-	float *met; /* [groups] 1: x holds the last result of the group of that number */
+	float *x;     /* [groups * count] */
+	float *valid; /* [groups] 1: x holds the last result of the group of that number */
 };
 
 /* One reference for each of this rank's successive groups; none without lossy compression. */

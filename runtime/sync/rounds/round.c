@@ -91,7 +91,7 @@ static void draw_clients(struct round *round, size_t number)
 	round->clients = (struct group){ .ranks = round->drawn, .count = clients, .id = CLIENTS };
 }
 
-static int round_place_of(const int *ranks, int count, int rank)
+static int round_index_of(const int *ranks, int count, int rank)
 {
 	for (int i = 0; i < count; i++)
 		if (ranks[i] == rank)
@@ -106,13 +106,13 @@ static void find_audience(struct round *round, int own)
 	int teller = round->clients.index, count = 0;
 
 	if (teller < 0)
-		teller = round_place_of(round->not_drawn, others, own) % clients;
+		teller = round_index_of(round->not_drawn, others, own) % clients;
 	round->hearing[count++] = round->drawn[teller];
 	for (int i = teller; i < others; i += clients)
 		round->hearing[count++] = round->not_drawn[i];
 	round->audience = (struct group){ .ranks = round->hearing,
 					  .count = count,
-					  .index = round_place_of(round->hearing, count, own),
+					  .index = round_index_of(round->hearing, count, own),
 					  .id = AUDIENCE };
 }
 
@@ -127,7 +127,7 @@ bool round_ends(struct round *round, size_t step)
 	draw_clients(round, step / round->params.period);
 	if (round->clients.count == world->count)
 		round->clients = *world;
-	round->clients.index = round_place_of(round->clients.ranks, round->clients.count, own);
+	round->clients.index = round_index_of(round->clients.ranks, round->clients.count, own);
 	find_audience(round, own);
 	round->clients.cost = round->audience.cost = world->cost;
 	round->is_client = round->clients.index >= 0;
@@ -153,7 +153,7 @@ static int round_average_weights(struct round *round, size_t step, float *weight
 	return 0;
 }
 
-int round_tell(struct round *round, float *x, struct error *err)
+int round_broadcast(struct round *round, float *x, struct error *err)
 {
 	if (round->audience.count == 1)
 		return 0;
@@ -169,7 +169,7 @@ int round_average(struct round *round, size_t step, float *weight, struct error 
 		memcpy(env->velocity, round->model, env->count * sizeof(*weight));
 	if (round->is_client && round_average_weights(round, step, weight, err) < 0)
 		return -1;
-	if (round_tell(round, round->model, err) < 0)
+	if (round_broadcast(round, round->model, err) < 0)
 		return -1;
 	memcpy(weight, round->model, env->count * sizeof(*weight));
 	velocity_follow(env, velocity_rates(env, step, round->params.period), env->velocity,

@@ -56,7 +56,7 @@ bool round_ends(struct round *round, size_t step);
 int round_average(struct round *round, size_t step, float *weight, struct error *err);
 /* Sends x[count], which is the same on all clients, to the other ranks; each client sends a part of
  * it, so that no link carries it more often than necessary. */
-int round_tell(struct round *round, float *x, struct error *err);
+int round_broadcast(struct round *round, float *x, struct error *err);
 
 /* Operations of sync_strategy for strategies that need no more; `state` begins with a struct
  * round. */

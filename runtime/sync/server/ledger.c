@@ -6,11 +6,11 @@ enum ledger_entry ledger_enter(struct ledger *ledger, size_t worker, uint64_t cl
 	if (clock > ledger->clock[worker] + 1)
 		return LEDGER_GAP;
 	if (clock <= ledger->clock[worker]) {
-		if (ledger->owed[worker] == 0)
-			ledger->owed[worker] = ledger->clock[worker];
+		if (ledger->pending[worker] == 0)
+			ledger->pending[worker] = ledger->clock[worker];
 		return LEDGER_SEEN;
 	}
-	ledger->clock[worker] = ledger->owed[worker] = clock;
+	ledger->clock[worker] = ledger->pending[worker] = clock;
 	return LEDGER_NEW;
 }
 
@@ -25,13 +25,13 @@ uint64_t ledger_slowest(const struct ledger *ledger)
 }
 
 /* The answer to step c lets a rank begin step c + 1 + ahead, which its clock then shows. */
-uint64_t ledger_answer(struct ledger *ledger, size_t worker)
+uint64_t ledger_reply(struct ledger *ledger, size_t worker)
 {
-	uint64_t clock = ledger->owed[worker];
+	uint64_t clock = ledger->pending[worker];
 
 	if (clock == 0 ||
 	    (ledger->bound && clock + 1 + ledger->ahead > ledger_slowest(ledger) + ledger->bound))
 		return 0;
-	ledger->owed[worker] = 0;
+	ledger->pending[worker] = 0;
 	return clock;
 }

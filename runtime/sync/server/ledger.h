@@ -16,10 +16,10 @@
 /* The caller owns the arrays [workers], which are all that a checkpoint needs. */
 struct ledger {
 	size_t workers;
-	uint64_t *clock; /* clock of the last update received */
-	uint64_t *owed;	 /* clock of an unanswered update; 0: none */
-	size_t bound;	 /* staleness bound; 0: all updates are answered at once */
-	size_t ahead;	 /* steps begun without the answer to the last update */
+	uint64_t *clock;   /* clock of the last update received */
+	uint64_t *pending; /* clock of an unanswered update; 0: none */
+	size_t bound;	   /* staleness bound; 0: all updates are answered at once */
+	size_t ahead;	   /* steps begun without the answer to the last update */
 };
 
 enum ledger_entry {
@@ -32,6 +32,6 @@ enum ledger_entry {
 enum ledger_entry ledger_enter(struct ledger *ledger, size_t worker, uint64_t clock);
 uint64_t ledger_slowest(const struct ledger *ledger);
 /* The clock of an update that may be answered now, which then counts as answered; 0: none. */
-uint64_t ledger_answer(struct ledger *ledger, size_t worker);
+uint64_t ledger_reply(struct ledger *ledger, size_t worker);
 
 #endif

@@ -25,7 +25,7 @@ struct param_shard_judge {
 	/* True if a waiting update is accepted, after another was. */
 	bool (*takes)(void *arg, size_t worker, const float *update);
 	/* The worker's next update is computed from these values. */
-	void (*answered)(void *arg, size_t worker, const float *values);
+	void (*replied)(void *arg, size_t worker, const float *values);
 };
 
 enum { PARAM_SHARD_RECENT = 64 };

@@ -28,7 +28,7 @@
 #include "runtime/sync/server/param_map.h"
 #include "runtime/transport/transport.h"
 
-enum { TAG_UPDATE, TAG_ANSWER };
+enum { TAG_UPDATE, TAG_REPLY };
 enum { OWN = sizeof(double) }; /* at the end of an update */
 /* In a checkpoint a count is two floats, exact up to 2^44. */
 #define COUNT_UNIT ((uint64_t)1 << 22)
@@ -51,11 +51,11 @@ struct server {
 
 	pthread_mutex_t lock; /* guards all below */
 	struct param_shard shard;
-	uint64_t *answered; /* [ranks] clock of the last update that each holder answered */
-	uint64_t *version;  /* [ranks] version of the values in that answer */
-	float *pulled;	    /* [count] these values */
-	float *heard;	    /* [parameters of this shard] a received update */
-	struct buf answer;
+	uint64_t *replied; /* [ranks] clock of the last update that each holder answered */
+	uint64_t *version; /* [ranks] version of the values in that answer */
+	float *pulled;	   /* [count] these values */
+	float *incoming;   /* [parameters of this shard] a received update */
+	struct buf reply;
 	bool failed;
 	struct error problem; /* the first error, if failed */
 };
@@ -79,8 +79,8 @@ static void lay_out_counts(struct server *server)
 	next = server->counts = xcalloc(server->count_count, sizeof(*next));
 	server->record = xcalloc(2 * server->count_count, sizeof(*server->record));
 	server->shard.ledger.clock = next;
-	server->shard.ledger.owed = next + server->ranks;
-	server->answered = next + 2 * server->ranks;
+	server->shard.ledger.pending = next + server->ranks;
+	server->replied = next + 2 * server->ranks;
 	server->version = next + 3 * server->ranks;
 	server->pushed = next + 4 * server->ranks;
 	server->shard.version = server->pushed + 1;
@@ -124,7 +124,7 @@ struct server *server_new(const struct server_params *params, const struct serve
 	server->from = xaligned(bytes);
 	server->update = xaligned(bytes);
 	server->pulled = xaligned(bytes);
-	server->heard = xaligned(server->shard.count * sizeof(float));
+	server->incoming = xaligned(server->shard.count * sizeof(float));
 	pthread_mutex_init(&server->lock, NULL);
 	return server;
 }
@@ -135,12 +135,12 @@ size_t server_holds(const struct server *server)
 }
 
 /* Caller holds the lock. */
-static void take_answer(struct server *server, size_t rank, uint64_t clock, uint64_t version,
-			const void *floats)
+static void take_reply(struct server *server, size_t rank, uint64_t clock, uint64_t version,
+		       const void *floats)
 {
-	if (clock <= server->answered[rank])
+	if (clock <= server->replied[rank])
 		return;
-	server->answered[rank] = clock;
+	server->replied[rank] = clock;
 	server->version[rank] = version;
 	memcpy(server->pulled + start_of(server, rank), floats,
 	       held_by(server, rank) * sizeof(float));
@@ -163,23 +163,23 @@ static int server_check(const struct server *server, struct error *err)
 }
 
 /* Caller holds the lock. Ignores errors: a lost peer is detected by the run. */
-static void server_answer(struct server *server, size_t worker, uint64_t clock)
+static void server_reply(struct server *server, size_t worker, uint64_t clock)
 {
 	const struct param_shard *shard = &server->shard;
 	struct error ignored;
 
 	if (shard->judge)
-		shard->judge->answered(shard->judge->arg, worker, shard->values);
+		shard->judge->replied(shard->judge->arg, worker, shard->values);
 	if (worker == server->own) {
-		take_answer(server, worker, clock, *shard->version, shard->values);
+		take_reply(server, worker, clock, *shard->version, shard->values);
 		return;
 	}
-	server->answer.length = 0;
-	wire_put_u64(&server->answer, clock);
-	wire_put_u64(&server->answer, *shard->version);
-	buf_add(&server->answer, shard->values, shard->count * sizeof(float));
-	sync_give(server->env.sync, (int)worker, TAG_ANSWER, server->answer.data,
-		  server->answer.length, &ignored);
+	server->reply.length = 0;
+	wire_put_u64(&server->reply, clock);
+	wire_put_u64(&server->reply, *shard->version);
+	buf_add(&server->reply, shard->values, shard->count * sizeof(float));
+	sync_send_payload(server->env.sync, (int)worker, TAG_REPLY, server->reply.data,
+			  server->reply.length, &ignored);
 }
 
 /* Caller holds the lock. Returns whether this rank got an answer that it waited for. */
@@ -188,14 +188,14 @@ static bool take_update(struct server *server, const struct param_shard_update *
 	bool woken;
 
 	param_shard_take(&server->shard, update);
-	woken = server->shard.ledger.owed[server->own] != 0;
+	woken = server->shard.ledger.pending[server->own] != 0;
 	for (size_t w = 0; w < server->ranks; w++) {
-		uint64_t clock = ledger_answer(&server->shard.ledger, w);
+		uint64_t clock = ledger_reply(&server->shard.ledger, w);
 
 		if (clock != 0)
-			server_answer(server, w, clock);
+			server_reply(server, w, clock);
 	}
-	return woken && server->shard.ledger.owed[server->own] == 0;
+	return woken && server->shard.ledger.pending[server->own] == 0;
 }
 
 static uint64_t version_of(struct server *server, size_t holder)
@@ -220,30 +220,30 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 	const struct server_witness *witness = server->rule.witness;
 	struct exchange *exchange = server->env.exchange;
 	size_t start = start_of(server, holder), count = held_by(server, holder), length;
-	struct exchange_update told = { (int)holder, step, start, server->update + start, count };
+	struct exchange_update pushed = { (int)holder, step, start, server->update + start, count };
 	struct param_shard_update update = { .worker = server->own,
 					     .clock = *server->pushed,
 					     .version = version_of(server, holder),
 					     .own = NAN,
-					     .floats = told.x };
+					     .floats = pushed.x };
 	struct buf *out = &server->out;
-	char *room;
+	char *buffer;
 
 	out->length = 0;
 	wire_put_u64(out, update.clock);
 	wire_put_u64(out, update.version);
-	room = buf_reserve(out, exchange_push_bound(exchange, start, count));
-	length = exchange_push(exchange, &told, (unsigned char *)room, err);
+	buffer = buf_reserve(out, exchange_push_bound(exchange, start, count));
+	length = exchange_push(exchange, &pushed, (unsigned char *)buffer, err);
 	if (length == 0)
 		return -1;
 	out->length += length;
 	if (witness)
 		update.own =
-			witness->tell(witness->arg, server->from, server->update, start, count);
+			witness->report(witness->arg, server->from, server->update, start, count);
 	wire_put_f64(out, update.own);
 	if (holder != server->own)
-		return sync_give(server->env.sync, (int)holder, TAG_UPDATE, out->data, out->length,
-				 err);
+		return sync_send_payload(server->env.sync, (int)holder, TAG_UPDATE, out->data,
+					 out->length, err);
 	push_to_own(server, &update);
 	return 0;
 }
@@ -270,13 +270,13 @@ int server_weights(void *memory, size_t step, float *weight, struct error *err)
 }
 
 /* Caller holds the lock. */
-static int may_go(const struct server *server, struct error *err)
+static int is_ready(const struct server *server, struct error *err)
 {
 	if (server_check(server, err) < 0)
 		return -1;
 	for (size_t r = 0; r < server->ranks; r++)
 		if (held_by(server, r) &&
-		    server->answered[r] + server->rule.overlap < *server->pushed)
+		    server->replied[r] + server->rule.overlap < *server->pushed)
 			return 0;
 	return 1;
 }
@@ -288,7 +288,7 @@ static void pull(struct server *server, size_t holder, float *weight)
 	size_t start = start_of(server, holder), count = held_by(server, holder);
 
 	memcpy(weight + start, server->pulled + start, count * sizeof(*weight));
-	for (size_t i = start; i < start + count && server->answered[holder] < *server->pushed; i++)
+	for (size_t i = start; i < start + count && server->replied[holder] < *server->pushed; i++)
 		weight[i] += server->shard.scale * server->update[i];
 }
 
@@ -299,7 +299,7 @@ static double steps_of(const struct server *server)
 
 	for (size_t r = 0; r < server->ranks; r++)
 		updates += (double)held_by(server, r) *
-			   ((double)server->version[r] + (server->answered[r] < *server->pushed));
+			   ((double)server->version[r] + (server->replied[r] < *server->pushed));
 	return updates / (double)server->env.count / (double)server->ranks;
 }
 
@@ -318,14 +318,14 @@ static void server_begin_step(struct server *server, const float *weight)
 	memcpy(server->from, weight, env->count * sizeof(*weight));
 }
 
-static int server_go(void *memory, size_t step, float *weight, struct error *err)
+static int server_may_step(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct server *server = *(struct server **)memory;
 	int may;
 
 	(void)step;
 	pthread_mutex_lock(&server->lock);
-	may = may_go(server, err);
+	may = is_ready(server, err);
 	for (size_t r = 0; r < server->ranks && may > 0; r++)
 		pull(server, r, weight);
 	if (may > 0)
@@ -377,7 +377,7 @@ static void all_have(struct server *server, const float *weight)
 	memset(server->update, 0, bytes);
 	server->steps = steps_of(server);
 	for (size_t w = 0; w < server->ranks && judge; w++)
-		judge->answered(judge->arg, w, server->shard.values);
+		judge->replied(judge->arg, w, server->shard.values);
 }
 
 /* Restores counts from the record of a checkpoint. */
@@ -438,8 +438,8 @@ void server_report(void *memory, struct drift *drift)
 }
 
 /* Caller holds the lock, here and below. Returns -1 and sets err for a malformed update. */
-static int hear_update(struct server *server, size_t peer, const void *bytes, size_t length,
-		       bool *woken, struct error *err)
+static int receive_update(struct server *server, size_t peer, const void *bytes, size_t length,
+			  bool *woken, struct error *err)
 {
 	struct wire wire = wire_reader(bytes, length), tail;
 	struct param_shard_update update = { .worker = peer };
@@ -451,7 +451,7 @@ static int hear_update(struct server *server, size_t peer, const void *bytes, si
 	tail = wire_reader(wire.next + wire.left - OWN, OWN);
 	update.own = wire_get_f64(&tail);
 	update.floats = exchange_pushed(server->env.exchange, (int)peer, wire.next, wire.left - OWN,
-					start_of(server, server->own), server->heard,
+					start_of(server, server->own), server->incoming,
 					server->shard.count, err);
 	if (!update.floats)
 		return -1;
@@ -459,8 +459,8 @@ static int hear_update(struct server *server, size_t peer, const void *bytes, si
 	return 0;
 }
 
-static int hear_answer(struct server *server, size_t peer, const void *bytes, size_t length,
-		       bool *woken, struct error *err)
+static int receive_reply(struct server *server, size_t peer, const void *bytes, size_t length,
+			 bool *woken, struct error *err)
 {
 	struct wire wire = wire_reader(bytes, length);
 	uint64_t clock = wire_get_u64(&wire), version = wire_get_u64(&wire);
@@ -468,7 +468,7 @@ static int hear_answer(struct server *server, size_t peer, const void *bytes, si
 	if (wire.failed || wire.left != held_by(server, peer) * sizeof(float))
 		return error_peer(err, "rank %zu sent an invalid answer of %zu bytes", peer,
 				  length);
-	take_answer(server, peer, clock, version, wire.next);
+	take_reply(server, peer, clock, version, wire.next);
 	*woken = true;
 	return 0;
 }
@@ -482,8 +482,8 @@ void server_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_
 	int status;
 
 	pthread_mutex_lock(&server->lock);
-	status = tag == TAG_UPDATE ? hear_update(server, from, bytes, length, &woken, &err)
-				   : hear_answer(server, from, bytes, length, &woken, &err);
+	status = tag == TAG_UPDATE ? receive_update(server, from, bytes, length, &woken, &err)
+				   : receive_reply(server, from, bytes, length, &woken, &err);
 	if (status < 0)
 		server_fail(server, &err);
 	woken = woken || status < 0;
@@ -511,18 +511,18 @@ void server_free(struct server *server)
 	param_shard_release(&server->shard);
 	param_map_release(&server->param_map);
 	buf_release(&server->out);
-	buf_release(&server->answer);
+	buf_release(&server->reply);
 	free(server->counts);
 	free(server->record);
 	free(server->from);
 	free(server->update);
 	free(server->pulled);
-	free(server->heard);
+	free(server->incoming);
 	free(server);
 }
 
 const struct sync_async server_async = {
 	.begin = server_begin,
-	.may_step = server_go,
+	.may_step = server_may_step,
 	.settle = server_settle,
 };

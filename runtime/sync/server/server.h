@@ -39,8 +39,8 @@ struct server_witness {
 	void *arg;
 	/* Reports on a step's update, computed from the weights `from`: returns a number for the
 	 * holder of the shard that starts at `offset`. */
-	double (*tell)(void *arg, const float *from, const float *update, size_t offset,
-		       size_t count);
+	double (*report)(void *arg, const float *from, const float *update, size_t offset,
+			 size_t count);
 	/* Called when all reports on the step were sent. */
 	void (*done)(void *arg, const float *from, const float *update);
 };

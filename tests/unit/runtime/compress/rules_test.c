@@ -236,7 +236,7 @@ static void momentum_comes_before_the_debt_and_starts_anew_where_it_was_sent(voi
 		length = coder_encode(coder, 0, due, 3, message, &err);
 		assert_int_equal(residual_settle(residual, coder, message, length, 0, 3, &err), 0);
 		v[most] = u[most] = 0;
-		assert_memory_equal(residual_owed(residual), v, sizeof(v));
+		assert_memory_equal(residual_values(residual), v, sizeof(v));
 		assert_memory_equal(arrays[1].x, u, sizeof(u));
 	}
 	residual_free(residual);
@@ -264,7 +264,7 @@ static void feedback_has_any_momentum_of_the_optimizer(void **state)
 
 			residual_due(residual, 0, &x, 1);
 		}
-		assert_true(*residual_owed(residual) == steps[k]);
+		assert_true(*residual_values(residual) == steps[k]);
 		residual_free(residual);
 	}
 }
@@ -280,7 +280,7 @@ static void a_running_mean_owes_nothing(void **state)
 	assert_true(due == x && x[0] == 1 && x[1] == 2);
 	due = residual_due(residual, 0, again, 2);
 	assert_true(due == again && again[0] == 0.75f && again[1] == 2.5f);
-	assert_null(residual_owed(residual));
+	assert_null(residual_values(residual));
 	residual_free(residual);
 }
 

@@ -11,26 +11,26 @@
 #include "runtime/infer/prediction.h"
 
 /* The line for one sample; `label` is that of a schema. */
-static void assert_line(struct answer answer, const char *label, const float *outputs, size_t count,
-			const char *expected)
+static void assert_line(struct prediction_format format, const char *label, const float *outputs,
+			size_t count, const char *expected)
 {
 	struct buf line = { 0 };
 	struct error err;
 	struct json *json = json_parse(label, strlen(label), &err);
 
-	answer.writer = &(struct csv_writer){ .raw = answer.json };
-	answer_begin(&answer, json);
-	assert_true(answer_add(&answer, "", 0, outputs, count, &line));
+	format.writer = &(struct csv_writer){ .raw = format.json };
+	prediction_format_init(&format, json);
+	assert_true(prediction_add(&format, "", 0, outputs, count, &line));
 	assert_string_equal(buf_text(&line), expected);
 	buf_release(&line);
-	answer_release(&answer);
+	prediction_format_release(&format);
 	json_free(json);
 }
 
 static void probabilities_are_those_of_softmax_and_the_logistic_function(void **state)
 {
 	const float even[] = { 0, 0, logf(2) }, sure[] = { -20, 20 }, one[] = { logf(3) };
-	const struct answer csv = { .all = true }, json = { .json = true, .all = true };
+	const struct prediction_format csv = { .all = true }, json = { .json = true, .all = true };
 
 	(void)state;
 	assert_line(csv, "{\"classes\":[\"a\",\"b\",\"c,d\"]}", even, 3,
@@ -45,7 +45,7 @@ static void probabilities_are_those_of_softmax_and_the_logistic_function(void **
 static void margins_are_distances(void **state)
 {
 	const float many[] = { 1, 4, 2.5F }, one[] = { -0.5F };
-	const struct answer csv = { .margins = true };
+	const struct prediction_format csv = { .margins = true };
 
 	(void)state;
 	assert_line(csv, "{\"classes\":[\"a\",\"b\",\"c\"]}", many, 3, "b,1.5\n");
@@ -57,20 +57,22 @@ static void values_have_the_unit_of_the_label(void **state)
 	const float z[] = { 1.5F };
 
 	(void)state;
-	assert_line((struct answer){ 0 }, "{\"shift\":300000.0,\"scale\":100000.0}", z, 1,
-		    "450000\n");
-	assert_line((struct answer){ 0 }, "{\"shift\":3e7,\"scale\":1.0}", z, 1, "30000001.5\n");
-	assert_line((struct answer){ .json = true }, "{}", z, 1, "{\"prediction\": 1.5}\n");
+	assert_line((struct prediction_format){ 0 }, "{\"shift\":300000.0,\"scale\":100000.0}", z,
+		    1, "450000\n");
+	assert_line((struct prediction_format){ 0 }, "{\"shift\":3e7,\"scale\":1.0}", z, 1,
+		    "30000001.5\n");
+	assert_line((struct prediction_format){ .json = true }, "{}", z, 1,
+		    "{\"prediction\": 1.5}\n");
 }
 
 static void an_infinite_output_is_no_answer(void **state)
 {
-	struct answer answer = { 0 };
+	struct prediction_format format = { 0 };
 	struct buf line = { 0 };
 
 	(void)state;
-	assert_false(answer_add(&answer, "", 0, (float[]){ INFINITY }, 1, &line));
-	assert_false(answer_add(&answer, "", 0, (float[]){ NAN }, 1, &line));
+	assert_false(prediction_add(&format, "", 0, (float[]){ INFINITY }, 1, &line));
+	assert_false(prediction_add(&format, "", 0, (float[]){ NAN }, 1, &line));
 	assert_int_equal(line.length, 0);
 }
 

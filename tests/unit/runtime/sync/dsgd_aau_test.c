@@ -24,7 +24,7 @@ static void hear(void *state, int peer, uint64_t tag, const void *bytes, size_t 
 {
 	int members[CLUSTER_MAX];
 	uint64_t number;
-	int count = meeting_called(tag, bytes, length, members, CLUSTER_MAX, &number);
+	int count = group_average_members(tag, bytes, length, members, CLUSTER_MAX, &number);
 
 	if (count > 0) {
 		assert(number > 0 && number < MEETINGS);

@@ -133,7 +133,7 @@ static void train_paced(struct run *run, struct sync *sync, const struct group *
 
 	while (!cut.stop) {
 		size_t step = sync_steps(sync);
-		int go = sync_go(sync, weight, &err);
+		int go = sync_await_step(sync, weight, &err);
 
 		cluster_must(go < 0 ? -1 : 0, &err);
 		if (go) {

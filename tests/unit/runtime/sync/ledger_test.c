@@ -12,7 +12,7 @@
 enum { WORKERS = 5, HOLDERS = 3, STEPS = 40 };
 
 struct desk {
-	uint64_t clock[WORKERS], owed[WORKERS];
+	uint64_t clock[WORKERS], pending[WORKERS];
 	struct ledger ledger;
 	uint64_t applied[WORKERS];
 };
@@ -20,7 +20,7 @@ struct desk {
 static void desk_open(struct desk *desk, size_t bound, size_t ahead)
 {
 	memset(desk, 0, sizeof(*desk));
-	desk->ledger = (struct ledger){ WORKERS, desk->clock, desk->owed, bound, ahead };
+	desk->ledger = (struct ledger){ WORKERS, desk->clock, desk->pending, bound, ahead };
 }
 
 static void an_update_is_new_once(void **state)
@@ -30,7 +30,7 @@ static void an_update_is_new_once(void **state)
 	(void)state;
 	desk_open(&desk, 0, 0);
 	assert_int_equal(ledger_enter(&desk.ledger, 1, 1), LEDGER_NEW);
-	assert_int_equal(ledger_answer(&desk.ledger, 1), 1);
+	assert_int_equal(ledger_reply(&desk.ledger, 1), 1);
 	assert_int_equal(ledger_enter(&desk.ledger, 1, 1), LEDGER_SEEN);
 	assert_int_equal(ledger_enter(&desk.ledger, 1, 3), LEDGER_GAP);
 	assert_int_equal(ledger_enter(&desk.ledger, 1, 2), LEDGER_NEW);
@@ -45,10 +45,10 @@ static void what_is_sent_again_is_answered_again(void **state)
 	(void)state;
 	desk_open(&desk, 0, 0);
 	ledger_enter(&desk.ledger, 2, 1);
-	assert_int_equal(ledger_answer(&desk.ledger, 2), 1);
-	assert_int_equal(ledger_answer(&desk.ledger, 2), 0);
+	assert_int_equal(ledger_reply(&desk.ledger, 2), 1);
+	assert_int_equal(ledger_reply(&desk.ledger, 2), 0);
 	ledger_enter(&desk.ledger, 2, 1);
-	assert_int_equal(ledger_answer(&desk.ledger, 2), 1);
+	assert_int_equal(ledger_reply(&desk.ledger, 2), 1);
 }
 
 static void an_answer_waits_for_the_slowest(void **state)
@@ -58,14 +58,14 @@ static void an_answer_waits_for_the_slowest(void **state)
 	(void)state;
 	desk_open(&desk, 2, 0);
 	ledger_enter(&desk.ledger, 0, 1);
-	assert_int_equal(ledger_answer(&desk.ledger, 0), 1);
+	assert_int_equal(ledger_reply(&desk.ledger, 0), 1);
 	ledger_enter(&desk.ledger, 0, 2);
-	assert_int_equal(ledger_answer(&desk.ledger, 0), 0);
+	assert_int_equal(ledger_reply(&desk.ledger, 0), 0);
 	for (size_t w = 1; w < WORKERS; w++) {
-		assert_int_equal(ledger_answer(&desk.ledger, 0), 0);
+		assert_int_equal(ledger_reply(&desk.ledger, 0), 0);
 		ledger_enter(&desk.ledger, w, 1);
 	}
-	assert_int_equal(ledger_answer(&desk.ledger, 0), 2);
+	assert_int_equal(ledger_reply(&desk.ledger, 0), 2);
 }
 
 /* Updates and answers are under way for any time; those of one sender to one holder keep their
@@ -75,7 +75,7 @@ struct world {
 	uint64_t drawn;
 	size_t ahead;
 	struct desk desks[HOLDERS];
-	uint64_t clock[WORKERS], answered[WORKERS][HOLDERS];
+	uint64_t clock[WORKERS], replied[WORKERS][HOLDERS];
 	uint64_t delivered[WORKERS][HOLDERS];
 	bool stopped[WORKERS];
 };
@@ -88,7 +88,7 @@ static uint64_t next(struct world *world, uint64_t bound)
 static void step_of(struct world *world, size_t w)
 {
 	for (size_t h = 0; h < HOLDERS; h++)
-		if (world->answered[w][h] + world->ahead < world->clock[w])
+		if (world->replied[w][h] + world->ahead < world->clock[w])
 			return;
 	if (world->clock[w] < STEPS && !world->stopped[w])
 		world->clock[w]++;
@@ -110,10 +110,10 @@ static void deliver(struct world *world, size_t w, size_t h)
 
 static void answer(struct world *world, size_t w, size_t h)
 {
-	uint64_t clock = ledger_answer(&world->desks[h].ledger, w);
+	uint64_t clock = ledger_reply(&world->desks[h].ledger, w);
 
-	if (clock > world->answered[w][h])
-		world->answered[w][h] = clock;
+	if (clock > world->replied[w][h])
+		world->replied[w][h] = clock;
 }
 
 static void check_apart(const struct world *world, size_t bound)

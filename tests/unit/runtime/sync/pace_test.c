@@ -39,8 +39,9 @@ static void hand(struct purse *purse, size_t step, unsigned char hops)
 	int n = net_world(net), by = 1 + (int)rng_below(&rng, 0, (uint64_t)(n - 1));
 	struct error err;
 
-	cluster_must(sync_give(purse->env.sync, (net_rank(net) + by) % n, COIN, &hops, 1, &err),
-		     &err);
+	cluster_must(
+		sync_send_payload(purse->env.sync, (net_rank(net) + by) % n, COIN, &hops, 1, &err),
+		&err);
 }
 
 static int purse_weights(void *memory, size_t step, float *weight, struct error *err)
@@ -70,7 +71,7 @@ static void purse_serve(void *memory, int peer, uint64_t tag, const void *bytes,
 	purse->answers += tag == ANSWER;
 	pthread_mutex_unlock(&purse->lock);
 	if (tag == COIN && hops == 2)
-		cluster_must(sync_tell(purse->env.sync, peer, ANSWER, bytes, 1, &err), &err);
+		cluster_must(sync_send(purse->env.sync, peer, ANSWER, bytes, 1, &err), &err);
 	if (tag == COIN && hops > 0)
 		hand(purse, hops, (unsigned char)(hops - 1));
 	sync_wake(purse->env.sync);
@@ -178,7 +179,7 @@ static void train(int rank, struct net *net, void *arg)
 	cluster_must(sync_new(&sync, &part, &params, &env, &err), &err);
 	cluster_must(coll_barrier(net, &world, &err), &err);
 	while (!cut.stop) {
-		int go = sync_go(sync, weight, &err);
+		int go = sync_await_step(sync, weight, &err);
 
 		cluster_must(go < 0 ? -1 : 0, &err);
 		if (go) {

@@ -14,7 +14,7 @@ enum { WORKERS = 4, COUNT = 100, UPDATES = 400 };
 
 struct desk {
 	struct param_shard shard;
-	uint64_t clock[WORKERS], owed[WORKERS], waiting[WORKERS], version;
+	uint64_t clock[WORKERS], pending[WORKERS], waiting[WORKERS], version;
 };
 
 static void desk_open(struct desk *desk, struct dampening dampening, bool rounds,
@@ -27,7 +27,7 @@ static void desk_open(struct desk *desk, struct dampening dampening, bool rounds
 		.dampening = dampening,
 		.rounds = rounds,
 		.judge = judge,
-		.ledger = { .workers = WORKERS, .clock = desk->clock, .owed = desk->owed },
+		.ledger = { .workers = WORKERS, .clock = desk->clock, .pending = desk->pending },
 		.version = &desk->version,
 		.waiting = desk->waiting
 	};

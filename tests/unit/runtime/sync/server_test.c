@@ -134,7 +134,7 @@ static void body(int rank, struct net *net, void *arg)
 		keep(run, sync, exchange, rank, true);
 	cluster_must(coll_barrier(net, &world, &err), &err);
 	while (!cut.stop) {
-		int go = sync_go(sync, weight, &err);
+		int go = sync_await_step(sync, weight, &err);
 
 		cluster_must(go < 0 ? -1 : 0, &err);
 		if (go) {
@@ -416,13 +416,13 @@ static void garble(int rank, struct net *net, void *arg)
 
 	cluster_must(sync_new(&sync, &strategy, &params, &env, &err), &err);
 	cluster_must(coll_barrier(net, &world, &err), &err);
-	assert(sync_go(sync, weight, &err) == 1);
+	assert(sync_await_step(sync, weight, &err) == 1);
 	if (rank == 1) {
-		cluster_must(sync_tell(sync, 0, 0, message, sizeof(message), &err), &err);
+		cluster_must(sync_send(sync, 0, 0, message, sizeof(message), &err), &err);
 		assert(coll_barrier(net, &world, &err) < 0);
 	} else {
 		while (sync_weights(sync, sync_steps(sync), weight, &err) == 0 &&
-		       sync_go(sync, weight, &err) == 1)
+		       sync_await_step(sync, weight, &err) == 1)
 			;
 		assert(strstr(err.text, "rank 1"));
 		net_abort(net, err.text);

@@ -130,7 +130,7 @@ static void train_paced(struct worker *worker)
 	struct error err;
 
 	for (size_t steps = 0; !cut.stop; steps++) {
-		int go = sync_go(worker->sync, worker->own.weight, &err);
+		int go = sync_await_step(worker->sync, worker->own.weight, &err);
 		size_t done = sync_progress(worker->sync);
 
 		cluster_must(go < 0 ? -1 : 0, &err);

@@ -247,12 +247,12 @@ static void a_rank_that_dozes_wakes_up_when_it_is_to_hold(void **state)
 
 	(void)state;
 	gate_init(&gate, 0);
-	assert_true(gate_doze(&gate, clock_now() + 0.01));
+	assert_true(gate_sleep(&gate, clock_now() + 0.01));
 	pthread_create(&thread, NULL, hold, &gate);
-	assert_false(gate_doze(&gate, clock_now() + 3600));
+	assert_false(gate_sleep(&gate, clock_now() + 3600));
 	pthread_join(thread, NULL);
 	gate_until(&gate, 4);
-	assert_false(gate_doze(&gate, clock_now() + 3600));
+	assert_false(gate_sleep(&gate, clock_now() + 3600));
 	gate_destroy(&gate);
 }
 
