@@ -66,7 +66,7 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return -1;
 	if (!model)
 		return 0; /* reported with the recipe's other problems */
-	job_foresee(job, (double)model_count(model) * sizeof(float), &planning->env);
+	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
 	calibrate_buckets(&planning->env, job, model);
 	calibrate_codec(&planning->env.codec, job, model, load->steps,
 			job->params.emulate ? world : planning->slots[0]);

@@ -51,7 +51,7 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 				   .keep = flags->keep,
 				   .raw = flags->raw,
 				   .skips = flags->skip_bad,
-				   .say = print_lines,
+				   .emit = print_lines,
 				   .arg = &output };
 
 	if (predict_file(&predict, job, trained->model, err) < 0)

@@ -30,7 +30,7 @@ static int print_sample(const struct trained *trained, const struct job *job,
 				     .temperature = flags->temperature,
 				     .top_k = flags->top_k,
 				     .seed = flags->seed,
-				     .say = print_word };
+				     .emit = print_word };
 
 	if (generate_file(&generate, job, trained->model, err) < 0)
 		return -1;

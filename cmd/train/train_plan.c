@@ -63,7 +63,7 @@ static int ask_job(struct train *train, struct plan_env *env)
 		return output_failure(EXIT_USAGE, &err);
 	if (!model)
 		return EXIT_USAGE; /* reported with the recipe's other problems */
-	job_foresee(job, (double)model_count(model) * sizeof(float), env);
+	job_plan_inputs(job, (double)model_count(model) * sizeof(float), env);
 	calibrate_buckets(env, job, model);
 	calibrate_codec(&env->codec, job, model, train->load->steps, ranks_here(train));
 	model_free(model);

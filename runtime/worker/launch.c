@@ -282,7 +282,7 @@ static int attend(struct launched *launched, struct gate *gate, struct error *er
 
 	while (!process_wait(&launched->process, clock_now() + LOOK_S, &status)) {
 		report_suspension(launched);
-		if (!gate_doze(gate, 0))
+		if (!gate_sleep(gate, 0))
 			request_exit(launched);
 	}
 	return judge_end(launched, &status, err);

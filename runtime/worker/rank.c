@@ -200,7 +200,7 @@ static void take_planned_cost(const struct rank_plan *rank_plan, struct coll_cos
 static enum sync_stop stop(void *gate)
 {
 	if (!gate_closes(gate))
-		return gate_take_save(gate) ? SYNC_SAVE : SYNC_GO_ON;
+		return gate_take_save(gate) ? SYNC_SAVE : SYNC_CONTINUE;
 	return gate_ends(gate) ? SYNC_END : SYNC_STOP;
 }
 
@@ -370,7 +370,7 @@ static int take_share(const struct rank *rank, struct parts *parts, struct error
 	loop->fault.share = shares->part[rank->rank];
 	loop->fault.load = loop->fault.share * (double)shares->world;
 	if (rank->rank == 0)
-		shares_tell(shares);
+		shares_log(shares);
 	return 0;
 }
 
@@ -409,7 +409,7 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 
 static bool rank_stops(void *gate)
 {
-	return !gate_doze(gate, 0);
+	return !gate_sleep(gate, 0);
 }
 
 /* Trains, or serves a backend that does so by itself, to the end. */

@@ -24,12 +24,12 @@ verify() { # MODEL DEFINITION...
 	refute_output --partial "search not completed"
 }
 
-@test "meetings of three ranks on a ring and on a path, over two cycles" {
+@test "group averages of three ranks on a ring and on a path, over two cycles" {
 	verify aau -DN=3 -DGRAPH=0
 	verify aau -DN=3 -DGRAPH=1
 }
 
-@test "meetings of four ranks on a ring" {
+@test "group averages of four ranks on a ring" {
 	verify aau -DN=4 -DGRAPH=0 -DCYCLES=1
 }
 
