@@ -1,5 +1,4 @@
-/* Measures the computation of a training step and the throughput of the compressor, which a plan
- * needs beside the links. */
+/* Measures the compute time of a step and the compressor's throughput, as inputs to the planner. */
 #ifndef DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
 #define DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
 
@@ -12,25 +11,24 @@ struct model;
 struct plan_env;
 struct backend_env;
 
-/* Trains for a moment without other ranks, and discards the result. *step_s: median duration of a
- * step. *outline (NULL: not wanted): that of the backend, which the caller frees. */
+/* Trains briefly on this rank alone and discards the result. Sets *step_s to the median step
+ * time. Unless `outline` is NULL, sets it to the backend's outline, which the caller frees. */
 int calibrate(const struct backend_env *env, double *step_s, char **outline, struct error *err);
 
-/* The same for one of `world` ranks of a job, on this machine; loads the training data. */
+/* Loads the training data and calibrates one of the job's `world` ranks on this machine. */
 int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,
 		  struct error *err);
 /* Sets the number and size of the buckets in which the job sends the model's gradients. */
 void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model);
-/* Factor by which computation slows down if `ranks_here` ranks share the CPUs of this machine. */
+/* Returns the slowdown when `ranks_here` ranks share this machine's CPUs. */
 double calibrate_crowding(size_t ranks_here);
-/* Extends the compute time of `env` by the delays that the job injects: fault.compute and
- * stragglers. */
+/* Adds the job's injected delays (fault.compute and stragglers) to the compute time in `env`. */
 void calibrate_faults(struct plan_env *env, const struct job *job);
 
 /*
- * Compresses and decompresses synthetic gradients of the model's size for a moment, on `ranks_here`
- * ranks that share the processors of this host, for a training of `steps` steps. out->ratio is 0
- * where the recipe compresses nothing, or mixes low-rank factors with other compressors.
+ * Times the compression and decompression of synthetic gradients of the model's size, for a run
+ * of `steps` steps in which `ranks_here` ranks share this host's CPUs. Sets out->ratio to 0 if
+ * the recipe has no compression, or mixes low-rank factors with other schemes.
  */
 void calibrate_codec(struct cost_codec *out, const struct job *job, const struct model *model,
 		     size_t steps, size_t ranks_here);

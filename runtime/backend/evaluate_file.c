@@ -27,7 +27,8 @@ static int evaluate_script(struct evaluation *out, const struct job *job, const 
 				    .majority = { .accuracy = NAN } };
 	test.count = out->samples;
 	if (backend->test_samples == 0)
-		status = error_set(err, "the script has no test data; see test= of dstrain.attach");
+		status = error_set(err,
+				   "the script has no test data; pass test= to dstrain.attach()");
 	else
 		status = weights_read_file(backend->weight, backend->model, path, err);
 	if (status == 0)

@@ -106,17 +106,18 @@ int shares_settle(struct shares *shares, struct error *err)
 		double samples = shares->samples[r];
 
 		if (!(samples >= 1 && samples <= (double)most))
-			return error_set(err,
-					 "train.share: rank %zu would get %g samples of a batch of "
-					 "%zu; was train.batch changed?",
-					 r, samples, shares->batch);
+			return error_set(
+				err,
+				"train.share: invalid share for rank %zu: %g samples of a batch of "
+				"%zu; if you changed train.batch, restore its original value",
+				r, samples, shares->batch);
 		shares->part[r] = samples / (double)shares->batch;
 		sum += samples;
 	}
 	if (shares->world && sum != (double)shares->batch)
 		return error_set(err,
-				 "train.share: the checkpoint's parts add up to a batch of %.0f, "
-				 "not %zu; was train.batch changed?",
+				 "train.share: the checkpoint was written with a batch size of "
+				 "%.0f, not %zu; restore the original train.batch",
 				 sum, shares->batch);
 	return 0;
 }
@@ -136,7 +137,7 @@ void shares_log(const struct shares *shares)
 
 	for (size_t r = 0; r < shares->world; r++)
 		buf_addf(&text, " %.0f", shares->samples[r]);
-	log_info("samples of a batch, by rank:%s", buf_text(&text));
+	log_info("batch size per rank:%s", buf_text(&text));
 	buf_release(&text);
 }
 

@@ -1,4 +1,4 @@
-/* Named arrays of a checkpoint's files: what is saved, and where it is restored. */
+/* Lists the named arrays that a checkpoint saves and restores. */
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_ARRAYS_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_ARRAYS_H
 
@@ -8,7 +8,7 @@ struct checkpoint_parts;
 struct model;
 struct safetensor;
 
-/* Zeroed is valid. Names are owned; the numbers are those of the parts. */
+/* A zeroed struct is valid. Owns the names and borrows the data. */
 struct checkpoint_arrays {
 	struct safetensor *entries;
 	size_t count;
@@ -19,9 +19,9 @@ void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 			   const struct model *model, const float *block);
 void checkpoint_arrays_slots(struct checkpoint_arrays *arrays,
 			     const struct checkpoint_parts *parts);
-/* The state of this rank alone. */
+/* Adds this rank's private state. */
 void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts);
-/* The part of it that other ranks can take over. */
+/* Adds only the residuals, which other ranks can take over. */
 void checkpoint_arrays_residuals(struct checkpoint_arrays *arrays,
 				 const struct checkpoint_parts *parts);
 void checkpoint_arrays_release(struct checkpoint_arrays *arrays);

@@ -1,7 +1,7 @@
 /*
- * Pieces of the files that all ranks have in common: one rank of each host sends a part of them, as
- * the link of a host is slower than the way inside it. Links that were faster at the last
- * checkpoint get more.
+ * Uploads the files that all ranks share in parallel. One rank per host sends a piece, because
+ * the host's link is the bottleneck. Links that were faster at the last checkpoint get larger
+ * pieces.
  */
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_PIECES_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_PIECES_H
@@ -16,28 +16,28 @@ struct error;
 struct group;
 struct net;
 
-/* A piece takes at least as long as the messages that agree on it. */
+/* Large enough that sending a piece takes longer than agreeing on it. */
 enum { CHECKPOINT_PIECE_BYTES = 8 << 20 };
 
-/* Zeroed: rank 0 sends all. Initialise net, world and local. */
+/* If zeroed, rank 0 sends everything. The caller sets net, world and local. */
 struct checkpoint_pieces {
 	struct net *net;	   /* borrowed */
-	const struct group *world; /* all ranks, in order of numbers; borrowed */
-	bool local;		   /* no link separates this host from the orchestrator */
-	double bytes_per_s;	   /* to the orchestrator, as measured; 0: unknown */
+	const struct group *world; /* all ranks in ascending order; borrowed */
+	bool local;		   /* this host also runs the orchestrator */
+	double bytes_per_s;	   /* measured rate to the orchestrator; 0: unknown */
 };
 
-/* True, on all ranks, if the common files are large enough for pieces, and several hosts have them.
- */
+/* Returns true, on all ranks, if the shared files are large enough to split and several hosts
+ * have them. */
 bool checkpoint_pieces_pay(const struct checkpoint_pieces *pieces,
 			   const struct checkpoint_parts *parts);
-/* Cuts each file, which all ranks have whole, down to this rank's piece of it. Sizes and headers
- * are those of rank 0. A collective. */
+/* Collective. Trims each file, of which every rank has a full copy, to this rank's piece. Sizes
+ * and headers come from rank 0. */
 int checkpoint_pieces_cut(const struct checkpoint_pieces *pieces, struct checkpoint_file *files,
 			  size_t count, struct error *err);
 /*
- * Divides `count` numbers: rank r gets those from ends[r - 1] to ends[r]. rates[r] is that of its
- * link, 0 if unknown, INFINITY without a link, and negative if another rank of its host sends.
+ * Divides `count` elements so that rank r gets ends[r - 1] to ends[r]. rates[r] is the rate of
+ * its link: 0 if unknown, INFINITY if local, and negative if another rank sends for its host.
  */
 void checkpoint_pieces_share(const float *rates, size_t world, uint64_t count, uint64_t *ends);
 

@@ -64,7 +64,8 @@ static int find_places(const struct checkpoint_arrays *wanted, bool all,
 			continue;
 		if (!from || from->count != place->count)
 			return error_set(err,
-					 "no array '%s' of %zu numbers; was the recipe changed?",
+					 "missing array '%s' of %zu values; check that the recipe "
+					 "matches the checkpoint",
 					 place->name, place->count);
 		/* The arrays were made from writable pointers. */
 		to[from - read->entries] = (float *)(uintptr_t)place->x;
@@ -119,7 +120,7 @@ static void reader_fail(struct checkpoint_reader *reader, enum kind kind)
 {
 	reader->failed = true;
 	error_prefix(&reader->problem, "checkpoint file '%s'%s", names[kind],
-		     kind == MODEL ? " (was the recipe changed?)" : "");
+		     kind == MODEL ? " (check that the recipe matches the checkpoint)" : "");
 }
 
 static void reader_add(struct checkpoint_reader *reader, enum kind kind, size_t size,
@@ -203,9 +204,8 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 			   sizeof(have), err) < 0)
 		return -1;
 	if (have && own->skipped)
-		return error_set(err,
-				 "the checkpoint lacks the state of this rank for the recipe's "
-				 "sync strategy; resume with the original strategy");
+		return error_set(err, "the checkpoint has no state for this rank under the "
+				      "recipe's sync strategy; resume with the original strategy");
 	*out = have;
 	return 0;
 }

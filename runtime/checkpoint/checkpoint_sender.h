@@ -1,5 +1,5 @@
-/* Sends a rank's part of a checkpoint to the orchestrator. A large one is copied, and sent while
- * training goes on. */
+/* Sends a rank's part of a checkpoint to the orchestrator. A large checkpoint is copied and sent
+ * while training continues. */
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_SENDER_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_SENDER_H
 
@@ -15,14 +15,14 @@ struct outbox;
 
 struct checkpoint_file {
 	char *name;	 /* owned */
-	struct buf head; /* the header of the arrays; or all, in a form without arrays */
+	struct buf head; /* the arrays' header, or the whole file if it has no arrays */
 	struct checkpoint_arrays arrays;
-	/* Set by checkpoint_sender_add: the size of the whole file, and the place in it of what is
-	 * here. */
+	/* Set by checkpoint_sender_add: the size of the whole file, and this piece's offset in
+	 * it. */
 	size_t size, offset;
 };
 
-/* Initialise outbox, rank and pieces. */
+/* The caller sets outbox, rank and pieces. */
 struct checkpoint_sender {
 	struct outbox *outbox; /* borrowed */
 	unsigned rank;
@@ -31,21 +31,22 @@ struct checkpoint_sender {
 	size_t step;
 	struct checkpoint_file *files;
 	size_t count;
-	double deadline; /* until then, few bytes are queued */
+	double deadline; /* the queue is kept short until this time */
 	size_t sent;	 /* bytes */
-	double filled;	 /* time at which the buffers on the way were full */
-	float *copy;	 /* of all arrays; NULL: they are sent from where they are */
+	double filled;	 /* time at which the network buffers filled up */
+	float *copy;	 /* copy of all arrays; NULL: they are sent in place */
 	pthread_t thread;
 	bool threaded; /* the thread is sending */
 };
 
-/* Begins the checkpoint of a step, once the previous one has left memory. */
+/* Waits until the previous checkpoint is sent, then starts the checkpoint for `step`. */
 void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step);
-/* Takes ownership of what is in *file, which is whole. */
+/* Takes ownership of the contents of *file, which must be a whole file. */
 void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file);
-/* Sends all files. `continues`: their arrays change afterwards, so that a copy saves time. */
+/* Sends all files. If `continues`, the arrays are about to change, so large ones are copied and
+ * sent in the background. */
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues);
-/* Blocks until all is sent. */
+/* Blocks until everything is sent. */
 void checkpoint_sender_end(struct checkpoint_sender *sender);
 
 #endif

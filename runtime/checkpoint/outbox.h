@@ -1,4 +1,4 @@
-/* Output queue of a worker: any thread queues frames, and one thread writes them to stdout. */
+/* A worker's output queue. Any thread may queue frames; one thread writes them to stdout. */
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_OUTBOX_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_OUTBOX_H
 
@@ -11,15 +11,15 @@ struct outbox;
 struct outbox *outbox_new(int fd, struct error *err); /* borrows fd */
 /* Queues the bytes of `frames` and empties it. Does not block. */
 void outbox_send(struct outbox *outbox, struct buf *frames);
-/* Blocks until at most `bytes` are queued, or until the deadline: bounds the memory of large
- * senders. */
+/* Blocks until at most `bytes` are queued, or until the deadline. Limits the memory of large
+ * transfers. */
 void outbox_wait(struct outbox *outbox, size_t bytes, double deadline);
 
-/* From here on, a write error does not end the process: all later frames are dropped. */
+/* Makes write errors non-fatal. After an error, all frames are dropped. */
 void outbox_outlive(struct outbox *outbox);
-/* Drops all frames from here on, and ends every wait: nobody reads the stream any more. */
+/* Drops all further frames and wakes all waiters. Call it when the reader is gone. */
 void outbox_close(struct outbox *outbox);
-/* Forgets what is queued of checkpoints. */
+/* Discards queued checkpoint data. */
 void outbox_drop_files(struct outbox *outbox);
 
 #endif

@@ -17,7 +17,7 @@ struct rms_params {
 
 static const struct opt options[] = { LEVELS_NORM_OPTION(offsetof(struct levels, norm)),
 				      { "first_bits", OPT_REAL, offsetof(struct rms_params, first),
-					"6", "bits of a coordinate in the first steps",
+					"6", "initial bits per coordinate",
 					.min = LEVELS_WIDTH_LEAST, .max = LEVELS_WIDTH_MOST },
 				      { 0 } };
 
@@ -42,7 +42,7 @@ static void adaptive_rms_adapt(const void *params, const struct compress_step *s
 
 const struct compressor compress_adaptive_rms = {
 	.entry = { .name = "adaptive_rms",
-		   .summary = "adaptive quantisation by gradient root mean square: 2 to 8 bits",
+		   .summary = "quantisation that adapts to the gradient's RMS: 2 to 8 bits",
 		   .options = options,
 		   .params_size = sizeof(struct rms_params) },
 	WIDTH_COMPRESSOR,

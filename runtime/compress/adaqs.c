@@ -22,10 +22,9 @@ struct adaqs_params {
 static const struct opt options[] = {
 	LEVELS_NORM_OPTION(offsetof(struct levels, norm)),
 	{ "first_bits", OPT_REAL, offsetof(struct adaqs_params, first), "4",
-	  "bits of a coordinate in the first steps", .min = LEVELS_WIDTH_LEAST,
-	  .max = LEVELS_WIDTH_MOST },
+	  "initial bits per coordinate", .min = LEVELS_WIDTH_LEAST, .max = LEVELS_WIDTH_MOST },
 	{ "factor", OPT_REAL, offsetof(struct adaqs_params, factor), "0.5",
-	  "factor by which mean / deviation falls before a bit is added", .min = 0.01,
+	  "add a bit when the gradient's mean-to-deviation ratio falls by this factor", .min = 0.01,
 	  .max = 0.99 },
 	{ 0 }
 };
@@ -66,7 +65,8 @@ static void adaqs_adapt(const void *params, const struct compress_step *step, fl
 
 const struct compressor compress_adaqs = {
 	.entry = { .name = "adaqs",
-		   .summary = "adaptive quantisation by gradient mean / deviation: 2 to 8 bits",
+		   .summary = "quantisation that adapts to the gradient's mean-to-deviation ratio: "
+			      "2 to 8 bits",
 		   .options = options,
 		   .params_size = sizeof(struct adaqs_params) },
 	WIDTH_COMPRESSOR,

@@ -35,24 +35,25 @@ static const char *const costs[] = { "bits",	 "affine", "packets", "measured",
 
 static const struct opt options[] = {
 	{ "variant", OPT_CHOICE, offsetof(struct cat_params, variant), "sparsify",
-	  "top-k values, top-k signs with one magnitude, or stochastic sparsification", 0, 0,
+	  "what to send: top-k values, top-k signs with one magnitude, or a random sample", 0, 0,
 	  variants },
-	{ "cost", OPT_CHOICE, offsetof(struct cat_params, cost), "ethernet",
-	  "cost model of a message", 0, 0, costs },
+	{ "cost", OPT_CHOICE, offsetof(struct cat_params, cost), "ethernet", "message cost model",
+	  0, 0, costs },
 	{ "fixed_cost", OPT_BYTES, offsetof(struct cat_params, fixed_cost), "64",
-	  "cost per message, with affine and packets", 0, 1e15 },
+	  "fixed cost per message, for cost: affine and cost: packets", 0, 1e15 },
 	{ "packet", OPT_BYTES, offsetof(struct cat_params, packet), "512",
-	  "payload of a packet, with packets", 16, 1e9 },
+	  "payload size of a packet, for cost: packets", 16, 1e9 },
 	{ "packet_cost", OPT_BYTES, offsetof(struct cat_params, packet_cost), "576",
-	  "cost of a packet, with packets", 1, 1e9 },
+	  "cost per packet, for cost: packets", 1, 1e9 },
 	{ "latency", OPT_SECONDS, offsetof(struct cat_params, latency_s), "1ms",
-	  "latency of unmeasured links, with measured", 0, 1e6 },
+	  "latency assumed for unmeasured links, for cost: measured", 0, 1e6 },
 	{ "bandwidth", OPT_REAL, offsetof(struct cat_params, bandwidth), "1.25e7",
-	  "bytes per second of unmeasured links, with measured", 1, 1e15 },
+	  "bytes per second assumed for unmeasured links, for cost: measured", 1, 1e15 },
 	{ "joint", OPT_BOOL, offsetof(struct cat_params, joint), "yes",
-	  "tensors sent together share the cost of one message", .was = "no" },
+	  "charge tensors that are sent together as one message", .was = "no" },
 	{ "unbiased", OPT_BOOL, offsetof(struct cat_params, unbiased), "yes",
-	  "unbiased values, with stochastic; no: shrunk for the least error of a single rank",
+	  "for variant: stochastic, send unbiased values; no: scale them to minimise each rank's "
+	  "error",
 	  .was = "no" },
 	{ 0 },
 };
@@ -244,19 +245,22 @@ static int decode_signs(const unsigned char *bytes, size_t length, size_t chosen
 	float size;
 
 	if (chosen > count || length < start)
-		return error_set(err, "a payload of %zu bytes cannot hold %zu of %zu signs", length,
-				 chosen, count);
+		return error_set(
+			err, "invalid compressed payload: %zu bytes cannot hold %zu of %zu signs",
+			length, chosen, count);
 	memcpy(&size, bytes, sizeof(size));
 	reader = indices_read(bytes + start, length - start, chosen, count);
 	for (size_t k = 0; k < chosen; k++) {
 		if (!indices_next(&reader, &at))
-			return error_set(err, "a payload of %zu bytes with damaged indices",
+			return error_set(err,
+					 "invalid compressed payload of %zu bytes: corrupt indices",
 					 length);
 		cat_put(target, k, at, signs[k / 8] >> k % 8 & 1 ? -size : size);
 	}
 	if (!indices_ended(&reader))
-		return error_set(err, "a payload of %zu bytes has more than its %zu signs", length,
-				 chosen);
+		return error_set(
+			err, "invalid compressed payload of %zu bytes: extra data after %zu signs",
+			length, chosen);
 	return 0;
 }
 
@@ -349,17 +353,18 @@ static void cat_advise(const void *params, const struct compress_conditions *con
 
 	if (!sparse_advise(conditions, out) && cat->variant != STOCHASTIC &&
 	    conditions->steps > 0 && conditions->steps < enough)
-		buf_addf(
-			out,
-			"%.0f steps are few for such sparse messages; set compress.scheme=powersgd",
-			conditions->steps);
+		buf_addf(out,
+			 "%.0f steps are too few for such sparse gradients; set "
+			 "compress.scheme=powersgd",
+			 conditions->steps);
 }
 
 static const struct compress_sparse sparse = { .chosen = any, .pairs = cat_pairs };
 
 const struct compressor compress_cat = {
 	.entry = { .name = "cat",
-		   .summary = "communication-aware top-k: the best gain per cost of a message",
+		   .summary = "communication-aware top-k: chooses k for the best gain per message "
+			      "cost",
 		   .options = options,
 		   .params_size = sizeof(struct cat_params) },
 	.payload = PAYLOAD_OPAQUE,

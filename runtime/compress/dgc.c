@@ -18,11 +18,11 @@ struct dgc_params {
 
 static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct dgc_params, share), "0",
-	  "fraction of a tensor's coordinates to send, at least one; 0: 0.001, in a short "
-	  "training as many as send each coordinate five times",
+	  "fraction of each tensor to send; 0: 0.001, or enough to send each coordinate five times "
+	  "in a short run",
 	  .min = 0, .max = 1, .was = "0.001" },
 	{ "warmup", OPT_COUNT, offsetof(struct dgc_params, warmup), "0",
-	  "steps in which the fraction falls from 0.25 to share", 0, 1e12 },
+	  "warm-up steps in which the fraction falls from 0.25 to share", 0, 1e12 },
 	{ 0 },
 };
 
@@ -121,7 +121,9 @@ static void dgc_advise(const void *params, const struct compress_conditions *con
 	const struct dgc_params *dgc = params;
 
 	if (!sparse_advise(conditions, out) && dgc->share > 0 && dgc->share * conditions->steps < 1)
-		buf_addf(out, "most coordinates are never sent in %.0f steps; set compress.share=0",
+		buf_addf(out,
+			 "most coordinates would never be sent in %.0f steps; set compress.share=0 "
+			 "to choose the fraction automatically",
 			 conditions->steps);
 }
 

@@ -23,14 +23,14 @@ struct dp_sign_params {
 
 static const struct opt options[] = {
 	{ "clip", OPT_REAL, ROW(clip), "0",
-	  "clipping threshold of a message's norm; 0: normalise all messages", .min = 0, .max = 1e9,
+	  "clip each message to this norm; 0: normalise every message", .min = 0, .max = 1e9,
 	  .was = "1" },
 	{ "epsilon", OPT_REAL, ROW(epsilon), "0.5",
-	  "privacy loss of a message; less is more private", .min = 1e-6, .max = 1e6 },
-	{ "delta", OPT_REAL, ROW(delta), "1e-5", "probability that the guarantee of epsilon fails",
+	  "privacy loss per message; smaller is more private", .min = 1e-6, .max = 1e6 },
+	{ "delta", OPT_REAL, ROW(delta), "1e-5", "probability that the epsilon guarantee fails",
 	  .min = 1e-12, .max = 0.5 },
 	{ "vote", OPT_BOOL, ROW(vote), "yes",
-	  "majority vote of the ranks on each sign; no: sum of scaled signs" },
+	  "take a majority vote on each sign; no: sum the scaled signs" },
 	{ 0 }
 };
 
@@ -124,8 +124,9 @@ static void dp_sign_advise(const void *params, const struct compress_conditions 
 		votes_advise(conditions, 0.003, out);
 	if (!conditions->uneven_labels && conditions->ranks < few && dp_sign->epsilon < faint)
 		buf_addf(out,
-			 "%swith so few ranks, the noise of this epsilon hides the gradients; to "
-			 "learn, set compress.epsilon=100000, which gives hardly any privacy",
+			 "%swith so few ranks, the privacy noise overwhelms the gradients; the "
+			 "model will learn with compress.epsilon=100000, but that gives almost no "
+			 "privacy",
 			 out->length ? "; " : "");
 }
 

@@ -26,25 +26,26 @@ static const char *const roundings[] = { "carry", "nearest", "up", NULL };
 #define ROW(field) offsetof(struct dq_params, field)
 
 static const struct opt options[] = {
-	{ "mode", OPT_CHOICE, ROW(mode), "budget", "rule that sets the number of bits",
+	{ "mode", OPT_CHOICE, ROW(mode), "budget", "how the bit width is chosen",
 	  .choices = modes },
 	LEVELS_NORM_OPTION(offsetof(struct levels, norm)),
 	{ "rounding", OPT_CHOICE, ROW(rounding), "carry",
-	  "rounding of the number of bits; carry keeps its mean exact", .choices = roundings },
-	{ "budget", OPT_REAL, ROW(budget), "4.5", "mean bits of a coordinate, with mode budget",
+	  "how the bit width is rounded; carry preserves its mean", .choices = roundings },
+	{ "budget", OPT_REAL, ROW(budget), "4.5", "mean bits per coordinate, for mode: budget",
 	  .min = 2, .max = 8 },
-	{ "kappa", OPT_REAL, ROW(kappa), "5", "levels per unit of the norm, with mode fixed",
-	  .min = 1e-9, .max = 1e12 },
+	{ "kappa", OPT_REAL, ROW(kappa), "5",
+	  "quantisation levels per unit of gradient norm, for mode: fixed", .min = 1e-9,
+	  .max = 1e12 },
 	{ "decay", OPT_REAL, ROW(decay), "1",
-	  "decay factor a per step; smaller ones give later steps more bits", .min = 0.9,
+	  "decay factor per step; smaller values give later steps more bits", .min = 0.9,
 	  .max = 1 },
 	{ "error", OPT_REAL, ROW(error), "0.01",
-	  "mean squared gradient that quantisation may add, with mode error", .min = 1e-12,
+	  "tolerated increase in the mean squared gradient norm, for mode: error", .min = 1e-12,
 	  .max = 1e12 },
-	{ "lr", OPT_REAL, ROW(lr), "0.01", "learning rate, for mode error", .min = 1e-9,
+	{ "lr", OPT_REAL, ROW(lr), "0.01", "learning rate, for mode: error", .min = 1e-9,
 	  .max = 1e3 },
 	{ "smoothness", OPT_REAL, ROW(smoothness), "1",
-	  "smoothness constant of the loss, for mode error", .min = 1e-9, .max = 1e9 },
+	  "smoothness constant of the loss, for mode: error", .min = 1e-9, .max = 1e9 },
 	{ 0 }
 };
 
@@ -174,7 +175,8 @@ static void dq_sgd_adapt(const void *params, const struct compress_step *step, f
 
 const struct compressor compress_dq_sgd = {
 	.entry = { .name = "dq_sgd",
-		   .summary = "dynamic quantisation by norm and remaining steps: 2 to 8 bits",
+		   .summary = "quantisation that adapts to the gradient norm and remaining steps: "
+			      "2 to 8 bits",
 		   .options = options,
 		   .params_size = sizeof(struct dq_params) },
 	WIDTH_COMPRESSOR,

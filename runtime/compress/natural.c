@@ -63,7 +63,7 @@ static int natural_decode_add(const void *params, const unsigned char *bytes, si
 	if (count == 0)
 		return 0;
 	if (bytes[0] < 1 || bytes[0] > LOW_MOST)
-		return error_set(err, "a payload with the invalid exponent %d", bytes[0]);
+		return error_set(err, "invalid compressed payload: bad exponent %d", bytes[0]);
 	for (int code = 1; code <= CODE_MOST; code++) {
 		table[code] = scale * ldexpf(1, bytes[0] + code - 1 - BIAS);
 		table[code + SIGN] = -table[code];

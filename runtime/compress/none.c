@@ -26,7 +26,8 @@ static int none_decode_add(const void *params, const unsigned char *bytes, size_
 	size_t wanted = none_bound(params, count);
 
 	if (length != wanted)
-		return error_set(err, "a payload of %zu bytes instead of %zu", length, wanted);
+		return error_set(err, "invalid payload: got %zu bytes, expected %zu", length,
+				 wanted);
 	for (size_t i = 0; i < count; i++) {
 		float value;
 

@@ -8,11 +8,12 @@ struct onebit_params {
 	size_t block;
 };
 
-static const struct opt options[] = { { "block", OPT_COUNT, offsetof(struct onebit_params, block),
-					"256",
-					"elements that share the two means; 0: the whole message",
-					.min = 0, .max = 1 << 30, .was = "0" },
-				      { 0 } };
+static const struct opt options[] = {
+	{ "block", OPT_COUNT, offsetof(struct onebit_params, block), "256",
+	  "elements per block, each block with its own two means; 0: one block per message",
+	  .min = 0, .max = 1 << 30, .was = "0" },
+	{ 0 }
+};
 
 static struct sign_blocks blocks_of(const void *params)
 {
@@ -53,7 +54,7 @@ static double onebit_largest_error(const void *params, const struct compress_inp
 
 const struct compressor compress_onebit = {
 	.entry = { .name = "onebit",
-		   .summary = "signs, scaled by the mean of the elements of each sign: 1 bit",
+		   .summary = "signs, scaled by separate positive and negative means: 1 bit",
 		   .options = options,
 		   .params_size = sizeof(struct onebit_params) },
 	.payload = PAYLOAD_OPAQUE,

@@ -7,14 +7,16 @@
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/levels.h"
 
-static const struct opt options[] = { { "bits", OPT_COUNT, offsetof(struct levels, width), "4",
-					"bits of an element, sign included",
-					.min = LEVELS_WIDTH_LEAST, .max = LEVELS_WIDTH_MOST },
-				      LEVELS_NORM_OPTION(offsetof(struct levels, norm)),
-				      { "block", OPT_COUNT, offsetof(struct levels, block), "0",
-					"elements that share a norm; 0: the whole message",
-					.min = 0, .max = 1 << 30 },
-				      { 0 } };
+static const struct opt options[] = {
+	{ "bits", OPT_COUNT, offsetof(struct levels, width), "4",
+	  "bits per element, including the sign", .min = LEVELS_WIDTH_LEAST,
+	  .max = LEVELS_WIDTH_MOST },
+	LEVELS_NORM_OPTION(offsetof(struct levels, norm)),
+	{ "block", OPT_COUNT, offsetof(struct levels, block), "0",
+	  "elements per block, each block with its own norm; 0: one block per message", .min = 0,
+	  .max = 1 << 30 },
+	{ 0 }
+};
 
 static size_t qsgd_bound(const void *params, size_t count)
 {
@@ -43,7 +45,7 @@ static double qsgd_largest_error(const void *params, const struct compress_input
 
 const struct compressor compress_qsgd = {
 	.entry = { .name = "qsgd",
-		   .summary = "stochastic quantisation to levels of the norm: 2 to 8 bits",
+		   .summary = "unbiased stochastic quantisation: 2 to 8 bits",
 		   .options = options,
 		   .params_size = sizeof(struct levels) },
 	.payload = PAYLOAD_OPAQUE,

@@ -20,9 +20,9 @@ struct randk_params {
 
 static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct randk_params, share), "0.01",
-	  "fraction of a tensor's coordinates to send, at least one", 1e-9, 1 },
+	  "fraction of each tensor to send (at least one coordinate)", 1e-9, 1 },
 	{ "unbiased", OPT_BOOL, offsetof(struct randk_params, unbiased), "no",
-	  "divide by share for unbiased values; only without error feedback" },
+	  "divide values by share to make them unbiased; requires no error feedback" },
 	{ 0 },
 };
 
@@ -99,7 +99,8 @@ static int open_payload(struct reader *reader, const void *params, const unsigne
 	uint64_t seed;
 
 	if (length != wanted)
-		return error_set(err, "a payload of %zu bytes instead of %zu", length, wanted);
+		return error_set(err, "invalid compressed payload: got %zu bytes, expected %zu",
+				 length, wanted);
 	memcpy(&seed, bytes, HEADER);
 	*reader = (struct reader){ .values = bytes + HEADER,
 				   .rng = rng_of(seed),

@@ -5,10 +5,10 @@
 
 static const struct opt options[] = {
 	{ "vote", OPT_BOOL, offsetof(struct signs_params, vote), "no",
-	  "majority vote of the ranks on each sign; no: sum of scaled signs" },
+	  "take a majority vote on each sign; no: sum the scaled signs" },
 	{ "block", OPT_COUNT, offsetof(struct signs_params, block), "256",
-	  "elements that share a scale; 0: the whole message", .min = 0, .max = 1 << 30,
-	  .was = "0" },
+	  "elements per block, each block with its own scale; 0: one block per message", .min = 0,
+	  .max = 1 << 30, .was = "0" },
 	{ 0 }
 };
 

@@ -5,7 +5,7 @@
 
 static const struct opt options[] = {
 	{ "vote", OPT_BOOL, offsetof(struct signs_params, vote), "yes",
-	  "majority vote of the ranks on each sign; no: sum of scaled signs" },
+	  "take a majority vote on each sign; no: sum the scaled signs" },
 	{ 0 }
 };
 

@@ -23,16 +23,16 @@ struct sto_sign_params {
 static const char *const largest_of[] = { "ranks", "message", NULL };
 
 static const struct opt options[] = {
-	{ "b", OPT_REAL, ROW(b), "0", "clipping threshold of |x|; 0: by clip", .min = 0,
-	  .max = 1e30 },
+	{ "b", OPT_REAL, ROW(b), "0", "absolute clipping threshold; 0: derive it from clip",
+	  .min = 0, .max = 1e30 },
 	{ "clip", OPT_REAL, ROW(clip), "0.5",
-	  "clipping threshold in root mean squares of the tensor; 0: no clipping", .min = 0,
+	  "clipping threshold as a multiple of the tensor's RMS; 0: no clipping", .min = 0,
 	  .max = 1e6, .was = "0" },
 	{ "largest", OPT_CHOICE, ROW(largest), "ranks",
-	  "maximum |x| of votes: over all ranks, agreed on first, or of each message",
+	  "scale votes by the largest magnitude across all ranks, or within each message",
 	  .choices = largest_of },
 	{ "vote", OPT_BOOL, ROW(vote), "yes",
-	  "majority vote of the ranks on each sign; no: sum of signs times b" },
+	  "take a majority vote on each sign; no: sum the signs, scaled by b" },
 	{ 0 }
 };
 
@@ -123,7 +123,7 @@ static void sto_sign_advise(const void *params, const struct compress_conditions
 
 const struct compressor compress_sto_sign = {
 	.entry = { .name = "sto_sign",
-		   .summary = "stochastic signs, with probability by magnitude: 1 bit",
+		   .summary = "random signs, with probabilities based on magnitude: 1 bit",
 		   .options = options,
 		   .params_size = sizeof(struct sto_sign_params) },
 	.payload = PAYLOAD_OPAQUE,

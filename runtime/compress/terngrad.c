@@ -24,7 +24,7 @@ struct terngrad_params {
 
 static const struct opt options[] = {
 	{ "clip", OPT_REAL, offsetof(struct terngrad_params, clip), "2.5",
-	  "clipping threshold, in root mean squares of the message; 0: no clipping", .min = 0,
+	  "clipping threshold as a multiple of the message's RMS; 0: no clipping", .min = 0,
 	  .max = 1e6, .was = "0" },
 	{ 0 }
 };
@@ -85,8 +85,9 @@ static int terngrad_check(const unsigned char *bytes, size_t length, struct erro
 	for (size_t i = 0; i < length; i++)
 		most = bytes[i] > most ? bytes[i] : most;
 	if (most > BYTE_MOST)
-		return error_set(err, "a payload with the byte %u, above the maximum of %d", most,
-				 BYTE_MOST);
+		return error_set(
+			err, "invalid compressed payload: byte value %u exceeds the maximum of %d",
+			most, BYTE_MOST);
 	return 0;
 }
 
@@ -111,9 +112,8 @@ static int terngrad_decode_add(const void *params, const unsigned char *bytes, s
 		kernels()->trits_unpack(codes, bytes + at / TRITS, bytes_of(some));
 		for (size_t i = some; i < bytes_of(some) * TRITS; i++)
 			if (codes[i] != 0)
-				return error_set(
-					err,
-					"a payload with nonzero padding after its last element");
+				return error_set(err, "invalid compressed payload: nonzero padding "
+						      "after the last element");
 		kernels()->code_add(y + at, codes, table, 1 << WIDTH, some);
 	}
 	return 0;
@@ -141,8 +141,8 @@ static void terngrad_advise(const void *params, const struct compress_conditions
 {
 	(void)params;
 	if (conditions->uneven_labels && conditions->ranks > 1)
-		buf_addf(out, "ternary gradients lose accuracy where ranks have different labels; "
-			      "set compress.scheme=qsgd");
+		buf_addf(out, "ternary gradients lose accuracy on non-IID data; set "
+			      "compress.scheme=qsgd");
 }
 
 const struct compressor compress_terngrad = {

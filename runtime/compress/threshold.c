@@ -11,7 +11,7 @@ struct threshold_params {
 
 static const struct opt options[] = {
 	{ "tau", OPT_REAL, offsetof(struct threshold_params, tau), "0.001",
-	  "minimum magnitude of a coordinate to send", 1e-30, 1e30 },
+	  "send only coordinates of at least this magnitude", 1e-30, 1e30 },
 	{ 0 },
 };
 

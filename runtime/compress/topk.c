@@ -12,9 +12,9 @@ struct topk_params {
 
 static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct topk_params, share), "0.01",
-	  "fraction of a tensor's coordinates to send, at least one", 1e-9, 1 },
+	  "fraction of each tensor to send (at least one coordinate)", 1e-9, 1 },
 	{ "count", OPT_COUNT, offsetof(struct topk_params, count), "0",
-	  "coordinates of a tensor to send instead; 0: by share" },
+	  "number of coordinates to send per tensor; 0: use share" },
 	{ 0 },
 };
 

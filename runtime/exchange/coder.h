@@ -1,7 +1,7 @@
 /*
- * Encodes ranges of a block as messages, tensor by tensor: each payload follows its length, and has
- * its own scales and the scheme of all tensors or that of a rule for its name. Keeps the state of
- * adaptive schemes.
+ * Encodes ranges of a block as messages, tensor by tensor. Each payload is prefixed with its
+ * length, has its own scales, and uses the default scheme or that of a matching rule. The coder
+ * also holds the state of adaptive schemes.
  */
 #ifndef DSTRAIN_RUNTIME_EXCHANGE_CODER_H
 #define DSTRAIN_RUNTIME_EXCHANGE_CODER_H
@@ -28,12 +28,12 @@ struct coder_span {
 
 struct coder_env {
 	const struct part *compressor;	    /* borrowed */
-	const struct compress_rules *rules; /* schemes of single tensors; borrowed, may be NULL */
+	const struct compress_rules *rules; /* per-tensor schemes; borrowed, may be NULL */
 	int rank;			    /* seeds stochastic rounding */
 	uint64_t seed;
-	size_t count; /* floats of the block */
-	size_t steps; /* steps of training; 0: unknown */
-	bool ties_up; /* a tie of votes is plus, as in version 1 of the defaults */
+	size_t count;			/* floats in the block */
+	size_t steps;			/* total training steps; 0: unknown */
+	bool ties_up;			/* tied votes count as +1, as in version 1 recipes */
 	const struct coder_span *spans; /* borrowed: contiguous and ordered, covering the block;
 					   NULL: a single span */
 	size_t span_count;
@@ -41,7 +41,7 @@ struct coder_env {
 };
 
 struct coder *coder_new(const struct coder_env *env);
-/* True if any tensor in block[offset .. offset + count) has lossy compression. */
+/* Returns true if any tensor in block[offset .. offset + count) has lossy compression. */
 bool coder_is_lossy(const struct coder *coder, size_t offset, size_t count);
 
 /* The part of a tensor within a vector. */
@@ -53,36 +53,35 @@ struct coder_piece {
 	enum vote vote;
 };
 
-/* -1 and err, with the tensor's name, if the piece, stored at x, has a number that is not
- * finite. */
+/* Fails, naming the tensor, if the piece stored at x contains NaN or infinity. */
 int coder_check(const struct coder *coder, const struct coder_piece *piece, const float *x,
 		struct error *err);
 
-/* The next piece of block[offset .. offset + count), after *span, which is 0 initially; false: no
- * more. */
+/* Iterates over the pieces of block[offset .. offset + count). Start with *span = 0. Returns
+ * false after the last piece. */
 bool coder_next(const struct coder *coder, size_t offset, size_t count, size_t *span,
 		struct coder_piece *piece);
 
-/* Called before block[offset ..), x[count], is encoded: at a new step, schemes adapt to the vectors
- * of the previous one. Steps never decrease. scale * x is this rank's own gradient. */
+/* Call before encoding x[count], which is block[offset ..). On a new step, adaptive schemes
+ * adapt to the previous step's vectors. Steps never decrease. scale * x is this rank's gradient. */
 void coder_begin(struct coder *coder, size_t step, double scale, size_t offset, const float *x,
 		 size_t count);
-/* Called with the result, where ranks compute means: scale * x is the mean over `ranks` ranks. */
+/* Call with the result if the ranks compute a mean: scale * x is the mean over `ranks` ranks. */
 void coder_end(struct coder *coder, int ranks, double scale, size_t offset, const float *x,
 	       size_t count);
 
-/* Counts bytes, and their coordinates, that are sent outside this coder's messages. */
+/* Counts bytes and coordinates that are sent outside this coder's messages. */
 void coder_count(struct coder *coder, size_t bytes, size_t count);
 
-/* Maximum size of a message for block[offset .. offset + count): the same on all ranks. Here and
- * below tensors of PAYLOAD_FACTORS are skipped. */
+/* Returns the maximum message size for block[offset .. offset + count), which is the same on all
+ * ranks. This and the functions below skip PAYLOAD_FACTORS tensors. */
 size_t coder_bound(const struct coder *coder, size_t offset, size_t count);
-/* Encodes block[offset .. offset + count), stored at x, to `out`. Returns the length, at most
- * coder_bound; 0 and err, with the tensor's name, if a number is not finite. */
+/* Encodes block[offset .. offset + count), stored at x, into `out`. Returns the length, at most
+ * coder_bound. Returns 0 and an error that names the tensor if a value is not finite. */
 size_t coder_encode(struct coder *coder, size_t offset, const float *x, size_t count,
 		    unsigned char *out, struct error *err);
-/* The same for sums of messages, at most coder_sum_bound: votes become a majority vote, levels get
- * more bits than in messages, if those were few. */
+/* Like coder_bound and coder_encode, for sums of messages. Votes become a majority vote, and
+ * low-bit levels get extra bits. */
 size_t coder_sum_bound(const struct coder *coder, size_t offset, size_t count);
 size_t coder_encode_sum(struct coder *coder, size_t offset, const float *x, size_t count,
 			unsigned char *out, struct error *err);
@@ -94,32 +93,31 @@ size_t coder_encode_sum(struct coder *coder, size_t offset, const float *x, size
 bool coder_measure(struct coder *coder, size_t offset, const float *x, size_t count);
 float *coder_sizes(struct coder *coder, size_t *count);
 void coder_clear_sizes(struct coder *coder);
-/* Adds scale * the message's values to y[count], which is block[offset ..). The message is not
- * trusted: -1 and err if encode cannot have written it; y is then undefined. */
+/* Adds scale times the message's values to y[count], which is block[offset ..). The message is
+ * untrusted: fails if encode could not have written it, and leaves y undefined. */
 int coder_decode(const struct coder *coder, const unsigned char *message, size_t length,
 		 float scale, size_t offset, float *y, size_t count, struct error *err);
 
 /*
- * Replaces votes within block[offset .. offset + count), stored at x: values by this rank's votes,
- * for which `scratch` has coder_bound bytes; or counts by the majority. Other values stay, except
- * those of private schemes.
+ * Both functions modify the voting tensors in block[offset .. offset + count), stored at x. The
+ * first replaces values with this rank's votes, using coder_bound bytes of `scratch`. The second
+ * replaces vote counts with the majority. Other values are unchanged, except in private schemes.
  */
 int coder_cast_votes(const struct coder *coder, size_t offset, float *x, size_t count,
 		     unsigned char *scratch, struct error *err);
 void coder_count_votes(const struct coder *coder, size_t offset, float *x, size_t count);
 
-/* Maximum number of coordinates of block[offset .. offset + count) in a message: all of those whose
- * scheme does not choose. */
+/* Returns the maximum number of coordinates in a message for block[offset .. offset + count).
+ * Dense schemes count in full. */
 size_t coder_chosen(const struct coder *coder, size_t offset, size_t count);
-/* As coder_decode, but returns index-value pairs, with indices relative to `offset`; the caller
- * provides the room. */
+/* Like coder_decode, but writes index-value pairs, with indices relative to `offset`, to the
+ * caller's buffers. */
 int coder_pairs(const struct coder *coder, const unsigned char *message, size_t length,
 		size_t offset, size_t count, struct compress_pairs *pairs, struct error *err);
 
 /*
- * Totals so far: bytes and coordinates of all messages; the level of the first adaptive scheme in
- * the latest step, 0: none; the privacy loss of private schemes since the start of training, 0:
- * none.
+ * Running totals: the bytes and coordinates of all messages, the latest level of the first
+ * adaptive scheme (0: none), and the privacy loss since training began (0: no private scheme).
  */
 struct coder_report {
 	uint64_t bytes, coordinates;
@@ -127,7 +125,7 @@ struct coder_report {
 };
 
 struct coder_report coder_report(const struct coder *coder);
-/* State of the adaptive schemes, [*count], for checkpoints; NULL: none. */
+/* Returns the adaptive schemes' state, [*count], for checkpoints, or NULL. */
 float *coder_state(struct coder *coder, size_t *count);
 void coder_free(struct coder *coder); /* may be NULL */
 

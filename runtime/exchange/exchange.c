@@ -25,12 +25,13 @@ static const char *const collectives[] = { "auto", "gather", "owners", "sparse",
 
 const struct opt exchange_options[] = {
 	{ "feedback", OPT_CHOICE, offsetof(struct exchange_params, feedback), "auto",
-	  "error feedback; auto: by scheme", .choices = feedbacks },
+	  "error feedback method; auto: the scheme's default", .choices = feedbacks },
 	{ "momentum", OPT_REAL, offsetof(struct exchange_params, momentum), "0.9",
-	  "momentum of error feedback, in place of the optimizer's", .min = 0, .max = 0.9999 },
+	  "momentum applied by error feedback, replacing the optimizer's", .min = 0,
+	  .max = 0.9999 },
 	{ "collective", OPT_CHOICE, offsetof(struct exchange_params, collective), "auto",
-	  "sum of compressed vectors: of whole ones, of slices by owner ranks, or of index-value "
-	  "pairs",
+	  "how compressed vectors are summed: allgather, reduce-scatter to owner ranks, or "
+	  "index-value pairs",
 	  .choices = collectives },
 	{ 0 }
 };

@@ -127,7 +127,7 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 	if (!exchange_is_lossy(exchange)) {
 		if (length == count * sizeof(float))
 			return message;
-		error_peer(err, "rank %d sent an update of %zu bytes instead of %zu", from, length,
+		error_peer(err, "rank %d sent an update of %zu bytes, expected %zu", from, length,
 			   count * sizeof(float));
 		return NULL;
 	}

@@ -27,7 +27,8 @@ int payloads_next(struct payloads *payloads, struct coded *payload, struct error
 	if (left >= PAYLOADS_PREFIX)
 		memcpy(&word, payloads->next, PAYLOADS_PREFIX);
 	if (left < PAYLOADS_PREFIX || (word & ~AS_SUM) > left - PAYLOADS_PREFIX)
-		return error_peer(err, "a message of %zu bytes ends too early", payloads->length);
+		return error_peer(err, "compressed message of %zu bytes is truncated",
+				  payloads->length);
 	*payload = (struct coded){ .bytes = payloads->next + PAYLOADS_PREFIX,
 				   .length = word & ~AS_SUM,
 				   .as_sum = word & AS_SUM };
@@ -39,5 +40,6 @@ int payloads_end(const struct payloads *payloads, struct error *err)
 {
 	return payloads->next == payloads->end
 		       ? 0
-		       : error_peer(err, "a message of %zu bytes is too long", payloads->length);
+		       : error_peer(err, "compressed message of %zu bytes is too long",
+				    payloads->length);
 }

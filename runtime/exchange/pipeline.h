@@ -38,7 +38,7 @@ struct transfer {
 	struct vector sum; /* receives the result */
 	struct vector due; /* the values to encode; may be the same memory */
 	size_t segments;   /* 0: the vector does not use the pipeline */
-	size_t bytes; /* upper bound of the bytes that the first stage sends, in all segments */
+	size_t bytes;	   /* maximum bytes that the first stage sends over all segments */
 	/* The first stage must not wait for a peer. The last stage may be NULL. */
 	pipeline_stage *stages[PIPELINE_STAGES];
 	const void *arg; /* for the stages */
@@ -47,9 +47,9 @@ struct transfer {
 struct segment {
 	const struct transfer *transfer;
 	size_t index;		  /* within the transfer */
-	struct coll_round *round; /* begun by this stage, for the next one; NULL in the third */
+	struct coll_round *round; /* started by this stage for the next; NULL in the third */
 	size_t number;		  /* for coll_round_begin of that round */
-	struct coll_round *begun; /* begun by the previous stage; this stage must end it */
+	struct coll_round *begun; /* started by the previous stage; this stage must end it */
 	bool may_forward;	  /* false: the round must not use a ring */
 };
 
@@ -66,7 +66,7 @@ int pipeline_start(struct pipeline *pipeline, const struct transfer *transfers, 
 		   bool mixed, struct error *err);
 int pipeline_finish(struct pipeline *pipeline, struct error *err);
 
-/* coll_round_flush and coll_round_abandon for all rounds in progress. */
+/* Call coll_round_flush or coll_round_abandon on all rounds in progress. */
 void pipeline_flush(struct pipeline *pipeline);
 void pipeline_abandon(struct pipeline *pipeline);
 

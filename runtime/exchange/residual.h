@@ -20,7 +20,7 @@ struct coder;
 struct error;
 struct residual;
 
-/* Residual of `count` floats. `momentum` is used by kinds that have it. */
+/* Creates a residual of `count` floats. Only feedback kinds with momentum use `momentum`. */
 struct residual *residual_new(enum feedback kind, const struct optim_momentum *momentum,
 			      size_t count);
 
@@ -28,13 +28,13 @@ struct residual *residual_new(enum feedback kind, const struct optim_momentum *m
  * itself, or the residual. */
 float *residual_due(struct residual *residual, size_t offset, float *x, size_t count);
 
-/* Subtracts a message, as encoded by this rank, from the residual of block[offset ..). Drops a
- * residual that has overflowed: one bad step must not spoil all later ones. */
+/* Subtracts a message that this rank encoded from the residual of block[offset ..). Discards a
+ * residual that has overflowed, so that one bad step cannot corrupt later steps. */
 int residual_settle(struct residual *residual, const struct coder *coder,
 		    const unsigned char *message, size_t length, size_t offset, size_t count,
 		    struct error *err);
 
-/* The same after the caller itself has subtracted the sent part of block[offset ..) from
+/* Like residual_settle, when the caller has already subtracted the sent values from
  * residual_values(). */
 void residual_settled(struct residual *residual, size_t offset, size_t count);
 

@@ -1,4 +1,4 @@
-/* State of a single rank that a checkpoint must hold. */
+/* Per-rank state that a checkpoint must include. */
 #ifndef DSTRAIN_RUNTIME_EXCHANGE_STATE_ARRAY_H
 #define DSTRAIN_RUNTIME_EXCHANGE_STATE_ARRAY_H
 
@@ -10,6 +10,6 @@ struct state_array {
 	size_t count;
 };
 
-enum { STATE_ARRAYS = 8 }; /* maximum number of arrays of a module */
+enum { STATE_ARRAYS = 8 }; /* maximum arrays per module */
 
 #endif

@@ -89,7 +89,7 @@ static int evaluate_load(struct parts *parts, const struct job *job, struct erro
 	    format->load(job->data.params, DATA_TEST, job->params.seed, &parts->test, err) < 0)
 		return -1;
 	if (parts->test.count == 0)
-		return error_set(err, "the recipe has no test data; see --data and --set");
+		return error_set(err, "the recipe has no test data; pass a test file with --data");
 	return 0;
 }
 

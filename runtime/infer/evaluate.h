@@ -16,22 +16,22 @@ struct loader;
 struct job;
 struct model;
 
-/* Scores `count` test samples from `first` on. Adds to the classes' scores, unless `classes` has
- * none or is NULL. */
+/* Scores `count` test samples starting at `first`. Accumulates per-class scores in `classes`,
+ * which may be NULL or empty. */
 struct score evaluate(struct model *model, const float *weight, struct loader *loader, size_t first,
 		      size_t count, struct class_scores *classes);
-/* Number of classes that get scores of their own; 0: a regression, or targets are tokens. */
+/* Returns the number of classes with per-class scores: 0 for regression and language models. */
 size_t evaluate_classes(const struct dataset *train);
 
 struct evaluation {
 	size_t samples, parameters;
 	struct score score;
 	bool accuracy;	 /* classification, for which accuracy is defined */
-	bool regression; /* of a built-in model, for which R2 and RMSE are defined */
-	double mean_loss, label_variance; /* as in struct eval_sums */
+	bool regression; /* built-in regression, for which R2 and RMSE are defined */
+	double mean_loss, label_variance; /* see struct eval_sums */
 	struct class_scores classes;
-	struct json *names;	  /* of the classes, owned; NULL: they have numbers */
-	struct majority majority; /* baseline of the accuracy */
+	struct json *names;	  /* owned class names; NULL: classes are numbered */
+	struct majority majority; /* majority-class baseline */
 };
 
 /* Loads the job's test data and built-in model, reads the weights from the safetensors file at

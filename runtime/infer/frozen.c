@@ -17,9 +17,10 @@ int frozen_load(struct frozen *frozen, const struct job *job, struct error *err)
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 
 	if (!format)
-		return error_set(err, "the model is that of a program, '%s'",
-				 job_launches(job) ? job->launch.command.values[0]
-						   : job->script.file);
+		return error_set(
+			err,
+			"this command needs a built-in model, but the model was trained by '%s'",
+			job_launches(job) ? job->launch.command.values[0] : job->script.file);
 	return stored_load_train(&job->data, job->params.seed, &frozen->train, err);
 }
 

@@ -12,18 +12,18 @@ struct job;
 struct model;
 struct thread_pool;
 
-/* Zeroed is valid and empty. */
+/* A zeroed struct is valid and empty. */
 struct frozen {
 	struct dataset train; /* metadata: shapes, classes, vocabulary, scale */
 	bool extends;	      /* set before frozen_build: see model_env */
 	struct thread_pool *pool;
-	struct gpu *gpu; /* NULL: the processor computes */
+	struct gpu *gpu; /* NULL: use the CPU */
 	struct model *model;
 	float *weight;
 };
 
-/* Reads the job's training data as stored_load_train does. `frozen` is releasable after failure,
- * too, here and below. */
+/* Reads the job's training data with stored_load_train. Release `frozen` even if this or
+ * frozen_build fails. */
 int frozen_load(struct frozen *frozen, const struct job *job, struct error *err);
 /* Builds the job's model for batches of up to `max_batch`, with the weights of the safetensors file
  * at `path`. */

@@ -39,7 +39,7 @@ static int generate_load(struct writer *w, const struct job *job, struct error *
 		return -1;
 	if (!w->data->words || w->data->labels != shape_count(&w->data->shape))
 		return error_set(err,
-				 "data of format '%s' has no text with a known vocabulary; use "
+				 "cannot generate text: data format '%s' has no vocabulary; use "
 				 "format 'text'%s",
 				 job->data.entry->name,
 				 w->data->vocabulary ? ", or set data.tokenizer" : "");
@@ -98,8 +98,8 @@ static int add_words(struct writer *w, const char *prompt, struct error *err)
 	for (const char *at = prompt; *at; at += strlen(w->data->words[word])) {
 		if (!find_word(w, at, &word))
 			return error_set(err,
-					 "the training data has nothing like the prompt from byte "
-					 "%zu on: '%s'",
+					 "the prompt contains text that is not in the model's "
+					 "vocabulary, starting at byte %zu: '%s'",
 					 (size_t)(at - prompt) + 1, at);
 		w->prompt = xgrow(w->prompt, w->prompt_count, sizeof(*w->prompt));
 		w->prompt[w->prompt_count++] = word;

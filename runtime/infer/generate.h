@@ -9,12 +9,12 @@ struct error;
 struct job;
 
 struct generate {
-	const char *prompt; /* NULL or "": a new line, or the first token of the vocabulary */
+	const char *prompt; /* NULL or "": a newline, or the vocabulary's first token */
 	size_t tokens;	    /* number of tokens to generate */
-	double temperature; /* sampling temperature; 0: always the most probable token */
-	size_t top_k;	    /* samples from the most probable tokens only; 0: from all */
+	double temperature; /* sampling temperature; 0: greedy decoding */
+	size_t top_k;	    /* sample from the k most probable tokens; 0: from all */
 	uint64_t seed;
-	/* Called with each token, those of the prompt first. */
+	/* Called for each token, starting with the prompt. */
 	void (*emit)(void *arg, const char *word);
 	void *arg;
 };

@@ -65,8 +65,8 @@ static int learn_schema(struct predictor *p, const struct job *job, struct error
 	struct dataset train;
 
 	if (format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err) < 0)
-		return error_prefix(err, "the model's file does not record what its inputs mean, "
-					 "and the training data cannot tell it");
+		return error_prefix(err, "the model file has no input schema, and none can be "
+					 "inferred from the training data");
 	p->schema = train.schema;
 	train.schema = NULL;
 	dataset_release(&train);
@@ -79,15 +79,15 @@ static int find_source(struct predictor *p, const struct job *job, struct error 
 
 	if (!format)
 		return error_set(err,
-				 "the model is that of a program, '%s', which alone can run it; "
-				 "let it load the weights",
+				 "cannot predict with a model trained by '%s'; load the weights in "
+				 "that program instead",
 				 job_launches(job) ? job->launch.command.values[0]
 						   : job->script.file);
 	p->source = format->rows;
 	if (!p->source)
 		return error_set(err,
-				 "there are no predictions for data of format '%s'; `dstrain "
-				 "sample` continues a text, and `dstrain eval` tells the loss",
+				 "cannot predict for data format '%s'; use `dstrain sample` to "
+				 "generate text or `dstrain eval` to measure the loss",
 				 format->entry.name);
 	return 0;
 }
@@ -131,14 +131,14 @@ static int predict_open(struct predictor *p, const struct job *job, const char *
 					    .all = predict->probabilities,
 					    .margins = model_has_margins(frozen->model) };
 	if (p->output_format.all && (p->output_format.margins || !frozen->train.classes))
-		return error_set(err, "the model gives no probabilities: %s",
-				 p->output_format.margins ? "its loss is 'hinge', see model.loss"
-							  : "it predicts a value");
+		return error_set(err, "the model does not output probabilities: %s",
+				 p->output_format.margins ? "it was trained with model.loss 'hinge'"
+							  : "it is a regression model");
 	prediction_format_init(&p->output_format, json_get(p->schema, "label"));
 	p->threads = thread_pool_threads(frozen->pool);
 	p->lines = xcalloc(p->threads, sizeof(*p->lines));
 	if (predict->keep && !p->source->tables)
-		return error_set(err, "--keep is for tables, not for data of format '%s'",
+		return error_set(err, "--keep works only with tabular data, not with format '%s'",
 				 job->data.entry->name);
 	if (predict->keep)
 		env.keep = predict->json ? ROWS_KEEP_JSON : ROWS_KEEP_CSV;
@@ -231,9 +231,9 @@ static int write_predictions(struct writing *w, struct error *err)
 	for (size_t i = 0; status == 0 && i < p->threads; i++) {
 		status = emit(p, &p->lines[i]);
 		if (status == 0 && w->failed[i])
-			status = error_set(err, "the model's output is no finite number: its "
-						"training diverged, or the sample is far from "
-						"what it was trained on");
+			status = error_set(
+				err, "the model's output is NaN or infinite; training may have "
+				     "diverged, or the sample is far outside the training data");
 	}
 	free(w->failed);
 	return status;
@@ -271,7 +271,7 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 
 	log_warn_lines(rows->data.notes);
 	if (rows->why && !p->warned)
-		log_warn("%s; the answer is empty, as for all invalid records", rows->why);
+		log_warn("%s; invalid records get an empty prediction", rows->why);
 	p->warned = p->warned || rows->why;
 	for (size_t first = 0; status == 0 && first < rows->data.count; first += p->most)
 		status = predict_batch(p, rows, first, err);

@@ -10,22 +10,22 @@ struct job;
 struct json;
 
 struct predict {
-	const char *path;   /* of the samples; "-": standard input */
-	bool json;	    /* JSON lines, else CSV */
-	bool raw;	    /* CSV cells that look like formulas are not escaped */
-	bool probabilities; /* of all classes */
-	bool keep;	    /* the samples' own columns, too */
-	bool skips;	    /* an invalid record has an empty answer, and does not end the rest */
-	/* Called with whole lines, for samples as they come. False ends the predictions. */
+	const char *path;   /* input file; "-": standard input */
+	bool json;	    /* write JSON lines instead of CSV */
+	bool raw;	    /* do not escape CSV cells that look like formulas */
+	bool probabilities; /* include the probability of every class */
+	bool keep;	    /* include the input columns */
+	bool skips;	    /* an invalid record gets an empty prediction instead of an error */
+	/* Receives complete lines as samples arrive. Returns false to stop. */
 	bool (*emit)(void *arg, const char *text, size_t length);
 	void *arg;
-	bool labelled; /* out: the samples have labels, too */
+	bool labelled; /* output: the samples include labels */
 };
 
-/* Reads the schema in a model's safetensors file; NULL: it has none. Caller frees. */
+/* Reads the schema from a model's safetensors file, or sets *out to NULL. The caller frees it. */
 int predict_schema(struct json **out, const char *model, struct error *err);
-/* Uses the weights and the schema of the safetensors file at `model`. Only if that has no schema,
- * the job's training data are read. */
+/* Predicts with the weights and schema in the safetensors file `model`. Reads the job's training
+ * data only if the file has no schema. */
 int predict_file(struct predict *predict, const struct job *job, const char *model,
 		 struct error *err);
 

@@ -60,8 +60,8 @@ static int parse_weight(const char *text, size_t *name, double *weight, struct e
 	if (!equals || units_real(weight, equals + 1, err) < 0 || !(*weight > 0) ||
 	    !((float)*weight > 0) || *weight > 1e9)
 		return error_set(err,
-				 KEY ": '%s' is neither none, balanced nor a class with a weight "
-				     "above 0; write {no: 1, yes: 20}",
+				 KEY ": invalid value '%s'; expected none, balanced or positive "
+				     "weights by class, such as {no: 1, yes: 20}",
 				 text);
 	*name = (size_t)(equals - text);
 	return 0;
@@ -105,7 +105,7 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 		buf_addf(&list, "%s'%s'", i ? ", " : "", class_show(other, class));
 		free(class);
 	}
-	error_set(err, KEY ": there is no class '%s'; the classes are %s%s", class_show(text, name),
+	error_set(err, KEY ": unknown class '%s'; the classes are %s%s", class_show(text, name),
 		  buf_text(&list), train->classes > LISTED ? ", ..." : "");
 	buf_release(&list);
 	return -1;
@@ -190,9 +190,9 @@ int class_weights_new(struct class_weights **out, const struct job *job,
 	if (class_weights_none(texts))
 		return 0;
 	if (train->classes == 0 || !train->targets || train->labels != 1)
-		return error_set(err, KEY ": the %s no classes to weight",
-				 train->classes ? "targets are tokens, and have"
-						: "labels are values, and have");
+		return error_set(err, KEY ": class weights need a classification task, but %s",
+				 train->classes ? "the targets are tokens"
+						: "this is a regression task");
 	weights = *out = xcalloc(1, sizeof(*weights));
 	weights->train = train;
 	weights->weights = xcalloc(train->classes, sizeof(*weights->weights));

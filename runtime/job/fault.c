@@ -16,20 +16,21 @@ static const char *const kinds[] = {
 
 const struct opt fault_options[] = {
 	{ "rank", OPT_COUNTS, ROW(ranks), "",
-	  "Byzantine ranks, which send wrong gradients: one, or a list", .min = 0, .max = 1e6 },
-	{ "kind", OPT_CHOICE, ROW(kind), "none", "kind of the wrong gradients", .choices = kinds },
-	{ "size", OPT_REAL, ROW(size), "10", "magnitude of the error", .min = 0, .max = 1e30 },
+	  "rank or list of ranks that send corrupted (Byzantine) gradients", .min = 0, .max = 1e6 },
+	{ "kind", OPT_CHOICE, ROW(kind), "none", "how the gradients are corrupted",
+	  .choices = kinds },
+	{ "size", OPT_REAL, ROW(size), "10", "magnitude of the corruption", .min = 0, .max = 1e30 },
 	{ "compute", OPT_SECONDS, ROW(compute_s), "0s",
-	  "emulated computation time of a step: ranks sleep until it has passed", .min = 0,
+	  "minimum compute time per step; faster ranks sleep for the rest", .min = 0,
 	  .max = 86400 },
 	{ "straggle.probability", OPT_REAL, ROW(probability), "0",
-	  "probability that a rank straggles in a step", .min = 0, .max = 1 },
-	{ "straggle.factor", OPT_REAL, ROW(factor), "10", "slowdown factor of a straggler's step",
+	  "probability that a rank is a straggler in a step", .min = 0, .max = 1 },
+	{ "straggle.factor", OPT_REAL, ROW(factor), "10", "slowdown factor for stragglers",
 	  .min = 1, .max = 1e6 },
 	{ "straggle.ranks", OPT_COUNTS, ROW(stragglers), "",
-	  "ranks that straggle at random; empty: all", .min = 0, .max = 1e6 },
-	{ "straggle.permanent", OPT_COUNTS, ROW(permanent), "", "ranks that straggle in every step",
-	  .min = 0, .max = 1e6 },
+	  "ranks that can be random stragglers; empty: all", .min = 0, .max = 1e6 },
+	{ "straggle.permanent", OPT_COUNTS, ROW(permanent), "",
+	  "ranks that are stragglers in every step", .min = 0, .max = 1e6 },
 	{ 0 }
 };
 
@@ -46,9 +47,10 @@ static int check_ranks(const struct opt_counts *ranks, const char *key, size_t w
 {
 	for (size_t i = 0; i < ranks->count; i++)
 		if (ranks->values[i] >= world)
-			return error_set(err, "%s: no rank %zu; %zu rank%s from 0 on", key,
-					 ranks->values[i], world,
-					 world == 1 ? " counts" : "s count");
+			return error_set(err,
+					 "%s: invalid rank %zu; it must be less than the number of "
+					 "ranks (%zu)",
+					 key, ranks->values[i], world);
 	return 0;
 }
 
@@ -78,11 +80,11 @@ void fault_describe(const struct fault_params *params, struct buf *out)
 	if (params->kind != FAULT_NONE) {
 		buf_addf(out, "gradients of ");
 		add_ranks(out, &params->ranks);
-		buf_addf(out, " are wrong (%s)", kinds[params->kind]);
+		buf_addf(out, " are corrupted (%s)", kinds[params->kind]);
 	}
 	if (params->probability > 0) {
 		fault_begin(out);
-		buf_addf(out, "%g %% of the steps", params->probability * 100);
+		buf_addf(out, "%g %% of steps", params->probability * 100);
 		if (params->stragglers.count) {
 			buf_addf(out, " of ");
 			add_ranks(out, &params->stragglers);
@@ -97,7 +99,7 @@ void fault_describe(const struct fault_params *params, struct buf *out)
 	}
 	if (params->compute_s > 0) {
 		fault_begin(out);
-		buf_addf(out, "a step computes for at least %g s", params->compute_s);
+		buf_addf(out, "each step takes at least %g s to compute", params->compute_s);
 	}
 }
 

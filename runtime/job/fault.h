@@ -1,5 +1,5 @@
-/* Fault injection, for experiments: stragglers, a minimum duration of steps, and Byzantine
- * gradients. Determined by the seed. */
+/* Fault injection for experiments: stragglers, a minimum step time, and Byzantine gradients. The
+ * seed determines all faults. */
 #ifndef DSTRAIN_RUNTIME_JOB_FAULT_H
 #define DSTRAIN_RUNTIME_JOB_FAULT_H
 
@@ -14,10 +14,10 @@ struct error;
 
 enum fault_kind {
 	FAULT_NONE,
-	FAULT_SIGN_FLIP, /* the gradient times -size */
-	FAULT_NOISE,	 /* adds normal noise of deviation `size` */
-	FAULT_SCALE,	 /* the gradient times size */
-	FAULT_CONSTANT,	 /* every element is `size` */
+	FAULT_SIGN_FLIP, /* multiplies the gradient by -size */
+	FAULT_NOISE,	 /* adds Gaussian noise with standard deviation `size` */
+	FAULT_SCALE,	 /* multiplies the gradient by size */
+	FAULT_CONSTANT,	 /* sets every element to `size` */
 	FAULT_NAN
 };
 
@@ -25,34 +25,34 @@ struct fault_params {
 	struct opt_counts ranks; /* Byzantine ranks */
 	int kind;		 /* enum fault_kind */
 	double size;
-	double compute_s; /* minimum duration of a step's computation; 0: none */
+	double compute_s; /* minimum compute time of a step; 0: none */
 	double probability, factor;
 	struct opt_counts stragglers; /* ranks that straggle at random; empty: all */
 	struct opt_counts permanent;  /* ranks that straggle in every step */
 };
 
-extern const struct opt fault_options[]; /* below "fault" */
+extern const struct opt fault_options[]; /* the `fault` section */
 
-/* Fault injection of one rank. */
+/* The faults injected into one rank. */
 struct fault {
 	const struct fault_params *params; /* borrowed */
 	uint64_t seed;
 	unsigned rank;
-	double share; /* the rank's part of the batch, by which its mean gradient is scaled */
-	double load;  /* its part relative to an equal one, by which compute_s is scaled */
-	bool wrong;   /* its gradients are Byzantine */
+	double share; /* the rank's fraction of the batch, which scales its gradient */
+	double load;  /* `share` relative to an equal share; scales compute_s */
+	bool wrong;   /* the rank sends Byzantine gradients */
 };
 
-/* Checks that the ranks named exist in a world of `world` ranks. */
+/* Checks that all listed ranks are less than `world`. */
 int fault_check(const struct fault_params *params, size_t world, struct error *err);
-/* Adds a short description of the faults; nothing if there are none. */
+/* Appends a short description of the faults, if there are any. */
 void fault_describe(const struct fault_params *params, struct buf *out);
 
 struct fault fault_of_rank(const struct fault_params *params, uint64_t seed, unsigned rank,
 			   double share);
-/* Duration in seconds of a step whose own computation took `computed_s`. */
+/* Returns the target duration in seconds of a step that computed for `computed_s`. */
 double fault_lasts(const struct fault *fault, size_t step, double computed_s);
-/* Corrupts grad[count], which starts at `offset` of the block. */
+/* Corrupts grad[count], which starts at `offset` in the whole gradient. */
 void fault_gradient(const struct fault *fault, size_t step, size_t offset, float *grad,
 		    size_t count);
 

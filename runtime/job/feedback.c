@@ -146,11 +146,12 @@ int feedback_of_script(struct exchange_params *out, const struct job *job,
 	if (*leaves || momentum->keep == 0 || !has_feedback(job) ||
 	    !has_momentum(exchange_feedback(out, &job->compressor)))
 		return 0;
-	return error_set(err,
-			 "compress.scheme: '%s' has its own momentum (compress.momentum), and "
-			 "sync.strategy '%s' sends updates that include that of the script's "
-			 "optimizer; set momentum=0 there, or compress.feedback: classic",
-			 job->compressor.entry->name, job->sync.entry->name);
+	return error_set(
+		err,
+		"compress.scheme: momentum would be applied twice: '%s' applies compress.momentum, "
+		"and sync.strategy '%s' sends updates that already include the optimizer's "
+		"momentum; set momentum=0 in the script, or set compress.feedback: classic",
+		job->compressor.entry->name, job->sync.entry->name);
 }
 
 /* Momentum both before and after the exchange would be applied twice. */
@@ -164,9 +165,10 @@ static void check_momentum(const struct job *job, const struct settings *resolve
 	    !has_momentum(exchange_feedback(&job->exchange_params, &job->compressor)))
 		return;
 	problems_add(problems, settings_find(resolved, "train.optimizer.momentum")->value_place,
-		     "train.optimizer.momentum: 'compress.scheme: %s' has its own momentum "
-		     "(compress.momentum), and sync.strategy '%s' sends updates that include the "
-		     "optimizer's; remove this one, or set compress.feedback: classic",
+		     "train.optimizer.momentum: momentum would be applied twice: compress.scheme "
+		     "'%s' applies compress.momentum, and sync.strategy '%s' sends updates that "
+		     "already include the optimizer's momentum; remove this key, or set "
+		     "compress.feedback: classic",
 		     job->compressor.entry->name, job->sync.entry->name);
 }
 
@@ -176,8 +178,8 @@ static void check_votes(const struct job *job, const struct settings *resolved,
 {
 	const struct compress_rules *rules = &job->compress_rules;
 	enum feedback feedback = exchange_feedback(&job->exchange_params, &job->compressor);
-	static const char text[] = "compress.feedback: votes have no error to feed back; set it to "
-				   "none, or vote: no for '%s'";
+	static const char text[] = "compress.feedback: error feedback cannot be used with majority "
+				   "voting; set it to none, or set vote: no for '%s'";
 
 	if (feedback != FEEDBACK_CLASSIC && feedback != FEEDBACK_MOMENTUM_CORRECTED)
 		return;

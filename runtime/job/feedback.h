@@ -1,5 +1,5 @@
-/* Chooses the kind of error feedback of a job, and the owner of its momentum: recipes set both in
- * their usual places, and feedback with momentum replaces the optimizer's. */
+/* Chooses a job's error feedback, and whether the optimizer or the exchange applies momentum. A
+ * recipe sets momentum on the optimizer; feedback with momentum takes it over. */
 #ifndef DSTRAIN_RUNTIME_JOB_FEEDBACK_H
 #define DSTRAIN_RUNTIME_JOB_FEEDBACK_H
 
@@ -12,11 +12,12 @@ struct optim_momentum;
 struct problems;
 struct settings;
 
-/* Called after all parts are read: sets job->exchange_params.feedback, which was 0 for auto. */
+/* Resolves job->exchange_params.feedback if it is 0 (auto). Call it after reading the recipe. */
 void feedback_settle(struct job *job);
-/* The same for an optimizer with this momentum. True: the optimizer has to leave it out. */
+/* Like feedback_settle, for the given momentum. Returns true if the optimizer must disable its
+ * momentum. */
 bool feedback_adapt(struct job *job, const struct optim_momentum *momentum);
-/* The same for the optimizer of a script, without a change of the job. */
+/* Like feedback_adapt, for a script's optimizer. Writes to `out` and *leaves, not to the job. */
 int feedback_of_script(struct exchange_params *out, const struct job *job,
 		       const struct optim_momentum *momentum, bool *leaves, struct error *err);
 void feedback_check(const struct job *job, const struct settings *resolved,

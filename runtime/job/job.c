@@ -52,13 +52,13 @@ static void check_emulation(const struct job *job, const struct settings *resolv
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
 
 	if (job->params.emulate && job->transport.entry && !transport->threads)
-		problems_add(problems, where->value_place,
-			     "transport.emulate: only threads of one process can emulate links; "
-			     "set transport.name: inproc");
+		problems_add(
+			problems, where->value_place,
+			"transport.emulate: network emulation requires transport.name: inproc");
 	where = settings_find(resolved, "transport.emulate_rtt");
 	if (job->params.emulate_rtt && !job->params.emulate)
 		problems_add(problems, where->value_place,
-			     "transport.emulate_rtt: needs transport.emulate, which is missing");
+			     "transport.emulate_rtt: requires transport.emulate");
 }
 
 /* Error if the strategy cannot send payloads of the scheme; NULL: it can. */
@@ -71,16 +71,16 @@ static const char *objection(const struct sync_strategy *strategy, const struct 
 		return NULL;
 	switch (strategy->payload) {
 	case SYNC_PAYLOAD_RAW_WEIGHTS:
-		return "sends uncompressed weights; leave out compress, or use 'choco' or "
-		       "'push_sum_compressed', which compress differences";
+		return "does not support compression; remove the compress section, or use 'choco' "
+		       "or 'push_sum_compressed'";
 	case SYNC_PAYLOAD_RAW_GRADIENTS:
-		return "aggregates uncompressed gradients; leave out compress";
+		return "does not support compression; remove the compress section";
 	case SYNC_PAYLOAD_UPDATES:
 	case SYNC_PAYLOAD_NEIGHBOUR_DELTAS:
 		if (payload != PAYLOAD_FACTORS)
 			return NULL;
-		return "sends single messages to each rank, and low-rank factors need sums; use a "
-		       "scheme without factors";
+		return "does not support low-rank compression, which requires an allreduce; choose "
+		       "another scheme";
 	default: return NULL;
 	}
 }
@@ -114,10 +114,12 @@ static void check_fault(const struct job *job, const struct settings *resolved,
 
 	if (fault->ranks.count && fault->kind == FAULT_NONE)
 		problems_add(problems, settings_find(resolved, "fault.rank")->value_place,
-			     "fault.rank: also needs fault.kind, the kind of the wrong gradients");
+			     "fault.rank: requires fault.kind, which sets how the gradients are "
+			     "corrupted");
 	if (fault->kind != FAULT_NONE && fault->ranks.count == 0)
 		problems_add(problems, settings_find(resolved, "fault.kind")->value_place,
-			     "fault.kind: also needs fault.rank, the ranks with wrong gradients");
+			     "fault.kind: requires fault.rank, which lists the ranks that send "
+			     "corrupted gradients");
 }
 
 static void check_patience(const struct job *job, const struct settings *resolved,
@@ -129,12 +131,12 @@ static void check_patience(const struct job *job, const struct settings *resolve
 		return;
 	if (job->params.best == BEST_NONE)
 		problems_add(problems, where->value_place,
-			     "train.patience: also needs checkpoint.best, the figure that "
-			     "evaluations are compared by: accuracy, loss or r2");
+			     "train.patience: requires checkpoint.best, the metric to monitor: "
+			     "accuracy, loss or r2");
 	if (job->params.eval_every == 0)
 		problems_add(problems, where->value_place,
-			     "train.patience: counts evaluations, but train.eval_every: 0 has "
-			     "only one, at the end");
+			     "train.patience: early stopping needs periodic evaluations; set "
+			     "train.eval_every to 1 or more");
 }
 
 static void check_metrics(const struct job *job, const struct settings *resolved,
@@ -155,7 +157,8 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	const struct setting *where = settings_find(resolved, "launch.command");
 
 	if (where && !job_launches(job))
-		problems_add(problems, where->value_place, "launch.command: names no program");
+		problems_add(problems, where->value_place,
+			     "launch.command: the program name is empty");
 	where = settings_find(resolved, "name");
 	if (!names_a_directory(name))
 		problems_add(problems, where->value_place,
@@ -163,13 +166,13 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	where = settings_find(resolved, "plan.links");
 	if (!job->plan.links && !where->values[0][0])
 		problems_add(problems, where->value_place,
-			     "plan.links: has to be auto, probe, none or a file");
+			     "plan.links: must be auto, probe, none or a file name");
 	where = settings_find(resolved, "transport.port");
 	if (job->params.port && check_port_range(job->params.port) < 0)
-		problems_add(
-			problems, where->value_place,
-			"transport.port: '%s' is neither a port nor a range such as 40000-40100",
-			job->params.port);
+		problems_add(problems, where->value_place,
+			     "transport.port: invalid port '%s'; expected a port or a range such "
+			     "as 40000-40100",
+			     job->params.port);
 	check_metrics(job, resolved, problems);
 	check_emulation(job, resolved, problems);
 	feedback_check(job, resolved, problems);
@@ -251,8 +254,10 @@ static bool belongs(const struct job_section *section, const char *key, enum job
 static void refuse(const struct job_section *section, enum job_owner owner, struct settings *given,
 		   struct problems *problems)
 {
-	const char *why = owner == JOB_SCRIPT ? "is for built-in models; the script (model.script)"
-					      : "is for training; the command (launch.command)";
+	const char *why =
+		owner == JOB_SCRIPT
+			? "applies only to built-in models, not to a script (model.script)"
+			: "applies only to training, not to a launched command (launch.command)";
 
 	for (size_t i = 0; i < given->count; i++) {
 		struct setting *entry = &given->entries[i];
@@ -261,8 +266,7 @@ static void refuse(const struct job_section *section, enum job_owner owner, stru
 			continue;
 		entry->used = true;
 		if (entry->kind != SETTING_SECTION)
-			problems_add(problems, entry->place, "%s: %s does this itself", entry->key,
-				     why);
+			problems_add(problems, entry->place, "%s: %s", entry->key, why);
 	}
 }
 

@@ -1,4 +1,4 @@
-/* The files of a recipe that determine the trained model: data, tokenizer and initial weights. */
+/* The input files that determine the trained model: data, tokenizer and initial weights. */
 #ifndef DSTRAIN_RUNTIME_JOB_JOB_INPUTS_H
 #define DSTRAIN_RUNTIME_JOB_JOB_INPUTS_H
 
@@ -11,7 +11,7 @@ struct job_input {
 	const char *path; /* borrowed from the job */
 };
 
-/* Caller frees the array. */
+/* The caller frees the array. */
 struct job_input *job_inputs_list(struct job *job, size_t *count);
 
 #endif

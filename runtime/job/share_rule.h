@@ -1,4 +1,4 @@
-/* Rules for the split of a batch over the ranks, and the maximum part of one rank. */
+/* Rules for splitting the global batch across the ranks. */
 #ifndef DSTRAIN_RUNTIME_JOB_SHARE_RULE_H
 #define DSTRAIN_RUNTIME_JOB_SHARE_RULE_H
 
@@ -7,7 +7,7 @@
 enum share_rule { SHARE_EQUAL, SHARE_MEASURED };
 extern const char *const share_rules[]; /* NULL-terminated, for option tables */
 
-/* Maximum samples of a batch for one rank, for which memory is allocated. */
+/* Returns the largest share that one rank can get, which sizes its buffers. */
 size_t share_most(enum share_rule rule, size_t batch, size_t world);
 
 #endif

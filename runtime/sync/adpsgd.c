@@ -26,8 +26,7 @@ struct params {
 
 static const struct opt options[] = {
 	{ "alone", OPT_COUNT, offsetof(struct params, alone), "4",
-	  "steps that a passive rank takes without an average before it waits", .min = 1,
-	  .max = 1e9 },
+	  "maximum steps that a passive rank takes without being averaged", .min = 1, .max = 1e9 },
 	{ 0 }
 };
 
@@ -273,7 +272,7 @@ static const struct sync_async async = { .may_step = may_step, .settle = adpsgd_
 
 const struct sync_strategy sync_adpsgd = {
 	.entry = { .name = "adpsgd",
-		   .summary = "asynchronous gossip: averages in random pairs of ranks",
+		   .summary = "asynchronous gossip: random pairs of ranks average their weights",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

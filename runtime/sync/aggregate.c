@@ -45,10 +45,10 @@ struct aggregate *aggregate_new(enum aggregate_rule rule, size_t n, size_t toler
 	struct aggregate *aggregate;
 
 	if (n < aggregate_needs(rule, tolerate)) {
-		error_set(err,
-			  "rule '%s' needs %zu ranks to tolerate %zu Byzantine ranks, and there "
-			  "are %zu",
-			  aggregate_rules[rule], aggregate_needs(rule, tolerate), tolerate, n);
+		error_set(
+			err,
+			"rule '%s' needs %zu ranks to tolerate %zu Byzantine, but the run has %zu",
+			aggregate_rules[rule], aggregate_needs(rule, tolerate), tolerate, n);
 		return NULL;
 	}
 	aggregate = xcalloc(1, sizeof(*aggregate));
@@ -121,8 +121,8 @@ int aggregate_choose(struct aggregate *aggregate, const float *distance, struct 
 				best = i;
 		if (!isfinite(aggregate->score[best]))
 			return error_set(err,
-					 "too few gradients are finite: there are more Byzantine "
-					 "ranks than the %zu of sync.tolerate",
+					 "too many ranks sent NaN or infinite gradients; "
+					 "sync.tolerate allows only %zu",
 					 aggregate->tolerate);
 		aggregate->chosen[k] = best;
 		aggregate->score[best] = (double)INFINITY;

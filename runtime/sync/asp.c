@@ -34,7 +34,7 @@ static void asp_fini(void *memory)
 
 const struct sync_strategy sync_asp = {
 	.entry = { .name = "asp",
-		   .summary = "asynchronous parameter server, sharded over the ranks",
+		   .summary = "asynchronous parameter server, sharded across the ranks",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

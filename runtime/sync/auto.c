@@ -160,12 +160,13 @@ static int auto_init(void *state, const void *params, const struct sync_env *env
 	(void)state;
 	(void)params;
 	(void)env;
-	return error_set(err, "sync.strategy: auto needs a plan, and planning did not take place; "
-			      "name one of `dstrain list sync`");
+	return error_set(err, "sync.strategy: auto requires a plan, but none was made; choose a "
+			      "strategy from `dstrain list sync`");
 }
 
 const struct sync_strategy sync_auto = {
-	.entry = { .name = "auto", .summary = "the strategy that the plan predicts to be fastest" },
+	.entry = { .name = "auto",
+		   .summary = "use the strategy that the planner predicts to be fastest" },
 	.chosen_by_plan = true,
 	.planning = { .configure = configure_plan },
 	.init = auto_init,

@@ -1,4 +1,4 @@
-/* Mapping from a plan to a strategy, and from a strategy to the plans that it can follow. */
+/* Maps a plan to a strategy, and a strategy to the plans that it can use. */
 #ifndef DSTRAIN_RUNTIME_SYNC_AUTO_H
 #define DSTRAIN_RUNTIME_SYNC_AUTO_H
 
@@ -10,19 +10,19 @@ struct plan_list;
 struct settings;
 struct sync_params;
 
-/* Requirements of a recipe. Borrowed. */
+/* A recipe's requirements. All pointers are borrowed. */
 struct sync_wish {
 	const struct part *strategy;
 	const struct sync_params *params;
 	bool compressed; /* messages are compressed, not float32 */
 };
 
-/* The first plan of the list that such a recipe can follow, and whose messages have the format that
- * it asks for where the list has any; NULL: none. `auto` leaves the format to the plan, too. */
+/* Returns the first plan in the list that the recipe can use, or NULL. Prefers plans that match
+ * the recipe's compression, except for `auto`, which leaves compression to the plan as well. */
 const struct plan *sync_choose(const struct plan_list *list, const struct sync_wish *wish);
 
-/* Replaces a strategy that the plan chooses with the one that follows `plan`; NULL: there is no
- * plan. Drops options unknown to that strategy, and the compressor unless it `keeps` that. */
+/* Replaces `auto` with the strategy that implements `plan`, which may be NULL. Drops the options
+ * that this strategy lacks, and drops the compressor unless `keeps` is set. */
 void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps);
 
 #endif

@@ -25,11 +25,11 @@ struct params {
 static const struct opt options[] = {
 	{ ROUND_PERIOD },
 	{ "outer_lr", OPT_REAL, ROW(outer_lr), "0.7",
-	  "learning rate of the outer optimizer; 1 without momentum: plain averages", .min = 0,
+	  "learning rate of the outer optimizer; 1 with no momentum is plain averaging", .min = 0,
 	  .max = 10 },
 	{ "outer_momentum", OPT_REAL, ROW(outer_momentum), "0.5",
-	  "Nesterov momentum of the outer optimizer; 0.9 for rounds of hundreds of steps", .min = 0,
-	  .max = 0.9999, .was = "0.9" },
+	  "Nesterov momentum of the outer optimizer; use 0.9 for rounds of hundreds of steps",
+	  .min = 0, .max = 0.9999, .was = "0.9" },
 	{ 0 }
 };
 

@@ -46,19 +46,18 @@ static const char *const variant_names[] = { "step_then_average", "average_then_
 
 static const struct opt options[] = {
 	{ "variant", OPT_CHOICE, offsetof(struct params, variant), "step_then_average",
-	  "order of update and average in a step", .choices = variant_names },
+	  "order of the update and the average within a step", .choices = variant_names },
 	{ "momentum", OPT_BOOL, offsetof(struct params, momentum), "no",
-	  "average the optimizer state, too" },
+	  "also average the optimizer state" },
 	{ "schedule", OPT_CHOICE, offsetof(struct params, schedule.kind), "planned",
-	  "schedule of the groups", .choices = ds_schedule_names },
+	  "how the groups are chosen in each step", .choices = ds_schedule_names },
 	{ "radix", OPT_COUNTS, offsetof(struct params, schedule.radix), "",
 	  "group sizes of successive steps", .min = 2, .max = 65535 },
 	{ "group", OPT_COUNT, offsetof(struct params, schedule.group), "2",
-	  "group size of the schedules random and rotating", .min = 2, .max = 65535 },
+	  "group size for the random and rotating schedules", .min = 2, .max = 65535 },
 	{ "replan", OPT_COUNT, offsetof(struct params, replan), "50",
-	  "steps between checks whether the links have changed, and with them the best groups; 0: "
-	  "never",
-	  .min = 0, .max = 1e6 },
+	  "steps between checks for changed link speeds and faster groups; 0: never", .min = 0,
+	  .max = 1e6 },
 	{ 0 }
 };
 
@@ -98,8 +97,7 @@ static int start_adapting(struct state *state, const struct params *given, struc
 	    !state->env.links || state->env.links->segment_count == 0)
 		return 0;
 	if (given->replan < LEAST_WINDOW)
-		return error_set(err, "sync.replan: has to be 0, or at least %d steps",
-				 LEAST_WINDOW);
+		return error_set(err, "sync.replan: must be 0 or at least %d steps", LEAST_WINDOW);
 	state->adapt = ds_adapt_new(&state->env, &params);
 	return 0;
 }
@@ -108,13 +106,11 @@ static int start_adapting(struct state *state, const struct params *given, struc
 static int prepare_references(struct state *state, const struct params *given, struct error *err)
 {
 	if (given->momentum)
-		return error_set(err, "sync.momentum: optimizer state is averaged uncompressed; "
-				      "leave it out, or set compress.scheme: none");
+		return error_set(err, "sync.momentum: optimizer state cannot be averaged with "
+				      "compression; remove this key, or set compress.scheme: none");
 	if (!state->schedule.fixed.phases)
-		return error_set(
-			err,
-			"sync.schedule: averages of random groups cannot be compressed, as these "
-			"groups never repeat; use another schedule, or compress.scheme: none");
+		return error_set(err, "sync.schedule: random groups do not support compression; "
+				      "use another schedule, or set compress.scheme: none");
 	state->references = references_new(&state->env, (size_t)state->schedule.fixed.phases);
 	return 0;
 }
@@ -280,8 +276,8 @@ static void ds_sync_advise(const void *params, const struct sync_conditions *con
 {
 	(void)params;
 	if (conditions->uneven_labels && conditions->ranks > 3)
-		buf_addf(out, "ranks with different labels drift apart between averages, which "
-			      "costs one or two points of accuracy; set sync.strategy=bsp");
+		buf_addf(out, "on non-IID data, ranks drift apart between averages, which costs 1 "
+			      "to 2 points of accuracy; set sync.strategy=bsp");
 }
 
 const struct sync_strategy sync_ds_sync = {

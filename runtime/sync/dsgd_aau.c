@@ -21,10 +21,11 @@ static const char *const rules[] = { "forest", "edge", NULL };
 static const struct opt options[] = {
 	TOPOLOGY_UNDIRECTED(params, graph),
 	{ "edges", OPT_CHOICE, offsetof(struct params, edges), "forest",
-	  "edges that count as new in a cycle: those between two trees, or all unused ones",
+	  "which edges trigger an average: those that join two components (forest), or any unused "
+	  "edge",
 	  .choices = rules },
 	{ "repeats", OPT_COUNT, offsetof(struct params, repeats), "0",
-	  "averages of a cycle over used edges, times the number of ranks", .max = 1e6 },
+	  "extra averages over already used edges, per rank and cycle", .max = 1e6 },
 	{ 0 }
 };
 
@@ -108,7 +109,8 @@ static bool dsgd_aau_wants_links(const void *params)
 
 const struct sync_strategy sync_dsgd_aau = {
 	.entry = { .name = "dsgd_aau",
-		   .summary = "waiting ranks average once that adds an edge",
+		   .summary = "straggler-tolerant gossip: ranks average with whichever neighbours "
+			      "are ready",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

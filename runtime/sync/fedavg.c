@@ -22,7 +22,7 @@ static int fedavg_weights(void *memory, size_t step, float *weight, struct error
 
 const struct sync_strategy sync_fedavg = {
 	.entry = { .name = "fedavg",
-		   .summary = "federated averaging: local training of sampled ranks",
+		   .summary = "federated averaging: local training, averaged over sampled ranks",
 		   .options = options,
 		   .params_size = sizeof(struct round_params) },
 	.state_size = sizeof(struct round),

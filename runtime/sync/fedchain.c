@@ -29,12 +29,13 @@ static const struct opt options[] = {
 	{ ROUND_PERIOD },
 	{ ROUND_CLIENTS },
 	{ "switch", OPT_REAL, ROW(change_over), "0.5",
-	  "fraction of the steps to train with fedavg, in whole rounds", .min = 0, .max = 1 },
+	  "fraction of the steps to train with fedavg, rounded to whole rounds", .min = 0,
+	  .max = 1 },
 	{ "batches", OPT_COUNT, ROW(batches), "4",
-	  "batches of each rank that compare fedavg's result with the initial weights", .min = 1,
+	  "batches per rank used to compare fedavg's result with the initial weights", .min = 1,
 	  .max = 1e6 },
-	{ "acceleration", OPT_REAL, ROW(acceleration), "0", "Nesterov momentum after the switch",
-	  .min = 0, .max = 0.9999 },
+	{ "acceleration", OPT_REAL, ROW(acceleration), "0",
+	  "Nesterov momentum after the switch to bsp", .min = 0, .max = 0.9999 },
 	{ 0 }
 };
 
@@ -182,8 +183,8 @@ static void fedchain_fini(void *memory)
 
 const struct sync_strategy sync_fedchain = {
 	.entry = { .name = "fedchain",
-		   .summary =
-			   "fedavg, then bsp from the better of its result and the initial weights",
+		   .summary = "fedavg, then bsp; discards fedavg's result if the initial weights "
+			      "are better",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

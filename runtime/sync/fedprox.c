@@ -53,7 +53,7 @@ static int fedprox_weights(void *memory, size_t step, float *weight, struct erro
 
 const struct sync_strategy sync_fedprox = {
 	.entry = { .name = "fedprox",
-		   .summary = "fedavg with a proximal term against client drift",
+		   .summary = "fedavg with a proximal term that limits client drift",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

@@ -34,11 +34,11 @@ static const struct opt options[] = {
 	{ "tolerate", OPT_COUNT, offsetof(struct params, tolerate), "0",
 	  "Byzantine ranks to tolerate; 0: the maximum, (ranks - 1) / 3", .max = 65534 },
 	{ "window", OPT_COUNT, offsetof(struct params, window), "25",
-	  "Lipschitz coefficients kept of each rank", .min = 1, .max = 1e6 },
+	  "number of Lipschitz coefficients kept per rank", .min = 1, .max = 1e6 },
 	{ "warmup", OPT_COUNT, offsetof(struct params, warmup), "0",
-	  "updates filtered only by their norm at first; 0: two of each rank", .max = 1e9 },
+	  "initial updates that skip the Lipschitz filter; 0: two per rank", .max = 1e9 },
 	{ "hatch", OPT_BOOL, offsetof(struct params, hatch), "no",
-	  "accept an update after as many refusals in a row as there are ranks" },
+	  "accept an update after one consecutive rejection per rank, to avoid stalling" },
 	{ 0 }
 };
 
@@ -144,8 +144,8 @@ static int open_filter(struct state *state, const struct params *given, struct e
 
 	if (state->ranks < 3 * given->tolerate + 1)
 		return error_set(err,
-				 "sync.tolerate: %zu of %zu ranks are too many to tolerate; that "
-				 "takes %zu ranks",
+				 "sync.tolerate: cannot tolerate %zu Byzantine out of %zu ranks; "
+				 "at least %zu ranks are required",
 				 given->tolerate, state->ranks, 3 * given->tolerate + 1);
 	if (params.f == 0)
 		params.f = (state->ranks - 1) / 3;
@@ -200,13 +200,13 @@ static void kardam_advise(const void *params, const struct sync_conditions *cond
 {
 	(void)params;
 	if (conditions->uneven_labels)
-		buf_addf(out, "the filter refuses updates of ranks that have different classes; "
-			      "set sync.strategy=asp or data.shard=iid");
+		buf_addf(out, "on non-IID data, the Byzantine filter rejects updates from honest "
+			      "ranks; set sync.strategy=asp or data.shard=iid");
 }
 
 const struct sync_strategy sync_kardam = {
 	.entry = { .name = "kardam",
-		   .summary = "asp with a Byzantine-resilient filter of updates",
+		   .summary = "asp with a filter that rejects Byzantine updates",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),

@@ -28,11 +28,11 @@ struct params {
 static const struct opt options[] = {
 	{ ROUND_PERIOD },
 	{ "divergence", OPT_REAL, ROW(divergence), "0",
-	  "adaptive period: it grows while the ranks' relative distance from their mean is below "
-	  "this, else it halves; 0: constant period",
+	  "adaptive period: grows while the ranks' relative distance from their mean is below this "
+	  "value, and halves otherwise; 0: fixed period",
 	  .min = 0, .max = 1 },
-	{ "longest", OPT_COUNT, ROW(longest), "256", "maximum of the adaptive period, in steps",
-	  .min = 1, .max = 1e6 },
+	{ "longest", OPT_COUNT, ROW(longest), "256", "maximum adaptive period, in steps", .min = 1,
+	  .max = 1e6 },
 	{ 0 }
 };
 
@@ -61,7 +61,7 @@ static int local_sgd_init(void *memory, const void *params, const struct sync_en
 	state->distance = NAN;
 	if (state->params.divergence > 0) {
 		if (state->params.round.period > state->params.longest)
-			return error_set(err, "sync.longest: %zu is less than sync.period: %zu",
+			return error_set(err, "sync.longest: %zu is less than sync.period (%zu)",
 					 state->params.longest, state->params.round.period);
 		state->before = xaligned(env->count * sizeof(*state->before));
 		state->pace[PERIOD] = (float)state->params.round.period;

@@ -19,10 +19,11 @@ struct params {
 };
 
 static const struct opt options[] = {
-	{ "group", OPT_COUNT, offsetof(struct params, group), "3", "ranks of a group", .min = 2,
+	{ "group", OPT_COUNT, offsetof(struct params, group), "3", "ranks per group", .min = 2,
 	  .max = 65535 },
 	{ "lag", OPT_COUNT, offsetof(struct params, lag), "4",
-	  "lag in steps from which a rank is no longer drawn into groups", .min = 1, .max = 1e9 },
+	  "exclude ranks that are this many steps behind from other ranks' groups", .min = 1,
+	  .max = 1e9 },
 	{ 0 }
 };
 

@@ -187,12 +187,15 @@ static void robust_advise(const void *params, const struct sync_conditions *cond
 
 	if (tolerated(given, conditions->ranks) < given->tolerate)
 		buf_addf(out,
-			 "%zu ranks are too few to detect wrong gradients; sync.rule=%s needs %zu",
+			 "%zu ranks are too few to detect Byzantine gradients; sync.rule=%s needs "
+			 "%zu",
 			 conditions->ranks, aggregate_rules[rule],
 			 aggregate_needs(rule, given->tolerate));
 	else if (conditions->uneven_labels && (given->tolerate || rule != AGGREGATE_TRIMMED_MEAN))
-		buf_addf(out, "a rank with classes of its own counts as Byzantine; set "
-			      "sync.tolerate=0 with sync.rule=trimmed_mean, or data.shard=iid");
+		buf_addf(
+			out,
+			"on non-IID data, honest ranks with rare classes are treated as Byzantine; "
+			"set sync.tolerate=0 with sync.rule=trimmed_mean, or data.shard=iid");
 }
 
 const struct sync_strategy sync_robust = {

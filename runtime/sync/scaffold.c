@@ -146,7 +146,7 @@ static void scaffold_fini(void *memory)
 
 const struct sync_strategy sync_scaffold = {
 	.entry = { .name = "scaffold",
-		   .summary = "fedavg with control variates against client drift",
+		   .summary = "fedavg with control variates that correct client drift",
 		   .options = options,
 		   .params_size = sizeof(struct round_params) },
 	.state_size = sizeof(struct state),

@@ -18,7 +18,8 @@ static const struct opt options[] = {
 	SERVER_OPTIONS(struct params, server),
 	SERVER_OVERLAP(struct params, overlap, "yes"),
 	{ "bound", OPT_COUNT, offsetof(struct params, bound), "4",
-	  "staleness bound: steps that a rank may be ahead of another", .min = 1, .max = 1e6 },
+	  "staleness bound: maximum steps that a rank may be ahead of another", .min = 1,
+	  .max = 1e6 },
 	DAMPENING_OPTIONS(struct params, dampening, "constant"),
 	{ 0 }
 };
@@ -36,8 +37,8 @@ static int ssp_init(void *memory, const void *params, const struct sync_env *env
 				    .overlap = given->overlap };
 
 	if (given->overlap && given->bound < 2)
-		return error_set(err, "sync.bound: has to be at least 2 with sync.overlap; or set "
-				      "sync.overlap: no");
+		return error_set(err, "sync.bound: must be at least 2 with sync.overlap; increase "
+				      "it, or set sync.overlap: no");
 	state->server = server_new(&given->server, &rule, env, err);
 	return state->server ? 0 : -1;
 }

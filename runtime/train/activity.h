@@ -1,4 +1,4 @@
-/* Activity of a rank, for other threads to read: it computes a step, or waits for other ranks. */
+/* Publishes to other threads whether a rank is computing a step or waiting for other ranks. */
 #ifndef DSTRAIN_RUNTIME_TRAIN_ACTIVITY_H
 #define DSTRAIN_RUNTIME_TRAIN_ACTIVITY_H
 
@@ -9,7 +9,7 @@
 #include "lib/system/clock.h"
 
 struct activity {
-	atomic_size_t step; /* from 1; 0: still preparing */
+	atomic_size_t step; /* 1-based; 0: still starting */
 	atomic_bool computes;
 	_Atomic double since; /* clock_now */
 };

@@ -150,8 +150,8 @@ static int builtin_diverged(struct backend *backend, const struct batch *part, s
 	builtin_fetch(backend, err);
 	where = model_nonfinite(backend->model, backend->weight, part);
 	return error_diverged(err,
-			      "the loss is not finite at step %zu, first in '%s'; a smaller "
-			      "train.optimizer.lr or train.clip may help",
+			      "the loss is NaN or infinite at step %zu, first in '%s'; try a "
+			      "smaller train.optimizer.lr or set train.clip",
 			      builtin_of(backend)->step + 1,
 			      where ? where : model_loss_name(backend->model));
 }
@@ -277,8 +277,7 @@ static void note_initial_weights(const struct backend_env *env, struct buf *note
 	difference = stored_difference(schema, env->train->schema);
 	if (difference)
 		buf_addf(notes,
-			 "model.init_from: the data differ in their %s from those that the weights "
-			 "were trained on\n",
+			 "model.init_from: the weights were trained on data with different %s\n",
 			 difference);
 	json_free(schema);
 }

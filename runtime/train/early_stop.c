@@ -19,15 +19,15 @@ static int check_metric(enum best_by by, const struct backend *backend, struct e
 {
 	if (backend->test_samples == 0)
 		return error_set(err,
-				 "checkpoint.best: %s needs test data, and the recipe has none",
+				 "checkpoint.best: %s requires test data, but the recipe has none",
 				 best_names[by]);
 	if (by == BEST_ACCURACY && !backend->accuracy)
 		return error_set(err,
-				 "checkpoint.best: accuracy is for classes, and this model "
-				 "predicts values; use loss%s",
+				 "checkpoint.best: accuracy is not defined for a regression model; "
+				 "use loss%s",
 				 isnan(backend->mean_loss) ? "" : " or r2");
 	if (by == BEST_R2 && isnan(backend->mean_loss))
-		return error_set(err, "checkpoint.best: r2 is not known for this model; use %s",
+		return error_set(err, "checkpoint.best: r2 is not available for this model; use %s",
 				 backend->accuracy ? "accuracy or loss" : "loss");
 	return 0;
 }

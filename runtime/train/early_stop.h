@@ -1,5 +1,5 @@
-/* Compares the evaluations of a run: all ranks learn whether one is the best so far, and whether
- * training ends early. */
+/* Early stopping. All ranks agree on whether an evaluation is the best so far, and on whether to
+ * stop. */
 #ifndef DSTRAIN_RUNTIME_TRAIN_EARLY_STOP_H
 #define DSTRAIN_RUNTIME_TRAIN_EARLY_STOP_H
 
@@ -18,16 +18,17 @@ struct backend;
 struct early_stop {
 	struct best best;
 	size_t patience;
-	double loss_scale, label_variance; /* as of the backend */
-	bool better, ends;		   /* verdict on the last evaluation */
-	bool fresh;			   /* no checkpoint has recorded it yet */
+	double loss_scale, label_variance; /* copied from the backend */
+	bool better, ends;		   /* the last evaluation was the best; it ends training */
+	bool fresh;			   /* no checkpoint includes the last evaluation yet */
 };
 
-/* `before`: of the checkpoint to resume from. Fails if the data have no such figure. */
+/* `before` is the best result in the checkpoint being resumed. Fails if the chosen metric is
+ * undefined for the data. */
 int early_stop_new(struct early_stop *out, const struct job_params *params,
 		   const struct best *before, const struct backend *backend, struct error *err);
-/* A collective, after each rank has scored its part of the test data. Nothing if evaluations are
- * not compared. */
+/* Collective. Call it after each rank has scored its slice of the test data. Does nothing unless
+ * checkpoint.best is set. */
 int early_stop_judge(struct early_stop *stop, struct net *net, const struct group *world,
 		     const struct score *own, size_t step, struct error *err);
 

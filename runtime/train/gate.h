@@ -1,8 +1,8 @@
 /*
- * Agreement of all ranks on the step at which to stop. The orchestrator sends HOLD to each rank;
- * each answers with the first step that it has not begun, and waits before it; the orchestrator
- * sends the largest of these to all. Until then ranks continue to that step, so that no synchronous
- * peer waits for ever. In the same way they agree on the step of a checkpoint.
+ * Makes all ranks stop at the same step. The orchestrator sends HOLD to every rank. Each rank
+ * replies with the first step that it has not started, and pauses before that step. The
+ * orchestrator broadcasts the maximum, and every rank trains up to it, so that no synchronous
+ * peer is left waiting. The ranks agree on the step of a requested checkpoint in the same way.
  */
 #ifndef DSTRAIN_RUNTIME_TRAIN_GATE_H
 #define DSTRAIN_RUNTIME_TRAIN_GATE_H
@@ -11,41 +11,41 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Reason of a stop. */
+/* The reason for a stop. */
 enum gate_stop {
 	GATE_STOPS,
 	GATE_ENDS,  /* training is complete */
-	GATE_LEAVES /* the ranks go on from there in another view */
+	GATE_LEAVES /* the ranks continue in a new view */
 };
 
-/* Exists as long as the process. */
+/* Lives as long as the process. `lock` guards all other members. */
 struct gate {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	size_t next;	     /* lock: first step not begun */
-	size_t hold;	     /* lock: step to wait before until `until` is known */
-	size_t until;	     /* lock: first step not to begin */
-	size_t save;	     /* lock: step to write a checkpoint before; SIZE_MAX: none */
-	enum gate_stop stop; /* lock: reason of the one at `until` */
+	size_t next;	     /* first step not yet started */
+	size_t hold;	     /* step to pause before, until `until` is set */
+	size_t until;	     /* step to stop before */
+	size_t save;	     /* step to write a checkpoint before; SIZE_MAX: none */
+	enum gate_stop stop; /* reason for stopping at `until` */
 };
 
 void gate_init(struct gate *gate, size_t first_step);
-/* Called before a step: whether it may begin. Blocks while held. False: stop here. */
+/* Call before each step. Blocks during a hold. Returns false if the rank must stop here. */
 bool gate_pass(struct gate *gate, size_t step);
-/* As gate_pass, but in place of blocking it returns false, and changes nothing then. */
+/* Like gate_pass, but returns false without side effects instead of blocking. */
 bool gate_try(struct gate *gate, size_t step);
-size_t gate_hold(struct gate *gate);		 /* returns the step held at */
+size_t gate_hold(struct gate *gate);		 /* returns the step that the rank pauses before */
 void gate_until(struct gate *gate, size_t step); /* ends the hold */
-/* Sleeps until `until` (clock_now); false if the rank has to hold or stop earlier. */
+/* Sleeps until `until` (clock_now). Returns false if a hold or a stop interrupts it. */
 bool gate_sleep(struct gate *gate, double until);
 bool gate_closes(struct gate *gate);		 /* gate_until was called */
-void gate_end(struct gate *gate, size_t step);	 /* as gate_until, and training is complete there */
+void gate_end(struct gate *gate, size_t step);	 /* like gate_until; training is complete */
 bool gate_ends(struct gate *gate);		 /* gate_end was called */
-void gate_leave(struct gate *gate, size_t step); /* as gate_until, for another view */
-bool gate_leaves(struct gate *gate); /* gate_leave was called; waits for the end of a hold */
-void gate_save(struct gate *gate, size_t step);	 /* ends the hold: a checkpoint before this step */
-bool gate_saves(struct gate *gate, size_t step); /* it is due before this step */
-/* For ranks without common steps: true once after gate_save. */
+void gate_leave(struct gate *gate, size_t step); /* like gate_until; a new view follows */
+bool gate_leaves(struct gate *gate);		 /* gate_leave was called; blocks during a hold */
+void gate_save(struct gate *gate, size_t step);	 /* ends the hold; requests a checkpoint */
+bool gate_saves(struct gate *gate, size_t step); /* a checkpoint is due before `step` */
+/* For asynchronous ranks. Returns true once after each gate_save. */
 bool gate_take_save(struct gate *gate);
 
 #endif

@@ -146,9 +146,9 @@ static void set_rest(struct joining *j)
 static char *describe(const struct joining *j)
 {
 	static const char *const reasons[] = {
-		[NCCL_FAILS] = "NCCL fails (NCCL_DEBUG=INFO says why)",
-		[NO_NCCL] = "no NCCL",
-		[NO_GPU] = "no GPU for each rank",
+		[NCCL_FAILS] = "NCCL failed (set NCCL_DEBUG=INFO for details)",
+		[NO_NCCL] = "NCCL not found",
+		[NO_GPU] = "fewer GPUs than ranks",
 	};
 	const int *members = j->parts->ranks;
 	const char *first[OBSTACLES];
@@ -164,10 +164,10 @@ static char *describe(const struct joining *j)
 	if (hosts[NOTHING] + hosts[NCCL_FAILS] + hosts[NO_NCCL] == 0)
 		return NULL;
 	if (hosts[NOTHING] > 0)
-		buf_addf(&text, "NCCL adds up gradients within %d host%s", hosts[NOTHING],
+		buf_addf(&text, "NCCL reduces gradients within %d host%s", hosts[NOTHING],
 			 hosts[NOTHING] == 1 ? "" : "s");
 	else
-		buf_addf(&text, "processors add up gradients");
+		buf_addf(&text, "gradients are reduced on the CPU");
 	for (int i = NOTHING + 1; i < OBSTACLES; i++) {
 		if (hosts[i] > 0)
 			buf_addf(&text, "; %s: %s", reasons[i], first[i]);
@@ -222,11 +222,9 @@ int gpu_group_join(struct gpu_group *out, const struct job *job, const struct ra
 		free(j.obstacle);
 	}
 	if (status == 0 && all && peers->by_host->groups > 1 && !out->ring)
-		return error_set(
-			err,
-			"transport: nccl: between hosts needs a GPU and NCCL for every rank, "
-			"sync.strategy bsp without compression, and samples that all ranks share; "
-			"use transport: tcp");
+		return error_set(err, "transport: nccl across hosts requires a GPU and NCCL for "
+				      "every rank, sync.strategy bsp without compression, and data "
+				      "shared by all ranks; use transport: tcp");
 	return status;
 }
 

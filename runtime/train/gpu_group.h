@@ -1,5 +1,4 @@
-/* The GPUs of a host that add up their gradients by NCCL, before one rank of each such host adds up
- * those of the hosts. */
+/* Reduces gradients across a host's GPUs with NCCL. One rank per host then reduces across hosts. */
 #ifndef DSTRAIN_RUNTIME_TRAIN_GPU_GROUP_H
 #define DSTRAIN_RUNTIME_TRAIN_GPU_GROUP_H
 
@@ -14,21 +13,22 @@ struct job;
 struct rank_state;
 struct backend_peers;
 
-/* Zeroed is valid: the ranks add up gradients as without GPUs. */
+/* A zeroed struct is valid and means that NCCL is not used. */
 struct gpu_group {
-	bool everywhere;       /* all ranks of the run compute on GPUs */
+	bool everywhere;       /* every rank of the run uses a GPU */
 	struct gpu_ring *ring; /* NULL: this host's ranks do not use NCCL */
-	bool apart;	       /* the ring leaves out ranks of other hosts */
-	bool leads;	       /* that is so, and this rank is the first of its host */
-	char *note; /* owned: which hosts use NCCL, and why others do not; NULL: none could */
+	bool apart;	       /* the ring excludes the ranks of other hosts */
+	bool leads;	       /* `apart`, and this is the first rank of its host */
+	char *note; /* owned; which hosts use NCCL and why others do not; NULL: none can */
 
-	bool joined; /* some host uses NCCL: `rest` adds up what is left */
-	/* The first rank of each ring, and all ranks without one; on other ranks: themselves. */
+	bool joined; /* some host uses NCCL; `rest` completes the reduction */
+	/* The first rank of each ring and all ranks without a ring. On any other rank, only that
+	 * rank. */
 	struct group rest;
-	struct partition rest_by_host; /* the same ranks */
+	struct partition rest_by_host; /* the ranks of `rest`, by host */
 };
 
-/* Collective over the world. Each host joins whose ranks all can, if the recipe only sums
+/* Collective over the world. A host uses NCCL if all of its ranks can and the strategy only sums
  * gradients. */
 int gpu_group_join(struct gpu_group *out, const struct job *job, const struct rank_state *own,
 		   const struct backend_peers *peers, struct error *err);

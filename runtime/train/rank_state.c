@@ -28,8 +28,8 @@ static struct thread_pool *build_threads(const struct backend_env *env)
 	size_t processors = limit_processors();
 
 	if (threads > 1 && threads * ranks > processors)
-		log_warn("train.threads: %zu rank%s with %zu threads each on %zu processor%s; 0 "
-			 "never uses more threads than processors",
+		log_warn("train.threads: %zu rank%s with %zu threads each will oversubscribe %zu "
+			 "CPU core%s; set it to 0 to match the available cores",
 			 ranks, ranks == 1 ? "" : "s", threads, processors,
 			 processors == 1 ? "" : "s");
 	return thread_pool_new(threads);
@@ -54,8 +54,8 @@ static int check_memory(const struct job *job, const struct model_env *env, stru
 	if (bytes <= most)
 		return 0;
 	return error_set(err,
-			 "out of memory: weights, gradient, optimizer and activations need %s, and "
-			 "the limit is %s",
+			 "out of memory: weights, gradients, optimizer state and activations need "
+			 "%s, but the limit is %s",
 			 units_show_bytes(wanted, sizeof(wanted), bytes),
 			 units_show_bytes(limit, sizeof(limit), most));
 }
@@ -103,8 +103,10 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 				     .seed = job->params.seed };
 
 	if (job->params.batch > env->train->count)
-		return error_set(err, "train.batch: %zu is more than the %zu training samples",
-				 job->params.batch, env->train->count);
+		return error_set(
+			err,
+			"train.batch: batch size %zu exceeds the number of training samples (%zu)",
+			job->params.batch, env->train->count);
 	loader.shard = out->shard = shard_new(&job->shard, env->train, job->params.batch,
 					      (int)env->rank, (int)env->world, job->params.seed);
 	if (job_device_open(&out->gpu, job, env->index_here, env->ranks_here, err) < 0)

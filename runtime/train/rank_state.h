@@ -8,9 +8,9 @@
 struct error;
 struct backend_env;
 
-/* Zeroed is valid and empty. */
+/* A zeroed struct is valid and empty. */
 struct rank_state {
-	struct gpu *gpu; /* NULL: the processor computes */
+	struct gpu *gpu; /* NULL: use the CPU */
 	struct thread_pool *pool;
 	struct shard *shard;
 	struct loader *loader;
@@ -20,7 +20,7 @@ struct rank_state {
 	size_t steps, steps_per_epoch;
 };
 
-/* `out` is releasable after failure, too. */
+/* Release `out` even after a failure. */
 int rank_state_build(struct rank_state *out, const struct backend_env *env, struct error *err);
 void rank_state_release(struct rank_state *rank_state);
 

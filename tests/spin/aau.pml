@@ -1,12 +1,12 @@
 /*
- * Meetings of ranks that go at their own pace (runtime/sync/gossip/group_average.c) under the forest rule
+ * Averaging groups of asynchronous ranks (runtime/sync/gossip/group_average.c) under the forest rule
  * (runtime/sync/gossip/pathsearch.c), for all orders in which steps end and messages come. N ranks, on a
  * ring (GRAPH 0), a path (1) or a complete graph (2); until CYCLES cycles are done. With STOPPED
  * one rank, whichever it is, never finishes its step, and only its messages are served.
  *
  *	no deadlock: when nothing can happen any more, all cycles are done, or the others have had
- *	N - 2 meetings and wait for the one that stopped
- *	N - 1 meetings in a cycle, in which all take part
+ *	N - 2 averages and wait for the one that stopped
+ *	N - 1 averages in a cycle, in which all take part
  *	one token, and no `ready` is lost: who waits is known where the token is
  *	a member is called while it waits, and needs one place for each neighbour's weights
  *
@@ -39,7 +39,7 @@
 mtype = { READY, GO, TOKEN, WEIGHTS };
 mtype = { AWAY, WAITING, MEETING };
 
-/* kind, number of a meeting; a place that is ready, or the last member; the members */
+/* kind, number of a group; a place that is ready, or the last member; the members */
 chan wire[N * N] = [5] of { mtype, byte, byte, byte };
 chan kept[N] = [N] of { byte };
 
@@ -47,7 +47,7 @@ chan kept[N] = [N] of { byte };
 bool holding[N];
 byte at[N], known[N], number[N], members[N];
 mtype stage[N] = AWAY;
-byte buffer[N * N]; /* of whose weights came: of which meeting; 0: none */
+byte buffer[N * N]; /* of whose weights came: of which group; 0: none */
 
 /* The token's. */
 byte tree[N], ready[N], waiting, met, events, cycle;
@@ -169,7 +169,7 @@ inline take_token(n)
 
 #define IS_THERE(j) (j == me || !IN(members[me], j) || !EDGE(me, j) || BUFFER(me, j) == number[me])
 
-/* The meeting's weights are there. */
+/* The group's weights are there. */
 inline check_whole()
 {
 	whole = stage[me] == MEETING;

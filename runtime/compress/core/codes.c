@@ -74,21 +74,23 @@ void codes_add(const unsigned char *bytes, size_t count, unsigned width, const f
 int codes_check_length(size_t length, size_t wanted, struct error *err)
 {
 	if (length != wanted)
-		return error_set(err, "a payload of %zu bytes instead of %zu", length, wanted);
+		return error_set(err, "invalid compressed payload: got %zu bytes, expected %zu",
+				 length, wanted);
 	return 0;
 }
 
 int codes_check_end(const unsigned char *bytes, size_t count, unsigned width, struct error *err)
 {
 	if (!bits_end_well(bytes, count, width))
-		return error_set(err, "a payload with nonzero padding after its last element");
+		return error_set(
+			err, "invalid compressed payload: nonzero padding after the last element");
 	return 0;
 }
 
 int codes_check_scale(float scale, struct error *err)
 {
 	if (!isfinite(scale) || scale < 0)
-		return error_set(err, "a payload with the invalid scale %g", (double)scale);
+		return error_set(err, "invalid compressed payload: bad scale %g", (double)scale);
 	return 0;
 }
 

@@ -1,5 +1,5 @@
-/* Common part of quantising schemes: a kernel computes a code for each element, codes are packed,
- * and a table decodes them. Works in blocks that fit the cache. */
+/* Shared code of the quantising schemes. A kernel computes a code per element, the codes are
+ * packed, and a lookup table decodes them. Works in cache-sized blocks. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_CODES_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_CODES_H
 
@@ -13,11 +13,11 @@
 struct error;
 struct rng;
 
-enum { CODES_BLOCK = 640 }; /* a multiple of packed groups, random words and bytes of trits */
+enum { CODES_BLOCK = 640 }; /* aligns with packed groups, random words and trit bytes */
 
 typedef void codes_kernel CODE_ARGUMENTS;
 
-/* Parameters of encoding. Element i uses the random word first + i. */
+/* Encoding parameters. Element i uses random word first + i. */
 struct codes_plan {
 	codes_kernel *kernel;
 	struct code_rule rule;
@@ -25,7 +25,7 @@ struct codes_plan {
 	size_t first;
 };
 
-/* Codes of at most CODES_BLOCK elements from `at` on, a multiple of CODES_BLOCK. */
+/* Computes the codes of up to CODES_BLOCK elements starting at `at`, a multiple of CODES_BLOCK. */
 void codes_make(const struct codes_plan *plan, const float *x, size_t at, size_t count,
 		uint16_t *codes);
 
@@ -39,8 +39,8 @@ void codes_encode(const struct codes_plan *plan, const float *x, size_t count, u
 void codes_add(const unsigned char *bytes, size_t count, unsigned width, const float *table,
 	       float *y);
 
-/* Validation of payloads: -1 and err for a wrong length, nonzero padding after the last of `count`
- * elements, or a scale that is negative or not finite. */
+/* Validate payloads. They fail on a wrong length, on nonzero padding after `count` elements, and
+ * on a negative or non-finite scale. */
 int codes_check_length(size_t length, size_t wanted, struct error *err);
 int codes_check_end(const unsigned char *bytes, size_t count, unsigned width, struct error *err);
 int codes_check_scale(float scale, struct error *err);

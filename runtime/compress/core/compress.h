@@ -1,5 +1,5 @@
-/* Interface of a compression scheme: encode and decode_add for one span.
- * runtime/exchange/exchange.c owns the division into spans, residuals, messages and collectives. */
+/* The interface of a compression scheme, which encodes and decodes one span. runtime/exchange
+ * handles spans, residuals, messages and collectives. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_COMPRESS_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_COMPRESS_H
 
@@ -13,28 +13,27 @@
 struct buf;
 struct error;
 
-/* True if payloads can be added in flight. */
+/* The payload format, which determines how payloads are summed. */
 enum payload {
-	PAYLOAD_SUMS,	/* the float32 vector itself: summed by an allreduce */
-	PAYLOAD_OPAQUE, /* gathered, or decoded, added and encoded again by the owner of a slice */
-	PAYLOAD_FACTORS /* none: matrices have two low-rank factors, which allreduces sum */
+	PAYLOAD_SUMS,	/* raw float32, summed by an allreduce */
+	PAYLOAD_OPAQUE, /* must be decoded before it can be added */
+	PAYLOAD_FACTORS /* two low-rank factors per matrix, summed by allreduces */
 };
 
 /* Kinds of error feedback. */
 enum feedback {
-	FEEDBACK_NONE,		     /* none: the compression error is lost */
+	FEEDBACK_NONE,		     /* the compression error is discarded */
 	FEEDBACK_CLASSIC,	     /* the error is added to the next vector */
-	FEEDBACK_MOMENTUM_CORRECTED, /* momentum comes first, see runtime/exchange/residual.h */
-	FEEDBACK_MOMENTUM	     /* none; a running mean over steps is encoded */
+	FEEDBACK_MOMENTUM_CORRECTED, /* momentum is applied first (runtime/exchange/residual.h) */
+	FEEDBACK_MOMENTUM	     /* no residual; encodes a moving average of the gradients */
 };
 
-/* Meaning of a sum of payloads. */
+/* How a sum of payloads is interpreted. */
 enum vote {
-	VOTE_NO,    /* a sum of numbers */
-	VOTE_SIGNS, /* majority vote: one bit per element, plus or minus one
-		       (runtime/compress/core/votes.h); the sum becomes the majority's sign, a
-		       random one at a tie */
-	VOTE_SIZED  /* the same, and encode needs compress_input.size */
+	VOTE_NO,    /* an ordinary sum */
+	VOTE_SIGNS, /* majority vote on one sign bit per element, with ties broken at random
+		       (runtime/compress/core/votes.h) */
+	VOTE_SIZED  /* like VOTE_SIGNS, but encode needs compress_input.size */
 };
 
 /* Cost of messages on this rank's slowest path. */
@@ -43,36 +42,35 @@ struct compress_link {
 	double bytes_per_s;
 };
 
-/* A span to encode: a tensor, or the part of one within a slice. All numbers are finite. */
+/* A span to encode: a tensor, or its part within a slice. All values are finite. */
 struct compress_input {
 	const float *x;
 	size_t count;
 	size_t first;	    /* index of x[0] in its tensor */
 	struct rng rng;	    /* stochastic rounding: differs by rank, tensor and step */
-	const float *state; /* [state_count] state of adapt; NULL if it has none */
-	/* Values of the tensor, or of its part in a vector of which x may be a slice; 0:
+	const float *state; /* [state_count] adaptive state; NULL: none */
+	/* These two describe the tensor, or its part in the vector that x is a slice of; 0:
 	 * unknown. */
-	float size;			  /* maximum of `size` below over all ranks */
+	float size;			  /* maximum of compressor.size over all ranks */
 	double norm;			  /* Euclidean norm, for private schemes */
 	const struct compress_link *link; /* NULL: unknown */
 };
 
-/* Input of an adaptive scheme at the start of a step. */
+/* Input to an adaptive scheme at the start of a step. */
 struct compress_step {
-	size_t step, steps; /* current step, and steps of training; 0: unknown */
-	size_t count; /* length of this rank's vector in the previous step; 0: there was none */
-	double norm2, norm_inf; /* norms of that vector, without residuals */
-	double mean_norm2,
-		ranks; /* squared norm of the mean over `ranks` ranks; 0: there was no mean */
+	size_t step, steps;	  /* current step, and total steps (0: unknown) */
+	size_t count;		  /* length of this rank's vector in the previous step; 0: none */
+	double norm2, norm_inf;	  /* norms of that vector, without residuals */
+	double mean_norm2, ranks; /* squared norm of the mean over `ranks` ranks; 0: no mean */
 };
 
-/* Facts about a run that are known before it begins. */
+/* Run conditions that are known before training. */
 struct compress_conditions {
 	double ranks, steps; /* steps 0: unknown */
-	double rate;	     /* movement of a weight per step under a constant gradient of 1 */
-	double momentum;     /* momentum of the optimizer, included in `rate` */
-	bool uneven_labels;  /* as in struct sync_conditions */
-	bool of_script;	     /* the learning rate is in a script, not in the recipe */
+	double rate;	     /* change of a weight per step for a constant gradient of 1 */
+	double momentum;     /* the optimizer's momentum, included in `rate` */
+	bool uneven_labels;  /* see struct sync_conditions */
+	bool of_script;	     /* a script, not the recipe, sets the learning rate */
 };
 
 /* Decoded coordinates of a payload, as index-value pairs. */

@@ -1,8 +1,7 @@
 /*
- * Indices of the coordinates in a payload: ascending, as Rice codes of their differences. The
- * maximum length follows from `chosen` and `count` for any set, and for random ones the mean is
- * within a tenth of a bit of the optimum; blocks of fields as wide as their largest difference need
- * slightly more per index. All coordinates, or none, take no bytes.
+ * Encodes ascending coordinate indices as Rice codes of their gaps. The maximum length depends
+ * only on `chosen` and `count`. For random sets, the mean is within 0.1 bit per index of the
+ * optimum; fixed-width blocks would need slightly more. A full or empty set takes no bytes.
  */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_INDICES_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_INDICES_H
@@ -13,9 +12,9 @@
 
 struct index_writer {
 	unsigned char *at;
-	uint64_t bits; /* not written yet: `filled` bits, from the lowest */
+	uint64_t bits; /* the lowest `filled` bits are pending */
 	unsigned filled;
-	unsigned low; /* low bits of a difference, written unchanged */
+	unsigned low; /* low bits of each gap, stored verbatim */
 	bool silent;
 	size_t next; /* smallest valid next index */
 };
@@ -29,7 +28,7 @@ struct index_reader {
 	size_t next, count;
 };
 
-/* Maximum bytes of `chosen` indices below `count`; at most 2^32 coordinates. */
+/* Returns the maximum bytes for `chosen` indices below `count`, which is at most 2^32. */
 size_t indices_bound(size_t chosen, size_t count);
 
 /* Exactly `chosen` calls of indices_put must follow, with ascending indices. */
@@ -39,8 +38,7 @@ unsigned char *indices_end(struct index_writer *writer); /* end of the written b
 
 struct index_reader indices_read(const unsigned char *bytes, size_t length, size_t chosen,
 				 size_t count);
-/* Reads the next index, below count and above the previous one; false: there is none, or it is
- * invalid. */
+/* Reads the next index. Returns false if it is missing, out of range or not ascending. */
 bool indices_next(struct index_reader *reader, size_t *index);
 bool indices_ended(const struct index_reader *reader); /* true if all bits were read */
 

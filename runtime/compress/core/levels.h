@@ -1,5 +1,5 @@
-/* Stochastic quantisation to the levels 0, 1/s, ..., 1 of a norm, rounded at random without bias:
- * Alistarh et al., "QSGD", NeurIPS 2017. A code is a level and, above it, a sign bit. */
+/* Unbiased stochastic quantisation to the levels 0, 1/s, ..., 1 times a norm (Alistarh et al.,
+ * "QSGD", NeurIPS 2017). A code holds the level, with the sign in the top bit. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_LEVELS_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_LEVELS_H
 
@@ -10,7 +10,7 @@
 struct compress_input;
 struct error;
 
-/* Norm that the highest level stands for. */
+/* The norm that the levels are scaled by. */
 enum levels_norm { LEVELS_INF, LEVELS_EUCLIDEAN };
 extern const char *const levels_norms[];
 
@@ -18,36 +18,36 @@ enum { LEVELS_WIDTH_LEAST = 2, LEVELS_WIDTH_MOST = 8 };
 
 /* Common parameters of schemes that send levels. */
 struct levels {
-	size_t width; /* bits of a code */
+	size_t width; /* bits per code */
 	size_t block; /* elements that share a norm; 0: the whole payload */
 	int norm;     /* enum levels_norm */
 };
 
 /* clang-format off */
 #define LEVELS_NORM_OPTION(field) \
-	{ "norm", OPT_CHOICE, field, "inf", "norm that the highest level stands for", \
+	{ "norm", OPT_CHOICE, field, "inf", "norm that scales the quantisation levels", \
 	  .choices = levels_norms }
 /* clang-format on */
 
-size_t levels_length(const struct levels *levels, size_t count); /* bytes of a payload */
+size_t levels_length(const struct levels *levels, size_t count); /* payload bytes */
 void levels_encode(const struct levels *levels, const struct compress_input *input,
 		   unsigned char *out);
-/* bytes[levels_length]. As decode_add of a compressor. */
+/* Like compressor.decode_add, for bytes[levels_length]. */
 int levels_decode_add(const struct levels *levels, const unsigned char *bytes, float scale,
 		      float *y, size_t count, struct error *err);
-/* Error bound: one level for each element. */
+/* Returns the error bound, assuming an error of one level per element. */
 double levels_error_of(const struct levels *levels, const struct compress_input *input);
 
-/* Number of levels s for codes of `width` bits, 2 to 16: all codes are used. */
+/* Returns the number of levels s that uses all codes of `width` bits (2 to 16). */
 unsigned levels_of(unsigned width);
 
-/* Parameters of the kernel code_levels. No |x| exceeds `norm`, which is finite. */
+/* Returns the parameters for the code_levels kernel. `norm` is finite and at least every |x|. */
 struct code_rule levels_rule(float norm, uint32_t levels, uint32_t sign);
 
-/* Decoding table[2^width] for codes of `width` bits, times scale. */
+/* Fills the decoding table[2^width], multiplied by `scale`. */
 void levels_table(float *table, unsigned width, float norm, float scale);
 
-/* Maximum error of a single element. */
+/* Returns the maximum error of one element. */
 double levels_error(float norm, unsigned levels);
 
 #endif

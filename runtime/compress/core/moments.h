@@ -1,4 +1,4 @@
-/* Moments of the vectors of a step, to which adaptive schemes adapt in the next one. */
+/* Statistics of one step's vectors, which adaptive schemes use in the next step. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_MOMENTS_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_MOMENTS_H
 
@@ -10,10 +10,10 @@ struct moments {
 	size_t count;
 	double squares, largest; /* sum of squares and maximum of this rank's vectors */
 	double mean_squares;	 /* sum of squares of the means over ranks */
-	int ranks;		 /* number of ranks of the means; 0: no means */
+	int ranks;		 /* ranks in those means; 0: no means */
 };
 
-/* Moments kept in floats beside a scheme's state, so that a resumed run adapts alike. */
+/* Floats stored with a scheme's state, so that a resumed run adapts identically. */
 enum { MOMENTS_KEPT = 5 };
 
 /* Adds scale * x[count], this rank's vector. */
@@ -21,7 +21,7 @@ void moments_add(struct moments *moments, double scale, const float *x, size_t c
 /* Adds scale * x[count], the mean over `ranks` ranks. */
 void moments_add_mean(struct moments *moments, int ranks, double scale, const float *x,
 		      size_t count);
-/* Moves the moments to kept[MOMENTS_KEPT], which stays as it is without any vector. */
+/* Moves the moments to kept[MOMENTS_KEPT]. Does nothing if no vector was added. */
 void moments_store(struct moments *moments, float *kept);
 void moments_load(const float *kept, struct compress_step *step);
 

@@ -9,7 +9,7 @@
 #include "runtime/compress/core/compress.h"
 
 static const struct opt options[] = { { "match", OPT_TEXT, offsetof(struct compress_rule, match),
-					NULL, "shell pattern of tensor names" },
+					NULL, "glob pattern for tensor names" },
 				      { 0 } };
 
 /* False after the last rule. */

@@ -1,4 +1,4 @@
-/* Compression schemes for single tensors, selected by name, in place of the recipe's scheme. */
+/* Rules that override the compression scheme for tensors whose names match a pattern. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_RULES_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_RULES_H
 
@@ -13,21 +13,21 @@ struct compress_rule {
 	struct part scheme;
 };
 
-/* Zeroed is valid and empty. */
+/* A zeroed struct is valid and empty. */
 struct compress_rules {
 	struct compress_rule *items;
 	size_t count;
 };
 
 /*
- * Reads PREFIX.rules, a list of {match: PATTERN, scheme: NAME, options}. Errors go to `problems`;
- * `resolved` gets every key with its effective value. Borrows from the places of `given`. `rules`
- * must be zeroed, and is releasable after errors, too.
+ * Reads PREFIX.rules, a list of {match: PATTERN, scheme: NAME, options}. Adds errors to
+ * `problems`, and every key with its effective value to `resolved`. Borrows the source locations
+ * in `given`. `rules` must be zeroed; release it even after errors.
  */
 void compress_rules_read(struct compress_rules *rules, struct settings *given, const char *prefix,
 			 struct settings *resolved, struct problems *problems);
 
-/* The first rule that matches a tensor's name; NULL: none. */
+/* Returns the first rule that matches a tensor's name, or NULL. */
 const struct compress_rule *compress_rules_find(const struct compress_rules *rules,
 						const char *name);
 void compress_rules_release(struct compress_rules *rules);

@@ -1,7 +1,6 @@
 /*
- * Exact top-k selection: the coordinates of largest magnitude, by histograms of the bits of |x|,
- * which have the order of the magnitudes, denormals included. Of equal ones the first are
- * selected.
+ * Exact top-k selection by magnitude. Uses histograms of the bit patterns of |x|, which sort
+ * like the magnitudes, including denormals. Ties go to the lowest indices.
  */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_SELECT_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_SELECT_H
@@ -11,8 +10,8 @@
 #include <string.h>
 
 struct selection {
-	uint32_t size; /* selects all larger magnitudes ... */
-	size_t equal;  /* ... and this many equal ones, from the first */
+	uint32_t size; /* all larger magnitudes are selected */
+	size_t equal;  /* number of ties at `size` to select */
 };
 
 static inline uint32_t select_size(float x)
@@ -33,8 +32,8 @@ static inline float select_magnitude(uint32_t size)
 
 struct selection select_largest(const float *x, size_t count, size_t chosen);
 
-/* The first selected index from `from` on, or `count`. Decrements selection->equal: a copy serves
- * one pass from the first coordinate to the last. */
+/* Returns the first selected index at or after `from`, or `count`. Decrements selection->equal,
+ * so each pass over x needs a fresh copy of the selection. */
 size_t select_next(struct selection *selection, const float *x, size_t count, size_t from);
 
 #endif

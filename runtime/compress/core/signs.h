@@ -9,7 +9,7 @@ struct signs_params {
 	size_t block; /* elements that share a scale; 0: the whole message */
 };
 
-/* Operations of struct compressor, for struct signs_params. */
+/* Callbacks for struct compressor, with struct signs_params as `params`. */
 size_t signs_bound(const void *params, size_t count);
 size_t signs_encode(const void *params, const struct compress_input *input, unsigned char *out);
 int signs_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
@@ -18,6 +18,6 @@ double signs_error(const void *params, const struct compress_input *input);
 enum vote signs_vote(const void *params);
 void signs_advise(const void *params, const struct compress_conditions *conditions,
 		  struct buf *out);
-bool signs_votes(const void *params); /* as diverges: votes have no error to feed back */
+bool signs_votes(const void *params); /* for feedback.diverges: votes cannot use feedback */
 
 #endif

@@ -50,15 +50,17 @@ static int open_payload(struct index_reader *reader, const unsigned char *bytes,
 	size_t values = chosen * sizeof(float);
 
 	if (chosen > count || length < values)
-		return error_set(err, "a payload of %zu bytes cannot hold %zu of %zu coordinates",
-				 length, chosen, count);
+		return error_set(
+			err,
+			"invalid compressed payload: %zu bytes cannot hold %zu of %zu coordinates",
+			length, chosen, count);
 	*reader = indices_read(bytes + values, length - values, chosen, count);
 	return 0;
 }
 
 static int refuse_indices(size_t length, struct error *err)
 {
-	return error_set(err, "a payload of %zu bytes with damaged indices", length);
+	return error_set(err, "invalid compressed payload of %zu bytes: corrupt indices", length);
 }
 
 static int close_payload(const struct index_reader *reader, size_t length, size_t chosen,
@@ -66,8 +68,9 @@ static int close_payload(const struct index_reader *reader, size_t length, size_
 {
 	if (indices_ended(reader))
 		return 0;
-	return error_set(err, "a payload of %zu bytes has more than its %zu coordinates", length,
-			 chosen);
+	return error_set(
+		err, "invalid compressed payload of %zu bytes: extra data after %zu coordinates",
+		length, chosen);
 }
 
 int sparse_decode_add(const unsigned char *bytes, size_t length, size_t chosen, float scale,
@@ -147,7 +150,8 @@ int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen,
 	uint32_t word;
 
 	if (length < SPARSE_HEADER)
-		return error_set(err, "a payload of %zu bytes is shorter than its header", length);
+		return error_set(err, "invalid compressed payload of %zu bytes: truncated header",
+				 length);
 	memcpy(&word, bytes, SPARSE_HEADER);
 	*chosen = word;
 	return 0;
@@ -160,8 +164,10 @@ static int get_number(const unsigned char *bytes, size_t length, size_t most, si
 	if (sparse_get_header(bytes, length, chosen, err) < 0)
 		return -1;
 	if (*chosen > most)
-		return error_set(err, "a payload of %zu coordinates, above the maximum of %zu",
-				 *chosen, most);
+		return error_set(
+			err,
+			"invalid compressed payload: %zu coordinates exceed the maximum of %zu",
+			*chosen, most);
 	return 0;
 }
 
@@ -192,7 +198,7 @@ bool sparse_advise(const struct compress_conditions *conditions, struct buf *out
 {
 	if (!conditions->uneven_labels || conditions->ranks < 2)
 		return false;
-	buf_addf(out, "sparse gradients lose accuracy where ranks have different labels; set "
-		      "compress.scheme=powersgd");
+	buf_addf(out,
+		 "sparse gradients lose accuracy on non-IID data; set compress.scheme=powersgd");
 	return true;
 }

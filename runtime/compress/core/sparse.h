@@ -1,4 +1,4 @@
-/* Some coordinates of a span: their values as float32, then their indices. */
+/* Sparse payloads: the selected values as float32, followed by their indices. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_SPARSE_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_SPARSE_H
 
@@ -12,10 +12,10 @@ struct compress_conditions;
 struct compress_pairs;
 struct error;
 
-/* Number of coordinates for a share. */
+/* Returns the number of coordinates for a fraction `share` of `count`. */
 size_t sparse_share(double share, size_t count);
 
-/* Maximum bytes, for `chosen` coordinates or for any number. */
+/* Return the maximum payload bytes for `chosen` coordinates, or for any number. */
 size_t sparse_bound(size_t chosen, size_t count);
 size_t sparse_bound_any(size_t count);
 
@@ -24,16 +24,16 @@ size_t sparse_encode(const float *x, size_t count, struct selection selection, s
 		     unsigned char *out);
 int sparse_decode_add(const unsigned char *bytes, size_t length, size_t chosen, float scale,
 		      float *y, size_t count, struct error *err);
-/* Converts index-value pairs to the same payload, and back: ascending indices from `first` on,
- * below `count`. */
+/* Convert between index-value pairs and this payload. Indices ascend, are offset by `first`, and
+ * span `count` elements. */
 size_t sparse_pack(const uint32_t *indices, const float *values, size_t chosen, size_t first,
 		   size_t count, unsigned char *out);
 int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size_t first,
 		  size_t count, struct compress_pairs *pairs, struct error *err);
-/* Euclidean norm of the coordinates that are not selected. */
+/* Returns the Euclidean norm of the coordinates that are not selected. */
 double sparse_error(const float *x, size_t count, struct selection selection);
 
-/* Warns if ranks with different labels do not suit sparse gradients; returns whether it did. */
+/* Appends a warning and returns true if the ranks have non-IID labels. */
 bool sparse_advise(const struct compress_conditions *conditions, struct buf *out);
 
 /* Header with the number of coordinates, for payloads of variable size. */

@@ -1,8 +1,8 @@
 /*
- * Encoding of sums, which owners of slices send back. The error of a sum of n messages is sqrt(n)
- * times that of one; encoding the sum by the same scheme would add n times as much. One more bit,
- * and a norm for each few numbers, has a smaller error than the messages. A sum of sparse messages
- * has up to n times as many coordinates: enough of them are sent to leave only a small residual.
+ * Encodes the sums that slice owners send back. A sum of n messages has sqrt(n) times the error
+ * of one, but re-encoding it with the same scheme would add n times that error. One extra bit
+ * and a norm per small block keep the added error below that of the messages. A sum of sparse
+ * messages has up to n times as many coordinates; enough are sent to leave a small residual.
  */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_SUMS_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_SUMS_H
@@ -15,17 +15,17 @@ struct error;
 
 enum { SUMS_WIDTH_MOST = 8 };
 
-/* Encoding of a sum of `count` numbers; both 0: by the scheme itself. */
+/* The encoding of a sum. If both members are 0, the scheme's own encoding is used. */
 struct sums {
-	float width;   /* bits per number */
+	float width;   /* bits per element */
 	size_t chosen; /* number of largest coordinates */
 };
 
-/* `state` as in compress_input. */
+/* `state` is compress_input.state. */
 struct sums sums_of(const struct compressor *compressor, const void *params, const float *state,
 		    size_t count);
 
-/* As the operations of a compressor. */
+/* Like the callbacks of struct compressor. */
 size_t sums_bound(const struct sums *sums, size_t count);
 size_t sums_encode(const struct sums *sums, const struct compress_input *input, unsigned char *out);
 int sums_decode_add(const struct compressor *compressor, const unsigned char *bytes, size_t length,

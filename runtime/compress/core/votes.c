@@ -52,15 +52,16 @@ bool votes_tie(uint64_t position, uint64_t step)
 void votes_advise(const struct compress_conditions *conditions, double good, struct buf *out)
 {
 	if (conditions->uneven_labels && conditions->ranks > 2) {
-		buf_addf(out, "a majority outvotes ranks with classes of their own; set "
-			      "compress.scheme=sign, which sums scaled signs");
+		buf_addf(out,
+			 "majority voting loses accuracy on non-IID data, because ranks with rare "
+			 "classes are outvoted; set compress.scheme=sign, which sums scaled signs");
 		return;
 	}
 	if (conditions->rate <= 4 * good)
 		return;
 	buf_addf(out,
-		 "votes move every weight by the learning rate, however small its gradient is, and "
-		 "this one is too high; set %s=%.1g",
+		 "the learning rate is too high for majority voting, which moves every weight by "
+		 "the full rate in each step; set %s=%.1g",
 		 conditions->of_script ? "the script's lr" : "train.optimizer.lr",
 		 good * (1 - conditions->momentum));
 }

@@ -1,4 +1,4 @@
-/* Signs of one magnitude, one bit per element: the common part of sign schemes and votes. */
+/* One sign bit per element with a single magnitude, shared by the sign and voting schemes. */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_VOTES_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_VOTES_H
 
@@ -17,21 +17,22 @@ size_t votes_encode(const float *x, size_t count, unsigned char *out);
 int votes_add(const unsigned char *bytes, float size, float scale, float *y, size_t count,
 	      struct error *err);
 
-/* The same for a whole payload, whose size is in a header of `header` bytes, or else `size`. */
+/* Like votes_add, for a whole payload. The magnitude is in a header of `header` bytes, or is
+ * `size` if there is no header. */
 int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, float size,
 		     float scale, float *y, size_t count, struct error *err);
 
-/* Upper bound of the Euclidean error of votes with this size. */
+/* Returns an upper bound on the Euclidean error of votes of magnitude `size`. */
 double votes_error(const float *x, size_t count, double size);
 
-/* Breaks ties of votes: plus in half of all places and steps, as a constant sign would move all
- * weights in one direction. */
+/* Breaks a tie. Returns true for half of all positions and steps, because a constant sign would
+ * bias all weights in one direction. */
 bool votes_tie(uint64_t position, uint64_t step);
 
 struct buf;
 struct compress_conditions;
-/* Votes move every weight equally: warns if steps are much longer than `good`, and that votes do
- * not suit ranks with different labels. */
+/* Votes move every weight by the same amount. Warns if that amount far exceeds `good`, or if the
+ * ranks have non-IID labels. */
 void votes_advise(const struct compress_conditions *conditions, double good, struct buf *out);
 
 #endif

@@ -52,7 +52,8 @@ int width_decode_add(const void *params, const unsigned char *bytes, size_t leng
 	struct levels levels;
 
 	if (length < HEADER || bytes[0] < LEVELS_WIDTH_LEAST || bytes[0] > LEVELS_WIDTH_MOST)
-		return error_set(err, "a payload of %zu bytes with a damaged header", length);
+		return error_set(err, "invalid compressed payload of %zu bytes: corrupt header",
+				 length);
 	levels = levels_with(params, bytes[0]);
 	if (codes_check_length(length, HEADER + levels_length(&levels, count), err) < 0)
 		return -1;

@@ -1,7 +1,7 @@
 /*
- * Payloads whose number of bits adapts while training: a byte with that number, and levels of a
- * norm. The scheme's `adapt` sets the number in state[0]; its parameters begin with a struct
- * levels, whose width is not used, and WIDTH_COMPRESSOR has all other operations.
+ * Payloads whose bit width adapts during training: one byte for the width, followed by
+ * quantisation levels. The scheme's `adapt` sets the width in state[0]. Its params begin with a
+ * struct levels, whose `width` is unused. WIDTH_COMPRESSOR supplies the other callbacks.
  */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H
@@ -16,7 +16,7 @@
 
 float width_clip(double bits); /* rounds to a valid width */
 
-/* Bytes of a payload with codes of `width` bits. */
+/* Returns the payload bytes for codes of `width` bits. */
 size_t width_length(const struct levels *levels, float width, size_t count);
 
 size_t width_bound(const void *params, size_t count);

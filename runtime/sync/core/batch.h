@@ -1,4 +1,4 @@
-/* The size of batches of gradient buckets. */
+/* Chooses how many gradient buckets are sent together. */
 #ifndef DSTRAIN_RUNTIME_SYNC_BATCH_H
 #define DSTRAIN_RUNTIME_SYNC_BATCH_H
 
@@ -6,8 +6,8 @@
 
 struct sync_env;
 
-/* The minimum number of floats in a batch, for buckets of at least `bucket` floats; 0: each bucket
- * is sent alone. The same on all ranks. */
+/* Returns the minimum floats per batch for buckets of at least `bucket` floats, or 0 to send
+ * each bucket separately. The result is the same on all ranks. */
 size_t batch_floats(const struct sync_env *env, size_t bucket);
 
 #endif

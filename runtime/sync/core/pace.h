@@ -1,7 +1,7 @@
 /*
- * Asynchronous ranks: their progress, and the cuts at which they meet. Rank 0 counts the steps of
- * all ranks, reports the count from time to time, and calls a cut when enough are done. Messages
- * are counted, too, so that a cut can wait until all of them have been served.
+ * Tracks the progress of asynchronous ranks and schedules their cuts (global pauses). Rank 0
+ * counts the steps of all ranks, broadcasts the count periodically, and announces a cut when one
+ * is due. Messages are also counted, so that a cut can wait until all have been served.
  */
 #ifndef DSTRAIN_RUNTIME_PACE_H
 #define DSTRAIN_RUNTIME_PACE_H
@@ -19,23 +19,23 @@ void pace_free(struct pace *pace); /* may be NULL */
 
 /* Counts a step of this rank. */
 int pace_step(struct pace *pace, struct error *err);
-/* A message of `peer` with a tag from SYNC_TAG_END on; on the progress thread. */
+/* Handles a message with a tag of SYNC_TAG_END or above, on the progress thread. */
 void pace_serve(struct pace *pace, int peer, uint64_t tag, const void *bytes, size_t length);
-void pace_sent(struct pace *pace);   /* called before a message of the strategy is sent */
-void pace_served(struct pace *pace); /* called after one was received and processed */
+void pace_sent(struct pace *pace);   /* call before sending a strategy's message */
+void pace_served(struct pace *pace); /* call after serving a strategy's message */
 void pace_wake(struct pace *pace);   /* wakes a rank that waits in pace_wait */
 
-/* The number of wake-ups, to be read before checking a condition; *cut: whether a cut is due. */
+/* Returns the wake-up count; read it before checking a condition. Sets *cut if a cut is due. */
 uint64_t pace_wakes(struct pace *pace, bool *cut);
-/* True if rank 0 has counted enough of this rank's steps for it to take another one. */
+/* Returns true if rank 0 has acknowledged enough of this rank's steps to allow another. */
 bool pace_may_step(struct pace *pace);
-/* Sleeps until the number of wake-ups exceeds `wakes`, a cut is due, or a peer is lost: -1. */
+/* Sleeps until the wake-up count exceeds `wakes` or a cut is due. Fails if a peer is lost. */
 int pace_wait(struct pace *pace, uint64_t wakes, struct error *err);
 
-/* A collective: waits until all messages sent have been served. */
+/* Collective. Waits until every message sent has been served. */
 int pace_settle(struct pace *pace, struct error *err);
-/* Begins the cut that is due, and returns its purpose. It ends once all ranks have begun it: rank 0
- * calls no other one before. */
+/* Starts the due cut and returns its actions. End it once all ranks have started it; rank 0
+ * announces no other cut until then. */
 struct sync_cut pace_begin_cut(struct pace *pace);
 void pace_end_cut(struct pace *pace);
 size_t pace_progress(struct pace *pace);

@@ -27,7 +27,7 @@ const struct opt sync_options[] = {
 	{ "allreduce", OPT_CHOICE, offsetof(struct sync_params, allreduce), "auto",
 	  "allreduce algorithm", .choices = coll_algorithm_names },
 	{ "order", OPT_CHOICE, offsetof(struct sync_params, order), "given",
-	  "order of the ranks in a ring: by number, or as planned", .choices = orders },
+	  "ring order: by rank number, or as chosen by the planner", .choices = orders },
 	{ "bucket", OPT_BYTES, offsetof(struct sync_params, bucket_bytes), "1MiB",
 	  "minimum size of a gradient bucket", .min = 1024, .max = 1e12 },
 	{ 0 }

@@ -1,5 +1,5 @@
-/* Synchronisation: the interface of a strategy, and `sync`, which runs one for a rank. Gradients
- * travel in buckets on a communication thread while backward still computes. */
+/* The interface of a synchronisation strategy, and `sync`, which runs a strategy for one rank. A
+ * communication thread exchanges gradients in buckets while the backward pass is still running. */
 #ifndef DSTRAIN_RUNTIME_SYNC_H
 #define DSTRAIN_RUNTIME_SYNC_H
 
@@ -27,52 +27,51 @@ enum sync_stop {
 	SYNC_CONTINUE,
 	SYNC_STOP, /* requested; the run may be resumed later */
 	SYNC_END,  /* as if all steps were completed */
-	SYNC_SAVE  /* write a checkpoint, and go on; told once */
+	SYNC_SAVE  /* write a checkpoint and continue; returned once per request */
 };
 
-/* Budget of asynchronous ranks, and their cuts: in steps, counted over all ranks and divided by
- * their number. */
+/* The training length and cut intervals of an asynchronous run, in mean steps per rank. */
 struct sync_budget {
-	size_t first, steps;		     /* completed before this run; at its end */
+	size_t first, steps;		     /* steps completed before this run, and at its end */
 	size_t eval_every, checkpoint_every; /* 0: only at the end */
-	/* Rank 0 alone: whether the run has to end or to save now. NULL: it never has. */
+	/* Polled on rank 0 for stop and checkpoint requests; may be NULL. */
 	enum sync_stop (*stop)(void *arg);
 	void *arg;
 };
 
-/* Environment of a strategy. Borrowed until fini. */
+/* A strategy's environment. All pointers are borrowed until fini. */
 struct sync_env {
 	struct exchange *exchange;
 	struct net *net;	   /* used for unsolicited messages (net_tell) */
 	const struct group *world; /* all ranks, in the plan's order if it has one */
-	/* The ranks whose gradients a strategy with `only_sums` adds up: one of each host, if GPUs
-	 * do so within it. NULL: the world. */
+	/* The ranks over which an `only_sums` strategy sums gradients: one per host if GPUs
+	 * reduce within hosts. NULL: the world. */
 	const struct group *summing;
-	const struct plan *plan;   /* the plan of groups; NULL: none was made */
-	const struct links *links; /* links of the plan; NULL: unknown */
+	const struct plan *plan;   /* NULL: no plan was made */
+	const struct links *links; /* the planner's link data; NULL: unknown */
 	const int *host_of;	   /* [world] each rank's host in `links` */
-	size_t count;		   /* parameters */
+	size_t count;		   /* number of parameters */
 	uint64_t seed;
 	float *const *slots; /* [slot_count] blocks of the optimizer state, [count] floats each */
 	size_t slot_count;
-	/* [count] The slot that a step subtracts from the weights, times the learning rate. NULL:
-	 * there is no such slot, or all ranks draw from the same samples. */
+	/* [count] The slot that a step multiplies by the learning rate and subtracts from the
+	 * weights. NULL if there is none, or if all ranks sample from the same data. */
 	float *velocity;
 	double (*rate)(void *arg, size_t step); /* the learning rate; called with loss_arg */
 	struct sync *sync;			/* argument of sync_send and sync_wake */
-	const double *share;   /* [world] each rank's initial part of a batch; NULL: equal parts */
-	const size_t *samples; /* [world] own samples of each rank; NULL: common ones */
+	const double *share;   /* [world] each rank's initial fraction of a batch; NULL: equal */
+	const size_t *samples; /* [world] size of each rank's shard; NULL: shared data */
 	struct sync_budget budget;
-	/* The mean training loss of any weights on this rank's samples of a step, past or to come.
-	 * Callable on the training thread, in weights() alone; trains nothing. */
+	/* Returns the mean training loss of `weight` on this rank's samples for any step,
+	 * without training. Call it only from weights(). */
 	double (*loss)(void *arg, size_t step, const float *weight);
 	void *loss_arg;
 };
 
-/* Facts about the ranks that are known before a run. */
+/* Run conditions that are known before training. */
 struct sync_conditions {
 	size_t ranks;
-	bool uneven_labels; /* each rank has its own samples, with its own distribution of labels */
+	bool uneven_labels; /* the ranks' shards have different label distributions (non-IID) */
 };
 
 /* The data that a strategy sends, which determines how it can be compressed. */
@@ -165,7 +164,7 @@ static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
 /* Order of the ranks in a ring. */
 enum sync_order { SYNC_ORDER_GIVEN, SYNC_ORDER_PLANNED };
 
-/* Options common to all strategies, beside the strategy's own in `sync:`. */
+/* Options in the `sync` section that apply to all strategies. */
 struct sync_params {
 	int allreduce; /* enum coll_algorithm */
 	int order;     /* enum sync_order */
@@ -174,76 +173,76 @@ struct sync_params {
 
 extern const struct opt sync_options[];
 
-/* Tags from SYNC_TAG_END on are reserved; strategies use those below. */
+/* Strategies use tags below SYNC_TAG_END; the rest are reserved. */
 #define SYNC_TAG_END (UINT64_C(1) << 48)
-/* net_tell for strategies, from any thread: counted, so that a cut can wait until the message is
- * served. `peer` is another rank. */
+/* Sends an unsolicited message to another rank, from any thread. The message is counted, so that
+ * a cut can wait until it is served. */
 int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
 	      struct error *err);
-/* The same for weights and gradients, which count as payload. */
+/* Like sync_send, for weights and gradients, which are reported as payload traffic. */
 int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
 		      struct error *err);
-/* Requests another call of go(); for strategies, from any thread. Asynchronous strategies lock
- * their state themselves: serve() runs at the same time as the training thread's calls. */
+/* Requests another call of may_step(), from any thread. Asynchronous strategies must lock their
+ * own state, because serve() runs concurrently with the training thread. */
 void sync_wake(struct sync *sync);
-/* Called from init by strategies that average in every step: where ranks have their own samples,
- * momentum follows the averages, not this rank alone (runtime/sync/core/velocity.h). */
+/* Enables quasi-global momentum for ranks with separate shards (runtime/sync/core/velocity.h).
+ * Strategies that average every step call it from init. */
 void sync_follow(const struct sync_env *env);
-/* Weight of this rank in a mean over a group that includes it, by samples: n_i / n times the number
- * of members, which is 1 on average. */
+/* Returns this rank's weight in a sample-weighted mean over its group: n_i / n times the group
+ * size, which averages 1. */
 double sync_part(const struct sync_env *env, const struct group *group);
-/* Scales the movement of x[count] since `from` (NULL: from 0) by that part. */
+/* Scales the change of x[count] since `from` (NULL: zero) by `part`. */
 void sync_weigh(float *x, const float *from, float part, size_t count);
 /* Seconds since the last sync_step. */
 struct sync_times {
 	double comm_s;	  /* the communication thread was busy, or weights() ran */
 	double exposed_s; /* the training thread waited for communication */
-	double waited_s;  /* part of exposed_s: for other ranks, in sync_await_step */
-	double sums_s;	  /* part of exposed_s: in sync_sum */
+	double waited_s;  /* part of exposed_s spent in sync_await_step */
+	double sums_s;	  /* part of exposed_s spent in sync_sum */
 };
 
 int sync_new(struct sync **out, const struct part *strategy, const struct sync_params *params,
 	     const struct sync_env *env, struct error *err);
-/* Before sync_step: sets this rank's part of the step's batch, which replaces env->share. */
+/* Sets this rank's fraction of the next batch, overriding env->share. Call it before sync_step. */
 void sync_share(struct sync *sync, double share);
-/* Starts a step, before forward, with weight[env->count], constant until sync_gradients returns,
- * and a gradient block grad[env->count], scaled as above. */
+/* Starts a step, before the forward pass. weight[env->count] must not change until
+ * sync_gradients returns. grad[env->count] is scaled as sync_strategy.gradients describes. */
 void sync_step(struct sync *sync, size_t step, const float *weight, float *grad);
-/* grad[offset .. offset+count) is final. Called in falling, adjoining order from the block's end
- * to 0, as backward yields them. Does not block. */
+/* Marks grad[offset .. offset + count) as final. Ranges must be adjacent and run from the end of
+ * the block down to 0, as the backward pass produces them. Does not block. */
 void sync_ready(struct sync *sync, size_t offset, size_t count);
-/* True if all ranks do each step together, with the same weights and none of them Byzantine, so
- * that layers may sum over ranks. */
+/* Returns true if all ranks step together with equal weights and trust each other, so that
+ * layers may sum across ranks. */
 bool sync_adds_up(const struct sync_strategy *strategy);
-/* True if steps and evaluations neither read nor change the weights. */
+/* Returns true if `sync` never reads or changes the weights in steps and evaluations. */
 bool sync_leaves_weights(const struct sync *sync);
 /*
- * An allreduce of x[count] within a step: between sync_step and sync_gradients, on the training
- * thread, in the same order on all ranks. Derivatives are summed with the weights of gradients, and
- * the sum is divided by this rank's own. False: it failed, and sync_gradients returns the error.
+ * Allreduces x[count] between sync_step and sync_gradients. Call it on the training thread, in
+ * the same order on all ranks. `derivatives` are weighted like gradients, and their sum is
+ * divided by this rank's weight. Returns false on failure; sync_gradients then reports the
+ * error.
  */
 bool sync_sum(struct sync *sync, float *x, size_t count, bool derivatives);
 /* Waits until the weights are averaged and every bucket is exchanged. */
 int sync_gradients(struct sync *sync, struct error *err);
 int sync_weights(struct sync *sync, size_t step, float *weight, struct error *err);
-/* Waits for the next step of an asynchronous strategy. 1: it may begin; 0: a cut is due first, and
- * sync_await_step has to be called again after it. Fails once a peer is lost. */
+/* Waits for an asynchronous strategy. Returns 1 when the next step may start, or 0 if a cut is
+ * due first; call it again after the cut. Fails if a peer is lost. */
 int sync_await_step(struct sync *sync, float *weight, struct error *err);
 struct sync_cut {
-	size_t completed; /* steps, counted over all ranks and divided by their number */
+	size_t completed; /* mean steps per rank */
 	bool evaluate, save, stop;
 };
-/* A collective. Afterwards no message is in flight. */
+/* Collective. Pauses all asynchronous ranks until no message is in flight. */
 int sync_cut(struct sync *sync, float *weight, struct sync_cut *cut, struct error *err);
-/* The completed steps of all ranks, as far as this rank knows: for schedules that depend on
- * progress. */
+/* Returns this rank's latest estimate of the mean steps per rank, for learning rate schedules. */
 size_t sync_progress(const struct sync *sync);
-size_t sync_steps(const struct sync *sync); /* steps of this rank, over all resumes */
+size_t sync_steps(const struct sync *sync); /* this rank's steps, including earlier runs */
 
 /*
- * The trained model, between steps: *mean is the mean of the ranks' weights, weighted by samples
- * where the strategy does so, or `weight` itself where all ranks have the same. A collective; valid
- * until the next one.
+ * Collective, between steps. Sets *mean to the trained model: the mean of the ranks' weights
+ * (sample-weighted if the strategy `weighs`), or `weight` itself if all ranks are equal. *mean
+ * is valid until the next call.
  */
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
 struct sync_times sync_times(const struct sync *sync);

@@ -12,22 +12,23 @@
 
 struct sync_env;
 
-/* The sum of the learning rates of `steps` steps, of which `last` is the last. */
+/* Returns the sum of the learning rates of the `steps` steps that end at `last`. */
 double velocity_rates(const struct sync_env *env, size_t last, size_t steps);
-/* Sets the optimizer's velocity to the movement of the weights from[count] to to[count] in steps
- * whose learning rates have the sum `rates`. No-op if env->velocity is NULL; `from` may be it. */
+/* Derives the optimizer's velocity from the change of the weights from from[count] to to[count],
+ * over steps whose learning rates sum to `rates`. Does nothing if env->velocity is NULL. `from`
+ * may alias env->velocity. */
 void velocity_follow(const struct sync_env *env, double rates, const float *from, const float *to);
 
-/* The same where ranks average with a few others in every step. Agreement is then seen over several
- * steps: a fraction of the step's initial velocity is kept. */
+/* The per-step variant, for ranks that average with a few neighbours every step. Consensus then
+ * takes several steps, so a fraction of the previous velocity is kept. */
 struct velocity;
 
-/* `waits`: all ranks do each step together. Returns NULL, which the other functions accept, if
- * env->velocity is NULL. */
+/* `waits` is true if all ranks step together. Returns NULL if env->velocity is NULL; the other
+ * functions accept NULL. */
 struct velocity *velocity_new(const struct sync_env *env, bool waits);
-/* Called before a step, with its initial weights and its place in the schedule. */
+/* Call before a step, with its position in the schedule and its initial weights. */
 void velocity_begin(struct velocity *velocity, size_t step, const float *weight);
-/* Called after the step's averages. No-op without a velocity_begin since the last call. */
+/* Call after the step's averages. Does nothing unless velocity_begin came first. */
 void velocity_end(struct velocity *velocity, const float *weight);
 void velocity_free(struct velocity *velocity);
 

@@ -1,14 +1,15 @@
 /*
- * Compressed gossip: each rank keeps a copy of the vector that its neighbours know of it, and sends
- * them compressed differences (Koloskova, Stich and Jaggi, "Decentralized stochastic optimization
- * and gossip algorithms with compressed communication", ICML 2019). With x_i, its copy xhat_i at
- * the neighbours, and mixing weights P:
+ * Compressed gossip. Each rank tracks its neighbours' estimate of its weights, and sends
+ * compressed corrections (Koloskova, Stich and Jaggi, "Decentralized stochastic optimization and
+ * gossip algorithms with compressed communication", ICML 2019). With weights x_i, estimate
+ * xhat_i and mixing weights P:
  *
  *	q_i   = Q(x_i - xhat_i), sent to the neighbours
- *	xhat_j += q_j		for them and itself
+ *	xhat_j += q_j		for each neighbour and the rank itself
  *
- * A rank stores only the weighted sum of its neighbours' copies, s_i = sum_j P_ij xhat_j. The first
- * message is uncompressed, and so is one from time to time, which limits the rounding error of s_i.
+ * A rank stores only the weighted sum of the estimates, s_i = sum_j P_ij xhat_j. The first
+ * message and occasional later messages are uncompressed, which limits the rounding error of
+ * s_i.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
 #define DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
@@ -29,15 +30,15 @@ struct estimate {
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
 struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, double gamma);
 void estimate_release(struct estimate *estimate);
-/* Blocks until all neighbours have sent theirs, too. *mass is sent along, and becomes the weighted
- * sum of the neighbours'; NULL: none. first: the neighbours have no copy yet. */
+/* Exchanges corrections, blocking until all neighbours have sent theirs. Unless `mass` is NULL,
+ * sends *mass too and replaces it with the weighted sum. `first`: no estimate exists yet. */
 int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bool first,
 		      float *mass, struct error *err);
-/* x += gamma (s - xhat). Returns the square of s - xhat. */
+/* Computes x += gamma (s - xhat). Returns the squared norm of s - xhat. */
 double estimate_mix(struct estimate *estimate, float *x);
-/* change = a - b; returns its square. */
+/* Computes change = a - b. Returns its squared norm. */
 double estimate_subtract(struct estimate *estimate, const float *a, const float *b);
-/* Fills three arrays, as sync_strategy.state. */
+/* Fills three arrays for sync_strategy.state. */
 size_t estimate_state(struct estimate *estimate, struct state_array *arrays);
 
 #endif

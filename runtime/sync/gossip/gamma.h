@@ -1,8 +1,8 @@
 /*
- * Consensus step size of compressed gossip: lower where compression drops more of the weights, or
- * where ranks diverge. All ranks have the same value at the same step. The initial value follows
- * from the first lossy messages. A rank that later finds it too large sets a flag, which spreads
- * among neighbours and has reached all ranks after as many steps as there are ranks.
+ * The consensus step size of compressed gossip. It is lower if compression is lossier or the
+ * ranks diverge, and is always equal on all ranks. The first lossy messages determine the
+ * initial value. A rank that later finds it too large sets a flag, which reaches all n ranks by
+ * gossip within n steps.
  */
 #ifndef DSTRAIN_RUNTIME_GAMMA_H
 #define DSTRAIN_RUNTIME_GAMMA_H
@@ -15,14 +15,14 @@ struct error;
 struct sync_env;
 
 struct gamma {
-	size_t window; /* steps between changes; 0: the value was given */
-	/* Checkpoint record, which consists of floats. */
+	size_t window; /* steps between changes; 0: the value is fixed */
+	/* Stored in checkpoints as an array of floats. */
 	struct gamma_state {
 		float value;
 		float begun;   /* 1: lossy messages have been sent */
-		float flagged; /* 1: some rank's value was too large in the window before */
-		/* Squared movement by mixing and by the optimizer in this window; by mixing in the
-		 * one before. */
+		float flagged; /* 1: a rank found the value too large in the previous window */
+		/* Squared weight change from mixing and from the optimizer in this window, and
+		 * from mixing in the previous window. */
 		float mixed, stepped, before;
 	} state;
 };
@@ -31,16 +31,16 @@ struct gamma {
 /* clang-format off */
 #define GAMMA_OPTION(params, field) \
 	{ "gamma", OPT_REAL, offsetof(struct params, field), "0", \
-	  "consensus step size; 0: determined during training", .min = 0, .max = 1 }
+	  "consensus step size; 0: adapt it during training", .min = 0, .max = 1 }
 /* clang-format on */
 
 struct gamma gamma_new(double given, int world);
-/* Called after lossy messages, before mixing; its first call is a collective of the world. Takes
- * the squares of the sent and of the complete differences. */
+/* Call after lossy messages, before mixing. The first call is a collective over the world. Takes
+ * the squared norms of the sent and of the full differences. */
 int gamma_begin(struct gamma *gamma, const struct sync_env *env, double sent, double whole,
 		struct error *err);
-/* Called after a step in which state.said went to the neighbours and became the weighted sum of
- * theirs. Takes the squared movement by mixing and by the optimizer. */
+/* Call after a step in which state.flagged was exchanged and replaced with the neighbours'
+ * weighted sum. Takes the squared weight change from mixing and from the optimizer. */
 void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped);
 struct state_array gamma_array(struct gamma *gamma);
 

@@ -139,8 +139,8 @@ int graph_erdos_renyi(struct graph *out, int count, double probability, uint64_t
 		graph_release(&graph);
 	}
 	return error_set(err,
-			 "none of %d random graphs of %d ranks with edge probability %g is "
-			 "connected; use a higher probability",
+			 "no connected graph found in %d attempts for %d ranks with edge "
+			 "probability %g; increase sync.graph_probability",
 			 DRAWS, count, probability);
 }
 

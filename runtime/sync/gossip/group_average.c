@@ -13,14 +13,13 @@
 #include "lib/base/wire.h"
 #include "runtime/device/cpu.h"
 
-/* Messages: a tag is the number of a meeting and one of these. */
+/* Message kinds. A tag is the group's number times KINDS, plus the kind. */
 enum { READY, START, TOKEN, WEIGHTS, KINDS };
 
-/* Stages of a rank: computing, waiting for a meeting, waiting for the members' weights,
- * averaged. */
+/* A rank computes, waits for a group, waits for the members' weights, and has averaged. */
 enum stage { COMPUTING, WAITING, AVERAGING, AVERAGED };
 
-/* Weights of a member, which may arrive before the meeting's `go`. */
+/* A member's weights, which may arrive before the group's START. */
 struct parcel {
 	int from; /* -1: none */
 	uint64_t number;
@@ -35,15 +34,14 @@ struct group_average {
 	pthread_mutex_t lock; /* guards all below */
 	void *search;	      /* state of the rule; valid with the token only */
 	bool holding;	      /* this rank has the token */
-	int holder; /* place to which the token went with meeting `latest`, the last one known here
-		     */
+	int holder;	      /* index of the rank that got the token with group `latest` */
 	uint64_t latest;
 	int *kept; /* [world] `ready` messages kept until the token arrives */
 	int kept_count;
 
 	enum stage stage;
 	const float *weight;   /* while waiting: the weights to send */
-	uint64_t number, last; /* number of the current meeting, and of the previous one */
+	uint64_t number, last; /* numbers of the current and the previous group */
 	int *members, count;   /* [world] */
 	double *part;	       /* [world] mixing weight of each member */
 	int wanted;	       /* members whose weights are still to come */
@@ -76,7 +74,7 @@ static void malformed(struct group_average *average, int peer)
 	average_fail(average, &err);
 }
 
-/* Sends meeting->message. */
+/* Sends average->message. */
 static void average_send(struct group_average *average, int index, uint64_t number, int kind)
 {
 	struct error err;
@@ -103,7 +101,7 @@ static void send_weights(struct group_average *average, int index)
 		average_fail(average, &err);
 }
 
-/* Joins a meeting of members[count], which include this rank. */
+/* Joins the group of members[count], which includes this rank. */
 static void join_average(struct group_average *average, uint64_t number, const int *members,
 			 int count)
 {
@@ -155,7 +153,7 @@ static void start_average(struct group_average *average, const int *members, int
 	average_send(average, average->holder, number, TOKEN);
 }
 
-/* `index` waits, and knows that the token came to this rank with meeting `number`. */
+/* Handles READY from rank `index`, routed here because of group `number`. */
 static void take_ready(struct group_average *average, int index, uint64_t number)
 {
 	const int *members;
@@ -289,7 +287,7 @@ static bool has_all_weights(struct group_average *average)
 	return average->stage == AVERAGING && here == average->wanted;
 }
 
-/* Adds differences, so that equal weights stay equal; in the order of places. */
+/* Adds differences, so that equal weights stay equal; in index order. */
 static void average_mix(struct group_average *average, float *weight)
 {
 	size_t count = average->env.count;
@@ -352,7 +350,7 @@ static void reset(struct group_average *average)
 	average->kept_count = 0;
 }
 
-/* At a cut, the members of each meeting have received all weights. */
+/* At a cut, the members of every group have received all weights. */
 static int average_settle(void *state, float *weight, struct error *err)
 {
 	struct group_average *average = average_of(state);

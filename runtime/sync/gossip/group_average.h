@@ -1,22 +1,22 @@
 /*
- * Asynchronous averages without a server. A rank that finished a step waits for a meeting: a group
- * of waiting ranks that exchange weights, mix them, and continue. A pure state machine, the rule,
- * forms the groups. Its state is a token, which one rank holds at a time; with each meeting it goes
- * to the member that became ready last.
+ * Asynchronous averaging without a server. After each step, a rank waits to join an averaging
+ * group, whose members exchange and mix their weights and then continue. A pure state machine,
+ * the rule, forms the groups. Its state is a token that one rank holds at a time, and that
+ * passes to the last member to join each group. The messages are:
  *
- *	ready	a rank waits: sent to the last known holder of the token, and forwarded from there
- *	go	to the members of a meeting: its number, and the list of members
- *	token	the state of the rule
- *	weights	of a member, to the members that it mixes with
+ *	READY	a rank is waiting; sent to the last known token holder and forwarded
+ *	START	the group's number and members; sent to the members
+ *	TOKEN	the rule's state
+ *	WEIGHTS	a member's weights; sent to the members that it mixes with
  *
- * The token moves with the number of each meeting. A `ready` names the number by which it was
- * forwarded: a receiver that was given the token with a later number knows a later holder; one that
- * was not yet given it keeps the `ready` until the token arrives. So numbers rise along the path,
- * and each `ready` reaches the token in any order of messages. Progress threads do all of it: only
- * the rule makes ranks wait for one that computes. tests/spin/aau.pml is a model of this.
+ * The token carries the group's number, and READY carries the number that it was routed by. A
+ * receiver that has seen a later number forwards READY to the later holder; a receiver that is
+ * still expecting the token queues it. Numbers therefore increase along the path, and READY
+ * reaches the token in any message order. Progress threads handle all messages, so only the rule
+ * can make ranks wait for a computing rank. tests/spin/aau.pml models this protocol.
  *
- * Messages are sent only in answer to a served one, or by ranks that finish a step: so at a cut,
- * meetings that were started are complete, and average_settle does the rest.
+ * Ranks send messages only in response to a message or at the end of a step. At a cut, every
+ * started group therefore has all of its weights, and settle() completes the average.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
 #define DSTRAIN_RUNTIME_SYNC_GOSSIP_GROUP_AVERAGE_H
@@ -30,19 +30,21 @@ struct buf;
 struct group_average;
 struct wire;
 
-/* Ranks are identified by their places in the world. `search` is the state of a rule; calls are
+/* Ranks are identified by their index in the world. `search` is the rule's state. Calls are
  * serialised. */
 struct group_rule {
-	/* `index` finished a step, and waits. Returns the size of the meeting that starts now; 0:
-	 * none. All members wait, and *members (borrowed until the next call) ends with `index`. */
+	/* Records that rank `index` is waiting. Returns the size of the group that starts now,
+	 * or 0. *members lists waiting ranks, ends with `index`, and is valid until the next
+	 * call. */
 	int (*ready)(void *search, int index, const int **members);
 	/* Resets the state: no rank waits. */
 	void (*reset)(void *search);
-	/* Serialises the state that differs between ranks, for the next holder; -1: malformed. */
+	/* Serialise and restore the state that travels with the token. get returns -1 if it is
+	 * malformed. */
 	void (*put)(const void *search, struct buf *out);
 	int (*get)(void *search, struct wire *from);
-	/* part[i] is the mixing weight of member i in the result of member number `of`; 0: these
-	 * two exchange nothing. The weights sum to 1, and are symmetric. */
+	/* Sets part[i] to the mixing weight of member i in the result of member `of`; with 0,
+	 * the two exchange nothing. The weights are symmetric and sum to 1. */
 	void (*parts)(const void *search, const int *members, int count, int of, double *part);
 };
 
@@ -51,13 +53,13 @@ struct group_average *group_average_new(const struct sync_env *env, const struct
 					void *search, int partners);
 void group_average_free(struct group_average *average); /* may be NULL */
 
-/* Operations of these names for strategies whose state begins with its meeting. */
+/* Callbacks for strategies whose state begins with a pointer to their group_average. */
 extern const struct sync_async group_average_async;
 void group_average_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
 void group_average_report(void *state, struct drift *drift);
 
-/* Decodes a `go`, for tests: members[most], their number, the meeting's number; 0: another
- * message. */
+/* For tests. Decodes a START message into members[most] and *number, and returns the member
+ * count. Returns 0 for other messages. */
 int group_average_members(uint64_t tag, const void *bytes, size_t length, int *members, int most,
 			  uint64_t *number);
 

@@ -1,4 +1,4 @@
-/* Mixing weights of a rank and its neighbours, and the edges to them. */
+/* A rank's edges and mixing weights. */
 #ifndef DSTRAIN_RUNTIME_MIXING_H
 #define DSTRAIN_RUNTIME_MIXING_H
 
@@ -8,22 +8,21 @@
 
 struct graph;
 
-/* Zeroed is valid. */
+/* A zeroed struct is valid. */
 struct mixing {
 	struct exchange_edges edges;
 	int sources; /* in-neighbours */
-	bool *to;    /* array of `edges` */
+	bool *to;    /* `to` and `weight` own the arrays of `edges` */
 	float *weight;
 };
 
-/* Undirected gossip: the weights of a rank, for its own values and each neighbour's, sum to 1
- * except for the last bit or two of one of them. */
+/* Undirected gossip. The weights of the rank and its neighbours sum to 1, up to rounding. */
 struct mixing mixing_metropolis(const struct graph *graph, int index);
-/* Push-sum: each rank gives equal parts to itself and its out-neighbours. */
+/* Push-sum. Each rank splits its mass equally between itself and its out-neighbours. */
 struct mixing mixing_push(const struct graph *graph, int index);
 void mixing_release(struct mixing *mixing);
 
-/* |x - mix| / |mix|, with 2-norms. x is scratch afterwards. */
+/* Returns |x - mix| / |mix| in the L2 norm. Overwrites x. */
 double mixing_distance(float *x, const float *mix, size_t count);
 
 #endif

@@ -9,8 +9,8 @@
 
 struct prague_groups;
 
-/* Groups of at most `group` ranks. A rank that lags `lag` steps behind the others is only in groups
- * that it draws itself. */
+/* Forms groups of at most `group` ranks. A rank that is `lag` steps behind joins only the groups
+ * that it starts itself. */
 struct prague_groups *prague_groups_new(int world, size_t group, size_t lag, uint64_t seed);
 void prague_groups_free(struct prague_groups *groups); /* may be NULL */
 

@@ -7,7 +7,7 @@
 
 #include "runtime/exchange/state_array.h"
 
-/* Zeroed is valid, and empty. */
+/* A zeroed struct is valid and empty. */
 struct pushing {
 	size_t count;
 	float *x;	/* [count] */
@@ -17,12 +17,12 @@ struct pushing {
 
 struct pushing pushing_new(size_t count);
 void pushing_release(struct pushing *pushing);
-/* Moves x by the change of the weights since pushing_unbias; the first call sets x to the weights
- * and y to 1. Afterwards `weight` and scratch are undefined. */
+/* Adds the change of the weights since pushing_unbias to x. The first call sets x to the weights
+ * and y to 1. Overwrites `weight` and `scratch`. */
 void pushing_take(struct pushing *pushing, float *weight);
 /* weight = x / y. */
 void pushing_unbias(const struct pushing *pushing, float *weight);
-/* Fills two arrays, as sync_strategy.state. */
+/* Fills two arrays for sync_strategy.state. */
 size_t pushing_state(struct pushing *pushing, struct state_array *arrays);
 
 #endif

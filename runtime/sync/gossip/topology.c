@@ -49,8 +49,8 @@ static int of_links(struct graph *graph, const struct topology_params *params,
 	double *rates;
 
 	if (!env->links)
-		return error_set(err, "sync.graph: links needs measured links; set plan.links to a "
-				      "file or 'probe', or use another graph");
+		return error_set(err, "sync.graph: 'links' requires link measurements; set "
+				      "plan.links to a file or 'probe', or use another graph");
 	rates = rates_of(env);
 	*graph = graph_links(env->world->count, rates, (int)params->degree);
 	free(rates);

@@ -1,5 +1,5 @@
-/* Communication graph of a recipe, and the options of strategies that use one. Vertex v is the rank
- * world->ranks[v], this rank is vertex world->index. */
+/* Options and construction of a recipe's communication graph. Vertex v is rank world->ranks[v],
+ * and this rank is vertex world->index. */
 #ifndef DSTRAIN_RUNTIME_TOPOLOGY_H
 #define DSTRAIN_RUNTIME_TOPOLOGY_H
 
@@ -20,14 +20,14 @@ struct topology_params {
 
 extern const char *const topology_names[];	  /* undirected */
 extern const char *const topology_pushed_names[]; /* directed and constant */
-extern const char *const topology_varied_names[]; /* directed, and `one_peer` */
+extern const char *const topology_varied_names[]; /* directed, including `one_peer` */
 
 /* Option rows for a strategy whose struct params has a struct topology_params as `field`. */
 /* clang-format off */
 #define TOPOLOGY_UNDIRECTED(params, field) \
 	TOPOLOGY_ROWS(params, field, topology_names, "ring"), \
 	{ "graph_degree", OPT_COUNT, offsetof(struct params, field.degree), "3", \
-	  "maximum degree with graph links: a spanning tree, then the fastest links", .min = 1, .max = 65535 }
+	  "maximum degree for graph: links, which adds the fastest links to a spanning tree", .min = 1, .max = 65535 }
 #define TOPOLOGY_PUSHED(params, field) \
 	TOPOLOGY_ROWS(params, field, topology_pushed_names, "exponential")
 #define TOPOLOGY_VARIED(params, field) \
@@ -40,14 +40,15 @@ extern const char *const topology_varied_names[]; /* directed, and `one_peer` */
 	  "edge probability of a random graph", .min = 0.001, .max = 1 }
 /* clang-format on */
 
-/* As sync_planning.wants_links. */
+/* Implements sync_planning.wants_links. */
 bool topology_wants_links(const struct topology_params *params);
 
-/* Graph of TOPOLOGY_UNDIRECTED. Unknown links are an error. The caller owns the graph. */
+/* Builds the graph for TOPOLOGY_UNDIRECTED, which the caller releases. Fails if it needs links
+ * that are unknown. */
 int topology_undirected(struct graph *graph, const struct topology_params *params,
 			const struct sync_env *env, struct error *err);
-/* Graphs of TOPOLOGY_PUSHED and TOPOLOGY_VARIED: step t uses graph t % *count of the array. The
- * caller frees the array and its members. */
+/* Builds the graphs for TOPOLOGY_PUSHED and TOPOLOGY_VARIED. Step t uses graph t % *count. The
+ * caller releases the graphs and frees the array. */
 struct graph *topology_directed(const struct topology_params *params, const struct sync_env *env,
 				size_t *count);
 

@@ -155,7 +155,7 @@ static int propose(struct ds_adapt *adapt, const struct schedule *schedule, uint
 	int period = wanted->phases > schedule->phases ? wanted->phases : schedule->phases;
 	uint64_t from = step + 2 * (uint64_t)period + adapt->lead;
 
-	log_info("new groups from step %llu on, if all ranks receive the proposal in time",
+	log_info("switching to new groups at step %llu, if all ranks confirm in time",
 		 (unsigned long long)from);
 	return ds_agree_propose(adapt->agree, wanted, from, err);
 }

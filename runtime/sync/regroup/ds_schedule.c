@@ -45,7 +45,9 @@ static int given_radix(struct schedule *out, const struct group *world,
 	for (size_t i = 0; i < given->count && product <= (size_t)world->count; i++)
 		product *= given->values[i];
 	if (product != (size_t)world->count)
-		return error_set(err, "sync.radix: its product has to be the number of ranks, %d",
+		return error_set(err,
+				 "sync.radix: the product of the group sizes must equal the number "
+				 "of ranks (%d)",
 				 world->count);
 	radix = xcalloc(given->count, sizeof(*radix));
 	for (size_t i = 0; i < given->count; i++)
@@ -76,7 +78,7 @@ int ds_schedule_init(struct ds_schedule *schedule, const struct ds_schedule_para
 	schedule->planned = ds_schedule_wants_plan(params) && is_for_us(env->plan, world);
 	if (params->radix.count && (params->kind == DS_RANDOM || params->kind == DS_ROTATING))
 		return error_set(err,
-				 "sync.radix: schedule '%s' has no radix; leave it out, or use "
+				 "sync.radix: not used by schedule '%s'; remove it, or set "
 				 "sync.schedule: radix",
 				 ds_schedule_names[params->kind]);
 	if (params->kind == DS_RANDOM)

@@ -25,20 +25,20 @@ struct ds_schedule_params {
 	size_t group;
 };
 
-/* Zeroed is valid. */
+/* A zeroed struct is valid. */
 struct ds_schedule {
-	struct schedule fixed; /* no phases: each step draws random groups */
+	struct schedule fixed; /* if it has no phases, each step draws random groups */
 	struct partition drawn;
 	bool planned; /* `fixed` comes from the plan */
 	uint64_t seed;
 };
 
-/* False if a radix is given, which overrides any plan. */
+/* Returns false if a radix is set, because it overrides any plan. */
 bool ds_schedule_wants_plan(const struct ds_schedule_params *params);
-/* Errors: groups that do not fit the number of ranks, or a radix for a schedule without one. */
+/* Fails if the groups do not fit the number of ranks, or if the schedule takes no radix. */
 int ds_schedule_init(struct ds_schedule *schedule, const struct ds_schedule_params *params,
 		     const struct sync_env *env, struct error *err);
-/* Valid until the next call. */
+/* Returns the groups of a step, valid until the next call. */
 const struct partition *ds_schedule_at(struct ds_schedule *schedule, uint64_t step);
 void ds_schedule_release(struct ds_schedule *schedule);
 

@@ -273,7 +273,8 @@ static void adopt_parts(struct ds_watch *watch, const double *parts, struct buf 
 		struct opinion *opinion = &watch->opinions[i];
 
 		if (opinion->strikes >= STRIKES)
-			buf_addf(reason, "%s%s carries %.0f %% of its measured rate, not %.0f %%",
+			buf_addf(reason,
+				 "%s%s now runs at %.0f %% of its measured bandwidth (was %.0f %%)",
 				 reason->length ? ", " : "", watch->env.links->segments[i].name,
 				 100 * parts[i], 100 * (double)watch->parts[i]);
 		opinion->strikes = 0;
@@ -332,10 +333,11 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 		after = mean_seconds(&cost, &plan->schedule);
 	if (after < WORTH * before) {
 		schedule_copy(better, &plan->schedule);
-		buf_addf(reason, "; %s should average in %.3g ms instead of %.3g ms", plan->name,
-			 1e3 * after, 1e3 * before);
+		buf_addf(reason,
+			 "; switching to %s should take %.3g ms per average instead of %.3g ms",
+			 plan->name, 1e3 * after, 1e3 * before);
 	} else {
-		buf_addf(reason, "; no other groups are faster");
+		buf_addf(reason, "; keeping the current groups, which are still the fastest");
 	}
 	plan_list_release(&list);
 	flow_net_free(cost.net);

@@ -1,5 +1,5 @@
-/* Detects changed links from the durations of group averages, while nothing but training uses them.
- * Pure: does no I/O; rank 0 calls it. */
+/* Detects changes in link speed from the durations of group averages, without extra traffic.
+ * Runs on rank 0 and does no I/O. */
 #ifndef DSTRAIN_RUNTIME_DS_WATCH_H
 #define DSTRAIN_RUNTIME_DS_WATCH_H
 
@@ -17,8 +17,8 @@ struct ds_watch_env {
 	const struct links *links; /* as measured */
 	const int *host_of;	   /* [world] */
 	int world;
-	double bytes;	      /* size of an average */
-	double compute_s;     /* computation of a step; NAN: unknown */
+	double bytes;	      /* bytes per average */
+	double compute_s;     /* compute time per step; NAN: unknown */
 	bool overlap;	      /* averages overlap with computation */
 	int consensus_period; /* maximum steps of a schedule */
 	int most_phases;      /* maximum phases of a schedule */
@@ -28,11 +28,10 @@ struct ds_watch_env {
 struct ds_watch *ds_watch_new(const struct ds_watch_env *env);
 void ds_watch_free(struct ds_watch *watch); /* may be NULL */
 
-/* Checkpoint record: [segments] current fraction of each segment's measured rate. */
+/* Returns each segment's current fraction of its measured rate, [segments], for checkpoints. */
 float *ds_watch_parts(struct ds_watch *watch);
 
-/* Durations on all ranks from step `first` on: seconds[rank * steps + i] of the average in step
- * first + i. */
+/* seconds[rank * steps + i] is the duration of that rank's average in step first + i. */
 struct ds_window {
 	uint64_t first;
 	size_t steps;
@@ -40,9 +39,9 @@ struct ds_window {
 };
 
 /*
- * Adds a window, all of whose steps had the groups of `schedule`. True: links have changed
- * persistently, and the groups in *better (released by the caller) are faster on them. `reason`
- * describes any detected change.
+ * Adds a window of steps that all used `schedule`. Returns true if the links have changed
+ * persistently and the groups in *better, which the caller releases, are now faster. Describes
+ * any detected change in `reason`.
  */
 bool ds_watch_take(struct ds_watch *watch, const struct schedule *schedule,
 		   const struct ds_window *window, struct schedule *better, struct buf *reason);

@@ -28,8 +28,8 @@ void round_advise(const void *params, const struct sync_conditions *conditions, 
 
 	if (conditions->uneven_labels && given->period > UNLIKE)
 		buf_addf(out,
-			 "with sync.period=%zu, ranks with different labels diverge and lose "
-			 "accuracy; set sync.period=0, which is %d here",
+			 "with sync.period=%zu on non-IID data, ranks diverge and lose accuracy; "
+			 "set sync.period=0 to use the default of %d",
 			 given->period, UNLIKE);
 }
 
@@ -39,7 +39,7 @@ int round_init(struct round *round, const struct round_params *params, const str
 	size_t world = (size_t)env->world->count;
 
 	if (params->clients > world)
-		return error_set(err, "sync.clients: %zu is more than the number of ranks, %zu",
+		return error_set(err, "sync.clients: %zu exceeds the number of ranks (%zu)",
 				 params->clients, world);
 	round->env = *env;
 	round->params = *params;

@@ -14,13 +14,13 @@ extern const char *const dampening_names[]; /* NULL-terminated, for option table
 /* clang-format off */
 #define DAMPENING_OPTIONS(type, member, kind_default) \
 	{ "dampening", OPT_CHOICE, offsetof(type, member.kind), kind_default, \
-	  "dampening of stale updates", .choices = dampening_names }, \
+	  "how stale updates are scaled down", .choices = dampening_names }, \
 	{ "alpha", OPT_REAL, offsetof(type, member.alpha), "0.2", \
 	  "decay rate of exponential dampening", .min = 0, .max = 1000 }
 /* clang-format on */
 
-/* 1, e^(-alpha staleness) or 1 / (staleness + 1): 1 for staleness 0, decreasing, and positive in
- * the range of doubles. */
+/* Returns 1, e^(-alpha staleness) or 1 / (staleness + 1), depending on the kind. The factor is 1
+ * for a staleness of 0, never increases, and is positive unless it underflows. */
 double dampening_factor(const struct dampening *dampening, double staleness);
 
 #endif

@@ -43,10 +43,10 @@ static int param_map_choose(double *parts, const struct opt_counts *ranks, size_
 		size_t rank = ranks->values[i];
 
 		if (rank >= world)
-			return error_set(
-				err,
-				"sync.servers: invalid rank %zu; there are %zu ranks, from 0 on",
-				rank, world);
+			return error_set(err,
+					 "sync.servers: invalid rank %zu; it must be less than the "
+					 "number of ranks (%zu)",
+					 rank, world);
 		if (parts[rank] > 0)
 			return error_set(err, "sync.servers: rank %zu is listed twice", rank);
 		parts[rank] = 1;

@@ -1,5 +1,4 @@
-/* Assignment of parameter shards to ranks: adjoining ranges of the block, in the order of the
- * ranks. */
+/* Assigns parameter shards to ranks as adjacent ranges of the block, in rank order. */
 #ifndef DSTRAIN_RUNTIME_SYNC_SERVER_PARAM_MAP_H
 #define DSTRAIN_RUNTIME_SYNC_SERVER_PARAM_MAP_H
 
@@ -15,8 +14,9 @@ struct param_map {
 	size_t *bounds; /* [ranks + 1], owned */
 };
 
-/* Assigns shards to the given ranks, or to all if none are given, in proportion to the outgoing
- * rate of each, or equally if some rate is unknown. The same on every rank. */
+/* Assigns shards to the given ranks, or to all ranks if the list is empty. Sizes are
+ * proportional to the ranks' outgoing rates, or equal if a rate is unknown. The result is the
+ * same on all ranks. */
 int param_map_make(struct param_map *out, const struct opt_counts *ranks,
 		   const struct sync_env *env, struct error *err);
 static inline size_t param_map_count(const struct param_map *param_map, size_t rank)

@@ -1,8 +1,8 @@
 /*
- * Updates of a parameter shard: each is applied once, dampened by its staleness, unless it is
- * refused; or all updates of a round at once, in the order of the workers, so that the sum has the
- * same bits in any order of arrival. One update of each worker may wait until others are applied;
- * the worker's next one replaces it. No I/O and no lock.
+ * Applies updates to a parameter shard. Each accepted update is applied once, dampened by its
+ * staleness. With `rounds`, a round's updates are applied together in worker order, so that the
+ * result is independent of arrival order. Each worker may have one deferred update, which its
+ * next update replaces. This module does no I/O and no locking.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_SERVER_PARAM_SHARD_H
 #define DSTRAIN_RUNTIME_SYNC_SERVER_PARAM_SHARD_H
@@ -16,15 +16,15 @@
 
 enum param_shard_verdict { PARAM_SHARD_REFUSED, PARAM_SHARD_TAKEN, PARAM_SHARD_WAITS };
 
-/* Filter that may refuse updates. */
+/* A filter that may reject or defer updates. */
 struct param_shard_judge {
 	void *arg;
-	/* `own`: the worker's report on itself; NAN: none. */
+	/* `own` is the coefficient that the worker reported, or NAN. */
 	enum param_shard_verdict (*judge)(void *arg, size_t worker, const float *update,
 					  double own);
-	/* True if a waiting update is accepted, after another was. */
+	/* Returns true to accept a deferred update, after another update was accepted. */
 	bool (*takes)(void *arg, size_t worker, const float *update);
-	/* The worker's next update is computed from these values. */
+	/* Receives the values that the worker will compute its next update from. */
 	void (*replied)(void *arg, size_t worker, const float *values);
 };
 
@@ -56,13 +56,13 @@ struct param_shard_update {
 	const void *floats; /* [count], unaligned */
 };
 
-/* Called after all members but the last group are set. */
+/* Call after setting the members from `count` to `waiting`. */
 void param_shard_init(struct param_shard *shard);
-/* Afterwards the ledger names the updates to answer; false: the update is malformed and was
- * ignored. */
+/* Processes an update; the ledger then lists the replies that are due. Returns false and ignores
+ * the update if it is malformed. */
 bool param_shard_take(struct param_shard *shard, const struct param_shard_update *update);
-/* Over recent updates: median and maximum staleness of those accepted, and their fraction. NAN:
- * there were none. */
+/* Reports the median and maximum staleness of recently accepted updates, and the fraction
+ * accepted. The results are NAN if there were no updates. */
 void param_shard_report(const struct param_shard *shard, double *staleness, double *most,
 			double *accepted);
 void param_shard_release(struct param_shard *shard);

@@ -220,12 +220,12 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 	const struct server_witness *witness = server->rule.witness;
 	struct exchange *exchange = server->env.exchange;
 	size_t start = start_of(server, holder), count = held_by(server, holder), length;
-	struct exchange_update pushed = { (int)holder, step, start, server->update + start, count };
+	struct exchange_update piece = { (int)holder, step, start, server->update + start, count };
 	struct param_shard_update update = { .worker = server->own,
 					     .clock = *server->pushed,
 					     .version = version_of(server, holder),
 					     .own = NAN,
-					     .floats = pushed.x };
+					     .floats = piece.x };
 	struct buf *out = &server->out;
 	char *buffer;
 
@@ -233,7 +233,7 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 	wire_put_u64(out, update.clock);
 	wire_put_u64(out, update.version);
 	buffer = buf_reserve(out, exchange_push_bound(exchange, start, count));
-	length = exchange_push(exchange, &pushed, (unsigned char *)buffer, err);
+	length = exchange_push(exchange, &piece, (unsigned char *)buffer, err);
 	if (length == 0)
 		return -1;
 	out->length += length;
@@ -354,7 +354,7 @@ static int server_gather(struct server *server, float *weight, struct error *err
 		server->version[rank] = wire_get_u64(&wire);
 		if (wire.left != held_by(server, rank) * sizeof(float))
 			status = error_peer(err,
-					    "rank %zu holds other parameters than expected; check "
+					    "rank %zu holds an unexpected parameter shard; check "
 					    "that all hosts run the same version",
 					    rank);
 		else
@@ -389,7 +389,8 @@ static int restore_counts(struct server *server, struct error *err)
 		float high = server->record[2 * i], low = server->record[2 * i + 1];
 
 		if (!(high >= 0 && high < unit && low >= 0 && low < unit))
-			return error_set(err, "the checkpoint has invalid counts of updates");
+			return error_set(
+				err, "the checkpoint has invalid parameter server update counts");
 		server->counts[i] = (uint64_t)high * COUNT_UNIT + (uint64_t)low;
 	}
 	return 0;
@@ -466,8 +467,7 @@ static int receive_reply(struct server *server, size_t peer, const void *bytes, 
 	uint64_t clock = wire_get_u64(&wire), version = wire_get_u64(&wire);
 
 	if (wire.failed || wire.left != held_by(server, peer) * sizeof(float))
-		return error_peer(err, "rank %zu sent an invalid answer of %zu bytes", peer,
-				  length);
+		return error_peer(err, "rank %zu sent an invalid reply of %zu bytes", peer, length);
 	take_reply(server, peer, clock, version, wire.next);
 	*woken = true;
 	return 0;

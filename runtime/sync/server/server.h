@@ -1,8 +1,8 @@
 /*
- * A parameter server sharded over ranks: all compute, and some or all hold a shard. After each
- * step, a rank sends the change of its weights to the holders, to each the part of its shard, and
- * receives the shards' values. Strategies differ in a struct server_rule; SERVER_STRATEGY has all
- * other members.
+ * A parameter server sharded across ranks. All ranks compute, and some or all also hold a shard.
+ * After each step, a rank sends each holder the change of its shard's weights and receives the
+ * shard's current values. Strategies differ only in their struct server_rule; SERVER_STRATEGY
+ * supplies the other members.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_SERVER_SERVER_H
 #define DSTRAIN_RUNTIME_SYNC_SERVER_SERVER_H
@@ -28,20 +28,20 @@ struct server_params {
 	{ "servers", OPT_COUNTS, offsetof(type, member.servers), "", \
 	  "ranks that hold parameter shards; empty: all", .max = 65534 }, \
 	{ "rate", OPT_REAL, offsetof(type, member.rate), "1", \
-	  "scale of updates: each is multiplied by rate / ranks", .min = 0, .max = 1e6 }
+	  "server learning rate: each update is multiplied by rate / ranks", .min = 0, .max = 1e6 }
 #define SERVER_OVERLAP(type, member, overlap_default) \
 	{ "overlap", OPT_BOOL, offsetof(type, member), overlap_default, \
 	  "overlap the next step's computation with the exchange" }
 /* clang-format on */
 
-/* Optional report on a rank's own updates, made on its training thread. */
+/* Optional hooks that report on a rank's own updates. They run on the training thread. */
 struct server_witness {
 	void *arg;
-	/* Reports on a step's update, computed from the weights `from`: returns a number for the
+	/* Examines an update computed from the weights `from`. Returns a value to send to the
 	 * holder of the shard that starts at `offset`. */
 	double (*report)(void *arg, const float *from, const float *update, size_t offset,
 			 size_t count);
-	/* Called when all reports on the step were sent. */
+	/* Called after all of a step's reports have been sent. */
 	void (*done)(void *arg, const float *from, const float *update);
 };
 
@@ -63,7 +63,7 @@ extern const struct sync_async server_async;
 
 struct server *server_new(const struct server_params *params, const struct server_rule *rule,
 			  const struct sync_env *env, struct error *err);
-size_t server_holds(const struct server *server); /* number of parameters of this rank's shard */
+size_t server_holds(const struct server *server); /* parameters in this rank's shard */
 void server_free(struct server *server);	  /* may be NULL */
 
 int server_weights(void *memory, size_t step, float *weight, struct error *err);
