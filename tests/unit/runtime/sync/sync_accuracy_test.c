@@ -1,11 +1,7 @@
-/* What every synchronisation strategy makes of real pictures, in comparison with bsp. */
+/* Compares the accuracy of every sync strategy with that of bsp on Fashion-MNIST. */
 #include "tests/support/unit.h"
 
-#include <stdatomic.h>
-#include <stdint.h>
-
 #include "lib/config/recipe.h"
-#include "lib/system/clock.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
@@ -18,12 +14,7 @@
 #include "runtime/sync/registry.h"
 #include "runtime/train/rank_state.h"
 #include "tests/support/cluster.h"
-
-enum { AHEAD = 2 }; /* steps of a rank before the slowest */
-
-#define WAITS (SIZE_MAX / 2) /* in place of its steps */
-
-static const double PATIENCE_S = 2;
+#include "tests/support/turns.h"
 
 /* Sanitizers watch a few steps of every strategy; how well they learn is seen without. */
 enum { WORLD = 4, JUDGED = SPACING == 1, TESTED = JUDGED ? 10000 : 100 };
@@ -47,10 +38,9 @@ static const char recipe[] = "seed: 7\n"
 
 /* Job and samples belong to all ranks. */
 struct contest {
-	atomic_size_t steps[WORLD]; /* of each rank */
 	struct job job;
 	struct dataset train, test;
-	double accuracy; /* in points, of what the ranks make together */
+	double accuracy, bsp; /* in percent: of the last run, and of bsp */
 };
 
 /* Each rank has pictures of few classes; the learning rate is that of the recipe that we ship. */
@@ -109,40 +99,32 @@ static void train_step(struct worker *worker, size_t step, size_t done)
 	cluster_must(sync_weights(worker->sync, step, own->weight, &err), &err);
 }
 
-/* A rank that gets no processor for a while has no part in the model, which no strategy can mend:
- * the others wait for it, unless it waits for them. */
-static void await_slowest(struct worker *worker)
+static bool await_step(struct worker *worker)
 {
-	atomic_size_t *steps = worker->contest->steps;
-	double until = clock_now() + PATIENCE_S;
+	struct error err;
+	int status = sync_await_step(worker->sync, worker->own.weight, &err);
 
-	for (int i = 0; i < WORLD && JUDGED; i++)
-		while (steps[i] + AHEAD < steps[worker->rank] && clock_now() < until)
-			clock_sleep(1e-4);
+	cluster_must(status < 0 ? -1 : 0, &err);
+	return status > 0;
 }
 
-/* At the pace of each rank. */
-static void train_paced(struct worker *worker)
+/* The ranks take turns, as if they ran at exactly the same speed. */
+static void train_async(struct worker *worker, struct net *net, const struct group *world)
 {
-	atomic_size_t *own = &worker->contest->steps[worker->rank];
-	struct sync_cut cut = { 0 };
 	size_t last = worker->own.steps - 1;
+	bool running = await_step(worker);
+	struct sync_cut cut;
 	struct error err;
 
-	for (size_t steps = 0; !cut.stop; steps++) {
-		int go = sync_await_step(worker->sync, worker->own.weight, &err);
+	turns_join(worker->sync, net, world);
+	for (; running; running = await_step(worker)) {
 		size_t done = sync_progress(worker->sync);
 
-		cluster_must(go < 0 ? -1 : 0, &err);
-		if (!go) {
-			cluster_must(sync_cut(worker->sync, worker->own.weight, &cut, &err), &err);
-			continue;
-		}
-		*own = steps;
-		await_slowest(worker);
 		train_step(worker, sync_steps(worker->sync), done < last ? done : last);
-		*own = WAITS;
+		turns_pass();
 	}
+	turns_end();
+	cluster_must(sync_cut(worker->sync, worker->own.weight, &cut, &err), &err);
 }
 
 static double loss_of(void *arg, size_t step, const float *weight)
@@ -208,7 +190,7 @@ static void work(int rank, struct net *net, void *arg)
 	open_sync(&worker, &env, &exchange, slots);
 	cluster_must(coll_barrier(net, &world, &err), &err);
 	if (PART_AS(&contest->job.sync, struct sync_strategy)->async)
-		train_paced(&worker);
+		train_async(&worker, net, &world);
 	else
 		for (size_t step = 0; step < worker.own.steps; step++)
 			train_step(&worker, step, step);
@@ -225,14 +207,20 @@ static void work(int rank, struct net *net, void *arg)
 	rank_state_release(&worker.own);
 }
 
-static double accuracy_of(struct contest *contest, const char *strategy)
+static double accuracy_of(struct contest *contest, const struct sync_strategy *strategy)
 {
-	part_release(&contest->job.sync);
-	contest->job.sync = part_default(&sync_strategies, strategy);
-	for (int i = 0; i < WORLD; i++)
-		contest->steps[i] = WAITS;
+	struct part *part = &contest->job.sync;
+
+	part_release(part);
+	*part = part_default(&sync_strategies, strategy->entry.name);
+	part->entry = &(strategy->async ? turns_wrap(strategy, WORLD) : strategy)->entry;
 	cluster_run("inproc", WORLD, work, contest);
 	return contest->accuracy;
+}
+
+static const struct sync_strategy *strategy_named(const char *name)
+{
+	return (const struct sync_strategy *)registry_find(&sync_strategies, name);
 }
 
 /* True if a warning says before the run that a strategy is nothing for ranks like these. */
@@ -271,66 +259,89 @@ static double margin_of(const char *strategy)
 	return 1;
 }
 
-/* `more`: settings beside the recipe's; `margin`: beside what strategies say, in points. */
-static void compare(const char *const *more, double margin)
+static void contest_open(struct contest *contest, const char *const *settings)
 {
-	struct contest contest = { 0 };
 	const struct data_format *format;
 	struct error err;
-	int behind = 0;
-	double bsp;
 
 	if (!file_exists(PICTURES "train-images-idx3-ubyte.gz")) {
 		print_message("no such data: dataset-fashion-mnist\n");
 		skip();
 	}
-	read_recipe(&contest.job, more);
-	format = PART_AS(&contest.job.data, struct data_format);
-	cluster_must(format->load(contest.job.data.params, DATA_TRAIN, 7, &contest.train, &err),
+	read_recipe(&contest->job, settings);
+	format = PART_AS(&contest->job.data, struct data_format);
+	cluster_must(format->load(contest->job.data.params, DATA_TRAIN, 7, &contest->train, &err),
 		     &err);
-	cluster_must(format->load(contest.job.data.params, DATA_TEST, 7, &contest.test, &err),
+	cluster_must(format->load(contest->job.data.params, DATA_TEST, 7, &contest->test, &err),
 		     &err);
-	bsp = accuracy_of(&contest, "bsp");
-	assert_true(bsp > 80 || !JUDGED);
-	for (size_t s = 0; sync_strategies.entries[s]; s++) {
-		struct part part = { .entry = sync_strategies.entries[s] };
-		const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
-		/* A rank that gets no processor for a while has less part in the model, and then so
-		 * have the labels that it alone knows: some are learnt, of ten. */
-		bool paced = strategy->async, apart = contest.job.shard.kind != SHARD_IID;
-		double least = paced && apart ? 30 : bsp - margin_of(part.entry->name) - margin;
-		int tries = paced && JUDGED ? 5 : 1;
+	contest->bsp = accuracy_of(contest, strategy_named("bsp"));
+	assert_true(contest->bsp > 80 || !JUDGED);
+}
 
-		if (strategy->chosen_by_plan || is_advised_against(part.entry, &contest.job))
-			continue;
-		while (tries-- > 0 && !(accuracy_of(&contest, part.entry->name) >= least))
-			print_message("%s: %.2f, at least %.2f\n", part.entry->name,
-				      contest.accuracy, least);
-		behind += JUDGED && !(contest.accuracy >= least);
+static void contest_release(struct contest *contest)
+{
+	dataset_release(&contest->train);
+	dataset_release(&contest->test);
+	job_release(&contest->job);
+}
+
+/* Returns true if the strategy loses more than its margin plus `extra` points against bsp. */
+static bool falls_behind(struct contest *contest, const struct sync_strategy *strategy,
+			 double extra)
+{
+	double least = contest->bsp - margin_of(strategy->entry.name) - extra;
+	double accuracy = accuracy_of(contest, strategy);
+
+	if (!JUDGED)
+		return false;
+	print_message("%s: %.2f %%, required %.2f %%\n", strategy->entry.name, accuracy, least);
+	return !(accuracy >= least);
+}
+
+static int count_behind(struct contest *contest, double extra)
+{
+	int behind = 0;
+
+	for (const struct entry *const *entry = sync_strategies.entries; *entry; entry++) {
+		const struct sync_strategy *strategy = strategy_named((*entry)->name);
+
+		if (!strategy->chosen_by_plan && !is_advised_against(*entry, &contest->job))
+			behind += falls_behind(contest, strategy, extra);
 	}
-	assert_int_equal(behind, 0);
-	dataset_release(&contest.train);
-	dataset_release(&contest.test);
-	job_release(&contest.job);
+	return behind;
 }
 
-static void every_strategy_comes_as_near_to_bsp_as_it_says(void **state)
+static void every_strategy_is_within_its_margin_of_bsp(void **state)
 {
+	struct contest contest = { 0 };
+
 	(void)state;
-	compare(NULL, 0);
+	contest_open(&contest, NULL);
+	assert_int_equal(count_behind(&contest, 0), 0);
+	contest_release(&contest);
 }
 
-static void every_strategy_trains_on_sorted_shards(void **state)
+static void every_strategy_is_near_bsp_on_shards_sorted_by_label(void **state)
 {
+	const double extra = 6;
+	struct sync_strategy silent = *strategy_named("agp");
+	struct contest contest = { 0 };
+
 	(void)state;
-	compare(sorted, 6);
+	contest_open(&contest, sorted);
+	assert_int_equal(count_behind(&contest, extra), 0);
+	/* The bound is tight enough: even with the widest margin, a strategy that never sends its
+	 * weights fails. */
+	silent.weights = NULL;
+	assert_true(falls_behind(&contest, &silent, extra) || !JUDGED);
+	contest_release(&contest);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_strategy_comes_as_near_to_bsp_as_it_says),
-		cmocka_unit_test(every_strategy_trains_on_sorted_shards),
+		cmocka_unit_test(every_strategy_is_within_its_margin_of_bsp),
+		cmocka_unit_test(every_strategy_is_near_bsp_on_shards_sorted_by_label),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
