@@ -65,8 +65,8 @@ static int learn_schema(struct predictor *p, const struct job *job, struct error
 	struct dataset train;
 
 	if (format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err) < 0)
-		return error_prefix(err, "the model file has no input schema, and none can be "
-					 "inferred from the training data");
+		return error_prefix(err, "the model file has no input schema, so the training data "
+					 "is needed, but it cannot be loaded");
 	p->schema = train.schema;
 	train.schema = NULL;
 	dataset_release(&train);

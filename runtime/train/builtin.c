@@ -150,8 +150,8 @@ static int builtin_diverged(struct backend *backend, const struct batch *part, s
 	builtin_fetch(backend, err);
 	where = model_nonfinite(backend->model, backend->weight, part);
 	return error_diverged(err,
-			      "the loss is NaN or infinite at step %zu, first in '%s'; try a "
-			      "smaller train.optimizer.lr or set train.clip",
+			      "the loss is not finite at step %zu, first in '%s'; a smaller "
+			      "train.optimizer.lr or train.clip may help",
 			      builtin_of(backend)->step + 1,
 			      where ? where : model_loss_name(backend->model));
 }

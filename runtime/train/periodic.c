@@ -62,8 +62,8 @@ static int save(struct loop *loop, size_t completed, bool last, struct error *er
 	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
 	if (!isfinite(cpu_sum_squares(backend->weight, model_count(backend->model))))
 		return error_diverged(err,
-				      "the weights are NaN or infinite at step %zu, first in '%s'; "
-				      "try a smaller learning rate or gradient clipping",
+				      "the weights are not finite at step %zu, first in '%s'; a "
+				      "smaller learning rate or gradient clipping may help",
 				      completed,
 				      model_nonfinite(backend->model, backend->weight, NULL));
 	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);

@@ -114,10 +114,10 @@ static void shares_of_a_checkpoint_are_of_this_batch_or_an_error(void **state)
 	assert_int_equal(shares_first(&good, 0), 0);
 	assert_int_equal(shares_first(&good, 2), 6);
 	assert_int_equal(shares_settle(&other, &err), -1);
-	assert_string_equal(err.text, "train.share: the checkpoint's parts add up to a batch of "
-				      "11, not 10; was train.batch changed?");
+	assert_string_equal(err.text, "train.share: the checkpoint was written with a batch size "
+				      "of 11, not 10; restore the original train.batch");
 	assert_int_equal(shares_settle(&wild, &err), -1);
-	assert_non_null(strstr(err.text, "rank 0 would get -1 samples of a batch of 10"));
+	assert_non_null(strstr(err.text, "rank 0: -1 samples of a batch of 10"));
 	shares_release(&good);
 	shares_release(&other);
 	shares_release(&wild);

@@ -113,7 +113,7 @@ static void more_than_the_largest_share_is_refused(void **state)
 	(void)state;
 	sparse_put_header(bytes, 5); /* of 4, a thousandth */
 	assert_int_equal(dgc->decode_add(part.params, bytes, sizeof(bytes), 1, y, COUNT, &err), -1);
-	assert_non_null(strstr(err.text, "5 coordinates, above the maximum of 4"));
+	assert_non_null(strstr(err.text, "5 coordinates exceed the maximum of 4"));
 	part_release(&part);
 }
 

@@ -152,8 +152,8 @@ static void a_rank_that_does_not_exist_is_an_error(void **state)
 	params.permanent = (struct opt_counts){ one_and_two, 2 };
 	assert_int_equal(fault_check(&params, 3, &err), 0);
 	assert_int_equal(fault_check(&params, 2, &err), -1);
-	assert_string_equal(err.text,
-			    "fault.straggle.permanent: no rank 2; 2 ranks count from 0 on");
+	assert_string_equal(err.text, "fault.straggle.permanent: invalid rank 2; it must be less "
+				      "than the number of ranks (2)");
 }
 
 static void what_is_injected_can_be_said_in_a_line(void **state)
@@ -169,9 +169,9 @@ static void what_is_injected_can_be_said_in_a_line(void **state)
 	params.compute_s = 0.05;
 	fault_describe(&params, &text);
 	assert_string_equal(buf_text(&text),
-			    "gradients of rank 2 are wrong (nan); 10 % of the steps take 10 times "
-			    "as long; all steps of ranks 1, 2 take 10 times as long; a step "
-			    "computes for at least 0.05 s");
+			    "gradients of rank 2 are corrupted (nan); 10 % of steps take 10 times "
+			    "as long; all steps of ranks 1, 2 take 10 times as long; each step "
+			    "takes at least 0.05 s to compute");
 	buf_release(&text);
 }
 

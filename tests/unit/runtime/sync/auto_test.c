@@ -32,8 +32,8 @@ struct recipe {
 
 static void read_recipe(struct recipe *r, const char *sync)
 {
-	char *text = xasprintf("data: {format: synthetic, samples: 100, features: 4, classes: 2}\n"
-			       "model: {preset: softmax}\nsync: %s\n",
+	char *text = xasprintf("data: {format: synthetic, samples: 100, features: 4, classes: "
+			       "2}\nmodel: {preset: softmax}\nsync: %s\n",
 			       sync);
 	struct error err;
 
@@ -168,8 +168,8 @@ static void what_the_plan_does_not_keep_is_not_compressed(void **state)
 
 	(void)state;
 	for (int keeps = 0; keeps < 2; keeps++) {
-		read_recipe(&r, "auto\ncompress: {scheme: qsgd, bits: 6, feedback: classic, "
-				"rules: [{match: \"*.bias\", scheme: fp16}]}");
+		read_recipe(&r, "auto\ncompress: {scheme: qsgd, bits: 6, feedback: classic, rules: "
+				"[{match: \"*.bias\", scheme: fp16}]}");
 		settle(&r, &plan, keeps);
 		assert_string_equal(r.job.compressor.entry->name, keeps ? "qsgd" : "none");
 		assert_int_equal(job_compresses(&r.job), keeps);
@@ -230,7 +230,7 @@ static void what_a_plan_chooses_never_runs_itself(void **state)
 		if (strategy->chosen_by_plan) {
 			count++;
 			assert_int_equal(strategy->init(NULL, part.params, &env, &err), -1);
-			assert_non_null(strstr(err.text, "auto needs a plan"));
+			assert_non_null(strstr(err.text, "auto requires a plan"));
 		}
 		part_release(&part);
 	}

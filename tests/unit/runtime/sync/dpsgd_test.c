@@ -123,7 +123,7 @@ static void links_that_nobody_knows_make_no_graph(void **state)
 	(void)state;
 	assert_true(strategy->planning.wants_links(part.params));
 	assert_int_equal(sync_new(&sync, &part, &params, &env, &err), -1);
-	assert_non_null(strstr(err.text, "needs measured links"));
+	assert_non_null(strstr(err.text, "requires link measurements"));
 	part_release(&part);
 }
 

@@ -280,7 +280,7 @@ static void check_damage(struct rank_here *here, float *record, size_t at, float
 
 	record[at] = value;
 	assert(ds_agree_restore(here->agree, record, &here->schedule, &replaced, &err) == -1);
-	assert(strstr(err.text, "the checkpoint's "));
+	assert(strstr(err.text, "groups from the checkpoint"));
 	record[at] = right;
 }
 

@@ -84,10 +84,10 @@ static void a_radix_for_groups_that_have_none_is_refused(void **state)
 					     .group = 2 };
 
 	(void)state;
-	check_refused(&params, "sync.radix: schedule 'random' has no radix; leave it out, or use "
+	check_refused(&params, "sync.radix: not used by schedule 'random'; remove it, or set "
 			       "sync.schedule: radix");
 	params.kind = DS_ROTATING;
-	check_refused(&params, "sync.radix: schedule 'rotating' has no radix; leave it out, or use "
+	check_refused(&params, "sync.radix: not used by schedule 'rotating'; remove it, or set "
 			       "sync.schedule: radix");
 }
 
@@ -105,7 +105,8 @@ static void a_radix_whose_product_is_not_the_number_of_ranks_is_refused(void **s
 						     .radix = radices[i],
 						     .group = 2 };
 
-		check_refused(&params, "sync.radix: its product has to be the number of ranks, 4");
+		check_refused(&params, "sync.radix: the product of the group sizes must equal the "
+				       "number of ranks (4)");
 	}
 }
 

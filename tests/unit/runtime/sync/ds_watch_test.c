@@ -143,9 +143,9 @@ static void congested_uplinks_are_found_and_avoided_and_used_again_when_they_are
 	assert_int_equal(scene.changes, 0); /* not yet: it might be over soon */
 	pass(&scene, 6);
 	assert_int_equal(scene.changes, 1);
-	assert_non_null(strstr(buf_text(&scene.reason), "rack1.up carries"));
-	assert_non_null(strstr(buf_text(&scene.reason), "rack2.down carries"));
-	assert_null(strstr(buf_text(&scene.reason), "h1.up carries"));
+	assert_non_null(strstr(buf_text(&scene.reason), "rack1.up now runs at"));
+	assert_non_null(strstr(buf_text(&scene.reason), "rack2.down now runs at"));
+	assert_null(strstr(buf_text(&scene.reason), "h1.up now runs at"));
 	assert_true(average_s(&scene) < 0.95 * before);
 	pass(&scene, 40);
 	assert_int_equal(scene.changes, 1);
@@ -183,8 +183,8 @@ static void a_slow_host_is_named_but_no_groups_cure_it(void **state)
 	racks_find(&scene.real, "h3.up")->bytes_per_s = NIC / 4;
 	pass(&scene, 40);
 	assert_int_equal(scene.changes, 0);
-	assert_non_null(strstr(buf_text(&scene.reason), "h3.up carries 2"));
-	assert_non_null(strstr(buf_text(&scene.reason), "no other groups are faster"));
+	assert_non_null(strstr(buf_text(&scene.reason), "h3.up now runs at 2"));
+	assert_non_null(strstr(buf_text(&scene.reason), "keeping the current groups"));
 	scene_end(&scene);
 }
 
@@ -257,7 +257,7 @@ static void what_a_checkpoint_knew_of_the_links_is_taken_for_usual(void **state)
 	assert_int_equal(scene.changes, 0);
 	racks_congest(&scene.real, 1);
 	pass(&scene, 20);
-	assert_non_null(strstr(buf_text(&scene.reason), "not 15 %"));
+	assert_non_null(strstr(buf_text(&scene.reason), "(was 15 %)"));
 	scene_end(&scene);
 }
 

@@ -169,7 +169,7 @@ static void a_random_graph_is_drawn_again_until_it_is_connected_and_given_up_at_
 		graph_release(&graph);
 	}
 	assert_int_equal(graph_erdos_renyi(&graph, 33, 0.001, SEED, &err), -1);
-	assert_non_null(strstr(err.text, "is connected; use a higher probability"));
+	assert_non_null(strstr(err.text, "increase sync.graph_probability"));
 	assert_null(graph.ends);
 }
 

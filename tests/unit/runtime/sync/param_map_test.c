@@ -87,7 +87,9 @@ static void ranks_that_are_not_there_or_twice_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(param_map_make(&param_map, &servers, &env, &err), -1);
-	assert_string_equal(err.text, "sync.servers: invalid rank 4; there are 4 ranks, from 0 on");
+	assert_string_equal(
+		err.text,
+		"sync.servers: invalid rank 4; it must be less than the number of ranks (4)");
 	named[1] = 2;
 	assert_int_equal(param_map_make(&param_map, &servers, &env, &err), -1);
 	assert_string_equal(err.text, "sync.servers: rank 2 is listed twice");
