@@ -275,7 +275,7 @@ r.yaml: ok"
 		"r.yaml:5:1: duplicate key 'name'; first defined on line 1" \
 		"r.yaml:6:30: model.hidden: 'x' is not a whole number" \
 		"r.yaml:7:6: 'seed' needs a value" \
-		"r.yaml:8:19: transport.port: '99-1' is neither a port nor a range such as 40000-40100"
+		"r.yaml:8:19: transport.port: invalid port '99-1'; expected a port or a range such as 40000-40100"
 }
 
 @test "--set changes a value, and its problems name it" {
@@ -330,11 +330,11 @@ r.yaml: ok"
 	recipe <<<$'hosts: local:4\nfault: {straggle: {probability: 0.1, factor: 10, permanent: [0, 4]}}'
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2
-	assert_output --partial "fault.straggle.permanent: no rank 4; 4 ranks count from 0 on"
+	assert_output --partial "fault.straggle.permanent: invalid rank 4; it must be less than the number of ranks (4)"
 	recipe <<<$'fault: {rank: [0]}'
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2
-	assert_output --partial "r.yaml:3:15: fault.rank: also needs fault.kind, the kind of the wrong gradients"
+	assert_output --partial "r.yaml:3:15: fault.rank: requires fault.kind, which sets how the gradients are corrupted"
 	recipe <<<$'fault: nan'
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2

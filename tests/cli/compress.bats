@@ -52,7 +52,7 @@ advised() { # SCHEME
 	END
 	for scheme in signum sto_sign dp_sign; do
 		run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=$scheme --set train.optimizer.lr=0.0001
-		assert_output --partial "compress.scheme=$scheme: a majority outvotes ranks with classes of their own; set compress.scheme=sign"
+		assert_output --partial "compress.scheme=$scheme: majority voting loses accuracy on non-IID data, because ranks with rare classes are outvoted; set compress.scheme=sign"
 	done
 	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=terngrad
 	assert_output --partial "set compress.scheme=qsgd"

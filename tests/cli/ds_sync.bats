@@ -97,11 +97,11 @@ assert_evaluated_the_mean() {
 @test "what is refused" {
 	run divide --set compress=fp16 --set sync.momentum=yes
 	assert_failure 1
-	assert_output --partial "sync.momentum: optimizer state is averaged uncompressed; leave it out, or set compress.scheme: none"
+	assert_output --partial "sync.momentum: optimizer state cannot be averaged with compression; remove this key, or set compress.scheme: none"
 	run divide --set compress=fp16 --set sync.schedule=random
 	assert_failure 1
-	assert_output --partial "sync.schedule: averages of random groups cannot be compressed"
+	assert_output --partial "sync.schedule: random groups do not support compression"
 	run divide --set 'sync.radix=[2, 3]'
 	assert_failure 1
-	assert_output --partial "sync.radix: its product has to be the number of ranks, 8"
+	assert_output --partial "sync.radix: the product of the group sizes must equal the number of ranks (8)"
 }

@@ -90,10 +90,10 @@ is() { # EXPRESSION, of awk
 	printf 'hosts: 2\n' >net.yaml
 	run ./dstrain check recipe.yaml --set transport.emulate=net.yaml
 	assert_failure 2
-	assert_output --partial "set transport.name: inproc"
+	assert_output --partial "requires transport.name: inproc"
 	run ./dstrain check recipe.yaml --set transport=inproc --set transport.emulate_rtt=net.yaml
 	assert_failure 2
-	assert_output --partial "needs transport.emulate, which is missing"
+	assert_output --partial "transport.emulate_rtt: requires transport.emulate"
 	run ./dstrain check recipe.yaml --set transport.encrypt=no --emulate net.yaml
 	assert_success
 }

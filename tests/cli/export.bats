@@ -68,6 +68,6 @@ model() { # NAME DATA MODEL SAMPLES [FLAGS]
 	./dstrain run --launch --run-dir other --quiet -H local:1 -- true
 	run ./dstrain export other/recipe.yaml --recipe other/recipe.yaml -o other.onnx
 	assert_failure 1
-	assert_output --partial "the model is that of a program, 'true'"
+	assert_output --partial "trained by 'true'"
 	[ ! -e other.onnx ]
 }

@@ -28,7 +28,7 @@ like() { # A B: within 1 %
 	own=$(loss_of train --set train.steps=30)
 	got=$(loss_of with 2 train --run-dir there --set train.steps=30 --set train.device=cuda)
 	like "$got" "$own" || fail "$got instead of $own"
-	grep -q "2 of 2 ranks compute on GPUs: played by the processor, tf32 matmul; NCCL adds up gradients within 1 host$" said
+	grep -q "2 of 2 ranks compute on GPUs: played by the processor, tf32 matmul; NCCL reduces gradients within 1 host$" said
 }
 
 @test "with bsp, weights and gradients stay on the GPUs, and graphs launch the passes" {

@@ -22,7 +22,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	run train --run-dir slow "${few[@]}" --set fault.compute=20ms --set fault.straggle.permanent=1 \
 		--set fault.straggle.factor=3
 	assert_success
-	assert_output --partial "fault injection is enabled: all steps of rank 1 take 3 times as long; a step computes for at least 0.02 s"
+	assert_output --partial "fault injection is enabled: all steps of rank 1 take 3 times as long; each step takes at least 0.02 s to compute"
 	assert_same_training plain slow
 	run python3 -c 'import sys; print(float(sys.argv[1]) >= 0.6)' "$(seconds slow)"
 	assert_output True
@@ -44,7 +44,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	train --run-dir plain "${few[@]}"
 	for kind in sign_flip noise scale constant; do
 		run train --run-dir "$kind" "${few[@]}" --set fault.rank=1 --set "fault.kind=$kind"
-		assert_output --partial "gradients of rank 1 are wrong ($kind)"
+		assert_output --partial "gradients of rank 1 are corrupted ($kind)"
 		if [ "$status" -eq 0 ]; then
 			refute diff <(losses plain) <(losses "$kind")
 		else
@@ -126,19 +126,19 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 	assert [ "$output" -ge 70 ]
 	run train --run-dir pair --hosts local:2 --set train.steps=1 --set sync=robust
 	assert_success
-	assert_output --partial "sync.strategy=robust: 2 ranks are too few to detect wrong gradients; sync.rule=trimmed_mean needs 3"
+	assert_output --partial "sync.strategy=robust: 2 ranks are too few to detect Byzantine gradients; sync.rule=trimmed_mean needs 3"
 	run train --run-dir sorted --hosts local:4 --set train.steps=1 --set sync=robust --set data.shard=by_label
 	assert_success
-	assert_output --partial "a rank with classes of its own counts as Byzantine; set sync.tolerate=0"
+	assert_output --partial "honest ranks with rare classes are treated as Byzantine; set sync.tolerate=0"
 }
 
 @test "a rule says how many ranks it needs" {
 	run train --hosts local:4 --set sync=robust --set sync.tolerate=2
 	assert_failure 1
-	assert_output --partial "sync.tolerate: rule 'trimmed_mean' needs 5 ranks to tolerate 2 Byzantine ranks, and there are 4"
+	assert_output --partial "sync.tolerate: rule 'trimmed_mean' needs 5 ranks to tolerate 2 Byzantine, but the run has 4"
 	run train --run-dir other --set sync=robust --set compress=int8
 	assert_failure 2
-	assert_output --partial "compress.scheme: sync.strategy 'robust' aggregates uncompressed gradients"
+	assert_output --partial "compress.scheme: sync.strategy 'robust' does not support compression"
 }
 
 @test "a rank that computes for longer than transport.timeout is waited for, and named" {

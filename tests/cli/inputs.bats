@@ -157,7 +157,7 @@ print(json.loads(file.read(int.from_bytes(file.read(8), "little")))["__metadata_
 	cmp before.onnx after.onnx
 	for _ in {1..40}; do echo 'the quick brown fo!'; done >t.txt
 	run train --run-dir tuned --set "model.init_from=$(newest run)/model.safetensors"
-	assert_output --partial 'the data differ in their vocabulary'
+	assert_output --partial 'trained on data with different vocabulary'
 	characters=$(schema run)
 	for _ in {1..40}; do echo 'the brown ox'; done >t.txt
 	./dstrain resume run -q "${more[@]}" --allow-changes

@@ -252,7 +252,7 @@ assert not {"step", "loss", "checkpoint_step"} & set(r), r'
 	for set in sync=ds_sync compress=topk data.format=csv model=mlp train.epochs=3 seed=1 transport=inproc; do
 		run launch --set "$set" -- true
 		assert_failure 2
-		assert_output --partial "is for training; the command (launch.command) does this itself"
+		assert_output --partial "applies only to training, not to a launched command (launch.command)"
 	done
 	run launch --emulate "$REPO/recipes/networks/two-racks.yaml" -- true
 	assert_failure 2

@@ -60,9 +60,9 @@ assert r["compression_ratio"] > 2 and 8 <= r["bits_per_coordinate"] < 10, r'
 
 @test "a scheme that cannot be obeyed is an error of the recipe" {
 	run -2 ./dstrain check recipe.yaml --set sync=dpsgd --set compress=topk
-	assert_output --partial "compress.scheme: sync.strategy 'dpsgd' sends uncompressed weights; leave out compress, or use 'choco' or 'push_sum_compressed'"
+	assert_output --partial "compress.scheme: sync.strategy 'dpsgd' does not support compression; remove the compress section, or use 'choco' or 'push_sum_compressed'"
 	run -2 ./dstrain check recipe.yaml --set sync=choco --set compress=powersgd
-	assert_output --partial "compress.scheme: sync.strategy 'choco' sends single messages to each rank"
+	assert_output --partial "compress.scheme: sync.strategy 'choco' does not support low-rank compression"
 }
 
 @test "a graph of links takes those that the plan knows" {
@@ -75,5 +75,5 @@ assert r["compression_ratio"] > 2 and 8 <= r["bits_per_coordinate"] < 10, r'
 	END
 	train --quiet --emulate racks.yaml --set sync=dpsgd --set sync.graph=links
 	run -1 ./dstrain run recipe.yaml --run-dir other --set sync=dpsgd --set sync.graph=links
-	assert_output --partial "sync.graph: links needs measured links"
+	assert_output --partial "sync.graph: 'links' requires link measurements"
 }

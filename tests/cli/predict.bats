@@ -141,7 +141,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	assert [ "$(awk 'NR == 2 { print ($1 > 2300 && $1 < 2700) }' <<<"$output")" = 1 ]
 	predict price --probabilities <<<$'2,5;20'
 	assert_failure 1
-	[[ $stderr == *"the model gives no probabilities: it predicts a value"* ]]
+	[[ $stderr == *"the model does not output probabilities: it is a regression model"* ]]
 }
 
 @test "images, arrays and sparse samples, named or from a pipe, as eval reads them" {
@@ -209,10 +209,10 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	mv towns.csv new.csv
 	predict bare.safetensors new.csv --recipe towns.yaml
 	assert_failure 1
-	[[ $stderr == *"does not record what its inputs mean"*"towns.csv'"* ]]
+	[[ $stderr == *"has no input schema"*"towns.csv'"* ]]
 	seq 200 >text
 	model text "format: text, train: text, context: 8" "{preset: gpt, layers: 1, heads: 1, width: 8}" text
 	predict text new.csv
 	assert_failure 1
-	[[ $stderr == *"continues a text"* ]]
+	[[ $stderr == *"to generate text"* ]]
 }

@@ -43,10 +43,10 @@ groups_at() { # STEP
 @test "when a link gets slow all ranks change to other groups at one step, once, and a resumed run keeps them" {
 	divide moving --set train.steps=140
 	cat run/logs/rank-0.log
-	assert_equal "$(said 'r1\.(up|down) carries [0-9]+ % of its measured rate.* should average in .* ms instead of')" 1
+	assert_equal "$(said 'r1\.(up|down) now runs at [0-9]+ % of its measured bandwidth.* should take .* ms per average instead of')" 1
 	assert_equal "$(said 'all ranks have switched')" 1
 	step=$(grep -oP 'step \K[0-9]+(?=: all ranks have switched)' run/logs/rank-0.log)
-	grep -q "new groups from step $step on" run/logs/rank-0.log
+	grep -q "new groups at step $step," run/logs/rank-0.log
 	assert [ "$step" -gt 50 ]
 	assert [ "$step" -le 130 ]
 	assert_equal "$(groups_at 40 | cut -d ' ' -f 1)" 0 # those of the plan

@@ -368,7 +368,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	assert_failure
 	run ./dstrain resume run --set train.steps=30 --set 'model.hidden=[33]'
 	assert_failure 1
-	assert_output --partial "was the recipe changed?"
+	assert_output --partial "check that the recipe matches the checkpoint"
 	run ./dstrain resume run --set train.steps=30
 	assert_success
 }

@@ -46,7 +46,7 @@ hello"
 	trained
 	run ./dstrain sample run --prompt 'hello, #1'
 	assert_failure 1
-	assert_output "dstrain: error: the training data has nothing like the prompt from byte 8 on: '#1'"
+	assert_output "dstrain: error: the prompt contains text that is not in the model's vocabulary, starting at byte 8: '#1'"
 	run ./dstrain sample run --temperature -1
 	assert_failure 2
 	run ./dstrain sample nowhere
@@ -55,5 +55,5 @@ hello"
 	train --quiet
 	run ./dstrain sample run
 	assert_failure 1
-	assert_output --partial "has no text with a known vocabulary; use format 'text'"
+	assert_output --partial "has no vocabulary; use format 'text'"
 }

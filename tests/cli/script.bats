@@ -144,7 +144,7 @@ if run.step == 79:
 	run ./dstrain check recipe.yaml --set train.optimizer=adam --set train.clip=1 --set data.format=idx
 	assert_failure 2
 	for key in train.optimizer.name train.clip data.format; do
-		assert_output --partial "$key: is for built-in models"
+		assert_output --partial "$key: applies only to built-in models"
 	done
 	run ./dstrain check recipe.yaml
 	assert_success

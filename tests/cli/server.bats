@@ -106,7 +106,7 @@ assert_evaluated_what_was_saved() {
 		--set fault.kind=sign_flip --set compress=int8
 	below "$(last_loss run)" 0.7
 	run -3 serve kardam --set fault.rank=3 --set fault.kind=nan --set compress=int8
-	assert_output --partial "has a number that is not finite"
+	assert_output --partial "contains a value that is not finite"
 }
 
 @test "a compressed run that was stopped goes on with what it owes" {
@@ -119,16 +119,16 @@ assert_evaluated_what_was_saved() {
 @test "what a parameter server cannot do is refused" {
 	run serve asp --set compress=powersgd
 	assert_failure
-	assert_output --partial "sync.strategy 'asp' sends single messages to each rank, and low-rank factors need sums"
+	assert_output --partial "sync.strategy 'asp' does not support low-rank compression, which requires an allreduce"
 	run serve kardam --set sync.tolerate=2
 	assert_failure
-	assert_output --partial "sync.tolerate: 2 of 4 ranks are too many to tolerate; that takes 7 ranks"
+	assert_output --partial "sync.tolerate: cannot tolerate 2 Byzantine out of 4 ranks; at least 7 ranks are required"
 	run serve ssp --set sync.bound=1
 	assert_failure
-	assert_output --partial "sync.bound: has to be at least 2"
+	assert_output --partial "sync.bound: must be at least 2"
 	run serve bsp_ps --set sync.servers=[4]
 	assert_failure
-	assert_output --partial "sync.servers: invalid rank 4; there are 4 ranks, from 0 on"
+	assert_output --partial "sync.servers: invalid rank 4; it must be less than the number of ranks (4)"
 }
 
 @test "a run that lost a rank ends with status 3, and does not hang" {

@@ -66,7 +66,7 @@ nccl_is() { # FILE HOST...
 	assert_like "$got" "$own"
 	run user run recipe.yaml --hosts hosts.yaml --run-dir none --set transport=nccl
 	assert_failure 1
-	assert_output --partial "transport: nccl: between hosts needs a GPU"
+	assert_output --partial "transport: nccl across hosts requires a GPU"
 }
 
 @test "libraries that hosts lack travel with the recipe" {
@@ -94,7 +94,7 @@ without_gpus() { # COMMAND...
 	own=$(result test_loss --run-dir processors)
 	got=$(without_gpus result test_loss --run-dir mixed --set train.device=auto --set train.share=measured \
 		--set sync.allreduce=hierarchical) || fail "$(cat said)"
-	grep -q "2 of 4 ranks .*; NCCL adds up gradients within 1 host; no GPU for each rank: h2$" said
+	grep -q "2 of 4 ranks .*; NCCL reduces gradients within 1 host; fewer GPUs than ranks: h2$" said
 	assert_like "$got" "$own"
 }
 

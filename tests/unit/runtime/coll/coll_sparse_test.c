@@ -438,8 +438,8 @@ static void damaged_messages_name_the_peer(void **state)
 		{ { 101, 0, 0, 0, 0 }, 8, "101 of 100 elements" },
 		{ { 255, 255, 255, 255, 255, 255, 255, 255 }, 8, "of 100 elements" },
 		{ { 1, 0, 0, 0, 200 }, 8, "200 index bytes" },
-		{ { 2, 0, 0, 0, 1 }, 17, "damaged indices" },
-		{ { 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0x81 }, 13, "more than its 1" },
+		{ { 2, 0, 0, 0, 1 }, 17, "corrupt indices" },
+		{ { 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0x81 }, 13, "extra data after 1" },
 		{ { 1, 0, 0, 0, 1 }, 12, "12 bytes, expected 13" },
 		{ { 1, 0, 0, 0, 1 }, 14, "14 bytes, expected 13" },
 	};
