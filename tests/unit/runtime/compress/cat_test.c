@@ -460,8 +460,8 @@ static void pairs_are_what_decoding_gives(void **state)
 		draw(x, 301, 1, 8);
 		trip = encode(signs ? "sparsify_quantise" : "sparsify", "bits", x, 301, y);
 		assert_int_equal(PART_AS(&trip.part, struct compressor)
-					 ->pairs(trip.part.params, trip.bytes, trip.length, 0, 301,
-						 &pairs, &err),
+					 ->sparse->pairs(trip.part.params, trip.bytes, trip.length,
+							 0, 301, &pairs, &err),
 				 0);
 		for (size_t k = 0; k < pairs.count; k++)
 			z[indices[k]] += values[k];

@@ -19,8 +19,8 @@ static float share_at(const struct part *part, size_t step)
 	struct compress_step about = { .step = step };
 	float state = 0;
 
-	assert_int_equal(dgc->state_count, 1);
-	dgc->adapt(part->params, &about, &state);
+	assert_int_equal(dgc->adaptive.state_count, 1);
+	dgc->adaptive.adapt(part->params, &about, &state);
 	return state;
 }
 

@@ -139,7 +139,7 @@ static double bits_at(const char *norm, const char *kappa, double size, size_t s
 	const struct compressor *dq = PART_AS(&part, struct compressor);
 	double bits = 0;
 
-	assert_true(dq->state_count <= STATE_MOST);
+	assert_true(dq->adaptive.state_count <= STATE_MOST);
 	for (size_t step = 0; step < steps; step++) {
 		struct compress_step about = { .step = step,
 					       .steps = steps,
@@ -147,7 +147,7 @@ static double bits_at(const char *norm, const char *kappa, double size, size_t s
 					       .norm2 = size,
 					       .norm_inf = size };
 
-		dq->adapt(part.params, &about, level);
+		dq->adaptive.adapt(part.params, &about, level);
 		assert_true(step < 2 || (double)level[0] == bits);
 		bits = (double)level[0];
 	}
