@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
@@ -247,6 +248,17 @@ static void agp_fini(void *memory)
 	free(state->sum);
 }
 
+/* Four ranks on Fashion-MNIST sorted by label reach 79 % without momentum, and less than 60 % with
+ * a momentum of 0.9. */
+static void agp_advise(const void *params, const struct sync_conditions *conditions,
+		       struct buf *out)
+{
+	(void)params;
+	if (conditions->uneven_labels)
+		buf_addf(out, "on non-IID data, training can diverge if the optimizer uses "
+			      "momentum; train without momentum, or set sync.strategy=adpsgd");
+}
+
 static const struct sync_async async = { .may_step = may_step, .settle = agp_settle };
 
 const struct sync_strategy sync_agp = {
@@ -257,6 +269,7 @@ const struct sync_strategy sync_agp = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
+	.planning = { .advise = agp_advise },
 	.async = &async,
 	.init = agp_init,
 	.weights = agp_weights,

@@ -48,6 +48,11 @@ static const char *const sorted[] = {
 	"data.shard", "by_label", "train.optimizer.lr", "0.05", "train.schedule.warmup", "40", NULL
 };
 
+static const char *const sorted_without_momentum[] = {
+	"data.shard", "by_label", "train.optimizer.lr", "0.05", "train.optimizer.momentum",
+	"0",	      NULL
+};
+
 static void read_recipe(struct job *job, const char *const *more)
 {
 	static const struct place here = { .file = "test" };
@@ -247,11 +252,9 @@ static double margin_of(const char *strategy)
 	static const struct {
 		const char *strategy;
 		double points;
-	} margins[] = {
-		{ "fedavg", 2 },   { "fedchain", 2 }, { "fedprox", 2 }, { "local_sgd", 2 },
-		{ "scaffold", 2 }, { "asp", 4 },      { "diloco", 4 },	{ "ssp", 4 },
-		{ "agp", 8 },	   { "kardam", 8 },
-	};
+	} margins[] = { { "agp", 2 },	  { "asp", 2 },	      { "fedavg", 2 },	 { "fedchain", 2 },
+			{ "fedprox", 2 }, { "local_sgd", 2 }, { "scaffold", 2 }, { "ssp", 2 },
+			{ "diloco", 4 },  { "kardam", 4 } };
 
 	for (size_t i = 0; i < ARRAY_SIZE(margins); i++)
 		if (strcmp(margins[i].strategy, strategy) == 0)
@@ -330,8 +333,11 @@ static void every_strategy_is_near_bsp_on_shards_sorted_by_label(void **state)
 	(void)state;
 	contest_open(&contest, sorted);
 	assert_int_equal(count_behind(&contest, extra), 0);
-	/* The bound is tight enough: even with the widest margin, a strategy that never sends its
-	 * weights fails. */
+	/* agp warns against momentum on such shards, and has to learn without it. */
+	job_release(&contest.job);
+	read_recipe(&contest.job, sorted_without_momentum);
+	assert_false(falls_behind(&contest, strategy_named("agp"), extra));
+	/* The bound is tight enough to fail a strategy that never sends its weights. */
 	silent.weights = NULL;
 	assert_true(falls_behind(&contest, &silent, extra) || !JUDGED);
 	contest_release(&contest);
