@@ -103,10 +103,9 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 				     .seed = job->params.seed };
 
 	if (job->params.batch > env->train->count)
-		return error_set(
-			err,
-			"train.batch: batch size %zu exceeds the number of training samples (%zu)",
-			job->params.batch, env->train->count);
+		return error_set(err,
+				 "train.batch: %zu exceeds the number of training samples (%zu)",
+				 job->params.batch, env->train->count);
 	loader.shard = out->shard = shard_new(&job->shard, env->train, job->params.batch,
 					      (int)env->rank, (int)env->world, job->params.seed);
 	if (job_device_open(&out->gpu, job, env->index_here, env->ranks_here, err) < 0)
