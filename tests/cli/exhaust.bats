@@ -65,7 +65,7 @@ load ../support/cgroup
 		enough=${BASH_REMATCH[1]}
 		run bash -c "ulimit -n $((enough - 1)); needs --run-dir few-$transport --set transport=$transport"
 		assert_failure 1
-		assert_output --partial "and the limit is $((enough - 1))"
+		assert_output --partial "but the limit is $((enough - 1))"
 		run bash -c "ulimit -n $enough; needs --run-dir $transport --set transport=$transport"
 		if [ "$transport" = inproc ]; then # one worker with all ranks
 			assert_output --regexp "the connections of 32 ranks need up to [0-9]+ open files, but the limit is $enough"
