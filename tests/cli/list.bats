@@ -26,7 +26,7 @@ for category, entries in json.load(sys.stdin).items():
 		assert_line "$category"
 	done
 	while read -r category name; do
-		assert_line --regexp "^  $name  +[a-z]"
+		assert_line --regexp "^  $name  +[A-Za-z0-9]"
 	done < <(entries)
 	# shellcheck disable=SC2154 # set by run
 	assert_equal "$stderr" ""
