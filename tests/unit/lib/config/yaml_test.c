@@ -145,8 +145,8 @@ static void syntax_errors_are_in_plain_words(void **state)
 	(void)state;
 	expect("a: b: c\n",
 	       "f.yaml:1:5: unexpected ':'; check the indentation, or quote the value\n");
-	expect("a: {b: 1\nc: 2\n", "f.yaml:2:2: missing ',' or '}' before this\n");
-	expect("a: [1, 2\n", "f.yaml:2:1: missing ',' or ']' before this\n");
+	expect("a: {b: 1\nc: 2\n", "f.yaml:2:2: missing ',' or '}' before this position\n");
+	expect("a: [1, 2\n", "f.yaml:2:1: missing ',' or ']' before this position\n");
 	expect("a: 'x\n", "f.yaml:2:1: missing closing quote\n");
 	expect("a: 1\nb\n", "f.yaml:3:1: missing ':'; expected 'key: value'\n");
 	expect("a: 1\n  b: 2\n",

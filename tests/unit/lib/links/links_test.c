@@ -187,7 +187,7 @@ static void what_is_wrong_is_said_with_its_place(void **state)
 {
 	(void)state;
 	refused("{", "line 1");
-	refused("[]", "'hosts' is not a list");
+	refused("[]", "'hosts' must be a list");
 	refused("{\"hosts\": [\"a\", 3]}", "item 2 is not a name");
 	refused("{\"hosts\": [\"a\", \"a\"]}", "duplicate 'a'");
 	refused("{\"hosts\": [\"a\", \"b\"], \"rtt_s\": [[0, 1]]}", "a row for each of the 2");

@@ -417,9 +417,9 @@ static void one_slow_host_is_said_to_be_past_curing(void **state)
 	env.search_s = 0;
 	assert_advice(&env, NULL); /* a slow uplink is what groups are for */
 	links.segments[7].bytes_per_s = 25e5;
-	assert_advice(&env, "h3 receives at most 20 Mbit/s, others 100 Mbit/s");
+	assert_advice(&env, "h3 receives at most 20 Mbit/s, compared with 100 Mbit/s");
 	links.segments[4].bytes_per_s = 25e5;
-	assert_advice(&env, "h2 sends at most 20 Mbit/s, others 100 Mbit/s");
+	assert_advice(&env, "h2 sends at most 20 Mbit/s, compared with 100 Mbit/s");
 	env.bytes = 100;
 	assert_advice(&env, NULL); /* it is slow, and nothing waits for it */
 	links.compute_s = compute;
