@@ -96,7 +96,7 @@ static int show_end(const struct run *run, const struct flags *flags)
 		free(remedy);
 		return EXIT_FAILED;
 	}
-	summary_tell(run->facts);
+	summary_log(run->facts);
 	return show_result(run->facts, flags);
 }
 
@@ -104,15 +104,15 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 {
 	struct watching w = { .flags = flags,
 			      .live = !flags->quiet && terminal_rewrites(STDERR_FILENO) };
-	struct json *question = control_client_question("attach");
+	struct json *question = control_client_request("attach");
 	struct control_client client;
-	int status = run->live ? run_ask(run, question, &client, err) : -1;
+	int status = run->live ? run_request(run, question, &client, err) : -1;
 
 	json_free(question);
 	if (status < 0 && stop_signal())
 		return 128 + stop_signal();
 	if (status < 0) {
-		run_look(run);
+		run_refresh(run);
 		return run->live ? error_prefix(err, "cannot attach to '%s'", run->dir)
 				 : show_end(run, flags);
 	}
@@ -164,7 +164,7 @@ static void revive(struct run *run)
 		process_wait(&process, INFINITY, &ignored);
 	process_release(&process);
 	terms_release(&terms);
-	run_look(run);
+	run_refresh(run);
 }
 
 static int attach(const struct flags *flags)

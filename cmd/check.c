@@ -170,7 +170,7 @@ static void check_device(struct job_load *load, const struct hosts *hosts)
 	for (size_t i = 0; i < hosts->count && device; i++)
 		if (hosts->entries[i].local && device->fits(hosts->entries[i].slots, &err) < 0)
 			problems_add(&load->problems,
-				     settings_find(&load->resolved, "train.device")->value_place,
+				     settings_find(&load->resolved, "train.device")->value_location,
 				     "%s", err.text);
 }
 
@@ -187,10 +187,10 @@ static size_t check_hosts(struct job_load *load)
 	if (hosts_load(&hosts, spec->values[0], &load->problems, &err) == 0) {
 		ranks = hosts_slots(&hosts);
 		if (job_load_fits(load, ranks, &err) < 0)
-			problems_add(&load->problems, spec->value_place, "%s", err.text);
+			problems_add(&load->problems, spec->value_location, "%s", err.text);
 		check_device(load, &hosts);
 	} else if (load->problems.count == before) {
-		problems_add(&load->problems, spec->value_place, "%s", err.text);
+		problems_add(&load->problems, spec->value_location, "%s", err.text);
 	}
 	hosts_release(&hosts);
 	return ranks;
@@ -218,7 +218,7 @@ static void check_classes(struct job_load *load, const struct dataset *data)
 	if ((data->targets || data->classes == 0) &&
 	    class_weights_new(&weights, &load->job, data, true, &err) < 0)
 		problems_add(&load->problems,
-			     settings_find(&load->resolved, "train.class_weights")->value_place,
+			     settings_find(&load->resolved, "train.class_weights")->value_location,
 			     "%s", err.text);
 	class_weights_free(weights);
 }
@@ -235,7 +235,7 @@ static struct model *check_model(struct job_load *load, size_t ranks)
 	if (read_data(job, &data, &test, &err) < 0) {
 		dataset_release(&data);
 		problems_add(&load->problems,
-			     settings_find(&load->resolved, "data.format")->value_place, "%s",
+			     settings_find(&load->resolved, "data.format")->value_location, "%s",
 			     err.text);
 		return NULL;
 	}

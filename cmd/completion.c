@@ -46,7 +46,7 @@ static void add_key(struct settings *keys, const char *prefix, const char *key, 
 	char *full = xasprintf("%s%s%s%s", prefix, prefix[0] ? "." : "", key, end);
 
 	if (!settings_find(keys, full))
-		settings_add(keys, full, SETTING_SCALAR, (struct place){ 0 });
+		settings_add(keys, full, SETTING_SCALAR, (struct location){ 0 });
 	free(full);
 }
 

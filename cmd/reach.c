@@ -64,7 +64,7 @@ static void add_facts(struct json *facts)
 	json_add_text(facts, "machine", system.machine);
 	json_add_text(facts, "node", system.nodename);
 	json_add_text(facts, "glibc", library_possible() ? gnu_get_libc_version() : NULL);
-	json_add_count(facts, "cores", limit_processors());
+	json_add_count(facts, "cores", limit_cpus());
 	json_add_count(facts, "memory_bytes", memory.bytes);
 	json_add_count(facts, "available_bytes", memory.available_bytes);
 	if ((cache && statvfs(cache, &disk) == 0) || statvfs(home ? home : "/", &disk) == 0)

@@ -32,7 +32,7 @@ static char *hosts_there(const char *spec)
 static struct json *ask_to_resize(const struct run *run, const struct resize_flags *flags,
 				  struct error *err)
 {
-	struct json *question = control_client_question("resize"), *answer = NULL;
+	struct json *question = control_client_request("resize"), *answer = NULL;
 	struct control_client client;
 	const char *kind;
 
@@ -44,7 +44,7 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 	}
 	if (flags->ranks)
 		json_add_text(question, "ranks", flags->ranks);
-	if (run_ask(run, question, &client, err) == 0) {
+	if (run_request(run, question, &client, err) == 0) {
 		if (control_client_next(&client, clock_now() + ANSWER_S, &answer, err) <= 0)
 			error_set(err, "its orchestrator is not responding");
 		control_client_close(&client);

@@ -110,7 +110,8 @@ static void say_keys(const struct settings *before, const struct settings *now)
 		const struct setting *was = settings_find(before, is->key);
 
 		if (same_value(was, is) || is->kind == SETTING_SECTION ||
-		    (!was && strcmp(is->value_place.file, "default") == 0) || ++changed > KEYS_TOLD)
+		    (!was && strcmp(is->value_location.file, "default") == 0) ||
+		    ++changed > KEYS_TOLD)
 			continue;
 		buf_addf(&text, "%s%s is ", changed > 1 ? "; " : "", is->key);
 		resume_add_value(is, &text);
@@ -211,7 +212,7 @@ static void say_complete(const struct train *train)
 }
 
 /* True if flags ask for a new plan; otherwise the run's plan stays. */
-static bool plans_anew(const struct train *train)
+static bool replans(const struct train *train)
 {
 	const struct sync_strategy *sync = PART_AS(&train->load->job.sync, struct sync_strategy);
 	const struct train_flags *flags = train->flags;
@@ -228,7 +229,7 @@ static int prepare_plan(struct train *train, struct error *err)
 {
 	if (train->elastic) /* it plans for who is there */
 		return 0;
-	return plans_anew(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);
+	return replans(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);
 }
 
 /* Files of a run directory that define its training. */

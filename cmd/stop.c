@@ -38,7 +38,7 @@ static int say_launched(const struct run *run, const struct stop_flags *flags, b
 
 	units_show_seconds(time, sizeof(time), ran);
 	if (asked && !as_asked) {
-		summary_tell(run->facts);
+		summary_log(run->facts);
 		return EXIT_FAILED;
 	}
 	if (asked)
@@ -82,7 +82,7 @@ static int say_end(const struct run *run, const struct stop_flags *flags, bool a
 			 saved);
 		return EXIT_DONE;
 	}
-	summary_tell(run->facts);
+	summary_log(run->facts);
 	return EXIT_FAILED;
 }
 
@@ -115,14 +115,14 @@ static int await_result(struct control_client *client, struct error *err)
 
 static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct error *err)
 {
-	struct json *question = control_client_question("stop");
+	struct json *question = control_client_request("stop");
 	struct control_client client;
 	int status;
 
 	if (flags->grace_s > 0)
 		json_add_real(question, "grace_s", flags->grace_s);
 	json_add_bool(question, "now", flags->now);
-	status = run_ask(run, question, &client, err);
+	status = run_request(run, question, &client, err);
 	if (status == 0) {
 		status = await_result(&client, err);
 		control_client_close(&client);

@@ -29,7 +29,7 @@ int data_file_reject(const char *path, struct problems *problems)
 		return 0;
 	problems_release(problems);
 	problems_add(
-		problems, (struct place){ .file = "dstrain: error" },
+		problems, (struct location){ .file = "dstrain: error" },
 		"'%s' is a data file, not a recipe; create a recipe for it with `dstrain init %s`",
 		path, shell_path(path).text);
 	return -1;

@@ -25,7 +25,7 @@ static const struct flag common[] = {
 };
 
 /* "dstrain: error: ...", as in the log. */
-static const struct place place = { .file = "dstrain: error" };
+static const struct location place = { .file = "dstrain: error" };
 
 struct reading {
 	const struct command *command;

@@ -371,7 +371,7 @@ static void tell_reboot(const struct job_queue *queue)
 	free(program);
 }
 
-static void tell(struct job_queue *queue, const struct queue_flags *flags, unsigned id)
+static void print_added(struct job_queue *queue, const struct queue_flags *flags, unsigned id)
 {
 	if (flags->train.common.json) {
 		struct json *json = json_object_new();
@@ -433,7 +433,7 @@ int queue_add_job(struct job_queue *queue, const struct queue_flags *flags)
 	int status = queue_add_run(queue, flags, NULL, &id);
 
 	if (status == EXIT_DONE) {
-		tell(queue, flags, id);
+		print_added(queue, flags, id);
 		tell_reboot(queue);
 	}
 	return status;

@@ -140,7 +140,7 @@ static void add_row(struct table *table, const struct job_queue *queue, const st
 	char had[TEXT], left[TEXT], ends[TEXT], *why = why_of(queue, job, view);
 	double end = queue_job_is_over(job) ? job->changed : json_get_real(view, "ends", 0);
 
-	show_seconds(had, queue_job_had_s(job));
+	show_seconds(had, queue_job_service_s(job));
 	show_seconds(left, left_s(job, view));
 	show_end(ends, end);
 	table_add(table, "%u", job->id);
@@ -228,8 +228,8 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 	json_add_count(json, "ranks", queue_job_slots(job));
 	json_add_count(json, "least", job->least);
 	json_add_count(json, "most", job->most);
-	json_add_real(json, "came", job->came);
-	json_add_real(json, "had_s", queue_job_had_s(job));
+	json_add_real(json, "came", job->submitted);
+	json_add_real(json, "had_s", queue_job_service_s(job));
 	for (size_t i = 0; !queue_job_is_over(job) && i < ARRAY_SIZE(figures); i++)
 		if (json_get(view, figures[i]))
 			json_add_real(json, figures[i], json_get_real(view, figures[i], 0));

@@ -297,12 +297,12 @@ static void serve_turn(struct server *server)
 	dispatch_stop(&env);
 	machines_update(&server->machines, server->queue);
 	machines_take(&server->machines);
-	lives_look(&server->lives, server->queue);
+	lives_poll(&server->lives, server->queue);
 	claims_take_turns(&server->machines, server->queue, clock_now());
 	decision = decide_all(server);
 	claims_update(&server->machines, &decision, clock_now());
 	dispatch(&env, &decision);
-	machines_ask(&server->machines, server->queue);
+	machines_query(&server->machines, server->queue);
 	show(server, &decision);
 	decision_release(&decision);
 	free(decision.jobs);

@@ -6,9 +6,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 
+#include "cmd/cli/plan_label.h"
 #include "cmd/report/racks.h"
 #include "cmd/report/series.h"
-#include "cmd/cli/plan_label.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

@@ -14,7 +14,7 @@
 struct node {
 	char *name;
 	const bool *members;   /* [hosts], borrowed; NULL: a host */
-	double bytes_per_s[2]; /* by enum topology_way; NAN: unknown */
+	double bytes_per_s[2]; /* by enum topology_direction; NAN: unknown */
 };
 
 struct nodes {

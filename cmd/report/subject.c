@@ -96,7 +96,7 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 
 void subject_refresh(struct subject *subject)
 {
-	run_look(&subject->run);
+	run_refresh(&subject->run);
 	read_metrics(subject);
 }
 

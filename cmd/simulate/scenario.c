@@ -297,7 +297,8 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 /* Slot time that all jobs need, to that until the last one came. */
 static double load_of(const struct replay_env *env)
 {
-	double needed_s = 0, span_s = env->jobs[env->job_count - 1].came - env->jobs[0].came;
+	double needed_s = 0,
+	       span_s = env->jobs[env->job_count - 1].submitted - env->jobs[0].submitted;
 
 	for (size_t i = 0; i < env->job_count; i++)
 		needed_s += env->jobs[i].seconds * (double)env->jobs[i].slots;

@@ -208,7 +208,7 @@ static int read_job(const struct reading *reading, struct replay_job *job, struc
 		return error_set(err, "the row has %zu fields, but the header has %zu",
 				 reading->records.count, reading->width);
 	*job = (struct replay_job){ 0 };
-	if (read_time(&job->came, fields[at[CAME]], err) < 0 ||
+	if (read_time(&job->submitted, fields[at[CAME]], err) < 0 ||
 	    read_slots(&job->slots, fields[at[SLOTS]], err) < 0)
 		return -1;
 	return reading->trace->by_application
@@ -237,8 +237,8 @@ static int read_jobs(struct reading *reading, struct error *err)
 			trace->without_slots++;
 			continue;
 		}
-		trace->unordered += job->came < latest;
-		latest = fmax(latest, job->came);
+		trace->unordered += job->submitted < latest;
+		latest = fmax(latest, job->submitted);
 	}
 	return status;
 }
@@ -247,7 +247,7 @@ static int compare_jobs(const void *left, const void *right)
 {
 	const struct replay_job *a = *(const struct replay_job *const *)left;
 	const struct replay_job *b = *(const struct replay_job *const *)right;
-	int order = (a->came > b->came) - (a->came < b->came);
+	int order = (a->submitted > b->submitted) - (a->submitted < b->submitted);
 
 	return order ? order : (a > b) - (a < b);
 }
@@ -303,16 +303,16 @@ static int read_text(struct trace *trace, struct buf *text, const char *path, st
  * seconds since midnight. */
 static int check_days(struct trace *trace, const char *path, struct error *err)
 {
-	double first = trace->count ? trace->jobs[0].came : 0;
-	double last = trace->count ? trace->jobs[trace->count - 1].came : 0;
+	double first = trace->count ? trace->jobs[0].submitted : 0;
+	double last = trace->count ? trace->jobs[trace->count - 1].submitted : 0;
 
 	trace->like_days = first >= first_day && last <= last_day && last - first <= most_days;
 	for (size_t i = 0; trace->like_days && i < trace->count; i++)
-		if (trace->jobs[i].came > floor(trace->jobs[i].came))
+		if (trace->jobs[i].submitted > floor(trace->jobs[i].submitted))
 			return error_set(err,
 					 "%s: timestamps such as %.10g look like spreadsheet day "
 					 "numbers; export them in the format 2017-10-04 13:01:55",
-					 path, trace->jobs[i].came);
+					 path, trace->jobs[i].submitted);
 	return 0;
 }
 

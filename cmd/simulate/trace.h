@@ -9,8 +9,8 @@ struct error;
 struct replay_job;
 
 struct trace {
-	struct replay_job
-		*jobs; /* sorted by arrival; only `came`, `seconds` and `slots` are set; owned */
+	struct replay_job *jobs; /* sorted by arrival; only `submitted`, `seconds` and `slots` are
+				    set; owned */
 	size_t count;
 	bool by_application; /* no durations: `seconds` is the usual slot time of the application */
 	bool like_days;	     /* the times are seconds, but could be a spreadsheet's days */

@@ -57,7 +57,8 @@ static void complete_recipe(struct settings *out, const struct subject *run)
 	for (size_t i = 0; i < from->count; i++) {
 		struct setting *copy = settings_copy(out, from->entries[i].key, &from->entries[i]);
 
-		copy->place = copy->value_place = (struct place){ 0 }; /* these borrow the path */
+		copy->place = copy->value_location =
+			(struct location){ 0 }; /* these borrow the path */
 	}
 	job_load_release(&load);
 }

@@ -59,7 +59,7 @@ static void drive_status(void *arg, struct json *status)
 	status_add_totals(status, &train->totals);
 	json_add_count(status, "checkpoint_step", train->saved_step);
 	if (train->elastic)
-		elastic_tell(train->elastic, status);
+		elastic_add_status(train->elastic, status);
 }
 
 static void drive_stop(void *arg, double grace_s, bool now)

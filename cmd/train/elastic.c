@@ -34,7 +34,7 @@
 #define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
 #define PREPARE_S 10.0 /* a change by hand waits so long for its new hosts */
 
-enum { CHANGES_TOLD = 100 };
+enum { CHANGES_SHOWN = 100 };
 
 struct elastic {
 	struct train *train;
@@ -116,7 +116,7 @@ static enum supervise_pause elastic_pauses(void *arg)
 	change.staying = count_staying(&train->hosts, &next);
 	free(next.entries);
 	pause = driver_pause(&change);
-	if (pause == SUPERVISE_GO_ON)
+	if (pause == SUPERVISE_CONTINUE)
 		return pause;
 	set_why(elastic, owner			? xstrdup(owner)
 			 : elastic->resized > 0 ? xstrdup("resize requested")
@@ -209,10 +209,10 @@ static void elastic_yield(void *arg, const struct host *host, const char *why)
 	owners_yield(&elastic->members, host->name, why);
 }
 
-void elastic_tell(const struct elastic *elastic, struct json *to)
+void elastic_add_status(const struct elastic *elastic, struct json *to)
 {
 	size_t first =
-		elastic->change_count > CHANGES_TOLD ? elastic->change_count - CHANGES_TOLD : 0;
+		elastic->change_count > CHANGES_SHOWN ? elastic->change_count - CHANGES_SHOWN : 0;
 	struct json *members = json_array_new();
 
 	for (size_t i = first; i < elastic->change_count; i++) {
@@ -227,9 +227,9 @@ void elastic_tell(const struct elastic *elastic, struct json *to)
 	members_add_lost(&elastic->members, to);
 }
 
-static void tell(void *arg, struct json *status)
+static void add_status(void *arg, struct json *status)
 {
-	elastic_tell(arg, status);
+	elastic_add_status(arg, status);
 }
 
 const struct supervise_elastic *elastic_hooks(const struct elastic *elastic)
@@ -351,7 +351,7 @@ int elastic_open(struct train *train, struct error *err)
 		.members = { .files = &train->files, .fits = recipe_fits, .arg = train->load },
 		.hooks = { .pauses = elastic_pauses,
 			   .begun = elastic_begun,
-			   .tell = tell,
+			   .add_status = add_status,
 			   .lost = elastic_lose,
 			   .rejected = elastic_reject,
 			   .owned = elastic_yield },
@@ -384,7 +384,7 @@ static void ask_owners(struct elastic *elastic)
 		return;
 	while (members_prepare(&elastic->members) && clock_now() < deadline && !stop_signal())
 		train_serve(elastic->train);
-	owners_tell(&elastic->members);
+	owners_log(&elastic->members);
 }
 
 /* The hosts on which workers of the last orchestrator may wait. Free only the entries. */
@@ -423,7 +423,7 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 	struct views_run run = run_state_of(elastic->train);
 	struct hosts next;
 
-	control_server_glance(elastic->train->server);
+	control_server_poll(elastic->train->server);
 	facts->stop = stop_signal();
 	facts->ranks = members_ranks(&elastic->members, shortage);
 	facts->owned = facts->ranks == 0 && owners_hold(&elastic->members, shortage);

@@ -44,7 +44,7 @@ const struct supervise_elastic *elastic_hooks(const struct elastic *elastic);
 /* Adds the settings that are specific to elastic runs. */
 void elastic_launch(struct elastic *elastic, struct launch *launch);
 /* Adds the membership history and the lost hosts to a status or result. */
-void elastic_tell(const struct elastic *elastic, struct json *to);
+void elastic_add_status(const struct elastic *elastic, struct json *to);
 void elastic_free(struct elastic *elastic); /* also frees train->hosts; accepts NULL */
 
 #endif

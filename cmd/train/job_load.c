@@ -116,22 +116,22 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 	/* A script's recipe lacks some rows. */
 	if (row->type == OPT_PATHS && setting && !load->deferred)
 		file_pattern_expand((struct opt_texts *)(void *)((char *)params + row->offset),
-				    setting, setting->value_place.file);
+				    setting, setting->value_location.file);
 	paths = opt_files(row, params, &count);
 	for (size_t i = 0; paths && i < count; i++) {
 		char *absolute;
 
-		look_beside(&paths[i], setting->value_place.file);
+		look_beside(&paths[i], setting->value_location.file);
 		absolute = path_absolute(paths[i]);
 		if (load->deferred && !file_exists(paths[i]))
 			log_info("%s: '%s' will be looked up when the job starts", key, paths[i]);
 		else if (!load->alone && row->type == OPT_PATHS && file_pattern_is(paths[i]) &&
 			 !file_exists(paths[i]))
-			problems_add(&load->problems, setting->value_place,
+			problems_add(&load->problems, setting->value_location,
 				     "%s: no file matches '%s'", key, paths[i]);
 		else if (!load->alone && !is_in_snapshot(load, &paths[i]) &&
 			 file_size(&bytes, paths[i], &err) < 0)
-			problems_add(&load->problems, setting->value_place, "%s: %s", key,
+			problems_add(&load->problems, setting->value_location, "%s: %s", key,
 				     err.text);
 		free(paths[i]);
 		paths[i] = absolute;
@@ -153,13 +153,14 @@ static void choose_transport(struct settings *given, const struct entry *chosen)
 			settings_remove(given, key);
 			free(key);
 		}
-	settings_set(given, "transport.name", chosen->name, (struct place){ .file = "--emulate" });
+	settings_set(given, "transport.name", chosen->name,
+		     (struct location){ .file = "--emulate" });
 }
 
 /* --emulate: runs the ranks as threads on this machine, one for each place in the network. */
 static void emulate(struct settings *given, const char *path)
 {
-	static const struct place place = { .file = "--emulate" };
+	static const struct location place = { .file = "--emulate" };
 	struct problems ignored = { 0 }; /* reported later */
 	struct error err;
 	size_t ranks;
@@ -171,7 +172,7 @@ static void emulate(struct settings *given, const char *path)
 			choose_transport(given, entry);
 	}
 	settings_set(given, "transport.emulate", path, place);
-	if (emulator_room(&ranks, path, NULL, &ignored, &err) == 0) {
+	if (emulator_slots(&ranks, path, NULL, &ignored, &err) == 0) {
 		char *hosts = xasprintf("local:%zu", ranks);
 
 		settings_set(given, "hosts", hosts, place);
@@ -183,7 +184,7 @@ static void emulate(struct settings *given, const char *path)
 /* As one text: "[2001:db8::5]" is no list. */
 static void set_hosts(struct settings *given, const char *hosts, const char *source)
 {
-	struct place place = { .file = source };
+	struct location place = { .file = source };
 
 	settings_remove(given, "hosts");
 	setting_add_value(settings_add(given, "hosts", SETTING_SCALAR, place), hosts,
@@ -238,7 +239,7 @@ static bool is_part(const char *hosts)
 
 static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
-	static const struct place place = { .file = "--set" };
+	static const struct location place = { .file = "--set" };
 	struct error err;
 
 	for (size_t i = 0; i < flags->set.count; i++) {
@@ -254,13 +255,13 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 		use_allocation(&load->given);
 	if (flags->ranks && !flags->launch && !settings_find(&load->given, "checkpoint.every"))
 		settings_set(&load->given, "checkpoint.every", "30s",
-			     (struct place){ .file = "--ranks" });
+			     (struct location){ .file = "--ranks" });
 	if (flags->data)
 		settings_set(&load->given, "data.test", flags->data,
-			     (struct place){ .file = "--data" });
+			     (struct location){ .file = "--data" });
 	if (flags->links)
 		settings_set(&load->given, "plan.links", flags->links,
-			     (struct place){ .file = "--links" });
+			     (struct location){ .file = "--links" });
 }
 
 /* Text of a launched command, as for a shell, in one line. */
@@ -287,8 +288,8 @@ static void settle_directory(struct job_load *load)
 	free(launch->directory);
 	launch->directory = realpath(inside, NULL);
 	if (!launch->directory) {
-		problems_add(&load->problems, setting->value_place, "%s: cannot open '%s': %s", key,
-			     path, strerror(errno));
+		problems_add(&load->problems, setting->value_location, "%s: cannot open '%s': %s",
+			     key, path, strerror(errno));
 	} else {
 		free(setting->values[0]);
 		setting->values[0] = xstrdup(launch->directory);
@@ -318,7 +319,7 @@ static void check_overlap(struct job_load *load)
 	for (size_t i = 0; pattern && i < test->count; i++)
 		for (size_t k = 0; k < train->count; k++)
 			if (strcmp(test->values[i], train->values[k]) == 0)
-				problems_add(&load->problems, test->value_place,
+				problems_add(&load->problems, test->value_location,
 					     "data.test: '%s' is also listed in data.train",
 					     test->values[i]);
 }
@@ -337,11 +338,11 @@ static void check_share(struct job_load *load)
 		return;
 	if (load->recorded &&
 	    (is_set(&load->given, "data.test_share") || is_set(&load->given, "seed")))
-		problems_add(&load->problems, share->value_place,
+		problems_add(&load->problems, share->value_location,
 			     "data.test_share: cannot change the share or the seed of a run, "
 			     "because the new test set would contain training samples");
 	else if (!load->trained && test && (test->kind != SETTING_SCALAR || test->values[0][0]))
-		problems_add(&load->problems, share->value_place,
+		problems_add(&load->problems, share->value_location,
 			     "data.test_share: data.test already specifies the test set; set only "
 			     "one of them");
 }
@@ -370,11 +371,11 @@ static void check_emulation(struct job_load *load)
 
 	if (!params->emulate || !file_exists(params->emulate))
 		return;
-	if (emulator_room(&load->room, params->emulate, params->emulate_rtt, &load->problems,
-			  &err) < 0 &&
+	if (emulator_slots(&load->room, params->emulate, params->emulate_rtt, &load->problems,
+			   &err) < 0 &&
 	    load->problems.count == before)
 		problems_add(&load->problems,
-			     settings_find(&load->resolved, "transport.emulate")->value_place,
+			     settings_find(&load->resolved, "transport.emulate")->value_location,
 			     "transport.emulate: %s", err.text);
 }
 
@@ -386,7 +387,7 @@ static void keep_share(struct settings *given, const char *recorded)
 
 	if (recorded && is_set(given, key) && is_set(given, "data.test") &&
 	    strcmp(settings_find(given, key)->values[0], "0") == 0)
-		settings_set(given, key, recorded, (struct place){ .file = "recipe" });
+		settings_set(given, key, recorded, (struct location){ .file = "recipe" });
 }
 
 static int check_recipe(struct job_load *load, const char *path, const struct job_flags *flags)
@@ -422,20 +423,20 @@ int job_load(struct job_load *load, const char *name, const struct job_flags *fl
 		if (data_file_reject(path, &load->problems) < 0)
 			return -1;
 		if (load->problems.count == 0)
-			problems_add(&load->problems, (struct place){ .file = "dstrain: error" },
+			problems_add(&load->problems, (struct location){ .file = "dstrain: error" },
 				     "%s", err.text);
 		if (load->given.count == 0) /* nothing was parsed: no further checks */
 			return -1;
 	}
 	/* Runs record every key; a recorded recipe without a version is of version 1. */
 	if (load->recorded && !settings_find(&load->given, "version"))
-		settings_set(&load->given, "version", "1", (struct place){ .file = path });
+		settings_set(&load->given, "version", "1", (struct location){ .file = path });
 	return check_recipe(load, path, flags);
 }
 
 int job_load_command(struct job_load *load, const struct flags *line, const struct job_flags *flags)
 {
-	static const struct place place = { .file = "--launch" };
+	static const struct location place = { .file = "--launch" };
 	struct setting *command = settings_add(&load->given, "launch.command", SETTING_LIST, place);
 
 	for (size_t i = 0; i < line->operand_count; i++)
@@ -469,9 +470,9 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	return fault_check(&load->job.fault, ranks, err);
 }
 
-static struct place job_load_place_of(const struct job_load *load, const char *key)
+static struct location job_load_place_of(const struct job_load *load, const char *key)
 {
-	return settings_find(&load->resolved, key)->value_place;
+	return settings_find(&load->resolved, key)->value_location;
 }
 
 /* A rule that matches no tensor has a mistake in its pattern. */

@@ -19,7 +19,7 @@ char *recipe_path(const char *name)
 		char *place = xasprintf("%s/%s%s", places[i], name, ending);
 
 		if (!strchr(name, '/') && !file_exists(name))
-			path = program_beside(place);
+			path = program_relative(place);
 		free(place);
 	}
 	return path ? path : xstrdup(name);

@@ -76,10 +76,11 @@ static void print_evals(const struct json *result)
 
 	if (!evals)
 		return;
-	table_head(&table, worst ? (const char *const[]){ "epoch", "step", "train loss", loss,
-							  quality, "seconds", "lowest rank accuracy", NULL }
-				 : (const char *const[]){ "epoch", "step", "train loss", loss,
-							  quality, "seconds", NULL });
+	table_head(&table,
+		   worst ? (const char *const[]){ "epoch", "step", "train loss", loss, quality,
+						  "seconds", "lowest rank accuracy", NULL }
+			 : (const char *const[]){ "epoch", "step", "train loss", loss, quality,
+						  "seconds", NULL });
 	for (size_t i = (count - 1) % every; i < count; i += every) {
 		const struct json *eval = json_at(evals, i);
 
@@ -407,7 +408,7 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 }
 
 /* Launched programs keep checkpoints of their own. */
-static void tell_launched(const struct json *result, bool failed)
+static void log_launched(const struct json *result, bool failed)
 {
 	double ran = json_get_real(result, "elapsed_s", 0);
 	char time[32];
@@ -421,7 +422,7 @@ static void tell_launched(const struct json *result, bool failed)
 			 shell_path(json_get_text(result, "run_dir")).text);
 }
 
-void summary_tell(const struct json *result)
+void summary_log(const struct json *result)
 {
 	const char *path = json_get_text(result, "run_dir");
 	const char *error = json_get_text(result, "error"),
@@ -436,7 +437,7 @@ void summary_tell(const struct json *result)
 		log_error("%s", error);
 	fputs(report ? report : "", stderr);
 	if (json_get(result, "command"))
-		tell_launched(result, error);
+		log_launched(result, error);
 	else if (!saved && !error)
 		log_info("stopped before the first step");
 	else if (!error)

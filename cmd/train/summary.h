@@ -36,6 +36,6 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 void summary_print(const struct json *result);
 /* Logs why the run ended early and how to resume it. For a completed run, warns if the model does
  * not beat the baseline. */
-void summary_tell(const struct json *result);
+void summary_log(const struct json *result);
 
 #endif

@@ -168,7 +168,7 @@ int train_finish(struct train *train, struct summary *summary, struct collect *c
 		summary_print(result);
 		changes_print(result);
 	}
-	summary_tell(result);
+	summary_log(result);
 	train_inputs_warn(train,
 			  summary->end == SUPERVISE_FAILED || summary->end == SUPERVISE_LOST);
 	train_close(train, result);

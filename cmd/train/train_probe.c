@@ -84,7 +84,7 @@ static void print_recipe(const struct settings *resolved, struct buf *out)
 	for (size_t i = 0; i < resolved->count; i++)
 		settings_copy(&quiet, resolved->entries[i].key, &resolved->entries[i]);
 	if (settings_find(&quiet, "transport.look"))
-		settings_set(&quiet, "transport.look", "0s", (struct place){ 0 });
+		settings_set(&quiet, "transport.look", "0s", (struct location){ 0 });
 	settings_print(&quiet, out);
 	settings_release(&quiet);
 }

@@ -86,7 +86,7 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	if (input_history_overlaps(&train->history, &train->inputs, &why))
 		json_add_bool(json, "test_may_overlap_train", true);
 	if (train->elastic)
-		elastic_tell(train->elastic, json);
+		elastic_add_status(train->elastic, json);
 	return json;
 }
 

@@ -68,13 +68,13 @@ static int read_header(struct llmc_header *header, const void *bytes, const char
 }
 
 /* An array of the file, and the next byte. */
-struct place {
+struct location {
 	struct safetensors *out;
 	const char *type;
 	const unsigned char *next;
 };
 
-static void add(struct place *place, const char *name, size_t rows, size_t columns)
+static void add(struct location *place, const char *name, size_t rows, size_t columns)
 {
 	char text[64];
 	struct safetensor tensor = { .name = text,
@@ -86,7 +86,7 @@ static void add(struct place *place, const char *name, size_t rows, size_t colum
 	place->next += safetensors_add(place->out, &tensor, place->type);
 }
 
-static void add_layers(struct place *place, const struct llmc_header *header)
+static void add_layers(struct location *place, const struct llmc_header *header)
 {
 	char name[64];
 
@@ -113,7 +113,7 @@ static double count_of(const struct llmc_header *header)
 int llmc_read(struct safetensors *out, size_t *heads, const void *bytes, size_t length,
 	      struct error *err)
 {
-	struct place place = { .out = out, .next = (const unsigned char *)bytes + HEADER };
+	struct location place = { .out = out, .next = (const unsigned char *)bytes + HEADER };
 	struct llmc_header header = { 0 };
 	double wanted;
 

@@ -184,7 +184,7 @@ int manifest_read(struct manifest *out, const char *dir, struct error *err)
 	int status = manifest_parse(&manifest, dir, err);
 
 	if (status == 0) /* checksums take a while */
-		status = fanout_all(manifest.file_count, limit_processors(), check_one,
+		status = fanout_all(manifest.file_count, limit_cpus(), check_one,
 				    &(struct checking){ &manifest, dir }, NULL, err);
 	if (status == 0)
 		*out = manifest;

@@ -22,7 +22,7 @@ static void compare_key(const struct settings *const *recipes, size_t count, con
 			struct settings *out)
 {
 	struct settings all = { 0 };
-	struct setting *texts = settings_add(&all, key, SETTING_LIST, (struct place){ 0 });
+	struct setting *texts = settings_add(&all, key, SETTING_LIST, (struct location){ 0 });
 	bool differs = false;
 
 	for (size_t i = 0; i < count; i++) {
@@ -44,7 +44,7 @@ void settings_differences(const struct settings *const *recipes, size_t count, s
 
 			if (settings_find(&seen, key))
 				continue;
-			settings_add(&seen, key, SETTING_SECTION, (struct place){ 0 });
+			settings_add(&seen, key, SETTING_SECTION, (struct location){ 0 });
 			compare_key(recipes, count, key, out);
 		}
 	settings_release(&seen);

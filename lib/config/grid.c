@@ -76,7 +76,7 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 		free(key);
 		return -1;
 	}
-	entry = settings_add(grid, key, SETTING_LIST, (struct place){ .file = "--set" });
+	entry = settings_add(grid, key, SETTING_LIST, (struct location){ .file = "--set" });
 	free(key);
 	text++;
 	if (!is_series(text) && (!separable || is_bracketed(text, strlen(text)))) {
@@ -133,7 +133,7 @@ char *grid_name(const struct settings *grid, size_t i)
 	for (size_t k = 0; k < grid->count; k++)
 		if (grid->entries[k].count > 1)
 			settings_add(&several, grid->entries[k].key, SETTING_SECTION,
-				     (struct place){ 0 });
+				     (struct location){ 0 });
 	for (size_t k = 0; k < grid->count; k++)
 		if (grid->entries[k].count > 1) {
 			buf_addf(&name, "%s%s=", name.length ? "," : "",

@@ -194,7 +194,7 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 {
 	const char *fallback = given->version == 1 && row->was ? row->was : row->fallback;
 	struct setting *found = settings_find(given, key);
-	struct place nowhere = { .file = "default" };
+	struct location nowhere = { .file = "default" };
 
 	if (found) {
 		found->used = true;
@@ -236,7 +236,7 @@ void opt_read(const struct opt *table, struct settings *given, const char *prefi
 		struct error err;
 
 		if (setting && parse(row, setting, params, &err) < 0)
-			problems_add(problems, setting->value_place, "%s: %s", key, err.text);
+			problems_add(problems, setting->value_location, "%s: %s", key, err.text);
 		else if (setting && row->type == OPT_BOOL)
 			mark_boolean(settings_find(resolved, key), row, params);
 		free(key);

@@ -30,7 +30,7 @@ int recipe_load(struct settings *out, const char *path, struct problems *problem
 
 int recipe_set(struct settings *recipe, const char *assignment, struct error *err)
 {
-	static const struct place place = { .file = "--set" };
+	static const struct location place = { .file = "--set" };
 	const char *equals = strchr(assignment, '=');
 	char *key;
 

@@ -32,10 +32,10 @@ void registry_report_unknown(const struct registry *registry, const struct setti
 	}
 	near = suggest(name, names, count);
 	if (near)
-		problems_add(problems, setting->value_place, "unknown %s '%s'; did you mean '%s'?",
-			     registry->noun, name, near);
+		problems_add(problems, setting->value_location,
+			     "unknown %s '%s'; did you mean '%s'?", registry->noun, name, near);
 	else
-		problems_add(problems, setting->value_place,
+		problems_add(problems, setting->value_location,
 			     "unknown %s '%s'; see `dstrain list %s`", registry->noun, name,
 			     registry->category);
 }

@@ -16,14 +16,14 @@
 #include "lib/base/utf8.h"
 
 struct setting *settings_add(struct settings *settings, const char *key, enum setting_kind kind,
-			     struct place place)
+			     struct location place)
 {
 	struct setting *entry;
 
 	settings->entries = xgrow(settings->entries, settings->count, sizeof(*settings->entries));
 	entry = &settings->entries[settings->count++];
 	*entry = (struct setting){
-		.key = xstrdup(key), .kind = kind, .place = place, .value_place = place
+		.key = xstrdup(key), .kind = kind, .place = place, .value_location = place
 	};
 	setting_index_add(&settings->index, settings->entries, settings->count - 1, 0);
 	return entry;
@@ -40,7 +40,7 @@ struct setting *settings_copy(struct settings *settings, const char *key,
 {
 	struct setting *copy = settings_add(settings, key, from->kind, from->place);
 
-	copy->value_place = from->value_place;
+	copy->value_location = from->value_location;
 	for (size_t i = 0; i < from->count; i++)
 		setting_add_value(copy, from->values[i], strlen(from->values[i]));
 	return copy;
@@ -182,7 +182,8 @@ static void clear_way(struct settings *settings, const char *key)
 	free(prefix);
 }
 
-void settings_set(struct settings *settings, const char *key, const char *text, struct place place)
+void settings_set(struct settings *settings, const char *key, const char *text,
+		  struct location place)
 {
 	size_t length = strlen(text);
 	bool list = length >= 2 && text[0] == '[' && text[length - 1] == ']';
@@ -372,7 +373,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 			continue;
 		reported = entry->key;
 		if (settings_has(known, entry->key))
-			problems_add(problems, entry->value_place,
+			problems_add(problems, entry->value_location,
 				     "'%s' must be a mapping of keys, not a %s", entry->key,
 				     entry->kind == SETTING_LIST ? "list" : "value");
 		else if (nearest_key(known, entry->key, &near))
@@ -393,7 +394,7 @@ void settings_release(struct settings *settings)
 	*settings = (struct settings){ 0 };
 }
 
-void problems_add(struct problems *problems, struct place place, const char *format, ...)
+void problems_add(struct problems *problems, struct location place, const char *format, ...)
 {
 	char text[1024];
 	va_list args;
@@ -415,7 +416,7 @@ void problems_add_line(struct problems *problems, const char *line)
 	problems->count++;
 }
 
-int place_prefix(struct error *err, struct place place)
+int location_prefix(struct error *err, struct location place)
 {
 	if (place.line)
 		return error_prefix(err, "%s:%d:%d", place.file, place.line, place.column);

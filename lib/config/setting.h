@@ -11,7 +11,7 @@
 
 struct error;
 
-struct place {
+struct location {
 	const char *file; /* borrowed; a flag such as "--set" if not from a file */
 	int line, column; /* 1-based; line 0: no position */
 };
@@ -29,8 +29,8 @@ struct setting {
 	enum setting_kind kind;
 	char **values;
 	size_t count;
-	struct place place, value_place; /* locations of the key and the value */
-	bool used;			 /* read by an option table */
+	struct location place, value_location; /* locations of the key and the value */
+	bool used;			       /* read by an option table */
 	bool boolean, truth; /* opt_read has resolved it as a boolean, with this value */
 };
 
@@ -49,7 +49,7 @@ struct problems {
 
 /* Returns the new entry, without values. `key` is copied. */
 struct setting *settings_add(struct settings *settings, const char *key, enum setting_kind kind,
-			     struct place place);
+			     struct location place);
 void setting_add_value(struct setting *setting, const char *value, size_t length);
 /* Copies `from`, with its values and locations, under `key`. The copy is not marked as used. */
 struct setting *settings_copy(struct settings *settings, const char *key,
@@ -62,7 +62,8 @@ void setting_rename(struct settings *settings, struct setting *setting, const ch
 /* True if there is an entry `key` or one below it. */
 bool settings_has(const struct settings *settings, const char *key);
 /* Replaces or adds a scalar, or a list written "[a, b]". */
-void settings_set(struct settings *settings, const char *key, const char *text, struct place place);
+void settings_set(struct settings *settings, const char *key, const char *text,
+		  struct location place);
 /* Drops an entry and all below it ("train" drops "train.epochs" too). */
 void settings_remove(struct settings *settings, const char *key);
 /* As YAML text, in the order of the entries, nested; "a.0", "a.1", ... are the items of a list. */
@@ -77,11 +78,11 @@ void settings_report_unused(const struct settings *settings, const struct settin
 			    struct problems *problems);
 void settings_release(struct settings *settings);
 
-void problems_add(struct problems *problems, struct place place, const char *format, ...)
+void problems_add(struct problems *problems, struct location place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 void problems_add_line(struct problems *problems, const char *line); /* includes its location */
 /* Prefixes a message with a location. Always returns -1. */
-int place_prefix(struct error *err, struct place place);
+int location_prefix(struct error *err, struct location place);
 /* Moves the problems of the file `name` to `to`. Returns -1 with their number in err, 0 if none. */
 int problems_move(struct problems *to, struct problems *found, const char *name, struct error *err);
 void problems_release(struct problems *problems);

@@ -20,9 +20,9 @@ struct reading {
 	size_t bytes; /* in out: aliases make a small file large */
 };
 
-static struct place place_at(const struct reading *r, yaml_mark_t mark)
+static struct location place_at(const struct reading *r, yaml_mark_t mark)
 {
-	return (struct place){ r->name, (int)mark.line + 1, (int)mark.column + 1 };
+	return (struct location){ r->name, (int)mark.line + 1, (int)mark.column + 1 };
 }
 
 static const char *scalar_text(const yaml_node_t *node)
@@ -54,7 +54,7 @@ static int check_node(struct reading *r, const yaml_node_t *node, const char *ke
 {
 	static const char standard[] = "tag:yaml.org,2002:";
 	const char *tag = (const char *)node->tag;
-	struct place place = place_at(r, node->start_mark);
+	struct location place = place_at(r, node->start_mark);
 
 	if (tag && strncmp(tag, standard, strlen(standard)) != 0)
 		problems_add(&r->found, place, "%s: tags such as '%s' are not supported", key, tag);
@@ -72,7 +72,7 @@ static const char *pair_name(struct reading *r, const yaml_node_t *mapping, size
 {
 	const yaml_node_pair_t *pairs = mapping->data.mapping.pairs.start;
 	const yaml_node_t *key = yaml_document_get_node(&r->document, pairs[i].key);
-	struct place place = place_at(r, key->start_mark);
+	struct location place = place_at(r, key->start_mark);
 	const char *name;
 
 	if (key->type != YAML_SCALAR_NODE || yaml_is_empty(key) || key->data.scalar.length == 0 ||
@@ -179,7 +179,7 @@ static void add_scalars(struct reading *r, struct setting *entry, const yaml_nod
 static void yaml_add_value(struct reading *r, const char *key, yaml_mark_t at,
 			   const yaml_node_t *value, int depth)
 {
-	struct place place = place_at(r, at);
+	struct location place = place_at(r, at);
 	enum setting_kind kind = SETTING_SECTION;
 	struct setting *entry;
 
@@ -198,7 +198,7 @@ static void yaml_add_value(struct reading *r, const char *key, yaml_mark_t at,
 	else if (value->type == YAML_SEQUENCE_NODE && all_scalars(r, value))
 		kind = SETTING_LIST;
 	entry = settings_add(r->out, key, kind, place);
-	entry->value_place = place_at(r, value->start_mark);
+	entry->value_location = place_at(r, value->start_mark);
 	if (kind == SETTING_SCALAR)
 		yaml_add_text(r, entry, value);
 	else if (kind == SETTING_LIST)
@@ -214,7 +214,7 @@ static void read_root(struct reading *r)
 	const yaml_node_t *root = yaml_document_get_root_node(&r->document);
 
 	if (!root || yaml_is_empty(root))
-		problems_add(&r->found, (struct place){ .file = r->name }, "is empty");
+		problems_add(&r->found, (struct location){ .file = r->name }, "is empty");
 	else if (root->type != YAML_MAPPING_NODE)
 		problems_add(&r->found, place_at(r, root->start_mark),
 			     "expected 'key: value' lines, but found %s",
@@ -222,7 +222,7 @@ static void read_root(struct reading *r)
 	else
 		add_pairs(r, "", root, 1);
 	if (r->full || r->bytes > YAML_VALUE_BYTES)
-		problems_add(&r->found, (struct place){ .file = r->name },
+		problems_add(&r->found, (struct location){ .file = r->name },
 			     "too large: more than %d keys or %d bytes of text", YAML_KEYS,
 			     YAML_VALUE_BYTES);
 }
@@ -255,7 +255,7 @@ static const char *plain_words(const yaml_parser_t *parser)
 
 static void report_binary(struct reading *r, const char *text, size_t offset)
 {
-	struct place place = { r->name, 1, 1 };
+	struct location place = { r->name, 1, 1 };
 
 	for (size_t i = 0; i < offset; i++) {
 		place.column++;
@@ -284,7 +284,7 @@ static bool tab_indents(const char *text, size_t length, size_t line)
 static void report_syntax(struct reading *r, const yaml_parser_t *parser, const char *text,
 			  size_t length)
 {
-	struct place place = place_at(r, parser->problem_mark);
+	struct location place = place_at(r, parser->problem_mark);
 
 	if (parser->error == YAML_READER_ERROR && parser->problem_offset < length)
 		report_binary(r, text, parser->problem_offset);

@@ -130,7 +130,7 @@ enum supervise_pause driver_pause(const struct driver_change *change)
 {
 	if (!change->evicted && (change->settling || change->next_ranks == 0 ||
 				 (change->next_ranks == change->ranks && !change->removed)))
-		return SUPERVISE_GO_ON;
+		return SUPERVISE_CONTINUE;
 	if (change->staying == change->ranks || (change->staying > 0 && change->identical))
 		return SUPERVISE_LEAVE;
 	return SUPERVISE_SAVE;

@@ -36,7 +36,7 @@ static bool is_owned(const struct member *member, struct error *why)
 	return true;
 }
 
-void owners_tell(const struct members *members)
+void owners_log(const struct members *members)
 {
 	struct error why;
 

@@ -12,7 +12,7 @@ struct members;
  */
 bool owners_ask(struct members *members);
 /* Logs the hosts that are in use by their owners. */
-void owners_tell(const struct members *members);
+void owners_log(const struct members *members);
 /* Excludes a host that its owner needs. */
 void owners_yield(struct members *members, const char *name, const char *why);
 /* Returns the reason why a training host must be vacated, or NULL. */

@@ -44,8 +44,8 @@ static const char *find_colon(const char *item)
 }
 
 /* "aa", "user@aa", "aa:4", "node[1-4]:2", "local:4"; `what` follows the colon. */
-static void add_inline(struct hosts *hosts, const char *item, const char *what, struct place place,
-		       struct problems *problems)
+static void add_inline(struct hosts *hosts, const char *item, const char *what,
+		       struct location place, struct problems *problems)
 {
 	const char *colon = find_colon(item);
 	char *name = xstrndup(item, colon ? (size_t)(colon - item) : strlen(item));
@@ -85,7 +85,7 @@ static int first_problem(struct problems *problems, struct error *err)
 static int read_inline(struct hosts *hosts, const char *spec, struct error *err)
 {
 	char *copy = xstrdup(spec), *next = copy, *label = xasprintf("hosts '%s'", spec);
-	struct place place = { .file = label };
+	struct location place = { .file = label };
 	struct problems problems = { 0 };
 	int status;
 
@@ -171,7 +171,7 @@ int host_target(struct host *out, const char *target, struct error *err)
 	struct ssh_resolver resolver = { 0 };
 	struct hosts one = { .resolver = &resolver };
 	struct problems problems = { 0 };
-	struct place place = { .file = target };
+	struct location place = { .file = target };
 	int status;
 
 	ssh_resolver_open(&resolver);

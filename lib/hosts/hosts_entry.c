@@ -101,7 +101,7 @@ static bool is_same(const char *a, const char *b)
 }
 
 /* Takes ownership of *host, or adds its slots to a host of the same name. */
-static void take_host(struct hosts *hosts, struct host *host, struct place place,
+static void take_host(struct hosts *hosts, struct host *host, struct location place,
 		      struct problems *problems)
 {
 	struct host *known;
@@ -144,7 +144,7 @@ static struct ssh_given ssh_given(const char *name, const struct settings *given
 }
 
 /* Adds one host, with its ranges already expanded. */
-static void add_one(struct hosts *hosts, const char *name, struct place place,
+static void add_one(struct hosts *hosts, const char *name, struct location place,
 		    struct settings *given, struct problems *problems)
 {
 	bool remote = !flag(given, "local", false), valid = hosts_entry_is_name(name);
@@ -201,7 +201,7 @@ static void pick(struct settings *one, const char *key, const struct host_names 
 }
 
 /* Adds the hosts of one entry, each with its own address. */
-static int add_named(struct hosts *hosts, const struct host_names *names, struct place place,
+static int add_named(struct hosts *hosts, const struct host_names *names, struct location place,
 		     const struct settings *given, struct problems *problems, struct error *err)
 {
 	struct host_names addresses = { 0 }, data_addrs = { 0 };
@@ -226,7 +226,7 @@ static int add_named(struct hosts *hosts, const struct host_names *names, struct
 	return status;
 }
 
-void hosts_add(struct hosts *hosts, const char *name, struct place place, struct settings *given,
+void hosts_add(struct hosts *hosts, const char *name, struct location place, struct settings *given,
 	       struct problems *problems)
 {
 	const char *at = strrchr(name, '@');

@@ -15,7 +15,7 @@ enum { HOST_SLOTS = 4096 }; /* maximum slots per host */
  * `given` ("slots", "env.A", ...), then ssh_config, then the defaults. Modifies `given` by adding
  * and marking entries. Adds errors to `problems`, once per line.
  */
-void hosts_add(struct hosts *hosts, const char *name, struct place place, struct settings *given,
+void hosts_add(struct hosts *hosts, const char *name, struct location place, struct settings *given,
 	       struct problems *problems);
 
 /* Fills in *host, whose name is already set, from its settings and the defaults. */

@@ -59,14 +59,14 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 	const struct setting *named = settings_find(&own, "name");
 
 	if (entry->kind == SETTING_SCALAR && item) {
-		hosts_add(r->hosts, entry->values[0], entry->value_place, &own, r->problems);
+		hosts_add(r->hosts, entry->values[0], entry->value_location, &own, r->problems);
 	} else if (entry->kind != SETTING_SECTION) {
-		problems_add(r->problems, entry->value_place,
+		problems_add(r->problems, entry->value_location,
 			     "host '%s' must be followed by indented settings, such as 'slots: 4'",
 			     name);
 	} else if (named && named->kind == SETTING_SCALAR) {
 		char *given = xstrdup(named->values[0]);
-		struct place place = named->value_place;
+		struct location place = named->value_location;
 
 		settings_remove(&own, "name");
 		hosts_add(r->hosts, given, place, &own, r->problems);
@@ -87,7 +87,7 @@ static void read_list(struct reading *r, const struct setting *list,
 	for (size_t i = 0; i < list->count; i++) {
 		for (size_t j = 0; j < inherited->count; j++)
 			copy_setting(&own, &inherited->entries[j], inherited->entries[j].key);
-		hosts_add(r->hosts, list->values[i], list->value_place, &own, r->problems);
+		hosts_add(r->hosts, list->values[i], list->value_location, &own, r->problems);
 		settings_release(&own);
 	}
 }
@@ -121,7 +121,7 @@ static void hosts_file_read_hosts(struct reading *r, const char *key,
 	if (entry->kind == SETTING_LIST)
 		read_list(r, entry, inherited);
 	else if (entry->kind == SETTING_SCALAR)
-		problems_add(r->problems, entry->value_place,
+		problems_add(r->problems, entry->value_location,
 			     "hosts: expected one host per line, written as 'NAME:'");
 	else
 		each_child(r, key, inherited, read_host);
@@ -159,7 +159,7 @@ static int read_yaml(struct hosts *hosts, const struct buf *text, const char *pa
 		each_child(&r, "groups", &defaults, read_group);
 		settings_release(&defaults);
 		if (!settings_find(&all, "hosts") && !settings_find(&all, "groups"))
-			problems_add(problems, (struct place){ .file = path },
+			problems_add(problems, (struct location){ .file = path },
 				     "missing 'hosts:' section; add 'hosts:' followed by one "
 				     "indented 'NAME:' line per host");
 	}
@@ -184,7 +184,7 @@ static const char *own_key(const char *key)
 }
 
 /* Reads "slots=2" of an MPI file; case is ignored, and '-' is '_'. */
-static void hosts_file_read_pair(struct settings *given, const char *word, struct place place,
+static void hosts_file_read_pair(struct settings *given, const char *word, struct location place,
 				 struct problems *problems)
 {
 	const char *equals = strchr(word, '='), *own;
@@ -231,7 +231,7 @@ static char *slots_colon(char *name)
 
 /* Reads the slots of "node1:4", the form of MPICH, and cuts them off. A number that is rather that
  * of a port is refused. */
-static void take_slots(struct settings *given, char *name, struct place place,
+static void take_slots(struct settings *given, char *name, struct location place,
 		       struct problems *problems)
 {
 	char *colon = slots_colon(name);
@@ -254,11 +254,11 @@ static void take_slots(struct settings *given, char *name, struct place place,
 	*colon = '\0';
 }
 
-static void read_mpi_line(struct hosts *hosts, char *line, struct place place,
+static void read_mpi_line(struct hosts *hosts, char *line, struct location place,
 			  struct problems *problems)
 {
 	struct settings given = { 0 };
-	struct place first = place;
+	struct location first = place;
 	char *name = NULL, *word, *rest = NULL;
 
 	line[strcspn(line, "#")] = '\0';
@@ -284,7 +284,7 @@ static void read_mpi_line(struct hosts *hosts, char *line, struct place place,
 
 static void read_mpi(struct hosts *hosts, char *text, const char *path, struct problems *problems)
 {
-	struct place place = { .file = path, .column = 1 };
+	struct location place = { .file = path, .column = 1 };
 
 	hosts->adds_up = true;
 	while (*text) {
@@ -331,6 +331,7 @@ int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *pat
 		read_mpi(hosts, copy = xstrdup(plain), path, problems);
 	free(copy);
 	if (status == 0 && hosts->count == 0 && !hosts->only_names && problems->count == 0)
-		problems_add(problems, (struct place){ .file = path }, "the file lists no hosts");
+		problems_add(problems, (struct location){ .file = path },
+			     "the file lists no hosts");
 	return status;
 }

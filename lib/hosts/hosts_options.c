@@ -147,7 +147,7 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 			problems_add(problems, entry->place,
 				     "env: invalid entry '%s'; expected NAME: VALUE", name);
 		else if (!is_plain(entry->values[0]))
-			problems_add(problems, entry->value_place,
+			problems_add(problems, entry->value_location,
 				     "env: the value of '%s' must not contain quotes, $, `, !, \\ "
 				     "or newlines",
 				     name);
@@ -182,9 +182,9 @@ static void hosts_options_report(struct problems *problems, const struct setting
 				 const char *key, const char *reason, const char *value)
 {
 	const struct setting *entry = settings_find(given, key);
-	struct place nowhere = { .file = "hosts" };
+	struct location nowhere = { .file = "hosts" };
 
-	problems_add(problems, entry ? entry->value_place : nowhere, "%s: '%s' %s", key, value,
+	problems_add(problems, entry ? entry->value_location : nowhere, "%s: '%s' %s", key, value,
 		     reason);
 }
 
@@ -194,12 +194,12 @@ static void check_gpus(const struct opt_counts *gpus, const struct settings *giv
 	const struct setting *entry = settings_find(given, "gpus");
 
 	if (entry && entry->kind != SETTING_LIST)
-		problems_add(problems, entry->value_place,
+		problems_add(problems, entry->value_location,
 			     "gpus: expected a list of GPU indices, such as [0, 1]");
 	for (size_t i = 0; i < gpus->count; i++)
 		for (size_t k = 0; k < i; k++)
 			if (gpus->values[i] == gpus->values[k])
-				problems_add(problems, entry->value_place,
+				problems_add(problems, entry->value_location,
 					     "gpus: GPU %zu is listed twice", gpus->values[i]);
 }
 
@@ -247,7 +247,7 @@ static void take_other(struct setting *entry, struct problems *problems)
 	entry->used = true;
 	for (size_t i = 0; i < entry->count; i++)
 		if (!setting_is_text(entry->values[i]))
-			problems_add(problems, entry->value_place,
+			problems_add(problems, entry->value_location,
 				     "%s: the value contains a control character", entry->key);
 }
 
@@ -256,7 +256,7 @@ static void read_options(struct host_options *options, struct host *host, struct
 			 struct problems *problems)
 {
 	struct settings known = { 0 };
-	struct place nowhere = { .file = "hosts" };
+	struct location nowhere = { .file = "hosts" };
 
 	opt_read(host_table, given, "", options, &known, problems);
 	for (size_t i = 0; i < ARRAY_SIZE(other_keys); i++)
@@ -286,9 +286,9 @@ static void read_owner(struct owner *owner, const struct host_options *options,
 		hours || cpu || settings_find(given, "owner.idle") || settings_find(given, "owner");
 	owner->idle_s = options->owner_idle_s;
 	if (options->owner_hours && owner_read_hours(owner, options->owner_hours, &err) < 0)
-		problems_add(problems, hours->value_place, "owner.hours: %s", err.text);
+		problems_add(problems, hours->value_location, "owner.hours: %s", err.text);
 	if (options->owner_cpu && owner_read_cpu(owner, options->owner_cpu, &err) < 0)
-		problems_add(problems, cpu->value_place, "owner.cpu: %s", err.text);
+		problems_add(problems, cpu->value_location, "owner.cpu: %s", err.text);
 }
 
 static char *take_text(char **text)

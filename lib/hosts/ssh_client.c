@@ -60,7 +60,7 @@ static void split_files(struct ssh_line *line, char *text)
 }
 
 /* "KEYWORD VALUE", where blanks are part of the value. */
-static void parse_output(struct settings *settings, char *text, struct place place)
+static void parse_output(struct settings *settings, char *text, struct location place)
 {
 	char *blank = strchr(text, ' ');
 	struct ssh_line line = { .place = place };
@@ -155,7 +155,7 @@ int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lin
 		     const struct ssh_given *given, struct error *err)
 {
 	char *argv[MOST_ARGUMENTS] = { copy(ssh), copy("-T"), copy("-G") };
-	struct place place = { .file = "ssh -G" };
+	struct location place = { .file = "ssh -G" };
 	struct buf answer = { 0 };
 	char *rest = NULL, *line;
 	int status;

@@ -84,7 +84,7 @@ static int split(struct ssh_lines *lines, struct ssh_line *line, char *text, str
 	return error_set(err, "%s:%d: missing closing quote", line->place.file, line->place.line);
 }
 
-static struct ssh_line *add_line(struct ssh_lines *lines, int depth, struct place place)
+static struct ssh_line *add_line(struct ssh_lines *lines, int depth, struct location place)
 {
 	struct ssh_line *line;
 
@@ -146,7 +146,7 @@ static void mark_condition(struct ssh_lines *lines, const struct ssh_line *line)
 }
 
 static int read_line(struct ssh_lines *lines, char *text, const char *directory, int depth,
-		     struct place place, struct error *err)
+		     struct location place, struct error *err)
 {
 	struct ssh_line *line = add_line(lines, depth, place);
 
@@ -169,7 +169,7 @@ static int read_line(struct ssh_lines *lines, char *text, const char *directory,
 static int read_file(struct ssh_lines *lines, const char *path, const char *directory, int depth,
 		     struct error *err)
 {
-	struct place place = { .file = keep(lines, xstrdup(path)), .column = 1 };
+	struct location place = { .file = keep(lines, xstrdup(path)), .column = 1 };
 	struct buf text = { 0 };
 	int status = file_read(&text, path, CONFIG_BYTES, err);
 	char *next = keep(lines, buf_take(&text));

@@ -16,7 +16,7 @@ struct ssh_line {
 	size_t count;
 	const char *rest; /* the text after the keyword, verbatim */
 	int depth;	  /* Include nesting depth */
-	struct place place;
+	struct location place;
 };
 
 /* Zeroed is valid and empty. */

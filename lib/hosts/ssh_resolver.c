@@ -267,7 +267,7 @@ void ssh_resolver_run(struct ssh_resolver *resolver)
 			resolver->entries[++kept] = resolver->entries[i];
 	}
 	resolver->count = kept + 1;
-	(void)fanout_all(resolver->count, 2 * limit_processors(), ask_one, resolver, stop_flag(),
+	(void)fanout_all(resolver->count, 2 * limit_cpus(), ask_one, resolver, stop_flag(),
 			 &ignored);
 }
 

@@ -53,7 +53,7 @@ static double read_quantity(struct sheet *sheet, const struct sheet_row *row, si
 {
 	const char *text = row->cells[cell].text, *unit = text + strspn(text, "0123456789.+-eE");
 	char *digits = xstrndup(text, (size_t)(unit - text));
-	struct place place = sheet_place(sheet, row, cell);
+	struct location place = sheet_location(sheet, row, cell);
 	double value = NAN, least = scale.quantity == LINK_RATE ? DBL_MIN : 0;
 	struct error err;
 	int found = units_real(&value, digits, &err) == 0 && value >= least;
@@ -96,8 +96,8 @@ static double unit_of_notes(struct sheet *sheet, enum link_quantity quantity, do
 	for (size_t i = 0; i < sheet->note_count; i++)
 		if (link_unit_find(&factor, sheet->notes[i].text, quantity, &err) < 0)
 			problems_add(sheet->problems,
-				     (struct place){ sheet->path, sheet->notes[i].line, 1 }, "%s",
-				     err.text);
+				     (struct location){ sheet->path, sheet->notes[i].line, 1 },
+				     "%s", err.text);
 	return factor;
 }
 
@@ -106,7 +106,7 @@ static double unit_of_notes(struct sheet *sheet, enum link_quantity quantity, do
 static double unit_of_corner(struct sheet *sheet, enum link_quantity quantity)
 {
 	const char *text = sheet->rows[0].cells[0].text, *slash = strrchr(text, '/');
-	struct place place = sheet_place(sheet, &sheet->rows[0], 0);
+	struct location place = sheet_location(sheet, &sheet->rows[0], 0);
 	double factor = 0, other = 0;
 	struct error err;
 
@@ -131,7 +131,7 @@ static double cut_unit(struct sheet *sheet, const struct sheet_row *row, size_t 
 
 	/* "Ohio (US)" is a name, not microseconds. */
 	if (link_unit_find(&factor, bracket, quantity, &err) < 0)
-		problems_add(sheet->problems, sheet_place(sheet, row, cell), "%s", err.text);
+		problems_add(sheet->problems, sheet_location(sheet, row, cell), "%s", err.text);
 	while (factor != 0 && bracket > name && bracket[-1] == ' ')
 		bracket--;
 	if (factor != 0)
@@ -209,11 +209,11 @@ static void name_hosts(struct sheet *sheet, struct links *links)
 	free(names);
 	for (size_t j = 0; j < links->hosts; j++)
 		if (!links->names[j][0] || find_host(links, links->names[j]) != j)
-			problems_add(sheet->problems, sheet_place(sheet, header, j + 1),
+			problems_add(sheet->problems, sheet_location(sheet, header, j + 1),
 				     "the name '%s' is empty or a duplicate", links->names[j]);
 	for (size_t i = 1; i < sheet->count; i++)
 		if (find_host(links, sheet->rows[i].cells[0].text) == links->hosts)
-			problems_add(sheet->problems, sheet_place(sheet, &sheet->rows[i], 0),
+			problems_add(sheet->problems, sheet_location(sheet, &sheet->rows[i], 0),
 				     "'%s' is not in the header", sheet->rows[i].cells[0].text);
 }
 
@@ -234,7 +234,7 @@ static void read_matrix(struct sheet *sheet, struct links *links, enum link_quan
 		size_t from = find_host(links, row->cells[0].text);
 
 		if (row->count != header->count)
-			problems_add(sheet->problems, sheet_place(sheet, row, row->count - 1),
+			problems_add(sheet->problems, sheet_location(sheet, row, row->count - 1),
 				     "the row has %zu cells, but the header has %zu", row->count,
 				     header->count);
 		for (size_t j = 1; row->count == header->count && j < row->count; j++) {
@@ -286,7 +286,7 @@ static struct scale pair_scale(struct sheet *sheet, const size_t *column, size_t
 
 	if (link_unit_parse(&scale.factor, pair_unit(header->cells[column[which]].text, which),
 			    scale.quantity, &err) < 0)
-		problems_add(sheet->problems, sheet_place(sheet, header, column[which]), "%s",
+		problems_add(sheet->problems, sheet_location(sheet, header, column[which]), "%s",
 			     err.text);
 	scale.factor = unit_of_notes(sheet, scale.quantity, scale.factor);
 	return scale;
@@ -305,7 +305,7 @@ static bool find_pair_columns(const struct sheet *sheet, size_t column[PAIR_COLU
 	}
 	for (size_t i = 0; found > 2 && i < PAIR_COLUMNS; i++)
 		if (column[i] == header->count)
-			problems_add(sheet->problems, sheet_place(sheet, header, 0),
+			problems_add(sheet->problems, sheet_location(sheet, header, 0),
 				     "missing column '%s'", pair_header[i]);
 	return found > 2;
 }
@@ -348,7 +348,7 @@ static void links_file_read_pairs(struct sheet *sheet, const size_t *column, str
 
 		if (row->count != sheet->rows[0].count || !row->cells[column[PAIR_A]].text[0] ||
 		    !row->cells[column[PAIR_B]].text[0]) {
-			problems_add(sheet->problems, sheet_place(sheet, row, 0),
+			problems_add(sheet->problems, sheet_location(sheet, row, 0),
 				     "expected two regions, a delay and a bandwidth");
 			continue;
 		}
@@ -356,13 +356,13 @@ static void links_file_read_pairs(struct sheet *sheet, const size_t *column, str
 		b = find_host(links, row->cells[column[PAIR_B]].text);
 		if (a == b || a == links->hosts || b == links->hosts) {
 			problems_add(
-				sheet->problems, sheet_place(sheet, row, column[PAIR_B]),
+				sheet->problems, sheet_location(sheet, row, column[PAIR_B]),
 				"expected two different regions, and at most %d regions in total",
 				LINKS_HOSTS);
 			continue;
 		}
 		if (given[a * links->hosts + b])
-			problems_add(sheet->problems, sheet_place(sheet, row, 0),
+			problems_add(sheet->problems, sheet_location(sheet, row, 0),
 				     "duplicate row from '%s' to '%s'; keep only one",
 				     links->names[a], links->names[b]);
 		given[a * links->hosts + b] = true;
@@ -389,7 +389,7 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 		return -1;
 	sheet = sheet_read(buf_text(&text), path, &found);
 	if (sheet.count == 0 || find_pair_columns(&sheet, column))
-		problems_add(&found, (struct place){ .file = path },
+		problems_add(&found, (struct location){ .file = path },
 			     "not a matrix of round-trip times");
 	else
 		read_matrix(&sheet, links, LINK_TIME);
@@ -434,13 +434,13 @@ static int read_table(struct links *out, const char *text, const char *path, con
 		if (found.count == 0)
 			links_file_read_pairs(&sheet, column, &links);
 	} else if (sheet.count && sheet.rows[0].count > LINKS_HOSTS) {
-		problems_add(&found, (struct place){ .file = path }, "more than %d hosts",
+		problems_add(&found, (struct location){ .file = path }, "more than %d hosts",
 			     LINKS_HOSTS);
 	} else if (sheet.count) {
 		read_matrix(&sheet, &links, LINK_RATE);
 	}
 	if (links.hosts == 0 && found.count == 0)
-		problems_add(&found, (struct place){ .file = path }, "the file lists no hosts");
+		problems_add(&found, (struct location){ .file = path }, "the file lists no hosts");
 	sheet_release(&sheet);
 	status = problems_move(problems, &found, path, err);
 	if (status == 0 && rtt_path && pairs)

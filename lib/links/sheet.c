@@ -110,7 +110,7 @@ void sheet_release(struct sheet *sheet)
 	free(sheet->text);
 }
 
-struct place sheet_place(const struct sheet *sheet, const struct sheet_row *row, size_t cell)
+struct location sheet_location(const struct sheet *sheet, const struct sheet_row *row, size_t cell)
 {
-	return (struct place){ sheet->path, row->line, row->cells[cell].column };
+	return (struct location){ sheet->path, row->line, row->cells[cell].column };
 }

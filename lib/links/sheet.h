@@ -34,7 +34,7 @@ struct sheet {
 
 /* Copies `text`; borrows `path` and `problems`. */
 struct sheet sheet_read(const char *text, const char *path, struct problems *problems);
-struct place sheet_place(const struct sheet *sheet, const struct sheet_row *row, size_t cell);
+struct location sheet_location(const struct sheet *sheet, const struct sheet_row *row, size_t cell);
 void sheet_release(struct sheet *sheet);
 
 #endif

@@ -43,10 +43,10 @@ static void set_delays(const struct topology *t, struct links *out, const int *n
 }
 
 static void add_segment(const struct topology *t, struct links *out, const int *hosts, int node,
-			enum topology_way way)
+			enum topology_direction way)
 {
 	const struct topology_node *n = &t->nodes[node];
-	char *name = xasprintf("%s.%s", n->name, topology_way_names[way]);
+	char *name = xasprintf("%s.%s", n->name, topology_direction_names[way]);
 	struct link_segment *segment = links_add_segment(out, name, n->bytes_per_s[way]);
 
 	for (size_t i = 0; i < out->hosts; i++) {
@@ -68,7 +68,7 @@ static void add_segments(const struct topology *t, struct links *out, const int 
 
 		if (n->is_rack != (i >= t->count))
 			continue;
-		for (enum topology_way way = TOPOLOGY_UP; way <= TOPOLOGY_DOWN; way++) {
+		for (enum topology_direction way = TOPOLOGY_UP; way <= TOPOLOGY_DOWN; way++) {
 			if (isnan(n->bytes_per_s[way]) && !n->changes[way])
 				continue;
 			numbers[node][way] = out->segment_count;

@@ -11,8 +11,8 @@ struct links;
 struct links_script;
 struct problems;
 
-enum topology_way { TOPOLOGY_UP, TOPOLOGY_DOWN }; /* towards the core, away from it */
-extern const char *const topology_way_names[2];
+enum topology_direction { TOPOLOGY_UP, TOPOLOGY_DOWN }; /* towards the core, away from it */
+extern const char *const topology_direction_names[2];
 
 enum { TOPOLOGY_CORE = -1 };
 
@@ -33,7 +33,7 @@ struct topology_node {
 struct topology_change {
 	double at_s, bytes_per_s;
 	int node;
-	enum topology_way way;
+	enum topology_direction way;
 };
 
 struct topology {

@@ -20,7 +20,7 @@ enum { SLOTS_MAX = 4096, NAME_MAX_LENGTH = 10 };
 /* Payload part of the bytes on the wire: 1448 of each Ethernet frame of 1514. */
 static const double payload = 1448.0 / 1514.0;
 
-const char *const topology_way_names[] = { "up", "down" };
+const char *const topology_direction_names[] = { "up", "down" };
 
 struct reading {
 	const struct settings *all; /* contents of the file, with keys from yaml_read_names */
@@ -47,7 +47,7 @@ static bool topology_file_is_name(const char *name)
 
 /* Returns its number, or -1 after reporting. */
 static int add_node(struct reading *r, const char *name, bool is_rack, int parent,
-		    struct place place)
+		    struct location place)
 {
 	static const char *const taken[] = { "core", "ctl", "sw", "lo" };
 	bool is_taken = find_node(r, name) >= 0;
@@ -98,7 +98,7 @@ static bool read_range(const char *text, size_t *prefix, uint64_t *first, uint64
 
 /* Adds numbered hosts from `first`, up to the first invalid one. */
 static void add_numbered(struct reading *r, const char *prefix, size_t length, uint64_t first,
-			 uint64_t last, int rack, struct place place)
+			 uint64_t last, int rack, struct location place)
 {
 	for (uint64_t i = first; i <= last; i++) {
 		char *name = xasprintf("%.*s%llu", (int)length, prefix, (unsigned long long)i);
@@ -111,7 +111,7 @@ static void add_numbered(struct reading *r, const char *prefix, size_t length, u
 }
 
 /* Adds a count of hosts (numbered after those so far), a range, or a host. */
-static void add_member(struct reading *r, const char *text, int rack, struct place place)
+static void add_member(struct reading *r, const char *text, int rack, struct location place)
 {
 	uint64_t first, last;
 	struct error ignored;
@@ -130,7 +130,7 @@ static void add_member(struct reading *r, const char *text, int rack, struct pla
 static void add_members(struct reading *r, const struct setting *entry, int rack)
 {
 	for (size_t i = 0; i < entry->count; i++)
-		add_member(r, entry->values[i], rack, entry->value_place);
+		add_member(r, entry->values[i], rack, entry->value_location);
 }
 
 /* Last part of a key, for messages; caller frees. */
@@ -168,7 +168,7 @@ static void read_racks(struct reading *r)
 		int rack;
 
 		if (strcmp(entry->key, "racks") == 0 && entry->kind != SETTING_SECTION)
-			problems_add(&r->problems, entry->value_place,
+			problems_add(&r->problems, entry->value_location,
 				     "each entry of 'racks' needs a name, such as 'r1: h[1-4]'");
 		if (!is_below(entry->key, "racks"))
 			continue;
@@ -188,7 +188,7 @@ static void topology_file_read_hosts(struct reading *r)
 	const struct setting *entry = settings_find(r->all, "hosts");
 
 	if (entry && entry->kind == SETTING_SECTION)
-		problems_add(&r->problems, entry->value_place,
+		problems_add(&r->problems, entry->value_location,
 			     "'hosts' needs a count, a range such as h[1-4], or a list of names");
 	else if (entry)
 		add_members(r, entry, TOPOLOGY_CORE);
@@ -227,7 +227,7 @@ static int read_rate(double *bytes_per_s, const char *text, struct error *err)
 static void topology_file_report(struct reading *r, const struct setting *entry,
 				 const struct error *err)
 {
-	problems_add(&r->problems, entry->value_place, "%s", err->text);
+	problems_add(&r->problems, entry->value_location, "%s", err->text);
 }
 
 static void set_rate(struct reading *r, const struct setting *entry, double *bytes_per_s)
@@ -236,7 +236,8 @@ static void set_rate(struct reading *r, const struct setting *entry, double *byt
 
 	*bytes_per_s = NAN;
 	if (entry->kind == SETTING_LIST)
-		problems_add(&r->problems, entry->value_place, "expected a rate such as 100mbit");
+		problems_add(&r->problems, entry->value_location,
+			     "expected a rate such as 100mbit");
 	else if (entry->kind == SETTING_SCALAR &&
 		 read_rate(bytes_per_s, entry->values[0], &err) < 0)
 		topology_file_report(r, entry, &err);
@@ -276,8 +277,8 @@ static void read_rates(struct reading *r, const char *key, double bytes_per_s[2]
 
 	if (!entry)
 		return;
-	for (enum topology_way way = TOPOLOGY_UP; way <= TOPOLOGY_DOWN; way++) {
-		char *name = xasprintf("%s.%s", key, topology_way_names[way]);
+	for (enum topology_direction way = TOPOLOGY_UP; way <= TOPOLOGY_DOWN; way++) {
+		char *name = xasprintf("%s.%s", key, topology_direction_names[way]);
 		const struct setting *one = settings_find(r->all, name);
 
 		split |= one != NULL;
@@ -285,7 +286,7 @@ static void read_rates(struct reading *r, const char *key, double bytes_per_s[2]
 			set_rate(r, one, &bytes_per_s[way]);
 		free(name);
 	}
-	check_keys(r, key, topology_way_names, ARRAY_SIZE(topology_way_names));
+	check_keys(r, key, topology_direction_names, ARRAY_SIZE(topology_direction_names));
 	if (split)
 		return;
 	set_rate(r, entry, &bytes_per_s[TOPOLOGY_UP]);
@@ -301,7 +302,8 @@ static bool read_seconds(struct reading *r, const char *key, double *seconds)
 	if (!entry)
 		return false;
 	if (entry->kind != SETTING_SCALAR)
-		problems_add(&r->problems, entry->value_place, "expected a duration such as 0.2ms");
+		problems_add(&r->problems, entry->value_location,
+			     "expected a duration such as 0.2ms");
 	else if (units_seconds(seconds, entry->values[0], &err) < 0)
 		topology_file_report(r, entry, &err);
 	else
@@ -323,7 +325,7 @@ static void read_loss(struct reading *r, const struct setting *entry)
 	    (strcmp(unit, "%") == 0 || strcmp(text, "0") == 0))
 		r->out->has_extra[TOPOLOGY_LOSS] |= percent > 0;
 	else
-		problems_add(&r->problems, entry->value_place,
+		problems_add(&r->problems, entry->value_location,
 			     "invalid loss '%s'; use a percentage below 100, such as 0.1%%", text);
 	free(number);
 }
@@ -334,7 +336,7 @@ static void read_nat(struct reading *r, const struct setting *entry)
 
 	r->out->has_extra[TOPOLOGY_NAT] = true;
 	if (strcmp(text, "forward") != 0 && strcmp(text, "outbound") != 0)
-		problems_add(&r->problems, entry->value_place,
+		problems_add(&r->problems, entry->value_location,
 			     "invalid nat '%s'; use 'forward' or 'outbound'", text);
 }
 
@@ -388,7 +390,7 @@ static void read_slots(struct reading *r, const char *key, struct topology_node 
 	    slots >= 1 && slots <= SLOTS_MAX)
 		node->slots = (size_t)slots;
 	else
-		problems_add(&r->problems, entry->value_place,
+		problems_add(&r->problems, entry->value_location,
 			     "expected a number of slots from 1 to %d", SLOTS_MAX);
 }
 
@@ -425,7 +427,7 @@ static void read_overrides(struct reading *r)
 	const struct setting *whole = settings_find(r->all, "overrides");
 
 	if (whole && whole->kind != SETTING_SECTION)
-		problems_add(&r->problems, whole->value_place,
+		problems_add(&r->problems, whole->value_location,
 			     "'overrides' must be a mapping of host and rack names");
 	for (size_t i = 0; i < r->all->count; i++) {
 		const struct setting *entry = &r->all->entries[i];
@@ -436,7 +438,7 @@ static void read_overrides(struct reading *r)
 	}
 }
 
-static void add_change(struct reading *r, double at_s, int node, enum topology_way way,
+static void add_change(struct reading *r, double at_s, int node, enum topology_direction way,
 		       double bytes_per_s)
 {
 	size_t i = r->out->change_count++;
@@ -462,7 +464,7 @@ static int read_link(struct reading *r, const struct setting *entry, bool ways[2
 	free(text);
 	if (node >= 0 && (ways[TOPOLOGY_UP] || ways[TOPOLOGY_DOWN]))
 		return node;
-	problems_add(&r->problems, entry->value_place,
+	problems_add(&r->problems, entry->value_location,
 		     "unknown host or rack '%s'; name a host or rack, optionally with .up or .down "
 		     "for one direction",
 		     entry->values[0]);
@@ -503,8 +505,9 @@ static void read_change(struct reading *r, const struct setting *entry)
 	node = read_link(r, parts[1], ways);
 	set_rate(r, parts[2], &bytes_per_s);
 	if (fine && r->out->repeat_s > 0 && at_s >= r->out->repeat_s)
-		problems_add(&r->problems, parts[0]->value_place, "must be less than 'repeat'");
-	for (enum topology_way way = TOPOLOGY_UP; fine && node >= 0 && way <= TOPOLOGY_DOWN; way++)
+		problems_add(&r->problems, parts[0]->value_location, "must be less than 'repeat'");
+	for (enum topology_direction way = TOPOLOGY_UP; fine && node >= 0 && way <= TOPOLOGY_DOWN;
+	     way++)
 		if (ways[way])
 			add_change(r, at_s, node, way, bytes_per_s);
 }
@@ -515,7 +518,7 @@ static void read_changes(struct reading *r)
 
 	read_seconds(r, "repeat", &r->out->repeat_s);
 	if (entry && entry->kind != SETTING_SECTION)
-		problems_add(&r->problems, entry->value_place,
+		problems_add(&r->problems, entry->value_location,
 			     "'changes' must be a list of {at: TIME, link: NAME, rate: RATE}");
 	for (size_t i = 0; i < r->all->count; i++) {
 		entry = &r->all->entries[i];
@@ -539,7 +542,7 @@ static void read_tree(struct reading *r)
 	read_extras(r);
 	read_changes(r);
 	if (r->out->hosts == 0 && r->problems.count == 0)
-		problems_add(&r->problems, (struct place){ .file = r->file },
+		problems_add(&r->problems, (struct location){ .file = r->file },
 			     "the topology has no hosts; add 'hosts: 4', or 'racks:' with hosts");
 }
 

@@ -56,7 +56,7 @@ const struct figure figures[] = {
 	{ 0 }
 };
 
-const struct figure *figure_find(const char *kind, const char *key)
+const struct figure *metric_name_find(const char *kind, const char *key)
 {
 	for (const struct figure *figure = figures; figure->kind; figure++)
 		if (strcmp(figure->kind, kind) == 0 && strcmp(figure->key, key) == 0)

@@ -15,6 +15,7 @@ struct figure {
 
 extern const struct figure figures[]; /* ends with kind NULL */
 
-const struct figure *figure_find(const char *kind, const char *key); /* NULL: not in the table */
+const struct figure *metric_name_find(const char *kind,
+				      const char *key); /* NULL: not in the table */
 
 #endif

@@ -275,7 +275,7 @@ static void *tensorboard_open(const struct metrics_env *env, struct error *err)
 static bool set_scalar(Value *value, const struct json *row, size_t i)
 {
 	const char *key = json_key_at(row, i);
-	const struct figure *figure = figure_find(json_get_text(row, "kind"), key);
+	const struct figure *figure = metric_name_find(json_get_text(row, "kind"), key);
 	double number = json_number(json_at(row, i), NAN);
 
 	if ((figure && !figure->tag) || json_text(json_at(row, i)) ||

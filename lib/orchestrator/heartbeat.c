@@ -47,7 +47,7 @@ void heartbeat_serve(struct heartbeat *heartbeat)
 		channel_push(&heartbeat->channels[i]);
 		channel_read_ahead(&heartbeat->channels[i]);
 	}
-	control_server_glance(heartbeat->server);
+	control_server_poll(heartbeat->server);
 }
 
 /* Thread that takes over while the owner is away, as only then it gets the lock. */

@@ -87,7 +87,7 @@ static void apply_changes(struct watch *w)
 		return;
 	pause = elastic->pauses(elastic->arg);
 	w->leaving = pause == SUPERVISE_LEAVE;
-	if (pause != SUPERVISE_GO_ON)
+	if (pause != SUPERVISE_CONTINUE)
 		halt_pause(&w->halt);
 }
 
@@ -187,7 +187,7 @@ static void report_status(void *arg, struct json *out)
 	}
 	json_add(out, "ranks", ranks);
 	if (w->s->elastic)
-		w->s->elastic->tell(w->s->elastic->arg, out);
+		w->s->elastic->add_status(w->s->elastic->arg, out);
 }
 
 static void show_programs(struct watch *w)

@@ -35,7 +35,7 @@ typedef int supervise_measured(void *arg, const struct control_frame *frame, str
 
 /* Ways to end a view, so that hosts can join or leave the run. */
 enum supervise_pause {
-	SUPERVISE_GO_ON,
+	SUPERVISE_CONTINUE,
 	SUPERVISE_SAVE, /* workers exit after a checkpoint, as on a stop request */
 	SUPERVISE_LEAVE /* workers keep their state in memory for the next view */
 };
@@ -45,7 +45,7 @@ struct supervise_elastic {
 	enum supervise_pause (*pauses)(void *arg);
 	/* Called when training begins. `alone`: a script runs its own loop, without checkpoints. */
 	void (*begun)(void *arg, bool alone);
-	void (*tell)(void *arg, struct json *status); /* adds membership, such as lost hosts */
+	void (*add_status)(void *arg, struct json *status); /* membership, such as lost hosts */
 	/* A host's workers failed to start or continue. `reachable`: the host is still reachable.
 	 */
 	void (*lost)(void *arg, const struct host *host, bool reachable, const char *why);

@@ -13,7 +13,7 @@ struct links;
 
 /* The algorithms by which runtime/exchange/exchange.c sums compressed messages, which cannot be
  * reduced in transit. */
-enum cost_way {
+enum cost_method {
 	COST_CHOSEN, /* the cheapest for the group */
 	COST_GATHER, /* allgather of whole payloads */
 	COST_OWNERS, /* each slice is summed by its owner, then gathered */
@@ -28,7 +28,7 @@ struct cost_codec {
 	double encode_s, decode_s; /* per byte of float32 */
 	bool feedback;		   /* error feedback: a rank decodes its own message */
 	double chosen;		   /* fraction of the coordinates sent; 0: all */
-	enum cost_way way;
+	enum cost_method way;
 	double bucket_bytes; /* float32 bytes per exchange; 0: the whole vector */
 };
 
@@ -86,7 +86,7 @@ struct cost cost_hierarchical(const struct cost_env *env, const struct partition
 
 /* Cost of summing compressed payloads. COST_CHOSEN selects the cheapest algorithm. */
 struct cost cost_opaque(const struct cost_env *env, const struct partition *partition,
-			enum cost_way way);
+			enum cost_method way);
 /* Like cost_hierarchical, with compression only across the groups. */
 struct cost cost_across(const struct cost_env *env, const struct partition *partition);
 /* Differences to a reference, sent by each member to all others. */

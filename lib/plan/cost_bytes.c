@@ -46,7 +46,7 @@ static double bucket_of(const struct cost_env *env)
 }
 
 /* Applies the rules of runtime/exchange/exchange_choice.c to one bucket. */
-static enum cost_way cost_bytes_choose(const struct cost_env *env, const struct cost_pace *pace)
+static enum cost_method cost_bytes_choose(const struct cost_env *env, const struct cost_pace *pace)
 {
 	const struct cost_codec *codec = &env->codec;
 	double n = pace->n, bytes = bucket_of(env), payload = bytes * codec->ratio;
@@ -89,7 +89,7 @@ static void run_owners(struct cost_total *total, const struct cost_env *env,
 
 /* Runs the stages of a way in all groups; returns bytes_sent and codec_s of a rank. */
 static struct cost cost_bytes_run(struct cost_total *total, const struct cost_env *env,
-				  const struct partition *groups, enum cost_way way)
+				  const struct partition *groups, enum cost_method way)
 {
 	int n = cost_largest_group(groups);
 	double payload = env->bytes * env->codec.ratio;
@@ -134,7 +134,7 @@ static struct cost cost_factors(const struct cost_env *env, const struct partiti
 }
 
 struct cost cost_opaque(const struct cost_env *env, const struct partition *partition,
-			enum cost_way way)
+			enum cost_method way)
 {
 	struct cost_total total;
 	struct cost own, cost;

@@ -53,7 +53,7 @@ static void find_static(struct provision_programs *programs, const char *machine
 
 	build_id(own);
 	for (size_t i = 0; i < ARRAY_SIZE(places) && !found; i++) {
-		char *name = path_join(places[i], machine), *path = program_beside(name);
+		char *name = path_join(places[i], machine), *path = program_relative(name);
 		struct stat about;
 
 		if (path)

@@ -85,8 +85,8 @@ static void add_job(struct pool *pool, size_t i, size_t most)
 	pool->members[pool->count] = i;
 	pool->jobs[pool->count++] = (struct schedule_job){
 		.name = job->name,
-		.came = job->came,
-		.had_s = queue_job_had_s(job),
+		.submitted = job->submitted,
+		.service_s = queue_job_service_s(job),
 		.waited_s = has ? job->waited_s : now - job->changed,
 		.trained_s = has ? now - job->began : 0,
 		.steps_left = known->times.measured ? known->steps_left

@@ -46,7 +46,7 @@ static void set_slots(struct queue_job *job, const struct json *event, double at
 {
 	const struct json *slots = json_get(event, "slots"), *gpus = json_get(event, "gpus");
 
-	job->had_s += (double)queue_job_slots(job) * (at - job->changed);
+	job->service_s += (double)queue_job_slots(job) * (at - job->changed);
 	job->changed = at;
 	for (size_t i = 0; i < job->host_count; i++) {
 		struct queue_host *host = &job->hosts[i];
@@ -221,9 +221,11 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 
 	queue->jobs = xrealloc(queue->jobs, queue->count + 1, sizeof(*queue->jobs));
 	job = &queue->jobs[queue->count++];
-	*job = (struct queue_job){
-		.id = id, .facts = event, .host_count = json_size(hosts), .came = at, .changed = at
-	};
+	*job = (struct queue_job){ .id = id,
+				   .facts = event,
+				   .host_count = json_size(hosts),
+				   .submitted = at,
+				   .changed = at };
 	job->name = json_get_text(job->facts, "name");
 	job->name = job->name ? job->name : "";
 	job->hosts = xcalloc(job->host_count, sizeof(*job->hosts));
@@ -432,7 +434,7 @@ bool queue_job_is_ready(const struct queue_job *job, double now)
 
 char *queue_job_key(const struct queue_job *job)
 {
-	return xasprintf("%u@%.6f", job->id, job->came);
+	return xasprintf("%u@%.6f", job->id, job->submitted);
 }
 
 bool job_queue_is_busy(const struct job_queue *queue)
@@ -455,11 +457,11 @@ size_t queue_job_slots(const struct queue_job *job)
 	return slots;
 }
 
-double queue_job_had_s(const struct queue_job *job)
+double queue_job_service_s(const struct queue_job *job)
 {
 	size_t slots = queue_job_slots(job);
 
-	return job->had_s + (slots ? (double)slots * (clock_wall() - job->changed) : 0);
+	return job->service_s + (slots ? (double)slots * (clock_wall() - job->changed) : 0);
 }
 
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name)

@@ -53,16 +53,16 @@ struct queue_job {
 	/* --allow-changes applies to the next attempt; applies to the current attempt; was given by
 	 * the user. */
 	bool will_allow, allows, unpinned;
-	bool held;	 /* paused by the user */
-	bool stops;	 /* asked to stop, with a checkpoint */
-	double top;	 /* time of `queue top`; 0: never */
-	double came;	 /* submission time; all times are Unix time */
-	double changed;	 /* last change of its slots or state */
-	double began;	 /* end of its last wait */
-	double waited_s; /* length of its last wait */
-	double had_s;	 /* slot-seconds used until `changed` */
-	int status;	 /* exit status of the last attempt */
-	char *why;	 /* last reason given in an event; NULL: none */
+	bool held;	  /* paused by the user */
+	bool stops;	  /* asked to stop, with a checkpoint */
+	double top;	  /* time of `queue top`; 0: never */
+	double submitted; /* submission time; all times are Unix time */
+	double changed;	  /* last change of its slots or state */
+	double began;	  /* end of its last wait */
+	double waited_s;  /* length of its last wait */
+	double service_s; /* slot-seconds used until `changed` */
+	int status;	  /* exit status of the last attempt */
+	char *why;	  /* last reason given in an event; NULL: none */
 };
 
 struct job_queue {
@@ -99,8 +99,8 @@ bool queue_job_is_ready(const struct queue_job *job, double now);
 char *queue_job_key(const struct queue_job *job);
 /* False if no job can start or finish without a user command. */
 bool job_queue_is_busy(const struct job_queue *queue);
-size_t queue_job_slots(const struct queue_job *job); /* slots in use */
-double queue_job_had_s(const struct queue_job *job); /* slot-seconds used so far */
+size_t queue_job_slots(const struct queue_job *job);	 /* slots in use */
+double queue_job_service_s(const struct queue_job *job); /* slot-seconds used so far */
 /* Returns the path of the job's directory in the queue, or of a file in it. Caller frees. */
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name);
 /* Removes the job's directory. Returns the result of owned_remove. */

@@ -218,7 +218,7 @@ static void take_status(struct live *live, const struct queue_job *job, const st
 	take_lost(live, status);
 }
 
-void lives_look(struct lives *lives, const struct job_queue *queue)
+void lives_poll(struct lives *lives, const struct job_queue *queue)
 {
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
@@ -231,7 +231,7 @@ void lives_look(struct lives *lives, const struct job_queue *queue)
 		if (clock_now() < live->looked + LOOK_S)
 			continue;
 		live->looked = clock_now();
-		status = ask(job, control_client_question("status"), ANSWER_S);
+		status = ask(job, control_client_request("status"), ANSWER_S);
 		if (status)
 			take_status(live, job, status);
 		json_free(status);
@@ -240,7 +240,7 @@ void lives_look(struct lives *lives, const struct job_queue *queue)
 
 int live_stop(const struct queue_job *job)
 {
-	struct json *answer = ask(job, control_client_question("stop"), ANSWER_S);
+	struct json *answer = ask(job, control_client_request("stop"), ANSWER_S);
 	int status = answer ? 0 : -1;
 
 	json_free(answer);
@@ -249,7 +249,7 @@ int live_stop(const struct queue_job *job)
 
 int live_resize(const struct queue_job *job, const char *hosts_path)
 {
-	struct json *question = control_client_question("resize"), *answer;
+	struct json *question = control_client_request("resize"), *answer;
 	const char *kind;
 	int status = -1;
 

@@ -43,7 +43,7 @@ bool live_changes(const struct live *live);
 void live_put(const struct live *live, struct json *to);
 void live_take(struct live *live, const struct json *from);
 /* Polls the status of running jobs that have not been polled recently. Blocks briefly. */
-void lives_look(struct lives *lives, const struct job_queue *queue);
+void lives_poll(struct lives *lives, const struct job_queue *queue);
 /* Request the run to stop with a checkpoint, or to continue on the hosts in a file. Return -1 if
  * the run is not listening, and 1 if it refuses. */
 int live_stop(const struct queue_job *job);

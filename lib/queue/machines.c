@@ -254,7 +254,7 @@ static bool is_due(const struct machine *machine)
 	       machine->claim.waits != machine->sent.waits;
 }
 
-void machines_ask(struct machines *machines, const struct job_queue *queue)
+void machines_query(struct machines *machines, const struct job_queue *queue)
 {
 	size_t asked = 0;
 

@@ -63,7 +63,7 @@ struct machine *machines_find(const struct machines *machines, const char *name)
 size_t machine_usable(const struct machine *machine); /* slots for this queue; 0 before a reply */
 /* Queries over SSH, one thread each, the machines whose state is outdated or whose claim has
  * changed. A query stores the claim first, and then lists the locks and claims of others. */
-void machines_ask(struct machines *machines, const struct job_queue *queue);
+void machines_query(struct machines *machines, const struct job_queue *queue);
 /* True while a query to a reachable machine is in progress. */
 bool machines_are_busy(const struct machines *machines);
 int machines_poll(const struct machines *machines); /* readable after a reply; -1: no queries */

@@ -18,7 +18,7 @@
 
 enum { READ_BYTES = 1 << 14 };
 
-struct json *control_client_question(const char *client)
+struct json *control_client_request(const char *client)
 {
 	struct json *question = json_object_new();
 

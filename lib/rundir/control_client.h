@@ -21,6 +21,6 @@ int control_client_next(struct control_client *client, double deadline, struct j
 			struct error *err);
 void control_client_close(struct control_client *client);
 
-struct json *control_client_question(const char *client); /* caller frees */
+struct json *control_client_request(const char *client); /* caller frees */
 
 #endif

@@ -290,7 +290,7 @@ void control_server_move(struct control_server *server, const struct pollfd *pol
 		let_in(server);
 }
 
-void control_server_glance(struct control_server *server)
+void control_server_poll(struct control_server *server)
 {
 	struct pollfd polls[CONTROL_SERVER_POLLS];
 
@@ -308,7 +308,7 @@ void control_server_end_log(struct control_server *server)
 	pthread_mutex_unlock(&server->lock);
 }
 
-bool control_server_wants_picture(const struct control_server *server)
+bool control_server_wants_progress(const struct control_server *server)
 {
 	if (!server || clock_now() < server->pictured + PICTURE_S)
 		return false;
@@ -318,7 +318,7 @@ bool control_server_wants_picture(const struct control_server *server)
 	return false;
 }
 
-void control_server_picture(struct control_server *server, const char *full, const char *narrow)
+void control_server_progress(struct control_server *server, const char *full, const char *narrow)
 {
 	struct json *json = new_message("picture");
 	struct buf line = { 0 };

@@ -40,14 +40,14 @@ void control_resize(struct control_server *server, control_resizer *resize, void
 void control_server_polls(struct control_server *server, struct pollfd *polls);
 void control_server_move(struct control_server *server,
 			 const struct pollfd *polls); /* after a poll; never blocks */
-void control_server_glance(
+void control_server_poll(
 	struct control_server *server); /* polls and moves once, during long operations */
 void control_server_end_log(
 	struct control_server *server); /* stops writing to `log_path`, which now receives stderr */
-bool control_server_wants_picture(
+bool control_server_wants_progress(
 	const struct control_server
 		*server); /* a client is attached, and the last progress line is old */
-void control_server_picture(struct control_server *server, const char *full, const char *narrow);
+void control_server_progress(struct control_server *server, const char *full, const char *narrow);
 /* Sends the result to all waiting clients, within a short time limit, and stops following the
  * log. */
 void control_server_close(struct control_server *server,

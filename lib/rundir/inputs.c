@@ -58,7 +58,7 @@ int inputs_hash(struct inputs *inputs, struct error *err)
 {
 	if (inputs->count == 0)
 		return 0;
-	return fanout_all(inputs->count, limit_processors(), hash_file, inputs->files, NULL, err);
+	return fanout_all(inputs->count, limit_cpus(), hash_file, inputs->files, NULL, err);
 }
 
 static bool key_is_within(const char *key, const char *parent)

@@ -91,8 +91,8 @@ int programs_show(struct programs *programs, const char *said, struct control_se
 		log_progress("%s", buf_text(&line));
 		programs->told = ran;
 	}
-	if (control_server_wants_picture(server))
-		control_server_picture(server, buf_text(&line), buf_text(&line));
+	if (control_server_wants_progress(server))
+		control_server_progress(server, buf_text(&line), buf_text(&line));
 	buf_release(&line);
 	if (now < programs->checked + CHECK_S)
 		return 0;

@@ -172,7 +172,7 @@ static uint64_t epoch_of(const struct progress *progress, uint64_t step)
 }
 
 /* Checks at intervals that the run directory still exists. */
-static int check_place(struct progress *progress, struct error *err)
+static int check_rundir(struct progress *progress, struct error *err)
 {
 	if (!progress->env.rundir || clock_now() < progress->checked + CHECK_S)
 		return 0;
@@ -182,7 +182,7 @@ static int check_place(struct progress *progress, struct error *err)
 
 static int write_row(struct progress *progress, struct json *json, struct error *err)
 {
-	int status = check_place(progress, err);
+	int status = check_rundir(progress, err);
 
 	if (status == 0)
 		status = metrics_write(progress->env.metrics, json, err);
@@ -326,10 +326,10 @@ void progress_server(const struct progress *progress, struct control_server *ser
 {
 	struct buf full = { 0 }, narrow = { 0 };
 
-	if (!control_server_wants_picture(server))
+	if (!control_server_wants_progress(server))
 		return;
 	progress_draw(progress, &full, &narrow);
-	control_server_picture(server, buf_text(&full), buf_text(&narrow));
+	control_server_progress(server, buf_text(&full), buf_text(&narrow));
 	buf_release(&full);
 	buf_release(&narrow);
 }

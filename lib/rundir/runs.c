@@ -135,7 +135,7 @@ static struct json *remote_status(const char *dir, const struct lock_holder *hol
 /* Status from the orchestrator, or only the state if it does not answer. */
 static struct json *ask_status(const char *dir, const struct lock_holder *holder)
 {
-	struct json *question = control_client_question("status"), *answer = NULL;
+	struct json *question = control_client_request("status"), *answer = NULL;
 	struct error ignored;
 	bool open;
 	struct control_client client;
@@ -155,8 +155,8 @@ static struct json *ask_status(const char *dir, const struct lock_holder *holder
 	return answer;
 }
 
-int run_ask(const struct run *run, const struct json *question, struct control_client *client,
-	    struct error *err)
+int run_request(const struct run *run, const struct json *question, struct control_client *client,
+		struct error *err)
 {
 	double deadline = clock_now() + LISTEN_S;
 	struct lock_holder holder;
@@ -197,7 +197,7 @@ static bool has_orphans(const char *dir)
 	       clock_wall() < file_time(dir, RUNDIR_LOCK LOCK_RECORD) + LOCK_RENEW_S + wait_s;
 }
 
-void run_look(struct run *run)
+void run_refresh(struct run *run)
 {
 	char *result = path_join(run->dir, RUNDIR_RESULT);
 	struct lock_holder holder;
@@ -254,7 +254,7 @@ bool run_await_end(struct run *run, double seconds)
 
 	while (rundir_in_use(run->dir) && clock_now() < deadline)
 		clock_sleep(LOOK_S);
-	run_look(run);
+	run_refresh(run);
 	return !run->live;
 }
 
@@ -269,7 +269,7 @@ static bool look_at(struct run *run, const char *dir)
 	if (is_run) {
 		run->dir = xstrdup(real);
 		run->name = xstrdup(strrchr(real, '/') + 1);
-		run_look(run);
+		run_refresh(run);
 	}
 	free(recipe);
 	free(real);

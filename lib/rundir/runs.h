@@ -39,11 +39,11 @@ void runs_free(struct run *runs, size_t count);
 int run_find(struct run *out, const char *word, struct error *err);
 /* Like run_find, but returns only the directory. Caller frees. */
 char *run_path(const char *word, struct error *err);
-void run_look(struct run *run); /* updates `live` and `facts` */
+void run_refresh(struct run *run); /* updates `live` and `facts` */
 /* Sends a request to the run's orchestrator, which may still be starting. Fails if the run has
  * ended, a signal arrives (stop.h), or nothing listens for several seconds. */
-int run_ask(const struct run *run, const struct json *question, struct control_client *client,
-	    struct error *err);
+int run_request(const struct run *run, const struct json *question, struct control_client *client,
+		struct error *err);
 const char *run_state(const struct run *run);
 const char *run_remote_host(const struct run *run); /* NULL unless the state is "remote" */
 /* True for a killed run whose workers may still be waiting for another orchestrator. */

@@ -36,7 +36,7 @@ static int compare_ranked(const struct schedule_job *a, double rank_a, const str
 
 	if (!order)
 		order = compare_reals(rank_a, rank_b);
-	return order ? order : compare_reals(a->came, b->came);
+	return order ? order : compare_reals(a->submitted, b->submitted);
 }
 
 int order_compare(const struct schedule_policy *policy, const struct schedule_job *a,

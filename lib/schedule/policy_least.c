@@ -12,7 +12,7 @@ static double level(const struct schedule_job *job)
 	int above = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(levels); i++)
-		above += job->had_s >= levels[i];
+		above += job->service_s >= levels[i];
 	return above;
 }
 

@@ -47,9 +47,9 @@ struct state {
 	size_t needs, aged;   /* least slots of those that run, and of those among them that had
 				 waited too long */
 	double now, tick, grows, last_came;
-	double turn_ends;     /* of the last job that had waited too long */
-	bool stretches;	      /* any job */
-	double used_s, had_s; /* slot time until the last job came */
+	double turn_ends;	  /* of the last job that had waited too long */
+	bool stretches;		  /* any job */
+	double used_s, service_s; /* slot time until the last job came */
 };
 
 static size_t own_slots(const struct run *run)
@@ -76,7 +76,7 @@ static void refresh(struct state *state, struct run *run)
 	double passed = state->now - run->updated;
 	double paused = passed < run->debt_s ? passed : run->debt_s;
 
-	job->had_s += passed * (double)job->now;
+	job->service_s += passed * (double)job->now;
 	job->steps_left -= (passed - paused) / job->step_s[job->now];
 	run->debt_s -= paused;
 	run->updated = state->now;
@@ -184,7 +184,8 @@ static void end_runs(struct state *state)
 			i++;
 			continue;
 		}
-		state->out->took_s[run - state->runs] = state->running[i].ends - run->base.job.came;
+		state->out->took_s[run - state->runs] =
+			state->running[i].ends - run->base.job.submitted;
 		state->ended++;
 		drop_slots(state, run, run->base.job.now);
 		tell(state, run);
@@ -208,7 +209,7 @@ static void start_run(struct state *state, struct run *run, size_t slots)
 	backlog_remove(&state->backlog, &run->base);
 	run->base.job.waited_s = waited;
 	run->base.since = run->updated = state->now;
-	run->debt_s = run->base.job.had_s > 0 ? state->env->pause_s : 0;
+	run->debt_s = run->base.job.service_s > 0 ? state->env->pause_s : 0;
 	state->out->waited_s[run - state->runs] += waited;
 	if (waited >= SCHEDULE_AGE_S)
 		state->turn_ends = state->now + SCHEDULE_TURN_S;
@@ -437,13 +438,13 @@ static size_t decide(struct state *state)
 /* Adds what holds from now until `until` to the points of the curves. */
 static void draw(struct state *state, double until)
 {
-	double first = state->env->jobs[0].came, each = state->out->points_s;
+	double first = state->env->jobs[0].submitted, each = state->out->points_s;
 	double from = state->now, waiting = (double)(state->backlog.end - state->backlog.head);
 	size_t lent = state->loans.count * state->loans.each, slots = state->own + lent;
 	double busy = (double)(state->own_used + lent - state->loans.free);
 
 	until = fmin(until, state->last_came);
-	state->had_s += fmax(0, until - from) * (double)slots;
+	state->service_s += fmax(0, until - from) * (double)slots;
 	state->used_s += fmax(0, until - from) * busy;
 	while (from < until) {
 		size_t point = (size_t)((from - first) / each);
@@ -465,7 +466,7 @@ static double next_time(const struct state *state, size_t count)
 	double next = INFINITY;
 
 	if (state->come < env->job_count)
-		next = env->jobs[state->come].came;
+		next = env->jobs[state->come].submitted;
 	for (size_t i = 0; i < state->running_count; i++)
 		next = state->running[i].ends < next ? state->running[i].ends : next;
 	if (turns || state->loans.most || env->owned_count ||
@@ -497,7 +498,7 @@ static void open_state(struct state *state, struct replay *out, const struct rep
 
 		state->stretches |= job->most > job->least;
 		state->runs[i].base.job = (struct schedule_job){
-			.came = job->came,
+			.submitted = job->submitted,
 			.steps_left = job->seconds / env->step_s[job->slots],
 			.least = job->least,
 			.most = job->most,
@@ -526,18 +527,18 @@ void replay_run(struct replay *out, const struct replay_env *env)
 
 	open_state(&state, out, env);
 	if (env->job_count) {
-		state.now = env->jobs[0].came;
-		state.last_came = env->jobs[env->job_count - 1].came;
+		state.now = env->jobs[0].submitted;
+		state.last_came = env->jobs[env->job_count - 1].submitted;
 		out->points_s = fmax(1, state.last_came - state.now) / REPLAY_POINTS;
 	}
 	while (state.ended < env->job_count) {
 		double next;
 
 		end_runs(&state);
-		for (; state.come < env->job_count && env->jobs[state.come].came <= state.now;
+		for (; state.come < env->job_count && env->jobs[state.come].submitted <= state.now;
 		     state.come++)
 			backlog_add(&state.backlog, &state.runs[state.come].base,
-				    env->jobs[state.come].came);
+				    env->jobs[state.come].submitted);
 		if ((state.loans.most || env->owned_count) && state.now >= state.tick)
 			adjust_hosts(&state);
 		if (state.now >= state.tick)
@@ -546,7 +547,7 @@ void replay_run(struct replay *out, const struct replay_env *env)
 		draw(&state, next);
 		state.now = next;
 	}
-	out->used = state.had_s > 0 ? state.used_s / state.had_s : 0;
+	out->used = state.service_s > 0 ? state.used_s / state.service_s : 0;
 	close_state(&state);
 }
 

@@ -6,7 +6,7 @@
 #include "lib/schedule/schedule.h"
 
 struct replay_job {
-	double came;	    /* submission time, in seconds since an arbitrary midnight */
+	double submitted;   /* submission time, in seconds since an arbitrary midnight */
 	double seconds;	    /* duration on `slots` slots */
 	size_t slots;	    /* requested; between `least` and `most` */
 	size_t least, most; /* as in struct schedule_job */
@@ -14,7 +14,7 @@ struct replay_job {
 };
 
 struct replay_env {
-	const struct replay_job *jobs;	    /* sorted by `came`; each must fit on the hosts */
+	const struct replay_job *jobs;	    /* sorted by `submitted`; each must fit on the hosts */
 	size_t job_count, slots;	    /* slots: excluding loaned hosts */
 	const struct capacity_owned *owned; /* those of the hosts that have owners */
 	size_t owned_count;

@@ -20,8 +20,8 @@ enum { SCHEDULE_TURNS = 4 };
 /* A job that has been submitted and has not finished. */
 struct schedule_job {
 	const char *name;  /* for schedule_reason */
-	double came;	   /* submission time in seconds, on a clock common to all jobs */
-	double had_s;	   /* attained service: slots multiplied by seconds */
+	double submitted;  /* submission time in seconds, on a clock common to all jobs */
+	double service_s;  /* attained service: slots multiplied by seconds */
 	double waited_s;   /* length of its current or last wait for slots */
 	double trained_s;  /* time since that wait ended; 0 while it waits */
 	double steps_left; /* NAN: unknown */

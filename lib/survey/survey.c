@@ -114,7 +114,7 @@ static void add_nics(struct survey *survey)
 	bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (size_t host = 0; host < survey->hosts; host++)
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 			const char *name = survey->links.names[host];
 			char *full = xasprintf("%s.%s", name, way == SURVEY_UP ? "up" : "down");
 			struct link_segment *nic =

@@ -58,7 +58,7 @@ void survey_suspect_rest(struct survey *survey, size_t number)
 	free(rest);
 }
 
-static bool has_segment(const struct survey *survey, const bool *members, enum survey_way way)
+static bool has_segment(const struct survey *survey, const bool *members, enum survey_direction way)
 {
 	for (size_t s = 2 * survey->hosts; s < survey->model.segment_count; s++) {
 		const struct link_segment *segment = &survey->model.segments[s];
@@ -77,7 +77,7 @@ bool survey_suspect_again(struct survey *survey)
 
 		if (suspect->kind != SUSPECT_SLOW || !suspect->proven || suspect->retried)
 			continue;
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 			if (!has_segment(survey, suspect->members, way)) {
 				suspect->tried[way] = TEST_SPREAD;
 				suspect->retried = true;

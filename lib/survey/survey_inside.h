@@ -38,7 +38,7 @@ struct measured {
 	double hint;	 /* rate between its clusters; NAN: unknown */
 };
 
-enum survey_way { SURVEY_UP, SURVEY_DOWN, SURVEY_WAYS };
+enum survey_direction { SURVEY_UP, SURVEY_DOWN, SURVEY_DIRECTIONS };
 
 /* Hosts that may share an uplink. */
 enum suspect_kind {
@@ -51,9 +51,9 @@ struct suspect {
 	enum suspect_kind kind;
 	bool *members; /* [hosts], owned */
 	size_t size;
-	bool proven;		     /* in at least one direction */
-	bool retried;		     /* its other direction */
-	unsigned tried[SURVEY_WAYS]; /* bits of enum segment_test_kind */
+	bool proven;			   /* in at least one direction */
+	bool retried;			   /* its other direction */
+	unsigned tried[SURVEY_DIRECTIONS]; /* bits of enum segment_test_kind */
 };
 
 /* Search for the number of concurrent flows that the hosts sustain: halves a round until that no
@@ -83,7 +83,7 @@ enum segment_test_kind {
 };
 struct segment_test {
 	enum segment_test_kind kind;
-	enum survey_way way;
+	enum survey_direction way;
 	size_t suspect, joining; /* their numbers */
 	size_t segment;		 /* segment of the model that others may join */
 	size_t tail;		 /* flows of candidate members, the last ones */
@@ -93,11 +93,11 @@ struct segment_test {
 };
 
 struct nic_tests {
-	double *most[SURVEY_WAYS];    /* [hosts] of several concurrent flows; 0: unknown */
-	size_t *fan[SURVEY_WAYS];     /* [hosts] concurrent flows in its next test */
-	bool *boundless[SURVEY_WAYS]; /* [hosts] throughput always grew with more flows */
-	bool *again[SURVEY_WAYS];     /* [hosts] its last test is to be confirmed */
-	bool *done[SURVEY_WAYS];
+	double *most[SURVEY_DIRECTIONS];    /* [hosts] of several concurrent flows; 0: unknown */
+	size_t *fan[SURVEY_DIRECTIONS];	    /* [hosts] concurrent flows in its next test */
+	bool *boundless[SURVEY_DIRECTIONS]; /* [hosts] throughput always grew with more flows */
+	bool *again[SURVEY_DIRECTIONS];	    /* [hosts] its last test is to be confirmed */
+	bool *done[SURVEY_DIRECTIONS];
 };
 
 /* The block of hosts that is tested as a cluster. */
@@ -127,7 +127,7 @@ struct search {
 	unsigned clean, barren;	  /* hunts without a result, results without a segment */
 	unsigned agreed;	  /* trials in favour of a member */
 	unsigned slow_pairs;	  /* results that were a single pair, slower than its neighbours */
-	enum survey_way way;
+	enum survey_direction way;
 	bool *members;	 /* [hosts] on that side, owned */
 	int *candidates; /* [candidate_count] others, owned */
 	size_t candidate_count, candidate, batch;
@@ -231,7 +231,7 @@ double survey_room(const struct survey *survey, int from, int to);
 #define SURVEY_NONE SIZE_MAX
 bool survey_crowded(const struct survey *survey, const struct survey_flow *flows, size_t count,
 		    size_t flow, size_t but);
-double survey_nic(const struct survey *survey, int host, enum survey_way way);
+double survey_nic(const struct survey *survey, int host, enum survey_direction way);
 
 /* Half of the relative 95 % interval of the value of these readings. */
 double survey_interval(const struct survey *survey, const double *readings, size_t count,
@@ -249,8 +249,9 @@ bool survey_suspect(struct survey *survey, const bool *members, enum suspect_kin
 bool survey_suspect_again(struct survey *survey);
 void survey_suspect_rest(struct survey *survey, size_t suspect);
 void survey_suspect_siblings(struct survey *survey, size_t suspect);
-void survey_join(struct survey *survey, size_t segment, enum survey_way way, const bool *joining);
-size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_way way,
+void survey_join(struct survey *survey, size_t segment, enum survey_direction way,
+		 const bool *joining);
+size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_direction way,
 			  double bytes_per_s);
 void survey_drop_segment(struct survey *survey, size_t number);
 

@@ -9,7 +9,7 @@ void survey_nics_init(struct survey *survey)
 {
 	struct nic_tests *nics = &survey->nics;
 
-	for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
+	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 		nics->most[way] = xcalloc(survey->hosts, sizeof(*nics->most[way]));
 		nics->fan[way] = xcalloc(survey->hosts, sizeof(*nics->fan[way]));
 		nics->boundless[way] = xcalloc(survey->hosts, sizeof(*nics->boundless[way]));
@@ -22,7 +22,7 @@ void survey_nics_init(struct survey *survey)
 
 void survey_nics_release(struct survey *survey)
 {
-	for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
+	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 		free(survey->nics.most[way]);
 		free(survey->nics.fan[way]);
 		free(survey->nics.boundless[way]);
@@ -31,7 +31,7 @@ void survey_nics_release(struct survey *survey)
 	}
 }
 
-static double alone(const struct survey *survey, int host, int other, enum survey_way way)
+static double alone(const struct survey *survey, int host, int other, enum survey_direction way)
 {
 	int from = way == SURVEY_UP ? host : other, to = way == SURVEY_UP ? other : host;
 
@@ -39,14 +39,15 @@ static double alone(const struct survey *survey, int host, int other, enum surve
 		    survey_room(survey, from, to));
 }
 
-static bool works(const struct survey *survey, int host, int other, enum survey_way way)
+static bool works(const struct survey *survey, int host, int other, enum survey_direction way)
 {
 	return way == SURVEY_UP ? survey_works(survey, host, other)
 				: survey_works(survey, other, host);
 }
 
 /* Fastest free peer; -1: none. */
-static int partner(const struct survey *survey, int host, enum survey_way way, const bool *used)
+static int partner(const struct survey *survey, int host, enum survey_direction way,
+		   const bool *used)
 {
 	int hosts = (int)survey->hosts, best = -1;
 
@@ -63,7 +64,7 @@ static int partner(const struct survey *survey, int host, enum survey_way way, c
 }
 
 /* Adds the flows of one host if enough peers are free. Returns their number. */
-static size_t add_fan(const struct survey *survey, int host, enum survey_way way, bool *used,
+static size_t add_fan(const struct survey *survey, int host, enum survey_direction way, bool *used,
 		      struct survey_flow *flows)
 {
 	bool *taken = xcalloc(survey->hosts, sizeof(*taken));
@@ -89,13 +90,13 @@ static size_t add_fan(const struct survey *survey, int host, enum survey_way way
 }
 
 /* Adds a step with as many hosts as there are free peers for. */
-static bool add_step(struct survey *survey, bool *queued[SURVEY_WAYS])
+static bool add_step(struct survey *survey, bool *queued[SURVEY_DIRECTIONS])
 {
 	struct survey_flow *flows = xcalloc(survey->hosts * 2, sizeof(*flows));
 	bool *used = xcalloc(survey->hosts, sizeof(*used));
 	size_t count = 0, tests = 0;
 
-	for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 		for (int host = 0; host < (int)survey->hosts; host++) {
 			size_t added;
 
@@ -118,7 +119,7 @@ static bool add_step(struct survey *survey, bool *queued[SURVEY_WAYS])
 
 /* Records the sum of a host's flows. A small gain over one flow may be noise, so the lower result
  * of two tests counts. Returns true if another test is needed. */
-static bool note_sum(struct survey *survey, int host, enum survey_way way, double sum,
+static bool note_sum(struct survey *survey, int host, enum survey_direction way, double sum,
 		     double single)
 {
 	struct nic_tests *nics = &survey->nics;
@@ -136,7 +137,7 @@ static bool note_sum(struct survey *survey, int host, enum survey_way way, doubl
 }
 
 /* `single` is the rate of the fastest of the flows alone. */
-static void judge_host(struct survey *survey, int host, enum survey_way way, struct sums sums,
+static void judge_host(struct survey *survey, int host, enum survey_direction way, struct sums sums,
 		       double single)
 {
 	struct nic_tests *nics = &survey->nics;
@@ -158,7 +159,7 @@ static void judge_host(struct survey *survey, int host, enum survey_way way, str
 static void judge_trial(struct survey *survey, const struct trial *trial)
 {
 	for (int host = 0; host < (int)survey->hosts; host++)
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 			struct sums sums = { 0 };
 			double single = 0;
 
@@ -181,7 +182,7 @@ static void judge_trial(struct survey *survey, const struct trial *trial)
 
 bool survey_nics(struct survey *survey)
 {
-	bool *queued[SURVEY_WAYS], more = true;
+	bool *queued[SURVEY_DIRECTIONS], more = true;
 	size_t before = survey->trial_count;
 
 	if (survey->hosts < 3)
@@ -191,11 +192,11 @@ bool survey_nics(struct survey *survey)
 			judge_trial(survey, &survey->trials[t]);
 	if (survey_must_stop(survey, 0.8))
 		return false;
-	for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 		queued[way] = xcalloc(survey->hosts, sizeof(bool));
 	while (more)
 		more = add_step(survey, queued);
-	for (enum survey_way way = 0; way < SURVEY_WAYS; way++) {
+	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 		for (size_t host = 0; host < survey->hosts; host++)
 			if (!queued[way][host])
 				survey->nics.done[way][host] = true;

@@ -185,7 +185,8 @@ double survey_plateau(double *rates, size_t count)
 
 /* Highest rate of a host over one flow. If that is to a far host, it has the interval of the pair.
  */
-static double most_alone(const struct survey *survey, int host, enum survey_way way, double *spread)
+static double most_alone(const struct survey *survey, int host, enum survey_direction way,
+			 double *spread)
 {
 	double *rates = xcalloc(survey->hosts, sizeof(*rates)), most;
 	const struct link_pair *fastest = NULL;
@@ -210,12 +211,12 @@ static double most_alone(const struct survey *survey, int host, enum survey_way 
 	return most;
 }
 
-double survey_nic(const struct survey *survey, int host, enum survey_way way)
+double survey_nic(const struct survey *survey, int host, enum survey_direction way)
 {
 	return survey->model.segments[2 * host + way].bytes_per_s;
 }
 
-static void model_nic(struct survey *survey, int host, enum survey_way way)
+static void model_nic(struct survey *survey, int host, enum survey_direction way)
 {
 	struct link_segment *nic = &survey->model.segments[2 * host + way];
 	double spread, alone = most_alone(survey, host, way, &spread);
@@ -471,7 +472,7 @@ static void model_pair(struct survey *survey, int from, int to)
 static void model_nics(struct survey *survey)
 {
 	for (int host = 0; host < (int)survey->hosts; host++)
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 			model_nic(survey, host, way);
 }
 

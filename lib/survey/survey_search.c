@@ -152,13 +152,13 @@ static int *other_hosts(struct survey *survey, size_t *count)
 	return hosts;
 }
 
-static int *end_of(struct survey_flow *flow, enum survey_way way)
+static int *end_of(struct survey_flow *flow, enum survey_direction way)
 {
 	return way == SURVEY_UP ? &flow->from : &flow->to;
 }
 
 /* Queues the set with the same hosts on one side, and others on the other side. */
-static void ask_side(struct survey *survey, enum survey_way way)
+static void ask_side(struct survey *survey, enum survey_direction way)
 {
 	struct search *search = &survey->search;
 	struct survey_flow *flows = xcalloc(search->fixed, sizeof(*flows));
@@ -188,7 +188,7 @@ static bool begin_sides(struct survey *survey)
 
 	survey->search.phase = SEARCH_SIDES;
 	for (int turn = 0; turn < 2; turn++)
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 			ask_side(survey, way);
 	return survey->trial_count > before;
 }
@@ -439,7 +439,7 @@ static bool members(struct survey *survey)
 	return next_members(survey);
 }
 
-static bool begin_members(struct survey *survey, enum survey_way way)
+static bool begin_members(struct survey *survey, enum survey_direction way)
 {
 	struct search *search = &survey->search;
 
@@ -456,7 +456,7 @@ static bool begin_members(struct survey *survey, enum survey_way way)
 
 static bool sides(struct survey *survey)
 {
-	unsigned is_short[SURVEY_WAYS] = { 0, 0 };
+	unsigned is_short[SURVEY_DIRECTIONS] = { 0, 0 };
 
 	if (survey->search.fixed == 1) {
 		lower_hints(survey);

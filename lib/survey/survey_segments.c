@@ -44,7 +44,8 @@ static const char *group_name(const struct survey *survey, const bool *members)
 	return name;
 }
 
-static char *segment_name(const struct survey *survey, const bool *members, enum survey_way way)
+static char *segment_name(const struct survey *survey, const bool *members,
+			  enum survey_direction way)
 {
 	static const char *const ways[] = { "up", "down" };
 	const char *group = group_name(survey, members);
@@ -64,7 +65,7 @@ static char *segment_name(const struct survey *survey, const bool *members, enum
 	return buf_take(&name);
 }
 
-size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_way way,
+size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_direction way,
 			  double bytes_per_s)
 {
 	char *name = segment_name(survey, members, way);
@@ -123,7 +124,7 @@ static void draft_release(struct draft *draft)
 	free(draft->visits);
 }
 
-static struct survey_flow flow_of(enum survey_way way, int inner, int outer)
+static struct survey_flow flow_of(enum survey_direction way, int inner, int outer)
 {
 	return way == SURVEY_UP ? (struct survey_flow){ inner, outer }
 				: (struct survey_flow){ outer, inner };
@@ -131,8 +132,8 @@ static struct survey_flow flow_of(enum survey_way way, int inner, int outer)
 
 /* Rates a peer for a member's flow: preferably no known segment limits it, few flows go there
  * already, and it is fast. */
-static double peer_merit(const struct survey *survey, struct draft *draft, enum survey_way way,
-			 int inner, int outer)
+static double peer_merit(const struct survey *survey, struct draft *draft,
+			 enum survey_direction way, int inner, int outer)
 {
 	struct survey_flow flow = flow_of(way, inner, outer);
 	double merit = links_pair(&survey->model, flow.from, flow.to)->bytes_per_s;
@@ -145,7 +146,7 @@ static double peer_merit(const struct survey *survey, struct draft *draft, enum 
 
 /* Chooses the peer for a member's flow, at random among equals, as neighbours may share another
  * segment. */
-static int partner(struct survey *survey, struct draft *draft, enum survey_way way, int inner)
+static int partner(struct survey *survey, struct draft *draft, enum survey_direction way, int inner)
 {
 	int hosts = (int)survey->hosts, best = -1, first = (int)survey_draw(survey, survey->hosts);
 	double most = 0;
@@ -166,7 +167,7 @@ static int partner(struct survey *survey, struct draft *draft, enum survey_way w
 	return best;
 }
 
-static void draft_add(const struct survey *survey, struct draft *draft, enum survey_way way,
+static void draft_add(const struct survey *survey, struct draft *draft, enum survey_direction way,
 		      int inner, int outer)
 {
 	draft->flows[draft->count++] = flow_of(way, inner, outer);
@@ -177,7 +178,7 @@ static void draft_add(const struct survey *survey, struct draft *draft, enum sur
 
 /* Adds a flow of each member; `spread`: no two go to the same cluster. */
 static void draft_members(struct survey *survey, struct draft *draft, const struct suspect *suspect,
-			  enum survey_way way, bool spread)
+			  enum survey_direction way, bool spread)
 {
 	int hosts = (int)survey->hosts, first = (int)survey_draw(survey, survey->hosts);
 
@@ -194,7 +195,7 @@ static void draft_members(struct survey *survey, struct draft *draft, const stru
 }
 
 /* Keeps the first half of a test's flows, or every other one. */
-static void halve(struct draft *draft, enum survey_way way, bool other)
+static void halve(struct draft *draft, enum survey_direction way, bool other)
 {
 	size_t half = (draft->count + 1) / 2;
 
@@ -341,7 +342,8 @@ static bool next_join(struct survey *survey, size_t first)
 	return false;
 }
 
-void survey_join(struct survey *survey, size_t number, enum survey_way way, const bool *joining)
+void survey_join(struct survey *survey, size_t number, enum survey_direction way,
+		 const bool *joining)
 {
 	struct link_segment *segment = &survey->model.segments[number];
 
@@ -427,7 +429,8 @@ static bool survey_segments_smaller(const struct survey *survey, size_t a, size_
 }
 
 /* Selects the smallest cluster without this kind of test. */
-static bool next_suspect(struct survey *survey, enum segment_test_kind kind, enum survey_way way)
+static bool next_suspect(struct survey *survey, enum segment_test_kind kind,
+			 enum survey_direction way)
 {
 	struct segment_test *test = &survey->test;
 
@@ -469,7 +472,7 @@ bool survey_segments(struct survey *survey)
 		test->kind = TEST_NONE;
 	}
 	for (enum segment_test_kind kind = TEST_SPREAD; kind <= TEST_ALL; kind++)
-		for (enum survey_way way = 0; way < SURVEY_WAYS; way++)
+		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
 			if (next_suspect(survey, kind, way))
 				return true;
 	return survey_suspect_again(survey) && survey_segments(survey);

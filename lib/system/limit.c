@@ -180,7 +180,7 @@ char *limit_kills_file(void)
 	return path ? path : xstrdup("/proc/vmstat");
 }
 
-size_t limit_processors(void)
+size_t limit_cpus(void)
 {
 	size_t processors = (size_t)sysconf(_SC_NPROCESSORS_ONLN);
 	cpu_set_t ours;

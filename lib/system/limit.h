@@ -21,6 +21,6 @@ struct limit_memory limit_memory(void);
 char *limit_kills_file(void);
 
 /* Number of threads that can run in parallel; at least 1. */
-size_t limit_processors(void);
+size_t limit_cpus(void);
 
 #endif

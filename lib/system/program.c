@@ -208,7 +208,7 @@ unsigned program_glibc(const struct buf *program)
 	return newest;
 }
 
-char *program_beside(const char *name)
+char *program_relative(const char *name)
 {
 	char program[PATH_MAX], *found = NULL;
 	ssize_t length = readlink(path, program, sizeof(program) - 1);

@@ -28,6 +28,6 @@ unsigned program_glibc(const struct buf *program);
 
 /* Resolves `name` relative to this executable's directory. Returns NULL if the file does not exist.
  * Caller frees. */
-char *program_beside(const char *name);
+char *program_relative(const char *name);
 
 #endif

@@ -108,7 +108,7 @@ void calibrate_buckets(struct plan_env *env, const struct job *job, const struct
 
 double calibrate_crowding(size_t ranks_here)
 {
-	return fmax((double)ranks_here / (double)limit_processors(), 1);
+	return fmax((double)ranks_here / (double)limit_cpus(), 1);
 }
 
 /* Compute time of a rank without faults; 0: unknown. */

@@ -23,7 +23,7 @@ enum { ROUNDS = 4, COUNT_MOST = 1 << 19 };
 
 static const double MOMENT_S = 0.05;
 
-static const enum cost_way ways[] = {
+static const enum cost_method ways[] = {
 	[EXCHANGE_AUTO] = COST_CHOSEN,
 	[EXCHANGE_GATHER] = COST_GATHER,
 	[EXCHANGE_OWNERS] = COST_OWNERS,

@@ -22,7 +22,7 @@ struct message {
 struct coll_round {
 	struct net *net;
 	const struct group *group; /* NULL: no round is in progress */
-	enum coll_way way;
+	enum coll_pattern way;
 	size_t number;
 	struct message *in, *out; /* [world] */
 	int hops;		  /* received messages of a ring */
@@ -98,7 +98,7 @@ static void post_receive(struct coll_round *round, int i, int peer)
 }
 
 void coll_round_begin(struct coll_round *round, struct net *net, const struct group *group,
-		      enum coll_way way, size_t number, const size_t *in, const size_t *out)
+		      enum coll_pattern way, size_t number, const size_t *in, const size_t *out)
 {
 	int n = group->count;
 
@@ -116,7 +116,7 @@ void coll_round_begin(struct coll_round *round, struct net *net, const struct gr
 	}
 }
 
-unsigned char *coll_round_room(struct coll_round *round, int i)
+unsigned char *coll_round_buffer(struct coll_round *round, int i)
 {
 	return round->bytes + round->out[i].start;
 }

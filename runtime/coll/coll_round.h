@@ -13,7 +13,7 @@ struct error;
 struct group;
 struct net;
 
-enum coll_way {
+enum coll_pattern {
 	COLL_EACH_ITS_OWN, /* a different message for each member */
 	COLL_SAME_DIRECT,  /* one message for all, sent to each */
 	COLL_SAME_RING	   /* one message for all, forwarded around a ring */
@@ -29,10 +29,10 @@ void coll_round_free(struct coll_round *round); /* may be NULL */
  * `in`, except for their own entry. Borrows the net and the group until coll_round_end.
  */
 void coll_round_begin(struct coll_round *round, struct net *net, const struct group *group,
-		      enum coll_way way, size_t number, const size_t *in, const size_t *out);
+		      enum coll_pattern way, size_t number, const size_t *in, const size_t *out);
 /* Returns the buffer for the message to member i (for a common message, pass this member), to be
  * sent with coll_round_send. A common message must be sent before any message is taken. */
-unsigned char *coll_round_room(struct coll_round *round, int i);
+unsigned char *coll_round_buffer(struct coll_round *round, int i);
 void coll_round_send(struct coll_round *round, int i, size_t length);
 /* Waits for the message from member i, which is valid until the round ends. For common messages, i
  * may be this member. Returns NULL on failure. All messages must be taken, in any order. */

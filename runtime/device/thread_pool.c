@@ -154,7 +154,7 @@ static void *thread_pool_serve(void *arg)
 
 size_t thread_pool_size(size_t wanted, size_t ranks)
 {
-	size_t share = limit_processors() / ranks;
+	size_t share = limit_cpus() / ranks;
 
 	return wanted ? wanted : share ? share : 1;
 }
@@ -168,7 +168,7 @@ struct thread_pool *thread_pool_new(size_t threads)
 	pthread_mutex_init(&pool->lock, NULL);
 	pthread_cond_init(&pool->begin, NULL);
 	pthread_cond_init(&pool->end, NULL);
-	pool->crowded = threads > limit_processors();
+	pool->crowded = threads > limit_cpus();
 	pool->threads = 1;
 	for (size_t i = 0; i < threads; i++) {
 		struct member *member = &pool->members[i];

@@ -15,7 +15,7 @@ static int agree_on_maximum(struct exchange *exchange, const struct group *group
 	for (int i = 0; i < group->count; i++)
 		most[i] = bytes;
 	coll_round_begin(round, exchange->env.net, group, COLL_SAME_DIRECT, 0, most, most);
-	memcpy(coll_round_room(round, group->index), largest, bytes);
+	memcpy(coll_round_buffer(round, group->index), largest, bytes);
 	coll_round_send(round, group->index, bytes);
 	for (int i = 0; i < group->count; i++) {
 		const unsigned char *sizes = coll_round_take(round, i, &length, err);

@@ -21,7 +21,7 @@ static int exchange_gather_begin(struct exchange *exchange, const struct segment
 			 exchange_gather_algorithm(segment, (size_t)group->count * most[0]),
 			 segment->number, most, most);
 	length = codec->encode(exchange, &due, codec->arg,
-			       coll_round_room(segment->round, group->index), err);
+			       coll_round_buffer(segment->round, group->index), err);
 	if (length == 0)
 		return -1;
 	coll_round_send(segment->round, group->index, length);

@@ -41,7 +41,7 @@ struct vector exchange_segment(const struct vector *vector, const struct segment
 	return exchange_part(vector, start, count);
 }
 
-enum coll_way exchange_gather_algorithm(const struct segment *segment, size_t bytes)
+enum coll_pattern exchange_gather_algorithm(const struct segment *segment, size_t bytes)
 {
 	const struct group *group = segment->transfer->sum.group;
 	const struct coll_cost *cost = coll_cost_of(group);

@@ -77,7 +77,7 @@ static int exchange_neighbours_begin(struct exchange *exchange, const struct seg
 	for (int i = 0; i < group->count; i++) {
 		if (out[i] == 0)
 			continue;
-		memcpy(coll_round_room(round, i), exchange->message, length);
+		memcpy(coll_round_buffer(round, i), exchange->message, length);
 		coll_round_send(round, i, length);
 		exchange->saved +=
 			(int64_t)(riders_in(talk, k) + due.count * sizeof(float)) - (int64_t)length;

@@ -34,7 +34,7 @@ static int member_after(const struct group *group, int distance)
 static int exchange_owners_encode(struct exchange *exchange, const struct vector *part,
 				  struct coll_round *round, int to, struct error *err)
 {
-	unsigned char *message = coll_round_room(round, to);
+	unsigned char *message = coll_round_buffer(round, to);
 	bool is_sum = to == part->group->index;
 	size_t length = (is_sum ? coder_encode_sum : coder_encode)(
 		exchange->coder, part->offset, part->x, part->count, message, err);

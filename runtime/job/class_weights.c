@@ -30,11 +30,11 @@ void class_weights_expand(struct settings *given)
 	const struct setting *first = settings_first(given, KEY);
 	struct setting *list;
 	struct settings items = { 0 };
-	struct place place;
+	struct location place;
 
 	if (!first || (strcmp(first->key, KEY) == 0 && first->kind != SETTING_SECTION))
 		return;
-	place = first->value_place;
+	place = first->value_location;
 	list = settings_add(&items, KEY, SETTING_LIST, place);
 	for (size_t i = 0; i < given->count; i++) {
 		const struct setting *entry = &given->entries[i];
@@ -89,7 +89,7 @@ void class_weights_check(const struct opt_texts *texts, const struct settings *r
 		return;
 	for (size_t i = 0; i < texts->count; i++)
 		if (parse_weight(texts->values[i], &name, &weight, &err) < 0)
-			problems_add(problems, where->value_place, "%s", err.text);
+			problems_add(problems, where->value_location, "%s", err.text);
 }
 
 static int refuse_class(const struct dataset *train, const struct json *names, const char *name,

@@ -164,7 +164,7 @@ static void check_momentum(const struct job *job, const struct settings *resolve
 	    optimizer->momentum(job->optimizer.params, false).keep == 0 ||
 	    !has_momentum(exchange_feedback(&job->exchange_params, &job->compressor)))
 		return;
-	problems_add(problems, settings_find(resolved, "train.optimizer.momentum")->value_place,
+	problems_add(problems, settings_find(resolved, "train.optimizer.momentum")->value_location,
 		     "train.optimizer.momentum: momentum would be applied twice: compress.scheme "
 		     "'%s' applies compress.momentum, and sync.strategy '%s' sends updates that "
 		     "already include the optimizer's momentum; remove this key, or set "
@@ -184,7 +184,7 @@ static void check_votes(const struct job *job, const struct settings *resolved,
 	if (feedback != FEEDBACK_CLASSIC && feedback != FEEDBACK_MOMENTUM_CORRECTED)
 		return;
 	if (votes(&job->compressor))
-		problems_add(problems, settings_find(resolved, "compress.feedback")->value_place,
+		problems_add(problems, settings_find(resolved, "compress.feedback")->value_location,
 			     text, job->compressor.entry->name);
 	for (size_t i = 0; i < rules->count; i++)
 		if (votes(&rules->items[i].scheme))

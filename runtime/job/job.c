@@ -53,11 +53,11 @@ static void check_emulation(const struct job *job, const struct settings *resolv
 
 	if (job->params.emulate && job->transport.entry && !transport->threads)
 		problems_add(
-			problems, where->value_place,
+			problems, where->value_location,
 			"transport.emulate: network emulation requires transport.name: inproc");
 	where = settings_find(resolved, "transport.emulate_rtt");
 	if (job->params.emulate_rtt && !job->params.emulate)
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "transport.emulate_rtt: requires transport.emulate");
 }
 
@@ -96,7 +96,7 @@ static void check_schemes(const struct job *job, const struct settings *resolved
 		return;
 	text = objection(strategy, &job->compressor);
 	if (text)
-		problems_add(problems, settings_find(resolved, "compress.scheme")->value_place,
+		problems_add(problems, settings_find(resolved, "compress.scheme")->value_location,
 			     "compress.scheme: sync.strategy '%s' %s", strategy->entry.name, text);
 	for (size_t i = 0; i < rules->count; i++) {
 		text = objection(strategy, &rules->items[i].scheme);
@@ -113,11 +113,11 @@ static void check_fault(const struct job *job, const struct settings *resolved,
 	const struct fault_params *fault = &job->fault;
 
 	if (fault->ranks.count && fault->kind == FAULT_NONE)
-		problems_add(problems, settings_find(resolved, "fault.rank")->value_place,
+		problems_add(problems, settings_find(resolved, "fault.rank")->value_location,
 			     "fault.rank: requires fault.kind, which sets how the gradients are "
 			     "corrupted");
 	if (fault->kind != FAULT_NONE && fault->ranks.count == 0)
-		problems_add(problems, settings_find(resolved, "fault.kind")->value_place,
+		problems_add(problems, settings_find(resolved, "fault.kind")->value_location,
 			     "fault.kind: requires fault.rank, which lists the ranks that send "
 			     "corrupted gradients");
 }
@@ -130,11 +130,11 @@ static void check_patience(const struct job *job, const struct settings *resolve
 	if (job->params.patience == 0)
 		return;
 	if (job->params.best == BEST_NONE)
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "train.patience: requires checkpoint.best, the metric to monitor: "
 			     "accuracy, loss or r2");
 	if (job->params.eval_every == 0)
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "train.patience: early stopping needs periodic evaluations; set "
 			     "train.eval_every to 1 or more");
 }
@@ -157,19 +157,19 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	const struct setting *where = settings_find(resolved, "launch.command");
 
 	if (where && !job_launches(job))
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "launch.command: the program name is empty");
 	where = settings_find(resolved, "name");
 	if (!names_a_directory(name))
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "name: '%s' is not a valid directory name", name ? name : "");
 	where = settings_find(resolved, "plan.links");
 	if (!job->plan.links && !where->values[0][0])
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "plan.links: must be auto, probe, none or a file name");
 	where = settings_find(resolved, "transport.port");
 	if (job->params.port && check_port_range(job->params.port) < 0)
-		problems_add(problems, where->value_place,
+		problems_add(problems, where->value_location,
 			     "transport.port: invalid port '%s'; expected a port or a range such "
 			     "as 40000-40100",
 			     job->params.port);

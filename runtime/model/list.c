@@ -43,7 +43,8 @@ static void split_words(struct settings *given, const char *key)
 	found->count = 0;
 	for (size_t i = 0; i < words.count; i++) {
 		char *item = xasprintf("%s.%zu", key, i);
-		struct setting *word = settings_add(given, item, SETTING_SCALAR, words.value_place);
+		struct setting *word =
+			settings_add(given, item, SETTING_SCALAR, words.value_location);
 
 		setting_add_value(word, words.values[i], strlen(words.values[i]));
 		free(words.values[i]);
@@ -105,11 +106,11 @@ static void ignore(struct settings *given, const char *key)
 }
 
 /* Place of an item's key, or of the bare word. */
-static struct place list_place_of(const struct settings *given, const char *key)
+static struct location list_place_of(const struct settings *given, const char *key)
 {
 	const struct setting *found = settings_first(given, key);
 
-	return found ? found->place : (struct place){ .file = "recipe" };
+	return found ? found->place : (struct location){ .file = "recipe" };
 }
 
 static bool list_is_name(const char *name)
@@ -127,10 +128,10 @@ static char *read_name(struct reading *r, const char *key, const char *above, co
 	const struct opt row[] = { { "name", OPT_TEXT, 0, fallback, "layer name" }, { 0 } };
 	char *full_key = xasprintf("%s.name", key), *own = NULL, *name;
 	size_t before = r->problems->count;
-	struct place place;
+	struct location place;
 
 	opt_read(row, r->given, key, &own, r->resolved, r->problems);
-	place = settings_find(r->resolved, full_key)->value_place;
+	place = settings_find(r->resolved, full_key)->value_location;
 	name = xasprintf("%s%s%s", above, above[0] ? "." : "", own ? own : "");
 	if (r->problems->count == before && !list_is_name(own ? own : ""))
 		problems_add(r->problems, place,
@@ -188,7 +189,7 @@ static void read_layer(struct reading *r, const char *key, struct layer_item *it
 	}
 	registry_read(&layers, r->given, key, "layer", NULL, &item->part, r->resolved, r->problems);
 	if (item->part.entry && PART_AS(&item->part, struct layer)->joins)
-		problems_add(r->problems, settings_find(r->given, full)->value_place,
+		problems_add(r->problems, settings_find(r->given, full)->value_location,
 			     "%s: '%s' takes two inputs; use residual: {layers: [...]} instead",
 			     full, item->part.entry->name);
 	free(full);
@@ -245,7 +246,7 @@ static void read_loss(struct reading *r, const char *prefix, struct layer_list *
 	if (!given || (given->kind == SETTING_SCALAR && strcmp(given->values[0], "auto") == 0)) {
 		opt_read(row, r->given, prefix, NULL, r->resolved, r->problems);
 	} else {
-		list->loss_place = given->value_place;
+		list->loss_place = given->value_location;
 		registry_read(&losses, r->given, prefix, "loss", NULL, &list->loss, r->resolved,
 			      r->problems);
 	}
@@ -291,7 +292,7 @@ static int build_block(const struct layer_item *item, struct model_builder *buil
 	if (build_items(item->shortcut, builder, err) < 0)
 		return -1;
 	if (model_join(builder, end, item->name, "add", NULL, err) < 0)
-		return place_prefix(err, item->place);
+		return location_prefix(err, item->place);
 	return 0;
 }
 
@@ -306,7 +307,7 @@ static int build_items(const struct layer_list *list, struct model_builder *buil
 				return -1;
 		} else if (model_add(builder, item->name, item->part.entry->name, item->part.params,
 				     err) < 0) {
-			return place_prefix(err, item->place);
+			return location_prefix(err, item->place);
 		}
 	}
 	return 0;
@@ -325,7 +326,7 @@ int layer_list_build(const struct layer_list *list, struct model_builder *builde
 			: model_set_usual_loss(builder, err);
 	if (status < 0) {
 		error_prefix(err, "layer '%s'", last->name);
-		return place_prefix(err, chosen ? list->loss_place : last->place);
+		return location_prefix(err, chosen ? list->loss_place : last->place);
 	}
 	return 0;
 }

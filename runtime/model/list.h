@@ -14,7 +14,7 @@ struct model_builder;
 /* A layer, or a residual block: the sum of `body` and `shortcut` for the same input. */
 struct layer_item {
 	char *name; /* full name: "3.layers.0" */
-	struct place place;
+	struct location place;
 	struct part part;		    /* empty for a block */
 	struct layer_list *body, *shortcut; /* owned; NULL for a layer */
 };
@@ -23,9 +23,9 @@ struct layer_item {
 struct layer_list {
 	struct layer_item *items;
 	size_t count;
-	struct place place;
+	struct location place;
 	struct part loss; /* loss function of the model; empty: the default for the data */
-	struct place loss_place;
+	struct location loss_place;
 };
 
 /* True if the recipe lists layers in "PREFIX.layers". For a preset, that key may be a layer count

@@ -122,7 +122,7 @@ static void drop_unknown(struct settings *recipe, const struct entry *chosen)
 
 void sync_settle(struct settings *recipe, const struct plan *plan, bool keeps)
 {
-	static const struct place place = { .file = "plan" };
+	static const struct location place = { .file = "plan" };
 	const struct candidate *candidate = plan ? candidate_of(plan) : &candidates[0];
 
 	drop_unknown(recipe, &strategy_of(candidate)->entry);

@@ -90,7 +90,7 @@ static void robust_scatter(struct state *state, const float *grad, size_t count)
 
 		if (length == 0)
 			continue;
-		memcpy(coll_round_room(state->round, to), grad + start, length * sizeof(*grad));
+		memcpy(coll_round_buffer(state->round, to), grad + start, length * sizeof(*grad));
 		coll_round_send(state->round, to, length * sizeof(*grad));
 	}
 }

@@ -25,7 +25,7 @@
 static struct thread_pool *build_threads(const struct backend_env *env)
 {
 	size_t ranks = env->ranks_here, threads = thread_pool_size(env->job->params.threads, ranks);
-	size_t processors = limit_processors();
+	size_t processors = limit_cpus();
 
 	if (threads > 1 && threads * ranks > processors)
 		log_warn("train.threads: %zu rank%s with %zu threads each will oversubscribe %zu "

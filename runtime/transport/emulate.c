@@ -173,8 +173,8 @@ static size_t slots_of(const struct links_script *script, size_t host)
 	return script->slots ? script->slots[host] : 1;
 }
 
-int emulator_room(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
-		  struct error *err)
+int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
+		   struct error *err)
 {
 	struct links_script script;
 	struct links links;

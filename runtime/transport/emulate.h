@@ -16,8 +16,8 @@ struct problems;
 
 /* Returns the number of ranks that a network file supports (lib/links/links_file.h; rtt_path may be
  * NULL): one per host, or the host's slot count. Reports problems like links_load. */
-int emulator_room(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
-		  struct error *err);
+int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
+		   struct error *err);
 
 /* Loads the links of a network file and the host of each of `world` ranks; the caller frees
  * `host_of`. Sets neither on failure. */

@@ -294,14 +294,14 @@ static int send_detached(struct net *net, int peer, uint64_t tag, const void *by
 	return 0;
 }
 
-int net_tell(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
-	     struct error *err)
+int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
+	       struct error *err)
 {
 	atomic_fetch_add(&net->told, length);
 	return send_detached(net, peer, tag, bytes, length, err);
 }
 
-int net_give(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
+int net_push(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err)
 {
 	atomic_fetch_add(&net->payload_sent, length);

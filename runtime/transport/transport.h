@@ -169,7 +169,7 @@ extern const struct registry transports;
 
 /*
  * Traffic since net_open. Payload is the contents of posted messages and shared memory, for which
- * sent and received totals match across ranks, plus net_give, which counts only as sent. Control is
+ * sent and received totals match across ranks, plus net_push, which counts only as sent. Control is
  * other unsolicited messages and connection setup. Header is all other bytes on the wire.
  */
 struct net_bytes {
@@ -203,10 +203,10 @@ int net_wait(struct net *net, struct net_request *request, struct error *err);
 int net_wait_all(struct net *net, struct net_request *requests, size_t count, struct error *err);
 
 /* Sends an unsolicited control message. Copies the bytes and returns without waiting. */
-int net_tell(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
-	     struct error *err);
-/* Like net_tell, but counted as payload, for weights and gradients. */
-int net_give(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
+int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
+	       struct error *err);
+/* Like net_notify, but counted as payload, for weights and gradients. */
+int net_push(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err);
 /* Sets the handler for unsolicited messages, before the first can arrive; NULL drops them. The
  * previous handler never runs after this returns. Must not be called from a handler. */

@@ -133,8 +133,7 @@ static void add_places(struct environment *environment, const struct rank *rank)
 	add_count(environment, "GROUP_WORLD_SIZE", hosts);
 	add_count(environment, "ROLE_RANK", rank->rank);
 	add_count(environment, "ROLE_WORLD_SIZE", world);
-	snprintf(threads, sizeof(threads), "%zu",
-		 limit_processors() > here ? limit_processors() / here : 1);
+	snprintf(threads, sizeof(threads), "%zu", limit_cpus() > here ? limit_cpus() / here : 1);
 	add_unless_set(environment, "OMP_NUM_THREADS", threads);
 }
 

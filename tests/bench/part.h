@@ -27,7 +27,7 @@ static inline struct part make_part(const struct registry *registry, const char 
 	if (!part.entry->options)
 		return part;
 	for (; *options; options += 2)
-		settings_set(&given, options[0], options[1], (struct place){ .file = "bench" });
+		settings_set(&given, options[0], options[1], (struct location){ .file = "bench" });
 	opt_read(part.entry->options, &given, "", part.params, &resolved, &problems);
 	fputs(buf_text(&problems.text), stderr);
 	settings_release(&given);

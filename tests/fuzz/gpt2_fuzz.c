@@ -24,7 +24,7 @@ static struct part tiny_gpt(void)
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
 		settings_set(&given, options[i][0], options[i][1],
-			     (struct place){ .file = "fuzz" });
+			     (struct location){ .file = "fuzz" });
 	registry_read(&models, &given, "model", "preset", NULL, &preset, &resolved, &problems);
 	assert(problems.count == 0);
 	settings_release(&given);

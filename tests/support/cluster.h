@@ -68,7 +68,7 @@ static inline void cluster_must(int status, const struct error *err)
 
 static inline struct part cluster_part(const char *spec)
 {
-	static const struct place here = { .file = "spec" };
+	static const struct location here = { .file = "spec" };
 	struct settings given = { 0 }, resolved = { 0 };
 	struct problems problems = { 0 };
 	struct part part = { 0 };

@@ -13,7 +13,7 @@
 static inline struct part format_read_part(const char *format, const char *settings,
 					   struct problems *problems)
 {
-	static const struct place here = { .file = "recipe.yaml", .line = 1, .column = 1 };
+	static const struct location here = { .file = "recipe.yaml", .line = 1, .column = 1 };
 	struct settings given = { 0 }, resolved = { 0 };
 	struct part part = { 0 };
 	char *copy = xstrdup(settings), *rest = copy, *word;

@@ -13,7 +13,7 @@
 static inline struct part part_with(const struct entry *entry, const char *const *options)
 {
 	struct part part = { .entry = entry, .params = xcalloc(1, entry->params_size) };
-	struct place here = { .file = "test" };
+	struct location here = { .file = "test" };
 	struct settings given = { 0 }, resolved = { 0 };
 	struct problems problems = { 0 };
 

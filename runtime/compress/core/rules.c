@@ -28,7 +28,7 @@ static bool read_rule(struct compress_rules *rules, struct settings *given, cons
 	match_key = xasprintf("%s.match", key);
 	where = settings_find(given, match_key);
 	if (where)
-		rule->place = where->value_place;
+		rule->place = where->value_location;
 	opt_read(options, given, key, rule, resolved, problems);
 	registry_read(&compressors, given, key, "scheme", NULL, &rule->scheme, resolved, problems);
 	free(match_key);
@@ -53,7 +53,7 @@ void compress_rules_read(struct compress_rules *rules, struct settings *given, c
 		free(item);
 	}
 	if (whole && rules->count == 0 && whole->count > 0)
-		problems_add(problems, whole->value_place,
+		problems_add(problems, whole->value_location,
 			     "%s: invalid rule; write it as {match: \"*.bias\", scheme: none}",
 			     key);
 	free(key);

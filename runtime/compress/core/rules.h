@@ -9,7 +9,7 @@
 
 struct compress_rule {
 	char *match; /* a shell pattern: "*.bias" */
-	struct place place;
+	struct location place;
 	struct part scheme;
 };
 

@@ -99,8 +99,8 @@ static void pace_broadcast(struct pace *pace, uint64_t kind, struct buf *message
 
 	for (int i = 0; i < net_world(pace->net); i++)
 		if (i != net_rank(pace->net))
-			net_tell(pace->net, i, NET_TAG_UNSOLICITED | SYNC_TAG_END | kind,
-				 message->data, message->length, &ignored);
+			net_notify(pace->net, i, NET_TAG_UNSOLICITED | SYNC_TAG_END | kind,
+				   message->data, message->length, &ignored);
 	buf_release(message);
 }
 
@@ -127,8 +127,8 @@ static void send_progress(struct pace *pace, int peer)
 	credit->progress = pace->progress;
 	wire_put_u64(&message, credit->progress);
 	wire_put_u64(&message, credit->counted);
-	net_tell(pace->net, peer, NET_TAG_UNSOLICITED | SYNC_TAG_END | PROGRESS, message.data,
-		 message.length, &ignored);
+	net_notify(pace->net, peer, NET_TAG_UNSOLICITED | SYNC_TAG_END | PROGRESS, message.data,
+		   message.length, &ignored);
 	buf_release(&message);
 }
 
@@ -215,8 +215,8 @@ int pace_step(struct pace *pace, struct error *err)
 		pthread_mutex_lock(&pace->lock);
 		pace->credits[0].done++;
 		pthread_mutex_unlock(&pace->lock);
-		return net_tell(pace->net, 0, NET_TAG_UNSOLICITED | SYNC_TAG_END | STEP, NULL, 0,
-				err);
+		return net_notify(pace->net, 0, NET_TAG_UNSOLICITED | SYNC_TAG_END | STEP, NULL, 0,
+				  err);
 	}
 	count_step(pace, 0);
 	return 0;

@@ -163,7 +163,7 @@ int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size
 {
 	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
 	pace_sent(sync->pace);
-	return net_tell(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
+	return net_notify(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
 }
 
 int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
@@ -171,7 +171,7 @@ int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *byt
 {
 	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
 	pace_sent(sync->pace);
-	return net_give(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
+	return net_push(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
 }
 
 void sync_follow(const struct sync_env *env)

@@ -42,7 +42,7 @@ struct sync_budget {
 /* A strategy's environment. All pointers are borrowed until fini. */
 struct sync_env {
 	struct exchange *exchange;
-	struct net *net;	   /* used for unsolicited messages (net_tell) */
+	struct net *net;	   /* used for unsolicited messages (net_notify) */
 	const struct group *world; /* all ranks, in the plan's order if it has one */
 	/* The ranks over which an `only_sums` strategy sums gradients: one per host if GPUs
 	 * reduce within hosts. NULL: the world. */

@@ -246,7 +246,7 @@ static int ds_adapt_report(struct ds_adapt *adapt, uint64_t number, struct error
 	wire_put_u64(&message, number);
 	for (size_t i = 0; i < adapt->params.every; i++)
 		wire_put_f64(&message, (double)adapt->own[i]);
-	status = net_tell(adapt->env->net, 0, REPORT, message.data, message.length, err);
+	status = net_notify(adapt->env->net, 0, REPORT, message.data, message.length, err);
 	buf_release(&message);
 	return status;
 }

@@ -114,8 +114,8 @@ static int broadcast(struct ds_agree *agree, uint64_t tag, const struct buf *mes
 		     struct error *err)
 {
 	for (int i = 0; i < agree->world->count; i++)
-		if (i != agree->world->index && net_tell(agree->net, agree->world->ranks[i], tag,
-							 message->data, message->length, err) < 0)
+		if (i != agree->world->index && net_notify(agree->net, agree->world->ranks[i], tag,
+							   message->data, message->length, err) < 0)
 			return -1;
 	return 0;
 }
@@ -182,7 +182,7 @@ static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32
 	wire_put_u32(&message, number);
 	wire_put_u8(&message, yes);
 	if (peer >= 0)
-		net_tell(agree->net, peer, tag, message.data, message.length, &ignored);
+		net_notify(agree->net, peer, tag, message.data, message.length, &ignored);
 	else
 		broadcast(agree, tag, &message, &ignored);
 	buf_release(&message);

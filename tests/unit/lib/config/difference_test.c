@@ -6,7 +6,7 @@
 
 static void only_differences_are_listed(void **state)
 {
-	static const struct place here = { .file = "recipe.yaml" };
+	static const struct location here = { .file = "recipe.yaml" };
 	struct settings a = { 0 }, b = { 0 }, out = { 0 };
 	const struct settings *const both[] = { &a, &b };
 

@@ -22,7 +22,7 @@ static const struct opt table[] = {
 	{ 0 }
 };
 
-static const struct place here = { .file = "recipe.yaml", .line = 3, .column = 5 };
+static const struct location here = { .file = "recipe.yaml", .line = 3, .column = 5 };
 
 struct outcome {
 	struct params params;

@@ -55,12 +55,12 @@ static void nested_keys_become_dotted_with_places(void **state)
 	assert_string_equal(lr->values[0], "0.1");
 	assert_int_equal(lr->place.line, 3);
 	assert_int_equal(lr->place.column, 15);
-	assert_int_equal(lr->value_place.column, 19);
+	assert_int_equal(lr->value_location.column, 19);
 	hidden = settings_find(&o.settings, "hidden");
 	assert_int_equal(hidden->kind, SETTING_LIST);
 	assert_int_equal(hidden->count, 2);
 	assert_string_equal(hidden->values[1], "a b");
-	assert_int_equal(hidden->value_place.line, 5);
+	assert_int_equal(hidden->value_location.line, 5);
 	outcome_release(&o);
 }
 

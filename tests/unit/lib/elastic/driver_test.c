@@ -126,10 +126,10 @@ static void a_change_saves_first_unless_the_staying_ranks_have_everything(void *
 		struct driver_change change;
 		enum supervise_pause pause;
 	} cases[] = {
-		{ { .ranks = 2, .next_ranks = 2, .staying = 1 }, SUPERVISE_GO_ON },
+		{ { .ranks = 2, .next_ranks = 2, .staying = 1 }, SUPERVISE_CONTINUE },
 		{ { .ranks = 2, .next_ranks = 3, .staying = 2, .settling = true },
-		  SUPERVISE_GO_ON },
-		{ { .ranks = 2, .removed = true }, SUPERVISE_GO_ON },
+		  SUPERVISE_CONTINUE },
+		{ { .ranks = 2, .removed = true }, SUPERVISE_CONTINUE },
 		{ { .ranks = 2, .next_ranks = 3, .staying = 2 }, SUPERVISE_LEAVE },
 		{ { .ranks = 2, .next_ranks = 1, .staying = 1, .identical = true },
 		  SUPERVISE_LEAVE },

@@ -441,9 +441,10 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 
 	(void)state;
 	expect("x,a,a\n", "links:1:5: the name 'a' is empty or a duplicate\n");
-	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n", "links:4:1: 'c' is not in the header\n"
-						"links:2:4: 'fast' is not a positive number\n"
-						"links:3:3: the row has 2 cells, but the header has 3\n");
+	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n",
+	       "links:4:1: 'c' is not in the header\n"
+	       "links:2:4: 'fast' is not a positive number\n"
+	       "links:3:3: the row has 2 cells, but the header has 3\n");
 	expect("x,a,b\na,,0\n", "links:2:4: '0' is not a positive number\n");
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,A,1,2\nA,B,1\n",
 	       "links:2:3: expected two different regions, and at most  regions in total4096\n"

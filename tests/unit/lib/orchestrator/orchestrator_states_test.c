@@ -448,7 +448,7 @@ static void pass_on(struct run *run)
 	struct error err;
 
 	survivors_take(&survivors, &none, run->channels, WORLD);
-	run->pause = SUPERVISE_GO_ON;
+	run->pause = SUPERVISE_CONTINUE;
 	run->between = true;
 	while (!run->caused)
 		poll(NULL, 0, 1);

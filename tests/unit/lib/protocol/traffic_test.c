@@ -101,7 +101,7 @@ static void kinds_body(int rank, struct net *net, void *arg)
 		return;
 	}
 	send_now(net, TAG, text, 1000);
-	cluster_must(net_tell(net, 1, NET_TAG_UNSOLICITED, text, 66, &err), &err);
+	cluster_must(net_notify(net, 1, NET_TAG_UNSOLICITED, text, 66, &err), &err);
 	send_now(net, TAG + 1, text, 0);
 	then = net_bytes(net);
 	assert(then.payload_sent == 1000 && net_payload_sent(net) == 1000);

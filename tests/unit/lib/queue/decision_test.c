@@ -59,7 +59,7 @@ static void draw_job(struct drawn *drawn, size_t i, size_t *free)
 	job->least = 1 + below(drawn, has ? has : slots);
 	job->most = slots;
 	job->held = below(drawn, 8) == 0;
-	job->had_s = (double)below(drawn, 20000);
+	job->service_s = (double)below(drawn, 20000);
 	drawn->wanted[i] = (struct decision_job){ .fixed = has && below(drawn, 4) == 0,
 						  .steps_left = (double)below(drawn, 1000) };
 }

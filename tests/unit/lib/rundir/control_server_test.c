@@ -67,7 +67,7 @@ static void turn(struct control_server *server)
 
 static struct control_client dial(const char *word)
 {
-	struct json *question = control_client_question(word);
+	struct json *question = control_client_request(word);
 	struct control_client client;
 	struct error err;
 
@@ -116,7 +116,7 @@ static void who_asks_to_stop_waits_for_the_result(void **state)
 {
 	struct handlers handlers = { 0 };
 	struct control_server *server = open_server(&handlers);
-	struct json *question = control_client_question("stop"), *result = json_object_new();
+	struct json *question = control_client_request("stop"), *result = json_object_new();
 	struct control_client plain = dial("stop"), graceful;
 	struct error err;
 
@@ -145,7 +145,7 @@ static void who_is_attached_hears_what_was_and_what_is_said(void **state)
 	struct control_client client, other;
 
 	(void)state;
-	assert_false(control_server_wants_picture(server));
+	assert_false(control_server_wants_progress(server));
 	log_error("before");
 	turn(server);
 	client = dial("attach");
@@ -154,9 +154,9 @@ static void who_is_attached_hears_what_was_and_what_is_said(void **state)
 	log_error("after");
 	log_progress("not this");
 	assert_int_equal(answer_is(server, &client, "message", "dstrain: error: after"), 1);
-	assert_true(control_server_wants_picture(server));
-	control_server_picture(server, "step 1", "1");
-	assert_false(control_server_wants_picture(server));
+	assert_true(control_server_wants_progress(server));
+	control_server_progress(server, "step 1", "1");
+	assert_false(control_server_wants_progress(server));
 	assert_int_equal(answer_is(server, &client, "picture", NULL), 1);
 	other = dial("attach");
 	assert_int_equal(answer_is(server, &other, "status", NULL), 1);
@@ -203,7 +203,7 @@ static void who_does_not_read_is_dropped_and_the_others_are_not(void **state)
 	memset(long_line, 'x', 4000);
 	assert_int_equal(answer_is(server, &good, "status", NULL), 1);
 	for (size_t i = 0; i < 400; i++) {
-		control_server_picture(server, long_line, "x");
+		control_server_progress(server, long_line, "x");
 		heard += answer_is(server, &good, "picture", NULL) == 1;
 	}
 	assert_int_equal(heard, 400);
@@ -264,10 +264,10 @@ static void nobody_asks_where_there_is_no_post(void **state)
 {
 	(void)state;
 	turn(NULL);
-	control_server_glance(NULL);
+	control_server_poll(NULL);
 	control_server_end_log(NULL);
 	control_handlers(NULL, NULL);
-	assert_false(control_server_wants_picture(NULL));
+	assert_false(control_server_wants_progress(NULL));
 	control_server_close(NULL, NULL);
 }
 

@@ -73,7 +73,7 @@ static void replay(struct replay_env *env, struct history *history, struct repla
 {
 	*history = (struct history){ .env = env };
 	for (size_t i = 0; i < env->job_count; i++)
-		history->waits_since[i] = env->jobs[i].came;
+		history->waits_since[i] = env->jobs[i].submitted;
 	env->watch = watch;
 	env->arg = history;
 	replay_run(out, env);
@@ -90,7 +90,7 @@ static void draw_jobs(struct replay_job *jobs, const struct draw *draw)
 
 		now += part(draw, 8 * i + 2) < 0.3 ? 0 : 2 * HOUR * part(draw, 8 * i + 3);
 		jobs[i] = (struct replay_job){
-			.came = now,
+			.submitted = now,
 			.seconds = 20 * HOUR * pow(part(draw, 8 * i + 4), 4),
 			.slots = slots,
 			.least = 1 + (size_t)draw_below(draw, 8 * i + 5, slots),
@@ -152,7 +152,7 @@ static void no_job_starves(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < JOBS; i++)
-		jobs[i] = (struct replay_job){ .came = 96.0 * HOUR * (double)i / JOBS,
+		jobs[i] = (struct replay_job){ .submitted = 96.0 * HOUR * (double)i / JOBS,
 					       .seconds = HOUR * (1 + part(&draw, i)),
 					       .slots = 1,
 					       .least = 1,

@@ -43,8 +43,13 @@ static void assert_reason(const struct schedule_env *env, size_t job, const char
 static void who_has_had_least_goes_first(void **state)
 {
 	const struct schedule_job jobs[] = {
-		{ .name = "old", .came = 0, .had_s = 5 * HOUR, .least = 4, .most = 4, .now = 4 },
-		{ .name = "new", .came = 9, .had_s = 0, .least = 4, .most = 4 },
+		{ .name = "old",
+		  .submitted = 0,
+		  .service_s = 5 * HOUR,
+		  .least = 4,
+		  .most = 4,
+		  .now = 4 },
+		{ .name = "new", .submitted = 9, .service_s = 0, .least = 4, .most = 4 },
 	};
 	const struct schedule_env env = { .jobs = jobs, .job_count = 2, .slots = 7 };
 
@@ -56,9 +61,9 @@ static void who_has_had_least_goes_first(void **state)
 static void free_slots_go_where_they_save_most(void **state)
 {
 	const struct schedule_job jobs[] = {
-		{ .came = 0, .steps_left = 100, .least = 1, .most = 8, .step_s = linear },
-		{ .came = 1, .steps_left = 900, .least = 1, .most = 8, .step_s = linear },
-		{ .came = 2, .steps_left = NAN, .least = 1, .most = 8, .step_s = linear },
+		{ .submitted = 0, .steps_left = 100, .least = 1, .most = 8, .step_s = linear },
+		{ .submitted = 1, .steps_left = 900, .least = 1, .most = 8, .step_s = linear },
+		{ .submitted = 2, .steps_left = NAN, .least = 1, .most = 8, .step_s = linear },
 	};
 	struct schedule_env env = { .jobs = jobs, .job_count = 3, .slots = 6, .pause_s = 10 };
 
@@ -74,10 +79,10 @@ static void free_slots_go_where_they_save_most(void **state)
 static void a_first_job_that_does_not_fit_blocks_a_plain_queue(void **state)
 {
 	const struct schedule_job jobs[] = {
-		{ .came = 0, .had_s = HOUR, .least = 2, .most = 2, .now = 2 },
-		{ .came = 1, .least = 9, .most = 9 },
-		{ .came = 2, .least = 3, .most = 3 },
-		{ .came = 3, .least = 1, .most = 1 },
+		{ .submitted = 0, .service_s = HOUR, .least = 2, .most = 2, .now = 2 },
+		{ .submitted = 1, .least = 9, .most = 9 },
+		{ .submitted = 2, .least = 3, .most = 3 },
+		{ .submitted = 3, .least = 1, .most = 1 },
 	};
 	struct schedule_env env = {
 		.jobs = jobs, .job_count = 4, .slots = 4, .policy = policy_named("fifo")
@@ -93,10 +98,14 @@ static void a_first_job_that_does_not_fit_blocks_a_plain_queue(void **state)
 static void priority_and_age_go_before_every_policy(void **state)
 {
 	const struct schedule_job jobs[] = {
-		{ .came = 0, .had_s = 9 * HOUR, .waited_s = 8 * HOUR, .least = 2, .most = 2 },
-		{ .came = 1, .had_s = 9 * HOUR, .least = 2, .most = 2, .top = 1 },
-		{ .came = 2, .had_s = 0, .least = 2, .most = 2 },
-		{ .came = 3, .had_s = 0, .least = 2, .most = 2, .held = true },
+		{ .submitted = 0,
+		  .service_s = 9 * HOUR,
+		  .waited_s = 8 * HOUR,
+		  .least = 2,
+		  .most = 2 },
+		{ .submitted = 1, .service_s = 9 * HOUR, .least = 2, .most = 2, .top = 1 },
+		{ .submitted = 2, .service_s = 0, .least = 2, .most = 2 },
+		{ .submitted = 3, .service_s = 0, .least = 2, .most = 2, .held = true },
 	};
 	struct schedule_env env = { .jobs = jobs, .job_count = 4 };
 

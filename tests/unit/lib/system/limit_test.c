@@ -10,7 +10,7 @@
 static void processors_are_those_that_the_process_may_use(void **state)
 {
 	cpu_set_t before, one;
-	size_t all = limit_processors();
+	size_t all = limit_cpus();
 	int first = 0;
 
 	(void)state;
@@ -22,14 +22,14 @@ static void processors_are_those_that_the_process_may_use(void **state)
 	CPU_ZERO(&one);
 	CPU_SET(first, &one);
 	assert_int_equal(sched_setaffinity(0, sizeof(one), &one), 0);
-	assert_int_equal(limit_processors(), 1);
+	assert_int_equal(limit_cpus(), 1);
 	assert_int_equal(sched_setaffinity(0, sizeof(before), &before), 0);
-	assert_int_equal(limit_processors(), all);
+	assert_int_equal(limit_cpus(), all);
 }
 
 static void ranks_share_processors_but_get_what_they_ask_for(void **state)
 {
-	size_t all = limit_processors();
+	size_t all = limit_cpus();
 
 	(void)state;
 	assert_int_equal(thread_pool_size(0, 1), all);

@@ -30,7 +30,7 @@ static void fill(unsigned char *bytes, size_t length, size_t number, int from, i
 }
 
 static void begin(struct coll_round *round, struct net *net, const struct group *group,
-		  enum coll_way way, size_t number)
+		  enum coll_pattern way, size_t number)
 {
 	size_t in[CLUSTER_MAX], out[CLUSTER_MAX], length;
 	int me = group->index;
@@ -45,13 +45,13 @@ static void begin(struct coll_round *round, struct net *net, const struct group 
 		if (same != (i == me))
 			continue;
 		length = length_of(number, me, same ? 0 : i, most_of(number, me));
-		fill(coll_round_room(round, i), length, number, me, same ? 0 : i);
+		fill(coll_round_buffer(round, i), length, number, me, same ? 0 : i);
 		coll_round_send(round, i, length);
 	}
 }
 
 /* Takes them in an order of each round's own. */
-static void finish(struct coll_round *round, const struct group *group, enum coll_way way,
+static void finish(struct coll_round *round, const struct group *group, enum coll_pattern way,
 		   size_t number)
 {
 	int n = group->count, me = group->index;
@@ -89,7 +89,7 @@ static void rounds_body(int rank, struct net *net, void *arg)
 	(void)arg;
 	for (int i = 0; i < DEPTH; i++)
 		rounds[i] = coll_round_new(net_world(net));
-	for (enum coll_way way = COLL_EACH_ITS_OWN; way <= COLL_SAME_RING; way++)
+	for (enum coll_pattern way = COLL_EACH_ITS_OWN; way <= COLL_SAME_RING; way++)
 		for (size_t number = 0; number <= ROUNDS; number++) {
 			if (number < ROUNDS)
 				begin(rounds[number % DEPTH], net, &world, way, number);
@@ -119,7 +119,7 @@ static void too_long_body(int rank, struct net *net, void *arg)
 
 	(void)arg;
 	coll_round_begin(round, net, &world, COLL_SAME_DIRECT, 0, rank == 0 ? in : mine, mine);
-	memset(coll_round_room(round, rank), 'x', 100);
+	memset(coll_round_buffer(round, rank), 'x', 100);
 	coll_round_send(round, rank, rank == 0 ? 100 : 51);
 	if (rank == 0) {
 		assert(!coll_round_take(round, 1, &length, &err));

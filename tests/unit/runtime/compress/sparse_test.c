@@ -36,14 +36,14 @@ static void fill(float *x, size_t count, int kind)
 	}
 }
 
-struct place {
+struct location {
 	float size;
 	size_t index;
 };
 
 static int larger_first(const void *a, const void *b)
 {
-	const struct place *p = a, *q = b;
+	const struct location *p = a, *q = b;
 
 	if (p->size != q->size)
 		return p->size < q->size ? 1 : -1;
@@ -53,10 +53,10 @@ static int larger_first(const void *a, const void *b)
 /* in[i]: is x[i] one of the `chosen` largest? */
 static void choose_by_sorting(const float *x, size_t count, size_t chosen, bool *in)
 {
-	struct place *places = xcalloc(count + 1, sizeof(*places));
+	struct location *places = xcalloc(count + 1, sizeof(*places));
 
 	for (size_t i = 0; i < count; i++)
-		places[i] = (struct place){ .size = fabsf(x[i]), .index = i };
+		places[i] = (struct location){ .size = fabsf(x[i]), .index = i };
 	qsort(places, count, sizeof(*places), larger_first);
 	memset(in, 0, count);
 	for (size_t i = 0; i < chosen; i++)

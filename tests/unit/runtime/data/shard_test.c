@@ -399,7 +399,7 @@ static void values_to_regress_are_split_by_size(void **state)
 	assert_int_equal(sum, SAMPLES);
 }
 
-static const struct place here = { .file = "recipe.yaml", .line = 8, .column = 10 };
+static const struct location here = { .file = "recipe.yaml", .line = 8, .column = 10 };
 
 struct outcome {
 	struct shard_params params;

@@ -55,7 +55,7 @@ static const char *const sorted_without_momentum[] = {
 
 static void read_recipe(struct job *job, const char *const *more)
 {
-	static const struct place here = { .file = "test" };
+	static const struct location here = { .file = "test" };
 	struct settings given = { 0 }, resolved = { 0 };
 	struct problems problems = { 0 };
 	struct error err;

@@ -314,7 +314,7 @@ static void the_arrays_of_a_strategy_are_handed_out(void **state)
 
 static void options_have_defaults_and_limits(void **state)
 {
-	static const struct place here = { .file = "recipe.yaml", .line = 1 };
+	static const struct location here = { .file = "recipe.yaml", .line = 1 };
 	struct settings given = { 0 }, resolved = { 0 };
 	struct problems problems = { 0 };
 	struct sync_params params = { 0 };
@@ -346,7 +346,7 @@ static void serve_body(int rank, struct net *net, void *arg)
 	struct error err;
 
 	cluster_must(coll_barrier(net, &world, &err), &err); /* all listen */
-	cluster_must(net_tell(net, 1 - rank, NET_TAG_UNSOLICITED + 5, "hello", 6, &err), &err);
+	cluster_must(net_notify(net, 1 - rank, NET_TAG_UNSOLICITED + 5, "hello", 6, &err), &err);
 	pthread_mutex_lock(&notes->lock);
 	while (notes->peer < 0)
 		pthread_cond_wait(&notes->changed, &notes->lock);

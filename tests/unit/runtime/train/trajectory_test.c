@@ -384,7 +384,7 @@ static size_t compare(const struct run *r, const char *path, const char *line, d
 
 static void repeat_case(const char *path, size_t world)
 {
-	struct place here = { .file = path };
+	struct location here = { .file = path };
 	struct settings given = { 0 };
 	struct buf text = { 0 };
 	size_t compared = 0;

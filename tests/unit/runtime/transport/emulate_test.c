@@ -397,7 +397,7 @@ static void abort_body(int rank, struct net *net, void *arg)
 	(void)arg;
 	net_post_recv(net, !rank, 3, buffer, bytes, &requests[0]);
 	net_post_send(net, !rank, 3, buffer + bytes, bytes, &requests[1]);
-	cluster_must(net_tell(net, !rank, NET_TAG_UNSOLICITED, buffer, 100000, &err), &err);
+	cluster_must(net_notify(net, !rank, NET_TAG_UNSOLICITED, buffer, 100000, &err), &err);
 	assert(pthread_create(&thread, NULL, abort_soon, net) == 0);
 	assert(net_wait(net, &requests[1], &err) < 0);
 	assert(strcmp(err.text, "enough of it") == 0);
@@ -450,7 +450,7 @@ static void a_network_with_too_few_hosts_is_refused(void **state)
 
 	(void)state;
 	write_text("net", "hosts: 3\noverrides: {h2: {slots: 2}}\n");
-	assert_int_equal(emulator_room(&ranks, "net", NULL, &problems, &err), 0);
+	assert_int_equal(emulator_slots(&ranks, "net", NULL, &problems, &err), 0);
 	assert_int_equal(ranks, 4);
 	assert_null(emulator_new("net", NULL, 5, &err));
 	assert_string_equal(err.text, "the emulated network has only 4 slots, but the run needs 5");

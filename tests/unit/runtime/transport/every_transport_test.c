@@ -189,7 +189,7 @@ static void keep_order(void *arg, int peer, uint64_t tag, const void *bytes, siz
 		inbox->wrong++;
 	inbox->count++;
 	if (inbox->net)
-		cluster_must(net_tell(inbox->net, peer, tag, bytes, length, &err), &err);
+		cluster_must(net_notify(inbox->net, peer, tag, bytes, length, &err), &err);
 }
 
 static void tell_body(int rank, struct net *net, void *arg)
@@ -203,7 +203,7 @@ static void tell_body(int rank, struct net *net, void *arg)
 	net_serve(net, keep_order, &inbox);
 	barrier(net);
 	for (uint64_t i = 0; i < MANY && rank != 0; i++)
-		cluster_must(net_tell(net, 0, TELL + 3, &i, sizeof(i), &err), &err);
+		cluster_must(net_notify(net, 0, TELL + 3, &i, sizeof(i), &err), &err);
 	while (inbox.count < expected && clock_now() < deadline)
 		clock_sleep(1e-3);
 	assert(inbox.count == expected && inbox.wrong == 0);
@@ -309,7 +309,7 @@ static void lost_body(int rank, struct net *net, void *arg)
 		must_fail(net, &requests[0], "lost rank 1 (node", "closed");
 		net_post_send(net, 1, 5, text, 4, &requests[0]);
 		must_fail(net, &requests[0], "lost rank 1 (node", "closed");
-		cluster_must(net_tell(net, 1, TELL, text, 4, &err), &err);
+		cluster_must(net_notify(net, 1, TELL, text, 4, &err), &err);
 		send_now(net, 2, 6, "yes", 4); /* the others go on */
 	} else {
 		receive_now(net, 0, 6, text, 4);
@@ -348,7 +348,7 @@ static void leave_body(int rank, struct net *net, void *arg)
 		net_post_send(net, 1, 1, block, length, &requests[0]);
 		net_post_send(net, 1, 2, block, length, &requests[1]);
 		cluster_must(net_wait_all(net, requests, 2, &err), &err);
-		cluster_must(net_tell(net, 1, TELL, block, length, &err), &err);
+		cluster_must(net_notify(net, 1, TELL, block, length, &err), &err);
 	} else {
 		net_serve(net, count_bytes, &told);
 		send_now(net, 0, 3, NULL, 0);
@@ -391,7 +391,7 @@ static void fault_body(int rank, struct net *net, void *arg)
 	assert(clock_now() - start >= 0.06);
 	net_post_send(net, 1, 1, "abc", 4, &request);
 	must_fail(net, &request, "injected fault", "");
-	assert(net_tell(net, 1, TELL, "abc", 4, &err) < 0);
+	assert(net_notify(net, 1, TELL, "abc", 4, &err) < 0);
 }
 
 static void injected_faults_fail_and_delay_messages(void **state)

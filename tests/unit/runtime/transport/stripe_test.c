@@ -82,7 +82,7 @@ static void unsolicited_body(int rank, struct net *net, void *arg)
 	for (size_t i = 0; i < COUNT && rank == 0; i++) {
 		unsigned char *bytes = message(i);
 
-		cluster_must(net_give(net, 1, NET_TAG_UNSOLICITED + i, bytes, lengths[i], &err),
+		cluster_must(net_push(net, 1, NET_TAG_UNSOLICITED + i, bytes, lengths[i], &err),
 			     &err);
 		free(bytes);
 	}
