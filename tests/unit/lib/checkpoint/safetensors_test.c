@@ -235,7 +235,7 @@ static void every_lie_in_the_header_is_named(void **state)
 		{ "{" TENSOR("a", "1", "0") "}", 4,
 		  "tensor 'a': needs 'data_offsets' with a start and an end" },
 		{ "{" TENSOR("a", "1", "4,8") "}", 4,
-		  "tensor 'a': ends at byte 8, but there are only 4 bytes, but there are only "
+		  "tensor 'a': ends at byte 8, but there are only 4 bytes of "
 		  "data" },
 		{ "{" TENSOR("a", "1", "0,8") "}", 8,
 		  "tensor 'a': has 8 bytes of data, but its shape needs 4" },
