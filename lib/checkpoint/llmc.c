@@ -51,8 +51,9 @@ static int read_header(struct llmc_header *header, const void *bytes, const char
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
 		*fields[i] = wire_get_u32(&wire);
 		if (*fields[i] > MOST || (fields[i] == &header->width && header->width == 0))
-			return error_set(err, "corrupt llm.c header: field %zu is %zu", i + 1,
-					 *fields[i]);
+			return error_set(
+				err, "corrupt llm.c header: field %zu has the invalid value %zu",
+				i + 1, *fields[i]);
 	}
 	if (header->version == 1) /* without padding */
 		header->padded = header->words;
@@ -61,7 +62,9 @@ static int read_header(struct llmc_header *header, const void *bytes, const char
 				 "unsupported llm.c checkpoint version %zu; expected 1, 3 or 5",
 				 header->version);
 	if (header->padded < header->words)
-		return error_set(err, "corrupt llm.c header: vocabulary size %zu, padded to %zu",
+		return error_set(err,
+				 "corrupt llm.c header: the vocabulary size (%zu) exceeds the "
+				 "padded size (%zu)",
 				 header->words, header->padded);
 	*type = header->version == 5 ? "BF16" : "F32";
 	return 0;

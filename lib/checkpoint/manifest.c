@@ -118,7 +118,7 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 		copy_digest(to->digest, json_get_text(from, "sha256"));
 	}
 	if (!manifest_find(out, "model.safetensors"))
-		return error_set(err, "'model.safetensors' is not listed");
+		return error_set(err, "'model.safetensors' is missing from the list of files");
 	return 0;
 }
 

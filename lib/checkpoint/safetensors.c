@@ -309,8 +309,8 @@ int safetensors_read_header(struct safetensors *out, const void *bytes, size_t l
 		return error_set(err, "not a safetensors file: only %zu bytes", length);
 	if (header_length > wire.left || header_length > LONGEST_HEADER)
 		return error_set(err,
-				 "not a safetensors file, or truncated: header of %llu bytes in a "
-				 "file of %zu",
+				 "not a safetensors file, or truncated: the header needs %llu "
+				 "bytes, but the file has only %zu",
 				 (unsigned long long)header_length, size);
 	header = json_parse((const char *)wire.next, header_length, err);
 	if (!header)

@@ -29,8 +29,8 @@ int owner_read_hours(struct owner *owner, const char *text, struct error *err)
 	owner->until = (int)(until[0] * 60 + until[1]) % DAY;
 	if (owner->from == owner->until)
 		return error_set(err,
-				 "'%s' starts and ends at the same time; to allow the whole day, "
-				 "omit this key",
+				 "the range '%s' starts and ends at the same time; to allow the "
+				 "whole day, omit this key",
 				 text);
 	return 0;
 }
@@ -43,8 +43,8 @@ int owner_read_cpu(struct owner *owner, const char *text, struct error *err)
 	if (sscanf(text, "%lf%%%n", &percent, &end) < 1 || !end || text[end] ||
 	    !(percent >= 1 && percent <= 1e6))
 		return error_set(err,
-				 "invalid CPU share '%s'; expected a percentage of one core, such "
-				 "as 25%%, at least 1%%",
+				 "invalid CPU share '%s'; expected a percentage of one core (at "
+				 "least 1%%), such as 25%%",
 				 text);
 	owner->cpu = percent / 100;
 	return 0;

@@ -53,8 +53,8 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 
 	if (colon && strchr(name, ':') && !strchr(name, ']')) {
 		problems_add(problems, place,
-			     "'%s' is ambiguous: the last part could belong to the address or "
-			     "specify the %s; write [ADDRESS] or [ADDRESS]:%s",
+			     "'%s' is ambiguous: the part after the last colon could be part of an "
+			     "IPv6 address or the %s; write [ADDRESS] or [ADDRESS]:%s",
 			     item, what, strcmp(what, "port") == 0 ? "PORT" : "SLOTS");
 		free(name);
 		return;

@@ -186,8 +186,8 @@ static int expand_value(struct host_names *out, const struct settings *given, co
 		return -1;
 	if (out->count == count)
 		return 0;
-	return error_set(err, "'%s' expands to %zu values for %zu host%s", text, out->count, count,
-			 count == 1 ? "" : "s");
+	return error_set(err, "'%s' expands to %zu values, but the entry has %zu host%s", text,
+			 out->count, count, count == 1 ? "" : "s");
 }
 
 static void pick(struct settings *one, const char *key, const struct host_names *values, size_t i)

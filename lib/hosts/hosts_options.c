@@ -93,7 +93,7 @@ static const struct opt host_table[] = {
 	{ "owner.hours", OPT_TEXT, AT(owner_hours), "",
 	  "hours when jobs may run, such as 19:00-08:00" },
 	{ "owner.cpu", OPT_TEXT, AT(owner_cpu), "",
-	  "run jobs only below this owner CPU load, such as 25%" },
+	  "run jobs only while other programs use less CPU than this, such as 25%" },
 	{ "owner.idle", OPT_SECONDS, AT(owner_idle_s), "0s",
 	  "required time without user input before jobs run" },
 	{ 0 },

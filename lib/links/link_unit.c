@@ -135,7 +135,8 @@ static int accept_unit(double *factor, const struct match *match, struct error *
 			"the unit '%.*s' conflicts with another unit in the file; keep only one",
 			length, match->start);
 	if (match->capitals)
-		log_warn("reading '%.*s' as bits per second; for bytes, write MB/s, for example",
+		log_warn("reading '%.*s' as bits per second; if you meant bytes, use a unit such "
+			 "as MB/s",
 			 length, match->start);
 	*factor = match->factor;
 	return 0;

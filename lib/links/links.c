@@ -153,10 +153,10 @@ int links_select(struct links *out, const struct links *links, const char *const
 		chosen[i] = links_find(links, names[i]);
 		if (chosen[i] == links->hosts) {
 			free(chosen);
-			return error_set(
-				err,
-				"no links known for host '%s'; measure them with `dstrain probe`",
-				names[i]);
+			return error_set(err,
+					 "no link measurements for host '%s'; run `dstrain probe` "
+					 "to measure its links",
+					 names[i]);
 		}
 	}
 	links_init(out, names, hosts);

@@ -214,7 +214,8 @@ static void name_hosts(struct sheet *sheet, struct links *links)
 	for (size_t i = 1; i < sheet->count; i++)
 		if (find_host(links, sheet->rows[i].cells[0].text) == links->hosts)
 			problems_add(sheet->problems, sheet_location(sheet, &sheet->rows[i], 0),
-				     "'%s' is not in the header", sheet->rows[i].cells[0].text);
+				     "host '%s' has a row, but no column in the header",
+				     sheet->rows[i].cells[0].text);
 }
 
 /* Rows send, columns receive. A matrix of rates names the hosts; in one of round trips, other names
@@ -355,10 +356,10 @@ static void links_file_read_pairs(struct sheet *sheet, const size_t *column, str
 		a = find_host(links, row->cells[column[PAIR_A]].text);
 		b = find_host(links, row->cells[column[PAIR_B]].text);
 		if (a == b || a == links->hosts || b == links->hosts) {
-			problems_add(
-				sheet->problems, sheet_location(sheet, row, column[PAIR_B]),
-				"expected two different regions, and at most %d regions in total",
-				LINKS_HOSTS);
+			problems_add(sheet->problems, sheet_location(sheet, row, column[PAIR_B]),
+				     "a row must name two different regions, and the file may have "
+				     "at most %d regions",
+				     LINKS_HOSTS);
 			continue;
 		}
 		if (given[a * links->hosts + b])
@@ -444,10 +445,11 @@ static int read_table(struct links *out, const char *text, const char *path, con
 	sheet_release(&sheet);
 	status = problems_move(problems, &found, path, err);
 	if (status == 0 && rtt_path && pairs)
-		status = error_set(err,
-				   "'%s' already contains round-trip times; '%s' applies only to a "
-				   "matrix of rates",
-				   path, rtt_path);
+		status = error_set(
+			err,
+			"'%s' already contains round-trip times, so '%s' cannot be used with it; a "
+			"separate file of round-trip times requires a bandwidth matrix",
+			path, rtt_path);
 	else if (status == 0 && rtt_path)
 		status = read_rtts(&links, rtt_path, problems, err);
 	if (status == 0)
@@ -507,7 +509,9 @@ int links_load(struct links *out, struct links_script *script, const char *path,
 		if (script)
 			script->table = true;
 	} else if (rtt_path) {
-		status = error_set(err, "'%s' applies only to a matrix of rates, which '%s' is not",
+		status = error_set(err,
+				   "the round-trip times in '%s' require a bandwidth matrix, but "
+				   "'%s' has another format",
 				   rtt_path, path);
 	} else if (line[0] == '{') {
 		status = links_parse(out, text.data, text.length, err);
@@ -552,9 +556,10 @@ int links_check_rated(const struct links *links, struct error *err)
 			from = from || !isnan(links_pair(links, host, other)->bytes_per_s);
 		}
 		if (!to || !from)
-			return error_set(
-				err, "no rate %s '%s' is known; add its rates, or remove the host",
-				to ? "from" : "to", links->names[host]);
+			return error_set(err,
+					 "no bandwidth is given for any link %s host '%s'; add the "
+					 "values, or remove the host",
+					 to ? "from" : "to", links->names[host]);
 	}
 	return 0;
 }

@@ -208,7 +208,7 @@ static int read_segment(struct links *links, const struct json *json, struct err
 	if (read_side(segment->to, links, to, err) < 0)
 		return error_prefix(err, "'%s': to", name);
 	if (is_others(from) && is_others(to))
-		return error_set(err, "'%s': only one side can be \"others\"", name);
+		return error_set(err, "'%s': 'from' and 'to' cannot both be \"others\"", name);
 	for (size_t i = 0; i < links->hosts; i++) {
 		if (is_others(from))
 			segment->from[i] = !segment->to[i];

@@ -505,7 +505,8 @@ static void read_change(struct reading *r, const struct setting *entry)
 	node = read_link(r, parts[1], ways);
 	set_rate(r, parts[2], &bytes_per_s);
 	if (fine && r->out->repeat_s > 0 && at_s >= r->out->repeat_s)
-		problems_add(&r->problems, parts[0]->value_location, "must be less than 'repeat'");
+		problems_add(&r->problems, parts[0]->value_location,
+			     "the time of a change must be less than the 'repeat' period");
 	for (enum topology_direction way = TOPOLOGY_UP; fine && node >= 0 && way <= TOPOLOGY_DOWN;
 	     way++)
 		if (ways[way])

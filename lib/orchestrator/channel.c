@@ -188,7 +188,8 @@ bool channel_compare(const struct channel *first, const struct channel *other)
 	if (!one || strcmp(one, two) == 0)
 		return false;
 	log_warn("'%s' uses CPU kernels %s but '%s' uses %s, so the last digits of the loss depend "
-		 "on rank placement; set DSTRAIN_ISA=%s%s to use the same kernels on all hosts",
+		 "on which host runs each rank; set DSTRAIN_ISA=%s%s to use the same kernels on "
+		 "all hosts",
 		 first->host->name, one, other->host->name, two,
 		 is_among("plain", one, two) || is_among("neon", one, two) ? "plain" : "avx2",
 		 is_among("openblas", one, two) ? " and DSTRAIN_OPENBLAS=no" : "");

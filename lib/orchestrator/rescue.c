@@ -138,7 +138,9 @@ static size_t rescue_add_others(struct fetch *fetch, const struct view_kept *don
 				rescue_fetch(fetch, channel, kept->rank | CONTROL_FETCH_WEIGHTS,
 					     &other, &err) < 0;
 			if (channel->failed) {
-				log_warn("%s; excluding its weights from the average", err.text);
+				log_warn("%s; leaving this worker out when averaging the model "
+					 "weights",
+					 err.text);
 			} else if (other.length == fetch->model.length) {
 				rescue_combine(&fetch->model, &other, 1);
 				count++;
@@ -181,7 +183,8 @@ static int rescue_any(struct fetch *fetch, struct error *err)
 	const struct view_kept *donor = survivors_newest(survivors, NULL, &channel);
 	uint64_t step = donor ? donor->step : 0;
 
-	error_set(err, "no surviving worker has the weights");
+	error_set(err, "cannot recover the model weights, because none of the remaining workers "
+		       "has a copy");
 	while (donor && donor->step == step && !fetch->fatal) {
 		if (rescue_fetch(fetch, channel, donor->rank, &fetch->model, err) == 0)
 			return rescue_commit(fetch, donor, err);

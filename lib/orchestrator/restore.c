@@ -87,9 +87,10 @@ static int add_array(struct sums *sums, size_t i, const struct safetensor *array
 		sum->x = sums->x[i];
 	}
 	if (array->count != sum->count)
-		return error_set(
-			err, "array '%s' has %zu elements, but %zu in the other checkpoint files",
-			residuals[i], array->count, sum->count);
+		return error_set(err,
+				 "array '%s' has %zu elements in this file, but %zu in the "
+				 "checkpoint's other files",
+				 residuals[i], array->count, sum->count);
 	more = xmalloc(array->count * sizeof(*more));
 	safetensor_floats(array, more);
 	for (size_t k = 0; k < array->count; k++)

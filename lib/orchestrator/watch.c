@@ -126,9 +126,10 @@ static int take_classes(struct watch *w, const struct control_frame *frame, stru
 	struct wire wire = wire_reader(frame->payload, frame->length);
 	uint64_t step = wire_get_u64(&wire);
 	struct class_scores part = class_scores_get(&wire);
-	int status = wire.failed || wire.left
-			     ? error_set(err, "malformed per-class metrics message")
-			     : progress_classes(w->s->progress, step, &part, err);
+	int status =
+		wire.failed || wire.left
+			? error_set(err, "malformed per-class metrics message (protocol error)")
+			: progress_classes(w->s->progress, step, &part, err);
 
 	class_scores_release(&part);
 	return status;
@@ -213,7 +214,7 @@ static int take_relay(struct watch *w, struct channel *channel, const struct con
 		return -1;
 	if (request >> 32 >= w->s->world || !w->rank_states[request >> 32].listening ||
 	    !w->s->open_relay)
-		return error_set(err, "invalid request for a relay to rank %u",
+		return error_set(err, "invalid request for a relay to rank %u (protocol error)",
 				 (unsigned)(request >> 32));
 	while (request >> 32 >= to->first_rank + to->ranks)
 		to++;
@@ -277,7 +278,9 @@ static int take_held(struct watch *w, struct rank_state *state, const struct con
 	struct buf frames = { 0 };
 
 	if (state->held || !(w->holding || w->saving))
-		return error_set(err, "unexpected pause acknowledgement from rank %u", frame->rank);
+		return error_set(err,
+				 "unexpected pause acknowledgement from rank %u (protocol error)",
+				 frame->rank);
 	if (control_get_number(&state->held_step, frame, err) < 0)
 		return -1;
 	w->held++;
@@ -350,7 +353,7 @@ static int take_owner(const struct watch *w, const struct channel *channel,
 		      const struct control_frame *frame)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
-	char *why = xasprintf("'%s' is in use by its owner: %.*s", channel->host->name,
+	char *why = xasprintf("host '%s' is reserved for its local user: %.*s", channel->host->name,
 			      (int)frame->length, (const char *)frame->payload);
 
 	if (elastic) {
@@ -371,10 +374,13 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 		return 0;
 	if (frame->rank - channel->first_rank >= channel->ranks && frame->type != CONTROL_HELLO &&
 	    frame->type != CONTROL_BEAT && frame->type != CONTROL_OUT)
-		return error_set(err, "received a message for rank %u from the wrong worker",
-				 frame->rank);
+		return error_set(
+			err,
+			"received a message for rank %u from the wrong worker (protocol error)",
+			frame->rank);
 	if (!is_expected(w, frame->type))
-		return error_set(err, "unexpected control message %d", (int)frame->type);
+		return error_set(err, "unexpected control message %d (protocol error)",
+				 (int)frame->type);
 	state = &w->rank_states[frame->rank < w->s->world ? frame->rank : 0];
 	switch (frame->type) {
 	case CONTROL_HELLO: return watch_take_hello(w, channel, frame, err);
@@ -396,8 +402,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
 	case CONTROL_IN_USE:
-		log_warn("'%s' is also in use by %.*s", channel->host->name, (int)frame->length,
-			 (const char *)frame->payload);
+		log_warn("host '%s' is also running dstrain jobs of %.*s", channel->host->name,
+			 (int)frame->length, (const char *)frame->payload);
 		return 0;
 	case CONTROL_OWNER: return take_owner(w, channel, frame);
 	case CONTROL_STATE: /* measurements have no steps to wait for */
@@ -408,6 +414,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 		w->done += !state->done;
 		state->done = true;
 		return 0;
-	default: return error_set(err, "unexpected control message %d", (int)frame->type);
+	default:
+		return error_set(err, "unexpected control message %d (protocol error)",
+				 (int)frame->type);
 	}
 }

@@ -34,7 +34,7 @@ int watch_take_hello(struct watch *w, struct channel *channel, const struct cont
 	struct control_plan plan = { 0 };
 
 	if (channel->hello.digest)
-		return error_set(err, "received a duplicate hello message");
+		return error_set(err, "received a duplicate hello message (protocol error)");
 	if (control_get_hello(&channel->hello, frame, err) < 0)
 		return -1;
 	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
@@ -92,7 +92,8 @@ int watch_take_listening(struct watch *w, struct channel *channel, struct rank_s
 			 const struct control_frame *frame, struct error *err)
 {
 	if (state->listening)
-		return error_set(err, "rank %u reported its address twice", frame->rank);
+		return error_set(err, "rank %u reported its address twice (protocol error)",
+				 frame->rank);
 	if (control_get_address(&state->address, frame, err) < 0)
 		return -1;
 	free(state->address.host);
@@ -165,8 +166,10 @@ int watch_take_ready(struct watch *w, struct rank_state *state, const struct con
 	struct control_ready ready;
 
 	if (state->ready || control_get_ready(&ready, frame, err) < 0)
-		return state->ready ? error_set(err, "rank %u reported ready twice", frame->rank)
-				    : -1;
+		return state->ready
+			       ? error_set(err, "rank %u reported ready twice (protocol error)",
+					   frame->rank)
+			       : -1;
 	state->ready = true;
 	if (w->s->progress)
 		progress_rank(w->s->progress, frame->rank, &ready);

@@ -109,7 +109,7 @@ int block_peek(struct block_reader *reader, struct block *block, struct error *e
 	block->payload = in->data + HEADER_BYTES;
 	if (memcmp(in->data, magic, sizeof(magic)) != 0 || block->stored > block->length ||
 	    block->length > (block->file == BLOCK_MESSAGE ? MESSAGE_BYTES : BLOCK_BYTES))
-		return error_set(err, "received an invalid block header");
+		return error_set(err, "received an invalid block header (protocol error)");
 	return in->length >= HEADER_BYTES + block->stored;
 }
 
@@ -129,7 +129,7 @@ int block_unpack(void *out, const struct block *block, struct error *err)
 	if (block->stored == block->length)
 		memcpy(out, block->payload, block->length);
 	else if (gzip_inflate(out, block->length, block->payload, block->stored) < 0)
-		return error_set(err, "received a corrupt data block");
+		return error_set(err, "received a corrupt data block during a file transfer");
 	return 0;
 }
 
@@ -141,7 +141,7 @@ struct json *block_take_message(struct block_reader *reader, const struct block 
 	if (block->file == BLOCK_MESSAGE)
 		message = json_parse(block->payload, block->stored, err);
 	else
-		error_set(err, "expected a message, but received a data block");
+		error_set(err, "expected a message, but received a data block (protocol error)");
 	block_drop(reader, block);
 	return message;
 }

@@ -69,7 +69,8 @@ int class_scores_add(struct class_scores *sum, const struct class_scores *part, 
 	if (sum->classes == 0)
 		class_scores_new(sum, part->classes, false);
 	if (sum->classes != part->classes)
-		return error_set(err, "received metrics for %zu classes, expected %zu",
+		return error_set(err,
+				 "received metrics for %zu classes, expected %zu (protocol error)",
 				 part->classes, sum->classes);
 	for (size_t i = 0; i < ARRAYS * sum->classes; i++)
 		sum->actual[i] += part->actual[i];

@@ -212,7 +212,8 @@ static struct wire reader_of(const struct control_frame *frame)
 static int check_end(const struct wire *wire, const struct control_frame *frame, struct error *err)
 {
 	if (wire->failed || wire->left)
-		return error_set(err, "malformed control message of type %d", (int)frame->type);
+		return error_set(err, "malformed control message of type %d (protocol error)",
+				 (int)frame->type);
 	return 0;
 }
 

@@ -67,7 +67,8 @@ int control_next(struct control_reader *reader, struct control_frame *frame, str
 	length = wire_get_u32(&wire);
 	if (memcmp(start, magic, sizeof(magic)) != 0 || length > CONTROL_LARGEST ||
 	    frame->type == 0 || frame->type >= CONTROL_TYPES)
-		return error_set(err, "received invalid data on the control connection");
+		return error_set(
+			err, "received invalid data on the control connection (protocol error)");
 	if (left - HEADER_BYTES < length)
 		return 0;
 	frame->payload = start + HEADER_BYTES;

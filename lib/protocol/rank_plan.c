@@ -74,12 +74,12 @@ static int read_host_of(struct rank_plan *out, const struct json *json, int worl
 static int read_plan(struct rank_plan *out, const struct json *json, int world, struct error *err)
 {
 	if (!json)
-		return error_set(err, "missing plan");
+		return error_set(err, "the communication plan is missing");
 	if (plan_from_json(&out->plan, json, err) < 0)
 		return -1;
 	if (out->plan.schedule.world != world)
-		return error_set(err, "the plan is for %d ranks, not %d", out->plan.schedule.world,
-				 world);
+		return error_set(err, "the communication plan is for %d ranks, but the run has %d",
+				 out->plan.schedule.world, world);
 	return 0;
 }
 
@@ -99,7 +99,7 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 	if (status == 0)
 		return 0;
 	rank_plan_release(out);
-	return error_prefix(err, "invalid plan");
+	return error_prefix(err, "invalid communication plan");
 }
 
 void rank_plan_release(struct rank_plan *rank_plan)

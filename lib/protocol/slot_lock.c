@@ -162,8 +162,8 @@ char *slot_lock_take(const struct control_plan *plan)
 			continue;
 		reason = slot_lock_try(fd);
 		if (reason && reason != EWOULDBLOCK) {
-			log_warn("cannot lock slots: %s; other runs will not see this one; set "
-				 "DSTRAIN_SLOTS to a local directory",
+			log_warn("cannot lock the slot files (%s), so other runs cannot tell "
+				 "that this host is in use; set DSTRAIN_SLOTS to a local directory",
 				 strerror(reason));
 			close(fd);
 			break;

@@ -37,7 +37,7 @@ int snapshot_next(struct wire *part, struct snapshot_entry *entry, struct error 
 	if (!part->failed && entry->kind < SNAPSHOT_KINDS && is_inside(entry->name))
 		return 1;
 	free(entry->name);
-	return error_set(err, "malformed code snapshot");
+	return error_set(err, "malformed code snapshot (protocol error)");
 }
 
 static bool has_suffix(const char *name, const char *const *suffixes)

@@ -35,11 +35,11 @@ static void log_straggler(struct straggler *straggler, const char *host)
 
 	straggler->said = slow->state.seconds;
 	if (slow->state.step)
-		log_info("waiting for rank %u (%s), which has been in step %llu for %.0fs",
+		log_info("waiting for rank %u (%s), which has been in step %llu for %.0f s",
 			 slow->rank, host, (unsigned long long)slow->state.step,
 			 slow->state.seconds);
 	else
-		log_info("waiting for rank %u (%s), which has been initializing for %.0fs",
+		log_info("waiting for rank %u (%s), which has been initialising for %.0f s",
 			 slow->rank, host, slow->state.seconds);
 }
 
@@ -63,7 +63,7 @@ int straggler_take(struct straggler *straggler, const struct control_frame *fram
 	state.step = wire_get_u64(&wire);
 	state.seconds = wire_get_f64(&wire);
 	if (wire.failed || wire.left)
-		return error_set(err, "malformed rank status message");
+		return error_set(err, "malformed rank status message (protocol error)");
 	if (is_fresh(sight) && sight->rank != frame->rank && sight->state.seconds >= state.seconds)
 		return 0;
 	*sight = (struct straggler_sight){ state, frame->rank, clock_now() };

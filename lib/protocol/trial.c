@@ -46,7 +46,9 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 	char size[32], needs[32], grace[32];
 
 	if (wire.failed)
-		return error_set(err, "malformed checkpoint transfer test: missing size");
+		return error_set(
+			err,
+			"the checkpoint transfer test did not specify a size (protocol error)");
 	if (trial->begun == 0) {
 		trial->begun = now;
 		return 0;

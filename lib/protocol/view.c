@@ -59,7 +59,7 @@ int view_get_out(struct view_kept **out, uint32_t *count, const struct control_f
 	free(*out);
 	*out = NULL;
 	*count = 0;
-	return error_set(err, "malformed report of the ranks' in-memory state");
+	return error_set(err, "malformed report of the ranks' in-memory state (protocol error)");
 }
 
 void view_put_state_source(struct buf *out, const struct view_state_source *state_source)

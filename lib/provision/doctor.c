@@ -385,7 +385,8 @@ static void judge_address(struct checks *checks, size_t i)
 				? "set `network:` or `data_addr:` for this host in the hosts file"
 				: "if both names refer to one machine, list it once with all its "
 				  "slots",
-			"has the same address as '%s': %s", checks->hosts[k].host->name, address);
+			"this host and '%s' have the same address, %s", checks->hosts[k].host->name,
+			address);
 		return;
 	}
 }
@@ -430,8 +431,8 @@ static void judge_torch(struct checks *checks, const struct checked *checked,
 	else if (compare_versions(torch, other) != 0)
 		doctor_add(checks, checked->host, FINDING_WARNING,
 			   "install the same version on all hosts",
-			   "has PyTorch %s, but %s is installed on '%s'", torch, other,
-			   json_get_text(first, "host"));
+			   "this host has PyTorch %s, but version %s is installed on '%s'", torch,
+			   other, json_get_text(first, "host"));
 	if (gpus > 0 && found == 0)
 		doctor_add(checks, checked->host, FINDING_WARNING,
 			   "install a PyTorch build with GPU support on this host",

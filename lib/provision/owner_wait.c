@@ -80,5 +80,9 @@ int owner_wait(struct host_session *session, const volatile int *stop,
 	process_release(&process);
 	buf_release(&said);
 	buf_release(&errors);
-	return found ? 0 : error_set(err, "'%s' is in use by its owner", session->host->name);
+	return found ? 0
+		     : error_set(err,
+				 "host '%s' is reserved for its local user; see `owner:` in the "
+				 "hosts file",
+				 session->host->name);
 }

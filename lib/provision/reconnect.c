@@ -54,7 +54,7 @@ static void report_owner(void *arg, const char *why)
 	struct reconnect *reconnect = arg;
 	struct error err;
 
-	error_set(&err, "'%s' is in use by its owner: %s", reconnect->host.name, why);
+	error_set(&err, "host '%s' is reserved for its local user: %s", reconnect->host.name, why);
 	reconnect->owned = true;
 	reconnect_set_error(reconnect, &err);
 }

@@ -88,7 +88,7 @@ static int relay_read_line(struct process *end, char line[LINE_BYTES], double de
 		ssize_t got;
 
 		if (poll(polls, 2, clock_poll_ms(deadline)) <= 0 && clock_now() >= deadline)
-			return error_set(err, "no response within %gs", patience_s);
+			return error_set(err, "no response within %g s", patience_s);
 		got = read(end->out, &line[length], 1);
 		if (got < 0 && (errno == EAGAIN || errno == EINTR) && !polls[1].revents)
 			continue;
@@ -102,10 +102,12 @@ static int relay_read_line(struct process *end, char line[LINE_BYTES], double de
 		got = read(end->err, line, LINE_BYTES - 1); /* it has failed, and says why */
 		line[got > 0 ? got : 0] = '\0';
 		line[strcspn(line, "\n")] = '\0';
-		return error_set(err, "%s",
-				 line[0] ? line : "the relay process exited unexpectedly");
+		return error_set(
+			err, "%s",
+			line[0] ? line
+				: "the process that relays traffic over SSH exited unexpectedly");
 	}
-	return error_set(err, "invalid reply from the relay process");
+	return error_set(err, "invalid reply from the process that relays traffic over SSH");
 }
 
 /* Starts the program, and sends it the request; *seconds: until the answer. */

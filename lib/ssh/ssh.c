@@ -461,7 +461,8 @@ int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err)
 	struct ssh_wait until = { clock_now() + ssh->host->connect_timeout_s, ssh->until.stop };
 
 	if (ssh->master)
-		return connect_openssh(out, ssh->host, until, "the first connection used it", err);
+		return connect_openssh(out, ssh->host, until,
+				       "the first connection to this host also used OpenSSH", err);
 	return ssh_connect_unless(out, ssh->host, until.stop, err);
 }
 

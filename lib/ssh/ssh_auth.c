@@ -78,7 +78,7 @@ static int visit_file(struct login *login, const struct ssh_key *key, struct err
 		[SSH_KEY_MISSING] = "no such file",
 		[SSH_KEY_UNREADABLE] = "cannot be read",
 		[SSH_KEY_ENCRYPTED] = "needs a passphrase",
-		[SSH_KEY_PUBLIC] = "public key whose private key is not in the agent",
+		[SSH_KEY_PUBLIC] = "its private key is not in the SSH agent",
 	};
 	int status;
 

@@ -38,7 +38,8 @@ static bool last_is_short(struct survey *survey)
 
 static bool survey_search_ask(struct survey *survey, const struct survey_flow *flows, size_t count)
 {
-	return survey_add(survey, SURVEY_FLOWS, flows, count, "further shared links") > 0;
+	return survey_add(survey, SURVEY_FLOWS, flows, count, "searching for more shared links") >
+	       0;
 }
 
 /* Queues a set of flows: in turn one that fell short before the search, and a random one. */

@@ -102,8 +102,10 @@ static int convert(struct buf *text, const char *name, const struct encoding *en
 		length = next_character(encoding, from + done, text->length - done, &code);
 		if (length == 0) {
 			buf_release(&out);
-			return error_set(err, "'%s' is %s, but has an invalid sequence at byte %zu",
-					 name, encoding->name, done + 1);
+			return error_set(
+				err,
+				"'%s' is encoded as %s, but has an invalid sequence at byte %zu",
+				name, encoding->name, done + 1);
 		}
 		out.length += utf8_put((unsigned char *)buf_reserve(&out, 4), code);
 	}

@@ -180,8 +180,9 @@ static bool await_holder(struct lock_holder *out, enum flock_state state, const 
 		if (clock_now() >= deadline)
 			break;
 		if (!logged)
-			log_info("waiting up to %d s for host '%s' to renew or lose its lease '%s'",
-				 LOCK_LEASE_S, out->host, path);
+			log_info("host '%s' holds the lock '%s'; waiting up to %d s to see whether "
+				 "it is still active",
+				 out->host, path, LOCK_LEASE_S);
 		logged = true;
 		clock_sleep(POLL_S);
 	}

@@ -58,7 +58,8 @@ static unsigned char *coll_bytes_lay_out(const struct group *group, size_t *star
 		starts[i] = total;
 		total += lengths[i];
 		if (lengths[i] > SIZE_MAX / 2 || total > SIZE_MAX / 2) {
-			error_peer(err, "rank %d sent an invalid message length", group->ranks[i]);
+			error_peer(err, "rank %d sent an invalid message length (protocol error)",
+				   group->ranks[i]);
 			return NULL;
 		}
 	}

@@ -181,20 +181,24 @@ static int read_head(struct trade *trade, size_t received, struct error *err)
 	size_t space = trade->part.space, count, indices;
 
 	if (received < HEAD)
-		return error_peer(err, "rank %d sent a truncated sparse message (%zu bytes)",
-				  trade->peer, received);
+		return error_peer(
+			err,
+			"rank %d sent a truncated sparse message of %zu bytes (protocol error)",
+			trade->peer, received);
 	count = get_u32(trade->in.bytes);
 	indices = get_u32(trade->in.bytes + HEAD / 2);
 	if (count > space || count * sizeof(float) + indices > sparse_vector_bound(count, space))
 		return error_peer(err,
-				  "rank %d sent an invalid sparse message: %zu of %zu elements, "
-				  "%zu index bytes",
+				  "rank %d sent an invalid sparse message with %zu of %zu elements "
+				  "and %zu index bytes (protocol error)",
 				  trade->peer, count, space, indices);
 	trade->in.count = count;
 	trade->in.length = HEAD + count * sizeof(float) + indices;
 	if (received != first_of(trade->in.length))
-		return error_peer(err, "rank %d sent a sparse message of %zu bytes, expected %zu",
-				  trade->peer, received, first_of(trade->in.length));
+		return error_peer(
+			err,
+			"rank %d sent a sparse message of %zu bytes, expected %zu (protocol error)",
+			trade->peer, received, first_of(trade->in.length));
 	return 0;
 }
 

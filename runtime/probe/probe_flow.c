@@ -224,9 +224,11 @@ static int receive_request(struct probe_flow *flow, uint32_t *count, uint32_t *l
 	*count = wire_get_u32(&wire);
 	*length = wire_get_u32(&wire);
 	if (*count > SLOTS || *length > PROBE_CHUNK_MOST)
-		return error_set(
-			err, "invalid probe request from rank %d (%s): %u messages of %u bytes",
-			flow->peer, net_host(flow->site->net, flow->peer), *count, *length);
+		return error_set(err,
+				 "invalid probe request from rank %d (%s): %u messages of %u bytes "
+				 "(protocol error)",
+				 flow->peer, net_host(flow->site->net, flow->peer), *count,
+				 *length);
 	return 0;
 }
 

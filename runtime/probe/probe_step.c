@@ -113,7 +113,9 @@ static int expect(const struct probe_team *team, enum word word, struct error *e
 	if (receive_command(team, &is, &ignored, err) < 0)
 		return -1;
 	return is == word ? 0
-			  : error_set(err, "rank 0 sent probe command %d, expected %d", is, word);
+			  : error_set(err,
+				      "rank 0 sent probe command %d, expected %d (protocol error)",
+				      is, word);
 }
 
 /* Receives the flows of a step that rank 0 has begun, step->count of them. Caller frees them. */
@@ -125,8 +127,9 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 	int status = 0;
 
 	if (step->count == 0 || step->count > (size_t)world * world)
-		return error_set(err, "rank 0 sent an invalid number of probe flows: %zu",
-				 step->count);
+		return error_set(
+			err, "rank 0 sent an invalid number of probe flows: %zu (protocol error)",
+			step->count);
 	bytes = xcalloc(step->count, FLOW_BYTES);
 	step->flows = xcalloc(step->count, sizeof(*step->flows));
 	if (probe_step_receive(team, 0, TAG_FLOWS, bytes, step->count * FLOW_BYTES, err) < 0) {
@@ -138,7 +141,9 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 		step->flows[i].from = (int)(wire_get_u32(&wire) % world);
 		step->flows[i].to = (int)(wire_get_u32(&wire) % world);
 		if (step->flows[i].from == step->flows[i].to)
-			status = error_set(err, "rank 0 requested a probe from a rank to itself");
+			status = error_set(
+				err,
+				"rank 0 requested a probe from a rank to itself (protocol error)");
 	}
 	free(bytes);
 	return status;
@@ -292,7 +297,9 @@ int probe_team_follow(struct probe_team *team, struct error *err)
 		if (word == WORD_DISMISS)
 			return 0;
 		if (word != WORD_BEGIN)
-			return error_set(err, "rank 0 sent probe command %d before the step began",
+			return error_set(err,
+					 "rank 0 sent probe command %d before the step began "
+					 "(protocol error)",
 					 word);
 		status = take_part(team, &step, err);
 		free(step.flows);

@@ -536,12 +536,12 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	conn->more = conn->blocked = true;
 	conn->overhead.control += stream_wire_sent(stream);
 	if (lacks > resend_length(&conn->resend) || received > conn->completed + conn->sent)
-		return error_set(err, "connection lost; cannot resume because data in flight is no "
-				      "longer buffered");
+		return error_set(err, "connection lost; cannot resume because the data to resend "
+				      "is no longer buffered");
 	if (conn_is_stuck(conn, received))
 		return error_set(err,
-				 "new connections succeed, but no data has arrived for %.0fs; "
-				 "check the firewall and the MTU",
+				 "reconnecting succeeds, but no data has arrived for %.0f s; check "
+				 "the firewall and the MTU",
 				 clock_now() - conn->stuck_since);
 	conn->again = (size_t)lacks;
 	conn->sent = lacks ? 0 : (size_t)(received - conn->completed);

@@ -267,12 +267,15 @@ int fd_socket_take(int fd, void *bytes, size_t length, int *fds, int count, doub
 	struct pollfd there = { .fd = fd, .events = POLLIN };
 
 	if (poll(&there, 1, clock_poll_ms(clock_now() + timeout_s)) <= 0)
-		return error_set(err, "timed out waiting for a file descriptor");
+		return error_set(err, "timed out waiting for another dstrain process on this host "
+				      "to send a file descriptor");
 	if (recvmsg(fd, &message, MSG_CMSG_CLOEXEC) != (ssize_t)length) {
 		take_fds(&message, NULL, -1);
-		return error_set(err, "received an unexpected message instead of file descriptors");
+		return error_set(err, "received an unexpected message instead of file descriptors "
+				      "(protocol error)");
 	}
 	if (take_fds(&message, fds, count) < 0)
-		return error_set(err, "received too few file descriptors");
+		return error_set(err, "received too few file descriptors from another dstrain "
+				      "process on this host");
 	return 0;
 }

@@ -46,7 +46,7 @@ int frame_get(struct envelope *envelope, const unsigned char bytes[FRAME_BYTES],
 	if (kind == end_magic)
 		return FRAME_END;
 	if (kind != magic && kind != received_magic)
-		return error_set(err, "received an invalid frame");
+		return error_set(err, "received an invalid message header (protocol error)");
 	envelope->view = wire_get_u32(&wire);
 	envelope->tag = wire_get_u64(&wire);
 	envelope->length = wire_get_u64(&wire);

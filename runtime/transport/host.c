@@ -164,7 +164,9 @@ static int give_memory(struct meeting *m, struct error *err)
 	for (int i = 0; i < memory->count; i++) {
 		fds[1 + i] = memory->wake_fds[i];
 		if (fds[1 + i] < 0)
-			return error_set(err, "rank %d did not connect to the local socket",
+			return error_set(err,
+					 "rank %d did not connect to the Unix socket used to set "
+					 "up shared memory",
 					 m->ranks[i]);
 	}
 	for (int i = 1; i < memory->count; i++)
@@ -188,7 +190,9 @@ static int take_memory(struct meeting *m, struct error *err)
 		memory->wake_fds[i] = fds[1 + i];
 	}
 	if (card.number != 0 || !is_proven(m, &card, memory->me))
-		return error_set(err, "the peer at the local socket failed to authenticate");
+		return error_set(
+			err,
+			"the process on the shared memory setup socket failed to authenticate");
 	return segment_map(&memory->segment, m->memory_fd, memory->count, err);
 }
 

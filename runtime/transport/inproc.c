@@ -113,7 +113,7 @@ static int join_hub(struct inproc *self, const struct net_env *env, struct error
 		missing++;
 	pthread_mutex_unlock(&hub->lock);
 	if (missing < hub->world)
-		return error_peer(err, "rank %d (%s) did not connect within %gs", missing,
+		return error_peer(err, "rank %d (%s) did not connect within %g s", missing,
 				  env->peers[missing].host, env->timeout_s);
 	return 0;
 }

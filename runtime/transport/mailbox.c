@@ -63,10 +63,10 @@ static const char *length_error(struct mailbox *box, struct net_request *request
 	if (length == request->length) /* only written if it differs: the owner may read it */
 		return NULL;
 	box->errors = xgrow(box->errors, box->error_count, sizeof(*box->errors));
-	return box->errors[box->error_count++] =
-		       xasprintf("rank %d (%s) sent a message of %zu bytes instead of %s%zu",
-				 request->peer, box->env.peers[request->peer].host, length,
-				 request->up_to ? "at most " : "", request->length);
+	return box->errors[box->error_count++] = xasprintf(
+		       "rank %d (%s) sent a message of %zu bytes instead of %s%zu (protocol error)",
+		       request->peer, box->env.peers[request->peer].host, length,
+		       request->up_to ? "at most " : "", request->length);
 }
 
 /* Copies a complete message to the receive, and frees it. */

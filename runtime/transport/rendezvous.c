@@ -181,7 +181,8 @@ static int accept_resume(void *arg, const struct hello *theirs, uint64_t *receiv
 static enum handshake_result rendezvous_judge(struct route *route, struct handshake *h,
 					      struct error *why)
 {
-	error_set(why, "unexpected rank %d", h->theirs.rank);
+	error_set(why, "the peer identified itself as rank %d, which was not expected",
+		  h->theirs.rank);
 	switch (route ? route_judge(route, h, why) : ROUTE_REFUSE) {
 	case ROUTE_ACCEPT: h->gated = h->ready = false; return handshake_step(h, why);
 	case ROUTE_WAIT: return HANDSHAKE_PENDING;
@@ -213,7 +214,7 @@ static enum handshake_result rendezvous_advance(struct rendezvous *r, struct han
 	if (h->dials)
 		error_set(why, "no response");
 	else
-		error_set(why, "no valid handshake within %gs", patience_s);
+		error_set(why, "no valid handshake within %g s", patience_s);
 	return HANDSHAKE_BROKEN;
 }
 
@@ -324,7 +325,9 @@ static int too_late(const struct rendezvous *r, struct error *err)
 
 int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct error *err)
 {
-	static const struct error late = { "did not authenticate before all ranks were connected" };
+	static const struct error late = {
+		"the peer had not authenticated by the time all ranks were connected"
+	};
 
 	if (r->missing == 0 && !r->stays)
 		return 0;

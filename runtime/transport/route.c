@@ -272,9 +272,9 @@ int route_timed_out(const struct route *route, struct error *err)
 	double timeout_s = route->env->net->timeout_s;
 
 	if (!route->selects)
-		return error_set(err, "rank %d (%s) did not connect within %gs", route->rank,
+		return error_set(err, "rank %d (%s) did not connect within %g s", route->rank,
 				 peer->host, timeout_s);
-	return error_set(err, "no connection to rank %d (%s) at %s, port %u, within %gs: %s",
+	return error_set(err, "no connection to rank %d (%s) at %s, port %u, within %g s: %s",
 			 route->rank, peer->host, peer->address, peer->port, timeout_s,
 			 route->problem.text);
 }
@@ -320,7 +320,7 @@ int route_check(struct route *route, struct error *err)
 	}
 	if (!route->env->may_relay)
 		return describe_unreachable(route, err);
-	log_info("rank %d: no direct connection to rank %d within %gs", route->env->net->rank,
+	log_info("rank %d: no direct connection to rank %d within %g s", route->env->net->rank,
 		 route->rank, direct_time(route));
 	stop_dialling(&route->connections[0]);
 	stop_dialling(&route->connections[PUBLIC]);
@@ -352,14 +352,16 @@ static int check_hello(const struct route *route, const struct handshake *h, str
 	int streams = known ? route_streams(route) : 1;
 
 	if (!h->dials && route->selects && !route->two_way)
-		return error_set(err, "unexpected connection from rank %d to rank %d", route->rank,
-				 h->mine.rank);
+		return error_set(err,
+				 "unexpected connection from rank %d to rank %d (protocol error)",
+				 route->rank, h->mine.rank);
 	if (hello->stream >= streams)
-		return error_set(err, "rank %d requested invalid stream %d", route->rank,
-				 hello->stream);
+		return error_set(err, "rank %d requested invalid stream %d (protocol error)",
+				 route->rank, hello->stream);
 	if (hello->pair_streams < 1 || hello->pair_streams > NET_STREAMS_MAX)
-		return error_set(err, "rank %d requested an invalid number of streams: %d",
-				 route->rank, hello->pair_streams);
+		return error_set(
+			err, "rank %d requested an invalid number of streams: %d (protocol error)",
+			route->rank, hello->pair_streams);
 	if (known && h->theirs.secret != route->secret)
 		return error_set(err, "rank %d is already connected", route->rank);
 	return 0;

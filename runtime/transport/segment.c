@@ -79,7 +79,8 @@ int segment_map(struct segment *out, int fd, int count, struct error *err)
 
 	if (fstat(fd, &about) < 0 || (size_t)about.st_size != size || seals < 0 ||
 	    (seals & SEALS) != SEALS)
-		return error_set(err, "received an invalid shared memory descriptor");
+		return error_set(err,
+				 "received an invalid shared memory descriptor (internal error)");
 	bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
 		return error_set(err, "cannot map memory: %s", strerror(errno));

@@ -33,7 +33,9 @@ int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials,
 int stream_plain_in(struct stream *stream, struct error *err)
 {
 	if (tls_holds_input(stream->tls))
-		return error_set(err, "received unencrypted data before the handshake finished");
+		return error_set(
+			err,
+			"received unencrypted data before the handshake finished (protocol error)");
 	stream->plain_in = true;
 	return 0;
 }

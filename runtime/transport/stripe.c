@@ -169,9 +169,11 @@ static int expect_parts(struct striper *striper, struct net_request *request, st
 		striped ? header_get(request->bytes) : (struct header){ stripes->head.length };
 
 	if (header.length > request->length || (header.length < request->length && !request->up_to))
-		return error_peer(err, "rank %d sent a message of %zu bytes instead of %s%zu",
-				  request->peer, header.length, request->up_to ? "at most " : "",
-				  request->length);
+		return error_peer(
+			err,
+			"rank %d sent a message of %zu bytes instead of %s%zu (protocol error)",
+			request->peer, header.length, request->up_to ? "at most " : "",
+			request->length);
 	request->length = header.length;
 	stripes->count = striped ? split(request, header, stripes->parts) : 0;
 	for (size_t i = 0; i < stripes->count; i++)

@@ -196,8 +196,8 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 			is_within(hints->data_addr, hints->network)))
 		picked = from_routes(hints); /* the network has its public address */
 	if (!picked)
-		error_set(err, "no address in network '%s'; this host has %s", hints->network,
-			  buf_text(&seen));
+		error_set(err, "this host has no address in network '%s'; its addresses are %s",
+			  hints->network, buf_text(&seen));
 	buf_release(&seen);
 	return picked;
 }
@@ -206,9 +206,9 @@ static int check_picked(const struct address_hints *hints, const char *picked, s
 {
 	if (hints->data_addr[0] && strcmp(picked, hints->data_addr) != 0 && !is_private(picked))
 		return error_set(err,
-				 "cannot listen on '%s': no interface has this address, and the "
-				 "host's address '%s' is not private, so it is not behind NAT; "
-				 "correct `data_addr:` in the hosts file",
+				 "cannot listen on '%s', which is not an address of this host (and "
+				 "the host's public address '%s' rules out NAT); correct "
+				 "`data_addr:` in the hosts file",
 				 hints->data_addr, picked);
 	if (sock_is_loopback(picked) && !hints->loopback_allowed &&
 	    (hints->data_addr[0] || hints->network[0]))

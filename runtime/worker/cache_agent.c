@@ -173,7 +173,8 @@ static int receive_file(struct agent *agent, size_t index, struct error *err)
 			return -1;
 		if (block.file != index || block.offset != file->held ||
 		    block.length > file->bytes - file->held)
-			return error_set(err, "received a block out of order");
+			return error_set(err, "received a block of an uploaded file out of order "
+					      "(protocol error)");
 		block_drop(reader, &block);
 		agent->kind = "host";
 		if (cache_file_append(file, bytes, block.length, err) < 0)
@@ -287,7 +288,7 @@ static int do_open(struct agent *agent, const struct json *request, struct json 
 	const char *directory = json_get_text(request, "directory");
 
 	if (!directory)
-		return error_set(err, "received an invalid request");
+		return error_set(err, "received an invalid upload request (protocol error)");
 	if (cache_store_open(&agent->store, directory, json_get(request, "files"), err) < 0)
 		return -1;
 	agent->opened = true;

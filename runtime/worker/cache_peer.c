@@ -321,7 +321,8 @@ static struct tls_setup *setup_new(const char *hex, struct error *err)
 
 	for (size_t i = 0; i < sizeof(key); i++, hex += 2)
 		if (!hex || !hex[0] || !hex[1] || sscanf(hex, "%2hhx", &key[i]) != 1) {
-			error_set(err, "received an invalid key");
+			error_set(err, "received an invalid encryption key for the file transfer "
+				       "(protocol error)");
 			return NULL;
 		}
 	setup = tls_setup_new(key, err);

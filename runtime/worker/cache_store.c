@@ -118,7 +118,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	int status = 0;
 
 	if (!starts_with_digest(digest) || !starts_with_digest(origin))
-		return error_set(err, "received an invalid list of files");
+		return error_set(err, "received an invalid list of files (protocol error)");
 	store->count++;
 	memcpy(file->digest, digest, DIGITS);
 	memcpy(file->origin, origin, DIGITS);

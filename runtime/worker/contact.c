@@ -96,7 +96,7 @@ enum contact_verdict contact_verdict(struct contact *contact, bool in_view, bool
 	double silent_s = clock_now() - contact->heard;
 
 	if (silent_s > contact->silence_s + contact->terms.wait_s) {
-		log_error("no message from the orchestrator for %.0f seconds; exiting",
+		log_error("no message for %.0f s from the machine that started the run; exiting",
 			  contact->silence_s + contact->terms.wait_s);
 		return CONTACT_EXIT;
 	}
@@ -111,7 +111,8 @@ enum contact_verdict contact_verdict(struct contact *contact, bool in_view, bool
 			       : CONTACT_EXIT;
 	if (!in_view || silent_s <= contact->silence_s)
 		return CONTACT_STAY;
-	log_warn("no message from the orchestrator for %g seconds; keeping the weights in memory",
+	log_warn("no message for %g s from the machine that started the run; keeping the weights "
+		 "in memory until it reconnects",
 		 contact->silence_s);
 	return contact_leave(contact);
 }

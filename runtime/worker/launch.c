@@ -172,7 +172,9 @@ static void add_snapshot(struct environment *environment, const struct rank *ran
 	char *modules = modules_install(rank->rank, &err);
 
 	if (!modules) {
-		log_warn("Python programs will not use the run's code snapshot: %s", err.text);
+		log_warn("Python programs will import the current source files instead of the "
+			 "copies saved at the start of the run: %s",
+			 err.text);
 		return;
 	}
 	modules_variables(variables, modules, rank->env->job);

@@ -117,7 +117,8 @@ static int path_exchange(int fd, const char *token, struct json *result, struct 
 	if (got <= 0)
 		return got < 0 ? -1 : error_set(err, "connected, but received no response");
 	if (strcmp(bytes, token) != 0)
-		return error_set(err, "a different host responds at this address");
+		return error_set(err, "this address leads to another machine or service, not to "
+				      "the expected host");
 	path_send(fd, bytes, sizeof(bytes));
 	got = path_receive(fd, bytes, sizeof(bytes), deadline, err);
 	if (got < 0)

@@ -487,7 +487,7 @@ void rank_abort(struct rank *rank)
 	struct net *net = rank->net;
 
 	if (net)
-		net_abort(net, "a rank was lost");
+		net_abort(net, "another rank failed or disconnected");
 	gate_leave(&rank->gate, 0);
 }
 

@@ -184,6 +184,6 @@ _Noreturn void reexec_execute(const struct reexec *reexec, const struct orphan_t
 	checkpoint_memory_bequeath(reexec->memories, reexec->memory_count);
 	fork_server_bequeath(reexec->forks);
 	execv(program, argv);
-	log_error("cannot execute '%s' again: %s", program, strerror(errno));
+	log_error("cannot restart the worker program '%s': %s", program, strerror(errno));
 	_exit(1);
 }

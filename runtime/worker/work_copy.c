@@ -138,7 +138,9 @@ static int install(struct update *update, const struct snapshot_entry *entry, st
 		    (installed && strcmp(found, installed) == 0))
 			status = write_entry(update, path, entry, err);
 		else if (!installed || strcmp(sent, installed) != 0)
-			log_warn("'%s' was not updated because the program modified it", path);
+			log_warn("not replacing '%s' with your newer version, because the training "
+				 "program modified this host's copy",
+				 path);
 	}
 	checksums_add(&update->after, entry->name, sent);
 	free(path);

@@ -324,7 +324,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 	pthread_t thread;
 
 	if (worker->planned)
-		return error_set(err, "received a second plan");
+		return error_set(err, "received the run configuration twice (protocol error)");
 	if (control_get_plan(&worker->plan, frame, err) < 0)
 		return -1;
 	worker->planned = true;
@@ -362,8 +362,8 @@ static int take_peers(struct worker *worker, const struct control_frame *frame, 
 	if (control_get_peers(&peers, &count, frame, err) < 0)
 		return -1;
 	if (count != worker->plan.world)
-		return error_set(err, "received %u peer addresses for %u ranks", count,
-				 worker->plan.world);
+		return error_set(err, "received %u peer addresses for %u ranks (protocol error)",
+				 count, worker->plan.world);
 	pthread_mutex_lock(&worker->lock);
 	worker->peers = peers;
 	pthread_cond_broadcast(&worker->changed);
@@ -386,7 +386,9 @@ static int worker_take_relay(struct worker *worker, const struct control_frame *
 
 	if (!rank || control_get_number(&reply, frame, err) < 0)
 		return rank ? -1
-			    : error_set(err, "unexpected relay message for rank %u", frame->rank);
+			    : error_set(err,
+					"unexpected relay message for rank %u (protocol error)",
+					frame->rank);
 	relay_client_take(rank, worker->plan.world, reply);
 	return 0;
 }
@@ -399,7 +401,8 @@ static int worker_take_file(struct worker *worker, const struct control_frame *f
 	struct control_chunk chunk;
 
 	if (!reader)
-		return error_set(err, "received an unexpected file for rank %u", frame->rank);
+		return error_set(err, "received an unexpected file for rank %u (protocol error)",
+				 frame->rank);
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
 	checkpoint_reader_take(reader, &chunk);
@@ -471,7 +474,9 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_SAVE:
 	case CONTROL_LAST: return take_until(worker, frame, err);
 	case CONTROL_BREAK: return take_break(worker, frame, err);
-	default: return error_set(err, "unexpected control message of type %d", (int)frame->type);
+	default:
+		return error_set(err, "unexpected control message of type %d (protocol error)",
+				 (int)frame->type);
 	}
 }
 
