@@ -393,7 +393,7 @@ static char *owner_error(const struct machine_query *query)
 		return NULL;
 	sample.busy = missing == 0;
 	sample.minute = hour * 60 + minute;
-	buf_addf(&why, "'%s' is in use by its owner: ", query->host.name);
+	buf_addf(&why, "host '%s' is reserved for its local user: ", query->host.name);
 	if (owner_needs(owner, &load, &sample, &why))
 		return buf_take(&why);
 	buf_release(&why);
