@@ -110,7 +110,7 @@ no_worker() {
 	wait_for 60 no_worker
 	kill -CONT "$orchestrator"
 	assert_ends 3
-	assert_said --partial "no message from the orchestrator for 10 seconds; exiting"
+	assert_said --partial "no message for 10 s from the machine that started the run; exiting"
 }
 
 @test "Ctrl-C finishes the step, saves and ends" {

@@ -63,5 +63,5 @@ refused() { # ERROR FILE [FLAGS]
 	{ head -c 4 "$made/llmc.bin" && printf '\4' && tail -c +6 "$made/llmc.bin"; } >"$made/version.bin"
 	refused "unsupported llm.c checkpoint version 4; expected 1, 3 or 5" version.bin
 	{ head -c 12 "$made/llmc.bin" && printf '\377\377\377\377' && tail -c +17 "$made/llmc.bin"; } >"$made/header.bin"
-	refused "corrupt llm.c header: field 3 is 4294967295" header.bin
+	refused "corrupt llm.c header: field 3 has the invalid value 4294967295" header.bin
 }

@@ -145,5 +145,5 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 	run train --set train.steps=1 --set transport.timeout=1s --set fault.compute=1s \
 		--set fault.straggle.permanent=1 --set fault.straggle.factor=6
 	assert_success
-	assert_output --regexp 'waiting for rank 1 \(local\), which has been in step 1 for [0-9]+s'
+	assert_output --regexp 'waiting for rank 1 \(local\), which has been in step 1 for [0-9]+ s'
 }

@@ -20,7 +20,7 @@ trains_again() {
 	./dstrain run recipe.yaml --run-dir run --hosts hosts.yaml --ranks 1..2 "${endless[@]}" \
 		--set fault.compute=20ms >out 2>said 3>&- &
 	orchestrator=$!
-	wait_for 60 grep -q "'mine' is in use by its owner: found the file ~/.dstrain-busy; waiting until the host is free" said
+	wait_for 60 grep -q "'mine' is reserved for its local user: found the file ~/.dstrain-busy; waiting until the host is free" said
 	rm home/.dstrain-busy
 	wait_for 60 has_steps run 5
 	# All threads that compute leave the processor to others.
@@ -30,7 +30,7 @@ trains_again() {
 	[ -z "$(workers)" ]
 	rm home/.dstrain-busy
 	wait_for 60 trains_again
-	./dstrain status run | grep -q "'mine' is in use by its owner: found the file"
+	./dstrain status run | grep -q "'mine' is reserved for its local user: found the file"
 	grep '"members"' run/metrics.jsonl | tail -n 1 | grep -q '"repeated_steps":0'
 	./dstrain stop run
 	wait "$orchestrator" || [ $? = 143 ]
@@ -48,7 +48,7 @@ trains_again() {
 	run ./dstrain hosts show --hosts hosts.yaml
 	assert_failure 2
 	assert_output --partial "owner.hours: invalid hours '7pm'; expected a range such as 19:00-08:00"
-	assert_output --partial "owner.cpu: invalid CPU share '25'; expected a percentage of one core, such as 25%"
+	assert_output --partial "owner.cpu: invalid CPU share '25'; expected a percentage of one core (at least 1%), such as 25%"
 }
 
 @test "without --ranks a run says that it stays; jobs of the queue wait for the owner" {
@@ -60,7 +60,7 @@ trains_again() {
 	assert_success
 	assert_output --partial "'mine' has an owner: the run uses idle priority there, but will not leave when the owner needs the host; use --ranks"
 	./dstrain queue add recipe.yaml --hosts hosts.yaml --quiet 3>&-
-	wait_for 30 eval './dstrain queue --json 3>&- | grep -q "is in use by its owner: found the file"'
+	wait_for 30 eval './dstrain queue --json 3>&- | grep -q "is reserved for its local user: found the file"'
 	./dstrain queue rm 1 3>&-
 	wait_for 20 nothing_runs
 }

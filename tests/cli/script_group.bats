@@ -80,5 +80,5 @@ setup() {
 @test "a launched program that runs for long is not said to get ready" {
 	run ./dstrain run --launch --run-dir run -- sleep 36
 	assert_success
-	refute_output --partial "has been initializing"
+	refute_output --partial "has been initialising"
 }

@@ -42,7 +42,7 @@ assert_refused() { # WHY
 
 @test "who connects and says nothing is counted and sent away" {
 	run_among silent
-	assert_refused "(did not authenticate|no valid handshake|too many connections|connection closed)"
+	assert_refused "(had not authenticated|no valid handshake|too many connections|connection closed)"
 }
 
 @test "who sends garbage is counted and sent away" {

@@ -182,5 +182,5 @@ on_a_terminal() {
 	printf 'Gbit/s,a,b,c\na,,1,\nb,1,,\nc,1,1,\n' >empty.csv
 	run ./dstrain plan --links empty.csv --compute 10ms --bytes 1GiB
 	assert_failure 2
-	assert_output --partial "no rate to 'c' is known"
+	assert_output --partial "no bandwidth is given for any link to host 'c'"
 }

@@ -18,7 +18,7 @@ train() { # [FLAGS]
 	export DSTRAIN_OPENBLAS=yes
 	run train
 	assert_success
-	refute_output --partial 'depend on rank placement'
+	refute_output --partial 'depend on which host runs each rank'
 	grep 'for large matrix multiplications' run/logs/rank-0.log
 	grep 'for large matrix multiplications' run/logs/rank-1.log
 }

@@ -27,7 +27,7 @@ setup_file() {
 @test "a host without glibc gets the static program, and trains to the same model, bit for bit" {
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run
 	assert_success
-	refute_output --partial 'depend on rank placement'
+	refute_output --partial 'depend on which host runs each rank'
 	user run recipe.yaml --hosts local:2 --run-dir here --quiet
 	cmp {run,here}/checkpoints/step-60/model.safetensors
 	run -0 user hosts check --hosts hosts.yaml

@@ -33,7 +33,7 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 	until_true says 'waiting +0 of 3 .*is in use by' queue
 	run user run recipe.yaml --hosts hosts.yaml --run-dir plain
 	assert_success
-	assert_output --partial "'h1' is also in use by root@other (1 slot)"
+	assert_output --partial "'h1' is also running dstrain jobs of root@other (1 slot)"
 	other rm 1
 	until_true says 'training +3 of 3' queue
 	queue rm 1

@@ -144,7 +144,7 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	assert_line --index 0 --regexp "^host +python +torch +GPUs +/var/lib +$PWD/set$"
 	assert_line --index 1 --regexp '^h1 +3[0-9.]+ +1[0-9.a]+ +none +yes +no$'
 	assert_line --index 2 --regexp '^h2 +3[0-9.]+ +2.15.0\+cpu +2 Some GPU +yes +no$'
-	assert_line --regexp "^warning h2: PyTorch 2.15.0\+cpu, but 1[0-9.a]+ on 'h1'; fix: install the same version"
+	assert_line --regexp "^warning h2: this host has PyTorch 2.15.0\+cpu, but version 1[0-9.a]+ is installed on 'h1'; fix: install the same version"
 	assert_line "warning h1: '$PWD/set' exists locally but is missing on this host; fix: copy it to this host if the script reads it"
 	assert_equal "${#lines[@]}" 6
 	sed -i 's#~/new/python#~/old/python#; s#h1: {#h1: {env: {PYTHONPATH: /root}, #' hosts.yaml

@@ -133,7 +133,7 @@ no_worker_anywhere() {
 	sed -i 's#^network:.*#network: 10.99.0.0/16#' hosts.yaml
 	run user hosts check --hosts hosts.yaml
 	assert_failure 1
-	assert_output --partial "problem h1: no address in network '10.99.0.0/16'"
+	assert_output --partial "problem h1: this host has no address in network '10.99.0.0/16'"
 	assert_output --partial 'fix: set `network:`'
 }
 

@@ -282,7 +282,8 @@ static void a_cut_file_is_refused_at_every_length(void **state)
 	assert_int_equal(safetensors_read(&file, "\1\0\0", 3, &err), -1);
 	assert_string_equal(err.text, "not a safetensors file: only 3 bytes");
 	assert_int_equal(safetensors_read(&file, "GIF89a..........", 16, &err), -1);
-	assert_non_null(strstr(err.text, "not a safetensors file, or truncated: header of "));
+	assert_non_null(
+		strstr(err.text, "not a safetensors file, or truncated: the header needs "));
 	buf_release(&bytes);
 }
 

@@ -163,8 +163,9 @@ static void inline_mistakes_are_said(void **state)
 	expect_error("a,b@a", "hosts 'a,b@a': duplicate host 'a'");
 	expect_error("a:4096,a", "hosts 'a:4096,a': 'a' has more than 4096 slots");
 	expect_error("2001:db8::5",
-		     "hosts '2001:db8::5': '2001:db8::5' is ambiguous: the last part could belong "
-		     "to the address or specify the slots; write [ADDRESS] or [ADDRESS]:SLOTS");
+		     "hosts '2001:db8::5': '2001:db8::5' is ambiguous: the part after the last "
+		     "colon could be "
+		     "part of an IPv6 address or the slots; write [ADDRESS] or [ADDRESS]:SLOTS");
 	expect_error(
 		"n[1,x]",
 		"hosts 'n[1,x]': invalid host range in 'n[1,x]'; expected a range such as [01-08]");
@@ -309,7 +310,7 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 	expect("hosts: {aa: 4}\n", "bad.yaml:1:13: host 'aa' must be followed by indented "
 				   "settings, such as 'slots: 4'\n");
 	expect("hosts: {aa: {}, 'node[1-2]': {address: '10.0.0.[1-3]'}}\n",
-	       "bad.yaml:1:17: '10.0.0.[1-3]' expands to 3 values for 2 hosts\n");
+	       "bad.yaml:1:17: '10.0.0.[1-3]' expands to 3 values, but the entry has 2 hosts\n");
 	expect("hosts: {aa: }\ngroups: {g: {hosts: {aa: }}, h: {}}\n",
 	       "bad.yaml:2:22: duplicate host 'aa'\nbad.yaml:2:30: group 'h' has no 'hosts:' "
 	       "section\n");

@@ -211,7 +211,7 @@ static void every_mistake_of_a_topology_has_its_place(void **state)
 	expect("hosts: 1\nrepeat: 2s\nchanges:\n  - {at: 2s, link: h1.left, rate: 1mbit}\n",
 	       "links:4:20: unknown host or rack 'h1.left'; name a host or rack, optionally with "
 	       ".up or .down for one direction\n"
-	       "links:4:10: must be less than 'repeat'\n");
+	       "links:4:10: the time of a change must be less than the 'repeat' period\n");
 	expect("hosts: 1\n  nic: 1gbit\n",
 	       "links:2:6: unexpected ':'; check the indentation, or quote the value\n");
 }
@@ -428,7 +428,7 @@ static void a_host_without_rates_is_found_unless_the_matrix_is_triangular(void *
 	(void)state;
 	load_text(&o, "Gbit/s,a,b,c\na,,1,\nb,1,,\nc,1,1,\n");
 	assert_int_equal(links_check_rated(must(&o), &o.err), -1);
-	assert_non_null(strstr(o.err.text, "no rate to 'c'"));
+	assert_non_null(strstr(o.err.text, "for any link to host 'c'"));
 	outcome_release(&o);
 	load_text(&o, "Gbit/s,a,b,c\na,,1,2\nb,,,3\nc,,,\n");
 	assert_int_equal(links_check_rated(must(&o), &o.err), 0);
@@ -442,14 +442,15 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 	(void)state;
 	expect("x,a,a\n", "links:1:5: the name 'a' is empty or a duplicate\n");
 	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n",
-	       "links:4:1: 'c' is not in the header\n"
+	       "links:4:1: host 'c' has a row, but no column in the header\n"
 	       "links:2:4: 'fast' is not a positive number\n"
 	       "links:3:3: the row has 2 cells, but the header has 3\n");
 	expect("x,a,b\na,,0\n", "links:2:4: '0' is not a positive number\n");
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,A,1,2\nA,B,1\n",
-	       "links:2:3: expected two different regions, and at most  regions in total4096\n"
+	       "links:2:3: a row must name two different regions, and the file may have at most "
+	       "4096 regions\n"
 	       "links:3:1: expected two regions, a delay and a bandwidth\n");
-	expect("region_a,region_b,delay_ms,bandwidth_gbps\n", "links: no hosts in it\n");
+	expect("region_a,region_b,delay_ms,bandwidth_gbps\n", "links: the file lists no hosts\n");
 	load_text(&o, "region_a,region_b,delay_ms,bandwidth_gbps\nA,\x81,1,2\n");
 	assert_int_equal(o.status, -1);
 	assert_non_null(strstr(
@@ -468,8 +469,8 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 	outcome_release(&o);
 	write_text("tree", "hosts: 2\n");
 	load(&o, "tree", "rates");
-	assert_string_equal(o.err.text,
-			    "'rates' applies only to a matrix of rates, which 'tree' is not");
+	assert_string_equal(o.err.text, "the round-trip times in 'rates' require a bandwidth "
+					"matrix, but 'tree' has another format");
 	outcome_release(&o);
 }
 

@@ -201,7 +201,7 @@ static void what_is_wrong_is_said_with_its_place(void **state)
 		"'s': from: no host 'b'");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"s\", \"bytes_per_s\": 1, "
 		"\"from\": \"others\", \"to\": \"others\"}]}",
-		"only one side");
+		"cannot both be");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"s\", \"bytes_per_s\": 1, "
 		"\"from\": \"all\"}]}",
 		"'s': to");

@@ -70,7 +70,7 @@ static void refused(const char *text, int world, const char *why)
 	struct error err;
 
 	assert_int_equal(rank_plan_parse(&out, text, world, &err), -1);
-	assert_non_null(strstr(err.text, "invalid plan: "));
+	assert_non_null(strstr(err.text, "invalid communication plan: "));
 	if (!strstr(err.text, why))
 		fail_msg("'%s' instead of '%s'", err.text, why);
 	assert_int_equal(out.world, 0);
@@ -101,14 +101,14 @@ static void what_is_no_roster_of_this_world_is_refused(void **state)
 
 	(void)state;
 	refused("", WORLD, "");
-	refused("{}", WORLD, "missing plan");
+	refused("{}", WORLD, "the communication plan is missing");
 	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0,2]", "invalid host for rank 2");
 	refused_with("\"host_of\":[0,0,1]", "\"host_of\":[0,0]",
 		     "missing host assignments for the 3 ranks");
 	refused_with("\"links\"", "\"left\"", "missing link measurements");
 	make(&rank_plan);
 	text = print(&rank_plan);
-	refused(text, 4, "the plan is for 3 ranks, not 4");
+	refused(text, 4, "the communication plan is for 3 ranks, but the run has 4");
 	free(text);
 	rank_plan_release(&rank_plan);
 }

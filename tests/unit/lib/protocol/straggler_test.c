@@ -47,7 +47,7 @@ static void the_slow_rank_is_named_with_its_step(void **state)
 	tell(&straggler, 2, true, 12.4);
 	assert_int_equal(lines, 1);
 	assert_non_null(
-		strstr(last, "waiting for rank 2 (node3), which has been in step 7 for 12s"));
+		strstr(last, "waiting for rank 2 (node3), which has been in step 7 for 12 s"));
 	tell(&straggler, 2, true, 20);
 	assert_int_equal(lines, 1);
 	tell(&straggler, 2, true, 25);

@@ -372,7 +372,7 @@ static void every_kind_of_damage_is_skipped_with_its_reason(void **state)
 		       "version 2, but this dstrain supports only version 1");
 	assert_skipped("manifest.json", escaping, sizeof(escaping) - 1, "invalid file name");
 	assert_skipped("manifest.json", no_model, sizeof(no_model) - 1,
-		       "'model.safetensors' is not listed");
+		       "'model.safetensors' is missing from the list of files");
 }
 
 static void a_manifest_cut_anywhere_is_not_valid(void **state)

@@ -134,7 +134,7 @@ static void refused_logins_say_what_was_tried(void **state)
 	set_text(&host.identities[0], "%s/missing", directory);
 	REFUSED(&host, "missing: no such file");
 	set_text(&host.identities[0], "%s/authorized", directory);
-	REFUSED(&host, "authorized: public key whose private key");
+	REFUSED(&host, "authorized: its private key is not in the SSH agent");
 	set_text(&host.identities[0], "%s/locked", directory);
 	REFUSED(&host, "locked: needs a passphrase", "unlock the key with: ssh-add ");
 	set_text(&host.identities[0], "%s/locked_pem", directory);

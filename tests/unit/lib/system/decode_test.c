@@ -116,7 +116,8 @@ static void broken_and_binary_files_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(decode(&out, &half, &err), -1);
-	assert_string_equal(err.text, "'x.csv' is UTF-16LE, but has an invalid sequence at byte 3");
+	assert_string_equal(
+		err.text, "'x.csv' is encoded as UTF-16LE, but has an invalid sequence at byte 3");
 	buf_release(&out);
 	assert_int_equal(decode(&out, &binary, &err), -1);
 	assert_string_equal(err.text, "'x.csv' is not a text file");

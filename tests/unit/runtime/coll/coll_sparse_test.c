@@ -434,7 +434,7 @@ static void liar_body(int rank, struct net *net, void *arg)
 static void damaged_messages_name_the_peer(void **state)
 {
 	static struct lie lies[] = {
-		{ { 1, 0, 0, 0 }, 4, "truncated sparse message (4 bytes)" },
+		{ { 1, 0, 0, 0 }, 4, "truncated sparse message of 4 bytes" },
 		{ { 101, 0, 0, 0, 0 }, 8, "101 of 100 elements" },
 		{ { 255, 255, 255, 255, 255, 255, 255, 255 }, 8, "of 100 elements" },
 		{ { 1, 0, 0, 0, 200 }, 8, "200 index bytes" },

@@ -145,7 +145,7 @@ static void frames_that_make_no_sense_end_the_connection(void **state)
 		uint64_t length;
 		const char *why;
 	} frames[] = {
-		{ MAGIC + 1, 4, "lost rank 1 (node1): received an invalid frame" },
+		{ MAGIC + 1, 4, "lost rank 1 (node1): received an invalid message header" },
 		{ MAGIC, UINT64_MAX, "18446744073709551615 bytes, which exceeds the size limit" },
 	};
 

@@ -262,7 +262,7 @@ static void a_peer_that_listens_but_does_not_answer_is_named(void **state)
 	opener_init(&opener, &c, 1);
 	opener_run(&opener, 1);
 	must_say(&opener, "no connection to rank 0 (node0) at 127.0.0.1, port ",
-		 "within 0.2s: no response");
+		 "within 0.2 s: no response");
 	close(c.env[0].listener);
 	cluster_release(&c);
 }

@@ -48,7 +48,7 @@ static void a_network_picks_the_address_within_it(void **state)
 	assert_picked(hints_of("", "127.0.0.0/8", "192.0.2.9", true), "127.0.0.1");
 	assert_picked(hints_of("", "127.0.0.1/32", "", true), "127.0.0.1");
 	assert_refused(hints_of("", "127.0.0.2/32", "", true),
-		       "no address in network '127.0.0.2/32'; this host has 127.0.0.1");
+		       "no address in network '127.0.0.2/32'; its addresses are 127.0.0.1");
 	assert_refused(hints_of("", "203.0.113.0/24", "192.0.2.9", true),
 		       "no address in network '203.0.113.0/24'");
 }
@@ -111,7 +111,7 @@ static void a_foreign_data_addr_is_refused_without_nat(void **state)
 {
 	(void)state;
 	assert_refused(hints_of("203.0.113.7", "", "198.51.100.1", false),
-		       "cannot listen on '203.0.113.7': no interface has this address");
+		       "cannot listen on '203.0.113.7', which is not an address of this host");
 }
 
 static void a_public_address_outside_the_network_is_not_dialled(void **state)
