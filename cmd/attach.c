@@ -154,7 +154,8 @@ static void revive(struct run *run)
 		terms_release(&terms);
 		return;
 	}
-	log_info("the orchestrator of '%s' was killed; starting a new one for its waiting workers",
+	log_info("the orchestrator of '%s' was killed, but the workers are still running; starting "
+		 "a new orchestrator",
 		 run->dir);
 	argv[4] = terms.notify ? notify : NULL;
 	argv[5] = terms.notify;

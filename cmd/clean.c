@@ -113,8 +113,8 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		       list.data, units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
 	for (size_t k = 0; k < result->count; k++)
 		if (result->items[k].kind == CLEAN_KEPT)
-			log_info("%s: kept '%s', which may not belong to dstrain", name,
-				 result->items[k].what);
+			log_info("%s: did not remove '%s' because dstrain may not have created it",
+				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
 				 "program wrote there",
@@ -133,12 +133,13 @@ static void say_busy(const struct cleaning *cleaning, size_t i)
 		const struct clean_item *item = &result->items[k];
 
 		if (item->kind == CLEAN_BUSY)
-			log_error("%s: a run is active: %s; nothing was removed; stop the run, or "
-				  "use --force",
+			log_error("%s: nothing was removed because a run is active (%s); stop the "
+				  "run, or use --force",
 				  name, item->what);
 		if (item->kind == CLEAN_ORPHAN)
-			log_error("%s: a worker is waiting for its orchestrator: %s; nothing was "
-				  "removed; resume its run, wait until it exits, or use --force",
+			log_error("%s: nothing was removed because a worker of an interrupted run "
+				  "is still running (%s); resume the run, wait until the worker "
+				  "exits, or use --force",
 				  name, item->what);
 		if (item->kind == CLEAN_LEASE && !explained)
 			log_error("%s: the cache is shared and in use by %s; nothing was removed; "

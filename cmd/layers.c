@@ -61,13 +61,12 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	char text[6][TEXT], parts[2 * TEXT] = "";
 
 	layers_print_table(model);
-	printf("compute per step of %zu samples: %sFLOP\n", job->params.batch,
+	printf("compute per step (batch size %zu): %sFLOP\n", job->params.batch,
 	       units_show_count(text[0], TEXT, model_flops(model) * (double)job->params.batch));
 	if (part < samples)
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);
 	printf("memory per rank with %zu samples%s: %s (weights %s, gradient %s, %s %s, "
-	       "activations "
-	       "%s), plus %s of training samples on each host\n",
+	       "activations %s), plus %s of training samples on each host\n",
 	       samples, parts, units_show_bytes(text[0], TEXT, total(&memory)),
 	       units_show_bytes(text[1], TEXT, memory.weights),
 	       units_show_bytes(text[2], TEXT, memory.gradient), job->optimizer.entry->name,

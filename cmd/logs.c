@@ -81,10 +81,8 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 			add_source(sources, path_join(dir, RUNDIR_LOG), xstrdup("orchestrator: "));
 		add_ranks(sources, dir, &hosts, only);
 		if (!sources->count)
-			status = error_set(err,
-					   "invalid rank '%s'; ranks are numbered from 0, and this "
-					   "run has %zu",
-					   only, hosts_slots(&hosts));
+			status = error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu",
+					   only, hosts_slots(&hosts) - 1);
 	}
 	problems_release(&problems);
 	hosts_release(&hosts);

@@ -47,7 +47,7 @@ static int owner_main(const struct flags *flags)
 const struct command owner_command = {
 	.name = "owner",
 	.operands = "",
-	.summary = "Wait until the owner of this host does not need it",
+	.summary = "Wait until the owner of this host has stopped using it",
 	.hidden = true,
 	.run = owner_main,
 };

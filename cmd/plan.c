@@ -449,8 +449,8 @@ static const struct flag plan_flag_table[] = {
 	    .min = 0, .max = 86400 },
 	  "TIME" },
 	{ { "period", OPT_COUNT, TO(period), "0",
-	    "maximum steps to reach the exact average of all ranks (default: from the recipe, or "
-	    "8)",
+	    "maximum number of steps for an update to be averaged over all ranks (default: from "
+	    "the recipe, or 8)",
 	    .max = 1024 },
 	  "COUNT" },
 	{ { "search", OPT_SECONDS, TO(search_s), "1s",

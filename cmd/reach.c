@@ -177,7 +177,7 @@ static int reach_main(const struct flags *flags)
 	line = reach_read_line();
 	json_add_real(facts, "wall_s", clock_wall());
 	if (!line || !json_get_text(line, "network") || !json_get_text(line, "data_addr"))
-		json_add_text(facts, "problem", "invalid request");
+		json_add_text(facts, "problem", "internal error: invalid host check request");
 	else if (listen_as(line, facts, &err) < 0)
 		json_add_text(facts, "problem", err.text);
 	print(facts);
@@ -195,7 +195,7 @@ static int reach_main(const struct flags *flags)
 const struct command reach_command = {
 	.name = "reach",
 	.operands = "",
-	.summary = "Report this host's hardware and its connections to others",
+	.summary = "Report this host's hardware and test its connections to other hosts",
 	.hidden = true,
 	.run = reach_main,
 };

@@ -43,7 +43,7 @@ static int relay_accept(int *fd, struct error *err)
 	poll(&listener, 1, (int)(patience_s * 1000));
 	*fd = sock_accept(listener.fd);
 	close(listener.fd);
-	return *fd < 0 ? error_set(err, "the rank did not connect") : 0;
+	return *fd < 0 ? error_set(err, "timed out waiting for a rank to connect to the relay") : 0;
 }
 
 /* Connects only when the first bytes arrive, as the rank limits the time of a handshake. */
@@ -54,11 +54,11 @@ static int relay_connect(int *fd, const char *request, struct error *err)
 	char address[64];
 
 	if (sscanf(request, "connect %63s %5u", address, &port) != 2)
-		return error_set(err, "invalid request");
+		return error_set(err, "internal error: invalid relay request");
 	printf("ready\n");
 	fflush(stdout);
 	if (poll(&input, 1, (int)(patience_s * 1000)) == 0)
-		return error_set(err, "the rank did not connect");
+		return error_set(err, "timed out waiting for a rank to connect to the relay");
 	return sock_connect(fd, address, (uint16_t)port, clock_now() + patience_s, err);
 }
 
@@ -93,7 +93,7 @@ static int relay(const struct flags *flags)
 const struct command relay_command = {
 	.name = "relay",
 	.operands = "",
-	.summary = "Carry a connection between ranks through the orchestrator",
+	.summary = "Relay a connection between two ranks through the orchestrator",
 	.hidden = true,
 	.run = relay,
 };

@@ -87,7 +87,7 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 		return output_failure(EXIT_USAGE, &err);
 	}
 	if (count > RUNS) {
-		error_set(&err, "too many runs for one report (%zu, limit %d); name fewer runs",
+		error_set(&err, "too many runs for one report (%zu, limit %d); specify fewer runs",
 			  count, RUNS);
 		return output_failure(EXIT_USAGE, &err);
 	}

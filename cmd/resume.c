@@ -152,10 +152,10 @@ static void say_changes(const struct train *train)
 		say_schedule(&before.job, &train->load->job, manifest);
 	}
 	if (world != manifest->world)
-		log_info(
-			"%zu ranks instead of %u: per-rank state is dropped, except compression "
-			"residuals, which are redistributed; losses will differ in the last digits",
-			world, manifest->world);
+		log_info("resuming with %zu ranks instead of %u, so losses will differ in the last "
+			 "digits; compression residuals are redistributed, and other per-rank "
+			 "state is reset",
+			 world, manifest->world);
 	job_load_release(&before);
 	free(recipe);
 }
@@ -324,8 +324,8 @@ static void warn_moved_ranks(const struct train *train)
 
 		if (is == SIZE_MAX || is == was)
 			continue;
-		log_warn("'%s' now starts at rank %zu instead of %zu; the program may not find the "
-			 "files that it wrote for a rank on another host",
+		log_warn("the first rank on host '%s' is now %zu instead of %zu; ranks that moved "
+			 "to another host may not find the files that they wrote earlier",
 			 name, is, was);
 		break;
 	}
@@ -427,8 +427,8 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 			 "elastic, add --ranks %s",
 			 recorded ? terms->ranks : "MIN..MAX");
 	if (!applies && !flags->job.ranks && orphans_may_wait(dir))
-		log_warn("waiting workers may hold newer weights than the checkpoint; add --ranks "
-			 "to use them");
+		log_warn("workers of the interrupted run may still be running with newer weights "
+			 "than the checkpoint; add --ranks to resume from those weights");
 	free(pool);
 	if (!applies)
 		return;

@@ -99,9 +99,9 @@ const struct command run_command = {
 	.flags = run_flag_table,
 	.flags_size = sizeof(struct train_flags),
 	.summary = "Train a model from a recipe",
-	.details = "Copies dstrain and the data to the hosts, measures the network if the plan "
-		   "needs it, and starts one worker per slot. The model, metrics and logs are "
-		   "written to the run directory.\n"
+	.details = "Copies dstrain and the data to the hosts, measures the network if needed, and "
+		   "starts one worker per slot. The model, metrics and logs are written to the run "
+		   "directory.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
 		   "Ctrl-C within a second aborts.",
 	.examples = run_examples,

@@ -181,8 +181,9 @@ static const struct flag simulate_flag_table[] = {
 	    .min = 1, .max = 1e15 },
 	  "SIZE" },
 	{ { "seed", OPT_COUNT, TO(seed), "0",
-	    "random seed for choosing the elastic and roaming jobs (default: 0)", .min = 0,
-	    .max = 1e15 },
+	    "random seed for choosing which jobs are elastic or may use borrowed hosts (default: "
+	    "0)",
+	    .min = 0, .max = 1e15 },
 	  "COUNT" },
 	{ { "output", OPT_TEXT, TO(output), "", "write an HTML page with charts" }, "FILE", 'o' },
 	{ FLAG_JSON },

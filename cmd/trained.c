@@ -216,9 +216,9 @@ static void warn_changed_code(const struct code_source *source, const char *run)
 	struct error why;
 
 	if (code_snapshot_load(&code, run, &why) < 0)
-		log_warn("the run's snapshot is damaged: %s", why.text);
+		log_warn("the run's code snapshot is damaged: %s", why.text);
 	else if (code.path && code_snapshot_compare(&code, source, &names))
-		log_warn("using the current files, which differ from the run's snapshot: %s",
+		log_warn("using the current files, which differ from the run's code snapshot: %s",
 			 buf_text(&names));
 	buf_release(&names);
 	code_snapshot_release(&code);

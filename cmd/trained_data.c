@@ -52,7 +52,7 @@ static bool train_differs(struct data_state *state, const struct trained *traine
 		return inputs_differ(state->before, &state->now, "data.train", change) ||
 		       inputs_holdout_differs(state->before, &state->now, change);
 	if (count_files(load, "data.train", true)) {
-		error_set(change, "a file of data.train is missing");
+		error_set(change, "a file listed in data.train is missing");
 		return true;
 	}
 	return load->recorded && !job_record_is_set(load, "data.train") &&
@@ -121,8 +121,8 @@ static int choose_encoding(const struct data_state *state, const struct trained 
 		return 0;
 	if (option && changed && !job_record_is_set(load, "data.train"))
 		return error_set(err,
-				 "%s cannot be set: the training data has changed, so the encoding "
-				 "stored in the model is used",
+				 "%s cannot be set, because the training data has changed and the "
+				 "preprocessing stored in the model is used",
 				 option);
 	if (!option && (changed || unverified))
 		*stored = (struct stored){ .schema = trained->schema,

@@ -70,7 +70,7 @@ const struct command worker_command = {
 	.name = "worker",
 	.operands = "[RUN SECONDS [outlives]]",
 	.most = 3,
-	.summary = "Serve an orchestrator on stdin and stdout",
+	.summary = "Run a worker that is controlled through stdin and stdout",
 	.hidden = true,
 	.run = worker,
 };
@@ -80,7 +80,7 @@ const struct command orphan_command = {
 	.operands = "RUN SECONDS [outlives]",
 	.least = 2,
 	.most = 3,
-	.summary = "Wait for an orchestrator after losing contact with the last one",
+	.summary = "Keep a disconnected worker alive until its run is resumed",
 	.hidden = true,
 	.run = orphan,
 };
@@ -90,7 +90,7 @@ const struct command adopt_command = {
 	.operands = "RUN",
 	.least = 1,
 	.most = 1,
-	.summary = "Serve as the streams of a worker that waits for an orchestrator",
+	.summary = "Reconnect stdin and stdout to a disconnected worker",
 	.hidden = true,
 	.run = adopt,
 };

@@ -142,7 +142,7 @@ void links_table_segments(const struct links *links, bool complete)
 	if (links->segment_count > 0)
 		print_segments(links);
 	if (!complete)
-		printf("the search for shared segments is incomplete; allow more time with "
+		printf("the search for shared bottlenecks is incomplete; allow more time with "
 		       "--seconds\n");
 	else if (links->segment_count == 0)
 		printf("no shared bottlenecks found\n");

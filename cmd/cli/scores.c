@@ -66,7 +66,7 @@ void scores_add_rows(struct table *table, const struct json *scores, const char 
 	if (add_label(table, scores, "R2", r2))
 		table_add(table, "%.3f", r2);
 	else if (add_label(table, scores, "R2", json_get_real(scores, "r2_training_mean", NAN)))
-		table_add(table, "not recorded by the version that trained it; see `dstrain eval`");
+		table_add(table, "not recorded by older versions of dstrain; run `dstrain eval`");
 	if (add_label(table, scores, "RMSE", rmse))
 		table_add(table, "%.6g", rmse);
 	add_baseline(table, scores);

@@ -134,7 +134,7 @@ static int add_pairs(struct draft *draft, const struct swap *swaps, size_t count
 
 	if (!labels)
 		return error_set(err,
-				 "no label file found for '%s'; name it with --label FILE "
+				 "no label file found for '%s'; specify one with --label FILE "
 				 "(data.train.%s in a recipe)",
 				 draft->path, key[1] + strspn(key[1], " "));
 	if (!file_exists(labels)) {

@@ -53,7 +53,7 @@ static void add_group(struct draft *draft, const struct profile *profile)
 	if (group == profile->width)
 		return;
 	add_column(&name, profile, group);
-	draft_add(&draft->data, "group split by this column; not a feature", "  group: %s",
+	draft_add(&draft->data, "keeps groups together in the split; not a feature", "  group: %s",
 		  buf_text(&name));
 	buf_release(&name);
 }

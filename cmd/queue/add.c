@@ -138,8 +138,8 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 		const struct queue_job *other = job_queue_find(queue, ids.entries[i].id);
 
 		if (other->state == QUEUE_FAILED || other->blocker)
-			log_warn("job %u has failed or is blocked; the new job will wait until it "
-				 "succeeds",
+			log_warn("job %u has failed or is blocked; the new job will not start "
+				 "until that job succeeds",
 				 other->id);
 		json_add_count(after, NULL, other->id);
 	}

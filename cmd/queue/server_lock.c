@@ -58,8 +58,9 @@ static bool is_too_restricted(int pid)
 	bool replace = missing && !process_limits_exceed(servers, ours);
 
 	if (missing && !replace)
-		log_warn("the queue server has a stricter %s than this command, and the job may "
-			 "inherit it; to restart the server, add a job without nice or ulimit",
+		log_warn("the queue server runs with a stricter %s than this shell, and the job "
+			 "may inherit that limit; to restart the server, add a job from a shell "
+			 "without nice or ulimit restrictions",
 			 missing);
 	json_free(servers);
 	json_free(ours);
@@ -92,11 +93,11 @@ int server_retire(const struct job_queue *queue, bool chained, struct error *err
 		while (queue_lock_local_pid(path) == pid && clock_now() < deadline)
 			clock_sleep(LOOK_S);
 	if (earlier && chained && is_earlier_release(path))
-		status = error_set(
-			err,
-			"a queue server of an earlier release holds '%s' and would ignore "
-			"--after and --retries; stop it on the machine where it runs",
-			path);
+		status = error_set(err,
+				   "the running queue server (lock file '%s') is from an older "
+				   "version of dstrain that ignores --after and --retries; stop "
+				   "the server on the machine where it runs",
+				   path);
 	free(path);
 	return status;
 }

@@ -231,11 +231,12 @@ static void explain_jobs(const struct scenario *scenario, struct buf *out)
 	if (trace->like_days)
 		buf_addf(out, "timestamps are read as seconds, not as spreadsheet dates\n");
 	if (trace->by_application)
-		buf_addf(out,
-			 "the trace has no durations: each application takes 0.3 to 300 "
-			 "slot-hours, the midpoint of its size class in the Pollux workloads\n");
+		buf_addf(out, "the trace has no durations, so each job is assumed to take 0.3 to "
+			      "300 slot-hours, depending on its application's size class in the "
+			      "Pollux paper\n");
 	else
-		buf_addf(out, "with the slots it requested, a job takes as long as in the trace\n");
+		buf_addf(out, "job durations in the trace are assumed to be for the requested "
+			      "number of slots\n");
 }
 
 static void explain_loans(const struct scenario *scenario, struct buf *out)
@@ -291,7 +292,8 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 			 units_show_bytes(bytes, sizeof(bytes), (double)flags->job_bytes),
 			 units_show_seconds(step, sizeof(step), flags->job_s));
 	else if (scenario->most > 1)
-		buf_addf(out, "based on the median of the applications measured for Pollux\n");
+		buf_addf(out,
+			 "based on the median speedup of the applications in the Pollux paper\n");
 }
 
 /* Slot time that all jobs need, to that until the last one came. */

@@ -54,7 +54,7 @@ static int check_packed(const struct sweep_run *run, struct error *err)
 	int status = code_snapshot_unpack(&code, run->snapshot, err);
 
 	if (status == 0 && code_snapshot_compare(&code, &run->source, &names))
-		log_warn("the sweep uses its snapshot, without your changes to %s; add "
+		log_warn("the sweep uses its code snapshot, without your changes to %s; add "
 			 "--allow-changes to use them in the remaining runs, or choose another "
 			 "--run-dir",
 			 buf_text(&names));

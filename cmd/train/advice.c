@@ -86,7 +86,7 @@ static void advise_on_norm(const struct job_load *load, size_t ranks)
 		log_warn("batch norm statistics are computed from only %zu sample%s per rank; set "
 			 "train.batch=%zu or %s",
 			 share, share == 1 ? "" : "s", FEW * ranks,
-			 adds_up ? "the layer's sync: yes"
+			 adds_up ? "set sync: yes on the layer"
 				 : "sync.strategy=bsp, or use group_norm");
 		return;
 	}

@@ -162,7 +162,7 @@ static void drive_train(struct drive *drive)
 	drive->waits = false;
 	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
 		error_set(&attempt->err,
-			  "a host was lost during every attempt to measure the links");
+			  "cannot measure the network: a host was lost during every attempt");
 		driver_report(&drive->driver, &(struct driver_attempt){ .end = SUPERVISE_LOST,
 									.now = clock_now(),
 									.stop = stop_signal() });
@@ -225,7 +225,8 @@ static void drive_begin(struct drive *drive)
 						  .best = train->restore.best,
 						  .last_loss = NAN };
 	train->gave_up = SUPERVISE_FAILED;
-	error_set(&train->reason, "planning failed; see %s/" RUNDIR_LOG, train->rundir.path);
+	error_set(&train->reason, "cannot choose a synchronisation plan; see %s/" RUNDIR_LOG,
+		  train->rundir.path);
 	train_open(train);
 	drive_observe(drive);
 	if (train->elastic) {

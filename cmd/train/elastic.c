@@ -122,7 +122,7 @@ static enum supervise_pause elastic_pauses(void *arg)
 			 : elastic->resized > 0 ? xstrdup("resize requested")
 						: xasprintf("hosts for %zu ranks are available",
 							    change.next_ranks));
-	log_info("%s; %s before the change", elastic->why,
+	log_info("%s; %s before changing hosts", elastic->why,
 		 pause == SUPERVISE_LEAVE ? "finishing the step" : "saving a checkpoint");
 	return pause;
 }
@@ -296,7 +296,7 @@ static void elastic_begun(void *arg, bool alone)
 	struct error err;
 
 	if (change.repeated)
-		log_warn("no worker has the latest weights; repeating %llu step%s",
+		log_warn("the latest weights were lost; repeating %llu step%s",
 			 (unsigned long long)change.repeated, change.repeated == 1 ? "" : "s");
 	line = change_json(&change);
 	if (metrics_write(train->metrics, line, &err) < 0)
@@ -468,8 +468,8 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 				train->hosts.entries[i];
 	if (elastic->takes_over && !elastic->why &&
 	    (train->flags->orphans_s > 0 || !train->restore_dir))
-		log_warn("no worker of the previous orchestrator has the weights; starting from "
-			 "step %llu",
+		log_warn("cannot recover the weights from the workers of the interrupted run; "
+			 "starting from step %llu",
 			 (unsigned long long)train->restore.step);
 	elastic->takes_over = false;
 	if (elastic->why) {
@@ -559,8 +559,8 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 		orphans_end(&train->rundir);
 		return;
 	}
-	log_warn("workers on unreachable hosts keep the newest weights for up to %s; resume within "
-		 "that time to use them",
+	log_warn("the newest weights are on unreachable hosts, where workers keep them for up to "
+		 "%s; resume the run within that time to recover them",
 		 units_show_seconds(time, sizeof(time), orphan_seconds(elastic->train)));
 }
 

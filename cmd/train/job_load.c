@@ -124,7 +124,8 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 		look_beside(&paths[i], setting->value_location.file);
 		absolute = path_absolute(paths[i]);
 		if (load->deferred && !file_exists(paths[i]))
-			log_info("%s: '%s' will be looked up when the job starts", key, paths[i]);
+			log_info("%s: '%s' does not exist yet; it must exist when the job starts",
+				 key, paths[i]);
 		else if (!load->alone && row->type == OPT_PATHS && file_pattern_is(paths[i]) &&
 			 !file_exists(paths[i]))
 			problems_add(&load->problems, setting->value_location,
@@ -339,7 +340,7 @@ static void check_share(struct job_load *load)
 	if (load->recorded &&
 	    (is_set(&load->given, "data.test_share") || is_set(&load->given, "seed")))
 		problems_add(&load->problems, share->value_location,
-			     "data.test_share: cannot change the share or the seed of a run, "
+			     "data.test_share and seed cannot be changed for an existing run, "
 			     "because the new test set would contain training samples");
 	else if (!load->trained && test && (test->kind != SETTING_SCALAR || test->values[0][0]))
 		problems_add(&load->problems, share->value_location,
@@ -489,10 +490,11 @@ static void check_rules(struct job_load *load, const struct model *model)
 		while (t < count && compress_rules_find(rules, tensors[t].name) != rule)
 			t++;
 		if (t == count)
-			problems_add(&load->problems, rule->place,
-				     "compress.rules.%zu.match: '%s' matches no tensor that is not "
-				     "covered by an earlier rule; tensor names look like '%s'",
-				     i, rule->match, count ? tensors[0].name : "");
+			problems_add(
+				&load->problems, rule->place,
+				"compress.rules.%zu.match: '%s' matches no tensors, or only "
+				"tensors matched by earlier rules; tensor names look like '%s'",
+				i, rule->match, count ? tensors[0].name : "");
 	}
 }
 

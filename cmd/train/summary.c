@@ -254,7 +254,7 @@ void summary_print(const struct json *result)
 	print_traffic(&table, result);
 	if (epsilon > 0) {
 		table_add(&table, "privacy");
-		table_add(&table, "epsilon %.3g spent, at the recipe's delta", epsilon);
+		table_add(&table, "epsilon %.3g spent, for the delta set in the recipe", epsilon);
 	}
 	print_model(&table, result);
 	output_table(&table);

@@ -80,7 +80,7 @@ static int compare_without_record(struct train *train, struct error *err)
 	struct error change;
 
 	log_info("this run has no record of its input files, so earlier changes cannot be "
-		 "detected; recording them from step %llu",
+		 "detected; changes are tracked from step %llu",
 		 (unsigned long long)train->inputs.from_step);
 	if (requested && stored_of(&load->job.data)) {
 		input_history_add(&train->history, &(struct inputs){ 0 });
@@ -112,7 +112,9 @@ static int try_data(struct train *train, const struct json *schema, struct error
 	}
 	stored->schema = NULL;
 	if (status < 0)
-		error_prefix(err, "the new data do not fit the trained model; start a new run");
+		error_prefix(
+			err,
+			"the new data are incompatible with the trained model; start a new run");
 	return status;
 }
 
@@ -122,10 +124,11 @@ static int send_schema(struct train *train, const struct json *schema, struct er
 	struct buf text = { 0 };
 
 	if (option)
-		return error_set(err,
-				 "%s cannot be set after the data have changed, because the run "
-				 "keeps its model's encoding; start a new run with model.init_from",
-				 option);
+		return error_set(
+			err,
+			"%s cannot be set when resuming with changed data, because the model's "
+			"original preprocessing is reused; start a new run with model.init_from",
+			option);
 	json_print(schema, 0, &text);
 	if (text.length > CONTROL_LARGEST / 2) {
 		buf_release(&text);
@@ -145,15 +148,17 @@ static int keep_schema(struct train *train, struct error *err)
 	int status;
 
 	if (!train->restore_dir)
-		return error_set(err, "the data have changed, and the run has no checkpoint to "
-				      "take the encoding from; restore the original data");
+		return error_set(
+			err, "the data have changed, and the run has no checkpoint from which to "
+			     "restore the original preprocessing; restore the original data");
 	model = path_join(train->restore_dir, "model.safetensors");
 	status = job_record_schema(&schema, train->load, model, err);
 	if (status == 0 && stored_is_complete(schema))
 		status = send_schema(train, schema, err);
 	else if (status == 0)
 		log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
-			 "if those of the new data differ, the model will be corrupted");
+			 "training will corrupt the model if the new data have different classes, "
+			 "vocabulary or statistics");
 	json_free(schema);
 	free(model);
 	return status;

@@ -193,13 +193,13 @@ static int find_none(struct train *train)
 
 	if (job->sync_params.order == SYNC_ORDER_PLANNED) {
 		error_set(&err,
-			  "no plan supports sync.strategy '%s' with sync.allreduce '%s'; set "
-			  "sync.order=given",
+			  "cannot optimise the rank order for sync.strategy '%s' with "
+			  "sync.allreduce '%s'; set sync.order=given",
 			  strategy, sums);
 		return output_failure(EXIT_USAGE, &err);
 	}
-	plan->why = xasprintf("no plan supports sync.strategy '%s' with sync.allreduce '%s'; "
-			      "keeping the given rank order",
+	plan->why = xasprintf("cannot optimise the rank order for sync.strategy '%s' with "
+			      "sync.allreduce '%s'; keeping the given rank order",
 			      strategy, sums);
 	record_none(plan);
 	return EXIT_DONE;
@@ -258,12 +258,12 @@ static int choose_from(struct train *train, const struct plan_list *list)
 static int choose_unmeasured(struct train *train, struct plan_list *list)
 {
 	if (is_chosen_by_plan(&train->load->job)) {
-		log_warn("no link was measured, so the default strategy is used; to plan, use "
-			 "--links FILE or raise plan.probe_seconds");
+		log_warn("no network link was measured, so the default sync strategy is used; pass "
+			 "saved measurements with --links FILE, or raise plan.probe_seconds");
 		return give_up_plan(train, "no link was measured");
 	}
-	log_warn("no link was measured, so the plan assumes equal links; for a better plan, use "
-		 "--links FILE or raise plan.probe_seconds");
+	log_warn("no network link was measured, so all links are assumed to be equally fast; pass "
+		 "saved measurements with --links FILE, or raise plan.probe_seconds");
 	for (size_t i = 0; i < list->count; i++) {
 		struct plan *plan = &list->plans[i];
 
@@ -279,9 +279,8 @@ static int choose(struct train *train, struct plan_list *list)
 	if (list->unmeasured > 0 && list->unmeasured == list->pairs)
 		return choose_unmeasured(train, list);
 	if (list->unmeasured > 0)
-		log_warn("%zu of %zu links were not measured; the plan assumes that they are as "
-			 "slow "
-			 "as the slowest measured link",
+		log_warn("%zu of %zu links were not measured and are assumed to be as slow as the "
+			 "slowest measured link",
 			 list->unmeasured, list->pairs);
 	return choose_from(train, list);
 }
@@ -392,8 +391,8 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 		return error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	if (rank_plan->plan.schedule.world != (int)world)
 		return error_set(err,
-				 "%s/%s is for %d ranks, not %zu; to make a new plan, use --set "
-				 "plan.links=probe",
+				 "the saved synchronisation plan %s/%s is for %d ranks, not %zu; "
+				 "to make a new plan, use --set plan.links=probe",
 				 train->rundir.path, RUNDIR_PLAN, rank_plan->plan.schedule.world,
 				 world);
 	if (train_links_restore(train, RUNDIR_LINKS, err) < 0)

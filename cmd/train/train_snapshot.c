@@ -37,9 +37,10 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 	if (code_snapshot_take(out, source, err) < 0)
 		return -1;
 	if (out->omitted)
-		log_warn("the snapshot of '%s' is limited to %d files and %d MiB and omits files "
-			 "such as '%s'; editing them will affect the run; list unrelated files in "
-			 ".gitignore, or move the program to a separate directory",
+		log_warn("the code snapshot of '%s' is limited to %d files and %d MiB and omits "
+			 "files such as '%s'; editing omitted files will affect the run; list "
+			 "unrelated files in .gitignore, or move the program to a separate "
+			 "directory",
 			 source->directory, CODE_SNAPSHOT_FILES, CODE_SNAPSHOT_MIB, out->omitted);
 	return 0;
 }
@@ -84,9 +85,9 @@ static void warn_local_limits(const struct train *train)
 	for (size_t i = 0; i < train->hosts.count; i++)
 		local |= train->hosts.entries[i].local;
 	if (local && job_launches(&train->load->job))
-		log_warn("local runs use the snapshot only for scripts named in the command and "
-			 "for Python imports (except with -E, -I or a new PYTHONPATH); other "
-			 "programs read the current files");
+		log_warn("on this machine, only scripts named in the command and Python imports "
+			 "are read from the run's code snapshot; other programs, and Python with "
+			 "-E, -I or a new PYTHONPATH, read your current files");
 }
 
 static int select_packed(struct train *train, const char *path, struct error *err)
@@ -97,8 +98,8 @@ static int select_packed(struct train *train, const char *path, struct error *er
 	if (code_snapshot_unpack(&snapshot->code, path, err) < 0)
 		return -1;
 	if (code_snapshot_compare(&snapshot->code, &snapshot->source, &names)) {
-		log_info("using the snapshot taken at submission, without the later changes to %s; "
-			 "submit the run again to use them",
+		log_info("using the code as it was when the job was submitted, without your later "
+			 "changes to %s; submit the job again to include them",
 			 buf_text(&names));
 		warn_local_limits(train);
 	}
@@ -121,7 +122,8 @@ static bool is_replaced(const struct train *train)
 static int retake(struct train_snapshot *snapshot, const char *reason, const char *detail,
 		  struct error *err)
 {
-	log_info("taking a new snapshot of '%s'; %s%s", snapshot->source.directory, reason, detail);
+	log_info("taking a new code snapshot of '%s'; %s%s", snapshot->source.directory, reason,
+		 detail);
 	code_snapshot_release(&snapshot->code);
 	return take_new(&snapshot->code, &snapshot->source, err);
 }
@@ -138,8 +140,8 @@ static int select_stored(struct train *train, struct error *err)
 		return train->flags->allow_changes
 			       ? retake(snapshot, "", why.text, err)
 			       : error_set(err,
-					   "the run's snapshot is damaged: %s; to resume with the "
-					   "current files: dstrain resume %s --allow-changes",
+					   "the run's code snapshot is damaged: %s; to resume with "
+					   "the current files: dstrain resume %s --allow-changes",
 					   why.text, shell_path(run_dir).text);
 	if (!snapshot->code.path)
 		return retake(snapshot,
@@ -152,10 +154,10 @@ static int select_stored(struct train *train, struct error *err)
 	} else if (train->flags->allow_changes || is_replaced(train)) {
 		status = retake(snapshot, "changed: ", buf_text(&names), err);
 	} else {
-		snapshot->warning = xasprintf(
-			"the run uses its snapshot, without your changes to %s; to resume "
-			"with them: dstrain resume %s --allow-changes",
-			buf_text(&names), shell_path(run_dir).text);
+		snapshot->warning =
+			xasprintf("the run uses its code snapshot, without your changes to %s; to "
+				  "resume with them: dstrain resume %s --allow-changes",
+				  buf_text(&names), shell_path(run_dir).text);
 		log_warn("%s", snapshot->warning);
 		warn_local_limits(train);
 	}
@@ -253,12 +255,11 @@ int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, co
 	int status = source.is_script ? code_snapshot_load(out, run_dir, err) : 0;
 
 	if (status < 0)
-		error_prefix(err, "the run's snapshot is damaged (--allow-changes uses the current "
-				  "files)");
+		error_prefix(err, "the run's code snapshot is damaged (pass --allow-changes to use "
+				  "the current files)");
 	else if (out->path && code_snapshot_compare(out, &source, &names))
-		log_warn("using the run's snapshot, without your changes to %s; --allow-changes "
-			 "uses "
-			 "the current files",
+		log_warn("using the run's code snapshot, without your changes to %s; pass "
+			 "--allow-changes to use the current files",
 			 buf_text(&names));
 	buf_release(&names);
 	code_source_release(&source);

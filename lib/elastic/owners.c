@@ -19,7 +19,8 @@ bool owners_ask(struct members *members)
 
 		if (!host->owner.given)
 			continue;
-		members_lose(members, host->name, false, "checking whether its owner needs it");
+		members_lose(members, host->name, false,
+			     "checking whether someone is using the host");
 		any = true;
 	}
 	return any;
@@ -42,7 +43,7 @@ void owners_log(const struct members *members)
 
 	for (size_t i = 0; i < members->count; i++)
 		if (is_owned(&members->entries[i], &why))
-			log_info("%s; it will join when it is free", why.text);
+			log_info("%s; the host will join the run when it is free", why.text);
 }
 
 void owners_yield(struct members *members, const char *name, const char *why)
@@ -89,11 +90,13 @@ void owners_warn(const struct hosts *hosts, bool movable)
 {
 	for (size_t i = 0; i < hosts->count; i++)
 		if (hosts->entries[i].owner.given) {
-			log_warn("'%s' has an owner: the run uses idle priority there, but will "
-				 "not leave when the owner needs the host; %s",
-				 hosts->entries[i].name,
-				 movable ? "use --ranks 1..N to move to other hosts automatically"
-					 : "stop the run manually in that case");
+			log_warn(
+				"host '%s' has `owner:` set in the hosts file; the run uses idle "
+				"priority there, but will not release the host when its local user "
+				"needs it; %s",
+				hosts->entries[i].name,
+				movable ? "use --ranks 1..N to move to other hosts automatically"
+					: "stop the run manually in that case");
 			return;
 		}
 }

@@ -397,7 +397,7 @@ static int check_phase(const struct partition *partition, int world, bool *seen,
 	memset(seen, 0, (size_t)world * sizeof(*seen));
 	for (int g = 0; g < partition->groups; g++)
 		if (partition->sizes[g] <= 0)
-			return error_set(err, "a group is empty");
+			return error_set(err, "a group of ranks is empty");
 	if (partition_world(partition) != world)
 		return error_set(err, "the groups contain %d ranks, expected %d",
 				 partition_world(partition), world);
@@ -420,7 +420,7 @@ int schedule_check(const struct schedule *schedule, struct error *err)
 	int status = 0;
 
 	if (schedule->world <= 0 || schedule->phases <= 0)
-		return error_set(err, "the schedule has no ranks");
+		return error_set(err, "the group schedule has no ranks");
 	seen = xcalloc((size_t)schedule->world, sizeof(*seen));
 	for (int p = 0; p < schedule->phases && status == 0; p++) {
 		status = check_phase(&schedule->phase[p], schedule->world, seen, err);
@@ -489,7 +489,7 @@ int schedule_from_json(struct schedule *out, const struct json *json, struct err
 	struct schedule schedule;
 
 	if (world == 0 || world > INT_MAX || phases > INT_MAX)
-		return error_set(err, "the schedule has no ranks");
+		return error_set(err, "the group schedule has no ranks");
 	for (size_t p = 0; p < phases; p++) {
 		size_t ranks = json_ranks(json_at(json, p));
 

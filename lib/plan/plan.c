@@ -70,7 +70,7 @@ static int kind_from_json(enum plan_kind *out, const struct json *json, struct e
 			*out = (enum plan_kind)i;
 			return 0;
 		}
-	return error_set(err, "unknown kind of plan '%s'", name ? name : "");
+	return error_set(err, "unknown synchronisation plan type '%s'", name ? name : "");
 }
 
 static char *copied_text(const struct json *json, const char *key)

@@ -271,8 +271,8 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 	if (out->unmeasured > 0 && out->unmeasured == out->pairs && !env->assumes_links) {
 		links_release(&links);
 		free(draft.rates);
-		return error_set(err, "the rate between two of the hosts is unknown; measure it "
-				      "with `dstrain probe`");
+		return error_set(err, "the bandwidth between two of the hosts is unknown; measure "
+				      "it with `dstrain probe`");
 	}
 	draft.cost.rates = draft.rates;
 	draft.cost.net = flow_net_new(&links);

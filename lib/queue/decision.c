@@ -117,7 +117,7 @@ static void add_troubles(const struct decision *decision, const struct queue_job
 			buf_addf(out, "%s%s is in use by %s", before, job->hosts[i].name,
 				 machine->users);
 		else if (machine->yields)
-			buf_addf(out, "%sit is another user's turn on %s", before,
+			buf_addf(out, "%sanother user is next in line for %s", before,
 				 job->hosts[i].name);
 	}
 }

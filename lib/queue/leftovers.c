@@ -57,7 +57,7 @@ static void kill_and_wait(int pid, const char *variable)
 	struct pollfd process = { .fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN };
 
 	if (has_variable(pid, variable)) {
-		log_info("killing process %d of the previous attempt", pid);
+		log_info("killing process %d, left over from the job's previous attempt", pid);
 		if (process.fd < 0) /* before Linux 5.3 */
 			kill(pid, SIGKILL);
 		else if (syscall(SYS_pidfd_send_signal, process.fd, SIGKILL, NULL, 0) == 0)
@@ -119,16 +119,16 @@ static bool may_run_on(struct machine *machine, const struct queue_job *job, str
 
 		if (waits && why)
 			buf_addf(why,
-				 "%s is unreachable; its workers will exit within %.0f s; if they "
-				 "already have, run: dstrain queue resume %u",
+				 "%s is unreachable; waiting up to %.0f s for the job's workers "
+				 "there to exit; if they have already exited, run: dstrain queue "
+				 "resume %u",
 				 machine->label, lease_left_s(job), job->id);
 		return waits;
 	}
 	if (outdated || (found && age_s >= RECHECK_S))
 		machine->needed = machine->asked;
 	if (found && why)
-		buf_addf(why, "waiting for the workers of the previous attempt on %s to exit",
-			 machine->label);
+		buf_addf(why, "waiting for the job's old workers on %s to exit", machine->label);
 	return outdated || found;
 }
 

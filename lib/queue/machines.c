@@ -194,8 +194,9 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 			break;
 		}
 	if (status == 0 && !query->host.name)
-		status = error_set(&query->err, "'%s' has changed; add job %u again", path,
-				   machine->job);
+		status = error_set(&query->err,
+				   "the hosts file '%s' has changed; add job %u to the queue again",
+				   path, machine->job);
 	hosts_release(&hosts);
 	problems_release(&problems);
 	free(path);

@@ -116,7 +116,8 @@ int spawn_job(const struct job_queue *queue, const struct queue_job *job, struct
 	snprintf(id, sizeof(id), "%u", job->id);
 	snprintf(start, sizeof(start), "%u", job->starts);
 	if (program && access(program, X_OK) < 0) {
-		log_warn("job %u: '%s' no longer exists; using the server's dstrain instead",
+		log_warn("job %u was submitted with '%s', which no longer exists; using the same "
+			 "dstrain executable as the queue server",
 			 job->id, program);
 		program = NULL;
 	}

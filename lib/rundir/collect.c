@@ -160,8 +160,9 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 	int reason;
 
 	if (!piece || chunk->size != file->size)
-		return error_set(err, "received inconsistent pieces of checkpoint file '%s'",
-				 chunk->name);
+		return error_set(
+			err, "protocol error: received inconsistent pieces of checkpoint file '%s'",
+			chunk->name);
 	path = path_join(pending->dir, chunk->name);
 	reason = write_chunk(path, chunk, written == file->size);
 	if (reason) {

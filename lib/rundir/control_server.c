@@ -133,8 +133,8 @@ static int control_server_resize(struct control_server *server, const struct jso
 {
 	if (server->resize)
 		return server->resize(server->resize_arg, question, err);
-	return error_set(err, "only a run with --ranks can be resized; stop it, then resume it "
-			      "with different --hosts");
+	return error_set(err, "only a run started with --ranks can be resized; stop this run, then "
+			      "resume it with different --hosts");
 }
 
 static void control_server_answer(struct control_server *server, struct client *client,

@@ -14,9 +14,9 @@ struct error;
 /* Key of the files in the snapshot of a script. The key "" excludes them: editing the originals
  * does not change what a run reads. */
 #define INPUTS_SNAPSHOT "snapshot"
-#define INPUTS_OVERLAP                                                                      \
-	"the samples now held out from '%s' may have been trained on, as the data changed " \
-	"during the run; test scores may be too optimistic"
+#define INPUTS_OVERLAP                                                                           \
+	"the data changed during the run, so the test samples held out from '%s' may have been " \
+	"used for training; test scores may be too optimistic"
 
 struct input_file {
 	char *key;  /* recipe key, such as "data.train"; the files of a list share it */

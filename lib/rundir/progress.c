@@ -420,7 +420,8 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	if (sum.count == 0 && progress->asynchronous) /* only ranks without samples reported */
 		return 0;
 	if (sum.count == 0)
-		return error_set(err, "step %llu had no samples", (unsigned long long)sum.step);
+		return error_set(err, "internal error: step %llu had no samples",
+				 (unsigned long long)sum.step);
 	add_to_epoch(progress, &sum);
 	t->step = sum.step;
 	t->last_loss = sum.loss_sum / (double)sum.count;
@@ -504,10 +505,10 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 	struct record *record;
 
 	if (rank >= progress->env.world || step->step == 0 || !progress->totals.steps_per_epoch)
-		return error_set(err, "invalid report from rank %u", rank);
+		return error_set(err, "protocol error: invalid progress report from rank %u", rank);
 	record = find_record(progress, eval, step->step);
 	if (record->parts[rank].step)
-		return error_set(err, "rank %u reported step %llu twice", rank,
+		return error_set(err, "protocol error: rank %u reported step %llu twice", rank,
 				 (unsigned long long)step->step);
 	record->parts[rank] = *step;
 	return ++record->reported < progress->env.world ? 0 : finish_record(progress, record, err);

@@ -40,8 +40,8 @@ static int lock(struct rundir *rundir, struct error *err)
 
 	free(path);
 	if (status == 0 && !lock_has_flock(rundir->lock))
-		log_warn("the file system of '%s' does not support locks; using a lease, which "
-			 "expires %d s after a crash",
+		log_warn("the file system of '%s' does not support locks; using a lock file "
+			 "instead, which expires %d s after a crash",
 			 rundir->path, LOCK_LEASE_S);
 	return status > 0 ? refuse_in_use(rundir->path, err) : status;
 }
@@ -353,8 +353,8 @@ int rundir_check(const struct rundir *rundir, struct error *err)
 	free(path);
 	if (!gone && rundir->lock && lock_is_lost(rundir->lock))
 		return error_set(err,
-				 "another dstrain process took over '%s' after this run's lease "
-				 "expired; nothing more can be saved there",
+				 "another dstrain process took over '%s' after this run's lock "
+				 "expired; this run can no longer save anything there",
 				 rundir->path);
 	return gone ? error_set(err,
 				"the run directory '%s' was removed or renamed during the run; "

@@ -7,8 +7,8 @@ enum { PERIOD_S = 300 };
 
 const struct schedule_policy policy_loan = {
 	.entry = { .name = "loan",
-		   .summary = "fifo with loaned hosts; returns those that cause the fewest "
-			      "preemptions first" },
+		   .summary = "fifo with borrowed hosts; hosts are given back in the order that "
+			      "preempts the fewest jobs" },
 	.ahead = "was submitted earlier",
 	.borrows = true,
 };

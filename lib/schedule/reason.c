@@ -72,7 +72,8 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 	else if (!slots[job])
 		explain_waiting(&out, slots, env, self);
 	else if (slots[job] > self->least)
-		buf_addf(&out, "%zu above its minimum, which saves %s", slots[job] - self->least,
+		buf_addf(&out, "%zu more than its minimum slot count, which saves %s",
+			 slots[job] - self->least,
 			 units_show_seconds(text, sizeof(text),
 					    stretch_saves(self, self->least, slots[job])));
 	else if (order_is_aged(order_policy(env), self))
