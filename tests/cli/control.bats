@@ -226,7 +226,7 @@ all_suspended() { # PID
 	refute_output --partial hello
 	run ./dstrain logs run 2
 	assert_failure 2
-	assert_output --partial "invalid rank '2'; ranks are numbered from 0, and this run has 2"
+	assert_output --partial "invalid rank '2'; this run has ranks 0 to 1"
 	./dstrain stop run
 	wait "$follower"
 	grep -q "^orchestrator: dstrain: stopped after step" followed

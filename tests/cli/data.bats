@@ -296,7 +296,7 @@ print(said["samples"], abs(said["loss"] - json.load(open("run/result.json"))["te
 	assert_output '40 True'
 	run ./dstrain eval run --set seed=7
 	assert_failure 2
-	assert_output --partial 'cannot change the share or the seed'
+	assert_output --partial 'data.test_share and seed cannot be changed'
 	run ./dstrain check recipe.yaml --set data.test=part-1.csv
 	assert_output --partial "'$PWD/part-1.csv' is also listed in data.train"
 }

@@ -110,7 +110,7 @@ waits() {
 	begin 5 "${endless[@]}"
 	run ./dstrain resize run --hosts local:1
 	assert_failure 1
-	assert_output --partial "only a run with --ranks can be resized"
+	assert_output --partial "only a run started with --ranks can be resized"
 	./dstrain stop run
 	ends 143
 }

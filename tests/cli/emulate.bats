@@ -140,13 +140,13 @@ is() { # EXPRESSION, of awk
 	assert_line --regexp 'plan: flat, given order, predicted .* s per step'
 	run planned --set sync.allreduce=tree --hosts local:2
 	assert_success
-	assert_line --partial "plan: no plan supports sync.strategy 'bsp' with sync.allreduce 'tree'; keeping the given rank order"
+	assert_line --partial "plan: cannot optimise the rank order for sync.strategy 'bsp' with sync.allreduce 'tree'; keeping the given rank order"
 	run ./dstrain resume run --set train.steps=6
 	assert_success
 	assert_line --partial "plan: none (saved plan)"
 	run planned --set sync.allreduce=tree --hosts local:2 --set sync.order=planned
 	assert_failure 2
-	assert_output --partial "no plan supports sync.strategy 'bsp' with sync.allreduce 'tree'; set sync.order=given"
+	assert_output --partial "cannot optimise the rank order for sync.strategy 'bsp' with sync.allreduce 'tree'; set sync.order=given"
 	printf 'nic: 50mbit\nhosts: 2\n' >net.yaml
 	run planned --set sync.strategy=ds_sync # of two ranks
 	assert_success

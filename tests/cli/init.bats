@@ -163,7 +163,7 @@ print(last["r2"] > 0.8)')" True
 	mv x.npy measurements.npy
 	run ./dstrain init measurements.npy
 	assert_failure 1
-	assert_output --partial "no label file found for 'measurements.npy'; name it with --label FILE (data.train.y"
+	assert_output --partial "no label file found for 'measurements.npy'; specify one with --label FILE (data.train.y"
 	run ./dstrain init measurements.npy --label y
 	assert_failure 1
 	assert_output --partial "label file 'y' does not exist"

@@ -84,24 +84,24 @@ more=(--set train.steps=20)
 	table 300 5 >t.csv
 	run ./dstrain resume run "${more[@]}" --allow-changes
 	assert_success
-	assert_output --partial 'may have been trained on'
+	assert_output --partial 'may have been used for training'
 	assert_output --partial 'resetting the best score and the early-stopping counter'
 	assert_equal "$(json '[v["from_step"] for v in it["history"]]' <run/inputs.json)" '0 10'
 	assert_equal "$(json '[it["test_may_overlap_train"], it["best"]["step"] > 10]' <run/result.json)" 'True True'
 	./dstrain resume run -q --set train.steps=30
 	assert_equal "$(schema run)" "$(schema before)"
 	run --separate-stderr ./dstrain eval run --json
-	[[ $stderr == *'may have been trained on'* ]]
+	[[ $stderr == *'may have been used for training'* ]]
 	assert_equal "$(json 'it["test_may_overlap_train"]' <<<"$output")" True
 	run --separate-stderr ./dstrain compare before run
 	[[ $stderr == *"run used different data from before: '$PWD/t.csv'"* ]]
 	[[ $stderr == *'cannot pick a best run: the scores are not comparable' ]]
 	refute_line --regexp '^\*'
 	run ./dstrain status run
-	assert_output --partial 'may have been trained on'
+	assert_output --partial 'may have been used for training'
 	mv run '<i>'
 	run ./dstrain report before '<i>' --output -
-	assert_line --regexp '^<p .*Warning.* &#60;i&#62;: the samples .* may have been trained on'
+	assert_line --regexp '^<p .*Warning.* &#60;i&#62;: the data changed .* may have been used for training'
 	assert_line --regexp '^<p .*Warning.* &#60;i&#62; used different data from before'
 }
 
@@ -134,7 +134,7 @@ print(json.loads(file.read(int.from_bytes(file.read(8), "little")))["__metadata_
 		sed "${edit%|*}" t.csv >other.csv
 		run ./dstrain resume run "${more[@]}" --set data.train=other.csv
 		assert_failure 1
-		assert_output --regexp "do not fit the trained model.*other.csv.*${edit#*|}"
+		assert_output --regexp "are incompatible with the trained model.*other.csv.*${edit#*|}"
 	done
 	awk -F, -v OFS=, '{ print $5, $2, $4, $3, $1 }' t.csv >other.csv
 	./dstrain resume run -q "${more[@]}" --set data.train=other.csv
@@ -292,7 +292,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	done
 	run ./dstrain resume grown "${more[@]}" --allow-changes
 	assert_success
-	assert_output --partial 'may have been trained on'
+	assert_output --partial 'may have been used for training'
 }
 
 @test "resume with another sync strategy starts from the checkpoint's averaged weights" {

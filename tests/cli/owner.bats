@@ -58,7 +58,7 @@ trains_again() {
 	touch home/.dstrain-busy
 	run train --hosts hosts.yaml --set train.steps=3
 	assert_success
-	assert_output --partial "'mine' has an owner: the run uses idle priority there, but will not leave when the owner needs the host; use --ranks"
+	assert_output --partial "host 'mine' has \`owner:\` set in the hosts file; the run uses idle priority there, but will not release the host when its local user needs it; use --ranks"
 	./dstrain queue add recipe.yaml --hosts hosts.yaml --quiet 3>&-
 	wait_for 30 eval './dstrain queue --json 3>&- | grep -q "is reserved for its local user: found the file"'
 	./dstrain queue rm 1 3>&-

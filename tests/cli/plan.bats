@@ -216,7 +216,7 @@ compressing() { # LINKS [FLAGS]
 @test "a network of unknown rates cannot be planned for" {
 	run --separate-stderr plan --links "$topologies/four.yaml"
 	assert_equal "$status" 1
-	assert_equal "$stderr" "dstrain: error: the rate between two of the hosts is unknown; measure it with \`dstrain probe\`"
+	assert_equal "$stderr" "dstrain: error: the bandwidth between two of the hosts is unknown; measure it with \`dstrain probe\`"
 }
 
 @test "measured clouds: 64 regions" {

@@ -17,7 +17,7 @@ emulated() { # [FLAGS]
 	echo 'hosts: 4' >unknown.yaml
 	run emulated --links unknown.yaml --set sync=auto
 	assert_success
-	assert_line --partial "warning: no link was measured, so the default strategy is used"
+	assert_line --partial "warning: no network link was measured, so the default sync strategy is used"
 	assert grep -q 'strategy: bsp' run/recipe.yaml
 	./dstrain resume run --set train.steps=6
 	for flags in sync=ds_sync sync.order=planned sync.allreduce=hierarchical "sync=dpsgd --set sync.graph=links"; do
@@ -25,7 +25,7 @@ emulated() { # [FLAGS]
 		# shellcheck disable=SC2086 # several words
 		run emulated --links unknown.yaml --set $flags
 		assert_success
-		assert_line --partial "warning: no link was measured, so the plan assumes equal links"
+		assert_line --partial "warning: no network link was measured, so all links are assumed to be equally fast"
 		assert_line --regexp '^step .*not predicted$'
 		./dstrain resume run --set train.steps=6
 	done

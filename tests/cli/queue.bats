@@ -231,7 +231,7 @@ add_once() { # NAME
 	queue add --quiet --after 1 -- touch ran
 	sleep 1.1
 	touch go
-	wait_for 20 eval "job_field 3 why | grep \"another user's turn\""
+	wait_for 20 eval "job_field 3 why | grep \"another user is next in line\""
 	refute [ -e ran ]
 	rmdir slots/claim,*,ada@host
 	wait_for 20 are "done paused done"

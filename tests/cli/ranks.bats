@@ -56,7 +56,7 @@ batch_norm() {
 	run ./dstrain check recipe.yaml --hosts local:8
 	refute_output --partial warning
 	run ./dstrain check recipe.yaml --hosts local:8 --set model.layers.1.sync=no
-	assert_line "dstrain: $few set train.batch=128 or the layer's sync: yes"
+	assert_line "dstrain: $few set train.batch=128 or set sync: yes on the layer"
 	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd
 	assert_line "dstrain: $few set train.batch=128 or sync.strategy=bsp, or use group_norm"
 	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.batch=128

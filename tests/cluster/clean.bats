@@ -67,7 +67,7 @@ s.bind(\"/tmp/dstrain-0/live\"); s.listen(); time.sleep(600)" </dev/null >/dev/n
 	begin run 40
 	run user clean --hosts hosts.yaml
 	assert_failure 1
-	assert_line --regexp "h1: a run is active: pid $(workers_on h1) \(dstrain-[0-9a-f]{7}\), started from 10\."
+	assert_line --regexp "h1: nothing was removed because a run is active \(pid $(workers_on h1) \(dstrain-[0-9a-f]{7}\), started from 10\."
 	[ -n "$(cache_of h1)" ]
 	run --separate-stderr user clean --hosts hosts.yaml --json
 	assert_failure 1
@@ -165,7 +165,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	wait $pid || true
 	until_true on h1 'grep -qzx orphan /proc/[0-9]*/cmdline'
 	run -1 user clean -H "$only/h1.yaml"
-	assert_line --regexp '^dstrain: error: h1: a worker is waiting for its orchestrator: pid '
+	assert_line --regexp '^dstrain: error: h1: nothing was removed because a worker of an interrupted run is still running \(pid '
 	run -0 user ps
 	assert_line --regexp "^run +orphaned .* $PWD/run$"
 	run -1 user stop run
@@ -189,7 +189,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	sed -i 's#^hosts:#env: {XDG_CACHE_HOME: /root/my cache}\nhosts:#' hosts.yaml
 	run -0 user clean --hosts hosts.yaml
 	assert_line --regexp '^h1: removed 1 program, 2 work dirs, '
-	assert_line --partial "h1: kept '$c/data/iris.csv'"
+	assert_line --partial "h1: did not remove '$c/data/iris.csv'"
 	run -0 on h1 "umount '$c/work/${hex}1/mnt'; cd '$c'; find . /root/set ! -type d | LC_ALL=C sort | xargs"
 	assert_output "./.git/HEAD ./Makefile ./bin/$hex/dstrain.bak ./bin/tool ./data/$hex$hex$hex$hex.txt \
 ./data/iris.csv ./work/${hex}0/a ./work/${hex}1/.dstrain-owned-work ./work/${hex}4 ./work/notes/a /root/set/rows"

@@ -76,7 +76,7 @@ member_of() { # RUN KEY
 	user stop asleep
 	wait "$pid" || true
 	lab run -- ip link set eth0 up
-	grep -q "keep the newest weights for up to 10m" asleep.out
+	grep -q "where workers keep them for up to 10m" asleep.out
 	done=$(grep -c '"kind":"step"' asleep/metrics.jsonl)
 	(exec lab run -- "$DSTRAIN" resume asleep >asleep.out 2>&1 3>&-) &
 	pid=$!

@@ -94,6 +94,6 @@ both_idle() {
 	kill -9 "$pid"
 	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config run user resume run --hosts h2,h1
 	assert_success
-	assert_output --partial "warning: 'h1' now starts at rank 1 instead of 0"
+	assert_output --partial "warning: the first rank on host 'h1' is now 1 instead of 0"
 	both_idle
 }

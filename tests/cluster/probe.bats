@@ -77,7 +77,7 @@ json() {
 	run -0 ./dstrain probe --emulate far.yaml --quiet --seconds 4
 	assert_line --regexp '^h[1-4] +h[1-4] +[0-9.]+ +- +-$'
 	assert_line --partial 'not measured (allow more time with --seconds): h1 to h'
-	assert_line --partial 'the search for shared segments is incomplete'
+	assert_line --partial 'the search for shared bottlenecks is incomplete'
 }
 
 @test "a probe that measures no rate exits with 1 and keeps the saved file" {

@@ -101,7 +101,7 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 	# shellcheck disable=SC2086 # a list of pids
 	lab exec h1 kill -STOP $worker
 	kill -9 "$("$DSTRAIN" status out --json | sed -nE 's/^  "pid": ([0-9]+),/\1/p')"
-	until_true says 'waiting for the workers of the previous attempt on h1' queue --json
+	until_true says "waiting for the job's old workers on h1" queue --json
 	says '"attempts": 1' queue --json
 	# shellcheck disable=SC2086
 	lab exec h1 kill -CONT $worker

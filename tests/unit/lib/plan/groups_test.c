@@ -450,11 +450,11 @@ static void what_is_printed_reads_back_the_same(void **state)
 static void broken_schedules_are_refused_with_their_reason(void **state)
 {
 	static const char *const cases[][2] = {
-		{ "[]", "the schedule has no ranks" },
-		{ "{}", "the schedule has no ranks" },
-		{ "[[[]]]", "the schedule has no ranks" },
-		{ "[[0,1]]", "the schedule has no ranks" },
-		{ "[[[0,1],[]]]", "phase 0: a group is empty" },
+		{ "[]", "the group schedule has no ranks" },
+		{ "{}", "the group schedule has no ranks" },
+		{ "[[[]]]", "the group schedule has no ranks" },
+		{ "[[0,1]]", "the group schedule has no ranks" },
+		{ "[[[0,1],[]]]", "phase 0: a group of ranks is empty" },
 		{ "[[[0,1]],[[0,1,2]]]", "phase 1: the groups contain 3 ranks, expected 2" },
 		{ "[[[0,1]],[[0,0]]]", "phase 1: duplicate rank 0" },
 		{ "[[[0,2]]]", "phase 0: invalid rank in a group; ranks are 0 to 1" },

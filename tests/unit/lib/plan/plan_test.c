@@ -467,9 +467,9 @@ static void one_rank_needs_no_network(void **state)
 static void broken_plans_are_refused(void **state)
 {
 	static const char *const cases[][2] = {
-		{ "{}", "unknown kind of plan ''" },
-		{ "{\"kind\":\"star\"}", "unknown kind of plan 'star'" },
-		{ "{\"kind\":\"ring\"}", "plan: the schedule has no ranks" },
+		{ "{}", "unknown synchronisation plan type ''" },
+		{ "{\"kind\":\"star\"}", "unknown synchronisation plan type 'star'" },
+		{ "{\"kind\":\"ring\"}", "plan: the group schedule has no ranks" },
 		{ "{\"kind\":\"ds_sync\",\"schedule\":[[[0,0]]]}",
 		  "plan: phase 0: duplicate rank 0" },
 	};
