@@ -108,8 +108,8 @@ int shares_settle(struct shares *shares, struct error *err)
 		if (!(samples >= 1 && samples <= (double)most))
 			return error_set(
 				err,
-				"train.share: invalid share for rank %zu: %g samples of a batch of "
-				"%zu; if you changed train.batch, restore its original value",
+				"train.share: rank %zu cannot take %g samples from a batch of %zu; "
+				"if you changed train.batch, restore its original value",
 				r, samples, shares->batch);
 		shares->part[r] = samples / (double)shares->batch;
 		sum += samples;

@@ -130,10 +130,10 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 	if (status == 0) {
 		fd = open_unnamed(bytes);
 		if (fd < 0 || write_parts(fd, memory, files) < 0)
-			status = error_set(
-				err,
-				"cannot save %s of weights and optimizer state for recovery: %s",
-				size, strerror(errno));
+			status = error_set(err,
+					   "cannot save the weights and optimizer state (%s) for "
+					   "failure recovery: %s",
+					   size, strerror(errno));
 	}
 	for (size_t i = 0; i < FILES; i++) {
 		buf_release(&files[i].head);
@@ -172,11 +172,15 @@ int checkpoint_memory_read(const struct checkpoint_memory *memory,
 	char *bytes;
 
 	if (fstat(memory->fd, &stat) < 0)
-		return error_set(err, "cannot read the recovery state: %s", strerror(errno));
+		return error_set(err,
+				 "cannot read the training state saved for failure recovery: %s",
+				 strerror(errno));
 	length = (size_t)stat.st_size;
 	bytes = mmap(NULL, length, PROT_READ, MAP_SHARED, memory->fd, 0);
 	if (bytes == MAP_FAILED)
-		return error_set(err, "cannot read the recovery state: %s", strerror(errno));
+		return error_set(err,
+				 "cannot read the training state saved for failure recovery: %s",
+				 strerror(errno));
 	at = read_about(&about, bytes, length, sizes);
 	for (size_t i = 0; i < FILES; at += sizes[i++]) {
 		struct control_chunk file = { .step = memory->about.step,

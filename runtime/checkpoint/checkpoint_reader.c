@@ -64,8 +64,8 @@ static int find_places(const struct checkpoint_arrays *wanted, bool all,
 			continue;
 		if (!from || from->count != place->count)
 			return error_set(err,
-					 "missing array '%s' of %zu values; check that the recipe "
-					 "matches the checkpoint",
+					 "expected an array '%s' with %zu values; check that the "
+					 "recipe matches the checkpoint",
 					 place->name, place->count);
 		/* The arrays were made from writable pointers. */
 		to[from - read->entries] = (float *)(uintptr_t)place->x;
@@ -204,8 +204,9 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 			   sizeof(have), err) < 0)
 		return -1;
 	if (have && own->skipped)
-		return error_set(err, "the checkpoint has no state for this rank under the "
-				      "recipe's sync strategy; resume with the original strategy");
+		return error_set(err,
+				 "the checkpoint does not contain the per-rank state that this "
+				 "sync.strategy needs; resume with the original strategy");
 	*out = have;
 	return 0;
 }
@@ -257,7 +258,7 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 		reader_add(reader, OWN, reader->own.length, reader->own.data, reader->own.length);
 	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
 		log_info("the checkpoint has no per-rank state for this sync strategy and "
-			 "compressor; all ranks start from its averaged weights");
+			 "compressor, so all ranks start from the averaged weights");
 	return reader_check(reader, err);
 }
 

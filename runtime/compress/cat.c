@@ -50,7 +50,7 @@ static const struct opt options[] = {
 	{ "bandwidth", OPT_REAL, offsetof(struct cat_params, bandwidth), "1.25e7",
 	  "bytes per second assumed for unmeasured links, for cost: measured", 1, 1e15 },
 	{ "joint", OPT_BOOL, offsetof(struct cat_params, joint), "yes",
-	  "charge tensors that are sent together as one message", .was = "no" },
+	  "count tensors that are sent together as one message in the cost model", .was = "no" },
 	{ "unbiased", OPT_BOOL, offsetof(struct cat_params, unbiased), "yes",
 	  "for variant: stochastic, send unbiased values; no: scale them to minimise each rank's "
 	  "error",
@@ -354,8 +354,8 @@ static void cat_advise(const void *params, const struct compress_conditions *con
 	if (!sparse_advise(conditions, out) && cat->variant != STOCHASTIC &&
 	    conditions->steps > 0 && conditions->steps < enough)
 		buf_addf(out,
-			 "%.0f steps are too few for such sparse gradients; set "
-			 "compress.scheme=powersgd",
+			 "the run is too short (%.0f steps) to reach full accuracy with sparsified "
+			 "gradients; set compress.scheme=powersgd",
 			 conditions->steps);
 }
 
@@ -363,8 +363,8 @@ static const struct compress_sparse sparse = { .chosen = any, .pairs = cat_pairs
 
 const struct compressor compress_cat = {
 	.entry = { .name = "cat",
-		   .summary = "communication-aware top-k: chooses k for the best gain per message "
-			      "cost",
+		   .summary = "communication-aware top-k: chooses k to balance training progress "
+			      "against communication cost",
 		   .options = options,
 		   .params_size = sizeof(struct cat_params) },
 	.payload = PAYLOAD_OPAQUE,

@@ -18,11 +18,11 @@ struct dgc_params {
 
 static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct dgc_params, share), "0",
-	  "fraction of each tensor to send; 0: 0.001, or enough to send each coordinate five times "
-	  "in a short run",
+	  "fraction of each tensor to send; 0: automatic (0.001, or more in short runs so that "
+	  "each coordinate is sent five times)",
 	  .min = 0, .max = 1, .was = "0.001" },
 	{ "warmup", OPT_COUNT, offsetof(struct dgc_params, warmup), "0",
-	  "warm-up steps in which the fraction falls from 0.25 to share", 0, 1e12 },
+	  "warm-up steps, during which the fraction sent falls from 0.25 to `share`", 0, 1e12 },
 	{ 0 },
 };
 
@@ -122,8 +122,8 @@ static void dgc_advise(const void *params, const struct compress_conditions *con
 
 	if (!sparse_advise(conditions, out) && dgc->share > 0 && dgc->share * conditions->steps < 1)
 		buf_addf(out,
-			 "most coordinates would never be sent in %.0f steps; set compress.share=0 "
-			 "to choose the fraction automatically",
+			 "compress.share is so small that most gradient values would never be sent "
+			 "in %.0f steps; set compress.share=0 to choose it automatically",
 			 conditions->steps);
 }
 

@@ -8,12 +8,12 @@ struct onebit_params {
 	size_t block;
 };
 
-static const struct opt options[] = {
-	{ "block", OPT_COUNT, offsetof(struct onebit_params, block), "256",
-	  "elements per block, each block with its own two means; 0: one block per message",
-	  .min = 0, .max = 1 << 30, .was = "0" },
-	{ 0 }
-};
+static const struct opt options[] = { { "block", OPT_COUNT, offsetof(struct onebit_params, block),
+					"256",
+					"elements per block; each block has its own positive and "
+					"negative mean; 0: one block per message",
+					.min = 0, .max = 1 << 30, .was = "0" },
+				      { 0 } };
 
 static struct sign_blocks blocks_of(const void *params)
 {

@@ -22,7 +22,7 @@ static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct randk_params, share), "0.01",
 	  "fraction of each tensor to send (at least one coordinate)", 1e-9, 1 },
 	{ "unbiased", OPT_BOOL, offsetof(struct randk_params, unbiased), "no",
-	  "divide values by share to make them unbiased; requires no error feedback" },
+	  "divide values by `share` to make them unbiased, so that error feedback is not needed" },
 	{ 0 },
 };
 
@@ -176,8 +176,8 @@ static void randk_advise(const void *params, const struct compress_conditions *c
 
 	if (!sparse_advise(conditions, out) && (randk->share < enough || !randk->unbiased))
 		buf_addf(out,
-			 "coordinates are delayed by %.3g steps, which slows training; set "
-			 "compress.unbiased=yes and compress.share=0.25",
+			 "each gradient value is sent only about once every %.3g steps, which "
+			 "slows training; set compress.unbiased=yes and compress.share=0.25",
 			 1 / randk->share);
 }
 

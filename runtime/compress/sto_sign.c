@@ -23,7 +23,7 @@ struct sto_sign_params {
 static const char *const largest_of[] = { "ranks", "message", NULL };
 
 static const struct opt options[] = {
-	{ "b", OPT_REAL, ROW(b), "0", "absolute clipping threshold; 0: derive it from clip",
+	{ "b", OPT_REAL, ROW(b), "0", "absolute clipping threshold; 0: derive it from `clip`",
 	  .min = 0, .max = 1e30 },
 	{ "clip", OPT_REAL, ROW(clip), "0.5",
 	  "clipping threshold as a multiple of the tensor's RMS; 0: no clipping", .min = 0,
@@ -32,7 +32,7 @@ static const struct opt options[] = {
 	  "scale votes by the largest magnitude across all ranks, or within each message",
 	  .choices = largest_of },
 	{ "vote", OPT_BOOL, ROW(vote), "yes",
-	  "take a majority vote on each sign; no: sum the signs, scaled by b" },
+	  "take a majority vote on each sign; no: sum the signs, scaled by the threshold `b`" },
 	{ 0 }
 };
 

@@ -14,7 +14,7 @@ static const struct opt options[] = {
 	{ "share", OPT_REAL, offsetof(struct topk_params, share), "0.01",
 	  "fraction of each tensor to send (at least one coordinate)", 1e-9, 1 },
 	{ "count", OPT_COUNT, offsetof(struct topk_params, count), "0",
-	  "number of coordinates to send per tensor; 0: use share" },
+	  "number of coordinates to send per tensor; 0: use the fraction `share`" },
 	{ 0 },
 };
 

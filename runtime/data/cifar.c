@@ -105,7 +105,7 @@ static int cifar_add_file(const char *path, const struct layout *layout, struct 
 	out->count += count;
 	if (out->count > UINT32_MAX)
 		return error_set(
-			err, "'%s' brings the total above the limit of %u images; use fewer files",
+			err, "adding '%s' exceeds the limit of %u images in total; use fewer files",
 			path, UINT32_MAX);
 	return 0;
 }

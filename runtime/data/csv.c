@@ -55,8 +55,8 @@ static const struct opt csv_options[] = {
 	{ "label", OPT_TEXT, ROW(frame.label), "",
 	  "label column, by name or 1-based number; empty: the last column" },
 	{ "group", OPT_TEXT, ROW(frame.group), "",
-	  "column for a group split, such as a patient ID: rows with the same value are held out "
-	  "together; not a feature" },
+	  "column to group rows by, such as a patient ID, so that no group is split between "
+	  "training and test data; not used as a feature" },
 	{ "header", OPT_CHOICE, ROW(frame.header), "auto",
 	  "whether the first line is a header; auto: detect it", .choices = headers },
 	{ "delimiter", OPT_CHOICE, ROW(frame.delimiter), "auto",

@@ -183,11 +183,12 @@ static int add_rows(const struct tokens_params *params, const struct opt_texts *
 		    (!counted && row_check(&row, out->vocabulary, path, err) < 0))
 			return -1;
 	}
-	return out->count ? 0
-			  : error_set(err,
-				      "data.test_share leaves too few tokens for the context "
-				      "length of %zu; change it or reduce data.context",
-				      params->sequence.length);
+	return out->count
+		       ? 0
+		       : error_set(err,
+				   "the train/test split leaves too few tokens for the context "
+				   "length of %zu; adjust data.test_share or reduce data.context",
+				   params->sequence.length);
 }
 
 static int tokens_load(const void *params_of_format, enum data_part part, uint64_t seed,

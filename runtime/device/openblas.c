@@ -210,7 +210,8 @@ static int compare_products(const struct openblas *library, struct error *err)
 						  .relu = beta == 0 };
 
 			if (!trial_agrees(library, part, i & 1, i & 2))
-				return error_set(err, "it gives wrong results on this CPU");
+				return error_set(err,
+						 "the library gives wrong results on this CPU");
 		}
 	return 0;
 }
@@ -222,12 +223,13 @@ static int check_build(const struct openblas *library, struct error *err)
 
 	if (sscanf(config, "OpenBLAS %u.%u.%u", &major, &minor, &patch) != 3 ||
 	    (major == 0 && (minor < 3 || (minor == 3 && patch < OLDEST))))
-		return error_set(err, "it is older than 0.3.%d", OLDEST);
+		return error_set(err, "the library is older than OpenBLAS 0.3.%d", OLDEST);
 	if (strstr(config, "USE64BITINT"))
-		return error_set(err, "it is built with 64-bit integers");
+		return error_set(
+			err, "the library was built with 64-bit integers, which are not supported");
 	if (library->openblas_get_parallel() != THREADS_OF_POSIX)
-		return error_set(err, "it is built without pthreads and is not thread-safe; "
-				      "install the pthreads build");
+		return error_set(err, "the library was built without pthreads and is not "
+				      "thread-safe; install the pthreads build of OpenBLAS");
 	return 0;
 }
 
@@ -260,7 +262,7 @@ int openblas_load(struct openblas *out, const char *path, struct error *err)
 	if (!library)
 		return error_set(err, "%s", dlerror());
 	if (!library_find(out, library, calls, &missing))
-		return error_set(err, "it has no symbol '%s'", missing);
+		return error_set(err, "the library has no symbol '%s'", missing);
 	if (check_build(out, err) < 0)
 		return -1;
 	out->openblas_set_num_threads(1);

@@ -306,7 +306,7 @@ int coder_check(const struct coder *coder, const struct coder_piece *piece, cons
 	while (isfinite(x[at]))
 		at++;
 	/* Messages of other ranks may have corrupted the weights. */
-	return error_peer(err, "step %zu: '%s' contains a value that is not finite", coder->step,
+	return error_peer(err, "step %zu: '%s' contains NaN or infinite values", coder->step,
 			  name_at(coder, piece->offset + at));
 }
 

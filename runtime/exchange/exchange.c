@@ -30,8 +30,8 @@ const struct opt exchange_options[] = {
 	  "momentum applied by error feedback, replacing the optimizer's", .min = 0,
 	  .max = 0.9999 },
 	{ "collective", OPT_CHOICE, offsetof(struct exchange_params, collective), "auto",
-	  "how compressed vectors are summed: allgather, reduce-scatter to owner ranks, or "
-	  "index-value pairs",
+	  "how compressed gradients are summed across ranks: gather (allgather), owners "
+	  "(reduce-scatter) or sparse (index-value pairs)",
 	  .choices = collectives },
 	{ 0 }
 };

@@ -95,8 +95,9 @@ static int read_message(const struct talk *talk, const struct vector *sum, size_
 	float weight = talk->edges->weight[i];
 
 	if (length < ahead || (talk->exact && length != ahead + bytes))
-		return error_peer(err, "rank %d sent a message of %zu bytes, expected %zu", rank,
-				  length, ahead + bytes);
+		return error_peer(
+			err, "protocol error: rank %d sent a message of %zu bytes, expected %zu",
+			rank, length, ahead + bytes);
 	for (size_t r = 0; r < ahead / sizeof(float); r++) {
 		float rider;
 

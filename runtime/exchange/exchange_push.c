@@ -108,7 +108,7 @@ static const unsigned char *read_part(const struct exchange *exchange, const str
 	if ((size_t)(end - message) >= LENGTH)
 		memcpy(&bytes, message, LENGTH);
 	if ((size_t)(end - message) < LENGTH || bytes > (size_t)(end - message) - LENGTH) {
-		error_peer(err, "rank %d sent a truncated update", from);
+		error_peer(err, "protocol error: rank %d sent a truncated update", from);
 		return NULL;
 	}
 	message += LENGTH;
@@ -127,8 +127,8 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 	if (!exchange_is_lossy(exchange)) {
 		if (length == count * sizeof(float))
 			return message;
-		error_peer(err, "rank %d sent an update of %zu bytes, expected %zu", from, length,
-			   count * sizeof(float));
+		error_peer(err, "protocol error: rank %d sent an update of %zu bytes, expected %zu",
+			   from, length, count * sizeof(float));
 		return NULL;
 	}
 	memset(y, 0, count * sizeof(*y));
@@ -140,6 +140,6 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 		next = read_part(exchange, &sum, from, next, end, err);
 	}
 	if (next && next != end)
-		error_peer(err, "rank %d sent an update that is too long", from);
+		error_peer(err, "protocol error: rank %d sent an update that is too long", from);
 	return next == end ? y : NULL;
 }

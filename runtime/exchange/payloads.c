@@ -27,7 +27,8 @@ int payloads_next(struct payloads *payloads, struct coded *payload, struct error
 	if (left >= PAYLOADS_PREFIX)
 		memcpy(&word, payloads->next, PAYLOADS_PREFIX);
 	if (left < PAYLOADS_PREFIX || (word & ~AS_SUM) > left - PAYLOADS_PREFIX)
-		return error_peer(err, "compressed message of %zu bytes is truncated",
+		return error_peer(err,
+				  "protocol error: a compressed message of %zu bytes is truncated",
 				  payloads->length);
 	*payload = (struct coded){ .bytes = payloads->next + PAYLOADS_PREFIX,
 				   .length = word & ~AS_SUM,
@@ -40,6 +41,7 @@ int payloads_end(const struct payloads *payloads, struct error *err)
 {
 	return payloads->next == payloads->end
 		       ? 0
-		       : error_peer(err, "compressed message of %zu bytes is too long",
+		       : error_peer(err,
+				    "protocol error: a compressed message of %zu bytes is too long",
 				    payloads->length);
 }

@@ -42,7 +42,8 @@ static int fits_cuda(size_t ranks_here, struct error *err)
 
 	if (count == 0)
 		return error_set(err,
-				 "train.device: cuda: %s; use cpu or auto to train without a GPU",
+				 "cannot use train.device: cuda (%s); set it to cpu or auto to "
+				 "train without a GPU",
 				 reason.text);
 	return judge_count((size_t)count, ranks_here, err);
 }
@@ -100,7 +101,8 @@ char *device_describe(const struct gpu *gpu, const char *precision, size_t ranks
 		buf_addf(&text, " because cuBLAS is not available (see train.libraries)");
 	if (idle > 0)
 		buf_addf(&text,
-			 "; %zu GPU%s on this host stay%s idle, so consider raising its slots",
+			 "; %zu GPU%s on this host stay%s idle, so consider increasing the host's "
+			 "slots",
 			 idle, idle == 1 ? "" : "s", idle == 1 ? "s" : "");
 	return buf_take(&text);
 }

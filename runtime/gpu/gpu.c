@@ -70,7 +70,8 @@ static int open_driver(struct gpu *gpu, int number, struct error *err)
 	int status, count;
 
 	if (!library && !library_possible())
-		return error_set(err, "the statically linked dstrain cannot use GPUs");
+		return error_set(err,
+				 "this dstrain binary is statically linked and cannot use GPUs");
 	if (!library)
 		return error_set(err, "no NVIDIA driver: libcuda.so.1 not found");
 	if (!library_find(gpu, library, driver_calls, &missing))

@@ -17,10 +17,11 @@ int frozen_load(struct frozen *frozen, const struct job *job, struct error *err)
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 
 	if (!format)
-		return error_set(
-			err,
-			"this command needs a built-in model, but the model was trained by '%s'",
-			job_launches(job) ? job->launch.command.values[0] : job->script.file);
+		return error_set(err,
+				 "this command supports only dstrain's built-in models, but this "
+				 "model was trained by the program '%s'",
+				 job_launches(job) ? job->launch.command.values[0]
+						   : job->script.file);
 	return stored_load_train(&job->data, job->params.seed, &frozen->train, err);
 }
 

@@ -65,8 +65,8 @@ static int learn_schema(struct predictor *p, const struct job *job, struct error
 	struct dataset train;
 
 	if (format->load(job->data.params, DATA_TRAIN, job->params.seed, &train, err) < 0)
-		return error_prefix(err, "the model file has no input schema, so the training data "
-					 "is needed, but it cannot be loaded");
+		return error_prefix(err, "cannot load the training data, which is needed because "
+					 "the model file does not describe its input format");
 	p->schema = train.schema;
 	train.schema = NULL;
 	dataset_release(&train);
@@ -79,8 +79,8 @@ static int find_source(struct predictor *p, const struct job *job, struct error 
 
 	if (!format)
 		return error_set(err,
-				 "cannot predict with a model trained by '%s'; load the weights in "
-				 "that program instead",
+				 "cannot predict with a model trained by the external program "
+				 "'%s'; load the weights in that program instead",
 				 job_launches(job) ? job->launch.command.values[0]
 						   : job->script.file);
 	p->source = format->rows;

@@ -131,7 +131,7 @@ static void check_patience(const struct job *job, const struct settings *resolve
 		return;
 	if (job->params.best == BEST_NONE)
 		problems_add(problems, where->value_location,
-			     "train.patience: requires checkpoint.best, the metric to monitor: "
+			     "train.patience needs a metric to monitor; set checkpoint.best to "
 			     "accuracy, loss or r2");
 	if (job->params.eval_every == 0)
 		problems_add(problems, where->value_location,

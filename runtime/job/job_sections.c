@@ -15,7 +15,8 @@
 static const struct opt top_options[] = {
 	{ "name", OPT_TEXT, ROW(name), "run", "name of the run and its directory" },
 	{ "version", OPT_COUNT, ROW(version), "2",
-	  "version of the default values; a resumed run keeps its version", .min = 1, .max = 2 },
+	  "version of dstrain's default settings to use; a resumed run keeps its original version",
+	  .min = 1, .max = 2 },
 	{ "hosts", OPT_TEXT, ROW(hosts), "local:1", "hosts to train on; overridden by --hosts" },
 	{ 0 }
 };
@@ -138,7 +139,8 @@ static const struct opt plan_options[] = {
 	  "source of link bandwidths: probe (measure), a file, or none; auto: probe if the plan "
 	  "needs them" },
 	{ "consensus_period", OPT_COUNT, offsetof(struct job_plan, consensus_period), "8",
-	  "maximum steps for an exact average to reach all ranks, where the groups allow one",
+	  "maximum steps that the planned groups may take to average the weights of all ranks "
+	  "exactly, where possible",
 	  .min = 1, .max = 1000 },
 	{ "probe_seconds", OPT_SECONDS, offsetof(struct job_plan, probe_s), "20s",
 	  "approximate time limit for probing the network", .min = 0.1, .max = 86400 },

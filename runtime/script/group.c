@@ -42,7 +42,8 @@ static int group_collect(struct script *script, struct net *net, const struct gr
 	size_t count = (size_t)note->b;
 
 	if (count > script->block * sizeof(float))
-		return error_set(err, "the script's collective exceeds the shared memory size");
+		return error_set(err, "the script's collective operation is too large for the "
+				      "shared memory buffer");
 	switch (note->a) {
 	case SUM: return coll_allreduce(net, world, COLL_AUTO, x, count, err);
 	case BROADCAST: return coll_broadcast(net, world, (int)note->x, x, count, err);
@@ -69,7 +70,8 @@ int script_serve(struct backend *backend, struct net *net, const struct group *w
 			return 0;
 		if (note.type != NOTE_COLLECT)
 			return error_set(err,
-					 "unexpected message %u from the script's process group",
+					 "protocol error: unexpected message type %u from the "
+					 "script's process group",
 					 note.type);
 		if (group_collect(script, net, world, &note, err) < 0 ||
 		    link_send(&script->link, &done, NULL, err) < 0)

@@ -26,7 +26,8 @@ struct params {
 
 static const struct opt options[] = {
 	{ "alone", OPT_COUNT, offsetof(struct params, alone), "4",
-	  "maximum steps that a passive rank takes without being averaged", .min = 1, .max = 1e9 },
+	  "maximum steps that a rank may take while waiting for a peer to average weights with it",
+	  .min = 1, .max = 1e9 },
 	{ 0 }
 };
 
@@ -133,8 +134,8 @@ static void adpsgd_serve(void *memory, int peer, uint64_t tag, const void *bytes
 		sync_wake(state->env.sync);
 	} else {
 		error_set(&err,
-			  "invalid message from rank %d in a pairwise average; check that all "
-			  "hosts run the same version",
+			  "protocol error: invalid message from rank %d while averaging weights; "
+			  "check that all hosts run the same dstrain version",
 			  peer);
 		adpsgd_fail(state, &err);
 	}

@@ -45,10 +45,11 @@ struct aggregate *aggregate_new(enum aggregate_rule rule, size_t n, size_t toler
 	struct aggregate *aggregate;
 
 	if (n < aggregate_needs(rule, tolerate)) {
-		error_set(
-			err,
-			"rule '%s' needs %zu ranks to tolerate %zu Byzantine, but the run has %zu",
-			aggregate_rules[rule], aggregate_needs(rule, tolerate), tolerate, n);
+		error_set(err,
+			  "aggregation rule '%s' needs %zu ranks to tolerate %zu Byzantine "
+			  "(faulty) rank%s, but the run has only %zu",
+			  aggregate_rules[rule], aggregate_needs(rule, tolerate), tolerate,
+			  tolerate == 1 ? "" : "s", n);
 		return NULL;
 	}
 	aggregate = xcalloc(1, sizeof(*aggregate));

@@ -114,10 +114,10 @@ static void agp_serve(void *memory, int peer, uint64_t tag, const void *bytes, s
 	} else if (tag == PUSH && length == (1 + state->env.count) * sizeof(float)) {
 		agp_take(state, peer, bytes);
 	} else {
-		error_peer(
-			&err,
-			"invalid weights from rank %d; check that all hosts run the same version",
-			peer);
+		error_peer(&err,
+			   "protocol error: invalid weights from rank %d; check that all hosts run "
+			   "the same dstrain version",
+			   peer);
 		agp_fail(state, &err);
 	}
 	pthread_mutex_unlock(&state->lock);

@@ -56,8 +56,9 @@ static const struct opt options[] = {
 	{ "group", OPT_COUNT, offsetof(struct params, schedule.group), "2",
 	  "group size for the random and rotating schedules", .min = 2, .max = 65535 },
 	{ "replan", OPT_COUNT, offsetof(struct params, replan), "50",
-	  "steps between checks for changed link speeds and faster groups; 0: never", .min = 0,
-	  .max = 1e6 },
+	  "steps between checks on whether link speeds have changed enough to regroup the ranks; "
+	  "0: never",
+	  .min = 0, .max = 1e6 },
 	{ 0 }
 };
 
@@ -276,8 +277,8 @@ static void ds_sync_advise(const void *params, const struct sync_conditions *con
 {
 	(void)params;
 	if (conditions->uneven_labels && conditions->ranks > 3)
-		buf_addf(out, "on non-IID data, ranks drift apart between averages, which costs 1 "
-			      "to 2 points of accuracy; set sync.strategy=bsp");
+		buf_addf(out, "on non-IID data, the ranks' weights drift apart, which lowers "
+			      "accuracy by 1 to 2 percentage points; set sync.strategy=bsp");
 }
 
 const struct sync_strategy sync_ds_sync = {

@@ -21,11 +21,12 @@ static const char *const rules[] = { "forest", "edge", NULL };
 static const struct opt options[] = {
 	TOPOLOGY_UNDIRECTED(params, graph),
 	{ "edges", OPT_CHOICE, offsetof(struct params, edges), "forest",
-	  "which edges trigger an average: those that join two components (forest), or any unused "
-	  "edge",
+	  "which neighbours may average: only those not yet connected in this cycle (forest), or "
+	  "any pair that has not averaged in this cycle",
 	  .choices = rules },
 	{ "repeats", OPT_COUNT, offsetof(struct params, repeats), "0",
-	  "extra averages over already used edges, per rank and cycle", .max = 1e6 },
+	  "extra times per cycle that a rank may average over graph edges that were already used",
+	  .max = 1e6 },
 	{ 0 }
 };
 

@@ -38,7 +38,8 @@ static const struct opt options[] = {
 	{ "warmup", OPT_COUNT, offsetof(struct params, warmup), "0",
 	  "initial updates that skip the Lipschitz filter; 0: two per rank", .max = 1e9 },
 	{ "hatch", OPT_BOOL, offsetof(struct params, hatch), "no",
-	  "accept an update after one consecutive rejection per rank, to avoid stalling" },
+	  "avoid stalls by accepting an update after as many consecutive rejections as there are "
+	  "ranks" },
 	{ 0 }
 };
 
@@ -144,8 +145,8 @@ static int open_filter(struct state *state, const struct params *given, struct e
 
 	if (state->ranks < 3 * given->tolerate + 1)
 		return error_set(err,
-				 "sync.tolerate: cannot tolerate %zu Byzantine out of %zu ranks; "
-				 "at least %zu ranks are required",
+				 "sync.tolerate: %zu is too high for %zu ranks; tolerating that "
+				 "many Byzantine (faulty) ranks requires at least %zu ranks",
 				 given->tolerate, state->ranks, 3 * given->tolerate + 1);
 	if (params.f == 0)
 		params.f = (state->ranks - 1) / 3;

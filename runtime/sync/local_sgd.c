@@ -28,8 +28,8 @@ struct params {
 static const struct opt options[] = {
 	{ ROUND_PERIOD },
 	{ "divergence", OPT_REAL, ROW(divergence), "0",
-	  "adaptive period: grows while the ranks' relative distance from their mean is below this "
-	  "value, and halves otherwise; 0: fixed period",
+	  "threshold for adapting the period, which grows while the ranks' weights differ from "
+	  "their mean by less than this fraction and halves otherwise; 0: fixed period",
 	  .min = 0, .max = 1 },
 	{ "longest", OPT_COUNT, ROW(longest), "256", "maximum adaptive period, in steps", .min = 1,
 	  .max = 1e6 },

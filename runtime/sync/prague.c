@@ -22,8 +22,8 @@ static const struct opt options[] = {
 	{ "group", OPT_COUNT, offsetof(struct params, group), "3", "ranks per group", .min = 2,
 	  .max = 65535 },
 	{ "lag", OPT_COUNT, offsetof(struct params, lag), "4",
-	  "exclude ranks that are this many steps behind from other ranks' groups", .min = 1,
-	  .max = 1e9 },
+	  "a rank that falls more than this many steps behind is left out of other ranks' groups",
+	  .min = 1, .max = 1e9 },
 	{ 0 }
 };
 

@@ -110,8 +110,10 @@ static int robust_gather(struct state *state, const float *slice, size_t count, 
 				return -1;
 		}
 		if (length != count * sizeof(*slice))
-			return error_peer(err, "rank %d sent %zu bytes for a slice of %zu bytes",
-					  world->ranks[i], length, count * sizeof(*slice));
+			return error_peer(
+				err,
+				"protocol error: rank %d sent %zu bytes of gradients, expected %zu",
+				world->ranks[i], length, count * sizeof(*slice));
 		state->rows[i] = message ? (const float *)(const void *)message : slice;
 	}
 	return 0;
@@ -187,8 +189,8 @@ static void robust_advise(const void *params, const struct sync_conditions *cond
 
 	if (tolerated(given, conditions->ranks) < given->tolerate)
 		buf_addf(out,
-			 "%zu ranks are too few to detect Byzantine gradients; sync.rule=%s needs "
-			 "%zu",
+			 "too few ranks (%zu) to detect Byzantine gradients; sync.rule=%s needs at "
+			 "least %zu",
 			 conditions->ranks, aggregate_rules[rule],
 			 aggregate_needs(rule, given->tolerate));
 	else if (conditions->uneven_labels && (given->tolerate || rule != AGGREGATE_TRIMMED_MEAN))

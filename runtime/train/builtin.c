@@ -149,11 +149,11 @@ static int builtin_diverged(struct backend *backend, const struct batch *part, s
 
 	builtin_fetch(backend, err);
 	where = model_nonfinite(backend->model, backend->weight, part);
-	return error_diverged(err,
-			      "the loss is not finite at step %zu, first in '%s'; a smaller "
-			      "train.optimizer.lr or train.clip may help",
-			      builtin_of(backend)->step + 1,
-			      where ? where : model_loss_name(backend->model));
+	return error_diverged(
+		err,
+		"the loss became NaN or infinite at step %zu (first seen in '%s'); try a "
+		"lower train.optimizer.lr or gradient clipping (train.clip)",
+		builtin_of(backend)->step + 1, where ? where : model_loss_name(backend->model));
 }
 
 /* Both passes of a batch, in parts if the recipe wants so: the gradients are final, and go to

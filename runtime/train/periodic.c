@@ -61,11 +61,11 @@ static int save(struct loop *loop, size_t completed, bool last, struct error *er
 		return -1;
 	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
 	if (!isfinite(cpu_sum_squares(backend->weight, model_count(backend->model))))
-		return error_diverged(err,
-				      "the weights are not finite at step %zu, first in '%s'; a "
-				      "smaller learning rate or gradient clipping may help",
-				      completed,
-				      model_nonfinite(backend->model, backend->weight, NULL));
+		return error_diverged(
+			err,
+			"the weights became NaN or infinite at step %zu (first seen in "
+			"'%s'); try a lower learning rate or gradient clipping",
+			completed, model_nonfinite(backend->model, backend->weight, NULL));
 	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);
 }
 

@@ -38,8 +38,10 @@ int row_check(const struct row *row, size_t vocabulary, const char *path, struct
 {
 	for (size_t i = 0; i < row->count; i++)
 		if (token_at(row, i) >= vocabulary)
-			return error_set(err, "'%s': token %zu is %u, out of range 0..%zu", path,
-					 i + 1, token_at(row, i), vocabulary - 1);
+			return error_set(err,
+					 "'%s': the token at position %zu has ID %u, which is out "
+					 "of range 0..%zu",
+					 path, i + 1, token_at(row, i), vocabulary - 1);
 	return 0;
 }
 

@@ -26,7 +26,7 @@ struct sequence_params {
 /* clang-format off */
 #define TOKENIZER_OPTION(params, field) \
 	{ "tokenizer", OPT_PATH, offsetof(struct params, field), "", \
-	  "tokenizer.json of a language model such as GPT-2" }
+	  "path to a tokenizer.json file, such as GPT-2's" }
 /* clang-format on */
 
 struct row {

@@ -112,8 +112,8 @@ static int mark_column(struct frame *frame, size_t column, const char *name, enu
 {
 	if (frame->columns[column].kind == CELL_LABEL)
 		return error_set(err,
-				 "'%s': column '%s' is the label, so it cannot also be listed "
-				 "here; check data.label",
+				 "'%s': column '%s' is the label, so it cannot also be listed as a "
+				 "feature or omitted; check data.label",
 				 frame->path, name);
 	if (chosen[column])
 		return error_set(err, "'%s': column '%s' is listed more than once", frame->path,

@@ -106,8 +106,9 @@ void csv_note_categories(const struct frame *train, const struct cells_code *cod
 			continue;
 		if (found->count > 20 && 2 * found->count > train->count)
 			buf_addf(notes,
-				 "'%s': %s has %zu categories in %zu samples, each a one-hot "
-				 "feature; consider moving it to data.text or data.omit\n",
+				 "'%s': %s has %zu categories in %zu samples, and each category "
+				 "becomes a one-hot feature; consider moving the column to "
+				 "data.text or data.omit\n",
 				 train->path, show(train, i).text, found->count, train->count);
 		words = xcalloc(found->count, sizeof(*words));
 		for (size_t k = 0; k < found->count; k++)

@@ -281,11 +281,12 @@ static int check_points(const struct frame *frame, struct error *err)
 		const struct column *column = &frame->columns[i];
 
 		if (column->whole && column->pointed)
-			return error_set(err,
-					 "%s:%zu: %s: the point in '%s' could be a decimal or "
-					 "thousands separator; set data.decimal to point or comma",
-					 frame->path, column->pointed_line,
-					 column_show(column->name, i).text, column->pointed);
+			return error_set(
+				err,
+				"%s:%zu: %s: cannot tell whether '%s' uses '.' as a decimal or "
+				"thousands separator; set data.decimal to 'point' or 'comma'",
+				frame->path, column->pointed_line,
+				column_show(column->name, i).text, column->pointed);
 	}
 	return 0;
 }

@@ -177,7 +177,9 @@ static int refuse_class(const struct label_classes *classes, char *const *labels
 {
 	for (*at = 0; strcmp(labels[*at], classes->entries[wanted].text) != 0;)
 		++*at;
-	return error_set(err, "label '%s' is one of %zu distinct labels, but data.classes is %zu",
+	return error_set(err,
+			 "too many classes at label '%s': the data has %zu distinct labels, but "
+			 "data.classes is %zu",
 			 labels[*at], classes->count, wanted);
 }
 

@@ -236,7 +236,9 @@ int schema_describe(const struct json *schema, struct dataset *out, struct error
 		out->shape.dim[i] = json_count(json_at(shape, i), 0);
 	if (out->shape.rank == 0 || shape_count(&out->shape) == 0 ||
 	    (channels && json_size(channels) != out->shape.dim[0]))
-		return error_set(err, "the schema in the model file is corrupt");
+		return error_set(
+			err,
+			"the model file is corrupt: its description of the input data is invalid");
 	describe_outputs(json_get(schema, "label"), out);
 	describe_channels(channels, out);
 	out->stride = channels && !json_get_bool(schema, "floats", false);

@@ -139,9 +139,8 @@ static int check_words(const struct schema_table *table, struct error *err)
 	for (size_t i = 0; i < table->words; i++)
 		inputs += table->code.categories[i].count;
 	if (inputs != table->code.columns || inputs == 0)
-		return error_set(
-			err,
-			"the schema in the model file is corrupt or has duplicate column names");
+		return error_set(err, "the model file's description of the input data is corrupt "
+				      "or has duplicate column names");
 	return 0;
 }
 
@@ -292,10 +291,11 @@ static int match_places(const struct schema_table *table, const char *path, stru
 			"'%s' has no header; the model needs column names to find its features",
 			path);
 	if (!whole && width != used)
-		return error_set(err,
-				 "'%s' has %zu columns and no header, but the training data had "
-				 "%zu columns; add a header line",
-				 path, width, table->width);
+		return error_set(
+			err,
+			"cannot match the columns of '%s' to the model: the file has %zu columns "
+			"and the training data had %zu; add a header line with the column names",
+			path, width, table->width);
 	for (size_t place = 0, next = 0; place < table->width; place++)
 		for (size_t i = 0; i < used; i++) {
 			size_t at = whole ? place : bare ? place - (place > label) : next;

@@ -41,7 +41,8 @@ static int stored_place_columns(struct frame *frame, const struct schema_table *
 			(column->name && strcmp(frame->columns[place].name, column->name) != 0)))
 			place++;
 		if (place >= frame->width)
-			return error_set(err, "the schema in the model file is corrupt");
+			return error_set(err, "the model file is corrupt: its description of the "
+					      "input data is invalid");
 		frame->columns[place].kind = column->kind;
 		frame->columns[place].slot = column->slot;
 		frame->columns[place].percent = column->percent;
@@ -79,9 +80,8 @@ int stored_table_read(struct frame *frame, struct cells_code *code, const struct
 		status = columns_mark_group(frame, params->group, err);
 	if (status == 0 && params->missing == MISSING_MEAN && table.numbers && !scaled &&
 	    isnan(table.missing[0]))
-		status = error_set(
-			err,
-			"data.missing: the model stores no column means to impute; use 'drop'");
+		status = error_set(err, "data.missing: cannot impute missing values because the "
+					"model file has no column means; set it to 'drop'");
 	if (status == 0) {
 		stored_take_statistics(frame, &table, scaled);
 		*code = table.code;

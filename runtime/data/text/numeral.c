@@ -189,8 +189,9 @@ static int numeral_refuse(const char *text, const char *number, enum decimal dec
 			err, "'%s' is a date or time, not a number; add its column to data.omit",
 			text);
 	if (marks && decimal != DECIMAL_AUTO && strpbrk(number, ".,"))
-		return error_set(err, "'%s' is not a number with a decimal %s; check data.decimal",
-				 text, decimal == DECIMAL_COMMA ? "comma" : "point");
+		return error_set(
+			err, "cannot parse '%s' as a number with a decimal %s; check data.decimal",
+			text, decimal == DECIMAL_COMMA ? "comma" : "point");
 	return error_set(err, "'%s' is not a finite number", text);
 }
 
@@ -213,8 +214,8 @@ int numeral_read(double *out, const char *text, enum decimal decimal, struct err
 	if (decimal == DECIMAL_AUTO && mark_of(number) == DECIMAL_AUTO &&
 	    is_grouped(number + 1, strlen(number + 1)) && strchr(number, ','))
 		return error_set(err,
-				 "the comma in '%s' could be a decimal or thousands separator; set "
-				 "data.decimal to point or comma",
+				 "cannot tell whether '%s' uses ',' as a decimal or thousands "
+				 "separator; set data.decimal to 'point' or 'comma'",
 				 text);
 	if (!simplify(number, decimal == DECIMAL_COMMA ? ',' : '.') ||
 	    units_real(out, number, err) < 0)

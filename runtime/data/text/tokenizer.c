@@ -97,7 +97,7 @@ static int read_bytes(struct tokenizer *t, const struct json *vocabulary, struct
 		show_byte(shown, byte);
 		t->bytes[byte] = number_of(vocabulary, shown);
 		if (t->bytes[byte] == MOST_WORDS)
-			return error_set(err, "its vocabulary has no token for byte %u", byte);
+			return error_set(err, "the vocabulary has no token for byte %u", byte);
 		set_word(t, t->bytes[byte], xstrndup(&raw, 1));
 	}
 	return 0;
@@ -122,7 +122,8 @@ static int read_merge(struct tokenizer *t, const struct json *vocabulary, const 
 	free(word);
 	if (merge.left >= t->size || merge.right >= t->size || merge.token == MOST_WORDS ||
 	    !t->words[merge.left] || !t->words[merge.right])
-		return error_set(err, "merge %u uses a token that is not in its vocabulary", rank);
+		return error_set(err, "BPE merge %u uses a token that is not in the vocabulary",
+				 rank);
 	*slot_of(t, merge.left, merge.right) = merge;
 	set_word(t, merge.token, xasprintf("%s%s", t->words[merge.left], t->words[merge.right]));
 	return 0;
@@ -138,7 +139,7 @@ static int read_merges(struct tokenizer *t, const struct json *model, struct err
 		t->capacity *= 2;
 	t->merges = xcalloc(t->capacity, sizeof(*t->merges));
 	if (!vocabulary || count == 0 || count >= MOST_WORDS)
-		return error_set(err, "it is not a BPE tokenizer");
+		return error_set(err, "only BPE tokenizers are supported");
 	if (read_bytes(t, vocabulary, err) < 0)
 		return -1;
 	for (size_t i = 0; i < count; i++)
@@ -197,7 +198,7 @@ struct tokenizer *tokenizer_read(const char *path, struct error *err)
 	int status = file_read(&text, path, LARGEST_FILE, err);
 
 	if (status == 0 && tokenizer_parse(t, &text, err) < 0)
-		status = error_prefix(err, "cannot use '%s' as a tokenizer.json", path);
+		status = error_prefix(err, "cannot load the tokenizer '%s'", path);
 	buf_release(&text);
 	if (status == 0)
 		return t;

@@ -59,8 +59,8 @@ static int plan_attention(const void *params, const struct shape *input,
 		return error_set(
 			err, "expects a sequence of vectors, such as the output of 'embedding'");
 	if (width % p->heads != 0)
-		return error_set(err, "%zu channels are not divisible by %zu heads", width,
-				 p->heads);
+		return error_set(err, "the embedding size (%zu) must be divisible by heads (%zu)",
+				 width, p->heads);
 	plan->tensor[ATTN_WEIGHT] = weight("c_attn.weight", 3 * width, width, p->deviation);
 	plan->tensor[PROJ_WEIGHT] = weight("c_proj.weight", width, width, p->last_deviation);
 	plan->tensor[ATTN_BIAS] = bias("c_attn.bias", 3 * width, width, p->deviation);

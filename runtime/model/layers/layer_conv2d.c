@@ -50,11 +50,14 @@ static int conv2d_check(const struct conv2d_params *params, const struct shape *
 		return error_set(err, "padding %zu must be less than the kernel size %zu",
 				 params->padding, params->kernel);
 	if (input->dim[0] % params->groups != 0)
-		return error_set(err, "%zu input channels are not divisible by %zu groups",
-				 input->dim[0], params->groups);
+		return error_set(
+			err, "the number of input channels (%zu) must be divisible by groups (%zu)",
+			input->dim[0], params->groups);
 	if (params->channels % params->groups != 0)
-		return error_set(err, "%zu output channels are not divisible by %zu groups",
-				 params->channels, params->groups);
+		return error_set(
+			err,
+			"the number of output channels (%zu) must be divisible by groups (%zu)",
+			params->channels, params->groups);
 	return 0;
 }
 

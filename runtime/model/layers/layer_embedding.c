@@ -29,8 +29,8 @@ static int plan_embedding(const void *params, const struct shape *input,
 		return error_set(err, "expects a one-dimensional sequence of tokens");
 	if (embedding->rows && embedding->rows < env->vocabulary)
 		return error_set(err,
-				 "the vocabulary has %zu tokens, more than 'rows'; increase it or "
-				 "set it to 0",
+				 "'rows' is smaller than the vocabulary (%zu tokens); increase "
+				 "'rows', or set it to 0 to use the vocabulary size",
 				 env->vocabulary);
 	plan->output = (struct shape){ .dim = { input->dim[0], embedding->width }, .rank = 2 };
 	plan->tensor[0] = (struct layer_tensor){

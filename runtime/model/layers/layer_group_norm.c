@@ -40,8 +40,9 @@ static int plan_group_norm(const void *params, const struct shape *input,
 		return error_set(err,
 				 "expects images [channels, height, width] or a feature vector");
 	if (channels % norm->groups != 0)
-		return error_set(err, "%zu channels are not divisible by %zu groups", channels,
-				 norm->groups);
+		return error_set(err,
+				 "the number of channels (%zu) must be divisible by groups (%zu)",
+				 channels, norm->groups);
 	plan->tensor[WEIGHT] =
 		(struct layer_tensor){ .suffix = "weight", .shape = shape, .value = 1 };
 	plan->tensor[BIAS] =

@@ -71,7 +71,7 @@ class Arrays(Run):
 
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         if not self._test:
-            raise RuntimeError("this strategy needs to evaluate losses; call "
+            raise RuntimeError("this sync strategy needs to evaluate the loss; call "
                                "dstrain.attach_arrays with test=(samples, score)")
         loss, right = self._test[1](self.arrays, samples, test)
         return float(loss), int(right)

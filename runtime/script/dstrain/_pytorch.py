@@ -301,8 +301,8 @@ class Script(Run):
 
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         if not self._test:
-            raise RuntimeError("this strategy needs to evaluate losses; call dstrain.attach with "
-                               "test=(dataset, score)")
+            raise RuntimeError("this sync strategy needs to evaluate the loss; call "
+                               "dstrain.attach with test=(dataset, score)")
         data = self._test if test else self._data
         result = self._evaluated(data.batch(samples))
         return (float(result[0]), int(result[1])) if self._accuracy else (float(result), 0)

@@ -93,8 +93,8 @@ class Snapshot:
         if file.startswith(os.path.join(os.path.dirname(os.path.dirname(__file__)), "dstrain", "")):
             return  # dstrain's own package, in a cache below the user's directory
         if name and not any(part in name for part in ("-packages/", "lib/python", ".cache/")):
-            print(f"dstrain: warning: '{name}' is not in the run's snapshot; importing the current "
-                  "file", file=sys.stderr)
+            print(f"dstrain: warning: '{name}' is not in the run's snapshot of your code; "
+                  "importing the current file instead", file=sys.stderr)
 
 
 class Replacement:

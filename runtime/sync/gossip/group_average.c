@@ -68,8 +68,8 @@ static void malformed(struct group_average *average, int peer)
 	struct error err;
 
 	error_peer(&err,
-		   "invalid message from rank %d in a group average; check that all hosts run the "
-		   "same version",
+		   "protocol error: invalid message from rank %d while averaging weights; check "
+		   "that all hosts run the same dstrain version",
 		   average->env.world->ranks[peer]);
 	average_fail(average, &err);
 }

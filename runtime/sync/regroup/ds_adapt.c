@@ -155,7 +155,8 @@ static int propose(struct ds_adapt *adapt, const struct schedule *schedule, uint
 	int period = wanted->phases > schedule->phases ? wanted->phases : schedule->phases;
 	uint64_t from = step + 2 * (uint64_t)period + adapt->lead;
 
-	log_info("switching to new groups at step %llu, if all ranks confirm in time",
+	log_info("regrouping the ranks for weight averaging at step %llu, if all ranks confirm in "
+		 "time",
 		 (unsigned long long)from);
 	return ds_agree_propose(adapt->agree, wanted, from, err);
 }
@@ -212,7 +213,8 @@ int ds_adapt_step(struct ds_adapt *adapt, uint64_t step, struct schedule *schedu
 		adapt->replaced = true;
 		adapt->since = step;
 		if (leads(adapt))
-			log_info("step %llu: all ranks have switched to the new groups",
+			log_info("step %llu: all ranks have switched to the new groups for weight "
+				 "averaging",
 				 (unsigned long long)step);
 	}
 	return changed < 0 ? -1 : 0;

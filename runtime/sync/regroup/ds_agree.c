@@ -98,7 +98,10 @@ static int ds_agree_decode(struct schedule *out, int world, uint32_t phases, con
 	struct schedule schedule = { .world = world, .phases = (int)phases };
 
 	if (phases == 0 || phases > DS_PHASES)
-		return error_peer(err, "invalid group schedule with %u phases", phases);
+		return error_peer(
+			err,
+			"protocol error: received an invalid schedule of rank groups (%u phases)",
+			phases);
 	schedule.phase = xcalloc(phases, sizeof(*schedule.phase));
 	for (uint32_t p = 0; p < phases; p++)
 		schedule.phase[p] = decode_phase(codes + p * (size_t)world, world);
@@ -285,10 +288,10 @@ static int wait_for_verdict(struct ds_agree *agree, struct error *err)
 			    net_check(agree->net, agree->world->ranks[i], err) < 0)
 				return -1;
 		if (clock_now() > deadline)
-			return error_peer(
-				err,
-				"rank 0 did not confirm or cancel the switch to new groups (%s)",
-				net_host(agree->net, 0));
+			return error_peer(err,
+					  "timed out waiting for rank 0 (%s) to confirm or cancel "
+					  "regrouping the ranks",
+					  net_host(agree->net, 0));
 	}
 	return 0;
 }
@@ -382,14 +385,16 @@ int ds_agree_restore(struct ds_agree *agree, const float *record, struct schedul
 	if (*replaced) {
 		if (ds_agree_get(&read, world, record[PHASES_NOW], record + HEAD, err) < 0)
 			return error_prefix(
-				err, "cannot restore the current groups from the checkpoint");
+				err,
+				"cannot restore ds_sync's current rank groups from the checkpoint");
 		schedule_release(schedule);
 		*schedule = read;
 	}
 	if (record[PHASES_LATER] == 0)
 		return 0;
 	if (ds_agree_get(&read, world, record[PHASES_LATER], record + HEAD + capacity, err) < 0)
-		return error_prefix(err, "cannot restore the upcoming groups from the checkpoint");
+		return error_prefix(err, "cannot restore ds_sync's pending change of rank groups "
+					 "from the checkpoint");
 	from = whole(record[STEP_HIGH]) * STEP_UNIT + whole(record[STEP_LOW]);
 	pthread_mutex_lock(&agree->lock);
 	set_proposal(agree, &read, from);

@@ -353,10 +353,11 @@ static int server_gather(struct server *server, float *weight, struct error *err
 
 		server->version[rank] = wire_get_u64(&wire);
 		if (wire.left != held_by(server, rank) * sizeof(float))
-			status = error_peer(err,
-					    "rank %zu holds an unexpected parameter shard; check "
-					    "that all hosts run the same version",
-					    rank);
+			status = error_peer(
+				err,
+				"protocol error: rank %zu sent a parameter shard of the wrong "
+				"size; check that all hosts run the same dstrain version",
+				rank);
 		else
 			memcpy(weight + start_of(server, rank), wire.next, wire.left);
 	}
@@ -389,8 +390,8 @@ static int restore_counts(struct server *server, struct error *err)
 		float high = server->record[2 * i], low = server->record[2 * i + 1];
 
 		if (!(high >= 0 && high < unit && low >= 0 && low < unit))
-			return error_set(
-				err, "the checkpoint has invalid parameter server update counts");
+			return error_set(err, "the parameter server's update counts in the "
+					      "checkpoint are invalid");
 		server->counts[i] = (uint64_t)high * COUNT_UNIT + (uint64_t)low;
 	}
 	return 0;
@@ -448,7 +449,7 @@ static int receive_update(struct server *server, size_t peer, const void *bytes,
 	update.clock = wire_get_u64(&wire);
 	update.version = wire_get_u64(&wire);
 	if (wire.failed || wire.left < OWN)
-		return error_peer(err, "rank %zu sent a truncated update", peer);
+		return error_peer(err, "protocol error: rank %zu sent a truncated update", peer);
 	tail = wire_reader(wire.next + wire.left - OWN, OWN);
 	update.own = wire_get_f64(&tail);
 	update.floats = exchange_pushed(server->env.exchange, (int)peer, wire.next, wire.left - OWN,
@@ -467,7 +468,9 @@ static int receive_reply(struct server *server, size_t peer, const void *bytes, 
 	uint64_t clock = wire_get_u64(&wire), version = wire_get_u64(&wire);
 
 	if (wire.failed || wire.left != held_by(server, peer) * sizeof(float))
-		return error_peer(err, "rank %zu sent an invalid reply of %zu bytes", peer, length);
+		return error_peer(err,
+				  "protocol error: rank %zu sent an invalid reply of %zu bytes",
+				  peer, length);
 	take_reply(server, peer, clock, version, wire.next);
 	*woken = true;
 	return 0;
