@@ -61,7 +61,7 @@ ended_well() {
 @test "patience without a figure to compare, or one that the data lack, is refused" {
 	run train --set train.patience=3
 	assert_failure 2
-	assert_output --partial "requires checkpoint.best"
+	assert_output --partial "needs a metric to monitor; set checkpoint.best"
 	run train --set checkpoint.best=r2
 	assert_failure 1
 	assert_output --partial "use accuracy or loss"

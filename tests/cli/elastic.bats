@@ -164,7 +164,7 @@ if run.step == 35:
 @test "a run that diverges does not save the diverged weights" {
 	run train --ranks 1..2 --set train.optimizer.lr=1e30 --set checkpoint.every=0
 	assert_failure 1
-	assert_output --partial "not finite"
+	assert_output --partial "NaN or infinite"
 	refute has_checkpoint run
 }
 

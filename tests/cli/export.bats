@@ -68,6 +68,6 @@ model() { # NAME DATA MODEL SAMPLES [FLAGS]
 	./dstrain run --launch --run-dir other --quiet -H local:1 -- true
 	run ./dstrain export other/recipe.yaml --recipe other/recipe.yaml -o other.onnx
 	assert_failure 1
-	assert_output --partial "trained by 'true'"
+	assert_output --partial "program 'true'"
 	[ ! -e other.onnx ]
 }

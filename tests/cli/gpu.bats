@@ -99,7 +99,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	assert_output --partial "accuracy"
 	run ./dstrain resume run --set train.steps=40
 	assert_failure 1
-	assert_output --partial "train.device: cuda: no NVIDIA driver: libcuda.so.1 not found"
+	assert_output --partial "cannot use train.device: cuda (no NVIDIA driver: libcuda.so.1 not found)"
 	./dstrain resume run --set train.steps=40 --set train.device=cpu
 	with 2 ./dstrain resume run --set train.steps=60 --set train.device=cuda
 }
@@ -135,7 +135,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	run with 1 env GPU_PLANT=wait ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.steps=5 \
 		--set train.device=cuda --set compress=fp16
 	assert_failure 1
-	assert_output --partial "not finite"
+	assert_output --partial "NaN or infinite"
 	mkdir alone
 	cp "$PLAYED/libcuda.so.1" alone # products are our own
 	own=$(loss_of train --run-dir own --hosts local:1 --set train.steps=30)

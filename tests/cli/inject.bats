@@ -48,12 +48,12 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 		if [ "$status" -eq 0 ]; then
 			refute diff <(losses plain) <(losses "$kind")
 		else
-			assert_output --partial "is not finite at step"
+			assert_output --partial "loss became NaN or infinite at step"
 		fi
 	done
 	run train --run-dir nan "${few[@]}" --set fault.rank=1 --set fault.kind=nan
 	assert_failure 1
-	assert_output --partial "not finite at step"
+	assert_output --partial "NaN or infinite at step"
 }
 
 shares() { # RUN: of the latest checkpoint
@@ -126,7 +126,7 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 	assert [ "$output" -ge 70 ]
 	run train --run-dir pair --hosts local:2 --set train.steps=1 --set sync=robust
 	assert_success
-	assert_output --partial "sync.strategy=robust: 2 ranks are too few to detect Byzantine gradients; sync.rule=trimmed_mean needs 3"
+	assert_output --partial "sync.strategy=robust: too few ranks (2) to detect Byzantine gradients; sync.rule=trimmed_mean needs at least 3"
 	run train --run-dir sorted --hosts local:4 --set train.steps=1 --set sync=robust --set data.shard=by_label
 	assert_success
 	assert_output --partial "honest ranks with rare classes are treated as Byzantine; set sync.tolerate=0"
@@ -135,7 +135,7 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 @test "a rule says how many ranks it needs" {
 	run train --hosts local:4 --set sync=robust --set sync.tolerate=2
 	assert_failure 1
-	assert_output --partial "sync.tolerate: rule 'trimmed_mean' needs 5 ranks to tolerate 2 Byzantine, but the run has 4"
+	assert_output --partial "sync.tolerate: aggregation rule 'trimmed_mean' needs 5 ranks to tolerate 2 Byzantine (faulty) ranks, but the run has only 4"
 	run train --run-dir other --set sync=robust --set compress=int8
 	assert_failure 2
 	assert_output --partial "compress.scheme: sync.strategy 'robust' does not support compression"

@@ -28,7 +28,7 @@ load ../support/dstrain
 @test "a rank that fails takes the others with it" {
 	run train --hosts local:4 --set transport=inproc --set train.optimizer.lr=1e6 --set train.steps=500
 	assert_failure 1
-	assert_output --partial "is not finite at step"
+	assert_output --partial "loss became NaN or infinite at step"
 }
 
 @test "it is for one machine" {

@@ -103,7 +103,7 @@ tensors() { # FILE: names and shapes
 	flags=(--set model.layers.4.outputs=5)
 	refused "recipe.yaml:19:5: layer '4': loss 'softmax_cross_entropy' needs one output per class: expected 4, found 5"
 	flags=(--set model.layers.4.tie=nothing)
-	refused "recipe.yaml:19:5: layer '4': no earlier layer has a tensor 'nothing' to share"
+	refused "recipe.yaml:19:5: layer '4': cannot tie weights: no earlier layer has a tensor named 'nothing'"
 	flags=(--set model.loss=logistic)
 	refused "--set: layer '4': loss 'logistic' needs data with 2 classes, not 4; use model 'softmax' for more classes or 'mlp' for regression"
 	flags=(--set 'model.layers=[relu]' --set data.features=4)
@@ -240,10 +240,10 @@ stem.weight [32, 16]"
 	echo 'to be or not to be' >text
 	run ./dstrain check recipe.yaml --set model.layers.0.outputs=7
 	assert_failure 2
-	assert_output "recipe.yaml:2:17: layer '0': the model has 7 outputs, not a multiple of the 4 targets per sample; for text use model 'gpt', or start with an 'embedding' layer"
+	assert_output "recipe.yaml:2:17: layer '0': the number of model outputs (7) must be a multiple of the targets per sample (4); for text, use model 'gpt' or start with an 'embedding' layer"
 	run ./dstrain run recipe.yaml --run-dir run --set model.layers.0.outputs=7
 	assert_failure 1
-	assert_output --regexp "recipe\.yaml:[0-9]+:[0-9]+: layer '0': the model has 7 outputs, not"
+	assert_output --regexp "recipe\.yaml:[0-9]+:[0-9]+: layer '0': the number of model outputs \(7\) must"
 	line=$(grep -oE 'recipe\.yaml:[0-9]+' <<<"$output" | cut -d: -f2)
 	assert_equal "$(sed -n "${line}s/^ *//p" run/recipe.yaml)" "- name: 0"
 }

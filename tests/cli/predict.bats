@@ -209,7 +209,7 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	mv towns.csv new.csv
 	predict bare.safetensors new.csv --recipe towns.yaml
 	assert_failure 1
-	[[ $stderr == *"has no input schema"*"towns.csv'"* ]]
+	[[ $stderr == *"does not describe its input format"*"towns.csv'"* ]]
 	seq 200 >text
 	model text "format: text, train: text, context: 8" "{preset: gpt, layers: 1, heads: 1, width: 8}" text
 	predict text new.csv

@@ -46,7 +46,7 @@ groups_at() { # STEP
 	assert_equal "$(said 'r1\.(up|down) now runs at [0-9]+ % of its measured bandwidth.* should take .* ms per average instead of')" 1
 	assert_equal "$(said 'all ranks have switched')" 1
 	step=$(grep -oP 'step \K[0-9]+(?=: all ranks have switched)' run/logs/rank-0.log)
-	grep -q "new groups at step $step," run/logs/rank-0.log
+	grep -q "regrouping the ranks for weight averaging at step $step," run/logs/rank-0.log
 	assert [ "$step" -gt 50 ]
 	assert [ "$step" -le 130 ]
 	assert_equal "$(groups_at 40 | cut -d ' ' -f 1)" 0 # those of the plan
@@ -67,7 +67,7 @@ groups_at() { # STEP
 @test "links that stay as they are leave the groups alone" {
 	divide calm --set train.steps=100
 	cat run/logs/rank-0.log
-	assert_equal "$(said 'carries|new groups')" 0
+	assert_equal "$(said 'now runs at|regrouping|new groups')" 0
 	run groups_at 100
 	assert_output --regexp '^[0 ]+$'
 }

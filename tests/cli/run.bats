@@ -251,7 +251,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 @test "a loss that is not finite ends the run with the step and a checkpoint" {
 	run train --set train.optimizer.lr=1e6 --set train.steps=500 --set checkpoint.every=1
 	assert_failure 1
-	assert_output --regexp 'rank [01] on .local.: the (loss is|weights are) not finite at step [0-9]+'
+	assert_output --regexp 'rank [01] on .local.: the (loss|weights) became NaN or infinite at step [0-9]+'
 	assert_output --regexp 'the checkpoint of step [0-9]+ is kept'
 	run ./dstrain resume run --quiet --set train.optimizer.lr=0.001 --set train.steps=1
 	assert_success
@@ -261,7 +261,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	train --quiet --set train.steps=20
 	run ./dstrain resume run --set train.steps=100 --set train.optimizer.lr=1e30
 	assert_failure 1
-	assert_output --regexp "the loss is not finite at step 2[12], first in 'fc2'; a smaller"
+	assert_output --regexp "the loss became NaN or infinite at step 2[12] \(first seen in 'fc2'\); try a lower"
 	assert_output --partial 'the checkpoint of step 20 is kept'
 	./dstrain resume run --quiet --set train.steps=100
 }
@@ -276,7 +276,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	END
 	run train
 	assert_failure 1
-	assert_output --regexp "the (loss is|weights are) not finite at step [0-9]+, first in '(fc[12]|fc[12].(weight|bias)|mean_squared_error)'"
+	assert_output --regexp "the (loss|weights) became NaN or infinite at step [0-9]+ \(first seen in '(fc[12]|fc[12].(weight|bias)|mean_squared_error)'"
 	for model in run/checkpoints/*/model.safetensors; do
 		python3 - "$model" <<-'END'
 			import array, json, math, sys

@@ -118,7 +118,7 @@ if run.step == 79:
 	assert_fails "the script was killed by SIGKILL" "" "os.kill(os.getpid(), 9)"
 	assert_fails "the script is suspended (SIGSTOP)" "" "if run.rank == 0: os.kill(os.getpid(), 19)"
 	assert_fails "the script has already joined the run" "" "dstrain.attach_arrays([])"
-	assert_fails "the loss is not finite at step" "" "run.arrays[0][:] = float('nan')"
+	assert_fails "the loss became NaN or infinite at step" "" "run.arrays[0][:] = float('nan')"
 	script=tiny.py
 	assert_fails "TypeError: data must be a map-style dataset" "data = zip; torch.utils.data.TensorDataset = lambda *_: data" ""
 	assert_fails "parameter '0.weight' was unfrozen" "model[0].requires_grad_(False)" \

@@ -85,7 +85,7 @@ assert_evaluated_what_was_saved() {
 		below "$(last_loss run)" 0.7
 	done
 	run -1 serve asp --set fault.rank=3 --set fault.kind=nan
-	assert_output --partial "not finite"
+	assert_output --partial "NaN or infinite"
 }
 
 @test "what is pushed is compressed, and what is pulled is not" {
@@ -106,7 +106,7 @@ assert_evaluated_what_was_saved() {
 		--set fault.kind=sign_flip --set compress=int8
 	below "$(last_loss run)" 0.7
 	run -3 serve kardam --set fault.rank=3 --set fault.kind=nan --set compress=int8
-	assert_output --partial "contains a value that is not finite"
+	assert_output --partial "contains NaN or infinite values"
 }
 
 @test "a compressed run that was stopped goes on with what it owes" {
@@ -122,7 +122,7 @@ assert_evaluated_what_was_saved() {
 	assert_output --partial "sync.strategy 'asp' does not support low-rank compression, which requires an allreduce"
 	run serve kardam --set sync.tolerate=2
 	assert_failure
-	assert_output --partial "sync.tolerate: cannot tolerate 2 Byzantine out of 4 ranks; at least 7 ranks are required"
+	assert_output --partial "sync.tolerate: 2 is too high for 4 ranks; tolerating that many Byzantine (faulty) ranks requires at least 7 ranks"
 	run serve ssp --set sync.bound=1
 	assert_failure
 	assert_output --partial "sync.bound: must be at least 2"

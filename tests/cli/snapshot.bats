@@ -189,7 +189,7 @@ commands() { # COUNT
 	../dstrain run --launch -q -- true
 	assert_equal "$(cut -c 67- runs/run-2/snapshots/1.sha256 | xargs)" 'main.py z/model.py'
 	assert_equal "$(grep warning runs/run/logs/rank-0.log)" \
-		"dstrain: warning: 'secret.py' is not in the run's snapshot; importing the current file"
+		"dstrain: warning: 'secret.py' is not in the run's snapshot of your code; importing the current file instead"
 }
 
 @test "a damaged snapshot is refused, and a run without one resumes" {

@@ -50,5 +50,5 @@ setup_file() {
 	assert_failure 1
 	assert_output --partial 'h2: this host (x86_64, no glibc) can only run the static dstrain binary, which has no GPU support'
 	run -0 user hosts check --hosts hosts.yaml
-	assert_line --regexp '^warning +h2: the statically linked dstrain cannot use GPUs'
+	assert_line --regexp '^warning +h2: this dstrain binary is statically linked and cannot use GPUs'
 }

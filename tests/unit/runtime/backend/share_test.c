@@ -117,7 +117,7 @@ static void shares_of_a_checkpoint_are_of_this_batch_or_an_error(void **state)
 	assert_string_equal(err.text, "train.share: the checkpoint was written with a batch size "
 				      "of 11, not 10; restore the original train.batch");
 	assert_int_equal(shares_settle(&wild, &err), -1);
-	assert_non_null(strstr(err.text, "rank 0: -1 samples of a batch of 10"));
+	assert_non_null(strstr(err.text, "rank 0 cannot take -1 samples from a batch of 10"));
 	shares_release(&good);
 	shares_release(&other);
 	shares_release(&wild);

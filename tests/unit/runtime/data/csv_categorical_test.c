@@ -40,10 +40,10 @@ static void invalid_column_lists_are_refused(void **state)
 			    "'rows.csv' has no column 'd' (3 columns)");
 	format_refuses_text("csv", "rows.csv", "a,b,c\n1,x,0\n", "categorical=b text=1-2",
 			    "'rows.csv': column '1-2' is listed more than once");
-	format_refuses_text(
-		"csv", "rows.csv", "a,b,c\n1,x,0\n", "text=c",
-		"'rows.csv': column 'c' is the label, so it cannot also be listed here; check "
-		"data.label");
+	format_refuses_text("csv", "rows.csv", "a,b,c\n1,x,0\n", "text=c",
+			    "'rows.csv': column 'c' is the label, so it cannot also be listed as a "
+			    "feature or omitted; check "
+			    "data.label");
 	format_refuses_text(
 		"csv", "rows.csv", "a,b\n?!,0\n--,1\n", "text=a",
 		"'rows.csv' has no features: its categorical and text columns are empty");

@@ -98,7 +98,8 @@ static void words_are_numbered_in_sorted_order(void **state)
 	format_refuses("csv", "train=train.csv test=test.csv", DATA_TEST,
 		       "test.csv:3: column 2: label 'cow' does not occur in the training data");
 	format_refuses("csv", "train=train.csv classes=2", DATA_TRAIN,
-		       "train.csv:3: column 2: label 'dog' is one of 3 distinct labels, but "
+		       "train.csv:3: column 2: too many classes at label 'dog': the data has 3 "
+		       "distinct labels, but "
 		       "data.classes is 2");
 }
 
@@ -363,13 +364,15 @@ static void decimals_and_thousands_are_told_apart(void **state)
 	assert_floats(dataset.floats, (float[]){ 950, 1207.5f, 1266, 2008 }, 4);
 	dataset_release(&dataset);
 	refuses_text("a;y\n950;0\n1.266;1\n", "",
-		     "rows.csv:3: column 'a': the point in '1.266' could be a decimal or thousands "
-		     "separator; set data.decimal to point or comma");
+		     "rows.csv:3: column 'a': cannot tell whether '1.266' uses '.' as a decimal or "
+		     "thousands "
+		     "separator; set data.decimal to 'point' or 'comma'");
 	refuses_text("a;y\n950;0\n1,266;1\n", "",
-		     "rows.csv:3: column 'a': the comma in '1,266' could be a decimal or "
-		     "thousands separator; set data.decimal to point or comma");
+		     "rows.csv:3: column 'a': cannot tell whether '1,266' uses ',' as a decimal or "
+		     "thousands separator; set data.decimal to 'point' or 'comma'");
 	refuses_text("a;y\n9,5;0\n1.5;1\n", "decimal=comma",
-		     "rows.csv:3: column 'a': '1.5' is not a number with a decimal comma; check "
+		     "rows.csv:3: column 'a': cannot parse '1.5' as a number with a decimal comma; "
+		     "check "
 		     "data.decimal");
 }
 

@@ -116,7 +116,8 @@ static void plain_numbers_are_read_if_the_recipe_says_so(void **state)
 	assert_sample(&train, 0, (float[]){ 1, 65538 });
 	dataset_release(&train);
 	format_refuses("tokens", "train=ten layout=uint32 context=2", DATA_TRAIN,
-		       "'ten': token 1 is 20240520, out of range 0..16777215");
+		       "'ten': the token at position 1 has ID 20240520, which is out of range "
+		       "0..16777215");
 	scratch_write("plain", "\1\0\0", 3);
 	format_refuses(
 		"tokens", "train=plain layout=uint16", DATA_TRAIN,
@@ -145,7 +146,7 @@ static void broken_token_files_are_refused(void **state)
 		       "'ten' has only 10 tokens, but needs more than the context length of 10; "
 		       "reduce data.context or add data");
 	format_refuses("tokens", "train=seven test=ten context=2", DATA_TEST,
-		       "'ten': token 2 is 300, out of range 0..9");
+		       "'ten': the token at position 2 has ID 300, which is out of range 0..9");
 	format_refuses("tokens", "train=[ten,wide] context=2", DATA_TRAIN,
 		       "'wide' has 4-byte tokens, but the previous files have 2-byte tokens");
 	format_refuses("tokens", "train=.", DATA_TRAIN,

@@ -235,8 +235,9 @@ static void only_a_library_without_faults_is_used(void **state)
 	load("nan", now, "-DPARALLEL=1 -DBROKEN='beta * old +'", wrong);
 	load("long", now, "-DPARALLEL=1 -DBROKEN='k > 512 ? 0 :'", wrong);
 	load("turned", now, "-DPARALLEL=1 -DBROKEN='ta == 112 && tb == 112 ? 1 :'", wrong);
-	load("old", "OpenBLAS 0.3.3 DYNAMIC_ARCH", "-DPARALLEL=1 -DBROKEN=", "older than 0.3.12");
-	load("older", "NO_AFFINITY", "-DPARALLEL=1 -DBROKEN=", "older than 0.3.12");
+	load("old", "OpenBLAS 0.3.3 DYNAMIC_ARCH",
+	     "-DPARALLEL=1 -DBROKEN=", "older than OpenBLAS 0.3.12");
+	load("older", "NO_AFFINITY", "-DPARALLEL=1 -DBROKEN=", "older than OpenBLAS 0.3.12");
 	load("wide", "OpenBLAS 0.3.21 USE64BITINT", "-DPARALLEL=1 -DBROKEN=", "64-bit integers");
 	load("serial", now, "-DPARALLEL=0 -DBROKEN=", "not thread-safe");
 	load("openmp", now, "-DPARALLEL=2 -DBROKEN=", "not thread-safe");

@@ -382,7 +382,7 @@ static void infinite_body(int rank, struct net *net, void *arg)
 	x[5] = rank == 1 ? NAN : 0; /* 700 of the block */
 	assert(exchange_sum(exchange, &world, 12, 695, x, 9, &err) < 0);
 	if (rank == 1)
-		assert(strstr(err.text, "step 12: 'second' contains a value that is not finite"));
+		assert(strstr(err.text, "step 12: 'second' contains NaN or infinite values"));
 	net_abort(net, err.text);
 	exchange_free(exchange);
 }

@@ -431,8 +431,7 @@ static void infinite_body(int rank, struct net *net, void *arg)
 	m->x[SECOND + 5] = rank == 1 ? NAN : 0;
 	assert(exchange_sum(m->exchange, &m->world, 12, 0, m->x, BLOCK, &m->err) < 0 || rank != 1);
 	if (rank == 1)
-		assert(strstr(m->err.text,
-			      "step 12: '2.weight' contains a value that is not finite"));
+		assert(strstr(m->err.text, "step 12: '2.weight' contains NaN or infinite values"));
 	net_abort(net, m->err.text);
 	leave(m);
 }

@@ -229,9 +229,8 @@ static void quantities_and_odd_heads_are_refused(void **state)
 	assert_non_null(strstr(err.text, "expects tokens, but the data has numeric features"));
 	env.vocabulary = WORDS;
 	assert_int_equal(model_new(&model, &preset, &env, &err), -1);
-	assert_string_equal(
-		err.text,
-		"model 'gpt': layer 'h.0.attn': 10 channels are not divisible by 4 heads");
+	assert_string_equal(err.text, "model 'gpt': layer 'h.0.attn': the embedding size (10) must "
+				      "be divisible by heads (4)");
 	part_release(&preset);
 }
 

@@ -190,12 +190,12 @@ static void more_wrong_rows_than_a_rule_can_bear_are_an_error(void **state)
 
 	(void)state;
 	assert_null(aggregate_new(AGGREGATE_MEDIAN, 4, 2, &err));
-	assert_string_equal(
-		err.text, "rule 'median' needs 5 ranks to tolerate 2 Byzantine, but the run has 4");
+	assert_string_equal(err.text, "aggregation rule 'median' needs 5 ranks to tolerate 2 "
+				      "Byzantine (faulty) ranks, but the run has only 4");
 	assert_null(aggregate_new(AGGREGATE_TRIMMED_MEAN, 2, 1, &err));
 	assert_null(aggregate_new(AGGREGATE_KRUM, 6, 2, &err));
-	assert_string_equal(err.text,
-			    "rule 'krum' needs 7 ranks to tolerate 2 Byzantine, but the run has 6");
+	assert_string_equal(err.text, "aggregation rule 'krum' needs 7 ranks to tolerate 2 "
+				      "Byzantine (faulty) ranks, but the run has only 6");
 	fill(&rows, 5);
 	for (size_t r = 0; r < 5; r++) {
 		rows.x[r][0] = r < 3 ? NAN : 0;
