@@ -221,7 +221,7 @@ interrupted_again() { # STATUS SIGNAL
 	assert_output --partial "3 ranks on 1 host"
 }
 
-# The debts of ranks in a checkpoint, added up: a digest of the numbers.
+# Prints a digest of the sum of the residuals in a checkpoint.
 debts_at() { # STEP
 	python3 - "run/checkpoints/step-$1" <<-'END'
 	import glob, hashlib, json, struct, sys
