@@ -113,7 +113,8 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		       list.data, units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
 	for (size_t k = 0; k < result->count; k++)
 		if (result->items[k].kind == CLEAN_KEPT)
-			log_info("%s: did not remove '%s' because dstrain may not have created it",
+			log_info("%s: did not remove '%s' because it is not known to belong to "
+				 "dstrain",
 				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "

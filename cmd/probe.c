@@ -319,9 +319,8 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 	if (end == SUPERVISE_ABORTED)
 		return status;
 	if (end == SUPERVISE_DONE && count_measured(&probe->launched.report) == 0) {
-		log_error("no bandwidth measurement finished within the limit; increase or omit "
-			  "--seconds and "
-			  "--bytes");
+		log_error("no bandwidth measurement finished within the time or data limit; "
+			  "increase or omit --seconds and --bytes");
 		status = EXIT_FAILED;
 	} else if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {
 		log_error("%s", err.text);

@@ -56,10 +56,11 @@ static int check_change(const struct change *change, const struct queue_job *job
 				 job->id, job->name, job->id);
 	if (job->state == QUEUE_RUNNING && strcmp(change->word, "pause") == 0 &&
 	    queue_job_command(job))
-		return error_set(err,
-				 "cannot pause job %u (%s): a command has no checkpoint to resume "
-				 "from; to stop it: dstrain queue rm %u",
-				 job->id, job->name, job->id);
+		return error_set(
+			err,
+			"cannot pause job %u (%s): it runs a command, not a recipe, so it has no "
+			"checkpoint to resume from; to stop it: dstrain queue rm %u",
+			job->id, job->name, job->id);
 	return 0;
 }
 

@@ -428,7 +428,8 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 			 recorded ? terms->ranks : "MIN..MAX");
 	if (!applies && !flags->job.ranks && orphans_may_wait(dir))
 		log_warn("workers of the interrupted run may still be running with newer weights "
-			 "than the checkpoint; add --ranks to resume from those weights");
+			 "than the checkpoint; to recover those weights, resume as an elastic run "
+			 "with --ranks MIN..MAX");
 	free(pool);
 	if (!applies)
 		return;

@@ -212,7 +212,8 @@ static int sweep_main(const struct flags *common)
 	int status, printed;
 
 	if (flags->train.job.ranks && !flags->parallel)
-		error_set(&err, "--ranks requires --parallel; otherwise each run uses all hosts");
+		error_set(&err, "--ranks requires --parallel; a sequential sweep gives every run "
+				"all the hosts");
 	if ((flags->train.job.ranks && !flags->parallel) || read_grid(&sweep, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else

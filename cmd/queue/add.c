@@ -138,9 +138,9 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 		const struct queue_job *other = job_queue_find(queue, ids.entries[i].id);
 
 		if (other->state == QUEUE_FAILED || other->blocker)
-			log_warn("job %u has failed or is blocked; the new job will not start "
-				 "until that job succeeds",
-				 other->id);
+			log_warn("--after: job %u has failed, or depends on a failed or removed "
+				 "job; the new job will not start until job %u succeeds",
+				 other->id, other->id);
 		json_add_count(after, NULL, other->id);
 	}
 	json_add(adding->facts, "after", after);

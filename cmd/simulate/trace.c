@@ -151,7 +151,10 @@ static int read_application(double *out, const char *text, struct error *err)
 			return 0;
 		}
 	}
-	return error_set(err, "unknown application '%s'; add a 'duration' column", text);
+	return error_set(err,
+			 "unknown application '%s', so the job's duration cannot be estimated; add "
+			 "a 'duration' column",
+			 text);
 }
 
 static int read_slots(size_t *out, const char *text, struct error *err)

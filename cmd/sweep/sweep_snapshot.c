@@ -54,9 +54,9 @@ static int check_packed(const struct sweep_run *run, struct error *err)
 	int status = code_snapshot_unpack(&code, run->snapshot, err);
 
 	if (status == 0 && code_snapshot_compare(&code, &run->source, &names))
-		log_warn("the sweep uses its code snapshot, without your changes to %s; add "
-			 "--allow-changes to use them in the remaining runs, or choose another "
-			 "--run-dir",
+		log_warn("the sweep uses the code snapshot taken at its start, without your "
+			 "changes to %s; add --allow-changes to use them in the remaining runs, or "
+			 "choose another --run-dir",
 			 buf_text(&names));
 	code_snapshot_release(&code);
 	buf_release(&names);

@@ -170,8 +170,8 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 			  "change the range with --ranks",
 			  wanted.least, slots);
 	} else if (elastic->alone) {
-		error_set(err, "the script runs its own training loop, so there are no checkpoints "
-			       "to resume from");
+		error_set(err, "the script runs its own training loop, so dstrain has no "
+			       "checkpoints from which to restart it on other hosts or ranks");
 	} else if (spec && hosts_remote(&hosts) && !elastic_remote(elastic)) {
 		error_set(err, "the run was started locally and cannot add remote hosts; stop it, "
 			       "then resume it with --hosts");
@@ -314,8 +314,9 @@ static void elastic_begun(void *arg, bool alone)
 static int check_job(const struct job *job, struct error *err)
 {
 	if (job_launches(job))
-		return error_set(err, "--ranks cannot be used with --launch, because it requires "
-				      "dstrain's checkpoints");
+		return error_set(err,
+				 "--ranks cannot be used with --launch: elastic training needs "
+				 "dstrain's checkpoints, which a launched program does not write");
 	if (job->params.emulate)
 		return error_set(err, "--ranks cannot be used with an emulated network");
 	return 0;

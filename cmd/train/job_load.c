@@ -340,8 +340,9 @@ static void check_share(struct job_load *load)
 	if (load->recorded &&
 	    (is_set(&load->given, "data.test_share") || is_set(&load->given, "seed")))
 		problems_add(&load->problems, share->value_location,
-			     "data.test_share and seed cannot be changed for an existing run, "
-			     "because the new test set would contain training samples");
+			     "data.test_share and seed cannot be changed for an existing run: they "
+			     "determine the train/test split, so the new test set would contain "
+			     "training samples");
 	else if (!load->trained && test && (test->kind != SETTING_SCALAR || test->values[0][0]))
 		problems_add(&load->problems, share->value_location,
 			     "data.test_share: data.test already specifies the test set; set only "
