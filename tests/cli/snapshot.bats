@@ -135,7 +135,7 @@ commands() { # COUNT
 	echo 'pathlib.Path("package/late.py").unlink(); __import__("os").system("echo VERSION=7 >package/late.py")' >>p/main.py
 	./dstrain sweep l.yaml -q --set "$(commands 2)" --run-dir sweep
 	run ./dstrain sweep l.yaml --set "$(commands 3)" --run-dir sweep
-	assert_output --partial "the sweep uses its code snapshot, without your changes to 'package/late.py'"
+	assert_output --partial "the sweep uses the code snapshot taken at its start, without your changes to 'package/late.py'"
 	./dstrain sweep l.yaml -q --set "$(commands 4)" --run-dir sweep --allow-changes
 	assert_equal "$(grep -v sh p/out | xargs)" '111 111 111 171'
 }

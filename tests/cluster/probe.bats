@@ -84,7 +84,7 @@ json() {
 	printf '%s\n' 'hosts: 2' 'delay: 25ms' >far.yaml
 	echo earlier >links.json
 	run -1 ./dstrain probe --emulate far.yaml --seconds 0.2 --save links.json
-	assert_output --partial 'no bandwidth measurement finished within the limit; increase or omit --seconds'
+	assert_output --partial 'no bandwidth measurement finished within the time or data limit; increase or omit --seconds'
 	refute_output --partial 'no shared bottlenecks'
 	assert_equal "$(cat links.json)" earlier
 }
