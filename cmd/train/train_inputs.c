@@ -47,7 +47,7 @@ static bool has_unrequested_change(const struct train *train, const struct input
 static void reset_best(struct train *train)
 {
 	if (train->restore.best.step)
-		log_info("the test data have changed; resetting the best score and the "
+		log_info("the test data has changed; resetting the best score and the "
 			 "early-stopping counter");
 	train->restore.best = (struct best){ 0 };
 }
@@ -114,7 +114,7 @@ static int try_data(struct train *train, const struct json *schema, struct error
 	if (status < 0)
 		error_prefix(
 			err,
-			"the new data are incompatible with the trained model; start a new run");
+			"the new data is incompatible with the trained model; start a new run");
 	return status;
 }
 
@@ -149,7 +149,7 @@ static int keep_schema(struct train *train, struct error *err)
 
 	if (!train->restore_dir)
 		return error_set(
-			err, "the data have changed, and the run has no checkpoint from which to "
+			err, "the data has changed, and the run has no checkpoint from which to "
 			     "restore the original preprocessing; restore the original data");
 	model = path_join(train->restore_dir, "model.safetensors");
 	status = job_record_schema(&schema, train->load, model, err);
@@ -157,7 +157,7 @@ static int keep_schema(struct train *train, struct error *err)
 		status = send_schema(train, schema, err);
 	else if (status == 0)
 		log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
-			 "training will corrupt the model if the new data have different classes, "
+			 "training will corrupt the model if the new data has different classes, "
 			 "vocabulary or statistics");
 	json_free(schema);
 	free(model);

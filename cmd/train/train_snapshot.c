@@ -38,7 +38,7 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 		return -1;
 	if (out->omitted)
 		log_warn("the code snapshot of '%s' is limited to %d files and %d MiB and omits "
-			 "files such as '%s'; editing omitted files will affect the run; list "
+			 "files such as '%s', so the run is not protected from edits to them; list "
 			 "unrelated files in .gitignore, or move the program to a separate "
 			 "directory",
 			 source->directory, CODE_SNAPSHOT_FILES, CODE_SNAPSHOT_MIB, out->omitted);

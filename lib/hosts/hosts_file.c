@@ -121,8 +121,9 @@ static void hosts_file_read_hosts(struct reading *r, const char *key,
 	if (entry->kind == SETTING_LIST)
 		read_list(r, entry, inherited);
 	else if (entry->kind == SETTING_SCALAR)
-		problems_add(r->problems, entry->value_location,
-			     "hosts: expected one host per line, written as 'NAME:'");
+		problems_add(
+			r->problems, entry->value_location,
+			"'hosts' must list one host per indented line, each written as 'NAME:'");
 	else
 		each_child(r, key, inherited, read_host);
 }

@@ -125,10 +125,10 @@ static int accept_unit(double *factor, const struct match *match, struct error *
 	int length = (int)(match->end - match->start);
 
 	if (isnan(match->factor))
-		return error_set(err,
-				 "ambiguous unit '%.*s'; write Mbit/s for bits or MB/s for bytes, "
-				 "for example",
-				 length, match->start);
+		return error_set(
+			err,
+			"ambiguous unit '%.*s'; use a unit such as Mbit/s (bits) or MB/s (bytes)",
+			length, match->start);
 	if (*factor != 0 && *factor != match->factor)
 		return error_set(
 			err,

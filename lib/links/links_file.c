@@ -180,7 +180,8 @@ static double *matrix_units(struct sheet *sheet, enum link_quantity quantity)
 		bare = bare || has_bare_number(sheet, j);
 	}
 	if (!stated && bare && sheet->problems->count == 0)
-		log_info("%s: no unit given; reading %s in %s (write the unit in the first cell)",
+		log_info("%s: no unit given; reading %s in %s (to use another unit, write it in "
+			 "the top-left cell)",
 			 sheet->path, default_units[quantity].values, default_units[quantity].name);
 	for (size_t j = 1; !stated && j < header->count; j++)
 		factors[j] = default_units[quantity].factor;
@@ -210,7 +211,8 @@ static void name_hosts(struct sheet *sheet, struct links *links)
 	for (size_t j = 0; j < links->hosts; j++)
 		if (!links->names[j][0] || find_host(links, links->names[j]) != j)
 			problems_add(sheet->problems, sheet_location(sheet, header, j + 1),
-				     "the name '%s' is empty or a duplicate", links->names[j]);
+				     "host name '%s' is empty or appears twice in the header",
+				     links->names[j]);
 	for (size_t i = 1; i < sheet->count; i++)
 		if (find_host(links, sheet->rows[i].cells[0].text) == links->hosts)
 			problems_add(sheet->problems, sheet_location(sheet, &sheet->rows[i], 0),

@@ -109,7 +109,8 @@ static void warn_extras(const struct topology *t)
 		if (t->has_extra[i])
 			buf_addf(&list, "%s%s", list.length ? ", " : "", names[i]);
 	if (list.length && !atomic_flag_test_and_set(&warned))
-		log_warn("only the rates and delays of a topology are modelled; ignoring %s",
+		log_warn("emulation and planning use only the rates and delays of a topology file; "
+			 "ignoring %s",
 			 buf_text(&list));
 	buf_release(&list);
 }
