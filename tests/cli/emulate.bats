@@ -161,7 +161,7 @@ is() { # EXPRESSION, of awk
 }
 
 @test "keys of the lab that are not modelled are reported in one line" {
-	local warning="warning: only the rates and delays of a topology are modelled; ignoring"
+	local warning="warning: emulation and planning use only the rates and delays of a topology file; ignoring"
 
 	printf '%s\n' 'nic: 100mbit' 'delay: 1ms' 'loss: 0.05%' 'racks: {r1: 2}' \
 		'overrides: {r1: {delay: 1ms, jitter: 0.1ms}, h2: {nat: outbound, loss: 0}}' >net.yaml

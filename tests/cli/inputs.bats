@@ -134,7 +134,7 @@ print(json.loads(file.read(int.from_bytes(file.read(8), "little")))["__metadata_
 		sed "${edit%|*}" t.csv >other.csv
 		run ./dstrain resume run "${more[@]}" --set data.train=other.csv
 		assert_failure 1
-		assert_output --regexp "are incompatible with the trained model.*other.csv.*${edit#*|}"
+		assert_output --regexp "is incompatible with the trained model.*other.csv.*${edit#*|}"
 	done
 	awk -F, -v OFS=, '{ print $5, $2, $4, $3, $1 }' t.csv >other.csv
 	./dstrain resume run -q "${more[@]}" --set data.train=other.csv

@@ -405,10 +405,10 @@ static void round_trips_and_pairs_are_read_in_their_units(void **state)
 static void an_unclear_unit_is_refused(void **state)
 {
 	(void)state;
-	expect("mb/s,a,b\na,,1\n", "links:1:1: ambiguous unit 'mb/s'; write Mbit/s for bits or "
-				   "MB/s for bytes, for example\n");
-	expect("MB,a,b\na,,1\n", "links:1:1: ambiguous unit 'MB'; write Mbit/s for bits or MB/s "
-				 "for bytes, for example\n");
+	expect("mb/s,a,b\na,,1\n", "links:1:1: ambiguous unit 'mb/s'; use a unit such as "
+				   "Mbit/s (bits) or MB/s (bytes)\n");
+	expect("MB,a,b\na,,1\n", "links:1:1: ambiguous unit 'MB'; use a unit such as "
+				 "Mbit/s (bits) or MB/s (bytes)\n");
 	expect("Mo/s,a,b\na,,1\n", "links:1:1: 'Mo/s' is not a unit of rates, such as Gbit/s\n");
 	expect("rtt_ms,a,b\na,,1\n",
 	       "links:1:1: 'rtt_ms' is not a unit of rates, such as Gbit/s\n");
@@ -440,7 +440,7 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 	struct outcome o;
 
 	(void)state;
-	expect("x,a,a\n", "links:1:5: the name 'a' is empty or a duplicate\n");
+	expect("x,a,a\n", "links:1:5: host name 'a' is empty or appears twice in the header\n");
 	expect("x,a,b\na,,fast\nb,-1\nc,1,2\n",
 	       "links:4:1: host 'c' has a row, but no column in the header\n"
 	       "links:2:4: 'fast' is not a positive number\n"
