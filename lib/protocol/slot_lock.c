@@ -162,8 +162,9 @@ char *slot_lock_take(const struct control_plan *plan)
 			continue;
 		reason = slot_lock_try(fd);
 		if (reason && reason != EWOULDBLOCK) {
-			log_warn("cannot lock the slot files (%s), so other runs cannot tell "
-				 "that this host is in use; set DSTRAIN_SLOTS to a local directory",
+			log_warn("cannot lock the files that tell other runs that this host is in "
+				 "use: %s; set the environment variable DSTRAIN_SLOTS to a "
+				 "directory on a local disk",
 				 strerror(reason));
 			close(fd);
 			break;

@@ -55,10 +55,10 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 	}
 	trial->needs_s = bytes / (double)frame->length * (now - trial->begun);
 	if (trial->needs_s > grace_s)
-		log_warn("transferring a %s checkpoint takes about %s from '%s', but the grace "
+		log_warn("transferring a %s checkpoint from '%s' takes about %s, but the grace "
 			 "period for stopping is only %s; set --grace %.0fs to avoid losing steps",
-			 units_show_bytes(size, sizeof(size), bytes),
-			 units_show_seconds(needs, sizeof(needs), trial->needs_s), host,
+			 units_show_bytes(size, sizeof(size), bytes), host,
+			 units_show_seconds(needs, sizeof(needs), trial->needs_s),
 			 units_show_seconds(grace, sizeof(grace), grace_s),
 			 ceil(SPARE * trial->needs_s));
 	return 0;

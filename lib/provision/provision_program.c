@@ -137,8 +137,8 @@ static void explain(const struct provision_programs *programs, const struct host
 			  "hosts ARCH=%s` in the dstrain source tree to build it",
 			  host->name, machine, machine);
 	else
-		error_set(err, "%s: unsupported architecture %s; remove the host from the list",
-			  host->name, machine);
+		error_set(err, "%s: unsupported architecture %s; run without this host", host->name,
+			  machine);
 }
 
 struct provision_program *provision_programs_chosen(const struct provision_programs *programs,

@@ -87,7 +87,8 @@ static void apply_limit(const struct json *limits, size_t i)
 	    getrlimit(resources[i].resource, &now) < 0)
 		return;
 	if (wanted.rlim_cur > now.rlim_max)
-		log_warn("cannot raise %s above the queue server's limit of %llu",
+		log_warn("cannot raise %s for the job; it runs with the queue server's hard limit, "
+			 "%llu",
 			 resources[i].name, (unsigned long long)now.rlim_max);
 	now.rlim_cur = wanted.rlim_cur < now.rlim_max ? wanted.rlim_cur : now.rlim_max;
 	setrlimit(resources[i].resource, &now);

@@ -161,7 +161,8 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 
 	if (!piece || chunk->size != file->size)
 		return error_set(
-			err, "protocol error: received inconsistent pieces of checkpoint file '%s'",
+			err,
+			"received inconsistent pieces of checkpoint file '%s' (protocol error)",
 			chunk->name);
 	path = path_join(pending->dir, chunk->name);
 	reason = write_chunk(path, chunk, written == file->size);

@@ -126,7 +126,7 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 			 (unsigned long long)ready->test_samples, (unsigned long long)ready->steps);
 	if (ready->samples && !ready->test_samples && !progress->software &&
 	    progress->env.start_step == 0)
-		log_info("no test set, so only the training loss is shown; set data.test_share: "
+		log_info("no test set, so only the training loss is shown; set data.test_share to "
 			 "0.2 to hold out 20%% of the training samples");
 	if (progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
@@ -144,8 +144,8 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 	progress->labels = ready->labels ? ready->labels : 1;
 	if (ready->sums_s >= LONG_SUMS_S)
 		log_warn("synchronised batch norm adds a network round trip to every layer, %.2g s "
-			 "per step on these links; to avoid that, set the layer's sync: no, or use "
-			 "group_norm",
+			 "per step on these links; to avoid that, set `sync: no` on each "
+			 "batch_norm layer, or use group_norm",
 			 ready->sums_s);
 	progress->began = progress->shown = progress->rated = clock_now();
 	speed_start(progress->speed, progress->began);
@@ -505,10 +505,11 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 	struct record *record;
 
 	if (rank >= progress->env.world || step->step == 0 || !progress->totals.steps_per_epoch)
-		return error_set(err, "protocol error: invalid progress report from rank %u", rank);
+		return error_set(err, "invalid progress report from rank %u (protocol error)",
+				 rank);
 	record = find_record(progress, eval, step->step);
 	if (record->parts[rank].step)
-		return error_set(err, "protocol error: rank %u reported step %llu twice", rank,
+		return error_set(err, "rank %u reported step %llu twice (protocol error)", rank,
 				 (unsigned long long)step->step);
 	record->parts[rank] = *step;
 	return ++record->reported < progress->env.world ? 0 : finish_record(progress, record, err);

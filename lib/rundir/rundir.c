@@ -161,7 +161,8 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 		if (status <= 0)
 			return status;
 	}
-	return error_set(err, "too many runs named '%s' in 'runs'", name);
+	return error_set(err, "too many runs named '%s' in the directory 'runs'; remove old ones",
+			 name);
 }
 
 /* Leaves `recipe` empty if it cannot be read. */

@@ -69,7 +69,8 @@ int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_cl
 	const char *name = host_client_words[client];
 
 	if (client == HOST_CLIENT_SRUN && !getenv("SLURM_JOB_ID"))
-		return error_set(err, "the srun client can only be used inside a Slurm job");
+		return error_set(err, "cannot start workers with srun outside a Slurm job "
+				      "(SLURM_JOB_ID is not set)");
 	batch.program = path_find_program(name, getenv("PATH"));
 	if (!batch.program)
 		return error_set(err, "%s is not in PATH", name);
@@ -233,7 +234,8 @@ void ssh_batch_explain(const struct ssh_batch *batch, struct error *err)
 {
 	if (strstr(err->text, "[mpiexec@"))
 		error_set(err,
-			  "%s: '%s' cannot transfer files; put Open MPI's mpirun first in PATH",
+			  "%s: '%s' is MPICH's launcher, which dstrain cannot use to transfer "
+			  "files; put Open MPI's mpirun first in PATH",
 			  batch->host->name, batch->program);
 }
 

@@ -276,8 +276,8 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 	char *program = ssh_client_path();
 
 	if (!program)
-		return error_set(err, "the OpenSSH client (ssh) is not installed, or the current "
-				      "user has no passwd entry");
+		return error_set(err, "cannot run ssh: the OpenSSH client is not installed, or the "
+				      "current user is missing from /etc/passwd");
 	master = xcalloc(1, sizeof(*master));
 	master->name = xstrdup(host->name);
 	master->said = -1;
