@@ -127,7 +127,7 @@ static void a_host_that_cannot_be_provisioned_says_why(void **state)
 		{ "ForceCommand export XDG_CACHE_HOME=/dev/null; sh -c \"$SSH_ORIGINAL_COMMAND\"",
 		  "h: mkdir: cannot create directory" },
 		{ WITH("uname", "pdp11"),
-		  "h: unsupported architecture pdp11; remove the host from the list" },
+		  "h: unsupported architecture pdp11; run without this host" },
 		{ WITH("uname", OTHER),
 		  "run `make hosts ARCH=" OTHER "` in the dstrain source tree" },
 		{ WITH("getconf", "glibc 2.3"),
