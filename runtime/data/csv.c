@@ -133,8 +133,8 @@ static int read_value(const struct tables *tables, const struct frame *frame, si
 	const char *label = frame->labels[i];
 
 	if (label_missing(label))
-		error_set(err, "the regression target is missing; set data.missing: drop to skip "
-			       "such rows");
+		error_set(err, "the regression target is missing; to skip such rows, set "
+			       "data.missing to drop");
 	else if (numeral_read(value, label, frame->decimal, err) == 0 &&
 		 numeral_match_percent(label, percent, err) == 0) {
 		if (fabs(*value) <= FLT_MAX)

@@ -93,8 +93,8 @@ static int check_text(struct text *text, struct error *err)
 					 text->path, at + 1);
 		if (step == 0)
 			return error_set(err,
-					 "%s:%zu: invalid UTF-8 at byte %zu of the file; set "
-					 "data.unit: byte to train on raw bytes",
+					 "%s:%zu: invalid UTF-8 at byte %zu of the file; to train "
+					 "on raw bytes, set data.unit to byte",
 					 text->path, line, at + 1);
 		line += bytes[at] == '\n';
 	}

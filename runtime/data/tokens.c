@@ -56,7 +56,7 @@ static int tokens_read_header(const char *path, const struct mapped *file, struc
 	if (magic != MAGIC_16 && magic != MAGIC_32)
 		return error_set(err,
 				 "'%s' is not an llm.c token file; for raw tokens without a "
-				 "header, set data.layout",
+				 "header, set data.layout to uint16 or uint32",
 				 path);
 	if (version != (magic == MAGIC_16 ? 1 : 7))
 		return error_set(err, "'%s' has unsupported format version %u", path, version);

@@ -25,8 +25,8 @@ static int agree_on_maximum(struct exchange *exchange, const struct group *group
 			return -1;
 		if (length != bytes)
 			return error_peer(err,
-					  "protocol error: rank %d sent %zu bytes of scale "
-					  "factors, expected %zu",
+					  "rank %d sent %zu bytes of scale factors, expected %zu "
+					  "(protocol error)",
 					  group->ranks[i], length, bytes);
 		for (size_t k = 0; k < count; k++) {
 			memcpy(&other, sizes + k * sizeof(other), sizeof(other));

@@ -50,7 +50,7 @@ int exchange_decode_difference(const struct exchange *exchange, const struct vec
 	if (length >= sizeof(factor))
 		memcpy(&factor, message, sizeof(factor));
 	if (length < sizeof(factor) || !isfinite(factor))
-		return error_peer(err, "protocol error: rank %d sent a malformed weight update",
+		return error_peer(err, "rank %d sent a malformed weight update (protocol error)",
 				  rank);
 	if (coder_decode(exchange->coder, message + sizeof(factor), length - sizeof(factor),
 			 weight * factor, sum->offset, sum->x, sum->count, err) < 0)

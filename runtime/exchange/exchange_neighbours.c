@@ -96,7 +96,7 @@ static int read_message(const struct talk *talk, const struct vector *sum, size_
 
 	if (length < ahead || (talk->exact && length != ahead + bytes))
 		return error_peer(
-			err, "protocol error: rank %d sent a message of %zu bytes, expected %zu",
+			err, "rank %d sent a message of %zu bytes, expected %zu (protocol error)",
 			rank, length, ahead + bytes);
 	for (size_t r = 0; r < ahead / sizeof(float); r++) {
 		float rider;

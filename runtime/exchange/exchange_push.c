@@ -108,7 +108,7 @@ static const unsigned char *read_part(const struct exchange *exchange, const str
 	if ((size_t)(end - message) >= LENGTH)
 		memcpy(&bytes, message, LENGTH);
 	if ((size_t)(end - message) < LENGTH || bytes > (size_t)(end - message) - LENGTH) {
-		error_peer(err, "protocol error: rank %d sent a truncated update", from);
+		error_peer(err, "rank %d sent a truncated update (protocol error)", from);
 		return NULL;
 	}
 	message += LENGTH;
@@ -127,7 +127,8 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 	if (!exchange_is_lossy(exchange)) {
 		if (length == count * sizeof(float))
 			return message;
-		error_peer(err, "protocol error: rank %d sent an update of %zu bytes, expected %zu",
+		error_peer(err,
+			   "rank %d sent an update of %zu bytes, expected %zu (protocol error)",
 			   from, length, count * sizeof(float));
 		return NULL;
 	}
@@ -140,6 +141,6 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 		next = read_part(exchange, &sum, from, next, end, err);
 	}
 	if (next && next != end)
-		error_peer(err, "protocol error: rank %d sent an update that is too long", from);
+		error_peer(err, "rank %d sent an update that is too long (protocol error)", from);
 	return next == end ? y : NULL;
 }

@@ -28,7 +28,7 @@ int payloads_next(struct payloads *payloads, struct coded *payload, struct error
 		memcpy(&word, payloads->next, PAYLOADS_PREFIX);
 	if (left < PAYLOADS_PREFIX || (word & ~AS_SUM) > left - PAYLOADS_PREFIX)
 		return error_peer(err,
-				  "protocol error: a compressed message of %zu bytes is truncated",
+				  "a compressed message of %zu bytes is truncated (protocol error)",
 				  payloads->length);
 	*payload = (struct coded){ .bytes = payloads->next + PAYLOADS_PREFIX,
 				   .length = word & ~AS_SUM,
@@ -41,7 +41,8 @@ int payloads_end(const struct payloads *payloads, struct error *err)
 {
 	return payloads->next == payloads->end
 		       ? 0
-		       : error_peer(err,
-				    "protocol error: a compressed message of %zu bytes is too long",
-				    payloads->length);
+		       : error_peer(
+				 err,
+				 "a compressed message of %zu bytes is too long (protocol error)",
+				 payloads->length);
 }

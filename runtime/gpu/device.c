@@ -29,8 +29,8 @@ static int judge_count(size_t count, size_t ranks_here, struct error *err)
 	if (count >= ranks_here)
 		return 0;
 	return error_set(err,
-			 "train.device: cuda needs one GPU per rank, but this host has %zu ranks "
-			 "and %zu GPU%s; set slots: %zu for the host, or use train.device: cpu",
+			 "training with CUDA needs one GPU per rank, but this host has %zu ranks "
+			 "and %zu GPU%s; set the host's slots to %zu, or set train.device to cpu",
 			 ranks_here, count, count == 1 ? "" : "s", count);
 }
 
@@ -42,8 +42,8 @@ static int fits_cuda(size_t ranks_here, struct error *err)
 
 	if (count == 0)
 		return error_set(err,
-				 "cannot use train.device: cuda (%s); set it to cpu or auto to "
-				 "train without a GPU",
+				 "cannot train with CUDA: %s; to train without a GPU, set "
+				 "train.device to cpu or auto",
 				 reason.text);
 	return judge_count((size_t)count, ranks_here, err);
 }

@@ -179,9 +179,8 @@ static int open_blas(struct gpu *gpu, struct error *err)
 	}
 	if (gpu->precision != GPU_BF16)
 		return 0;
-	return error_set(err,
-			 "train.precision: bf16 needs a cuBLAS that is compatible with this host's "
-			 "driver; install cuBLAS 11 or later, or set train.precision: tf32");
+	return error_set(err, "bf16 precision needs a cuBLAS that is compatible with this host's "
+			      "driver; install cuBLAS 11 or later, or set train.precision to tf32");
 }
 
 static int open_device(struct gpu *gpu, int number, struct error *err)
@@ -191,7 +190,8 @@ static int open_device(struct gpu *gpu, int number, struct error *err)
 	if (count < 0)
 		return -1;
 	if (number >= count)
-		return error_set(err, "GPU %d does not exist: this host has %d", number, count);
+		return error_set(err, "GPU %d does not exist: this host's GPU count is %d", number,
+				 count);
 	gpu_note(gpu, gpu->cuDeviceGetName(gpu->name, sizeof(gpu->name), gpu->device));
 	gpu_note(gpu, gpu->cuDevicePrimaryCtxRetain(&gpu->context, gpu->device));
 	if (gpu->problem == 0)

@@ -52,9 +52,9 @@ static void check_emulation(const struct job *job, const struct settings *resolv
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
 
 	if (job->params.emulate && job->transport.entry && !transport->threads)
-		problems_add(
-			problems, where->value_location,
-			"transport.emulate: network emulation requires transport.name: inproc");
+		problems_add(problems, where->value_location,
+			     "transport.emulate: network emulation works only when all ranks run "
+			     "in one process; set transport.name to inproc");
 	where = settings_find(resolved, "transport.emulate_rtt");
 	if (job->params.emulate_rtt && !job->params.emulate)
 		problems_add(problems, where->value_location,

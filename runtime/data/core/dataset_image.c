@@ -125,8 +125,8 @@ static int map_file(struct mapped *out, int fd, struct error *err)
 	void *bytes;
 
 	if (fstat(fd, &about) < 0 || about.st_size < TAIL)
-		return error_set(err, "did not receive the dataset from the rank that loads it "
-				      "into shared memory");
+		return error_set(err, "the dataset that another rank loaded into shared memory is "
+				      "missing or incomplete (protocol error)");
 	bytes = mmap(NULL, (size_t)about.st_size, PROT_READ, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
 		return error_set(err, "cannot map the shared dataset: %s", strerror(errno));
@@ -148,8 +148,8 @@ int dataset_image_map(struct dataset *out, int fd, struct error *err)
 	length = wire_get_u64(&wire);
 	if (length > file.length - TAIL) {
 		mapped_release(&file);
-		return error_set(err, "did not receive the dataset from the rank that loads it "
-				      "into shared memory");
+		return error_set(err, "the dataset that another rank loaded into shared memory is "
+				      "missing or incomplete (protocol error)");
 	}
 	wire = wire_reader(file.bytes + file.length - TAIL - length, length);
 	get_numbers(&wire, out);

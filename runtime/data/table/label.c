@@ -31,7 +31,7 @@ bool label_missing(const char *label)
 static int refuse_missing(const char *label, struct error *err)
 {
 	return error_set(err,
-			 "the label is missing%s%s%s; set data.missing: drop to skip such rows",
+			 "the label is missing%s%s%s; to skip such rows, set data.missing to drop",
 			 label[0] ? " ('" : "", label, label[0] ? "')" : "");
 }
 

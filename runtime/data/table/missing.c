@@ -107,8 +107,8 @@ int missing_apply_policy(struct frame *frame, const struct frame_params *params,
 		drop_records(frame, notes);
 	if (frame->count == 0)
 		return error_set(err,
-				 "'%s': every row has a missing value; set data.missing: mean, or "
-				 "add mostly empty columns to data.omit",
+				 "'%s': every row has a missing value; set data.missing to mean, "
+				 "or list the columns that are mostly empty in data.omit",
 				 frame->path);
 	return 0;
 }
