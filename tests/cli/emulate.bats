@@ -90,7 +90,7 @@ is() { # EXPRESSION, of awk
 	printf 'hosts: 2\n' >net.yaml
 	run ./dstrain check recipe.yaml --set transport.emulate=net.yaml
 	assert_failure 2
-	assert_output --partial "requires transport.name: inproc"
+	assert_output --partial "all ranks run in one process; set transport.name to inproc"
 	run ./dstrain check recipe.yaml --set transport=inproc --set transport.emulate_rtt=net.yaml
 	assert_failure 2
 	assert_output --partial "transport.emulate_rtt: requires transport.emulate"

@@ -90,7 +90,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	LD_LIBRARY_PATH=$PWD/alone run train --run-dir short --hosts local:1 --set train.device=cuda \
 		--set train.precision=bf16
 	assert_failure 1
-	assert_output --partial "train.precision: bf16 needs a cuBLAS that is compatible with this host's driver; install"
+	assert_output --partial "bf16 precision needs a cuBLAS that is compatible with this host's driver; install"
 }
 
 @test "a run of a GPU is evaluated and goes on without one, and the reverse" {
@@ -99,7 +99,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	assert_output --partial "accuracy"
 	run ./dstrain resume run --set train.steps=40
 	assert_failure 1
-	assert_output --partial "cannot use train.device: cuda (no NVIDIA driver: libcuda.so.1 not found)"
+	assert_output --partial "cannot train with CUDA: no NVIDIA driver: libcuda.so.1 not found;"
 	./dstrain resume run --set train.steps=40 --set train.device=cpu
 	with 2 ./dstrain resume run --set train.steps=60 --set train.device=cuda
 }
@@ -107,7 +107,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 @test "more ranks than GPUs are an error, or with auto trained by the processor" {
 	run with 1 train --set train.device=cuda --set train.steps=5
 	assert_failure 1
-	assert_output --partial "2 ranks and 1 GPU; set slots: 1 for the host, or use train.device: cpu"
+	assert_output --partial "2 ranks and 1 GPU; set the host's slots to 1, or set train.device to cpu"
 	run with 1 ./dstrain check recipe.yaml --set train.device=cuda
 	assert_failure 2
 	assert_output --partial "2 ranks and 1 GPU"

@@ -169,11 +169,11 @@ static void class_numbers_are_checked(void **state)
 	refuses_text("1,cat\n1,0\n", "version=2",
 		     "rows.csv:2: column 2: label '0' is a number, but other labels are text");
 	refuses_text("a,b\n1,cat\n1,\n", "",
-		     "rows.csv:3: column 'b': the label is missing; set data.missing: drop to skip "
-		     "such rows");
+		     "rows.csv:3: column 'b': the label is missing; to skip such rows, set "
+		     "data.missing to drop");
 	refuses_text("1,n/a\n1,0\n1,1\n", "",
-		     "rows.csv:1: column 2: the label is missing ('n/a'); set data.missing: drop "
-		     "to skip such rows");
+		     "rows.csv:1: column 2: the label is missing ('n/a'); to skip such rows, "
+		     "set data.missing to drop");
 	refuses_text("1,0\n1,2\n", "classes=2",
 		     "rows.csv:2: column 2: label 2 is out of range 0..1");
 	refuses_text("1,0\n1,-1\n", "classes=2",

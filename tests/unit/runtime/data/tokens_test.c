@@ -133,7 +133,7 @@ static void broken_token_files_are_refused(void **state)
 	(void)state;
 	format_refuses("tokens", "train=text", DATA_TRAIN,
 		       "'text' is not an llm.c token file; for raw tokens without a header, set "
-		       "data.layout");
+		       "data.layout to uint16 or uint32");
 	write_tokens("odd", 20240520, 2, 4, 4, ids);
 	format_refuses("tokens", "train=odd", DATA_TRAIN, "'odd' has unsupported format version 2");
 	write_tokens("odd", 20240520, 1, 5, 4, ids);
@@ -278,8 +278,8 @@ static void what_is_no_text_is_refused(void **state)
 		       "'broken' is not UTF-8, and its encoding cannot be detected (line 2, byte "
 		       "0x81); save it as UTF-8, or convert it with iconv -t UTF-8 -f ENCODING");
 	format_refuses("text", "train=broken raw=yes", DATA_TRAIN,
-		       "broken:2: invalid UTF-8 at byte 4 of the file; set data.unit: byte to "
-		       "train on raw bytes");
+		       "broken:2: invalid UTF-8 at byte 4 of the file; to train on raw bytes, "
+		       "set data.unit to byte");
 	format_refuses("text", TEXT "context=18", DATA_TRAIN,
 		       "'text' has only 18 tokens, but needs more than the context length of 18; "
 		       "reduce data.context or add data");
