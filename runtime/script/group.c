@@ -22,7 +22,9 @@ static int group_gather(struct script *script, struct net *net, const struct gro
 	int status;
 
 	if (bytes * (size_t)world->count > room)
-		status = error_set(err, "the script's all_gather exceeds the limit of %zu bytes",
+		status = error_set(err,
+				   "the result of the script's all_gather exceeds the shared "
+				   "memory buffer (%zu bytes); gather smaller tensors",
 				   room);
 	else
 		status = coll_allgather_bytes(net, world, script->backend.weight, bytes, &all,
@@ -70,8 +72,8 @@ int script_serve(struct backend *backend, struct net *net, const struct group *w
 			return 0;
 		if (note.type != NOTE_COLLECT)
 			return error_set(err,
-					 "protocol error: unexpected message type %u from the "
-					 "script's process group",
+					 "unexpected message type %u from the script's process "
+					 "group (protocol error)",
 					 note.type);
 		if (group_collect(script, net, world, &note, err) < 0 ||
 		    link_send(&script->link, &done, NULL, err) < 0)

@@ -134,8 +134,8 @@ static void adpsgd_serve(void *memory, int peer, uint64_t tag, const void *bytes
 		sync_wake(state->env.sync);
 	} else {
 		error_set(&err,
-			  "protocol error: invalid message from rank %d while averaging weights; "
-			  "check that all hosts run the same dstrain version",
+			  "invalid message from rank %d while averaging weights; check that all "
+			  "hosts run the same dstrain version (protocol error)",
 			  peer);
 		adpsgd_fail(state, &err);
 	}

@@ -115,8 +115,8 @@ static void agp_serve(void *memory, int peer, uint64_t tag, const void *bytes, s
 		agp_take(state, peer, bytes);
 	} else {
 		error_peer(&err,
-			   "protocol error: invalid weights from rank %d; check that all hosts run "
-			   "the same dstrain version",
+			   "invalid weights from rank %d; check that all hosts run the same "
+			   "dstrain version (protocol error)",
 			   peer);
 		agp_fail(state, &err);
 	}

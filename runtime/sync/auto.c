@@ -160,8 +160,8 @@ static int auto_init(void *state, const void *params, const struct sync_env *env
 	(void)state;
 	(void)params;
 	(void)env;
-	return error_set(err, "sync.strategy: auto could not be resolved to a strategy; choose one "
-			      "from `dstrain list sync`");
+	return error_set(err, "sync.strategy: 'auto' did not select a strategy; choose one from "
+			      "`dstrain list sync`");
 }
 
 const struct sync_strategy sync_auto = {

@@ -61,7 +61,9 @@ static int local_sgd_init(void *memory, const void *params, const struct sync_en
 	state->distance = NAN;
 	if (state->params.divergence > 0) {
 		if (state->params.round.period > state->params.longest)
-			return error_set(err, "sync.longest: %zu is less than sync.period (%zu)",
+			return error_set(err,
+					 "sync.longest: the maximum period (%zu) must be at least "
+					 "sync.period (%zu)",
 					 state->params.longest, state->params.round.period);
 		state->before = xaligned(env->count * sizeof(*state->before));
 		state->pace[PERIOD] = (float)state->params.round.period;

@@ -110,10 +110,10 @@ static int robust_gather(struct state *state, const float *slice, size_t count, 
 				return -1;
 		}
 		if (length != count * sizeof(*slice))
-			return error_peer(
-				err,
-				"protocol error: rank %d sent %zu bytes of gradients, expected %zu",
-				world->ranks[i], length, count * sizeof(*slice));
+			return error_peer(err,
+					  "rank %d sent %zu bytes of gradients, expected %zu "
+					  "(protocol error)",
+					  world->ranks[i], length, count * sizeof(*slice));
 		state->rows[i] = message ? (const float *)(const void *)message : slice;
 	}
 	return 0;

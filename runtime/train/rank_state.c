@@ -55,7 +55,7 @@ static int check_memory(const struct job *job, const struct model_env *env, stru
 		return 0;
 	return error_set(err,
 			 "out of memory: weights, gradients, optimizer state and activations need "
-			 "%s, but the limit is %s",
+			 "%s, but this host's memory limit is %s",
 			 units_show_bytes(wanted, sizeof(wanted), bytes),
 			 units_show_bytes(limit, sizeof(limit), most));
 }

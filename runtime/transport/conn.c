@@ -540,8 +540,8 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 				      "is no longer buffered");
 	if (conn_is_stuck(conn, received))
 		return error_set(err,
-				 "reconnecting succeeds, but no data has arrived for %.0f s; check "
-				 "the firewall and the MTU",
+				 "reconnected, but no data has arrived for %.0f s; check the "
+				 "firewall and the MTU",
 				 clock_now() - conn->stuck_since);
 	conn->again = (size_t)lacks;
 	conn->sent = lacks ? 0 : (size_t)(received - conn->completed);

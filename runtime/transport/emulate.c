@@ -199,9 +199,10 @@ static int place_ranks(int *host_of, int world, const struct links *links,
 		for (size_t slot = 0; slot < slots_of(script, host) && rank < world; slot++)
 			host_of[rank++] = (int)host;
 	if (rank < world)
-		return error_set(err,
-				 "the emulated network has only %d slots, but the run needs %d",
-				 rank, world);
+		return error_set(
+			err,
+			"the emulated network's hosts have only %d slots, but the run has %d ranks",
+			rank, world);
 	return 0;
 }
 

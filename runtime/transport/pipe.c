@@ -42,7 +42,8 @@ static int pipe_judge(uint64_t there, struct error *err)
 {
 	if (there <= PIPE_BYTES)
 		return 0;
-	return error_set(err, "the shared memory buffer is corrupt");
+	return error_set(err,
+			 "the shared memory buffer between two ranks is corrupt (internal error)");
 }
 
 /* Number of readable bytes, by the last known count, or by a new one if that is 0. */

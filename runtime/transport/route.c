@@ -320,8 +320,8 @@ int route_check(struct route *route, struct error *err)
 	}
 	if (!route->env->may_relay)
 		return describe_unreachable(route, err);
-	log_info("rank %d: no direct connection to rank %d within %g s", route->env->net->rank,
-		 route->rank, direct_time(route));
+	log_info("rank %d: no direct connection to rank %d within %g s; trying a relay",
+		 route->env->net->rank, route->rank, direct_time(route));
 	stop_dialling(&route->connections[0]);
 	stop_dialling(&route->connections[PUBLIC]);
 	route->relayed = true;

@@ -206,9 +206,9 @@ static int check_picked(const struct address_hints *hints, const char *picked, s
 {
 	if (hints->data_addr[0] && strcmp(picked, hints->data_addr) != 0 && !is_private(picked))
 		return error_set(err,
-				 "cannot listen on '%s', which is not an address of this host (and "
-				 "the host's public address '%s' rules out NAT); correct "
-				 "`data_addr:` in the hosts file",
+				 "cannot listen on '%s', which is not an address of this host; "
+				 "correct `data_addr:` in the hosts file (the host has the public "
+				 "address '%s', so it is not behind NAT)",
 				 hints->data_addr, picked);
 	if (sock_is_loopback(picked) && !hints->loopback_allowed &&
 	    (hints->data_addr[0] || hints->network[0]))

@@ -68,8 +68,8 @@ static void malformed(struct group_average *average, int peer)
 	struct error err;
 
 	error_peer(&err,
-		   "protocol error: invalid message from rank %d while averaging weights; check "
-		   "that all hosts run the same dstrain version",
+		   "invalid message from rank %d while averaging weights; check that all hosts run "
+		   "the same dstrain version (protocol error)",
 		   average->env.world->ranks[peer]);
 	average_fail(average, &err);
 }

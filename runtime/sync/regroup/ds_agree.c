@@ -98,10 +98,10 @@ static int ds_agree_decode(struct schedule *out, int world, uint32_t phases, con
 	struct schedule schedule = { .world = world, .phases = (int)phases };
 
 	if (phases == 0 || phases > DS_PHASES)
-		return error_peer(
-			err,
-			"protocol error: received an invalid schedule of rank groups (%u phases)",
-			phases);
+		return error_peer(err,
+				  "received an invalid schedule of rank groups with %u phases "
+				  "(protocol error)",
+				  phases);
 	schedule.phase = xcalloc(phases, sizeof(*schedule.phase));
 	for (uint32_t p = 0; p < phases; p++)
 		schedule.phase[p] = decode_phase(codes + p * (size_t)world, world);

@@ -355,8 +355,8 @@ static int server_gather(struct server *server, float *weight, struct error *err
 		if (wire.left != held_by(server, rank) * sizeof(float))
 			status = error_peer(
 				err,
-				"protocol error: rank %zu sent a parameter shard of the wrong "
-				"size; check that all hosts run the same dstrain version",
+				"rank %zu sent a parameter shard of the wrong size; check that all "
+				"hosts run the same dstrain version (protocol error)",
 				rank);
 		else
 			memcpy(weight + start_of(server, rank), wire.next, wire.left);
@@ -449,7 +449,7 @@ static int receive_update(struct server *server, size_t peer, const void *bytes,
 	update.clock = wire_get_u64(&wire);
 	update.version = wire_get_u64(&wire);
 	if (wire.failed || wire.left < OWN)
-		return error_peer(err, "protocol error: rank %zu sent a truncated update", peer);
+		return error_peer(err, "rank %zu sent a truncated update (protocol error)", peer);
 	tail = wire_reader(wire.next + wire.left - OWN, OWN);
 	update.own = wire_get_f64(&tail);
 	update.floats = exchange_pushed(server->env.exchange, (int)peer, wire.next, wire.left - OWN,
@@ -469,7 +469,7 @@ static int receive_reply(struct server *server, size_t peer, const void *bytes, 
 
 	if (wire.failed || wire.left != held_by(server, peer) * sizeof(float))
 		return error_peer(err,
-				  "protocol error: rank %zu sent an invalid reply of %zu bytes",
+				  "rank %zu sent an invalid reply of %zu bytes (protocol error)",
 				  peer, length);
 	take_reply(server, peer, clock, version, wire.next);
 	*woken = true;
