@@ -124,7 +124,7 @@ has_views() { # COUNT
 	assert_equal "$(grep -c "relaying their traffic through this machine" run.out)" 1
 	grep -q "warning: 'h4' cannot reach 'h3' at 192.168.1.10 or 10.77.0.3, port 41000; " run.out
 	run grep -o "no direct connection to rank 0 within .*" run/logs/rank-1.log
-	assert_output "no direct connection to rank 0 within 5 s"$'\n'"no direct connection to rank 0 within 1 s"
+	assert_output "no direct connection to rank 0 within 5 s; trying a relay"$'\n'"no direct connection to rank 0 within 1 s; trying a relay"
 	wait "$check" && fail "hosts check reported no problem"
 	run cat checked
 	assert_line --regexp "^ok +h3: reaches 'h1' at 10\.77\.0\.1 "

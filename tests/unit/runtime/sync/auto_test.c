@@ -230,7 +230,7 @@ static void what_a_plan_chooses_never_runs_itself(void **state)
 		if (strategy->chosen_by_plan) {
 			count++;
 			assert_int_equal(strategy->init(NULL, part.params, &env, &err), -1);
-			assert_non_null(strstr(err.text, "auto could not be resolved"));
+			assert_non_null(strstr(err.text, "'auto' did not select a strategy"));
 		}
 		part_release(&part);
 	}

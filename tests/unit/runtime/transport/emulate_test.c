@@ -453,7 +453,9 @@ static void a_network_with_too_few_hosts_is_refused(void **state)
 	assert_int_equal(emulator_slots(&ranks, "net", NULL, &problems, &err), 0);
 	assert_int_equal(ranks, 4);
 	assert_null(emulator_new("net", NULL, 5, &err));
-	assert_string_equal(err.text, "the emulated network has only 4 slots, but the run needs 5");
+	assert_string_equal(
+		err.text,
+		"the emulated network's hosts have only 4 slots, but the run has 5 ranks");
 	write_text("net", "hosts: many\nnic: fast\n");
 	assert_null(emulator_new("net", NULL, 1, &err));
 	assert_non_null(strstr(err.text, "net:2:6: invalid rate 'fast'"));

@@ -211,7 +211,8 @@ static void a_damaged_memory_is_told_and_not_followed(void **state)
 	atomic_store(&pair->memory.written, PIPE_BYTES + 1);
 	assert_true(pipe_has_input(&pair->in));
 	assert_int_equal(pipe_read(&pair->in, bytes, 64, &err), -1);
-	assert_string_equal(err.text, "the shared memory buffer is corrupt");
+	assert_string_equal(
+		err.text, "the shared memory buffer between two ranks is corrupt (internal error)");
 	atomic_store(&pair->memory.read, UINT64_MAX);
 	pair->out.seen = 0;
 	pair->out.at = PIPE_BYTES;
