@@ -233,7 +233,7 @@ static int check_hosts(struct train *train, struct error *err)
 	if (train->flags->job.ranks)
 		return elastic_open(train, err);
 	if (train->flags->orphans_s > 0)
-		return error_set(err, "--orphans needs --ranks, such as --ranks 1..%zu",
+		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
 	return job_load_fits(train->load, hosts_slots(&train->hosts), err);
 }

@@ -296,7 +296,8 @@ static void elastic_begun(void *arg, bool alone)
 	struct error err;
 
 	if (change.repeated)
-		log_warn("the latest weights were lost; repeating %llu step%s",
+		log_warn("resuming from the last checkpoint, because no worker has newer weights; "
+			 "repeating %llu step%s",
 			 (unsigned long long)change.repeated, change.repeated == 1 ? "" : "s");
 	line = change_json(&change);
 	if (metrics_write(train->metrics, line, &err) < 0)

@@ -75,7 +75,7 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	if (status < 0)
 		return -1;
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
-		return error_set(err, "--orphans needs --ranks, such as --ranks 1..%zu",
+		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
 	return train->flags->job.ranks
 		       ? elastic_open(train, err)

@@ -74,5 +74,5 @@ began_again() {
 	refute_output --partial reconnected
 	run train --run-dir other --orphans 1m
 	assert_failure 2
-	assert_output --partial "--orphans needs --ranks"
+	assert_output --partial "--orphans requires an elastic run"
 }

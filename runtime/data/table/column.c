@@ -102,7 +102,7 @@ static int find_range(const struct frame *frame, const char *wanted, size_t *fir
 	free(start);
 	return status == 0 && *last < *first
 		       ? error_set(err,
-				   "'%s': column range %s is reversed; put the first column first",
+				   "'%s': column range %s is reversed; write it from left to right",
 				   frame->path, wanted)
 		       : status;
 }

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -528,7 +528,7 @@ static void printing_loads_back_to_the_same(void **state)
 /* Each of them against all before takes minutes. */
 static void as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more(void **state)
 {
-	clock_t began = clock(); /* CPU time, which other programs do not affect */
+	struct rusage usage; /* CPU time does not depend on other programs */
 	struct buf text = { 0 };
 	struct outcome o;
 
@@ -550,7 +550,8 @@ static void as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more(voi
 			    "many.yaml:8:3: too many hosts; the limit is 65535\n");
 	outcome_release(&o);
 	buf_release(&text);
-	assert_true(clock() - began < 90 * CLOCKS_PER_SEC);
+	assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+	assert_true(usage.ru_utime.tv_sec < 90);
 }
 #endif
 
