@@ -61,7 +61,7 @@ static double rate_at(const struct job *job, uint64_t steps, uint64_t step)
 
 /* Logs a jump of the learning rate: additional steps stretch the schedule, and it may rise
  * again. */
-static void say_schedule(const struct job *before, const struct job *now,
+static void log_schedule(const struct job *before, const struct job *now,
 			 const struct manifest *manifest)
 {
 	uint64_t ended = steps_wanted(before, manifest), ends = steps_wanted(now, manifest);
@@ -100,7 +100,7 @@ static bool same_value(const struct setting *one, const struct setting *two)
 
 /* Logs the keys that differ between two complete recipes, except options that an entry brings or
  * takes along. */
-static void say_keys(const struct settings *before, const struct settings *now)
+static void log_keys(const struct settings *before, const struct settings *now)
 {
 	struct buf text = { 0 };
 	size_t changed = 0;
@@ -137,7 +137,7 @@ static bool is_edited(const char *path, const struct manifest *manifest)
 
 /* Logs changes since the run that wrote the checkpoint. The recorded recipe is read as it is; keys
  * newer than it get the defaults of its version, as no one has changed them. */
-static void say_changes(const struct train *train)
+static void log_changes(const struct train *train)
 {
 	const struct manifest *manifest = &train->restore;
 	struct job_load before = { .trained = true, .recorded = true };
@@ -148,8 +148,8 @@ static void say_changes(const struct train *train)
 	if (is_edited(recipe, manifest))
 		log_info("'%s' was edited since the checkpoint was written", recipe);
 	if (job_load(&before, recipe, &none) == 0) {
-		say_keys(&before.resolved, &train->load->resolved);
-		say_schedule(&before.job, &train->load->job, manifest);
+		log_keys(&before.resolved, &train->load->resolved);
+		log_schedule(&before.job, &train->load->job, manifest);
 	}
 	if (world != manifest->world)
 		log_info("resuming with %zu ranks instead of %u, so losses will differ in the last "
@@ -169,7 +169,7 @@ static bool has_ended_early(const struct train *train)
 	return best->by == (uint32_t)params->best && best_ends(best, params->patience);
 }
 
-static void say_complete(const struct train *train)
+static void log_complete(const struct train *train)
 {
 	struct summary summary = {
 		.end = SUPERVISE_DONE,
@@ -256,24 +256,32 @@ static int read_before(const struct train *train, struct before *before, struct 
 	return status;
 }
 
-static void put_back(const struct train *train, const struct before *before)
+/* Returns true if the recipe, which includes --hosts, had changed. */
+static bool roll_back(const struct train *train, const struct before *before)
 {
+	struct before now[ARRAY_SIZE(records)] = { 0 };
+	bool changed = false;
 	struct error err;
 
+	read_before(train, now, &err);
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++) {
 		char *path = rundir_file(&train->rundir, records[i]);
 
+		if (strcmp(records[i], RUNDIR_RECIPE) == 0 && now[i].there)
+			changed = strcmp(buf_text(&now[i].text), buf_text(&before[i].text)) != 0;
 		if (!before[i].there)
 			unlink(path);
 		else if (rundir_write(&train->rundir, records[i], before[i].text.data,
 				      before[i].text.length, &err) < 0)
 			log_warn("%s", err.text);
+		buf_release(&now[i].text);
 		free(path);
 	}
+	return changed;
 }
 
 /* Restores the recorded recipe unless training with the changed one reached a checkpoint. */
-static int go_on(struct train *train)
+static int resume_train(struct train *train)
 {
 	struct before before[ARRAY_SIZE(records)] = { 0 };
 	uint64_t step = train->restore.step;
@@ -284,8 +292,10 @@ static int go_on(struct train *train)
 		log_error("%s", err.text);
 	} else {
 		status = train_launch(train);
-		if (status != EXIT_DONE && train->saved_step <= step)
-			put_back(train, before);
+		if (status != EXIT_DONE && train->saved_step <= step && roll_back(train, before))
+			log_warn("no new checkpoint was saved, so the run keeps its previous hosts "
+				 "and settings; to change them, repeat --hosts or --set when you "
+				 "resume");
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++)
 		buf_release(&before[i].text);
@@ -343,7 +353,7 @@ static int launch_again(struct train *train)
 		return output_failure(EXIT_FAILED, &err);
 	warn_moved_ranks(train);
 	if (!train->flags->dry_run)
-		return go_on(train);
+		return resume_train(train);
 	train_dry_run(train);
 	return EXIT_DONE;
 }
@@ -397,18 +407,18 @@ static int resume_start(struct train *train)
 	if (train->restore_dir &&
 	    (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||
 	     has_ended_early(train))) {
-		say_complete(train);
+		log_complete(train);
 		return EXIT_DONE;
 	}
 	if (train->restore_dir) {
 		log_info("resuming from step %llu", (unsigned long long)train->restore.step);
-		say_changes(train);
+		log_changes(train);
 	}
 	if (train->flags->dry_run) {
 		train_dry_run(train);
 		return EXIT_DONE;
 	}
-	return go_on(train);
+	return resume_train(train);
 }
 
 /* An elastic run stays one. A range of ranks may not suit other hosts, so --hosts ends that, unless

@@ -113,10 +113,23 @@ static void print_run(const struct run *run)
 	table_add(&table, "started");
 	table_add(&table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
 	add_training(&table, run->facts, run->live);
-	if (run->live)
+	if (run->live && strcmp(run_state(run), "waiting") != 0)
 		add_seconds(&table, run->facts, "left_s", "time left");
 	output_table(&table);
 	table_release(&table);
+}
+
+static void log_remedy(const struct run *run)
+{
+	bool killed = strcmp(run_state(run), "killed") == 0;
+	char *remedy;
+
+	if (!killed && strcmp(run_state(run), "lost") != 0)
+		return;
+	remedy = run_remedy(run);
+	log_info("%s; %s", killed ? "the run's orchestrator was killed" : "the run lost a worker",
+		 remedy);
+	free(remedy);
 }
 
 static void status_add_row(struct table *table, const struct json *rank)
@@ -196,12 +209,7 @@ static int status(const struct flags *flags)
 		print_ranks(json_get(run.facts, "ranks"));
 		changes_print(run.facts);
 		print_lost(json_get(run.facts, "lost"));
-		if (strcmp(run_state(&run), "killed") == 0) {
-			char *remedy = run_remedy(&run);
-
-			log_info("the run's orchestrator was killed; %s", remedy);
-			free(remedy);
-		}
+		log_remedy(&run);
 	}
 	run_release(&run);
 	return EXIT_DONE;

@@ -192,8 +192,11 @@ static void check_operands(struct reading *r)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s", r->command->name,
 			     r->command->operands);
 	if (flags->operand_count > r->command->most)
-		problems_add(&r->problems, place, "unexpected argument '%s'",
-			     flags->operands[r->command->most]);
+		problems_add(&r->problems, place, "unexpected argument '%s'%s",
+			     flags->operands[r->command->most],
+			     settings_find(&r->given, "--hosts")
+				     ? "; separate several hosts with commas"
+				     : "");
 }
 
 struct flags *flags_read(const struct command *command, int argc, char **argv)

@@ -243,8 +243,9 @@ void links_table_unsure(const struct links *links, const int *streams)
 	if (segments > NAMED)
 		buf_addf(&names, " and %zu more", segments - NAMED);
 	if (names.length)
-		printf("bandwidth is uncertain by more than %.0f %% (allow more time with "
-		       "--seconds): %s\n",
+		printf("bandwidth is uncertain by more than %.0f %% (busy hosts or links, or too "
+		       "low a "
+		       "--seconds limit): %s\n",
 		       LINKS_PRECISION * 100, buf_text(&names));
 	buf_release(&names);
 }

@@ -157,13 +157,13 @@ function onDrag(drawn, unit, zoom) {
 	};
 }
 
-/* Keeps 1, 2 and 5 times each power of ten, or fewer on a long axis. Times get round minutes and hours. */
+/* Keeps a few multiples of each power of ten, fewer on a long axis. Times get round minutes and hours. */
 function thinLogTicks(scale, show) {
-	const ratio = scale.max / scale.min, round = new RegExp(`^[${ratio > 1000 ? '1' : '125'}]\\.0e`);
+	const ratio = scale.max / scale.min, round = new RegExp(`^[${ratio > 1000 ? '1' : ratio > 8 ? '125' : '12357'}]\\.0e`);
 
 	if (show === seconds && ratio > 100)
 		scale.ticks = [1, 10, 60, 600, 3600, 36000, 360000].map(value => ({ value }));
-	else if (ratio > 8)
+	else
 		scale.ticks = scale.ticks.filter(({ value }) => round.test(value.toExponential(1)));
 }
 

@@ -149,7 +149,7 @@ static void print_traffic(struct table *table, const struct json *result)
 	if (isnan(ratio) || bits == 8 * sizeof(float)) /* nothing was compressed */
 		return;
 	table_add(table, "compression");
-	table_add(table, "ratio %.2f, %.2f bits per value", ratio, bits);
+	table_add(table, "ratio %.2f overall, %.2f bits per compressed value", ratio, bits);
 }
 
 /* Of launched programs. */

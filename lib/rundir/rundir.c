@@ -28,7 +28,10 @@ static int refuse_in_use(const char *path, struct error *err)
 		error_set(err, "'%s' is in use by another dstrain process on host '%s'", path,
 			  holder.host);
 	else
-		error_set(err, "'%s' is in use by another dstrain process", path);
+		error_set(err,
+			  "'%s' is in use by another dstrain process; to watch or end that run, "
+			  "use `dstrain attach` or `dstrain stop`",
+			  path);
 	return 1;
 }
 

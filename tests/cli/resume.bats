@@ -369,6 +369,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	run ./dstrain resume run --set train.steps=30 --set 'model.hidden=[33]'
 	assert_failure 1
 	assert_output --partial "check that the recipe matches the checkpoint"
+	assert_output --partial "no new checkpoint was saved, so the run keeps its previous hosts and settings"
 	run ./dstrain resume run --set train.steps=30
 	assert_success
 }

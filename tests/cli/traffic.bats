@@ -95,7 +95,7 @@ assert_of() { # DIRECTORY EXPRESSION
 	refute_output --partial compression
 	rm -rf run
 	run --separate-stderr train --set train.steps=30 --set compress=fp16
-	assert_line --regexp '^compression +ratio 1\.[5-9][0-9], 1[67]\.[0-9]+ bits per value$'
+	assert_line --regexp '^compression +ratio 1\.[5-9][0-9] overall, 1[67]\.[0-9]+ bits per compressed value$'
 }
 
 @test "the live line has it where something is compressed, within the terminal's width" {
