@@ -62,6 +62,17 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 	assert_learns
 }
 
+@test "buffers with infinities, such as attention masks, keep their values" {
+	export PREPARE="
+mask = torch.tensor([0., float('-inf')])
+model.register_buffer('mask', mask.clone())
+model.register_buffer('cache', mask.clone(), persistent=False)"
+	export EACH="assert torch.equal(model.mask, mask) and torch.equal(model.cache, mask)"
+	train --quiet --set train.steps=20
+	./dstrain resume run --quiet --set train.steps=80
+	assert_learns
+}
+
 @test "schemes whose error feedback has momentum take it over from the optimizer" {
 	EACH="assert optimizer.param_groups[0]['momentum'] == 0" \
 		train --quiet --hosts local:1 --set compress=topk

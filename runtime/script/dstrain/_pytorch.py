@@ -46,8 +46,11 @@ class Script(Run):
         self._test, self._score_of = (Samples(test[0]), test[1]) if test else (None, test)
         self._most = self._test.most if self._test else 0
         self._keep, self._warned = [optimizer, *keep], False
-        # Running statistics are averaged like weights. Frozen parameters are not sent.
-        statistics = [(n, b) for n, b in model.named_buffers() if b.is_floating_point()]
+        # Running statistics are averaged like weights. Frozen parameters are not sent, nor are
+        # buffers with infinities, such as attention masks, which averaging would turn into NaN.
+        floats = [(n, b) for n, b in model.named_buffers() if b.is_floating_point()]
+        statistics = [(n, b) for n, b in floats if b.isfinite().all()]
+        self._masks = {n for n, b in floats if not b.isfinite().all() and n in model.state_dict()}
         weights = [(n, p) for n, p in model.named_parameters() if p.requires_grad]
         self._frozen = [(n, p) for n, p in model.named_parameters() if not p.requires_grad]
         check_model(optimizer, weights)
@@ -327,7 +330,7 @@ class Script(Run):
                 for group, momentum in zip(state["keep"][0]["param_groups"], self._momenta):
                     group["momentum"] = momentum
             state["buffers"] = {n: b for n, b in self._model.named_buffers()
-                                if not b.is_floating_point()}
+                                if not b.is_floating_point() or n in self._masks}
         if own:
             state["random"] = [random.getstate(), torch.get_rng_state()]
             if self._side is not None:
