@@ -52,7 +52,8 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 			eval_print_text(json);
 		if (validation)
 			log_info("this validation data was used to select the model, so the scores "
-				 "are optimistic; pass a separate test set with --data");
+				 "are optimistic; for a test score, pass --data with a file that "
+				 "the run has not used");
 		scores_warn(json);
 		json_free(json);
 	}

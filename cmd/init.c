@@ -206,6 +206,8 @@ static void print_result(const struct init *init, const char *samples)
 	if (draft->target)
 		printf("label column: %s (%s); change it with --label COLUMN\n", draft->target,
 		       draft->reason);
+	if (draft->test)
+		printf("evaluation data: %s (found next to the training file)\n", draft->test);
 	printf("next: dstrain run %s\n", shell_path(init->recipe).text);
 	if (draft->target)
 		printf("then: dstrain predict %s NEW_DATA.csv\n", shell_path(init->name).text);

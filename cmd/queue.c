@@ -43,6 +43,7 @@ static const struct {
 	{ "release", "dstrain queue resume" }, { "submit", "dstrain queue add" },
 	{ "run", "dstrain queue add" },	       { "list", "dstrain queue" },
 	{ "status", "dstrain queue" },	       { "ls", "dstrain queue" },
+	{ "retry", "dstrain queue resume" },   { "restart", "dstrain queue resume" },
 };
 
 static int check_change(const struct change *change, const struct queue_job *job, struct error *err)
@@ -83,6 +84,21 @@ static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
 	return kept ? 0 : -1;
 }
 
+static void warn_blocked(struct job_queue *queue, const struct job_ids *ids)
+{
+	struct error ignored;
+
+	job_queue_read(queue, &ignored);
+	for (size_t i = 0; i < ids->count; i++) {
+		const struct queue_job *job = job_queue_find(queue, ids->entries[i].id);
+
+		if (job && job->blocker)
+			log_warn("job %u cannot start, because it depends on job %u, which failed "
+				 "or was removed",
+				 job->id, job->blocker);
+	}
+}
+
 /* Holds the journal's lock throughout, so that no selected job starts in between. */
 static int change_jobs(struct job_queue *queue, const struct change *change,
 		       const struct queue_flags *flags)
@@ -107,6 +123,8 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 	for (size_t i = 0; i < done; i++)
 		log_info("job %u (%s) %s", ids.entries[i].id,
 			 job_queue_find(queue, ids.entries[i].id)->name, change->said);
+	if (status == EXIT_DONE && strcmp(change->word, "resume") == 0)
+		warn_blocked(queue, &ids);
 	job_ids_release(&ids);
 	return status == EXIT_DONE ? status : output_failure(status, &err);
 }

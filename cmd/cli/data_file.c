@@ -1,4 +1,4 @@
-/* Detects a data file that was passed in place of a recipe. */
+/* Detects a data file or a script that was passed in place of a recipe. */
 #include "cmd/cli/data_file.h"
 
 #include <string.h>
@@ -25,12 +25,23 @@ static bool data_file_has_suffix(const char *path)
 
 int data_file_reject(const char *path, struct problems *problems)
 {
-	if (!data_file_has_suffix(path) || !file_exists(path))
+	const struct location location = { .file = "dstrain: error" };
+	const char *suffix = strrchr(path, '.');
+	bool script = suffix && strcmp(suffix, ".py") == 0;
+
+	if (!(script || data_file_has_suffix(path)) || !file_exists(path))
 		return 0;
 	problems_release(problems);
-	problems_add(
-		problems, (struct location){ .file = "dstrain: error" },
-		"'%s' is a data file, not a recipe; create a recipe for it with `dstrain init %s`",
-		path, shell_path(path).text);
+	if (script)
+		problems_add(problems, location,
+			     "'%s' is a script, not a recipe; write a recipe with `model: {script: "
+			     "FILE}`, or start the script unchanged with `dstrain run --launch -- "
+			     "python3 %s`",
+			     path, shell_path(path).text);
+	else
+		problems_add(problems, location,
+			     "'%s' is a data file, not a recipe; create a recipe for it with "
+			     "`dstrain init %s`",
+			     path, shell_path(path).text);
 	return -1;
 }

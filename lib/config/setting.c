@@ -351,6 +351,10 @@ static const char *nearest_key(const struct settings *known, const char *key, ch
 		free(name);
 	}
 	found = suggest(key + skip, names, count);
+	for (size_t i = 0; i < count && !found; i++) /* "batch" for "batch_size" */
+		if (strncmp(key + skip, names[i], strlen(names[i])) == 0 &&
+		    key[skip + strlen(names[i])] == '_')
+			found = names[i];
 	*owned = found ? xstrdup(found) : NULL;
 	for (size_t i = 0; i < count; i++)
 		free((void *)(size_t)names[i]);

@@ -143,6 +143,16 @@ static struct ssh_given ssh_given(const char *name, const struct settings *given
 	return known;
 }
 
+/* True for a small number, which the resolver would take for the address 0.0.0.N. */
+static bool is_count(const struct host *host)
+{
+	const char *address = host->address;
+
+	return !host->local && !host->proxy_jump && !host->proxy_command && address &&
+	       strcmp(address, host->name) == 0 && address[0] != '0' && strlen(address) <= 4 &&
+	       address[0] && !address[strspn(address, "0123456789")];
+}
+
 /* Adds one host, with its ranges already expanded. */
 static void add_one(struct hosts *hosts, const char *name, struct location place,
 		    struct settings *given, struct problems *problems)
@@ -168,6 +178,11 @@ static void add_one(struct hosts *hosts, const char *name, struct location place
 	inherit(given, &config);
 	host.name = xstrdup(name);
 	hosts_options_read(&host, given, &found);
+	if (is_count(&host))
+		problems_add(&found, place,
+			     "'%s' is not a host name; for that many workers on this machine, use "
+			     "local:%s",
+			     name, name);
 	take_host(hosts, &host, place, &found);
 	merge_problems(problems, &found);
 	problems_release(&found);

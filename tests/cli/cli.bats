@@ -132,6 +132,20 @@ dstrain: see \`dstrain $command --help\`"
 	assert_equal "$("$DSTRAIN" help plan)" "$("$DSTRAIN" plan --help)"
 }
 
+@test "common first mistakes get a specific hint" {
+	echo 'import torch' >train.py
+	run "$DSTRAIN" run train.py
+	assert_failure 2
+	assert_output --partial "'train.py' is a script, not a recipe"
+	run "$DSTRAIN" check r.yaml --hosts 3
+	assert_failure 2
+	assert_output --partial "'3' is not a host name; for that many workers on this machine, use local:3"
+	run "$DSTRAIN" check r.yaml --hosts a b
+	assert_output --partial "unexpected argument 'b'; separate several hosts with commas"
+	run "$DSTRAIN" check r.yaml --set train.batch_size=8
+	assert_output --partial "unknown key 'train.batch_size'; did you mean 'batch'?"
+}
+
 @test "a data file given as a recipe is an error that suggests init" {
 	printf 'a,b\n1,2\n' >'my data.csv'
 	seq 300000 >large.csv

@@ -57,6 +57,8 @@ load ../support/queue
 	wait_for 20 are "done done done blocked"
 	assert_equal "$(xargs <ran)" "2 3"
 	assert_equal "$(job_field 5 why)" "depends on job 4, which was removed; this job will never start"
+	run queue resume 5
+	assert_output --partial "job 5 cannot start, because it depends on job 4"
 }
 
 @test "an old job stays in the journal while a paused job depends on it" {
