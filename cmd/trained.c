@@ -181,9 +181,8 @@ static int load_recipe(struct job_load *load, const struct trained *trained,
 
 	if (status < 0 || !scales_by_default(load) || has_scale(trained->model))
 		return status;
-	log_info("numeric features are not standardised, because the model file has no scaling "
-		 "parameters; "
-		 "see data.standardise");
+	log_info("the model file has no scaling parameters, so numeric features are left unscaled "
+		 "(see data.standardise in dstrain-data(5))");
 	job_load_release(load);
 	*load = fresh;
 	raw.set.values = xcalloc(flags->job.set.count + 1, sizeof(*raw.set.values));

@@ -36,7 +36,7 @@ static void print_files(const struct provision_files *files)
 	       units_show_bytes(text, sizeof(text), (double)bytes));
 	for (size_t i = 0; i < files->count; i++)
 		printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
-	printf("command on each host: CACHE/bin/%.12s.../dstrain worker\n",
+	printf("each host runs: <cache directory>/bin/%.12s.../dstrain worker\n",
 	       files->entries[0].digest);
 }
 
@@ -65,7 +65,7 @@ static void dry_run_print_text(const struct train *train)
 	if (hosts_remote(&train->hosts))
 		print_files(&train->files);
 	if (train->load->command)
-		printf("command of each rank, in %s: %s\n", train->load->job.launch.directory,
+		printf("each rank runs (in directory %s): %s\n", train->load->job.launch.directory,
 		       train->load->command);
 	if (measures(train))
 		printf("the links between %zu hosts will be measured first (about %g s)\n",

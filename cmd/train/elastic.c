@@ -308,8 +308,9 @@ static void elastic_begun(void *arg, bool alone)
 	elastic->began = now;
 	elastic->alone = alone;
 	if (alone)
-		log_warn("the script runs its own training loop, so there are no checkpoints to "
-			 "resume from; --ranks has no effect, and losing a host ends the run");
+		log_warn("elastic training is unavailable, because dstrain cannot checkpoint a "
+			 "script that does not call dstrain.attach; the run will end if a host is "
+			 "lost");
 }
 
 static int check_job(const struct job *job, struct error *err)

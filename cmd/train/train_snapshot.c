@@ -37,10 +37,9 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 	if (code_snapshot_take(out, source, err) < 0)
 		return -1;
 	if (out->omitted)
-		log_warn("the code snapshot of '%s' is limited to %d files and %d MiB and omits "
-			 "files such as '%s', so the run is not protected from edits to them; list "
-			 "unrelated files in .gitignore, or move the program to a separate "
-			 "directory",
+		log_warn("'%s' exceeds the code snapshot limit (%d files, %d MiB), so some files "
+			 "were not copied, for example '%s'; editing them may affect this run; add "
+			 "unrelated files to .gitignore, or move the program to its own directory",
 			 source->directory, CODE_SNAPSHOT_FILES, CODE_SNAPSHOT_MIB, out->omitted);
 	return 0;
 }

@@ -130,10 +130,10 @@ static int accept_unit(double *factor, const struct match *match, struct error *
 			"ambiguous unit '%.*s'; use a unit such as Mbit/s (bits) or MB/s (bytes)",
 			length, match->start);
 	if (*factor != 0 && *factor != match->factor)
-		return error_set(
-			err,
-			"the unit '%.*s' conflicts with another unit in the file; keep only one",
-			length, match->start);
+		return error_set(err,
+				 "the file uses both '%.*s' and a different unit for the same "
+				 "quantity; use one unit throughout",
+				 length, match->start);
 	if (match->capitals)
 		log_warn("reading '%.*s' as bits per second; if you meant bytes, use a unit such "
 			 "as MB/s",

@@ -352,7 +352,7 @@ static void links_file_read_pairs(struct sheet *sheet, const size_t *column, str
 		if (row->count != sheet->rows[0].count || !row->cells[column[PAIR_A]].text[0] ||
 		    !row->cells[column[PAIR_B]].text[0]) {
 			problems_add(sheet->problems, sheet_location(sheet, row, 0),
-				     "expected two regions, a delay and a bandwidth");
+				     "expected four cells: region, region, delay, bandwidth");
 			continue;
 		}
 		a = find_host(links, row->cells[column[PAIR_A]].text);

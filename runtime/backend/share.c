@@ -116,8 +116,8 @@ int shares_settle(struct shares *shares, struct error *err)
 	}
 	if (shares->world && sum != (double)shares->batch)
 		return error_set(err,
-				 "train.share: the checkpoint was written with a batch size of "
-				 "%.0f, not %zu; restore the original train.batch",
+				 "the checkpoint has a batch size of %.0f, but train.batch is %zu; "
+				 "the batch size cannot change on resume when train.share is set",
 				 sum, shares->batch);
 	return 0;
 }

@@ -179,8 +179,9 @@ static int open_blas(struct gpu *gpu, struct error *err)
 	}
 	if (gpu->precision != GPU_BF16)
 		return 0;
-	return error_set(err, "bf16 precision needs a cuBLAS that is compatible with this host's "
-			      "driver; install cuBLAS 11 or later, or set train.precision to tf32");
+	return error_set(
+		err, "bf16 precision needs a cuBLAS version that is compatible with this host's "
+		     "driver; install cuBLAS 11 or later, or set train.precision to tf32");
 }
 
 static int open_device(struct gpu *gpu, int number, struct error *err)

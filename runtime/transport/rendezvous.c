@@ -181,8 +181,7 @@ static int accept_resume(void *arg, const struct hello *theirs, uint64_t *receiv
 static enum handshake_result rendezvous_judge(struct route *route, struct handshake *h,
 					      struct error *why)
 {
-	error_set(why, "the peer identified itself as rank %d, which was not expected",
-		  h->theirs.rank);
+	error_set(why, "unexpected connection from rank %d", h->theirs.rank);
 	switch (route ? route_judge(route, h, why) : ROUTE_REFUSE) {
 	case ROUTE_ACCEPT: h->gated = h->ready = false; return handshake_step(h, why);
 	case ROUTE_WAIT: return HANDSHAKE_PENDING;

@@ -41,13 +41,15 @@ int orphan_accept(struct fd_socket *fd_socket, struct error *err)
 	char word;
 
 	if (from < 0)
-		return error_set(err, "cannot reattach this worker: the connection failed or came "
-				      "from another user");
+		return error_set(
+			err,
+			"cannot reconnect to the waiting worker: the connection failed or came "
+			"from another user");
 	status = fd_socket_take(from, &word, sizeof(word), streams, STREAMS, HAND_S, err);
 	if (status == 0) {
 		if (send(from, &word, sizeof(word), MSG_NOSIGNAL) < 0)
-			status = error_set(
-				err, "cannot reattach this worker: the connecting process exited");
+			status = error_set(err, "cannot reconnect to the waiting worker: the "
+						"connecting process exited");
 		for (int i = 0; i < STREAMS; i++) {
 			if (status == 0)
 				dup2(streams[i], i);

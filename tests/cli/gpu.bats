@@ -90,7 +90,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	LD_LIBRARY_PATH=$PWD/alone run train --run-dir short --hosts local:1 --set train.device=cuda \
 		--set train.precision=bf16
 	assert_failure 1
-	assert_output --partial "bf16 precision needs a cuBLAS that is compatible with this host's driver; install"
+	assert_output --partial "bf16 precision needs a cuBLAS version that is compatible with this host's driver; install"
 }
 
 @test "a run of a GPU is evaluated and goes on without one, and the reverse" {

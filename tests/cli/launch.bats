@@ -223,7 +223,7 @@ assert not {"step", "loss", "checkpoint_step"} & set(r), r'
 @test "a dry run starts nothing, and each run has a directory of its own" {
 	run ./dstrain run --launch --dry-run --hosts local:2 -- touch here
 	assert_success
-	assert_line "command of each rank, in $PWD: touch here"
+	assert_line "each rank runs (in directory $PWD): touch here"
 	[ ! -e here ]
 	./dstrain run --launch --quiet -- true
 	./dstrain run --launch --quiet -- true

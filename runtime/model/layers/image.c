@@ -12,7 +12,8 @@ int image_check(const struct shape *input, struct error *err)
 
 	if (input->rank == 3)
 		return 0;
-	return error_set(err, "expects images [channels, height, width], but its input is %s",
+	return error_set(err,
+			 "expects images of shape [channels, height, width], but its input is %s",
 			 what[input->rank]);
 }
 

@@ -15,7 +15,7 @@ int pool2d_shape(const struct pool2d_params *params, const struct shape *input,
 		 struct shape *output, struct error *err)
 {
 	if (2 * params->padding > params->kernel)
-		return error_set(err, "padding %zu must be at most half the kernel size %zu",
+		return error_set(err, "padding (%zu) must be at most half the kernel size (%zu)",
 				 params->padding, params->kernel);
 	return image_windows(input, params->kernel, stride_of(params), params->padding, output,
 			     err);

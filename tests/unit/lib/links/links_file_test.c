@@ -413,8 +413,9 @@ static void an_unclear_unit_is_refused(void **state)
 	expect("rtt_ms,a,b\na,,1\n",
 	       "links:1:1: 'rtt_ms' is not a unit of rates, such as Gbit/s\n");
 	expect("x,a,b\na,,1 ms\n", "links:2:4: 'ms' is not a unit of rate\n");
-	expect("# in MB/s\nMbit/s,a,b\na,,1\n", "links:1:1: the unit 'MB/s' conflicts with another "
-						"unit in the file; keep only one\n");
+	expect("# in MB/s\nMbit/s,a,b\na,,1\n",
+	       "links:1:1: the file uses both 'MB/s' and a different unit for the same quantity; "
+	       "use one unit throughout\n");
 	expect("x,a,b\na,,94 Mbit/s\nb,93,\n", "links:3:3: '93' has no unit; add one, such as "
 					       "Gbit/s, to the value or to the header\n");
 	expect("region_a,region_b,delay,bandwidth_gbps\na,b,1,1\n",
@@ -449,7 +450,7 @@ static void every_mistake_of_a_table_has_its_place(void **state)
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\nA,A,1,2\nA,B,1\n",
 	       "links:2:3: a row must name two different regions, and the file may have at most "
 	       "4096 regions\n"
-	       "links:3:1: expected two regions, a delay and a bandwidth\n");
+	       "links:3:1: expected four cells: region, region, delay, bandwidth\n");
 	expect("region_a,region_b,delay_ms,bandwidth_gbps\n", "links: the file lists no hosts\n");
 	load_text(&o, "region_a,region_b,delay_ms,bandwidth_gbps\nA,\x81,1,2\n");
 	assert_int_equal(o.status, -1);

@@ -198,7 +198,7 @@ static void what_is_wrong_is_said_with_its_place(void **state)
 	refused("{\"hosts\": [\"a\"], \"segments\": [{}]}", "segment 1: missing name");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"s\", \"bytes_per_s\": 1, "
 		"\"from\": [\"b\"], \"to\": \"all\"}]}",
-		"'s': from: no host 'b'");
+		"'s': from: host 'b' is not listed");
 	refused("{\"hosts\": [\"a\"], \"segments\": [{\"name\": \"s\", \"bytes_per_s\": 1, "
 		"\"from\": \"others\", \"to\": \"others\"}]}",
 		"cannot both be");

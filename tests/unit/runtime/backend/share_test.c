@@ -114,8 +114,9 @@ static void shares_of_a_checkpoint_are_of_this_batch_or_an_error(void **state)
 	assert_int_equal(shares_first(&good, 0), 0);
 	assert_int_equal(shares_first(&good, 2), 6);
 	assert_int_equal(shares_settle(&other, &err), -1);
-	assert_string_equal(err.text, "train.share: the checkpoint was written with a batch size "
-				      "of 11, not 10; restore the original train.batch");
+	assert_string_equal(err.text,
+			    "the checkpoint has a batch size of 11, but train.batch is 10; the "
+			    "batch size cannot change on resume when train.share is set");
 	assert_int_equal(shares_settle(&wild, &err), -1);
 	assert_non_null(strstr(err.text, "rank 0 cannot take -1 samples from a batch of 10"));
 	shares_release(&good);
