@@ -26,12 +26,17 @@ enum { BACKLOG = 256, TRIES = 8 };
 _Static_assert(sizeof(((struct sockaddr_un *)NULL)->sun_path) == FD_SOCKET_PATH,
 	       "FD_SOCKET_PATH must be the size of sun_path");
 
+/* Returns 1 if another run has just removed the empty directory. */
 static int check_directory(const char *path, struct error *err)
 {
 	struct stat about;
 
-	if (lstat(path, &about) < 0)
-		return error_set(err, "cannot access '%s': %s", path, strerror(errno));
+	if (lstat(path, &about) < 0) {
+		bool vanished = errno == ENOENT;
+
+		error_set(err, "cannot access '%s': %s", path, strerror(errno));
+		return vanished ? 1 : -1;
+	}
 	if (!S_ISDIR(about.st_mode) || about.st_uid != geteuid() || (about.st_mode & 077))
 		return error_set(
 			err, "'%s' must be a directory owned by the current user, with mode 700",
@@ -39,8 +44,8 @@ static int check_directory(const char *path, struct error *err)
 	return 0;
 }
 
-/* Sets the path of the socket, and creates its directory if needed; -1: the directory is
- * unusable. */
+/* Sets the path of the socket, and creates its directory if needed. Returns the result of
+ * check_directory. */
 static int choose_path(char path[FD_SOCKET_PATH], const char *dir, const char *name,
 		       struct error *err)
 {
@@ -55,11 +60,13 @@ static int choose_place(char path[FD_SOCKET_PATH], const char *name, struct erro
 {
 	const char *runtime = getenv("XDG_RUNTIME_DIR");
 	char dir[FD_SOCKET_PATH];
+	int status = -1;
 
 	if (runtime && runtime[0] == '/' &&
-	    snprintf(dir, sizeof(dir), "%s/dstrain", runtime) < (int)sizeof(dir) &&
-	    choose_path(path, dir, name, err) == 0)
-		return 0;
+	    snprintf(dir, sizeof(dir), "%s/dstrain", runtime) < (int)sizeof(dir))
+		status = choose_path(path, dir, name, err);
+	if (status >= 0)
+		return status;
 	snprintf(dir, sizeof(dir), "/tmp/dstrain-%ju", (uintmax_t)geteuid());
 	return choose_path(path, dir, name, err);
 }
@@ -83,10 +90,11 @@ static int new_socket(struct error *err)
 static int bind_to(struct fd_socket *fd_socket, const char *name, struct error *err)
 {
 	struct sockaddr_un address;
+	int status = choose_place(fd_socket->path, name, err);
 	bool vanished;
 
-	if (choose_place(fd_socket->path, name, err) < 0)
-		return -1;
+	if (status != 0)
+		return status;
 	unlink(fd_socket->path); /* left over from a crashed run */
 	address = address_of(fd_socket->path);
 	if (bind(fd_socket->fd, (struct sockaddr *)&address, sizeof(address)) == 0)
@@ -205,7 +213,7 @@ int fd_socket_connect(const char *path, struct error *err)
 	snprintf(dir, sizeof(dir), "%s", address.sun_path);
 	if (strrchr(dir, '/'))
 		*strrchr(dir, '/') = '\0';
-	if (check_directory(dir, err) < 0)
+	if (check_directory(dir, err) != 0)
 		return -1;
 	return connect_at(&address, sizeof(address), path, err);
 }
