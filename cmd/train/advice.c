@@ -11,10 +11,14 @@
 static void advise_on_strategy(const struct job *job, size_t ranks)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 	struct sync_conditions conditions = { .ranks = ranks,
 					      .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 
+	conditions.momentum =
+		!optimizer ||
+		(optimizer->momentum && optimizer->momentum(job->optimizer.params, false).keep > 0);
 	if (strategy->planning.advise && ranks > 1)
 		strategy->planning.advise(job->sync.params, &conditions, &advice);
 	if (advice.length)

@@ -60,6 +60,11 @@ r.yaml: ok"
 	done
 }
 
+@test "agp warns about non-IID data if the optimizer uses momentum" {
+	run "$DSTRAIN" check "$REPO/recipes/agp.yaml" --set train.optimizer.momentum=0.9
+	assert_output --partial "warning: sync.strategy=agp: on non-IID data, training can diverge"
+}
+
 @test "every sync strategy has a recipe of its name" {
 	for name in $("$DSTRAIN" list sync --json | json '[e["name"] for e in it["sync"]]'); do
 		run "$DSTRAIN" check --json "$root/recipes/${name//_/-}.yaml"
@@ -446,7 +451,7 @@ r.yaml: ok"
 	SLURM_JOB_NODELIST=$(uname -n)
 	recipe <<<$'train: {batch: 12}\nhosts: local:3'
 	run "$DSTRAIN" run r.yaml --dry-run
-	assert_line --partial 'local: ranks 0 to 2 here'
+	assert_line --partial 'local: ranks 0 to 2 on this machine'
 }
 
 @test "every hosts file that comes with dstrain is good" {

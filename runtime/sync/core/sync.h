@@ -72,6 +72,7 @@ struct sync_env {
 struct sync_conditions {
 	size_t ranks;
 	bool uneven_labels; /* the ranks' shards have different label distributions (non-IID) */
+	bool momentum;	    /* the optimizer uses momentum, or is part of a script */
 };
 
 /* The data that a strategy sends, which determines how it can be compressed. */
