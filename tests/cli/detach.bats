@@ -8,7 +8,7 @@ load ../support/dstrain
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >out 2>said
 	assert_equal "$(cat out)" runs/small
 	run cat said
-	assert_output --partial "watch it: dstrain attach runs/small; stop it: dstrain stop runs/small"
+	assert_output --partial "watch it: dstrain attach runs/small; to stop it: dstrain stop runs/small"
 	seen=$(grep -c step runs/small/metrics.jsonl || true)
 	wait_for 60 has_steps runs/small $((seen + 30))
 	run ./dstrain stop small

@@ -57,7 +57,7 @@ is() { # EXPRESSION, of awk
 	assert_output --partial "net.yaml' describes only 4 ranks, but 5 are needed"
 	run ./dstrain check recipe.yaml --emulate net.yaml --hosts local:5
 	assert_failure 2
-	assert_output --partial "has room for 4 ranks, not for 5"
+	assert_output --partial "describes only 4 ranks, but 5 are needed"
 }
 
 @test "tables of clouds are networks, too" {

@@ -163,7 +163,7 @@ samples() { # COUNT SEED
 @test "what does not exist is a usage error" {
 	run ./dstrain eval nowhere
 	assert_failure 2
-	assert_output --partial "or run 'nowhere'"
+	assert_output --partial "or run directory named 'nowhere'"
 	run ./dstrain eval
 	assert_failure 2
 }

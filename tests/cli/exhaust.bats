@@ -115,7 +115,7 @@ load ../support/cgroup
 	assert_equal "$(cat status)" 1
 	run cat said
 	assert_output --regexp "error: cannot write 'run/checkpoints/\.step-[0-9]+\.tmp/[a-z0-9-]+\.safetensors': No space left on device; the checkpoint needs [0-9]+ more bytes, but only [0-9]+ are free; free some disk space and resume"
-	[[ $output =~ needs\ ([0-9]+)\ more\ bytes,\ and\ ([0-9]+)\ are ]]
+	[[ $output =~ needs\ ([0-9]+)\ more\ bytes,\ but\ only\ ([0-9]+)\ are ]]
 	[ "${BASH_REMATCH[1]}" -gt "${BASH_REMATCH[2]}" ]
 	[ "${BASH_REMATCH[1]}" -lt 200000 ]
 	[ "$(wc -l <kept)" -ge 3 ]
@@ -160,5 +160,5 @@ load ../support/cgroup
 	run bash -c "echo \$\$ >${group:?}/cgroup.procs; exec ./dstrain run recipe.yaml --run-dir run --set data.samples=200000 --set data.features=400"
 	wait_for 20 rmdir "$group"
 	assert_failure 3
-	assert_output --regexp "error: rank [01] on 'local' was killed by SIGKILL \(9\); probably out of memory: .* limit of 60\.0 MiB"
+	assert_output --regexp "error: rank [01] on 'local' was killed by SIGKILL \(9\); probably out of memory: .* limit is 60\.0 MiB"
 }

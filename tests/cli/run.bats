@@ -222,7 +222,7 @@ long_training() {
 @test "--dry-run says what it would do and touches nothing" {
 	run train --dry-run
 	assert_success
-	assert_output "local: ranks 0 to 1 here"
+	assert_output "local: ranks 0 to 1 on this machine"
 	run train --dry-run --json --hosts local:2,a@node
 	assert_equal "$(python3 -c 'import json, sys
 it = json.load(sys.stdin)

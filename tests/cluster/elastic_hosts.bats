@@ -61,7 +61,7 @@ member_of() { # RUN KEY
 @test "no step is lost while the user's machine is offline, although a spare host is ready" {
 	begin offline 20 "${steady[@]}" --ranks 1
 	lab run -- ip link set eth0 down
-	until_true grep -q "waiting for" offline.out
+	until_true grep -q "waiting up to" offline.out
 	lab run -- ip link set eth0 up
 	until_true trains_after_change offline 2
 	grep -q "reconnected to 1 worker" offline.out
@@ -72,7 +72,7 @@ member_of() { # RUN KEY
 @test "a run that is stopped while offline is resumed from the workers' weights" {
 	begin asleep 20 "${steady[@]}" --ranks 2
 	lab run -- ip link set eth0 down
-	until_true grep -q "waiting for" asleep.out
+	until_true grep -q "waiting up to" asleep.out
 	user stop asleep
 	wait "$pid" || true
 	lab run -- ip link set eth0 up

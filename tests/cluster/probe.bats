@@ -133,7 +133,7 @@ refuses() { # TEXT FLAGS...
 begin_probe() { # FLAGS...
 	./dstrain probe -H local:3 "$@" >out 2>said 3>&- &
 	probe=$!
-	wait_for 60 grep -q 'so far' said || { cat said; return 1; }
+	wait_for 60 grep -q 's elapsed' said || { cat said; return 1; }
 }
 
 @test "a worker that is killed ends it with status 3, who it was, and what was known by then" {

@@ -39,7 +39,7 @@ forget() {
 	fail_to_run --fanout 2
 	lab link h2 up
 	assert_output --partial 'h2: connection to 10.77.0.2 port 22 timed out after 15 s'
-	refute_output --regexp 'h[134]: (.*timed out|cannot)'
+	refute_output --regexp 'h[134]: ([^[:cntrl:]]*timed out|cannot)'
 	must_have_gone_on_without_h2
 }
 
@@ -50,7 +50,7 @@ forget() {
 	fail_to_run --fanout 2
 	kill -CONT "$sshd"
 	assert_output --regexp 'h2: timed out after 15 s'
-	refute_output --regexp 'h[134]: (.*timed out|cannot)'
+	refute_output --regexp 'h[134]: ([^[:cntrl:]]*timed out|cannot)'
 	must_have_gone_on_without_h2
 }
 
@@ -91,7 +91,7 @@ open_ports() { # HOST
 }
 
 @test "closed ports are said as by hosts check, long before transport.timeout" {
-	advice='open the port in the firewall (transport: {port: ...} fixes it), or set `network:` to a network that both hosts share'
+	advice='open the port in the firewall (set a fixed port with transport: {port: ...}), or set `network:` to a network that both hosts share'
 	close_ports h1
 	began=$SECONDS
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set transport.timeout=1000s \
