@@ -234,7 +234,8 @@ static bool is_advised_against(const struct entry *entry, const struct job *job)
 	struct part part = part_default(&sync_strategies, entry->name);
 	const struct sync_strategy *strategy = PART_AS(&part, struct sync_strategy);
 	struct sync_conditions conditions = { .ranks = WORLD,
-					      .uneven_labels = job->shard.kind != SHARD_IID };
+					      .uneven_labels = job->shard.kind != SHARD_IID,
+					      .momentum = true };
 	struct buf advice = { 0 };
 	bool against;
 
