@@ -177,11 +177,11 @@ static void print_table(const struct job_queue *queue, const struct json *views)
 		chained |= is_listed(&queue->jobs[i]) &&
 			   (queue->jobs[i].after_count || queue->jobs[i].retries);
 	table.align = chained ? "rllrrrrrrl" : "rllrrrrl";
-	table_head(&table, (const char *const[]){ "id", "name", "state", "ranks", "had", "left",
+	table_head(&table, (const char *const[]){ "id", "name", "state", "ranks", "used", "left",
 						  "ends", NULL });
 	if (chained)
 		table_head(&table, (const char *const[]){ "after", "attempts", NULL });
-	table_add(&table, "why");
+	table_add(&table, "reason");
 	for (size_t i = 0; i < queue->count; i++)
 		if (is_listed(&queue->jobs[i]))
 			add_row(&table, queue, &queue->jobs[i], view_of(views, &queue->jobs[i]),

@@ -15,7 +15,7 @@ load ../support/queue
 	sed -i 's/epochs: 2/epochs: nonsense/' recipe.yaml # what is in the queue stays as it was
 	wait_for 20 are running waiting waiting
 	run queue
-	assert_line --regexp "second +waiting +0 of 2 .*needs 2 slots, none is free"
+	assert_line --regexp "second +waiting +0 of 2 .*needs 2 slots, but none is free"
 	touch go
 	wait_for 60 are "done done done"
 	assert_equal "$(cat ran)" 1

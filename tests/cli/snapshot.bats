@@ -67,7 +67,7 @@ for v in json.load(open("run/inputs.json"))["history"]:
 	mv p moved
 	run ./dstrain eval run
 	assert_failure 1
-	assert_output --regexp "'$PWD/p', does not exist; .* --set model.script=FILE"
+	assert_output --regexp "'$PWD/p' does not exist; .* --set model.script=FILE"
 	echo 2 >moved/config.yaml
 	run ./dstrain eval run --set model.script=moved/train.py
 	assert_line --regexp "differ from the run's code snapshot: 'config.yaml'$"

@@ -52,11 +52,16 @@ digests() { # DIR: of its last checkpoint
 	(cd "$1/checkpoints/step-12" && sha256sum -- *.safetensors) || missing "$1"
 }
 
+# The name in plan.json, as the terminal spells it.
+plan_label() {
+	json run/plan.json 'it["name"]' | sed 's/1 of all/1 global/; s/rack-major/rack order/; s/own order/searched order/'
+}
+
 @test "strategy auto trains by what the plan chose, and says what it expected" {
 	planned run --json >result.json 2>said
 	cat said
 	assert [ "$(json run/links.json 'len(it["hosts"])')" = 4 ]
-	assert grep -q "plan: $(json run/plan.json 'it["name"]'), predicted" said
+	assert grep -q "plan: $(plan_label), predicted" said
 	assert grep -q "plan: " run/logs/orchestrator.log
 	assert_equal "$(json run/plan.json 'it["why"] != "" and len(it["candidates"]) > 1')" True
 	run grep -E '^  (strategy|order):' run/recipe.yaml
@@ -143,7 +148,7 @@ digests() { # DIR: of its last checkpoint
 @test "emulated links need no measuring" {
 	run emulated run
 	assert_success
-	assert_line --partial "plan: $(json run/plan.json 'it["name"]'), predicted"
+	assert_line --partial "plan: $(plan_label), predicted"
 	assert_equal "$(json run/links.json 'it["hosts"]')" "['h1', 'h3', 'h2', 'h4']"
 }
 

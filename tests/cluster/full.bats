@@ -37,7 +37,7 @@ assert_full() { # PLACE BYTES
 	run grep error: <<<"$stderr"
 	assert_output --regexp "h2: .*No space left on device; it needs $2 bytes, but only [0-9]+ are free; free up space on the host, or move the cache with env: .XDG_CACHE_HOME"
 	assert_output --partial "'/root/.cache/dstrain/$1"
-	[[ $output =~ and\ ([0-9]+)\ are\ free ]]
+	[[ $output =~ but\ only\ ([0-9]+)\ are\ free ]]
 	[ "${BASH_REMATCH[1]}" -lt "$2" ]
 }
 
