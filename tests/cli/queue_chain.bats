@@ -27,7 +27,7 @@ load ../support/queue
 	queue add --after "$train" -- ./dstrain eval out
 	wait_for 20 are running waiting waiting waiting
 	run queue
-	assert_line --regexp '^id .* after +attempts +why$'
+	assert_line --regexp '^id .* after +attempts +reason$'
 	assert_line --regexp '^ 3 +table +waiting .* 1-2 +0 +waiting for job 2'
 	assert_equal "$(job_field 3 after)" "[1, 2]"
 	touch go
