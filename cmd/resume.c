@@ -232,7 +232,7 @@ static int prepare_plan(struct train *train, struct error *err)
 	return replans(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);
 }
 
-/* Files of a run directory that define its training. */
+/* Files of a run directory that define its training. The recipe comes first. */
 static const char *const records[] = { RUNDIR_RECIPE,  RUNDIR_HOSTS, RUNDIR_LINKS, RUNDIR_PLAN,
 				       RUNDIR_ELASTIC, RUNDIR_POOL,  RUNDIR_INPUTS };
 
@@ -256,28 +256,37 @@ static int read_before(const struct train *train, struct before *before, struct 
 	return status;
 }
 
-/* Returns true if the recipe, which includes --hosts, had changed. */
-static bool roll_back(const struct train *train, const struct before *before)
+/* True if the recorded recipe, which includes --hosts, is no longer `before`. */
+static bool recipe_changed(const struct train *train, const struct buf *before)
 {
-	struct before now[ARRAY_SIZE(records)] = { 0 };
-	bool changed = false;
+	char *path = rundir_file(&train->rundir, RUNDIR_RECIPE);
+	struct buf now = { 0 };
+	struct error ignored;
+	bool changed = file_read(&now, path, SIZE_MAX / 2, &ignored) == 0 &&
+		       strcmp(buf_text(&now), buf_text(before)) != 0;
+
+	buf_release(&now);
+	free(path);
+	return changed;
+}
+
+static void roll_back(const struct train *train, const struct before *before)
+{
 	struct error err;
 
-	read_before(train, now, &err);
+	if (recipe_changed(train, &before[0].text))
+		log_warn("no new checkpoint was saved, so the run keeps its previous hosts and "
+			 "settings; to change them, repeat --hosts or --set when you resume");
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++) {
 		char *path = rundir_file(&train->rundir, records[i]);
 
-		if (strcmp(records[i], RUNDIR_RECIPE) == 0 && now[i].there)
-			changed = strcmp(buf_text(&now[i].text), buf_text(&before[i].text)) != 0;
 		if (!before[i].there)
 			unlink(path);
 		else if (rundir_write(&train->rundir, records[i], before[i].text.data,
 				      before[i].text.length, &err) < 0)
 			log_warn("%s", err.text);
-		buf_release(&now[i].text);
 		free(path);
 	}
-	return changed;
 }
 
 /* Restores the recorded recipe unless training with the changed one reached a checkpoint. */
@@ -292,10 +301,8 @@ static int resume_train(struct train *train)
 		log_error("%s", err.text);
 	} else {
 		status = train_launch(train);
-		if (status != EXIT_DONE && train->saved_step <= step && roll_back(train, before))
-			log_warn("no new checkpoint was saved, so the run keeps its previous hosts "
-				 "and settings; to change them, repeat --hosts or --set when you "
-				 "resume");
+		if (status != EXIT_DONE && train->saved_step <= step)
+			roll_back(train, before);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++)
 		buf_release(&before[i].text);
