@@ -28,7 +28,7 @@ enum feedback {
 	FEEDBACK_MOMENTUM	     /* no residual; encodes a moving average of the gradients */
 };
 
-/* How a sum of payloads is interpreted. */
+/* Voting rule for a sum of payloads. */
 enum vote {
 	VOTE_NO,    /* an ordinary sum */
 	VOTE_SIGNS, /* majority vote on one sign bit per element, with ties broken at random

@@ -8,7 +8,7 @@ struct frame;
 struct frame_params;
 struct json;
 
-/* Fills a zeroed frame without samples, which stands in for the training split in frame_read,
+/* Fills a zeroed frame without samples, which replaces the training split in frame_read,
  * missing_fill and frame_standardise. Its `deviation` is NULL if the model does not standardise.
  * Borrows the names in `schema`. Release both outputs even after failure. */
 int stored_table_read(struct frame *frame, struct cells_code *code, const struct json *schema,

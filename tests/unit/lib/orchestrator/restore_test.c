@@ -163,8 +163,7 @@ static void release(struct sent *sent)
 	}
 }
 
-/* What rank `rank` of `world` must have been given of the residuals of `before` ranks, and no more.
- */
+/* Checks that `rank` of `world` received exactly its share of the residuals of `before` ranks. */
 static void check_residuals(const struct sent *sent, uint32_t rank, uint32_t before, uint32_t world)
 {
 	const struct buf *bytes = &sent->bytes[rank];
