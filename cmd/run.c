@@ -48,8 +48,9 @@ static int run_main(const struct flags *common)
 		return status;
 	stop_install(flags->detach);
 	status = EXIT_USAGE;
-	if ((flags->job.launch ? job_load_command(&load, common, &flags->job)
-			       : job_load(&load, flags->common.operands[0], &flags->job)) == 0)
+	if ((flags->job.launch || flags_have_command(common)
+		     ? job_load_command(&load, common, &flags->job)
+		     : job_load(&load, flags->common.operands[0], &flags->job)) == 0)
 		status = run_start(&train);
 	job_load_report(&load);
 	train_release(&train);

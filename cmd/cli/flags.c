@@ -176,6 +176,11 @@ static void check_launched(struct reading *r)
 			     flags->operand_count ? flags->operands[0] : "COMMAND");
 }
 
+bool flags_have_command(const struct flags *flags)
+{
+	return flags->plain_count == 0 && flags->operand_count > 1;
+}
+
 static void check_operands(struct reading *r)
 {
 	const struct flags *flags = r->flags;
@@ -187,6 +192,8 @@ static void check_operands(struct reading *r)
 			check_launched(r);
 			return;
 		}
+		if (f->takes_command && flags_have_command(flags))
+			return;
 	}
 	if (flags->operand_count < r->command->least)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s", r->command->name,

@@ -280,8 +280,8 @@ static char *describe_command(const struct opt_texts *command)
 /* Makes the directory of a launched command absolute, as a run may be resumed from another one. */
 static void settle_directory(struct job_load *load)
 {
-	static const char key[] = "launch.directory";
 	struct launch_params *launch = &load->job.launch;
+	const char *key = launch->adopted ? "model.directory" : "launch.directory";
 	struct setting *setting = settings_find(&load->resolved, key);
 	char *path = path_expand(launch->directory ? launch->directory : ".");
 	char *inside = path_join(path, "."); /* is an error below a file */
@@ -355,8 +355,9 @@ static void resolve(struct job_load *load)
 	if (job_launches(&load->job)) {
 		free(load->command);
 		load->command = describe_command(&load->job.launch.command);
-		settle_directory(load);
 	}
+	if (job_has_command(&load->job))
+		settle_directory(load);
 	if (load->trained)
 		job_begun(&load->job);
 	job_rows(&load->job, check_row, load);
@@ -438,8 +439,10 @@ int job_load(struct job_load *load, const char *name, const struct job_flags *fl
 
 int job_load_command(struct job_load *load, const struct flags *line, const struct job_flags *flags)
 {
-	static const struct location place = { .file = "--launch" };
-	struct setting *command = settings_add(&load->given, "launch.command", SETTING_LIST, place);
+	struct location place = { .file = flags->launch ? "--launch" : "command line" };
+	struct setting *command =
+		settings_add(&load->given, flags->launch ? "launch.command" : "model.command",
+			     SETTING_LIST, place);
 
 	for (size_t i = 0; i < line->operand_count; i++)
 		setting_add_value(command, line->operands[i], strlen(line->operands[i]));
@@ -466,7 +469,7 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 		return error_set(
 			err, "transport.emulate: '%s' describes only %zu ranks, but %zu are needed",
 			load->job.params.emulate, load->room, ranks);
-	if (batch < ranks && batch > 0)
+	if (batch < ranks && batch > 0 && !job_adopts(&load->job))
 		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
 				 batch, ranks);
 	return fault_check(&load->job.fault, ranks, err);

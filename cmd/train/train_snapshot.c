@@ -21,7 +21,7 @@ struct code_source train_snapshot_source(const struct job *job)
 {
 	struct code_source source = { .directory = job_directory(job),
 				      .is_script = job->script.file != NULL };
-	const char *command = job_launches(job) ? job->launch.command.values[0] : "";
+	const char *command = job_has_command(job) ? job->launch.command.values[0] : "";
 	const char *program = NULL;
 
 	if (source.is_script)
@@ -83,7 +83,7 @@ static void warn_local_limits(const struct train *train)
 
 	for (size_t i = 0; i < train->hosts.count; i++)
 		local |= train->hosts.entries[i].local;
-	if (local && job_launches(&train->load->job))
+	if (local && job_has_command(&train->load->job))
 		log_warn("on this machine, only scripts named in the command and Python imports "
 			 "are read from the run's code snapshot; other programs, and Python with "
 			 "-E, -I or a new PYTHONPATH, read your current files");
@@ -198,7 +198,7 @@ static void record_local_workdir(const struct train *train)
 		if (!workdir_was_on(workdir, host->name))
 			workdir_warn_missing(workdir, host->name, directory, i == 0);
 		workdir_record(workdir, host->name,
-			       job_launches(&train->load->job) ? directory : "");
+			       job_has_command(&train->load->job) ? directory : "");
 	}
 }
 

@@ -401,6 +401,9 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_BEAT: return control_get_beat(&channel->beat, frame, err);
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
+	case CONTROL_WARNING:
+		log_warn("%.*s", (int)frame->length, (const char *)frame->payload);
+		return 0;
 	case CONTROL_IN_USE:
 		log_warn("host '%s' is also running dstrain jobs of %.*s", channel->host->name,
 			 (int)frame->length, (const char *)frame->payload);

@@ -50,6 +50,7 @@ enum control_type {
 	CONTROL_STATE,	   /* struct straggler_state, sent during a slow step */
 	CONTROL_CLASSES,   /* u64 step, then class_scores of an evaluation; before its EVAL */
 	CONTROL_SUSPENDED, /* u64 pid of the rank's suspended program; 0: it has resumed */
+	CONTROL_WARNING,   /* text: a warning from the rank's script */
 	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
 	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
 	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes

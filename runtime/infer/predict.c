@@ -81,8 +81,8 @@ static int find_source(struct predictor *p, const struct job *job, struct error 
 		return error_set(err,
 				 "cannot predict with a model trained by the external program "
 				 "'%s'; load the weights in that program instead",
-				 job_launches(job) ? job->launch.command.values[0]
-						   : job->script.file);
+				 job_has_command(job) ? job->launch.command.values[0]
+						      : job->script.file);
 	p->source = format->rows;
 	if (!p->source)
 		return error_set(err,

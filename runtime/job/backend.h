@@ -35,6 +35,8 @@ struct backend_env {
 	bool resumes;		   /* the weights will be restored from a checkpoint */
 	bool quiet;		   /* discard the script's output */
 	struct fork_server *forks; /* restarts the script; NULL: it starts only once */
+	void (*warn)(void *arg, const char *text); /* shows a warning to the user; may be NULL */
+	void *warn_arg;
 };
 
 /* Results of a step's forward pass and update. */

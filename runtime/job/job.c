@@ -154,11 +154,12 @@ static void check_values(const struct job *job, const struct settings *resolved,
 			 struct problems *problems)
 {
 	const char *name = job->params.name;
-	const struct setting *where = settings_find(resolved, "launch.command");
+	const struct setting *where =
+		settings_find(resolved, job->launch.adopted ? "model.command" : "launch.command");
 
-	if (where && !job_launches(job))
-		problems_add(problems, where->value_location,
-			     "launch.command: the program name is empty");
+	if (where && !job_has_command(job))
+		problems_add(problems, where->value_location, "%s: the program name is empty",
+			     where->key);
 	where = settings_find(resolved, "name");
 	if (!names_a_directory(name))
 		problems_add(problems, where->value_location,
@@ -201,9 +202,19 @@ static void expand_batch(struct settings *given)
 	}
 }
 
-bool job_launches(const struct job *job)
+bool job_has_command(const struct job *job)
 {
 	return job->launch.command.count && job->launch.command.values[0][0];
+}
+
+bool job_launches(const struct job *job)
+{
+	return job_has_command(job) && !job->launch.adopted;
+}
+
+bool job_adopts(const struct job *job)
+{
+	return job_has_command(job) && job->launch.adopted;
 }
 
 void job_expand(struct settings *given)
@@ -249,6 +260,15 @@ static bool belongs(const struct job_section *section, const char *key, enum job
 	return section->registry && strcmp(rest, section->key) == 0;
 }
 
+/* True if a section that `owner` reads has this key. */
+static bool is_read(const char *key, enum job_owner owner)
+{
+	for (const struct job_section *s = job_sections; s->prefix; s++)
+		if ((s->owner & owner) && belongs(s, key, owner))
+			return true;
+	return false;
+}
+
 /* A script has its own data, optimizer and device, a launched command has everything: settings of
  * these would change nothing. */
 static void refuse(const struct job_section *section, enum job_owner owner, struct settings *given,
@@ -257,12 +277,15 @@ static void refuse(const struct job_section *section, enum job_owner owner, stru
 	const char *why =
 		owner == JOB_SCRIPT
 			? "applies only to built-in models, not to a script (model.script)"
+		: owner == JOB_COMMAND
+			? "does not apply to a command (model.command); set it in the script"
 			: "applies only to training, not to a launched command (launch.command)";
 
 	for (size_t i = 0; i < given->count; i++) {
 		struct setting *entry = &given->entries[i];
 
-		if (entry->used || !belongs(section, entry->key, owner))
+		if (entry->used || is_read(entry->key, owner) ||
+		    !belongs(section, entry->key, owner))
 			continue;
 		entry->used = true;
 		if (entry->kind != SETTING_SECTION)
@@ -288,6 +311,8 @@ static enum job_owner owner_of(const struct settings *given)
 {
 	if (settings_has(given, "launch"))
 		return JOB_LAUNCH;
+	if (settings_has(given, "model.command"))
+		return JOB_COMMAND;
 	return settings_has(given, "model.script") ? JOB_SCRIPT : JOB_BUILTIN;
 }
 
@@ -300,15 +325,16 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	given->version = defaults_version(given);
 	expand_batch(given);
 	class_weights_expand(given);
-	if (owner == JOB_LAUNCH)
+	if (owner & (JOB_LAUNCH | JOB_COMMAND))
 		job_expand(given);
+	job->launch.adopted = owner == JOB_COMMAND;
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		if (s->owner & owner)
 			read_section(s, job, given, resolved, problems);
 		else if (owner != JOB_BUILTIN)
 			refuse(s, owner, given, problems);
-		if (owner == JOB_LAUNCH && s->owner == JOB_TRAINS)
-			read_section(s, job, &none, &unused, problems);
+		if (!(s->owner & owner) && (s->owner & JOB_TRAINS) == JOB_TRAINS)
+			read_section(s, job, &none, &unused, problems); /* the defaults */
 	}
 	settings_release(&unused);
 	if (owner != JOB_LAUNCH)
@@ -499,7 +525,7 @@ char *job_directory(const struct job *job)
 {
 	const char *file = job->script.file, *slash = file ? strrchr(file, '/') : NULL;
 
-	if (job_launches(job))
+	if (job_has_command(job))
 		return xstrdup(job->launch.directory ? job->launch.directory : ".");
 	if (!file)
 		return NULL;

@@ -71,10 +71,11 @@ struct script_params {
 	char *python;		    /* interpreter, unless the hosts file sets one */
 };
 
-/* An arbitrary command that runs once in each slot. */
+/* A command that runs once in each slot: launch.command or model.command. */
 struct launch_params {
 	struct opt_texts command; /* empty: the recipe has none */
 	char *directory;	  /* NULL: the working directory */
+	bool adopted;		  /* model.command: dstrain synchronises its training */
 };
 
 /* Planner options. */
@@ -109,9 +110,11 @@ struct job {
 enum job_owner {
 	JOB_BUILTIN = 1,
 	JOB_SCRIPT = 2,
-	JOB_TRAINS = JOB_BUILTIN | JOB_SCRIPT,
+	JOB_TRAINS = JOB_BUILTIN | JOB_SCRIPT, /* dstrain runs the training loop */
 	JOB_LAUNCH = 4,
-	JOB_ANY = JOB_TRAINS | JOB_LAUNCH
+	JOB_COMMAND = 8,
+	JOB_SYNCS = JOB_TRAINS | JOB_COMMAND, /* dstrain exchanges the gradients or weights */
+	JOB_ANY = JOB_SYNCS | JOB_LAUNCH
 };
 
 /* A recipe section: its prefix, its options, and the registry of its implementations. */
@@ -137,8 +140,12 @@ extern const struct registry *const job_registries[];
 void job_read(struct job *job, struct settings *given, struct settings *resolved,
 	      struct problems *problems);
 
-/* Returns true if the ranks run launch.command instead of training. */
+/* Returns true if the ranks run a command, job->launch. */
+bool job_has_command(const struct job *job);
+/* Returns true for launch.command, which communicates by itself. */
 bool job_launches(const struct job *job);
+/* Returns true for model.command: an unchanged PyTorch script that communicates through dstrain. */
+bool job_adopts(const struct job *job);
 
 /* Expands a recipe's shorthand forms, so that --set can extend them. */
 void job_expand(struct settings *given);

@@ -36,6 +36,14 @@ static const struct opt launch_options[] = {
 	{ 0 }
 };
 
+static const struct opt command_options[] = {
+	{ "command", OPT_TEXTS, offsetof(struct launch_params, command), "",
+	  "command that starts an unchanged torchrun script; see dstrain-pytorch(7)" },
+	{ "directory", OPT_TEXT, offsetof(struct launch_params, directory), "",
+	  "working directory of the command; default: the current directory" },
+	{ 0 }
+};
+
 static const char *const init_rules[] = { "default", "kaiming", "xavier", "critical", NULL };
 
 static const struct opt model_options[] = {
@@ -84,6 +92,16 @@ static const struct opt train_options[] = {
 	{ "eval_ranks", OPT_CHOICE, ROW(eval_ranks), "end",
 	  "when to also evaluate each rank's own weights, if they differ between ranks",
 	  .choices = eval_ranks_names },
+	{ 0 }
+};
+
+static const struct opt command_train_options[] = {
+	{ "steps", OPT_COUNT, ROW(steps), "0",
+	  "expected number of steps, for progress and schedules; the script decides when to end",
+	  .min = 0, .max = 1e12 },
+	{ "threads", OPT_COUNT, ROW(threads), "0",
+	  "threads per rank; 0: divide the host's CPU cores among its ranks", .min = 0,
+	  .max = 1024 },
 	{ 0 }
 };
 
@@ -151,30 +169,32 @@ static const struct opt plan_options[] = {
 
 const struct job_section job_sections[] = {
 	{ JOB_ANY, "", top_options, IN_JOB(params) },
-	{ JOB_TRAINS, "", trained_options, IN_JOB(params) },
+	{ JOB_SYNCS, "", trained_options, IN_JOB(params) },
 	{ JOB_LAUNCH, "launch", launch_options, IN_JOB(launch) },
 	{ JOB_BUILTIN, "data", loader_options, IN_JOB(loader_params), &data_formats, "format", NULL,
 	  IN_JOB(data) },
 	{ JOB_BUILTIN, "model", model_options, IN_JOB(model_params), &models, "preset", NULL,
 	  IN_JOB(model) },
 	{ JOB_SCRIPT, "model", script_options, IN_JOB(script) },
+	{ JOB_COMMAND, "model", command_options, IN_JOB(launch) },
 	{ JOB_TRAINS, "train", train_options, IN_JOB(params) },
+	{ JOB_COMMAND, "train", command_train_options, IN_JOB(params) },
 	{ JOB_BUILTIN, "train", pass_options, IN_JOB(params) },
 	{ JOB_BUILTIN, "train", NULL, IN_JOB(params), &devices, "device", "cpu", IN_JOB(device) },
 	{ JOB_BUILTIN, "train.optimizer", optim_options, IN_JOB(optim_params), &optimizers, "name",
 	  "sgd", IN_JOB(optimizer) },
 	{ JOB_BUILTIN, "train.schedule", schedule_options, IN_JOB(schedule_params), &schedules,
 	  "name", "constant", IN_JOB(schedule) },
-	{ JOB_TRAINS, "sync", sync_options, IN_JOB(sync_params), &sync_strategies, "strategy",
-	  "bsp", IN_JOB(sync) },
-	{ JOB_TRAINS, "plan", plan_options, IN_JOB(plan) },
-	{ JOB_TRAINS, "compress", exchange_options, IN_JOB(exchange_params), &compressors, "scheme",
+	{ JOB_SYNCS, "sync", sync_options, IN_JOB(sync_params), &sync_strategies, "strategy", "bsp",
+	  IN_JOB(sync) },
+	{ JOB_SYNCS, "plan", plan_options, IN_JOB(plan) },
+	{ JOB_SYNCS, "compress", exchange_options, IN_JOB(exchange_params), &compressors, "scheme",
 	  "none", IN_JOB(compressor) },
-	{ JOB_TRAINS, "transport", transport_options, IN_JOB(params), &transports, "name", "tcp",
+	{ JOB_SYNCS, "transport", transport_options, IN_JOB(params), &transports, "name", "tcp",
 	  IN_JOB(transport) },
 	{ JOB_ANY, "transport", port_options, IN_JOB(params) },
 	{ JOB_TRAINS, "checkpoint", checkpoint_options, IN_JOB(params) },
-	{ JOB_TRAINS, "fault", fault_options, IN_JOB(fault) },
+	{ JOB_SYNCS, "fault", fault_options, IN_JOB(fault) },
 	{ 0 }
 };
 

@@ -195,7 +195,7 @@ int link_open(struct link *link, const struct link_env *env, struct error *err)
 	return status;
 }
 
-int link_receive(struct link *link, struct note *note, struct error *err)
+static int receive_any(struct link *link, struct note *note, struct error *err)
 {
 	if (link->failed) {
 		*err = link->problem;
@@ -211,6 +211,17 @@ int link_receive(struct link *link, struct note *note, struct error *err)
 	if (note->type != NOTE_FAILED)
 		return 0;
 	return link_fail(link, buf_text(&link->text), err);
+}
+
+int link_receive(struct link *link, struct note *note, struct error *err)
+{
+	while (receive_any(link, note, err) == 0) {
+		if (note->type != NOTE_WARNING)
+			return 0;
+		if (link->warn)
+			link->warn(link->warn_arg, buf_text(&link->text));
+	}
+	return -1;
 }
 
 int link_end(struct link *link, struct error *err)

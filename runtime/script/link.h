@@ -16,17 +16,18 @@ struct fork_server;
 /* Keep in sync with dstrain/_connection.py. */
 enum note_type {
 	/* From the script. */
-	NOTE_ATTACH = 1, /* text: its tensors and data, as JSON */
-	NOTE_INITIAL,	 /* its weights are in the shared memory */
-	NOTE_READY,	 /* a: the gradient is final from this offset on */
-	NOTE_UPDATED,	 /* a: correct predictions; x: mean loss, y: learning rate, z: norm */
-	NOTE_SCORE,	 /* a: correct predictions; x: sum of losses */
-	NOTE_STATE,	 /* text: see NOTE_SAVE */
-	NOTE_FETCHED,	 /* its weights are in the shared memory */
-	NOTE_ORDER,	 /* a: first step whose sample indices it needs */
-	NOTE_FAILED,	 /* text: the error message */
-	NOTE_COLLECT,	 /* requests a collective; see group.c */
-	NOTE_LEAVE,	 /* the script leaves its process group */
+	NOTE_ATTACH = 1,    /* text: its tensors and data, as JSON */
+	NOTE_INITIAL,	    /* its weights are in the shared memory */
+	NOTE_READY,	    /* a: the gradient is final from this offset on */
+	NOTE_UPDATED,	    /* a: correct predictions; x: mean loss, y: learning rate, z: norm */
+	NOTE_SCORE,	    /* a: correct predictions; x: sum of losses */
+	NOTE_STATE,	    /* text: see NOTE_SAVE */
+	NOTE_FETCHED,	    /* its weights are in the shared memory */
+	NOTE_ORDER,	    /* a: first step whose sample indices it needs */
+	NOTE_FAILED,	    /* text: the error message */
+	NOTE_COLLECT,	    /* requests a collective; see group.c */
+	NOTE_LEAVE,	    /* the script leaves its process group */
+	NOTE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
 	NOTE_MEMORY = 101, /* carries the descriptor; a: floats per block, b: entries of the sample
@@ -65,6 +66,8 @@ struct link {
 	bool (*stops)(void *arg);
 	void *stops_arg;
 	bool stop_sent;
+	void (*warn)(void *arg, const char *text); /* receives NOTE_WARNING; may be NULL */
+	void *warn_arg;
 };
 
 struct link_env {

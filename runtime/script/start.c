@@ -82,6 +82,8 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	int status = module ? 0 : -1;
 	struct error why;
 
+	link->warn = env->warn;
+	link->warn_arg = env->warn_arg;
 	argv[0] = program;
 	argv[1] = module;
 	argv[2] = params->file;

@@ -75,6 +75,15 @@ static struct fork_server *forks_of(const struct rank_env *env)
 	return env->forks;
 }
 
+static void send_warning(void *arg, const char *text)
+{
+	const struct rank *rank = arg;
+	struct buf frame = { 0 };
+
+	control_put(&frame, CONTROL_WARNING, rank->rank, text, strlen(text));
+	outbox_send(rank->env->outbox, &frame);
+}
+
 /* Builds the parts that need no other rank. */
 static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 {
@@ -88,7 +97,9 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				   .index_here = ranks_here(rank, rank->rank),
 				   .ranks_here = ranks_here(rank, rank->env->plan->world),
 				   .resumes = rank->env->plan->start_step > 0,
-				   .forks = forks_of(rank->env) };
+				   .forks = forks_of(rank->env),
+				   .warn = send_warning,
+				   .warn_arg = rank };
 	struct fault fault =
 		fault_of_rank(&job->fault, job->params.seed, rank->rank, 1.0 / env.world);
 	struct backend *own;

@@ -307,7 +307,7 @@ int work_copy_map(const struct control_plan *plan, struct job *job, struct error
 	free(directory);
 	if (!copy)
 		return -1;
-	if (job_launches(job)) {
+	if (job_has_command(job)) {
 		free(job->launch.directory);
 		job->launch.directory = copy;
 	} else {

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 ATTACH, INITIAL, READY, UPDATED, SCORE, STATE, FETCHED, ORDER, FAILED, COLLECT, LEAVE = range(1, 12)
 (MEMORY, STEP, SUMMED, EVALUATE, LOSS, FETCH, SAVE, RESTORE, ORDERED, END,
  COLLECTED) = range(101, 112)
+WARNING = 100
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
 
 
@@ -87,6 +88,13 @@ current: Link | None = None
 
 def notify(text: str) -> None:
     print("dstrain:", text, file=sys.stderr)
+
+
+def warn(text: str) -> None:
+    """Writes a warning to the log and, in a run, to the user's terminal."""
+    notify(f"warning: {text}")
+    if current:
+        current.send(Note(WARNING, text=text[:900].encode()))
 
 
 def report(error: BaseException) -> None:
