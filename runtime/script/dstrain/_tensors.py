@@ -1,0 +1,80 @@
+"""Operations on PyTorch tensors: page locking, and comparison between ranks."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import platform
+from collections.abc import Iterable
+from typing import Any
+
+SUMS = 13  # per tensor; a prime, so that each sum crosses rows and columns
+CHUNK = SUMS << 16  # elements converted at a time
+TOLERANCE = 1e-4  # relative distance between ranks with the same hardware and software
+MIXED_TOLERANCE = 2e-2  # otherwise; some optimizers compute their updates in bfloat16
+
+
+def pin(tensor: Any) -> bool:
+    """Page-locks a CPU tensor for faster GPU copies. Returns False if the driver refuses."""
+    import torch
+
+    size = tensor.numel() * tensor.element_size()
+    if int(torch.cuda.cudart().cudaHostRegister(tensor.data_ptr(), size, 0)) == 0:
+        return True
+    # CUDA reports the error again after the next kernel launch, and PyTorch does not expose
+    # cudaGetLastError. Launch a kernel here, so that the error does not reach the script.
+    with contextlib.suppress(RuntimeError):
+        torch.ones(1, device="cuda")
+    return False
+
+
+def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
+    """Summarises named tensors for first_difference. The result can be encoded as JSON.
+
+    A digest is a norm and a few sums rather than a hash, because different processors may round
+    the same optimizer update differently.
+    """
+    return {"platform": _platform(), "tensors": {name: _digest(t) for name, t in named}}
+
+
+def first_difference(a: dict[str, Any], b: dict[str, Any]) -> str | None:
+    """Returns the name of the first tensor that differs by more than rounding, or None."""
+    tolerance = TOLERANCE if a["platform"] == b["platform"] else MIXED_TOLERANCE
+    for name in {**a["tensors"], **b["tensors"]}:
+        if name not in a["tensors"] or name not in b["tensors"]:
+            return str(name)
+        (epsilon, *ours), (_, *theirs) = a["tensors"][name], b["tensors"][name]
+        if math.dist(ours, theirs) > max(tolerance, epsilon) * math.hypot(*ours):
+            return str(name)
+    return None
+
+
+def _digest(tensor: Any) -> list[float]:
+    """Returns the precision of the tensor's type, its norm, and SUMS interleaved sums."""
+    import torch
+
+    tensor = tensor.detach()
+    if tensor.is_complex():
+        tensor = torch.view_as_real(tensor.resolve_conj())
+    total = torch.zeros(1 + SUMS, dtype=torch.float64)
+    for chunk in tensor.reshape(-1).split(CHUNK):
+        values = torch.nn.functional.pad(chunk.float(), (0, -len(chunk) % SUMS))
+        values = values.nan_to_num(0.0, 0.0, 0.0).clamp_(-1e15, 1e15)  # keeps the squares finite
+        total += torch.cat([values.square().sum()[None], values.view(-1, SUMS).sum(0)]).cpu()
+    squares, *sums = total.tolist()
+    epsilon = torch.finfo(tensor.dtype).eps if tensor.is_floating_point() else 0.0
+    return [epsilon, math.sqrt(squares), *sums]
+
+
+def _platform() -> str:
+    """Describes the hardware and software that determine how this process rounds."""
+    import torch
+
+    processor = ""
+    with contextlib.suppress(OSError), open("/proc/cpuinfo") as file:
+        processor = next((line for line in file if line.startswith(("model name", "CPU part"))), "")
+    gpu = torch.cuda.get_device_name() if torch.cuda.is_initialized() else ""
+    return " ".join([platform.machine(), processor.partition(":")[2].strip(), gpu,
+                     torch.__version__, str(torch.get_num_threads()),
+                     os.environ.get("ATEN_CPU_CAPABILITY", "")])
