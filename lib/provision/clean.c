@@ -105,7 +105,7 @@ static const char cache_rules[] =
 	"*) false ;; esac ;; esac; }\n"
 	"is_module() { case ${n%%.*} in dstrain | sitecustomize | __init__ | __main__ |\\\n"
 	"_arrays | _connection | _fork_server | _process_group | _pytorch | _run |\\\n"
-	"_standalone) ;; *) false ;; esac; }\n"
+	"_standalone | _tensors) ;; *) false ;; esac; }\n"
 	"in_work() { case $n in *.lock) is_hex \"${n%.lock}\" 16 ;; *) is_work \"$f\" && {\n"
 	"item snapshot; [ $dry = 1 ] || remove_work \"$f\" || [ ! -d \"$f\" ] ||\n"
 	"echo failed 0 \"$f\"; } ;; esac; }\n"

@@ -30,6 +30,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_pytorch.py")
 	EMBED("dstrain/_run.py")
 	EMBED("dstrain/_standalone.py")
+	EMBED("dstrain/_tensors.py")
 	EMBED("startup/sitecustomize.py")
 	".byte 0\n.previous\n");
 /* clang-format on */
