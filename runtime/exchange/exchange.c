@@ -11,6 +11,7 @@
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange_internal.h"
+#include "runtime/exchange/overflow.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 
@@ -54,6 +55,11 @@ bool exchange_is_lossy(const struct exchange *exchange)
 	return coder_is_lossy(exchange->coder, 0, exchange->env.count);
 }
 
+bool exchange_is_plain(const struct exchange *exchange)
+{
+	return !exchange->has_momentum && !exchange_is_lossy(exchange);
+}
+
 static bool has_votes(const struct exchange *exchange)
 {
 	struct coder_piece piece;
@@ -95,6 +101,7 @@ void exchange_free(struct exchange *exchange)
 {
 	if (!exchange)
 		return;
+	overflow_free(exchange->overflow);
 	pipeline_free(exchange->pipeline);
 	coll_round_free(exchange->agreement);
 	exchange_factors_free(exchange->factors);
@@ -255,6 +262,7 @@ int exchange_sum_buckets(struct exchange *exchange, const struct group *group, s
 {
 	struct vector all = vector_of(group, step, buckets);
 
+	overflow_share(exchange, group, buckets);
 	return sum(exchange, &all, buckets->bounds, buckets->count, group->count, err);
 }
 
@@ -263,6 +271,7 @@ int exchange_mean_buckets(struct exchange *exchange, const struct group *group, 
 {
 	struct vector all = vector_of(group, step, buckets);
 
+	overflow_share(exchange, group, buckets);
 	return mean(exchange, &all, buckets->bounds, buckets->count, err);
 }
 

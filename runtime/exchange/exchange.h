@@ -88,6 +88,8 @@ double exchange_float_s(const struct exchange *exchange, const struct coll_cost 
 
 /* Returns true if the results are inexact. */
 bool exchange_is_lossy(const struct exchange *exchange);
+/* Returns true if sums are ordinary allreduces, which keep no state and accept any value. */
+bool exchange_is_plain(const struct exchange *exchange);
 
 /*
  * Moves the whole block x towards its mean over the group by exchanging compressed differences

@@ -10,6 +10,7 @@
 
 struct coll_sparse;
 struct factors;
+struct overflow;
 struct residual;
 
 /*
@@ -34,7 +35,8 @@ struct exchange {
 	struct sparse_vector pairs;
 	struct pipeline *pipeline;
 	struct coll_round *agreement;
-	int64_t saved; /* bytes: see exchange_saved */
+	struct overflow *overflow; /* NULL until a gradient has a loss scale */
+	int64_t saved;		   /* bytes: see exchange_saved */
 };
 
 /* Count the traffic for `count` floats, before and after their exchange. */
