@@ -118,6 +118,10 @@ struct backend {
 	size_t steps, steps_per_epoch;
 	bool tolerates; /* input: allow non-finite losses, for fault injection */
 	bool continues; /* input to update: the next step follows immediately */
+	/* Set before `ready` is called: the factor by which a loss scaler has multiplied the
+	 * gradient. An overflow then returns a gradient of NaNs instead of ending the run. 0: no
+	 * scaler. */
+	double gradient_scale;
 
 	struct exchange_params *exchange; /* owned; NULL: use the job's */
 	char *outline; /* owned JSON list of the tensors; NULL: the recipe defines them */

@@ -18,7 +18,7 @@ enum note_type {
 	/* From the script. */
 	NOTE_ATTACH = 1,    /* text: its tensors and data, as JSON */
 	NOTE_INITIAL,	    /* its weights are in the shared memory */
-	NOTE_READY,	    /* a: the gradient is final from this offset on */
+	NOTE_READY,	    /* a: the gradient is final from this offset on; x: loss scale, or 0 */
 	NOTE_UPDATED,	    /* a: correct predictions; x: mean loss, y: learning rate, z: norm */
 	NOTE_SCORE,	    /* a: correct predictions; x: sum of losses */
 	NOTE_STATE,	    /* text: see NOTE_SAVE */

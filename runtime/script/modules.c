@@ -29,6 +29,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_process_group.py")
 	EMBED("dstrain/_pytorch.py")
 	EMBED("dstrain/_run.py")
+	EMBED("dstrain/_scaler.py")
 	EMBED("dstrain/_standalone.py")
 	EMBED("dstrain/_tensors.py")
 	EMBED("startup/sitecustomize.py")

@@ -13,6 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_round.h"
+#include "runtime/exchange/overflow.h"
 #include "runtime/sync/aggregate.h"
 #include "runtime/transport/transport.h"
 
@@ -157,6 +158,7 @@ static int robust_gradients(void *memory, size_t step, const struct buckets *bat
 	size_t start = buckets_start(batch), count = buckets_end(batch) - start;
 
 	(void)step;
+	overflow_share(state->env.exchange, state->env.world, batch);
 	if (aggregate_chooses(state->aggregate)) {
 		if (start > 0)
 			return 0;

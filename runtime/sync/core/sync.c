@@ -16,6 +16,8 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/exchange.h"
+#include "runtime/exchange/overflow.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/pace.h"
 #include "runtime/sync/core/velocity.h"
@@ -68,6 +70,7 @@ struct sync {
 	const float *weight; /* waiting to be averaged; NULL: none */
 	float *grad;
 	size_t step;
+	double loss_scale;	   /* 0: the strategy receives the gradient as it is */
 	size_t *bounds;		   /* bucket i is grad[bounds[i + 1] .. bounds[i]) */
 	size_t *firsts;		   /* batch k has the buckets firsts[k] .. firsts[k + 1] - 1 */
 	size_t cut;		   /* number of buckets */
@@ -76,6 +79,17 @@ struct sync {
 	struct error problem; /* the first error, if failed */
 	struct sync_times times;
 };
+
+static int exchange_gradients(struct sync *sync, const struct buckets *batch, struct error *err)
+{
+	struct exchange *exchange = sync->env.exchange;
+	int status;
+
+	if (sync->loss_scale != 0 && overflow_unscale(exchange, sync->loss_scale, batch, err) < 0)
+		return -1;
+	status = sync->strategy->gradients(sync->state, sync->step, batch, err);
+	return sync->loss_scale != 0 ? overflow_rescale(exchange, batch, status, err) : status;
+}
 
 /* Runs unlocked: the fields it reads do not change while work is left. */
 static int exchange_next(struct sync *sync, double *took_s, struct error *err)
@@ -90,7 +104,7 @@ static int exchange_next(struct sync *sync, double *took_s, struct error *err)
 		const size_t *first = sync->firsts + sync->exchanged;
 		struct buckets batch = { sync->grad, sync->bounds + *first, first[1] - *first };
 
-		status = strategy->gradients(sync->state, sync->step, &batch, err);
+		status = exchange_gradients(sync, &batch, err);
 	}
 	*took_s = clock_now() - begin;
 	return status;
@@ -300,6 +314,7 @@ void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 	sync->weight = sync->strategy->average ? weight : NULL;
 	sync->grad = grad;
 	sync->step = step;
+	sync->loss_scale = 0;
 	sync->bounds[0] = sync->count;
 	sync->cut = sync->batches = sync->exchanged = 0;
 	sync->times =
@@ -312,6 +327,17 @@ void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 	sync->final = sync->count;
 	sync->batch = batch_floats(&sync->env, sync->bucket);
 	sync->waited_s = 0;
+}
+
+/* The communication thread reads the scale only after sync_ready has passed it a batch. */
+void sync_loss_scale(struct sync *sync, double scale)
+{
+	if (scale == 0 || sync->final < sync->count ||
+	    (sync->strategy->only_sums && exchange_is_plain(sync->env.exchange)))
+		return;
+	sync->loss_scale = scale;
+	if (sync_sends_deltas(sync->strategy)) /* its own state must see all of a step or nothing */
+		sync->batch = sync->count;
 }
 
 /* Caller holds the lock. Ends a bucket at `offset`, and its batch if that is large enough. */

@@ -209,6 +209,9 @@ void sync_share(struct sync *sync, double share);
 /* Starts a step, before the forward pass. weight[env->count] must not change until
  * sync_gradients returns. grad[env->count] is scaled as sync_strategy.gradients describes. */
 void sync_step(struct sync *sync, size_t step, const float *weight, float *grad);
+/* Declares that this step's gradient is multiplied by a loss scale and may overflow; see
+ * runtime/exchange/overflow.h. Call it before sync_ready. 0: no scale, which is the default. */
+void sync_loss_scale(struct sync *sync, double scale);
 /* Marks grad[offset .. offset + count) as final. Ranges must be adjacent and run from the end of
  * the block down to 0, as the backward pass produces them. Does not block. */
 void sync_ready(struct sync *sync, size_t offset, size_t count);
