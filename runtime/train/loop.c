@@ -46,6 +46,7 @@ static void gradient_ready(void *arg, size_t offset, size_t count)
 	fault_gradient(&loop->fault, step->index, offset, loop->backend->grad + offset, count);
 	if (offset == 0)
 		straggler_delay(loop, step->index, step->start);
+	sync_loss_scale(loop->sync, loop->backend->gradient_scale);
 	sync_ready(loop->sync, offset, count);
 }
 

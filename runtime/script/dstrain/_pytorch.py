@@ -10,6 +10,7 @@ import types
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from . import _scaler
 from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note, notify
 from ._run import Keep, Run
 from ._standalone import Standalone
@@ -74,6 +75,7 @@ class Script(Run):
         self._place(named, len(statistics))
         self._link.send(Note(INITIAL))
         self._hook()
+        _scaler.watch()
         if self.rank:  # otherwise dropout would be identical on all ranks
             torch.manual_seed(torch.initial_seed() + self.rank)
         self._begin_step(self._next())
@@ -198,7 +200,7 @@ class Script(Run):
 
     def _send_ready(self, offset: int) -> None:
         if self._side is None:
-            self._link.send(Note(READY, offset))
+            self._link.send(Note(READY, offset, x=_scaler.current_scale()))
             return
         event = self._torch.cuda.Event()
         event.record(self._side)
@@ -206,7 +208,7 @@ class Script(Run):
         while self._leaving and (offset == 0 or self._leaving[0][0].query()):
             event, ready = self._leaving.pop(0)
             event.synchronize()
-            self._link.send(Note(READY, ready))
+            self._link.send(Note(READY, ready, x=_scaler.current_scale()))
 
     def _finish(self) -> None:
         """Sends the remaining gradients and waits for the sum over all ranks."""
