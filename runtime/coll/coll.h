@@ -31,7 +31,7 @@ struct group {
 	const int *ranks; /* [count], borrowed; the same order on every member */
 	int count;
 	int index;		      /* this rank's index in `ranks` */
-	uint16_t id;		      /* groups in use at the same time need different ids */
+	uint64_t id;		      /* groups in use at the same time need different ids */
 	const struct coll_cost *cost; /* message cost, the same on every member; NULL: default */
 	struct coll_parts *parts;     /* for COLL_HIERARCHICAL; NULL falls back to a ring */
 };
@@ -56,6 +56,7 @@ int group_neighbour(const struct group *group, int distance);
 /* Parts of one group; also caches state of its collectives. Borrows `partition`. */
 struct coll_parts *coll_parts_new(const struct partition *partition);
 void coll_parts_free(struct coll_parts *parts); /* may be NULL */
+const struct partition *coll_parts_partition(const struct coll_parts *parts);
 /* Partitions the group by host, preserving member order. */
 void group_by_host(struct partition *out, const struct group *group, const struct net *net);
 

@@ -34,7 +34,7 @@ struct piece {
 
 uint64_t coll_tag(const struct coll_call *call)
 {
-	return (uint64_t)call->group->id << 8 | call->kind;
+	return call->group->id << 8 | call->kind;
 }
 
 uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k, size_t streams)

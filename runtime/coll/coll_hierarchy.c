@@ -196,6 +196,11 @@ void coll_parts_free(struct coll_parts *parts)
 	free(parts);
 }
 
+const struct partition *coll_parts_partition(const struct coll_parts *parts)
+{
+	return parts->partition;
+}
+
 int coll_parts_count(const struct coll_parts *parts)
 {
 	return parts ? parts->partition->groups : 1;

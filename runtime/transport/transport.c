@@ -29,9 +29,10 @@ struct net {
 	struct queue_delay *queue_delay;
 	atomic_bool timestamps; /* set by net_watch_queues */
 
-	pthread_mutex_t serve_lock; /* guards handler and arg; held while the handler runs */
-	net_handler *handler;
-	void *arg;
+	pthread_mutex_t serve_lock; /* guards the next three lines; held while a handler runs */
+	net_handler *handler, *script_handler;
+	void *arg, *script_arg;
+	struct queue script_backlog;
 
 	pthread_mutex_t abort_lock; /* guards why */
 	char *why;
@@ -51,7 +52,11 @@ static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t
 		return;
 	}
 	pthread_mutex_lock(&net->serve_lock);
-	if (net->handler)
+	if ((tag & NET_TAG_SCRIPT) && net->script_handler)
+		net->script_handler(net->script_arg, peer, tag, bytes, length);
+	else if (tag & NET_TAG_SCRIPT)
+		queue_add(&net->script_backlog, queue_detach(peer, tag, bytes, length));
+	else if (net->handler)
 		net->handler(net->arg, peer, tag, bytes, length);
 	pthread_mutex_unlock(&net->serve_lock);
 }
@@ -316,6 +321,20 @@ void net_serve(struct net *net, net_handler *handler, void *arg)
 	pthread_mutex_unlock(&net->serve_lock);
 }
 
+void net_serve_script(struct net *net, net_handler *handler, void *arg)
+{
+	pthread_mutex_lock(&net->serve_lock);
+	net->script_handler = handler;
+	net->script_arg = arg;
+	while (handler && net->script_backlog.first) {
+		struct net_request *message = queue_take(&net->script_backlog);
+
+		handler(arg, message->peer, message->tag, message->bytes, message->length);
+		free(message);
+	}
+	pthread_mutex_unlock(&net->serve_lock);
+}
+
 const struct net_shared *net_shared(const struct net *net)
 {
 	return net->transport->shared && !net->emulator ? net->transport->shared(net->state) : NULL;
@@ -387,6 +406,7 @@ void net_close(struct net *net)
 		emulator_leave(net->emulator, net->env.rank, clock_now() + net->env.timeout_s);
 	net->transport->close(net->state);
 	striper_free(net->striper);
+	queue_free(&net->script_backlog);
 	pthread_mutex_destroy(&net->serve_lock);
 	pthread_mutex_destroy(&net->abort_lock);
 	queue_delay_free(net->queue_delay);

@@ -23,6 +23,8 @@ struct net;
 struct stripes;
 
 #define NET_TAG_UNSOLICITED (UINT64_C(1) << 63)
+/* Marks the tags of a script's process group, which no other user of the net may set. */
+#define NET_TAG_SCRIPT (UINT64_C(1) << 54)
 
 /*
  * A transport may have several connections to a peer, because some networks limit the rate per
@@ -211,6 +213,9 @@ int net_push(struct net *net, int peer, uint64_t tag, const void *bytes, size_t 
 /* Sets the handler for unsolicited messages, before the first can arrive; NULL drops them. The
  * previous handler never runs after this returns. Must not be called from a handler. */
 void net_serve(struct net *net, net_handler *handler, void *arg);
+/* Like net_serve, for tags with NET_TAG_SCRIPT. Messages are kept while there is no handler, and
+ * this call passes them to the new one. */
+void net_serve_script(struct net *net, net_handler *handler, void *arg);
 
 /*
  * Returns the shared memory for collectives, or NULL if this rank has none. Call net_shared_use
