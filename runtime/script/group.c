@@ -1,82 +1,337 @@
-/* Collectives for a script that trains by torch.distributed: dstrain.init_process_group. */
-#include <signal.h>
+/* The worker's side of a script's process group. The script opens a channel for each of its groups:
+ * a socket, a shared buffer, and a thread that answers one request at a time. */
+#define _GNU_SOURCE /* memfd_create */
+#include "runtime/script/group.h"
+
+#include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/coll/coll.h"
-#include "runtime/script/script.h"
+#include "lib/base/wire.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "runtime/script/group_coll.h"
+#include "runtime/script/group_mail.h"
+#include "runtime/transport/fd_socket.h"
+#include "runtime/transport/transport.h"
 
-/* Keep in sync with dstrain/_process_group.py. */
-enum collective { SUM, BROADCAST, GATHER, BARRIER };
+struct group_channel {
+	struct group_channel *next;
+	struct group_service *service;
+	pthread_t thread;
+	bool first;	       /* the script has exited when this channel closes */
+	unsigned plan_version; /* of coll.plan */
+	struct group_coll coll;
+	int socket; /* closed under service->lock */
+	bool busy;  /* service->lock: a collective is running */
+};
 
-/* Gathers `bytes` of each rank, in order of their numbers, in the blocks that follow the first. */
-static int group_gather(struct script *script, struct net *net, const struct group *world,
-			size_t bytes, struct error *err)
+struct group_service {
+	struct net *net;
+	struct group_mail *mail;
+	pthread_mutex_t lock; /* guards the fields below */
+	struct group_channel *channels;
+	struct group_plan plan;
+	unsigned plan_version;
+	double seconds;
+	bool ending;
+};
+
+struct reply {
+	struct buf body;
+	int fd; /* passed to the script; -1: none */
+};
+
+static int channel_start(struct group_service *service, int socket, struct error *err);
+
+static bool channel_read(const struct group_channel *channel, void *out, size_t length)
 {
-	size_t *starts = xcalloc((size_t)world->count, sizeof(*starts));
-	size_t *lengths = xcalloc((size_t)world->count, sizeof(*lengths));
-	size_t room = (SCRIPT_BLOCKS - 1) * script->block * sizeof(float);
-	unsigned char *all = NULL;
+	for (char *to = out; length > 0;) {
+		ssize_t got = recv(channel->socket, to, length, MSG_WAITALL);
+
+		if (got == 0 || (got < 0 && errno != EINTR))
+			return false;
+		to += got > 0 ? got : 0;
+		length -= got > 0 ? (size_t)got : 0;
+	}
+	return true;
+}
+
+static bool channel_write(const struct group_channel *channel, const void *bytes, size_t length)
+{
+	for (const char *from = bytes; length > 0;) {
+		ssize_t sent = send(channel->socket, from, length, MSG_NOSIGNAL);
+
+		if (sent < 0 && errno != EINTR)
+			return false;
+		from += sent > 0 ? sent : 0;
+		length -= sent > 0 ? (size_t)sent : 0;
+	}
+	return true;
+}
+
+static void channel_unmap(struct group_coll *coll)
+{
+	if (coll->memory)
+		munmap(coll->memory, coll->memory_bytes);
+	coll->memory = NULL;
+	coll->memory_bytes = 0;
+}
+
+static int channel_map(struct group_coll *coll, int *fd, struct error *err)
+{
+	size_t bytes = coll->request.bytes;
+	void *memory = MAP_FAILED;
+
+	channel_unmap(coll);
+	*fd = memfd_create("dstrain-group", MFD_CLOEXEC);
+	if (*fd >= 0 && ftruncate(*fd, (off_t)bytes) == 0)
+		memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0);
+	if (memory == MAP_FAILED)
+		return error_set(err, "cannot share %zu bytes of memory with the script: %s", bytes,
+				 strerror(errno));
+	coll->memory = memory;
+	coll->memory_bytes = bytes;
+	return 0;
+}
+
+static int channel_open(struct group_service *service, int *fd, struct error *err)
+{
+	int pair[2];
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
+	*fd = pair[1];
+	return channel_start(service, pair[0], err);
+}
+
+static void put_layout(const struct net *net, struct buf *out)
+{
+	wire_put_u32(out, (uint32_t)net_rank(net));
+	for (int rank = 0; rank < net_world(net); rank++) {
+		int first = 0;
+
+		while (strcmp(net_host(net, first), net_host(net, rank)) != 0)
+			first++;
+		wire_put_u32(out, (uint32_t)first);
+	}
+}
+
+static int channel_collective(struct group_channel *channel, struct error *err)
+{
+	struct group_service *service = channel->service;
+	double start = clock_now();
 	int status;
 
-	if (bytes * (size_t)world->count > room)
-		status = error_set(err,
-				   "the result of the script's all_gather exceeds the shared "
-				   "memory buffer (%zu bytes); gather smaller tensors",
-				   room);
-	else
-		status = coll_allgather_bytes(net, world, script->backend.weight, bytes, &all,
-					      starts, lengths, err);
-	for (int i = 0; i < world->count && status == 0; i++)
-		memcpy((char *)script->backend.grad + (size_t)i * bytes, all + starts[i], bytes);
-	free(all);
-	free(starts);
-	free(lengths);
+	pthread_mutex_lock(&service->lock);
+	channel->busy = !service->ending;
+	if (channel->plan_version != service->plan_version) {
+		struct group world = group_plan_world(&service->plan, service->net);
+
+		group_plan_set(&channel->coll.plan, &world, service->plan.algorithm);
+		channel->plan_version = service->plan_version;
+	}
+	pthread_mutex_unlock(&service->lock);
+	if (!channel->busy)
+		return error_set(err, "the process group has been closed");
+	status = group_coll_run(&channel->coll, err);
+	pthread_mutex_lock(&service->lock);
+	channel->busy = false;
+	service->seconds += clock_now() - start;
+	pthread_mutex_unlock(&service->lock);
 	return status;
 }
 
-static int group_collect(struct script *script, struct net *net, const struct group *world,
-			 const struct note *note, struct error *err)
+static int channel_run(struct group_channel *channel, struct reply *reply, struct error *err)
 {
-	float *x = script->backend.weight;
-	size_t count = (size_t)note->b;
+	struct group_service *service = channel->service;
+	struct group_coll *coll = &channel->coll;
+	int peer = (int)coll->request.peer;
 
-	if (count > script->block * sizeof(float))
-		return error_set(err, "the script's collective operation is too large for the "
-				      "shared memory buffer");
-	switch (note->a) {
-	case SUM: return coll_allreduce(net, world, COLL_AUTO, x, count, err);
-	case BROADCAST: return coll_broadcast(net, world, (int)note->x, x, count, err);
-	case GATHER: return group_gather(script, net, world, count, err);
-	default: return coll_barrier(net, world, err);
+	switch (coll->request.kind) {
+	case GROUP_LAYOUT: put_layout(service->net, &reply->body); return 0;
+	case GROUP_OPEN: return channel_open(service, &reply->fd, err);
+	case GROUP_MAP: return channel_map(coll, &reply->fd, err);
+	case GROUP_POST:
+		if (peer < 0 || peer >= net_world(service->net) || peer == net_rank(service->net))
+			return error_set(err, "cannot send to rank %d", peer);
+		return group_mail_post(service->mail, peer, &coll->body, err);
+	case GROUP_COLLECT: return group_mail_collect(service->mail, &reply->body, err);
+	case GROUP_QUERY: return group_mail_query(service->mail, &coll->body, &reply->body, err);
+	default: return channel_collective(channel, err);
 	}
 }
 
-int script_serve(struct backend *backend, struct net *net, const struct group *world,
-		 bool (*stops)(void *arg), void *arg, struct error *err)
+/* A reply is a failure flag and a length, as u64, and then the result or the error text. Returns
+ * false once the script has closed the channel. */
+static bool channel_answer(struct group_channel *channel)
 {
-	struct script *script = (struct script *)(void *)backend;
-	struct note done = { .type = NOTE_COLLECTED }, note = { .type = NOTE_STEP };
+	struct group_coll *coll = &channel->coll;
+	struct reply reply = { .fd = -1 };
+	uint64_t head[2];
+	struct error err;
+	bool open;
 
-	script->link.stops = stops;
-	script->link.stops_arg = arg;
-	if (link_send(&script->link, &note, NULL, err) < 0)
-		return -1;
-	for (;;) {
-		link_pass_stop(&script->link);
-		if (link_receive(&script->link, &note, err) < 0)
-			return script->link.stop_sent ? 1 : -1;
-		if (note.type == NOTE_LEAVE)
-			return 0;
-		if (note.type != NOTE_COLLECT)
-			return error_set(err,
-					 "unexpected message type %u from the script's process "
-					 "group (protocol error)",
-					 note.type);
-		if (group_collect(script, net, world, &note, err) < 0 ||
-		    link_send(&script->link, &done, NULL, err) < 0)
-			return stops(arg) ? 1 : -1; /* other ranks may have left already */
+	coll->body.length = 0;
+	if (!channel_read(channel, &coll->request, sizeof(coll->request)) ||
+	    coll->request.length > UINT32_MAX ||
+	    !channel_read(channel, buf_reserve(&coll->body, coll->request.length),
+			  coll->request.length))
+		return false;
+	coll->body.length = coll->request.length;
+	head[0] = channel_run(channel, &reply, &err) < 0;
+	if (head[0]) {
+		buf_release(&reply.body);
+		buf_addf(&reply.body, "%s", err.text);
+		file_close(&reply.fd);
 	}
+	head[1] = reply.body.length;
+	open = reply.fd < 0
+		       ? channel_write(channel, head, sizeof(head))
+		       : !fd_socket_pass(channel->socket, head, sizeof(head), &reply.fd, 1, &err);
+	open = open && channel_write(channel, reply.body.data, reply.body.length);
+	file_close(&reply.fd);
+	buf_release(&reply.body);
+	return open;
+}
+
+/* An empty notice tells the other scripts that this one has exited. */
+static void announce_exit(struct group_service *service)
+{
+	struct error ignored;
+
+	for (int peer = 0; peer < net_world(service->net); peer++)
+		if (peer != net_rank(service->net))
+			group_mail_post(service->mail, peer, &(struct buf){ 0 }, &ignored);
+}
+
+static void *channel_serve(void *arg)
+{
+	struct group_channel *channel = arg;
+	struct group_service *service = channel->service;
+	bool ending;
+
+	while (channel_answer(channel))
+		;
+	channel_unmap(&channel->coll);
+	group_plan_release(&channel->coll.plan);
+	buf_release(&channel->coll.body);
+	pthread_mutex_lock(&service->lock);
+	ending = service->ending;
+	pthread_mutex_unlock(&service->lock);
+	if (channel->first && !ending)
+		announce_exit(service);
+	pthread_mutex_lock(&service->lock);
+	file_close(&channel->socket);
+	pthread_mutex_unlock(&service->lock);
+	return NULL;
+}
+
+/* Joins and frees the channels in a list: all, or only those that have closed. */
+static void channels_reap(struct group_channel **link, bool all)
+{
+	while (*link) {
+		struct group_channel *channel = *link;
+
+		if (!all && channel->socket >= 0) {
+			link = &channel->next;
+			continue;
+		}
+		pthread_join(channel->thread, NULL);
+		*link = channel->next;
+		free(channel);
+	}
+}
+
+/* Owns the socket, also after a failure. */
+static int channel_start(struct group_service *service, int socket, struct error *err)
+{
+	struct group_channel *channel = xcalloc(1, sizeof(*channel));
+	int problem = ECANCELED;
+
+	*channel = (struct group_channel){ .service = service,
+					   .socket = socket,
+					   .coll = { .net = service->net } };
+	pthread_mutex_lock(&service->lock);
+	if (!service->ending) {
+		channel->first = !service->channels;
+		channels_reap(&service->channels, false);
+		problem = pthread_create(&channel->thread, NULL, channel_serve, channel);
+	}
+	if (problem == 0) {
+		channel->next = service->channels;
+		service->channels = channel;
+	}
+	pthread_mutex_unlock(&service->lock);
+	if (problem == 0)
+		return 0;
+	file_close(&channel->socket);
+	free(channel);
+	return error_set(err, "cannot start a thread for the process group: %s", strerror(problem));
+}
+
+int group_service_start(struct group_service **out, int socket, struct net *net,
+			const struct group *world, struct error *err)
+{
+	struct group_service *service = xcalloc(1, sizeof(*service));
+
+	service->net = net;
+	service->mail = group_mail_new(net);
+	pthread_mutex_init(&service->lock, NULL);
+	group_service_plan(service, world, COLL_AUTO);
+	if (channel_start(service, socket, err) < 0) {
+		group_service_end(service);
+		return -1;
+	}
+	*out = service;
+	return 0;
+}
+
+void group_service_plan(struct group_service *service, const struct group *planned,
+			enum coll_algorithm algorithm)
+{
+	pthread_mutex_lock(&service->lock);
+	group_plan_set(&service->plan, planned, algorithm);
+	service->plan_version++;
+	pthread_mutex_unlock(&service->lock);
+}
+
+double group_service_times(struct group_service *service)
+{
+	double seconds;
+
+	pthread_mutex_lock(&service->lock);
+	seconds = service->seconds;
+	pthread_mutex_unlock(&service->lock);
+	return seconds;
+}
+
+void group_service_end(struct group_service *service)
+{
+	bool busy = false;
+
+	if (!service)
+		return;
+	pthread_mutex_lock(&service->lock);
+	service->ending = true;
+	for (struct group_channel *channel = service->channels; channel; channel = channel->next) {
+		busy |= channel->busy;
+		if (channel->socket >= 0)
+			shutdown(channel->socket, SHUT_RDWR);
+	}
+	pthread_mutex_unlock(&service->lock);
+	if (busy)
+		net_abort(service->net, "the script ended during a collective");
+	group_mail_close(service->mail);
+	channels_reap(&service->channels, true);
+	group_mail_free(service->mail);
+	group_plan_release(&service->plan);
+	pthread_mutex_destroy(&service->lock);
+	free(service);
 }

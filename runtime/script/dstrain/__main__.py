@@ -18,6 +18,7 @@ def main() -> None:
     from dstrain import _connection
     from dstrain._connection import FAILED, Link, Note, report
     from dstrain._fork_server import ForkServer, die_with_parent
+    from dstrain._group_script import set_variables, uses_group
 
     die_with_parent()
     _connection.current = Link(int(os.environ.pop("DSTRAIN_SOCKET")))
@@ -36,10 +37,13 @@ def main() -> None:
         with open(path, "rb") as file:
             text = file.read()
         codes: Iterable[types.CodeType] = [compile(text, path, "exec", dont_inherit=True)]
+        distributed = uses_group(path)
         forks = os.environ.pop("DSTRAIN_FORKS", "")
         if forks:
             codes = ForkServer(text, path, forks == "once").codes()
         for code in codes:
+            if distributed:  # scripts often read RANK before they create the group
+                set_variables()
             exec(code, script.__dict__)  # inline, because report() omits exactly one frame
     except SystemExit as end:
         if isinstance(end.code, str):

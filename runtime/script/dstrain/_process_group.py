@@ -1,296 +1,250 @@
-"""A torch.distributed backend: dstrain.init_process_group."""
+"""Makes torch.distributed use dstrain's connections. See dstrain-group(7).
+
+The backend is registered with PyTorch as "dstrain". Two private functions of
+torch.distributed.distributed_c10d are wrapped, so that a script gets this backend whichever it
+names: `rendezvous`, which finds the store, and `_new_process_group_helper`, which creates a group.
+"""
 
 from __future__ import annotations
 
 import atexit
-import functools
+import collections
+import hashlib
+import inspect
 import os
-import queue
+import socket
 import sys
-import threading
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
 
-from . import _connection
-from ._connection import BLOCKS, COLLECT, FAILED, INITIAL, LEAVE, Link, Note, notify, report
+from ._group_usage import usage
 
-CAPACITY = 1 << 22  # maximum number of floats per transfer
-ALONE_STEPS = 1000  # more steps than any local SGD period
-ADD, BROADCAST, GATHER, BARRIER = range(4)  # collectives, as in runtime/script/group.c
-UNSUPPORTED = ("all_to_all", "all_to_all_single", "irecv", "isend", "monitored_barrier", "recv",
-           "reduce_scatter", "reduce_scatter_tensor", "scatter", "scatter_object_list", "send")
+if TYPE_CHECKING:
+    from ._group_backend import Group
+
+NCCL = "nccl"  # the backend for CUDA tensors
 
 
-class Collectives:
-    """Runs the collectives of a process group in call order, on a background thread."""
+class Session:
+    """The groups of this process, and its connection to the worker."""
 
-    def __init__(self, link: Link) -> None:
-        import torch
+    def __init__(self, sock: socket.socket) -> None:
+        from ._group_channel import Channel
+        from ._group_messages import Mail
+        from ._group_store import Store
 
-        self._torch, self._link = torch, link
-        self.rank, self.world = (int(os.environ[f"DSTRAIN_{n}"]) for n in ("RANK", "WORLD"))
-        memory, note = link.join({
-            "group": True, "tensors": [("group", False, [CAPACITY])],
-            "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}",
-        })
-        floats = torch.frombuffer(memory, dtype=torch.float32)
-        self._floats = floats[:CAPACITY]
-        self._bytes = self._floats.view(torch.uint8)
-        self._gathered = floats[note.a : BLOCKS * note.a].view(torch.uint8)
-        link.send(Note(INITIAL))
-        link.receive()  # waits for all ranks
-        self.used = False  # a collective other than a barrier has run
-        self.alone = 0  # optimizer steps before the first such collective
-        self._calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
-        self._thread = threading.Thread(target=self._run, daemon=True)
-        self._thread.start()
+        self.pid = os.getpid()
+        self.mail = Mail(Channel(sock))
+        self.store = Store(self.mail.channel.open())
+        self.rank, self.world = self.mail.rank, len(self.mail.hosts)
+        self.groups: list[Group] = []
+        self.generation = 0  # number of default groups so far
+        self.host_group: Any = None
+        self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
 
-    def _run(self) -> None:
-        for call in iter(self._calls.get, None):
-            call()
+    def check_place(self, rank: int | None, world: int | None) -> None:
+        for name, given, actual in ("rank", rank, self.rank), ("world_size", world, self.world):
+            if given not in (None, -1, actual):
+                raise ValueError(
+                    f"init_process_group was called with {name}={given}, but this process is rank "
+                    f"{self.rank} of {self.world}; dstrain starts one process per rank, so omit the "
+                    "argument or read the RANK and WORLD_SIZE environment variables")
 
-    def call(self, work: Callable[[], Any]) -> Any:
-        """Queues a collective. Returns a future for the result of `work`."""
-        future = self._torch.futures.Future()
+    def new_group(self, ranks: Sequence[int], prefixed: Any, timeout: timedelta) -> Group:
+        """Needs no communication: all members create the groups of these ranks in one order."""
+        from ._group_backend import Group
 
-        def run() -> None:
-            try:
-                with self._torch.no_grad():
-                    future.set_result(work())
-            except BaseException as error:
-                report(error)  # ends this process, because PyTorch would ignore the error
+        self._created[tuple(ranks)] += 1
+        digest = hashlib.sha256(repr((list(ranks), self._created[tuple(ranks)])).encode()).digest()
+        group = Group(self.mail, int.from_bytes(digest[:7], "little"), ranks, prefixed, timeout)
+        self.groups.append(group)
+        return group
 
-        self._calls.put(run)
-        return future
+    def close_groups(self) -> None:
+        while self.groups:
+            self.groups.pop().shutdown()
+        self.host_group = None
 
-    def _collect(self, kind: int, size: int, root: int = 0) -> None:
-        self.used |= kind != BARRIER
-        self._link.send(Note(COLLECT, kind, size, float(root)))
-        self._link.receive()
-
-    def name_of(self, operation: Any) -> str:
-        """Returns the name of the tensor method that performs a ReduceOp."""
-        all_ops = self._torch.distributed.ReduceOp
-        names = {all_ops.SUM: "sum", all_ops.AVG: "mean", all_ops.MAX: "amax", all_ops.MIN: "amin",
-                 all_ops.PRODUCT: "prod"}
-        for known, name in names.items():
-            if operation == known:
-                return name
-        raise RuntimeError("dstrain's process group does not support bitwise reductions")
-
-    def reduce(self, tensor: Any, name: str) -> None:
-        if tensor.dtype != self._torch.float32 or name not in ("sum", "mean"):
-            tensor.copy_(getattr(self._torch.stack(self.gather(tensor)), name)(0))
-            return
-        flat = tensor.contiguous().view(-1)
-        for at in range(0, flat.numel(), CAPACITY):
-            piece = flat[at : at + CAPACITY]
-            self._floats[: piece.numel()].copy_(piece)
-            self._collect(ADD, piece.numel())
-            piece.copy_(self._floats[: piece.numel()])
-        if not tensor.is_contiguous():
-            tensor.copy_(flat.view(tensor.shape))
-        if name == "mean":
-            tensor /= self.world
-
-    def broadcast(self, tensor: Any, root: int) -> None:
-        flat = tensor.contiguous().view(-1).view(self._torch.uint8)
-        for at in range(0, flat.numel(), CAPACITY * 4):
-            piece = flat[at : at + CAPACITY * 4]
-            self._bytes[: piece.numel()].copy_(piece)
-            self._collect(BROADCAST, piece.numel(), root)
-            piece.copy_(self._bytes[: piece.numel()])
-        if not tensor.is_contiguous():
-            tensor.copy_(flat.view(tensor.dtype).view(tensor.shape))
-
-    def gather(self, tensor: Any) -> list[Any]:
-        flat = tensor.contiguous().view(-1).view(self._torch.uint8)
-        room = min(CAPACITY * 4, self._gathered.numel() // self.world)
-        parts: list[list[Any]] = [[] for _ in range(self.world)]
-        for at in range(0, flat.numel(), room):
-            piece = flat[at : at + room]
-            size = piece.numel()
-            self._bytes[:size].copy_(piece)
-            self._collect(GATHER, size)
-            for rank, part in enumerate(parts):
-                part.append(self._gathered[rank * size : (rank + 1) * size].clone())
-        return [self._torch.cat(part).view(tensor.dtype).view(tensor.shape).to(tensor.device)
-                for part in parts]
-
-    def barrier(self) -> None:
-        self._collect(BARRIER, 0)
-
-    def leave(self) -> None:
-        """Leaves the group after the queued collectives have finished."""
-        self.call(self._send_end)
-        self._calls.put(None)
-        self._thread.join()  # interpreter shutdown would abort a thread inside PyTorch
-
-    def _send_end(self) -> None:
-        apart = self.alone and not self.used
-        note = Note(FAILED, text=self.unsynchronized().encode()) if apart else Note(LEAVE)
-        self._link.send(note)
-
-    def note_update(self) -> None:
-        """Counts an optimizer step, and fails if the ranks appear never to synchronise."""
-        self.alone = 0 if self.used or self.world == 1 else self.alone + 1
-        if self.alone > ALONE_STEPS:
-            self.alone = 0  # report it only once
-            raise RuntimeError(self.unsynchronized())
-
-    def unsynchronized(self) -> str:
-        return (f"the {self.world} ranks trained independently and never exchanged gradients or "
-                "weights; wrap the model in DistributedDataParallel, or give Lightning's Trainer "
-                f"strategy='ddp', devices=1, num_nodes={self.world}")
+    def on_host(self, ranks: Sequence[int]) -> list[int]:
+        return [rank for rank in ranks if self.mail.hosts[rank] == self.mail.hosts[self.rank]]
 
 
-def announce(collectives: Collectives) -> None:
-    """Sets torchrun's environment variables, which Accelerate, Transformers and Lightning read.
-    Each rank appears as a separate host, because it sees only one GPU."""
+_session: Session | None = None
+_open_socket: Callable[[], socket.socket] | None = None
+_pytorch_helper: Any = None  # PyTorch's own _new_process_group_helper, once it is wrapped
+
+
+def connect(sock: socket.socket) -> None:
+    """Connects this process to the worker's process group service."""
+    global _session
+    if _session:
+        raise RuntimeError("this process is already connected to dstrain's process group")
+    _session = Session(sock)
+
+
+def _connected() -> Session:
+    if not _session and _open_socket:
+        connect(_open_socket())
+    if not _session:
+        raise RuntimeError("this process is not connected to dstrain's process group")
+    return _session
+
+
+@atexit.register  # at import, so that it runs after the script's own exit handlers
+def close() -> None:
+    """Finishes the queued operations, and tells the other ranks that no more will follow."""
+    if _session and _session.pid == os.getpid():
+        from ._group_work import pool
+
+        _session.mail.exiting = hasattr(sys, "last_value")  # an uncaught exception
+        _session.close_groups()
+        pool.drain()
+
+
+def has_nccl() -> bool:
     import torch
 
-    rank, world = str(collectives.rank), str(collectives.world)
-    os.environ.update(RANK=rank, WORLD_SIZE=world, GROUP_RANK=rank, GROUP_WORLD_SIZE=world,
-                      LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
-    os.environ.setdefault("MASTER_ADDR", "dstrain.invalid")  # required, but never connected to
-    if not torch.cuda.is_available():  # otherwise Accelerate ignores the other ranks
-        os.environ.setdefault("ACCELERATE_USE_CPU", "true")
+    return bool(torch.cuda.is_available() and torch.distributed.is_nccl_available())
 
 
-def watch_updates(collectives: Collectives) -> None:
-    from torch.optim import optimizer
+def _wants_nccl(backend: str) -> bool:
+    return ("nccl" in backend or backend == "undefined") and has_nccl()
 
-    if hasattr(optimizer, "register_optimizer_step_pre_hook"):
-        optimizer.register_optimizer_step_pre_hook(lambda *_: collectives.note_update())
+
+def _nccl_group(ranks: list[int], name: str, **options: Any) -> Any:
+    """Creates one of PyTorch's own groups, which exchanges NCCL's unique id through our store."""
+    from torch.distributed import PrefixStore
+    from torch.distributed import distributed_c10d as c10d
+
+    # NCCL's monitor thread would poll the store, which needs the GIL, during interpreter shutdown.
+    os.environ.setdefault("TORCH_NCCL_DUMP_ON_TIMEOUT", "0")
+    session = _connected()
+    name = f"{name}-nccl-{ranks[0]}"
+    made = _pytorch_helper(len(ranks), ranks.index(session.rank), [], NCCL,
+                           PrefixStore(f"nccl/{session.generation}", session.store),
+                           group_name=name, **options)
+    group = made[0] if isinstance(made, tuple) else made
+    c10d._pg_group_ranks[group] = {rank: i for i, rank in enumerate(ranks)}
+    return group
+
+
+def _add_nccl(group: Group, name: str, options: dict[str, Any]) -> None:
+    session = _connected()
+    here = session.on_host(group.ranks)
+    if here == group.ranks or os.environ.get("DSTRAIN_NCCL") == "all":
+        group.nccl = _nccl_group(group.ranks, name, **options)
         return
-    base: Any = optimizer.Optimizer
-    zero_grad = base.zero_grad
-
-    def noted(self: Any, *args: Any, **options: Any) -> None:  # before PyTorch 2.0
-        if self.state:  # it has updated weights
-            collectives.note_update()
-        zero_grad(self, *args, **options)
-
-    base.zero_grad = noted
+    for rank in group.ranks:
+        group.leaders.setdefault(session.mail.hosts[rank], rank)
+    if len(here) > 1:
+        group.local = _nccl_group(here, name, **options)
 
 
-def cover_calls(world: int) -> None:
-    """Replaces the torch.distributed functions that never reach a Python process group."""
+def _rendezvous(url: str, rank: int = -1, world_size: int = -1,
+                **_: Any) -> Iterator[tuple[Any, int, int]]:
+    from torch.distributed import PrefixStore
+
+    session = _connected()
+    session.check_place(rank, world_size)
+    yield PrefixStore(str(session.generation), session.store), session.rank, session.world
+
+
+def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, prefixed: Any,
+               *args: Any, **options: Any) -> Any:
+    """Replaces _new_process_group_helper. get_backend() returns the name that the script used."""
+    from torch.distributed import PrefixStore
+    from torch.distributed import distributed_c10d as c10d
+
+    if backend == "fake":
+        return _pytorch_helper(size, rank, ranks, backend, prefixed, *args, **options)
+    session = _connected()
+    if not ranks:  # the default group
+        session.check_place(rank, size)
+        session.close_groups()
+        session.generation += 1
+        if backend == "mpi":  # PyTorch leaves these to MPI
+            size, rank = session.world, session.rank
+            prefixed = PrefixStore(f"mpi/{session.generation}", session.store)
+    # With a device, PyTorch would derive subgroups from the default group's NCCL communicator.
+    for_nccl = {key: options.pop(key) for key in ("pg_options", "backend_options", "device_id")
+                if key in options}
+    made = _pytorch_helper(size, rank, ranks, "dstrain", prefixed, *args, **options)
+    group = made[0] if isinstance(made, tuple) else made
+    if group in session.groups:
+        c10d._pg_map[group] = backend, c10d._pg_map[group][1]
+        if _wants_nccl(backend) and not (group.nccl or group.leaders):
+            _add_nccl(group, c10d._pg_names[group], {**for_nccl, "timeout": options["timeout"]})
+    return made
+
+
+def _create(options: Any, _: Any) -> Group:
+    session = _connected()
+    ranks = list(options.global_ranks_in_group or range(session.world))
+    return session.new_group(ranks, options.store, options.timeout)
+
+
+def _install() -> None:
+    global _pytorch_helper
     import torch.distributed as dist
 
-    new_group = dist.new_group
-
-    def ours(ranks: Any = None, timeout: Any = None, backend: Any = None, **options: Any) -> Any:
-        """Ignores `backend`: another backend would hang, unable to reach the other ranks."""
-        if timeout:
-            options["timeout"] = timeout
-        return new_group(ranks, **options)
-
-    def all_gather_into_tensor(output: Any, tensor: Any, group: Any = None,
-                               async_op: bool = False) -> Any:
-        parts = list(output.view(world, *tensor.shape).unbind())
-        return dist.all_gather(parts, tensor, group, async_op)
-
-    def reduce(tensor: Any, dst: Any = None, op: Any = dist.ReduceOp.SUM, group: Any = None,
-               async_op: bool = False, **_: Any) -> Any:
-        return dist.all_reduce(tensor, op, group, async_op)
-
-    def gather(tensor: Any, gather_list: Any = None, dst: Any = None, group: Any = None,
-               async_op: bool = False, **_: Any) -> Any:
-        parts = gather_list or [tensor.clone() for _ in range(world)]
-        return dist.all_gather(parts, tensor, group, async_op)
-
-    def gather_object(obj: Any, object_gather_list: Any = None, dst: Any = None,
-                      group: Any = None, **_: Any) -> None:
-        dist.all_gather_object(object_gather_list or [None] * world, obj, group)
-
-    def unsupported(name: str, *_: Any, **__: Any) -> None:
-        raise RuntimeError(f"dstrain's process group does not support {name}; run the script with "
-                           "`dstrain run --launch` to use PyTorch's own backends")
-
-    dist.new_group, dist.all_gather_into_tensor = ours, all_gather_into_tensor
-    dist.reduce, dist.gather, dist.gather_object = reduce, gather, gather_object
-    for name in UNSUPPORTED:
-        setattr(dist, name, functools.partial(unsupported, name))
-
-
-def define_group(collectives: Collectives) -> Any:
-    """Returns the ProcessGroup subclass, which cannot be defined before PyTorch is imported."""
-    import torch
-    import torch.distributed as dist
-
-    # The wait() of this work object needs neither the calling thread nor the GIL.
-    work_of = torch._C._distributed_c10d._create_work_from_future
-
-    class Group(dist.ProcessGroup):
-        def getBackendName(self) -> str:
-            return "dstrain"
-
-        def allreduce(self, tensors: list[Any], options: Any = None) -> Any:
-            name = collectives.name_of(options.reduceOp if options else dist.ReduceOp.SUM)
-
-            def work() -> list[Any]:
-                for tensor in tensors:
-                    collectives.reduce(tensor, name)
-                return tensors
-
-            return work_of(collectives.call(work))
-
-        def broadcast(self, tensors: list[Any], options: Any) -> Any:
-            def work() -> list[Any]:
-                for tensor in tensors:
-                    collectives.broadcast(tensor, options.rootRank)
-                return tensors
-
-            return work_of(collectives.call(work))
-
-        def allgather(self, outputs: list[list[Any]], inputs: list[Any],
-                      options: Any = None) -> Any:
-            def work() -> list[list[Any]]:
-                for out, tensor in zip(outputs, inputs):
-                    for one, part in zip(out, collectives.gather(tensor)):
-                        one.copy_(part)
-                return outputs
-
-            return work_of(collectives.call(work))
-
-        def barrier(self, *_: Any, **__: Any) -> Any:
-            def work() -> list[Any]:
-                collectives.barrier()
-                return []
-
-            return work_of(collectives.call(work))
-
-    return Group
-
-
-def init_process_group() -> None:
-    """Replaces torch.distributed.init_process_group, so that collectives use dstrain's connections.
-    Use it with DistributedDataParallel and the libraries that build on it."""
-    import torch.distributed as dist
-
-    if _connection.current is None:
-        notify("not started by `dstrain run`; training in one process")
-        dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
+    if _pytorch_helper or not dist.is_available():
         return
-    collectives = Collectives(_connection.current)
-    group_class = define_group(collectives)
+    c10d = dist.distributed_c10d
+    register = dist.Backend.register_backend
+    devices = {"devices": ["cpu", "cuda"]} if "devices" in inspect.signature(
+        register).parameters else {}
+    register("dstrain", _create, extended_api=True, **devices)
+    _pytorch_helper = c10d._new_process_group_helper
+    c10d._new_process_group_helper, c10d.rendezvous = _new_group, _rendezvous
 
-    def create(store: Any, rank: int, size: int, timeout: Any) -> Any:
-        if size != collectives.world:
-            raise RuntimeError("dstrain's process group does not support subgroups")
-        return group_class(rank, size)
 
-    store = dist.HashStore()
-    try:
-        dist.Backend.register_backend("dstrain", create, devices=["cpu", "cuda"])
-    except TypeError:  # before PyTorch 2.0, which also waits until the store has all ranks
-        dist.Backend.register_backend("dstrain", create)
-        for group in range(64):
-            store.add(f"store_based_barrier_key:{group}", collectives.world - 1)
-    dist.init_process_group("dstrain", store=store, rank=collectives.rank,
-                            world_size=collectives.world)
-    atexit.register(collectives.leave)
-    cover_calls(collectives.world)
-    announce(collectives)
-    watch_updates(collectives)
+def redirect(open_socket: Callable[[], socket.socket]) -> None:
+    """Makes all later process groups dstrain's. The first one connects through `open_socket`."""
+    global _open_socket
+    _open_socket = open_socket
+    _install()
+
+
+def init(backend: str | None = None, timeout: timedelta | None = None, **options: Any) -> None:
+    """Creates the default group. Takes the arguments of torch.distributed.init_process_group."""
+    import torch.distributed as dist
+
+    _install()
+    if timeout is not None:
+        options["timeout"] = timeout
+    dist.init_process_group(backend or ("nccl" if has_nccl() else "gloo"), **options)
+
+
+def store() -> Any:
+    """Returns the run's Store, which lasts until all ranks have exited."""
+    return _connected().store
+
+
+def host_group() -> Any:
+    """Returns an NCCL group of this host's ranks, which the script's own groups do not use. Returns
+    None if this rank is alone on its host, or if the default group does not use NCCL."""
+    import torch.distributed as dist
+
+    session = _connected()
+    here = session.on_host(range(session.world))
+    if len(here) < 2 or not dist.is_initialized() or not _wants_nccl(dist.get_backend()):
+        return None
+    if not session.host_group:
+        session.host_group = _nccl_group(here, "host", timeout=dist.default_pg_timeout)
+    return session.host_group
+
+
+def statistics() -> tuple[int, int]:
+    """Returns the bytes of all tensors passed to collectives so far, and the number of calls."""
+    return usage.bytes, usage.calls
+
+
+def watch_waits() -> None:
+    """Starts to attribute the time of collectives to the lines that call them."""
+    usage.watch()
+
+
+def longest_wait() -> tuple[float, str]:
+    """Returns the most seconds attributed to a line, and its "file:line"; (0, "") if none."""
+    return max(((seconds, line) for line, seconds in list(usage.waits.items())), default=(0.0, ""))
