@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _connection
 from ._arrays import Arrays as Arrays
-from ._process_group import init_process_group
+from ._group_script import init_process_group
 from ._pytorch import Script as Script
 from ._run import Keep as Keep
 from ._run import Run as Run
