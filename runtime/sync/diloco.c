@@ -113,6 +113,7 @@ const struct sync_strategy sync_diloco = {
 	.init = diloco_init,
 	.average = round_begin,
 	.weights = diloco_weights,
+	.skips = round_skips,
 	.report = round_report,
 	.state = diloco_arrays_of,
 	.fini = diloco_fini,

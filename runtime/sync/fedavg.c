@@ -33,6 +33,7 @@ const struct sync_strategy sync_fedavg = {
 	.init = fedavg_init,
 	.average = round_begin,
 	.weights = fedavg_weights,
+	.skips = round_skips,
 	.report = round_report,
 	.state = round_state,
 	.fini = round_release,

@@ -107,6 +107,14 @@ static int local_sgd_measure(struct state *state, const float *weight, struct er
 	return 0;
 }
 
+static bool local_sgd_skips(const void *memory, size_t step)
+{
+	const struct state *state = memory;
+
+	return state->before ? state->pace[SINCE] + 1 < state->pace[PERIOD]
+			     : (step + 1) % state->params.round.period != 0;
+}
+
 /* The number of steps since the last average if one is due, else 0. */
 static size_t due(struct state *state, size_t step)
 {
@@ -207,6 +215,7 @@ const struct sync_strategy sync_local_sgd = {
 	.planning = { .advise = round_advise },
 	.init = local_sgd_init,
 	.weights = local_sgd_weights,
+	.skips = local_sgd_skips,
 	.report = local_sgd_report,
 	.state = local_sgd_arrays_of,
 	.fini = local_sgd_fini,

@@ -378,6 +378,22 @@ bool sync_leaves_weights(const struct sync *sync)
 	       !sync->before && !sync->mean && !sync->velocity;
 }
 
+bool sync_reads_weights(const struct sync *sync, size_t step)
+{
+	const struct sync_strategy *strategy = sync->strategy;
+
+	if (sync->pace || sync->before || sync->velocity)
+		return true;
+	return (strategy->weights || strategy->average) &&
+	       !(strategy->skips && strategy->skips(sync->state, step));
+}
+
+int sync_abandon(struct sync *sync, struct error *err)
+{
+	sync->final = 0;
+	return sync_gradients(sync, err);
+}
+
 bool sync_sum(struct sync *sync, float *x, size_t count, bool derivatives)
 {
 	bool scales = derivatives && sync->scale != 1;

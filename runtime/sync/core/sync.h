@@ -115,6 +115,7 @@ struct sync_async {
 	 * pending may_step() is called again afterwards. May run a collective, but must not block
 	 * otherwise. No rank sends a message until this has returned on all ranks. */
 	int (*settle)(void *state, float *weight, struct error *err);
+	bool needs_partners; /* may_step() waits until other ranks have finished a step */
 };
 
 struct sync_strategy {
@@ -146,6 +147,9 @@ struct sync_strategy {
 	/* Receives all weights after the optimizer's update, on the training thread. */
 	int (*weights)(void *state, size_t step, float *weight, struct error *err);
 
+	/* Optional. Returns true if no hook reads or changes the weights at the end of this step,
+	 * or during the next one. */
+	bool (*skips)(const void *state, size_t step);
 	/* Optional. Handles an unsolicited message, with the tag that was passed to sync_send. Runs
 	 * on the progress thread and must not block. */
 	void (*serve)(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
@@ -220,6 +224,10 @@ void sync_ready(struct sync *sync, size_t offset, size_t count);
 bool sync_adds_up(const struct sync_strategy *strategy);
 /* Returns true if `sync` never reads or changes the weights in steps and evaluations. */
 bool sync_leaves_weights(const struct sync *sync);
+/* Returns true if `sync` needs the weights after this step's update, and may change them. */
+bool sync_reads_weights(const struct sync *sync, size_t step);
+/* Ends a step for which sync_ready was never called, because training has ended. */
+int sync_abandon(struct sync *sync, struct error *err);
 /*
  * Allreduces x[count] between sync_step and sync_gradients. Call it on the training thread, in
  * the same order on all ranks. `derivatives` are weighted like gradients, and their sum is

@@ -372,7 +372,8 @@ static int average_settle(void *state, float *weight, struct error *err)
 }
 
 const struct sync_async group_average_async = { .may_step = average_may_step,
-						.settle = average_settle };
+						.settle = average_settle,
+						.needs_partners = true };
 
 void group_average_report(void *state, struct drift *drift)
 {

@@ -116,12 +116,19 @@ static void find_audience(struct round *round, int own)
 					  .id = AUDIENCE };
 }
 
+bool round_skips(const void *state, size_t step)
+{
+	const struct round *round = state;
+
+	return (step + 1) % round->params.period != 0;
+}
+
 bool round_ends(struct round *round, size_t step)
 {
 	const struct group *world = round->env.world;
 	int own = world->ranks[world->index];
 
-	round->ended = (step + 1) % round->params.period == 0;
+	round->ended = !round_skips(round, step);
 	if (!round->ended)
 		return false;
 	draw_clients(round, step / round->params.period);

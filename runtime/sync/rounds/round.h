@@ -60,6 +60,7 @@ int round_broadcast(struct round *round, float *x, struct error *err);
 
 /* Default sync_strategy callbacks, for a `state` that begins with a struct round. */
 int round_begin(void *state, size_t step, const float *weight, struct error *err); /* average */
+bool round_skips(const void *state, size_t step);
 void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out);
 void round_report(void *state, struct drift *drift);
 size_t round_state(void *state, struct state_array *arrays);
