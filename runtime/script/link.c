@@ -1,13 +1,15 @@
 /* The process of a user's script, and the messages between it and this rank. */
-#define _GNU_SOURCE /* sigabbrev_np */
+#define _GNU_SOURCE /* memfd_create, sigabbrev_np */
 #include "runtime/script/link.h"
 
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -15,6 +17,7 @@
 
 /* A script that is suspended for SUSPENDED_S counts as lost; LOOK_S is the time between looks. */
 enum { SUSPENDED_S = 4, LOOK_S = 1 };
+enum { PAGE_FLOATS = 1024 };
 
 /* From the end of its connection to that of its process, which first gives its memory back: on a
  * busy machine, that takes a while. */
@@ -58,7 +61,8 @@ static int link_lost(struct link *link, struct error *err)
 {
 	struct process_status status;
 
-	if (process_wait(&link->process, clock_now() + END_S, &status))
+	link->closed = !link->process.ops;
+	if (!link->closed && process_wait(&link->process, clock_now() + END_S, &status))
 		return link_fail_by(link, &status, err);
 	return link_fail(link, "the script closed its connection to dstrain", err);
 }
@@ -76,6 +80,8 @@ static int link_look(struct link *link, double *suspended, struct error *err)
 {
 	struct process_status status;
 
+	if (!link->process.ops) /* its socket has no timeout */
+		return link_lost(link, err);
 	if (process_wait(&link->process, clock_now(), &status))
 		return link_fail_by(link, &status, err);
 	link_pass_stop(link);
@@ -158,6 +164,37 @@ int link_send_memory(struct link *link, const struct note *note, int memory, str
 		       : link_lost(link, err);
 }
 
+static int link_map(struct link *link, int memory, struct error *err)
+{
+	void *shared;
+
+	if (memory < 0 || ftruncate(memory, (off_t)link->shared_bytes) < 0)
+		return error_set(err, "cannot share memory with the script: %s", strerror(errno));
+	shared = mmap(NULL, link->shared_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
+	if (shared == MAP_FAILED)
+		return error_set(err, "cannot map memory: %s", strerror(errno));
+	link->shared = shared;
+	return 0;
+}
+
+int link_share(struct link *link, size_t count, struct note *note, struct error *err)
+{
+	int memory = memfd_create("dstrain", MFD_CLOEXEC), status;
+
+	link->block = (count + PAGE_FLOATS - 1) / PAGE_FLOATS * PAGE_FLOATS;
+	link->shared_bytes = (SCRIPT_BLOCKS * link->block + (size_t)note->b) * sizeof(float);
+	note->type = NOTE_MEMORY;
+	note->a = link->block;
+	status = link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, note, memory, err);
+	file_close(&memory);
+	return status;
+}
+
+float *link_block(const struct link *link, enum script_block block)
+{
+	return link->shared + (size_t)block * link->block;
+}
+
 /* Starts a program that then leaves a new process behind for the next starts. */
 static int link_open_first(struct link *link, const struct process_joining *program,
 			   struct fork_server *forks, struct error *err)
@@ -210,6 +247,7 @@ static int receive_any(struct link *link, struct note *note, struct error *err)
 	link->text.data[note->length] = '\0';
 	if (note->type != NOTE_FAILED)
 		return 0;
+	link->reported = true;
 	return link_fail(link, buf_text(&link->text), err);
 }
 
@@ -238,5 +276,7 @@ void link_close(struct link *link)
 	process_release(&link->process);
 	file_close(&link->socket);
 	buf_release(&link->text);
+	if (link->shared)
+		munmap(link->shared, link->shared_bytes);
 	*link = (struct link){ .socket = -1 };
 }

@@ -54,14 +54,21 @@ struct note {
 	double x, y, z;
 };
 
+/* Blocks of the shared memory, [model_count] floats each. The sample order follows them. */
+enum script_block { SCRIPT_WEIGHT, SCRIPT_GRADIENT, SCRIPT_OTHER, SCRIPT_BLOCKS };
+
 struct link {
-	struct process process;
-	int socket;	 /* -1: none */
-	struct buf text; /* text of the last note */
-	bool attached;	 /* the script has called dstrain.attach */
-	bool finished;	 /* its process has ended with status 0 */
+	struct process process; /* zeroed if the script connected by itself */
+	int socket;		/* -1: none */
+	struct buf text;	/* text of the last note */
+	bool attached;		/* the script has called dstrain.attach */
+	bool finished;		/* its process has ended with status 0 */
+	bool closed;		/* a script that connected by itself has disconnected */
+	bool reported;		/* the script has sent NOTE_FAILED */
 	bool failed;
-	struct error problem; /* valid if `failed` */
+	float *shared;		    /* NULL until link_share */
+	size_t shared_bytes, block; /* block: floats per block, in whole pages */
+	struct error problem;	    /* valid if `failed` */
 	/* Optional: returns true if the script must stop early. It then receives SIGTERM. */
 	bool (*stops)(void *arg);
 	void *stops_arg;
@@ -85,6 +92,9 @@ int link_open(struct link *link, const struct link_env *env, struct error *err);
 /* After the first failure, these functions always return -1 with the same error. */
 int link_send(struct link *link, const struct note *note, const void *text, struct error *err);
 int link_send_memory(struct link *link, const struct note *note, int memory, struct error *err);
+/* Maps blocks of `count` floats and note->b further words, and sends them in NOTE_MEMORY. */
+int link_share(struct link *link, size_t count, struct note *note, struct error *err);
+float *link_block(const struct link *link, enum script_block block);
 /* Blocks until a note arrives, or until the script exits or stays suspended. */
 int link_receive(struct link *link, struct note *note, struct error *err);
 void link_pass_stop(struct link *link); /* sends SIGTERM if link->stops returns true */

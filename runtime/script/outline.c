@@ -1,0 +1,113 @@
+/* Reads a script's description of its model and optimizer. */
+#include "runtime/script/outline.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/job/backend.h"
+#include "runtime/job/feedback.h"
+#include "runtime/job/job.h"
+
+/* ["fc1.weight", false, [256, 784]]: its name, whether it is a running statistic, its shape. */
+static int take_tensor(struct tensor *out, const struct json *json, struct error *err)
+{
+	const char *name = json_text(json_at(json, 0));
+	const struct json *shape = json_at(json, 2);
+
+	*out = (struct tensor){ .count = 1, .rate = json_count(json_at(json, 1), 0) ? 1 : 0 };
+	if (!name || strlen(name) >= sizeof(out->name))
+		return error_set(err, "parameter name is longer than %zu bytes: '%.64s...'",
+				 sizeof(out->name) - 1, name ? name : "");
+	memcpy(out->name, name, strlen(name));
+	out->shape.rank = json_size(shape);
+	if (out->shape.rank > SHAPE_DIMS)
+		return error_set(err, "parameter '%s' has more than %d dimensions", name,
+				 SHAPE_DIMS);
+	for (size_t i = 0; i < out->shape.rank; i++) {
+		out->shape.dim[i] = (size_t)json_count(json_at(shape, i), 0);
+		out->count *= out->shape.dim[i];
+	}
+	return 0;
+}
+
+int outline_model(struct model **out, const struct json *json, struct error *err)
+{
+	const struct json *list = json_get(json, "tensors");
+	size_t count = json_size(list), offset = 0;
+	struct tensor *tensors = xcalloc(count, sizeof(*tensors));
+	int status = 0;
+
+	for (size_t i = 0; i < count && status == 0; i++) {
+		status = take_tensor(&tensors[i], json_at(list, i), err);
+		tensors[i].offset = offset;
+		offset += tensors[i].count;
+	}
+	if (status == 0)
+		*out = model_outline(tensors, count);
+	free(tensors);
+	return status;
+}
+
+static char *take_text(const struct json *json, const char *key)
+{
+	const char *text = json_get_text(json, key);
+
+	return xstrdup(text ? text : "");
+}
+
+/* What is to be said about the scheme with this learning rate and momentum. */
+static char *advise(const struct job *job, double lr, const struct optim_momentum *momentum,
+		    unsigned world)
+{
+	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
+	struct compress_conditions conditions = { .ranks = world,
+						  .steps = (double)job->params.steps,
+						  .momentum = momentum->keep,
+						  .rate = lr / (1 - momentum->keep),
+						  .of_script = true };
+	struct buf advice = { 0 }, note = { 0 };
+
+	if (scheme->planning.advise && world > 1 &&
+	    sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
+		scheme->planning.advise(job->compressor.params, &conditions, &advice);
+	if (advice.length)
+		buf_addf(&note, "compress.scheme=%s: %s\n", scheme->entry.name, buf_text(&advice));
+	buf_release(&advice);
+	return buf_take(&note);
+}
+
+int outline_optimizer(struct backend *backend, const struct json *json, const struct job *job,
+		      unsigned world, bool *leaves, struct error *err)
+{
+	const struct json *given = json_get(json, "momentum");
+	struct optim_momentum momentum = { 0 };
+
+	if (given)
+		momentum = (struct optim_momentum){
+			.keep = json_get_real(given, "keep", 0),
+			.dampening = json_get_real(given, "dampening", 0),
+			.nesterov = json_get_bool(given, "nesterov", false),
+		};
+	backend->notes = advise(job, json_get_real(json, "lr", NAN), &momentum, world);
+	backend->exchange = xcalloc(1, sizeof(*backend->exchange));
+	return feedback_of_script(backend->exchange, job, &momentum, leaves, err);
+}
+
+int outline_read(struct backend *backend, const struct json *json, struct error *err)
+{
+	backend->samples = (size_t)json_get_count(json, "samples", 0);
+	backend->test_samples = (size_t)json_get_count(json, "test", 0);
+	backend->accuracy = json_get_bool(json, "accuracy", false);
+	backend->labels = 1;
+	backend->mean_loss = backend->label_variance = backend->majority.accuracy = NAN;
+	backend->loss_scale = 1;
+	backend->device = take_text(json, "device");
+	backend->software = take_text(json, "software");
+	return outline_model(&backend->model, json, err);
+}
