@@ -79,3 +79,17 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool cont
 	checkpoint_sender_send(sender, continues);
 	return 0;
 }
+
+void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,
+			   struct checkpoint_sender *sender)
+{
+	struct checkpoint_arrays arrays = { 0 };
+
+	checkpoint_sender_begin(sender, step);
+	if (sender->rank == 0) {
+		checkpoint_arrays_add(&arrays, "", backend->model, weight);
+		add_arrays(sender, "model.safetensors", backend->schema, &arrays);
+	}
+	checkpoint_sender_send(sender, false);
+	checkpoint_sender_end(sender);
+}

@@ -35,6 +35,10 @@ struct checkpoint_parts {
 int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
 		    struct checkpoint_sender *sender, struct error *err);
 
+/* Saves only model.safetensors, with rank 0's `weight`. Every rank calls it at the same step. */
+void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,
+			   struct checkpoint_sender *sender);
+
 /*
  * Restores a checkpoint, copying each array to its destination as it arrives. Rank 0 receives
  * the model, and every rank receives its private state.

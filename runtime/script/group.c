@@ -312,6 +312,17 @@ double group_service_times(struct group_service *service)
 	return seconds;
 }
 
+bool group_service_is_busy(struct group_service *service)
+{
+	bool busy = false;
+
+	pthread_mutex_lock(&service->lock);
+	for (struct group_channel *channel = service->channels; channel; channel = channel->next)
+		busy |= channel->busy;
+	pthread_mutex_unlock(&service->lock);
+	return busy;
+}
+
 void group_service_end(struct group_service *service)
 {
 	bool busy = false;

@@ -8,6 +8,8 @@
 #ifndef DSTRAIN_RUNTIME_SCRIPT_GROUP_H
 #define DSTRAIN_RUNTIME_SCRIPT_GROUP_H
 
+#include <stdbool.h>
+
 #include "runtime/coll/coll.h"
 
 struct error;
@@ -25,6 +27,7 @@ void group_service_plan(struct group_service *service, const struct group *plann
 			enum coll_algorithm algorithm);
 /* Returns the cumulative seconds in collectives. */
 double group_service_times(struct group_service *service);
+bool group_service_is_busy(struct group_service *service); /* a collective is running */
 /* Joins the threads and frees the service, which may be NULL. Rank 0 holds the store until then, so
  * call it after a barrier. Aborts the net if a collective is still waiting for another rank. */
 void group_service_end(struct group_service *service);

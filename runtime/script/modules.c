@@ -25,6 +25,9 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/__main__.py")
 	EMBED("dstrain/_arrays.py")
 	EMBED("dstrain/_connection.py")
+	EMBED("dstrain/_ddp.py")
+	EMBED("dstrain/_ddp_exchange.py")
+	EMBED("dstrain/_entry.py")
 	EMBED("dstrain/_fork_server.py")
 	EMBED("dstrain/_group_backend.py")
 	EMBED("dstrain/_group_channel.py")
@@ -104,7 +107,9 @@ void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const 
 
 	out[0] = path && *path ? xasprintf("PYTHONPATH=%s/startup:%s", modules, path)
 			       : xasprintf("PYTHONPATH=%s/startup", modules);
-	out[1] = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
-	out[2] = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
+	if (job->snapshot) {
+		out[1] = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
+		out[2] = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
+	}
 	free(directory);
 }

@@ -118,7 +118,7 @@ static bool may_start(struct loop *loop, size_t step)
 	return loop->backend->continues || gate_pass(loop->gate, step);
 }
 
-static int train_step(struct loop *loop, size_t index, size_t progress, struct error *err)
+int train_step(struct loop *loop, size_t index, size_t progress, struct error *err)
 {
 	struct step step = { .loop = loop, .index = index, .progress = progress };
 

@@ -48,6 +48,9 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err);
  * cuts. */
 int loop_run_async(struct loop *loop, size_t *completed, struct error *err);
 
+/* Takes one step. `progress` is the position in the learning rate schedule. */
+int train_step(struct loop *loop, size_t index, size_t progress, struct error *err);
+
 /* Callbacks for sync_env.rate and sync_env.loss; `arg` is the loop. */
 double loop_rate(void *arg, size_t step);
 double loop_loss(void *arg, size_t step, const float *weight);

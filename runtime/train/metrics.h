@@ -23,6 +23,9 @@ struct metrics {
 	double loss_scale; /* converts the training loss to the reported loss */
 	double begun, lap; /* clock_now at the start of the step, and at the last lap */
 	double data_s, compute_s;
+	/* Communication outside `sync` in this step, and the part of compute_s spent waiting for
+	 * it. */
+	double other_comm_s, other_exposed_s;
 	uint64_t start; /* payload bytes sent before the first step; counted as control traffic */
 	struct traffic before; /* totals at the previous record */
 };

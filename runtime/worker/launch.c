@@ -39,7 +39,8 @@ enum { FIRST_PORT = 20000, LAST_PORT = 29999 };
 
 struct launched {
 	const struct rank *rank;
-	const char *name; /* of the program */
+	struct launch_adoption *adoption; /* may be NULL */
+	const char *name;		  /* of the program */
 	struct process process;
 	struct stand_ins stand_ins;
 	char *kills_file;
@@ -134,7 +135,10 @@ static void add_places(struct environment *environment, const struct rank *rank)
 	add_count(environment, "ROLE_RANK", rank->rank);
 	add_count(environment, "ROLE_WORLD_SIZE", world);
 	snprintf(threads, sizeof(threads), "%zu", limit_cpus() > here ? limit_cpus() / here : 1);
-	add_unless_set(environment, "OMP_NUM_THREADS", threads);
+	if (rank->env->job->params.threads)
+		add_count(environment, "OMP_NUM_THREADS", rank->env->job->params.threads);
+	else
+		add_unless_set(environment, "OMP_NUM_THREADS", threads);
 }
 
 /* Libraries that look for an address of their own often find one that other hosts cannot reach. */
@@ -164,41 +168,59 @@ static bool has_accelerator(void)
 	return false;
 }
 
-/* Makes Python programs read the run's snapshot. Others must start even without a cache. */
-static void add_snapshot(struct environment *environment, const struct rank *rank)
+/* Makes Python programs read the run's snapshot, and join dstrain if they are adopted. Launched
+ * programs must start even without a cache. */
+static int add_modules(struct environment *environment, const struct rank *rank, struct error *err)
 {
-	char *variables[MODULES_VARIABLES];
-	struct error err;
-	char *modules = modules_install(rank->rank, &err);
+	char *variables[MODULES_VARIABLES] = { 0 };
+	char *modules = modules_install(rank->rank, err);
 
+	if (!modules && job_adopts(rank->env->job))
+		return -1;
 	if (!modules) {
 		log_warn("Python programs will import the current source files instead of the "
 			 "copies saved at the start of the run: %s",
-			 err.text);
-		return;
+			 err->text);
+		return 0;
 	}
 	modules_variables(variables, modules, rank->env->job);
-	for (size_t i = 0; i < MODULES_VARIABLES; i++)
+	for (size_t i = 0; i < MODULES_VARIABLES && variables[i]; i++)
 		add(environment, variables[i]);
 	free(modules);
+	return 0;
 }
 
-static struct environment environment_of(const struct rank *rank)
+/* With an agent's store, every rank connects to MASTER_PORT, which is how a PyTorch that bypasses
+ * dstrain's process group is detected. */
+static void add_rendezvous(struct environment *environment, const struct launched *launched)
 {
-	const struct net_peer *first = &rank->env->peers[0];
+	const struct launch_adoption *adoption = launched->adoption;
+	const struct rank_env *env = launched->rank->env;
+
+	add(environment,
+	    xasprintf("MASTER_ADDR=%s", adoption ? "127.0.0.1" : env->peers[0].address));
+	add_count(environment, "MASTER_PORT",
+		  adoption ? adoption->master_port : env->peers[0].port);
+	add(environment, xasprintf("TORCHELASTIC_USE_AGENT_STORE=%s", adoption ? "True" : "False"));
+	if (!adoption)
+		return;
+	add(environment, xasprintf("DSTRAIN_WORKER=%s", adoption->socket));
+	if (PART_AS(&env->job->transport, struct transport)->nccl)
+		add(environment, xstrdup("DSTRAIN_NCCL=all"));
+}
+
+static struct environment environment_of(const struct launched *launched)
+{
+	const struct rank *rank = launched->rank;
 	struct environment environment = { 0 };
 
 	add_places(&environment, rank);
 	add_interface(&environment, rank);
-	if (rank->env->job->snapshot)
-		add_snapshot(&environment, rank);
-	add(&environment, xasprintf("MASTER_ADDR=%s", first->address));
-	add_count(&environment, "MASTER_PORT", first->port);
+	add_rendezvous(&environment, launched);
 	add(&environment, xstrdup("ROLE_NAME=default"));
 	add(&environment, xasprintf("TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job));
 	add(&environment, xstrdup("TORCHELASTIC_RESTART_COUNT=0"));
 	add(&environment, xstrdup("TORCHELASTIC_MAX_RESTARTS=0"));
-	add(&environment, xstrdup("TORCHELASTIC_USE_AGENT_STORE=False"));
 	add_unless_set(&environment, "TORCH_NCCL_ASYNC_ERROR_HANDLING", "1");
 	add_unless_set(&environment, "PYTHONUNBUFFERED", "1"); /* for the log */
 	if (!has_accelerator()) /* Accelerate ignores the other ranks, unless told so */
@@ -210,10 +232,9 @@ static int start(struct launched *launched, struct error *err)
 {
 	const struct rank *rank = launched->rank;
 	const struct launch_params *params = &rank->env->job->launch;
-	struct environment environment = environment_of(rank);
+	struct environment environment = environment_of(launched);
 	char **argv = xcalloc(params->command.count + 1, sizeof(*argv));
 	struct process_joining program = { .argv = argv,
-					   .environment = environment.entries,
 					   .directory = params->directory,
 					   .passed = -1 };
 	int status;
@@ -223,7 +244,12 @@ static int start(struct launched *launched, struct error *err)
 	launched->name = argv[0];
 	launched->kills_file = limit_kills_file();
 	launched->kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
-	status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
+	status = rank->env->job->snapshot || launched->adoption
+			 ? add_modules(&environment, rank, err)
+			 : 0;
+	program.environment = environment.entries;
+	if (status == 0)
+		status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
 	if (status == 0)
 		status = process_start_joining(&launched->process, &program, err);
 	for (size_t i = 0; i < environment.count; i++)
@@ -285,7 +311,11 @@ static int attend(struct launched *launched, struct gate *gate, struct error *er
 		report_suspension(launched);
 		if (!gate_sleep(gate, 0))
 			request_exit(launched);
+		else if (launched->adoption && launched->adoption->failed)
+			return 0; /* the caller has the reason */
 	}
+	if (launched->adoption) /* it may have lost a peer that was stopped first */
+		launched->told |= !gate_sleep(gate, 0);
 	return judge_end(launched, &status, err);
 }
 
@@ -300,28 +330,35 @@ uint64_t launch_resident(const struct rank *rank)
 	return kib == UINT64_MAX ? 0 : kib * 1024;
 }
 
+int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error *err)
+{
+	struct launched launched = { .rank = rank, .adoption = adoption };
+	int status = start(&launched, err);
+
+	rank->program = process_pid(&launched.process);
+	if (status == 0)
+		status = attend(&launched, &rank->gate, err);
+	rank->program = 0;
+	if (adoption)
+		adoption->stopped = launched.told;
+	stand_ins_release(&launched.stand_ins);
+	process_release(&launched.process);
+	free(launched.kills_file);
+	return status;
+}
+
 void *launch_main(void *arg)
 {
 	struct rank *rank = arg;
-	struct launched launched = { .rank = rank };
 	struct error err;
-	int status;
 
 	memory_wipe(rank->key, sizeof(rank->key));
 	file_close(&rank->listener); /* before any program starts, which may connect to it */
 	rank_await_start(rank);
 	activity_waits(&rank->activity); /* or it would be said to get ready */
-	status = start(&launched, &err);
-	rank->program = process_pid(&launched.process);
-	if (status == 0)
-		status = attend(&launched, &rank->gate, &err);
-	rank->program = 0;
-	stand_ins_release(&launched.stand_ins);
-	if (status == 0)
+	if (launch_run(rank, NULL, &err) == 0)
 		rank_done(rank, 0);
 	else
 		rank_fail(rank, NULL, &err);
-	process_release(&launched.process);
-	free(launched.kills_file);
 	return NULL;
 }

@@ -2,6 +2,8 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_LAUNCH_H
 #define DSTRAIN_RUNTIME_WORKER_LAUNCH_H
 
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct error;
@@ -10,6 +12,17 @@ struct rank;
 /* On rank 0, reserves a port within `range` (see transport.port) for its program to listen on. Sets
  * *port to 0 on other ranks. */
 int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct error *err);
+
+/* How dstrain is connected to a program that trains through it (model.command). */
+struct launch_adoption {
+	const char *socket; /* see struct door */
+	uint16_t master_port;
+	atomic_bool failed; /* input: kill the program */
+	bool stopped;	    /* output: the program was asked to stop */
+};
+
+/* Runs the rank's command until it ends. `adoption` is NULL for launch.command. */
+int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error *err);
 
 /* Thread function: runs the program, and reports READY, DONE or FAILED; returns NULL. */
 void *launch_main(void *rank);

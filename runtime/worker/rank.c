@@ -9,7 +9,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
-#include "lib/protocol/rank_plan.h"
 #include "lib/protocol/trial.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
@@ -18,32 +17,14 @@
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll_measure.h"
-#include "runtime/compress/core/compress.h"
 #include "runtime/data/core/data.h"
-#include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/version1.h"
 #include "runtime/model/model.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/loop.h"
-
-/* State of the rank. Zeroed is valid. */
-struct parts {
-	struct backend *backend;
-	struct loop loop;
-	struct net *net;
-	struct exchange *exchange;
-	struct coder_span *spans; /* one for each tensor of the model */
-	struct group world; /* all ranks in sync's order; loop.world has them in order of numbers */
-	struct coll_cost cost;
-	struct shares shares;
-	int *ranks;
-	struct partition by_host;
-	struct coll_parts *by_part; /* world.parts */
-	float **slots;		    /* of the backend */
-};
+#include "runtime/worker/rank_parts.h"
 
 /* Ranks of this rank's host, of the first `limit` ranks. */
 static size_t ranks_here(const struct rank *rank, uint32_t limit)
@@ -75,7 +56,7 @@ static struct fork_server *forks_of(const struct rank_env *env)
 	return env->forks;
 }
 
-static void send_warning(void *arg, const char *text)
+void rank_warn(void *arg, const char *text)
 {
 	const struct rank *rank = arg;
 	struct buf frame = { 0 };
@@ -98,7 +79,7 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				   .ranks_here = ranks_here(rank, rank->env->plan->world),
 				   .resumes = rank->env->plan->start_step > 0,
 				   .forks = forks_of(rank->env),
-				   .warn = send_warning,
+				   .warn = rank_warn,
 				   .warn_arg = rank };
 	struct fault fault =
 		fault_of_rank(&job->fault, job->params.seed, rank->rank, 1.0 / env.world);
@@ -155,59 +136,6 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 	return net;
 }
 
-enum { PLANNED_WORLD = 1 }; /* group id; group 0 has the ranks in order of numbers */
-
-/* In the plan's order, if the recipe asks for it and there is a plan. */
-static void build_groups(struct rank *rank, struct parts *parts)
-{
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
-	int world = (int)rank->env->plan->world, own = (int)rank->rank;
-	const struct partition *first = rank_plan ? &rank_plan->plan.schedule.phase[0] : NULL;
-
-	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
-	parts->loop.world = parts->world = group_world(parts->ranks, world, own);
-	if (rank_plan && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED) {
-		parts->world = (struct group){ .ranks = first->ranks, .count = world };
-		parts->world.id = PLANNED_WORLD;
-		parts->world.index = group_index(&parts->world, own);
-	}
-	group_by_host(&parts->by_host, &parts->world, parts->net);
-	parts->by_part = coll_parts_new(
-		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
-	parts->world.parts = parts->by_part;
-	parts->cost =
-		coll_cost_default; /* measured later; subgroups copy the pointer before that */
-	parts->world.cost = &parts->cost;
-}
-
-/* The slowest outgoing link of this rank's host, if links are known. */
-static struct compress_link link_of(const struct rank *rank)
-{
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
-	size_t from, to;
-
-	if (!rank_plan)
-		return (struct compress_link){ 0 };
-	from = (size_t)rank_plan->host_of[rank->rank];
-	to = links_slowest(&rank_plan->links, from);
-	if (to == rank_plan->links.hosts)
-		return (struct compress_link){ 0 };
-	return (struct compress_link){ .latency_s =
-					       links_pair(&rank_plan->links, from, to)->rtt_s / 2,
-				       .bytes_per_s = links_rate(&rank_plan->links, from, to) };
-}
-
-/* On long links, the plan knows the network better than a short measurement does. */
-static void take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
-{
-	if (!rank_plan || rank_plan->plan.network.alpha_s == 0)
-		return;
-	cost->alpha_s = rank_plan->plan.network.alpha_s;
-	cost->beta_s = rank_plan->plan.network.beta_s;
-	cost->ring_beta_s = rank_plan->plan.network.ring_beta_s;
-	cost->message_s = coll_cost_default.message_s;
-}
-
 static enum sync_stop stop(void *gate)
 {
 	if (!gate_closes(gate))
@@ -226,100 +154,17 @@ static bool is_paced(const struct rank *rank)
 	return PART_AS(&rank->env->job->sync, struct sync_strategy)->async;
 }
 
-static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
-{
-	const struct job *job = rank->env->job;
-	const struct loop *loop = &parts->loop;
-	struct exchange_env env = { .net = parts->net,
-				    .params = parts->backend->exchange ? *parts->backend->exchange
-								       : job->exchange_params,
-				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
-				    .count = model_count(loop->backend->model),
-				    .differences = sync_sends_deltas(
-					    PART_AS(&job->sync, struct sync_strategy)),
-				    .coder = { .compressor = &job->compressor,
-					       .ties_up = job->params.version == 1,
-					       .rules = &job->compress_rules,
-					       .seed = job->params.seed,
-					       .steps = loop->steps,
-					       .link = link_of(rank) } };
-
-	env.coder.spans = parts->spans = job_spans(loop->backend->model, &env.coder.span_count);
-	return exchange_new(&env);
-}
-
-/* Version 1 of the defaults weighted ranks equally in some strategies, and left momentum to each
- * rank. */
-static void add_slots(struct parts *parts, const struct job *job, struct sync_env *env)
-{
-	const struct backend *backend = parts->backend;
-	const char *name;
-
-	if (job->params.version == 1 && !version1_weighs_ranks(&job->sync))
-		env->samples = NULL;
-	env->slot_count = backend_slots(backend);
-	env->slots = parts->slots = xcalloc(env->slot_count, sizeof(*parts->slots));
-	for (size_t i = 0; i < env->slot_count; i++)
-		parts->slots[i] = backend->ops->slot(backend, i, &name);
-	if (job->params.version > 1 && env->samples)
-		env->velocity = backend->velocity;
-}
-
 static int build_sync(struct rank *rank, struct parts *parts, struct error *err)
 {
-	const struct job *job = rank->env->job;
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
-	struct loop *loop = &parts->loop;
-	struct sync_env env = { .net = parts->net,
-				.world = &parts->world,
-				.plan = rank_plan ? &rank_plan->plan : NULL,
-				.links = rank_plan ? &rank_plan->links : NULL,
-				.host_of = rank_plan ? rank_plan->host_of : NULL,
-				.count = model_count(loop->backend->model),
-				.seed = job->params.seed,
-				.share = parts->shares.part,
-				.samples = shard_sizes(loop->backend->shard),
-				.budget = { .first = loop->first_step,
-					    .steps = loop->steps,
-					    .eval_every = loop->eval_every,
-					    .checkpoint_every = loop->checkpoint_every,
-					    .stop = stop,
-					    .arg = &rank->gate },
-				.rate = loop_rate,
-				.loss = loop_loss,
-				.loss_arg = loop };
+	const struct loop *loop = &parts->loop;
+	struct sync_budget budget = { .first = loop->first_step,
+				      .steps = loop->steps,
+				      .eval_every = loop->eval_every,
+				      .checkpoint_every = loop->checkpoint_every,
+				      .stop = stop,
+				      .arg = &rank->gate };
 
-	struct backend_peers peers = { .net = parts->net,
-				       .world = &parts->world,
-				       .by_host = &parts->by_host };
-
-	loop->net = parts->net;
-	build_groups(rank, parts);
-	if (loop->backend->ops->join &&
-	    loop->backend->ops->join(loop->backend, &peers, &env.summing, err) < 0)
-		return -1;
-	add_slots(parts, job, &env);
-	env.exchange = parts->exchange = build_exchange(rank, parts);
-	if (sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err) < 0)
-		return -1;
-	loop->parts = (struct checkpoint_parts){
-		.backend = loop->backend,
-		.sync = loop->sync,
-		.exchange = parts->exchange,
-		.shares = parts->shares.samples,
-		.world = parts->shares.world,
-		.replicated = PART_AS(&job->sync, struct sync_strategy)->replicated,
-	};
-	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,
-							  .world = &loop->world,
-							  .local = !rank->env->plan->cache_dir[0] };
-	loop->metrics = (struct metrics){ .outbox = rank->env->outbox,
-					  .net = parts->net,
-					  .sync = loop->sync,
-					  .exchange = parts->exchange,
-					  .rank = rank->rank,
-					  .loss_scale = loop->backend->loss_scale };
-	return 0;
+	return parts_build_sync(rank, parts, &budget, err);
 }
 
 /* Size of rank 0's checkpoint: the weights, and as much again for each slot of the optimizer. */
@@ -443,23 +288,6 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 	return backend->ops->end ? backend->ops->end(backend, err) : 0;
 }
 
-static void parts_release(struct parts *parts)
-{
-	struct loop *loop = &parts->loop;
-
-	checkpoint_sender_end(&loop->sender);
-	sync_free(loop->sync);
-	exchange_free(parts->exchange);
-	free(parts->spans);
-	net_close(parts->net);
-	backend_free(parts->backend);
-	free(parts->slots);
-	shares_release(&parts->shares);
-	coll_parts_free(parts->by_part);
-	partition_release(&parts->by_host);
-	free(parts->ranks);
-}
-
 void rank_fail(const struct rank *rank, struct net *net, struct error *err)
 {
 	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER,
@@ -477,9 +305,16 @@ void rank_fail(const struct rank *rank, struct net *net, struct error *err)
 void rank_await_start(const struct rank *rank)
 {
 	char none[] = "";
+	const struct job *job = rank->env->job;
 	struct control_ready ready = { .loss = none };
 	struct buf frame = { 0 };
 
+	if (job_adopts(job)) {
+		ready.steps = job->params.steps;
+		ready.labels = 1;
+		ready.asynchronous = is_paced(rank);
+		ready.mean_loss = ready.label_variance = ready.majority_accuracy = NAN;
+	}
 	control_put_ready(&frame, rank->rank, &ready);
 	outbox_send(rank->env->outbox, &frame);
 	rank->env->wait_start(rank->env->arg);
@@ -540,14 +375,13 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 	rank->net = parts->net = rank_connect(rank, err);
 	if (!parts->net)
 		return -1;
-	if (parts->backend->ops->serve)
-		build_groups(rank, parts);
-	else if (build_sync(rank, parts, err) < 0)
+	parts_build_groups(rank, parts);
+	if (!parts->backend->ops->serve && build_sync(rank, parts, err) < 0)
 		return -1;
 	if (coll_measure(parts->net, &parts->world, backend_bytes(parts->backend), &parts->cost,
 			 err) < 0)
 		return -1;
-	take_planned_cost(rank->env->rank_plan, &parts->cost);
+	parts_take_planned_cost(rank->env->rank_plan, &parts->cost);
 	parts->loop.world.cost = &parts->cost;
 	if (parts->shares.world && shares_agree(&parts->shares, parts->net, &parts->world, err) < 0)
 		return -1;

@@ -76,7 +76,8 @@ struct net *rank_connect(struct rank *rank, struct error *err);
 /* Reports READY, and blocks until START. For ranks that do not train. */
 void rank_await_start(const struct rank *rank);
 void rank_done(const struct rank *rank,
-	       size_t completed); /* reports DONE after `completed` steps */
+	       size_t completed);	      /* reports DONE after `completed` steps */
+void rank_warn(void *rank, const char *text); /* shows a warning on the user's terminal */
 /* Reports FAILED, and aborts the net (may be NULL) for all ranks. */
 void rank_fail(const struct rank *rank, struct net *net, struct error *err);
 

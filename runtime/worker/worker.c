@@ -5,6 +5,7 @@
  * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
+#include "runtime/worker/adopt.h"
 
 #include <fcntl.h>
 #include <math.h>
@@ -209,6 +210,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 {
 	void *(*rank_life)(void *) = worker->plan.bench.collective[0] ? bench_main
 				     : worker->plan.probe[0]	      ? probe_main
+				     : job_adopts(env->job)	      ? adopt_main
 				     : job_launches(env->job)	      ? launch_main
 								      : rank_main;
 	uint32_t started = 0;

@@ -11,6 +11,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from types import TracebackType
 from typing import Any, NamedTuple
 
 # Message types, as in runtime/script/link.h.
@@ -42,6 +43,7 @@ class Link:
     def __init__(self, number: int) -> None:
         os.set_inheritable(number, False)
         self.socket = socket.socket(fileno=number)
+        self.socket.settimeout(None)  # overrides the script's default timeout
         self.lock = threading.RLock()  # data loaders may request samples from another thread
         os.register_at_fork(after_in_child=self.socket.close)  # or a child would hide our exit
         self.joined = False
@@ -98,9 +100,15 @@ def warn(text: str) -> None:
 
 
 def report(error: BaseException) -> None:
-    """Sends an exception to the worker, with the innermost line of the user's own code."""
+    """Prints an exception and sends it to the worker."""
     trace = error.__traceback__ and error.__traceback__.tb_next  # skips main()
     traceback.print_exception(type(error), error, trace)  # before the worker kills this process
+    if current:
+        current.send(Note(FAILED, text=describe(error, trace)))
+
+
+def describe(error: BaseException, trace: TracebackType | None) -> bytes:
+    """Summarises an exception, with the innermost line of the user's own code."""
     lines = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(trace)]
     text = " ".join(str(error).split())
     if isinstance(error, SyntaxError):
@@ -117,5 +125,4 @@ def report(error: BaseException) -> None:
     if "environment variable RANK expected" in text:
         text += ("; call dstrain.init_process_group() instead of PyTorch's, or run the script "
                  "unchanged with `dstrain run --launch`")
-    if current:
-        current.send(Note(FAILED, text=f"the script failed: {text}"[:900].encode()))
+    return f"the script failed: {text}"[:900].encode()

@@ -156,6 +156,9 @@ def init_process_group(backend: str | None = None, **options: Any) -> None:
     """
     import torch.distributed as dist
 
+    if "DSTRAIN_WORKER" in os.environ:  # model.command has already redirected PyTorch
+        _process_group.init(backend or "gloo", **options)
+        return
     if _connection.current is None:
         notify("not started by `dstrain run`; training in one process")
         dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)

@@ -1,7 +1,9 @@
-"""Makes Python read a run's snapshot in place of the source and configuration files of a directory.
+"""Prepares a program's Python processes, which import this module at startup through PYTHONPATH.
 
-Local workers run in the user's own directory, where the data and the outputs are. Python imports
-this module at startup, through PYTHONPATH, in the program and in its child processes. Only the
+For an unchanged script (model.command), it connects PyTorch to dstrain as soon as it is imported.
+
+It also makes Python read a run's snapshot in place of the source and configuration files of a
+directory. Local workers run in the user's own directory, where the data and outputs are. Only the
 contents of files come from the snapshot: `__file__`, `sys.path` and tracebacks keep their usual
 paths. lib/provision/code_snapshot.h describes the stored files.
 """
@@ -152,6 +154,37 @@ def install(snapshot: Snapshot) -> None:
     finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), snapshot)
 
 
+class Adopter:
+    """An import hook that provides this run's dstrain package, and starts it after PyTorch."""
+
+    def __init__(self) -> None:
+        self.searching = False
+
+    def find_spec(self, name: str, path: Sequence[str] | None = None,
+                  target: Any = None) -> ModuleSpec | None:
+        if name == "dstrain":
+            return PathFinder.find_spec(name, [os.path.dirname(os.path.dirname(__file__))])
+        if name != "torch" or self.searching:
+            return None
+        from importlib.util import find_spec
+
+        self.searching = True
+        try:
+            spec = find_spec(name)
+        finally:
+            self.searching = False
+        if spec and spec.loader:
+            run_torch = spec.loader.exec_module
+
+            def exec_module(module: Any) -> None:
+                run_torch(module)
+                if module.__name__ == name:
+                    __import__("dstrain._entry")._entry.install()
+
+            setattr(spec.loader, "exec_module", exec_module)  # noqa: B010
+        return spec
+
+
 def restart_with_copy() -> None:
     """Restarts the interpreter with `run_main`, because it reads a script without `open`."""
     with real_open("/proc/self/cmdline", "rb") as file:
@@ -174,7 +207,7 @@ def run_main() -> None:
 
 
 def start() -> None:
-    """Installs the snapshot, then imports the sitecustomize module that this one hides."""
+    """Installs the hooks, then imports the sitecustomize module that this one hides."""
     module = sys.modules.pop(__name__)
     sys.path[:] = [entry for entry in sys.path
                    if os.path.abspath(entry) != os.path.dirname(__file__)]
@@ -184,6 +217,9 @@ def start() -> None:
         if snapshot.is_changed(getattr(sys, "argv", [""])[0]):
             restart_with_copy()
         install(snapshot)
+    if "DSTRAIN_WORKER" in os.environ:
+        finders: list[Any] = sys.meta_path
+        finders.insert(0, Adopter())
     try:
         if PathFinder.find_spec(__name__):
             __import__(__name__)

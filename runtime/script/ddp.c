@@ -1,0 +1,261 @@
+/* The training backend for an unchanged DistributedDataParallel script: setup and one step. */
+#include "runtime/script/ddp.h"
+
+#include <math.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/system/clock.h"
+#include "runtime/device/cpu.h"
+#include "runtime/job/job.h"
+#include "runtime/script/finish.h"
+#include "runtime/script/group.h"
+#include "runtime/script/outline.h"
+#include "runtime/sync/core/sync.h"
+
+enum { LEADERS = 254 }; /* group id */
+enum { IDLE_MS = 20, SILENT_S = 10 };
+
+static struct ddp *ddp_of(struct backend *backend)
+{
+	return (struct ddp *)(void *)backend;
+}
+
+static const struct sync_strategy *strategy_of(const struct job *job)
+{
+	return PART_AS(&job->sync, struct sync_strategy);
+}
+
+bool ddp_needs_exchange(const struct job *job)
+{
+	return !strategy_of(job)->only_sums || job_compresses(job) || job->fault.kind != FAULT_NONE;
+}
+
+int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct error *err)
+{
+	int status = link_receive(&ddp->link, note, err);
+
+	ddp->has_weights = status == 0 && note->type == NOTE_LEAVE && note->a;
+	ddp->left = status == 0 ? note->type == NOTE_LEAVE : ddp->link.closed;
+	if (status == 0 && note->type == NOTE_LEAVE)
+		return error_set(err, "the script ended in the middle of a step");
+	if (status == 0 && note->type != type)
+		return error_set(err,
+				 "the script sent message type %u instead of %d (protocol error)",
+				 note->type, (int)type);
+	return status;
+}
+
+int ddp_await_model(struct ddp *ddp, struct error *err)
+{
+	struct note note;
+
+	if (ddp_hear(ddp, NOTE_ATTACH, &note, err) < 0)
+		return ddp->left ? 0 : -1;
+	ddp->backend.outline = xstrdup(buf_text(&ddp->link.text));
+	return 0;
+}
+
+/* The script lists what prevents an exchange, because only this side knows whether one is wanted.
+ */
+static int check_obstacles(const struct ddp *ddp, const struct json *json, struct error *err)
+{
+	const struct sync_strategy *strategy = strategy_of(ddp->job);
+	const struct json *obstacles = json_get(json, "obstacles");
+	const char *text = json_get_text(obstacles, "any");
+
+	if (!text && strategy->gradients)
+		text = json_get_text(obstacles, "gradients");
+	if (!text && !strategy->replicated)
+		text = json_get_text(obstacles, "weights");
+	if (!text)
+		return 0;
+	return error_set(err,
+			 "cannot use sync=%s with compress=%s, because %s; run it with sync=bsp "
+			 "and compress=none",
+			 strategy->entry.name, job_scheme(ddp->job), text);
+}
+
+int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err)
+{
+	struct backend *backend = &ddp->backend;
+	struct json *json = json_parse(backend->outline, strlen(backend->outline), err);
+	int status = json ? outline_read(backend, json, err) : -1;
+
+	ddp->job = job;
+	ddp->world = world;
+	ddp->observes = !ddp_needs_exchange(job);
+	if (status == 0 && !ddp->observes)
+		status = check_obstacles(ddp, json, err);
+	if (status < 0 && backend->model && world == 1) { /* there is nothing to exchange */
+		ddp->observes = true;
+		status = 0;
+	}
+	if (status == 0) {
+		ddp->nccl = json_get_bool(json, "nccl", false) && strategy_of(job)->only_sums;
+		ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
+		backend->steps = job->params.steps;
+		status = outline_optimizer(backend, json, job, world, &ddp->leaves, err);
+	}
+	json_free(json);
+	return status;
+}
+
+/* Where NCCL sums gradients within hosts, one rank of each exchanges them with the other hosts. */
+static int ddp_join(struct backend *backend, const struct backend_peers *peers,
+		    const struct group **summing, struct error *err)
+{
+	struct ddp *ddp = ddp_of(backend);
+	const struct group *world = peers->world;
+	float *follows;
+	int *ranks, status;
+
+	if (ddp->observes)
+		return 0;
+	follows = xcalloc((size_t)world->count, sizeof(*follows));
+	ranks = xcalloc((size_t)world->count, sizeof(*ranks));
+	follows[world->index] = ddp->follows;
+	status = coll_allreduce(peers->net, world, COLL_AUTO, follows, (size_t)world->count, err);
+	ddp->leaders = (struct group){ .ranks = ranks, .id = LEADERS, .cost = world->cost };
+	for (int i = 0; i < world->count; i++) {
+		if (i == world->index)
+			ddp->leaders.index = ddp->leaders.count;
+		if (follows[i] == 0)
+			ranks[ddp->leaders.count++] = world->ranks[i];
+	}
+	if (ddp->leaders.count < world->count && !ddp->follows)
+		*summing = &ddp->leaders;
+	if (ddp->leaders.count == 1 && world->count > 1) { /* DDP then uses NCCL by itself */
+		ddp->nccl = ddp->leaves = false;
+		ddp->observes = true;
+		ddp->link.warn(ddp->link.warn_arg,
+			       "gradients are not compressed, because all ranks are on one host "
+			       "and NCCL sums them on its GPUs");
+	}
+	ddp->observes |= ddp->follows;
+	free(follows);
+	return status;
+}
+
+static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
+{
+	struct ddp *ddp = ddp_of(backend);
+	struct note note = { .type = NOTE_STEP, .a = ddp->steps, .y = ddp->changed };
+
+	ddp->step = step;
+	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
+	note.b = ddp->reads;
+	note.x = *part = strategy_of(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
+	link_send(&ddp->link, &note, NULL, err); /* the next receive reports a failure */
+	return 0;
+}
+
+/*
+ * Some asynchronous strategies make a rank wait for partners, which may themselves be waiting for
+ * it in one of the script's collectives. A rank therefore averages without training while its
+ * script is in a collective. NCCL's collectives are invisible here, so a long silence counts too.
+ */
+static int idle(struct ddp *ddp, struct error *err)
+{
+	struct pollfd script = { .fd = ddp->link.socket, .events = POLLIN };
+	float *weight = ddp->backend.weight, *before = link_block(&ddp->link, SCRIPT_OTHER);
+	size_t count = model_count(ddp->backend.model);
+	double since = clock_now();
+
+	ddp->idled = false;
+	while (poll(&script, 1, IDLE_MS) <= 0) {
+		if (!group_service_is_busy(ddp->service) && clock_now() < since + SILENT_S)
+			continue;
+		if (!ddp->idled)
+			memcpy(before, weight, count * sizeof(*weight));
+		ddp->idled = true;
+		if (sync_weights(ddp->sync, ddp->step, weight, err) < 0 ||
+		    sync_await_step(ddp->sync, weight, err) < 0)
+			return -1;
+	}
+	if (ddp->idled) /* the script's weights lack this change; ddp_update applies it */
+		cpu_axpy(before, -1, weight, count);
+	return 0;
+}
+
+/* Passes on single tensors, so that buckets do not depend on DDP's, which change after a step. */
+static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
+			 struct backend_step *out, struct error *err)
+{
+	struct ddp *ddp = ddp_of(backend);
+	const struct sync_async *async = strategy_of(ddp->job)->async;
+	size_t left;
+	const struct tensor *tensors = model_tensors(backend->model, &left);
+	struct note note;
+
+	(void)out; /* the loss comes with the update */
+	if (async && async->needs_partners && idle(ddp, err) < 0)
+		return -1;
+	do {
+		if (ddp_hear(ddp, NOTE_READY, &note, err) < 0)
+			return -1;
+		if (!async)
+			finish_expect(ddp->finish, ddp->steps + 1);
+		ddp->stepping = true;
+		backend->gradient_scale = note.x;
+		for (; left > note.a; left--)
+			if (tensors[left - 1].count)
+				ready(arg, tensors[left - 1].offset, tensors[left - 1].count);
+	} while (left > 0);
+	return 0;
+}
+
+void ddp_take_update(struct ddp *ddp, const struct note *note, struct backend_step *out)
+{
+	bool known = isfinite(note->x);
+
+	*out = (struct backend_step){ .score = { .loss_sum = known ? note->x : 0, .count = known },
+				      .lr = note->y };
+	ddp->lr = note->y;
+	ddp->steps++;
+}
+
+static int ddp_update(struct backend *backend, size_t done, struct backend_step *out,
+		      struct error *err)
+{
+	struct ddp *ddp = ddp_of(backend);
+	struct note note = { .type = NOTE_SUMMED };
+
+	(void)done;
+	link_send(&ddp->link, &note, NULL, err);
+	if (ddp_hear(ddp, NOTE_UPDATED, &note, err) < 0)
+		return -1;
+	if (ddp->idled)
+		cpu_axpy(backend->weight, -1, link_block(&ddp->link, SCRIPT_OTHER),
+			 model_count(backend->model));
+	ddp->stepping = false;
+	ddp_take_update(ddp, &note, out);
+	return 0;
+}
+
+static double ddp_rate(const struct backend *backend, size_t step)
+{
+	(void)step; /* only the script knows its schedule */
+	return ((const struct ddp *)(const void *)backend)->lr;
+}
+
+static void ddp_free(struct backend *backend)
+{
+	struct ddp *ddp = ddp_of(backend);
+
+	link_close(&ddp->link);
+	model_free(backend->model);
+	free((void *)(uintptr_t)ddp->leaders.ranks);
+}
+
+const struct backend_ops ddp_ops = {
+	.join = ddp_join,
+	.load = ddp_load,
+	.gradients = ddp_gradients,
+	.update = ddp_update,
+	.rate = ddp_rate,
+	.free = ddp_free,
+};

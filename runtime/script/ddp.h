@@ -1,0 +1,69 @@
+/*
+ * The training backend for an unchanged DistributedDataParallel script. The script owns its loop,
+ * data and checkpoints, and decides when training ends. The other end is dstrain/_ddp.py.
+ *
+ * If the job only sums uncompressed gradients, DDP does that through the process group, and the
+ * script merely reports its steps. Otherwise its steps drive the strategy through shared memory.
+ */
+#ifndef DSTRAIN_RUNTIME_SCRIPT_DDP_H
+#define DSTRAIN_RUNTIME_SCRIPT_DDP_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "runtime/coll/coll.h"
+#include "runtime/job/backend.h"
+#include "runtime/script/link.h"
+
+struct finish;
+struct group_service;
+struct loop;
+
+struct ddp {
+	struct backend backend;
+	/* Set by the caller. */
+	struct link link;
+	struct finish *finish;
+	struct group_service *service;
+
+	bool left;	      /* the script has ended, or closed its connection */
+	bool has_weights;     /* it left its final weights in the gradient block */
+	atomic_bool finished; /* this rank has reported to `finish` */
+	size_t steps;	      /* completed by the script */
+
+	const struct job *job;
+	struct sync *sync;
+	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
+	bool nccl;     /* NCCL can sum the gradients within this host */
+	bool follows;  /* NCCL passes them to another rank of this host, which exchanges them */
+	bool observes; /* this rank exchanges nothing, and only records the script's steps */
+	bool reads;    /* the strategy reads the weights after the current step */
+	bool changed;  /* the strategy may have changed the weights */
+	bool idled;    /* it averaged the weights while the script was waiting in a collective */
+	bool stepping; /* the script has started a step that it has not finished */
+	size_t step;   /* the current step, as the strategy counts */
+	double lr;
+	unsigned world;
+	struct group leaders; /* the ranks that do not follow; owns its array */
+};
+
+/* Waits until the script describes its model in backend.outline. Returns 0 if it ends without one,
+ * and sets `left`. */
+int ddp_await_model(struct ddp *ddp, struct error *err);
+/* Checks that the script suits the job, and sets up the backend. */
+int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err);
+/* Takes the script's steps until it ends, then reports to ddp->finish. */
+int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
+/* Collective, once all ranks have finished with weights that may differ. Saves their mean. */
+int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error *err);
+/* Returns true if the job does more than sum uncompressed gradients. */
+bool ddp_needs_exchange(const struct job *job);
+
+/* For ddp_run.c. Fails and sets `left` if the script ends instead of sending this message. */
+int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct error *err);
+void ddp_take_update(struct ddp *ddp, const struct note *note, struct backend_step *out);
+
+extern const struct backend_ops ddp_ops; /* `free` releases the members, not the struct */
+
+#endif

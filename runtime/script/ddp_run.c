@@ -1,0 +1,181 @@
+/* The course of an unchanged script's training: initial weights, steps, and the final average. */
+#include "runtime/script/ddp.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/system/clock.h"
+#include "lib/system/digest.h"
+#include "runtime/device/cpu.h"
+#include "runtime/script/finish.h"
+#include "runtime/script/group.h"
+#include "runtime/sync/core/sync.h"
+#include "runtime/train/activity.h"
+#include "runtime/train/loop.h"
+
+/* Flags of NOTE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
+enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_SUMS = 16 };
+
+#define FINISH_POLL_S 0.02
+#define ROUNDING      1e-6 /* relative distance between weights that count as equal */
+
+static const struct sync_strategy *strategy_of(const struct ddp *ddp)
+{
+	return PART_AS(&ddp->job->sync, struct sync_strategy);
+}
+
+static int share_memory(struct ddp *ddp, struct error *err)
+{
+	const struct sync_strategy *strategy = strategy_of(ddp);
+	struct note note = { .b = 1, /* a mapping cannot be empty */
+			     .x = (ddp->observes ? 0 : EXCHANGES) |
+				  (strategy->gradients ? GRADIENTS : 0) |
+				  (strategy->replicated ? REPLICATED : 0) |
+				  (ddp->leaves ? LEAVES_MOMENTUM : 0) |
+				  (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) };
+
+	if (link_share(&ddp->link, model_count(ddp->backend.model), &note, err) < 0)
+		return -1;
+	ddp->backend.weight = link_block(&ddp->link, SCRIPT_WEIGHT);
+	ddp->backend.grad = link_block(&ddp->link, SCRIPT_GRADIENT);
+	return ddp_hear(ddp, NOTE_INITIAL, &note, err);
+}
+
+/* Strategies need identical initial weights. DDP has usually broadcast them already. */
+static int equalise_weights(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	size_t bytes = model_count(ddp->backend.model) * sizeof(float);
+	struct digest *digest = digest_begin();
+	char own[DIGEST_HEX], first[DIGEST_HEX];
+	float differing;
+
+	digest_add(digest, ddp->backend.weight, bytes);
+	digest_end(digest, own);
+	memcpy(first, own, sizeof(first));
+	if (coll_broadcast(loop->net, &loop->world, 0, first, sizeof(first), err) < 0)
+		return -1;
+	differing = ddp->changed = strcmp(own, first) != 0;
+	if (coll_allreduce(loop->net, &loop->world, COLL_AUTO, &differing, 1, err) < 0)
+		return -1;
+	return differing == 0 ? 0
+			      : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight,
+					       bytes, err);
+}
+
+/* NOTE_UPDATED has the step's duration in microseconds in b, because the script does not wait for
+ * this thread, and its wait for gradients in z. */
+static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	struct metrics *metrics = &loop->metrics;
+	double before_s = group_service_times(ddp->service);
+	struct note note;
+
+	for (;;) {
+		struct backend_step step;
+		double total_s;
+
+		activity_computes(loop->activity, ddp->steps + 1);
+		if (ddp_hear(ddp, NOTE_UPDATED, &note, err) < 0)
+			return ddp->left ? 0 : -1;
+		ddp_take_update(ddp, &note, &step);
+		total_s = group_service_times(ddp->service);
+		metrics->compute_s = (double)note.b * 1e-6;
+		metrics->begun = clock_now() - metrics->compute_s;
+		metrics->other_comm_s = total_s - before_s;
+		metrics->other_exposed_s = note.z;
+		before_s = total_s;
+		metrics_step(metrics, ddp->steps, &step.score, step.lr, 0);
+	}
+}
+
+/* A step begins before the script knows whether it will take it, so the last one is abandoned. */
+static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	for (;;) {
+		if (strategy_of(ddp)->async &&
+		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
+			return -1;
+		if (train_step(loop, ddp->steps, ddp->steps, err) < 0)
+			return ddp->left && !ddp->stepping ? 0 : -1;
+	}
+}
+
+/* Other asynchronous ranks may need this one until rank 0 calls the final cut. */
+static int await_last_cut(struct ddp *ddp, struct error *err)
+{
+	float *weight = ddp->backend.weight;
+	struct sync_cut cut;
+	int status;
+
+	while ((status = sync_await_step(ddp->sync, weight, err)) > 0) {
+		clock_sleep(FINISH_POLL_S);
+		if (strategy_of(ddp)->async->needs_partners &&
+		    sync_weights(ddp->sync, ddp->step, weight, err) < 0)
+			return -1;
+	}
+	return status < 0 ? -1 : sync_cut(ddp->sync, weight, &cut, err);
+}
+
+int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	const struct sync_strategy *strategy = strategy_of(ddp);
+	struct finish_report report = { .trained = true };
+
+	ddp->sync = loop->sync;
+	if (share_memory(ddp, err) < 0 ||
+	    (!ddp->observes && !strategy->replicated && equalise_weights(ddp, loop, err) < 0))
+		return -1;
+	metrics_start(&loop->metrics);
+	if ((ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err) < 0)
+		return -1;
+	activity_waits(loop->activity);
+	report.steps = ddp->steps;
+	report.weights = ddp->has_weights;
+	if (finish_send(ddp->finish, report, err) < 0)
+		return -1;
+	ddp->finished = true;
+	if (ddp->observes)
+		return 0;
+	if (sync_abandon(ddp->sync, err) < 0)
+		return -1;
+	return strategy->async ? await_last_cut(ddp, err) : 0;
+}
+
+/* What the script has saved holds one rank's weights. `own` is overwritten. */
+static void report_distance(const struct ddp *ddp, float *own, const float *mean)
+{
+	size_t count = model_count(ddp->backend.model);
+	double distance;
+	char *text;
+
+	cpu_axpy(own, -1, mean, count);
+	distance = sqrt(cpu_sum_squares(own, count) / cpu_sum_squares(mean, count));
+	if (!(distance > ROUNDING))
+		return;
+	text = xasprintf("the script ended with weights on rank 0 that differ from the average of "
+			 "all ranks by %.2g %%; files that it saved hold rank 0's weights, and the "
+			 "run's model.safetensors holds the average",
+			 100 * distance);
+	ddp->link.warn(ddp->link.warn_arg, text);
+	free(text);
+}
+
+int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error *err)
+{
+	float *own = link_block(&ddp->link, SCRIPT_GRADIENT);
+	const float *mean;
+
+	if (sync_mean(ddp->sync, own, &mean, err) < 0)
+		return -1;
+	if (!isfinite(cpu_sum_squares(mean, model_count(ddp->backend.model))))
+		return error_diverged(err,
+				      "the final weights are NaN or infinite (first seen in '%s'); "
+				      "try a lower learning rate or gradient clipping",
+				      model_nonfinite(ddp->backend.model, mean, NULL));
+	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);
+	if (loop->sender.rank == 0 && mean != own)
+		report_distance(ddp, own, mean);
+	return 0;
+}

@@ -1,0 +1,309 @@
+"""Passes the gradients and weights of a DistributedDataParallel module to a sync strategy."""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import weakref
+from collections.abc import Iterable
+from typing import Any
+
+from . import _scaler
+from ._connection import GRADIENT, READY, WEIGHT, Link, Note, warn
+from ._pytorch import clean
+from ._tensors import digests, first_difference, pin
+
+
+class Mode(enum.IntFlag):
+    """What the strategy needs from this rank, as in runtime/script/ddp_run.c."""
+
+    EXCHANGES = 1  # the worker takes part in every step
+    GRADIENTS = 2  # the strategy combines or modifies gradients
+    REPLICATED = 4  # all ranks have the same weights
+    LEAVES_MOMENTUM = 8  # the compression scheme applies the momentum
+    HOST_SUMS = 16  # NCCL sums gradients within the host, whose first rank exchanges them
+
+
+def refuse(reason: str) -> RuntimeError:
+    return RuntimeError(f"cannot use this sync strategy or compression, because {reason}; run it "
+                        "with sync=bsp and compress=none")
+
+
+def real(tensor: Any) -> Any:
+    import torch
+
+    return torch.view_as_real(tensor) if tensor.is_complex() else tensor
+
+
+class Tensors:
+    """The tensors of a module that ranks exchange: running statistics, then trained parameters."""
+
+    def __init__(self, ddp: Any) -> None:
+        self.module = ddp.module
+        self.weights = self.weights_of(ddp)
+        self.ids = {id(weight) for _, weight in self.weights}
+        self.device = self.weights[0][1].device
+        # Other buffers may be large constants, or change their shape, as caches do.
+        self.statistics = [name for name, _ in self.module.named_buffers()
+                           if name.rpartition(".")[2] in ("running_mean", "running_var")
+                           and name not in ddp.parameters_to_ignore]
+
+    @staticmethod
+    def weights_of(ddp: Any) -> list[tuple[str, Any]]:
+        return [(name, weight) for name, weight in ddp.module.named_parameters()
+                if weight.requires_grad and name not in ddp.parameters_to_ignore]
+
+    def other_buffers(self) -> dict[str, Any]:
+        """Returns digests of the saved floating-point buffers that are not exchanged."""
+        saved = self.module.state_dict().keys() - set(self.statistics)
+        return digests((name, buffer) for name, buffer in self.module.named_buffers()
+                       if name in saved and buffer.is_floating_point() and not buffer.is_sparse)
+
+    def named(self) -> list[tuple[str, Any]]:
+        """Looks buffers up by name, because modules may replace them."""
+        return [(name, self.module.get_buffer(name)) for name in self.statistics] + self.weights
+
+    def describe(self) -> dict[str, Any]:
+        import torch
+
+        cuda = self.device.type == "cuda"
+        return {"tensors": [(clean(name), i < len(self.statistics), list(real(tensor).shape))
+                            for i, (name, tensor) in enumerate(self.named())],
+                "device": torch.cuda.get_device_name(self.device) if cuda else ""}
+
+    def owned_by(self, optimizer: Any) -> set[int]:
+        return self.ids & {id(p) for group in optimizer.param_groups for p in group["params"]}
+
+    def optimizers(self, candidates: Iterable[Any]) -> list[Any]:
+        """Returns those that update this module, the one with the most tensors first."""
+        return sorted(filter(self.owned_by, candidates), key=lambda o: -len(self.owned_by(o)))
+
+    def obstacles(self, ddp: Any, optimizers: list[Any]) -> dict[str, str]:
+        """Explains what rules out any strategy, those that exchange gradients, or weights."""
+        import torch
+
+        names = {type(optimizer).__name__ for optimizer in optimizers}
+        logged = ddp._get_ddp_logging_data()
+        checks = [
+            ("any", logged.get("comm_hook") or getattr(ddp, "_comm_hooks", None),
+             "the script registers its own DDP communication hook"),
+            ("any", ddp.process_group.size() != torch.distributed.get_world_size(),
+             "the script's DistributedDataParallel module uses only some of the ranks"),
+            ("any", ddp._join_config.enable,
+             "the script uses DistributedDataParallel.join for uneven inputs"),
+            ("any", any(type(w.data) is not torch.Tensor for _, w in self.weights),
+             "the model has sharded or quantised trainable parameters"),
+            ("any", any(w.device != self.device for _, w in self.weights),
+             "the model of one rank spans several devices"),
+            *[("any", getattr(ddp, option, None),
+               f"the script enables DistributedDataParallel's {option.strip('_')}")
+              for option in ("_delay_all_reduce_params", "_use_python_reducer", "mixed_precision",
+                             "skip_all_reduce_unused_params")],
+            ("gradients", any(getattr(layer, "sparse", None) is True
+                              for layer in self.module.modules()),
+             "the model has sparse gradients"),
+            ("weights", "ZeroRedundancyOptimizer" in names,
+             "ZeroRedundancyOptimizer needs the same gradients on all ranks"),
+        ]
+        return {kind: text for kind, found, text in reversed(checks) if found}
+
+
+class Exchange:
+    """DDP's communication hook, and the copies of weights around an optimizer step."""
+
+    def __init__(self, link: Link, memory: Any, block: int, mode: Mode, tensors: Tensors,
+                 host: Any) -> None:
+        import torch
+
+        self._torch, self._link, self._mode = torch, link, mode
+        self._host = host if mode & Mode.HOST_SUMS else None
+        self._tensors: Tensors | None = tensors
+        self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
+        self._first = len(tensors.statistics)  # index of the first parameter
+        self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, self._first)}
+        floats = torch.frombuffer(memory, dtype=torch.float32)
+        shapes = [real(tensor).shape for _, tensor in tensors.named()]
+        sizes = [shape.numel() for shape in shapes]
+        self._views = {
+            which: [part.view(shape) for part, shape in
+                    zip(floats[which * block :][: sum(sizes)].split(sizes), shapes)]
+            for which in (WEIGHT, GRADIENT)}
+        self._stream = torch.cuda.Stream(tensors.device) if tensors.device.type == "cuda" else None
+        if self._stream and mode & Mode.EXCHANGES:
+            used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
+            for which in used[bool(mode & Mode.REPLICATED) :]:
+                pin(floats[which * block :][:block])
+        self.open = False  # a backward pass has been exchanged, and its step has not ended
+        self._step = Note(0)  # the worker's last NOTE_STEP
+        self._updated: set[int] = set()  # parameters whose optimizer has stepped
+        self._buckets: list[tuple[Any, Any, list[tuple[int, Any]]]] = []
+        self._arrived: set[int] = set()
+        self._final = len(sizes)  # gradients from this index on have been copied
+        self._copying: list[tuple[Any, int]] = []  # CUDA events, with the index that they complete
+        self._finalizer: Any = None
+        self._buffers: dict[str, Any] | None = None
+        if not mode & Mode.REPLICATED:
+            self._buffers = tensors.other_buffers()
+            self._copy_out(WEIGHT)
+
+    def adopt(self, ddp: Any, tensors: Tensors) -> None:
+        """Takes over a module's communication. A later module must wrap the same parameters."""
+        if [id(weight()) for weight in self._weights] != [id(w) for _, w in tensors.weights]:
+            raise refuse("the script trains more than one DistributedDataParallel model")
+        self._tensors = tensors
+        ddp.register_comm_hook(None, lambda _, bucket: self._reduce(bucket))
+        if not self._mode & Mode.REPLICATED:
+            ddp.broadcast_buffers = False  # it would make the ranks meet in every step
+        if self._finalizer:
+            self._finalizer.detach()
+        self._finalizer = weakref.finalize(ddp, self.release)
+        self._finalizer.atexit = False
+
+    def release(self) -> None:
+        """Keeps the final weights for the worker, and lets the script free the model."""
+        if self._tensors and not self.open:
+            if not self._mode & Mode.REPLICATED:
+                self._copy_out(GRADIENT)
+            self._tensors = None
+
+    def check_buffers(self) -> None:
+        if not self._tensors or not self._buffers:
+            return
+        name = first_difference(self._buffers, self._tensors.other_buffers())
+        if name:
+            self._buffers = None
+            warn(f"buffer '{name}' changes during training, but this sync strategy averages "
+                 "only parameters and the running statistics of normalisation layers; each rank "
+                 "keeps its own value")
+
+    # Gradients.
+
+    def _reduce(self, bucket: Any) -> Any:
+        torch, buffer = self._torch, bucket.buffer()
+        future = torch.futures.Future(devices=[buffer.device] if buffer.is_cuda else None)
+        if self._mode & Mode.GRADIENTS:
+            with torch.no_grad():
+                self._send_bucket(bucket, future)
+                if bucket.is_last():
+                    self._receive_buckets()
+        else:
+            future.set_result(buffer)
+        if bucket.is_last():
+            self._finish_pass()
+        return future
+
+    def _finish_pass(self) -> None:
+        if self.open:
+            raise refuse("the script runs two synchronising backward passes without a forward "
+                         "pass between them")
+        if not self._mode & Mode.GRADIENTS:
+            self._link.send(Note(READY))
+        self.open = True
+        self._updated.clear()
+
+    def _gradients(self, bucket: Any) -> list[tuple[int, Any]]:
+        """A bucket stores each gradient in its parameter's memory format."""
+        found, offset, buffer = [], 0, bucket.buffer()
+        for weight in bucket.parameters():
+            like = real(weight)
+            strides = self._torch.empty_like(like, device="meta").stride()
+            view = buffer.as_strided(like.shape, strides, buffer.storage_offset() + offset)
+            found.append((self._index[id(weight)], view))
+            offset += like.numel()
+        return found
+
+    def _send_bucket(self, bucket: Any, future: Any) -> None:
+        torch, stream, views = self._torch, self._stream, self._views[GRADIENT]
+        gradients = self._gradients(bucket)
+        self._buckets.append((future, bucket.buffer(), gradients))
+        if stream:
+            stream.wait_stream(torch.cuda.current_stream(stream.device))
+        with torch.cuda.stream(stream) if stream else contextlib.nullcontext():
+            if self._host:
+                self._host.allreduce([bucket.buffer()]).wait()
+            if not self._mode & Mode.EXCHANGES:
+                return
+            for i, gradient in gradients:
+                if stream or gradient.dtype != torch.float32:
+                    views[i].copy_(gradient.float() * self._step.x, non_blocking=True)
+                else:
+                    torch.mul(gradient, self._step.x, out=views[i])
+        self._arrived.update(i for i, _ in gradients)
+        while self._final - 1 in self._arrived:
+            self._final -= 1
+        if bucket.is_last():
+            for view in views[: self._first]:
+                view.zero_()
+        self._copying.append((stream and stream.record_event(),
+                              0 if bucket.is_last() else max(self._final, 1)))
+        self._send_ready(bucket.is_last())
+
+    def _send_ready(self, wait: bool) -> None:
+        while self._copying:
+            event, index = self._copying[0]
+            if event and not wait and not event.query():
+                return
+            if event:
+                event.synchronize()
+            del self._copying[0]
+            self._link.send(Note(READY, index, x=_scaler.current_scale()))
+
+    def _receive_buckets(self) -> None:
+        views = self._views[GRADIENT]
+        if self._stream:
+            self._torch.cuda.current_stream(self._stream.device).wait_stream(self._stream)
+        if self._mode & Mode.EXCHANGES:
+            self._link.receive()  # NOTE_SUMMED
+        for future, buffer, gradients in self._buckets:
+            for i, gradient in gradients if self._mode & Mode.EXCHANGES else []:
+                gradient.copy_(views[i], non_blocking=True)
+            if self._host:
+                self._host.broadcast(buffer, 0).wait()
+            future.set_result(buffer)
+        self._buckets, self._arrived, self._final = [], set(), len(views)
+
+    # Weights.
+
+    def optimizers(self, candidates: Iterable[Any]) -> list[Any]:
+        return self._tensors.optimizers(candidates) if self._tensors else []
+
+    def is_last_update(self, optimizer: Any, known: Iterable[Any]) -> bool:
+        """Records an update. Returns True once all optimizers of the module have stepped."""
+        if not self.open or not self._tensors:
+            return False
+        self._updated |= self._tensors.owned_by(optimizer)
+        return bool(self._updated) and (
+            self._updated == self._tensors.ids
+            or all(self._tensors.owned_by(other) <= self._updated for other in known))
+
+    def _pairs(self, block: int) -> Iterable[tuple[Any, Any]]:
+        assert self._tensors
+        return ((real(tensor.data), view)
+                for (_, tensor), view in zip(self._tensors.named(), self._views[block]))
+
+    def _synchronize(self) -> None:
+        if self._stream:
+            self._torch.cuda.current_stream(self._stream.device).synchronize()
+
+    def _copy_out(self, block: int) -> None:
+        for tensor, view in self._pairs(block):
+            view.copy_(tensor, non_blocking=True)
+        self._synchronize()
+
+    def begin_step(self) -> None:
+        if not self._mode & Mode.EXCHANGES:
+            return
+        self._step = self._link.receive()
+        if self._step.y:
+            for tensor, view in self._pairs(WEIGHT):
+                tensor.copy_(view, non_blocking=True)
+            self._synchronize()
+
+    def end_step(self, updated: Note) -> None:
+        self.open = False
+        if not self._mode & Mode.GRADIENTS:
+            self._link.receive()  # NOTE_SUMMED: the worker no longer reads the old weights
+        if self._step.b:
+            self._copy_out(WEIGHT)
+        self._link.send(updated)
+        self.begin_step()

@@ -1,0 +1,76 @@
+"""Connects an unchanged script to its worker. runtime/script/door.h is the other end.
+
+sitecustomize calls install() in every Python process of the command that imports PyTorch. Only the
+process that trains connects.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import socket
+import sys
+from types import TracebackType
+
+from . import _connection, _process_group
+from ._connection import FAILED, Link, Note, describe
+from ._ddp import Training
+
+
+class Entry:
+    def __init__(self) -> None:
+        self.pid = 0  # of the process that has connected
+        self.group: socket.socket | None = None
+        self.training = Training(self.connect)
+
+    def connect(self) -> Link | None:
+        """Returns the link to the worker, or None if another process of the command has it."""
+        if self.pid:
+            return _connection.current if self.pid == os.getpid() else None
+        door = socket.socket(socket.AF_UNIX)
+        door.settimeout(None)  # overrides the script's default timeout
+        try:
+            door.connect("\0" + os.environ["DSTRAIN_WORKER"])
+            descriptors = socket.recv_fds(door, Link.FORM.size, 1)[1]
+        except OSError:
+            descriptors = []
+        if not descriptors:
+            door.close()
+            return None
+        os.set_inheritable(descriptors[0], False)
+        self.pid, self.group = os.getpid(), socket.socket(fileno=descriptors[0])
+        _connection.current = Link(door.detach())
+        self.group.settimeout(None)
+        self.excepthook, sys.excepthook = sys.excepthook, self.failed
+        atexit.register(self.leave)
+        return _connection.current
+
+    def open_group(self) -> socket.socket:
+        if not self.connect() or not self.group:
+            raise RuntimeError(
+                "only one process per rank can use torch.distributed under `dstrain run`, and "
+                "another one already has; start one script per run and let dstrain create the "
+                "processes, or run the command with --launch")
+        return self.group
+
+    def failed(self, kind: type[BaseException], error: BaseException,
+               trace: TracebackType | None) -> None:
+        self.excepthook(kind, error, trace)
+        link = self.connect()
+        if link:
+            atexit.unregister(self.leave)
+            link.send(Note(FAILED, text=describe(error, trace)))
+
+    def leave(self) -> None:
+        link = self.connect()
+        if link:
+            self.training.leave(link)
+
+
+def install() -> None:
+    import torch
+
+    if torch.distributed.is_available():
+        entry = Entry()
+        _process_group.redirect(entry.open_group)
+        entry.training.install()

@@ -1,0 +1,163 @@
+/* Agreement on the end of a run whose length only the script knows. */
+#include "runtime/script/finish.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/wire.h"
+#include "runtime/transport/transport.h"
+
+enum { FINISH_TAG = 255 << 8 | 255 }; /* no collective has this kind */
+enum { REPORT_BYTES = 10 };
+
+struct finish {
+	struct net *net;
+	pthread_t thread; /* receives the reports */
+	bool joined;
+	atomic_bool complete;
+	int status; /* of the thread */
+	struct error problem;
+
+	pthread_mutex_t lock; /* guards all below */
+	size_t needed;	      /* progress that this rank needs of the others */
+	size_t least;	      /* least progress among the finished ranks */
+	int shortest;	      /* the rank with that progress */
+	struct finish_report all;
+};
+
+/* Building the model counts as the first unit of progress. */
+static size_t progress_of(struct finish_report report)
+{
+	return report.trained ? report.steps + 1 : 0;
+}
+
+/* The caller holds the lock. */
+static void check_progress(struct finish *finish)
+{
+	struct error why;
+
+	if (finish->needed <= finish->least)
+		return;
+	error_set(&why,
+		  "the script on rank %d ended after %zu steps while this rank continued; with "
+		  "this sync strategy, all ranks must take the same number of steps",
+		  finish->shortest, finish->least ? finish->least - 1 : 0);
+	net_abort(finish->net, why.text);
+}
+
+static void add_report(struct finish *finish, int rank, struct finish_report report)
+{
+	pthread_mutex_lock(&finish->lock);
+	if (report.steps > finish->all.steps)
+		finish->all.steps = report.steps;
+	finish->all.trained &= report.trained;
+	finish->all.weights &= report.weights;
+	if (progress_of(report) < finish->least && rank != net_rank(finish->net)) {
+		finish->least = progress_of(report);
+		finish->shortest = rank;
+	}
+	check_progress(finish);
+	pthread_mutex_unlock(&finish->lock);
+}
+
+/* Starts with the preceding rank: if any ranks differ, then two neighbours do. */
+static void *receive_reports(void *arg)
+{
+	struct finish *finish = arg;
+	int world = net_world(finish->net);
+
+	for (int i = 1; i < world && finish->status == 0; i++) {
+		int peer = (net_rank(finish->net) + world - i) % world;
+		unsigned char bytes[REPORT_BYTES];
+		struct wire message = wire_reader(bytes, sizeof(bytes));
+		struct finish_report report;
+		struct net_request request;
+
+		net_post_recv(finish->net, peer, FINISH_TAG, bytes, sizeof(bytes), &request);
+		finish->status = net_wait(finish->net, &request, &finish->problem);
+		if (finish->status < 0)
+			break;
+		report.steps = (size_t)wire_get_u64(&message);
+		report.trained = wire_get_u8(&message) != 0;
+		report.weights = wire_get_u8(&message) != 0;
+		add_report(finish, peer, report);
+	}
+	finish->complete = finish->status == 0;
+	return NULL;
+}
+
+int finish_new(struct finish **out, struct net *net, struct error *err)
+{
+	struct finish *finish = xcalloc(1, sizeof(*finish));
+	int problem;
+
+	finish->net = net;
+	finish->least = SIZE_MAX;
+	finish->all = (struct finish_report){ .trained = true, .weights = true };
+	pthread_mutex_init(&finish->lock, NULL);
+	problem = pthread_create(&finish->thread, NULL, receive_reports, finish);
+	if (problem != 0) {
+		free(finish);
+		return error_set(err, "cannot start a thread: %s", strerror(problem));
+	}
+	*out = finish;
+	return 0;
+}
+
+void finish_expect(struct finish *finish, size_t steps)
+{
+	pthread_mutex_lock(&finish->lock);
+	finish->needed = steps + 1;
+	check_progress(finish);
+	pthread_mutex_unlock(&finish->lock);
+}
+
+int finish_send(struct finish *finish, struct finish_report report, struct error *err)
+{
+	int world = net_world(finish->net), own = net_rank(finish->net), status;
+	struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
+	struct buf message = { 0 };
+
+	add_report(finish, own, report);
+	wire_put_u64(&message, report.steps);
+	wire_put_u8(&message, report.trained);
+	wire_put_u8(&message, report.weights);
+	for (int i = 1; i < world; i++)
+		net_post_send(finish->net, (own + i) % world, FINISH_TAG, message.data,
+			      message.length, &requests[i - 1]);
+	status = net_wait_all(finish->net, requests, (size_t)world - 1, err);
+	buf_release(&message);
+	free(requests);
+	return status;
+}
+
+bool finish_is_complete(struct finish *finish)
+{
+	return finish->complete;
+}
+
+int finish_wait(struct finish *finish, struct finish_report *all, struct error *err)
+{
+	pthread_join(finish->thread, NULL);
+	finish->joined = true;
+	*all = finish->all;
+	if (finish->status < 0)
+		*err = finish->problem;
+	return finish->status;
+}
+
+void finish_free(struct finish *finish)
+{
+	if (!finish)
+		return;
+	if (!finish->joined)
+		pthread_join(finish->thread, NULL);
+	pthread_mutex_destroy(&finish->lock);
+	free(finish);
+}

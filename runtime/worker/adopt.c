@@ -1,0 +1,267 @@
+/*
+ * A rank that runs an unchanged PyTorch script and communicates for it.
+ *
+ * The rank's thread supervises the command, as for --launch. A second thread waits for the script
+ * to connect and follows its steps, and the process group serves its collectives on threads of its
+ * own.
+ */
+#include "runtime/worker/adopt.h"
+
+#include <errno.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "lib/base/memory.h"
+#include "lib/protocol/control.h"
+#include "lib/system/file.h"
+#include "runtime/coll/coll_measure.h"
+#include "runtime/script/ddp.h"
+#include "runtime/script/door.h"
+#include "runtime/script/finish.h"
+#include "runtime/script/group.h"
+#include "runtime/worker/announce.h"
+#include "runtime/worker/launch.h"
+#include "runtime/worker/rank.h"
+#include "runtime/worker/rank_parts.h"
+
+struct adopted {
+	struct rank *rank;
+	struct parts initial; /* the groups that exist before the model is known */
+	struct parts parts;
+	struct ddp ddp;
+	struct door door;
+	int group_socket; /* the script's end of the process group's connection */
+	struct launch_adoption launch;
+
+	pthread_mutex_t lock; /* guards `ended` and the opening of ddp.link.socket */
+	bool ended;	      /* the command has ended */
+	int status;	      /* of the second thread */
+	struct error problem;
+};
+
+static enum sync_stop stop_when_finished(void *arg)
+{
+	struct adopted *adopted = arg;
+
+	return adopted->ddp.finished && finish_is_complete(adopted->ddp.finish) ? SYNC_END
+										: SYNC_CONTINUE;
+}
+
+/* Builds the strategy for the job and plan that the orchestrator has chosen for the model. */
+static int build_strategy(struct adopted *adopted, struct rank *planned, struct error *err)
+{
+	const struct job *job = planned->env->job;
+	struct rank *rank = adopted->rank;
+	struct parts *parts = &adopted->parts;
+	unsigned world = rank->env->plan->world;
+	struct sync_budget budget = { .steps = SIZE_MAX,
+				      .stop = stop_when_finished,
+				      .arg = adopted };
+
+	if (ddp_prepare(&adopted->ddp, job, world, err) < 0)
+		return -1;
+	if (rank->rank == 0 && parts->backend->notes[0])
+		rank_warn(rank, parts->backend->notes);
+	parts->loop = (struct loop){
+		.backend = parts->backend,
+		.sender = { .outbox = rank->env->outbox, .rank = rank->rank },
+		.gate = &rank->gate,
+		.activity = &rank->activity,
+		.fault = fault_of_rank(&job->fault, job->params.seed, rank->rank, 1.0 / world),
+		.steps = job->params.steps,
+	};
+	parts_build_groups(planned, parts);
+	parts->cost = adopted->initial.cost;
+	parts_take_planned_cost(planned->env->rank_plan, &parts->cost);
+	parts->loop.world.cost = &parts->cost;
+	group_service_plan(adopted->ddp.service, &parts->world,
+			   (enum coll_algorithm)job->sync_params.allreduce);
+	return parts_build_sync(planned, parts, &budget, err);
+}
+
+static int train(struct adopted *adopted, struct error *err)
+{
+	struct ddp *ddp = &adopted->ddp;
+	struct rank_env env = *adopted->rank->env;
+	struct rank planned = { .env = &env, .rank = adopted->rank->rank };
+
+	if (ddp_needs_exchange(env.job))
+		finish_expect(ddp->finish, 0);
+	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
+	    build_strategy(adopted, &planned, err) < 0)
+		return -1;
+	return ddp_train(ddp, &adopted->parts.loop, err);
+}
+
+/* Returns 1 if a script has connected, or 0 if the command has ended without one. */
+static int accept_script(struct adopted *adopted, struct error *err)
+{
+	struct note note = { .type = NOTE_COLLECTED };
+	int socket, status = door_accept(&adopted->door, &socket, err);
+
+	if (status > 0) {
+		pthread_mutex_lock(&adopted->lock);
+		adopted->ddp.link.socket = socket;
+		if (adopted->ended)
+			shutdown(socket, SHUT_RD);
+		pthread_mutex_unlock(&adopted->lock);
+		link_send_memory(&adopted->ddp.link, &note, adopted->group_socket, err);
+	}
+	file_close(&adopted->group_socket);
+	return status;
+}
+
+/* Saves the average of the ranks' weights, or reports why training was not what the job asks for.
+ */
+static int conclude(struct adopted *adopted, const struct finish_report *all, struct error *err)
+{
+	struct ddp *ddp = &adopted->ddp;
+	struct rank *rank = adopted->rank;
+
+	if (all->weights && all->steps)
+		return ddp_save_mean(ddp, &adopted->parts.loop, all->steps, err);
+	if (rank->rank != 0 || !gate_sleep(&rank->gate, 0))
+		return 0;
+	if (!all->steps && ddp_needs_exchange(rank->env->job))
+		rank_warn(rank, "the sync strategy and compression had no effect, because the "
+				"command never trained a DistributedDataParallel model");
+	else if (all->steps && !ddp->observes && !adopted->parts.loop.parts.replicated)
+		rank_warn(rank, "the average of the ranks' weights was not saved, because the "
+				"script ended without running Python's exit handlers");
+	return 0;
+}
+
+static int follow_script(struct adopted *adopted, struct error *err)
+{
+	struct ddp *ddp = &adopted->ddp;
+	struct finish_report all = { 0 };
+	int status = accept_script(adopted, err);
+
+	if (status > 0)
+		status = ddp_await_model(ddp, err);
+	if (status == 0)
+		status = ddp->backend.outline ? train(adopted, err)
+					      : finish_send(ddp->finish, all, err);
+	if (status < 0 || finish_wait(ddp->finish, &all, err) < 0)
+		return -1;
+	return conclude(adopted, &all, err);
+}
+
+static void *follow(void *arg)
+{
+	struct adopted *adopted = arg;
+
+	adopted->status = follow_script(adopted, &adopted->problem);
+	if (adopted->status == 0)
+		return NULL;
+	/* If the script has disconnected, its exit status is the better explanation. */
+	adopted->launch.failed = !adopted->ddp.link.closed;
+	if (!gate_sleep(&adopted->rank->gate, 0) && adopted->ddp.link.socket >= 0)
+		shutdown(adopted->ddp.link.socket, SHUT_RDWR); /* it may be waiting for a reply */
+	return NULL;
+}
+
+/* Makes the second thread see the end of the script, even if its children keep the socket open. */
+static void end_connection(struct adopted *adopted)
+{
+	door_close(&adopted->door);
+	pthread_mutex_lock(&adopted->lock);
+	adopted->ended = true;
+	if (adopted->ddp.link.socket >= 0)
+		shutdown(adopted->ddp.link.socket, SHUT_RD);
+	pthread_mutex_unlock(&adopted->lock);
+}
+
+static int supervise(struct adopted *adopted, struct error *err)
+{
+	struct net *net = adopted->parts.net;
+	pthread_t thread;
+	int status = pthread_create(&thread, NULL, follow, adopted);
+
+	if (status != 0)
+		return error_set(err, "cannot start a thread: %s", strerror(status));
+	status = launch_run(adopted->rank, &adopted->launch, err);
+	if (status < 0 && !adopted->launch.failed)
+		net_abort(net, err->text);
+	end_connection(adopted);
+	pthread_join(thread, NULL);
+	if (adopted->launch.stopped)
+		return 0;
+	if (adopted->status < 0 && (status == 0 || adopted->ddp.link.reported)) {
+		*err = adopted->problem;
+		return -1;
+	}
+	/* No rank may still need this one's store or data. */
+	return status < 0 ? -1 : coll_barrier(net, &adopted->initial.world, err);
+}
+
+static int prepare(struct adopted *adopted, struct error *err)
+{
+	struct rank *rank = adopted->rank;
+	struct parts *initial = &adopted->initial;
+	int pair[2];
+
+	if (door_open(&adopted->door, err) < 0)
+		return -1;
+	adopted->launch.socket = adopted->door.name;
+	adopted->launch.master_port = adopted->door.master_port;
+	activity_waits(&rank->activity);
+	rank->net = adopted->parts.net = initial->net = rank_connect(rank, err);
+	if (!initial->net)
+		return -1;
+	parts_build_groups(rank, initial);
+	if (coll_measure(initial->net, &initial->world, SIZE_MAX, &initial->cost, err) < 0)
+		return -1;
+	initial->loop.world.cost = &initial->cost;
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
+	adopted->group_socket = pair[1];
+	if (group_service_start(&adopted->ddp.service, pair[0], initial->net, &initial->loop.world,
+				err) < 0)
+		return -1;
+	return finish_new(&adopted->ddp.finish, initial->net, err);
+}
+
+static void adopted_free(struct adopted *adopted)
+{
+	file_close(&adopted->group_socket);
+	group_service_end(adopted->ddp.service);
+	finish_free(adopted->ddp.finish);
+	adopted->rank->net = adopted->initial.net = NULL;
+	parts_release(&adopted->parts);
+	parts_release(&adopted->initial);
+	door_release(&adopted->door);
+	pthread_mutex_destroy(&adopted->lock);
+	free(adopted);
+}
+
+void *adopt_main(void *arg)
+{
+	struct adopted *adopted = xcalloc(1, sizeof(*adopted));
+	struct rank *rank = adopted->rank = arg;
+	struct error err;
+	int status;
+
+	pthread_mutex_init(&adopted->lock, NULL);
+	adopted->group_socket = -1;
+	adopted->ddp.backend.ops = &ddp_ops;
+	adopted->ddp.link = (struct link){ .socket = -1, .warn = rank_warn, .warn_arg = rank };
+	adopted->parts.backend = &adopted->ddp.backend;
+	status = prepare(adopted, &err);
+	if (status == 0) {
+		rank_await_start(rank);
+		status = supervise(adopted, &err);
+	}
+	if (status < 0)
+		rank_fail(rank, adopted->parts.net, &err);
+	else
+		rank_done(rank, adopted->ddp.steps);
+	if (adopted->launch.stopped)
+		net_abort(adopted->parts.net, "the run was stopped");
+	rank->done = status == 0;
+	adopted_free(adopted);
+	rank->over = true;
+	return NULL;
+}

@@ -1,0 +1,38 @@
+/* The parts with which a rank communicates: its groups, exchange and strategy. */
+#ifndef DSTRAIN_RUNTIME_WORKER_RANK_PARTS_H
+#define DSTRAIN_RUNTIME_WORKER_RANK_PARTS_H
+
+#include "lib/plan/groups.h"
+#include "runtime/backend/share.h"
+#include "runtime/coll/coll_cost.h"
+#include "runtime/train/loop.h"
+
+struct rank;
+struct rank_plan;
+
+/* State of the rank. Zeroed is valid. */
+struct parts {
+	struct backend *backend;
+	struct loop loop;
+	struct net *net;
+	struct exchange *exchange;
+	struct coder_span *spans; /* one for each tensor of the model */
+	struct group world; /* all ranks in sync's order; loop.world has them in order of numbers */
+	struct coll_cost cost;
+	struct shares shares;
+	int *ranks;
+	struct partition by_host;
+	struct coll_parts *by_part; /* world.parts */
+	float **slots;		    /* of the backend */
+};
+
+/* Needs parts->net. The world has the plan's order if the recipe asks for it. */
+void parts_build_groups(struct rank *rank, struct parts *parts);
+/* Needs the groups, parts->backend and parts->loop. Collective if the backend has `join`. */
+int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
+		     struct error *err);
+/* On long links, the plan knows the network better than a short measurement does. */
+void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost);
+void parts_release(struct parts *parts);
+
+#endif
