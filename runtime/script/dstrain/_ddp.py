@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import math
@@ -9,7 +10,7 @@ import os
 import sys
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import _process_group, _scaler
@@ -25,26 +26,35 @@ CHECK_EVERY = 200  # minimum steps between later ones
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
 
 
-def patch(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
-    """Replaces a function with wrapper(original, *arguments), which torch.compile skips."""
+def patch(owner: Any, name: str, around: Callable[..., Iterator[None]]) -> None:
+    """Makes a function run at the `yield` of a generator that receives the same positional
+    arguments. torch.compile still compiles the function, but not the generator."""
     import torch
 
-    original = getattr(owner, name)
-    call = wrapper
-    if hasattr(torch, "_disable_dynamo"):
-        call = torch._disable_dynamo(wrapper, recursive=False)
+    original, manager = getattr(owner, name), contextlib.contextmanager(around)
+    untraced = getattr(torch, "_disable_dynamo", lambda function, recursive=True: function)
 
-    @functools.wraps(original)
+    @untraced
+    def enter(*args: Any) -> Any:
+        context = manager(*args)
+        context.__enter__()
+        return context
+
+    @untraced
+    def leave(context: Any, error: BaseException | None) -> None:
+        context.__exit__(error and type(error), error, error and error.__traceback__)
+
     def patched(*args: Any, **options: Any) -> Any:
-        return (call if "torch._dynamo" in sys.modules else wrapper)(original, *args, **options)
+        context = enter(*args)
+        try:
+            result = original(*args, **options)
+        except BaseException as error:
+            leave(context, error)
+            raise
+        leave(context, None)
+        return result
 
-    setattr(owner, name, patched)
-
-
-def untraced(function: Callable[..., Any], *args: Any) -> Any:
-    """Calls a function, hiding it from torch.compile if that is in use."""
-    disable = getattr(sys.modules["torch"], "_disable_dynamo", None)
-    return (disable(function) if disable and "torch._dynamo" in sys.modules else function)(*args)
+    setattr(owner, name, functools.wraps(original)(untraced(patched, recursive=False)))
 
 
 class Meter:
@@ -130,36 +140,38 @@ class Training:
 
     # The wrappers.
 
-    def _forward(self, forward: Any, ddp: Any, *args: Any, **options: Any) -> Any:
+    def _forward(self, ddp: Any, *_: Any) -> Iterator[None]:
         import torch
 
         if torch.is_grad_enabled():
-            untraced(self._before_forward, ddp)
-        return forward(ddp, *args, **options)
+            self._before_forward(ddp)
+        yield
 
-    def _optimizer_init(self, init: Any, optimizer: Any, *args: Any, **options: Any) -> None:
-        init(optimizer, *args, **options)
+    def _optimizer_init(self, optimizer: Any, *_: Any) -> Iterator[None]:
+        yield
         self.optimizers.add(optimizer)
         if type(optimizer) not in self.optimizer_classes:
             self.optimizer_classes.add(type(optimizer))
             patch(type(optimizer), "step", self._step)
 
-    def _step(self, step: Any, optimizer: Any, *args: Any, **options: Any) -> Any:
-        untraced(self._before_update, optimizer)
+    def _step(self, optimizer: Any, *_: Any) -> Iterator[None]:
+        self.updating.append(optimizer)
+        self._disable_momentum()
         try:
-            result = step(optimizer, *args, **options)
+            yield
         finally:
-            untraced(self._after_update)
+            self.updating.pop()
+            while self.momenta and not self.updating:
+                group, momentum = self.momenta.pop()
+                group["momentum"] = momentum
         if not self.updating:  # otherwise an enclosing optimizer may still change the weights
-            untraced(self._updated, optimizer)
-        return result
+            self._updated(optimizer)
 
-    def _backward(self, backward: Any, *args: Any, **options: Any) -> Any:
-        plain = not self.passes and args and all(x is None for x in args[1:2])
-        hook = self.meter.before_backward(args[0]) if plain else None
+    def _backward(self, loss: Any = None, gradient: Any = None, *_: Any) -> Iterator[None]:
+        hook = None if self.passes or gradient is not None else self.meter.before_backward(loss)
         self.passes += 1  # activation checkpointing calls backward recursively
         try:
-            return backward(*args, **options)
+            yield
         finally:
             self.passes -= 1
             if not self.passes:
@@ -231,10 +243,6 @@ class Training:
 
     # Steps.
 
-    def _before_update(self, optimizer: Any) -> None:
-        self.updating.append(optimizer)
-        self._disable_momentum()
-
     def _disable_momentum(self) -> None:
         """Leaves momentum to the compression scheme, without changing the script's checkpoints."""
         if not self.exchange or not self.mode & Mode.LEAVES_MOMENTUM:
@@ -244,12 +252,6 @@ class Training:
                 if group.get("momentum"):
                     self.momenta.append((group, group["momentum"]))
                     group["momentum"] = 0
-
-    def _after_update(self) -> None:
-        self.updating.pop()
-        while self.momenta and not self.updating:
-            group, momentum = self.momenta.pop()
-            group["momentum"] = momentum
 
     def _scaler_stepped(self, optimizer: Any) -> None:
         """A scaler may skip the update on one rank alone, which must still end its step."""
