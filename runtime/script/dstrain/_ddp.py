@@ -19,7 +19,7 @@ from ._ddp_exchange import Exchange, Mode, Tensors, refuse
 from ._group_script import Updates
 from ._group_usage import usage
 from ._pytorch import momentum_of
-from ._tensors import digests, first_difference
+from ._tensors import digests, first_difference, untraced
 
 FIRST_CHECK = 10  # step of the first comparison between ranks
 CHECK_EVERY = 200  # minimum steps between later ones
@@ -29,10 +29,7 @@ WAIT_SHARE = 0.1  # of the training time, above which a collective of the script
 def patch(owner: Any, name: str, around: Callable[..., Iterator[None]]) -> None:
     """Makes a function run at the `yield` of a generator that receives the same positional
     arguments. torch.compile still compiles the function, but not the generator."""
-    import torch
-
     original, manager = getattr(owner, name), contextlib.contextmanager(around)
-    untraced = getattr(torch, "_disable_dynamo", lambda function, recursive=True: function)
 
     @untraced
     def enter(*args: Any) -> Any:

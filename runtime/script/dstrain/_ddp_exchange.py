@@ -11,7 +11,7 @@ from typing import Any
 from . import _scaler
 from ._connection import GRADIENT, READY, WEIGHT, Link, Note, warn
 from ._pytorch import clean
-from ._tensors import digests, first_difference, pin
+from ._tensors import digests, first_difference, pin, untraced
 
 
 class Mode(enum.IntFlag):
@@ -151,7 +151,7 @@ class Exchange:
         if [id(weight()) for weight in self._weights] != [id(w) for _, w in tensors.weights]:
             raise refuse("the script trains more than one DistributedDataParallel model")
         self._tensors = tensors
-        ddp.register_comm_hook(None, lambda _, bucket: self._reduce(bucket))
+        ddp.register_comm_hook(None, untraced(lambda _, bucket: self._reduce(bucket)))
         if not self._mode & Mode.REPLICATED:
             ddp.broadcast_buffers = False  # it would make the ranks meet in every step
         if self._finalizer:

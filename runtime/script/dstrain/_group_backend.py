@@ -18,6 +18,7 @@ from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_messages import Mail, Messages, Sequencer
 from ._group_usage import usage
 from ._group_work import Job, Lane, work_of
+from ._tensors import untraced
 
 _c10d = torch._C._distributed_c10d
 OPERATIONS = {name: getattr(dist.ReduceOp, name) for name in (*REDUCTIONS, "AVG", "PREMUL_SUM")}
@@ -80,7 +81,7 @@ def operation(method: Callable[..., Job]) -> Callable[..., Any]:
             group.batch.append(job)
         return work_of(job)
 
-    return functools.update_wrapper(wrapper, method)
+    return functools.update_wrapper(untraced(wrapper), method)
 
 
 # Other names of methods, in different versions of PyTorch.

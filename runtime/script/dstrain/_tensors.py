@@ -6,7 +6,7 @@ import contextlib
 import math
 import os
 import platform
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 SUMS = 13  # per tensor; a prime, so that each sum crosses rows and columns
@@ -27,6 +27,14 @@ def pin(tensor: Any) -> bool:
     with contextlib.suppress(RuntimeError):
         torch.ones(1, device="cuda")
     return False
+
+
+def untraced(function: Callable[..., Any], recursive: bool = True) -> Any:
+    """Hides a function from torch.compile, and also those that it calls if `recursive`."""
+    import torch
+
+    disable = getattr(torch, "_disable_dynamo", None)  # since PyTorch 2.1
+    return disable(function, recursive=recursive) if disable else function
 
 
 def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
