@@ -57,7 +57,8 @@ def make_optimizers(net):
 def train():
     torch.manual_seed(rank)  # DDP broadcasts rank 0's weights
     net = Model()
-    model = DistributedDataParallel(net, bucket_cap_mb=1, broadcast_buffers=not args.average)
+    model = DistributedDataParallel(net, bucket_cap_mb=1)
+    model.broadcast_buffers = not args.average
     if "hook" in args.features:
         from torch.distributed.algorithms.ddp_comm_hooks import default_hooks
         model.register_comm_hook(None, default_hooks.fp16_compress_hook)
@@ -87,6 +88,8 @@ def train():
             dist.all_reduce(loss.detach())  # the collective of every step
         if "fail" in args.features and (step, rank) == (2, 1):
             raise ValueError("bad batch")
+    if "second" in args.features:
+        loss_of(DistributedDataParallel(Model()), generator).backward()
     net.eval()
     weights = torch.cat([weight.detach().flatten() for weight in net.parameters()])
     print(f"loss {loss_of(net, torch.Generator().manual_seed(99)).item():.4f}")
@@ -98,5 +101,6 @@ def train():
 rank = int(os.environ["RANK"])
 dist.init_process_group("gloo")
 train()
-dist.barrier()
+if "alone" not in args.features:
+    dist.barrier()
 dist.destroy_process_group()

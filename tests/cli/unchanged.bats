@@ -1,0 +1,171 @@
+#!/usr/bin/env bats
+# Unchanged DistributedDataParallel scripts: dstrain run -- python train.py.
+# PYTHON selects an interpreter with another PyTorch, and also enables the slow tests.
+# bats file_tags=long
+
+load ../support/dstrain
+load ../support/lean
+eval "dstrain_$(declare -f setup)"
+
+setup_file() {
+	[ "${PYTHON:-}" ] || lean_torch
+}
+
+setup() {
+	dstrain_setup
+	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache OMP_NUM_THREADS=1
+	python=${PYTHON:-/usr/bin/python3}
+	script=unchanged.py
+	cp "$REPO"/tests/torch/unchanged*.py .
+}
+
+adopt() { # DIR "FLAGS" [ARGUMENT...]
+	# shellcheck disable=SC2086 # several flags
+	./dstrain run --quiet --hosts local:2 --run-dir "$1" $2 -- "$python" $script "${@:3}"
+}
+
+printed() { # DIR WORD [RANK]
+	awk -v word="$2" '$1 == word { print $2; found = 1 } END { exit !found }' \
+		"$1/logs/rank-${3:-0}.log" || missing "$1"
+}
+
+payload() { # DIR: the bytes of all steps
+	python3 -c 'import json, sys
+print(sum(json.loads(line).get("payload_sent", 0) for line in open(sys.argv[1])
+          if json.loads(line)["kind"] == "step"))' "$1/metrics.jsonl"
+}
+
+assert_true() { # EXPRESSION
+	awk "BEGIN { exit !($1) }" || fail "not true: $1"
+}
+
+only_with_python() {
+	[ "${PYTHON:-}" ] || skip "runs in make check-pytorch"
+}
+
+@test "bsp equals gloo with several buckets and accumulation, and int8 sends under 30 % of its bytes" {
+	local model=(--width 256 --steps 12 --accumulate 2)
+
+	adopt gloo --launch "${model[@]}"
+	run adopt bsp "" "${model[@]}"
+	assert_success
+	refute_output --partial warning
+	assert_equal "$(printed bsp weights)" "$(printed gloo weights)"
+	assert_equal "$(json 'it["step"], it["parameters"]' <bsp/result.json)" "(12, 799030)"
+	adopt int8 "--set compress=int8" "${model[@]}"
+	assert_equal "$(printed int8 weights 1)" "$(printed int8 weights 0)"
+	assert_true "($(printed int8 loss) - $(printed bsp loss)) ^ 2 < 0.01 ^ 2"
+	assert_true "$(payload int8) < 0.3 * $(payload bsp) && $(payload int8) > 0.2 * $(payload bsp)"
+}
+
+@test "local_sgd equals averaging by hand, with two optimizers, and saves the average" {
+	adopt gloo --launch two --steps 64 --average 8
+	run adopt local "--set sync=local_sgd --set sync.period=8" two --steps 64 --save own.pt
+	assert_success
+	refute_output --partial warning
+	assert_equal "$(printed local weights 1)" "$(printed gloo weights)"
+	assert_equal "$(printed local loss 1)" "$(printed gloo loss)" # the running statistics too
+	assert_true "$(payload local) < 0.15 * 64 * 2 * 4 * 13846"
+	"$python" - local/checkpoints/step-64/model.safetensors <<-'END'
+		import json, sys, torch
+		data = open(sys.argv[1], "rb").read()
+		size = int.from_bytes(data[:8], "little")
+		header, own = json.loads(data[8 : 8 + size]), torch.load("own.pt")
+		header.pop("__metadata__", None)
+		assert own.keys() - header.keys() == {"mask", "norm.num_batches_tracked"}
+		for name, entry in header.items():
+		    start, end = (8 + size + offset for offset in entry["data_offsets"])
+		    saved = torch.frombuffer(bytearray(data[start:end]), dtype=torch.float32)
+		    assert torch.equal(saved, own[name].flatten()), name
+	END
+}
+
+@test "three ranks on slow links are told that the last step was not averaged, and why they wait" {
+	printf 'nic: 100mbit\ndelay: 25ms\nracks: {r1: [h1, h2, h3]}\n' >slow.yaml
+	run adopt run "--hosts local:3 --emulate slow.yaml --set sync=diloco --set sync.period=8
+		--set compress=int8" metric --steps 20
+	assert_success
+	assert_output --partial "differ from the average of all ranks"
+	assert_output --regexp "the script's own collective at [^ ]*unchanged.py:$(grep -n 'of every step' $script | cut -d: -f1) "
+	assert_true "$(json 'it["batch_loss"]' <run/result.json) < 1"
+}
+
+@test "an asynchronous strategy that needs partners survives the script's collectives" {
+	adopt run "--hosts local:3 --set sync=prague --set sync.group=2" metric
+	assert_true "$(printed run loss 2) < 1"
+	test -f run/checkpoints/step-16/model.safetensors
+}
+
+@test "every strategy trains an unchanged script" {
+	only_with_python
+	for strategy in $(./dstrain list sync | awk '/^[a-z]/ && $1 != "fedchain" { print $1 }'); do
+		adopt "$strategy" "--hosts local:3 --set sync=$strategy" --steps 48 || fail "$strategy"
+		assert_true "$(printed "$strategy" loss 1) < 1"
+	done
+}
+
+@test "a compression scheme applies the optimizer's momentum once" {
+	only_with_python
+	adopt bsp "" sgd --steps 32
+	adopt dgc "--set compress=dgc --set compress.share=1 --set compress.warmup=0" sgd --steps 32
+	assert_true "$(printed dgc loss) < 2 && $(printed dgc loss) >= 0.5 * $(printed bsp loss)"
+}
+
+@test "a loss scaler's overflow on one rank, and torch.compile" {
+	only_with_python
+	adopt powersgd "--set compress=powersgd" scaler
+	assert_equal "$(printed powersgd weights 1)" "$(printed powersgd weights 0)"
+	assert_true "$(printed powersgd loss) < 2"
+	adopt local "--set sync=local_sgd --set sync.period=4" scaler metric compile
+	assert_equal "$(printed local weights 1)" "$(printed local weights 0)"
+	assert_true "$(printed local loss) < 1"
+}
+
+@test "NCCL sums gradients within a host, whose first rank compresses them (mock GPUs)" {
+	adopt bsp "--hosts local:3" sgd
+	script=unchanged_gpu.py
+	adopt gpu "--hosts local:3 --set compress=fp16" sgd
+	assert_equal "$(printed gpu weights 1) $(printed gpu weights 2)" \
+		"$(printed gpu weights) $(printed gpu weights)"
+	assert_true "($(printed gpu loss) - $(printed bsp loss)) ^ 2 < 0.002 ^ 2"
+}
+
+@test "ranks that drift apart under bsp are reported" {
+	run adopt run "" drift
+	assert_success
+	assert_output --partial "the ranks have different values of 'embed.weight' after step 10"
+}
+
+@test "what cannot work with a strategy is refused" {
+	run adopt hook "--set compress=int8" hook
+	assert_failure
+	assert_output --partial "because the script registers its own DDP communication hook"
+	run adopt second "--set sync=local_sgd" second --steps 2
+	assert_failure
+	assert_output --partial "the script trains more than one DistributedDataParallel model"
+	run adopt uneven "--set sync=local_sgd --set sync.period=4" uneven alone --steps 4
+	assert_failure
+	assert_output --partial "the script on rank 0 ended after 4 steps while this rank continued"
+}
+
+@test "a script that would bypass dstrain or train alone is refused" {
+	run ./dstrain run --quiet --run-dir isolated -- "$python" -E $script
+	assert_failure
+	assert_output --partial "connected to MASTER_PORT instead of dstrain's process group"
+	script=alone.py
+	printf 'import torch\ntorch.optim.SGD([torch.ones(1, requires_grad=True)], 1).step()\n' >$script
+	run adopt alone ""
+	assert_failure
+	assert_output --partial "the 2 ranks would train independently"
+	printf 'import dstrain\ndstrain.attach_arrays([[0.0]])\n' >$script
+	run adopt attached ""
+	assert_failure
+	assert_output --partial "set model.script"
+}
+
+@test "an exception behind a shell wrapper is reported with its line" {
+	printf '#!/bin/sh\n%s unchanged.py fail 3<&-\necho finished\n' "$python" >train.sh
+	run ./dstrain run --quiet --hosts local:2 --run-dir run --set compress=int8 -- sh train.sh
+	assert_failure
+	assert_output --partial "rank 1 on 'local': the script failed: ValueError: bad batch (unchanged.py, line"
+}
