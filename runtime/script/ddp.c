@@ -31,7 +31,10 @@ static const struct sync_strategy *strategy_of(const struct job *job)
 
 bool ddp_needs_exchange(const struct job *job)
 {
-	return !strategy_of(job)->only_sums || job_compresses(job) || job->fault.kind != FAULT_NONE;
+	const struct fault_params *fault = &job->fault;
+
+	return !strategy_of(job)->only_sums || job_compresses(job) || fault->kind != FAULT_NONE ||
+	       fault->compute_s > 0 || fault->probability > 0 || fault->permanent.count;
 }
 
 int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct error *err)

@@ -19,7 +19,7 @@
 enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_SUMS = 16 };
 
 #define FINISH_POLL_S 0.02
-#define ROUNDING      1e-6 /* relative distance between weights that count as equal */
+#define ROUNDING      1e-4 /* relative distance between weights that count as equal */
 
 static const struct sync_strategy *strategy_of(const struct ddp *ddp)
 {

@@ -45,7 +45,7 @@ def attach(model: torch.nn.Module, optimizer: torch.optim.Optimizer, data: Any =
             and returns the sum of its losses, or that sum and the number of correct predictions.
         keep: Other objects whose `state_dict()` checkpoints should include, such as a scheduler.
     """
-    return Script(_connection.current or Standalone(), model, optimizer, data, test, keep)
+    return Script(_connection.for_attach() or Standalone(), model, optimizer, data, test, keep)
 
 
 def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
@@ -61,4 +61,4 @@ def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
             predictions.
         keep: Other objects whose `state_dict()` checkpoints should include.
     """
-    return Arrays(_connection.current or Standalone(), arrays, samples, test, keep)
+    return Arrays(_connection.for_attach() or Standalone(), arrays, samples, test, keep)

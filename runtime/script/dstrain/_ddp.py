@@ -192,7 +192,7 @@ class Training:
 
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
-        host = _process_group.host_group() if tensors.device.type == "cuda" else None
+        host = _process_group.host_group() if tensors.on_gpu else None
         memory, note = self._announce(optimizers, {
             **tensors.describe(), "obstacles": tensors.obstacles(ddp, optimizers),
             "nccl": host is not None, "follows": host is not None and host.rank() > 0})

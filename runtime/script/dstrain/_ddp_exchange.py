@@ -48,6 +48,10 @@ class Tensors:
                            if name.rpartition(".")[2] in ("running_mean", "running_var")
                            and name not in ddp.parameters_to_ignore]
 
+    @property
+    def on_gpu(self) -> bool:
+        return bool(self.device.type == "cuda")
+
     @staticmethod
     def weights_of(ddp: Any) -> list[tuple[str, Any]]:
         return [(name, weight) for name, weight in ddp.module.named_parameters()
@@ -66,10 +70,9 @@ class Tensors:
     def describe(self) -> dict[str, Any]:
         import torch
 
-        cuda = self.device.type == "cuda"
         return {"tensors": [(clean(name), i < len(self.statistics), list(real(tensor).shape))
                             for i, (name, tensor) in enumerate(self.named())],
-                "device": torch.cuda.get_device_name(self.device) if cuda else ""}
+                "device": torch.cuda.get_device_name(self.device) if self.on_gpu else ""}
 
     def owned_by(self, optimizer: Any) -> set[int]:
         return self.ids & {id(p) for group in optimizer.param_groups for p in group["params"]}
@@ -128,7 +131,7 @@ class Exchange:
             which: [part.view(shape) for part, shape in
                     zip(floats[which * block :][: sum(sizes)].split(sizes), shapes)]
             for which in (WEIGHT, GRADIENT)}
-        self._stream = torch.cuda.Stream(tensors.device) if tensors.device.type == "cuda" else None
+        self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
         if self._stream and mode & Mode.EXCHANGES:
             used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
             for which in used[bool(mode & Mode.REPLICATED) :]:
