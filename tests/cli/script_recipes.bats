@@ -54,9 +54,12 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 	assert_equal "$(grep -c "test loss" <<<"$output")" 2
 }
 
-@test "pip installs the module, with types" {
+@test "pip installs the module from a git URL, with types" {
 	/usr/bin/python3 -m venv --system-site-packages --without-pip env # Debian's will do
-	env/bin/python -m pip install -q --no-index --no-build-isolation "$module" # Debian's hatchling, not PyPI's
+	mkdir -p clone/runtime && cp -r "$module" clone/runtime/script
+	git -C clone init -q && git -C clone add . && git -C clone -c user.name=a -c user.email=a@b commit -qm all
+	# Debian's hatchling, not PyPI's
+	env/bin/python -m pip install -q --no-index --no-build-isolation "git+file://$PWD/clone#subdirectory=runtime/script"
 	run env/bin/python -c 'from importlib.metadata import version; print(version("dstrain"))'
 	assert_output "$(./dstrain --version | awk 'NR == 1 { print $2 }')"
 	cd env
