@@ -27,8 +27,10 @@ static int add_state(struct checkpoint_sender *sender, const char *name, struct 
 {
 	struct checkpoint_file file = { 0 };
 
-	if (backend->ops->save(backend, state, &file.head, err) < 0)
+	if (backend->ops->save(backend, state, &file.spool, err) < 0) {
+		spool_release(&file.spool);
 		return -1;
+	}
 	file.name = xstrdup(name);
 	checkpoint_sender_add(sender, &file);
 	return 0;
@@ -61,6 +63,7 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool cont
 	if (sync_mean(parts->sync, parts->backend->weight, &mean, err) < 0)
 		return -1;
 	checkpoint_sender_begin(sender, step);
+	sender->spools = parts->backend->ops->save != NULL;
 	if (sender->rank == 0 || in_pieces) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
 		add_arrays(sender, "model.safetensors", parts->backend->schema, &arrays);

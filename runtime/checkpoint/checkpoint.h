@@ -31,7 +31,8 @@ struct checkpoint_parts {
 };
 
 /* Collective if the ranks' weights differ: every rank calls it at the same step. If `continues`,
- * the state is copied and sent in the background, memory permitting. */
+ * the state is copied and sent in the background, memory permitting. A script's is copied to disk.
+ */
 int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
 		    struct checkpoint_sender *sender, struct error *err);
 

@@ -19,8 +19,8 @@
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 #include "lib/checkpoint/safetensors.h"
+#include "lib/checkpoint/spool.h"
 #include "lib/protocol/control.h"
-#include "lib/system/cache.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "runtime/checkpoint/checkpoint.h"
@@ -31,10 +31,11 @@
 
 enum { MODEL, OPTIMIZER, RESIDUALS, SCRIPT, FILES };
 
-/* A file, as its header (or all of it) and the arrays that follow. */
+/* A file, as its header and the arrays that follow, or as a script's state. */
 struct kept_file {
 	struct buf head;
 	struct checkpoint_arrays arrays;
+	struct spool spool;
 };
 
 static const char *const names[FILES] = { "model.safetensors", "optimizer.safetensors",
@@ -42,7 +43,7 @@ static const char *const names[FILES] = { "model.safetensors", "optimizer.safete
 
 static size_t kept_bytes(const struct kept_file *file)
 {
-	size_t bytes = file->head.length;
+	size_t bytes = file->head.length + file->spool.length;
 
 	for (size_t i = 0; i < file->arrays.count; i++)
 		bytes += file->arrays.entries[i].count * sizeof(float);
@@ -64,7 +65,7 @@ static int collect_parts(struct kept_file *files, const struct checkpoint_parts 
 					   files[i].arrays.count,
 					   i == MODEL ? backend->schema : NULL);
 	return backend->ops->save
-		       ? backend->ops->save(backend, BACKEND_COMMON, &files[SCRIPT].head, err)
+		       ? backend->ops->save(backend, BACKEND_COMMON, &files[SCRIPT].spool, err)
 		       : 0;
 }
 
@@ -86,34 +87,12 @@ static int write_parts(int fd, const struct checkpoint_memory *memory,
 		for (size_t k = 0; k < arrays->count && status == 0; k++)
 			status = file_write_all(fd, arrays->entries[k].x,
 						arrays->entries[k].count * sizeof(float));
+		if (status == 0)
+			status = spool_copy(&files[i].spool, fd);
 	}
 	buf_release(&about);
 	buf_release(&head);
 	return status;
-}
-
-/* Returns a file without a name, or -1 with errno set. */
-static int open_unnamed(size_t bytes)
-{
-	struct error ignored;
-	char *path;
-	int fd = -1;
-
-	if (limit_memory().available_bytes >= bytes)
-		return memfd_create(NAME, MFD_CLOEXEC);
-	path = cache_path("", NAME "-XXXXXX", &ignored);
-	if (!path) {
-		errno = ENOMEM;
-		return -1;
-	}
-	*strrchr(path, '/') = '\0';
-	dir_make(path, &ignored);
-	path[strlen(path)] = '/';
-	fd = mkostemp(path, O_CLOEXEC);
-	if (fd >= 0)
-		unlink(path);
-	free(path);
-	return fd;
 }
 
 int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,
@@ -128,7 +107,8 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 		bytes += kept_bytes(&files[i]);
 	units_show_bytes(size, sizeof(size), (double)bytes);
 	if (status == 0) {
-		fd = open_unnamed(bytes);
+		fd = limit_memory().available_bytes >= bytes ? memfd_create(NAME, MFD_CLOEXEC)
+							     : spool_open_on_disk(NAME);
 		if (fd < 0 || write_parts(fd, memory, files) < 0)
 			status = error_set(err,
 					   "cannot save the weights and optimizer state (%s) for "
@@ -138,6 +118,7 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 	for (size_t i = 0; i < FILES; i++) {
 		buf_release(&files[i].head);
 		checkpoint_arrays_release(&files[i].arrays);
+		spool_release(&files[i].spool);
 	}
 	if (status < 0)
 		file_close(&fd);

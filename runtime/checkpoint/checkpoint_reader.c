@@ -6,7 +6,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/checkpoint/safetensors_stream.h"
+#include "lib/checkpoint/spool.h"
 #include "lib/protocol/control.h"
 #include "lib/system/log.h"
 #include "runtime/checkpoint/checkpoint.h"
@@ -34,8 +36,8 @@ struct checkpoint_reader {
 	struct net *net;
 	const struct group *world;
 	struct file files[ARRAY_FILES];
-	struct buf common, state; /* of backend_ops.save: on rank 0; of this rank */
-	struct buf own; /* of a backend with such state, which is restored before these arrays */
+	struct spool common, state; /* of backend_ops.save: on rank 0; of this rank */
+	struct spool own; /* of a backend with such state, which is restored before these arrays */
 	struct buf residuals; /* that this rank has kept, for any rank */
 	bool failed;
 	struct error problem; /* the first one */
@@ -43,6 +45,8 @@ struct checkpoint_reader {
 
 /* Group id of pairs of ranks, which is too large to share counters in memory. */
 enum { PAIR = 1 << 12 };
+
+enum { BROADCAST_BYTES = 16 * SPOOL_PIECE };
 
 static const char *const names[ARRAY_FILES] = {
 	[MODEL] = "model.safetensors",
@@ -136,16 +140,35 @@ static void reader_add(struct checkpoint_reader *reader, enum kind kind, size_t 
 		reader_fail(reader, kind);
 }
 
+static void reader_spool(struct checkpoint_reader *reader, struct spool *spool,
+			 const struct control_chunk *chunk)
+{
+	if (!reader->failed && spool_add(spool, chunk->bytes, chunk->length, &reader->problem) < 0)
+		reader->failed = true;
+}
+
+static void reader_add_own(struct checkpoint_reader *reader)
+{
+	const struct spool *own = &reader->own;
+	struct buf piece = { 0 };
+
+	for (size_t at = 0; at < own->length && !reader->failed; at += piece.length) {
+		reader->failed = spool_read(own, at, &piece, &reader->problem) < 0;
+		reader_add(reader, OWN, own->length, piece.data, piece.length);
+	}
+	buf_release(&piece);
+}
+
 void checkpoint_reader_take(struct checkpoint_reader *reader, const struct control_chunk *chunk)
 {
 	enum kind kind = MODEL;
 
 	if (strcmp(chunk->name, "script.pt") == 0) {
-		buf_add(&reader->common, chunk->bytes, chunk->length);
+		reader_spool(reader, &reader->common, chunk);
 		return;
 	}
 	if (strstr(chunk->name, ".pt")) {
-		buf_add(&reader->state, chunk->bytes, chunk->length);
+		reader_spool(reader, &reader->state, chunk);
 		return;
 	}
 	while (kind < ARRAY_FILES && strcmp(chunk->name, names[kind]) != 0)
@@ -153,7 +176,7 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 	if (kind == ARRAY_FILES)
 		kind = OWN;
 	if (kind == OWN && reader->parts->backend->ops->restore)
-		buf_add(&reader->own, chunk->bytes, chunk->length);
+		reader_spool(reader, &reader->own, chunk);
 	else
 		reader_add(reader, kind, chunk->size, chunk->bytes, chunk->length);
 }
@@ -174,20 +197,50 @@ static int share_bytes(struct buf *bytes, struct net *net, const struct group *g
 	return length ? coll_broadcast(net, group, root, bytes->data, length, err) : 0;
 }
 
+/* All ranks get the spool of one. Each broadcast takes round trips, so it carries several pieces.
+ */
+static int share_spool(struct spool *spool, struct net *net, const struct group *world, int root,
+		       struct error *err)
+{
+	struct buf piece = { 0 }, pieces = { 0 };
+	uint64_t length = spool->length;
+	int status = coll_broadcast(net, world, root, &length, sizeof(length), err);
+
+	if (world->index != root)
+		spool_release(spool);
+	for (size_t at = 0; at < length && status == 0; at += BROADCAST_BYTES) {
+		size_t bytes = numbers_min(length - at, BROADCAST_BYTES);
+
+		pieces.length = 0;
+		buf_reserve(&pieces, bytes);
+		while (world->index == root && pieces.length < bytes && status == 0) {
+			status = spool_read(spool, at + pieces.length, &piece, err);
+			buf_add(&pieces, piece.data, piece.length);
+		}
+		if (status == 0)
+			status = coll_broadcast(net, world, root, pieces.data, bytes, err);
+		if (status == 0 && world->index != root)
+			status = spool_add(spool, pieces.data, bytes, err);
+	}
+	buf_release(&piece);
+	buf_release(&pieces);
+	return status;
+}
+
 /* Rank `from` has the common state of a backend that reads its own. */
 static int share_common(struct checkpoint_reader *reader, int from, struct error *err)
 {
 	struct backend *backend = reader->parts->backend;
-	struct buf *state = &reader->common;
+	struct spool *state = &reader->common;
 	int status;
 
 	if (!backend->ops->restore)
 		return 0;
-	status = share_bytes(state, reader->net, reader->world, group_index(reader->world, from),
+	status = share_spool(state, reader->net, reader->world, group_index(reader->world, from),
 			     err);
 	if (status == 0 && state->length)
 		status = backend->ops->restore(backend, state, err);
-	buf_release(state);
+	spool_release(state);
 	return status;
 }
 
@@ -254,8 +307,7 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	    (!own && share_arrays(reader, 0, true, err) < 0) || share_common(reader, 0, err) < 0 ||
 	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))
 		return -1;
-	if (reader->own.length)
-		reader_add(reader, OWN, reader->own.length, reader->own.data, reader->own.length);
+	reader_add_own(reader);
 	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
 		log_info("the checkpoint has no per-rank state for this sync strategy and "
 			 "compressor, so all ranks start from the averaged weights");
@@ -346,9 +398,9 @@ void checkpoint_reader_free(struct checkpoint_reader *reader)
 		return;
 	for (enum kind kind = 0; kind < ARRAY_FILES; kind++)
 		safetensors_stream_release(&reader->files[kind].stream);
-	buf_release(&reader->common);
-	buf_release(&reader->state);
-	buf_release(&reader->own);
+	spool_release(&reader->common);
+	spool_release(&reader->state);
+	spool_release(&reader->own);
 	buf_release(&reader->residuals);
 	free(reader);
 }

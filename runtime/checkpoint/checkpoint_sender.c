@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
+#include "lib/system/log.h"
 #include "runtime/checkpoint/outbox.h"
 
 /* As much may wait to be written. Less than that needs no thread, and is in front of the reports of
@@ -52,6 +54,26 @@ static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *c
 	}
 }
 
+/* After a failure, an empty chunk makes the orchestrator reject the checkpoint as incomplete. */
+static void send_spool(struct checkpoint_sender *sender, struct control_chunk *chunk,
+		       const struct spool *spool)
+{
+	struct buf piece = { 0 }, frame = { 0 };
+	struct error err;
+	size_t at = 0;
+
+	for (; at < spool->length && spool_read(spool, at, &piece, &err) == 0; at += piece.length)
+		send_bytes(sender, chunk, piece.data, piece.length);
+	buf_release(&piece);
+	if (at == spool->length)
+		return;
+	log_warn("%s", err.text);
+	chunk->bytes = "";
+	chunk->length = 0;
+	control_put_chunk(&frame, sender->rank, chunk);
+	outbox_send(sender->outbox, &frame);
+}
+
 static void send_file(struct checkpoint_sender *sender, const struct checkpoint_file *file)
 {
 	struct control_chunk chunk = {
@@ -62,6 +84,7 @@ static void send_file(struct checkpoint_sender *sender, const struct checkpoint_
 	for (size_t i = 0; i < file->arrays.count; i++)
 		send_bytes(sender, &chunk, file->arrays.entries[i].x,
 			   file->arrays.entries[i].count * sizeof(float));
+	send_spool(sender, &chunk, &file->spool);
 }
 
 static void drop_files(struct checkpoint_sender *sender)
@@ -70,6 +93,7 @@ static void drop_files(struct checkpoint_sender *sender)
 		free(sender->files[i].name);
 		buf_release(&sender->files[i].head);
 		checkpoint_arrays_release(&sender->files[i].arrays);
+		spool_release(&sender->files[i].spool);
 	}
 	free(sender->files);
 	free(sender->copy);
@@ -87,7 +111,7 @@ static void *send_all(void *arg)
 	sender->sent = 0;
 	for (size_t i = 0; i < sender->count; i++)
 		send_file(sender, &sender->files[i]);
-	if (sender->copy && sender->sent >= 2 * BUFFERED_BYTES)
+	if (sender->copied && sender->sent >= 2 * BUFFERED_BYTES)
 		sender->pieces.bytes_per_s =
 			(double)(sender->sent - BUFFERED_BYTES) / (clock_now() - sender->filled);
 	drop_files(sender);
@@ -119,6 +143,27 @@ static bool copy_arrays(struct checkpoint_sender *sender, size_t bytes)
 	return true;
 }
 
+/* Moves the arrays of each file to its spool. After a failure, the rest stay where they are. */
+static bool spool_arrays(struct checkpoint_sender *sender)
+{
+	for (size_t i = 0; i < sender->count; i++) {
+		struct checkpoint_file *file = &sender->files[i];
+		struct error err;
+
+		for (size_t k = 0; k < file->arrays.count; k++) {
+			const struct safetensor *entry = &file->arrays.entries[k];
+
+			if (spool_add(&file->spool, entry->x, entry->count * sizeof(float), &err) <
+			    0) {
+				spool_release(&file->spool);
+				return false;
+			}
+		}
+		checkpoint_arrays_release(&file->arrays);
+	}
+	return true;
+}
+
 void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step)
 {
 	checkpoint_sender_end(sender);
@@ -133,7 +178,7 @@ void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkp
 	sender->files = xgrow(sender->files, sender->count, sizeof(*sender->files));
 	added = &sender->files[sender->count++];
 	*added = *file;
-	added->size = file->head.length + arrays_bytes(&file->arrays);
+	added->size = file->head.length + arrays_bytes(&file->arrays) + file->spool.length;
 }
 
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
@@ -141,13 +186,16 @@ void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
 	size_t bytes = 0;
 
 	for (size_t i = 0; i < sender->count; i++)
-		bytes += arrays_bytes(&sender->files[i].arrays);
+		bytes += arrays_bytes(&sender->files[i].arrays) + sender->files[i].spool.length;
 	sender->deadline = clock_now() + MOST_PATIENT_S;
-	if (continues && bytes > QUEUED_BYTES && copy_arrays(sender, bytes))
+	sender->copied = continues && bytes > QUEUED_BYTES &&
+			 (sender->spools ? spool_arrays(sender) : copy_arrays(sender, bytes));
+	if (sender->copied)
 		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;
 	if (sender->threaded)
 		return;
-	sender->deadline = clock_now() + PATIENT_S;
+	if (continues || !sender->spools)
+		sender->deadline = clock_now() + PATIENT_S;
 	send_all(sender);
 }
 

@@ -8,25 +8,29 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/checkpoint/spool.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
 #include "runtime/checkpoint/checkpoint_pieces.h"
 
 struct outbox;
 
+/* A file consists of its head, its arrays and its spool, each of which may be empty. */
 struct checkpoint_file {
 	char *name;	 /* owned */
-	struct buf head; /* the arrays' header, or the whole file if it has no arrays */
+	struct buf head; /* the arrays' header */
 	struct checkpoint_arrays arrays;
+	struct spool spool;
 	/* Set by checkpoint_sender_add: the size of the whole file, and this piece's offset in
 	 * it. */
 	size_t size, offset;
 };
 
-/* The caller sets outbox, rank and pieces. */
+/* The caller sets outbox, rank, pieces and spools. */
 struct checkpoint_sender {
 	struct outbox *outbox; /* borrowed */
 	unsigned rank;
 	struct checkpoint_pieces pieces;
+	bool spools; /* arrays are copied to disk rather than to memory */
 
 	size_t step;
 	struct checkpoint_file *files;
@@ -34,7 +38,8 @@ struct checkpoint_sender {
 	double deadline; /* the queue is kept short until this time */
 	size_t sent;	 /* bytes */
 	double filled;	 /* time at which the network buffers filled up */
-	float *copy;	 /* copy of all arrays; NULL: they are sent in place */
+	bool copied;	 /* training does not wait for the files */
+	float *copy;	 /* copy of all arrays in memory; may be NULL */
 	pthread_t thread;
 	bool threaded; /* the thread is sending */
 };

@@ -1,0 +1,139 @@
+/* A file of a checkpoint in transit. */
+#define _GNU_SOURCE /* memfd_create, mkostemp */
+#include "lib/checkpoint/spool.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/system/cache.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+#define NAME "dstrain-spool"
+
+int spool_open_on_disk(const char *prefix)
+{
+	struct error ignored;
+	char *dir = cache_path("", "", &ignored), *path;
+	int fd, reason;
+
+	if (!dir) {
+		errno = ENOENT;
+		return -1;
+	}
+	dir_make(dir, &ignored);
+	path = xasprintf("%s/%s-XXXXXX", dir, prefix);
+	fd = mkostemp(path, O_CLOEXEC);
+	reason = errno;
+	if (fd >= 0)
+		unlink(path);
+	free(path);
+	free(dir);
+	errno = reason;
+	return fd;
+}
+
+/* Returns -1 with errno set on failure. */
+static int read_piece(const struct spool *spool, size_t offset, struct buf *piece)
+{
+	size_t wanted = numbers_min(spool->length - offset, SPOOL_PIECE);
+
+	piece->length = 0;
+	buf_reserve(piece, wanted);
+	while (piece->length < wanted) {
+		ssize_t got = pread(spool->fd, piece->data + piece->length, wanted - piece->length,
+				    (off_t)(offset + piece->length));
+
+		if (got == 0)
+			errno = EIO;
+		if (got > 0)
+			piece->length += (size_t)got;
+		else if (errno != EINTR)
+			return -1;
+	}
+	return 0;
+}
+
+int spool_read(const struct spool *spool, size_t offset, struct buf *piece, struct error *err)
+{
+	if (read_piece(spool, offset, piece) == 0)
+		return 0;
+	return error_set(err, "cannot read a temporary checkpoint file: %s", strerror(errno));
+}
+
+int spool_copy(const struct spool *spool, int fd)
+{
+	struct buf piece = { 0 };
+	int status = 0;
+
+	for (size_t at = 0; at < spool->length && status == 0; at += piece.length)
+		status = read_piece(spool, at, &piece) < 0
+				 ? -1
+				 : file_write_all(fd, piece.data, piece.length);
+	buf_release(&piece);
+	return status;
+}
+
+/* Takes ownership of `fd`, which may be -1 for a failure. */
+static int spool_move(struct spool *spool, int fd, bool on_disk)
+{
+	if (fd < 0 || spool_copy(spool, fd) < 0) {
+		file_close(&fd);
+		return -1;
+	}
+	if (spool->fd)
+		close(spool->fd);
+	spool->fd = fd;
+	spool->on_disk = on_disk;
+	return 0;
+}
+
+static void spool_warn(void)
+{
+	log_warn("cannot write to the cache directory: %s; keeping the checkpoint in memory until "
+		 "it "
+		 "is sent; to avoid this, " CACHE_ADVICE,
+		 strerror(errno));
+}
+
+static int spool_write(struct spool *spool, const void *bytes, size_t length)
+{
+	if (!spool->moved && spool->length + length > SPOOL_PIECE) {
+		spool->moved = true;
+		if (spool_move(spool, spool_open_on_disk(NAME), true) < 0)
+			spool_warn();
+	}
+	if (spool->on_disk) {
+		if (file_write_all(spool->fd, bytes, length) == 0)
+			return 0;
+		spool_warn();
+	}
+	if ((spool->on_disk || !spool->fd) &&
+	    spool_move(spool, memfd_create(NAME, MFD_CLOEXEC), false) < 0)
+		return -1;
+	return file_write_all(spool->fd, bytes, length);
+}
+
+int spool_add(struct spool *spool, const void *bytes, size_t length, struct error *err)
+{
+	if (length && spool_write(spool, bytes, length) < 0)
+		return error_set(err, "cannot write a temporary checkpoint file: %s",
+				 strerror(errno));
+	spool->length += length;
+	return 0;
+}
+
+void spool_release(struct spool *spool)
+{
+	if (spool->fd)
+		close(spool->fd);
+	*spool = (struct spool){ 0 };
+}
