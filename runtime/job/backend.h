@@ -10,7 +10,6 @@
 #include "runtime/model/batch.h"
 #include "runtime/model/model.h"
 
-struct buf;
 struct class_scores;
 struct dataset;
 struct error;
@@ -21,6 +20,7 @@ struct group;
 struct job;
 struct net;
 struct partition;
+struct spool;
 struct sync;
 struct backend;
 
@@ -95,10 +95,10 @@ struct backend_ops {
 	 * last array. */
 	float *(*slot)(const struct backend *backend, size_t i, const char **name);
 	/* Optional. Serialises the selected state in the backend's private format. *out must be
-	 * zeroed. */
-	int (*save)(struct backend *backend, enum backend_state state, struct buf *out,
+	 * zeroed, and released even after a failure. */
+	int (*save)(struct backend *backend, enum backend_state state, struct spool *out,
 		    struct error *err);
-	int (*restore)(struct backend *backend, const struct buf *state, struct error *err);
+	int (*restore)(struct backend *backend, const struct spool *state, struct error *err);
 	/* Optional; replaces all operations above for a backend that runs its own training loop.
 	 * Serves its collectives until it exits. Returns 1 if it was stopped because stops(arg)
 	 * returned true; other ranks may have left already. */

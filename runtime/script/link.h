@@ -21,7 +21,7 @@ enum note_type {
 	NOTE_READY,	    /* a: the gradient is final from this offset on; x: loss scale, or 0 */
 	NOTE_UPDATED,	    /* a: correct predictions; x: mean loss, y: learning rate, z: norm */
 	NOTE_SCORE,	    /* a: correct predictions; x: sum of losses */
-	NOTE_STATE,	    /* text: see NOTE_SAVE */
+	NOTE_STATE,	    /* text: a piece of the answer to NOTE_SAVE; a: more follow */
 	NOTE_FETCHED,	    /* its weights are in the shared memory */
 	NOTE_ORDER,	    /* a: first step whose sample indices it needs */
 	NOTE_FAILED,	    /* text: the error message */
@@ -40,7 +40,7 @@ enum note_type {
 	NOTE_LOSS,     /* a: block of the weights, b: step */
 	NOTE_FETCH,
 	NOTE_SAVE,    /* a: state common to all ranks, b: state of this rank */
-	NOTE_RESTORE, /* text: a saved state */
+	NOTE_RESTORE, /* sent twice; the second carries a saved state's descriptor */
 	NOTE_ORDERED, /* a: the first step, b: number of steps */
 	NOTE_END,     /* training has ended */
 	NOTE_COLLECTED,

@@ -24,6 +24,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/__init__.py")
 	EMBED("dstrain/__main__.py")
 	EMBED("dstrain/_arrays.py")
+	EMBED("dstrain/_checkpoint.py")
 	EMBED("dstrain/_connection.py")
 	EMBED("dstrain/_ddp.py")
 	EMBED("dstrain/_ddp_exchange.py")

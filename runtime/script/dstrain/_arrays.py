@@ -6,7 +6,7 @@ import pickle
 import random
 import sys
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, BinaryIO
 
 from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note
 from ._run import Keep, Run
@@ -76,16 +76,16 @@ class Arrays(Run):
         loss, right = self._test[1](self.arrays, samples, test)
         return float(loss), int(right)
 
-    def _state(self, common: bool, own: bool) -> bytes:
+    def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
         state: dict[str, Any] = {}
         if common:
             state["keep"] = [thing.state_dict() for thing in self._keep]
         if own:
             state["random"] = [random.getstate(), self._numpy.random.get_state()]
-        return pickle.dumps(state)
+        pickle.dump(state, out, protocol=5)  # earlier protocols copy arrays
 
-    def _restore(self, data: bytes) -> None:
-        state = pickle.loads(data)
+    def _restore(self, file: BinaryIO) -> None:
+        state = pickle.load(file)
         for thing, saved in zip(self._keep, state.get("keep", [])):
             thing.load_state_dict(saved)
         if "random" in state:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import functools
-import io
 import random
 import sys
 import types
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, BinaryIO
 
 from . import _scaler
 from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note, notify
@@ -322,8 +321,8 @@ class Script(Run):
             notify("the learning-rate scheduler is not checkpointed and will restart on resume; "
                    "create it before dstrain.attach and pass keep=[scheduler]")
 
-    def _state(self, common: bool, own: bool) -> bytes:
-        torch, out = self._torch, io.BytesIO()
+    def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
+        torch = self._torch
         state: dict[str, Any] = {}
         if common:
             self._check_scheduler()
@@ -338,12 +337,11 @@ class Script(Run):
             if self._side is not None:
                 state["random"].append(torch.cuda.get_rng_state())
         torch.save(state, out)
-        return out.getvalue()
 
-    def _restore(self, data: bytes) -> None:
+    def _restore(self, file: BinaryIO) -> None:
         torch = self._torch
         # This script wrote the checkpoint, which may contain arbitrary objects from `keep`.
-        state = torch.load(io.BytesIO(data), map_location="cpu", weights_only=False)
+        state = torch.load(file, map_location="cpu", weights_only=False)
         for thing, saved in zip(self._keep, state.get("keep", [])):
             thing.load_state_dict(saved)
         if "keep" in state:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, BinaryIO
 
+from . import _checkpoint
 from ._connection import (
     BLOCKS,
     END,
@@ -18,7 +19,6 @@ from ._connection import (
     RESTORE,
     SAVE,
     SCORE,
-    STATE,
     STEP,
     UPDATED,
     WEIGHT,
@@ -67,10 +67,10 @@ class Run:
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         raise NotImplementedError
 
-    def _state(self, common: bool, own: bool) -> bytes:
+    def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
         raise NotImplementedError
 
-    def _restore(self, state: bytes) -> None:
+    def _restore(self, file: BinaryIO) -> None:
         raise NotImplementedError
 
     # Messages from the worker.
@@ -88,9 +88,11 @@ class Run:
                     self._fetch()
                     self._link.send(Note(FETCHED))
                 elif note.type == SAVE:
-                    self._link.send(Note(STATE, text=self._state(bool(note.a), bool(note.b))))
+                    with _checkpoint.writer(self._link) as file:
+                        self._state(bool(note.a), bool(note.b), file)
                 elif note.type == RESTORE:
-                    self._restore(note.text)
+                    with _checkpoint.reader(self._link) as file:
+                        self._restore(file)
                 self.ended = note.type == END
                 if note.type == wanted or self.ended:
                     return note
