@@ -93,24 +93,27 @@ static void training_goes_on_while_a_checkpoint_leaves(void **state)
 	int ends[2];
 
 	(void)state;
+	setenv("XDG_CACHE_HOME", "/dev/null", 1); /* spools then stay in memory */
 	assert_int_equal(pipe(ends), 0);
 	sender.outbox = outbox_new(ends[1], &err);
 	assert_non_null(sender.outbox);
-	for (size_t step = 1; step <= 3; step++) {
+	for (size_t step = 1; step <= 4; step++) {
 		struct buf file = { 0 };
 
+		sender.spools = step % 2 == 0;
 		fill(x, step);
 		checkpoint_sender_begin(&sender, step);
 		add_halves(&sender, x);
 		checkpoint_sender_send(&sender, true);
 		assert_true(sender.threaded); /* nobody has read anything yet */
+		assert_true(sender.spools == !sender.copy);
 		fill(x, 77);
 		assert_int_equal(hear(ends[0], &reader, &file), step);
 		assert_of_step(&file, step);
 		buf_release(&file);
 	}
 	checkpoint_sender_end(&sender);
-	checkpoint_sender_begin(&sender, 4);
+	checkpoint_sender_begin(&sender, 5);
 	add_halves(&sender, x);
 	checkpoint_sender_end(&sender); /* as if it had failed */
 	assert_int_equal(sender.count, 0);
