@@ -7,7 +7,7 @@ load ../support/lean
 eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	lean_torch
+	[ "${PYTHON:-}" ] || lean_torch
 }
 
 setup() {
@@ -20,7 +20,7 @@ setup() {
 	export MALLOC_MMAP_THRESHOLD_=1000000 # freed tensors return to the system
 	cat >recipe.yaml <<-END
 		hosts: local:2
-		model: {script: memory.py, python: ${TORCH_PYTHON:-/usr/bin/python3}}
+		model: {script: memory.py, python: ${PYTHON:-/usr/bin/python3}}
 		train: {steps: 4, batch: 4}
 		checkpoint: {every: 3, keep: 1}
 	END

@@ -7,14 +7,14 @@ load ../support/lean
 eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	lean_torch
+	[ "${PYTHON:-}" ] || lean_torch
 }
 
 setup() {
 	dstrain_setup
 	cp "$REPO/tests/script/scaler.py" .
 	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
-	python=${TORCH_PYTHON:-/usr/bin/python3}
+	python=${PYTHON:-/usr/bin/python3}
 	cat >recipe.yaml <<-END
 		hosts: local:3
 		model: {script: scaler.py, python: $python}
