@@ -52,18 +52,21 @@ int overflow_unscale(struct exchange *exchange, double scale, const struct bucke
 		     struct error *err)
 {
 	size_t start = buckets_start(batch), end = buckets_end(batch);
-	struct overflow *overflow = exchange->overflow;
+	struct overflow *overflow;
 
+	if (scale == 0)
+		return 0;
 	if (!(scale >= FLT_MIN && scale <= FLT_MAX))
 		return error_diverged(err,
 				      "the loss scale reached %g because the gradient is NaN or "
 				      "infinite at every "
 				      "scale; try a lower learning rate or gradient clipping",
 				      scale);
-	if (!overflow) {
-		overflow = exchange->overflow = xcalloc(1, sizeof(*overflow));
-		overflow->round = coll_round_new(net_world(exchange->env.net));
+	if (!exchange->overflow) {
+		exchange->overflow = xcalloc(1, sizeof(*overflow));
+		exchange->overflow->round = coll_round_new(net_world(exchange->env.net));
 	}
+	overflow = exchange->overflow;
 	overflow->scale = (float)scale;
 	if (multiply(exchange, batch->block, start, end, 1 / overflow->scale))
 		return 0;
@@ -133,12 +136,12 @@ void overflow_share(struct exchange *exchange, const struct group *group,
 		send_flag(exchange, overflow, group);
 }
 
-int overflow_rescale(struct exchange *exchange, const struct buckets *batch, int status,
-		     struct error *err)
+int overflow_rescale(struct exchange *exchange, double scale, const struct buckets *batch,
+		     int status, struct error *err)
 {
-	struct overflow *overflow = exchange->overflow;
+	struct overflow *overflow = scale != 0 ? exchange->overflow : NULL;
 
-	if (buckets_start(batch) > 0)
+	if (!overflow || buckets_start(batch) > 0)
 		return status;
 	if (overflow->group.count && (status < 0 || receive_flags(overflow, err) < 0)) {
 		net_abort(exchange->env.net, err->text);

@@ -16,17 +16,19 @@ struct exchange;
 struct group;
 struct overflow;
 
+/* All three functions do nothing in a step whose scale is 0. */
+
 /* Divides a batch by `scale`, before the strategy receives it. After an overflow, the batch becomes
  * zero instead. Fails if the scale has vanished, which means that training has diverged. */
 int overflow_unscale(struct exchange *exchange, double scale, const struct buckets *batch,
 		     struct error *err);
-/* Declares that the group is about to combine this batch. Does nothing without a loss scale. */
+/* Declares that the group is about to combine this batch. */
 void overflow_share(struct exchange *exchange, const struct group *group,
 		    const struct buckets *batch);
 /* Call it when the strategy has returned the batch, with the strategy's status, which it passes on.
  * After the last batch, multiplies the whole gradient by the scale, or fills it with NaNs. */
-int overflow_rescale(struct exchange *exchange, const struct buckets *batch, int status,
-		     struct error *err);
+int overflow_rescale(struct exchange *exchange, double scale, const struct buckets *batch,
+		     int status, struct error *err);
 void overflow_free(struct overflow *overflow); /* may be NULL */
 
 #endif

@@ -80,17 +80,6 @@ struct sync {
 	struct sync_times times;
 };
 
-static int exchange_gradients(struct sync *sync, const struct buckets *batch, struct error *err)
-{
-	struct exchange *exchange = sync->env.exchange;
-	int status;
-
-	if (sync->loss_scale != 0 && overflow_unscale(exchange, sync->loss_scale, batch, err) < 0)
-		return -1;
-	status = sync->strategy->gradients(sync->state, sync->step, batch, err);
-	return sync->loss_scale != 0 ? overflow_rescale(exchange, batch, status, err) : status;
-}
-
 /* Runs unlocked: the fields it reads do not change while work is left. */
 static int exchange_next(struct sync *sync, double *took_s, struct error *err)
 {
@@ -104,7 +93,11 @@ static int exchange_next(struct sync *sync, double *took_s, struct error *err)
 		const size_t *first = sync->firsts + sync->exchanged;
 		struct buckets batch = { sync->grad, sync->bounds + *first, first[1] - *first };
 
-		status = exchange_gradients(sync, &batch, err);
+		status = overflow_unscale(sync->env.exchange, sync->loss_scale, &batch, err);
+		if (status == 0)
+			status = strategy->gradients(sync->state, sync->step, &batch, err);
+		status =
+			overflow_rescale(sync->env.exchange, sync->loss_scale, &batch, status, err);
 	}
 	*took_s = clock_now() - begin;
 	return status;
