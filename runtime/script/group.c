@@ -21,6 +21,11 @@
 #include "runtime/transport/fd_socket.h"
 #include "runtime/transport/transport.h"
 
+/* Time for the last barrier's messages to arrive, because an abort drops those on emulated links.
+ */
+static const double FLIGHT_S = 1;
+static const double WAITING_S = 0.15; /* a waiting script reports every 0.1 s */
+
 struct group_channel {
 	struct group_channel *next;
 	struct group_service *service;
@@ -40,6 +45,7 @@ struct group_service {
 	struct group_plan plan;
 	unsigned plan_version;
 	double seconds;
+	double waited; /* clock_now when the script last reported that it is waiting */
 	bool ending;
 };
 
@@ -113,6 +119,8 @@ static int channel_open(struct group_service *service, int *fd, struct error *er
 
 static void put_layout(const struct net *net, struct buf *out)
 {
+	const struct net_shared *shared = net_shared(net);
+
 	wire_put_u32(out, (uint32_t)net_rank(net));
 	for (int rank = 0; rank < net_world(net); rank++) {
 		int first = 0;
@@ -120,7 +128,20 @@ static void put_layout(const struct net *net, struct buf *out)
 		while (strcmp(net_host(net, first), net_host(net, rank)) != 0)
 			first++;
 		wire_put_u32(out, (uint32_t)first);
+		wire_put_u32(out, shared && shared->places[rank] >= 0);
 	}
+}
+
+static void count_direct(struct group_service *service, const struct group_request *request)
+{
+	struct error ignored;
+
+	net_shared_use(service->net, request->bytes, request->bytes, &ignored);
+	pthread_mutex_lock(&service->lock);
+	service->seconds += (double)request->total * 1e-9;
+	if (request->total == 0)
+		service->waited = clock_now();
+	pthread_mutex_unlock(&service->lock);
 }
 
 static int channel_collective(struct group_channel *channel, struct error *err)
@@ -185,6 +206,10 @@ static bool channel_answer(struct group_channel *channel)
 			  coll->request.length))
 		return false;
 	coll->body.length = coll->request.length;
+	if (coll->request.kind == GROUP_COUNT) {
+		count_direct(channel->service, &coll->request);
+		return true;
+	}
 	head[0] = channel_run(channel, &reply, &err) < 0;
 	if (head[0]) {
 		buf_release(&reply.body);
@@ -314,9 +339,10 @@ double group_service_times(struct group_service *service)
 
 bool group_service_is_busy(struct group_service *service)
 {
-	bool busy = false;
+	bool busy;
 
 	pthread_mutex_lock(&service->lock);
+	busy = clock_now() < service->waited + WAITING_S;
 	for (struct group_channel *channel = service->channels; channel; channel = channel->next)
 		busy |= channel->busy;
 	pthread_mutex_unlock(&service->lock);
@@ -325,6 +351,7 @@ bool group_service_is_busy(struct group_service *service)
 
 void group_service_end(struct group_service *service)
 {
+	struct error ignored;
 	bool busy = false;
 
 	if (!service)
@@ -337,6 +364,8 @@ void group_service_end(struct group_service *service)
 			shutdown(channel->socket, SHUT_RDWR);
 	}
 	pthread_mutex_unlock(&service->lock);
+	if (busy && net_check_all(service->net, &ignored) == 0)
+		clock_sleep(FLIGHT_S);
 	if (busy)
 		net_abort(service->net, "the script ended during a collective");
 	group_mail_close(service->mail);

@@ -58,5 +58,5 @@ int script_serve(struct backend *backend, struct net *net, const struct group *w
 	group_service_end(service);
 	if (status < 0 && (link->stop_sent || (err->kind == ERROR_PEER && stops(arg))))
 		return 1; /* other ranks may have left already */
-	return status;
+	return status < 0 ? -1 : link_end(link, err);
 }

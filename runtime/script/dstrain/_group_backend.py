@@ -15,9 +15,10 @@ import torch.distributed as dist
 
 from ._group_channel import Channel, assign, size_of
 from ._group_collectives import REDUCTIONS, Collective, flattened, fold
+from ._group_host import HostCollective, Neighbours, connect
 from ._group_messages import Mail, Messages, Sequencer
 from ._group_usage import usage
-from ._group_work import Job, Lane, work_of
+from ._group_work import Job, Lane, blocks, work_of
 from ._tensors import untraced
 
 _c10d = torch._C._distributed_c10d
@@ -114,7 +115,19 @@ class Group(dist.ProcessGroup):
         self._lane, self._sequencer = Lane(), Sequencer(mail, key, ranks)
         self._messages = Messages(mail, key, ranks)
         self._channel: Channel | None = None
+        self._neighbours: Neighbours | None = None
         self._problem = ""
+
+    def _collective(self, number: int) -> Collective:
+        arguments = self.ranks, self._mail.rank, number, self._sequencer.tick
+        if not self._channel:
+            self._channel = self._mail.channel.open(ticks=True)
+            if self._count > 1 and all(self._mail.shares[rank] for rank in self.ranks):
+                self._neighbours = connect(Collective(self._channel, *arguments), self._channel,
+                                           self._index, self._count)
+        if self._neighbours:
+            return HostCollective(self._neighbours, *arguments)
+        return Collective(self._channel, *arguments)
 
     def _submit(self, call: str, action: Callable[[Collective], None], options: Any,
                 results: Sequence[Any] = (), inputs: Sequence[Any] = ()) -> Job:
@@ -129,9 +142,10 @@ class Group(dist.ProcessGroup):
             start = time.monotonic()
             number = self._key + self._sequencer.count + (zlib.crc32(call.encode()) << 6)
             try:
-                self._channel = self._channel or self._mail.channel.open(ticks=True)
-                action(Collective(self._channel, self.ranks, self._mail.rank, number,
-                                  self._sequencer.tick))
+                collective = self._collective(number)
+                action(collective)
+                if self._neighbours:
+                    self._mail.count(collective.direct_bytes, time.monotonic() - start)
             except BaseException as error:
                 why = str(error).replace(" (protocol error)", "")
                 why += "; the tensors' sizes must match" if " bytes instead of " in why else ""
@@ -143,14 +157,16 @@ class Group(dist.ProcessGroup):
                 usage.charge(line, time.monotonic() - start)
 
         job = Job(run, results, inputs)
-        self._lane.submit(job, inline=not getattr(options, "asyncOp", True))
+        job.blocks = blocks(options)
+        self._lane.submit(job, inline=job.blocks)
         return job
 
     def _close(self, problem: str) -> None:
         if not self._problem:
-            self._problem, self._channel = problem, None
+            self._problem, self._channel, self._neighbours = problem, None, None
             self._messages.close()
             with contextlib.suppress(OSError, RuntimeError):  # the worker may have closed it first
+                self._mail.count(0, 0, flush=True)
                 self._sequencer.report(closed=True)
 
     def shutdown(self) -> None:
@@ -224,7 +240,7 @@ class Group(dist.ProcessGroup):
 
         def dense(collective: Collective) -> None:
             if len(tensors) > 1:
-                assign(first, fold([t.detach().clone() for t in tensors], reduction.basic))
+                fold(first, [tensor.detach() for tensor in tensors], reduction.basic)
             self._reduce(collective, first, reduction)
             for tensor in tensors[1:]:
                 assign(tensor, first)
@@ -371,9 +387,8 @@ class Group(dist.ProcessGroup):
             for output, given in zip(outputs, inputs):
                 parts = (given if isinstance(given, list)
                          else given.detach().reshape(-1).tensor_split(self._count))
-                total = collective.reduce_scatter([reduction.prepare(part) for part in parts],
-                                                  reduction.basic)
-                assign(output, total.view(output.shape))
+                collective.reduce_scatter(output, [[reduction.prepare(part)] for part in parts],
+                                          reduction.basic)
                 reduction.finish(output, self._count)
 
         call = f"reduce_scatter({reduction.name} of {outputs[0].dtype})"

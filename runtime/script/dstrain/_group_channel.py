@@ -15,7 +15,7 @@ from typing import Any
 import torch
 
 # Request types, as in runtime/script/group_coll.h.
-LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, SUM, BROADCAST, BARRIER, EXCHANGE = range(10)
+LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SUM, BROADCAST, BARRIER, EXCHANGE = range(11)
 REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
 TICK_S = 0.1  # interval between checks of a request that has not been answered
 
@@ -30,14 +30,24 @@ def _close_sockets() -> None:
 os.register_at_fork(after_in_child=_close_sockets)  # or a child would hide the script's exit
 
 
+def adopt(sock: socket.socket, ticks: bool) -> None:
+    """Makes a socket private and blocking. With `ticks`, reads raise BlockingIOError regularly."""
+    sock.setblocking(True)
+    sock.set_inheritable(False)
+    _sockets.add(sock)
+    if ticks:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO,
+                        struct.pack("ll", 0, int(TICK_S * 1e6)))
+
+
 def size_of(tensor: Any) -> int:
     size: int = tensor.numel() * tensor.element_size()
     return size
 
 
-def _is_plain(tensor: Any) -> bool:
+def is_plain(tensor: Any) -> bool:
     """Returns whether the tensor's values are the bytes at its address."""
-    return (type(tensor) is torch.Tensor and tensor.device.type == "cpu" and tensor.is_contiguous()
+    return (type(tensor) is torch.Tensor and tensor.is_cpu and tensor.is_contiguous()
             and not tensor.is_conj() and not tensor.is_neg())
 
 
@@ -47,24 +57,48 @@ def assign(tensor: Any, values: Any) -> None:
         tensor.data.copy_(values)
 
 
+class Buffer:
+    """Shared memory. Without a descriptor, it is empty."""
+
+    def __init__(self, descriptor: int = -1) -> None:
+        self.size = self._address = 0
+        if descriptor >= 0:
+            self._memory = mmap.mmap(descriptor, 0)
+            self.size = len(self._memory)
+            self._address = ctypes.addressof(ctypes.c_char.from_buffer(self._memory))
+
+    def view(self, offset: int, like: Any) -> Any:
+        """Returns a part of the buffer as a tensor with the type and shape of `like`."""
+        if not like.numel():
+            return torch.empty(like.shape, dtype=like.dtype, device="cpu")
+        return torch.frombuffer(self._memory, dtype=like.dtype, count=like.numel(),
+                                offset=offset).view(like.shape)
+
+    # memmove releases the GIL and, unlike copy_, starts no threads that compete with training.
+    def put(self, offset: int, tensor: Any) -> None:
+        if is_plain(tensor):
+            ctypes.memmove(self._address + offset, tensor.data_ptr(), size_of(tensor))
+        else:
+            self.view(offset, tensor).copy_(tensor.detach())
+
+    def get(self, offset: int, tensor: Any) -> None:
+        if is_plain(tensor):
+            ctypes.memmove(tensor.data_ptr(), self._address + offset, size_of(tensor))
+        else:
+            assign(tensor, self.view(offset, tensor))
+
+
 class Channel:
     """A socket and a shared buffer. The worker answers one request at a time."""
 
-    def __init__(self, sock: socket.socket) -> None:
-        sock.setblocking(True)
-        sock.set_inheritable(False)
-        _sockets.add(sock)
+    def __init__(self, sock: socket.socket, ticks: bool = False) -> None:
+        adopt(sock, ticks)
         self._socket = sock
         self._lock = threading.Lock()
-        self._memory: Any = torch.empty(0, dtype=torch.uint8, device="cpu")
-        self._address = self._capacity = 0
+        self._buffer = Buffer()
 
     def __del__(self) -> None:
-        self.close()
-
-    def close(self) -> None:
         self._socket.close()
-        self._memory, self._capacity = None, 0
 
     def _read(self, length: int, tick: Callable[[], None] | None = None) -> bytes:
         data = b""
@@ -95,7 +129,7 @@ class Channel:
                 self._socket.sendall(REQUEST.pack(kind, peer, number, size, total, len(body)) + body)
                 head = self._read(REPLY.size, tick)
             except BaseException:
-                self.close()  # a late reply would be mistaken for the next one
+                self._socket.close()  # a late reply would be mistaken for the next one
                 raise
             return self._result(head)
 
@@ -113,42 +147,24 @@ class Channel:
             raise RuntimeError("too many open files for another process group; raise `ulimit -n`")
         return descriptors[0]
 
+    def notify(self, kind: int, size: int, total: int) -> None:
+        """Sends a request that has no reply."""
+        with self._lock:
+            self._socket.sendall(REQUEST.pack(kind, 0, 0, size, total, 0))
+
     def open(self, ticks: bool = False) -> Channel:
         """Returns a new channel. With `ticks`, its requests call their `tick` function."""
-        sock = socket.socket(fileno=self._descriptor(OPEN))
-        if ticks:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO,
-                            struct.pack("ll", 0, int(TICK_S * 1e6)))
-        return Channel(sock)
+        return Channel(socket.socket(fileno=self._descriptor(OPEN)), ticks)
 
-    def reserve(self, size: int) -> None:
-        """Makes the buffer at least this large. Growing it discards its contents."""
-        if size <= self._capacity:
-            return
-        size = max(size, 2 * self._capacity, 1 << 20)  # untouched pages use no memory
-        descriptor = self._descriptor(MAP, size)
-        try:
-            with torch.inference_mode(False):
-                self._memory = torch.frombuffer(mmap.mmap(descriptor, size), dtype=torch.uint8)
-        finally:
+    def allocate(self, size: int) -> int:
+        """Replaces the memory that the worker uses for this channel. Returns its descriptor."""
+        self._buffer = Buffer()
+        return self._descriptor(MAP, max(size, 1 << 20))  # untouched pages use no memory
+
+    def reserve(self, size: int) -> Buffer:
+        """Returns the buffer, with at least this size. Growing it discards its contents."""
+        if size > self._buffer.size:
+            descriptor = self.allocate(max(size, 2 * self._buffer.size))
+            self._buffer = Buffer(descriptor)
             os.close(descriptor)
-        self._address, self._capacity = self._memory.data_ptr(), size
-
-    def view(self, offset: int, like: Any) -> Any:
-        """Returns a part of the buffer as a tensor with the type and shape of `like`."""
-        if not like.numel():
-            return torch.empty(like.shape, dtype=like.dtype, device="cpu")
-        return self._memory[offset : offset + size_of(like)].view(like.dtype).view(like.shape)
-
-    # memmove releases the GIL and, unlike copy_, starts no threads that compete with training.
-    def put(self, offset: int, tensor: Any) -> None:
-        if _is_plain(tensor):
-            ctypes.memmove(self._address + offset, tensor.data_ptr(), size_of(tensor))
-        else:
-            self.view(offset, tensor).copy_(tensor.detach())
-
-    def get(self, offset: int, tensor: Any) -> None:
-        if _is_plain(tensor):
-            ctypes.memmove(tensor.data_ptr(), self._address + offset, size_of(tensor))
-        else:
-            assign(tensor, self.view(offset, tensor))
+        return self._buffer

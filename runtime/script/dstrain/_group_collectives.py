@@ -4,21 +4,34 @@ collectives consist of direct exchanges between the members, and of reductions b
 from __future__ import annotations
 
 import contextlib
+import functools
 import struct
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import torch
 
-from ._group_channel import BARRIER, BROADCAST, EXCHANGE, SUM, TRANSFER, Channel, assign, size_of
+from ._group_channel import (
+    BARRIER,
+    BROADCAST,
+    EXCHANGE,
+    SUM,
+    TRANSFER,
+    Buffer,
+    Channel,
+    assign,
+    is_plain,
+    size_of,
+)
 
-PIECE = 32 << 20  # larger tensors are reduced and broadcast in pieces, to bound the buffer
 SMALL = 32 << 10  # up to this many bytes per rank, one exchange of whole tensors is faster than two
 ALIGNMENT = 64
+INVARIANTS = "check_sparse_tensor_invariants"  # versions that have it warn unless told
 REDUCTIONS = {"SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
               "BAND": torch.bitwise_and, "BOR": torch.bitwise_or, "BXOR": torch.bitwise_xor}
 
 Parts = Sequence[Sequence[Any]]  # the tensors for, or from, each member
+Places = list[tuple[Buffer, int]]  # a buffer and an offset for each member
 
 
 @contextlib.contextmanager
@@ -30,23 +43,58 @@ def flattened(tensor: Any) -> Iterator[Any]:
         assign(tensor, flat.view(tensor.shape))
 
 
-def fold(parts: Sequence[Any], operation: str) -> Any:
-    """Reduces tensors from left to right. Overwrites and returns the first one."""
+def fold(output: Any, parts: Sequence[Any], operation: str) -> None:
+    """Reduces tensors from left to right. Only the first may share memory with the output."""
     total = parts[0]
     if total.is_floating_point() and total.element_size() == 1:  # float8 has no arithmetic
-        return fold([part.float() for part in parts], operation).to(total.dtype)
-    for part in parts[1:]:
-        REDUCTIONS[operation](total, part, out=total)
-    return total
+        total, *parts = (part.float() for part in parts)
+    elif len(parts) > 1 and is_plain(output) and not output.is_inference():
+        result = output.data.view(total.shape)
+        for part in parts[1:]:
+            total = REDUCTIONS[operation](total, part, out=result)
+        return
+    else:
+        parts = parts[1:]
+    assign(output, functools.reduce(REDUCTIONS[operation], parts, total).reshape(output.shape))
+
+
+def _aligned(size: int) -> int:
+    return -(-size // ALIGNMENT) * ALIGNMENT
+
+
+def _offsets(start: int, part: Sequence[Any]) -> Iterator[tuple[int, Any]]:
+    for tensor in part:
+        yield start, tensor
+        start += _aligned(size_of(tensor))
+
+
+def length_of(part: Sequence[Any]) -> int:
+    """Returns the length of a message with these tensors."""
+    return sum(_aligned(size_of(tensor)) for tensor in part[:-1]) + size_of(part[-1]) if part else 0
+
+
+def lay_out(parts: Parts, end: int = 0) -> tuple[list[tuple[int, int]], int]:
+    """Returns the offset and length of each part in a buffer, and the end of the last. A part that
+    is listed several times has only one place."""
+    spans: dict[int, tuple[int, int]] = {}
+    for part in parts:
+        if id(part) not in spans:
+            spans[id(part)] = end, length_of(part)
+            end += _aligned(spans[id(part)][1])
+    return [spans[id(part)] for part in parts], end
 
 
 class Collective:
     """One collective among `ranks`, which may take several requests to the worker."""
 
+    piece = 32 << 20  # larger tensors are reduced and broadcast in pieces, to bound the buffer
+    worker_sums = True
+
     def __init__(self, channel: Channel, ranks: Sequence[int], rank: int, number: int,
                  tick: Callable[[], None]) -> None:
         self._channel, self._ranks, self._number, self._tick = channel, ranks, number, tick
         self._index, self._count = ranks.index(rank), len(ranks)
+        self.direct_bytes = 0  # sent without the worker
 
     def among(self, ranks: Sequence[int]) -> Collective:
         return Collective(self._channel, ranks, self._ranks[self._index], self._number, self._tick)
@@ -55,64 +103,61 @@ class Collective:
         self._channel.request(kind, struct.pack(f"<{self._count}I", *self._ranks), peer=root,
                               number=self._number, size=size, total=total, tick=self._tick)
 
-    def _move(self, outputs: Parts, inputs: Parts) -> list[list[int]]:
-        """Sends the inputs, and returns where in the buffer the data for each output is."""
-        end = 0
+    @staticmethod
+    def _put(buffer: Buffer, inputs: Parts, spans: list[tuple[int, int]]) -> None:
+        for (start, _), part in dict(zip(spans, inputs)).items():
+            for offset, tensor in _offsets(start, part):
+                buffer.put(offset, tensor)
 
-        def allocate(tensor: Any) -> int:
-            nonlocal end
-            start, end = end, end + -(-size_of(tensor) // ALIGNMENT) * ALIGNMENT
-            return start
-
-        distinct = {id(tensor): tensor for part in inputs for tensor in part}
-        sources = {key: allocate(tensor) for key, tensor in distinct.items()}
-        offsets = [[allocate(tensor) for tensor in part] if i != self._index
-                   else [sources[id(tensor)] for tensor in inputs[i]]
-                   for i, part in enumerate(outputs)]
-        self._channel.reserve(end)
-        for key, tensor in distinct.items():
-            self._channel.put(sources[key], tensor)
+    def _move(self, outputs: Parts, inputs: Parts) -> Places:
+        """Sends the inputs, and returns where the data for the outputs is until the next call."""
+        index = self._index
+        sent, end = lay_out(inputs)
+        received, end = lay_out([[] if i == index else list(part) for i, part in enumerate(outputs)],
+                                end)
+        received[index] = sent[index]
+        buffer = self._channel.reserve(end)
+        self._put(buffer, inputs, sent)
         # Each rank starts with its successor, so that no rank is the target of all at once.
-        others = [(self._index + step) % self._count for step in range(1, self._count)]
-        transfers = [TRANSFER.pack(0, self._ranks[i], offset, size_of(tensor))
-                     for i in reversed(others) for offset, tensor in zip(offsets[i], outputs[i])]
-        transfers += [TRANSFER.pack(1, self._ranks[i], sources[id(tensor)], size_of(tensor))
-                      for i in others for tensor in inputs[i]]
+        others = [(index + step) % self._count for step in range(1, self._count)]
+        transfers = [TRANSFER.pack(0, self._ranks[i], *received[i])
+                     for i in reversed(others) if outputs[i]]
+        transfers += [TRANSFER.pack(1, self._ranks[i], *sent[i]) for i in others if inputs[i]]
         self._channel.request(EXCHANGE, b"".join(transfers), number=self._number, tick=self._tick)
-        return offsets
+        return [(buffer, offset) for offset, _ in received]
 
     def exchange(self, outputs: Parts, inputs: Parts) -> None:
         """Sends inputs[i] to member i, and receives outputs[i] from it."""
-        for offsets, part in zip(self._move(outputs, inputs), outputs):
-            for offset, tensor in zip(offsets, part):
-                self._channel.get(offset, tensor)
+        for (buffer, start), part in zip(self._move(outputs, inputs), outputs):
+            for offset, tensor in _offsets(start, part):
+                buffer.get(offset, tensor)
 
-    def reduce_scatter(self, inputs: Sequence[Any], operation: str) -> Any:
-        """Returns the reduction of this member's inputs, which is valid until the next request."""
+    def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
+        """Each member gets the reduction of the inputs for it, which are one tensor each."""
         own = inputs[self._index]
-        offsets = self._move([[own]] * self._count, [[tensor] for tensor in inputs])
-        return fold([self._channel.view(offset, own) for offset, in offsets], operation)
+        places = self._move([own] * self._count, inputs)
+        fold(output, [buffer.view(offset, own[0]) for buffer, offset in places], operation)
 
     def allreduce(self, tensor: Any, operation: str) -> None:
         size = size_of(tensor)
         if self._count == 1:
             return
-        if size > PIECE:
+        if size > self.piece:
             with flattened(tensor) as flat:
-                for piece in flat.split(PIECE // tensor.element_size()):
+                for piece in flat.split(self.piece // tensor.element_size()):
                     self.allreduce(piece, operation)
-        elif size and tensor.dtype == torch.float32 and operation == "SUM":
-            self._channel.reserve(size)
-            self._channel.put(0, tensor)
+        elif self.worker_sums and size and tensor.dtype == torch.float32 and operation == "SUM":
+            buffer = self._channel.reserve(size)
+            buffer.put(0, tensor)
             self._request(SUM, size)
-            self._channel.get(0, tensor)
+            buffer.get(0, tensor)
         elif size <= SMALL or self._count == 2:  # two ranks send the same bytes either way
-            assign(tensor, self.reduce_scatter([tensor] * self._count, operation))
+            self.reduce_scatter(tensor, [[tensor]] * self._count, operation)
         else:
             with flattened(tensor) as flat:
-                slices = flat.tensor_split(self._count)
-                own = self.reduce_scatter(slices, operation).clone()
-                self.exchange([[part] for part in slices], [[own]] * self._count)
+                slices = [[part] for part in flat.tensor_split(self._count)]
+                self.reduce_scatter(slices[self._index][0], slices, operation)
+                self.exchange(slices, [slices[self._index]] * self._count)
 
     def allreduce_sparse(self, tensor: Any) -> Any:
         """Returns the coalesced sum. Like gloo, gathers the entries of all members."""
@@ -124,23 +169,28 @@ class Collective:
         parts = [[indices.new_empty(len(indices), count), values.new_empty(count, *values.shape[1:])]
                  for count in counts.tolist()]
         self.exchange(parts, [[indices, values]] * self._count)
+        checks = {"check_invariants": False} if hasattr(torch.sparse, INVARIANTS) else {}
         return torch.sparse_coo_tensor(torch.cat([part[0] for part in parts], 1),
                                        torch.cat([part[1] for part in parts]), own.shape,
-                                       device=own.device).coalesce()
+                                       device=own.device, **checks).coalesce()
 
-    def broadcast(self, tensor: Any, root: int, total: int = 0) -> None:
+    def _broadcast(self, tensor: Any, root: int, total: int) -> None:
+        buffer = self._channel.reserve(size_of(tensor))
+        if self._index == root:
+            buffer.put(0, tensor)
+        self._request(BROADCAST, size_of(tensor), root, total)
+        if self._index != root:
+            buffer.get(0, tensor)
+
+    def broadcast(self, tensor: Any, root: int) -> None:
         size = size_of(tensor)
-        if size > PIECE:
-            with flattened(tensor) as flat:
-                for piece in flat.split(PIECE // tensor.element_size()):
-                    self.broadcast(piece, root, size)
-        elif self._count > 1:
-            self._channel.reserve(size)
-            if self._index == root:
-                self._channel.put(0, tensor)
-            self._request(BROADCAST, size, root, total or size)
-            if self._index != root:
-                self._channel.get(0, tensor)
+        if size < self.piece:
+            self._broadcast(tensor, root, size)
+            return
+        step = self.piece // tensor.element_size()
+        with flattened(tensor) as flat:
+            for start in range(0, len(flat) + 1, step):  # a short last piece reveals a mismatch
+                self._broadcast(flat[start : start + step], root, size)
 
     def barrier(self) -> None:
         self._request(BARRIER)

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
-from ._group_channel import COLLECT, EXCHANGE, LAYOUT, POST, TRANSFER, Channel, size_of
+from ._group_channel import COLLECT, COUNT, EXCHANGE, LAYOUT, POST, TRANSFER, Channel, size_of
 from ._group_work import Job, Lane
 
 HEAD = struct.Struct("<II")  # the sender and length of a notice
@@ -45,9 +45,11 @@ class Mail:
     def __init__(self, channel: Channel) -> None:
         self.channel = channel
         layout = channel.request(LAYOUT)
-        self.rank: int
-        self.hosts: list[int]  # for each rank, the first rank on its host
-        self.rank, *self.hosts = struct.unpack(f"<{len(layout) // 4}I", layout)
+        numbers: tuple[int, ...] = struct.unpack(f"<{len(layout) // 4}I", layout)
+        self.rank = numbers[0]
+        self.hosts = numbers[1::2]  # for each rank, the first rank on its host
+        self.shares = numbers[2::2]  # for each rank, whether it may share memory with this one
+        self._uncounted = 0, 0.0
         self.progress: dict[tuple[int, int], Progress] = {}  # by key and rank
         self.exits: dict[int, float] = {}  # when each rank's script was found to have exited
         self.exiting = False  # this script has failed, and waits for nothing
@@ -59,6 +61,15 @@ class Mail:
 
     def post(self, peer: int, *notice: Any) -> None:
         self.channel.request(POST, json.dumps(notice).encode(), peer=peer)
+
+    def count(self, size: int, seconds: float, flush: bool = False) -> None:
+        """Adds collectives that bypass the worker to its statistics."""
+        with self._lock:
+            size, seconds = size + self._uncounted[0], seconds + self._uncounted[1]
+            flush = flush or size >= 1024 or seconds >= 0.01
+            self._uncounted = (0, 0.0) if flush else (size, seconds)
+        if flush:
+            self.channel.notify(COUNT, size, int(seconds * 1e9))
 
     def _listen(self, channel: Channel) -> None:
         while True:
@@ -142,6 +153,7 @@ class Sequencer:
         now, absent = time.monotonic(), []
         if self._mail.exiting:
             raise RuntimeError("the script is exiting")
+        self._mail.count(0, 0, flush=True)  # shows the worker that this rank is waiting
         if now - self._start < min(SLOW_S, self._timeout):
             return
         if not self._reported:
@@ -177,12 +189,12 @@ class Messages:
         if sends not in self._channels:
             self._channels[sends] = self._mail.channel.open()
         channel = self._channels[sends]
-        channel.reserve(size_of(tensor))
+        buffer = channel.reserve(size_of(tensor))
         if sends:
-            channel.put(0, tensor)
+            buffer.put(0, tensor)
         channel.request(EXCHANGE, TRANSFER.pack(sends, peer, 0, size_of(tensor)), number=number)
         if not sends:
-            channel.get(0, tensor)
+            buffer.get(0, tensor)
 
     def send(self, tensor: Any, member: int, tag: int) -> Job:
         peer, number = self._ranks[member], next(self._numbers)

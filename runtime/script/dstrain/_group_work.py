@@ -5,11 +5,13 @@ from __future__ import annotations
 import collections
 import contextlib
 import queue
+import sys
 import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
+from types import FrameType
 from typing import Any
 
 import torch
@@ -63,6 +65,7 @@ class Job:
     def __init__(self, action: Callable[[], None], results: Sequence[Any],
                  inputs: Sequence[Any] = ()) -> None:
         self.action: Callable[[], None] | None = action
+        self.blocks = False  # a Python caller waits for it at once
         self.source = -1  # the sender of a received message
         self.tick: Callable[[float, float | None], None] | None = None  # see wait()
         self._results = list(results)
@@ -224,8 +227,19 @@ for _name in METHODS:
     setattr(Work if SUBCLASSES else _c10d.Work, _name, _forward(_name))
 
 
+def blocks(options: Any) -> bool:
+    """Returns whether the caller of a group's method will wait for the result at once."""
+    if SUBCLASSES and hasattr(options, "asyncOp"):
+        return not options.asyncOp
+    frame: FrameType | None = sys._getframe()  # older versions do not pass async_op on
+    while frame and frame.f_globals.get("__package__") == __package__:
+        frame = frame.f_back
+    return bool(frame and frame.f_globals is vars(torch.distributed.distributed_c10d)
+                and not frame.f_locals.get("async_op", True))
+
+
 def work_of(job: Job) -> Any:
-    if SUBCLASSES:
+    if SUBCLASSES or job.blocks:
         return Work(job)
     work = _c10d._create_work_from_future(job.get_future())
     _jobs[work] = job
