@@ -33,6 +33,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_group_backend.py")
 	EMBED("dstrain/_group_channel.py")
 	EMBED("dstrain/_group_collectives.py")
+	EMBED("dstrain/_group_host.py")
 	EMBED("dstrain/_group_messages.py")
 	EMBED("dstrain/_group_script.py")
 	EMBED("dstrain/_group_store.py")

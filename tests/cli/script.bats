@@ -195,7 +195,7 @@ assert now["samples"] == 512 and now["accuracy"] == then["accuracy"], (now, then
 @test "DistributedDataParallel over dstrain is that over gloo" {
 	train --quiet --set model.script=group.py --set model.arguments=[]
 	assert_equal "$(grep -h "^rank" run/logs/rank-1.log run/logs/rank-0.log)" "$(/usr/bin/python3 group.py "$PWD/meeting")"
-	grep -q "dstrain's process group does not support bitwise reductions" run/logs/rank-0.log
+	grep -q "Cannot use ReduceOp.BAND with non-integral dtype" run/logs/rank-0.log
 	run train --run-dir other --set model.script=group.py --set compress=topk --hosts local:1
 	assert_failure
 	assert_output --partial "dstrain.init_process_group supports only plain gradient summation"
