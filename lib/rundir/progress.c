@@ -446,9 +446,9 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	struct control_step sum = merge(record);
 	struct progress_eval *eval;
 
+	traffic_add(&progress->totals.traffic, &sum.traffic);
 	if (sum.count == 0)
 		return 0;
-	traffic_add(&progress->totals.traffic, &sum.traffic);
 	progress->evals = xrealloc(progress->evals, progress->totals.eval_count + 1,
 				   sizeof(*progress->evals));
 	eval = &progress->evals[progress->totals.eval_count++];
@@ -504,7 +504,8 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 {
 	struct record *record;
 
-	if (rank >= progress->env.world || step->step == 0 || !progress->totals.steps_per_epoch)
+	if (rank >= progress->env.world || step->step == 0 ||
+	    !(eval || progress->totals.steps_per_epoch))
 		return error_set(err, "invalid progress report from rank %u (protocol error)",
 				 rank);
 	record = find_record(progress, eval, step->step);

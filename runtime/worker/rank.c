@@ -268,11 +268,28 @@ static bool rank_stops(void *gate)
 	return !gate_sleep(gate, 0);
 }
 
+/* A script with its own loop reports no steps, so an evaluation without samples carries its
+ * traffic. */
+static void report_traffic(const struct rank *rank, const struct net *net, uint64_t before)
+{
+	struct net_bytes sent = net_bytes(net);
+	struct control_step record = { .step = 1,
+				       .traffic = { .payload = sent.payload_sent - before,
+						    .header = sent.header_sent,
+						    .control = sent.control_sent + before,
+						    .payload_fp32 = sent.payload_sent - before } };
+	struct buf frame = { 0 };
+
+	control_put_step(&frame, CONTROL_EVAL, rank->rank, &record);
+	outbox_send(rank->env->outbox, &frame);
+}
+
 /* Trains, or serves a backend that does so by itself, to the end. */
 static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, struct error *err)
 {
 	struct backend *backend = parts->backend;
 	const struct group *world = &parts->loop.world;
+	uint64_t before = net_payload_sent(parts->net);
 	int status;
 
 	if (backend->ops->serve)
@@ -280,10 +297,12 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 					     err);
 	else
 		status = train(rank, parts, completed, err);
+	if (status >= 0 && backend->ops->serve)
+		report_traffic(rank, parts->net, before);
 	if (status > 0 || (status == 0 && parts->loop.recovery.common))
 		return 0;
-	/* No rank may still wait for data of this one. */
-	if (status < 0 || coll_barrier(parts->net, world, err) < 0)
+	/* No rank may still wait for data of this one; serve ends with its own barrier. */
+	if (status < 0 || (!backend->ops->serve && coll_barrier(parts->net, world, err) < 0))
 		return -1;
 	return backend->ops->end ? backend->ops->end(backend, err) : 0;
 }
