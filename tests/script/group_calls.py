@@ -24,7 +24,8 @@ def digest(tensors):
 
 def network(width=16):
     torch.manual_seed(0)
-    return nn.Sequential(nn.Linear(8, width), nn.Tanh(), nn.Linear(width, width), nn.Linear(width, 2))
+    return nn.Sequential(nn.Linear(8, width), nn.Tanh(), nn.Linear(width, width),
+                         nn.Linear(width, 2))
 
 
 def train(model, optimizer=None, steps=3):
@@ -119,5 +120,5 @@ def fsdp2():
 
 OLDEST = {functional: (2, 6), checkpoint: (2, 6), fsdp2: (2, 8)}  # older versions fail with gloo
 for call in (buckets, unused, static, sparse, uneven, hooks, zero, autograd, objects, *OLDEST):
-    print("result", call.__name__, call() if VERSION >= OLDEST.get(call, ()) else "skipped")
+    print("result", call.__name__, call() if OLDEST.get(call, ()) <= VERSION else "skipped")
 dist.barrier()

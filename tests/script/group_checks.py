@@ -79,7 +79,8 @@ def layouts():
 
 def pieces():
     from dstrain._group_host import Collective, HostCollective
-    with mock.patch.object(Collective, "piece", 4000), mock.patch.object(HostCollective, "piece", 4000):
+    with mock.patch.object(Collective, "piece", 4000), \
+            mock.patch.object(HostCollective, "piece", 4000):
         for count in 2000, 2501:
             x, y = of(rank, count), of(rank, count)
             dist.all_reduce(x)
@@ -217,7 +218,8 @@ def streams():
     """There is no GPU, so this checks the order of the calls on mocks."""
     from dstrain._group_work import Job, Lane
     cuda, tensor = mock.MagicMock(), mock.Mock(is_cuda=True, device="cuda:1")
-    with mock.patch.object(torch, "cuda", cuda), mock.patch.object(torch.futures, "Future") as future:
+    with mock.patch.object(torch, "cuda", cuda), \
+            mock.patch.object(torch.futures, "Future") as future:
         job = Job(cuda.action, [tensor])
         event = cuda.current_stream.return_value.record_event
         event.assert_called_once()  # on the caller's thread
@@ -262,7 +264,7 @@ def restart():
     dist.destroy_process_group()
     with raises(f"rank=7, but this process is rank {rank} of 3"):
         dist.init_process_group("gloo", rank=7, world_size=world)
-    dist.init_process_group("gloo", init_method="tcp://dstrain.invalid:1", rank=rank, world_size=world)
+    dist.init_process_group("gloo", init_method="tcp://dstrain.invalid:1", rank=rank, world_size=3)
     assert dist.get_backend() == "gloo" and _process_group.host_group() is None
     dist.barrier()
 

@@ -456,6 +456,7 @@ class Group(dist.ProcessGroup):
     def recv_anysource(self, tensors: list[Any], tag: int = 0) -> Job:
         return self._messages.receive(tensors[0], None, tag, self._timeout)
 
+    @untraced
     def monitored_barrier(self, timeout: timedelta | None = None,
                           wait_all_ranks: bool = False) -> None:
         """Uses gloo's protocol and error messages, which programs look for."""
@@ -467,8 +468,8 @@ class Group(dist.ProcessGroup):
                 self._messages.receive(token, 0, BARRIER_TAG, self._timeout).wait()
             except RuntimeError as error:
                 raise RuntimeError(f"Rank {self._index} successfully reached monitoredBarrier, but "
-                                   "received errors while waiting for send/recv from rank 0. Please "
-                                   f"check rank 0 logs for faulty rank: {error}") from None
+                                   "received errors while waiting for send/recv from rank 0. "
+                                   f"Please check rank 0 logs for faulty rank: {error}") from None
             return
         deadline = time.monotonic() + seconds
         for member in range(1, self._count):
@@ -484,6 +485,7 @@ class Group(dist.ProcessGroup):
         for job in [self._messages.send(token, i, BARRIER_TAG) for i in range(1, self._count)]:
             job.wait()
 
+    @untraced
     def _start_coalescing(self, device: Any = None) -> None:
         """PyTorch 1.13 passes no device, and keeps the operations' own Work objects."""
         if self.nccl and (device is None or device.type == "cuda"):
@@ -491,13 +493,14 @@ class Group(dist.ProcessGroup):
         elif device:
             self.batch = []
 
+    @untraced
     def _end_coalescing(self, argument: Any) -> Any:
         jobs, self.batch = self.batch, None
         if jobs is None:
             return self.nccl._end_coalescing(argument) if self.nccl else None
 
         def wait_all() -> None:
-            for job in jobs:
+            for job in jobs or ():
                 job.wait()
 
         whole = Job(wait_all, ())
@@ -506,6 +509,7 @@ class Group(dist.ProcessGroup):
 
     # PyTorch's ProcessGroup forwards the following to a C++ backend, which this class lacks.
 
+    @untraced
     def _get_backend(self, device: Any) -> Any:
         return self.nccl._get_backend(device) if self.nccl and device.type == "cuda" else self
 
@@ -513,6 +517,7 @@ class Group(dist.ProcessGroup):
     supports_splitting = supports_coalescing = False
 
     @property
+    @untraced
     def _device_types(self) -> list[Any]:
         if self not in dist.distributed_c10d._pg_map:
             return []  # or PyTorch attaches its flight recorder, which needs a C++ backend

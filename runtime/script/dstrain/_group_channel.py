@@ -126,7 +126,8 @@ class Channel:
         """Returns the reply. `tick` is called while waiting; if it raises, the channel closes."""
         with self._lock:
             try:
-                self._socket.sendall(REQUEST.pack(kind, peer, number, size, total, len(body)) + body)
+                head = REQUEST.pack(kind, peer, number, size, total, len(body))
+                self._socket.sendall(head + body)
                 head = self._read(REPLY.size, tick)
             except BaseException:
                 self._socket.close()  # a late reply would be mistaken for the next one

@@ -113,8 +113,8 @@ class Collective:
         """Sends the inputs, and returns where the data for the outputs is until the next call."""
         index = self._index
         sent, end = lay_out(inputs)
-        received, end = lay_out([[] if i == index else list(part) for i, part in enumerate(outputs)],
-                                end)
+        remote = [[] if i == index else list(part) for i, part in enumerate(outputs)]
+        received, end = lay_out(remote, end)
         received[index] = sent[index]
         buffer = self._channel.reserve(end)
         self._put(buffer, inputs, sent)
@@ -166,8 +166,8 @@ class Collective:
         self.exchange([[count] for count in counts],
                       [[counts.new_tensor(own._nnz())]] * self._count)
         indices, values = own.indices(), own.values()
-        parts = [[indices.new_empty(len(indices), count), values.new_empty(count, *values.shape[1:])]
-                 for count in counts.tolist()]
+        parts = [[indices.new_empty(len(indices), n), values.new_empty(n, *values.shape[1:])]
+                 for n in counts.tolist()]
         self.exchange(parts, [[indices, values]] * self._count)
         checks = {"check_invariants": False} if hasattr(torch.sparse, INVARIANTS) else {}
         return torch.sparse_coo_tensor(torch.cat([part[0] for part in parts], 1),

@@ -134,9 +134,10 @@ class HostCollective(Collective):
             os.close(descriptor)
         for member in neighbours.sockets:
             spans[member] = self._receive(member, buffers)
-            if spans[member][1] != length_of(outputs[member]):
-                raise RuntimeError(f"rank {self._ranks[member]} sent a message of "
-                                   f"{spans[member][1]} bytes instead of {length_of(outputs[member])}")
+            length, expected = spans[member][1], length_of(outputs[member])
+            if length != expected:
+                raise RuntimeError(f"rank {self._ranks[member]} sent a message of {length} bytes "
+                                   f"instead of {expected}")
         return [(buffer, offset) for buffer, (offset, _) in zip(buffers, spans)]
 
     def _broadcast(self, tensor: Any, root: int, total: int) -> None:

@@ -17,7 +17,7 @@ from ._group_work import Job, Lane
 
 HEAD = struct.Struct("<II")  # the sender and length of a notice
 SLOW_S = 1.0  # a rank that has waited this long looks for a cause
-SILENT_S = 30.0  # time for the last data to arrive from a rank that exited without closing its groups
+SILENT_S = 30.0  # time for the last data of a rank that exited without closing its groups
 
 
 class Envelope(NamedTuple):

@@ -17,8 +17,10 @@ from typing import Any
 import torch
 
 from ._group_channel import TICK_S
+from ._tensors import untraced
 
 _c10d = torch._C._distributed_c10d
+NativeWork: Any = _c10d.Work
 
 
 class Pool:
@@ -144,7 +146,7 @@ class Job:
             if tick:
                 tick(waited, limit)
             elif limit and waited >= limit:
-                raise RuntimeError(f"the operation did not finish within the timeout of {limit:g} s")
+                raise RuntimeError(f"wait() reached the timeout of {limit:g} s")
         self._running.release()
         if self._error:
             raise self._error
@@ -204,27 +206,27 @@ METHODS = ("wait", "is_completed", "is_success", "exception", "result", "source_
 _jobs: weakref.WeakKeyDictionary[Any, Job] = weakref.WeakKeyDictionary()
 
 
-class Work(_c10d.Work):  # type: ignore[name-defined,unused-ignore]
+class Work(NativeWork):
     def __init__(self, job: Job) -> None:
         super().__init__()
         self.job = job
 
 
-def _forward(name: str) -> Callable[..., Any]:
-    native = getattr(_c10d.Work, name)
+def _forward(name: str) -> Any:
+    native = getattr(NativeWork, name)
 
     def method(work: Any, *args: Any, **options: Any) -> Any:
         job = work.job if isinstance(work, Work) else _jobs.get(work)
         return getattr(job, name)(*args, **options) if job else native(work, *args, **options)
 
-    return method
+    return untraced(method)
 
 
 # In older versions, C++ callers neither keep a Python subclass of Work alive nor call its result().
 # They get PyTorch's wrapper of a future instead, whose Python methods must be completed.
-SUBCLASSES = hasattr(_c10d.Work, "timeout") and hasattr(_c10d.Work, "block_current_stream")
+SUBCLASSES = hasattr(NativeWork, "timeout") and hasattr(NativeWork, "block_current_stream")
 for _name in METHODS:
-    setattr(Work if SUBCLASSES else _c10d.Work, _name, _forward(_name))
+    setattr(Work if SUBCLASSES else NativeWork, _name, _forward(_name))
 
 
 def blocks(options: Any) -> bool:
@@ -232,7 +234,7 @@ def blocks(options: Any) -> bool:
     if SUBCLASSES and hasattr(options, "asyncOp"):
         return not options.asyncOp
     frame: FrameType | None = sys._getframe()  # older versions do not pass async_op on
-    while frame and frame.f_globals.get("__package__") == __package__:
+    while frame and frame.f_globals.get("__package__") in (__package__, "torch", "torch._dynamo"):
         frame = frame.f_back
     return bool(frame and frame.f_globals is vars(torch.distributed.distributed_c10d)
                 and not frame.f_locals.get("async_op", True))

@@ -48,8 +48,8 @@ class Session:
             if given not in (None, -1, actual):
                 raise ValueError(
                     f"init_process_group was called with {name}={given}, but this process is rank "
-                    f"{self.rank} of {self.world}; dstrain starts one process per rank, so omit the "
-                    "argument or read the RANK and WORLD_SIZE environment variables")
+                    f"{self.rank} of {self.world}; dstrain starts one process per rank, so omit "
+                    "the argument or read the RANK and WORLD_SIZE environment variables")
 
     def new_group(self, ranks: Sequence[int], prefixed: Any, timeout: timedelta) -> Group:
         """Needs no communication: all members create the groups of these ranks in one order."""
