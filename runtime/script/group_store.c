@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/units.h"
 #include "lib/base/wire.h"
 
 /* Keep in sync with dstrain/_group_store.py. */
@@ -63,13 +65,24 @@ static void remove_entry(struct group_store *store, struct group_store_entry *en
 	*entry = store->entries[--store->count];
 }
 
-/* Counters are decimal text, as in PyTorch's stores. Fails for any other value. */
+/* Counters are decimal text, as in PyTorch's stores. A new one is empty. */
+static bool parse_number(long long *out, const struct buf *number)
+{
+	const char *text = number->length ? number->data : "0";
+	bool negative = *text == '-';
+	struct error ignored;
+	uint64_t size;
+
+	return units_count(&size, text + negative, &ignored) == 0 &&
+	       !__builtin_mul_overflow(size, negative ? -1 : 1, out);
+}
+
 static bool add_number(struct buf *value, const struct buf *amount)
 {
-	char *end;
-	long long sum = strtoll(buf_text(value), &end, 10);
+	long long sum, addend;
 
-	if (*end || __builtin_add_overflow(sum, strtoll(buf_text(amount), NULL, 10), &sum))
+	if (!parse_number(&sum, value) || !parse_number(&addend, amount) ||
+	    __builtin_add_overflow(sum, addend, &sum))
 		return false;
 	buf_release(value);
 	buf_addf(value, "%lld", sum);

@@ -178,6 +178,7 @@ def store():
     winner = [None] * world
     dist.all_gather_object(winner, keys.compare_set("first", "", str(rank)))
     assert len(set(winner)) == 1 and keys.add("count", 0) == 6
+    assert keys.add(f"own{rank}", -5) == -5 and keys.add(f"own{rank}", 2) == -3
     assert keys.delete_key(f"large{rank}") and not keys.delete_key("missing")
     with raises("no rank set the key"):
         keys.wait(["missing"], timedelta(seconds=0.01))
