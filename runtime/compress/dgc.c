@@ -49,6 +49,11 @@ static void fit(void *params, size_t steps)
 		dgc->share = fmax(fmin(often / (double)steps, first_share), paper_share);
 }
 
+static bool dgc_needs_steps(const void *params)
+{
+	return ((const struct dgc_params *)params)->share == 0;
+}
+
 /* The maximum over all steps. */
 static size_t most(const void *params, size_t count)
 {
@@ -136,7 +141,7 @@ const struct compressor compress_dgc = {
 		   .params_size = sizeof(struct dgc_params) },
 	.payload = PAYLOAD_OPAQUE,
 	.feedback = { .kind = FEEDBACK_MOMENTUM_CORRECTED },
-	.planning = { .advise = dgc_advise, .fit = fit },
+	.planning = { .advise = dgc_advise, .fit = fit, .needs_steps = dgc_needs_steps },
 	.adaptive = { .state_count = 1, .adapt = dgc_adapt },
 	.sparse = &sparse,
 	.bound = dgc_bound,

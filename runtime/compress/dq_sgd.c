@@ -173,6 +173,13 @@ static void dq_sgd_adapt(const void *params, const struct compress_step *step, f
 	state[USED] += state[LEVEL];
 }
 
+static bool dq_sgd_needs_steps(const void *params)
+{
+	const struct dq_params *dq = params;
+
+	return dq->mode == MODE_BUDGET || dq->decay < 1;
+}
+
 const struct compressor compress_dq_sgd = {
 	.entry = { .name = "dq_sgd",
 		   .summary = "quantisation that adapts to the gradient norm and remaining steps: "
@@ -180,5 +187,6 @@ const struct compressor compress_dq_sgd = {
 		   .options = options,
 		   .params_size = sizeof(struct dq_params) },
 	WIDTH_COMPRESSOR,
+	.planning = { .needs_steps = dq_sgd_needs_steps },
 	.adaptive = { .state_count = STATE, .adapt = dq_sgd_adapt },
 };

@@ -190,6 +190,7 @@ const struct sync_strategy sync_fedchain = {
 	.state_size = sizeof(struct state),
 	.own_samples = true,
 	.weighs = true,
+	.evaluates = true,
 	.planning = { .advise = round_advise },
 	.init = fedchain_init,
 	.average = fedchain_average,

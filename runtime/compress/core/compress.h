@@ -98,6 +98,8 @@ struct compress_planning {
 	/* Sets the options whose defaults depend on the number of steps (0: unknown). `params` is a
 	 * shallow copy. */
 	void (*fit)(void *params, size_t steps);
+	/* Returns true if the scheme works as intended only when the number of steps is known. */
+	bool (*needs_steps)(const void *params);
 	/* Returns true to encode adjacent tensors as one span, which saves per-message costs. */
 	bool (*joint)(const void *params);
 };

@@ -127,6 +127,7 @@ struct sync_strategy {
 	bool own_samples;    /* a rank's gradient is the mean over its own samples */
 	bool weighs;	     /* its averages are weighted by sample count (sync_part); otherwise
 				`sync` scales each rank's update to the same effect */
+	bool evaluates;	     /* it calls sync_env.loss */
 	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
