@@ -157,7 +157,7 @@ static void check_print_text(const struct job_load *load, const struct model *mo
 		if (model)
 			layers_print(load, model, ranks);
 		print_gpus(&load->job);
-		printf("%s: ok\n", flags->common.operands[0]);
+		printf("%s: ok\n", load->path ? flags->common.operands[0] : load->command);
 	}
 }
 
@@ -257,7 +257,7 @@ static int check_main(const struct flags *common)
 	size_t ranks;
 	int status;
 
-	job_load(&load, flags->common.operands[0], &flags->job);
+	job_load_operands(&load, common, &flags->job);
 	ranks = check_hosts(&load);
 	if (load.problems.count == 0 && load.job.data.entry) /* a script knows its own model */
 		model = check_model(&load, ranks);
@@ -288,6 +288,7 @@ static const struct flag check_flag_table[] = {
 static const struct help_item check_examples[] = {
 	{ "check recipe.yaml", "Validate a recipe and show the model" },
 	{ "check recipe.yaml --print", "Print the recipe with all defaults filled in" },
+	{ "check --set sync=diloco -- python train.py", "Validate the settings for a script" },
 	{ 0 },
 };
 
@@ -296,6 +297,7 @@ const struct command check_command = {
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
+	.takes_command = true,
 	.operand_kind = OPERAND_FILE,
 	.flags = check_flag_table,
 	.flags_size = sizeof(struct check_flags),

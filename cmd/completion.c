@@ -158,6 +158,10 @@ static void print_bash(void)
 		bash_command(command);
 	printf("\tesac\n"
 	       "\t[[ $word == -* && $flags ]] && offer=(-W \"$flags\")\n"
+	       "\tcase \" ${COMP_WORDS[*]:0:COMP_CWORD} \" in\n"
+	       "\t*' -- ') offer=(-c) ;;\n"
+	       "\t*' -- '*) offer=(-f) ;;\n"
+	       "\tesac\n"
 	       "\tCOMPREPLY=()\n"
 	       "\t[ ${#offer[@]} -eq 0 ] ||\n"
 	       "\t\tmapfile -t COMPREPLY < <(compgen \"${offer[@]}\" -- \"$word\")\n"
@@ -219,7 +223,8 @@ static void zsh_command(const struct command *command)
 {
 	struct buf words = words_operand(command);
 
-	printf("\t%s)\n\t\t_arguments", command->name);
+	printf("\t%s)\n\t\t_arguments%s", command->name,
+	       command->takes_command ? " -S '*:command:_files'" : "");
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		zsh_flag(f);
 	if (command->operand_kind != OPERAND_NONE) {

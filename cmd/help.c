@@ -51,6 +51,7 @@ void help_overview(void)
 	}
 	printf("\n");
 	output_paragraph("To get started: `dstrain init data.csv`, then `dstrain run data.yaml`.");
+	output_paragraph("For a PyTorch script: `dstrain run -H local:2 -- python train.py`.");
 	output_paragraph("See `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.");
 }
 
@@ -155,8 +156,12 @@ static void help_flags(const struct command *command)
 
 void help_command(const struct command *command)
 {
-	printf("Usage: dstrain %s%s%s [FLAGS]\n\n", command->name, command->operands[0] ? " " : "",
+	printf("Usage: dstrain %s%s%s [FLAGS]\n", command->name, command->operands[0] ? " " : "",
 	       command->operands);
+	if (command->takes_command)
+		printf("       dstrain %s [%s] [FLAGS] -- COMMAND...\n", command->name,
+		       command->operands);
+	printf("\n");
 	output_paragraph("%s.", command->summary);
 	help_details(command->details);
 	if (command->subcommands)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/plain_line.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
@@ -90,36 +91,12 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 	return status;
 }
 
-/* Length of the control sequence (ECMA-48 CSI) at `text`, such as a colour; 0: none. */
-static size_t sequence_length(const char *text, size_t length)
-{
-	size_t at = 2;
-
-	if (length < 3 || text[0] != '\033' || text[1] != '[')
-		return 0;
-	while (at < length && text[at] >= ' ' && text[at] < '@')
-		at++;
-	return at < length && text[at] >= '@' && text[at] <= '~' ? at + 1 : 0;
-}
-
-/* Prints the last state of a line that a progress bar has redrawn, without control sequences. */
 static void print_for_terminal(const char *line, size_t length)
 {
-	struct buf shown = { 0 };
-	bool redrawn = false;
+	char *shown = plain_line(line, length);
 
-	for (size_t at = 0, skip; at < length; at += skip ? skip : 1) {
-		skip = sequence_length(line + at, length - at);
-		if (line[at] == '\r') {
-			redrawn = true;
-		} else if (!skip) {
-			buf_consume(&shown, redrawn ? shown.length : 0);
-			buf_add(&shown, line + at, 1);
-			redrawn = false;
-		}
-	}
-	fwrite(buf_text(&shown), 1, shown.length, stdout);
-	buf_release(&shown);
+	fputs(shown, stdout);
+	free(shown);
 }
 
 static void print_lines(struct source *source, bool all, bool terminal)

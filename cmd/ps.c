@@ -17,6 +17,8 @@ static void ps_add_row(struct table *table, const struct run *run)
 	table_add(table, "%s", run_is_orphaned(run) ? "orphaned" : run_state(run));
 	if (steps)
 		table_add(table, "%llu/%llu", json_get_count(run->facts, "step", 0), steps);
+	else if (json_get_count(run->facts, "step", 0))
+		table_add(table, "%llu", json_get_count(run->facts, "step", 0));
 	else
 		table_add(table, "-");
 	table_add(table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));

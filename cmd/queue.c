@@ -153,7 +153,7 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 	return flags->train.job.hosts || flags->train.job.ranks || flags->train.run_dir ||
 	       flags->train.job.set.count || flags->train.job.emulate || flags->train.job.links ||
 	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
-	       flags->after || flags->retries;
+	       flags->after || flags->retries || flags->trains;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -194,7 +194,7 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	if (flags->train.common.operand_count == 1)
 		return error_set(err, "'dstrain queue %s' needs %s", word,
 				 adds ? "a recipe, or a command after `--`" : "a job ID");
-	if (adds && flags->train.common.plain_count > 1 && flags->train.common.operand_count > 2)
+	if (adds && flags->train.common.plain_count > 2)
 		return error_set(err, "only one recipe can be added at a time; to add a command, "
 				      "put it after `--`, as in `dstrain queue add -- ./eval.sh`");
 	return 0;
@@ -274,6 +274,8 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_RUN_DIR(TO(train.run_dir)) },
 	{ FLAG_LINKS(TO(train.job.links)) },
 	{ FLAG_NOTIFY(TO(train.notify)) },
+	{ { "train", OPT_BOOL, TO(trains), "no",
+	    "run the command after -- as `dstrain run` does; implied by a recipe or --set" } },
 	{ { "after", OPT_TEXT, TO(after), "",
 	    "start after these jobs succeed, such as 3 or 3,5-7; can be repeated" },
 	  "JOBS",
@@ -288,6 +290,7 @@ static const struct flag queue_flag_table[] = {
 static const struct help_item queue_examples[] = {
 	{ "queue", "List the jobs" },
 	{ "queue add recipe.yaml -H hosts.yaml --ranks 1..8", "Add an elastic training job" },
+	{ "queue add --train -H hosts.yaml -- python train.py", "Add a PyTorch script" },
 	{ "queue add --after 1 -- ./eval.sh", "Run a command after job 1 succeeds" },
 	{ "queue pause 3", "Pause a job, then continue it" },
 	{ "queue resume 3", NULL },
@@ -299,7 +302,8 @@ static const struct help_item queue_examples[] = {
 
 static const struct help_item queue_subcommands[] = {
 	{ "add RECIPE", "validate a training job, queue it and print its ID" },
-	{ "add -- COMMAND...", "queue any command" },
+	{ "add --train -- COMMAND...", "queue a PyTorch script that runs in every slot" },
+	{ "add -- COMMAND...", "queue any command, to run once on this machine" },
 	{ "rm JOBS", "stop and remove jobs; run directories are kept" },
 	{ "pause JOBS", "save a checkpoint and release the jobs' slots" },
 	{ "resume JOBS", "queue paused or failed jobs again" },

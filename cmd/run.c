@@ -1,4 +1,4 @@
-/* dstrain run: trains the model of a recipe. */
+/* dstrain run: trains the model of a recipe or a PyTorch script. */
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
@@ -48,9 +48,7 @@ static int run_main(const struct flags *common)
 		return status;
 	stop_install(flags->detach);
 	status = EXIT_USAGE;
-	if ((flags->job.launch || flags_have_command(common)
-		     ? job_load_command(&load, common, &flags->job)
-		     : job_load(&load, flags->common.operands[0], &flags->job)) == 0)
+	if (job_load_operands(&load, common, &flags->job) == 0)
 		status = run_start(&train);
 	job_load_report(&load);
 	train_release(&train);
@@ -66,7 +64,7 @@ static const struct flag run_flag_table[] = {
 	{ FLAG_PATIENCE(TO(patience_s)) },
 	{ FLAG_ORPHANS(TO(orphans_s)) },
 	{ { "launch", OPT_BOOL, TO(job.launch), "no",
-	    "run the command after -- in every slot, with torchrun's environment variables" },
+	    "only start the command after --, as torchrun does; dstrain does not synchronise it" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
@@ -82,12 +80,14 @@ static const struct flag run_flag_table[] = {
 };
 
 static const struct help_item run_examples[] = {
+	{ "run -H hosts.yaml --set compress=int8 -- python train.py",
+	  "Run an unchanged torchrun script with compressed gradients" },
 	{ "run recipe.yaml --set train.epochs=20",
 	  "Train on this machine, overriding a recipe key" },
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },
 	{ "run recipe.yaml -H hosts.yaml --ranks 2..8", "Keep training when hosts fail" },
 	{ "run --launch -H local:4 -- python train.py",
-	  "Launch your own program, as torchrun does" },
+	  "Launch any program, without dstrain's strategies" },
 	{ 0 },
 };
 
@@ -96,15 +96,18 @@ const struct command run_command = {
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
+	.takes_command = true,
 	.operand_kind = OPERAND_FILE,
 	.flags = run_flag_table,
 	.flags_size = sizeof(struct train_flags),
-	.summary = "Train a model from a recipe",
+	.summary = "Train a model from a recipe or a PyTorch script",
 	.details = "Copies dstrain and the data to the hosts, measures the network if needed, and "
 		   "starts one worker per slot. The model, metrics and logs are written to the run "
 		   "directory.\n"
+		   "COMMAND starts one rank of a PyTorch script that works with torchrun. dstrain "
+		   "exchanges its gradients with the strategy and compression of --set or RECIPE.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
-		   "Ctrl-C within a second aborts.",
+		   "Ctrl-C within a second aborts. A COMMAND receives SIGTERM instead.",
 	.examples = run_examples,
 	.manual = "dstrain-run",
 	.run = run_main,

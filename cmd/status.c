@@ -9,6 +9,7 @@
 #include "cmd/cli/scores.h"
 #include "cmd/commands.h"
 #include "cmd/train/changes.h"
+#include "cmd/train/summary.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -30,6 +31,15 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 	table_add(table, "%s", units_show_seconds(text, sizeof(text), seconds));
 }
 
+static void add_text(struct table *table, const struct json *facts, const char *key,
+		     const char *label)
+{
+	if (!json_get_text(facts, key))
+		return;
+	table_add(table, "%s", label);
+	table_add(table, "%s", json_get_text(facts, key));
+}
+
 /* Shows the recent speed of an active run, and the mean speed of a run that has ended. */
 static void add_speed(struct table *table, const struct json *facts, bool live)
 {
@@ -38,7 +48,6 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 	double tokens = json_get_real(facts, "tokens_per_s", 0);
 	unsigned long long start = json_get_count(facts, "start_step", 0);
 	struct buf text = { 0 };
-	const char *slow = json_get_text(facts, "slow");
 
 	buf_addf(&text, "%.0f samples/s", speed);
 	if (tokens > 0)
@@ -48,10 +57,7 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 	table_add(table, "speed");
 	table_add(table, "%s", buf_text(&text));
 	buf_release(&text);
-	if (slow) {
-		table_add(table, "warning");
-		table_add(table, "%s", slow);
-	}
+	add_text(table, facts, "slow", "warning");
 }
 
 static void add_training(struct table *table, const struct json *facts, bool live)
@@ -64,6 +70,10 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 		table_add(table, "command");
 		table_add(table, "%s", json_get_text(facts, "command"));
 		add_seconds(table, facts, "elapsed_s", "elapsed");
+		add_text(table, facts, "software", "software");
+		summary_add_steps(table, facts);
+		add_text(table, facts, "slow", "warning");
+		return;
 	}
 	if (!json_get_count(facts, "steps", 0))
 		return;

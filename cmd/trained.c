@@ -257,6 +257,12 @@ static int use_with_job(struct trained *trained, const struct trained_flags *fla
 	if (load_recipe(&load, trained, flags) < 0) {
 		job_load_report(&load);
 		status = EXIT_USAGE;
+	} else if (job_adopts(&load.job)) {
+		log_error("this model was trained by `%s`, and only that script can run it; load "
+			  "'%s' "
+			  "there with safetensors.torch.load_file",
+			  load.command, trained->model);
+		status = EXIT_FAILED;
 	} else if ((alone ? trained_data_for_inference(trained, &load, &err)
 			  : trained_data_for_test(trained, &load, flags->allow_changes, &err)) <
 			   0 ||

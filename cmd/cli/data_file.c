@@ -34,9 +34,8 @@ int data_file_reject(const char *path, struct problems *problems)
 	problems_release(problems);
 	if (script)
 		problems_add(problems, location,
-			     "'%s' is a script, not a recipe; write a recipe with `model: {script: "
-			     "FILE}`, or start the script unchanged with `dstrain run --launch -- "
-			     "python3 %s`",
+			     "'%s' is a script, not a recipe; to run it unchanged: dstrain run -- "
+			     "python3 %s",
 			     path, shell_path(path).text);
 	else
 		problems_add(problems, location,

@@ -7,6 +7,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "lib/base/memory.h"
+#include "lib/base/shell.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "lib/system/terminal.h"
@@ -176,9 +177,40 @@ static void check_launched(struct reading *r)
 			     flags->operand_count ? flags->operands[0] : "COMMAND");
 }
 
-bool flags_have_command(const struct flags *flags)
+/* True if the operands look like a command that lacks the "--" before it. */
+static bool lacks_separator(const struct reading *r)
 {
-	return flags->plain_count == 0 && flags->operand_count > 1;
+	static const char *const programs[] = { "python", "torchrun", "accelerate" };
+	const struct flags *flags = r->flags;
+
+	if (!flags->plain_count || r->ended || (flags->operand_count == 1 && !r->problems.count) ||
+	    strstr(flags->operands[0], ".yaml") || strstr(flags->operands[0], ".yml"))
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(programs); i++)
+		if (strncmp(flags->operands[0], programs[i], strlen(programs[i])) == 0)
+			return true;
+	for (size_t i = 0; i < flags->operand_count; i++) {
+		const char *suffix = strrchr(flags->operands[i], '.');
+
+		if (suffix && (strcmp(suffix, ".py") == 0 || strcmp(suffix, ".sh") == 0))
+			return true;
+	}
+	return false;
+}
+
+/* Replaces the problems, which are mostly the command's own flags. */
+static void suggest_separator(struct reading *r)
+{
+	struct buf line = { 0 };
+
+	for (int i = 0; i < r->argc; i++) {
+		buf_addf(&line, "%s ", r->argv[i] == r->flags->operands[0] ? " --" : "");
+		shell_add_word(&line, r->argv[i]);
+	}
+	problems_release(&r->problems);
+	problems_add(&r->problems, place, "a command must follow '--'; use: dstrain %s%s",
+		     r->command->name, buf_text(&line));
+	buf_release(&line);
 }
 
 static void check_operands(struct reading *r)
@@ -192,12 +224,18 @@ static void check_operands(struct reading *r)
 			check_launched(r);
 			return;
 		}
-		if (f->takes_command && flags_have_command(flags))
-			return;
 	}
+	if (r->command->takes_command && lacks_separator(r)) {
+		suggest_separator(r);
+		return;
+	}
+	if (r->command->takes_command && flags->plain_count <= 1 &&
+	    flags->operand_count > flags->plain_count)
+		return;
 	if (flags->operand_count < r->command->least)
-		problems_add(&r->problems, place, "'dstrain %s' needs %s", r->command->name,
-			     r->command->operands);
+		problems_add(&r->problems, place, "'dstrain %s' needs %s%s", r->command->name,
+			     r->command->operands,
+			     r->command->takes_command ? ", or a command after '--'" : "");
 	if (flags->operand_count > r->command->most)
 		problems_add(&r->problems, place, "unexpected argument '%s'%s",
 			     flags->operands[r->command->most],

@@ -72,7 +72,5 @@ const struct flag *flags_next(const struct command *command, const struct flag *
  */
 struct flags *flags_read(const struct command *command, int argc, char **argv);
 void flags_free(struct flags *flags, const struct command *command);
-/* Returns true if the operands are a command after "--", rather than a recipe. */
-bool flags_have_command(const struct flags *flags);
 
 #endif

@@ -197,17 +197,18 @@ static void add_links(struct json *facts, const char *links)
 	free(path);
 }
 
-/* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. Launched
- * programs cannot be resized. */
+/* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. Commands
+ * have it only on request, as each change starts them again. */
 static void add_run(struct adding *adding, const struct train *train)
 {
 	const struct job_load *load = train->load;
 	bool emulated = load->job.params.emulate != NULL;
-	bool elastic = !emulated && !job_launches(&load->job) &&
-		       (adding->flags->train.job.ranks || hosts_remote(&train->hosts));
+	bool elastic = !emulated && (adding->flags->train.job.ranks ||
+				     (hosts_remote(&train->hosts) && !job_has_command(&load->job)));
 
 	json_add_text(adding->facts, "name", adding->name ? adding->name : load->job.params.name);
-	json_add_text(adding->facts, "recipe", adding->flags->train.common.operands[1]);
+	json_add_text(adding->facts, "recipe",
+		      load->path ? adding->flags->train.common.operands[1] : load->command);
 	json_add_bool(adding->facts, "emulated", emulated);
 	json_add_bool(adding->facts, "elastic", elastic);
 	if (load->steps || load->job.params.steps)
@@ -259,11 +260,14 @@ static int take_recipe(struct adding *adding)
 {
 	struct job_load load = { .allocated = true, .deferred = adding->flags->after != NULL };
 	struct train train = { .flags = &adding->flags->train, .load = &load };
+	struct flags line = adding->flags->train.common;
 	int status = EXIT_USAGE;
 	struct error err;
 
-	if (job_load(&load, adding->flags->train.common.operands[1], &adding->flags->train.job) ==
-	    0) {
+	line.operands++; /* after "add" */
+	line.operand_count--;
+	line.plain_count -= line.plain_count > 0;
+	if (job_load_operands(&load, &line, &adding->flags->train.job) == 0) {
 		if (read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
 		    check_hosts(&train, &err) < 0)
 			output_failure(EXIT_USAGE, &err);
@@ -278,6 +282,16 @@ static int take_recipe(struct adding *adding)
 	train_release(&train);
 	job_load_release(&load);
 	return status;
+}
+
+/* True if the job is a run. A command without a recipe is one only with a flag that needs a run. */
+static bool adds_run(const struct queue_flags *flags)
+{
+	const struct train_flags *train = &flags->train;
+
+	return train->common.plain_count > 1 || flags->trains || train->job.set.count ||
+	       train->run_dir || train->job.emulate || train->job.links || train->patience_s > 0 ||
+	       train->orphans_s > 0;
 }
 
 /* Its job would fail at once, maybe in the night. */
@@ -321,13 +335,6 @@ static int take_command(struct adding *adding)
 	int status = EXIT_DONE;
 	char *name;
 
-	if (flags->train.job.set.count || flags->train.run_dir || flags->train.job.emulate ||
-	    flags->train.job.links || flags->train.patience_s > 0 || flags->train.orphans_s > 0) {
-		json_free(words);
-		log_error("a queued command accepts only --hosts, --ranks, --after, --retries and "
-			  "--notify before `--`; put the command's own options after `--`");
-		return EXIT_USAGE;
-	}
 	for (size_t i = 1; i < flags->train.common.operand_count; i++)
 		json_add_text(words, NULL, flags->train.common.operands[i]);
 	name = name_command(flags);
@@ -337,6 +344,10 @@ static int take_command(struct adding *adding)
 	if (check_program(flags->train.common.operands[1], &err) < 0 ||
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
+	else if (hosts_slots(&hosts) > 1)
+		log_info("the command will run once, on this machine; to run a PyTorch script in "
+			 "every "
+			 "slot, add --train");
 	hosts_release(&hosts);
 	return status;
 }
@@ -384,7 +395,7 @@ static void print_added(struct job_queue *queue, const struct queue_flags *flags
 	}
 	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
 		 id);
-	if (flags->train.common.plain_count < 2) {
+	if (!adds_run(flags)) {
 		char *path = job_queue_file(queue, id, "log");
 
 		log_info("output will be written to %s", path);
@@ -405,7 +416,7 @@ int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, cons
 			   { .name = "environment" },
 			   { .name = PROCESS_LIMITS_FILE } },
 	};
-	bool command = flags->train.common.plain_count < 2;
+	bool command = !adds_run(flags);
 	struct error err;
 	int status;
 

@@ -10,6 +10,7 @@ struct queue_flags {
 	struct train_flags train;
 	char *after; /* all values of --after, separated by commas */
 	size_t retries;
+	bool trains; /* --train */
 };
 
 /* Validates the job as `dstrain run` does, adds it, and prints its ID. Returns an exit status. */

@@ -105,11 +105,24 @@ static void add_rate(struct figure **at, const char *label, const struct subject
 	figure_add_real(at, label, speed > 0 ? speed : NAN, speed < 10 ? 2 : 0, since);
 }
 
+/* Only the results of commands have these means. */
+static void add_step_time(struct figure **at, const char *label, const struct subject *subject,
+			  const char *key)
+{
+	double seconds = fact(subject, key);
+
+	if (isnan(seconds))
+		figure_add(at, label, "%s", "");
+	else
+		figure_add(at, label, "%.3g s", seconds);
+}
+
 static void add_cost(struct figure **at, const struct subject *subject)
 {
 	double seconds = fact(subject, "elapsed_s"), steps = fact(subject, "step");
 	double planned = json_get_real(subject->run.facts, "steps", NAN);
 	double ratio = json_get_real(subject->run.facts, "compression_ratio", 1);
+	double sent = subject_sent(subject);
 	char text[64] = "", less[48] = "";
 
 	if (!isnan(seconds))
@@ -119,11 +132,13 @@ static void add_cost(struct figure **at, const struct subject *subject)
 		figure_add(at, "Steps", "%.0f of %.0f", steps, planned);
 	else
 		figure_add_real(at, "Steps", steps > 0 ? steps : NAN, 0, "");
+	add_step_time(at, "Step time", subject, "step_s");
+	add_step_time(at, "Waiting per step", subject, "exposed_comm_s");
 	add_rate(at, "Samples/s", subject, "samples_per_s");
 	add_rate(at, "Tokens/s", subject, "tokens_per_s");
 	text[0] = '\0';
-	if (subject->metrics.sent > 0)
-		units_show_bytes(text, sizeof(text), subject->metrics.sent);
+	if (sent > 0)
+		units_show_bytes(text, sizeof(text), sent);
 	if (ratio > 1.05)
 		snprintf(less, sizeof(less), ", compressed %.1f×", ratio);
 	figure_add(at, "Data sent", "%s%s", text, text[0] ? less : "");

@@ -44,7 +44,12 @@ static void print_when(const void *arg, struct buf *out)
 	const struct page *page = arg;
 	char started[MOMENT_TEXT], now[MOMENT_TEXT];
 	double start = json_get_real(page->subjects[0].run.facts, "started", 0);
+	const char *command = json_get_text(page->subjects[0].run.facts, "command");
 
+	if (page->count == 1 && command) {
+		html_element(out, "code", command);
+		html_text(out, ". ");
+	}
 	if (page->count == 1 && start > 0)
 		buf_addf(out, "Started %s. ", moment_show(started, start));
 	buf_addf(out, "Report generated %s.", moment_show(now, clock_wall()));

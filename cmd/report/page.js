@@ -158,13 +158,14 @@ function addDelays(grid, ranks, step, shown) {
 function addPrediction(grid, { plan }) {
 	if (!plan)
 		return;
-	const row = (name, kind, colour, value) => value ? [{ name, parts: [{ name: 'step time', colour, value }], details: [kind] }] : [];
+	const [time, average] = plan.communication_only ? ['communication per step', 'mean'] : ['step time', 'median'];
+	const row = (name, kind, colour, value) => value ? [{ name, parts: [{ name: time, colour, value }], details: [kind] }] : [];
 	const chosen = plan.predicted_s || (plan.candidates.find(candidate => candidate.name === plan.name) || {}).step_s;
-	const rows = [...row('chosen plan, measured', 'median over the run', 'c2', plan.measured_s), ...row('chosen plan, predicted', 'predicted', 'c0', chosen),
+	const rows = [...row('chosen plan, measured', `${average} over the run`, 'c2', plan.measured_s), ...row('chosen plan, predicted', 'predicted', 'c0', chosen),
 		...plan.candidates.filter(other => other.name !== plan.name).flatMap(other => row(other.name, 'predicted', 'c5', other.step_s))];
 
 	if (rows.length)
-		bars(grid, 'Predicted and measured step time', `Chosen plan: ${plan.name}. Grey bars are predictions for other plans, ` +
+		bars(grid, `Predicted and measured ${time}`, `Chosen plan: ${plan.name}. Grey bars are predictions for other plans, ` +
 			'including some that are listed only for comparison. Run dstrain plan for details.', { rows, show: seconds });
 }
 

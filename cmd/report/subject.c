@@ -105,6 +105,12 @@ const struct json *subject_model(const struct subject *subject)
 	return json_get(subject->run.facts, "model");
 }
 
+/* The result covers only one attempt, but only it has a command's traffic after the last step. */
+double subject_sent(const struct subject *subject)
+{
+	return fmax(subject->metrics.sent, json_get_real(subject->run.facts, "bytes_sent", 0));
+}
+
 static void add_if(struct json *to, const char *key, struct json *value)
 {
 	if (value)
@@ -144,6 +150,8 @@ static void add_cluster(struct json *to, const struct subject *subject)
 		json_add_real(plan, "predicted_s", json_get_real(result, "predicted_s", 0));
 		json_add_real(plan, "measured_s", json_get_real(result, "measured_s", 0));
 	}
+	if (plan && settings_has(&subject->recipe, "model.command"))
+		json_add_bool(plan, "communication_only", true);
 	add_if(to, "plan", plan);
 	add_if(to, "schedule", phases_json(&subject->recipe, stored, (int)world));
 	json_free(stored);

@@ -28,11 +28,12 @@ void subject_refresh(struct subject *subject); /* rereads a live run */
 /* Returns the scores of the model that eval, predict and export use, or NULL if it was not
  * evaluated. */
 const struct json *subject_model(const struct subject *subject);
+double subject_sent(const struct subject *subject); /* bytes, over all resumes */
 struct json *subject_json(const struct subject *subject);
 void subjects_free(struct subject *subjects, size_t count);
 
 /* Summary values. Every run has the same labels in the same order; a missing value is "". */
-enum { FIGURES = 24, FIGURE_TEXT = 200 };
+enum { FIGURES = 26, FIGURE_TEXT = 200 };
 struct figure {
 	const char *label;
 	char text[FIGURE_TEXT];

@@ -47,8 +47,8 @@ double outcome_of(const struct subject *run, const struct outcome *outcome)
 {
 	if (outcome->score)
 		return json_get_real(subject_model(run), outcome->score, NAN);
-	if (outcome == &outcomes[SENT] && run->metrics.sent > 0) /* the result covers one attempt */
-		return run->metrics.sent;
+	if (outcome == &outcomes[SENT] && subject_sent(run) > 0)
+		return subject_sent(run);
 	return json_get_real(run->run.facts, outcome->fact, NAN);
 }
 

@@ -10,6 +10,7 @@
 #include "cmd/queue/add.h"
 #include "cmd/queue/serve.h"
 #include "cmd/sweep/sweep_run.h"
+#include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/queue/job_queue.h"
@@ -27,6 +28,16 @@ struct parallel {
 	size_t count;
 };
 
+/* The results of a command may depend on its number of ranks. */
+static bool has_command(const char *recipe, const struct job_flags *flags)
+{
+	struct job_load load = { .alone = true };
+	bool command = job_load(&load, recipe, flags) == 0 && job_has_command(&load.job);
+
+	job_load_release(&load);
+	return command;
+}
+
 /* Adds a run to the queue; as many ranks as there are slots, unless --ranks says otherwise. */
 static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 {
@@ -40,7 +51,8 @@ static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 	own.train.common.operands = operands;
 	own.train.common.operand_count = own.train.common.plain_count = ARRAY_SIZE(operands);
 	own.train.run_dir = run->dir;
-	if (!own.train.job.ranks && !own.train.job.emulate)
+	if (!own.train.job.ranks && !own.train.job.emulate &&
+	    !has_command(operands[1], &own.train.job))
 		own.train.job.ranks = any;
 	if (sweep_run_prepare(run, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);

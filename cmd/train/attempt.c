@@ -11,7 +11,10 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
+#include "lib/base/memory.h"
+#include "lib/base/wire.h"
 #include "lib/metrics/metrics.h"
+#include "lib/protocol/control.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/log.h"
@@ -29,6 +32,7 @@ static struct progress *open_progress(struct train *train, struct error *err)
 {
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
+	bool of_command = job_adopts(&train->load->job); /* struct programs shows its progress */
 	char **names = train_network_hosts(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
@@ -38,8 +42,9 @@ static struct progress *open_progress(struct train *train, struct error *err)
 				    .world = (uint32_t)hosts_slots(&train->hosts),
 				    .most = train->elastic ? elastic_most(train->elastic) : 0,
 				    .hosts = (const char *const *)names,
-				    .live = shows_live(flags),
-				    .quiet = flags->common.quiet,
+				    .live = shows_live(flags) && !of_command,
+				    .quiet = flags->common.quiet || of_command,
+				    .of_command = of_command,
 				    .start_step = train->restore.step,
 				    .elapsed_s = train->restore.elapsed_s };
 	struct progress *progress = NULL;
@@ -57,9 +62,17 @@ static struct progress *open_progress(struct train *train, struct error *err)
 	return progress;
 }
 
-struct collect attempt_collect(const struct train *train)
+static void digest_recipe(struct collect *collect, const struct train *train)
 {
 	struct buf recipe = { 0 };
+
+	settings_print(&train->load->resolved, &recipe);
+	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
+	buf_release(&recipe);
+}
+
+struct collect attempt_collect(const struct train *train)
+{
 	const struct job_params *params = &train->load->job.params;
 	struct collect collect = { .dir = rundir_file(&train->rundir, RUNDIR_CHECKPOINTS),
 				   .keep = params->checkpoint_keep,
@@ -68,9 +81,7 @@ struct collect attempt_collect(const struct train *train)
 
 	collect.likeness.seed = params->seed;
 	collect.likeness.world = (uint32_t)hosts_slots(&train->hosts);
-	settings_print(&train->load->resolved, &recipe);
-	digest_bytes(collect.likeness.recipe_digest, recipe.data, recipe.length);
-	buf_release(&recipe);
+	digest_recipe(&collect, train);
 	return collect;
 }
 
@@ -101,20 +112,81 @@ static void say_faults(const struct train *train)
 	buf_release(&what);
 }
 
-static void say_choices(const struct train *train)
+static void say_compression(const struct train_plan *plan)
 {
-	const struct train_plan *plan = &train->plan;
-
-	if (plan->why)
-		log_info("plan: %s", plan->why);
-	if (train->begun) /* it continues with other hosts */
-		return;
 	if (plan->compression && plan->warns)
 		log_warn("%s", plan->compression);
 	else if (plan->compression)
 		log_info("%s", plan->compression);
+}
+
+static void say_choices(const struct train *train)
+{
+	if (train->plan.why)
+		log_info("plan: %s", train->plan.why);
+	if (train->begun) /* it continues with other hosts */
+		return;
+	say_compression(&train->plan);
 	say_faults(train);
 	job_load_advise(train->load, hosts_slots(&train->hosts));
+}
+
+static void put_settled(const struct train *train, struct buf *out)
+{
+	struct buf recipe = { 0 }, plan = { 0 }, payload = { 0 };
+
+	settings_print(&train->load->resolved, &recipe);
+	if (train->plan.rank_plan.world)
+		rank_plan_print(&train->plan.rank_plan, &plan);
+	wire_put_text(&payload, buf_text(&recipe));
+	wire_put_text(&payload, buf_text(&plan));
+	control_put(out, CONTROL_SETTLED, 0, payload.data, payload.length);
+	buf_release(&recipe);
+	buf_release(&plan);
+	buf_release(&payload);
+}
+
+static int complete_plan(struct attempt *attempt, struct buf *answer, struct error *err)
+{
+	struct train *train = attempt->train;
+
+	if (train_plan_complete(train, err) < 0)
+		return -1;
+	if (train->plan.why)
+		log_info("plan: %s", train->plan.why);
+	say_compression(&train->plan);
+	digest_recipe(&attempt->collect, train);
+	progress_plan(attempt->launched.supervise.progress, train_plan_prediction(train));
+	put_settled(train, answer);
+	return 0;
+}
+
+/* The outline is not kept: a script that is started again may build another model. */
+static int outlined(void *arg, const char *outline, struct buf *answer, struct error *err)
+{
+	struct attempt *attempt = arg;
+	struct job_load *load = attempt->train->load;
+	int status;
+
+	load->outline = xstrdup(outline);
+	status = job_load_check_outline(load, err);
+	if (status == 0 && attempt->train->plan.pending)
+		status = complete_plan(attempt, answer, err);
+	free(load->outline);
+	load->outline = NULL;
+	return status;
+}
+
+static void watch_command(struct attempt *attempt, const struct train *train)
+{
+	const struct train_flags *flags = train->flags;
+	struct supervise *supervise = &attempt->launched.supervise;
+
+	attempt->programs.progress = supervise->progress;
+	attempt->programs.metrics = train->metrics;
+	attempt->programs.echoes = !flags->common.quiet && !flags->common.verbose && !flags->detach;
+	supervise->outlined = outlined;
+	supervise->outlined_arg = attempt;
 }
 
 /* Remaining time limit: a resumed run has used some of it. */
@@ -152,6 +224,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
 
+	attempt->train = train;
 	attempt->programs = (struct programs){ .command = train->load->command,
 					       .rundir = &train->rundir,
 					       .live = shows_live(train->flags),
@@ -159,18 +232,22 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	settings_print(&train->load->resolved, &attempt->recipe);
 	if (train->plan.rank_plan.world)
 		rank_plan_print(&train->plan.rank_plan, &attempt->plan);
+	else if (train->plan.pending)
+		buf_addf(&attempt->plan, CONTROL_PLAN_PENDING);
 	attempt->launched = new_launch(attempt, train);
 	if (train->elastic)
 		elastic_launch(train->elastic, &attempt->launched);
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
-	if (!attempt->programs.command) {
+	if (!job_launches(&train->load->job)) {
 		supervise->progress = open_progress(train, &attempt->err);
 		if (!supervise->progress) {
 			log_error("%s", attempt->err.text);
 			return -1;
 		}
 	}
+	if (job_adopts(&train->load->job))
+		watch_command(attempt, train);
 	supervise->server = train->server;
 	say_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);

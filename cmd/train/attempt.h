@@ -16,6 +16,7 @@ struct attempt {
 	struct buf recipe, plan;
 	struct collect collect;
 	struct programs programs;
+	struct train *train; /* borrowed */
 	struct launch launched;
 	enum supervise_end end;
 	struct error err; /* set unless `end` is DONE or STOPPED */

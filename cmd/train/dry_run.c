@@ -46,6 +46,11 @@ static bool measures(const struct train *train)
 	return train->plan.source == TRAIN_LINKS_PROBE;
 }
 
+static bool plans_later(const struct train *train)
+{
+	return job_adopts(&train->load->job) && train->plan.source != TRAIN_LINKS_NONE;
+}
+
 static void dry_run_print_text(const struct train *train)
 {
 	size_t rank = 0;
@@ -70,6 +75,8 @@ static void dry_run_print_text(const struct train *train)
 	if (measures(train))
 		printf("the links between %zu hosts will be measured first (about %g s)\n",
 		       train->hosts.count, train->load->job.plan.probe_s);
+	if (plans_later(train))
+		printf("plan: chosen once the script has built its model\n");
 	if (train->plan.why)
 		printf("plan: %s\n", train->plan.why);
 	if (train->plan.compression)
@@ -118,6 +125,8 @@ static void dry_run_print_json(const struct train *train)
 		json_add_text(result, "command", train->load->command);
 	if (measures(train))
 		json_add_real(result, "probe_s", train->load->job.plan.probe_s);
+	if (plans_later(train))
+		json_add_bool(result, "plan_pending", true);
 	if (train->plan.rank_plan.world)
 		json_add(result, "plan", plan_json(&train->plan.rank_plan.plan));
 	output_json(result);

@@ -11,18 +11,17 @@
 
 #include "cmd/cli/data_file.h"
 #include "cmd/cli/job_flags.h"
+#include "cmd/train/command.h"
 #include "cmd/train/file_pattern.h"
 #include "cmd/train/recipe_path.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/script/script.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
@@ -254,7 +253,8 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 		set_hosts(&load->given, flags->hosts, "--hosts");
 	if (load->allocated)
 		use_allocation(&load->given);
-	if (flags->ranks && !flags->launch && !settings_find(&load->given, "checkpoint.every"))
+	if (flags->ranks && !flags->launch && !settings_has(&load->given, "model.command") &&
+	    !settings_find(&load->given, "checkpoint.every"))
 		settings_set(&load->given, "checkpoint.every", "30s",
 			     (struct location){ .file = "--ranks" });
 	if (flags->data)
@@ -263,18 +263,6 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 	if (flags->links)
 		settings_set(&load->given, "plan.links", flags->links,
 			     (struct location){ .file = "--links" });
-}
-
-/* Text of a launched command, as for a shell, in one line. */
-static char *describe_command(const struct opt_texts *command)
-{
-	struct buf text = { 0 };
-
-	for (size_t i = 0; i < command->count; i++) {
-		buf_addf(&text, "%s", i ? " " : "");
-		shell_add_word(&text, command->values[i]);
-	}
-	return buf_take(&text);
 }
 
 /* Makes the directory of a launched command absolute, as a run may be resumed from another one. */
@@ -352,10 +340,8 @@ static void check_share(struct job_load *load)
 static void resolve(struct job_load *load)
 {
 	job_read(&load->job, &load->given, &load->resolved, &load->problems);
-	if (job_launches(&load->job)) {
-		free(load->command);
-		load->command = describe_command(&load->job.launch.command);
-	}
+	if (job_has_command(&load->job) && !load->command)
+		load->command = command_describe(&load->job.launch.command);
 	if (job_has_command(&load->job))
 		settle_directory(load);
 	if (load->trained)
@@ -402,7 +388,10 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	read_flags(load, flags);
 	keep_share(&load->given, recorded);
 	free(recorded);
+	command_name_run(&load->given);
 	resolve(load);
+	if (job_adopts(&load->job) && !load->recorded)
+		command_check(load, flags);
 	check_emulation(load);
 	sort_problems(&load->problems, path);
 	return load->problems.count ? -1 : 0;
@@ -412,12 +401,15 @@ void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
 {
 	job_expand(&load->given);
 	sync_settle(&load->given, plan, keeps);
-	job_release(&load->job);
+	job_release(&load->unsettled);
+	load->unsettled = load->job;
+	load->job = (struct job){ 0 };
 	settings_release(&load->resolved);
 	resolve(load);
 }
 
-int job_load(struct job_load *load, const char *name, const struct job_flags *flags)
+/* Returns -1 if nothing could be parsed. */
+static int read_recipe(struct job_load *load, const char *name)
 {
 	const char *path = load->path = recipe_path(name);
 	struct error err;
@@ -428,25 +420,32 @@ int job_load(struct job_load *load, const char *name, const struct job_flags *fl
 		if (load->problems.count == 0)
 			problems_add(&load->problems, (struct location){ .file = "dstrain: error" },
 				     "%s", err.text);
-		if (load->given.count == 0) /* nothing was parsed: no further checks */
+		if (load->given.count == 0)
 			return -1;
 	}
 	/* Runs record every key; a recorded recipe without a version is of version 1. */
 	if (load->recorded && !settings_find(&load->given, "version"))
 		settings_set(&load->given, "version", "1", (struct location){ .file = path });
-	return check_recipe(load, path, flags);
+	return 0;
 }
 
-int job_load_command(struct job_load *load, const struct flags *line, const struct job_flags *flags)
+int job_load(struct job_load *load, const char *name, const struct job_flags *flags)
 {
-	struct location place = { .file = flags->launch ? "--launch" : "command line" };
-	struct setting *command =
-		settings_add(&load->given, flags->launch ? "launch.command" : "model.command",
-			     SETTING_LIST, place);
+	return read_recipe(load, name) < 0 ? -1 : check_recipe(load, load->path, flags);
+}
 
-	for (size_t i = 0; i < line->operand_count; i++)
-		setting_add_value(command, line->operands[i], strlen(line->operands[i]));
-	return check_recipe(load, place.file, flags);
+int job_load_operands(struct job_load *load, const struct flags *line,
+		      const struct job_flags *flags)
+{
+	struct location place = { .file = flags->launch ? "--launch" : "dstrain: error" };
+	size_t first = flags->launch ? 0 : command_start(line);
+
+	if (first > 0 && read_recipe(load, line->operands[0]) < 0)
+		return -1;
+	if (first < line->operand_count)
+		command_set(&load->given, flags->launch ? "launch.command" : "model.command",
+			    line->operands + first, line->operand_count - first, place);
+	return check_recipe(load, first > 0 ? load->path : place.file, flags);
 }
 
 int job_load_text(struct job_load *load, const char *text, const char *name,
@@ -475,89 +474,6 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	return fault_check(&load->job.fault, ranks, err);
 }
 
-static struct location job_load_place_of(const struct job_load *load, const char *key)
-{
-	return settings_find(&load->resolved, key)->value_location;
-}
-
-/* A rule that matches no tensor has a mistake in its pattern. */
-static void check_rules(struct job_load *load, const struct model *model)
-{
-	const struct compress_rules *rules = &load->job.compress_rules;
-	size_t count;
-	const struct tensor *tensors = model_tensors(model, &count);
-
-	for (size_t i = 0; i < rules->count; i++) {
-		const struct compress_rule *rule = &rules->items[i];
-		size_t t = 0;
-
-		while (t < count && compress_rules_find(rules, tensors[t].name) != rule)
-			t++;
-		if (t == count)
-			problems_add(
-				&load->problems, rule->place,
-				"compress.rules.%zu.match: '%s' matches no tensors, or only "
-				"tensors matched by earlier rules; tensor names look like '%s'",
-				i, rule->match, count ? tensors[0].name : "");
-	}
-}
-
-struct model *job_load_model(struct job_load *load, const struct dataset *data, size_t ranks)
-{
-	const struct job *job = &load->job;
-	const struct augment_params *augment = &job->loader_params.augment;
-	const char *augmented = augment->crop ? "data.augment.crop" : "data.augment.flip";
-	struct problems *problems = &load->problems;
-	struct model_env env = job_model_env(job, data);
-	struct model *model = NULL;
-	struct error err;
-
-	load->sample_bytes = dataset_bytes(data);
-	load->steps = job->params.steps ? job->params.steps
-					: job->params.epochs * data->count / job->params.batch;
-	job_set_batch(job, job_rank_batch(job, ranks), &env);
-	env.plan_only = true;
-	if (job->params.batch > data->count)
-		problems_add(problems, job_load_place_of(load, "train.batch"),
-			     "train.batch: %zu exceeds the number of training samples (%zu)",
-			     job->params.batch, data->count);
-	else if (augment_check(augment, &data->shape, &err) < 0)
-		problems_add(problems, job_load_place_of(load, augmented), "%s", err.text);
-	else if (job_model_new(&model, job, &env, &err) < 0 && job->layers.count)
-		problems_add_line(problems, err.text);
-	else if (!model)
-		problems_add(problems, job_load_place_of(load, "model.preset"), "%s", err.text);
-	if (model)
-		check_rules(load, model);
-	return model;
-}
-
-int job_load_build(struct job_load *load, size_t ranks, struct model **model, struct error *err)
-{
-	const struct job *job = &load->job;
-	struct dataset data;
-
-	if (!job->data.entry)
-		return script_outline(model, job, load->outline, err);
-	if (dataset_describe(&job->data, job->params.seed, &data, err) < 0)
-		return -1;
-	*model = job_load_model(load, &data, ranks);
-	dataset_release(&data);
-	return 0;
-}
-
-bool job_load_has_model(struct job_load *load, size_t ranks)
-{
-	const struct data_format *format = PART_AS(&load->job.data, struct data_format);
-	struct model *model;
-	struct error err;
-
-	if (!format || !format->describe || job_load_build(load, ranks, &model, &err) < 0)
-		return true;
-	model_free(model);
-	return model;
-}
-
 void job_load_report(const struct job_load *load)
 {
 	fputs(buf_text(&load->problems.text), stderr);
@@ -567,6 +483,7 @@ void job_load_release(struct job_load *load)
 {
 	free(load->path);
 	free(load->outline);
+	job_release(&load->unsettled);
 	job_release(&load->job);
 	settings_release(&load->given);
 	settings_release(&load->resolved);

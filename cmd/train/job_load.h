@@ -22,13 +22,14 @@ struct job_load {
 	struct settings given;	  /* the recipe with --set, --hosts, --data and --links */
 	struct settings resolved; /* `given` plus all defaults; a valid recipe */
 	struct job job;
+	struct job unsettled;	  /* before job_load_settle; kept, as its strings are borrowed */
 	struct problems problems; /* in the order of the recipe's lines */
 	double sample_bytes;	  /* size of all training samples; set by job_load_model */
 	size_t steps;		  /* estimated total steps; 0: unknown; set by job_load_model */
-	char *outline;		  /* a script's tensors, from a trial run; NULL: unknown */
+	char *outline;		  /* a script's tensors, as JSON; NULL: unknown */
 	size_t room;		  /* ranks in the emulated network; 0: no emulation */
 	char *path;		  /* recipe file; NULL: not loaded from a file */
-	char *command;		  /* the --launch command, for messages; NULL: none */
+	char *command;		  /* the command, for messages; NULL: none */
 };
 
 /*
@@ -38,9 +39,9 @@ struct job_load {
  * either case. Borrows `flags`.
  */
 int job_load(struct job_load *load, const char *name, const struct job_flags *flags);
-/* Like job_load, for a --launch command line instead of a recipe. */
-int job_load_command(struct job_load *load, const struct flags *line,
-		     const struct job_flags *flags);
+/* Like job_load, for the operands of a command line: a recipe, a command after "--", or both. */
+int job_load_operands(struct job_load *load, const struct flags *line,
+		      const struct job_flags *flags);
 /* Like job_load, for a recipe in memory. `name` is used in messages, and is borrowed. */
 int job_load_text(struct job_load *load, const char *text, const char *name,
 		  const struct job_flags *flags);
@@ -59,6 +60,8 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 /* Returns false after adding the model's problems to load->problems. Skips the check if it would
  * require reading all samples. */
 bool job_load_has_model(struct job_load *load, size_t ranks);
+/* Checks the recipe against the model in load->outline. */
+int job_load_check_outline(struct job_load *load, struct error *err);
 /* Warns about valid settings that harm the result with `ranks` ranks. */
 void job_load_advise(const struct job_load *load, size_t ranks);
 void job_load_report(const struct job_load *load); /* prints all problems to stderr */

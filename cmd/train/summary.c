@@ -101,8 +101,9 @@ static void print_evals(const struct json *result)
 	table_release(&table);
 }
 
-static void print_plan(struct table *table, const struct json *plan)
+static void print_plan(struct table *table, const struct json *result)
 {
+	const struct json *plan = json_get(result, "plan");
 	double measured = json_get_real(plan, "measured_s", NAN);
 	double predicted = json_get_real(plan, "predicted_s", NAN);
 	const char *name;
@@ -115,7 +116,7 @@ static void print_plan(struct table *table, const struct json *plan)
 	label = plan_label(name ? name : "unknown");
 	table_add(table, "%s", label);
 	free(label);
-	table_add(table, "step");
+	table_add(table, json_get(result, "command") ? "communication" : "step");
 	if (isnan(predicted) && isnan(measured))
 		table_add(table, "not predicted");
 	else if (isnan(predicted))
@@ -152,8 +153,59 @@ static void print_traffic(struct table *table, const struct json *result)
 	table_add(table, "ratio %.2f overall, %.2f bits per compressed value", ratio, bits);
 }
 
-/* Of launched programs. */
-static void print_launched(const struct json *result)
+static void print_privacy(struct table *table, const struct json *result)
+{
+	double epsilon = json_get_real(result, "epsilon_spent", 0);
+
+	if (epsilon > 0) {
+		table_add(table, "privacy");
+		table_add(table, "epsilon %.3g spent, for the delta set in the recipe", epsilon);
+	}
+}
+
+static void print_model_file(struct table *table, const struct json *result,
+			     unsigned long long step)
+{
+	table_add(table, "model file");
+	table_add(table, "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
+		  json_get_text(result, "run_dir"), step);
+}
+
+void summary_add_steps(struct table *table, const struct json *facts)
+{
+	unsigned long long step = json_get_count(facts, "step", 0),
+			   steps = json_get_count(facts, "steps", 0);
+	double loss = json_get_real(facts, "loss", NAN);
+	const char *device = json_get_text(facts, "device");
+	char text[32];
+
+	if (json_get_count(facts, "parameters", 0)) {
+		table_add(table, "model");
+		table_add(table, "%llu parameters%s%s", json_get_count(facts, "parameters", 0),
+			  device ? ", on " : "", device ? device : "");
+	}
+	if (step) {
+		table_add(table, "steps");
+		if (steps > step)
+			table_add(table, "%llu of %llu", step, steps);
+		else
+			table_add(table, "%llu", step);
+	}
+	if (!isnan(loss)) {
+		table_add(table, "last loss");
+		table_add(table, "%s", units_show_loss(text, sizeof(text), loss));
+	}
+	if (json_get_real(facts, "step_s", 0) > 0) {
+		table_add(table, "step time");
+		table_add(table, "%.3g s, including %.3g s of waiting for communication",
+			  json_get_real(facts, "step_s", 0),
+			  json_get_real(facts, "exposed_comm_s", 0));
+	}
+	if (json_get_count(facts, "bytes_sent", 0))
+		print_traffic(table, facts);
+}
+
+static void print_command(const struct json *result)
 {
 	unsigned long long world = json_get_count(result, "world", 0),
 			   hosts = json_get_count(result, "hosts", 0);
@@ -166,6 +218,11 @@ static void print_launched(const struct json *result)
 	table_add(&table, "%llu process%s on %llu host%s for %s", world, world == 1 ? "" : "es",
 		  hosts, hosts == 1 ? "" : "s",
 		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
+	summary_add_steps(&table, result);
+	print_plan(&table, result);
+	print_privacy(&table, result);
+	if (json_get_count(result, "checkpoint_step", 0))
+		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
 	table_add(&table, "output");
 	table_add(&table, "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
@@ -216,10 +273,8 @@ static void print_model(struct table *table, const struct json *result)
 			  (unsigned long long)best.step, by);
 	}
 	scores_add_rows(table, json_get(result, "model"), "test loss");
-	table_add(table, "model file");
-	table_add(table, "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
-		  json_get_text(result, "run_dir"),
-		  best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
+	print_model_file(table, result,
+			 best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
 }
 
 void summary_print(const struct json *result)
@@ -227,11 +282,10 @@ void summary_print(const struct json *result)
 	unsigned long long world = json_get_count(result, "world", 0),
 			   hosts = json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
-	double epsilon = json_get_real(result, "epsilon_spent", 0);
 	char time[32];
 
 	if (json_get(result, "command")) {
-		print_launched(result);
+		print_command(result);
 		return;
 	}
 	print_evals(result);
@@ -250,12 +304,9 @@ void summary_print(const struct json *result)
 		  json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
 		  hosts == 1 ? "" : "s");
 	print_trained(&table, result);
-	print_plan(&table, json_get(result, "plan"));
+	print_plan(&table, result);
 	print_traffic(&table, result);
-	if (epsilon > 0) {
-		table_add(&table, "privacy");
-		table_add(&table, "epsilon %.3g spent, for the delta set in the recipe", epsilon);
-	}
+	print_privacy(&table, result);
 	print_model(&table, result);
 	output_table(&table);
 	table_release(&table);
@@ -286,7 +337,10 @@ static struct json *plan_result(const struct summary *summary, const struct prog
 
 	json_add_text(json, "name", other && plan->kind == PLAN_DS_SYNC ? other : plan->name);
 	json_add_real(json, "predicted_s", other ? NAN : plan->step_s);
-	json_add_real(json, "measured_s", measured_step(totals, period));
+	/* The plan of a command predicts only its communication. */
+	json_add_real(json, "measured_s",
+		      totals->command ? totals->times.comm_s / (double)totals->step_count
+				      : measured_step(totals, period));
 	return json;
 }
 
@@ -370,7 +424,7 @@ struct json *summary_json(const struct summary *summary)
 	json_add_real(json, "ended", clock_wall());
 	json_add_count(json, "world", summary->world);
 	json_add_count(json, "hosts", summary->hosts);
-	if (!totals->command) {
+	if (!totals->launched) {
 		json_add_count(json, "parameters", totals->parameters);
 		json_add_count(json, "checkpoint_step", summary->checkpoint_step);
 	}

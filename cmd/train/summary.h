@@ -11,6 +11,7 @@
 struct error;
 struct json;
 struct plan;
+struct table;
 
 /* All borrowed. */
 struct summary {
@@ -34,6 +35,8 @@ struct json *summary_json(const struct summary *summary); /* caller frees */
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored);
 /* Prints the result of summary_json. */
 void summary_print(const struct json *result);
+/* Adds the model, steps, times and traffic of a command, from its result or its status. */
+void summary_add_steps(struct table *table, const struct json *facts);
 /* Logs why the run ended early and how to resume it. For a completed run, warns if the model does
  * not beat the baseline. */
 void summary_log(const struct json *result);

@@ -17,6 +17,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/layout.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/sync/auto.h"
@@ -80,7 +81,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 	struct plan_env measured = *env;
 	struct error ignored; /* training reports it */
 
-	if (env->links->compute_s || job->script.file ||
+	if (env->links->compute_s || !job->data.entry ||
 	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
 		return;
 	measured.compute_s *= calibrate_crowding(world);
@@ -139,8 +140,8 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 		buf_addf(&text, ", step time not predicted");
 		return buf_take(&text);
 	}
-	buf_addf(&text, ", predicted %.3g s per step, bottleneck %s", chosen->step_s,
-		 chosen->bottleneck);
+	buf_addf(&text, ", predicted %.3g s%s per step, bottleneck %s", chosen->step_s,
+		 job_adopts(job) ? " of communication" : "", chosen->bottleneck);
 	if (rival) {
 		buf_addf(&text, "; ");
 		plan_label_add(&text, rival->name);
@@ -301,12 +302,21 @@ int train_plan_choose(struct train *train)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
 						 : "there is only one host");
+	train->plan.pending = job_adopts(job) && !train->load->outline;
+	if (train->plan.pending)
+		return EXIT_DONE;
+	if (job_adopts(job)) { /* a file of links may have the times of another model */
+		free(rank_plan->links.compute_s);
+		rank_plan->links.compute_s = NULL;
+	}
 	if (train->plan.source == TRAIN_LINKS_PROBE && !job->data.entry && !train->load->outline &&
 	    hosts_remote(&train->hosts)) /* the script may not run on this machine */
 		return give_up_plan(train, "the script's model was not measured");
 	status = ask_job(train, &env);
 	if (status != 0)
 		return status;
+	if (job_adopts(job) && env.bytes == 0)
+		return give_up_plan(train, "the script has no DistributedDataParallel model");
 	env.host_of = rank_plan->host_of;
 	env.compute_s = NAN;
 	calibrate_faults(&env, job);
@@ -347,6 +357,14 @@ int train_plan_make(struct train *train)
 	    write_files(train, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
 	return status;
+}
+
+int train_plan_complete(struct train *train, struct error *err)
+{
+	if (train_plan_choose(train) != EXIT_DONE)
+		return error_set(err,
+				 "cannot choose a synchronisation plan for the script's model");
+	return write_files(train, err) < 0 ? -1 : train_record(train, err);
 }
 
 int train_plan_renew(struct train *train)
@@ -407,6 +425,16 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	return 0;
 }
 
+/* True if a command ended before it had built its model. */
+static bool was_pending(const struct train *train)
+{
+	char *path = rundir_file(&train->rundir, RUNDIR_PLAN);
+	bool pending = job_adopts(&train->load->job) && !file_exists(path);
+
+	free(path);
+	return pending;
+}
+
 int train_plan_restore(struct train *train, struct error *err)
 {
 	struct buf text = { 0 };
@@ -414,6 +442,8 @@ int train_plan_restore(struct train *train, struct error *err)
 	const char *kind;
 	int status;
 
+	if (was_pending(train))
+		return train_plan_prepare(train, err);
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
 		return 0;

@@ -17,6 +17,7 @@ struct train_plan {
 	struct json *record;	    /* new plan.json; NULL: no plan, or a restored one */
 	char *why;		    /* one-line explanation of the choice; may be NULL */
 	char *compression;	    /* cost or benefit of compression; may be NULL */
+	bool pending;		    /* it will be chosen once a command has built its model */
 	bool restored;		    /* read from the run directory */
 	bool warns;		    /* the recipe's compression slows the run down */
 };
@@ -30,6 +31,8 @@ int train_plan_choose(struct train *train);
 /* Measures the links if needed, chooses a plan, and writes links.json and plan.json to the run
  * directory. Logs failures and returns the exit status. */
 int train_plan_make(struct train *train);
+/* Chooses a pending plan for the model in load->outline, and records it with the final recipe. */
+int train_plan_complete(struct train *train, struct error *err);
 /* Like train_plan_make, for the current hosts of an elastic run. Measures the links only if a host
  * is new. Returns EXIT_LOST if a host is lost meanwhile. */
 int train_plan_renew(struct train *train);

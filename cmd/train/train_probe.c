@@ -107,7 +107,7 @@ int train_probe(struct train *train)
 		.live = !flags->common.quiet && !flags->common.verbose &&
 			terminal_rewrites(STDERR_FILENO),
 		.quiet = flags->common.quiet,
-		.slots = slots,
+		.slots = job_adopts(job) ? NULL : slots, /* a command must run only once */
 	};
 	struct error err = { "" };
 	enum supervise_end end;

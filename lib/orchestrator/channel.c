@@ -45,6 +45,8 @@ static double kill_time(const struct channel *channel)
 	return KILL_S + 4 * ssh_round_trip(channel->ssh);
 }
 
+enum { UNSHOWN_BYTES = 1 << 24 }; /* while the terminal blocks, the rest only goes to the log */
+
 int channel_open(struct channel *channel, const char *log_path, struct error *err)
 {
 	channel->last_received = clock_now();
@@ -269,6 +271,8 @@ static void read_log(struct channel *channel)
 		return;
 	if (channel->log_path && file_write_all(channel->log, at, (size_t)got) < 0)
 		log_debug("cannot write '%s': %s", channel->log_path, strerror(errno));
+	if (channel->echoes && channel->unshown.length < UNSHOWN_BYTES)
+		buf_add(&channel->unshown, at, (size_t)got);
 	line->length += (size_t)got;
 	while ((end = memchr(line->data, '\n', line->length))) {
 		keep_line(channel, line->data, (size_t)(end - line->data));
@@ -480,6 +484,7 @@ void channel_close(struct channel *channel)
 	control_reader_release(&channel->reader);
 	control_hello_release(&channel->hello);
 	buf_release(&channel->line);
+	buf_release(&channel->unshown);
 	buf_release(&channel->out);
 	free(channel->log_path);
 	free(channel->kept);

@@ -29,6 +29,8 @@ struct channel {
 	int log;		  /* descriptor that receives the worker's stderr */
 	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
 	struct buf line;	  /* incomplete last line */
+	bool echoes;		  /* collects `unshown` */
+	struct buf unshown;	  /* output for the terminal */
 	struct control_reader reader;
 	struct buf out;	      /* to be written; empty when done */
 	size_t written;	      /* bytes of `out` already written */

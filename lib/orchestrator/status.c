@@ -10,16 +10,45 @@
 #include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 
-void status_add_totals(struct json *to, const struct progress_totals *t)
+/* Adds the figures of a script that dstrain synchronises, with its mean times per step. */
+static void add_command_steps(struct json *to, const struct progress_totals *t)
+{
+	double steps = (double)t->step_count;
+
+	json_add_count(to, "step", t->step);
+	json_add_count(to, "steps", t->steps);
+	json_add_count(to, "parameters", t->parameters);
+	if (t->software)
+		json_add_text(to, "software", t->software);
+	if (t->device)
+		json_add_text(to, "device", t->device);
+	json_add_real(to, "loss", t->last_loss);
+	json_add_real(to, "batch_loss", t->last_loss);
+	json_add_real(to, "step_s", t->times.step_s / steps);
+	json_add_real(to, "comm_s", t->times.comm_s / steps);
+	json_add_real(to, "exposed_comm_s", t->times.exposed_comm_s / steps);
+}
+
+static void add_costs(struct json *to, const struct progress_totals *t)
+{
+	json_add_real(to, "elapsed_s", t->elapsed_s);
+	traffic_add_json(to, &t->traffic);
+	if (t->epsilon > 0)
+		json_add_real(to, "epsilon_spent", t->epsilon);
+	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
+		if (!t->command)
+			json_add_real(to, "recent_samples_per_s", t->recent_samples_per_s);
+		json_add_real(to, "left_s", (double)(t->steps - t->step) / t->recent_steps_per_s);
+	}
+	if (t->slow)
+		json_add_text(to, "slow", t->slow);
+}
+
+static void add_training(struct json *to, const struct progress_totals *t)
 {
 	uint64_t per_epoch = t->steps_per_epoch;
 	double samples_per_s = t->here_s > 0 ? (double)t->samples_seen / t->here_s : 0;
 
-	if (t->command) {
-		json_add_text(to, "command", t->command);
-		json_add_real(to, "elapsed_s", t->elapsed_s);
-		return;
-	}
 	json_add_count(to, "step", t->step);
 	json_add_count(to, "steps", t->steps);
 	json_add_count(to, "epoch", per_epoch && t->step ? (t->step - 1) / per_epoch + 1 : 0);
@@ -39,16 +68,21 @@ void status_add_totals(struct json *to, const struct progress_totals *t)
 	json_add_real(to, "samples_per_s", samples_per_s);
 	if (t->tokens_per_sample)
 		json_add_real(to, "tokens_per_s", samples_per_s * (double)t->tokens_per_sample);
-	json_add_real(to, "elapsed_s", t->elapsed_s);
-	traffic_add_json(to, &t->traffic);
-	if (t->epsilon > 0)
-		json_add_real(to, "epsilon_spent", t->epsilon);
-	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
-		json_add_real(to, "recent_samples_per_s", t->recent_samples_per_s);
-		json_add_real(to, "left_s", (double)(t->steps - t->step) / t->recent_steps_per_s);
+}
+
+void status_add_totals(struct json *to, const struct progress_totals *t)
+{
+	if (t->command)
+		json_add_text(to, "command", t->command);
+	if (t->launched) {
+		json_add_real(to, "elapsed_s", t->elapsed_s);
+		return;
 	}
-	if (t->slow)
-		json_add_text(to, "slow", t->slow);
+	if (t->command)
+		add_command_steps(to, t);
+	else
+		add_training(to, t);
+	add_costs(to, t);
 }
 
 void status_add_rank(struct json *ranks, uint32_t rank, const struct channel *channel,

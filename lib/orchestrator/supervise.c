@@ -68,7 +68,8 @@ static void take_all(struct watch *w, struct channel *channel)
 /* True while ranks train in steps of dstrain's: a script may train by itself. */
 static bool has_checkpoints(const struct watch *w)
 {
-	return w->started && w->s->progress && progress_totals(w->s->progress).parameters > 0;
+	return w->started && w->s->progress && !w->s->programs &&
+	       progress_totals(w->s->progress).parameters > 0;
 }
 
 /* Pauses if other hosts are to take part, but not while a checkpoint is long on its way. */
@@ -130,7 +131,9 @@ static void stop_by_server(void *arg, double grace_s, bool now)
 
 static const char *name_of_work(const struct watch *w)
 {
-	return w->s->measured ? "probing" : w->s->programs ? "running" : "training";
+	if (w->s->measured)
+		return "probing";
+	return w->s->programs && w->s->stepped == 0 ? "running" : "training";
 }
 
 static const char *state_of(const struct watch *w, const struct channel *channel,
@@ -170,8 +173,7 @@ static void report_status(void *arg, struct json *out)
 		struct progress_totals totals = programs_totals(w->s->programs);
 
 		status_add_totals(out, &totals);
-	}
-	if (w->s->progress) {
+	} else if (w->s->progress) {
 		struct progress_totals totals = progress_totals(w->s->progress);
 
 		status_add_totals(out, &totals);
@@ -188,15 +190,6 @@ static void report_status(void *arg, struct json *out)
 	json_add(out, "ranks", ranks);
 	if (w->s->elastic)
 		w->s->elastic->add_status(w->s->elastic->arg, out);
-}
-
-static void show_programs(struct watch *w)
-{
-	const char *said = w->s->channels[0].tail[CHANNEL_TAIL - 1];
-	struct error err;
-
-	if (programs_show(w->s->programs, said, w->s->server, &err) < 0)
-		watch_fail_here(w, &err);
 }
 
 static void poll_once(struct watch *w)
@@ -225,10 +218,10 @@ static void poll_once(struct watch *w)
 		channel_move(&w->s->channels[i], &w->polls[i * CHANNEL_POLLS]);
 		take_all(w, &w->s->channels[i]);
 	}
-	if (w->started && w->s->progress)
-		progress_server(w->s->progress, w->s->server);
 	if (w->started && w->s->programs)
-		show_programs(w);
+		watch_show_programs(w);
+	else if (w->started && w->s->progress)
+		progress_server(w->s->progress, w->s->server);
 	control_server_move(w->s->server, &w->polls[count + 1]);
 }
 
@@ -328,7 +321,7 @@ static void break_view(struct watch *w)
  * to stop has passed, there is no time to save it. */
 static bool keeps_state(const struct watch *w, enum supervise_end end)
 {
-	if (!w->s->elastic || !w->s->progress || w->broken || w->diverged)
+	if (!w->s->elastic || !w->s->progress || w->s->programs || w->broken || w->diverged)
 		return false;
 	if (end == SUPERVISE_ABORTED)
 		return !w->started || !stop_signal();
@@ -373,7 +366,10 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		if (failure_is_certain(w))
 			return failure_blame(w, err);
 	}
-	if (!w->s->progress)
+	if (w->s->programs && w->s->progress &&
+	    progress_settle(w->s->progress, UINT64_MAX, err) < 0)
+		return SUPERVISE_FAILED;
+	if (w->s->programs || !w->s->progress)
 		return w->halt.holding ? SUPERVISE_STOPPED : SUPERVISE_DONE;
 	totals = progress_totals(w->s->progress);
 	return w->halt.holding && totals.step < totals.steps ? SUPERVISE_STOPPED : SUPERVISE_DONE;
@@ -398,6 +394,8 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 			detach_holders(&w);
 	}
 	supervise_leave(&w, end != SUPERVISE_DONE && end != SUPERVISE_STOPPED);
+	watch_echo(&w, true);
+	buf_release(&w.warned);
 	for (uint32_t i = 0; i < s->world; i++)
 		control_address_release(&w.rank_states[i].address);
 	restore_free(w.restore);

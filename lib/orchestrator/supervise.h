@@ -67,7 +67,7 @@ struct supervise {
 	uint32_t world;
 	struct heartbeat *heartbeat; /* serves `channels` */
 	struct progress *progress;   /* NULL unless it trains */
-	struct programs *programs;   /* launched instead of training; NULL: none */
+	struct programs *programs;   /* NULL unless the ranks run a command */
 	struct collect *collect;
 	const char *restore_dir; /* a checkpoint's directory, or NULL */
 	/* The checkpoint's manifest or, without restore_dir, a description of the workers'
@@ -81,6 +81,10 @@ struct supervise {
 	struct control_server *server; /* NULL: no control clients */
 	void (*begun)(void *arg);      /* called once, when training begins; may be NULL */
 	void *begun_arg;
+	/* Called once, when a command has built its model. Appends the frames to send to all
+	 * workers, if any. May block. NULL unless the recipe has model.command. */
+	int (*outlined)(void *arg, const char *outline, struct buf *answer, struct error *err);
+	void *outlined_arg;
 	/* Opens a relay from a worker to a rank that it cannot reach directly, and returns the
 	 * relay's port on the worker's host. NULL if relaying is unavailable. */
 	int (*open_relay)(void *arg, const struct channel *from, const struct channel *to,

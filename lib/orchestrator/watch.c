@@ -42,7 +42,8 @@ static bool is_rejected(struct watch *w, const struct channel *channel, const ch
 	const struct supervise *s = w->s;
 
 	if (!s->elastic || s->stepped > 0 ||
-	    (w->started && (!s->progress || progress_totals(s->progress).parameters == 0)))
+	    (w->started &&
+	     (s->programs || !s->progress || progress_totals(s->progress).parameters == 0)))
 		return false;
 	return s->elastic->rejected(s->elastic->arg, channel->host, why);
 }
@@ -253,6 +254,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_CLASSES:
 	case CONTROL_FILE:
 	case CONTROL_FILES_END: return w->s->progress && w->started;
+	case CONTROL_OUTLINE: return w->s->outlined && w->started;
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
 	case CONTROL_DONE: return w->started;
@@ -401,9 +403,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_BEAT: return control_get_beat(&channel->beat, frame, err);
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
-	case CONTROL_WARNING:
-		log_warn("%.*s", (int)frame->length, (const char *)frame->payload);
-		return 0;
+	case CONTROL_WARNING: watch_take_warning(w, frame); return 0;
+	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
 	case CONTROL_IN_USE:
 		log_warn("host '%s' is also running dstrain jobs of %.*s", channel->host->name,
 			 (int)frame->length, (const char *)frame->payload);

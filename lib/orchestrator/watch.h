@@ -49,6 +49,8 @@ struct watch {
 	bool rejected;		 /* a host cannot join, and the run continues without it */
 	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;	 /* a rank reported that a peer is lost */
+	bool outlined;		 /* a rank has reported the model of its command */
+	struct buf warned;	 /* warnings of scripts that were shown, each between newlines */
 	struct error failure;	 /* the failure to report */
 	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */
 };
@@ -77,5 +79,13 @@ int watch_take_ready(struct watch *w, struct rank_state *state, const struct con
 		     struct error *err);
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
+
+/* Scripts (watch_script.c): handlers for WARNING and OUTLINE. */
+void watch_take_warning(struct watch *w, const struct control_frame *frame);
+int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err);
+/* Prints the new output of rank 0, if it is echoed. `last`: with its incomplete line. */
+void watch_echo(struct watch *w, bool last);
+/* Shows the output and the progress of a command. */
+void watch_show_programs(struct watch *w);
 
 #endif

@@ -28,6 +28,9 @@ enum { CONTROL_KEY_BYTES = 32 };
 
 #define CONTROL_FETCH_WEIGHTS (UINT64_C(1) << 32)
 
+/* Value of control_plan.plan if the plan will be chosen once the model is known. */
+#define CONTROL_PLAN_PENDING "pending"
+
 #define CONTROL_BEAT_S	 0.5 /* heartbeat interval, in both directions */
 #define CONTROL_SILENT_S 3.0 /* silence after which a worker counts as lost */
 
@@ -51,6 +54,7 @@ enum control_type {
 	CONTROL_CLASSES,   /* u64 step, then class_scores of an evaluation; before its EVAL */
 	CONTROL_SUSPENDED, /* u64 pid of the rank's suspended program; 0: it has resumed */
 	CONTROL_WARNING,   /* text: a warning from the rank's script */
+	CONTROL_OUTLINE,   /* text: JSON with the tensors of the model that a command has built */
 	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
 	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
 	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes
@@ -60,6 +64,9 @@ enum control_type {
 	CONTROL_PLAN,  /* struct control_plan */
 	CONTROL_PEERS, /* u32 count, then a struct control_address each, in rank order */
 	CONTROL_START, /* empty; after the files to restore */
+	/* Two texts, the final recipe and plan (as in struct control_plan); the answer to the first
+	   OUTLINE if the plan is CONTROL_PLAN_PENDING. */
+	CONTROL_SETTLED,
 	CONTROL_HOLD,  /* empty: pause before a step not yet begun, and report it with HELD */
 	CONTROL_UNTIL, /* u64 step: train until that step, save a checkpoint and exit */
 	CONTROL_LAST,  /* like UNTIL, but treat the step as the last and evaluate too */

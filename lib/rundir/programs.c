@@ -1,7 +1,8 @@
-/* Programs that a run launches instead of training. */
+/* Progress display for the ranks of a command. */
 #include "lib/rundir/programs.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,9 +10,11 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/plain_line.h"
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
+#include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/rundir.h"
@@ -27,7 +30,7 @@ static double programs_elapsed(const struct programs *programs)
 	return programs->began > 0 ? clock_now() - programs->began : 0;
 }
 
-int programs_begin(struct programs *programs, uint32_t count, struct error *err)
+static int write_launch(const struct programs *programs, uint32_t count, struct error *err)
 {
 	struct json *json = json_object_new();
 	struct buf line = { 0 };
@@ -38,76 +41,148 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 	json_add_count(json, "world", count);
 	json_print(json, 0, &line);
 	buf_add(&line, "\n", 1);
-	status = rundir_write(programs->rundir, RUNDIR_METRICS, line.data, line.length, err);
+	status = programs->metrics ? metrics_write(programs->metrics, json, err)
+				   : rundir_write(programs->rundir, RUNDIR_METRICS, line.data,
+						  line.length, err);
 	buf_release(&line);
 	json_free(json);
+	return status;
+}
+
+int programs_begin(struct programs *programs, uint32_t count, struct error *err)
+{
+	int status = write_launch(programs, count, err);
+
 	programs->began = programs->shown = clock_now();
 	if (programs->live)
 		log_before_line(progress_hide);
 	log_info("%u process%s: %s", count, count == 1 ? "" : "es", programs->command);
-	log_info("to see the output: dstrain logs %s --follow",
-		 shell_path(programs->rundir->path).text);
+	log_info("to see the output%s: dstrain logs %s --follow",
+		 programs->echoes ? " of all ranks" : "", shell_path(programs->rundir->path).text);
 	return status;
 }
 
-/* Of a line that overwrites itself, as progress bars do, the end counts. */
 static void hear(struct programs *programs, const char *said)
 {
-	const char *last = said ? strrchr(said, '\r') : NULL;
+	char *line = said ? plain_line(said, strlen(said)) : NULL;
 
-	said = last ? last + 1 : said;
-	if (!said || !setting_is_text(said) || (programs->said && !strcmp(said, programs->said)))
+	if (!line || !setting_is_text(line)) {
+		free(line);
 		return;
+	}
 	free(programs->said);
-	programs->said = xstrdup(said);
+	programs->said = line;
 }
 
-static struct buf draw(const struct programs *programs)
+/* Adds the fields of the progress line, the least important last. */
+static void add_steps(const struct progress_totals *t, const char *gap, struct buf *line)
 {
+	double step_s = t->recent_steps_per_s > 0 ? 1 / t->recent_steps_per_s : NAN;
+	char text[32];
+
+	buf_addf(line, "step %llu", (unsigned long long)t->step);
+	if (t->steps >= t->step)
+		buf_addf(line, "/%llu", (unsigned long long)t->steps);
+	if (t->epoch_targets)
+		buf_addf(line, "%sloss %s", gap, units_show_loss(text, sizeof(text), t->last_loss));
+	if (step_s > 0)
+		buf_addf(line, "%s%.3g s/step", gap, step_s);
+	if (step_s > 0 && t->steps >= t->step)
+		buf_addf(line, "%sleft %s", gap,
+			 units_show_seconds(text, sizeof(text),
+					    (double)(t->steps - t->step) * step_s));
+	if (t->times.step_s > 0)
+		buf_addf(line, "%swaiting %.0f %%", gap,
+			 100 * t->times.exposed_comm_s / t->times.step_s);
+	buf_addf(line, "%ssent %s", gap,
+		 units_show_bytes(text, sizeof(text), (double)traffic_sent(&t->traffic)));
+}
+
+/* `gap` separates the fields that a narrow terminal may drop. */
+static char *draw(const struct programs *programs, const char *gap)
+{
+	struct progress_totals totals = programs_totals(programs);
 	struct buf line = { 0 };
 	char ran[32];
 
-	buf_addf(&line, "running for %s",
-		 units_show_seconds(ran, sizeof(ran), programs_elapsed(programs)));
-	if (programs->said)
-		buf_addf(&line, "  %s", programs->said);
-	return line;
+	if (totals.step)
+		add_steps(&totals, gap, &line);
+	else
+		buf_addf(&line, "running for %s",
+			 units_show_seconds(ran, sizeof(ran), programs_elapsed(programs)));
+	if (programs->said && programs->said[0])
+		buf_addf(&line, "%s%s", totals.step ? gap : "  ", programs->said);
+	return buf_take(&line);
+}
+
+static void show_line(struct programs *programs, struct control_server *server)
+{
+	double now = clock_now(), ran = programs_elapsed(programs);
+	bool live = programs->live && now >= programs->shown + LIVE_S;
+	/* Without steps, plain lines become rarer, as they say little. */
+	double due = programs_totals(programs).step ? programs->told + PLAIN_S
+						    : fmax(PLAIN_S, 2 * programs->told);
+	bool plain = !programs->live && !programs->quiet && ran >= due;
+	char *full, *narrow;
+
+	if (!live && !plain && !control_server_wants_progress(server))
+		return;
+	full = draw(programs, "  ");
+	narrow = draw(programs, "\t");
+	if (live) {
+		progress_show(full, narrow);
+		programs->shown = now;
+	}
+	if (plain) {
+		log_progress("%s", full);
+		programs->told = ran;
+	}
+	if (control_server_wants_progress(server))
+		control_server_progress(server, full, narrow);
+	free(full);
+	free(narrow);
 }
 
 int programs_show(struct programs *programs, const char *said, struct control_server *server,
 		  struct error *err)
 {
-	double now = clock_now(), ran = programs_elapsed(programs);
-	struct buf line;
-
 	hear(programs, said);
-	line = draw(programs);
-	if (programs->live && now >= programs->shown + LIVE_S) {
-		progress_show(buf_text(&line), buf_text(&line));
-		programs->shown = now;
-	}
-	/* Plain lines become rarer, as they say little. */
-	if (!programs->live && !programs->quiet && ran >= fmax(PLAIN_S, 2 * programs->told)) {
-		log_progress("%s", buf_text(&line));
-		programs->told = ran;
-	}
-	if (control_server_wants_progress(server))
-		control_server_progress(server, buf_text(&line), buf_text(&line));
-	buf_release(&line);
-	if (now < programs->checked + CHECK_S)
+	show_line(programs, server);
+	if (clock_now() < programs->checked + CHECK_S)
 		return 0;
-	programs->checked = now;
+	programs->checked = clock_now();
 	return rundir_check(programs->rundir, err);
+}
+
+void programs_echo(struct programs *programs, const char *lines, size_t length)
+{
+	static const char warning[] = "dstrain: warning: "; /* these arrive as messages too */
+
+	progress_hide();
+	for (size_t at = 0, end; at < length; at = end + 1) {
+		const char *newline = memchr(lines + at, '\n', length - at);
+		char *line;
+
+		end = newline ? (size_t)(newline - lines) : length;
+		line = plain_line(lines + at, end - at);
+		if (strncmp(line, warning, strlen(warning)) != 0)
+			fprintf(stderr, "%s\n", line);
+		free(line);
+	}
+	programs->shown = 0;
 }
 
 struct progress_totals programs_totals(const struct programs *programs)
 {
 	double seconds = programs_elapsed(programs);
+	struct progress_totals totals = {
+		.launched = true, .elapsed_s = seconds, .here_s = seconds, .last_loss = NAN
+	};
 
-	return (struct progress_totals){ .command = programs->command,
-					 .elapsed_s = seconds,
-					 .here_s = seconds,
-					 .last_loss = NAN };
+	if (programs->progress)
+		totals = progress_totals(programs->progress);
+	totals.command = programs->command;
+	return totals;
 }
 
 void programs_release(struct programs *programs)

@@ -1,12 +1,16 @@
-/* Progress display for programs started with --launch, which report no steps. */
+/* Progress display for the ranks of a command: their output and, unless started with --launch,
+ * their steps. */
 #ifndef DSTRAIN_LIB_RUNDIR_PROGRAMS_H
 #define DSTRAIN_LIB_RUNDIR_PROGRAMS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct control_server;
 struct error;
+struct metrics;
+struct progress;
 struct progress_totals;
 struct rundir;
 
@@ -16,6 +20,9 @@ struct programs {
 	const struct rundir *rundir;
 	bool live; /* `live` and `quiet`: as in struct progress_env */
 	bool quiet;
+	bool echoes;			 /* prints the output of rank 0 */
+	const struct progress *progress; /* NULL for --launch, like `metrics` */
+	struct metrics *metrics;
 
 	double began, shown, told, checked; /* began 0: not yet */
 	char *said;			    /* last line of their output; NULL: none */
@@ -23,10 +30,12 @@ struct programs {
 
 /* Starts the clock, and marks the run directory as containing results. */
 int programs_begin(struct programs *programs, uint32_t count, struct error *err);
-/* Periodically shows the running time and the last line of output (may be NULL), on the terminal
+/* Periodically shows the progress and a line of output (may be NULL), on the terminal
  * and to attached clients. Fails if the run directory has been removed. */
 int programs_show(struct programs *programs, const char *said, struct control_server *server,
 		  struct error *err);
+/* Prints lines of output above the live line. May block. */
+void programs_echo(struct programs *programs, const char *lines, size_t length);
 struct progress_totals programs_totals(const struct programs *programs);
 void programs_release(struct programs *programs);
 

@@ -21,6 +21,7 @@
 #include "lib/rundir/result.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/speed.h"
+#include "lib/rundir/step_row.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -82,20 +83,40 @@ struct progress *progress_open(const struct progress_env *env)
 	return progress;
 }
 
+static void note_platform(struct progress *progress, uint32_t rank, const char *device,
+			  const char *software)
+{
+	progress->gpus += device[0] != '\0';
+	if (device[0] && !progress->gpu)
+		progress->gpu = xstrdup(device);
+	if (software[0] && !progress->software) {
+		progress->software = xstrdup(software);
+		log_info("the script runs with %s", progress->software);
+	} else if (software[0] && strcmp(progress->software, software) != 0) {
+		log_warn("rank %u runs the script with %s; mixing versions may change the results",
+			 rank, software);
+	}
+}
+
 void progress_rank(struct progress *progress, uint32_t rank, const struct control_ready *ready)
 {
-	progress->gpus += ready->device[0] != '\0';
 	if (rank == 0)
 		evaluations_name(&progress->evaluations, ready);
-	if (ready->device[0] && !progress->gpu)
-		progress->gpu = xstrdup(ready->device);
-	if (ready->software[0] && !progress->software) {
-		progress->software = xstrdup(ready->software);
-		log_info("the script runs with %s", progress->software);
-	} else if (ready->software[0] && strcmp(progress->software, ready->software) != 0) {
-		log_warn("rank %u runs the script with %s; mixing versions may change the results",
-			 rank, ready->software);
-	}
+	note_platform(progress, rank, ready->device, ready->software);
+}
+
+void progress_model(struct progress *progress, uint32_t rank, const struct progress_model *model)
+{
+	note_platform(progress, rank, model->device, model->software);
+	if (model->parameters && !progress->totals.parameters)
+		log_info("the model has %llu parameters%s%s", (unsigned long long)model->parameters,
+			 model->device[0] ? " and computes on " : "", model->device);
+	progress->totals.parameters = model->parameters;
+}
+
+void progress_plan(struct progress *progress, const struct plan *plan)
+{
+	speed_predict(progress->speed, plan);
 }
 
 /* Continues the epoch's mean loss, and keeps the scores of a model that was evaluated earlier. */
@@ -112,7 +133,7 @@ static void restore_history(struct progress *progress)
 	history_release(&history);
 }
 
-void progress_begin(struct progress *progress, const struct control_ready *ready)
+static void log_header(const struct progress *progress, const struct control_ready *ready)
 {
 	if (ready->parameters == 0)
 		log_info("%u rank%s; the script runs its own training loop, so dstrain cannot "
@@ -131,6 +152,12 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 	if (progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
 			 progress->gpu);
+}
+
+void progress_begin(struct progress *progress, const struct control_ready *ready)
+{
+	if (!progress->env.of_command)
+		log_header(progress, ready);
 	evaluations_begin(&progress->evaluations, ready, progress->totals.validation);
 	if (progress->env.rundir && progress->env.start_step > 0)
 		restore_history(progress);
@@ -148,7 +175,8 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 			 "batch_norm layer, or use group_norm",
 			 ready->sums_s);
 	progress->began = progress->shown = progress->rated = clock_now();
-	speed_start(progress->speed, progress->began);
+	if (!progress->env.of_command)
+		speed_start(progress->speed, progress->began);
 }
 
 double progress_elapsed(const struct progress *progress)
@@ -190,59 +218,13 @@ static int write_row(struct progress *progress, struct json *json, struct error 
 	return status;
 }
 
-/* Sums and means over the ranks, in rank order. */
-static struct control_step merge(const struct record *record)
-{
-	struct control_step sum = { .step = record->step, .lr = record->parts[0].lr };
-	double n = record->reported;
-
-	for (uint32_t i = 0; i < record->reported; i++) {
-		const struct control_step *part = &record->parts[i];
-
-		sum.loss_sum += part->loss_sum;
-		sum.correct += part->correct;
-		sum.count += part->count;
-		sum.gradient_norm += part->gradient_norm / n;
-		sum.data_s += part->data_s / n;
-		sum.compute_s += part->compute_s / n;
-		sum.comm_s += part->comm_s / n;
-		sum.exposed_comm_s += part->exposed_comm_s / n;
-		sum.step_s += part->step_s / n;
-		traffic_add(&sum.traffic, &part->traffic);
-		sum.level += part->level / n;
-		sum.epsilon = fmax(sum.epsilon, part->epsilon);
-	}
-	sum.drift = drift_merge(&record->parts[0].drift, sizeof(*record->parts), record->reported);
-	return sum;
-}
-
 static int write_step(struct progress *progress, const struct control_step *sum, uint32_t reported,
 		      struct error *err)
 {
-	struct json *json = json_object_new();
+	struct json *json = progress->env.of_command ? step_row_of_command(sum)
+						     : step_row(sum, epoch_of(progress, sum->step),
+								&progress->totals);
 
-	json_add_text(json, "kind", "step");
-	json_add_count(json, "step", sum->step);
-	json_add_count(json, "epoch", epoch_of(progress, sum->step));
-	json_add_real(json, "loss", sum->loss_sum / (double)sum->count);
-	json_add_real(json, "lr", sum->lr);
-	json_add_real(json, "gradient_norm", sum->gradient_norm);
-	json_add_real(json, "samples_per_s", (double)(sum->count / progress->labels) / sum->step_s);
-	if (progress->totals.tokens_per_sample)
-		json_add_real(json, "tokens_per_s", (double)sum->count / sum->step_s);
-	json_add_real(json, "epoch_loss", progress->totals.epoch_loss);
-	json_add_count(json, "epoch_targets", progress->totals.epoch_targets);
-	json_add_real(json, "step_s", sum->step_s);
-	json_add_real(json, "data_s", sum->data_s);
-	json_add_real(json, "compute_s", sum->compute_s);
-	json_add_real(json, "comm_s", sum->comm_s);
-	json_add_real(json, "exposed_comm_s", sum->exposed_comm_s);
-	traffic_add_json(json, &sum->traffic);
-	if (sum->level > 0)
-		json_add_real(json, "compress_level", sum->level);
-	if (sum->epsilon > 0)
-		json_add_real(json, "epsilon_spent", sum->epsilon);
-	drift_add_json(json, &sum->drift);
 	if (reported < progress->env.world)
 		json_add_count(json, "ranks", reported);
 	json_add_real(json, "elapsed_s", progress_elapsed(progress));
@@ -393,7 +375,7 @@ static void show_untested_epoch(struct progress *progress)
 					     .r2 = NAN,
 					     .worst_accuracy = NAN };
 
-	if (!progress->evaluations.constants.samples && !t->eval_count &&
+	if (!progress->evaluations.constants.samples && !t->eval_count && t->steps_per_epoch &&
 	    t->step % t->steps_per_epoch == 0)
 		show_epoch(progress, &epoch, epoch.epoch - epoch_of(progress, t->start_step));
 }
@@ -414,17 +396,23 @@ static void add_to_epoch(struct progress *progress, const struct control_step *s
 static int progress_finish_step(struct progress *progress, const struct record *record,
 				struct error *err)
 {
-	struct control_step sum = merge(record);
+	struct control_step sum = step_merge(record->parts, record->reported);
 	struct progress_totals *t = &progress->totals;
 
-	if (sum.count == 0 && progress->asynchronous) /* only ranks without samples reported */
-		return 0;
-	if (sum.count == 0)
-		return error_set(err, "internal error: step %llu had no samples",
-				 (unsigned long long)sum.step);
-	add_to_epoch(progress, &sum);
+	/* Asynchronous ranks without samples report too; a command's loss may be unknown. */
+	if (sum.count == 0 && !progress->env.of_command)
+		return progress->asynchronous
+			       ? 0
+			       : error_set(err, "internal error: step %llu had no samples",
+					   (unsigned long long)sum.step);
+	if (sum.count) {
+		add_to_epoch(progress, &sum);
+		t->last_loss = sum.loss_sum / (double)sum.count;
+	}
 	t->step = sum.step;
-	t->last_loss = sum.loss_sum / (double)sum.count;
+	t->times.step_s += sum.step_s;
+	t->times.comm_s += sum.comm_s;
+	t->times.exposed_comm_s += sum.exposed_comm_s;
 	t->samples_seen += sum.count / progress->labels;
 	traffic_add(&t->traffic, &sum.traffic);
 	t->epsilon = sum.epsilon;
@@ -443,7 +431,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 
 static int finish_eval(struct progress *progress, const struct record *record, struct error *err)
 {
-	struct control_step sum = merge(record);
+	struct control_step sum = step_merge(record->parts, record->reported);
 	struct progress_eval *eval;
 
 	traffic_add(&progress->totals.traffic, &sum.traffic);
@@ -505,7 +493,7 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 	struct record *record;
 
 	if (rank >= progress->env.world || step->step == 0 ||
-	    !(eval || progress->totals.steps_per_epoch))
+	    !(eval || progress->totals.steps_per_epoch || progress->env.of_command))
 		return error_set(err, "invalid progress report from rank %u (protocol error)",
 				 rank);
 	record = find_record(progress, eval, step->step);
@@ -518,7 +506,8 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 
 int progress_settle(struct progress *progress, uint64_t step, struct error *err)
 {
-	while (!progress->asynchronous && progress->totals.step < step) {
+	while ((!progress->asynchronous || progress->env.of_command) &&
+	       progress->totals.step < step) {
 		struct record *record = find_record(progress, false, progress->totals.step + 1);
 
 		if (record->reported == 0) /* nor is any later one */
@@ -535,6 +524,8 @@ int progress_settle(struct progress *progress, uint64_t step, struct error *err)
 int progress_step(struct progress *progress, unsigned rank, const struct control_step *step,
 		  struct error *err)
 {
+	if (progress->env.of_command) /* the script's startup does not count */
+		speed_start(progress->speed, clock_now() - step->step_s);
 	if (rank < progress->env.world)
 		speed_add(progress->speed, rank, step);
 	if (progress->rank_times && rank < progress->env.world)
@@ -575,6 +566,8 @@ struct progress_totals progress_totals(const struct progress *progress)
 	totals.recent_steps_per_s = speed_steps_per_s(progress->speed);
 	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
 	totals.slow = speed_warning(progress->speed);
+	totals.software = progress->software;
+	totals.device = progress->gpu;
 	totals.model = progress->evaluations.model;
 	totals.classes = progress->evaluations.classes;
 	return totals;

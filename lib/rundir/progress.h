@@ -30,6 +30,7 @@ struct progress_env {
 	const struct plan *plan;  /* predicts the step time; NULL: none */
 	bool live;		  /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		  /* neither live nor plain lines */
+	bool of_command;	  /* the steps are those of model.command: no epochs or samples */
 	uint64_t start_step;	  /* steps completed by earlier attempts */
 	double elapsed_s;	  /* training time of earlier attempts */
 	struct best best;	  /* best earlier evaluation */
@@ -65,7 +66,18 @@ struct progress_totals {
 	struct json *model, *classes; /* as in struct evaluations; likewise owned */
 	double *step_s; /* [step_count] durations of the latest attempt's steps; likewise */
 	size_t step_count;
-	const char *command; /* the --launch command; only it and the times are set */
+	struct {
+		double step_s, comm_s, exposed_comm_s;
+	} times;		 /* sums over these steps, of the means over the ranks */
+	char *software, *device; /* of a script, and its first GPU; likewise owned, NULL: none */
+	const char *command;	 /* NULL unless the ranks run a command */
+	bool launched;		 /* by --launch; only the command and the elapsed times are set */
+};
+
+/* The model that a command has built on one rank. */
+struct progress_model {
+	uint64_t parameters;
+	const char *device, *software; /* as in struct control_ready */
 };
 
 /* Adds the next attempt of an elastic run to `all`, which starts zeroed and owns deep copies.
@@ -76,6 +88,8 @@ void progress_totals_release(struct progress_totals *all); /* only for merged to
 struct progress *progress_open(const struct progress_env *env);
 /* Records a ready rank's GPU and the package versions of its script. */
 void progress_rank(struct progress *progress, uint32_t rank, const struct control_ready *ready);
+void progress_model(struct progress *progress, uint32_t rank, const struct progress_model *model);
+void progress_plan(struct progress *progress, const struct plan *plan); /* replaces env.plan */
 void progress_begin(struct progress *progress,
 		    const struct control_ready *ready); /* starts the clock */
 /* A step or evaluation is complete once every rank has reported it. Sums are taken in rank order.
@@ -84,8 +98,8 @@ int progress_step(struct progress *progress, unsigned rank, const struct control
 		  struct error *err);
 int progress_eval(struct progress *progress, unsigned rank, const struct control_step *step,
 		  struct error *err);
-/* Completes all steps up to `step` from the reports received, although lost ranks have not reported
- * them. */
+/* Completes all steps up to `step` from the reports received, although some ranks were lost or
+ * have taken fewer steps. */
 int progress_settle(struct progress *progress, uint64_t step, struct error *err);
 /* Adds the worst scores of the ranks' local weights, if these differ. */
 void progress_add_worst(struct json *to, const struct progress_eval *eval);

@@ -51,6 +51,8 @@ void progress_totals_merge(struct progress_totals *all, const struct progress_to
 	sum.step_s = xcalloc(next->step_count, sizeof(*sum.step_s));
 	for (size_t i = 0; i < next->step_count; i++)
 		sum.step_s[i] = next->step_s[i];
+	sum.software = next->software ? xstrdup(next->software) : NULL;
+	sum.device = next->device ? xstrdup(next->device) : NULL;
 	sum.model = next->model ? json_clone(next->model) : NULL;
 	if (!classes &&
 	    json_get_count(all->model, "step", 0) == json_get_count(sum.model, "step", 0))
@@ -64,6 +66,8 @@ void progress_totals_release(struct progress_totals *all)
 {
 	free(all->evals);
 	free(all->step_s);
+	free(all->software);
+	free(all->device);
 	json_free(all->model);
 	json_free(all->classes);
 	*all = (struct progress_totals){ 0 };

@@ -200,7 +200,7 @@ bool rundir_launches(const char *path)
 	bool launches;
 
 	read_recipe(&recipe, path);
-	launches = settings_has(&recipe, "launch");
+	launches = settings_has(&recipe, "launch") || settings_has(&recipe, "model.command");
 	settings_release(&recipe);
 	return launches;
 }

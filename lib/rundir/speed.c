@@ -57,6 +57,13 @@ struct speed {
 	char *warning;		   /* NULL: the run is not slow */
 };
 
+void speed_predict(struct speed *speed, const struct plan *plan)
+{
+	speed->predicted = plan ? (struct window){ plan->step_s, plan->compute_s, plan->bytes_sent }
+				: (struct window){ .step_s = NAN };
+	speed->period = plan ? (uint64_t)plan->schedule.phases : 1;
+}
+
 struct speed *speed_new(uint32_t world, const char *const *hosts, const struct plan *plan)
 {
 	struct speed *speed = xcalloc(1, sizeof(*speed));
@@ -66,9 +73,7 @@ struct speed *speed_new(uint32_t world, const char *const *hosts, const struct p
 	speed->hosts = xcalloc(world, sizeof(*speed->hosts));
 	for (uint32_t i = 0; i < world; i++)
 		speed->hosts[i] = hosts ? xstrdup(hosts[i]) : xasprintf("rank %u", i);
-	speed->predicted = plan ? (struct window){ plan->step_s, plan->compute_s, plan->bytes_sent }
-				: (struct window){ .step_s = NAN };
-	speed->period = plan ? (uint64_t)plan->schedule.phases : 1;
+	speed_predict(speed, plan);
 	speed->patience = STREAK;
 	return speed;
 }
@@ -96,6 +101,8 @@ static void open_window(struct speed *speed)
 
 void speed_start(struct speed *speed, double now)
 {
+	if (speed->mark_count)
+		return;
 	speed->now.time = now;
 	open_window(speed);
 }

@@ -12,9 +12,10 @@ struct speed;
 
 /* `hosts` [world] is copied; NULL: unknown. `plan` is read during the call; NULL: none. */
 struct speed *speed_new(uint32_t world, const char *const *hosts, const struct plan *plan);
-void speed_free(struct speed *speed); /* may be NULL */
+void speed_predict(struct speed *speed, const struct plan *plan); /* replaces the plan */
+void speed_free(struct speed *speed);				  /* may be NULL */
 
-void speed_start(struct speed *speed, double now);
+void speed_start(struct speed *speed, double now); /* only the first call counts */
 /* Adds a rank's report of a step, in any order. */
 void speed_add(struct speed *speed, uint32_t rank, const struct control_step *step);
 /* Completes a step of all ranks, which trained on `samples`. May log. */

@@ -10,12 +10,14 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/checkpoint/best.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/plan.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/feedback.h"
+#include "runtime/job/job_command.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
@@ -178,6 +180,8 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	check_emulation(job, resolved, problems);
 	feedback_check(job, resolved, problems);
 	check_schemes(job, resolved, problems);
+	if (job_adopts(job))
+		job_command_check(job, resolved, problems);
 	check_fault(job, resolved, problems);
 	check_patience(job, resolved, problems);
 	class_weights_check(&job->params.class_weights, resolved, problems);
@@ -277,8 +281,6 @@ static void refuse(const struct job_section *section, enum job_owner owner, stru
 	const char *why =
 		owner == JOB_SCRIPT
 			? "applies only to built-in models, not to a script (model.script)"
-		: owner == JOB_COMMAND
-			? "does not apply to a command (model.command); set it in the script"
 			: "applies only to training, not to a launched command (launch.command)";
 
 	for (size_t i = 0; i < given->count; i++) {
@@ -289,7 +291,8 @@ static void refuse(const struct job_section *section, enum job_owner owner, stru
 			continue;
 		entry->used = true;
 		if (entry->kind != SETTING_SECTION)
-			problems_add(problems, entry->place, "%s: %s", entry->key, why);
+			problems_add(problems, entry->place, "%s: %s", entry->key,
+				     owner == JOB_COMMAND ? job_command_refusal(entry->key) : why);
 	}
 }
 
@@ -344,6 +347,23 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	settings_report_unused(given, resolved, problems);
 	feedback_settle(job);
 	check_values(job, resolved, problems);
+}
+
+int job_parse(struct job *job, const char *recipe, struct error *err)
+{
+	struct settings given = { 0 }, resolved = { 0 };
+	struct problems problems = { 0 };
+	int status = recipe_parse(&given, recipe, strlen(recipe), "recipe.yaml", &problems, err);
+
+	if (status == 0) {
+		job_read(job, &given, &resolved, &problems);
+		if (problems.count)
+			status = error_set(err, "%s", buf_text(&problems.text));
+	}
+	settings_release(&given);
+	settings_release(&resolved);
+	problems_release(&problems);
+	return status;
 }
 
 struct model_env job_model_env(const struct job *job, const struct dataset *dataset)

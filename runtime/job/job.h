@@ -140,6 +140,9 @@ extern const struct registry *const job_registries[];
 void job_read(struct job *job, struct settings *given, struct settings *resolved,
 	      struct problems *problems);
 
+/* Reads a resolved recipe from text. Release `job` even after an error. */
+int job_parse(struct job *job, const char *recipe, struct error *err);
+
 /* Returns true if the ranks run a command, job->launch. */
 bool job_has_command(const struct job *job);
 /* Returns true for launch.command, which communicates by itself. */

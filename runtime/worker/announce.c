@@ -1,14 +1,74 @@
-/* Tells the orchestrator about a script's model, which is known only once the script runs. */
+/* Announces the model that a command has built, and receives the plan that is chosen for it. */
 #include "runtime/worker/announce.h"
 
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/wire.h"
+#include "lib/protocol/control.h"
+#include "lib/system/clock.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/worker/rank.h"
+
+#define LOOK_S 0.01 /* interval of looking for the answer, and for the end of the view */
+
+/* The original job has this host's paths, which the final recipe lacks. */
+static void combine_jobs(struct announcement *announcement)
+{
+	const struct job *chosen = &announcement->chosen;
+	struct job *job = &announcement->job;
+
+	job->sync = chosen->sync;
+	job->sync_params = chosen->sync_params;
+	job->compressor = chosen->compressor;
+	job->compress_rules = chosen->compress_rules;
+	job->exchange_params = chosen->exchange_params;
+}
+
+int announce_take(struct announcement *announcement, const struct control_frame *frame, int world,
+		  struct error *err)
+{
+	struct wire wire = wire_reader(frame->payload, frame->length);
+	char *recipe = wire_get_text(&wire), *plan = wire_get_text(&wire);
+	int status;
+
+	if (wire.failed || wire.left || announcement->settled)
+		status = error_set(err, "received an invalid communication plan (protocol error)");
+	else
+		status = job_parse(&announcement->chosen, recipe, err);
+	if (status == 0 && plan[0])
+		status = rank_plan_parse(&announcement->plan, plan, world, err);
+	if (status == 0) {
+		combine_jobs(announcement);
+		announcement->settled = true;
+	}
+	free(recipe);
+	free(plan);
+	return status;
+}
 
 int rank_announce(struct rank *rank, const char *outline, const struct job **job,
 		  const struct rank_plan **plan, struct error *err)
 {
-	(void)outline;
-	(void)err;
-	*job = rank->env->job;
-	*plan = rank->env->rank_plan;
+	const struct rank_env *env = rank->env;
+	const struct announcement *announcement = env->announcement;
+	struct buf frame = { 0 };
+
+	control_put(&frame, CONTROL_OUTLINE, rank->rank, outline, strlen(outline));
+	outbox_send(env->outbox, &frame);
+	if (strcmp(env->plan->plan, CONTROL_PLAN_PENDING) != 0) {
+		*job = env->job;
+		*plan = env->rank_plan;
+		return 0;
+	}
+	while (!announcement->settled) {
+		if (gate_closes(&rank->gate) && gate_leaves(&rank->gate))
+			return error_peer(err, "another rank failed before the plan was chosen");
+		clock_sleep(LOOK_S);
+	}
+	*job = &announcement->job;
+	*plan = announcement->plan.world ? &announcement->plan : NULL;
 	return 0;
 }

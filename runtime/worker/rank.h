@@ -11,6 +11,7 @@
 #include "runtime/train/state_lock.h"
 #include "runtime/transport/transport.h"
 
+struct announcement;
 struct checkpoint_memory;
 struct checkpoint_reader;
 struct control_plan;
@@ -31,8 +32,9 @@ struct rank_env {
 	const struct rank_plan *rank_plan; /* communication plan; may be NULL */
 	const struct net_peer *peers;	   /* [world] */
 	struct outbox *outbox;
-	void *hub;		   /* may be NULL */
-	struct fork_server *forks; /* NULL unless the process has a single rank */
+	struct announcement *announcement; /* see announce.h */
+	void *hub;			   /* may be NULL */
+	struct fork_server *forks;	   /* NULL unless the process has a single rank */
 	/* Blocks until the orchestrator sends START. */
 	void (*wait_start)(void *arg);
 	void *arg;

@@ -18,7 +18,6 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/config/recipe.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/protocol/slot_lock.h"
@@ -37,6 +36,7 @@
 #include "runtime/job/job.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/transport/emulate.h"
+#include "runtime/worker/announce.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/cache.h"
 #include "runtime/worker/cache_lease.h"
@@ -64,6 +64,7 @@ struct worker {
 	struct contact contact;
 	struct owner_watch owner;
 	struct fork_server forks;
+	struct announcement announcement;
 
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
@@ -127,27 +128,19 @@ static int allow_files(const struct control_plan *plan, struct error *err)
 
 static int read_job(struct worker *worker, struct job *job, struct error *err)
 {
-	struct settings given = { 0 }, resolved = { 0 };
-	struct problems problems = { 0 };
-	int status = recipe_parse(&given, worker->plan.recipe, strlen(worker->plan.recipe),
-				  "recipe.yaml", &problems, err);
+	if (job_parse(job, worker->plan.recipe, err) < 0)
+		return -1;
+	return cache_map_files(&worker->plan, job, err);
+}
 
-	if (status == 0) {
-		job_read(job, &given, &resolved, &problems);
-		if (problems.count)
-			status = error_set(err, "%s", buf_text(&problems.text));
-	}
-	if (status == 0)
-		status = cache_map_files(&worker->plan, job, err);
-	settings_release(&given);
-	settings_release(&resolved);
-	problems_release(&problems);
-	return status;
+static bool has_rank_plan(const struct control_plan *plan)
+{
+	return plan->plan[0] && strcmp(plan->plan, CONTROL_PLAN_PENDING) != 0;
 }
 
 static int read_rank_plan(const struct control_plan *plan, struct rank_plan *out, struct error *err)
 {
-	return plan->plan[0] ? rank_plan_parse(out, plan->plan, (int)plan->world, err) : 0;
+	return has_rank_plan(plan) ? rank_plan_parse(out, plan->plan, (int)plan->world, err) : 0;
 }
 
 static bool computes(const struct control_plan *plan)
@@ -269,8 +262,9 @@ static void *life(void *arg)
 				.plan = &worker->plan,
 				.train = &data.train,
 				.test = &data.test,
-				.rank_plan = worker->plan.plan[0] ? &rank_plan : NULL,
+				.rank_plan = has_rank_plan(&worker->plan) ? &rank_plan : NULL,
 				.outbox = worker->outbox,
+				.announcement = &worker->announcement,
 				.forks = worker->plan.ranks == 1 ? &worker->forks : NULL,
 				.wait_start = wait_start,
 				.arg = worker };
@@ -287,6 +281,7 @@ static void *life(void *arg)
 		send_failure(worker, &err);
 	} else {
 		env.inputs = data.inputs;
+		worker->announcement.job = job;
 		env.peers = peers = wait_peers(worker);
 		run_ranks(worker, &env);
 	}
@@ -471,6 +466,8 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
 	case CONTROL_RELAY: return worker_take_relay(worker, frame, err);
 	case CONTROL_START: take_start(worker); return 0;
+	case CONTROL_SETTLED:
+		return announce_take(&worker->announcement, frame, (int)worker->plan.world, err);
 	case CONTROL_HOLD: take_hold(worker); return 0;
 	case CONTROL_UNTIL:
 	case CONTROL_SAVE:

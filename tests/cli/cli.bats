@@ -69,7 +69,7 @@ report compare ckpt eval predict sample export hosts probe plan bench clean list
 	run --keep-empty-lines "$DSTRAIN" --help
 	assert [ "${#lines[@]}" -le 45 ]
 	assert_line "Train:"
-	assert_line "  run         Train a model from a recipe"
+	assert_line "  run         Train a model from a recipe or a PyTorch script"
 	refute_line --regexp '^   '
 }
 
@@ -136,7 +136,7 @@ dstrain: see \`dstrain $command --help\`"
 	echo 'import torch' >train.py
 	run "$DSTRAIN" run train.py
 	assert_failure 2
-	assert_output --partial "'train.py' is a script, not a recipe"
+	assert_output --partial "'train.py' is a script, not a recipe; to run it unchanged: dstrain run -- python3 train.py"
 	run "$DSTRAIN" check r.yaml --hosts 3
 	assert_failure 2
 	assert_output --partial "'3' is not a host name; for that many workers on this machine, use local:3"
@@ -203,7 +203,7 @@ dstrain: error: unknown flag '--xyzzy'"
 @test "operands that are missing or too many" {
 	run "$DSTRAIN" check
 	assert_failure 2
-	assert_line "dstrain: error: 'dstrain check' needs RECIPE"
+	assert_line "dstrain: error: 'dstrain check' needs RECIPE, or a command after '--'"
 	run "$DSTRAIN" check a b c
 	assert_failure 2
 	assert_line "dstrain: error: unexpected argument 'b'"
@@ -301,6 +301,8 @@ complete_words() {
 	assert_equal "$(complete_words dstrain check --set train.optimizer.mo)" train.optimizer.momentum=
 	assert_equal "$(complete_words dstrain check r.y)" r.yaml
 	assert_equal "$(complete_words dstrain hosts sh)" show
+	assert_equal "$(complete_words dstrain run -- python --q)" ""
+	assert_equal "$(complete_words dstrain run -- python r.y)" r.yaml
 }
 
 @test "every flag of every command is in every completion script" {

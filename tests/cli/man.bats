@@ -161,6 +161,7 @@ for category, entries in json.load(sys.stdin).items():
 
 	names=$({
 		sed -n '/^static int write_step/,/^}/p;/^static int write_eval/,/^}/p' lib/rundir/progress.c
+		cat lib/rundir/step_row.c
 		sed -n '/^void traffic_add_json/,/^}/p' lib/protocol/traffic.c
 	} | grep -oE '(json|to), "[a-z0-9_]+"' | grep -oE '"[a-z0-9_]+"' | tr -d '"' | sort -u)
 	assert [ "$(wc -l <<<"$names")" -gt 15 ]

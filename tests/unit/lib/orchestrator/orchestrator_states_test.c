@@ -123,12 +123,15 @@ static const struct row {
 	[CONTROL_STATE] = { "ddddddddsslll0d" },
 	[CONTROL_CLASSES] = { "dfffddddsslll0f", "unexpected control message" },
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
+	[CONTROL_WARNING] = { "ddddddddsslll0d" },
+	[CONTROL_OUTLINE] = NEVER, /* only of commands */
 	[CONTROL_IN_USE] = { "ddddddddsslll0d" },
 	[CONTROL_OWNER] = { "ddddddddsslll0d" },
 	[CONTROL_OUT] = { "dbbbbdbbbbbll0b" },
 	[CONTROL_PLAN] = NEVER, /* from here on, it is the orchestrator that sends them */
 	[CONTROL_PEERS] = NEVER,
 	[CONTROL_START] = NEVER,
+	[CONTROL_SETTLED] = NEVER,
 	[CONTROL_HOLD] = NEVER,
 	[CONTROL_UNTIL] = NEVER,
 	[CONTROL_LAST] = NEVER,

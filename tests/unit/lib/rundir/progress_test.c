@@ -255,6 +255,36 @@ static void steps_that_a_lost_rank_did_not_report_have_the_others_figures(void *
 	close_all(progress);
 }
 
+static void a_command_may_have_unknown_losses_and_uneven_steps(void **state)
+{
+	struct metrics_env where = { .dir = root };
+	struct progress_env env = { .world = 2, .quiet = true, .of_command = true };
+	struct control_step step = { .step = 1, .loss_sum = 3, .count = 1, .lr = NAN, .step_s = 2 };
+	struct progress *progress;
+	struct json *line;
+	struct error err;
+
+	(void)state;
+	env.metrics = metrics = metrics_open(NULL, &where, &err);
+	progress = progress_open(&env);
+	progress_begin(progress, &(struct control_ready){ .loss = loss });
+	assert_int_equal(progress_step(progress, 0, &step, &err), 0);
+	step.loss_sum = 0;
+	step.count = 0;
+	for (; step.step <= 3; step.step++)
+		assert_int_equal(progress_step(progress, 1, &step, &err), 0);
+	assert_int_equal(progress_totals(progress).step, 1);
+	assert_int_equal(progress_settle(progress, UINT64_MAX, &err), 0);
+	assert_int_equal(progress_totals(progress).step, 3);
+	assert_true(progress_totals(progress).last_loss == 3);
+	assert_true(progress_totals(progress).times.step_s == 6);
+	line = line_at(2);
+	assert_int_equal(json_get_count(line, "ranks", 0), 1);
+	assert_false(json_get(line, "loss") || json_get(line, "lr") || json_get(line, "epoch"));
+	json_free(line);
+	close_all(progress);
+}
+
 static void epochs_end_where_their_last_step_is(void **state)
 {
 	struct progress *progress = open_at(0);
@@ -465,6 +495,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			steps_that_a_lost_rank_did_not_report_have_the_others_figures,
 			remove_metrics),
+		cmocka_unit_test_teardown(a_command_may_have_unknown_losses_and_uneven_steps,
+					  remove_metrics),
 		cmocka_unit_test_teardown(epochs_end_where_their_last_step_is, remove_metrics),
 		cmocka_unit_test_teardown(the_totals_are_what_all_lines_say, remove_metrics),
 		cmocka_unit_test_teardown(merged_totals_count_a_repeated_evaluation_once,

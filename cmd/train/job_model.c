@@ -1,0 +1,111 @@
+/* Builds the model of a loaded job, and checks the recipe against it. */
+#include <string.h>
+
+#include "cmd/train/job_load.h"
+#include "lib/base/error.h"
+#include "runtime/script/script.h"
+
+static struct location job_load_place_of(const struct job_load *load, const char *key)
+{
+	return settings_find(&load->resolved, key)->value_location;
+}
+
+/* A rule that matches no tensor has a mistake in its pattern. */
+static void check_rules(struct job_load *load, const struct model *model)
+{
+	const struct compress_rules *rules = &load->job.compress_rules;
+	size_t count;
+	const struct tensor *tensors = model_tensors(model, &count);
+
+	for (size_t i = 0; i < rules->count; i++) {
+		const struct compress_rule *rule = &rules->items[i];
+		size_t t = 0;
+
+		while (t < count && compress_rules_find(rules, tensors[t].name) != rule)
+			t++;
+		if (t == count)
+			problems_add(
+				&load->problems, rule->place,
+				"compress.rules.%zu.match: '%s' matches no tensors, or only "
+				"tensors matched by earlier rules; tensor names look like '%s'",
+				i, rule->match, count ? tensors[0].name : "");
+	}
+}
+
+struct model *job_load_model(struct job_load *load, const struct dataset *data, size_t ranks)
+{
+	const struct job *job = &load->job;
+	const struct augment_params *augment = &job->loader_params.augment;
+	const char *augmented = augment->crop ? "data.augment.crop" : "data.augment.flip";
+	struct problems *problems = &load->problems;
+	struct model_env env = job_model_env(job, data);
+	struct model *model = NULL;
+	struct error err;
+
+	load->sample_bytes = dataset_bytes(data);
+	load->steps = job->params.steps ? job->params.steps
+					: job->params.epochs * data->count / job->params.batch;
+	job_set_batch(job, job_rank_batch(job, ranks), &env);
+	env.plan_only = true;
+	if (job->params.batch > data->count)
+		problems_add(problems, job_load_place_of(load, "train.batch"),
+			     "train.batch: %zu exceeds the number of training samples (%zu)",
+			     job->params.batch, data->count);
+	else if (augment_check(augment, &data->shape, &err) < 0)
+		problems_add(problems, job_load_place_of(load, augmented), "%s", err.text);
+	else if (job_model_new(&model, job, &env, &err) < 0 && job->layers.count)
+		problems_add_line(problems, err.text);
+	else if (!model)
+		problems_add(problems, job_load_place_of(load, "model.preset"), "%s", err.text);
+	if (model)
+		check_rules(load, model);
+	return model;
+}
+
+int job_load_build(struct job_load *load, size_t ranks, struct model **model, struct error *err)
+{
+	const struct job *job = &load->job;
+	struct dataset data;
+
+	if (job_has_command(job) && !load->outline)
+		return error_set(err, "the size of a command's model is known only while it runs; "
+				      "omit the recipe and pass --bytes, four for each parameter");
+	if (!job->data.entry)
+		return script_outline(model, job, load->outline, err);
+	if (dataset_describe(&job->data, job->params.seed, &data, err) < 0)
+		return -1;
+	*model = job_load_model(load, &data, ranks);
+	dataset_release(&data);
+	return 0;
+}
+
+bool job_load_has_model(struct job_load *load, size_t ranks)
+{
+	const struct data_format *format = PART_AS(&load->job.data, struct data_format);
+	struct model *model;
+	struct error err;
+
+	if (!format || !format->describe || job_load_build(load, ranks, &model, &err) < 0)
+		return true;
+	model_free(model);
+	return model;
+}
+
+int job_load_check_outline(struct job_load *load, struct error *err)
+{
+	struct model *model;
+	const char *problem;
+
+	if (load->job.compress_rules.count == 0)
+		return 0;
+	if (script_outline(&model, &load->job, load->outline, err) < 0)
+		return -1;
+	check_rules(load, model);
+	model_free(model);
+	if (load->problems.count == 0)
+		return 0;
+	problem = buf_text(&load->problems.text);
+	error_set(err, "%.*s", (int)strcspn(problem, "\n"), problem);
+	problems_release(&load->problems);
+	return -1;
+}
