@@ -174,6 +174,8 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error
 				      "the final weights are NaN or infinite (first seen in '%s'); "
 				      "try a lower learning rate or gradient clipping",
 				      model_nonfinite(ddp->backend.model, mean, NULL));
+	/* An empty evaluation reports the traffic since the last step. */
+	metrics_eval(&loop->metrics, steps, &(struct backend_test){ 0 }, NULL, &(struct best){ 0 });
 	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);
 	if (loop->sender.rank == 0 && mean != own)
 		report_distance(ddp, own, mean);
