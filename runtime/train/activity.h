@@ -12,6 +12,8 @@ struct activity {
 	atomic_size_t step; /* 1-based; 0: still starting */
 	atomic_bool computes;
 	_Atomic double since; /* clock_now */
+	/* Since when its script has been in a collective of the process group; 0: it is not. */
+	_Atomic double collective;
 };
 
 static inline void activity_computes(struct activity *activity, size_t step)

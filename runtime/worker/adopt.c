@@ -221,6 +221,7 @@ static int prepare(struct adopted *adopted, struct error *err)
 	if (group_service_start(&adopted->ddp.service, pair[0], initial->net, &initial->loop.world,
 				err) < 0)
 		return -1;
+	adopted->launch.service = adopted->ddp.service;
 	return finish_new(&adopted->ddp.finish, initial->net, err);
 }
 

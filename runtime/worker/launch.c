@@ -26,6 +26,7 @@
 #include "lib/system/sock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/job.h"
+#include "runtime/script/group.h"
 #include "runtime/script/modules.h"
 #include "runtime/worker/address.h"
 #include "runtime/worker/rank.h"
@@ -285,6 +286,14 @@ static void report_suspension(struct launched *launched)
 	outbox_send(rank->env->outbox, &frame);
 }
 
+static void note_collective(struct activity *activity, struct group_service *service)
+{
+	if (!group_service_is_busy(service))
+		activity->collective = 0;
+	else if (activity->collective < activity->since)
+		activity->collective = clock_now();
+}
+
 static int judge_end(const struct launched *launched, const struct process_status *status,
 		     struct error *err)
 {
@@ -303,12 +312,15 @@ static int judge_end(const struct launched *launched, const struct process_statu
 
 /* Returns once the program has ended. Any hold is a request to stop: there is no step to agree
  * on. */
-static int attend(struct launched *launched, struct gate *gate, struct error *err)
+static int attend(struct launched *launched, struct rank *rank, struct error *err)
 {
+	struct gate *gate = &rank->gate;
 	struct process_status status;
 
 	while (!process_wait(&launched->process, clock_now() + LOOK_S, &status)) {
 		report_suspension(launched);
+		if (launched->adoption)
+			note_collective(&rank->activity, launched->adoption->service);
 		if (!gate_sleep(gate, 0))
 			request_exit(launched);
 		else if (launched->adoption && launched->adoption->failed)
@@ -337,7 +349,7 @@ int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error
 
 	rank->program = process_pid(&launched.process);
 	if (status == 0)
-		status = attend(&launched, &rank->gate, err);
+		status = attend(&launched, rank, err);
 	rank->program = 0;
 	if (adoption)
 		adoption->stopped = launched.told;

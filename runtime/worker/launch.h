@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 struct error;
+struct group_service;
 struct rank;
 
 /* On rank 0, reserves a port within `range` (see transport.port) for its program to listen on. Sets
@@ -17,8 +18,9 @@ int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct 
 struct launch_adoption {
 	const char *socket; /* see struct door */
 	uint16_t master_port;
-	atomic_bool failed; /* input: kill the program */
-	bool stopped;	    /* output: the program was asked to stop */
+	struct group_service *service; /* borrowed */
+	atomic_bool failed;	       /* input: kill the program */
+	bool stopped;		       /* output: the program was asked to stop */
 };
 
 /* Runs the rank's command until it ends. `adoption` is NULL for launch.command. */

@@ -89,9 +89,11 @@ static void put_states(const struct worker *worker, struct buf *frames)
 {
 	for (uint32_t i = 0; i < worker->plan.ranks && !worker->reexec.begun; i++) {
 		const struct activity *activity = &worker->ranks[i].activity;
-		struct straggler_state state = { .computes = activity->computes,
+		double collective = activity->collective, since = activity->since;
+		struct straggler_state state = { .computes =
+							 activity->computes && collective < since,
 						 .step = activity->step,
-						 .seconds = clock_now() - activity->since };
+						 .seconds = clock_now() - fmax(since, collective) };
 
 		if (state.seconds >= STRAGGLER_S)
 			straggler_put(frames, worker->ranks[i].rank, &state);

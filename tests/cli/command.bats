@@ -6,6 +6,10 @@
 load ../support/queue
 load ../support/lean
 
+setup_file() {
+	lean_torch
+}
+
 refuses() { # MESSAGE ARGUMENTS...
 	local message=$1
 
@@ -132,8 +136,28 @@ print(eval(sys.argv[2]))' "$@"
 	assert grep -q 'scheme: int8' packed/recipe.yaml
 }
 
+@test "a rank that the others wait for in a collective is named" {
+	cat >train.py <<-'END'
+		import os, time, torch, torch.distributed as dist
+		dist.init_process_group("gloo")
+		model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(3, 2))
+		optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+		for step in range(3):
+		    while step == 2 and dist.get_rank() == 1 and not os.path.exists("go"):
+		        time.sleep(0.1)
+		    model(torch.randn(8, 3)).sum().backward()
+		    optimizer.step()
+	END
+	./dstrain run -H local:2 -- /usr/bin/python3 train.py >out 2>said 3>&- &
+	wait_for 120 grep -q 'waiting for rank 1 (local), which has been in step 3 ' said
+	run ./dstrain status runs/train
+	touch go
+	wait $!
+	assert_line --regexp '^state +training$'
+	assert_line --regexp '^steps +2$'
+}
+
 @test "the plan is chosen for the script's model, which starts once, and the run is reported" {
-	lean_torch
 	printf 'nic: 100mbit\ndelay: 1ms\nracks: {r1: "h[1-3]"}\n' >network.yaml
 	cat >train.py <<-'END'
 		import torch, torch.distributed as dist
@@ -149,7 +173,7 @@ print(eval(sys.argv[2]))' "$@"
 		    optimizer.step()
 	END
 	run ./dstrain run --emulate network.yaml --set sync=auto --set metrics=tensorboard \
-		-- "${TORCH_PYTHON:-/usr/bin/python3}" train.py
+		-- /usr/bin/python3 train.py
 	assert_success
 	assert_equal "$(wc -l <starts)" 3
 	assert_line "dstrain: the model has 60200 parameters"
