@@ -288,7 +288,8 @@ static const struct flag check_flag_table[] = {
 static const struct help_item check_examples[] = {
 	{ "check recipe.yaml", "Validate a recipe and show the model" },
 	{ "check recipe.yaml --print", "Print the recipe with all defaults filled in" },
-	{ "check --set sync=diloco -- python train.py", "Validate the settings for a script" },
+	{ "check --set sync.strategy=diloco -- python train.py",
+	  "Validate the settings for a script" },
 	{ 0 },
 };
 

@@ -80,8 +80,8 @@ static const struct flag run_flag_table[] = {
 };
 
 static const struct help_item run_examples[] = {
-	{ "run -H hosts.yaml --set compress=int8 -- python train.py",
-	  "Run an unchanged torchrun script with compressed gradients" },
+	{ "run -H hosts.yaml --set compress.scheme=int8 -- python train.py",
+	  "Run a torchrun script with compressed gradients" },
 	{ "run recipe.yaml --set train.epochs=20",
 	  "Train on this machine, overriding a recipe key" },
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },

@@ -56,7 +56,7 @@ static bool is_recipe(const char *word)
 	free(path);
 	if (has_suffix(word, ".py") || has_suffix(word, ".sh"))
 		return false;
-	return recipe || has_suffix(word, ".yaml") || has_suffix(word, ".yml");
+	return recipe || word[0] == '-' || has_suffix(word, ".yaml") || has_suffix(word, ".yml");
 }
 
 size_t command_start(const struct flags *line)
