@@ -1,0 +1,312 @@
+/* The files that the recipe key `outputs` selects in a directory. */
+#define _GNU_SOURCE /* FNM_LEADING_DIR, strchrnul */
+#include "lib/protocol/output_files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/wire.h"
+#include "lib/config/opt.h"
+#include "lib/system/file.h"
+
+#define DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+
+static bool is_plain(const char *name)
+{
+	for (const char *end;; name = end + 1) {
+		end = strchrnul(name, '/');
+		if (end - name <= 2 && strspn(name, ".") >= (size_t)(end - name))
+			return false;
+		if (!*end)
+			return true;
+	}
+}
+
+int output_pattern_settle(char *pattern, struct error *err)
+{
+	struct buf plain = { 0 };
+	int status = 0;
+
+	for (const char *at = pattern; *at; at += strspn(at, "/")) {
+		int length = (int)strcspn(at, "/");
+
+		if (length != 1 || *at != '.')
+			buf_addf(&plain, "%s%.*s", plain.length ? "/" : "", length, at);
+		at += length;
+	}
+	if (pattern[0] == '/' || pattern[0] == '~' || !is_plain(buf_text(&plain)))
+		status = error_set(err,
+				   "'%s' is not inside the program's directory; use a relative "
+				   "path without '..', such as out/",
+				   pattern);
+	else
+		memcpy(pattern, plain.data, plain.length + 1);
+	buf_release(&plain);
+	return status;
+}
+
+/* Like fnmatch, but a name with brackets also matches itself. */
+static bool leads(const char *pattern, const char *name)
+{
+	size_t length = strlen(pattern);
+
+	return (strncmp(pattern, name, length) == 0 && (!name[length] || name[length] == '/')) ||
+	       fnmatch(pattern, name, FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0;
+}
+
+bool output_matches(const char *pattern, const char *name)
+{
+	return is_plain(name) && !strstr(name, ".dstrain-") && leads(pattern, name);
+}
+
+bool output_matches_any(const struct opt_texts *patterns, const char *name)
+{
+	for (size_t i = 0; i < patterns->count; i++)
+		if (output_matches(patterns->values[i], name))
+			return true;
+	return false;
+}
+
+/* True if the directory `name` may contain a match. */
+static bool is_on_path(const struct opt_texts *patterns, const char *name)
+{
+	bool is = false;
+
+	for (size_t i = 0; i < patterns->count && !is; i++) {
+		const char *pattern = patterns->values[i];
+
+		for (const char *at = strchr(pattern, '/'); at && !is; at = strchr(at + 1, '/')) {
+			char *start = xstrndup(pattern, (size_t)(at - pattern));
+
+			is = !strcmp(start, name) ||
+			     !fnmatch(start, name, FNM_PATHNAME | FNM_PERIOD);
+			free(start);
+		}
+	}
+	return is;
+}
+
+/* TensorBoard writes to runs/ by default, and so does dstrain. */
+static bool is_run_directory(int dir)
+{
+	return faccessat(dir, "recipe.yaml", F_OK, 0) == 0 &&
+	       faccessat(dir, "hosts.yaml", F_OK, 0) == 0 && faccessat(dir, "lock", F_OK, 0) == 0;
+}
+
+struct listing {
+	const char *root;
+	const struct opt_texts *patterns;
+	struct output_files files;
+};
+
+static int walk(struct listing *listing, int fd, const char *below, struct error *err);
+
+static int visit(struct listing *listing, int dir, const char *base, char *name, struct error *err)
+{
+	bool matches = output_matches_any(listing->patterns, name);
+	struct output_file file = { .name = name };
+	struct stat about;
+	int status = 0;
+
+	if ((!matches && !is_on_path(listing->patterns, name)) || !is_plain(base) ||
+	    fstatat(dir, base, &about, AT_SYMLINK_NOFOLLOW) < 0)
+		return 0;
+	if (S_ISDIR(about.st_mode)) {
+		char *below = xasprintf("%s/", name);
+
+		status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below, err);
+		free(below);
+	} else if (S_ISLNK(about.st_mode) || (matches && S_ISREG(about.st_mode))) {
+		output_file_describe(&file, &about);
+		output_files_add(&listing->files, &file);
+	}
+	return status;
+}
+
+/* Takes ownership of `fd`, the result of opening the directory. `below` is "" or "a/b/". */
+static int walk(struct listing *listing, int fd, const char *below, struct error *err)
+{
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+	struct dirent *entry;
+	bool skipped;
+	int status = 0;
+
+	if (!dir) {
+		if (errno != ENOENT)
+			status = error_set(err, "cannot open '%s/%s': %s", listing->root, below,
+					   strerror(errno));
+		file_close(&fd);
+		return status;
+	}
+	skipped = below[0] && is_run_directory(fd);
+	while (!skipped && status == 0 && (entry = readdir(dir))) {
+		char *name = xasprintf("%s%s", below, entry->d_name);
+
+		status = visit(listing, fd, entry->d_name, name, err);
+		free(name);
+	}
+	closedir(dir);
+	return status;
+}
+
+int output_files_list(struct output_files *out, const char *root, const struct opt_texts *patterns,
+		      struct error *err)
+{
+	struct listing listing = { .root = root, .patterns = patterns };
+
+	if (walk(&listing, open(root, DIRECTORY), "", err) < 0) {
+		output_files_release(&listing.files);
+		return -1;
+	}
+	output_files_sort(&listing.files);
+	*out = listing.files;
+	return 0;
+}
+
+void output_files_add(struct output_files *files, const struct output_file *file)
+{
+	files->entries = xgrow(files->entries, files->count, sizeof(*files->entries));
+	files->entries[files->count] = *file;
+	files->entries[files->count++].name = xstrdup(file->name);
+}
+
+static int compare_files(const void *a, const void *b)
+{
+	return strcmp(((const struct output_file *)a)->name, ((const struct output_file *)b)->name);
+}
+
+static int compare_name(const void *name, const void *file)
+{
+	return strcmp(name, ((const struct output_file *)file)->name);
+}
+
+void output_files_sort(struct output_files *files)
+{
+	if (files->count)
+		qsort(files->entries, files->count, sizeof(*files->entries), compare_files);
+}
+
+struct output_file *output_files_find(const struct output_files *sorted, const char *name)
+{
+	return sorted->count ? bsearch(name, sorted->entries, sorted->count,
+				       sizeof(*sorted->entries), compare_name)
+			     : NULL;
+}
+
+void output_files_release(struct output_files *files)
+{
+	for (size_t i = 0; i < files->count; i++)
+		free(files->entries[i].name);
+	free(files->entries);
+	*files = (struct output_files){ 0 };
+}
+
+void output_file_describe(struct output_file *file, const struct stat *about)
+{
+	file->size = (uint64_t)about->st_size;
+	file->modified_ns =
+		(uint64_t)about->st_mtim.tv_sec * 1000000000 + (uint64_t)about->st_mtim.tv_nsec;
+	file->flags = S_ISLNK(about->st_mode)	 ? OUTPUT_LINK
+		      : about->st_mode & S_IXUSR ? OUTPUT_EXECUTABLE
+						 : 0;
+}
+
+bool output_file_same(const struct output_file *one, const struct output_file *other)
+{
+	return one && other && one->size == other->size && one->modified_ns == other->modified_ns;
+}
+
+void output_file_put(struct buf *out, const struct output_file *file)
+{
+	wire_put_text(out, file->name);
+	wire_put_u64(out, file->size);
+	wire_put_u64(out, file->modified_ns);
+	wire_put_u32(out, file->flags);
+}
+
+struct output_file output_file_get(struct wire *wire)
+{
+	struct output_file file = { .name = wire_get_text(wire) };
+
+	file.size = wire_get_u64(wire);
+	file.modified_ns = wire_get_u64(wire);
+	file.flags = wire_get_u32(wire);
+	return file;
+}
+
+/* Opens the directory that contains *name, and advances *name to its last component. */
+static int open_parent(const char *root, const char **name, bool creates)
+{
+	int dir = open(root, DIRECTORY);
+
+	for (const char *slash; dir >= 0 && (slash = strchr(*name, '/')); *name = slash + 1) {
+		char *part = xstrndup(*name, (size_t)(slash - *name));
+		int parent = dir;
+
+		if (creates)
+			mkdirat(parent, part, 0700);
+		dir = openat(parent, part, DIRECTORY | O_NOFOLLOW);
+		close(parent);
+		free(part);
+	}
+	return dir;
+}
+
+int output_open(const char *root, const char *name)
+{
+	int dir = open_parent(root, &name, false);
+	int fd = dir < 0 ? -1 : openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	file_close(&dir);
+	return fd;
+}
+
+/* A script would mistake an empty directory for a checkpoint. The top level stays. */
+static void remove_parents(const char *root, const char *name)
+{
+	char *path = path_join(root, name), *slash;
+	const char *top = strchr(path + strlen(path) - strlen(name), '/');
+
+	while (top && (slash = strrchr(path, '/')) != top) {
+		*slash = '\0';
+		if (rmdir(path) < 0)
+			break;
+	}
+	free(path);
+}
+
+int output_move(const char *root, const char *from, const char *to, struct error *err)
+{
+	const char *old = from, *new = to;
+	int source = open_parent(root, &old, false);
+	int target = source < 0 ? -1 : open_parent(root, &new, true);
+	int status = 0;
+
+	if (target < 0 || renameat(source, old, target, new) < 0)
+		status = error_set(err, "cannot write '%s/%s': %s", root, to, strerror(errno));
+	else
+		remove_parents(root, from);
+	file_close(&source);
+	file_close(&target);
+	return status;
+}
+
+void output_remove(const char *root, const char *name)
+{
+	const char *base = name;
+	int dir = open_parent(root, &base, false);
+
+	if (dir >= 0 && unlinkat(dir, base, 0) == 0)
+		remove_parents(root, name);
+	file_close(&dir);
+}

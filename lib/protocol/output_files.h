@@ -1,0 +1,66 @@
+/* The files that the recipe key `outputs` selects in a directory. Nothing here follows a symbolic
+ * link below that directory. */
+#ifndef DSTRAIN_LIB_PROTOCOL_OUTPUT_FILES_H
+#define DSTRAIN_LIB_PROTOCOL_OUTPUT_FILES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct buf;
+struct error;
+struct opt_texts;
+struct stat;
+struct wire;
+
+enum output_flag {
+	OUTPUT_EXECUTABLE = 1,
+	OUTPUT_LINK = 2,       /* a symbolic link, which is never copied */
+	OUTPUT_OPEN = 4,       /* a process has it open for writing */
+	OUTPUT_RECENT = 8,     /* it was modified in the last few seconds */
+	OUTPUT_COMPLETE = 16,  /* its format shows that it is complete */
+	OUTPUT_TRUNCATED = 32, /* its format shows that it is not */
+	OUTPUT_LAST_FLAG = OUTPUT_TRUNCATED
+};
+
+/* Copies keep the modification time, so size and time identify a version on every machine. */
+struct output_file {
+	char *name; /* relative to the directory */
+	uint64_t size, modified_ns;
+	uint32_t flags;
+};
+
+/* Zeroed is valid and empty. */
+struct output_files {
+	struct output_file *entries;
+	size_t count;
+};
+
+/* Normalises a value of `outputs` in place. Fails unless it is a path inside the directory. */
+int output_pattern_settle(char *pattern, struct error *err);
+/* True if `name` is a relative path without "." or "..", and is or lies in a match of `pattern`. */
+bool output_matches(const char *pattern, const char *name);
+bool output_matches_any(const struct opt_texts *patterns, const char *name);
+
+/* Lists the matching files and links, sorted by name. A missing `root` has none. Skips run
+ * directories and dstrain's own files. */
+int output_files_list(struct output_files *out, const char *root, const struct opt_texts *patterns,
+		      struct error *err);
+void output_files_add(struct output_files *files, const struct output_file *file); /* copies it */
+void output_files_sort(struct output_files *files);
+struct output_file *output_files_find(const struct output_files *sorted, const char *name);
+void output_files_release(struct output_files *files);
+
+void output_file_describe(struct output_file *file, const struct stat *about);
+/* True if both exist (either may be NULL) and are the same version. */
+bool output_file_same(const struct output_file *one, const struct output_file *other);
+void output_file_put(struct buf *out, const struct output_file *file);
+struct output_file output_file_get(struct wire *wire); /* the caller frees the name */
+
+/* Returns a descriptor for reading, or -1 with errno set. */
+int output_open(const char *root, const char *name);
+/* Renames a file within `root`. Creates the new parents, and removes old ones that become empty. */
+int output_move(const char *root, const char *from, const char *to, struct error *err);
+void output_remove(const char *root, const char *name); /* and parents that become empty */
+
+#endif
