@@ -14,6 +14,7 @@
 #include "lib/config/setting.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/plan.h"
+#include "lib/protocol/output_files.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/feedback.h"
@@ -150,6 +151,17 @@ static void check_metrics(const struct job *job, const struct settings *resolved
 		if (!registry_find(&metrics_sinks, names->values[i]))
 			registry_report_unknown(&metrics_sinks, settings_find(resolved, "metrics"),
 						names->values[i], problems);
+}
+
+static void settle_outputs(const struct opt_texts *outputs, const struct settings *resolved,
+			   struct problems *problems)
+{
+	struct error err;
+
+	for (size_t i = 0; i < outputs->count; i++)
+		if (output_pattern_settle(outputs->values[i], &err) < 0)
+			problems_add(problems, settings_find(resolved, "outputs")->value_location,
+				     "outputs: %s", err.text);
 }
 
 static void check_values(const struct job *job, const struct settings *resolved,
@@ -346,6 +358,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 		shard_read(given, &job->shard, resolved, problems);
 	settings_report_unused(given, resolved, problems);
 	feedback_settle(job);
+	settle_outputs(&job->params.outputs, resolved, problems);
 	check_values(job, resolved, problems);
 }
 

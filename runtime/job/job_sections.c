@@ -28,6 +28,29 @@ static const struct opt trained_options[] = {
 	{ 0 }
 };
 
+static const struct opt output_options[] = {
+	{ "outputs", OPT_TEXTS, ROW(outputs), "",
+	  "files and directories that the program writes, to copy to the run directory and restore "
+	  "before a restart" },
+	{ "outputs_every", OPT_SECONDS, ROW(outputs_s), "30s",
+	  "time between copies of the outputs while the program runs; 0: only at the end", .min = 0,
+	  .max = 1e9 },
+	{ 0 }
+};
+
+static const struct opt stall_options[] = {
+	{ "stall_timeout", OPT_SECONDS, ROW(stall_s), "0s",
+	  "fail if no rank of a script completes a step or communicates for this long; 0: never",
+	  .min = 0, .max = 1e9 },
+	{ 0 }
+};
+
+static const struct opt restart_options[] = {
+	{ "max_restarts", OPT_COUNT, ROW(max_restarts), "3",
+	  "with --ranks, how often to restart the command after a failure", .min = 0, .max = 1e6 },
+	{ 0 }
+};
+
 static const struct opt launch_options[] = {
 	{ "command", OPT_TEXTS, offsetof(struct launch_params, command), "",
 	  "command and arguments to run in each slot instead of training" },
@@ -170,6 +193,7 @@ static const struct opt plan_options[] = {
 const struct job_section job_sections[] = {
 	{ JOB_ANY, "", top_options, IN_JOB(params) },
 	{ JOB_SYNCS, "", trained_options, IN_JOB(params) },
+	{ JOB_SCRIPT | JOB_COMMAND | JOB_LAUNCH, "", output_options, IN_JOB(params) },
 	{ JOB_LAUNCH, "launch", launch_options, IN_JOB(launch) },
 	{ JOB_BUILTIN, "data", loader_options, IN_JOB(loader_params), &data_formats, "format", NULL,
 	  IN_JOB(data) },
@@ -177,8 +201,10 @@ const struct job_section job_sections[] = {
 	  IN_JOB(model) },
 	{ JOB_SCRIPT, "model", script_options, IN_JOB(script) },
 	{ JOB_COMMAND, "model", command_options, IN_JOB(launch) },
+	{ JOB_COMMAND, "model", restart_options, IN_JOB(params) },
 	{ JOB_TRAINS, "train", train_options, IN_JOB(params) },
 	{ JOB_COMMAND, "train", command_train_options, IN_JOB(params) },
+	{ JOB_SCRIPT | JOB_COMMAND, "train", stall_options, IN_JOB(params) },
 	{ JOB_BUILTIN, "train", pass_options, IN_JOB(params) },
 	{ JOB_BUILTIN, "train", NULL, IN_JOB(params), &devices, "device", "cpu", IN_JOB(device) },
 	{ JOB_BUILTIN, "train.optimizer", optim_options, IN_JOB(optim_params), &optimizers, "name",
