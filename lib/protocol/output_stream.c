@@ -1,0 +1,186 @@
+/* The stream between the orchestrator and `dstrain outputs` on a host. */
+#include "lib/protocol/output_stream.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/utf8.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+
+enum { WAIT_MS = 1000 };
+
+static int await(struct output_stream *stream, int fd, short events, struct error *err)
+{
+	double began = clock_now();
+
+	do {
+		if (stream->waits && stream->waits(stream->arg, clock_now() - began, err) < 0)
+			return -1;
+	} while (poll(&(struct pollfd){ .fd = fd, .events = events }, 1, WAIT_MS) <= 0);
+	return 0;
+}
+
+static int flush(struct output_stream *stream, struct error *err)
+{
+	double began = clock_now();
+
+	while (stream->unsent.length) {
+		ssize_t written;
+
+		if (await(stream, stream->out, POLLOUT, err) < 0)
+			return -1;
+		written = write(stream->out, stream->unsent.data, stream->unsent.length);
+		if (written < 0 && errno != EAGAIN && errno != EINTR)
+			return error_set(err, "the connection was closed");
+		if (written > 0)
+			buf_consume(&stream->unsent, (size_t)written);
+	}
+	block_packer_waited(&stream->packer, clock_now() - began);
+	return 0;
+}
+
+int output_send(struct output_stream *stream, enum output_message type, const struct buf *payload,
+		struct error *err)
+{
+	struct block block = { .file = type,
+			       .payload = payload ? buf_text(payload) : "",
+			       .length = payload ? payload->length : 0 };
+
+	block_put(&stream->unsent, &stream->packer, &block);
+	return type >= OUTPUT_END || stream->unsent.length >= BLOCK_BYTES ? flush(stream, err) : 0;
+}
+
+int output_send_entry(struct output_stream *stream, enum output_message type,
+		      const struct output_file *file, struct error *err)
+{
+	struct buf payload = { 0 };
+	int status;
+
+	output_file_put(&payload, file);
+	status = output_send(stream, type, &payload, err);
+	buf_release(&payload);
+	return status;
+}
+
+static bool is_version(int fd, const struct output_file *file)
+{
+	struct output_file now;
+	struct stat about;
+
+	if (fstat(fd, &about) < 0 || !S_ISREG(about.st_mode))
+		return false;
+	output_file_describe(&now, &about);
+	return output_file_same(&now, file);
+}
+
+int output_send_file(struct output_stream *stream, const char *root, const struct output_file *file,
+		     struct error *err)
+{
+	int fd = output_open(root, file->name);
+	const char *problem = fd < 0 ? strerror(errno) : NULL;
+	int status = output_send_entry(stream, OUTPUT_FILE, file, err);
+	struct buf piece = { 0 };
+
+	while (status == 0 && !problem) {
+		ssize_t got = read(fd, buf_reserve(&piece, BLOCK_BYTES), BLOCK_BYTES);
+
+		if (got < 0)
+			problem = strerror(errno);
+		else if (!is_version(fd, file))
+			problem = "it changed while it was being copied";
+		else if (got == 0)
+			break;
+		piece.length = problem ? 0 : (size_t)got;
+		status = output_send(stream, OUTPUT_DATA, &piece, err);
+		piece.length = 0;
+	}
+	wire_put_text(&piece, problem ? problem : "");
+	if (status == 0)
+		status = output_send(stream, OUTPUT_FINISH, &piece, err);
+	buf_release(&piece);
+	file_close(&fd);
+	return status;
+}
+
+/* Sets `err` to the text in the last message, and returns true unless it is empty. */
+static bool take_problem(struct output_stream *stream, struct error *err)
+{
+	char *text = wire_get_text(&stream->payload);
+
+	utf8_mask_controls(text);
+	error_set(err, "%s", text);
+	free(text);
+	return err->text[0] != '\0';
+}
+
+int output_receive(struct output_stream *stream, struct error *err)
+{
+	struct block block;
+	int found;
+
+	while ((found = block_peek(&stream->reader, &block, err)) == 0) {
+		if (await(stream, stream->in, POLLIN, err) < 0)
+			return -1;
+		if (block_fill(&stream->reader, stream->in) < 0)
+			return error_set(err, "the connection was closed");
+	}
+	if (found < 0 ||
+	    block_unpack(buf_reserve(&stream->received, block.length), &block, err) < 0)
+		return -1;
+	block_drop(&stream->reader, &block);
+	stream->payload = wire_reader(stream->received.data, block.length);
+	if (block.file < OUTPUT_ERROR)
+		return (int)block.file;
+	take_problem(stream, err);
+	return -1;
+}
+
+static int receive_bytes(struct output_stream *stream, int fd, const char *path, struct error *err)
+{
+	int type;
+
+	while ((type = output_receive(stream, err)) == OUTPUT_DATA)
+		if (file_write_all(fd, stream->payload.next, stream->payload.left) < 0)
+			return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (type == OUTPUT_FINISH)
+		return take_problem(stream, err);
+	return type < 0 ? -1 : error_set(err, "unexpected message within a file (protocol error)");
+}
+
+int output_receive_file(struct output_stream *stream, const struct output_file *file,
+			const char *path, struct error *err)
+{
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
+					  { .tv_sec = (time_t)(file->modified_ns / 1000000000),
+					    .tv_nsec = (long)(file->modified_ns % 1000000000) } };
+	int fd, status;
+
+	unlink(path);
+	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		  file->flags & OUTPUT_EXECUTABLE ? 0700 : 0600);
+	if (fd < 0)
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	status = receive_bytes(stream, fd, path, err);
+	if (status == 0)
+		futimens(fd, times);
+	if (close(fd) < 0 && status == 0)
+		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (status != 0)
+		unlink(path);
+	return status;
+}
+
+void output_stream_release(struct output_stream *stream)
+{
+	block_reader_release(&stream->reader);
+	buf_release(&stream->unsent);
+	buf_release(&stream->received);
+}
