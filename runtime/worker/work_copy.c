@@ -16,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/system/checksums.h"
 #include "lib/system/file.h"
@@ -27,6 +28,7 @@
 /* Lists the digests of the installed files. Its entry START identifies the latest update. */
 #define INSTALLED ".dstrain-installed"
 #define START	  "."
+#define RESTORED  ".dstrain-restored" /* exists until the first update */
 
 struct update {
 	const struct control_plan *plan;
@@ -244,11 +246,9 @@ static void digest_start(char digest[DIGEST_HEX], const struct control_plan *pla
 	digest_end(all, digest);
 }
 
-/* Gives the lock the time at which the copy was created: later files count as the program's. */
-static int update_locked(struct update *update, const char *directory, int lock, struct error *err)
+static int update_locked(struct update *update, const char *directory, struct error *err)
 {
 	char *list_path = path_join(update->copy, INSTALLED), start[DIGEST_HEX];
-	bool is_new = !file_exists(update->copy);
 	int status = owned_create(update->copy, "work", err);
 	const char *latest;
 
@@ -259,12 +259,21 @@ static int update_locked(struct update *update, const char *directory, int lock,
 	latest = checksums_find(&update->before, START);
 	if (status == 0 && (!latest || strcmp(latest, start) != 0))
 		status = install_all(update, directory, list_path, err);
-	if (is_new)
-		futimens(lock, NULL);
 	free(list_path);
 	return status;
 }
 
+/* A new copy is absent, or has nothing but restored outputs. */
+static bool is_new(const char *copy)
+{
+	char *mark = path_join(copy, RESTORED);
+	bool is = !file_exists(copy) || unlink(mark) == 0;
+
+	free(mark);
+	return is;
+}
+
+/* Gives the lock the time at which the copy was created: later files count as the program's. */
 char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err)
 {
 	char *work = path_join(plan->cache_dir, "work"), *copy = path_join(work, plan->work);
@@ -276,10 +285,15 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 	if (status == 0 && (lock = open(lock_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) < 0)
 		status = error_set(err, "cannot write '%s': %s", lock_path, strerror(errno));
 	if (status == 0) {
+		bool created;
+
 		flock(lock, LOCK_EX);
+		created = is_new(copy);
 		if (lost_lock) /* any file may be the program's */
 			futimens(lock, (const struct timespec[2]){ { 0 }, { 0 } });
-		status = update_locked(&update, directory, lock, err);
+		status = update_locked(&update, directory, err);
+		if (created)
+			futimens(lock, NULL);
 	}
 	file_close(&lock);
 	checksums_release(&update.before);
@@ -290,6 +304,48 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 		return copy;
 	free(copy);
 	return NULL;
+}
+
+int work_copy_create(const char *copy, struct error *err)
+{
+	char *work = xstrndup(copy, (size_t)(strrchr(copy, '/') - copy));
+	char *mark = path_join(copy, RESTORED);
+	int status = 0;
+
+	if (!file_exists(copy))
+		status = dir_make(work, err) < 0 || owned_create(copy, "work", err) < 0
+				 ? -1
+				 : file_write_unsynced(mark, "", 0, err);
+	free(mark);
+	free(work);
+	return status;
+}
+
+void work_copy_omit_installed(struct output_files *files, const char *copy)
+{
+	char *list_path = path_join(copy, INSTALLED);
+	struct checksums installed = { 0 };
+	struct error ignored;
+	size_t kept = 0;
+
+	checksums_read(&installed, list_path, &ignored);
+	for (size_t i = 0; i < files->count; i++) {
+		const char *sent = checksums_find(&installed, files->entries[i].name);
+		char *path = path_join(copy, files->entries[i].name), found[DIGEST_HEX];
+
+		if (sent && !(files->entries[i].flags & OUTPUT_LINK))
+			digest_entry(found, path);
+		else
+			found[0] = '\0';
+		if (sent && strcmp(found, sent) == 0)
+			free(files->entries[i].name);
+		else
+			files->entries[kept++] = files->entries[i];
+		free(path);
+	}
+	files->count = kept;
+	checksums_release(&installed);
+	free(list_path);
 }
 
 int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err)

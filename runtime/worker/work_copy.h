@@ -5,6 +5,7 @@
 struct control_plan;
 struct error;
 struct job;
+struct output_files;
 
 /*
  * Creates or updates the copy of `directory` from the files that provision_add_directory has sent.
@@ -12,6 +13,11 @@ struct job;
  * All workers and resumes of the run share the copy. Returns its path, which the caller frees.
  */
 char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err);
+
+/* Creates an empty copy at this path, unless it exists. */
+int work_copy_create(const char *copy, struct error *err);
+/* Removes the files from a listing that are still as they were uploaded. */
+void work_copy_omit_installed(struct output_files *files, const char *copy);
 
 /* Points the job's script or command at its copy or, on the orchestrator's machine, its snapshot.
  */

@@ -1,0 +1,128 @@
+/* Determines whether a program has finished writing its output files. */
+#define _GNU_SOURCE /* memmem */
+#include "runtime/worker/output_state.h"
+
+#include <glob.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/wire.h"
+#include "lib/protocol/output_files.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+
+#define RECENT_S 10.0 /* longer than a run takes to notice that a rank has died */
+
+enum { ZIP_END = 22, ZIP_COMMENT = 65535, HEADER_MOST = 100 << 20 };
+
+/* The mode of a descriptor's link in /proc shows how the file was opened. */
+static void mark_open(struct output_files *files, const char *root)
+{
+	char *real = realpath(root, NULL), target[PATH_MAX];
+	size_t length = real ? strlen(real) : 0;
+	glob_t links = { 0 };
+
+	if (real && files->count)
+		glob("/proc/[0-9]*/fd/*", GLOB_NOSORT, NULL, &links);
+	for (size_t i = 0; real && i < links.gl_pathc; i++) {
+		ssize_t got = readlink(links.gl_pathv[i], target, sizeof(target) - 1);
+		struct output_file *file;
+		struct stat about;
+
+		if (got <= (ssize_t)length || memcmp(target, real, length) || target[length] != '/')
+			continue;
+		target[got] = '\0';
+		file = output_files_find(files, target + length + 1);
+		if (file && lstat(links.gl_pathv[i], &about) == 0 && about.st_mode & S_IWUSR)
+			file->flags |= OUTPUT_OPEN;
+	}
+	globfree(&links);
+	free(real);
+}
+
+/* torch.save and numpy.savez write ZIP archives, whose last record has a signature. */
+static uint32_t check_zip(int fd, uint64_t size)
+{
+	size_t length = numbers_min(size, ZIP_END + ZIP_COMMENT);
+	char start[4], *tail;
+	bool complete;
+
+	if (pread(fd, start, sizeof(start), 0) != sizeof(start) || memcmp(start, "PK\3\4", 4) != 0)
+		return 0;
+	tail = xmalloc(length);
+	complete = length > ZIP_END &&
+		   pread(fd, tail, length, (off_t)(size - length)) == (ssize_t)length &&
+		   memmem(tail, length - ZIP_END + 4, "PK\5\6", 4);
+	free(tail);
+	return complete ? OUTPUT_COMPLETE : OUTPUT_TRUNCATED;
+}
+
+/* The header of a safetensors file gives the offsets of all its tensors. */
+static uint32_t check_safetensors(int fd, uint64_t size)
+{
+	char start[8] = { 0 }, *text;
+	struct wire wire = wire_reader(start, sizeof(start));
+	uint64_t length = pread(fd, start, sizeof(start), 0) < 0 ? 0 : wire_get_u64(&wire);
+	struct json *header = NULL;
+	struct error ignored;
+	uint32_t state;
+
+	if (length > HEADER_MOST)
+		return 0;
+	if (sizeof(start) + length > size)
+		return OUTPUT_TRUNCATED;
+	text = xmalloc(length + 1);
+	if (pread(fd, text, length, sizeof(start)) == (ssize_t)length)
+		header = json_parse(text, length, &ignored);
+	state = header ? OUTPUT_COMPLETE : 0;
+	for (size_t i = 0; header && i < json_size(header); i++) {
+		const struct json *offsets = json_get(json_at(header, i), "data_offsets");
+
+		if (offsets && json_count(json_at(offsets, 1), 0) > size - sizeof(start) - length)
+			state = OUTPUT_TRUNCATED;
+	}
+	json_free(header);
+	free(text);
+	return state;
+}
+
+static uint32_t check_format(const char *root, const struct output_file *file)
+{
+	static const struct {
+		const char *suffix;
+		uint32_t (*check)(int fd, uint64_t size);
+	} formats[] = { { ".bin", check_zip }, { ".ckpt", check_zip },
+			{ ".npz", check_zip }, { ".pt", check_zip },
+			{ ".pth", check_zip }, { ".safetensors", check_safetensors },
+			{ ".tar", check_zip }, { ".zip", check_zip } };
+	const char *suffix = strrchr(file->name, '.');
+	uint32_t state = 0;
+
+	for (size_t i = 0; suffix && i < ARRAY_SIZE(formats); i++) {
+		int fd = strcmp(suffix, formats[i].suffix) ? -1 : output_open(root, file->name);
+
+		if (fd >= 0)
+			state = file->size ? formats[i].check(fd, file->size) : OUTPUT_TRUNCATED;
+		file_close(&fd);
+	}
+	return state;
+}
+
+void output_state_find(struct output_files *files, const char *root)
+{
+	mark_open(files, root);
+	for (size_t i = 0; i < files->count; i++) {
+		struct output_file *file = &files->entries[i];
+
+		file->flags |= check_format(root, file);
+		if ((double)file->modified_ns * 1e-9 > clock_wall() - RECENT_S)
+			file->flags |= OUTPUT_RECENT;
+	}
+}
