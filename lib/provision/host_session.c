@@ -380,6 +380,7 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 				   .kept = xcalloc(count, sizeof(*tidying.kept)) };
 	int *status = xcalloc(count, sizeof(*status));
 	struct error *errors = xcalloc(count, sizeof(*errors));
+	bool left = false;
 
 	fanout(count, width, tidy_one, &tidying, status, errors, NULL);
 	for (size_t i = 0; i < count; i++) {
@@ -394,8 +395,12 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 				 session->host->name, (int)strspn(files, "0123456789"), files,
 				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir,
 				 workdir->id);
+		left |= status[i] == 0 && files[0];
 		buf_release(&tidying.kept[i]);
 	}
+	if (left && !workdir->has_outputs)
+		log_info("to have such files copied to this machine, name them in the recipe key "
+			 "outputs, as in --set outputs=out/");
 	free(tidying.kept);
 	free(status);
 	free(errors);

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -76,7 +77,7 @@ static void read_record(struct workdir *workdir, const char *name)
 
 int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct error *err)
 {
-	struct workdir workdir = { .records = path_join(run_dir, "work") };
+	struct workdir workdir = { .records = path_join(run_dir, RUNDIR_WORK) };
 	struct dirent *entry;
 	DIR *dir;
 
@@ -115,7 +116,7 @@ void workdir_warn_missing(const struct workdir *workdir, const char *host, const
 	for (size_t i = 0; !used && (!own || first) && i < workdir->count; i++)
 		if (workdir->before[i].path[0])
 			used = &workdir->before[i];
-	if (!used)
+	if (!used || workdir->has_outputs)
 		return;
 	if (own && strcmp(own->path, path) == 0)
 		log_warn("%s: working directory '%s' no longer exists; the program restarts "

@@ -25,6 +25,7 @@ struct workdir {
 	char *records;		       /* RUN/work */
 	struct workdir_record *before; /* records from earlier starts */
 	size_t count;
+	bool has_outputs; /* the recipe names files that are copied between hosts */
 };
 
 /* Sets a random ID, for a trial that belongs to no run directory. */
