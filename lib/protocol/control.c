@@ -75,6 +75,8 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, run),
 	FIELD(control_plan, orphans_s),
 	FIELD(control_plan, outlives),
+	FIELD(control_plan, restarts),
+	FIELD(control_plan, restartable),
 	{ 0 },
 };
 
@@ -141,6 +143,7 @@ static const struct field beat_fields[] = {
 	FIELD(control_beat, resident_bytes),
 	FIELD(control_beat, available_bytes),
 	FIELD(control_beat, kills),
+	FIELD(control_beat, idle_s),
 	{ 0 },
 };
 

@@ -55,6 +55,7 @@ enum control_type {
 	CONTROL_SUSPENDED, /* u64 pid of the rank's suspended program; 0: it has resumed */
 	CONTROL_WARNING,   /* text: a warning from the rank's script */
 	CONTROL_OUTLINE,   /* text: JSON with the tensors of the model that a command has built */
+	CONTROL_PLACE,	   /* text: answer to STACK, such as "train.py:12 in main"; "": unknown */
 	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
 	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
 	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes
@@ -72,6 +73,7 @@ enum control_type {
 	CONTROL_LAST,  /* like UNTIL, but treat the step as the last and evaluate too */
 	CONTROL_SAVE,  /* u64 step: save a checkpoint at that step and continue; ends HOLD */
 	CONTROL_BREAK, /* u64 step: leave the view at that step; UINT64_MAX: immediately */
+	CONTROL_STACK, /* empty: log the Python stack of the rank's script */
 	CONTROL_ABORT, /* empty: exit immediately */
 	/* empty: the connection is being dropped; keep the state and wait to be adopted */
 	CONTROL_DETACH,
@@ -138,13 +140,15 @@ struct control_plan {
 	char *owner; /* "USER@MACHINE JOB PID": queue job or "-", and the orchestrator's pid */
 	double patience_s; /* longest link outage that the run tolerates; 0: a few seconds */
 	struct control_bench bench;
-	char *probe;	  /* JSON: probe of the links instead of training; "": none */
-	char *plan;	  /* JSON: communication plan and its links; "": none */
-	struct best best; /* best evaluation in the checkpoint to resume from */
-	bool elastic;	  /* another view may follow: ranks keep their state for it */
-	uint64_t run;	  /* run ID, constant across views */
-	double orphans_s; /* longest wait after losing contact with the orchestrator; 0: none */
-	bool outlives;	  /* workers wait even if the orchestrator has exited */
+	char *probe;	   /* JSON: probe of the links instead of training; "": none */
+	char *plan;	   /* JSON: communication plan and its links; "": none */
+	struct best best;  /* best evaluation in the checkpoint to resume from */
+	bool elastic;	   /* another view may follow: ranks keep their state for it */
+	uint64_t run;	   /* run ID, constant across views */
+	double orphans_s;  /* longest wait after losing contact with the orchestrator; 0: none */
+	bool outlives;	   /* workers wait even if the orchestrator has exited */
+	uint32_t restarts; /* earlier starts of the command */
+	bool restartable;  /* it starts again after a failure */
 	struct view_state_source state_source;
 };
 
@@ -210,8 +214,9 @@ struct control_failure {
 };
 
 struct control_beat {
-	uint64_t resident_bytes, available_bytes; /* process RSS, and free host memory */
+	uint64_t resident_bytes, available_bytes; /* memory in use, and free on the host */
 	uint64_t kills;				  /* OOM kill count, from kills_file */
+	double idle_s; /* time since a rank of a script last stepped or sent data */
 };
 
 /* Appends a frame with this payload. */
