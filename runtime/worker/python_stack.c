@@ -1,0 +1,130 @@
+/* Obtains the Python stack of a rank's script. */
+#include "runtime/worker/python_stack.h"
+
+#include <fcntl.h>
+#include <glob.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/process_tree.h"
+
+#define THREAD_S 1.0 /* for the script's thread to get the GIL */
+#define SIGNAL_S 0.3
+#define LOOK_S	 0.01
+
+enum { STACK_BYTES = 4 << 20 };
+
+/* What a process has announced in the name of its memory file. */
+struct offer {
+	int pid, pipe, signal;
+	char dump[64]; /* path of the file */
+};
+
+/* A fork has its parent's file, but not the thread. */
+static bool find_offer(struct offer *offer, int pid, unsigned rank)
+{
+	char pattern[64], name[128];
+	glob_t links = { 0 };
+	bool found = false;
+
+	snprintf(pattern, sizeof(pattern), "/proc/%d/fd/*", pid);
+	glob(pattern, GLOB_NOSORT, NULL, &links);
+	for (size_t i = 0; i < links.gl_pathc && !found; i++) {
+		ssize_t length = readlink(links.gl_pathv[i], name, sizeof(name) - 1);
+		unsigned its_rank;
+
+		name[length < 0 ? 0 : length] = '\0';
+		found = sscanf(name, "/memfd:dstrain-stack %9d %9u %9d %2d", &offer->pid, &its_rank,
+			       &offer->pipe, &offer->signal) == 4 &&
+			offer->pid == pid && its_rank == rank;
+		snprintf(offer->dump, sizeof(offer->dump), "%s", links.gl_pathv[i]);
+	}
+	globfree(&links);
+	return found;
+}
+
+/* Reads the dump until it is complete, which a NUL marks, or the time is over. */
+static void await_dump(const struct offer *offer, double seconds, struct buf *stack)
+{
+	double deadline = clock_now() + seconds;
+	struct error ignored;
+
+	do {
+		clock_sleep(LOOK_S);
+		buf_release(stack);
+	} while (file_read(stack, offer->dump, STACK_BYTES, &ignored) == 0 &&
+		 strlen(buf_text(stack)) == stack->length && clock_now() < deadline);
+}
+
+static void request(const struct offer *offer, struct buf *stack)
+{
+	char *path = xasprintf("/proc/%d/fd/%d", offer->pid, offer->pipe);
+	int requests = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+
+	if (truncate(offer->dump, 0) == 0 && requests >= 0 && write(requests, "", 1) == 1) {
+		await_dump(offer, THREAD_S, stack);
+		if (stack->length == 0 && offer->signal == SIGURG && kill(offer->pid, SIGURG) == 0)
+			await_dump(offer, SIGNAL_S, stack);
+	}
+	file_close(&requests);
+	free(path);
+}
+
+char *python_stack_take(unsigned rank)
+{
+	size_t count, i = 1;
+	int *pids = process_tree(&count);
+	struct buf stack = { 0 };
+	struct offer offer;
+
+	while (i < count && !find_offer(&offer, pids[i], rank))
+		i++;
+	if (i < count)
+		request(&offer, &stack);
+	free(pids);
+	return buf_take(&stack);
+}
+
+static bool is_library(const char *path)
+{
+	static const char *const signs[] = { "-packages/", "/lib/python3", "/lib64/python3",
+					     "/dstrain/python/" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(signs); i++)
+		if (strstr(path, signs[i]))
+			return true;
+	return path[0] == '<' && strcmp(path, "<string>") != 0;
+}
+
+/* Threads are separated by empty lines, and the main thread is the last. */
+char *python_stack_place(const char *stack)
+{
+	char path[512], function[128], *place = NULL;
+	unsigned line;
+
+	for (const char *gap; (gap = strstr(stack, "\n\n"));)
+		stack = gap + 2;
+	for (; (stack = strstr(stack, "\n  File ")); stack++) {
+		const char *base;
+
+		if (sscanf(stack, " File \"%511[^\"]\", line %9u in %127[^\n]", path, &line,
+			   function) != 3 ||
+		    (place && is_library(path)))
+			continue;
+		base = strrchr(path, '/');
+		free(place);
+		place = xasprintf("%s:%u in %s", base ? base + 1 : path, line, function);
+		if (!is_library(path))
+			break;
+	}
+	return place ? place : xstrdup("");
+}
