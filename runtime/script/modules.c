@@ -43,6 +43,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_pytorch.py")
 	EMBED("dstrain/_run.py")
 	EMBED("dstrain/_scaler.py")
+	EMBED("dstrain/_stack.py")
 	EMBED("dstrain/_standalone.py")
 	EMBED("dstrain/_tensors.py")
 	EMBED("startup/sitecustomize.py")

@@ -15,7 +15,7 @@ def main() -> None:
     if not getattr(sys.flags, "safe_path", False):
         del sys.path[0]
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-    from dstrain import _connection
+    from dstrain import _connection, _stack
     from dstrain._connection import FAILED, Link, Note, report
     from dstrain._fork_server import ForkServer, die_with_parent
     from dstrain._group_script import set_variables, uses_group
@@ -41,6 +41,8 @@ def main() -> None:
         forks = os.environ.pop("DSTRAIN_FORKS", "")
         if forks:
             codes = ForkServer(text, path, forks == "once").codes()
+        else:
+            _stack.install()
         for code in codes:
             if distributed:  # scripts often read RANK before they create the group
                 set_variables()

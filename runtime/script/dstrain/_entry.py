@@ -12,7 +12,7 @@ import socket
 import sys
 from types import TracebackType
 
-from . import _connection, _process_group
+from . import _connection, _process_group, _stack
 from ._connection import FAILED, Link, Note, describe
 from ._ddp import Training
 
@@ -43,6 +43,7 @@ class Entry:
         self.group.settimeout(None)
         self.excepthook, sys.excepthook = sys.excepthook, self.failed
         atexit.register(self.leave)
+        _stack.install()  # this may be a fork of the process that imported PyTorch
         return _connection.current
 
     def open_group(self) -> socket.socket:
@@ -71,6 +72,7 @@ def install() -> None:
     import torch
 
     if torch.distributed.is_available():
+        _stack.install()
         entry = Entry()
         _process_group.redirect(entry.open_group)
         entry.training.install()

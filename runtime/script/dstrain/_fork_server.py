@@ -18,7 +18,7 @@ import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from . import _connection
+from . import _connection, _stack
 from ._connection import Link, notify
 
 if TYPE_CHECKING:
@@ -112,6 +112,7 @@ class ForkServer:
             yield first
             self._leave_copy()
         self.worker.close()
+        _stack.install()  # only now, as a process with threads cannot be forked
         yield second
 
     def _imports(self, body: Sequence[ast.stmt]) -> int:
