@@ -155,6 +155,13 @@ static bool fault_strikes(struct net *net)
 }
 
 /* A send to a lost peer skips the emulator, so that the transport reports it at once. */
+static void count_sent(struct net *net, size_t length)
+{
+	atomic_fetch_add(&net->payload_sent, length);
+	if (net->env.sent)
+		atomic_store_explicit(net->env.sent, true, memory_order_relaxed);
+}
+
 static void send_message(struct net *net, struct net_request *request)
 {
 	struct error ignored;
@@ -216,7 +223,7 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 		request->done = true;
 		return;
 	}
-	atomic_fetch_add(&net->payload_sent, length);
+	count_sent(net, length);
 	send_message(net, request);
 	sample_queue(net, peer, tag);
 }
@@ -309,7 +316,7 @@ int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_
 int net_push(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err)
 {
-	atomic_fetch_add(&net->payload_sent, length);
+	count_sent(net, length);
 	return send_detached(net, peer, tag, bytes, length, err);
 }
 
@@ -344,7 +351,7 @@ int net_shared_use(struct net *net, size_t sent, size_t received, struct error *
 {
 	if (fault_strikes(net))
 		return error_peer(err, "injected fault");
-	atomic_fetch_add(&net->payload_sent, sent);
+	count_sent(net, sent);
 	atomic_fetch_add(&net->payload_received, received);
 	return 0;
 }
