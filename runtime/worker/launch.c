@@ -220,8 +220,9 @@ static struct environment environment_of(const struct launched *launched)
 	add_rendezvous(&environment, launched);
 	add(&environment, xstrdup("ROLE_NAME=default"));
 	add(&environment, xasprintf("TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job));
-	add(&environment, xstrdup("TORCHELASTIC_RESTART_COUNT=0"));
-	add(&environment, xstrdup("TORCHELASTIC_MAX_RESTARTS=0"));
+	add_count(&environment, "TORCHELASTIC_RESTART_COUNT", rank->env->plan->restarts);
+	add_count(&environment, "TORCHELASTIC_MAX_RESTARTS",
+		  rank->env->plan->restartable ? rank->env->job->params.max_restarts : 0);
 	add_unless_set(&environment, "TORCH_NCCL_ASYNC_ERROR_HANDLING", "1");
 	add_unless_set(&environment, "PYTHONUNBUFFERED", "1"); /* for the log */
 	if (!has_accelerator()) /* Accelerate ignores the other ranks, unless told so */
@@ -331,26 +332,13 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 	return judge_end(launched, &status, err);
 }
 
-uint64_t launch_resident(const struct rank *rank)
-{
-	int pid = rank && rank->program ? rank->program : getpid();
-	char path[64];
-	uint64_t kib;
-
-	snprintf(path, sizeof(path), "/proc/%d/status", pid);
-	kib = file_number(path, "VmRSS:");
-	return kib == UINT64_MAX ? 0 : kib * 1024;
-}
-
 int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error *err)
 {
 	struct launched launched = { .rank = rank, .adoption = adoption };
 	int status = start(&launched, err);
 
-	rank->program = process_pid(&launched.process);
 	if (status == 0)
 		status = attend(&launched, rank, err);
-	rank->program = 0;
 	if (adoption)
 		adoption->stopped = launched.told;
 	stand_ins_release(&launched.stand_ins);

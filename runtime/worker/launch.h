@@ -29,7 +29,4 @@ int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error
 /* Thread function: runs the program, and reports READY, DONE or FAILED; returns NULL. */
 void *launch_main(void *rank);
 
-/* Returns the RSS in bytes of the rank's program, or else of this process. `rank` may be NULL. */
-uint64_t launch_resident(const struct rank *rank);
-
 #endif

@@ -120,6 +120,7 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 			       .peers = rank->env->peers,
 			       .hub = rank->env->hub,
 			       .relay_service = &rank->relay_service,
+			       .sent = &rank->sent,
 			       /* The orchestrator detects dead workers: wait for living ones
 				* without a limit. */
 			       .timeout_s = INFINITY,

@@ -51,7 +51,7 @@ struct rank {
 	struct checkpoint_reader *_Atomic reader;
 	pthread_t thread;
 	struct net_relay relay_service; /* see relay_client.h */
-	atomic_int program;		/* pid of its script or launched program; 0: none */
+	atomic_bool sent, stack_wanted; /* set for the inspector, which clears them */
 
 	/* For the next view. */
 	struct checkpoint_memory

@@ -43,6 +43,7 @@
 #include "runtime/worker/contact.h"
 #include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
+#include "runtime/worker/inspector.h"
 #include "runtime/worker/launch.h"
 #include "runtime/worker/listen.h"
 #include "runtime/worker/owner_watch.h"
@@ -63,6 +64,7 @@ struct worker {
 	struct reexec reexec;
 	struct contact contact;
 	struct owner_watch owner;
+	struct inspector inspector;
 	struct fork_server forks;
 	struct announcement announcement;
 
@@ -103,12 +105,12 @@ static void put_states(const struct worker *worker, struct buf *frames)
 static void send_beat(struct worker *worker)
 {
 	struct control_beat beat = {
-		.resident_bytes = launch_resident(worker->planned ? worker->ranks : NULL),
 		.available_bytes = limit_memory().available_bytes,
 		.kills = file_number(worker->kills_file, LIMIT_KILLS_KEY),
 	};
 	struct buf frame = { 0 };
 
+	inspector_report(&worker->inspector, &beat);
 	control_put_beat(&frame, &beat);
 	put_states(worker, &frame);
 	outbox_send(worker->outbox, &frame);
@@ -282,6 +284,9 @@ static void *life(void *arg)
 	    load_data(worker, &job, &data, &err) < 0) {
 		send_failure(worker, &err);
 	} else {
+		if (job.script.file || job_has_command(&job))
+			inspector_start(&worker->inspector, worker->ranks, worker->plan.ranks,
+					worker->outbox);
 		env.inputs = data.inputs;
 		worker->announcement.job = job;
 		env.peers = peers = wait_peers(worker);
@@ -467,6 +472,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_PEERS: return take_peers(worker, frame, err);
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
 	case CONTROL_RELAY: return worker_take_relay(worker, frame, err);
+	case CONTROL_STACK: inspector_request(&worker->inspector, frame->rank); return 0;
 	case CONTROL_START: take_start(worker); return 0;
 	case CONTROL_SETTLED:
 		return announce_take(&worker->announcement, frame, (int)worker->plan.world, err);
