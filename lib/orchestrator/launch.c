@@ -25,6 +25,7 @@
 #include "lib/protocol/control.h"
 #include "lib/provision/addresses.h"
 #include "lib/provision/host_session.h"
+#include "lib/provision/outputs.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/provision_program.h"
 #include "lib/provision/relay.h"
@@ -107,6 +108,9 @@ static void *launch_set_up(void *arg)
 
 	setup->failed = host_sessions_open(&setup->start->sessions, launch->hosts, launch->files,
 					   launch->fanout, setup->status, setup->errors);
+	if (launch->outputs && setup->failed == 0)
+		setup->failed = outputs_begin(launch->outputs, &setup->start->sessions,
+					      setup->status, setup->errors);
 	addresses_resolve(&setup->start->sessions, launch->fanout);
 	file_close(&setup->done[1]);
 	return NULL;
@@ -449,6 +453,8 @@ static int make_plan(struct start *start, struct error *err)
 	sscanf(start->mark, "%" SCNx64, &plan->run);
 	plan->orphans_s = launch->orphans_s;
 	plan->outlives = launch->outlives;
+	plan->restarts = launch->restarts;
+	plan->restartable = launch->supervise.script.restarts;
 	return random_bytes(&plan->job, sizeof(plan->job), err);
 }
 
@@ -498,10 +504,11 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->channels = start->channels;
 		supervision->count = start->channel_count;
 		end = supervise(supervision, err);
-		if (!launch->survivors && provision_has_directory(launch->files))
-			host_sessions_tidy(&start->sessions, &launch->files->workdir,
-					   launch->fanout);
 	}
+	if (launch->outputs)
+		outputs_end(launch->outputs, end == SUPERVISE_DONE, supervision->server);
+	if (supervision->channels && !launch->survivors && provision_has_directory(launch->files))
+		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
 	return end;
 }
 

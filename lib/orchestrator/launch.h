@@ -11,6 +11,7 @@
 struct control_bench;
 struct error;
 struct hosts;
+struct outputs;
 struct provision_files;
 struct rundir;
 struct survivors;
@@ -28,7 +29,9 @@ struct launch {
 	/* In: workers of the previous view, to be reused. Out: workers that left this view. NULL if
 	 * the run is not elastic. */
 	struct survivors *survivors;
-	double orphans_s; /* this field and the next: see struct control_plan */
+	struct outputs *outputs; /* NULL: the recipe names none */
+	uint32_t restarts;	 /* see struct control_plan */
+	double orphans_s;	 /* this field and the next: see struct control_plan */
 	bool outlives;
 	bool resumes;	    /* an earlier start of the run may have left processes on the hosts */
 	uint64_t inherited; /* step of the survivors' state to start from; 0: use a checkpoint */

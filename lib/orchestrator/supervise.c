@@ -80,7 +80,8 @@ static void apply_changes(struct watch *w)
 	enum supervise_pause pause;
 	bool sends;
 
-	if (!elastic || !has_checkpoints(w) || w->halt.holding || w->halt.abort)
+	if (!elastic || !(w->s->script.restarts ? w->started : has_checkpoints(w)) ||
+	    w->halt.holding || w->halt.abort)
 		return;
 	sends = collect->pending_count && collect->last_step == w->complete;
 	w->complete = collect->last_step;
@@ -361,8 +362,11 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		eviction_insist(w->s->channels, w->s->count);
 		handle_halt(w);
 		handle_save(w);
-		if (halt_aborts(&w->halt, err))
+		stall_check(w);
+		if (halt_aborts(&w->halt, err)) {
+			stall_explain(w, err);
 			return SUPERVISE_ABORTED;
+		}
 		if (failure_is_certain(w))
 			return failure_blame(w, err);
 	}

@@ -57,6 +57,13 @@ struct supervise_elastic {
 	void *arg;
 };
 
+/* Settings of a run of a script or command. */
+struct supervise_script {
+	bool has_stacks; /* ranks can log their Python stacks */
+	double stall_s;	 /* train.stall_timeout */
+	bool restarts;	 /* the run is elastic, but its workers keep no state */
+};
+
 struct supervise {
 	struct channel *channels; /* [count], in rank order */
 	size_t count;
@@ -91,8 +98,9 @@ struct supervise {
 			  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
 			  struct error *err);
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
-	struct buf report;			 /* out: details of a failure, for the user */
-	double stepped; /* out: clock_now of the last step's report; 0: none */
+	struct supervise_script script;
+	struct buf report; /* out: details of a failure, for the user */
+	double stepped;	   /* out: clock_now of the last step's report; 0: none */
 };
 
 /* Blocks until all workers have exited, or have left their view. For any end except DONE and

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/orchestrator/halt.h"
+#include "lib/orchestrator/stall.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/straggler.h"
 
@@ -20,6 +21,8 @@ struct rank_state {
 	bool listening, ready, held, done;
 	bool suspended; /* its launched program is suspended */
 	uint64_t held_step;
+	bool asked;	 /* for its Python stack */
+	char place[160]; /* its answer, as in CONTROL_PLACE */
 };
 
 struct watch {
@@ -40,6 +43,7 @@ struct watch {
 	bool moved;	   /* the last poll found worker messages or exits */
 	struct halt halt;
 	struct straggler straggler;
+	struct stall stall;
 	double cut;		 /* time of the last message from a now unreachable host; 0: none */
 	double failed;		 /* time of the first failure; 0: none */
 	bool asynchronous;	 /* ranks do not step in lockstep */

@@ -1,0 +1,201 @@
+/* Shows where Python scripts are when a run waits for them, and enforces train.stall_timeout. */
+#include "lib/orchestrator/stall.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/units.h"
+#include "lib/base/utf8.h"
+#include "lib/hosts/hosts.h"
+#include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/watch.h"
+#include "lib/system/clock.h"
+#include "lib/system/log.h"
+
+#define IDLE_S	 30.0 /* time without progress after which all ranks log their stacks */
+#define ANSWER_S 5.0
+#define GRACE_S	 3.0 /* ranks are asked so long before the end of the grace period */
+
+enum { PLACES_SHOWN = 8 };
+
+static struct channel *channel_of(const struct watch *w, uint32_t rank)
+{
+	struct channel *channel = w->s->channels;
+
+	while (rank >= channel->first_rank + channel->ranks)
+		channel++;
+	return channel;
+}
+
+/* Returns the time since any rank completed a step or sent data to another. */
+static double idle_seconds(const struct watch *w)
+{
+	double seconds = w->s->stepped > 0 ? clock_now() - w->s->stepped : INFINITY;
+
+	for (size_t i = 0; i < w->s->count; i++)
+		seconds = fmin(seconds, w->s->channels[i].beat.idle_s);
+	return seconds;
+}
+
+static void ask(struct watch *w, enum stall_cause cause)
+{
+	w->stall.cause = cause;
+	w->stall.deadline = clock_now() + ANSWER_S;
+	for (uint32_t rank = 0; rank < w->s->world; rank++) {
+		struct rank_state *state = &w->rank_states[rank];
+		struct channel *channel = channel_of(w, rank);
+
+		state->place[0] = '\0';
+		state->asked = !state->done && channel->hello.digest && !channel->left &&
+			       (cause != STALL_STRAGGLER || rank == w->stall.rank);
+		if (state->asked)
+			control_put(&channel->out, CONTROL_STACK, rank, NULL, 0);
+	}
+}
+
+static bool is_answered(const struct watch *w)
+{
+	for (uint32_t rank = 0; rank < w->s->world; rank++)
+		if (w->rank_states[rank].asked)
+			return clock_now() > w->stall.deadline;
+	return true;
+}
+
+/* Returns the number of ranks from `first` up to `end` that are at `place`. */
+static uint32_t count_at(const struct watch *w, const char *place, uint32_t first, uint32_t end)
+{
+	uint32_t count = 0;
+
+	for (uint32_t rank = first; rank < end; rank++)
+		count += strcmp(w->rank_states[rank].place, place) == 0;
+	return count;
+}
+
+/* Logs one line for each place, with the first rank that is there. */
+static void log_places(struct watch *w)
+{
+	void (*log)(const char *, ...) __attribute__((format(printf, 1, 2))) =
+		w->stall.cause >= STALL_TIMEOUT ? log_warn : log_info;
+	unsigned shown = 0;
+
+	for (uint32_t rank = 0; rank < w->s->world && shown < PLACES_SHOWN; rank++) {
+		const struct channel *channel = channel_of(w, rank);
+		const char *place = w->rank_states[rank].place;
+		char more[32] = " is";
+		uint32_t others;
+
+		if (!place[0] || count_at(w, place, 0, rank))
+			continue;
+		others = count_at(w, place, rank + 1, w->s->world);
+		if (others)
+			snprintf(more, sizeof(more), " and %u more are", others);
+		log("rank %u (%s)%s at %s; see the Python stack in %s", rank, channel->host->name,
+		    more, place, channel->log_path ? channel->log_path : "its log");
+		shown++;
+	}
+	w->stall.cause = STALL_NONE;
+}
+
+static void fail_stalled(struct watch *w)
+{
+	char limit[32];
+
+	error_set(&w->failure,
+		  "no rank has completed a step or communicated for %s; if the script needs that "
+		  "long, raise train.stall_timeout",
+		  units_show_seconds(limit, sizeof(limit), w->s->script.stall_s));
+	w->failing = NULL;
+	w->own_failure = true;
+	watch_fail(w);
+}
+
+/* True once for each wait that straggler_take logs. */
+static bool has_new_straggler(struct watch *w)
+{
+	const struct straggler_sight *slow = &w->straggler.slow;
+	struct stall *stall = &w->stall;
+	bool logged = w->straggler.said > stall->straggler_s;
+
+	stall->straggler_s = w->straggler.said;
+	if (!logged || (stall->rank == slow->rank && stall->step == slow->state.step + 1))
+		return false;
+	stall->rank = slow->rank;
+	stall->step = slow->state.step + 1;
+	return true;
+}
+
+/* Long pauses may be normal, so each report needs twice the time of the one before. */
+static void check_idle(struct watch *w)
+{
+	struct stall *stall = &w->stall;
+	double idle_s = idle_seconds(w), limit_s = w->s->script.stall_s;
+	double report_s = limit_s > 0 ? fmin(IDLE_S, limit_s / 2) : IDLE_S;
+
+	if (!w->started)
+		return;
+	if (idle_s < stall->idle_s / 2)
+		stall->reported = false;
+	if (limit_s > 0 && idle_s >= limit_s) {
+		ask(w, STALL_TIMEOUT);
+	} else if (w->s->world > 1 && !stall->reported &&
+		   idle_s >= fmax(report_s, 2 * stall->idle_s)) {
+		stall->reported = true;
+		stall->idle_s = idle_s;
+		log_info("no rank has completed a step or communicated for %.0f s", idle_s);
+		ask(w, STALL_IDLE);
+	}
+}
+
+void stall_check(struct watch *w)
+{
+	struct stall *stall = &w->stall;
+
+	if (!w->s->script.has_stacks || w->failed != 0)
+		return;
+	if (stall->cause != STALL_NONE && stall->cause != STALL_GRACE && is_answered(w)) {
+		if (stall->cause == STALL_TIMEOUT)
+			fail_stalled(w);
+		log_places(w);
+	} else if (stall->cause != STALL_NONE) {
+		return;
+	} else if (w->halt.holding &&
+		   clock_now() > w->halt.deadline - fmin(GRACE_S, 0.9 * w->halt.grace_s)) {
+		ask(w, STALL_GRACE);
+	} else if (has_new_straggler(w)) {
+		ask(w, STALL_STRAGGLER);
+	} else {
+		check_idle(w);
+	}
+}
+
+void stall_take_place(struct watch *w, const struct control_frame *frame)
+{
+	struct rank_state *state = &w->rank_states[frame->rank];
+
+	if (!state->asked)
+		return;
+	state->asked = false;
+	snprintf(state->place, sizeof(state->place), "%.*s", (int)frame->length,
+		 (const char *)frame->payload);
+	utf8_mask_controls(state->place);
+}
+
+void stall_explain(struct watch *w, struct error *err)
+{
+	const struct straggler_sight *slow = &w->straggler.slow;
+	const char *place = w->rank_states[slow->rank].place;
+	char grace[32];
+
+	if (w->stall.cause != STALL_GRACE || w->halt.abort)
+		return;
+	log_places(w);
+	if (place[0] && slow->seen > clock_now() - GRACE_S &&
+	    slow->state.seconds >= w->halt.grace_s / 2)
+		error_set(err,
+			  "aborted: rank %u did not finish its step within the grace period of %s; "
+			  "it is at %s",
+			  slow->rank, units_show_seconds(grace, sizeof(grace), w->halt.grace_s),
+			  place);
+}
