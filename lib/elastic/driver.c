@@ -107,11 +107,37 @@ static void driver_count(struct driver *driver, const struct driver_attempt *att
 	}
 }
 
+static bool is_hopeless(const struct driver *driver, const struct driver_attempt *attempt)
+{
+	return attempt->end == SUPERVISE_LOST && driver->failures >= LEAST_TRIES &&
+	       attempt->now >= driver->progressed + driver->patience_s;
+}
+
+/* As with torchrun, failures count against a limit, and planned changes of hosts do not. */
+static void report_command(struct driver *driver, const struct driver_attempt *attempt)
+{
+	enum supervise_end end = attempt->end;
+
+	driver->attempts++;
+	driver->failures = attempt->began ? 0 : driver->failures + 1;
+	if (attempt->began) {
+		driver->progressed = attempt->now;
+		driver->crashes += end == SUPERVISE_FAILED || end == SUPERVISE_LOST;
+	}
+	if (end == SUPERVISE_DONE || attempt->stop || driver->crashes > driver->max_restarts ||
+	    (end == SUPERVISE_FAILED && !attempt->began) || is_hopeless(driver, attempt))
+		driver_abandon(driver, end);
+}
+
 void driver_report(struct driver *driver, const struct driver_attempt *attempt)
 {
 	enum supervise_end end = attempt->end;
 	bool trained = driver->inherits || driver->attempts > 0;
 
+	if (driver->elastic && driver->restarts) {
+		report_command(driver, attempt);
+		return;
+	}
 	driver_count(driver, attempt);
 	if (!driver->elastic || end == SUPERVISE_DONE || end == SUPERVISE_FAILED)
 		driver_abandon(driver, end);
@@ -121,8 +147,7 @@ void driver_report(struct driver *driver, const struct driver_attempt *attempt)
 					       : end);
 	else if (attempt->steps && attempt->saved >= attempt->steps)
 		driver_abandon(driver, SUPERVISE_DONE); /* lost after the last checkpoint */
-	else if (attempt->alone || (end == SUPERVISE_LOST && driver->failures >= LEAST_TRIES &&
-				    attempt->now >= driver->progressed + driver->patience_s))
+	else if (attempt->alone || is_hopeless(driver, attempt))
 		driver_abandon(driver, end);
 }
 

@@ -30,11 +30,14 @@ struct driver {
 	double link_s;	   /* maximum wait for the hosts that hold the weights */
 	uint64_t step;	   /* last completed step */
 	bool unsaved;	   /* workers may hold steps that no checkpoint has */
+	bool restarts;	   /* every attempt starts a command anew, which has its own checkpoints */
+	size_t max_restarts; /* after failures of that command */
 
 	bool inherits;		/* with DRIVER_TRAIN: start from the workers' weights */
 	bool ended, timed_out;	/* timed_out: the run ends because it has too few hosts */
 	enum supervise_end end; /* valid once `ended` */
 	unsigned attempts;
+	size_t crashes;	   /* attempts in which the command started, and failed or lost a host */
 	unsigned failures; /* consecutive attempts that failed without a new step */
 	uint64_t furthest; /* highest completed step; more than `step` while steps are repeated */
 	uint64_t saving;   /* step of the last action, if that was DRIVER_SAVE */

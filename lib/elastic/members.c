@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/reconnect.h"
 #include "lib/rundir/rundir.h"
@@ -159,6 +160,18 @@ bool members_miss(const struct members *members, const struct hosts *training)
 			return true;
 	}
 	return false;
+}
+
+size_t members_staying(const struct hosts *now, const struct hosts *next)
+{
+	size_t staying = 0;
+
+	for (size_t i = 0; i < now->count; i++)
+		for (size_t k = 0; k < next->count; k++)
+			if (strcmp(now->entries[i].name, next->entries[k].name) == 0)
+				staying +=
+					numbers_min(now->entries[i].slots, next->entries[k].slots);
+	return staying;
 }
 
 size_t members_slots(const struct members *members)

@@ -56,6 +56,8 @@ void members_replace(struct members *members, struct hosts *hosts, bool only_nam
 bool members_prepare(const struct members *members);
 /* True if a training host has been removed or has lost slots. */
 bool members_miss(const struct members *members, const struct hosts *training);
+/* Returns the number of ranks that keep their hosts. */
+size_t members_staying(const struct hosts *now, const struct hosts *next);
 size_t members_slots(const struct members *members); /* total over all hosts */
 /* Returns the number of ranks that can train now, or 0 with the reason in `err`. */
 size_t members_ranks(const struct members *members, struct error *err);

@@ -40,6 +40,30 @@ static void a_fixed_run_ends_with_its_first_attempt(void **state)
 	}
 }
 
+static void a_command_restarts_until_it_has_failed_too_often(void **state)
+{
+	static const struct driver_attempt attempts[] = {
+		{ .end = SUPERVISE_FAILED, .began = true },
+		{ .end = SUPERVISE_STOPPED, .began = true }, /* for a change of hosts */
+		{ .end = SUPERVISE_ABORTED, .began = true }, /* the same, and it did not exit */
+		{ .end = SUPERVISE_LOST },		     /* a host could not be reached */
+		{ .end = SUPERVISE_LOST, .began = true },
+		{ .end = SUPERVISE_FAILED, .began = true },
+	};
+	const struct driver_facts facts = { .now = 1, .ranks = 2 };
+	struct driver driver = new_driver(true);
+
+	(void)state;
+	driver.restarts = true;
+	driver.max_restarts = 2;
+	for (size_t i = 0; i < ARRAY_SIZE(attempts); i++) {
+		assert_int_equal(driver_next(&driver, &facts), DRIVER_TRAIN);
+		driver_report(&driver, &attempts[i]);
+	}
+	assert_int_equal(driver_next(&driver, &facts), DRIVER_END);
+	assert_int_equal(driver.end, SUPERVISE_FAILED);
+}
+
 static void weights_are_saved_unless_the_next_hosts_hold_them(void **state)
 {
 	struct driver stays = after(true, SUPERVISE_LOST), moves = stays;
@@ -233,6 +257,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_fixed_run_ends_with_its_first_attempt),
+		cmocka_unit_test(a_command_restarts_until_it_has_failed_too_often),
 		cmocka_unit_test(weights_are_saved_unless_the_next_hosts_hold_them),
 		cmocka_unit_test(a_failed_run_saves_before_it_ends),
 		cmocka_unit_test(a_spare_host_waits_for_the_weights_as_long_as_a_fixed_run_would),
