@@ -351,14 +351,16 @@ static void warn_moved_ranks(const struct train *train)
 	free(path);
 }
 
-/* Launched programs have their own checkpoints, if any. */
+/* Commands have their own checkpoints, if any. */
 static int launch_again(struct train *train)
 {
 	struct error err;
 
-	if (train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
+	if ((job_adopts(&train->load->job) && prepare_plan(train, &err) < 0) ||
+	    train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	warn_moved_ranks(train);
+	if (train->load->job.params.outputs.count == 0)
+		warn_moved_ranks(train);
 	if (!train->flags->dry_run)
 		return resume_train(train);
 	train_dry_run(train);
@@ -402,7 +404,7 @@ static int resume_start(struct train *train)
 		log_error("%s", err.text);
 		return EXIT_USAGE;
 	}
-	if (job_launches(&train->load->job))
+	if (job_has_command(&train->load->job))
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
@@ -524,8 +526,8 @@ const struct command resume_command = {
 	.summary = "Continue a run from its latest valid checkpoint",
 	.details = "RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
 		   "hosts and recipe unless flags override them. With the same number of ranks, "
-		   "the losses are identical to those of an uninterrupted run. A run that was "
-		   "started with --launch runs its command again.\n"
+		   "the losses are identical to those of an uninterrupted run. A run of a command "
+		   "starts it again, with its outputs restored.\n"
 		   "Changed input files are an error unless you pass --allow-changes or select "
 		   "them with --set.",
 	.examples = resume_examples,

@@ -9,6 +9,7 @@
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/restart.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/memory.h"
@@ -97,6 +98,7 @@ static void begun(void *arg)
 		control_server_end_log(train->server);
 		detach_begun(train->rundir.path, log);
 	}
+	restart_record(train);
 	train->begun = true;
 	free(log);
 }
@@ -199,6 +201,8 @@ static double seconds_left(const struct train *train)
 
 static struct launch new_launch(struct attempt *attempt, struct train *train)
 {
+	const struct job *job = &train->load->job;
+
 	return (struct launch){
 		.hosts = &train->hosts,
 		.files = &train->files,
@@ -206,7 +210,9 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 		.recipe = buf_text(&attempt->recipe),
 		.plan = buf_text(&attempt->plan),
 		.threads = PART_AS(&train->load->job.transport, struct transport)->threads,
-		.resumes = train->load->recorded,
+		.resumes = train->load->recorded || (job_adopts(job) && train->begun),
+		.outputs = train->outputs,
+		.restarts = restart_count(train),
 		.fanout = train->flags->fanout,
 		.supervise = { .programs = attempt->programs.command ? &attempt->programs : NULL,
 			       .collect = &attempt->collect,
@@ -215,6 +221,9 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .seconds = seconds_left(train),
 			       .save_s = train->load->job.params.checkpoint_every.seconds,
 			       .grace_s = train->flags->grace_s,
+			       .script = { .has_stacks = job->script.file || job_adopts(job),
+					   .stall_s = job->params.stall_s,
+					   .restarts = train->elastic && job_adopts(job) },
 			       .begun = begun,
 			       .begun_arg = train },
 	};
@@ -249,6 +258,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	if (job_adopts(&train->load->job))
 		watch_command(attempt, train);
 	supervise->server = train->server;
+	restart_log(train);
 	say_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);
 	return 0;

@@ -16,6 +16,7 @@
 #include "lib/elastic/driver.h"
 #include "lib/elastic/owners.h"
 #include "lib/orchestrator/status.h"
+#include "lib/provision/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
@@ -151,6 +152,9 @@ static void drive_report(struct drive *drive)
 	driver_report(&drive->driver, &report);
 	if (!drive->driver.ended)
 		elastic_retry(train->elastic, attempt);
+	else if (drive->driver.crashes > drive->driver.max_restarts && drive->driver.max_restarts)
+		log_warn("giving up after %zu restart%s; to allow more, set model.max_restarts",
+			 drive->driver.max_restarts, drive->driver.max_restarts == 1 ? "" : "s");
 }
 
 static void drive_train(struct drive *drive)
@@ -192,6 +196,7 @@ static int drive_finish(struct drive *drive)
 				   .report = buf_text(&attempt->launched.supervise.report),
 				   .checkpoint_step = train->saved_step,
 				   .totals = train->totals };
+	struct error missed;
 	char time[32];
 
 	if (drive->status != EXIT_DONE) {
@@ -205,9 +210,29 @@ static int drive_finish(struct drive *drive)
 		error_set(&attempt->err, "%s; no other host became available within %s",
 			  drive->shortage.text,
 			  units_show_seconds(time, sizeof(time), driver->patience_s));
-	if (driver->end == SUPERVISE_STOPPED && train->elastic)
+	if (driver->end == SUPERVISE_STOPPED && train->elastic && !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;
+	if (train->outputs && outputs_report(train->outputs, &missed) < 0 &&
+	    summary.end == SUPERVISE_DONE) {
+		summary.end = SUPERVISE_FAILED;
+		summary.why = &missed;
+	}
 	return train_finish(train, &summary, &attempt->collect);
+}
+
+static struct outputs *open_outputs(const struct train *train)
+{
+	const struct job_params *params = &train->load->job.params;
+
+	if (params->outputs.count == 0)
+		return NULL;
+	return outputs_new(&(struct outputs_env){ .patterns = &params->outputs,
+						  .run_dir = train->rundir.path,
+						  .directory = train->snapshot.source.directory,
+						  .work_id = train->files.workdir.id,
+						  .every_s = params->outputs_s,
+						  .width = train->flags->fanout,
+						  .resumes = train->load->recorded });
 }
 
 static void drive_begin(struct drive *drive)
@@ -217,7 +242,10 @@ static void drive_begin(struct drive *drive)
 	drive->driver = (struct driver){ .elastic = train->elastic,
 					 .patience_s = train_patience(train),
 					 .link_s = link_patience(train),
-					 .step = train->restore.step };
+					 .step = train->restore.step,
+					 .restarts = job_adopts(&train->load->job),
+					 .max_restarts = train->load->job.params.max_restarts };
+	train->outputs = open_outputs(train);
 	train->saved_step = train->restore.step;
 	train->totals = (struct progress_totals){ .step = train->restore.step,
 						  .start_step = train->restore.step,
@@ -266,5 +294,7 @@ int train_launch(struct train *train)
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;
 	attempt_release(&drive.attempt);
+	outputs_free(train->outputs);
+	train->outputs = NULL;
 	return status;
 }

@@ -15,7 +15,6 @@
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/numbers.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
 #include "lib/elastic/members.h"
@@ -51,6 +50,7 @@ struct elastic {
 	size_t change_count;
 	char *why;	 /* reason of the change under way; NULL: the run starts */
 	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
+	bool restarts;	 /* a command starts anew in each attempt: workers keep no state */
 	bool alone;	 /* a script trains by itself, without checkpoints */
 	double began;	 /* clock_now when training last began */
 	double stepped;	 /* and of the last step; 0: none yet */
@@ -77,18 +77,6 @@ static bool settles(const struct elastic *elastic)
 				    : clock_now() < elastic->began + SETTLE_S;
 }
 
-static size_t count_staying(const struct hosts *now, const struct hosts *next)
-{
-	size_t staying = 0;
-
-	for (size_t i = 0; i < now->count; i++)
-		for (size_t k = 0; k < next->count; k++)
-			if (strcmp(now->entries[i].name, next->entries[k].name) == 0)
-				staying +=
-					numbers_min(now->entries[i].slots, next->entries[k].slots);
-	return staying;
-}
-
 static void set_why(struct elastic *elastic, char *why)
 {
 	free(elastic->why);
@@ -113,17 +101,20 @@ static enum supervise_pause elastic_pauses(void *arg)
 	enum supervise_pause pause;
 
 	members_announce(&elastic->members);
-	change.staying = count_staying(&train->hosts, &next);
+	change.staying = members_staying(&train->hosts, &next);
 	free(next.entries);
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_CONTINUE)
 		return pause;
+	pause = elastic->restarts ? SUPERVISE_SAVE : pause;
 	set_why(elastic, owner			? xstrdup(owner)
 			 : elastic->resized > 0 ? xstrdup("resize requested")
 						: xasprintf("hosts for %zu ranks are available",
 							    change.next_ranks));
 	log_info("%s; %s before changing hosts", elastic->why,
-		 pause == SUPERVISE_LEAVE ? "finishing the step" : "saving a checkpoint");
+		 elastic->restarts	    ? "stopping the command"
+		 : pause == SUPERVISE_LEAVE ? "finishing the step"
+					    : "saving a checkpoint");
 	return pause;
 }
 
@@ -248,6 +239,8 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 	struct views_run run = run_state_of(elastic->train);
 
 	launch->supervise.elastic = &elastic->hooks;
+	if (elastic->restarts)
+		return;
 	views_launch(&elastic->views, &run, launch);
 	launch->orphans_s = orphan_seconds(elastic->train);
 	launch->outlives = elastic->train->flags->orphans_s > 0;
@@ -290,7 +283,9 @@ static void elastic_begun(void *arg, bool alone)
 		.hosts = &train->hosts,
 		.why = elastic->why,
 		.pause_s = elastic->stepped > 0 ? now - elastic->stepped : NAN,
-		.repeated = train->totals.step > step ? train->totals.step - step : 0,
+		.repeated = train->totals.step > step && !elastic->restarts
+				    ? train->totals.step - step
+				    : 0,
 	};
 	struct json *line;
 	struct error err;
@@ -306,15 +301,18 @@ static void elastic_begun(void *arg, bool alone)
 		xrealloc(elastic->changes, elastic->change_count + 1, sizeof(struct json *));
 	elastic->changes[elastic->change_count++] = line;
 	elastic->began = now;
-	elastic->alone = alone;
-	if (alone)
+	elastic->alone = alone && !elastic->restarts;
+	if (elastic->alone)
 		log_warn("elastic training is unavailable, because dstrain cannot checkpoint a "
 			 "script that does not call dstrain.attach; the run will end if a host is "
 			 "lost");
 }
 
-static int check_job(const struct job *job, struct error *err)
+static int check_job(const struct job *job, const struct train_flags *flags, struct error *err)
 {
+	if (job_adopts(job) && flags->orphans_s > 0)
+		return error_set(err, "--orphans cannot be used with a command, whose workers keep "
+				      "no weights; remove it");
 	if (job_launches(job))
 		return error_set(err,
 				 "--ranks cannot be used with --launch: elastic training needs "
@@ -351,6 +349,7 @@ int elastic_open(struct train *train, struct error *err)
 
 	*elastic = (struct elastic){
 		.train = train,
+		.restarts = job_adopts(&train->load->job),
 		.members = { .files = &train->files, .fits = recipe_fits, .arg = train->load },
 		.hooks = { .pauses = elastic_pauses,
 			   .begun = elastic_begun,
@@ -363,7 +362,7 @@ int elastic_open(struct train *train, struct error *err)
 	members_take(members, &train->hosts);
 	train->elastic = elastic;
 	read_former_hosts(elastic);
-	if (check_job(&train->load->job, err) < 0 ||
+	if (check_job(&train->load->job, train->flags, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
 	if (members_slots(members) < members->least)
@@ -409,7 +408,8 @@ bool elastic_begin(struct elastic *elastic)
 	elastic->first_step = train->restore.step;
 	elastic->first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
-	if (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count)
+	if (!elastic->restarts &&
+	    (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count))
 		elastic->takes_over =
 			orphans_begin(&train->rundir, train->flags->job.ranks,
 				      train->flags->orphans_s, elastic->views.survivors.mark);
@@ -475,7 +475,7 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 			 "starting from step %llu",
 			 (unsigned long long)train->restore.step);
 	elastic->takes_over = false;
-	if (elastic->why) {
+	if (elastic->why && !elastic->restarts) {
 		choose_start(elastic, inherits);
 		log_info("continuing with %zu rank%s from step %llu", ranks, ranks == 1 ? "" : "s",
 			 (unsigned long long)train->restore.step);
@@ -490,7 +490,7 @@ void elastic_retry(struct elastic *elastic, struct attempt *attempt)
 
 	if (supervise->stepped > 0)
 		elastic->stepped = supervise->stepped;
-	if (attempt->end != SUPERVISE_LOST)
+	if (attempt->end != SUPERVISE_LOST && attempt->end != SUPERVISE_FAILED)
 		return;
 	if (!owner) { /* else it is logged, and its workers were late to leave */
 		log_warn("%s", attempt->err.text);

@@ -22,6 +22,7 @@ struct json;
 struct collect;
 struct elastic;
 struct metrics;
+struct outputs;
 struct summary;
 
 /* Zeroed is valid and empty. */
@@ -43,6 +44,7 @@ struct train {
 	double started;		       /* start of the run in Unix time; 0: not open yet */
 	struct json *result;	       /* set by train_close, for --notify */
 	struct elastic *elastic;       /* NULL: a fixed run */
+	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
 	enum supervise_end gave_up;    /* set by train_give_up, like `reason` */
