@@ -1,0 +1,250 @@
+"""The part of building environments that runs on the user's machine.
+
+The result of a resolution is the record, which the run directory keeps as environment.json:
+  source, files   the requirements file, and all files that affect its resolution
+  digest          of those files
+  active          a local interpreter that already satisfies the requirements, or null
+  python, lock    the minor version of Python, and the text of pylock.toml; the lock is null
+                  until a host needs it
+  wheels, roots   wheels of local directories, and import paths within the program's directory
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import pylock
+import sources
+import tools
+import variants
+import wheels
+
+VERSION = "import sys; print('%d.%d' % sys.version_info[:2])"
+
+
+def require_uv() -> str:
+    def install(directory: Path) -> str:
+        tools.emit("info", "uv is not installed; installing it into dstrain's cache with pip")
+        has_pip = tools.attempt(["python3", "-m", "pip", "--version"])
+        command = ["python3" if has_pip else sys.executable, "-m", "pip", "install", "--target"]
+        tools.run([*command, directory / "uv", "--only-binary", ":all:", "uv"])
+        return str(directory / "uv/bin/uv")
+
+    try:
+        return tools.find_uv() or str(tools.cached("uv", install))
+    except tools.Failure as error:
+        raise tools.Failure(
+            f"cannot install uv: {error}; install it yourself, or set environment=none"
+        ) from None
+
+
+def export(uv: str, source: Path) -> str:
+    return tools.run([uv, "export", "--frozen", "--format", "pylock.toml"], source.parent)
+
+
+def satisfies(python: str, source: Path) -> bool:
+    """True if installing the requirements for this interpreter would change nothing."""
+    has_uv = tools.find_uv() or (tools.entry_path("uv") / tools.COMPLETE).exists()
+    if not has_uv and source.suffix not in (".toml", ".lock"):
+        command = [python, "-m", "pip", "install", "--dry-run", "--no-index", "-r", source]
+        output = tools.attempt(command, source.parent)
+        return "already satisfied" in output and "Would install" not in output
+    uv = require_uv()
+    command = [uv, "pip", "install", "--dry-run", "--offline", "--break-system-packages"]
+    command += ["--python", python, "-r"]
+    with tempfile.TemporaryDirectory() as work:
+        wanted = Path(work, "pylock.toml") if source.name == "uv.lock" else source
+        if wanted != source:
+            wanted.write_text(pylock.with_absolute_paths(export(uv, source), source.parent))
+        report = tools.attempt([*command, wanted], source.parent)
+    # uv would rebuild an installed local project whose metadata is newer; that one will do.
+    added = set(re.findall(r"(?m)^\+ (\S+)", report))
+    rebuilt = set(re.findall(r"(?m)^- (\S+)==\S+ \(from file:", report))
+    if "Would make no changes" not in report and not (added and added <= rebuilt):
+        return False
+    name = sources.installed_name(source)
+    return not name or bool(tools.attempt([uv, "pip", "show", "--python", python, name]))
+
+
+def requested_python(source: Path) -> str | None:
+    found = re.search(r"(?m)^[^#\n]*?(3\.\d+)", sources.read(source.with_name(".python-version")))
+    return found[1] if found else None
+
+
+def find_active(source: Path) -> str | None:
+    requested = requested_python(source)
+    in_path = shutil.which("python") or shutil.which("python3")
+    for python in (in_path, shutil.which(str(source.with_name(".venv") / "bin/python"))):
+        if not python or not satisfies(python, source):
+            continue
+        if not requested or tools.attempt([python, "-c", VERSION]) == requested:
+            return python
+    return None
+
+
+def choose_python(record: dict[str, Any]) -> str:
+    source = Path(record["source"])
+    if record["active"]:
+        return tools.run([record["active"], "-c", VERSION]).strip()
+    command = [record["uv"], "python", "find", "--show-version"]
+    version = requested_python(source) or tools.attempt(command, source.parent)
+    required = sources.read(source.with_name("pyproject.toml"))
+    found = re.match(r"(3\.\d+)", version) or re.search(r"requires-python.*?=\s*(3\.\d+)", required)
+    return found[1] if found else "{}.{}".format(*sys.version_info)
+
+
+def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
+    """Prefers `pins`, the versions that local ranks use, so that all ranks have the same."""
+    source = Path(record["source"])
+    tools.emit("info", f"resolving the packages in '{source}' for Python {record['python']}")
+    command = [record["uv"], "pip", "compile", "--universal", "--format", "pylock.toml", source]
+    command += ["--python-version", record["python"]]
+    if sources.is_package(source):
+        (work / "project.txt").write_text("-e .\n")
+        command.append(work / "project.txt")
+    if pins:
+        (work / "pins.txt").write_text("\n".join(pins))
+        lock = tools.attempt([*command, "-c", work / "pins.txt"], source.parent)
+        if lock:
+            return tools.redact(lock)
+        tools.emit("warning", "other hosts may get other package versions than this machine has")
+    return tools.redact(tools.run(command, source.parent))
+
+
+def add_lock(record: dict[str, Any], program: Path) -> None:
+    source, uv = Path(record["source"]), record["uv"]
+    record["python"] = choose_python(record)
+    try:
+        if source.name == "uv.lock":
+            lock = tools.redact(export(uv, source))
+        elif re.fullmatch(r"pylock\.(.*\.)?toml", source.name):
+            lock = tools.redact(sources.read(source))
+        else:
+            freeze = [uv, "pip", "freeze", "--python", record["active"]]
+            installed = tools.attempt(freeze) if record["active"] else ""
+            pins = re.findall(r"(?m)^[\w.-]+==[^+\s]+", installed)
+            key = [record["digest"], record["python"], pins, sources.settings()]
+            lock = tools.cached(key, lambda work: compile_lock(record, pins, work))
+    except tools.Failure as error:
+        raise tools.Failure(f"cannot resolve the packages in '{source}': {error}") from None
+    locked = pylock.packages(pylock.with_absolute_paths(lock, source.parent))
+    locked = [package for package in locked if package.may_apply(record["python"])]
+    record["lock"] = pylock.compose(package for package in locked if not package.directory)
+    record["packages"] = [package.label for package in locked]
+    record["has_variants"] = variants.applies(record["lock"])
+    for package in locked:
+        if package.directory:
+            wheels.build_local(record, package, program)
+
+
+def describe_source(source: Path) -> dict[str, Any]:
+    files = sources.related_files(source)
+    texts = [(str(file), tools.redact(sources.read(file))) for file in files]
+    digest = tools.digest_of([texts, requested_python(source)])
+    return {"source": str(source), "files": [*map(str, files)], "digest": digest}
+
+
+def load(state: Path) -> dict[str, Any] | None:
+    try:
+        record: dict[str, Any] = json.loads((state / "environment.json").read_text())
+        record["lock"] = (state / "pylock.toml").read_text() if record["lock"] else None
+        for wheel in record["wheels"]:
+            wheel["path"] = str(state / Path(wheel["path"]).name)
+    except FileNotFoundError:
+        return None
+    except (ValueError, KeyError, TypeError):
+        raise tools.Failure(f"'{state}' is damaged; resume with --allow-changes") from None
+    return record
+
+
+def replace(path: Path, text: str) -> None:
+    temporary = path.with_name(path.name + ".dstrain.tmp")
+    with temporary.open("w") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+
+
+def save(record: dict[str, Any], state: Path) -> None:
+    state.mkdir(exist_ok=True)
+    if sources.read(state / "pylock.toml") != record["lock"]:
+        for outdated in state.glob("pylock*.toml"):
+            outdated.unlink()
+        if record["lock"]:
+            replace(state / "pylock.toml", record["lock"])
+    for wheel in record["wheels"]:
+        if Path(wheel["path"]).parent != state:
+            wheel["path"] = shutil.copy(wheel["path"], str(state))
+    stored = {**record, "lock": record["lock"] and "pylock.toml"}
+    replace(state / "environment.json", json.dumps(stored, indent=2) + "\n")
+
+
+def resolve(request: dict[str, Any]) -> dict[str, Any]:
+    """Returns the run's record, or a new one; {} if no file declares any dependencies."""
+    files = [Path(file) for file in request["candidates"]]
+    source = next((file for file in files if sources.declares_dependencies(file)), None)
+    current = describe_source(source) if source else {}
+    record = load(Path(request["state"]).absolute()) if request["state"] else None
+    if record and current and record["digest"] != current["digest"]:
+        warning = f"the run keeps its locked packages, without your changes to '{source}'"
+        tools.emit("warning", f"{warning}; to apply them, resume with --allow-changes")
+    if not record and not source:
+        return {}
+    record = record or {**current, "active": None, "lock": None, "wheels": [], "roots": []}
+    sources.adopt_pip_settings([*map(Path, record["files"])])
+    if source and not record["lock"]:
+        record["active"] = find_active(source) if request["local"] else None
+    if record["active"] and not os.path.exists(record["active"]):
+        record["active"] = None
+    if record["lock"] or request["remote"] or (request["local"] and not record["active"]):
+        record["uv"] = require_uv()
+        if not record["lock"]:
+            add_lock(record, Path(request["directory"]).resolve())
+    return record
+
+
+def supply(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
+    """Returns the lock, wheels and uv that a host has asked for."""
+    needs, state = request["needs"], request["state"] and Path(request["state"])
+    sources.adopt_pip_settings([*map(Path, record["files"])])
+    if not record["lock"] and state:  # a host joins a run that began on this machine alone
+        with tools.locked(state / "lock"):
+            record = {**(load(state) or record), "uv": require_uv()}
+            if not record["lock"]:
+                add_lock(record, Path(request["directory"]).resolve())
+                save(record, state)
+    reply = {**record, "supplied": needs, "uploads": []}
+    if record["has_variants"] and needs.get("variant"):
+        stored = state and state / f"pylock.{needs['variant'].replace('.', '_')}.toml"
+        known = sources.read(stored) if stored else ""
+        reply["lock"] = known or variants.lock_for(record, needs["variant"])
+        if stored and not known:
+            with tools.locked(state / "lock"):
+                replace(stored, reply["lock"])
+    if "names" in needs:
+        chosen = [p for p in pylock.packages(reply["lock"]) if p.name in needs["names"]]
+        reply["fetched"] = wheels.download(record, chosen, needs["platform"])
+        reply["uploads"] += reply["fetched"] + record["wheels"]
+    if needs.get("uv") == os.uname().machine:
+        path = os.path.realpath(record["uv"])
+        key = ["describe", path, os.stat(path).st_mtime]
+        reply["sent_uv"] = tools.cached(key, lambda _: tools.describe_file(Path(path)))
+        reply["uploads"].append(reply["sent_uv"])
+    return reply
+
+
+def handle(request: dict[str, Any]) -> dict[str, Any]:
+    if "needs" in request:
+        return supply(request, request["record"])
+    if "record" in request:
+        save(request["record"], Path(request["state"]))
+        return dict(request["record"])
+    return resolve(request)
