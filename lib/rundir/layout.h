@@ -5,13 +5,14 @@
 #include "lib/metrics/metrics.h"
 
 /* The definition of the run. */
-#define RUNDIR_RECIPE  "recipe.yaml"
-#define RUNDIR_HOSTS   "hosts.yaml"
-#define RUNDIR_INPUTS  "inputs.json"
-#define RUNDIR_LINKS   "links.json"
-#define RUNDIR_PLAN    "plan.json"
-#define RUNDIR_ELASTIC "elastic.json" /* options of an elastic run */
-#define RUNDIR_POOL    "pool.yaml"    /* all of its hosts, including excluded ones */
+#define RUNDIR_RECIPE	   "recipe.yaml"
+#define RUNDIR_HOSTS	   "hosts.yaml"
+#define RUNDIR_INPUTS	   "inputs.json"
+#define RUNDIR_LINKS	   "links.json"
+#define RUNDIR_PLAN	   "plan.json"
+#define RUNDIR_ELASTIC	   "elastic.json" /* options of an elastic run */
+#define RUNDIR_POOL	   "pool.yaml"	  /* all of its hosts, including excluded ones */
+#define RUNDIR_ENVIRONMENT "environment"  /* see lib/provision/environment/home.py */
 
 /* Its results. */
 #define RUNDIR_CHECKPOINTS "checkpoints"
