@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/provision.h"
@@ -61,10 +62,11 @@ const char host_work_script[] =
 	"is_work() { work_id=${1##*/}; work_id=${work_id%%.*}\n"
 	"case ${1##*/} in *.*[!0-9]*) return 1 ;; esac\n"
 	"[ -d \"$1\" ] && [ ! -L \"$1\" ] && is_hex \"$work_id\" 16 || return 1\n"
-	"[ -f \"$1/" OWNED_MARK "work\" ] || [ -f \"${1%/*}/$work_id.lock\" ] || return 1\n"
+	"[ -f \"$1/" OWNED_MARK "${2:-work}\" ] ||\n"
+	"{ [ ! \"$2\" ] && [ -f \"${1%/*}/$work_id.lock\" ]; } || return 1\n"
 	"work_path=$(cd -P \"$1\" && pwd) && ! sed 's/\\\\040/ /g' /proc/self/mountinfo |\n"
 	"grep -qF -e \" $work_path/\" -e \" $work_path \"; }\n"
-	"remove_work() { is_work \"$1\" && rm -rf \"$1\"; }\n";
+	"remove_work() { is_work \"$@\" && rm -rf \"$1\"; }\n";
 
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err)
@@ -134,6 +136,7 @@ static void session_release(struct host_session *session)
 	free(session->cache_dir);
 	free(session->address);
 	free(session->relayed);
+	json_free(session->environment);
 }
 
 /* Uploads to a joining host, with a second session to a host that has the files. */
@@ -201,19 +204,26 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 	} else {
 		upload_sources_begin(files->sources);
 	}
-	for (size_t i = 0; i < hosts->count; i++) {
+	for (size_t i = 0; i < hosts->count; i++)
 		if (status[i] == 0 && out->entries[i].ssh)
 			upload_sources_add(files->sources, &hosts->entries[i]);
-		failed += status[i] < 0;
-	}
 	upload_sources_end(files->sources);
+	environment_build(&upload);
+	for (size_t i = 0; i < hosts->count; i++)
+		failed += status[i] < 0;
 	return failed;
 }
 
-/* True if the host's own keys set a variable of its `env`. */
-static bool is_replaced(const struct host *host, const char *variable)
+/* True if the host's own keys or its environment set a variable of its `env`. A remote shell
+ * extends the value instead. */
+static bool is_replaced(const struct host_session *session, const char *variable)
 {
-	return (host->python && strncmp(variable, "DSTRAIN_PYTHON=", 15) == 0) ||
+	const struct host *host = session->host;
+	char *name = xstrndup(variable, strcspn(variable, "="));
+	bool activates = host->local && json_get(json_get(session->environment, "variables"), name);
+
+	free(name);
+	return activates || (host->python && strncmp(variable, "DSTRAIN_PYTHON=", 15) == 0) ||
 	       (host->gpus && strncmp(variable, "CUDA_VISIBLE_DEVICES=", 21) == 0);
 }
 
@@ -231,14 +241,18 @@ static char **variables_new(const struct host_session *session, const char *home
 {
 	const struct host *host = session->host;
 	const char *python = host->python, *mark = host->local ? NULL : session->mark;
-	char **variables = xcalloc(host->env_count + 6, sizeof(*variables));
+	const struct json *activation = json_get(session->environment, "variables");
+	char **variables = xcalloc(host->env_count + json_size(activation) + 6, sizeof(*variables));
 	size_t count = 0;
 
 	if (host->gpus) /* the numbers are those of nvidia-smi */
 		variables[count++] = xstrdup("CUDA_DEVICE_ORDER=PCI_BUS_ID");
 	for (size_t i = 0; i < host->env_count; i++)
-		if (!is_replaced(host, host->env[i]))
+		if (!is_replaced(session, host->env[i]))
 			variables[count++] = xstrdup(host->env[i]);
+	for (size_t i = 0; i < json_size(activation); i++)
+		variables[count++] = xasprintf("%s=%s", json_key_at(activation, i),
+					       json_text(json_at(activation, i)));
 	if (python)
 		variables[count++] = python[0] == '~'
 					     ? xasprintf("DSTRAIN_PYTHON=%s%s", home, python + 1)
@@ -260,12 +274,13 @@ static void variables_free(char **variables)
 	free(variables);
 }
 
+/* `command` has up to two arguments; NULL starts a shell instead of dstrain. */
 static int start_local(const struct host_session *session, const char *command, struct process *out,
 		       struct error *err)
 {
-	char program[] = "/proc/self/exe";
-	char *word = xstrdup(command), *home = path_expand("~"), *rest = word;
-	char *argv[] = { program, strsep(&rest, " "), rest, NULL };
+	char program[] = "/proc/self/exe", shell[] = "/bin/sh";
+	char *word = command ? xstrdup(command) : NULL, *home = path_expand("~"), *rest = word;
+	char *argv[] = { command ? program : shell, strsep(&rest, " "), rest, NULL };
 	char **variables = variables_new(session, home);
 	int status = process_start(out, argv, variables, err);
 
@@ -292,8 +307,11 @@ static char *remote_command(const struct host_session *session, const char *comm
 	}
 	for (size_t i = 0; variables[i]; i++)
 		buf_addf(&text, "export \"%s\"; ", variables[i]);
-	buf_addf(&text, "exec \"%s/bin/%s/dstrain\" %s", session->cache_dir,
-		 session->program->digest, command);
+	if (command)
+		buf_addf(&text, "exec \"%s/bin/%s/dstrain\" %s", session->cache_dir,
+			 session->program->digest, command);
+	else
+		buf_addf(&text, "exec /bin/sh");
 	variables_free(variables);
 	return buf_take(&text);
 }
@@ -325,6 +343,19 @@ int host_session_start(struct host_session *session, const char *command, struct
 	remote = remote_command(session, command);
 	if (!use_shell(&session->shell, remote, out))
 		status = ssh_start(session->ssh, remote, out, err);
+	free(remote);
+	return status;
+}
+
+int host_session_shell(const struct host_session *session, struct process *out, struct error *err)
+{
+	char *remote;
+	int status;
+
+	if (session->host->local)
+		return start_local(session, NULL, out, err);
+	remote = remote_command(session, NULL);
+	status = ssh_start(session->ssh, remote, out, err);
 	free(remote);
 	return status;
 }

@@ -12,6 +12,7 @@ struct buf;
 struct error;
 struct host;
 struct hosts;
+struct json;
 struct provision_files;
 struct workdir;
 struct provision_program;
@@ -34,6 +35,8 @@ struct host_session {
 	 * Borrowed; may be NULL. */
 	const char *mark;
 	const char *rundir; /* run directory ID, see rundir_id; borrowed, may be NULL */
+	/* The `variables` and `summary` of its environment (environment/host.py); may be NULL. */
+	struct json *environment;
 };
 
 struct host_sessions {
@@ -48,9 +51,9 @@ struct host_sessions {
 };
 
 /*
- * Connects to all hosts and uploads missing `files`, `width` hosts in parallel, and logs progress.
- * Completes entries that the caller has prefilled with a session or just a host. Returns the number
- * of failed hosts, for which status is -1 and the error is set.
+ * Connects to all hosts, uploads missing `files` and builds their environment, `width` hosts in
+ * parallel, and logs progress. Completes entries that the caller has prefilled with a session or
+ * just a host. Returns the number of failed hosts, for which status is -1 and the error is set.
  */
 size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			  const struct provision_files *files, size_t width, int *status,
@@ -59,7 +62,8 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 /* Appends shell commands that set `variable` to the host's cache directory. */
 void host_cache_script(const struct host *host, const char *variable, struct buf *script);
 /* Shell functions for a copy of a program's directory in the cache: `is_work DIR` checks that
- * dstrain created it and that nothing is mounted in it; `remove_work DIR` removes it only then. */
+ * dstrain created it and that nothing is mounted in it; `remove_work DIR` removes it only then.
+ * A second argument names another kind of mark. */
 extern const char host_work_script[];
 /* Kills remote processes that have `variable` ("NAME=value") in their environment, except those in
  * `spared`, a list of pids each followed by a space. */
@@ -68,6 +72,8 @@ int host_kill(struct ssh *ssh, const char *variable, const char *spared, double 
 /* Starts `dstrain COMMAND` on the host. For a local host, call it from the main thread. */
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err);
+/* Starts /bin/sh on the host, with the same variables. The calling thread must outlive it. */
+int host_session_shell(const struct host_session *session, struct process *out, struct error *err);
 /* Removes a finished run's working directories from remote hosts (see provision_add_directory).
  * Keeps a directory in which the program added or changed files, and logs its path. Skips
  * unreachable hosts. */

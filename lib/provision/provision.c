@@ -137,6 +137,7 @@ void provision_files_release(struct provision_files *files)
 		provision_programs_release(files->programs);
 	free(files->programs);
 	workdir_release(&files->workdir);
+	environment_release(&files->environment);
 	upload_sources_free(files->sources);
 	if (files->pins > 0)
 		close(files->pins);

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
+#include "lib/provision/environment.h"
 #include "lib/provision/workdir.h"
 
 struct code_snapshot;
@@ -37,6 +38,7 @@ struct provision_files {
 	char *schema;			     /* as in struct control_plan; may be NULL */
 	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
 	struct workdir workdir;
+	struct environment environment;
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
 };
@@ -58,7 +60,8 @@ void provision_add_part(struct provision_files *files, const char *path, struct 
  * symbolic links to directories. Other links are followed. Large files are sent individually and
  * small files are packed into parts, so that a change re-sends little. Fails if the directory is so
  * large that it probably holds a dataset or an environment. `needed` is as in directory_list. Files
- * in the snapshot `code` are sent from that snapshot.
+ * in the snapshot `code` are sent from that snapshot. Set files->environment first, so that index
+ * credentials are left out.
  */
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err);

@@ -26,6 +26,7 @@ enum {
 struct package {
 	const char *path;
 	const struct code_snapshot *code; /* takes precedence over the directory */
+	const struct environment *environment;
 	struct directory directory;
 	struct stat *about; /* of what each name leads to; st_mode 0: nothing to send */
 	size_t files;
@@ -130,21 +131,6 @@ static int put_link(struct package *package, struct buf *part, const char *name,
 	return leads ? 0 : -1;
 }
 
-static int put_file(struct buf *part, char *name, const char *path, bool program, struct error *err)
-{
-	struct buf content = { 0 };
-	struct snapshot_entry entry = { .name = name,
-					.kind = program ? SNAPSHOT_PROGRAM : SNAPSHOT_FILE };
-	int status = file_read(&content, path, MOST_BYTES, err);
-
-	entry.bytes = content.data;
-	entry.length = content.length;
-	if (status == 0)
-		snapshot_put(part, &entry);
-	buf_release(&content);
-	return status;
-}
-
 /* The part of a name is always the same, so that a change is in one part. */
 static struct buf *part_of(struct package *package, const char *name)
 {
@@ -156,6 +142,34 @@ static struct buf *part_of(struct package *package, const char *name)
 	return &package->parts[first % package->part_count];
 }
 
+/* Leaves out the credentials of package indexes. */
+static void put_content(struct package *package, const struct code_file *file)
+{
+	enum environment_secrecy secrecy = environment_secrecy(package->environment, file->name);
+	struct code_file copy = { .name = file->name, .executable = file->executable };
+
+	if (secrecy == ENVIRONMENT_REDACT) {
+		buf_add(&copy.content, buf_text(&file->content), file->content.length);
+		environment_redact(&copy.content);
+		file = &copy;
+	}
+	if (secrecy != ENVIRONMENT_OMIT)
+		code_file_put(file, part_of(package, file->name));
+	buf_release(&copy.content);
+}
+
+static int put_file(struct package *package, char *name, const char *path, bool program,
+		    struct error *err)
+{
+	struct code_file file = { .name = name, .executable = program };
+	int status = file_read(&file.content, path, MOST_BYTES, err);
+
+	if (status == 0)
+		put_content(package, &file);
+	buf_release(&file.content);
+	return status;
+}
+
 static int put(struct package *package, size_t i, struct provision_files *files, struct error *err)
 {
 	char *name = package->directory.names[i], *path = path_join(package->path, name);
@@ -164,11 +178,11 @@ static int put(struct package *package, size_t i, struct provision_files *files,
 
 	if (S_ISDIR(about->st_mode))
 		status = put_link(package, part_of(package, name), name, path, err);
-	else if (about->st_size >= LARGE_BYTES)
+	else if (about->st_size >= LARGE_BYTES &&
+		 environment_secrecy(package->environment, name) == ENVIRONMENT_PLAIN)
 		status = provision_add_file(files, path, true, err);
 	else if (about->st_mode)
-		status =
-			put_file(part_of(package, name), name, path, about->st_mode & S_IXUSR, err);
+		status = put_file(package, name, path, about->st_mode & S_IXUSR, err);
 	free(path);
 	return status;
 }
@@ -187,7 +201,7 @@ static int put_all(struct package *package, struct provision_files *files, struc
 			continue;
 		}
 		if (!code->files[k].is_output)
-			code_file_put(&code->files[k], part_of(package, code->files[k].name));
+			put_content(package, &code->files[k]);
 		k++;
 	}
 	return status;
@@ -196,7 +210,9 @@ static int put_all(struct package *package, struct provision_files *files, struc
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err)
 {
-	struct package package = { .path = path, .code = code, .part_count = 1 };
+	struct package package = {
+		.path = path, .code = code, .environment = &files->environment, .part_count = 1
+	};
 	char *script = needed ? path_join(path, needed) : NULL;
 	int status = directory_list(&package.directory, path,
 				    script && file_exists(script) ? needed : NULL, NULL, err);
