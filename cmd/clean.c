@@ -104,6 +104,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	add_count(&list, result, CLEAN_PROGRAM, "program");
 	add_count(&list, result, CLEAN_DATA, "data file");
 	add_count(&list, result, CLEAN_SNAPSHOT, "work dir");
+	add_count(&list, result, CLEAN_ENVIRONMENT, "environment item");
 	add_count(&list, result, CLEAN_SOCKET, "socket");
 	add_count(&list, result, CLEAN_WORKER, "worker");
 	if (!list.length)
@@ -116,6 +117,9 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 			log_info("%s: did not remove '%s' because it is not known to belong to "
 				 "dstrain",
 				 name, result->items[k].what);
+		else if (result->items[k].kind == CLEAN_IN_USE)
+			log_info("%s: did not remove '%s' because a process is using it", name,
+				 result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
 				 "program wrote there",
@@ -162,6 +166,8 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 		[CLEAN_ORPHAN] = "waiting worker",
 		[CLEAN_LEASE] = "lease",
 		[CLEAN_KEPT] = "kept",
+		[CLEAN_ENVIRONMENT] = "environment",
+		[CLEAN_IN_USE] = "environment in use",
 	};
 	const struct clean_result *result = &cleaning->results[i];
 	struct json *json = json_object_new(), *items = json_array_new();
@@ -220,7 +226,9 @@ static int clean_report(const struct cleaning *cleaning, bool json)
 static bool found_any(const struct cleaning *cleaning)
 {
 	for (size_t i = 0; i < cleaning->hosts->count; i++)
-		if (cleaning->results[i].count > count_kind(&cleaning->results[i], CLEAN_KEPT))
+		if (cleaning->results[i].count >
+		    count_kind(&cleaning->results[i], CLEAN_KEPT) +
+			    count_kind(&cleaning->results[i], CLEAN_IN_USE))
 			return true;
 	return false;
 }

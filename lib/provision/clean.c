@@ -110,9 +110,18 @@ static const char cache_rules[] =
 	"echo failed 0 \"$f\"; } ;; esac; }\n"
 	"work_lock() { case $n in *.lock) is_hex \"${n%.lock}\" 16 && [ ! -d \"${f%.lock}\" ] &&\n"
 	"drop ;; esac; return 0; }\n"
+	"is_used() { [ $force = 0 ] && { grep -qsF \"$f/\" /proc/[0-9]*/environ ||\n"
+	"grep -qsF \"$f:\" /proc/[0-9]*/environ || is_held \"$f.lock\"; }; }\n"
+	"is_held() { [ -f \"$1\" ] && command -v flock >/dev/null && ! flock -n \"$1\" true; }\n"
+	"in_environments() { case $n in *.lock) is_hex \"${n%.lock}\" 16; return ;; esac\n"
+	"is_work \"$f\" environment || return 1\n"
+	"is_used && { item used; return 0; }\n"
+	"item environment; [ $dry = 1 ] ||\n"
+	"{ rm -f \"$f/complete.json\" && remove_work \"$f\" environment; } ||\n"
+	"[ ! -d \"$f\" ] || echo failed 0 \"$f\"; }\n"
 	"in_cache() { case $n in\n"
 	"bin | data | origins | digests | leases | python) each \"$f\" in_$n ;;\n"
-	"work) each \"$f\" in_work && { each \"$f\" work_lock || :; } ;;\n"
+	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
 
 /* The third part removes. A process is killed only if it still executes our file and has the same
@@ -139,9 +148,10 @@ static const char remove_all[] =
 	"echo end 0 end\n";
 
 static const char *const kind_words[CLEAN_KINDS] = {
-	[CLEAN_PROGRAM] = "program", [CLEAN_DATA] = "data",   [CLEAN_SOCKET] = "socket",
-	[CLEAN_WORKER] = "worker",   [CLEAN_BUSY] = "busy",   [CLEAN_SNAPSHOT] = "snapshot",
-	[CLEAN_ORPHAN] = "orphan",   [CLEAN_LEASE] = "lease", [CLEAN_KEPT] = "kept",
+	[CLEAN_PROGRAM] = "program",	     [CLEAN_DATA] = "data",   [CLEAN_SOCKET] = "socket",
+	[CLEAN_WORKER] = "worker",	     [CLEAN_BUSY] = "busy",   [CLEAN_SNAPSHOT] = "snapshot",
+	[CLEAN_ORPHAN] = "orphan",	     [CLEAN_LEASE] = "lease", [CLEAN_KEPT] = "kept",
+	[CLEAN_ENVIRONMENT] = "environment", [CLEAN_IN_USE] = "used",
 };
 
 static void add_item(struct clean_result *result, const char *word, uint64_t kib, const char *what)
@@ -155,7 +165,7 @@ static void add_item(struct clean_result *result, const char *word, uint64_t kib
 	item.what = xstrdup(what);
 	result->items = xrealloc(result->items, result->count + 1, sizeof(*result->items));
 	result->items[result->count++] = item;
-	result->bytes += item.kind == CLEAN_KEPT ? 0 : item.bytes;
+	result->bytes += item.kind == CLEAN_KEPT || item.kind == CLEAN_IN_USE ? 0 : item.bytes;
 	result->busy |=
 		item.kind == CLEAN_BUSY || item.kind == CLEAN_ORPHAN || item.kind == CLEAN_LEASE;
 }

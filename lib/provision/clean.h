@@ -10,15 +10,17 @@ struct error;
 struct host;
 
 enum clean_kind {
-	CLEAN_PROGRAM,	/* cached dstrain binary */
-	CLEAN_DATA,	/* data file in the cache, complete or not */
-	CLEAN_SNAPSHOT, /* copy of the user's directory, for one run */
-	CLEAN_SOCKET,	/* stale socket, without a listener */
-	CLEAN_WORKER,	/* orphaned worker: its run is gone */
-	CLEAN_BUSY,	/* worker of an active run; its host is left unchanged */
-	CLEAN_ORPHAN,	/* like BUSY, for a worker that is waiting to be adopted */
-	CLEAN_LEASE,	/* like BUSY, for a worker on another host that shares the cache */
-	CLEAN_KEPT,	/* file in the cache that dstrain may not have created */
+	CLEAN_PROGRAM,	   /* cached dstrain binary */
+	CLEAN_DATA,	   /* data file in the cache, complete or not */
+	CLEAN_SNAPSHOT,	   /* copy of the user's directory, for one run */
+	CLEAN_ENVIRONMENT, /* Python environment, or a lock or wheel for one */
+	CLEAN_SOCKET,	   /* stale socket, without a listener */
+	CLEAN_WORKER,	   /* orphaned worker: its run is gone */
+	CLEAN_BUSY,	   /* worker of an active run; its host is left unchanged */
+	CLEAN_ORPHAN,	   /* like BUSY, for a worker that is waiting to be adopted */
+	CLEAN_LEASE,	   /* like BUSY, for a worker on another host that shares the cache */
+	CLEAN_KEPT,	   /* file in the cache that dstrain may not have created */
+	CLEAN_IN_USE,	   /* Python environment that a process uses or builds */
 	CLEAN_KINDS
 };
 
