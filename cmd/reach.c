@@ -124,15 +124,21 @@ static struct json *parse_last(struct buf *output, struct error *err)
 }
 
 /* What the Python of this host finds; only `problem` if it does not run. */
-static struct json *ask_python(const char *python)
+static struct json *ask_python(const struct json *words)
 {
-	char env[] = "/usr/bin/env", flag[] = "-c";
-	char *program = path_expand(python), *script = xstrdup(look);
-	char *argv[] = { env, program, flag, script, NULL };
+	const char *key = getenv("DSTRAIN_PYTHON");
+	size_t count = key && *key ? 1 : json_size(words);
+	char *program = path_expand(key && *key ? key : json_text(json_at(words, 0)));
+	char **argv = xcalloc(count + 4, sizeof(*argv));
 	struct buf output = { 0 };
 	struct json *answer = NULL;
 	struct error err;
 
+	argv[0] = xstrdup("/usr/bin/env");
+	for (size_t i = 0; i < count; i++)
+		argv[1 + i] = i ? xstrdup(json_text(json_at(words, i))) : program;
+	argv[count + 1] = xstrdup("-c");
+	argv[count + 2] = xstrdup(look);
 	if (process_run(argv, PYTHON_S, &output, &err) == 0)
 		answer = parse_last(&output, &err);
 	if (!answer) {
@@ -145,16 +151,15 @@ static struct json *ask_python(const char *python)
 		free(problem);
 	}
 	buf_release(&output);
-	free(program);
-	free(script);
+	for (size_t i = 0; argv[i]; i++)
+		free(argv[i]);
+	free(argv);
 	return answer;
 }
 
 static void report_script(const struct json *request)
 {
-	const char *python = getenv("DSTRAIN_PYTHON");
-	struct json *answer =
-		ask_python(python && *python ? python : json_get_text(request, "python"));
+	struct json *answer = ask_python(json_get(request, "python"));
 	const struct json *paths = json_get(request, "paths");
 	struct json *there = json_object_new();
 
@@ -185,7 +190,7 @@ static int reach_main(const struct flags *flags)
 	while ((line = reach_read_line())) {
 		if (json_get(line, "targets"))
 			print(path_check_dial(json_get(line, "targets")));
-		else if (json_get_text(line, "python"))
+		else if (json_text(json_at(json_get(line, "python"), 0)))
 			report_script(line);
 		json_free(line);
 	}

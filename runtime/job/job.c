@@ -233,6 +233,11 @@ bool job_adopts(const struct job *job)
 	return job_has_command(job) && job->launch.adopted;
 }
 
+bool job_has_environment(const struct job *job)
+{
+	return job->params.environment && strcmp(job->params.environment, "none") != 0;
+}
+
 void job_expand(struct settings *given)
 {
 	expand_batch(given);

@@ -33,6 +33,7 @@ struct job_params {
 	size_t version; /* version of the defaults */
 	size_t seed;
 	char *hosts;
+	char *environment;	    /* auto, none or a file; NULL for a built-in model */
 	struct opt_texts metrics;   /* formats in addition to metrics.jsonl */
 	size_t epochs, steps;	    /* steps, if > 0, overrides epochs */
 	double seconds;		    /* training time limit; 0: none */
@@ -72,7 +73,7 @@ struct model_params {
 struct script_params {
 	char *file;		    /* NULL: the recipe has a built-in model */
 	struct opt_texts arguments; /* may be empty */
-	char *python;		    /* interpreter, unless the hosts file sets one */
+	struct opt_texts python;    /* interpreter, unless the hosts file sets one */
 };
 
 /* A command that runs once in each slot: launch.command or model.command. */
@@ -153,6 +154,8 @@ bool job_has_command(const struct job *job);
 bool job_launches(const struct job *job);
 /* Returns true for model.command: an unchanged PyTorch script that communicates through dstrain. */
 bool job_adopts(const struct job *job);
+/* Returns true if the recipe asks dstrain to build the Python environment. */
+bool job_has_environment(const struct job *job);
 
 /* Expands a recipe's shorthand forms, so that --set can extend them. */
 void job_expand(struct settings *given);

@@ -51,6 +51,17 @@ static const struct opt restart_options[] = {
 	{ 0 }
 };
 
+#define ENVIRONMENT_HELP \
+	"Python packages to install on the hosts: auto, none, or a requirements file"
+
+static const struct opt environment_options[] = {
+	{ "environment", OPT_TEXT, ROW(environment), "none", ENVIRONMENT_HELP }, { 0 }
+};
+
+static const struct opt command_environment_options[] = {
+	{ "environment", OPT_TEXT, ROW(environment), "auto", ENVIRONMENT_HELP }, { 0 }
+};
+
 static const struct opt launch_options[] = {
 	{ "command", OPT_TEXTS, offsetof(struct launch_params, command), "",
 	  "command and arguments to run in each slot instead of training" },
@@ -82,7 +93,7 @@ static const struct opt script_options[] = {
 	  "your own training script, which imports dstrain; see dstrain-script(7)" },
 	{ "arguments", OPT_TEXTS, offsetof(struct script_params, arguments), "",
 	  "arguments passed to the script" },
-	{ "python", OPT_TEXT, offsetof(struct script_params, python), "python3",
+	{ "python", OPT_TEXTS, offsetof(struct script_params, python), "python3",
 	  "interpreter for the script, unless the hosts file sets one" },
 	{ 0 }
 };
@@ -194,6 +205,8 @@ const struct job_section job_sections[] = {
 	{ JOB_ANY, "", top_options, IN_JOB(params) },
 	{ JOB_SYNCS, "", trained_options, IN_JOB(params) },
 	{ JOB_SCRIPT | JOB_COMMAND | JOB_LAUNCH, "", output_options, IN_JOB(params) },
+	{ JOB_SCRIPT | JOB_LAUNCH, "", environment_options, IN_JOB(params) },
+	{ JOB_COMMAND, "", command_environment_options, IN_JOB(params) },
 	{ JOB_LAUNCH, "launch", launch_options, IN_JOB(launch) },
 	{ JOB_BUILTIN, "data", loader_options, IN_JOB(loader_params), &data_formats, "format", NULL,
 	  IN_JOB(data) },

@@ -69,11 +69,14 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 {
 	const struct script_params *params = &env->job->script;
 	const char *python = getenv("DSTRAIN_PYTHON"); /* of the hosts file */
-	char **argv = xcalloc(params->arguments.count + 4, sizeof(*argv));
+	size_t words = (python && *python) || !params->python.count ? 1 : params->python.count;
+	char **argv = xcalloc(words + params->arguments.count + 3, sizeof(*argv));
 	char *modules = modules_install(env->rank, err), *directory = job_directory(env->job);
 	char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
 	char **environment = variables(env, modules);
-	char *program = path_expand(python && *python ? python : params->python);
+	char *program = path_expand(python && *python	   ? python
+				    : params->python.count ? params->python.values[0]
+							   : "python3");
 	struct link_env start = { .argv = argv,
 				  .environment = environment,
 				  .directory = directory,
@@ -85,10 +88,12 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	link->warn = env->warn;
 	link->warn_arg = env->warn_arg;
 	argv[0] = program;
-	argv[1] = module;
-	argv[2] = params->file;
+	for (size_t i = 1; i < words; i++)
+		argv[i] = params->python.values[i];
+	argv[words] = module;
+	argv[words + 1] = params->file;
 	for (size_t i = 0; i < params->arguments.count; i++)
-		argv[3 + i] = params->arguments.values[i];
+		argv[words + 2 + i] = params->arguments.values[i];
 	if (status == 0 && directory[0] && !file_exists(directory))
 		status = error_set(err,
 				   "script directory '%s' does not exist; if it has moved, use "

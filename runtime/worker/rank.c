@@ -52,6 +52,8 @@ static struct fork_server *forks_of(const struct rank_env *env)
 {
 	if (!env->forks || (!env->plan->elastic && env->job->params.share != SHARE_MEASURED))
 		return NULL;
+	if (env->job->script.python.count > 1) /* the server must be our own child */
+		return NULL;
 	env->forks->once = !env->plan->elastic;
 	return env->forks;
 }
