@@ -145,10 +145,10 @@ static int act_on(const struct hosts *loaded, const struct job_load *load,
 {
 	if (strcmp(flags->common.operands[0], "show") == 0)
 		return hosts_show(loaded, flags);
-	if (flags->job.recipe && !load->job.script.file)
+	if (flags->job.recipe && !hosts_check_applies(&load->job))
 		log_info("'%s' does not use a script, so only the standard host checks are run",
 			 flags->job.recipe);
-	return hosts_check(loaded, &load->job, flags->fanout, &flags->common);
+	return hosts_check(loaded, load, flags->fanout, &flags->common);
 }
 
 static int hosts(const struct flags *common)

@@ -8,6 +8,8 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/train_environment.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -56,6 +58,19 @@ static void find_paths(struct json *paths, const char *text, const char *separat
 	}
 }
 
+static struct json *interpreter_words(const struct job *job)
+{
+	const struct opt_texts *python = &job->script.python;
+	const char *program = job_adopts(job) ? job->launch.command.values[0] : "";
+	struct json *words = json_array_new();
+
+	for (size_t i = 0; i < python->count; i++)
+		json_add_text(words, NULL, python->values[i]);
+	if (python->count == 0)
+		json_add_text(words, NULL, strstr(program, "/python") ? program : "python3");
+	return words;
+}
+
 /* The request of doctor.h. */
 static struct json *script_request(const struct job *job)
 {
@@ -66,10 +81,13 @@ static struct json *script_request(const struct job *job)
 
 	for (size_t i = 0; i < script->arguments.count; i++)
 		find_paths(paths, script->arguments.values[i], "=");
-	if (file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
+	for (size_t i = 1; i < job->launch.command.count; i++)
+		find_paths(paths, job->launch.command.values[i], "=");
+	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
 		find_paths(paths, buf_text(&text), "'\"\n");
 	buf_release(&text);
-	json_add_text(request, "python", script->python);
+	if (!job_launches(job)) /* a launched program need not use Python */
+		json_add(request, "python", interpreter_words(job));
 	json_add(request, "paths", paths);
 	return request;
 }
@@ -118,7 +136,8 @@ static void print_findings(const struct findings *findings, const struct flags *
 		const struct finding *finding = &findings->entries[i];
 		char level[16];
 
-		if ((flags->quiet || findings->scripts) && finding->level == FINDING_OK)
+		if ((flags->quiet || (json_size(findings->scripts) && !finding->is_note)) &&
+		    finding->level == FINDING_OK)
 			continue;
 		snprintf(level, sizeof(level), "%-7s", level_names[finding->level]);
 		terminal_print_styled(colors[finding->level], level);
@@ -130,7 +149,7 @@ static void print_findings(const struct findings *findings, const struct flags *
 static void print_text(const struct findings *findings, const struct json *script,
 		       const struct flags *flags)
 {
-	if (findings->scripts && !flags->quiet)
+	if (json_size(findings->scripts) && !flags->quiet)
 		print_scripts(findings->scripts, json_get(script, "paths"));
 	print_findings(findings, flags);
 }
@@ -152,16 +171,24 @@ static void hosts_check_print_json(const struct findings *findings)
 	json_free(list);
 }
 
-int hosts_check(const struct hosts *hosts, const struct job *job, size_t fanout,
+bool hosts_check_applies(const struct job *job)
+{
+	return job->script.file || job_adopts(job) || job_has_environment(job);
+}
+
+int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t fanout,
 		const struct flags *flags)
 {
-	struct json *script = job && job->script.file ? script_request(job) : NULL;
+	struct json *script =
+		load && hosts_check_applies(&load->job) ? script_request(&load->job) : NULL;
 	struct provision_files files = { 0 };
 	struct findings findings = { 0 };
 	struct error err;
 	int status;
 
-	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0) {
+	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0 ||
+	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0)) {
+		provision_files_release(&files);
 		json_free(script);
 		return output_failure(EXIT_FAILED, &err);
 	}

@@ -470,17 +470,35 @@ static void judge_script(struct checks *checks, const struct checked *checked,
 				   json_key_at(paths, i));
 }
 
+/* Reports the host's environment. False if it has not been built, so its Python cannot be tested.
+ */
+static bool examine_environment(struct checks *checks, size_t i)
+{
+	const struct json *environment = checks->sessions->entries[i].environment;
+
+	if (!environment)
+		return true;
+	doctor_add(checks, checks->hosts[i].host, FINDING_OK, NULL, "%s",
+		   json_get_text(environment, "summary"));
+	checks->out->entries[checks->out->count - 1].is_note = true;
+	return json_get(environment, "variables");
+}
+
 /* Lets all hosts load PyTorch at the same time. */
 static void examine_scripts(struct checks *checks, const struct json *script)
 {
 	const struct json *first = NULL;
 	struct json **answers = xcalloc(checks->count, sizeof(*answers));
+	bool *asked = xcalloc(checks->count, sizeof(*asked));
 
-	for (size_t i = 0; i < checks->count; i++)
-		if (checks->hosts[i].facts)
+	for (size_t i = 0; i < checks->count; i++) {
+		asked[i] = checks->hosts[i].facts && examine_environment(checks, i) &&
+			   json_get(script, "python");
+		if (asked[i])
 			send_line(&checks->hosts[i], script);
+	}
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
-		if (checks->hosts[i].facts)
+		if (asked[i])
 			answers[i] = doctor_read_reply(&checks->hosts[i], PYTHON_S);
 	for (size_t i = 0; i < checks->count; i++) {
 		if (answers[i])
@@ -490,12 +508,13 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 	}
 	checks->out->scripts = json_array_new();
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
-		if (checks->hosts[i].facts)
+		if (asked[i])
 			judge_script(checks, &checks->hosts[i], answers[i], first);
 	for (size_t i = 0; i < checks->count; i++)
 		if (answers[i])
 			json_add(checks->out->scripts, NULL, answers[i]);
 	free(answers);
+	free(asked);
 }
 
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,

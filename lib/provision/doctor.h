@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_PROVISION_DOCTOR_H
 #define DSTRAIN_LIB_PROVISION_DOCTOR_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct hosts;
@@ -15,7 +16,8 @@ struct finding {
 	enum finding_level level;
 	const char *host; /* borrowed from the hosts */
 	char *text;
-	char *fix; /* a command or a setting to change; may be NULL */
+	char *fix;    /* a command or a setting to change; may be NULL */
+	bool is_note; /* it is fine, and not in the table of scripts */
 };
 
 struct findings {
@@ -32,8 +34,9 @@ struct findings {
  * hosts if pairs cannot connect. A signal (stop.h) interrupts the check. Returns the number of
  * problems. Call it from the main thread.
  *
- * `script` (may be NULL) is an object with `python`, the default interpreter, and `paths`, an array
- * of local files that the script reads.
+ * `script` (may be NULL) is an object with `python`, the words that start the default interpreter,
+ * and `paths`, an array of local files that the script reads. Without `python`, only the
+ * environment is checked.
  */
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,
 	      const struct json *script, struct findings *out);
