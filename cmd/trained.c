@@ -8,6 +8,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
+#include "cmd/train/train_environment.h"
 #include "cmd/train/train_snapshot.h"
 #include "cmd/trained_data.h"
 #include "lib/base/error.h"
@@ -238,6 +239,8 @@ static int use_with_snapshot(const struct trained *trained, struct job_load *loa
 		warn_changed_code(&source, trained->run);
 	code_source_release(&source);
 	load->job.snapshot = code.path;
+	if (status == 0 && load->job.script.file)
+		status = train_environment_enter(load, current ? NULL : trained->run, err);
 	if (status == 0)
 		status = use(trained, &load->job, flags, err);
 	load->job.snapshot = NULL;

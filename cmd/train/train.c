@@ -15,6 +15,7 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/summary.h"
+#include "cmd/train/train_environment.h"
 #include "cmd/train/train_inputs.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -93,7 +94,7 @@ static int add_directory(struct train *train, struct error *err)
 {
 	const struct code_source *source = &train->snapshot.source;
 
-	if (train_snapshot_select(train, err) < 0)
+	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
 		return -1;
 	if (!source->directory || !travels(train))
 		return 0;
@@ -142,6 +143,8 @@ int train_record(struct train *train, struct error *err)
 	status = rundir_record(&train->rundir, &recipe, &hosts, err);
 	if (status == 0)
 		status = train_snapshot_record(train, err);
+	if (status == 0)
+		status = environment_save(&train->files.environment, train->rundir.path, err);
 	if (status == 0)
 		status = train_inputs_record(train, err);
 	buf_release(&recipe);
