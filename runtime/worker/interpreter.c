@@ -1,0 +1,102 @@
+/* Makes `python` in a user's command, and in its shell scripts, start the host's interpreter. */
+#include "runtime/worker/interpreter.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/system/cache.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+#include "lib/system/owned.h"
+#include "runtime/job/job.h"
+
+enum { NAME_DIGITS = 16 };
+
+/* A symbolic link would hide the virtual environment that the interpreter belongs to. Ranks may
+ * write the same script at once, so each renames its own copy. */
+static int write_script(const char *dir, const char *name, const char *text, struct error *err)
+{
+	char *path = path_join(dir, name), *temporary = xasprintf("%s.XXXXXX", path);
+	int status = 0;
+
+	if (access(path, X_OK) < 0) {
+		int fd = mkstemp(temporary);
+
+		status =
+			fd < 0 || file_write_all(fd, text, strlen(text)) < 0 || fchmod(fd, 0700) < 0
+				? -1
+				: 0;
+		file_close(&fd);
+		if (status < 0 || rename(temporary, path) < 0)
+			status = error_set(err, "cannot write '%s': %s; " CACHE_ADVICE, path,
+					   strerror(errno));
+	}
+	free(temporary);
+	free(path);
+	return status;
+}
+
+/* Returns a directory whose `python` and `python3` start `python`, or NULL. Caller frees. */
+static char *make_aliases(const char *python, struct error *err)
+{
+	struct buf text = { 0 };
+	char digest[DIGEST_HEX], *dir;
+
+	buf_addf(&text, "#!/bin/sh\nexec '");
+	for (const char *at = python; *at; at++)
+		buf_addf(&text, *at == '\'' ? "'\\%c'" : "%c", *at);
+	buf_addf(&text, "' \"$@\"\n");
+	digest_bytes(digest, text.data, text.length);
+	digest[NAME_DIGITS] = '\0';
+	dir = cache_path("environments", digest, err);
+	if (dir &&
+	    (dir_make(dir, err) < 0 || write_script(dir, OWNED_MARK "environment", "", err) < 0 ||
+	     write_script(dir, "python", text.data, err) < 0 ||
+	     write_script(dir, "python3", text.data, err) < 0)) {
+		free(dir);
+		dir = NULL;
+	}
+	buf_release(&text);
+	return dir;
+}
+
+int interpreter_path(char **out, const struct job *job, struct error *err)
+{
+	const char *key = getenv("DSTRAIN_PYTHON"), *path = getenv("PATH");
+	const char *name = key && *key ? key : "python3";
+	char *python, *aliases;
+	bool is_fine;
+
+	path = path ? path : "/usr/local/bin:/usr/bin:/bin";
+	python = path_find_program("python", path);
+	is_fine = (!job_adopts(job) && !job_has_environment(job)) || (python && name != key);
+	free(python);
+	*out = NULL;
+	if (is_fine)
+		return 0;
+	python = strchr(name, '/') ? path_absolute(name) : path_find_program(name, path);
+	if (!python || access(python, X_OK) < 0) {
+		free(python);
+		return name != key ? 0
+				   : error_set(err,
+					       "cannot find the interpreter '%s'; check the hosts "
+					       "file's python key",
+					       name);
+	}
+	aliases = make_aliases(python, err);
+	if (aliases && name == key && strchr(name, '/')) /* for its console scripts */
+		*out = xasprintf("PATH=%s:%.*s:%s", aliases, (int)(strrchr(python, '/') - python),
+				 python, path);
+	else if (aliases)
+		*out = xasprintf("PATH=%s:%s", aliases, path);
+	free(aliases);
+	free(python);
+	return *out ? 0 : -1;
+}
