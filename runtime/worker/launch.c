@@ -29,6 +29,7 @@
 #include "runtime/script/group.h"
 #include "runtime/script/modules.h"
 #include "runtime/worker/address.h"
+#include "runtime/worker/interpreter.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/stand_in.h"
 
@@ -239,6 +240,7 @@ static int start(struct launched *launched, struct error *err)
 	struct process_joining program = { .argv = argv,
 					   .directory = params->directory,
 					   .passed = -1 };
+	char *path = NULL;
 	int status;
 
 	for (size_t i = 0; i < params->command.count; i++)
@@ -249,6 +251,10 @@ static int start(struct launched *launched, struct error *err)
 	status = rank->env->job->snapshot || launched->adoption
 			 ? add_modules(&environment, rank, err)
 			 : 0;
+	if (status == 0)
+		status = interpreter_path(&path, rank->env->job, err);
+	if (path)
+		add(&environment, path);
 	program.environment = environment.entries;
 	if (status == 0)
 		status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
