@@ -26,6 +26,8 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_parts.h"
 
+enum { MEASURED_BYTES = 1 << 20 }; /* the model is unknown; this is DDP's smallest bucket */
+
 struct adopted {
 	struct rank *rank;
 	struct parts initial; /* the groups that exist before the model is known */
@@ -95,6 +97,22 @@ static int train(struct adopted *adopted, struct error *err)
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }
 
+/* Runs while the script imports its libraries, which hides the time of the measurement. */
+static int start_service(struct adopted *adopted, struct error *err)
+{
+	struct parts *initial = &adopted->initial;
+	int pair[2];
+
+	if (coll_measure(initial->net, &initial->world, MEASURED_BYTES, &initial->cost, err) < 0)
+		return -1;
+	initial->loop.world.cost = &initial->cost;
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
+	adopted->group_socket = pair[1];
+	return group_service_start(&adopted->ddp.service, pair[0], initial->net,
+				   &initial->loop.world, err);
+}
+
 /* Returns 1 if a script has connected, or 0 if the command has ended without one. */
 static int accept_script(struct adopted *adopted, struct error *err)
 {
@@ -137,7 +155,7 @@ static int follow_script(struct adopted *adopted, struct error *err)
 {
 	struct ddp *ddp = &adopted->ddp;
 	struct finish_report all = { 0 };
-	int status = accept_script(adopted, err);
+	int status = start_service(adopted, err) < 0 ? -1 : accept_script(adopted, err);
 
 	if (status > 0)
 		status = ddp_await_model(ddp, err);
@@ -201,7 +219,6 @@ static int prepare(struct adopted *adopted, struct error *err)
 {
 	struct rank *rank = adopted->rank;
 	struct parts *initial = &adopted->initial;
-	int pair[2];
 
 	if (door_open(&adopted->door, err) < 0)
 		return -1;
@@ -212,16 +229,6 @@ static int prepare(struct adopted *adopted, struct error *err)
 	if (!initial->net)
 		return -1;
 	parts_build_groups(rank, initial);
-	if (coll_measure(initial->net, &initial->world, SIZE_MAX, &initial->cost, err) < 0)
-		return -1;
-	initial->loop.world.cost = &initial->cost;
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot create a socket: %s", strerror(errno));
-	adopted->group_socket = pair[1];
-	if (group_service_start(&adopted->ddp.service, pair[0], initial->net, &initial->loop.world,
-				err) < 0)
-		return -1;
-	adopted->launch.service = adopted->ddp.service;
 	return finish_new(&adopted->ddp.finish, initial->net, err);
 }
 

@@ -29,12 +29,13 @@ def pin(tensor: Any) -> bool:
     return False
 
 
-def untraced(function: Callable[..., Any], recursive: bool = True) -> Any:
+def untraced(function: Callable[..., Any], recursive: bool = True) -> Callable[..., Any]:
     """Hides a function from torch.compile, and also those that it calls if `recursive`."""
     import torch
 
     disable = getattr(torch, "_disable_dynamo", None)  # since PyTorch 2.1
-    return disable(function, recursive=recursive) if disable else function
+    hidden: Callable[..., Any] = disable(function, recursive=recursive) if disable else function
+    return hidden
 
 
 def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
