@@ -21,6 +21,8 @@ struct gpu {
 	struct gpu_factors *factors; /* of GPU_BF16 */
 	enum gpu_precision precision;
 	char name[GPU_NAME];
+	void **pageable; /* results of gpu_host_alloc that are not page-locked */
+	size_t pageable_count;
 	int device;
 	int problem; /* first failure; 0: none */
 };
@@ -236,6 +238,7 @@ void gpu_close(struct gpu *gpu)
 			gpu->cuStreamDestroy_v2(gpu->stream[i]);
 	if (gpu->context)
 		gpu->cuDevicePrimaryCtxRelease_v2(gpu->device);
+	free(gpu->pageable);
 	free(gpu);
 }
 
@@ -276,18 +279,30 @@ void gpu_free(struct gpu *gpu, void *memory)
 		gpu_note(gpu, gpu->cuMemFree_v2(there(memory)));
 }
 
-int gpu_host_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err)
+void *gpu_host_alloc(struct gpu *gpu, size_t bytes)
 {
-	if (gpu->cuMemHostAlloc(out, bytes ? bytes : 1, 0))
-		return error_set(err, "cannot allocate %zu bytes of pinned host memory for the GPU",
-				 bytes);
-	return 0;
+	void *memory;
+
+	if (gpu->cuMemHostAlloc(&memory, bytes ? bytes : 1, 0) == 0)
+		return memory;
+	/* Some systems, such as WSL 2, limit locked memory. Copies then block, but still work. */
+	memory = xaligned(bytes ? bytes : 1);
+	gpu->pageable = xrealloc(gpu->pageable, gpu->pageable_count + 1, sizeof(*gpu->pageable));
+	return gpu->pageable[gpu->pageable_count++] = memory;
 }
 
 void gpu_host_free(struct gpu *gpu, void *memory)
 {
-	if (memory)
-		gpu_note(gpu, gpu->cuMemFreeHost(memory));
+	if (!memory)
+		return;
+	for (size_t i = 0; i < gpu->pageable_count; i++) {
+		if (gpu->pageable[i] == memory) {
+			gpu->pageable[i] = gpu->pageable[--gpu->pageable_count];
+			free(memory);
+			return;
+		}
+	}
+	gpu_note(gpu, gpu->cuMemFreeHost(memory));
 }
 
 void gpu_up(struct gpu *gpu, enum gpu_stream stream, void *to, const void *from, size_t bytes)

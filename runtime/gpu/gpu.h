@@ -45,8 +45,8 @@ void gpu_note_nccl(struct gpu *gpu, int status);
 /* Allocates uninitialised device memory, aligned to 256 bytes. */
 int gpu_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err);
 void gpu_free(struct gpu *gpu, void *memory); /* may be NULL */
-/* Allocates pinned host memory, for fast copies. */
-int gpu_host_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err);
+/* Allocates host memory. It is page-locked, for fast copies, unless the driver refuses. */
+void *gpu_host_alloc(struct gpu *gpu, size_t bytes);
 void gpu_host_free(struct gpu *gpu, void *memory); /* may be NULL */
 
 /* Copy to and from the device. Host memory must not change until the copy has completed. */

@@ -15,13 +15,19 @@
 
 enum newest { NEWEST_HERE, NEWEST_BOTH, NEWEST_THERE };
 
+/* Host memory for copies. It grows on demand, because page-locked memory is scarce. */
+struct staging {
+	float *x;
+	size_t bytes;
+};
+
 struct gpu_model {
 	float *weight, *grad, *x, *targets;
-	float *rows;		 /* [2][max_batch * labels] losses and correct predictions */
-	float *out, *dlogits;	 /* host: largest output of a stage; gradients of the loss */
-	struct gpu_rows *sparse; /* instead of x; NULL: dense samples */
-	const float *kept;	 /* host array whose values stay on the GPU; NULL: none */
-	enum newest newest;	 /* copy of `kept` */
+	float *rows;		     /* [2][max_batch * labels] losses and correct predictions */
+	struct staging out, dlogits; /* results from the GPU; gradients of the loss */
+	struct gpu_rows *sparse;     /* instead of x; NULL: dense samples */
+	const float *kept;	     /* host array whose values stay on the GPU; NULL: none */
+	enum newest newest;	     /* copy of `kept` */
 	bool keeps_gradient;
 	struct gpu_ring *ring; /* NULL: none */
 	bool across, leads;    /* see gpu_model_join */
@@ -31,24 +37,9 @@ struct gpu_model {
 	struct CUevent_st **fetched; /* [stage_count] */
 };
 
-static size_t most_outputs(const struct model *model)
-{
-	size_t most = 0;
-
-	for (size_t i = 0; i < model->stage_count; i++)
-		if (model->stages[i].outputs > most)
-			most = model->stages[i].outputs;
-	return most;
-}
-
 static size_t most_rows(const struct model *model)
 {
 	return model->env.max_batch * model_labels(model);
-}
-
-static size_t loss_bytes(const struct model *model)
-{
-	return model->env.max_batch * model->stages[model->stage_count - 1].outputs * sizeof(float);
 }
 
 static int allocate(struct model *model, struct error *err)
@@ -72,10 +63,28 @@ static int allocate(struct model *model, struct error *err)
 	for (size_t i = 0; i < sizeof(arrays) / sizeof(arrays[0]); i++)
 		if (gpu_alloc(gpu, arrays[i].to, arrays[i].bytes, err) < 0)
 			return -1;
-	if (gpu_host_alloc(gpu, (void **)&resident->out,
-			   batch * most_outputs(model) * sizeof(float), err) < 0)
-		return -1;
-	return gpu_host_alloc(gpu, (void **)&resident->dlogits, loss_bytes(model), err);
+	return 0;
+}
+
+/* No copy to or from the buffer may be pending. */
+static float *stage_host(struct gpu *gpu, struct staging *staging, size_t bytes)
+{
+	if (!staging->x || bytes > staging->bytes) {
+		gpu_host_free(gpu, staging->x);
+		*staging = (struct staging){ gpu_host_alloc(gpu, bytes), bytes };
+	}
+	return staging->x;
+}
+
+/* Copies device memory to the host. The result is valid until the next call. */
+static const float *download(const struct model *model, const float *from, size_t count)
+{
+	struct gpu *gpu = model->env.gpu;
+	float *here = stage_host(gpu, &model->resident->out, count * sizeof(float));
+
+	gpu_down(gpu, GPU_COMPUTE, here, from, count * sizeof(float));
+	gpu_wait(gpu, GPU_COMPUTE);
+	return here;
 }
 
 int gpu_model_new(struct model *model, struct error *err)
@@ -115,8 +124,8 @@ void gpu_model_free(struct model *model)
 	gpu_free(gpu, resident->x);
 	gpu_free(gpu, resident->targets);
 	gpu_free(gpu, resident->rows);
-	gpu_host_free(gpu, resident->out);
-	gpu_host_free(gpu, resident->dlogits);
+	gpu_host_free(gpu, resident->out.x);
+	gpu_host_free(gpu, resident->dlogits.x);
 	free(resident->fetched);
 	free(resident);
 	model->resident = NULL;
@@ -268,7 +277,8 @@ static void cross_entropy(struct model *model, const struct loss_call *call, str
 {
 	enum { THREADS = 128, ROWS = THREADS / 32 };
 	struct gpu *gpu = model->env.gpu;
-	float *loss = model->resident->rows, *here = model->resident->out;
+	float *loss = model->resident->rows;
+	const float *here;
 	uint32_t grid[] = { (uint32_t)((call->rows + ROWS - 1) / ROWS), 1, 1 };
 
 	gpu_launch(gpu, GPU_cross_entropy, grid, THREADS,
@@ -280,8 +290,7 @@ static void cross_entropy(struct model *model, const struct loss_call *call, str
 						 .rows = (uint32_t)call->rows,
 						 .outputs = (uint32_t)call->outputs,
 						 .scale = call->scale });
-	gpu_down(gpu, GPU_COMPUTE, here, loss, 2 * call->rows * sizeof(float));
-	gpu_wait(gpu, GPU_COMPUTE);
+	here = download(model, loss, 2 * call->rows);
 	for (size_t i = 0; i < call->rows; i++) {
 		score->loss_sum += (double)here[i];
 		score->correct += here[call->rows + i] > 0;
@@ -296,11 +305,9 @@ static void on_host(struct model *model, const struct loss_call *call, const flo
 	size_t bytes = call->rows * call->outputs * sizeof(float);
 	struct loss_call here = *call;
 
-	gpu_down(gpu, GPU_COMPUTE, model->resident->out, call->logits, bytes);
-	gpu_wait(gpu, GPU_COMPUTE);
-	here.logits = model->resident->out;
+	here.logits = download(model, call->logits, call->rows * call->outputs);
 	here.targets = targets;
-	here.dlogits = call->dlogits ? model->resident->dlogits : NULL;
+	here.dlogits = call->dlogits ? stage_host(gpu, &model->resident->dlogits, bytes) : NULL;
 	loss_evaluate(model->loss, &here, score);
 	if (call->dlogits)
 		gpu_up(gpu, GPU_COMPUTE, call->dlogits, here.dlogits, bytes);
@@ -346,8 +353,5 @@ const float *gpu_model_outputs(const struct model *model, size_t stage, size_t s
 {
 	const struct stage *of = &model->stages[stage];
 
-	gpu_down(model->env.gpu, GPU_COMPUTE, model->resident->out, of->out,
-		 samples * of->outputs * sizeof(float));
-	gpu_wait(model->env.gpu, GPU_COMPUTE);
-	return model->resident->out;
+	return download(model, of->out, samples * of->outputs);
 }

@@ -48,9 +48,9 @@ static int reserve(struct gpu_rows *rows, size_t count, size_t values, struct er
 	if (rows->device && count <= rows->rows && values <= rows->values)
 		return 0;
 	release(rows);
-	if (gpu_alloc(rows->gpu, &rows->device, bytes_of(count, 2 * values), err) < 0 ||
-	    gpu_host_alloc(rows->gpu, &rows->here, bytes_of(count, 2 * values), err) < 0)
+	if (gpu_alloc(rows->gpu, &rows->device, bytes_of(count, 2 * values), err) < 0)
 		return -1;
+	rows->here = gpu_host_alloc(rows->gpu, bytes_of(count, 2 * values));
 	rows->rows = count;
 	rows->values = 2 * values;
 	return 0;

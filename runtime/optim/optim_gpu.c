@@ -55,10 +55,9 @@ int optim_gpu_move(struct optim_gpu *resident, float *const *slot, size_t count,
 			return -1;
 		gpu_up(resident->gpu, GPU_COMPUTE, resident->slot[i], slot[i], bytes);
 	}
-	if (gpu_alloc(resident->gpu, (void **)&resident->sums, sums_bytes(resident), err) < 0 ||
-	    gpu_host_alloc(resident->gpu, (void **)&resident->sums_here, sums_bytes(resident),
-			   err) < 0)
+	if (gpu_alloc(resident->gpu, (void **)&resident->sums, sums_bytes(resident), err) < 0)
 		return -1;
+	resident->sums_here = gpu_host_alloc(resident->gpu, sums_bytes(resident));
 	gpu_clear(resident->gpu, resident->sums, sums_bytes(resident));
 	gpu_wait(resident->gpu, GPU_COMPUTE);
 	return gpu_check(resident->gpu, err);

@@ -62,17 +62,13 @@ static int check_memory(const struct job *job, const struct model_env *env, stru
 
 /* Zeroed, one for each parameter. Copies to and from a GPU are several times faster if the memory
  * is page-locked, and the host goes on meanwhile. */
-static int floats_new(float **to, const struct rank_state *rank_state, struct error *err)
+static float *floats_new(const struct rank_state *rank_state)
 {
-	size_t bytes = model_count(rank_state->model) * sizeof(**to);
+	size_t bytes = model_count(rank_state->model) * sizeof(float);
 
 	if (!rank_state->gpu)
-		*to = xaligned(bytes);
-	else if (gpu_host_alloc(rank_state->gpu, (void **)to, bytes, err) < 0)
-		return -1;
-	else
-		memset(*to, 0, bytes);
-	return 0;
+		return xaligned(bytes);
+	return memset(gpu_host_alloc(rank_state->gpu, bytes), 0, bytes);
 }
 
 static void floats_free(float *floats, const struct rank_state *rank_state)
@@ -120,8 +116,8 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 	if (loader_new(&out->loader, &loader, err) < 0 || check_memory(job, &model, err) < 0 ||
 	    job_model_new(&out->model, job, &model, err) < 0)
 		return -1;
-	if (floats_new(&out->weight, out, err) < 0 || floats_new(&out->grad, out, err) < 0)
-		return -1;
+	out->weight = floats_new(out);
+	out->grad = floats_new(out);
 	if (!env->resumes)
 		model_init(out->model, out->weight);
 	/* Only rank 0 reads the file; the others receive its weights. */

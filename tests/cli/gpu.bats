@@ -145,6 +145,12 @@ for entry in json.load(sys.stdin)[sys.argv[1]]: print(entry["name"])' "$key")
 	true
 }
 
+@test "a GPU trains the same model if the driver refuses to lock memory" {
+	with 1 train --quiet --run-dir locked --hosts local:1 --set train.steps=5 --set train.device=cuda
+	GPU_PLANT=lock with 1 train --quiet --hosts local:1 --set train.steps=5 --set train.device=cuda
+	cmp {locked,run}/checkpoints/step-5/model.safetensors
+}
+
 @test "weights that cannot be copied from a GPU are not saved" {
 	run with 1 env GPU_PLANT=fetch ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.steps=5 \
 		--set data.test_samples=0 --set train.device=cuda --set model.hidden=[256]

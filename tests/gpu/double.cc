@@ -10,7 +10,7 @@
  * GPU_COUNTS=1 prints the number of launches, copies and waits at the end, GPU_NUMBER=N plays N GPUs. With
  * GPU_PLANT=wait no stream waits for another, with GPU_PLANT=touch the host gets memory of the device, with
  * GPU_PLANT=barrier no thread of a block waits for the others, with GPU_PLANT=fetch large copies to the host
- * fail.
+ * fail, with GPU_PLANT=lock no host memory can be locked.
  */
 #include <algorithm>
 #include <cstdio>
@@ -282,6 +282,8 @@ PUBLIC int cuMemHostAlloc(void **out, size_t bytes, unsigned)
 
 	if (breaks_capture())
 		return CAPTURED;
+	if (double_plants("lock"))
+		return OUT_OF_MEMORY;
 	*out = double_plants("touch") ? memory_take(bytes) : aligned_alloc(4096, room);
 	if (!*out)
 		return OUT_OF_MEMORY;
