@@ -358,6 +358,21 @@ void sync_ready(struct sync *sync, size_t offset, size_t count)
 	pthread_mutex_unlock(&sync->lock);
 }
 
+void sync_seek(struct sync *sync, size_t offset)
+{
+	pthread_mutex_lock(&sync->lock);
+	if (sync->final < sync->bounds[sync->cut])
+		sync->bounds[++sync->cut] = sync->final;
+	if (sync->firsts[sync->batches] < sync->cut)
+		sync->firsts[++sync->batches] = sync->cut;
+	pthread_cond_broadcast(&sync->changed);
+	while (!is_done(sync))
+		pthread_cond_wait(&sync->changed, &sync->lock);
+	sync->bounds[0] = sync->final = offset;
+	sync->cut = sync->batches = sync->exchanged = 0;
+	pthread_mutex_unlock(&sync->lock);
+}
+
 bool sync_adds_up(const struct sync_strategy *strategy)
 {
 	return strategy->replicated && !strategy->own_samples;

@@ -220,6 +220,9 @@ void sync_loss_scale(struct sync *sync, double scale);
 /* Marks grad[offset .. offset + count) as final. Ranges must be adjacent and run from the end of
  * the block down to 0, as the backward pass produces them. Does not block. */
 void sync_ready(struct sync *sync, size_t offset, size_t count);
+/* Waits for the gradients that are final so far. The next range then ends at `offset`, which skips
+ * a part of the block or starts it again. Only for `replicated` strategies. */
+void sync_seek(struct sync *sync, size_t offset);
 /* Returns true if all ranks step together with equal weights and trust each other, so that
  * layers may sum across ranks. */
 bool sync_adds_up(const struct sync_strategy *strategy);
