@@ -406,6 +406,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_WARNING: watch_take_warning(w, frame); return 0;
 	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
 	case CONTROL_PLACE: stall_take_place(w, frame); return 0;
+	case CONTROL_FINISH: w->halt.ends = clock_now(); return 0;
 	case CONTROL_IN_USE:
 		log_warn("host '%s' is also running dstrain jobs of %.*s", channel->host->name,
 			 (int)frame->length, (const char *)frame->payload);

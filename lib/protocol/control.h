@@ -56,6 +56,7 @@ enum control_type {
 	CONTROL_WARNING,   /* text: a warning from the rank's script */
 	CONTROL_OUTLINE,   /* text: JSON with the tensors of the model that a command has built */
 	CONTROL_PLACE,	   /* text: answer to STACK, such as "train.py:12 in main"; "": unknown */
+	CONTROL_FINISH,	   /* the rank's script has left its loop, which completes the run */
 	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
 	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
 	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes

@@ -89,6 +89,9 @@ struct backend_ops {
 	/* Evaluates `weight` on a range of test samples. */
 	int (*evaluate)(struct backend *backend, const float *weight, struct backend_test *test,
 			struct error *err);
+	/* Optional collective, between steps. Fails if replicas of the model differ. Sets *finished
+	 * to the steps that were complete when the first rank finished early, or to 0. */
+	int (*meet)(struct backend *backend, size_t completed, size_t *finished, struct error *err);
 	/* Optional. Brings backend->weight and the slots up to date. */
 	int (*fetch)(struct backend *backend, struct error *err);
 	/* Optional. Returns optimizer state array `i`, of model_count floats, or NULL past the
@@ -118,6 +121,7 @@ struct backend {
 	size_t steps, steps_per_epoch;
 	bool tolerates; /* input: allow non-finite losses, for fault injection */
 	bool continues; /* input to update: the next step follows immediately */
+	bool finished;	/* set by gradients: training ended early; the remaining steps are empty */
 	/* Set before `ready` is called: the factor by which a loss scaler has multiplied the
 	 * gradient. An overflow then returns a gradient of NaNs instead of ending the run. 0: no
 	 * scaler. */
