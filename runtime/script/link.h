@@ -18,8 +18,10 @@ enum note_type {
 	/* From the script. */
 	NOTE_ATTACH = 1,    /* text: its tensors and data, as JSON */
 	NOTE_INITIAL,	    /* its weights are in the shared memory */
-	NOTE_READY,	    /* a: the gradient is final from this offset on; x: loss scale, or 0 */
-	NOTE_UPDATED,	    /* a: correct predictions; x: mean loss, y: learning rate, z: norm */
+	NOTE_READY,	    /* a: the gradient is final from this offset on; x: loss scale, or 0;
+			       b: do not exchange this range; text: to gather, if a is 0 */
+	NOTE_UPDATED,	    /* a: correct predictions; x: mean loss, if b; y: learning rate;
+			       z: samples */
 	NOTE_SCORE,	    /* a: correct predictions; x: sum of losses */
 	NOTE_STATE,	    /* text: a piece of the answer to NOTE_SAVE; a: more follow */
 	NOTE_FETCHED,	    /* its weights are in the shared memory */
@@ -27,6 +29,9 @@ enum note_type {
 	NOTE_FAILED,	    /* text: the error message */
 	NOTE_COLLECT,	    /* requests a collective; see group.c */
 	NOTE_LEAVE,	    /* the script leaves its process group */
+	NOTE_GATHER = 30,   /* a: the purpose; text: this rank's part */
+	NOTE_FINISH,	    /* the script has ended early; its remaining steps are empty */
+	NOTE_MET,	    /* a: the fewest steps that a rank had when it finished; 0: none has */
 	NOTE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
@@ -35,8 +40,10 @@ enum note_type {
 	NOTE_STEP,   /* a: step, b: samples; x: their fraction of the batch; y: the weights have
 			changed */
 	NOTE_SUMMED, /* the gradient is summed over ranks; a: send the weights after the update; y:
-			the next step follows without NOTE_STEP, using b and x */
-	NOTE_EVALUATE, /* a: block of the weights, b: samples, x: the first sample */
+			the next step follows without NOTE_STEP, using b and x; text: as for
+			NOTE_GATHERED */
+	NOTE_EVALUATE, /* a: block of the weights, b: samples, x: the first sample; y: the
+			  other ranks evaluate the rest */
 	NOTE_LOSS,     /* a: block of the weights, b: step */
 	NOTE_FETCH,
 	NOTE_SAVE,    /* a: state common to all ranks, b: state of this rank */
@@ -44,7 +51,11 @@ enum note_type {
 	NOTE_ORDERED, /* a: the first step, b: number of steps */
 	NOTE_END,     /* training has ended */
 	NOTE_COLLECTED,
-	NOTE_FORKS, /* carries the descriptor for the script's fork server */
+	NOTE_FORKS,	 /* carries the descriptor for the script's fork server */
+	NOTE_MODE = 130, /* a: enum script_mode, b: steps per epoch, x: global batch size */
+	NOTE_START,	 /* the initial or restored state is complete */
+	NOTE_GATHERED,	 /* text: each rank's part, after its length as a u64 */
+	NOTE_MEET,	 /* see backend_ops.meet; a: completed steps */
 };
 
 struct note {

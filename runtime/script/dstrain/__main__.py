@@ -43,10 +43,15 @@ def main() -> None:
             codes = ForkServer(text, path, forks == "once").codes()
         else:
             _stack.install()
-        for code in codes:
-            if distributed:  # scripts often read RANK before they create the group
-                set_variables()
-            exec(code, script.__dict__)  # inline, because report() omits exactly one frame
+        try:
+            for code in codes:
+                if distributed:  # scripts often read RANK before they create the group
+                    set_variables()
+                exec(code, script.__dict__)  # inline, because report() omits exactly one frame
+        except SystemExit as end:
+            if end.code not in (None, 0):
+                raise
+        _connection.current.on_exit()
     except SystemExit as end:
         if isinstance(end.code, str):
             _connection.current.send(

@@ -19,6 +19,9 @@ ATTACH, INITIAL, READY, UPDATED, SCORE, STATE, FETCHED, ORDER, FAILED, COLLECT, 
 (MEMORY, STEP, SUMMED, EVALUATE, LOSS, FETCH, SAVE, RESTORE, ORDERED, END,
  COLLECTED) = range(101, 112)
 WARNING = 100
+GATHER, FINISH, MET = range(30, 33)
+MODE, START, GATHERED, MEET = range(130, 134)
+REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/script.h
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
 
 
@@ -48,6 +51,7 @@ class Link:
         os.register_at_fork(after_in_child=self.socket.close)  # or a child would hide our exit
         self.joined = False
         self.on_join: Callable[[], None] | None = None
+        self.on_exit: Callable[[], None] = lambda: None  # called if the script succeeds
 
     def send(self, note: Note) -> None:
         head = self.FORM.pack(note.type, 0, len(note.text), *note[1:6])
