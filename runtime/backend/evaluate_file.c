@@ -1,13 +1,32 @@
 /* Evaluation of a saved model with either backend. */
 #include "runtime/backend/evaluate_file.h"
 
+#include <fcntl.h>
 #include <math.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/checkpoint/spool.h"
+#include "lib/system/file.h"
 #include "runtime/backend/registry.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/model/weights.h"
+
+/* Restores script.pt, if it is beside the model file. It has the tensors that are not trained. */
+static int restore_script(struct backend *backend, const char *model, struct error *err)
+{
+	const char *slash = strrchr(model, '/');
+	char *path = xasprintf("%.*sscript.pt", slash ? (int)(slash + 1 - model) : 0, model);
+	struct spool state = { .fd = open(path, O_RDONLY | O_CLOEXEC) };
+	int status = state.fd < 0 ? 0 : backend->ops->restore(backend, &state, err);
+
+	file_close(&state.fd);
+	free(path);
+	return status;
+}
 
 /* Starts the script, which provides the model and the test data. */
 static int evaluate_script(struct evaluation *out, const struct job *job, const char *path,
@@ -31,6 +50,8 @@ static int evaluate_script(struct evaluation *out, const struct job *job, const 
 				   "the script has no test data; pass test= to dstrain.attach()");
 	else
 		status = weights_read_file(backend->weight, backend->model, path, err);
+	if (status == 0)
+		status = restore_script(backend, path, err);
 	if (status == 0)
 		status = backend->ops->evaluate(backend, backend->weight, &test, err);
 	out->score = test.score;
