@@ -30,6 +30,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_ddp_exchange.py")
 	EMBED("dstrain/_entry.py")
 	EMBED("dstrain/_fork_server.py")
+	EMBED("dstrain/_gradients.py")
 	EMBED("dstrain/_group_backend.py")
 	EMBED("dstrain/_group_channel.py")
 	EMBED("dstrain/_group_collectives.py")
@@ -41,11 +42,15 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_group_work.py")
 	EMBED("dstrain/_process_group.py")
 	EMBED("dstrain/_pytorch.py")
+	EMBED("dstrain/_replicas.py")
 	EMBED("dstrain/_run.py")
+	EMBED("dstrain/_samples.py")
 	EMBED("dstrain/_scaler.py")
 	EMBED("dstrain/_stack.py")
 	EMBED("dstrain/_standalone.py")
+	EMBED("dstrain/_state.py")
 	EMBED("dstrain/_tensors.py")
+	EMBED("dstrain/_weights.py")
 	EMBED("startup/sitecustomize.py")
 	".byte 0\n.previous\n");
 /* clang-format on */

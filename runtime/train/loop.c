@@ -7,8 +7,11 @@
  */
 #include "runtime/train/loop.h"
 
+#include "lib/base/buf.h"
 #include "lib/base/numbers.h"
+#include "lib/protocol/control.h"
 #include "lib/system/clock.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
@@ -50,6 +53,19 @@ static void gradient_ready(void *arg, size_t offset, size_t count)
 	sync_ready(loop->sync, offset, count);
 }
 
+/* Asks the orchestrator to end the run, and waits until the ranks have agreed on a last step. */
+static void request_end(struct loop *loop)
+{
+	struct buf frame = { 0 };
+
+	if (gate_closes(loop->gate))
+		return;
+	control_put_number(&frame, CONTROL_FINISH, loop->metrics.rank, 0);
+	outbox_send(loop->metrics.outbox, &frame);
+	while (!gate_leaves(loop->gate) && !gate_closes(loop->gate))
+		gate_sleep(loop->gate, clock_now() + 1);
+}
+
 static int forward_backward(struct loop *loop, struct step *step, struct error *err)
 {
 	struct backend *backend = loop->backend;
@@ -59,6 +75,8 @@ static int forward_backward(struct loop *loop, struct step *step, struct error *
 	sync_step(loop->sync, step->index, backend->weight, backend->grad);
 	recovery_unlock(loop);
 	status = backend->ops->gradients(backend, gradient_ready, step, &step->result, err);
+	if (status == 0 && backend->finished)
+		request_end(loop);
 	recovery_lock(loop);
 	metrics_compute(&loop->metrics);
 	return status;
@@ -109,7 +127,7 @@ static int loop_start(struct loop *loop, struct error *err)
 
 static bool is_finished(const struct loop *loop, size_t completed)
 {
-	return completed >= loop->steps || loop->early.ends;
+	return completed >= loop->steps || loop->early.ends || loop->finished;
 }
 
 /* Blocks while the ranks agree on a stop. Returns false if training stops before this step. */
@@ -132,8 +150,9 @@ int train_step(struct loop *loop, size_t index, size_t progress, struct error *e
 		return -1;
 	if (synchronise_weights(loop, &step, err) < 0) /* local SGD or gossip, for example */
 		return -1;
-	metrics_step(&loop->metrics, index + 1, &step.result.score, step.result.lr,
-		     step.result.norm);
+	if (!loop->backend->finished)
+		metrics_step(&loop->metrics, index + 1, &step.result.score, step.result.lr,
+			     step.result.norm);
 	return 0;
 }
 
@@ -148,6 +167,10 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err)
 			return -1;
 		if (train_step(loop, step, step, err) < 0)
 			return -1;
+		if (periodic_meet(loop, step + 1, false, err) < 0)
+			return -1;
+		if (loop->finished)
+			break;
 		if (periodic_evaluate(loop, step + 1, err) < 0)
 			return -1;
 		if (periodic_checkpoint(loop, step + 1, err) < 0)
@@ -156,7 +179,11 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err)
 	*completed = step;
 	if (!is_finished(loop, step) && gate_leaves(loop->gate))
 		return recovery_leave(loop, step, err);
-	return periodic_finish(loop, step, err);
+	if (periodic_meet(loop, step, true, err) < 0)
+		return -1;
+	if (loop->finished)
+		*completed = loop->finished;
+	return periodic_finish(loop, *completed, err);
 }
 
 /* Waits for all asynchronous ranks, then evaluates, writes a checkpoint or stops. */

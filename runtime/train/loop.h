@@ -36,6 +36,8 @@ struct loop {
 	size_t first_step, steps;
 	size_t eval_every, checkpoint_every; /* steps; 0: only at the end */
 	size_t saved_step;		     /* step of the latest checkpoint */
+	size_t met_step;		     /* step of the latest backend_ops.meet */
+	size_t finished;		     /* steps when a rank finished early; 0: none has */
 	enum eval_ranks eval_ranks;
 	struct early_stop early;
 	struct recovery recovery;

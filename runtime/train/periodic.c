@@ -13,6 +13,10 @@
 #include "runtime/train/gate.h"
 #include "runtime/train/loop.h"
 
+/* Steps between comparisons of the replicas. Each costs a round trip and a pass over the weights.
+ */
+enum { MEET_EVERY = 100 };
+
 static bool evaluates_own_weights(const struct loop *loop, bool last)
 {
 	return !loop->parts.replicated && (loop->eval_ranks == EVAL_RANKS_ALWAYS ||
@@ -85,10 +89,29 @@ static bool needs_checkpoint(const struct loop *loop, size_t completed)
 	return is_due(loop, loop->checkpoint_every, completed) || evaluation_needs_checkpoint(loop);
 }
 
+static bool meets(const struct loop *loop, size_t completed)
+{
+	if (!loop->backend->ops->meet)
+		return false;
+	return (loop->backend->test_samples && is_due(loop, loop->eval_every, completed)) ||
+	       is_due(loop, loop->checkpoint_every, completed) ||
+	       (loop->parts.replicated && completed % MEET_EVERY == 0);
+}
+
 bool periodic_is_due(const struct loop *loop, size_t completed)
 {
 	return is_due(loop, loop->eval_every, completed) ||
-	       is_due(loop, loop->checkpoint_every, completed);
+	       is_due(loop, loop->checkpoint_every, completed) || meets(loop, completed);
+}
+
+int periodic_meet(struct loop *loop, size_t completed, bool last, struct error *err)
+{
+	struct backend *backend = loop->backend;
+
+	if (!backend->ops->meet || completed <= loop->met_step || !(last || meets(loop, completed)))
+		return 0;
+	loop->met_step = completed;
+	return backend->ops->meet(backend, completed, &loop->finished, err);
 }
 
 int periodic_resume(struct loop *loop, struct error *err)
@@ -97,7 +120,7 @@ int periodic_resume(struct loop *loop, struct error *err)
 	size_t step = loop->first_step;
 	bool last = step == loop->steps;
 
-	loop->saved_step = step;
+	loop->saved_step = loop->met_step = step;
 	if (step == 0 || !recovery->inherits)
 		return 0;
 	if (!recovery->evaluated && is_due(loop, loop->eval_every, step) &&
@@ -144,7 +167,8 @@ int periodic_requested(struct loop *loop, size_t completed, struct error *err)
 
 int periodic_finish(struct loop *loop, size_t completed, struct error *err)
 {
-	if (!is_due(loop, loop->eval_every, completed) && gate_ends(loop->gate) &&
+	if (!is_due(loop, loop->eval_every, completed) &&
+	    (loop->finished || gate_ends(loop->gate)) &&
 	    evaluate_slice(loop, completed, true, err) < 0)
 		return -1;
 	if (completed > loop->saved_step || loop->early.fresh)

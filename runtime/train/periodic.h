@@ -11,10 +11,12 @@ struct sync_cut;
 
 /* `completed` is the number of completed steps. Functions that can fail are collectives. */
 
-/* Returns true if an evaluation or a checkpoint is scheduled after this step. */
+/* Returns true if an evaluation, a checkpoint or periodic_meet is scheduled after this step. */
 bool periodic_is_due(const struct loop *loop, size_t completed);
 /* Runs the evaluation and the checkpoint that a previous view left unfinished. */
 int periodic_resume(struct loop *loop, struct error *err);
+/* Runs backend_ops.meet if it is scheduled or this is the `last` step. Sets loop->finished. */
+int periodic_meet(struct loop *loop, size_t completed, bool last, struct error *err);
 /* Evaluates the model if an evaluation is scheduled. */
 int periodic_evaluate(struct loop *loop, size_t completed, struct error *err);
 /* Writes a checkpoint if one is scheduled, or if the model has improved or stops early. */

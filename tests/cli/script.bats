@@ -98,7 +98,10 @@ def few(score):
 @test "accumulated and skipped gradients hang nobody, and unused parameters stay" {
 	PREPARE="model.unused = torch.nn.Parameter(torch.ones(3))" EACH="
 assert bool((model.unused == 1).all())
-if run.step % 4 == 1 + run.rank:
+if run.step % 4 == 1:
+    with run.no_sync():
+        for _ in range(run.rank):
+            F.cross_entropy(model(a), b).backward()
     F.cross_entropy(model(a) if run.step < 40 else model[2](model[1](model[0](a))), b).backward()
 if run.step == 79:
     optimizer.step = lambda: None" train --quiet
@@ -131,6 +134,9 @@ if run.step == 79:
 	assert_fails "the script has already joined the run" "" "dstrain.attach_arrays([])"
 	assert_fails "the loss became NaN or infinite at step" "" "run.arrays[0][:] = float('nan')"
 	script=tiny.py
+	assert_fails "TypeError: data must be a map-style dataset" "
+stream = torch.utils.data.DataLoader(torch.utils.data.ChainDataset([]), batch_size=8)
+torch.utils.data.TensorDataset = lambda *_: stream" ""
 	assert_fails "TypeError: data must be a map-style dataset" "data = zip; torch.utils.data.TensorDataset = lambda *_: data" ""
 	assert_fails "parameter '0.weight' was unfrozen" "model[0].requires_grad_(False)" \
 		"model[0].requires_grad_(True)"

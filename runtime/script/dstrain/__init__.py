@@ -6,7 +6,7 @@
         loss = loss_function(model(x), y)
         loss.backward()        # sends gradients as they are computed, and averages them over ranks
         run.log(loss)
-        optimizer.step()       # then averages the weights, if the strategy does so
+        optimizer.step()       # the strategy may average the weights before the next batch
 
 `dstrain run` starts the script once per rank and provides this package. The script exchanges
 weights and gradients with its worker through shared memory. When you start the script directly, it
@@ -15,7 +15,7 @@ trains in a single process.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _connection
@@ -33,13 +33,14 @@ __version__ = "0.3.0"
 __all__ = ["attach", "attach_arrays", "init_process_group"]
 
 
-def attach(model: torch.nn.Module, optimizer: torch.optim.Optimizer, data: Any = None,
+def attach(model: torch.nn.Module | Sequence[torch.nn.Module] | Mapping[str, torch.nn.Module],
+           optimizer: torch.optim.Optimizer | Sequence[torch.optim.Optimizer], data: Any = None,
            test: tuple[Any, Callable[[Any], Any]] | None = None, keep: Keep = ()) -> Script:
     """Joins the run with a PyTorch model.
 
     Args:
-        model: The model, already on its device.
-        optimizer: The optimizer of the model's parameters.
+        model: The model, already on its device, or a list or dictionary of models.
+        optimizer: The optimizer of the model's parameters, or a list of optimizers.
         data: A map-style dataset, or a DataLoader over one, for `batches()`.
         test: A pair of a test dataset (or DataLoader) and a function. The function takes a batch
             and returns the sum of its losses, or that sum and the number of correct predictions.

@@ -8,9 +8,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import Any, BinaryIO
 
-from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note
-from ._run import Keep, Run
+from ._connection import BLOCKS, GRADIENT, INITIAL, NOTHING, READY, SUMMED, WEIGHT, Link, Note
+from ._run import Keep, Run, exit_loop
 from ._standalone import Standalone
+from ._state import Kept
 
 
 class Arrays(Run):
@@ -20,7 +21,7 @@ class Arrays(Run):
                  keep: Keep) -> None:
         import numpy
 
-        self._numpy, self._test, self._keep = numpy, test, keep
+        self._numpy, self._test, self._keep = numpy, test, Kept(keep)
         first = [numpy.asarray(array, dtype=numpy.float32) for array in arrays]
         super().__init__(link, {
             "tensors": [(f"array.{i}", False, list(a.shape)) for i, a in enumerate(first)],
@@ -39,12 +40,15 @@ class Arrays(Run):
             at[...] = array
         self.arrays = self._at[WEIGHT]
         self._link.send(Note(INITIAL))
-        self._next()
+        self._await_step()
 
     def sum(self, gradients: Sequence[Any]) -> list[Any]:
         """Combines this rank's gradients with the others'. Returns the global batch's mean."""
+        self._await_step()
+        if self.ended:
+            exit_loop()
         for at, gradient in zip(self._at[GRADIENT], gradients):
-            self._numpy.multiply(gradient, self._part, out=at)
+            self._numpy.multiply(gradient, self._weight, out=at)
         self._link.send(Note(READY, 0))
         self._summed = self._serve(SUMMED)
         return self._at[GRADIENT]
@@ -54,14 +58,22 @@ class Arrays(Run):
         for at, array in zip(self._at[WEIGHT], arrays):
             if at is not array:
                 at[...] = array
-        self._updated(lr)
+        self._lr = lr
+        self._updated()
         return self.arrays
 
     def batches(self) -> Iterator[list[int]]:
         """Yields this rank's sample indices, one batch per step, until training ends."""
-        self._iterates = True
-        while not self.ended:
+        end = self._last_step()
+        while not self.ended and self._step < end:
             yield self.samples()
+
+    def _close_step(self) -> None:
+        if self._summed is not NOTHING:
+            self._updated()
+
+    def _empty_pass(self) -> None:
+        self.sum([0.0] * len(self.arrays))
 
     def _take(self, block: int) -> None:
         self.arrays = self._at[block]
@@ -79,15 +91,15 @@ class Arrays(Run):
     def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
         state: dict[str, Any] = {}
         if common:
-            state["keep"] = [thing.state_dict() for thing in self._keep]
+            state.update(self._keep.save(), test=(self.test_loss, self.test_accuracy))
         if own:
             state["random"] = [random.getstate(), self._numpy.random.get_state()]
         pickle.dump(state, out, protocol=5)  # earlier protocols copy arrays
 
     def _restore(self, file: BinaryIO) -> None:
         state = pickle.load(file)
-        for thing, saved in zip(self._keep, state.get("keep", [])):
-            thing.load_state_dict(saved)
+        self._keep.restore(state)
+        self.test_loss, self.test_accuracy = state.get("test", (None, None))
         if "random" in state:
             random.setstate(state["random"][0])
             self._numpy.random.set_state(state["random"][1])

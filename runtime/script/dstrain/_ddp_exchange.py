@@ -10,8 +10,8 @@ from typing import Any
 
 from . import _scaler
 from ._connection import GRADIENT, READY, WEIGHT, Link, Note, warn
-from ._pytorch import clean
 from ._tensors import digests, first_difference, pin, untraced
+from ._weights import clean
 
 
 class Mode(enum.IntFlag):

@@ -2,297 +2,426 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
-import random
+import itertools
 import sys
 import types
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, BinaryIO
 
 from . import _scaler
-from ._connection import BLOCKS, GRADIENT, INITIAL, READY, SUMMED, WEIGHT, Link, Note, notify
-from ._run import Keep, Run
+from ._connection import (
+    COMPRESSES,
+    INITIAL,
+    NOTHING,
+    READY,
+    REPLICATED,
+    SUMMED,
+    SUMS,
+    Link,
+    Note,
+    notify,
+)
+from ._gradients import Gradients
+from ._replicas import Audit, disagreement
+from ._run import FOR_START, Keep, Run, exit_loop
+from ._samples import Samples
 from ._standalone import Standalone
+from ._state import (
+    Kept,
+    Untrained,
+    restore_generators,
+    save_generators,
+    separate_generators,
+    warn_once,
+)
+from ._weights import Parameter, Weights
 
-BUCKET = 1 << 18  # gradient floats to accumulate before notifying the worker
-
-
-class Part:
-    """A parameter or buffer of a PyTorch model, with its view into each shared block."""
-
-    def __init__(self, tensor: Any, at: list[Any], buffer: bool) -> None:
-        import torch
-
-        self.tensor, self.at = tensor, at
-        # Weights of other types or on other devices are copied.
-        self.shared = not buffer and tensor.device.type == "cpu" and tensor.dtype == torch.float32
-
-    def take(self, block: int) -> None:
-        if self.shared:
-            self.tensor.data = self.at[block]
-        else:
-            self.tensor.data.copy_(self.at[block], non_blocking=True)
+AUDITED = 3  # steps in which the autograd graph is searched for parameters that are not attached
+IDLE_BATCHES = 1000  # consecutive batches without a gradient that count as an endless loop
 
 
 class Script(Run):
-    """A run over a PyTorch model and its optimizer."""
+    """A run over PyTorch models and their optimizers.
+
+    In a loop over batches(), a step ends when the script asks for the next batch. In any other
+    loop, it ends with the update, or with the forward pass that follows a backward pass.
+    """
 
     def __init__(self, link: Link | Standalone, model: Any, optimizer: Any, data: Any, test: Any,
                  keep: Keep) -> None:
         import torch
 
-        self._torch, self._model, self._optimizer = torch, model, optimizer
+        self._torch = torch
+        self._model, self._roots = combine(model)
+        self._optimizers = list(optimizer) if isinstance(optimizer, Sequence) else [optimizer]
+        self._keep = Kept([*self._optimizers, *keep])
         self._data: Any = None if data is None else Samples(data)
         self._test, self._score_of = (Samples(test[0]), test[1]) if test else (None, test)
         self._most = self._test.most if self._test else 0
-        self._keep, self._warned = [optimizer, *keep], False
-        # Running statistics are averaged like weights. Frozen parameters are not sent, nor are
-        # buffers with infinities, such as attention masks, which averaging would turn into NaN.
-        floats = [(n, b) for n, b in model.named_buffers() if b.is_floating_point()]
-        statistics = [(n, b) for n, b in floats if b.isfinite().all()]
-        self._masks = {n for n, b in floats if not b.isfinite().all() and n in model.state_dict()}
-        weights = [(n, p) for n, p in model.named_parameters() if p.requires_grad]
-        self._frozen = [(n, p) for n, p in model.named_parameters() if not p.requires_grad]
-        check_model(optimizer, weights)
         self._accuracy = isinstance(self._tried(), tuple)
-        if any(isinstance(module, torch.nn.SyncBatchNorm) for module in model.modules()):
+        self._weights = Weights(self._model)
+        self._audit = Audit(self._model, self._optimizers, self._weights)
+        self._untrained = Untrained(self._model, [part.tensor for part in self._weights.parts])
+        if any(isinstance(module, torch.nn.SyncBatchNorm) for module in self._model.modules()):
             notify("SyncBatchNorm uses only each rank's own batch under dstrain; only its running "
                    "statistics are synchronised")
-        named = statistics + weights
-        super().__init__(link, {
-            "tensors": [(clean(n), i < len(statistics), list(t.shape))
-                        for i, (n, t) in enumerate(named)],
-            "samples": len(self._data.dataset) if self._data else 0,
-            "test": len(self._test.dataset) if self._test else 0,
-            "accuracy": self._accuracy,
-            "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}",
-            "device": gpu_name(weights),
-            "lr": float(optimizer.param_groups[0]["lr"]),
-            "momentum": momentum_of(optimizer),
-        })
+        super().__init__(link, self._describe())
         self._yield_momentum()
-        self._place(named, len(statistics))
+        self._weights.place(self._memory, self._block, not self._mode & REPLICATED)
+        self._gradients = Gradients(link, self._weights, self._mode, self._leaves)
         self._link.send(Note(INITIAL))
+        self._loops = self._issued = self._completed = 0  # _issued: batches not yet in a step
+        self._looped = self._sampled = False  # the script has used batches(), or sampler()
+        self._depth = self._paused = self._closures = 0  # nested backward, no_sync and step calls
+        self._reached = self._sending = False  # about the current backward pass
+        self._unsent = False  # the gradients include a pass that has not been exchanged
+        self._updates = False  # the script updates the weights through an optimizer
+        self._unapplied = False  # no optimizer has stepped since the last backward pass
+        self._passed = self._applied = False  # this step has had a backward pass, or its update
+        self._earlier: dict[str, Any] = {}  # state as of the update; see _after_update
+        self._statistics: Any = None  # restored buffers of this rank, until _start applies them
         self._hook()
-        _scaler.watch()
-        if self.rank:  # otherwise dropout would be identical on all ranks
-            torch.manual_seed(torch.initial_seed() + self.rank)
-        self._begin_step(self._next())
+        if self.rank:
+            separate_generators(self.rank)
+        self._await_step()
+
+    def _describe(self) -> dict[str, Any]:
+        gpus = [part.tensor.device for part in self._weights.parameters if part.tensor.is_cuda]
+        return {
+            "tensors": self._weights.describe(),
+            "samples": len(self._data.keys) if self._data else 0,
+            "batches": self._data.batches if self._data else 0,
+            "ordered": bool(self._data) and self._data.sampler is not None,
+            "test": len(self._test.keys) if self._test else 0,
+            "accuracy": self._accuracy,
+            "software": f"Python {sys.version.split()[0]}, PyTorch {self._torch.__version__}",
+            "device": str(self._torch.cuda.get_device_name(gpus[0])) if gpus else "",
+            "lr": rate_of(self._optimizers[0]) if self._optimizers else 0.0,
+            "momentum": momentum_of(self._optimizers[0]) if len(self._optimizers) == 1 else None,
+        }
 
     def _yield_momentum(self) -> None:
         """Disables the optimizer's momentum if the compression scheme applies momentum itself."""
-        self._momenta = [group.get("momentum") for group in self._optimizer.param_groups]
-        if self._leaves:
-            for group in self._optimizer.param_groups:
-                group["momentum"] = 0
-
-    def _place(self, named: list[tuple[str, Any]], statistics: int) -> None:
-        torch = self._torch
-        floats = torch.frombuffer(self._memory, dtype=torch.float32)
-        self._parts: list[Part] = []
-        offset = 0
-        for i, (_, tensor) in enumerate(named):
-            end = offset + tensor.numel()
-            at = [floats[b * self._block + offset : b * self._block + end].view(tensor.shape)
-                  for b in range(BLOCKS)]
-            at[WEIGHT].copy_(tensor.detach())
-            self._parts.append(Part(tensor, at, i < statistics))
-            offset = end
-        self._offsets = [0]
-        for part in self._parts:
-            self._offsets.append(self._offsets[-1] + part.tensor.numel())
-        self._statistics, self._weights = self._parts[:statistics], self._parts[statistics:]
-        self._running = [floats[b * self._block :][: self._offsets[statistics]]
-                         for b in (WEIGHT, GRADIENT)]
-        self._copied = [part for part in self._weights if not part.shared]
-        self._side = None
-        if any(part.tensor.is_cuda for part in self._copied):
-            self._side = torch.cuda.Stream()  # copies gradients during the backward pass
-            torch.cuda.cudart().cudaHostRegister(floats.data_ptr(), len(self._memory), 0)
-        self._take(WEIGHT)
+        groups = self._optimizers[0].param_groups if self._leaves else []
+        self._momenta = [group["momentum"] for group in groups]
+        for group in groups:
+            group["momentum"] = 0
 
     def _hook(self) -> None:
-        torch, optimizer = self._torch, self._optimizer
-        self._depth, self._open, self._due = 0, False, False
-        self._expect()
-        self._leaving: list[tuple[Any, int]] = []  # pending copies from the GPU
         self._nodes = []
-        for i, part in enumerate(self._weights, len(self._statistics)):
-            hook = functools.partial(self._arrived, i)
+        for part in self._weights.parameters:
+            hook = functools.partial(self._arrived, part)
+            part.takes_sparse = any(takes_sparse(one, part.tensor) for one in self._optimizers)
             if hasattr(part.tensor, "register_post_accumulate_grad_hook"):
                 part.tensor.register_post_accumulate_grad_hook(hook)
             else:  # before PyTorch 2.1
                 node = part.tensor.expand_as(part.tensor).grad_fn.next_functions[0][0]
                 node.register_hook(hook)
                 self._nodes.append(node)
-        inner, step = torch.autograd.backward, optimizer.step
+        self._torch.autograd.backward = self._wrap_backward(self._torch.autograd.backward)
+        for optimizer in self._optimizers:
+            self._wrap_step(optimizer)
+        self._handles = [root.register_forward_pre_hook(ForwardHook(self)) for root in self._roots]
+        _scaler.watch()
 
-        def backward(*args: Any, **options: Any) -> None:
+    # Backward passes.
+
+    def _wrap_backward(self, inner: Callable[..., None]) -> Callable[..., None]:
+        def backward(tensors: Any, *args: Any, **options: Any) -> None:
+            if self._completed < AUDITED and self.world > 1:
+                self._audit.find_strangers(tensors)
             self._depth += 1  # activation checkpointing calls backward recursively
             try:
-                inner(*args, **options)
+                inner(tensors, *args, **options)
+            except BaseException:
+                self._reached = self._sending = False
+                raise
             finally:
                 self._depth -= 1
-            if self._depth == 0 and self._open:
-                self._finish()
+            if self._depth == 0 and self._reached:
+                self._reached = False
+                if self._sending:
+                    self._end_exchange()
+                elif self.ended and not self._looped:
+                    exit_loop()
 
-        def stepped(_: Any, *args: Any, **options: Any) -> Any:
-            result = step(*args, **options)
-            self._stepped()
-            return result
+        return backward
 
-        torch.autograd.backward = backward
-        stepped.__dict__.update(getattr(step, "__dict__", {}))
-        optimizer.step = types.MethodType(stepped, optimizer)
-        self._kind, self._count = kind_of(self._weights), count_parameters(optimizer)
-        self._model.register_forward_pre_hook(self._entered)
+    def _arrived(self, part: Parameter, *_: Any) -> None:
+        # At depth 0, the script has called backward through a reference that predates attach.
+        if not self._reached and (self._depth or not self._unsent):
+            self._reached = self._depth > 0
+            self._begin_pass()
+        if self._sending:
+            self._gradients.arrived(part)
 
-    # The backward pass: gradients are sent in buckets, from the last parameter to the first.
-
-    def _expect(self) -> None:
-        self._there = [False] * len(self._parts)
-        self._final = len(self._parts)  # the first part whose gradient has been sent
-        self._waiting = 0  # gradient floats that are computed but not sent
-
-    def _arrived(self, i: int, *_: Any) -> None:
-        if self._due:  # only a submodule ran, so _entered has not ended the last step
-            self._stepped()
+    def _begin_pass(self) -> None:
+        self._pass_boundary()  # the forward hook misses a pass through a submodule
+        self._await_step()
         if self.ended:
             return
-        self._open = self._there[i] = True
-        self._waiting += self._offsets[i + 1] - self._offsets[i]
-        if self._waiting >= BUCKET:
-            self._leave()
-
-    def _leave(self) -> None:
-        """Sends the completed gradients at the end of the model, if they fill a bucket."""
-        first = self._final
-        while first > len(self._statistics) and self._there[first - 1]:
-            first -= 1
-        floats = self._offsets[self._final] - self._offsets[first]
-        if floats < BUCKET:
-            return
-        with self._torch.no_grad():
-            for part in self._parts[first : self._final]:
-                self._copy(part)
-        self._final = first
-        self._waiting -= floats
-        if self._offsets[first] > 0:  # _finish sends the last bucket
-            self._send_ready(self._offsets[first])
-
-    def _copy(self, part: Part) -> None:
-        torch, gradient, at = self._torch, part.tensor.grad, part.at[GRADIENT]
-        if gradient is None:
-            at.zero_()
-            return
-        if gradient.is_sparse:
-            gradient = gradient.to_dense()
-        if part.shared:
-            torch.mul(gradient, self._part, out=at)
-        elif self._side is None:
-            at.copy_(gradient).mul_(self._part)
+        self._audit.check_same()
+        if self._depth and not self._paused:
+            self._begin_exchange()
         else:
-            self._side.wait_stream(torch.cuda.current_stream())
-            with torch.cuda.stream(self._side):
-                at.copy_(gradient.float() * self._part, non_blocking=True)
-            gradient.record_stream(self._side)
+            self._unsent = True
+        self._passed = self._unapplied = True
 
-    def _send_ready(self, offset: int) -> None:
-        if self._side is None:
-            self._link.send(Note(READY, offset, x=_scaler.current_scale()))
+    def _begin_exchange(self) -> None:
+        repeats = self._summed is not NOTHING
+        if repeats and not self._mode & REPLICATED:  # each rank keeps its own gradients
+            self._unsent = False
             return
-        event = self._torch.cuda.Event()
-        event.record(self._side)
-        self._leaving.append((event, offset))
-        while self._leaving and (offset == 0 or self._leaving[0][0].query()):
-            event, ready = self._leaving.pop(0)
-            event.synchronize()
-            self._link.send(Note(READY, ready, x=_scaler.current_scale()))
+        if self._mode & COMPRESSES and self._mode & REPLICATED and not self._finished:
+            self._check_compression(repeats)
+        self._gradients.begin(self._weight)
+        self._sending = True
 
-    def _finish(self) -> None:
-        """Sends the remaining gradients and waits for the sum over all ranks."""
-        self._open = False
-        unused = [part for part in self._weights if part.tensor.grad is None]
-        with self._torch.no_grad():
-            for part in self._parts[len(self._statistics) : self._final]:
-                self._copy(part)
-            if self._statistics:  # their gradient is the change by this step
-                old, change = self._running
-                self._torch.cat([part.tensor.reshape(-1).to("cpu", self._torch.float32)
-                                 for part in self._statistics], out=change)
-                self._torch.sub(old, change, out=change).mul_(self._part)
-        self._expect()
-        self._send_ready(0)
+    def _check_compression(self, repeats: bool) -> None:
+        """Error feedback assumes that each exchange sends a new gradient for the whole model."""
+        if repeats and len(self._optimizers) > 1:
+            raise RuntimeError("gradient compression needs one exchange per step if there are "
+                               "several optimizers; use compress=none, or a sync strategy that "
+                               "averages weights")
+        advice = "run all backward passes except the last of each update within run.no_sync()"
+        if repeats and self._leaves:
+            raise RuntimeError("this compression scheme applies momentum in every backward pass; "
+                               + advice)
+        carries = self._updates and self._unapplied and not self._unsent  # from the last step
+        if repeats or (carries and not _scaler.current_scale()):
+            warn_once(f"accumulated gradients are compressed and sent repeatedly; {advice}")
+
+    def _end_exchange(self) -> None:
+        self._sending = self._unsent = False
+        self._gradients.finish(self._part)
         self._summed = self._serve(SUMMED)
-        for part in self._weights:
-            if part.shared:
-                part.tensor.grad = part.at[GRADIENT]
-            elif part.tensor.grad is not None:
-                part.tensor.grad.copy_(part.at[GRADIENT], non_blocking=True)
+        self._gradients.receive(self._summed)
+
+    def _exchange(self) -> None:
+        """Exchanges the gradients that the parameters hold now."""
+        self._passed = True
+        self._begin_exchange()
+        if self._sending:
+            self._end_exchange()
+
+    def _empty_pass(self) -> None:
+        self._weight = 0.0
+        self._exchange()
+
+    @contextlib.contextmanager
+    def no_sync(self, enabled: bool = True) -> Iterator[None]:
+        """Accumulates gradients locally. The next backward pass outside it sends their sum."""
+        self._paused += enabled
+        try:
+            yield
+        finally:
+            self._paused -= enabled
+
+    # Updates.
+
+    def _wrap_step(self, optimizer: Any) -> None:
+        inner = optimizer.step
+
+        def step(_: Any, *args: Any, **options: Any) -> Any:
+            closure = args[0] if args else options.get("closure")
+            if not callable(closure):
+                self._before_update(optimizer)
+                result = inner(*args, **options)
             else:
-                part.tensor.grad = part.at[GRADIENT].to(part.tensor)
-        for part in unused:  # optimizers must skip parameters that no rank used
-            if not part.at[GRADIENT].any():
-                part.tensor.grad = None
-        self._due = True
+                self._pass_boundary()
+                options.pop("closure", None)
+                result = inner(functools.partial(self._run_closure, optimizer, closure), *args[1:],
+                               **options)
+                self._closures = 0
+            self._after_update(optimizer)
+            return result
 
-    # The update.
+        step.__dict__.update(getattr(inner, "__dict__", {}))
+        optimizer.step = types.MethodType(step, optimizer)
 
-    def _fetch(self) -> None:
-        with self._torch.no_grad():
-            for part in self._copied:
-                part.at[WEIGHT].copy_(part.tensor, non_blocking=True)
-        if self._side is not None:
-            self._torch.cuda.current_stream().synchronize()
+    def _run_closure(self, optimizer: Any, closure: Callable[[], Any]) -> Any:
+        self._closures += 1
+        loss = closure()
+        self._before_update(optimizer)
+        if isinstance(optimizer, self._torch.optim.LBFGS) and self._mode & SUMS and not self.ended:
+            return self._torch.tensor(self.mean(loss, self._weight))  # it decides by the loss
+        return loss
 
-    def _stepped(self) -> None:
-        if self.ended or not self._due:
+    def _before_update(self, optimizer: Any) -> None:
+        """Exchanges gradients that no backward pass has sent, as after torch.autograd.grad."""
+        if self._applied:
+            self._pass_boundary()
+        if self.ended:
+            if not self._looped and has_gradients(optimizer):
+                exit_loop()
             return
-        self._due = False
+        in_step = self._issued > 0 or not self._follows_batches()
+        assigned = self._summed is NOTHING and not self._unapplied and has_gradients(optimizer)
+        if self._unsent or (in_step and assigned):
+            self._await_step()
+            if not self.ended:
+                self._exchange()
+
+    def _after_update(self, optimizer: Any) -> None:
+        self._updates, self._unapplied = True, False
+        if self.ended or not self._passed:
+            return
+        if optimizer is self._optimizers[0]:
+            self._lr = rate_of(optimizer)
+        if optimizer is not self._optimizers[-1]:
+            return
+        self._applied = True
+        if self._step + 1 < self.steps:
+            self.step = self._step + 1
+        if self._follows_batches():
+            return
+        if len(self._keep.things) == len(self._optimizers):
+            self._close_step()
+        elif not self._summed.y:  # a checkpoint may follow
+            # The step stays open for schedulers and averages, until the next forward pass. By
+            # then the script has drawn another batch, which a resumed run must draw again.
+            loaders = {i: thing.state_dict() for i, thing in enumerate(self._keep.things)
+                       if hasattr(thing, "__iter__") and not hasattr(thing, "parameters")}
+            self._earlier = {"loaders": loaders, "own": save_generators(self._weights.on_gpu)}
+
+    # Steps.
+
+    def _follows_batches(self) -> bool:
+        return self._loops > 0 or (self._looped and self._epoch_end > 0)
+
+    def _before_forward(self) -> None:
+        if self._depth:  # activation checkpointing repeats a forward pass
+            return
+        if self._loops:
+            self._audit.check_same()
+        if self._torch.is_grad_enabled() and any(root.training for root in self._roots):
+            self._pass_boundary()
+
+    def _pass_boundary(self) -> None:
+        """Ends the step if the pass that is beginning belongs to the next one."""
+        if self._closures:
+            return
+        if self._follows_batches():
+            ends = self._issued > 1  # the script has fetched batches in advance
+        elif len(self._optimizers) > 1:
+            ends = self._applied
+        else:
+            ends = self._summed is not NOTHING or self._sampled
+        if ends:
+            self._close_step()
+
+    def _close_step(self) -> None:
+        if self.ended or not self._passed:
+            return
+        if self._follows_batches() and not self._issued:  # a pass between epochs uses no batch
+            self._passed, self._applied, self.step = False, False, self._step
+            return
+        if self._optimizers and not self._applied:
+            self._lr = rate_of(self._optimizers[0])
+        if self._summed is NOTHING and self._mode & SUMS:  # all passes were within no_sync
+            self._link.send(Note(READY, 0, True))
+            self._summed = self._serve(SUMMED)
+        elif self._summed is NOTHING:
+            self._exchange()
         if self._summed.a:
             self._fetch()
-        if self._statistics:
-            with self._torch.no_grad():
-                self._running[WEIGHT].sub_(self._running[GRADIENT])
-        self._begin_step(self._updated(float(self._optimizer.param_groups[0]["lr"])))
+        self._passed = self._applied = False
+        self._issued, self._completed = max(self._issued - 1, 0), self._completed + 1
+        if self._completed == AUDITED and not self._finished:
+            self._check()
+        self._updated()
 
-    def _begin_step(self, note: Note) -> None:
-        with self._torch.no_grad():
-            for part in self._copied if note.y else []:
-                part.take(WEIGHT)
-            for part in self._statistics:
-                part.take(WEIGHT)
+    def _begin_step(self, changed: bool) -> None:
+        self._earlier = {}
+        if changed and not self._mode & REPLICATED:
+            self._weights.adopt()
+        if self.ended:
+            for handle in self._handles:
+                handle.remove()
+        elif self._data and self._data.batched:
+            batch, own = self._divide(self._step)
+            self.count = len(own)
+            if self._mode & SUMS or not own:
+                self._weight = len(own) / len(batch)
 
-    def _entered(self, *_: Any) -> None:
-        """Runs before each forward pass."""
-        self._check_same()
-        # After a backward pass without an update: accumulation, or a loss scaler saw infinity.
-        if self._due and self._model.training and self._torch.is_grad_enabled():
-            self._stepped()
+    def _check(self) -> None:
+        if not self._mode & REPLICATED:  # otherwise _compare checks them
+            self._audit.check_strangers()
+        if self.rank == 0 and isinstance(self._link, Link):
+            self._audit.check_scheduler(self._keep.things)
 
-    def _check_same(self) -> None:
-        """Raises an error if the model or optimizer has changed since dstrain.attach."""
-        if self._kind != kind_of(self._weights):
-            raise RuntimeError("the model was moved or converted after dstrain.attach was called; "
-                               "move or convert it first")
-        if self._count != count_parameters(self._optimizer):
-            raise RuntimeError("the optimizer's parameters changed after dstrain.attach was "
-                               "called; add all parameters first")
-        for name, parameter in self._frozen:
-            if parameter.requires_grad:
-                raise RuntimeError(f"parameter '{name}' was unfrozen after dstrain.attach was "
-                                   "called; set requires_grad first")
+    def _summarise(self) -> Any:
+        if not self._finished:
+            self._audit.check_parameters()
+            self._check()
+        return self._audit.summarise() if self._mode & REPLICATED and self.world > 1 else None
+
+    def _compare(self, summaries: list[Any], completed: int, finished: bool) -> None:
+        problem = summaries[0] and disagreement(summaries, completed)
+        if problem and not finished:
+            raise RuntimeError(problem)
+        if problem:  # possibly by design, in the code after the loop
+            warn_once(f"{problem} (the model file has the weights of rank 0)")
+
+    # Samples.
+
+    def _divide(self, step: int) -> Any:
+        return self._data.divide(step // self.steps_per_epoch, self._positions(step), self._batch)
+
+    def _batch_size(self) -> int:
+        batched = self._data and self._data.batched
+        return len(self._divide(self._step)[0]) if batched else self._batch
+
+    def samples(self, step: int | None = None) -> list[int]:
+        step = self.step if step is None else step
+        if not self._data:
+            return self._positions(step)
+        if not self._data.batched:
+            return list(self._data.select(step // self.steps_per_epoch, self._positions(step)))
+        batch, own = self._divide(step)
+        return list(own or batch[:1])  # a rank without samples computes a gradient of weight 0
+
+    def sampler(self) -> Iterator[list[int]]:
+        self._sampled = True
+        return super().sampler()
+
+    def batches(self, **options: Any) -> Iterator[Any]:
+        """Yields this rank's batch for each step until training ends. Takes DataLoader options."""
+        if self._data is None:
+            raise RuntimeError("batches() needs a dataset; pass one to dstrain.attach")
+        self._data.options.update(options)
+        self._looped = True
+        end, self._issued = self._last_step(), 0
+        steps = (self.samples(step) for step in itertools.count(self._step))
+        batches = self._data.load(steps, self._torch.initial_seed() + self._step)
+        idle = 0
+        self._loops += 1
+        try:
+            while not self.ended and self._step < end:
+                self._issued += 1
+                yield next(batches)
+                idle = 0 if self._passed else idle + 1
+                if idle == IDLE_BATCHES:
+                    raise RuntimeError(f"the script took {idle} batches without computing a "
+                                       "gradient for the attached model; call backward() or "
+                                       "optimizer.step() for each batch")
+                self._close_step()
+        finally:
+            self._loops -= 1
 
     # Evaluation and checkpoints.
 
     def _take(self, block: int) -> None:
-        with self._torch.no_grad():
-            for part in self._parts:
-                part.take(block)
+        self._weights.take(block)
+
+    def _fetch(self) -> None:
+        self._weights.fetch()
 
     def _tried(self) -> Any:
         """Scores one test sample, so that a faulty score function fails before training."""
-        return self._test and self._evaluated(self._test.batch([0]))
+        return self._test and self._evaluated(self._test.batch(self._test.keys[:1]))
 
     def _evaluated(self, batch: Any) -> Any:
         modes = [(module, module.training) for module in self._model.modules()]
@@ -307,93 +436,116 @@ class Script(Run):
         if not self._test:
             raise RuntimeError("this sync strategy needs to evaluate the loss; call "
                                "dstrain.attach with test=(dataset, score)")
-        data = self._test if test else self._data
-        result = self._evaluated(data.batch(samples))
+        if test:
+            batch = self._test.batch([self._test.keys[i] for i in samples])
+        else:
+            batch = self._data.batch(samples)
+        result = self._evaluated(batch)
         return (float(result[0]), int(result[1])) if self._accuracy else (float(result), 0)
 
-    def _check_scheduler(self) -> None:
-        """Warns if a scheduler has wrapped the optimizer's step but is missing from `keep`."""
-        marks = "_wrapped_by_lr_sched", "_with_counter"  # the second before PyTorch 2.4
-        if self._warned or not any(hasattr(self._optimizer.step, mark) for mark in marks):
+    def _start(self) -> None:
+        weights = self._weights
+        weights.adopt()
+        if self._statistics:
+            weights.base.copy_(self._statistics[0])
+            weights.set_buffers(self._statistics[1], weights.buffers)
+        self._statistics = None
+        if self.world == 1:
             return
-        self._warned = True
-        if not any(hasattr(thing, "get_last_lr") for thing in self._keep):
-            notify("the learning-rate scheduler is not checkpointed and will restart on resume; "
-                   "create it before dstrain.attach and pass keep=[scheduler]")
+        gather = functools.partial(self._gather, FOR_START)
+        checksums = tuple(data.checksum() for data in (self._data, self._test) if data)
+        if len(set(gather(checksums))) > 1:
+            raise RuntimeError("the loader's sampler yields different samples on different ranks; "
+                               "create the same loader on every rank, with a fixed seed, because "
+                               "dstrain divides its samples among the ranks")
+        self._untrained.share(gather, self.rank)
 
     def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
-        torch = self._torch
+        weights = self._weights
         state: dict[str, Any] = {}
         if common:
-            self._check_scheduler()
-            state["keep"] = [thing.state_dict() for thing in self._keep]
+            state.update(self._keep.save(self._earlier.get("loaders")), **self._untrained.save())
+            state["test"] = self.test_loss, self.test_accuracy
             if self._leaves:  # the run may resume with another scheme
                 for group, momentum in zip(state["keep"][0]["param_groups"], self._momenta):
                     group["momentum"] = momentum
-            state["buffers"] = {n: b for n, b in self._model.named_buffers()
-                                if not b.is_floating_point() or n in self._masks}
         if own:
-            state["random"] = [random.getstate(), torch.get_rng_state()]
-            if self._side is not None:
-                state["random"].append(torch.cuda.get_rng_state())
-        torch.save(state, out)
+            state.update(self._earlier.get("own") or save_generators(weights.on_gpu))
+        if own and self._unapplied and self._optimizers:  # in the middle of an accumulation
+            state["gradients"] = {part.name: part.tensor.grad for part in weights.parameters}
+            state["unsent"] = self._unsent
+        if own and weights.buffers and self._mode & REPLICATED:
+            current = weights.flat_buffers()
+            if not self._torch.equal(current, weights.base):
+                state["statistics"] = weights.base, current
+        self._torch.save(state, out)
 
     def _restore(self, file: BinaryIO) -> None:
-        torch = self._torch
         # This script wrote the checkpoint, which may contain arbitrary objects from `keep`.
-        state = torch.load(file, map_location="cpu", weights_only=False)
-        for thing, saved in zip(self._keep, state.get("keep", [])):
-            thing.load_state_dict(saved)
+        state = self._torch.load(file, map_location="cpu", weights_only=False)
+        self._keep.restore(state)
         if "keep" in state:
             self._yield_momentum()
-        for name, buffer in self._model.named_buffers():
-            if name in state.get("buffers", {}):
-                buffer.copy_(state["buffers"][name])
-        if "random" in state:
-            random.setstate(state["random"][0])
-            torch.set_rng_state(state["random"][1])
-            if self._side is not None and len(state["random"]) > 2:
-                torch.cuda.set_rng_state(state["random"][2])
-
-    def batches(self, **options: Any) -> Iterator[Any]:
-        """Yields this rank's batch for each step until training ends. Takes DataLoader options."""
-        data = self._data
-        if data is None:
-            raise RuntimeError("batches() needs a dataset; pass one to dstrain.attach")
-        data.options.update(options)
-        options = dict(data.options)
-        self._iterates = True
-        batches: Iterator[Any]
-        if options:
-            if options.get("num_workers") and "multiprocessing_context" not in options:
-                options["multiprocessing_context"] = "fork"  # other methods would rerun the script
-            seeds = self._torch.Generator().manual_seed(self._torch.initial_seed() + self.step)
-            options.setdefault("generator", seeds)
-            batches = iter(self._torch.utils.data.DataLoader(
-                data.dataset, batch_sampler=self.sampler(), **options))
-        else:
-            batches = (data.batch(samples) for samples in self.sampler())
-        while not self.ended:
-            yield next(batches)
-            if self._due:  # see _entered
-                self._stepped()
+            self._untrained.restore(state, self.rank == 0)
+            self.test_loss, self.test_accuracy = state.get("test", (None, None))
+        restore_generators(state, self._weights.on_gpu)
+        if "gradients" in state:
+            self._unapplied, self._unsent = True, state["unsent"]
+            for part in self._weights.parameters:
+                gradient = state["gradients"].get(part.name)
+                part.tensor.grad = None if gradient is None else gradient.to(part.tensor.device)
+        self._statistics = state.get("statistics")
 
 
-def check_model(optimizer: Any, weights: list[tuple[str, Any]]) -> None:
-    known = {id(parameter) for _, parameter in weights}
-    for group in optimizer.param_groups:
-        for parameter in group["params"]:
-            if parameter.requires_grad and id(parameter) not in known:
-                raise ValueError(f"the optimizer has a parameter of shape {tuple(parameter.shape)} "
-                                 "that does not belong to the model")
+class ForwardHook:
+    """Calls the run before each forward pass. Copies and pickles of it do nothing."""
+
+    def __init__(self, run: Script) -> None:
+        import torch
+
+        self._call = run._before_forward
+        self._compiling = getattr(getattr(torch, "compiler", None), "is_compiling", bool)
+
+    def __call__(self, *_: Any) -> None:
+        if not self._compiling():
+            self._call()
+
+    def __reduce__(self) -> Any:
+        # From the standard library, so that a saved model loads without this package.
+        return getattr, (contextlib.nullcontext(), "__exit__")
 
 
-def kind_of(weights: list[Part]) -> Any:
-    return weights and (weights[0].tensor.dtype, weights[0].tensor.device)
+def combine(model: Any) -> tuple[Any, list[Any]]:
+    """Returns one module that contains all of a script's modules, and a list of these."""
+    import torch
+
+    if isinstance(model, Mapping):
+        model = torch.nn.ModuleDict(model)
+    elif isinstance(model, Sequence):
+        model = torch.nn.ModuleList(model)
+    if not isinstance(model, torch.nn.Module):
+        raise TypeError(f"model must be a torch.nn.Module, or a list or dictionary of them, not "
+                        f"{type(model).__name__}")
+    several = type(model) in (torch.nn.ModuleDict, torch.nn.ModuleList)
+    return model, list(model.children()) if several else [model]
 
 
-def count_parameters(optimizer: Any) -> int:
-    return sum(len(group["params"]) for group in optimizer.param_groups)
+def rate_of(optimizer: Any) -> float:
+    return float(optimizer.param_groups[0].get("lr") or 0)
+
+
+def has_gradients(optimizer: Any) -> bool:
+    return any(p.grad is not None for group in optimizer.param_groups for p in group["params"])
+
+
+def takes_sparse(optimizer: Any, parameter: Any) -> bool:
+    """Returns True if the optimizer updates this parameter and accepts sparse gradients."""
+    from torch import optim
+
+    inner = getattr(optimizer, "optimizer", optimizer)  # Accelerate's wrapper
+    return isinstance(inner, (optim.SparseAdam, optim.SGD, optim.Adagrad)) and any(
+        not group.get("weight_decay") and any(p is parameter for p in group["params"])
+        for group in optimizer.param_groups)
 
 
 def momentum_of(optimizer: Any) -> dict[str, Any] | None:
@@ -403,52 +555,3 @@ def momentum_of(optimizer: Any) -> dict[str, Any] | None:
         return None
     return {"keep": group["momentum"], "dampening": group["dampening"],
             "nesterov": group["nesterov"]}
-
-
-def clean(name: str) -> str:
-    """Removes the prefix that torch.compile adds to parameter names."""
-    return name.replace("_orig_mod.", "")
-
-
-def gpu_name(weights: list[tuple[str, Any]]) -> str:
-    import torch
-
-    cuda = weights and weights[0][1].is_cuda
-    return str(torch.cuda.get_device_name(weights[0][1].device)) if cuda else ""
-
-
-class Samples:
-    """A dataset, with the options of the DataLoader that it came from."""
-
-    def __init__(self, data: Any) -> None:
-        from torch.utils.data import DataLoader, IterableDataset, TensorDataset, default_collate
-
-        self.options: dict[str, Any] = {}
-        self.most = 0  # the loader's batch size, or 0
-        self.collate = default_collate
-        if isinstance(data, DataLoader):
-            names = ["pin_memory"]
-            if data.num_workers:
-                names += ["num_workers", "prefetch_factor", "worker_init_fn"]
-            if data.batch_sampler and data.collate_fn is not default_collate:
-                names += ["collate_fn"]
-            self.options = {name: getattr(data, name) for name in names if getattr(data, name)}
-            self.most = data.batch_size or 0
-            data = data.dataset
-        if isinstance(data, IterableDataset) or not hasattr(data, "__getitem__"):
-            raise TypeError("data must be a map-style dataset; for an iterable dataset, omit data, "
-                            "shard it by run.rank and run.world, and set train.steps in the recipe")
-        self.dataset = data
-        self.whole = isinstance(data, TensorDataset)
-
-    def batch(self, samples: Sequence[int]) -> Any:
-        import torch
-
-        collate = self.options.get("collate_fn")
-        if self.whole and not collate:
-            return self.dataset[torch.tensor(samples)]  # one index tensor for all its tensors
-        if hasattr(self.dataset, "__getitems__"):
-            parts = self.dataset.__getitems__(list(samples))
-        else:
-            parts = [self.dataset[i] for i in samples]
-        return (collate or self.collate)(parts)

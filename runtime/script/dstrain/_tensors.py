@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import os
 import platform
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 SUMS = 13  # per tensor; a prime, so that each sum crosses rows and columns
@@ -50,13 +51,19 @@ def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
 def first_difference(a: dict[str, Any], b: dict[str, Any]) -> str | None:
     """Returns the name of the first tensor that differs by more than rounding, or None."""
     tolerance = TOLERANCE if a["platform"] == b["platform"] else MIXED_TOLERANCE
+    return next(differences(a, b, tolerance), None)
+
+
+def differences(a: dict[str, Any], b: dict[str, Any],
+                tolerance: float = TOLERANCE) -> Iterator[str]:
+    """Yields the names of the tensors that differ, or that only one side has."""
     for name in {**a["tensors"], **b["tensors"]}:
         if name not in a["tensors"] or name not in b["tensors"]:
-            return str(name)
+            yield name
+            continue
         (epsilon, *ours), (_, *theirs) = a["tensors"][name], b["tensors"][name]
         if math.dist(ours, theirs) > max(tolerance, epsilon) * math.hypot(*ours):
-            return str(name)
-    return None
+            yield name
 
 
 def _digest(tensor: Any) -> list[float]:
@@ -76,6 +83,7 @@ def _digest(tensor: Any) -> list[float]:
     return [epsilon, math.sqrt(squares), *sums]
 
 
+@functools.cache
 def _platform() -> str:
     """Describes the hardware and software that determine how this process rounds."""
     import torch
