@@ -27,6 +27,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_checkpoint.py")
 	EMBED("dstrain/_connection.py")
 	EMBED("dstrain/_ddp.py")
+	EMBED("dstrain/_ddp_broadcast.py")
 	EMBED("dstrain/_ddp_exchange.py")
 	EMBED("dstrain/_entry.py")
 	EMBED("dstrain/_fork_server.py")

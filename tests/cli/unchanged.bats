@@ -90,6 +90,13 @@ only_with_python() {
 	assert_true "$(json 'it["batch_loss"]' <run/result.json) < 1"
 }
 
+@test "DDP's initial broadcast between hosts carries only the tensors that differ" {
+	script=unchanged_broadcast.py
+	echo 'hosts: 3' >three.yaml
+	adopt run "--hosts local:3 --emulate three.yaml"
+	assert_true "$(printed run bytes) < 0.01 * 4 * 512 * 512"
+}
+
 @test "an asynchronous strategy that needs partners survives the script's collectives" {
 	adopt run "--hosts local:3 --set sync=prague --set sync.group=2" metric
 	assert_true "$(printed run loss 2) < 1"

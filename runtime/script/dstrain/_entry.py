@@ -12,7 +12,7 @@ import socket
 import sys
 from types import TracebackType
 
-from . import _connection, _process_group, _stack
+from . import _connection, _ddp_broadcast, _process_group, _stack
 from ._connection import FAILED, Link, Note, describe
 from ._ddp import Training
 
@@ -76,3 +76,4 @@ def install() -> None:
         entry = Entry()
         _process_group.redirect(entry.open_group)
         entry.training.install()
+        _ddp_broadcast.install()

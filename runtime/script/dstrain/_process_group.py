@@ -235,6 +235,13 @@ def host_group() -> Any:
     return session.host_group
 
 
+def carries_between_hosts(group: Any) -> bool:
+    """Returns whether dstrain's connections, and not NCCL, link this group's hosts."""
+    if not _session or group not in _session.groups or group.nccl:
+        return False
+    return bool(_session.on_host(group.ranks) != group.ranks)
+
+
 def statistics() -> tuple[int, int]:
     """Returns the bytes of all tensors passed to collectives so far, and the number of calls."""
     return usage.bytes, usage.calls
