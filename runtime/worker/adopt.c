@@ -109,8 +109,11 @@ static int start_service(struct adopted *adopted, struct error *err)
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	adopted->group_socket = pair[1];
-	return group_service_start(&adopted->ddp.service, pair[0], initial->net,
-				   &initial->loop.world, err);
+	if (group_service_start(&adopted->ddp.service, pair[0], initial->net, &initial->loop.world,
+				err) < 0)
+		return -1;
+	adopted->launch.service = adopted->ddp.service;
+	return 0;
 }
 
 /* Returns 1 if a script has connected, or 0 if the command has ended without one. */

@@ -295,7 +295,7 @@ static void report_suspension(struct launched *launched)
 
 static void note_collective(struct activity *activity, struct group_service *service)
 {
-	if (!group_service_is_busy(service))
+	if (!service || !group_service_is_busy(service))
 		activity->collective = 0;
 	else if (activity->collective < activity->since)
 		activity->collective = clock_now();

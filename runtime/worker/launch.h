@@ -18,9 +18,9 @@ int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct 
 struct launch_adoption {
 	const char *socket; /* see struct door */
 	uint16_t master_port;
-	struct group_service *service; /* borrowed */
-	atomic_bool failed;	       /* input: kill the program */
-	bool stopped;		       /* output: the program was asked to stop */
+	struct group_service *_Atomic service; /* borrowed; NULL until it has started */
+	atomic_bool failed;		       /* input: kill the program */
+	bool stopped;			       /* output: the program was asked to stop */
 };
 
 /* Runs the rank's command until it ends. `adoption` is NULL for launch.command. */
