@@ -29,7 +29,7 @@ static bool shows_live(const struct train_flags *flags)
 	       terminal_rewrites(STDERR_FILENO);
 }
 
-static struct progress *open_progress(struct train *train, struct error *err)
+static struct progress *open_progress(struct train *train, uint64_t step, struct error *err)
 {
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
@@ -38,7 +38,7 @@ static struct progress *open_progress(struct train *train, struct error *err)
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
-				       .start_step = train->restore.step };
+				       .start_step = step };
 	struct progress_env env = { .rundir = &train->rundir,
 				    .world = (uint32_t)hosts_slots(&train->hosts),
 				    .most = train->elastic ? elastic_most(train->elastic) : 0,
@@ -46,7 +46,7 @@ static struct progress *open_progress(struct train *train, struct error *err)
 				    .live = shows_live(flags) && !of_command,
 				    .quiet = flags->common.quiet || of_command,
 				    .of_command = of_command,
-				    .start_step = train->restore.step,
+				    .start_step = step,
 				    .elapsed_s = train->restore.elapsed_s };
 	struct progress *progress = NULL;
 
@@ -249,7 +249,9 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
 	if (!job_launches(&train->load->job)) {
-		supervise->progress = open_progress(train, &attempt->err);
+		supervise->steps_before = restart_steps(train);
+		supervise->progress = open_progress(
+			train, train->restore.step + supervise->steps_before, &attempt->err);
 		if (!supervise->progress) {
 			log_error("%s", attempt->err.text);
 			return -1;

@@ -6,7 +6,9 @@
 
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/history.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -19,6 +21,18 @@ uint32_t restart_count(const struct train *train)
 
 	free(path);
 	return continues && count < UINT32_MAX ? (uint32_t)count : 0;
+}
+
+uint64_t restart_steps(const struct train *train)
+{
+	struct history history = { 0 };
+	uint64_t steps;
+
+	if (restart_count(train))
+		history = history_read(train->rundir.path, 0);
+	steps = json_get_count(history.last_step, "step", 0);
+	history_release(&history);
+	return steps;
 }
 
 void restart_record(const struct train *train)

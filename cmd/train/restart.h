@@ -10,6 +10,8 @@ struct train;
 uint32_t restart_count(const struct train *train);
 void restart_record(const struct train *train); /* the command has started */
 /* Tells the user that the command starts again, and with which files. */
+/* Returns the steps of all earlier starts, from which this one continues to count. */
+uint64_t restart_steps(const struct train *train);
 void restart_log(const struct train *train);
 
 #endif

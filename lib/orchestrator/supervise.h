@@ -99,8 +99,10 @@ struct supervise {
 			  struct error *err);
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
 	struct supervise_script script;
-	struct buf report; /* out: details of a failure, for the user */
-	double stepped;	   /* out: clock_now of the last step's report; 0: none */
+	struct buf report;     /* out: details of a failure, for the user */
+	uint64_t steps_before; /* of a command's earlier starts; added to the steps that ranks
+				  report */
+	double stepped;	       /* out: clock_now of the last step's report; 0: none */
 };
 
 /* Blocks until all workers have exited, or have left their view. For any end except DONE and

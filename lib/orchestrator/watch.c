@@ -101,6 +101,7 @@ static int take_step(struct watch *w, const struct control_frame *frame, struct 
 	if (control_get_step(&step, frame, err) < 0)
 		return -1;
 	w->s->stepped = clock_now();
+	step.step += w->s->steps_before;
 	if ((frame->type == CONTROL_STEP ? progress_step : progress_eval)(
 		    w->s->progress, frame->rank, &step, err) < 0)
 		watch_fail_here(w, err);
@@ -145,6 +146,7 @@ static int take_file(struct watch *w, const struct control_frame *frame, struct 
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
 	progress_checkpoint(w->s->progress);
+	chunk.step += w->s->steps_before;
 	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
 	memcpy(bytes, chunk.bytes, chunk.length);
 	chunk.bytes = bytes;
@@ -165,6 +167,7 @@ static int take_files_end(struct watch *w, const struct control_frame *frame, st
 
 	if (control_get_number(&step, frame, err) < 0)
 		return -1;
+	step += w->s->steps_before;
 	w->s->collect->likeness.best = progress_best(w->s->progress, step);
 	heartbeat_away(w->s->heartbeat);
 	status = collect_end(w->s->collect, step, progress_elapsed(w->s->progress), err);

@@ -198,4 +198,8 @@ print(eval(sys.argv[2]))' "$@"
 		assert_failure 1
 		assert_output --partial "safetensors.torch.load_file"
 	done
+	run ./dstrain resume runs/train --set sync=local_sgd
+	assert_success
+	assert_line --regexp '^model file .*/step-12/model.safetensors$'
+	assert_equal "$(grep -c '"kind":"step"' runs/train/metrics.jsonl)" 12
 }
