@@ -204,6 +204,21 @@ def failures():
             dist.all_reduce(of(0), group=late)
         with raises("Ranks 1, 2 failed to pass monitoredBarrier in 50 ms"):
             dist.monitored_barrier(monitored, timedelta(seconds=0.05), wait_all_ranks=True)
+        with raises("Rank 0 timed out"):
+            monitored.monitored_barrier(0.0)
+    dist.barrier()
+    if rank == 1:
+        with raises("a rank did not reach the barrier in time"):
+            dist.monitored_barrier(monitored)
+
+
+def profiler():
+    with torch.autograd.profiler.profile(record_shapes=True) as profile:
+        dist.all_reduce(of(rank))
+        dist.broadcast(of(rank, 7), 0, async_op=True).wait()
+    events = [(event.name, event.input_shapes, event.is_async)
+              for event in profile.function_events if event.name.startswith("gloo:")]
+    assert events == [("gloo:all_reduce", [[6]], True), ("gloo:broadcast", [[7]], True)], events
 
 
 def statistics():
@@ -281,7 +296,7 @@ def exit_early():
 
 assert dist.is_torchelastic_launched()
 for check in (reductions, layouts, pieces, exchanges, messages, subgroups, futures, store, failures,
-              statistics, streams, nccl, restart, exit_early):
+              profiler, statistics, streams, nccl, restart, exit_early):
     dist.barrier()
     check()
     print("passed", check.__name__)

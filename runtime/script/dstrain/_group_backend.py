@@ -18,7 +18,7 @@ from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_host import HostCollective, Neighbours, connect
 from ._group_messages import Mail, Messages, Sequencer
 from ._group_usage import usage
-from ._group_work import Job, Lane, blocks, work_of
+from ._group_work import Job, Lane, blocks, profiled, work_of
 from ._tensors import untraced
 
 _c10d = torch._C._distributed_c10d
@@ -77,13 +77,33 @@ def operation(method: Callable[..., Job]) -> Callable[..., Any]:
             return getattr(group.nccl, known)(*args, **options)
         require(name == "allreduce" or all(t.layout == torch.strided for t in tensors),
                 f"{name} does not support sparse tensors; use to_dense()")
-        job = method(group, *args, **options)
+        start = functools.partial(method, group, *args, **options)
+        if name in EVENTS and torch.autograd._profiler_enabled():
+            title, inputs = EVENTS[name]
+            backend = "nccl" if tensors and on_gpu(tensors[0]) else "gloo"
+            job = profiled(start, f"{backend}:{title}", listed(args[inputs : inputs + 1]))
+        else:
+            job = start()
         if group.batch is not None:
             group.batch.append(job)
         return work_of(job)
 
     return functools.update_wrapper(untraced(wrapper), method)
 
+
+# The profiler's name for each method, and the position of its input. Trace viewers recognise
+# communication by the names that PyTorch's own backends use.
+EVENTS = {
+    "all_gather_single": ("all_gather", 1), "all_gather_single_coalesced": ("all_gather", 1),
+    "allgather": ("all_gather", 1), "allgather_coalesced": ("all_gather", 1),
+    "allreduce": ("all_reduce", 0), "allreduce_coalesced": ("all_reduce", 0),
+    "alltoall": ("all_to_all", 1), "all_to_all_single": ("all_to_all", 1),
+    "barrier": ("barrier", 0), "broadcast": ("broadcast", 0), "reduce": ("reduce", 0),
+    "gather": ("gather", 1), "gather_single": ("gather", 1), "scatter": ("scatter", 1),
+    "reduce_scatter": ("reduce_scatter", 1), "reduce_scatter_single": ("reduce_scatter", 1),
+    "reduce_scatter_single_coalesced": ("reduce_scatter", 1),
+    "send": ("send", 0), "recv": ("recv", 0), "recv_anysource": ("recvAnySource", 0),
+}
 
 # Other names of methods, in different versions of PyTorch.
 ALIASES = {
@@ -457,20 +477,24 @@ class Group(dist.ProcessGroup):
         return self._messages.receive(tensors[0], None, tag, self._timeout)
 
     @untraced
-    def monitored_barrier(self, timeout: timedelta | None = None,
+    def monitored_barrier(self, timeout: timedelta | float | None = None,
                           wait_all_ranks: bool = False) -> None:
         """Uses gloo's protocol and error messages, which programs look for."""
-        seconds = self._timeout if timeout is None else timeout.total_seconds()
+        given = self._timeout if timeout is None else timeout
+        seconds = given.total_seconds() if isinstance(given, timedelta) else given
         token, late = torch.empty(0, device="cpu"), []
+        passed = torch.zeros(1, dtype=torch.bool, device="cpu")
         if self._index:
             self._messages.send(token, 0, BARRIER_TAG)
             try:
-                self._messages.receive(token, 0, BARRIER_TAG, self._timeout).wait()
+                self._messages.receive(passed, 0, BARRIER_TAG, self._timeout).wait()
+                require(passed, "a rank did not reach the barrier in time")
             except RuntimeError as error:
                 raise RuntimeError(f"Rank {self._index} successfully reached monitoredBarrier, but "
                                    "received errors while waiting for send/recv from rank 0. "
                                    f"Please check rank 0 logs for faulty rank: {error}") from None
             return
+        require(seconds > 0, "Rank 0 timed out in monitoredBarrier after 0 ms")
         deadline = time.monotonic() + seconds
         for member in range(1, self._count):
             try:
@@ -480,10 +504,12 @@ class Group(dist.ProcessGroup):
                 late.append(str(member))
                 if not wait_all_ranks:
                     break
+        passed.fill_(not late)
+        for job in [self._messages.send(passed, i, BARRIER_TAG) for i in range(1, self._count)]:
+            with contextlib.suppress(RuntimeError) if late else contextlib.nullcontext():
+                job.wait()
         require(not late, f"[Rank 0]: Rank{'s' if wait_all_ranks else ''} {', '.join(late)} failed "
                 f"to pass monitoredBarrier in {seconds * 1000:.0f} ms")
-        for job in [self._messages.send(token, i, BARRIER_TAG) for i in range(1, self._count)]:
-            job.wait()
 
     @untraced
     def _start_coalescing(self, device: Any = None) -> None:

@@ -70,6 +70,7 @@ class Job:
         self.blocks = False  # a Python caller waits for it at once
         self.source = -1  # the sender of a received message
         self.tick: Callable[[float, float | None], None] | None = None  # see wait()
+        self.recorded: Any = None  # a future that completes with the profiler's event
         self._results = list(results)
         self._events = {device: torch.cuda.current_stream(device).record_event()
                         for device in {t.device for t in (*results, *inputs) if t.is_cuda}}
@@ -148,6 +149,8 @@ class Job:
             elif limit and waited >= limit:
                 raise RuntimeError(f"wait() reached the timeout of {limit:g} s")
         self._running.release()
+        if self.recorded:
+            self.recorded.wait()
         if self._error:
             raise self._error
         return True
@@ -169,6 +172,22 @@ class Job:
         return self.source
 
     _source_rank = source_rank
+
+
+def profiled(start: Callable[[], Job], name: str, inputs: Sequence[Any]) -> Job:
+    """Records a job as an asynchronous event, which for the profiler is one that ends on another
+    thread."""
+    event = torch.autograd._record_function_with_args_enter(name, *inputs)
+    ended: Any = torch.futures.Future()
+    recorded = torch.ops.profiler._call_end_callbacks_on_jit_fut(event, ended)
+    try:
+        job = start()
+    except BaseException:
+        ended.set_result(None)
+        raise
+    job.recorded = recorded
+    job.get_future().add_done_callback(lambda _: pool.start(lambda: ended.set_result(None)))
+    return job
 
 
 class Lane:
