@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Unchanged DistributedDataParallel scripts: dstrain run -- python train.py.
-# PYTHON selects an interpreter with another PyTorch, and also enables the slow tests.
+# PYTHON selects an interpreter with another PyTorch, and also makes some tests more thorough.
+# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
 # bats file_tags=long
 
 load ../support/dstrain
@@ -21,7 +22,7 @@ setup() {
 
 adopt() { # DIR "FLAGS" [ARGUMENT...]
 	# shellcheck disable=SC2086 # several flags
-	./dstrain run --quiet --hosts local:2 --run-dir "$1" $2 -- "$python" $script "${@:3}"
+	./dstrain run --quiet --hosts local:2 --run-dir "$1" $2 -- "$python" "$script" "${@:3}"
 }
 
 printed() { # DIR WORD [RANK]
@@ -37,10 +38,6 @@ print(sum(json.loads(line).get("payload_sent", 0) for line in open(sys.argv[1])
 
 assert_true() { # EXPRESSION
 	awk "BEGIN { exit !($1) }" || fail "not true: $1"
-}
-
-only_with_python() {
-	[ "${PYTHON:-}" ] || skip "runs in make check-pytorch"
 }
 
 @test "bsp equals gloo with several buckets and accumulation, and int8 sends under 30 % of its bytes" {
@@ -86,7 +83,7 @@ only_with_python() {
 		--set compress=int8" metric --steps 20
 	assert_success
 	assert_output --partial "differ from the average of all ranks"
-	assert_output --regexp "the script's own collective at [^ ]*unchanged.py:$(grep -n 'of every step' $script | cut -d: -f1) "
+	assert_output --regexp "the script's own collective at [^ ]*unchanged.py:$(grep -n 'of every step' "$script" | cut -d: -f1) "
 	assert_true "$(json 'it["batch_loss"]' <run/result.json) < 1"
 }
 
@@ -103,23 +100,22 @@ only_with_python() {
 	test -f run/checkpoints/step-16/model.safetensors
 }
 
-@test "every strategy trains an unchanged script" {
-	only_with_python
-	for strategy in $(./dstrain list sync | awk '/^[a-z]/ && $1 != "fedchain" { print $1 }'); do
+@test "strategies of every kind train an unchanged script" {
+	local strategies=(ds_sync fedprox adpsgd ssp) strategy
+
+	[ ! "${PYTHON:-}" ] ||
+		mapfile -t strategies < <(./dstrain list sync | awk '/^[a-z]/ && $1 != "fedchain" { print $1 }')
+	for strategy in "${strategies[@]}"; do
 		adopt "$strategy" "--hosts local:3 --set sync=$strategy" --steps 48 || fail "$strategy"
 		assert_true "$(printed "$strategy" loss 1) < 1"
 	done
 }
 
-@test "a compression scheme applies the optimizer's momentum once" {
-	only_with_python
+@test "compression takes over the optimizer's momentum, and survives a loss scaler's overflow" {
 	adopt bsp "" sgd --steps 32
 	adopt dgc "--set compress=dgc --set compress.share=1 --set compress.warmup=0" sgd --steps 32
 	assert_true "$(printed dgc loss) < 2 && $(printed dgc loss) >= 0.5 * $(printed bsp loss)"
-}
-
-@test "a loss scaler's overflow on one rank, and torch.compile" {
-	only_with_python
+	[ "${PYTHON:-}" ] || return 0 # PyTorch 1.13 has no loss scaler for CPUs, and no torch.compile
 	adopt powersgd "--set compress=powersgd" scaler
 	assert_equal "$(printed powersgd weights 1)" "$(printed powersgd weights 0)"
 	assert_true "$(printed powersgd loss) < 2"
@@ -156,15 +152,15 @@ only_with_python() {
 }
 
 @test "a script that would bypass dstrain or train alone is refused" {
-	run ./dstrain run --quiet --run-dir isolated -- "$python" -E $script
+	run ./dstrain run --quiet --run-dir isolated -- "$python" -E "$script"
 	assert_failure
 	assert_output --partial "connected to MASTER_PORT instead of dstrain's process group"
 	script=alone.py
-	printf 'import torch\ntorch.optim.SGD([torch.ones(1, requires_grad=True)], 1).step()\n' >$script
+	printf 'import torch\ntorch.optim.SGD([torch.ones(1, requires_grad=True)], 1).step()\n' >"$script"
 	run adopt alone ""
 	assert_failure
 	assert_output --partial "the 2 ranks would train independently"
-	printf 'import dstrain\ndstrain.attach_arrays([[0.0]])\n' >$script
+	printf 'import dstrain\ndstrain.attach_arrays([[0.0]])\n' >"$script"
 	run adopt attached ""
 	assert_failure
 	assert_output --partial "set model.script"

@@ -319,9 +319,12 @@ class Training:
         seconds, line = _process_group.longest_wait()
         if self.steps > FIRST_CHECK and seconds > WAIT_SHARE * (time.monotonic() - self.began):
             self.began = -math.inf  # report it once
+            remedy = ("with the Transformers Trainer, set average_tokens_across_devices=False"
+                      if "accelerate" in line and "transformers.trainer" in sys.modules
+                      else "call it less often")
             warn(f"the script's own collective at {line} takes more than "
                  f"{WAIT_SHARE * 100:.0f} % of the training time, because it makes the ranks wait "
-                 "for each other whatever the sync strategy; call it less often")
+                 f"for each other whatever the sync strategy; {remedy}")
 
     def leave(self, link: Link) -> None:
         if self.without_ddp and self.steps > 1 and (problem := self.without_ddp.problem()):
