@@ -526,8 +526,9 @@ const struct command resume_command = {
 	.summary = "Continue a run from its latest valid checkpoint",
 	.details = "RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
 		   "hosts and recipe unless flags override them. With the same number of ranks, "
-		   "the losses are identical to those of an uninterrupted run. A run of a command "
-		   "starts it again, with its outputs restored.\n"
+		   "the losses of most synchronous strategies are identical to those of an "
+		   "uninterrupted run. A command, with or without --launch, starts again with its "
+		   "outputs restored.\n"
 		   "Changed input files are an error unless you pass --allow-changes or select "
 		   "them with --set.",
 	.examples = resume_examples,

@@ -136,5 +136,5 @@ def describe(error: BaseException, trace: TracebackType | None) -> bytes:
                  "model.python or the hosts file's python key")
     if "environment variable RANK expected" in text:
         text += ("; call dstrain.init_process_group() instead of PyTorch's, or run the script "
-                 "unchanged with `dstrain run --launch`")
+                 "unchanged with `dstrain run -- python SCRIPT`")
     return f"the script failed: {text}"[:900].encode()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import queue
 import sys
 import threading
@@ -186,7 +187,8 @@ def profiled(start: Callable[[], Job], name: str, inputs: Sequence[Any]) -> Job:
         ended.set_result(None)
         raise
     job.recorded = recorded
-    job.get_future().add_done_callback(lambda _: pool.start(lambda: ended.set_result(None)))
+    job.get_future().add_done_callback(
+        lambda _: pool.start(functools.partial(ended.set_result, None)))
     return job
 
 
