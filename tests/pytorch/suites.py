@@ -12,6 +12,7 @@ OUTCOMES = "passed", "failed", "skipped"
 # Tests that pass on gloo and are expected to fail on dstrain, as patterns with their reasons.
 KNOWN_DIFFERENCES = {
     "test_ddp_logging_data_cpu": "expects 'gloo' as the backend's name in DDP's log",
+    "test_ddp_comparison": "DDP under RPC's distributed autograd hangs with the current PyTorch",
 }
 
 
