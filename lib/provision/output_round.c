@@ -121,7 +121,7 @@ static bool is_doubtful(const struct pass *pass, const struct output_file *file)
 	if (file->flags & OUTPUT_TRUNCATED)
 		return true;
 	return copy && file->size + numbers_min(copy->size / 2, JITTER_BYTES) < copy->size &&
-	       (pass->moment == OUTPUT_INTERRUPTED || file->flags & OUTPUT_RECENT);
+	       (pass->moment != OUTPUT_RUNNING || file->flags & OUTPUT_RECENT);
 }
 
 /* A new subdirectory of an output, such as out/checkpoint-500, is of no use without one file. */
@@ -144,6 +144,12 @@ static void doubt_directory(const struct pass *pass, struct output_host *host, c
 	free(directory);
 }
 
+/* True if the host's new files may be those of another run or of the user. */
+static bool is_shared(const struct pass *pass, const struct output_host *host)
+{
+	return pass->moment == OUTPUT_ABANDONED && host->session && !host->session->ssh;
+}
+
 static void choose_files(const struct pass *pass, struct output_host *host)
 {
 	for (size_t i = 0; i < host->listed.count; i++) {
@@ -151,6 +157,10 @@ static void choose_files(const struct pass *pass, struct output_host *host)
 
 		if (!has_changed(host, file))
 			continue;
+		if (is_shared(pass, host) && output_files_find(&pass->copies, file->name)) {
+			file->flags |= OUTPUT_DEFERRED;
+			continue;
+		}
 		file->flags |= OUTPUT_WRITTEN;
 		if (is_overruled(pass, host, file->name)) {
 			file->flags |= OUTPUT_OVERRULED;
@@ -187,6 +197,8 @@ static bool mirrors_removals(const struct pass *pass, const struct output_host *
 
 	if (pass->moment == OUTPUT_FINISHED)
 		return true;
+	if (is_shared(pass, host))
+		return false;
 	for (size_t i = 0; i < host->listed.count; i++) {
 		const struct output_file *file = &host->listed.entries[i];
 
@@ -247,6 +259,11 @@ static void log_omissions(const struct pass *pass, const struct output_host *hos
 		log_warn("%s: %zu output file%s, such as '%s', may be half-written; saved in "
 			 "'%s/" RUNDIR_PARTIAL "', without replacing earlier copies",
 			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir);
+	count = is_shared(pass, host) ? count_flagged(host, OUTPUT_WANTED, &name) : 0;
+	if (count)
+		log_warn("assuming that this run wrote %zu file%s in '%s' that it had not copied, "
+			 "such as '%s'",
+			 count, count == 1 ? "" : "s", host->root, name);
 	count = pass->moment == OUTPUT_RUNNING ? 0 : count_flagged(host, OUTPUT_LINK, &name);
 	if (count)
 		log_warn("%s: not copying %zu symbolic link%s among the outputs, such as '%s'",
@@ -278,39 +295,39 @@ void output_round_collect(const struct output_round *round, enum output_moment m
 	pass_end(&pass);
 }
 
-/* Returns what was known of a host's file in the previous start, if it is still that version. */
-static const struct output_file *known_before(const struct pass *pass,
-					      const struct output_host *host,
-					      const struct output_file *file)
+/* Returns the files that a host had in the previous start; NULL if it took no part. */
+static const struct output_files *known_before(const struct pass *pass,
+					       const struct output_host *host)
 {
-	for (size_t i = 0; i < pass->before->count; i++) {
-		const struct output_host *before = &pass->before->hosts[i];
-		const struct output_file *was = output_files_find(&before->known, file->name);
-
-		if (strcmp(before->name, host->name) == 0 && output_file_same(was, file))
-			return was;
-	}
+	for (size_t i = 0; i < pass->before->count; i++)
+		if (strcmp(pass->before->hosts[i].name, host->name) == 0)
+			return &pass->before->hosts[i].known;
 	return NULL;
 }
 
-/* Chooses the files to move out of the way: other versions than the run's and, except in the user's
- * own directory, files that the run does not have. All others become `known`. */
+/* Chooses the files to move out of the way: other versions than the run's, and files that the run
+ * does not have. In the user's own directory, the latter stay unless they have changed since the
+ * previous start. All others become `known`. */
 static void choose_aside(const struct pass *pass, struct output_host *host,
 			 struct output_files *aside)
 {
+	const struct output_files *before = known_before(pass, host);
+
 	for (size_t i = 0; i < host->listed.count; i++) {
 		struct output_file *file = &host->listed.entries[i];
 		const struct output_file *copy = output_files_find(&pass->copies, file->name);
-		const struct output_file *was = known_before(pass, host, file);
-		bool overruled = was && was->flags & OUTPUT_OVERRULED;
+		const struct output_file *was =
+			before ? output_files_find(before, file->name) : NULL;
+		bool unchanged = output_file_same(was, file);
+		bool overruled = unchanged && was->flags & OUTPUT_OVERRULED;
 
 		if (file->flags & OUTPUT_LINK && !copy)
 			continue;
 		/* Two hosts may write different small files of one size in the same clock tick. */
 		if (copy ? output_file_same(file, copy) && !(overruled && file->size < SMALL_BYTES)
-			 : !host->session->ssh)
+			 : !host->session->ssh && (unchanged || !before))
 			output_files_add(&host->known, file);
-		else if (!copy || !was || overruled)
+		else if (!copy || !unchanged || overruled)
 			output_files_add(aside, file);
 	}
 }

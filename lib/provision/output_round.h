@@ -6,6 +6,7 @@
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUT_ROUND_H
 #define DSTRAIN_LIB_PROVISION_OUTPUT_ROUND_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct opt_texts;
@@ -15,6 +16,7 @@ struct output_host;
 enum output_moment {
 	OUTPUT_RUNNING,	    /* it may be writing */
 	OUTPUT_INTERRUPTED, /* it may have been killed while writing */
+	OUTPUT_ABANDONED,   /* likewise, and others may have written on this machine since */
 	OUTPUT_FINISHED	    /* it has exited with status 0 on all ranks */
 };
 
@@ -24,6 +26,7 @@ struct output_round {
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
 	size_t count;
+	bool complete; /* the program has ended, and all its files have been collected */
 };
 
 /* Both update what is `known` of the hosts, and set `failed` for each. */

@@ -28,7 +28,7 @@
 #define SLOW_S 2.0 /* duration of the last collection after which it is announced */
 #define PAUSES 4   /* collections use the network for at most a fifth of the time */
 
-enum { RECORD_VERSION = 1 };
+enum { RECORD_VERSION = 2 };
 
 struct outputs {
 	struct outputs_env env;
@@ -59,12 +59,25 @@ static void release_hosts(struct output_round *round)
 	round->count = 0;
 }
 
+/* Caller frees. */
+static char *joined_patterns(const struct outputs *outputs)
+{
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < outputs->env.patterns->count; i++)
+		buf_addf(&text, "%s\n", outputs->env.patterns->values[i]);
+	return buf_take(&text);
+}
+
 static void save_record(const struct outputs *outputs)
 {
+	char *patterns = joined_patterns(outputs);
 	struct buf bytes = { 0 };
 	struct error err;
 
 	wire_put_u32(&bytes, RECORD_VERSION);
+	wire_put_text(&bytes, outputs->round.complete ? patterns : "");
+	free(patterns);
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
@@ -80,6 +93,7 @@ static void save_record(const struct outputs *outputs)
 
 static void load_record(struct outputs *outputs)
 {
+	char *patterns = joined_patterns(outputs), *collected;
 	struct buf bytes = { 0 };
 	struct error ignored;
 	struct wire wire;
@@ -87,6 +101,7 @@ static void load_record(struct outputs *outputs)
 	file_read(&bytes, outputs->record, SIZE_MAX / 2, &ignored);
 	wire = wire_reader(buf_text(&bytes), bytes.length);
 	wire.failed |= wire_get_u32(&wire) != RECORD_VERSION;
+	collected = wire_get_text(&wire);
 	while (wire.left && !wire.failed) {
 		struct output_host *host = add_host(&outputs->round, wire_get_text(&wire));
 
@@ -99,7 +114,10 @@ static void load_record(struct outputs *outputs)
 	}
 	if (wire.failed)
 		release_hosts(&outputs->round);
+	outputs->round.complete = !wire.failed && strcmp(collected, patterns) == 0;
 	buf_release(&bytes);
+	free(collected);
+	free(patterns);
 }
 
 struct outputs *outputs_new(const struct outputs_env *env)
@@ -192,6 +210,9 @@ static void *outputs_main(void *arg)
 		due = clock_now() + fmax(every_s, PAUSES * (clock_now() - began));
 	}
 	output_round_collect(&outputs->round, outputs->moment);
+	outputs->round.complete = true;
+	for (size_t i = 0; i < outputs->round.count; i++)
+		outputs->round.complete &= !outputs->round.hosts[i].failed;
 	save_record(outputs);
 	outputs->ended = true;
 	return NULL;
@@ -235,18 +256,23 @@ size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessio
 		     struct error *errors)
 {
 	struct output_round *before = &outputs->round, next = *before;
-	bool unrecorded = before->count == 0 && outputs->env.resumes;
+	bool unrecorded = before->count == 0 && outputs->env.resumes, has_local = false;
 	size_t failed;
 
 	next.hosts = NULL;
 	next.count = 0;
+	next.complete = false;
 	for (size_t i = 0; i < sessions->count; i++) {
+		if (!sessions->entries[i].ssh && has_local) /* they share one directory */
+			continue;
+		has_local |= !sessions->entries[i].ssh;
 		add_host(&next, xstrdup(sessions->entries[i].host->name));
 		if (unrecorded) /* the run had no `outputs` so far */
 			add_host(before, xstrdup(sessions->entries[i].host->name));
 	}
 	seat(outputs, before, sessions);
-	output_round_collect(before, OUTPUT_INTERRUPTED);
+	if (!before->complete)
+		output_round_collect(before, OUTPUT_ABANDONED);
 	failed = take_failures(before, "copy", status, errors);
 	if (!failed) {
 		seat(outputs, &next, sessions);

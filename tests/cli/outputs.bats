@@ -83,9 +83,46 @@ files_in() { # DIR
 	launch out 'mkdir -p out; echo run | tee -a out/a >>out/b' --quiet
 	rm out/a
 	echo mine >out/b
-	printf '\1\0\0\0\5\0\0\0other\0\0\0\0\0\0\0\0' >run/work/outputs # it last ran on another host
 	run ./dstrain resume run
 	assert_success
 	assert_line --regexp "warning: moving 1 file, such as 'out/b', to '.*/.dstrain-old/[0-9.]+' to restore"
 	assert_equal "$(cat .dstrain-old/*/out/b out/a run/outputs/out/b)" $'mine\nrun\nrun\nrun\nrun'
+}
+
+@test "runs that share a directory resume from their own files" {
+	local save='cat out/* >found; echo $0 | tee -a out/last >out/step-$0'
+
+	printf 'nic: 1gbit\ndelay: 1ms\nracks: {r1: "h[1-3]"}\n' >network.yaml
+	mkdir out
+	echo mine >out/older
+	for name in a b; do
+		rm -f out/last out/step-*
+		./dstrain run --quiet --emulate network.yaml --run-dir $name --set outputs=out \
+			-- sh -c "[ \$RANK != 0 ] || { $save; }" $name
+	done
+	for name in a b; do
+		run ./dstrain resume $name
+		assert_success
+		assert_line --partial "warning: moving 2 files, such as 'out/last', to"
+		assert_equal "$(xargs <found)" "$name mine $name"
+		assert_equal "$(files_in $name/outputs)" "out/last out/step-$name"
+		assert_equal "$(xargs <$name/outputs/out/last)" "$name $name"
+	done
+}
+
+@test "after a crash, files on this machine neither replace nor remove the run's copies" {
+	launch out '[ ! -e out ] || exec cp -r out found; mkdir out; echo run | tee out/a >out/b
+		until [ -e run/outputs/out/a ] && [ -e run/outputs/out/b ]; do sleep 0.05; done
+		echo $$ >pid; exec sleep 600' --set outputs_every=0.1s --detach 3>&-
+	wait_for 60 test -s pid
+	kill -9 "$(./dstrain status run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+	wait_for 60 test ! -e "/proc/$(cat pid)/cwd"
+	echo other | tee out/a >out/new
+	rm out/b
+	run ./dstrain resume run
+	assert_success
+	assert_line --partial "warning: moving 1 file, such as 'out/a', to"
+	assert_line --regexp "warning: assuming that this run wrote 1 file in .* such as 'out/new'"
+	assert_equal "$(cat {found,run/outputs/out}/{a,b,new} .dstrain-old/*/out/a | xargs)" \
+		'run run other run run other other'
 }
