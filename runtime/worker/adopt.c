@@ -145,7 +145,8 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 		return ddp_save_mean(ddp, &adopted->parts.loop, all->steps, err);
 	if (rank->rank != 0 || !gate_sleep(&rank->gate, 0))
 		return 0;
-	if (!all->steps && ddp_needs_exchange(rank->env->job))
+	/* After a restart, the script may have had nothing left to do. */
+	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
 		rank_warn(rank, "the sync strategy and compression had no effect, because the "
 				"command never trained a DistributedDataParallel model");
 	else if (all->steps && !ddp->observes && !adopted->parts.loop.parts.replicated)
