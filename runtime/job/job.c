@@ -361,6 +361,8 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 		compress_rules_read(&job->compress_rules, given, "compress", resolved, problems);
 	if (owner == JOB_BUILTIN)
 		shard_read(given, &job->shard, resolved, problems);
+	if (owner != JOB_LAUNCH)
+		sync_report_misplaced(given, problems);
 	settings_report_unused(given, resolved, problems);
 	feedback_settle(job);
 	settle_outputs(&job->params.outputs, resolved, problems);

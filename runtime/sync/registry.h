@@ -6,4 +6,7 @@
 
 extern const struct registry sync_strategies;
 
+/* Reports the unused keys that are options of other strategies, and marks them as used. */
+void sync_report_misplaced(struct settings *given, struct problems *problems);
+
 #endif
