@@ -6,14 +6,24 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/shell.h"
 #include "lib/config/setting.h"
 
 static void add_text(struct setting *to, const struct setting *setting)
 {
+	bool is_command = setting && setting->kind == SETTING_LIST &&
+			  (strcmp(setting->key, "model.command") == 0 ||
+			   strcmp(setting->key, "launch.command") == 0);
 	struct buf text = { 0 };
 
-	for (size_t i = 0; setting && i < setting->count; i++)
-		buf_addf(&text, "%s%s", i ? ", " : "", setting->values[i]);
+	for (size_t i = 0; setting && i < setting->count; i++) {
+		if (is_command) {
+			buf_addf(&text, "%s", i ? " " : "");
+			shell_add_word(&text, setting->values[i]);
+		} else {
+			buf_addf(&text, "%s%s", i ? ", " : "", setting->values[i]);
+		}
+	}
 	setting_add_value(to, buf_text(&text), text.length);
 	buf_release(&text);
 }
