@@ -278,17 +278,23 @@ static void ckpt_print_json(const struct survey *survey)
 static int report_validity(const struct survey *survey, const char *path)
 {
 	const struct checkpoint *newest = newest_valid(survey);
+	char *starts = path_join(path, RUNDIR_STARTS);
+	bool of_command = file_exists(starts); /* its script loads its own checkpoints */
 	size_t invalid = 0;
 
+	free(starts);
 	for (size_t i = 0; i < survey->count; i++)
 		invalid += survey->entries[i].problem_count && !survey->entries[i].found.unfinished;
 	if (!newest)
 		log_error("no valid checkpoint in '%s'", path);
+	else if (invalid && of_command)
+		log_error("%zu checkpoint%s invalid; the latest valid one is %s", invalid,
+			  invalid == 1 ? " is" : "s are", newest->found.path);
 	else if (invalid)
 		log_error("%zu checkpoint%s invalid; `dstrain resume` will load the latest valid "
 			  "one: %s",
 			  invalid, invalid == 1 ? " is" : "s are", newest->found.path);
-	else if (survey->count > 1)
+	else if (survey->count > 1 && !of_command)
 		log_info("`dstrain resume` will load the latest checkpoint: %s",
 			 newest->found.path);
 	return invalid || !newest ? EXIT_FAILED : EXIT_DONE;

@@ -47,7 +47,8 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 				    .quiet = flags->common.quiet || of_command,
 				    .of_command = of_command,
 				    .start_step = step,
-				    .elapsed_s = train->restore.elapsed_s };
+				    .elapsed_s = of_command ? train->totals.elapsed_s
+							    : train->restore.elapsed_s };
 	struct progress *progress = NULL;
 
 	env.plan = train_plan_prediction(train);
@@ -186,6 +187,9 @@ static void watch_command(struct attempt *attempt, const struct train *train)
 
 	attempt->programs.progress = supervise->progress;
 	attempt->programs.metrics = train->metrics;
+	attempt->programs.before.traffic = train->totals.traffic;
+	attempt->programs.before.loss = train->totals.last_loss;
+	attempt->programs.before.parameters = train->totals.parameters;
 	attempt->programs.echoes = !flags->common.quiet && !flags->common.verbose && !flags->detach;
 	supervise->outlined = outlined;
 	supervise->outlined_arg = attempt;
@@ -249,7 +253,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
 	if (!job_launches(&train->load->job)) {
-		supervise->steps_before = restart_steps(train);
+		supervise->steps_before = job_adopts(&train->load->job) ? train->totals.step : 0;
 		supervise->progress = open_progress(
 			train, train->restore.step + supervise->steps_before, &attempt->err);
 		if (!supervise->progress) {

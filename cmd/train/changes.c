@@ -35,7 +35,8 @@ struct json *change_json(const struct change *change)
 		return json;
 	json_add_text(json, "why", change->why);
 	json_add_real(json, "pause_s", change->pause_s);
-	json_add_count(json, "repeated_steps", change->repeated);
+	if (!change->of_command)
+		json_add_count(json, "repeated_steps", change->repeated);
 	return json;
 }
 
@@ -73,7 +74,10 @@ void changes_print(const struct json *facts)
 			table_add(&table, "-");
 		else
 			table_add(&table, "%.1f s", pause_s);
-		table_add(&table, "%llu", json_get_count(change, "repeated_steps", 0));
+		if (json_get(facts, "command"))
+			table_add(&table, "-");
+		else
+			table_add(&table, "%llu", json_get_count(change, "repeated_steps", 0));
 		/* Without the figures that may follow. */
 		table_add(&table, "%.*s", why ? (int)strcspn(why, ",;") : 5, why ? why : "start");
 		buf_release(&hosts);

@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_CMD_TRAIN_CHANGES_H
 #define DSTRAIN_CMD_TRAIN_CHANGES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct hosts;
@@ -14,6 +15,7 @@ struct change {
 	const char *why; /* NULL: start of the run */
 	double pause_s;	 /* time between the previous step and the restart; NAN: no previous step */
 	uint64_t repeated; /* completed steps that were lost and must be repeated */
+	bool of_command;   /* only the script knows which steps it repeats */
 };
 
 struct json *change_json(const struct change *change); /* a row of metrics.jsonl; caller frees */

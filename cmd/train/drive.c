@@ -8,6 +8,7 @@
 #include "cmd/train/attempt.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/restart.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
@@ -147,6 +148,8 @@ static void drive_report(struct drive *drive)
 					 .stepped = attempt->launched.supervise.stepped };
 
 	train->saved_step = report.saved;
+	if (totals.command && report.began) /* `totals` includes the earlier starts */
+		train->totals.traffic = (struct traffic){ 0 };
 	progress_totals_merge(&train->totals, &totals);
 	report.steps = train->totals.steps;
 	driver_report(&drive->driver, &report);
@@ -212,6 +215,8 @@ static int drive_finish(struct drive *drive)
 			  units_show_seconds(time, sizeof(time), driver->patience_s));
 	if (driver->end == SUPERVISE_STOPPED && train->elastic && !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;
+	if (!summary.checkpoint_step)
+		summary.checkpoint_step = restart_saved_step(train, summary.totals.step);
 	if (train->outputs && outputs_report(train->outputs, &missed) < 0 &&
 	    summary.end == SUPERVISE_DONE) {
 		summary.end = SUPERVISE_FAILED;
@@ -252,6 +257,7 @@ static void drive_begin(struct drive *drive)
 						  .elapsed_s = train->restore.elapsed_s,
 						  .best = train->restore.best,
 						  .last_loss = NAN };
+	restart_read_totals(train);
 	train->gave_up = SUPERVISE_FAILED;
 	error_set(&train->reason, "cannot choose a synchronisation plan; see %s/" RUNDIR_LOG,
 		  train->rundir.path);

@@ -277,15 +277,14 @@ static void elastic_begun(void *arg, bool alone)
 	struct elastic *elastic = arg;
 	struct train *train = elastic->train;
 	double now = clock_now();
-	uint64_t step = train->restore.step;
+	uint64_t step = elastic->restarts ? train->totals.step : train->restore.step;
 	struct change change = {
 		.step = step,
 		.hosts = &train->hosts,
 		.why = elastic->why,
 		.pause_s = elastic->stepped > 0 ? now - elastic->stepped : NAN,
-		.repeated = train->totals.step > step && !elastic->restarts
-				    ? train->totals.step - step
-				    : 0,
+		.repeated = train->totals.step > step ? train->totals.step - step : 0,
+		.of_command = elastic->restarts,
 	};
 	struct json *line;
 	struct error err;

@@ -9,9 +9,10 @@ struct train;
 /* Returns the number of earlier starts, for TORCHELASTIC_RESTART_COUNT; 0 for other jobs. */
 uint32_t restart_count(const struct train *train);
 void restart_record(const struct train *train); /* the command has started */
-/* Tells the user that the command starts again, and with which files. */
-/* Returns the steps of all earlier starts, from which this one continues to count. */
-uint64_t restart_steps(const struct train *train);
-void restart_log(const struct train *train);
+/* Sets train->totals to those of the starts before a resume. Call it before train_open. */
+void restart_read_totals(struct train *train);
+/* Returns `step` if an earlier start has saved the model of that step, otherwise 0. */
+uint64_t restart_saved_step(const struct train *train, uint64_t step);
+void restart_log(const struct train *train); /* tells the user that the command starts again */
 
 #endif

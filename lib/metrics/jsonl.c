@@ -24,13 +24,14 @@ struct jsonl {
  * of them as JSON would take seconds. */
 static bool stays(const char *line, size_t length, uint64_t last)
 {
-	static const char key[] = "\"step\":";
+	static const char key[] = "\"step\":", launch[] = "{\"kind\":\"launch\"";
 	const char *at = strstr(line, key);
-	unsigned long long step;
+	unsigned long long step = 0;
 
 	return length > 2 && strlen(line) == length && line[0] == '{' &&
-	       strcmp(line + length - 2, "}\n") == 0 && at &&
-	       sscanf(at + strlen(key), "%llu", &step) == 1 && step <= last;
+	       strcmp(line + length - 2, "}\n") == 0 &&
+	       (at ? sscanf(at + strlen(key), "%llu", &step) == 1 && step <= last
+		   : strncmp(line, launch, strlen(launch)) == 0);
 }
 
 /* Copies the lines that stay to `out` (NULL: nowhere). *end becomes the end of the last of them;

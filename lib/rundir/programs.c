@@ -105,13 +105,13 @@ static char *draw(const struct programs *programs, const char *gap)
 	struct buf line = { 0 };
 	char ran[32];
 
-	if (totals.step)
+	if (totals.step_count)
 		add_steps(&totals, gap, &line);
 	else
 		buf_addf(&line, "running for %s",
 			 units_show_seconds(ran, sizeof(ran), programs_elapsed(programs)));
 	if (programs->said && programs->said[0])
-		buf_addf(&line, "%s%s", totals.step ? gap : "  ", programs->said);
+		buf_addf(&line, "%s%s", totals.step_count ? gap : "  ", programs->said);
 	return buf_take(&line);
 }
 
@@ -120,8 +120,8 @@ static void show_line(struct programs *programs, struct control_server *server)
 	double now = clock_now(), ran = programs_elapsed(programs);
 	bool live = programs->live && now >= programs->shown + LIVE_S;
 	/* Without steps, plain lines become rarer, as they say little. */
-	double due = programs_totals(programs).step ? programs->told + PLAIN_S
-						    : fmax(PLAIN_S, 2 * programs->told);
+	double due = programs_totals(programs).step_count ? programs->told + PLAIN_S
+							  : fmax(PLAIN_S, 2 * programs->told);
 	bool plain = !programs->live && !programs->quiet && ran >= due;
 	char *full, *narrow;
 
@@ -179,8 +179,14 @@ struct progress_totals programs_totals(const struct programs *programs)
 		.launched = true, .elapsed_s = seconds, .here_s = seconds, .last_loss = NAN
 	};
 
-	if (programs->progress)
+	if (programs->progress) {
 		totals = progress_totals(programs->progress);
+		traffic_add(&totals.traffic, &programs->before.traffic);
+		if (isnan(totals.last_loss))
+			totals.last_loss = programs->before.loss;
+		if (!totals.parameters)
+			totals.parameters = programs->before.parameters;
+	}
 	totals.command = programs->command;
 	return totals;
 }

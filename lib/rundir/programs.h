@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/protocol/traffic.h"
+
 struct control_server;
 struct error;
 struct metrics;
@@ -23,6 +25,11 @@ struct programs {
 	bool echoes;			 /* prints the output of rank 0 */
 	const struct progress *progress; /* NULL for --launch, like `metrics` */
 	struct metrics *metrics;
+	struct {
+		struct traffic traffic;
+		double loss;
+		uint64_t parameters;
+	} before; /* totals of earlier starts, which this one continues; only with `progress` */
 
 	double began, shown, told, checked; /* began 0: not yet */
 	char *said;			    /* last line of their output; NULL: none */
