@@ -7,6 +7,7 @@ enum error_kind {
 	ERROR_PEER,	/* caused by another rank that is lost, silent or sent invalid data */
 	ERROR_KILLED,	/* a program was killed externally; a retry may succeed */
 	ERROR_DIVERGED, /* the loss or the weights are not finite: the state is not worth saving */
+	ERROR_UNSENDABLE, /* like ERROR_PEER, but this rank cannot encode its non-finite values */
 };
 
 struct error {

@@ -49,21 +49,24 @@ static bool is_rejected(struct watch *w, const struct channel *channel, const ch
 }
 
 /* Keeps the most significant failure: an error, then a host that cannot join or a killed program,
- * then a lost peer. */
+ * then values that cannot be sent, then a lost peer. */
 static void watch_record(struct watch *w, struct channel *channel, uint32_t rank,
 			 const struct control_failure *failure)
 {
 	bool own = !failure->lost_peer && !(failure->killed && w->s->elastic), rejected;
+	bool outranks =
+		failure->killed || !w->peer_failure || (failure->unsendable && !w->explained);
 	struct error why;
 
 	error_set(&why, "rank %u on '%s': %s", rank, channel->host->name, failure->text);
 	rejected = own && !failure->diverged && is_rejected(w, channel, why.text);
-	if (!w->own_failure && (own || (!w->rejected && (failure->killed || !w->peer_failure)))) {
+	if (!w->own_failure && (own || (!w->rejected && outranks))) {
 		w->failure = why;
 		w->failing = channel;
 	}
 	w->rejected |= rejected;
 	w->diverged |= failure->diverged;
+	w->explained |= failure->killed || failure->unsendable;
 	w->own_failure |= own && !rejected;
 	w->peer_failure |= !own || rejected;
 	watch_fail(w);

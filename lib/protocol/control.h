@@ -208,10 +208,11 @@ struct control_chunk {
 };
 
 struct control_failure {
-	bool lost_peer; /* a peer was lost, which is probably the cause */
-	bool killed;	/* its program was killed, and may be started again */
-	bool diverged;	/* the loss or the weights are NaN or infinite */
-	char *text;	/* owned */
+	bool lost_peer;	 /* a peer was lost, which is probably the cause */
+	bool killed;	 /* its program was killed, and may be started again */
+	bool diverged;	 /* the loss or the weights are NaN or infinite */
+	bool unsendable; /* with lost_peer: the rank left because it cannot encode such values */
+	char *text;	 /* owned */
 };
 
 struct control_beat {

@@ -305,9 +305,10 @@ int coder_check(const struct coder *coder, const struct coder_piece *piece, cons
 		return 0;
 	while (isfinite(x[at]))
 		at++;
-	/* Messages of other ranks may have corrupted the weights. */
-	return error_peer(err, "step %zu: '%s' contains NaN or infinite values", coder->step,
-			  name_at(coder, piece->offset + at));
+	error_set(err, "step %zu: '%s' contains NaN or infinite values", coder->step,
+		  name_at(coder, piece->offset + at));
+	err->kind = ERROR_UNSENDABLE; /* messages of other ranks may have corrupted the weights */
+	return -1;
 }
 
 /* Random numbers depend on places in tensors: slices have the same ones as the whole tensor. */
