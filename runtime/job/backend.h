@@ -107,8 +107,9 @@ struct backend_ops {
 	 * returned true; other ranks may have left already. */
 	int (*serve)(struct backend *backend, struct net *net, const struct group *world,
 		     bool (*stops)(void *arg), void *arg, struct error *err);
-	/* Optional. Called after the last step, once no other rank depends on this one. */
-	int (*end)(struct backend *backend, struct error *err);
+	/* Optional. Called after the last step, once no other rank depends on this one, with the
+	 * trained model in backend->weight. `stopped`: training is incomplete. */
+	int (*end)(struct backend *backend, bool stopped, struct error *err);
 	void (*free)(struct backend *backend);
 };
 

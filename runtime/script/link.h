@@ -49,7 +49,7 @@ enum note_type {
 	NOTE_SAVE,    /* a: state common to all ranks, b: state of this rank */
 	NOTE_RESTORE, /* sent twice; the second carries a saved state's descriptor */
 	NOTE_ORDERED, /* a: the first step, b: number of steps */
-	NOTE_END,     /* training has ended */
+	NOTE_END,     /* training has ended; a: it was stopped before it was complete */
 	NOTE_COLLECTED,
 	NOTE_FORKS,	 /* carries the descriptor for the script's fork server */
 	NOTE_MODE = 130, /* a: enum script_mode, b: steps per epoch, x: global batch size */

@@ -256,10 +256,10 @@ int script_meet(struct backend *backend, size_t completed, size_t *finished, str
 	return 0;
 }
 
-int script_finish(struct backend *backend, struct error *err)
+int script_finish(struct backend *backend, bool stopped, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_END };
+	struct note note = { .type = NOTE_END, .a = stopped };
 
 	/* The script never answers; this serves its requests until it exits. */
 	script_ask(script, &note, NOTE_END, &note, err);

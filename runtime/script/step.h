@@ -19,6 +19,6 @@ int script_gradients(struct backend *backend, model_ready *ready, void *arg,
 int script_update(struct backend *backend, size_t done, struct backend_step *out,
 		  struct error *err);
 int script_meet(struct backend *backend, size_t completed, size_t *finished, struct error *err);
-int script_finish(struct backend *backend, struct error *err);
+int script_finish(struct backend *backend, bool stopped, struct error *err);
 
 #endif

@@ -7,6 +7,8 @@
  */
 #include "runtime/train/loop.h"
 
+#include <string.h>
+
 #include "lib/base/buf.h"
 #include "lib/base/numbers.h"
 #include "lib/protocol/control.h"
@@ -223,6 +225,24 @@ int loop_run_async(struct loop *loop, size_t *completed, struct error *err)
 	}
 	*completed = cut.completed;
 	return 0;
+}
+
+int loop_end(struct loop *loop, size_t completed, struct error *err)
+{
+	struct backend *backend = loop->backend;
+	const float *mean = backend->weight;
+
+	/* The last checkpoint has already computed the mean. */
+	if (backend->ops->end && sync_last_mean(loop->sync, backend->weight, &mean, err) < 0)
+		return -1;
+	if (coll_barrier(loop->net, &loop->world, err) < 0)
+		return -1;
+	if (!backend->ops->end)
+		return 0;
+	if (mean != backend->weight)
+		memcpy(backend->weight, mean, model_count(backend->model) * sizeof(*mean));
+	return backend->ops->end(backend, !is_finished(loop, completed) && !gate_ends(loop->gate),
+				 err);
 }
 
 double loop_rate(void *arg, size_t step)

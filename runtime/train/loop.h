@@ -49,6 +49,8 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err);
 /* Like loop_run, for asynchronous strategies. sync_budget sets the length of training and the
  * cuts. */
 int loop_run_async(struct loop *loop, size_t *completed, struct error *err);
+/* Waits until no rank needs data from this one, then passes the trained model to the backend. */
+int loop_end(struct loop *loop, size_t completed, struct error *err);
 
 /* Takes one step. `progress` is the position in the learning rate schedule. */
 int train_step(struct loop *loop, size_t index, size_t progress, struct error *err);

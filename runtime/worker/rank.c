@@ -304,10 +304,10 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 		report_traffic(rank, parts->net, before);
 	if (status > 0 || (status == 0 && parts->loop.recovery.common))
 		return 0;
-	/* No rank may still wait for data of this one; serve ends with its own barrier. */
-	if (status < 0 || (!backend->ops->serve && coll_barrier(parts->net, world, err) < 0))
+	if (status < 0)
 		return -1;
-	return backend->ops->end ? backend->ops->end(backend, err) : 0;
+	/* serve ends with its own barrier. */
+	return backend->ops->serve ? 0 : loop_end(&parts->loop, *completed, err);
 }
 
 void rank_fail(const struct rank *rank, struct net *net, struct error *err)

@@ -60,7 +60,23 @@ matches() { # CASE STEPS [FLAGS]
 }
 
 @test "weights that the script replaces are averaged, and break completes the run" {
-	matches averaged 6 --set train.epochs=20 --set sync=local_sgd --set sync.period=2
+	BREAK=6 matches averaged 6 --set train.epochs=20 --set sync=local_sgd --set sync.period=2
+}
+
+@test "after break, run.finish gives the script the mean of the weights" {
+	BREAK=7 matches averaged 7 --set train.epochs=20 --set sync=local_sgd --set sync.period=2
+}
+
+@test "the code after the loop has the mean of the weights, also within a period" {
+	echo 'print("final", b"".join(array.tobytes() for array in run.arrays).hex())' >>arrays.py
+	for strategy in local_sgd diloco asp; do
+		flags=(--set "sync=$strategy")
+		[ $strategy = asp ] || flags+=(--set sync.period=7)
+		train --quiet --run-dir $strategy --set model.script=arrays.py --set train.epochs=10 \
+			--set train.batch=64 "${flags[@]}"
+		saved=$(tail -c 108 $strategy/checkpoints/step-80/model.safetensors | od -An -v -tx1 | tr -d ' \n')
+		assert_equal "$(grep -h ^final $strategy/logs/*)" "final $saved"$'\n'"final $saved"
+	done
 }
 
 @test "a resumed run has the state of after the update, the epoch and an unfinished accumulation" {

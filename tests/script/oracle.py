@@ -256,13 +256,17 @@ def averaged():
     for x, y in run.batches():
         total = model[0].weight.sum().item()
         assert (run.mean(total) == total) == (run.step % 2 == 0)
-        if run.step == 6:
+        if run.step == int(os.environ["BREAK"]):
             break
         optimizer.zero_grad()
         F.cross_entropy(model(x), y).backward()
         optimizer.step()
         for parameter in model.parameters():
             parameter.data = parameter.data.clamp(-0.3, 0.3)
+    if run.step % 2:
+        run.finish()
+    total = model[0].weight.sum().item()
+    assert run.mean(total) == total
     assert torch.equal(model.mask, mask)
     model.mask = mask.clamp(min=-2.0**100)  # as in the model file
     record(model)

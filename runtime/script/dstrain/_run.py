@@ -293,6 +293,10 @@ class Run:
         finally:
             self._epoch_end = 0
 
+    def finish(self) -> None:
+        """Completes the run now, as exiting would, and gives the model the final weights."""
+        self._finish()
+
     def log(self, loss: Any, right: Any = 0) -> None:
         """Records this step's mean loss and, optionally, its number of correct predictions."""
         self._loss, self._right = loss.detach() if hasattr(loss, "detach") else loss, right

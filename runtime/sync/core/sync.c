@@ -46,6 +46,7 @@ struct sync {
 	const struct group *world;
 	size_t count, bucket;	   /* floats */
 	float *mean;		   /* mean of the weights; NULL: all ranks have the same */
+	bool has_mean;		   /* sync_mean has filled `mean` */
 	double part;		   /* sync_part of the world */
 	struct sync_env env;	   /* for parts that are known only after sync_new */
 	float *before;		   /* [count] the step's weights; NULL: the update is not scaled */
@@ -537,7 +538,14 @@ int sync_mean(struct sync *sync, const float *weight, const float **mean, struct
 		return -1;
 	cpu_scale(sync->mean, 1 / (float)sync->world->count, sync->count);
 	*mean = sync->mean;
+	sync->has_mean = true;
 	return 0;
+}
+
+int sync_last_mean(struct sync *sync, const float *weight, const float **mean, struct error *err)
+{
+	*mean = sync->mean;
+	return sync->has_mean ? 0 : sync_mean(sync, weight, mean, err);
 }
 
 struct sync_times sync_times(const struct sync *sync)

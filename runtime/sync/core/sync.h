@@ -261,6 +261,8 @@ size_t sync_steps(const struct sync *sync); /* this rank's steps, including earl
  * is valid until the next call.
  */
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
+/* Like sync_mean, but reuses the result of its latest call, if there was one. */
+int sync_last_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
 struct sync_times sync_times(const struct sync *sync);
 struct drift sync_drift(struct sync *sync); /* drift of the last step */
 size_t sync_state(struct sync *sync, struct state_array *arrays);
