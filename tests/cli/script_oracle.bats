@@ -105,6 +105,21 @@ matches() { # CASE STEPS [FLAGS]
 	ls run/checkpoints/step-21/model.safetensors
 }
 
+@test "a script can tell a stop from completion" {
+	printf '%s\n' 'print("stopped", run.stopped)' 'run.sum(run.arrays)' >>arrays.py
+	EACH="if run.step > 4: open('slow', 'w'); __import__('time').sleep(0.5)" \
+		begin 1 --set model.script=arrays.py --set train.epochs=10 --set train.batch=64
+	wait_for 60 test -e slow
+	# shellcheck disable=SC2154 # set by begin
+	kill -INT "$orchestrator"
+	wait "$orchestrator" || true
+	assert_equal "$(tail -n 2 run/logs/rank-1.log)" "stopped True
+dstrain: the run was stopped; exiting from the script's training loop"
+	./dstrain resume run --quiet
+	assert_equal "$(tail -n 2 run/logs/rank-1.log)" "stopped False
+dstrain: training is complete; exiting from the script's training loop"
+}
+
 @test "under bsp, ranks that differ by more than rounding fail" {
 	EACH="
 if run.rank == 1: model[0].weight.data.mul_(1 + 2e-7)

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, BinaryIO
 
 from ._connection import BLOCKS, GRADIENT, INITIAL, NOTHING, READY, SUMMED, WEIGHT, Link, Note
-from ._run import Keep, Run, exit_loop
+from ._run import Keep, Run
 from ._standalone import Standalone
 from ._state import Kept
 
@@ -46,7 +46,7 @@ class Arrays(Run):
         """Combines this rank's gradients with the others'. Returns the global batch's mean."""
         self._await_step()
         if self.ended:
-            exit_loop()
+            self._exit_loop()
         for at, gradient in zip(self._at[GRADIENT], gradients):
             self._numpy.multiply(gradient, self._weight, out=at)
         self._link.send(Note(READY, 0))

@@ -25,7 +25,7 @@ from ._connection import (
 )
 from ._gradients import Gradients
 from ._replicas import Audit, disagreement
-from ._run import FOR_START, Keep, Run, exit_loop
+from ._run import FOR_START, Keep, Run
 from ._samples import Samples
 from ._standalone import Standalone
 from ._state import (
@@ -145,7 +145,7 @@ class Script(Run):
                 if self._sending:
                     self._end_exchange()
                 elif self.ended and not self._looped:
-                    exit_loop()
+                    self._exit_loop()
 
         return backward
 
@@ -255,7 +255,7 @@ class Script(Run):
             self._pass_boundary()
         if self.ended:
             if not self._looped and has_gradients(optimizer):
-                exit_loop()
+                self._exit_loop()
             return
         in_step = self._issued > 0 or not self._follows_batches()
         assigned = self._summed is NOTHING and not self._unapplied and has_gradients(optimizer)

@@ -55,6 +55,7 @@ class Run:
     count: int  # this rank's batch size in the current step
     test_loss: float | None = None  # of the latest evaluation, over all test samples
     test_accuracy: float | None = None
+    stopped = False  # the run was stopped before training was complete
     _most = 0  # evaluation batch size; 0 selects the default
     _accuracy = True  # the score function counts correct predictions
 
@@ -129,7 +130,8 @@ class Run:
             while True:
                 note = self._link.receive()
                 if note.type in (wanted, END) or (postpones and note.type == SAVE):
-                    self.ended |= note.type == END
+                    if note.type == END:
+                        self.ended, self.stopped = True, bool(note.a)
                     return note
                 self._handle(note)
 
@@ -254,6 +256,11 @@ class Run:
             self._empty_pass()
             self._close_step()
 
+    def _exit_loop(self) -> NoReturn:
+        reason = "the run was stopped" if self.stopped else "training is complete"
+        notify(f"{reason}; exiting from the script's training loop")
+        raise SystemExit(0)
+
     def _positions(self, step: int) -> list[int]:
         with self._link.lock:
             if not self._first <= step < self._first + len(self._known):
@@ -333,7 +340,7 @@ class Sampler:
     def __iter__(self) -> Iterator[list[int]]:
         run = self._run
         if run.ended:  # the script would loop over empty epochs forever
-            exit_loop()
+            run._exit_loop()
         step = run.step
         while not run.ended:
             yield run.samples(step)
@@ -357,8 +364,3 @@ def unpack(text: bytes) -> list[Any]:
         parts.append(pickle.loads(view[at + 8 : end]))
         at = end
     return parts
-
-
-def exit_loop() -> NoReturn:
-    notify("training is complete; exiting from the script's training loop")
-    raise SystemExit(0)
