@@ -105,6 +105,15 @@ matches() { # CASE STEPS [FLAGS]
 	ls run/checkpoints/step-21/model.safetensors
 }
 
+@test "a second loop over the batches is reported, unless it is within run.epochs" {
+	flags=(--set model.script=arrays.py --set train.epochs=10 --set train.batch=64)
+	sed -i 's/in run.batches():/in (batch for _ in eval(os.environ["OUTER"]) for batch in run.batches()):/' arrays.py
+	OUTER="range(10)" run -0 train "${flags[@]}"
+	assert_output --partial "warning: run.batches() was called again after training had ended"
+	OUTER="run.epochs()" run -0 train "${flags[@]}" --run-dir epochs
+	refute_output --partial "called again"
+}
+
 @test "a script can tell a stop from completion" {
 	printf '%s\n' 'print("stopped", run.stopped)' 'run.sum(run.arrays)' >>arrays.py
 	EACH="if run.step > 4: open('slow', 'w'); __import__('time').sleep(0.5)" \

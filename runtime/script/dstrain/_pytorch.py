@@ -73,7 +73,7 @@ class Script(Run):
         self._gradients = Gradients(link, self._weights, self._mode, self._leaves)
         self._link.send(Note(INITIAL))
         self._loops = self._issued = self._completed = 0  # _issued: batches not yet in a step
-        self._looped = self._sampled = False  # the script has used batches(), or sampler()
+        self._sampled = False  # the script has used sampler()
         self._depth = self._paused = self._closures = 0  # nested backward, no_sync and step calls
         self._reached = self._sending = False  # about the current backward pass
         self._unsent = False  # the gradients include a pass that has not been exchanged
@@ -392,7 +392,6 @@ class Script(Run):
         if self._data is None:
             raise RuntimeError("batches() needs a dataset; pass one to dstrain.attach")
         self._data.options.update(options)
-        self._looped = True
         end, self._issued = self._last_step(), 0
         steps = (self.samples(step) for step in itertools.count(self._step))
         batches = self._data.load(steps, self._torch.initial_seed() + self._step)

@@ -38,6 +38,7 @@ from ._connection import (
     notify,
 )
 from ._standalone import Standalone
+from ._state import warn_once
 
 Keep = Sequence[Any]  # objects with state_dict and load_state_dict
 
@@ -73,6 +74,7 @@ class Run:
         self._summed = NOTHING  # the SUMMED message of the current step
         self._begun = False  # the worker has announced the current step
         self._stepped = False  # this process has completed a step
+        self._looped = False  # the script has used batches()
         self._finished = 0  # the completed steps when the script ended early
         self._epoch_end = 0  # within epochs(): the step after the current epoch
         self._postponed: Note | None = None  # a SAVE message
@@ -238,6 +240,11 @@ class Run:
 
     def _last_step(self) -> float:
         """Prepares for a loop over batches. Returns the step before which that loop stops."""
+        if self._looped and self.ended and not self.stopped:
+            warn_once("run.batches() was called again after training had ended, and yields "
+                      "nothing; one loop over it covers all epochs, so use "
+                      "`for epoch in run.epochs()` as the outer loop")
+        self._looped = True
         self._close_step()
         if self._step != self._epoch_end:
             self._await_step()
