@@ -87,6 +87,7 @@ matches() { # CASE STEPS [FLAGS]
 	RESUMED=1 run ./dstrain resume run
 	assert_success
 	assert_output --partial "warning: the checkpoint has no state for the Linear in keep"
+	refute_output --partial "does not take its batches"
 	grep -q '^result 6 4 6 ' whole/logs/rank-1.log
 	assert_equal "$(grep -h ^result run/logs/*)" "$(grep -h ^result whole/logs/*)"
 }
@@ -156,6 +157,12 @@ if run.step == 15: other.step()" run train --set model.script=tiny.py
 	assert_failure 1
 	assert_output --partial "warning: the learning-rate scheduler is not checkpointed"
 	assert_output --regexp "the script trains a parameter of shape \(3,.*\) that is not attached"
+}
+
+@test "iterating over the loader that was passed to attach is reported" {
+	sed -i 's/in run.batches(.*):/in torch.utils.data.DataLoader(data, 64):/; /run.samples()/d' tiny.py
+	run -0 train --set model.script=tiny.py --hosts local:1
+	assert_output --partial "warning: the script does not take its batches from dstrain"
 }
 
 @test "a refusal to lock memory does not reach the script's next kernel (mocked CUDA)" {

@@ -74,6 +74,7 @@ class Script(Run):
         self._link.send(Note(INITIAL))
         self._loops = self._issued = self._completed = 0  # _issued: batches not yet in a step
         self._sampled = False  # the script has used sampler()
+        self._selected = False  # the script has used samples(), directly or not
         self._depth = self._paused = self._closures = 0  # nested backward, no_sync and step calls
         self._reached = self._sending = False  # about the current backward pass
         self._unsent = False  # the gradients include a pass that has not been exchanged
@@ -329,6 +330,10 @@ class Script(Run):
             self._fetch()
         self._passed = self._applied = False
         self._issued, self._completed = max(self._issued - 1, 0), self._completed + 1
+        if self._completed == 1 and self._data and not self._selected:
+            warn_once("the script does not take its batches from dstrain, so all ranks may train "
+                      "on the same samples and a resumed run repeats them; loop over run.batches() "
+                      "instead of the loader, or do not pass the data to dstrain.attach")
         if self._completed == AUDITED and not self._finished:
             self._check()
         self._updated()
@@ -375,7 +380,7 @@ class Script(Run):
         return len(self._divide(self._step)[0]) if batched else self._batch
 
     def samples(self, step: int | None = None) -> list[int]:
-        step = self.step if step is None else step
+        step, self._selected = self.step if step is None else step, True
         if not self._data:
             return self._positions(step)
         if not self._data.batched:
