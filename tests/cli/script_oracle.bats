@@ -87,7 +87,7 @@ matches() { # CASE STEPS [FLAGS]
 	RESUMED=1 run ./dstrain resume run
 	assert_success
 	assert_output --partial "warning: the checkpoint has no state for the Linear in keep"
-	refute_output --partial "does not take its batches"
+	refute_output --regexp "does not take its batches|is not checkpointed"
 	grep -q '^result 6 4 6 ' whole/logs/rank-1.log
 	assert_equal "$(grep -h ^result run/logs/*)" "$(grep -h ^result whole/logs/*)"
 }
@@ -149,6 +149,7 @@ and the learning rate is 0.1 on rank 0 but 0.05 on rank 1"
 
 @test "a trained module that is not attached is an error, and a scheduler that is not kept a warning" {
 	PREPARE="
+average = torch.optim.swa_utils.AveragedModel(model)
 head = torch.nn.Linear(3, 3)
 other = torch.optim.SGD(head.parameters(), 0.1)
 model.register_forward_hook(lambda _, __, out: head(out))" EACH="
@@ -156,6 +157,7 @@ if run.step == 0: plateau = torch.optim.lr_scheduler.ReduceLROnPlateau(optimizer
 if run.step == 15: other.step()" run train --set model.script=tiny.py
 	assert_failure 1
 	assert_output --partial "warning: the learning-rate scheduler is not checkpointed"
+	assert_output --partial "warning: an AveragedModel is not checkpointed"
 	assert_output --regexp "the script trains a parameter of shape \(3,.*\) that is not attached"
 }
 

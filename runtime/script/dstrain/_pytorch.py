@@ -336,6 +336,8 @@ class Script(Run):
                       "instead of the loader, or do not pass the data to dstrain.attach")
         if self._completed == AUDITED and not self._finished:
             self._check()
+            if self.rank == 0 and isinstance(self._link, Link):
+                self._audit.check_average(self._keep.things)
         self._updated()
 
     def _begin_step(self, changed: bool) -> None:

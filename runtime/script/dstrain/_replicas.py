@@ -109,6 +109,17 @@ class Audit:
             warn_once("the learning-rate scheduler is not checkpointed and will restart on resume; "
                       "create it before dstrain.attach and pass keep=[scheduler]")
 
+    def check_average(self, keep: Sequence[Any]) -> None:
+        """Warns about an AveragedModel that is missing from `keep`. The search is slow."""
+        import torch
+
+        kind = torch.optim.swa_utils.AveragedModel
+        saved = {id(module) for thing in (self._model, *keep)
+                 if isinstance(thing, torch.nn.Module) for module in thing.modules()}
+        if any(type(thing) is kind and id(thing) not in saved for thing in gc.get_referrers(kind)):
+            warn_once("an AveragedModel is not checkpointed and will restart on resume; create it "
+                      "before dstrain.attach and pass keep=[average]")
+
     def summarise(self) -> Any:
         """Returns the learning rates and digests of the weights and of other trained ones."""
         return ([float(group["lr"]) for group in self._groups() if group.get("lr") is not None],
