@@ -109,9 +109,11 @@ matches() { # CASE STEPS [FLAGS]
 @test "a second loop over the batches is reported, unless it is within run.epochs" {
 	flags=(--set model.script=arrays.py --set train.epochs=10 --set train.batch=64)
 	sed -i 's/in run.batches():/in (batch for _ in eval(os.environ["OUTER"]) for batch in run.batches()):/' arrays.py
-	OUTER="range(10)" run -0 train "${flags[@]}"
+	OUTER="range(10)" run train "${flags[@]}"
+	assert_success
 	assert_output --partial "warning: run.batches() was called again after training had ended"
-	OUTER="run.epochs()" run -0 train "${flags[@]}" --run-dir epochs
+	OUTER="run.epochs()" run train "${flags[@]}" --run-dir epochs
+	assert_success
 	refute_output --partial "called again"
 }
 
@@ -163,7 +165,8 @@ if run.step == 15: other.step()" run train --set model.script=tiny.py
 
 @test "iterating over the loader that was passed to attach is reported" {
 	sed -i 's/in run.batches(.*):/in torch.utils.data.DataLoader(data, 64):/; /run.samples()/d' tiny.py
-	run -0 train --set model.script=tiny.py --hosts local:1
+	run train --set model.script=tiny.py --hosts local:1
+	assert_success
 	assert_output --partial "warning: the script does not take its batches from dstrain"
 }
 
