@@ -10,6 +10,7 @@
 #include "runtime/model/batch.h"
 #include "runtime/model/model.h"
 
+struct activity;
 struct class_scores;
 struct dataset;
 struct error;
@@ -37,6 +38,7 @@ struct backend_env {
 	struct fork_server *forks; /* restarts the script; NULL: it starts only once */
 	void (*warn)(void *arg, const char *text); /* shows a warning to the user; may be NULL */
 	void *warn_arg;
+	struct activity *activity; /* for waits within the backend's operations; may be NULL */
 };
 
 /* Results of a step's forward pass and update. */

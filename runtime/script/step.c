@@ -5,6 +5,7 @@
 
 #include "runtime/data/core/data.h"
 #include "runtime/sync/core/sync.h"
+#include "runtime/train/activity.h"
 
 /* Writes the samples of steps from `step` on, each after their number, as many as there is room
  * for. */
@@ -27,6 +28,22 @@ static int tell_order(struct script *script, uint64_t step, struct error *err)
 	return link_send(&script->link, &note, NULL, err);
 }
 
+/* Waits until the other ranks have made the same call, and gathers the last note's text unless
+ * `all` is NULL. Meanwhile this rank must not be taken for a straggler. */
+static int await_peers(struct script *script, struct buf *all, struct error *err)
+{
+	int status;
+
+	if (script->activity)
+		script->activity->collective = clock_now();
+	status = peers_check(&script->peers, script->step, err);
+	if (status == 0 && all)
+		status = peers_gather(&script->peers, &script->link.text, all, err);
+	if (script->activity)
+		script->activity->collective = 0;
+	return status;
+}
+
 static int gather(struct script *script, enum peers_call call, struct error *err)
 {
 	struct note note = { .type = NOTE_GATHERED };
@@ -34,8 +51,7 @@ static int gather(struct script *script, enum peers_call call, struct error *err
 	int status = -1;
 
 	if (peers_announce(&script->peers, call, script->step, err) == 0 &&
-	    peers_check(&script->peers, script->step, err) == 0 &&
-	    peers_gather(&script->peers, &script->link.text, &all, err) == 0) {
+	    await_peers(script, &all, err) == 0) {
 		note.length = all.length;
 		status = link_send(&script->link, &note, all.data, err);
 	}
@@ -138,7 +154,7 @@ static int take_range(struct script *script, const struct note *note, size_t end
 	script->backend.gradient_scale = note->x;
 	if (!note->b)
 		script->ready(script->ready_arg, offset, end - offset);
-	if ((note->b || offset == 0) && peers_check(&script->peers, script->step, err) < 0)
+	if ((note->b || offset == 0) && await_peers(script, NULL, err) < 0)
 		return -1;
 	if (note->b && script->sync)
 		sync_seek(script->sync, offset);

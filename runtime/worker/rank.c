@@ -81,6 +81,7 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				   .ranks_here = ranks_here(rank, rank->env->plan->world),
 				   .resumes = rank->env->plan->start_step > 0,
 				   .forks = forks_of(rank->env),
+				   .activity = &rank->activity,
 				   .warn = rank_warn,
 				   .warn_arg = rank };
 	struct fault fault =
