@@ -263,6 +263,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_OUTLINE: return w->s->outlined && w->started;
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
+	case CONTROL_FINISH:
 	case CONTROL_DONE: return w->started;
 	case CONTROL_OUT: return w->s->elastic || has_ordered_leave(w);
 	default: return true;

@@ -125,6 +125,8 @@ static const struct row {
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
 	[CONTROL_WARNING] = { "ddddddddsslll0d" },
 	[CONTROL_OUTLINE] = NEVER, /* only of commands */
+	[CONTROL_PLACE] = { "ddddddddsslll0d" },
+	[CONTROL_FINISH] = { "dfffddddsslll0f", "unexpected control message" },
 	[CONTROL_IN_USE] = { "ddddddddsslll0d" },
 	[CONTROL_OWNER] = { "ddddddddsslll0d" },
 	[CONTROL_OUT] = { "dbbbbdbbbbbll0b" },
@@ -132,6 +134,7 @@ static const struct row {
 	[CONTROL_PEERS] = NEVER,
 	[CONTROL_START] = NEVER,
 	[CONTROL_SETTLED] = NEVER,
+	[CONTROL_STACK] = NEVER,
 	[CONTROL_HOLD] = NEVER,
 	[CONTROL_UNTIL] = NEVER,
 	[CONTROL_LAST] = NEVER,
