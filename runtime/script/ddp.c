@@ -70,7 +70,7 @@ static int check_obstacles(const struct ddp *ddp, const struct json *json, struc
 	const struct json *obstacles = json_get(json, "obstacles");
 	const char *text = json_get_text(obstacles, "any");
 
-	if (!text && strategy->gradients)
+	if (!text && sync_specialised(&ddp->job->sync).gradients)
 		text = json_get_text(obstacles, "gradients");
 	if (!text && !strategy->replicated)
 		text = json_get_text(obstacles, "weights");

@@ -31,7 +31,7 @@ static int share_memory(struct ddp *ddp, struct error *err)
 	const struct sync_strategy *strategy = strategy_of(ddp);
 	struct note note = { .b = 1, /* a mapping cannot be empty */
 			     .x = (ddp->observes ? 0 : EXCHANGES) |
-				  (strategy->gradients ? GRADIENTS : 0) |
+				  (sync_specialised(&ddp->job->sync).gradients ? GRADIENTS : 0) |
 				  (strategy->replicated ? REPLICATED : 0) |
 				  (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 				  (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) };

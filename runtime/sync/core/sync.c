@@ -23,24 +23,13 @@
 #include "runtime/sync/core/velocity.h"
 #include "runtime/transport/transport.h"
 
-static const char *const orders[] = { "given", "planned", NULL };
-
-const struct opt sync_options[] = {
-	{ "allreduce", OPT_CHOICE, offsetof(struct sync_params, allreduce), "auto",
-	  "allreduce algorithm", .choices = coll_algorithm_names },
-	{ "order", OPT_CHOICE, offsetof(struct sync_params, order), "given",
-	  "ring order: by rank number, or as chosen by the planner", .choices = orders },
-	{ "bucket", OPT_BYTES, offsetof(struct sync_params, bucket_bytes), "1MiB",
-	  "minimum size of a gradient bucket", .min = 1024, .max = 1e12 },
-	{ 0 }
-};
-
 /* Group id of all ranks on the training thread, so that its messages do not mix with those of the
  * communication thread. */
 enum { TRAINING = 15 };
 
 struct sync {
-	const struct sync_strategy *strategy;
+	const struct sync_strategy *strategy; /* points to `specialised` */
+	struct sync_strategy specialised;
 	void *state;
 	struct net *net;
 	const struct group *world;
@@ -187,6 +176,13 @@ void sync_follow(const struct sync_env *env)
 	env->sync->velocity = velocity_new(env, !env->sync->pace);
 }
 
+void sync_overlapped(struct sync *sync, double seconds)
+{
+	pthread_mutex_lock(&sync->lock);
+	sync->times.comm_s += seconds;
+	pthread_mutex_unlock(&sync->lock);
+}
+
 void sync_wake(struct sync *sync)
 {
 	pace_wake(sync->pace);
@@ -245,7 +241,8 @@ int sync_new(struct sync **out, const struct part *strategy, const struct sync_p
 	own.sync = sync;
 	if (!own.summing)
 		own.summing = env->world;
-	sync->strategy = PART_AS(strategy, struct sync_strategy);
+	sync->specialised = sync_specialised(strategy);
+	sync->strategy = &sync->specialised;
 	sync->state = xcalloc(1, sync->strategy->state_size);
 	sync->net = env->net;
 	sync->world = env->world;
@@ -346,11 +343,6 @@ void sync_seek(struct sync *sync, size_t offset)
 	sync->bounds[0] = sync->final = offset;
 	sync->cut = sync->batches = sync->exchanged = 0;
 	pthread_mutex_unlock(&sync->lock);
-}
-
-bool sync_adds_up(const struct sync_strategy *strategy)
-{
-	return strategy->replicated && !strategy->own_samples;
 }
 
 bool sync_leaves_weights(const struct sync *sync)
@@ -526,9 +518,16 @@ struct drift sync_drift(struct sync *sync)
 	return drift;
 }
 
+int sync_drain(struct sync *sync, struct error *err)
+{
+	return sync->strategy->drain ? sync->strategy->drain(sync->state, err) : 0;
+}
+
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err)
 {
 	*mean = weight;
+	if (sync_drain(sync, err) < 0)
+		return -1;
 	if (!sync->mean)
 		return 0;
 	memcpy(sync->mean, weight, sync->count * sizeof(*weight));

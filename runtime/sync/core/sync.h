@@ -132,6 +132,8 @@ struct sync_strategy {
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
 
+	/* Optional. Replaces members of a copy of this struct if the options call for it. */
+	void (*specialise)(const void *params, struct sync_strategy *copy);
 	int (*init)(void *state, const void *params, const struct sync_env *env, struct error *err);
 	void (*fini)(void *state); /* optional; also called after a failed init */
 
@@ -159,7 +161,13 @@ struct sync_strategy {
 	void (*report)(void *state, struct drift *drift);
 	/* Optional. Lists the arrays to checkpoint, at most STATE_ARRAYS; returns their number. */
 	size_t (*state)(void *state, struct state_array *arrays);
+	/* Optional. Blocks until none of this rank's background exchanges is in flight, without
+	 * changing the result of training. Runs on the training thread. */
+	int (*drain)(void *state, struct error *err);
 };
+
+/* Returns the strategy with the hooks that its options call for. */
+struct sync_strategy sync_specialised(const struct part *strategy);
 
 static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
 {
@@ -191,6 +199,8 @@ int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *byt
 /* Requests another call of may_step(), from any thread. Asynchronous strategies must lock their
  * own state, because serve() runs concurrently with the training thread. */
 void sync_wake(struct sync *sync);
+/* Adds the time of background communication to the step's comm_s. Call it from weights(). */
+void sync_overlapped(struct sync *sync, double seconds);
 /* Enables quasi-global momentum for ranks with separate shards (runtime/sync/core/velocity.h).
  * Strategies that average every step call it from init. */
 void sync_follow(const struct sync_env *env);
@@ -254,6 +264,9 @@ int sync_cut(struct sync *sync, float *weight, struct sync_cut *cut, struct erro
 /* Returns this rank's latest estimate of the mean steps per rank, for learning rate schedules. */
 size_t sync_progress(const struct sync *sync);
 size_t sync_steps(const struct sync *sync); /* this rank's steps, including earlier runs */
+/* Between steps. Waits for the strategy's background exchanges, which use its exchange and the
+ * groups' costs. sync_mean also does this. */
+int sync_drain(struct sync *sync, struct error *err);
 
 /*
  * Collective, between steps. Sets *mean to the trained model: the mean of the ranks' weights

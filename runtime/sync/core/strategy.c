@@ -1,0 +1,28 @@
+/* Options and properties of strategies that are known before training. */
+#include "runtime/sync/core/sync.h"
+
+static const char *const orders[] = { "given", "planned", NULL };
+
+const struct opt sync_options[] = {
+	{ "allreduce", OPT_CHOICE, offsetof(struct sync_params, allreduce), "auto",
+	  "allreduce algorithm", .choices = coll_algorithm_names },
+	{ "order", OPT_CHOICE, offsetof(struct sync_params, order), "given",
+	  "ring order: by rank number, or as chosen by the planner", .choices = orders },
+	{ "bucket", OPT_BYTES, offsetof(struct sync_params, bucket_bytes), "1MiB",
+	  "minimum size of a gradient bucket", .min = 1024, .max = 1e12 },
+	{ 0 }
+};
+
+bool sync_adds_up(const struct sync_strategy *strategy)
+{
+	return strategy->replicated && !strategy->own_samples;
+}
+
+struct sync_strategy sync_specialised(const struct part *strategy)
+{
+	struct sync_strategy copy = *PART_AS(strategy, struct sync_strategy);
+
+	if (copy.specialise)
+		copy.specialise(strategy->params, &copy);
+	return copy;
+}
