@@ -57,8 +57,11 @@ enum control_type {
 	CONTROL_OUTLINE,   /* text: JSON with the tensors of the model that a command has built */
 	CONTROL_PLACE,	   /* text: answer to STACK, such as "train.py:12 in main"; "": unknown */
 	CONTROL_FINISH,	   /* the rank's script has left its loop, which completes the run */
-	CONTROL_IN_USE,	   /* text: other runs on this host, by user; from its first worker */
-	CONTROL_OWNER,	   /* text: why the owner reclaimed the host; from its first worker */
+	/* text, from rank 0: JSON with a "decision" that takes effect (lib/plan/choice.h), and
+	   the "links" on which it is based */
+	CONTROL_DECISION,
+	CONTROL_IN_USE, /* text: other runs on this host, by user; from its first worker */
+	CONTROL_OWNER,	/* text: why the owner reclaimed the host; from its first worker */
 	CONTROL_OUT, /* the ranks' retained state (view.h), after BREAK; the worker then re-executes
 			itself and sends a new hello */
 

@@ -42,7 +42,12 @@ void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)
 
 	for (int i = 0; i < rank_plan->world; i++)
 		json_add_count(host_of, NULL, (uint64_t)rank_plan->host_of[i]);
-	json_add(json, "plan", plan_json(&rank_plan->plan));
+	if (rank_plan->plan.schedule.phases)
+		json_add(json, "plan", plan_json(&rank_plan->plan));
+	else
+		json_add(json, "decisions", choices_json(&rank_plan->choices));
+	json_add_bool(json, "replays", rank_plan->replays);
+	json_add_count(json, "fewest", (uint64_t)rank_plan->fewest);
 	json_add(json, "links", links_json(&rank_plan->links));
 	json_add(json, "host_of", host_of);
 	json_print(json, 0, out);
@@ -88,8 +93,11 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 	struct json *json = json_parse(text, strlen(text), err);
 	int status = json ? 0 : -1;
 
-	*out = (struct rank_plan){ 0 };
-	if (status == 0)
+	*out = (struct rank_plan){ .replays = json_get_bool(json, "replays", false),
+				   .fewest = (int)json_get_count(json, "fewest", 0) };
+	if (status == 0 && json_get(json, "decisions"))
+		status = choices_from_json(&out->choices, json_get(json, "decisions"), err);
+	else if (status == 0)
 		status = read_plan(out, json_get(json, "plan"), world, err);
 	if (status == 0)
 		status = read_links(&out->links, json_get(json, "links"), err);
@@ -105,6 +113,7 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 void rank_plan_release(struct rank_plan *rank_plan)
 {
 	plan_release(&rank_plan->plan);
+	choices_release(&rank_plan->choices);
 	links_release(&rank_plan->links);
 	free(rank_plan->host_of);
 	*rank_plan = (struct rank_plan){ 0 };

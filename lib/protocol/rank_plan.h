@@ -4,6 +4,7 @@
 #define DSTRAIN_LIB_PROTOCOL_RANK_PLAN_H
 
 #include "lib/links/links.h"
+#include "lib/plan/choice.h"
 #include "lib/plan/plan.h"
 
 struct buf;
@@ -12,10 +13,19 @@ struct hosts;
 
 /* All fields are owned. Zeroed is valid and means no plan. */
 struct rank_plan {
-	struct plan plan;
+	struct plan plan; /* its schedule has no phases under `--auto` */
 	struct links links;
 	int *host_of; /* [world] */
 	int world;    /* 0: there is no plan */
+
+	/*
+	 * For `--auto`. The ranks measure the links unless their rates are known. They start with
+	 * the last decision up to their first step if it is for this world and keeps all ranks, and
+	 * otherwise make a new one, within the max_level of that decision.
+	 */
+	struct choices choices;
+	bool replays; /* follow `choices` instead of making new ones */
+	int fewest;   /* see struct choice_env */
 };
 
 /* Host of each rank: ranks are numbered host by host, slot by slot. Caller frees. */

@@ -1,4 +1,4 @@
-/* No compression: float32. */
+/* No compression: float32. `auto` does the same until a scheme has been chosen. */
 #include "runtime/compress/core/compress.h"
 
 #include <string.h>
@@ -47,6 +47,16 @@ static double none_largest_error(const void *params, const struct compress_input
 const struct compressor compress_none = {
 	.entry = { .name = "none", .summary = "float32, uncompressed" },
 	.payload = PAYLOAD_SUMS,
+	.bound = none_bound,
+	.encode = none_encode,
+	.decode_add = none_decode_add,
+	.error = none_largest_error,
+};
+
+const struct compressor compress_auto = {
+	.entry = { .name = "auto", .summary = "choose a scheme for the network" },
+	.payload = PAYLOAD_SUMS,
+	.placeholder = true,
 	.bound = none_bound,
 	.encode = none_encode,
 	.decode_add = none_decode_add,

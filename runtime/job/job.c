@@ -18,6 +18,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/feedback.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/job_command.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
@@ -364,6 +365,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner != JOB_LAUNCH)
 		sync_report_misplaced(given, problems);
 	settings_report_unused(given, resolved, problems);
+	job_auto_read(job, resolved, problems);
 	feedback_settle(job);
 	settle_outputs(&job->params.outputs, resolved, problems);
 	check_values(job, resolved, problems);
@@ -454,12 +456,13 @@ bool job_compresses(const struct job *job)
 	for (size_t i = 0; i < job->compress_rules.count; i++)
 		if (is_opaque(&job->compress_rules.items[i].scheme))
 			return true;
-	return is_opaque(&job->compressor);
+	return is_opaque(&job->compressor) || job_adapts(job);
 }
 
 const char *job_scheme(const struct job *job)
 {
-	return is_opaque(&job->compressor) ? job->compressor.entry->name : "compress.rules";
+	return is_opaque(&job->compressor) || job_adapts(job) ? job->compressor.entry->name
+							      : "compress.rules";
 }
 
 void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env)

@@ -88,6 +88,7 @@ struct job_plan {
 	char *links; /* auto, probe, none, or a file */
 	size_t consensus_period;
 	double probe_s;
+	int max_level; /* enum choice_level */
 };
 
 /* For a script, `data`, `model`, `device`, `optimizer` and `schedule` are empty. For a launched

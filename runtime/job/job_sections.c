@@ -1,4 +1,5 @@
 /* Sections of a recipe, with their options. */
+#include "lib/plan/choice.h"
 #include "runtime/job/job.h"
 
 #include "lib/checkpoint/best.h"
@@ -190,6 +191,8 @@ static const struct opt plan_options[] = {
 	{ "links", OPT_TEXT, offsetof(struct job_plan, links), "auto",
 	  "source of link bandwidths: probe (measure), a file, or none; auto: probe if the plan "
 	  "needs them" },
+	{ "max_level", OPT_CHOICE, offsetof(struct job_plan, max_level), "sparse",
+	  "most relaxed kind of synchronisation that --auto may choose", .choices = choice_levels },
 	{ "consensus_period", OPT_COUNT, offsetof(struct job_plan, consensus_period), "8",
 	  "maximum steps that the planned groups may take to average the weights of all ranks "
 	  "exactly, where possible",

@@ -171,3 +171,18 @@ const struct sync_strategy sync_auto = {
 	.planning = { .configure = configure_plan },
 	.init = auto_init,
 };
+
+static int auto_gradients(void *state, size_t step, const struct buckets *batch, struct error *err)
+{
+	(void)step;
+	(void)batch;
+	return auto_init(state, NULL, NULL, err);
+}
+
+const struct sync_strategy sync_adaptive = {
+	.entry = { .name = "auto" },
+	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
+	.own_samples = true,
+	.init = auto_init,
+	.gradients = auto_gradients,
+};

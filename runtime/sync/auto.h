@@ -9,6 +9,11 @@ struct plan;
 struct plan_list;
 struct settings;
 struct sync_params;
+struct sync_strategy;
+
+/* Describes a job whose ranks switch strategies as they train (runtime/train/controller.h). It has
+ * the properties and hooks of all strategies that they may choose, and never runs itself. */
+extern const struct sync_strategy sync_adaptive;
 
 /* A recipe's requirements. All pointers are borrowed. */
 struct sync_wish {

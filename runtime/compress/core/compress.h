@@ -124,6 +124,7 @@ struct compress_adaptive {
 struct compressor {
 	struct entry entry;
 	enum payload payload;
+	bool placeholder; /* a real scheme replaces it before or during training */
 	struct compress_feedback feedback;
 	struct compress_planning planning;
 	struct compress_adaptive adaptive;

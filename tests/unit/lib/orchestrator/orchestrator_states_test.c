@@ -133,6 +133,7 @@ static const struct row {
 	[CONTROL_PLAN] = NEVER, /* from here on, it is the orchestrator that sends them */
 	[CONTROL_PEERS] = NEVER,
 	[CONTROL_START] = NEVER,
+	[CONTROL_DECISION] = NEVER,
 	[CONTROL_SETTLED] = NEVER,
 	[CONTROL_STACK] = NEVER,
 	[CONTROL_HOLD] = NEVER,

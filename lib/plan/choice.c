@@ -1,0 +1,230 @@
+/* Decisions of `--auto` as JSON and as text. */
+#include "lib/plan/choice.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+
+enum { MOST_RANKS = 65535 };
+
+const char *const choice_levels[] = { "exact", "quantised", "overlap", "stream", "sparse", NULL };
+
+struct json *choice_json(const struct choice *choice)
+{
+	struct json *json = json_object_new(), *shares = json_array_new(),
+		    *keeps = json_array_new();
+
+	for (int rank = 0; rank < choice->world; rank++) {
+		if (choice->shares)
+			json_add_count(shares, NULL, choice->shares[rank]);
+		if (choice->keeps && choice->keeps[rank])
+			json_add_count(keeps, NULL, (uint64_t)rank);
+	}
+	json_add_count(json, "step", choice->step);
+	json_add_count(json, "ranks", (uint64_t)choice->world);
+	json_add_text(json, "summary", choice->summary);
+	json_add_text(json, "why", choice->why);
+	json_add_text(json, "level", choice_levels[choice->level]);
+	json_add_text(json, "max_level", choice_levels[choice->most]);
+	json_add_text(json, "settings", choice->settings);
+	json_add_real(json, "step_s", choice->step_s);
+	json_add_real(json, "exact_s", choice->exact_s);
+	json_add_real(json, "single_s", choice->single_s);
+	json_add_real(json, "step_factor", choice->factor);
+	json_add(json, "shares", shares);
+	json_add(json, "keeps", keeps);
+	if (choice->plan.schedule.phases)
+		json_add(json, "plan", plan_json(&choice->plan));
+	return json;
+}
+
+static int read_level(enum choice_level *out, const struct json *json, const char *key,
+		      struct error *err)
+{
+	const char *name = json_get_text(json, key);
+
+	for (*out = 0; name && *out < CHOICE_LEVELS; (*out)++)
+		if (strcmp(name, choice_levels[*out]) == 0)
+			return 0;
+	return error_set(err, "'%s' is missing or unknown", key);
+}
+
+static int read_text(char **out, const struct json *json, const char *key, struct error *err)
+{
+	const char *text = json_get_text(json, key);
+
+	if (!text)
+		return error_set(err, "'%s' is missing", key);
+	*out = xstrdup(text);
+	return 0;
+}
+
+static int read_ranks(struct choice *out, const struct json *json, struct error *err)
+{
+	const struct json *shares = json_get(json, "shares"), *keeps = json_get(json, "keeps");
+	uint64_t world = json_get_count(json, "ranks", 0);
+
+	if (world == 0 || world > MOST_RANKS)
+		return error_set(err, "'ranks' must be between 1 and %d", MOST_RANKS);
+	out->world = (int)world;
+	if (json_size(shares) && json_size(shares) != world)
+		return error_set(err, "'shares' must have one number for each rank");
+	out->shares = json_size(shares) ? xcalloc(world, sizeof(*out->shares)) : NULL;
+	for (size_t i = 0; i < json_size(shares); i++)
+		out->shares[i] = json_count(json_at(shares, i), 0);
+	out->keeps = json_size(keeps) ? xcalloc(world, sizeof(*out->keeps)) : NULL;
+	for (size_t i = 0; i < json_size(keeps); i++) {
+		uint64_t rank = json_count(json_at(keeps, i), world);
+
+		if (rank >= world)
+			return error_set(err, "'keeps' lists a rank that does not exist");
+		out->keeps[rank] = true;
+	}
+	if (json_get(json, "plan") && plan_from_json(&out->plan, json_get(json, "plan"), err) < 0)
+		return -1;
+	if (out->plan.schedule.phases && out->plan.schedule.world != out->world)
+		return error_set(err, "its groups are for another number of ranks");
+	return 0;
+}
+
+int choice_from_json(struct choice *out, const struct json *json, struct error *err)
+{
+	*out = (struct choice){ .step = json_get_count(json, "step", 0),
+				.step_s = json_get_real(json, "step_s", NAN),
+				.exact_s = json_get_real(json, "exact_s", NAN),
+				.single_s = json_get_real(json, "single_s", NAN),
+				.factor = json_get_real(json, "step_factor", 1) };
+	if (read_ranks(out, json, err) == 0 && read_level(&out->level, json, "level", err) == 0 &&
+	    read_level(&out->most, json, "max_level", err) == 0 &&
+	    read_text(&out->settings, json, "settings", err) == 0 &&
+	    read_text(&out->summary, json, "summary", err) == 0 &&
+	    read_text(&out->why, json, "why", err) == 0)
+		return 0;
+	choice_release(out);
+	return error_prefix(err, "invalid decision");
+}
+
+static void add_time(struct buf *out, const char *before, double seconds)
+{
+	char text[32];
+
+	buf_addf(out, "%s%s", before, units_show_seconds(text, sizeof(text), seconds));
+}
+
+void choice_describe(const struct choice *choice, struct buf *out)
+{
+	buf_addf(out, "%s (%s)", choice->summary, choice->why);
+	if (isfinite(choice->step_s)) {
+		add_time(out, "; predicted ", choice->step_s);
+		buf_addf(out, " per step");
+		if (choice->exact_s > 1.05 * choice->step_s)
+			add_time(out, ", uncompressed bsp ", choice->exact_s);
+		if (choice->single_s > 1.05 * choice->step_s)
+			add_time(out, ", one host ", choice->single_s);
+	}
+	if (choice->factor >= 1.015)
+		buf_addf(out, "; expect about %.0f %% more steps for the same loss",
+			 100 * (choice->factor - 1));
+	else
+		buf_addf(out, "; no loss of quality expected");
+}
+
+void choice_flags(const struct choice *choice, struct buf *out)
+{
+	for (const char *at = choice->settings; *at; at += strspn(at, " ")) {
+		int length = (int)strcspn(at, " ");
+		const char *quote = memchr(at, '[', (size_t)length) ? "'" : "";
+
+		buf_addf(out, "%s--set %s%.*s%s", at == choice->settings ? "" : " ", quote, length,
+			 at, quote);
+		at += length;
+	}
+	if (choice->shares)
+		buf_addf(out, " --set train.share=measured");
+}
+
+static void *copy_array(const void *from, size_t bytes)
+{
+	return from ? memcpy(xmalloc(bytes), from, bytes) : NULL;
+}
+
+void choice_copy(struct choice *to, const struct choice *from)
+{
+	*to = *from;
+	to->settings = xstrdup(from->settings);
+	to->summary = xstrdup(from->summary);
+	to->why = xstrdup(from->why);
+	to->shares = copy_array(from->shares, (size_t)from->world * sizeof(*from->shares));
+	to->keeps = copy_array(from->keeps, (size_t)from->world * sizeof(*from->keeps));
+	if (from->plan.schedule.phases)
+		plan_copy(&to->plan, &from->plan);
+}
+
+void choice_release(struct choice *choice)
+{
+	free(choice->settings);
+	free(choice->summary);
+	free(choice->why);
+	free(choice->shares);
+	free(choice->keeps);
+	plan_release(&choice->plan);
+	*choice = (struct choice){ 0 };
+}
+
+void choices_add(struct choices *choices, const struct choice *choice)
+{
+	choices->entries = xgrow(choices->entries, choices->count, sizeof(*choice));
+	choice_copy(&choices->entries[choices->count++], choice);
+}
+
+struct json *choices_json(const struct choices *choices)
+{
+	struct json *json = json_array_new();
+
+	for (size_t i = 0; i < choices->count; i++)
+		json_add(json, NULL, choice_json(&choices->entries[i]));
+	return json;
+}
+
+int choices_from_json(struct choices *out, const struct json *json, struct error *err)
+{
+	*out = (struct choices){ 0 };
+	for (size_t i = 0; i < json_size(json); i++) {
+		struct choice choice;
+		int status = choice_from_json(&choice, json_at(json, i), err);
+
+		if (status == 0 && i > 0 && choice.step < out->entries[i - 1].step)
+			status =
+				error_set(err, "the decisions are not in the order of their steps");
+		if (status == 0)
+			choices_add(out, &choice);
+		choice_release(&choice);
+		if (status < 0) {
+			choices_release(out);
+			return -1;
+		}
+	}
+	return 0;
+}
+
+const struct choice *choices_at(const struct choices *choices, uint64_t step)
+{
+	for (size_t i = choices->count; i-- > 0;)
+		if (choices->entries[i].step <= step)
+			return &choices->entries[i];
+	return NULL;
+}
+
+void choices_release(struct choices *choices)
+{
+	for (size_t i = 0; i < choices->count; i++)
+		choice_release(&choices->entries[i]);
+	free(choices->entries);
+	*choices = (struct choices){ 0 };
+}

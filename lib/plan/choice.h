@@ -1,0 +1,68 @@
+/* A decision of `--auto`: how the ranks synchronise from a given step on, and what that is expected
+ * to cost. JSON as in the "decisions" of plan.json. */
+#ifndef DSTRAIN_LIB_PLAN_CHOICE_H
+#define DSTRAIN_LIB_PLAN_CHOICE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/plan/plan.h"
+
+struct buf;
+
+/* From the safest to the most relaxed. */
+enum choice_level {
+	CHOICE_EXACT,	  /* uncompressed gradients in every step */
+	CHOICE_QUANTISED, /* quantised gradients in every step */
+	CHOICE_OVERLAP,	  /* weights averaged in every step, during the next one */
+	CHOICE_STREAM,	  /* weights averaged periodically, in the background */
+	CHOICE_SPARSE,	  /* likewise, with sparse updates */
+	CHOICE_LEVELS
+};
+extern const char *const choice_levels[]; /* NULL-terminated */
+
+/* All pointers are owned. Zeroed is valid. */
+struct choice {
+	uint64_t step; /* steps completed when it takes effect */
+	int world;
+	enum choice_level level;
+	enum choice_level most; /* highest level that later decisions may have */
+	char *settings;		/* keys of `sync` and `compress`: "sync=ds_sync compress=qsgd" */
+	struct plan plan;	/* the groups; its schedule has no phases if there are none */
+	size_t *shares;		/* [world] samples per batch; NULL: equal */
+	/* [world] the ranks that continue, which are whole hosts; NULL: all. If set, the run should
+	 * restart on those, and only the members below apply. */
+	bool *keeps;
+	double step_s;	 /* predicted; NAN: unknown, like the next two */
+	double exact_s;	 /* likewise, for bsp without compression on all ranks */
+	double single_s; /* likewise, for the fastest host alone */
+	double factor;	 /* expected steps to a given loss, relative to bsp */
+	char *summary;	 /* "overlapped pairs, 4 bits" */
+	char *why;	 /* "h1.up, 19 Mbit/s" */
+};
+
+struct json *choice_json(const struct choice *choice);
+/* Validates untrusted JSON. `out` is zeroed after a failure. */
+int choice_from_json(struct choice *out, const struct json *json, struct error *err);
+/* Appends one line, without the step and the newline: the choice, its reason and its costs. */
+void choice_describe(const struct choice *choice, struct buf *out);
+/* Appends the flags that select the same strategy and scheme without `--auto`. */
+void choice_flags(const struct choice *choice, struct buf *out);
+void choice_copy(struct choice *to, const struct choice *from);
+void choice_release(struct choice *choice);
+
+/* In ascending order of steps. Zeroed is valid. */
+struct choices {
+	struct choice *entries;
+	size_t count;
+};
+
+void choices_add(struct choices *choices, const struct choice *choice); /* copies it */
+struct json *choices_json(const struct choices *choices);
+int choices_from_json(struct choices *out, const struct json *json, struct error *err);
+/* Returns the last decision that has taken effect after `step` steps, or NULL. */
+const struct choice *choices_at(const struct choices *choices, uint64_t step);
+void choices_release(struct choices *choices);
+
+#endif

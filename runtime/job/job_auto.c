@@ -1,0 +1,119 @@
+/* Jobs whose ranks choose their strategy as they train. */
+#include "runtime/job/job_auto.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+#include "lib/plan/choice_search.h"
+#include "runtime/compress/core/compress.h"
+#include "runtime/job/job.h"
+#include "runtime/sync/auto.h"
+#include "runtime/sync/registry.h"
+
+bool job_adapts(const struct job *job)
+{
+	return job->sync.entry == &sync_adaptive.entry;
+}
+
+bool job_chooses_scheme(const struct job *job)
+{
+	return job->compressor.entry && PART_AS(&job->compressor, struct compressor)->placeholder;
+}
+
+static void conflict(const struct settings *resolved, const char *key, struct problems *problems)
+{
+	const struct setting *setting = settings_first(resolved, key);
+
+	problems_add(problems, setting->value_location,
+		     "%s: cannot be set when both sync and compress are auto; remove it, or name a "
+		     "strategy and a scheme",
+		     key);
+}
+
+void job_auto_read(struct job *job, const struct settings *resolved, struct problems *problems)
+{
+	if (!job_chooses_scheme(job) || !job->sync.entry ||
+	    !PART_AS(&job->sync, struct sync_strategy)->chosen_by_plan)
+		return;
+	job->sync.entry = &sync_adaptive.entry;
+	if (job->compress_rules.count)
+		conflict(resolved, "compress.rules", problems);
+	if (job->exchange_params.feedback)
+		conflict(resolved, "compress.feedback", problems);
+	if (job->sync_params.order == SYNC_ORDER_PLANNED)
+		conflict(resolved, "sync.order", problems);
+}
+
+/* Ranks with data of their own keep their samples, and exchange gradients in every step: the cost
+ * of drifting apart depends on how much their data differ. */
+void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	bool common = job->shard.kind == SHARD_IID;
+
+	env->bytes = bytes;
+	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
+	env->batch = common && !job_adopts(job) ? job->params.batch : 0;
+	env->fewest = env->batch > 0;
+	env->adam = !optimizer || !optimizer->momentum;
+	env->most = (enum choice_level)job->plan.max_level;
+	if (!common && env->most > CHOICE_QUANTISED)
+		env->most = CHOICE_QUANTISED;
+}
+
+static void parse_settings(struct settings *out, const char *settings)
+{
+	char *words = xstrdup(settings), *rest;
+
+	for (char *key = strtok_r(words, " ", &rest); key; key = strtok_r(NULL, " ", &rest)) {
+		char *value = key + strcspn(key, "=");
+
+		if (*value)
+			*value++ = '\0';
+		settings_set(out, key, value, (struct location){ .file = "decision" });
+		job_expand(out);
+	}
+	free(words);
+}
+
+int job_chosen(struct job *out, const struct job *job, const char *settings, struct error *err)
+{
+	struct settings given = { 0 }, resolved = { 0 };
+	struct problems problems = { 0 };
+	const struct sync_strategy *strategy;
+	int status = 0;
+
+	*out = *job;
+	out->sync = out->compressor = (struct part){ 0 };
+	parse_settings(&given, settings);
+	registry_read(&sync_strategies, &given, "sync", "strategy", NULL, &out->sync, &resolved,
+		      &problems);
+	registry_read(&compressors, &given, "compress", "scheme", NULL, &out->compressor, &resolved,
+		      &problems);
+	if (settings_find(&given, "compress.collective"))
+		opt_read(exchange_options, &given, "compress", &out->exchange_params, &resolved,
+			 &problems);
+	if (settings_find(&given, "sync.allreduce"))
+		opt_read(sync_options, &given, "sync", &out->sync_params, &resolved, &problems);
+	out->sync_params.bucket_bytes = job->sync_params.bucket_bytes;
+	settings_report_unused(&given, &resolved, &problems);
+	strategy = PART_AS(&out->sync, struct sync_strategy);
+	if (problems.count)
+		status = error_set(err, "%s", buf_text(&problems.text));
+	else if (strategy->async || strategy->evaluates || strategy->chosen_by_plan)
+		status = error_set(err, "decision: sync.strategy '%s' cannot start during a run",
+				   strategy->entry.name);
+	settings_release(&given);
+	settings_release(&resolved);
+	problems_release(&problems);
+	return status;
+}
+
+void job_chosen_release(struct job *job)
+{
+	part_release(&job->sync);
+	part_release(&job->compressor);
+}

@@ -1,0 +1,28 @@
+/* Jobs with `sync: auto` and `compress: auto`, whose ranks choose their strategy as they train. */
+#ifndef DSTRAIN_RUNTIME_JOB_JOB_AUTO_H
+#define DSTRAIN_RUNTIME_JOB_JOB_AUTO_H
+
+#include <stdbool.h>
+
+struct choice_env;
+struct error;
+struct job;
+struct problems;
+struct settings;
+
+/* For job_read. If both keys are `auto`, sets job->sync to sync_adaptive and reports the keys that
+ * conflict with it. */
+void job_auto_read(struct job *job, const struct settings *resolved, struct problems *problems);
+bool job_adapts(const struct job *job);
+/* Returns true if compress.scheme is `auto`, with any strategy. */
+bool job_chooses_scheme(const struct job *job);
+/* Fills in the inputs of choice_search that come from the job, for `bytes` of parameters. The
+ * caller adds the ranks, the network, the compute times and the steps. */
+void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);
+
+/* Sets *out to `job` with the strategy and scheme of choice.settings. It borrows everything
+ * else. Release it with job_chosen_release, also after an error. */
+int job_chosen(struct job *out, const struct job *job, const char *settings, struct error *err);
+void job_chosen_release(struct job *job);
+
+#endif
