@@ -506,6 +506,8 @@ void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
 struct job_memory job_memory(const struct job *job, const struct model *model)
 {
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	size_t count;
+	const struct tensor *tensors = model_tensors(model, &count);
 	double block = (double)model_count(model) * sizeof(float);
 	struct job_memory memory = { .weights = block,
 				     .gradient = block,
@@ -513,6 +515,7 @@ struct job_memory job_memory(const struct job *job, const struct model *model)
 
 	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
 		memory.slots += block;
+	memory.slots += (double)optim_scratch(optimizer, tensors, count) * sizeof(float);
 	return memory;
 }
 

@@ -26,5 +26,7 @@ struct adam_params {
 
 /* Returns the coefficients of an update without weight decay. */
 struct adam_step adam_step(const struct adam_params *params, const struct optim_update *update);
+/* One AdamW update; `params` starts with a struct adam_params. */
+void adamw_update(const void *params, const struct optim_update *update);
 
 #endif

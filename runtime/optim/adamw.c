@@ -9,7 +9,7 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-static void adamw_update(const void *params, const struct optim_update *u)
+void adamw_update(const void *params, const struct optim_update *u)
 {
 	const struct adam_params *adamw = params;
 	struct adam_step step = adam_step(adamw, u);

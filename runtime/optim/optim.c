@@ -18,8 +18,9 @@ enum { PIECE = 8192 };
 
 struct piece {
 	size_t offset, count;
-	size_t first;  /* first piece of the same tensor */
-	double decays; /* as in struct optim_update */
+	size_t first;		     /* first piece of the same tensor */
+	double decays;		     /* as in struct optim_update */
+	const struct tensor *matrix; /* its tensor, if `update_matrix` updates it; else NULL */
 	double squares, sums[OPTIM_SUMS];
 };
 
@@ -28,6 +29,7 @@ struct optim {
 	const struct optimizer *optimizer;
 	const struct lr_schedule *schedule;
 	float *slot[OPTIM_SLOTS]; /* [parameters], owned; NULL: not used */
+	float *scratch;		  /* for `update_matrix` on the CPU; owned */
 	struct piece *pieces;	  /* pieces of all trainable tensors; owned */
 	size_t piece_count;
 	struct optim_gpu *resident; /* owned; NULL: the processor */
@@ -55,22 +57,32 @@ const struct opt schedule_options[] = { { "warmup", OPT_COUNT,
 					  "steps of linear learning rate warmup" },
 					{ 0 } };
 
-static void optim_cut(struct optim *optim, size_t offset, size_t count, double decays)
+static double decays_of(const struct optim *optim, const struct tensor *tensor)
 {
-	size_t first = optim->piece_count, length;
+	return optim->env.params->decayed == OPTIM_DECAY_ALL || tensor->shape.rank >= 2 ? 1 : 0;
+}
+
+static bool is_matrix(const struct optimizer *optimizer, const struct tensor *tensor)
+{
+	return optimizer->update_matrix && tensor->hidden;
+}
+
+/* Cuts `count` elements, from the start of `tensor`, into pieces. */
+static void optim_cut(struct optim *optim, const struct tensor *tensor, size_t count)
+{
+	const struct tensor *matrix = is_matrix(optim->optimizer, tensor) ? tensor : NULL;
+	size_t first = optim->piece_count, offset = tensor->offset, length;
 
 	for (; count > 0; offset += length, count -= length) {
 		length = count < PIECE || optim->resident ? count : PIECE;
 		optim->pieces = xgrow(optim->pieces, optim->piece_count, sizeof(*optim->pieces));
-		optim->pieces[optim->piece_count++] = (struct piece){
-			.offset = offset, .count = length, .first = first, .decays = decays
-		};
+		optim->pieces[optim->piece_count++] =
+			(struct piece){ .offset = offset,
+					.count = length,
+					.first = first,
+					.decays = decays_of(optim, tensor),
+					.matrix = matrix };
 	}
-}
-
-static double decays_of(const struct optim *optim, const struct tensor *tensor)
-{
-	return optim->env.params->decayed == OPTIM_DECAY_ALL || tensor->shape.rank >= 2 ? 1 : 0;
 }
 
 /* Contiguous tensors are merged unless the optimizer distinguishes them. */
@@ -78,6 +90,7 @@ static bool belongs(const struct optim *optim, const struct tensor *first, size_
 		    const struct tensor *next)
 {
 	return !optim->optimizer->measure && next->rate == 0 &&
+	       !is_matrix(optim->optimizer, first) && !is_matrix(optim->optimizer, next) &&
 	       next->offset == first->offset + count &&
 	       decays_of(optim, next) == decays_of(optim, first);
 }
@@ -96,8 +109,28 @@ static void cut_all(struct optim *optim)
 		       belongs(optim, &tensors[i], count, &tensors[end]);
 		     end++)
 			count += tensors[end].count;
-		optim_cut(optim, tensors[i].offset, count, decays_of(optim, &tensors[i]));
+		optim_cut(optim, &tensors[i], count);
 	}
+}
+
+size_t optim_scratch(const struct optimizer *optimizer, const struct tensor *tensors, size_t count)
+{
+	size_t most = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		size_t rows = tensors[i].shape.dim[0], floats = 0;
+
+		if (is_matrix(optimizer, &tensors[i]))
+			floats = optimizer->scratch(rows, tensors[i].count / rows);
+		most = floats > most ? floats : most;
+	}
+	return most;
+}
+
+static size_t scratch_bytes(const struct optim *optim)
+{
+	return optim_scratch(optim->optimizer, optim->env.tensors, optim->env.tensor_count) *
+	       sizeof(float);
 }
 
 struct optim *optim_new(const struct optim_env *env)
@@ -113,6 +146,8 @@ struct optim *optim_new(const struct optim_env *env)
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		if (optim->optimizer->slot_names[i])
 			optim->slot[i] = xaligned(count * sizeof(float));
+	if (scratch_bytes(optim) > 0)
+		optim->scratch = xaligned(scratch_bytes(optim));
 	cut_all(optim);
 	return optim;
 }
@@ -126,6 +161,8 @@ int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 	optim->piece_count = 0;
 	optim->resident = optim_gpu_new(gpu);
 	cut_all(optim);
+	if (optim->scratch && optim_gpu_reserve(optim->resident, scratch_bytes(optim), err) < 0)
+		return -1;
 	return optim_gpu_move(optim->resident, optim->slot, last->offset + last->count,
 			      optim->piece_count, err);
 }
@@ -176,7 +213,7 @@ static void pass_piece(void *arg, size_t chunk, size_t member)
 							      : optim->pieces[piece->first].sums;
 	if (pass->squares)
 		piece->squares = kernels()->sum_squares(update.grad, piece->count);
-	if (pass->call)
+	if (pass->call && !piece->matrix)
 		pass->call(optim->env.optimizer->params, &update);
 	denormal_restore(before);
 }
@@ -195,7 +232,7 @@ static void pass_all_there(const struct pass *pass)
 		update.sums = piece->sums;
 		if (pass->squares)
 			optim_gpu_squares(optim->resident, i, update.grad, update.count);
-		if (pass->call)
+		if (pass->call && !piece->matrix)
 			pass->call(optim->env.optimizer->params, &update);
 	}
 	if (!pass->squares && !measures)
@@ -253,6 +290,27 @@ static void optim_measure(struct pass *pass)
 			pieces[pieces[i].first].sums[j] += pieces[i].sums[j];
 }
 
+static void update_matrices(const struct pass *pass)
+{
+	const struct optim *optim = pass->optim;
+
+	for (size_t i = 0; i < optim->piece_count; i++) {
+		const struct piece *piece = &optim->pieces[i];
+		struct optim_update update;
+
+		if (!piece->matrix || piece->first != i)
+			continue;
+		update = update_of(pass, piece);
+		update.count = piece->matrix->count;
+		update.rows = piece->matrix->shape.dim[0];
+		update.scratch = optim->scratch;
+		update.pool = optim->env.pool;
+		if (optim->resident)
+			optim_gpu_update(optim->resident, i, piece->offset, &update);
+		optim->optimizer->update_matrix(optim->env.optimizer->params, &update);
+	}
+}
+
 static void follow_statistics(const struct optim *optim, float *weight, const float *grad)
 {
 	const struct optim_env *env = &optim->env;
@@ -286,6 +344,7 @@ double optim_step(struct optim *optim, size_t step, float *weight, const float *
 	if (optim->optimizer->measure)
 		optim_measure(&pass);
 	pass_all(&pass, optim->optimizer->update);
+	update_matrices(&pass);
 	follow_statistics(optim, weight, grad);
 	return optim_norm_of(optim);
 }
@@ -305,6 +364,7 @@ void optim_free(struct optim *optim)
 	optim_gpu_free(optim->resident);
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		free(optim->slot[i]);
+	free(optim->scratch);
 	free(optim->pieces);
 	free(optim);
 }

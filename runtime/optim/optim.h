@@ -29,6 +29,10 @@ struct optim_update {
 	double *sums;		  /* [OPTIM_SUMS], see `measure` */
 	struct gpu *gpu;	  /* NULL: the CPU; otherwise the arrays above are on this GPU */
 	double *device_sums;	  /* on a GPU, `measure` writes here: [OPTIM_SUMS][SUM_BLOCKS] */
+	/* Only for `update_matrix`: */
+	size_t rows;
+	float *scratch;
+	struct thread_pool *pool; /* may be NULL */
 };
 
 /* Momentum that error feedback applies to gradients instead of the optimizer. */
@@ -52,6 +56,10 @@ struct optimizer {
 	 */
 	optim_pass *measure;
 	optim_pass *update;
+	/* Optional: replaces `update` for hidden weight matrices (struct tensor), one whole matrix
+	 * at a time. `scratch` returns the number of floats of temporary memory that it needs. */
+	optim_pass *update_matrix;
+	size_t (*scratch)(size_t rows, size_t columns);
 	/* Optional: returns the momentum settings. With `yields`, also disables momentum in the
 	 * params so that the caller can apply it, and rescales the options that it amplified, such
 	 * as weight decay. */
@@ -92,6 +100,10 @@ struct optim_env {
 	double clip;		  /* maximum 2-norm of the gradient; 0: no clipping */
 	struct thread_pool *pool; /* may be NULL; does not affect results */
 };
+
+/* Floats of temporary memory that an optimizer needs for these tensors, in addition to its slots.
+ */
+size_t optim_scratch(const struct optimizer *optimizer, const struct tensor *tensors, size_t count);
 
 struct optim *optim_new(const struct optim_env *env);
 /* Moves the optimizer state, once initialised or restored, to a GPU. Afterwards optim_step takes

@@ -12,7 +12,7 @@ enum { ALL_SUMS = OPTIM_SUMS + 1 }; /* those of `measure`, and the squares of th
 
 struct optim_gpu {
 	struct gpu *gpu;
-	float *slot[OPTIM_SLOTS];
+	float *slot[OPTIM_SLOTS], *scratch;
 	size_t count, pieces;
 	double *sums, *sums_here; /* [pieces][ALL_SUMS][SUM_BLOCKS] */
 };
@@ -31,9 +31,15 @@ void optim_gpu_free(struct optim_gpu *resident)
 		return;
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		gpu_free(resident->gpu, resident->slot[i]);
+	gpu_free(resident->gpu, resident->scratch);
 	gpu_free(resident->gpu, resident->sums);
 	gpu_host_free(resident->gpu, resident->sums_here);
 	free(resident);
+}
+
+int optim_gpu_reserve(struct optim_gpu *resident, size_t bytes, struct error *err)
+{
+	return gpu_alloc(resident->gpu, (void **)&resident->scratch, bytes, err);
 }
 
 static size_t sums_bytes(const struct optim_gpu *resident)
@@ -83,6 +89,7 @@ void optim_gpu_update(const struct optim_gpu *resident, size_t i, size_t offset,
 {
 	for (size_t k = 0; k < OPTIM_SLOTS; k++)
 		update->slot[k] = resident->slot[k] ? resident->slot[k] + offset : NULL;
+	update->scratch = resident->scratch;
 	update->gpu = resident->gpu;
 	update->device_sums = resident->sums + place_of_sum(i, 0);
 }

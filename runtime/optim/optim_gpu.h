@@ -12,6 +12,8 @@ struct tensor;
 
 struct optim_gpu *optim_gpu_new(struct gpu *gpu);
 void optim_gpu_free(struct optim_gpu *resident); /* may be NULL */
+/* Allocates the scratch memory of struct optim_update. */
+int optim_gpu_reserve(struct optim_gpu *resident, size_t bytes, struct error *err);
 /* Copy the slots, [count] each, to or from the GPU; NULL slots are skipped. */
 int optim_gpu_move(struct optim_gpu *resident, float *const *slot, size_t count, size_t pieces,
 		   struct error *err);

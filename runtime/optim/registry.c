@@ -2,7 +2,7 @@
 #include "lib/config/registry.h"
 #include "runtime/optim/optim.h"
 
-#define OPTIMIZERS(X) X(sgd) X(adam) X(adamw) X(lamb) X(adagrad)
+#define OPTIMIZERS(X) X(sgd) X(adam) X(adamw) X(lamb) X(adagrad) X(muon)
 #define SCHEDULES(X)  X(constant) X(step) X(cosine)
 
 #define OPTIMIZER_DECLARATION(name) extern const struct optimizer optimizer_##name;

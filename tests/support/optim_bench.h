@@ -25,6 +25,7 @@ static const struct {
 	{ "adamw", { "lr", "0.05", "weight_decay", "1e-3", "beta1", "0.8" } },
 	{ "adagrad", { "lr", "0.05", "weight_decay", "1e-3", "lr_decay", "1e-4" } },
 	{ "adagrad", { "lr", "0.05", "initial_accumulator", "0.1" } },
+	{ "muon", { "lr", "0.05", "weight_decay", "1e-3", "momentum", "0" } },
 	{ "lamb", { "lr", "0.05", "weight_decay", "1e-3" } },
 };
 
@@ -43,7 +44,9 @@ static inline void bench_init(struct bench *b, const struct entry *entry,
 {
 	*b = (struct bench){ .optimizer = part_with(entry, options),
 			     .schedule = part_default(&schedules, "cosine"),
-			     .tensors = { { .shape = { .dim = { 5, 6 }, .rank = 2 }, .count = 30 },
+			     .tensors = { { .shape = { .dim = { 5, 6 }, .rank = 2 },
+					    .count = 30,
+					    .hidden = true },
 					  { .shape = { .dim = { 7 }, .rank = 1 },
 					    .offset = 30,
 					    .count = COUNT - 30 } } };

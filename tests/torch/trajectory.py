@@ -54,6 +54,11 @@ CASES = {
     "lamb": {**SMALL_MLP, "optimizer.name": "lamb", "optimizer.lr": 0.02, "clip": 0.25},
     "lamb-decay": {**SMALL_MLP, "optimizer.name": "lamb", "optimizer.lr": 0.02,
                    "optimizer.weight_decay": 0.3, "optimizer.decay": "matrices"},
+    "muon-gpt": {**GPT, "optimizer.name": "muon", "optimizer.lr": 1e-3, "optimizer.eps": 1e-3,
+                 "optimizer.weight_decay": 0.5, "optimizer.decay": "matrices", "clip": 0.25},
+    "muon-lenet5": {"shape": "[1, 28, 28]", "classes": 10, "batch": 8, "model.preset": "lenet5",
+                    "optimizer.name": "muon", "optimizer.lr": 1e-3, "optimizer.eps": 1e-3,
+                    "optimizer.momentum": 0.8},
     "lenet5": {"shape": "[1, 28, 28]", "classes": 10, "batch": 8, "model.preset": "lenet5", **DEEP},
     "lenet5-colour": {"shape": "[3, 32, 32]", "classes": 10, "batch": 4, "model.preset": "lenet5",
                       **DEEP},
@@ -92,6 +97,30 @@ class Lamb(torch.optim.Optimizer):
                 v = state["v"] / (1 - beta2 ** state["t"])
                 update = m / (v.sqrt() + group["eps"]) + group["weight_decay"] * x
                 x -= group["lr"] * x.norm() / update.norm() * update
+
+
+class Muon(torch.optim.AdamW):
+    """Muon with the scale of Liu et al. (arXiv 2502.16982) for `hidden`, AdamW for the others."""
+
+    def __init__(self, params, hidden, momentum=0.9, **options):
+        super().__init__(params, **options)
+        self.momentum = momentum
+        self.velocity = {x: torch.zeros_like(x) for x in hidden}
+
+    @torch.no_grad()
+    def step(self):
+        for group in self.param_groups:
+            for x in (x for x in group["params"] if x in self.velocity):
+                velocity = self.velocity[x].mul_(self.momentum).add_(x.grad)
+                y = (x.grad + self.momentum * velocity).flatten(1)
+                y = y / (y.norm() + 1e-7)
+                for _ in range(5):
+                    gram = y @ y.T
+                    y = 3.4445 * y + (-4.7750 * gram + 2.0315 * gram @ gram) @ y
+                update = 0.2 * max(y.shape) ** 0.5 * y.view_as(x)
+                x -= group["lr"] * (update + group["weight_decay"] * x)
+                x.grad = None  # AdamW skips it
+        super().step()
 
 
 def numbers(start, count, salt):
@@ -155,7 +184,11 @@ def make_optimizer(case, model):
     given = {key.split(".")[1]: value for key, value in case.items()
              if key.startswith("optimizer.")}
     kind = {"sgd": torch.optim.SGD, "adam": torch.optim.Adam, "adamw": torch.optim.AdamW,
-            "adagrad": torch.optim.Adagrad, "lamb": Lamb}[given.pop("name")]
+            "adagrad": torch.optim.Adagrad, "lamb": Lamb, "muon": Muon}[given.pop("name")]
+    if kind is Muon:
+        weights = [layer.weight for layer in model.modules()
+                   if isinstance(layer, (torch.nn.Linear, torch.nn.Conv2d))]
+        given["hidden"] = weights if "vocabulary" in case else weights[:-1]  # GPT's head is tied
     if "beta1" in given:
         given["betas"] = (given.pop("beta1"), given.pop("beta2"))
     if "nesterov" in given:

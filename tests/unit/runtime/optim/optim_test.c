@@ -16,7 +16,7 @@ enum { COUNT = MATRIX + STATISTIC + BIAS + SMALL, STEPS = 3 };
 #define RATE 0.25
 
 static const struct tensor tensors[] = {
-	{ .name = "matrix", .shape = { { 200, 250 }, 2 }, .count = MATRIX },
+	{ .name = "matrix", .shape = { { 200, 250 }, 2 }, .count = MATRIX, .hidden = true },
 	{ .name = "statistic",
 	  .shape = { { STATISTIC }, 1 },
 	  .offset = MATRIX,
