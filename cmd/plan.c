@@ -415,8 +415,8 @@ static int plan_main(const struct flags *common)
 			  "and plan with --links links.json");
 		return EXIT_USAGE;
 	}
-	if (flags->job.set.count > 0 && flags->common.operand_count == 0) {
-		log_error("--set needs a RECIPE argument");
+	if ((flags->job.set.count > 0 || flags->job.adapts) && flags->common.operand_count == 0) {
+		log_error("%s needs a RECIPE argument", flags->job.adapts ? "--auto" : "--set");
 		return EXIT_USAGE;
 	}
 	status = make_plan(&planning);
@@ -438,6 +438,7 @@ static int plan_main(const struct flags *common)
 static const struct flag plan_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_LINKS(TO(job.links)) },
 	{ FLAG_RTT(TO(rtt)) },
 	{ { "bytes", OPT_BYTES, TO(bytes), "0",

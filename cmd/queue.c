@@ -151,9 +151,9 @@ static int run_job_process(const struct queue_flags *flags)
 static bool has_flags_of_add(const struct queue_flags *flags)
 {
 	return flags->train.job.hosts || flags->train.job.ranks || flags->train.run_dir ||
-	       flags->train.job.set.count || flags->train.job.emulate || flags->train.job.links ||
-	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
-	       flags->after || flags->retries || flags->trains;
+	       flags->train.job.set.count || flags->train.job.adapts || flags->train.job.emulate ||
+	       flags->train.job.links || flags->train.notify || flags->train.patience_s > 0 ||
+	       flags->train.orphans_s > 0 || flags->after || flags->retries || flags->trains;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -269,6 +269,7 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_PATIENCE(TO(train.patience_s)) },
 	{ FLAG_ORPHANS(TO(train.orphans_s)) },
 	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_AUTO(TO(train.job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },
 	{ FLAG_EMULATE(TO(train.job.emulate)) },
 	{ FLAG_RUN_DIR(TO(train.run_dir)) },

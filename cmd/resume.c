@@ -190,7 +190,8 @@ static void log_complete(const struct train *train)
 
 	/* The orchestrator was killed or stopped after the last checkpoint. With --set, the run may
 	 * be complete only for this command. */
-	if (!is_stored && !train->flags->job.set.count && !train->flags->dry_run)
+	if (!is_stored && !train->flags->job.set.count && !train->flags->job.adapts &&
+	    !train->flags->dry_run)
 		train_store_result(train, result);
 	if (train->flags->common.json)
 		output_json(result);
@@ -498,6 +499,7 @@ static const struct flag resume_flag_table[] = {
 	{ FLAG_PATIENCE(TO(patience_s)) },
 	{ FLAG_ORPHANS(TO(orphans_s)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },
 	{ FLAG_FANOUT(TO(fanout)) },
 	{ FLAG_DRY_RUN(TO(dry_run)) },

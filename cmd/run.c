@@ -67,6 +67,7 @@ static const struct flag run_flag_table[] = {
 	    "only start the command after --, as torchrun does; dstrain does not synchronise it" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
 	{ FLAG_RUN_DIR(TO(run_dir)) },
 	{ FLAG_LINKS(TO(job.links)) },
@@ -80,8 +81,8 @@ static const struct flag run_flag_table[] = {
 };
 
 static const struct help_item run_examples[] = {
-	{ "run -H hosts.yaml --set compress.scheme=int8 -- python train.py",
-	  "Run a torchrun script with compressed gradients" },
+	{ "run -H hosts.yaml --auto -- python train.py",
+	  "Run a torchrun script, adapting its communication to the network" },
 	{ "run recipe.yaml --set train.epochs=20",
 	  "Train on this machine, overriding a recipe key" },
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },
@@ -105,7 +106,8 @@ const struct command run_command = {
 		   "starts one worker per slot. The model, metrics and logs are written to the run "
 		   "directory.\n"
 		   "COMMAND starts one rank of a PyTorch script that works with torchrun. dstrain "
-		   "exchanges its gradients with the strategy and compression of --set or RECIPE.\n"
+		   "exchanges its gradients with the strategy and compression of --auto, --set or "
+		   "RECIPE.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
 		   "Ctrl-C within a second aborts. A COMMAND receives SIGTERM instead.",
 	.examples = run_examples,

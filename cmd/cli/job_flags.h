@@ -10,6 +10,7 @@ struct job_flags {
 	char *recipe;	      /* replaces the recipe of a run directory */
 	struct flag_list set; /* KEY=VALUE */
 	bool launch;
+	bool adapts; /* --auto */
 };
 
 /* Rows of flag tables; `at` is the offset of the field. */
@@ -26,6 +27,9 @@ struct job_flags {
 #define FLAG_SET(at)                                                                  \
 	.opt = { "set", OPT_TEXT, at, "", "override a recipe key; can be repeated" }, \
 	.metavar = "KEY=VALUE", .repeat = FLAG_LIST, .completion = OPERAND_KEY
+#define FLAG_AUTO(at)                        \
+	.opt = { "auto", OPT_BOOL, at, "no", \
+		 "choose the strategy and compression to suit the network" }
 #define FLAG_EMULATE(at)                                                                          \
 	.opt = { "emulate", OPT_TEXT, at, "",                                                     \
 		 "emulate a network on this machine, from a topology, links.json or a bandwidth " \

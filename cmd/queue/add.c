@@ -290,8 +290,8 @@ static bool adds_run(const struct queue_flags *flags)
 	const struct train_flags *train = &flags->train;
 
 	return train->common.plain_count > 1 || flags->trains || train->job.set.count ||
-	       train->run_dir || train->job.emulate || train->job.links || train->patience_s > 0 ||
-	       train->orphans_s > 0;
+	       train->job.adapts || train->run_dir || train->job.emulate || train->job.links ||
+	       train->patience_s > 0 || train->orphans_s > 0;
 }
 
 /* Its job would fail at once, maybe in the night. */

@@ -312,6 +312,8 @@ int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags
 		arguments[count++] = xstrdup("--run-dir");
 		arguments[count++] = xstrdup(run->dir);
 	}
+	if (!resumes && flags->job.adapts)
+		arguments[count++] = xstrdup("--auto");
 	if (resumes && flags->allow_changes)
 		arguments[count++] = xstrdup("--allow-changes");
 	if (flags->common.quiet)

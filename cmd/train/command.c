@@ -189,6 +189,8 @@ static void add_flags(struct buf *out, const struct job_load *load, const struct
 		buf_addf(out, " --emulate %s", shell_quote(flags->emulate).text);
 	else if (processes)
 		buf_addf(out, " --hosts local:%lu", processes);
+	if (flags->adapts)
+		buf_addf(out, " --auto");
 	for (size_t i = 0; i < flags->set.count; i++)
 		buf_addf(out, " --set %s", shell_quote(flags->set.values[i]).text);
 	buf_addf(out, " --");

@@ -237,11 +237,29 @@ static bool is_part(const char *hosts)
 	return queued && strcmp(hosts, queued) == 0;
 }
 
+/* --auto: replaces the sections `sync` and `compress`. */
+static void set_auto(struct job_load *load, const struct job_flags *flags)
+{
+	static const struct location place = { .file = "--auto" };
+
+	if (flags->launch || settings_has(&load->given, "launch.command")) {
+		problems_add(&load->problems, place,
+			     "cannot be used with --launch, which leaves synchronisation to the "
+			     "program; to let dstrain exchange a PyTorch script's gradients, use: "
+			     "dstrain run --auto -- COMMAND");
+		return;
+	}
+	settings_set(&load->given, "sync", "auto", place);
+	settings_set(&load->given, "compress", "auto", place);
+}
+
 static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
 	static const struct location place = { .file = "--set" };
 	struct error err;
 
+	if (flags->adapts)
+		set_auto(load, flags);
 	for (size_t i = 0; i < flags->set.count; i++) {
 		job_expand(&load->given);
 		if (recipe_set(&load->given, flags->set.values[i], &err) < 0)

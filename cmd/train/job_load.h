@@ -33,9 +33,9 @@ struct job_load {
 };
 
 /*
- * Reads the recipe `name` (see recipe_path), applies --set, --emulate, --hosts, --data and --links,
- * and checks all keys, values and files. Returns 0, or -1 with at least one problem, such as an
- * unreadable file. `load` must be zeroed except for its inputs ("in"), and can be released in
+ * Reads the recipe `name` (see recipe_path), applies --auto, --set, --emulate, --hosts, --data and
+ * --links, and checks all keys, values and files. Returns 0, or -1 with at least one problem, such
+ * as an unreadable file. `load` must be zeroed except for its inputs ("in"), and can be released in
  * either case. Borrows `flags`.
  */
 int job_load(struct job_load *load, const char *name, const struct job_flags *flags);
