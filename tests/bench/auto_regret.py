@@ -1,0 +1,311 @@
+"""Time to a test loss on emulated networks: `--auto` compared with the best hand choice."""
+
+from __future__ import annotations
+
+import argparse
+import collections
+import concurrent.futures
+import dataclasses
+import itertools
+import json
+import math
+import os
+import pathlib
+import random
+import shlex
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+
+import auto_networks
+import auto_runs
+from auto_networks import SITUATIONS
+from auto_runs import Record
+from compression_runs import DSTRAIN, Results
+from markdown_table import head, row
+
+GOAL = 1.25
+COMPUTE_MS = 50  # per step, with equal shares on all hosts
+LIMIT_S = 300
+STAGGER_S = 0.5  # between starts, because loading the data keeps a CPU busy
+WARMUP = 16  # steps that may be slower, because the first exchange is not compressed
+WINDOW = 64  # steps over which a hand choice's speed is judged; a multiple of every period
+
+
+@dataclasses.dataclass
+class Model:
+    name: str
+    parameters: int
+    targets: dict[int, float]  # by ranks; relaxed strategies end at a higher loss with more ranks
+    fewest_steps: dict[int, int]  # no strategy reaches the target sooner
+
+
+MODELS = {
+    "mlp": Model("MLP", 109_386, {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
+    "gpt": Model("transformer", 61_296, {4: 2.22, 8: 2.30}, {4: 400, 8: 280}),
+}
+
+
+def sets(*settings: str) -> list[str]:
+    return [f"--set={setting}" for setting in settings]
+
+
+class Case:
+    """A model on a generated network, and the arguments of `dstrain run` for each contestant."""
+
+    def __init__(self, args: argparse.Namespace, situation: str, model: str, ranks: int) -> None:
+        self.situation, self.model, self.ranks = situation, MODELS[model], ranks
+        self.name = f"{situation}-{model}-{ranks}"
+        self.target = args.target or self.model.targets[ranks]
+        self.fewest_steps = 0 if args.target else self.model.fewest_steps[ranks]
+        self.key = {"case": self.name, "networks": args.networks, "target": self.target}
+        self.recipe = str(args.directory / f"{model}.yaml")
+        self.stem = args.directory / self.name
+        rng = random.Random(f"{args.networks} {self.name}")
+        self.network = SITUATIONS[situation][1](rng, ranks)
+        self.links = auto_networks.write(self.network.links, self.stem)
+        self.emulated = ["--emulate", self.links, *self.compute(ranks), *sets(*self.network.faults)]
+        auto = [*self.emulated, "--auto", *sets(*args.set)]
+        self.autos = {"auto": [*auto, *sets("plan.links=probe")]}
+        if situation == "office":
+            self.autos["auto, known links"] = [*auto, "--links", self.links]
+        self.hand = self.hand_choices()
+
+    def compute(self, hosts: int) -> list[str]:
+        """Fewer hosts have more to compute. Measured shares scale fault.compute by themselves."""
+        milliseconds = COMPUTE_MS * self.ranks / hosts
+        return [] if self.situation == "office" else sets(f"fault.compute={milliseconds:.4g}ms")
+
+    def hand_choices(self) -> dict[str, list[str]]:
+        """Returns the choices, the likely winners first, so that the others can be ended early."""
+        alone = {"one host": ["--hosts", "local:1", *self.compute(1)]}
+        strategies = {
+            "ds_sync, overlap": ["sync=ds_sync", "sync.variant=overlap"],
+            "bsp": ["sync=bsp"],
+            "diloco, period 4": ["sync=diloco", "sync.period=4"],
+            "diloco, period 16": ["sync=diloco", "sync.period=16"],
+        }
+        suffix, shared = ", qsgd", ["compress=qsgd"]
+        if self.situation == "straggler":
+            suffix, shared = ", qsgd, measured shares", [*shared, "train.share=measured"]
+            strategies = {name: strategies[name] for name in ("bsp", "ds_sync, overlap")}
+        if self.situation == "office":
+            strategies = {name: strategies[name] for name in ("diloco, period 16",)}
+        choices = {
+            name + suffix: [*self.emulated, *sets(*keys, *shared)]
+            for name, keys in strategies.items()
+        }
+        if self.network.remainder:
+            links = auto_networks.write(self.network.remainder, pathlib.Path(f"{self.stem}-less"))
+            words = ["--emulate", links, *self.compute(self.ranks - 1), *sets("compress=qsgd")]
+            choices = {"bsp, qsgd, without the slow host": words, **choices}
+        return {**alone, **choices} if self.situation == "office" else {**choices, **alone}
+
+    def words(self, contestant: str) -> list[str]:
+        return {**self.autos, **self.hand}[contestant]
+
+    def command(self, contestant: str, seed: int) -> list[str]:
+        return [DSTRAIN, "run", self.recipe, *self.words(contestant), *sets(f"seed={seed}")]
+
+
+class Progress:
+    """Follows a run until it reaches the target, or can no longer do so within `best_s`."""
+
+    def __init__(self, case: Case, best_s: float) -> None:
+        self.target, self.best_s = case.target, best_s
+        self.fewest_steps = case.fewest_steps
+        self.recent: collections.deque[float] = collections.deque(maxlen=WINDOW + 1)
+        self.evaluations: list[tuple[int, float, float]] = []
+        self.outcome, self.seconds = "not reached", None
+
+    def __call__(self, record: Record) -> bool:
+        if record["kind"] == "eval":
+            self.evaluate(record)
+        elif record["kind"] == "step" and record["step"] > WARMUP and self.is_hopeless(record):
+            self.outcome = "slower"
+        return self.outcome != "not reached"
+
+    def evaluate(self, record: Record) -> None:
+        now, loss = record["time"], record["loss"]
+        if loss is not None and loss <= self.target:
+            self.outcome, self.seconds = "reached", now
+            if self.evaluations:
+                _, then, before = self.evaluations[-1]
+                self.seconds = then + (now - then) * (before - self.target) / (before - loss)
+        elif now > self.best_s:
+            self.outcome = "slower"
+        if loss is not None:
+            self.evaluations.append((record["step"], round(now, 3), loss))
+
+    def is_hopeless(self, record: Record) -> bool:
+        """Links never improve, so no later step is quicker. Missing steps count as instant."""
+        self.recent.append(record["elapsed_s"])
+        step_s = (self.recent[-1] - self.recent[0]) / WINDOW
+        left = self.fewest_steps - record["step"]
+        return left > 0 and record["time"] + left * step_s > self.best_s
+
+
+class Contest:
+    def __init__(self, args: argparse.Namespace) -> None:
+        self.args = args
+        self.results = Results(os.environ.get("BENCH_RESULTS", args.directory / "results.jsonl"))
+        self.starting, self.recording = threading.Lock(), threading.Lock()
+        self.cache = args.directory / "cache"
+
+    def fill_cache(self) -> None:
+        """Every run gets a copy of a cache that has the decoded data, but no links."""
+        self.cache.mkdir(exist_ok=True)
+        for model in self.args.models:
+            with tempfile.TemporaryDirectory() as scratch:
+                command = ["env", f"XDG_CACHE_HOME={self.cache}", DSTRAIN, "run", f"{model}.yaml"]
+                command += ["--quiet", "--run-dir", f"{scratch}/run", *sets("train.steps=1")]
+                subprocess.run(command, cwd=self.args.directory, check=True, stdout=sys.stderr)
+
+    def result(self, case: Case, contestant: str, seed: int) -> Record | None:
+        return (self.results.of(**case.key, contestant=contestant, seed=seed) or [None])[-1]
+
+    def seconds(self, case: Case, contestant: str, seed: int) -> float:
+        return (self.result(case, contestant, seed) or {}).get("seconds") or math.inf
+
+    def run(self, case: Case, contestant: str, seed: int, best_s: float = math.inf) -> None:
+        known, repeat = self.result(case, contestant, seed), self.args.only == "auto"
+        if known and known["outcome"] != "failed" and not repeat:
+            return
+        label = "-".join(contestant.replace(",", "").split())
+        run_dir = pathlib.Path(f"{case.stem}-{label}-seed{seed}")
+        shutil.rmtree(run_dir, ignore_errors=True)
+        progress = Progress(case, best_s)
+        with tempfile.TemporaryDirectory(dir=self.args.directory) as cache:
+            shutil.copytree(self.cache, cache, copy_function=os.link, dirs_exist_ok=True)
+            command = ["env", f"XDG_CACHE_HOME={cache}", *case.command(contestant, seed)]
+            with self.starting:
+                time.sleep(STAGGER_S * (case.situation != "office"))
+            ended = auto_runs.follow(command, run_dir, progress, LIMIT_S)
+        outcome = progress.outcome if ended else "failed"
+        measured = {"outcome": outcome, "seconds": progress.seconds}
+        measured.update(evaluations=progress.evaluations, decisions=auto_runs.decisions(run_dir))
+        with self.recording:
+            self.results.add({**case.key, "contestant": contestant, "seed": seed}, measured)
+            text = f"{progress.seconds:.1f} s" if progress.seconds else outcome
+            print(f"auto: {case.name}, seed {seed}: {contestant}: {text}", file=sys.stderr)
+        if not self.args.keep:
+            shutil.rmtree(run_dir, ignore_errors=True)
+
+    def best(self, case: Case) -> str:
+        return min(case.hand, key=lambda name: self.seconds(case, name, self.args.seeds[0]))
+
+    def search(self, case: Case) -> None:
+        seed = self.args.seeds[0]
+        for name in case.hand:
+            self.run(case, name, seed, self.seconds(case, self.best(case), seed))
+
+    def final(self, case: Case, contestant: str | None, seed: int) -> None:
+        self.run(case, contestant or self.best(case), seed)
+
+    def measure(self, cases: list[Case], jobs: int) -> None:
+        """Finds the best hand choices. Then alternates them with auto, for an equal load."""
+        only, seeds = self.args.only, self.args.seeds
+        searches = [partial(self.search, case) for case in cases if only != "auto"]
+        autos, finals = [], []
+        for seed, case in itertools.product(seeds, cases):
+            runs = [partial(self.final, case, name, seed) for name in case.autos if only != "hand"]
+            if seed == seeds[0]:
+                autos += runs
+            else:
+                finals += runs + [partial(self.final, case, None, seed)] * (only != "auto")
+        in_parallel(searches + autos, jobs)
+        in_parallel(finals, jobs)
+
+    def cell(self, case: Case, contestant: str) -> str:
+        """Returns the median time, and counts the seeds that have none."""
+        seeds = self.args.seeds
+        results = [self.result(case, contestant, seed) or {"outcome": "not run"} for seed in seeds]
+        missing = collections.Counter(r["outcome"] for r in results if r["outcome"] != "reached")
+        notes = ", ".join(
+            f"{outcome}: {count} of {len(seeds)}" for outcome, count in missing.items()
+        )
+        median = statistics.median(self.seconds(case, contestant, seed) for seed in seeds)
+        return notes if median == math.inf else f"{median:.1f}" + f" ({notes})" * bool(notes)
+
+    def comparison(self, case: Case, auto: str) -> list[str]:
+        """A seed counts if the hand choice reached the target, and auto was run."""
+        best = self.best(case)
+        ratios = [
+            self.seconds(case, auto, seed) / self.seconds(case, best, seed)
+            for seed in self.args.seeds
+            if self.seconds(case, best, seed) < math.inf and self.result(case, auto, seed)
+        ]
+        cells = [self.cell(case, auto), best, self.cell(case, best)]
+        if self.seconds(case, best, self.args.seeds[0]) == math.inf:
+            cells[1:] = ["none", ""]
+        if not ratios:
+            return [*cells, "", "", "unknown"]
+        median = statistics.median(ratios)
+        texts = [
+            "never" if ratio == math.inf else f"{ratio:.2f}" for ratio in (median, max(ratios))
+        ]
+        return [*cells, *texts, "yes" if median <= GOAL else "**no**"]
+
+    def report(self, cases: list[Case]) -> None:
+        results, details = [], []
+        for case, auto in [(each, auto) for each in cases for auto in each.autos]:
+            about = [SITUATIONS[case.situation][0] + auto.removeprefix("auto"), case.model.name]
+            results.append([*about, case.ranks, *self.comparison(case, auto)])
+            first = self.result(case, auto, self.args.seeds[0]) or {"decisions": []}
+            details.append(
+                [*about, case.ranks, case.network.summary, "; ".join(first["decisions"])]
+            )
+        met = sum(cells[-1] == "yes" for cells in results)
+        print(f"The median ratio is at most {GOAL} in {met} of {len(results)} cases.")
+        for case in cases:
+            for name, seed in itertools.product(case.hand, self.args.seeds):
+                if (self.result(case, name, seed) or {}).get("outcome") == "failed":
+                    print(f"The hand choice '{name}' failed in {case.name} with seed {seed}.")
+        about = ("situation", "model", "ranks")
+        head(
+            *about, "auto, s", "best hand choice", "its time, s", "ratio", "worst seed", "goal met"
+        )
+        for cells in results:
+            row(*cells)
+        head(*about, "network", "auto's decisions with the first seed")
+        for cells in details:
+            row(*cells)
+
+
+def in_parallel(tasks: list[Callable[[], None]], jobs: int) -> None:
+    pool = concurrent.futures.ThreadPoolExecutor(jobs)
+    try:
+        for future in [pool.submit(task) for task in tasks]:
+            future.result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def regret(args: argparse.Namespace) -> None:
+    for model in args.models:
+        (args.directory / f"{model}.yaml").write_text(json.dumps(auto_runs.recipe(model), indent=1))
+    cases = [
+        Case(args, *key) for key in itertools.product(args.situations, args.models, args.ranks)
+    ]
+    if args.commands:
+        for case in cases:
+            print(f"\n# {case.name}, to a test loss of {case.target}: {case.network.summary}")
+            for name in [*case.autos, *case.hand]:
+                print(f"{shlex.join(case.command(name, args.seeds[0]))}  # {name}")
+        return
+    contest = Contest(args)
+    if args.only != "report":
+        contest.fill_cache()
+        start = os.times()
+        contest.measure([case for case in cases if case.situation != "office"], args.jobs)
+        _, _, user, system, elapsed = (now - then for now, then in zip(os.times(), start))
+        load = (user + system) / max(elapsed, 1)
+        print(f"auto: the parallel runs kept {load:.1f} CPUs busy on average", file=sys.stderr)
+        contest.measure([case for case in cases if case.situation == "office"], 1)
+    contest.report(cases)
