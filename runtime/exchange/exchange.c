@@ -131,16 +131,6 @@ size_t exchange_state(struct exchange *exchange, struct state_array *arrays)
 	return count + exchange_factors_state(exchange->factors, arrays + count);
 }
 
-struct coder_report exchange_report(const struct exchange *exchange)
-{
-	return coder_report(exchange->coder);
-}
-
-int64_t exchange_saved(const struct exchange *exchange)
-{
-	return exchange->saved;
-}
-
 /*
  * Clips this rank's gradient before it is accumulated: Lin et al., "Deep gradient compression",
  * section 3.2, where the threshold of one of n ranks is smaller by sqrt(n). Skips running

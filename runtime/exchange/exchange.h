@@ -111,6 +111,25 @@ bool exchange_is_plain(const struct exchange *exchange);
 int exchange_average(struct exchange *exchange, const struct group *group, size_t step, float *x,
 		     float *reference, struct error *err);
 
+/*
+ * Replaces x[offset .. offset + count), a range of a block of differences, with the mean of the
+ * members' payloads, which is bit-identical on all of them. Writes the part that was not sent to
+ * the same range of `error`: the sums of x and of mean + error over the members are equal. With
+ * the owners collective, traffic does not grow with the group, and `error` includes the error of
+ * the sums that this rank encodes.
+ */
+struct exchange_differences {
+	size_t offset, count;
+	float *x, *error; /* whole blocks; `error` may be NULL without lossy compression */
+};
+int exchange_differences(struct exchange *exchange, const struct group *group, size_t step,
+			 const struct exchange_differences *differences, struct error *err);
+/* Returns the offset nearest to `offset` that does not divide a matrix with low-rank factors. */
+size_t exchange_boundary(const struct exchange *exchange, size_t offset);
+/* Declares whether another thread calls exchange_differences. If so, exchange_report and
+ * exchange_saved return the totals of the completed calls. Call it while no exchange runs. */
+void exchange_set_background(struct exchange *exchange, bool background);
+
 /* A member's edges to the rest of its group, indexed by position in the group. */
 struct exchange_edges {
 	const bool *to;	     /* [group->count] out-neighbours, excluding this member */

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "lib/base/slice.h"
-#include "runtime/exchange/residual.h"
 
 /* Encodes a segment, and sends it to all members. */
 static int exchange_gather_begin(struct exchange *exchange, const struct segment *segment,
@@ -60,30 +59,7 @@ void exchange_gather_by(const struct exchange *exchange, const struct exchange_c
 	transfer->arg = codec;
 }
 
-static size_t exchange_gather_encode(struct exchange *exchange, const struct vector *due, void *arg,
-				     unsigned char *message, struct error *err)
-{
-	size_t length =
-		coder_encode(exchange->coder, due->offset, due->x, due->count, message, err);
-
-	(void)arg;
-	if (length == 0 || residual_settle(exchange->residual, exchange->coder, message, length,
-					   due->offset, due->count, err) < 0)
-		return 0;
-	return length;
-}
-
-static int exchange_gather_decode(struct exchange *exchange, const struct vector *sum, int rank,
-				  const unsigned char *message, size_t length, struct error *err)
-{
-	return exchange_decode(exchange, rank, message, length, sum->offset, sum->x, sum->count,
-			       err);
-}
-
 void exchange_gather(const struct exchange *exchange, struct transfer *transfer)
 {
-	static const struct exchange_codec codec = { .encode = exchange_gather_encode,
-						     .decode = exchange_gather_decode };
-
-	exchange_gather_by(exchange, &codec, transfer);
+	exchange_gather_by(exchange, &exchange_plain_codec, transfer);
 }

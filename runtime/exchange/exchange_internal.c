@@ -8,6 +8,7 @@
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_volume.h"
+#include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 
 void exchange_count_dense(struct exchange *exchange, const struct group *group, size_t count)
@@ -76,3 +77,54 @@ void exchange_reserve(struct exchange *exchange, size_t bytes)
 	exchange->message = xmalloc(bytes);
 	exchange->capacity = bytes;
 }
+
+/* Passes on the length of a message for `due`, or 0, after taking it off the residual. */
+static size_t settled(struct exchange *exchange, const struct vector *due,
+		      const unsigned char *message, size_t length, struct error *err)
+{
+	if (length == 0 || residual_settle(exchange->residual, exchange->coder, message, length,
+					   due->offset, due->count, err) < 0)
+		return 0;
+	return length;
+}
+
+static size_t plain_encode(struct exchange *exchange, const struct vector *due, void *arg,
+			   unsigned char *message, struct error *err)
+{
+	(void)arg;
+	return settled(exchange, due, message,
+		       coder_encode(exchange->coder, due->offset, due->x, due->count, message, err),
+		       err);
+}
+
+static int plain_decode(struct exchange *exchange, const struct vector *sum, int rank,
+			const unsigned char *message, size_t length, struct error *err)
+{
+	return exchange_decode(exchange, rank, message, length, sum->offset, sum->x, sum->count,
+			       err);
+}
+
+static int plain_keep(struct exchange *exchange, const struct vector *own, void *arg,
+		      struct error *err)
+{
+	(void)arg;
+	exchange_reserve(exchange, coder_bound(exchange->coder, own->offset, own->count));
+	return coder_cast_votes(exchange->coder, own->offset, own->x, own->count, exchange->message,
+				err);
+}
+
+static size_t plain_encode_sum(struct exchange *exchange, const struct vector *sum, void *arg,
+			       unsigned char *message, struct error *err)
+{
+	(void)arg;
+	coder_count_votes(exchange->coder, sum->offset, sum->x, sum->count);
+	return settled(
+		exchange, sum, message,
+		coder_encode_sum(exchange->coder, sum->offset, sum->x, sum->count, message, err),
+		err);
+}
+
+const struct exchange_codec exchange_plain_codec = { .encode = plain_encode,
+						     .decode = plain_decode,
+						     .keep = plain_keep,
+						     .encode_sum = plain_encode_sum };

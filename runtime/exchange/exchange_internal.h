@@ -12,6 +12,7 @@ struct coll_sparse;
 struct factors;
 struct overflow;
 struct residual;
+struct totals;
 
 /*
  * Vectors are split into segments of at most EXCHANGE_SEGMENT elements, which are encoded
@@ -24,9 +25,9 @@ struct exchange {
 	struct coder *coder;
 	struct residual *residual;
 	struct factors *factors; /* NULL: no scheme has factors */
-	float *difference; /* [2 * env.count] exchange_average's difference, and the value sent */
-	float *sent;	   /* [EXCHANGE_SEGMENT], decoded for one peer; NULL until needed */
-	unsigned char *message; /* grows to the longest message so far */
+	float *difference;	 /* [env.count] exchange_average's difference */
+	float *sent;		 /* [EXCHANGE_SEGMENT], decoded for one peer; NULL until needed */
+	unsigned char *message;	 /* grows to the longest message so far */
 	size_t capacity;
 	size_t *numbers;	    /* [4 * world]: bounds, or starts and lengths */
 	bool has_momentum;	    /* momentum also applies to uncompressed tensors */
@@ -37,11 +38,15 @@ struct exchange {
 	struct coll_round *agreement;
 	struct overflow *overflow; /* NULL until a gradient has a loss scale */
 	int64_t saved;		   /* bytes: see exchange_saved */
+	struct totals *totals;	   /* NULL unless exchanges run in the background */
 };
 
 /* Count the traffic for `count` floats, before and after their exchange. */
 void exchange_count_dense(struct exchange *exchange, const struct group *group, size_t count);
 void exchange_count_sent(struct exchange *exchange);
+
+/* Updates exchange->totals, if there are any. */
+void exchange_publish(struct exchange *exchange);
 
 /* Grows exchange->message to at least `bytes`. */
 void exchange_reserve(struct exchange *exchange, size_t bytes);
@@ -68,11 +73,22 @@ struct exchange_codec {
 	/* Adds the message of `rank` to sum->x. */
 	int (*decode)(struct exchange *exchange, const struct vector *sum, int rank,
 		      const unsigned char *message, size_t length, struct error *err);
+	/* For slice owners. `keep` turns the owner's own part into the first term of its sum. */
+	int (*keep)(struct exchange *exchange, const struct vector *own, void *arg,
+		    struct error *err);
+	size_t (*encode_sum)(struct exchange *exchange, const struct vector *sum, void *arg,
+			     unsigned char *message, struct error *err);
 };
+
+/* Encodes payloads as they are, with error feedback. */
+extern const struct exchange_codec exchange_plain_codec;
 
 /* Sets up the transfer as an allgather whose messages are written and read by the codec, which is
  * borrowed until the pipeline has finished. */
 void exchange_gather_by(const struct exchange *exchange, const struct exchange_codec *codec,
+			struct transfer *transfer);
+/* The same for a reduce-scatter to slice owners, followed by an allgather of the sums. */
+void exchange_owners_by(const struct exchange *exchange, const struct exchange_codec *codec,
 			struct transfer *transfer);
 
 /*

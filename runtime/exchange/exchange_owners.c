@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "lib/base/slice.h"
-#include "runtime/exchange/residual.h"
 
 /* The segment within a member's slice of the vector. */
 static struct vector owned_by(const struct vector *vector, const struct segment *segment,
@@ -19,11 +18,22 @@ static struct vector owned_by(const struct vector *vector, const struct segment 
 	return exchange_segment(&slice, segment);
 }
 
+static const struct exchange_codec *codec_of(const struct segment *segment)
+{
+	return segment->transfer->arg;
+}
+
+/* An empty part has no message. */
+static size_t extra_of(const struct segment *segment, const struct vector *part)
+{
+	return part->count ? codec_of(segment)->extra : 0;
+}
+
 static size_t bound_of(const struct exchange *exchange, const struct segment *segment, int member)
 {
 	struct vector part = owned_by(&segment->transfer->due, segment, member);
 
-	return coder_bound(exchange->coder, part.offset, part.count);
+	return extra_of(segment, &part) + coder_bound(exchange->coder, part.offset, part.count);
 }
 
 static int member_after(const struct group *group, int distance)
@@ -31,20 +41,19 @@ static int member_after(const struct group *group, int distance)
 	return (group->index + group->count + distance) % group->count;
 }
 
-static int exchange_owners_encode(struct exchange *exchange, const struct vector *part,
-				  struct coll_round *round, int to, struct error *err)
+static int exchange_owners_encode(struct exchange *exchange, const struct segment *segment,
+				  const struct vector *part, int to, struct error *err)
 {
-	unsigned char *message = coll_round_buffer(round, to);
+	const struct exchange_codec *codec = codec_of(segment);
 	bool is_sum = to == part->group->index;
-	size_t length = (is_sum ? coder_encode_sum : coder_encode)(
-		exchange->coder, part->offset, part->x, part->count, message, err);
+	size_t length = (is_sum ? codec->encode_sum : codec->encode)(
+		exchange, part, codec->arg, coll_round_buffer(segment->round, to), err);
 
-	if (length == 0 || residual_settle(exchange->residual, exchange->coder, message, length,
-					   part->offset, part->count, err) < 0)
+	if (length == 0)
 		return -1;
 	for (int copy = 2; is_sum && copy < part->group->count; copy++)
 		coder_count(exchange->coder, length, part->count);
-	coll_round_send(round, to, length);
+	coll_round_send(segment->round, to, length);
 	return 0;
 }
 
@@ -66,8 +75,7 @@ static int exchange_owners_scatter(struct exchange *exchange, const struct segme
 		int to = member_after(group, distance);
 		struct vector part = owned_by(due, segment, to);
 
-		if (part.count &&
-		    exchange_owners_encode(exchange, &part, segment->round, to, err) < 0)
+		if (part.count && exchange_owners_encode(exchange, segment, &part, to, err) < 0)
 			return -1;
 	}
 	return 0;
@@ -82,23 +90,24 @@ static void begin_sums(struct exchange *exchange, const struct segment *segment)
 	for (int i = 0; i < due->group->count; i++) {
 		struct vector part = owned_by(due, segment, i);
 
-		most[i] = coder_sum_bound(exchange->coder, part.offset, part.count);
+		most[i] = extra_of(segment, &part) +
+			  coder_sum_bound(exchange->coder, part.offset, part.count);
 		bytes += most[i];
 	}
 	coll_round_begin(segment->round, exchange->env.net, due->group,
 			 exchange_gather_algorithm(segment, bytes), segment->number, most, most);
 }
 
-static int exchange_owners_decode(struct exchange *exchange, struct coll_round *round, int from,
-				  const struct vector *part, struct error *err)
+static int exchange_owners_decode(struct exchange *exchange, const struct segment *segment,
+				  int from, const struct vector *part, struct error *err)
 {
 	size_t length;
-	const unsigned char *message = coll_round_take(round, from, &length, err);
+	const unsigned char *message = coll_round_take(segment->begun, from, &length, err);
 
 	if (!message)
 		return -1;
-	return exchange_decode(exchange, part->group->ranks[from], message, length, part->offset,
-			       part->x, part->count, err);
+	return codec_of(segment)->decode(exchange, part, part->group->ranks[from], message, length,
+					 err);
 }
 
 /* Adds the received messages for this rank's slice to its own value, or to its votes, in a fixed
@@ -110,17 +119,13 @@ static int exchange_owners_add(struct exchange *exchange, const struct segment *
 	struct vector own = owned_by(&segment->transfer->due, segment, group->index);
 
 	begin_sums(exchange, segment);
-	exchange_reserve(exchange, bound_of(exchange, segment, group->index));
-	if (coder_cast_votes(exchange->coder, own.offset, own.x, own.count, exchange->message,
-			     err) < 0)
+	if (codec_of(segment)->keep(exchange, &own, codec_of(segment)->arg, err) < 0)
 		return -1;
 	for (int distance = 1; distance < group->count && own.count; distance++)
-		if (exchange_owners_decode(exchange, segment->begun, member_after(group, -distance),
-					   &own, err) < 0)
+		if (exchange_owners_decode(exchange, segment, member_after(group, -distance), &own,
+					   err) < 0)
 			return -1;
-	coder_count_votes(exchange->coder, own.offset, own.x, own.count);
-	if (own.count &&
-	    exchange_owners_encode(exchange, &own, segment->round, group->index, err) < 0)
+	if (own.count && exchange_owners_encode(exchange, segment, &own, group->index, err) < 0)
 		return -1;
 	return coll_round_end(segment->begun, err);
 }
@@ -136,14 +141,14 @@ static int exchange_owners_collect(struct exchange *exchange, const struct segme
 		struct vector part = owned_by(sum, segment, owner);
 
 		memset(part.x, 0, part.count * sizeof(*part.x));
-		if (part.count &&
-		    exchange_owners_decode(exchange, segment->begun, owner, &part, err) < 0)
+		if (part.count && exchange_owners_decode(exchange, segment, owner, &part, err) < 0)
 			return -1;
 	}
 	return coll_round_end(segment->begun, err);
 }
 
-void exchange_owners(const struct exchange *exchange, struct transfer *transfer)
+void exchange_owners_by(const struct exchange *exchange, const struct exchange_codec *codec,
+			struct transfer *transfer)
 {
 	const struct vector *due = &transfer->due;
 	size_t longest;
@@ -154,4 +159,10 @@ void exchange_owners(const struct exchange *exchange, struct transfer *transfer)
 	transfer->stages[0] = exchange_owners_scatter;
 	transfer->stages[1] = exchange_owners_add;
 	transfer->stages[2] = exchange_owners_collect;
+	transfer->arg = codec;
+}
+
+void exchange_owners(const struct exchange *exchange, struct transfer *transfer)
+{
+	exchange_owners_by(exchange, &exchange_plain_codec, transfer);
 }

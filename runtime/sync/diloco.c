@@ -13,10 +13,10 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/streaming.h"
 
 struct params {
-	struct round_params round;
+	struct streaming_params stream;
 	double outer_lr, outer_momentum;
 };
 
@@ -24,6 +24,8 @@ struct params {
 
 static const struct opt options[] = {
 	{ ROUND_PERIOD },
+	{ STREAMING_FRAGMENTS },
+	{ STREAMING_DELAY },
 	{ "outer_lr", OPT_REAL, ROW(outer_lr), "0.7",
 	  "learning rate of the outer optimizer; 1 with no momentum is plain averaging", .min = 0,
 	  .max = 10 },
@@ -51,7 +53,7 @@ static int diloco_init(void *memory, const void *params, const struct sync_env *
 	state->velocity = xaligned(env->count * sizeof(*state->velocity));
 	state->before = xaligned(env->count * sizeof(*state->before));
 	memset(state->velocity, 0, env->count * sizeof(*state->velocity));
-	return round_init(&state->round, &given->round, env, err);
+	return round_init(&state->round, &given->stream.round, env, err);
 }
 
 static void outer_step(struct state *state)
@@ -100,6 +102,25 @@ static void diloco_fini(void *memory)
 	free(state->before);
 }
 
+static int diloco_stream(void *memory, const void *params, const struct sync_env *env,
+			 struct error *err)
+{
+	const struct params *given = params;
+	struct streaming_rule rule = { .lr = given->outer_lr,
+				       .momentum = given->outer_momentum,
+				       .feedback = 1 };
+
+	return streaming_init(memory, &given->stream, &rule, env, err);
+}
+
+static void diloco_specialise(const void *params, struct sync_strategy *copy)
+{
+	if (!streaming_is_wanted(params))
+		return;
+	streaming_specialise(params, copy);
+	copy->init = diloco_stream;
+}
+
 const struct sync_strategy sync_diloco = {
 	.entry = { .name = "diloco",
 		   .summary = "local SGD with an outer Nesterov optimizer",
@@ -110,6 +131,7 @@ const struct sync_strategy sync_diloco = {
 	.own_samples = true,
 	.weighs = true,
 	.planning = { .advise = round_advise },
+	.specialise = diloco_specialise,
 	.init = diloco_init,
 	.average = round_begin,
 	.weights = diloco_weights,

@@ -15,10 +15,10 @@
 #include "runtime/device/cpu.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/reference.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/streaming.h"
 
 struct params {
-	struct round_params round; /* all ranks are clients */
+	struct streaming_params stream;
 	size_t longest;
 	double divergence;
 };
@@ -27,6 +27,8 @@ struct params {
 
 static const struct opt options[] = {
 	{ ROUND_PERIOD },
+	{ STREAMING_FRAGMENTS },
+	{ STREAMING_DELAY },
 	{ "divergence", OPT_REAL, ROW(divergence), "0",
 	  "threshold for adapting the period, which grows while the ranks' weights differ from "
 	  "their mean by less than this fraction and halves otherwise; 0: fixed period",
@@ -57,16 +59,16 @@ static int local_sgd_init(void *memory, const void *params, const struct sync_en
 
 	state->env = *env;
 	state->params = *(const struct params *)params;
-	state->params.round.period = round_period(&state->params.round, env);
+	state->params.stream.round.period = round_period(&state->params.stream.round, env);
 	state->distance = NAN;
 	if (state->params.divergence > 0) {
-		if (state->params.round.period > state->params.longest)
+		if (state->params.stream.round.period > state->params.longest)
 			return error_set(err,
 					 "sync.longest: the maximum period (%zu) must be at least "
 					 "sync.period (%zu)",
-					 state->params.longest, state->params.round.period);
+					 state->params.longest, state->params.stream.round.period);
 		state->before = xaligned(env->count * sizeof(*state->before));
-		state->pace[PERIOD] = (float)state->params.round.period;
+		state->pace[PERIOD] = (float)state->params.stream.round.period;
 	}
 	if (env->velocity)
 		state->origin = xaligned(env->count * sizeof(*state->origin));
@@ -112,13 +114,13 @@ static bool local_sgd_skips(const void *memory, size_t step)
 	const struct state *state = memory;
 
 	return state->before ? state->pace[SINCE] + 1 < state->pace[PERIOD]
-			     : (step + 1) % state->params.round.period != 0;
+			     : (step + 1) % state->params.stream.round.period != 0;
 }
 
 /* The number of steps since the last average if one is due, else 0. */
 static size_t due(struct state *state, size_t step)
 {
-	size_t period = state->params.round.period;
+	size_t period = state->params.stream.round.period;
 
 	if (!state->before)
 		return (step + 1) % period == 0 ? period : 0;
@@ -203,6 +205,26 @@ static void local_sgd_fini(void *memory)
 	free(state->origin);
 }
 
+static int local_sgd_stream(void *memory, const void *params, const struct sync_env *env,
+			    struct error *err)
+{
+	const struct params *given = params;
+	struct streaming_rule rule = { .lr = 1, .keeps_error = true };
+
+	if (given->divergence > 0)
+		return error_set(err, "sync.divergence: an adaptive period cannot be combined with "
+				      "sync.fragments or sync.delay; set it to 0");
+	return streaming_init(memory, &given->stream, &rule, env, err);
+}
+
+static void local_sgd_specialise(const void *params, struct sync_strategy *copy)
+{
+	if (!streaming_is_wanted(params))
+		return;
+	streaming_specialise(params, copy);
+	copy->init = local_sgd_stream;
+}
+
 const struct sync_strategy sync_local_sgd = {
 	.entry = { .name = "local_sgd",
 		   .summary = "local SGD: weights are averaged every `period` steps",
@@ -213,6 +235,7 @@ const struct sync_strategy sync_local_sgd = {
 	.own_samples = true,
 	.weighs = true,
 	.planning = { .advise = round_advise },
+	.specialise = local_sgd_specialise,
 	.init = local_sgd_init,
 	.weights = local_sgd_weights,
 	.skips = local_sgd_skips,

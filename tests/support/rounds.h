@@ -17,6 +17,7 @@ struct trial {
 	const char *strategy;
 	const char *const *options; /* of it, as of part_with */
 	const char *compressor;	    /* NULL: none */
+	enum exchange_collective collective;
 	int world;
 	size_t first_step, steps;
 	uint64_t seed;		/* 0: 42 */
@@ -183,6 +184,7 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 	float x[COUNT], *slots[] = { trial->slot[rank] };
 	struct trial_samples samples = { .trial = trial, .rank = rank };
 	struct exchange_env exchange = { .net = net,
+					 .params = { .collective = (int)trial->collective },
 					 .count = COUNT,
 					 .differences = sync_sends_deltas(
 						 PART_AS(&strategy, struct sync_strategy)),

@@ -1,0 +1,320 @@
+/*
+ * Streaming rounds. From the step that sends a fragment until the step that merges it, the
+ * fragment's range of every array belongs to the background thread. Both steps follow from the
+ * options, so timing never changes a result. A checkpoint waits for the background thread, and
+ * holds averages that are complete but not yet merged.
+ */
+#include "runtime/sync/rounds/streaming.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/slice.h"
+#include "runtime/device/cpu.h"
+#include "runtime/exchange/exchange.h"
+#include "runtime/sync/core/velocity.h"
+#include "runtime/sync/rounds/background.h"
+
+enum { BACKGROUND = 4 }; /* group id */
+
+struct fragment {
+	size_t offset, count;
+	size_t step; /* of its last average */
+	size_t jobs; /* background jobs up to and including that average */
+};
+
+struct stream {
+	struct sync_env env;
+	struct streaming_rule rule;
+	size_t period, delay, count; /* count: fragments */
+	struct fragment *fragments;
+	size_t *queue; /* [count] job n averages fragment queue[n % count] */
+	size_t jobs;
+	struct background *background;
+	struct group group;
+	float part;  /* this rank's weight in the mean */
+	bool merged; /* the last step ended with a merge */
+
+	/* [count + 1] 1: the fragment awaits its merge; the last one: `model` is valid */
+	float *flags;
+	/* Each of these has env.count floats. */
+	float *model;	 /* result of the outer optimizer, bit-identical on all ranks */
+	float *sent;	 /* the weights when they were sent */
+	float *mean;	 /* mean difference of `sent` from the previous model */
+	float *error;	 /* compression error of this rank; NULL: uncompressed */
+	float *velocity; /* of the outer optimizer; NULL: no momentum */
+};
+
+static int average_differences(struct stream *stream, const struct fragment *fragment,
+			       struct error *err)
+{
+	size_t begin = fragment->offset, end = begin + fragment->count;
+	float *error = stream->error, feedback = (float)stream->rule.feedback;
+	struct exchange_differences differences = {
+		.offset = begin, .count = fragment->count, .x = stream->mean, .error = error
+	};
+
+	for (size_t i = begin; i < end; i++) {
+		float change = stream->sent[i] - stream->model[i];
+
+		stream->mean[i] = stream->part * (error ? change + feedback * error[i] : change);
+	}
+	if (exchange_differences(stream->env.exchange, &stream->group, fragment->step, &differences,
+				 err) < 0)
+		return -1;
+	if (error)
+		cpu_scale(error + begin, stream->part > 0 ? 1 / stream->part : 0, fragment->count);
+	return 0;
+}
+
+static void step_model(struct stream *stream, const struct fragment *fragment)
+{
+	float lr = (float)stream->rule.lr, momentum = (float)stream->rule.momentum;
+
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++) {
+		float change = stream->mean[i];
+
+		if (stream->velocity) {
+			stream->velocity[i] = momentum * stream->velocity[i] + change;
+			change += momentum * stream->velocity[i];
+		}
+		stream->model[i] += lr * change;
+	}
+}
+
+/* Runs on the background thread. */
+static int average_fragment(void *arg, size_t job, struct error *err)
+{
+	struct stream *stream = arg;
+	const struct fragment *fragment = &stream->fragments[stream->queue[job % stream->count]];
+
+	if (average_differences(stream, fragment, err) < 0)
+		return -1;
+	step_model(stream, fragment);
+	return 0;
+}
+
+/* Returns the fragment that is sent when `completed` steps are done, or stream->count if none is.
+ * Fragment f is sent after (f + 1) * period / count steps of each period, rounded down. */
+static size_t sent_after(const struct stream *stream, size_t completed)
+{
+	size_t phase = (completed + stream->period - 1) % stream->period + 1;
+	size_t fragments = (phase * stream->count + stream->period - 1) / stream->period;
+
+	return fragments * stream->period / stream->count == phase ? fragments - 1 : stream->count;
+}
+
+static size_t merged_after(const struct stream *stream, size_t completed)
+{
+	return sent_after(stream, completed + stream->period - stream->delay);
+}
+
+static void send_fragment(struct stream *stream, size_t which, size_t step, const float *weight)
+{
+	struct fragment *fragment;
+
+	if (which == stream->count)
+		return;
+	fragment = &stream->fragments[which];
+	memcpy(stream->sent + fragment->offset, weight + fragment->offset,
+	       fragment->count * sizeof(*weight));
+	stream->flags[which] = 1;
+	stream->queue[stream->jobs++ % stream->count] = which;
+	fragment->step = step;
+	fragment->jobs = stream->jobs;
+	background_add(stream->background);
+}
+
+/* Quasi-global momentum (runtime/sync/core/velocity.h) for a fragment that was sent at `step`. */
+static void follow_mean(const struct stream *stream, const struct fragment *fragment, size_t step)
+{
+	float rates = (float)velocity_rates(&stream->env, step, stream->period);
+
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
+		stream->env.velocity[i] = rates > 0 ? -stream->mean[i] / rates : 0;
+}
+
+static int merge_fragment(struct stream *stream, size_t which, size_t step, float *weight,
+			  struct error *err)
+{
+	const struct fragment *fragment;
+
+	if (which == stream->count || stream->flags[which] == 0)
+		return 0;
+	fragment = &stream->fragments[which];
+	if (background_wait(stream->background, fragment->jobs, err) < 0)
+		return -1;
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
+		weight[i] = stream->model[i] + (weight[i] - stream->sent[i]);
+	if (stream->error && stream->rule.keeps_error)
+		cpu_add(weight + fragment->offset, stream->error + fragment->offset,
+			fragment->count);
+	if (stream->env.velocity)
+		follow_mean(stream, fragment, step - stream->delay);
+	stream->flags[which] = 0;
+	stream->merged = true;
+	return 0;
+}
+
+/* With delay = period, a fragment is merged and then sent again in one step. */
+static int streaming_weights(void *state, size_t step, float *weight, struct error *err)
+{
+	struct stream *stream = state;
+	size_t sent = sent_after(stream, step + 1);
+
+	stream->merged = false;
+	if (stream->delay == 0)
+		send_fragment(stream, sent, step, weight);
+	if (merge_fragment(stream, merged_after(stream, step + 1), step, weight, err) < 0)
+		return -1;
+	if (stream->delay > 0)
+		send_fragment(stream, sent, step, weight);
+	sync_overlapped(stream->env.sync, background_overlapped(stream->background));
+	return 0;
+}
+
+/* All ranks start from the same weights, so the first difference is already small. */
+static int streaming_begin(void *state, size_t step, const float *weight, struct error *err)
+{
+	struct stream *stream = state;
+
+	(void)step;
+	(void)err;
+	if (stream->flags[stream->count] == 0)
+		memcpy(stream->model, weight, stream->env.count * sizeof(*weight));
+	stream->flags[stream->count] = 1;
+	return 0;
+}
+
+static bool streaming_skips(const void *state, size_t step)
+{
+	const struct stream *stream = state;
+
+	return sent_after(stream, step + 1) == stream->count &&
+	       merged_after(stream, step + 1) == stream->count;
+}
+
+static void streaming_report(void *state, struct drift *drift)
+{
+	const struct stream *stream = state;
+
+	if (stream->merged)
+		drift->participants = stream->env.world->count;
+}
+
+static int streaming_drain(void *state, struct error *err)
+{
+	struct stream *stream = state;
+
+	return background_wait(stream->background, stream->jobs, err);
+}
+
+static size_t streaming_state(void *state, struct state_array *arrays)
+{
+	struct stream *stream = state;
+	size_t floats = stream->env.count, count = 0;
+	struct error ignored; /* a checkpoint begins with sync_mean, which reports it */
+
+	streaming_drain(stream, &ignored);
+	arrays[count++] = (struct state_array){ "pending", stream->flags, stream->count + 1 };
+	arrays[count++] = (struct state_array){ "model", stream->model, floats };
+	if (stream->delay > 0)
+		arrays[count++] = (struct state_array){ "sent", stream->sent, floats };
+	if (stream->delay > 0 && stream->env.velocity)
+		arrays[count++] = (struct state_array){ "mean", stream->mean, floats };
+	if (stream->error)
+		arrays[count++] = (struct state_array){ "debt", stream->error, floats };
+	if (stream->velocity)
+		arrays[count++] = (struct state_array){ "velocity", stream->velocity, floats };
+	return count;
+}
+
+static void streaming_fini(void *state)
+{
+	struct stream *stream = state;
+
+	background_free(stream->background);
+	if (stream->background)
+		exchange_set_background(stream->env.exchange, false);
+	free(stream->fragments);
+	free(stream->queue);
+	free(stream->flags);
+	free(stream->model);
+	free(stream->sent);
+	free(stream->mean);
+	free(stream->error);
+	free(stream->velocity);
+}
+
+static float *zeros(size_t count)
+{
+	return memset(xaligned(count * sizeof(float)), 0, count * sizeof(float));
+}
+
+static void cut_fragments(struct stream *stream)
+{
+	size_t offset = 0;
+
+	stream->fragments = xcalloc(stream->count, sizeof(*stream->fragments));
+	for (size_t i = 0; i < stream->count; i++) {
+		size_t count, start = slice_start(stream->env.count, stream->count, i, &count);
+		size_t end = exchange_boundary(stream->env.exchange, start + count);
+
+		stream->fragments[i] = (struct fragment){ .offset = offset, .count = end - offset };
+		offset = end;
+	}
+}
+
+int streaming_init(void *state, const struct streaming_params *params,
+		   const struct streaming_rule *rule, const struct sync_env *env, struct error *err)
+{
+	struct stream *stream = state;
+
+	stream->env = *env;
+	stream->rule = *rule;
+	stream->period = round_period(&params->round, env);
+	stream->delay = params->delay;
+	if (stream->delay > stream->period)
+		return error_set(err,
+				 "sync.delay: %zu exceeds sync.period (%zu); lower the delay or "
+				 "raise the period",
+				 stream->delay, stream->period);
+	stream->count = numbers_min(numbers_min(params->fragments, stream->period), env->count);
+	cut_fragments(stream);
+	stream->queue = xcalloc(stream->count, sizeof(*stream->queue));
+	stream->flags = zeros(stream->count + 1);
+	stream->model = zeros(env->count);
+	stream->sent = zeros(env->count);
+	stream->mean = zeros(env->count);
+	stream->error = exchange_is_lossy(env->exchange) ? zeros(env->count) : NULL;
+	stream->velocity = rule->momentum > 0 ? zeros(env->count) : NULL;
+	stream->group = *env->world;
+	stream->group.id = BACKGROUND;
+	stream->part = (float)sync_part(env, env->world);
+	stream->background = background_new(average_fragment, stream, err);
+	if (!stream->background)
+		return -1;
+	exchange_set_background(env->exchange, true);
+	return 0;
+}
+
+bool streaming_is_wanted(const struct streaming_params *params)
+{
+	return params->fragments > 1 || params->delay > 0;
+}
+
+void streaming_specialise(const struct streaming_params *params, struct sync_strategy *strategy)
+{
+	(void)params;
+	strategy->state_size = sizeof(struct stream);
+	strategy->average = streaming_begin;
+	strategy->weights = streaming_weights;
+	strategy->skips = streaming_skips;
+	strategy->report = streaming_report;
+	strategy->state = streaming_state;
+	strategy->drain = streaming_drain;
+	strategy->fini = streaming_fini;
+}
