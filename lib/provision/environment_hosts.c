@@ -47,20 +47,20 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	struct host_session *session = &build->upload->sessions[i];
 	struct json *request, *reply;
 	struct buf text = { 0 };
+	char *directory;
 
 	if (!is_pending(build->upload, i))
 		return 0;
-	if (session->host->local)
-		buf_addf(&text, "%s", build->environment->directory);
-	else
-		buf_addf(&text, "%s/work/%s", session->cache_dir, build->upload->files->workdir.id);
+	directory = session->host->local
+			    ? xstrdup(build->environment->directory)
+			    : workdir_path(session->cache_dir, build->upload->files->workdir.id);
 	request = json_object_new();
 	json_add(request, "record",
 		 json_clone(builder->record ? builder->record : build->environment->record));
-	json_add_text(request, "directory", text.data);
+	json_add_text(request, "directory", directory);
+	free(directory);
 	json_add_bool(request, "local", session->host->local);
 	json_add_bool(request, "dry", build->environment->dry);
-	buf_release(&text);
 	reply = environment_call(session, request, build->upload->stop, err);
 	if (json_get(reply, "needs")) {
 		json_print(json_get(reply, "needs"), 0, &text);

@@ -105,7 +105,7 @@ static void end_earlier(const struct host_session *session)
 static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
 			  bool first)
 {
-	char *path = xasprintf("%s/work/%s", session->cache_dir, workdir->id);
+	char *path = workdir_path(session->cache_dir, workdir->id);
 
 	if (!session->has_workdir)
 		workdir_warn_missing(workdir, session->host->name, path, first);
@@ -375,13 +375,15 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 	const struct host_session *session = &tidying->sessions->entries[i];
 	struct ssh_command command = { .marker = "dstrain-tidy", .timeout_s = TIDY_S };
 	struct buf script = { 0 };
+	char *path;
 	int status;
 
 	if (!session->ssh || !ssh_is_reachable(session->ssh))
 		return 0;
+	path = workdir_path(session->cache_dir, tidying->workdir->id);
 	buf_addf(&script,
 		 "echo dstrain-tidy\n%s"
-		 "d=\"%s/work/%s\"\n"
+		 "d=\"%s\"\n"
 		 "n=0\n"
 		 "if [ -d \"$d\" ]; then\n"
 		 "[ -e \"$d.lock\" ] || exit 0\n"
@@ -392,7 +394,8 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
 		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
-		 host_work_script, session->cache_dir, tidying->workdir->id);
+		 host_work_script, path);
+	free(path);
 	command.input = script.data;
 	command.input_length = script.length;
 	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);
@@ -400,6 +403,19 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		workdir_record(tidying->workdir, session->host->name, "");
 	buf_release(&script);
 	return status;
+}
+
+/* `files` is a line with their number. */
+static void log_kept(const struct host_session *session, const struct workdir *workdir,
+		     const char *files)
+{
+	char *path = workdir_path(session->cache_dir, workdir->id);
+
+	log_info(
+		"%s: the program left %.*s new file%s in '%s' (kept until you run `dstrain clean`)",
+		session->host->name, (int)strspn(files, "0123456789"), files,
+		strcmp(files, "1\n") == 0 ? "" : "s", path);
+	free(path);
 }
 
 void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
@@ -421,11 +437,7 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 		if (status[i] < 0)
 			log_debug("%s", errors[i].text);
 		else if (files[0])
-			log_info("%s: the program left %.*s new file%s in '%s/work/%s' (kept until "
-				 "you run `dstrain clean`)",
-				 session->host->name, (int)strspn(files, "0123456789"), files,
-				 strcmp(files, "1\n") == 0 ? "" : "s", session->cache_dir,
-				 workdir->id);
+			log_kept(session, workdir, files);
 		left |= status[i] == 0 && files[0];
 		buf_release(&tidying.kept[i]);
 	}

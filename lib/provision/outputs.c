@@ -16,6 +16,7 @@
 #include "lib/provision/host_session.h"
 #include "lib/provision/output_host.h"
 #include "lib/provision/output_round.h"
+#include "lib/provision/workdir.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
@@ -152,8 +153,8 @@ static void seat(const struct outputs *outputs, struct output_round *round,
 			host->session = session;
 			host->number = (unsigned)k;
 			host->stop = stop_flag();
-			host->root = session->ssh ? xasprintf("%s/work/%s", session->cache_dir,
-							      outputs->env.work_id)
+			host->root = session->ssh ? workdir_path(session->cache_dir,
+								 outputs->env.work_id)
 						  : xstrdup(outputs->env.directory);
 		}
 	}

@@ -171,9 +171,12 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "command -v openssl >/dev/null && echo openssl\n"
 		 "have() { [ -f \"$dstrain_c/$1\" ] && [ $(wc -c <\"$dstrain_c/$1\") -eq $2 ]; }\n"
 		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
-	if (files->workdir.id[0])
-		buf_addf(script, "[ -d \"$dstrain_c/work/%s\" ] && echo workdir\n",
-			 files->workdir.id);
+	if (files->workdir.id[0]) {
+		char *path = workdir_path("$dstrain_c", files->workdir.id);
+
+		buf_addf(script, "[ -d \"%s\" ] && echo workdir\n", path);
+		free(path);
+	}
 	for (size_t i = 1; i < files->count; i++)
 		buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
 			 (unsigned long long)files->entries[i].bytes);

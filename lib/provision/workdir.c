@@ -102,6 +102,11 @@ static const struct workdir_record *find_record(const struct workdir *workdir, c
 	return NULL;
 }
 
+char *workdir_path(const char *cache_dir, const char *id)
+{
+	return xasprintf("%s/work/%s", cache_dir, id);
+}
+
 bool workdir_was_on(const struct workdir *workdir, const char *host)
 {
 	return find_record(workdir, host) != NULL;

@@ -32,6 +32,8 @@ struct workdir {
 int workdir_temporary(struct workdir *workdir, struct error *err);
 /* A copied run directory gets a new ID, as does a new run in a reused directory. */
 int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct error *err);
+/* Returns the location of the directory with this ID in a host's cache. Caller frees. */
+char *workdir_path(const char *cache_dir, const char *id);
 /* True if an earlier start used this host. */
 bool workdir_was_on(const struct workdir *workdir, const char *host);
 /* Warns that the working directory does not exist on a host, if an earlier start may have left
