@@ -27,7 +27,7 @@
 #include "lib/system/log.h"
 
 enum { RECIPE, SNAPSHOT, ALL_HOSTS, ENVIRONMENT, LIMITS, FILES };
-enum { NAME = 24 }; /* longest word beside a command's name */
+enum { NAME = 24 }; /* longest argument shown in a command's name */
 
 extern char **environ;
 

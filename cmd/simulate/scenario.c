@@ -21,7 +21,7 @@ enum { TEXT = 32, SPEEDS = 16, CROWD = 100, STREAM_ELASTIC = 1, STREAM_ROAMING }
 
 static const double LENT_LOW = 0.05, LENT_HIGH = 0.5;
 
-/* A job needs its slots for that long a day, beside a pause. */
+/* A job needs its slots for that long a day, in addition to a pause. */
 static const double OWNED_S = 3600;
 
 static void add_owned(struct scenario *scenario, const struct host *host)

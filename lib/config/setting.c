@@ -89,7 +89,7 @@ const struct setting *settings_first(const struct settings *settings, const char
 	return found ? &settings->entries[found->own ? found->own - 1 : found->first] : NULL;
 }
 
-static void index_anew(struct settings *settings)
+static void rebuild_index(struct settings *settings)
 {
 	setting_index_release(&settings->index);
 	for (size_t i = 0; i < settings->count; i++)
@@ -106,7 +106,7 @@ void setting_rename(struct settings *settings, struct setting *setting, const ch
 		setting_index_add(&settings->index, settings->entries,
 				  (size_t)(setting - settings->entries), known);
 	else
-		index_anew(settings);
+		rebuild_index(settings);
 }
 
 void settings_remove(struct settings *settings, const char *key)
@@ -122,7 +122,7 @@ void settings_remove(struct settings *settings, const char *key)
 			settings->entries[kept++] = settings->entries[i];
 	}
 	settings->count = kept;
-	index_anew(settings);
+	rebuild_index(settings);
 }
 
 /* Adds an item in quotes; a backslash is for the next byte. Returns the end of the item. */

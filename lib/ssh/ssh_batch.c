@@ -176,8 +176,8 @@ static uint64_t gpus_of(const struct host *host)
 	return each ? each * allocation_slots(host->name) : hosts ? all / hosts : 0;
 }
 
-/* Each step may use all that the job has on the host, beside the others. Its output comes by lines
- * unless it is unbuffered. */
+/* Each step may use all that the job has on the host, shared with the others. Its output comes by
+ * lines unless it is unbuffered. */
 static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *batch)
 {
 	static const char *const options[] = { "--quiet",    "--overlap",	  "--nodes=1",

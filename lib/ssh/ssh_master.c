@@ -401,8 +401,8 @@ static char *wrap(const char *command)
 int ssh_master_start(struct ssh_master *master, const char *command, struct process *out,
 		     bool *refused, struct error *err)
 {
-	/* It tells of connections beside the shared one, which the command's stderr must not have,
-	 * unless there is no other place for the reason why such a one fails. */
+	/* It tells of connections other than the shared one, which the command's stderr must not
+	 * have, unless there is no other place for the reason why such a one fails. */
 	static const char *const options[] = { "-oLogLevel=FATAL", "-T", "-oControlMaster=no",
 					       NULL };
 	struct remote *remote = xcalloc(1, sizeof(*remote));

@@ -311,7 +311,7 @@ static bool ask_ends(struct survey *survey, const int *near, size_t count)
 }
 
 /* Tests the next candidates: in place of one flow of the set, without which it is too small (if the
- * sum is not short, none is a member), or beside all members. */
+ * sum is not short, none is a member), or together with all members. */
 static bool ask_members(struct survey *survey)
 {
 	struct search *search = &survey->search;

@@ -15,7 +15,7 @@
 #include "runtime/job/job.h"
 #include "runtime/model/weights.h"
 
-/* Restores script.pt, if it is beside the model file. It has the tensors that are not trained. */
+/* Restores script.pt, if it is next to the model file. It has the tensors that are not trained. */
 static int restore_script(struct backend *backend, const char *model, struct error *err)
 {
 	const char *slash = strrchr(model, '/');

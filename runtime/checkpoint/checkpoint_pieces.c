@@ -44,8 +44,8 @@ static float own_rate(const struct checkpoint_pieces *pieces)
 }
 
 /* Replaces unknown rates by the mean of the others. Before the first checkpoint all are unknown,
- * and rank 0 sends half of it beside its piece of the other half: on n hosts, that takes no longer
- * than sending all, even if another link has only 1 / 2n of its rate. */
+ * and rank 0 sends half of it as well as its piece of the other half: on n hosts, that takes no
+ * longer than sending all, even if another link has only 1 / 2n of its rate. */
 static void estimate_unknown(double *rates, size_t world)
 {
 	size_t known = 0, senders = 0;

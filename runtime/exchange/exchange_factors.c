@@ -321,7 +321,7 @@ static void exchange_factors_finish(const struct term *term, float *from)
 	memcpy(term->x, term->left, count * sizeof(*term->x));
 }
 
-/* Keeps this step's Q for the next one; a zero Q is drawn anew, as it would stay zero. */
+/* Keeps this step's Q for the next one; a zero Q is drawn again, as it would stay zero. */
 static void keep_starts(const struct factors *factors, const struct term *term, size_t step)
 {
 	size_t count = term->columns;

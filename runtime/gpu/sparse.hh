@@ -42,7 +42,7 @@ KERNEL(sparse_linear_backward)(struct sparse_linear_backward_call s)
 	}
 }
 
-/* Factor on each embedding of the row, beside its value. */
+/* Factor on each embedding of the row, in addition to its value. */
 static __device__ float bag_share(const struct device_rows *rows, uint32_t row, uint32_t mean)
 {
 	float sum = 0;

@@ -17,7 +17,7 @@ struct reading {
 	struct settings names; /* names of all layers so far, as keys */
 };
 
-/* A single value beside a preset is not a list but an option, the number of layers. */
+/* A single value with a preset is not a list but an option, the number of layers. */
 bool layer_list_given(const struct settings *given, const char *prefix)
 {
 	char *key = xasprintf("%s.layers", prefix), *preset_key = xasprintf("%s.preset", prefix);

@@ -95,11 +95,11 @@ static long read_pipe(struct stream *stream, void *bytes, size_t length, struct 
 {
 	bool hung_up = stream->hung_up;
 	long got = pipe_read(&stream->in, bytes, length, err);
-	char beside;
+	char unused;
 
 	if (got != 0 || !hung_up)
 		return got;
-	if (read_connection(stream, &beside, 1, err) < 0)
+	if (read_connection(stream, &unused, 1, err) < 0)
 		return -1;
 	return error_set(err, "connection closed");
 }

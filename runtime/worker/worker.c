@@ -53,7 +53,7 @@
 #include "runtime/worker/relay_client.h"
 #include "runtime/worker/work_copy.h"
 
-#define RENEW_S 0.005 /* interval of looking whether the program can be executed anew */
+#define RENEW_S 0.005 /* interval between checks whether the program can re-execute */
 
 struct worker {
 	struct outbox *outbox;

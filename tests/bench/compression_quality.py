@@ -1,4 +1,4 @@
-"""How well a model learns, and in how few bits: schemes of compression beside float32, some seeds of each."""
+"""How well a model learns, and in how few bits: schemes of compression compared with float32, some seeds of each."""
 import pathlib
 import statistics
 
@@ -146,7 +146,7 @@ class Row:
 
 
 def verdict(rows, suffix):
-    """dq_sgd beside the least fixed width that loses nothing, and beside its rivals."""
+    """dq_sgd compared with the least fixed width that loses nothing, and compared with its rivals."""
     plain, dq = rows["none"], rows.get(f"dq_sgd{suffix}")
     fixed = [row for name, row in rows.items() if name.startswith("qsgd") and name.endswith("-l2") == bool(suffix)
              and row.is_lossless(plain)]

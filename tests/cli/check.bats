@@ -254,7 +254,7 @@ r.yaml: ok"
 	refused "r.yaml:2:8: model 'softmax': all training samples have the same class, so there is nothing to learn; check the labels"
 }
 
-@test "tables to test on are checked beside those to train on" {
+@test "test tables are checked against the training tables" {
 	printf 'a,b,y\n0,1,0\n1,2,1\n' >data.csv
 	printf 'a,c,y\n0,1,0\n' >test.csv
 	printf 'data: {format: csv, train: data.csv, test: test.csv}\nmodel: softmax\ntrain: {batch: 2}\n' >r.yaml

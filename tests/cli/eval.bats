@@ -86,7 +86,7 @@ samples() { # COUNT SEED
 	assert_output --partial "did you mean"
 }
 
-@test "five ranks count the predictions of a rare class as one process does, beside the accuracy without it" {
+@test "five ranks count the predictions of a rare class as one process does, compared with the accuracy without it" {
 	samples 301 1 | awk -F, '{ print $1 "," $2 "," ($1 + $2 > 1.6 ? "yes" : "no") }' >train.csv
 	samples 103 2 | awk -F, '{ print $1 "," $2 "," ($1 + $2 > 1.6 ? "yes" : "no") }' >test.csv
 	cat >recipe.yaml <<-'END'

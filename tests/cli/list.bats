@@ -48,7 +48,7 @@ for category, entries in json.load(sys.stdin).items():
 	assert_line "In a recipe: \`train.optimizer: {name: sgd}\`"
 }
 
-@test "a category shows the options that stand beside those of all its entries" {
+@test "a category shows the options that all its entries have in common" {
 	run "$DSTRAIN" list sync
 	assert_line "Options for every sync strategy:"
 	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" \

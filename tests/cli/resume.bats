@@ -309,7 +309,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	[ -s run/metrics.jsonl ]
 }
 
-@test "a run that left no checkpoint is started anew as run and resume say" {
+@test "a run that left no checkpoint is started again as run and resume say" {
 	train --quiet
 	rm -r run/checkpoints/step-*
 	run train

@@ -151,7 +151,7 @@ torch.utils.data.TensorDataset = lambda *_: stream" ""
 	assert_output --partial "cannot start '/nonexistent/python3': No such file or directory; check model.python"
 }
 
-@test "a recipe finds the script beside it, from any directory" {
+@test "a recipe finds the script next to it, from any directory" {
 	mkdir elsewhere
 	(cd elsewhere && ../dstrain check ../recipe.yaml)
 	(cd elsewhere && run ../dstrain check ../recipe.yaml --set model.script=tiny.py && assert_failure 2)

@@ -48,7 +48,7 @@ cache_of() { # HOST: what is in it
 	run user clean --hosts hosts.yaml
 	assert_success
 	assert_output $'h1: nothing to remove\nh2: nothing to remove'
-	short two # and a run after it sends everything anew
+	short two # and a run after it sends everything again
 }
 
 @test "a socket that somebody listens at stays" {

@@ -161,7 +161,7 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	END
 }
 
-@test "a script trains on two hosts, with the modules beside it, as on this machine" {
+@test "a script trains on two hosts, with the modules next to it, as on this machine" {
 	mkdir proj
 	echo 'import numpy; weights = numpy.random.default_rng(1).standard_normal(4)' >proj/net.py
 	cat >proj/train.py <<-'END'

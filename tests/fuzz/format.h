@@ -61,7 +61,7 @@ static inline struct fuzz_ways fuzz_ways(const char *name)
 	return (struct fuzz_ways){ .file = fuzz_file(name) };
 }
 
-/* `more`: settings beside the file's name. */
+/* `more`: settings other than the file's name. */
 static inline void fuzz_way(struct fuzz_ways *ways, const char *format, const char *more)
 {
 	const char *path = ways->file.path;

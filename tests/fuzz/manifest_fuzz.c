@@ -1,4 +1,4 @@
-/* manifest.json of a checkpoint directory, beside a model.safetensors. */
+/* manifest.json of a checkpoint directory, next to a model.safetensors. */
 #define _GNU_SOURCE
 #include "tests/fuzz/fuzz.h"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lab - a cluster on one machine, made of Linux network namespaces: the command line. See README.md beside it."""
+"""lab - a cluster on one machine, made of Linux network namespaces: the command line. See README.md next to it."""
 
 import argparse
 import os

@@ -70,7 +70,7 @@ class Topology:
         self.slots = {}
         self.home_files = {}  # host: {path below its home: text}
         self.changes = []  # (seconds, host or rack, directions, rate), in order of time
-        self.repeat = None  # seconds after which the changes begin anew
+        self.repeat = None  # seconds after which the changes begin again
         self.impairments = {}  # host, ctl or rack: that of its link
         self.nat = {}  # host: "forward" or "outbound"
         try:

@@ -35,7 +35,7 @@ ssh-keygen -q -N '' -t ed25519 -f keys/member
 ssh-keygen -q -s keys/authority -I me -n host keys/member.pub
 server members 2 "TrustedUserCAKeys $HOME/keys/authority.pub"
 know members
-situation 'certificate beside the key' members ' IdentityFile ~/keys/member'
+situation 'certificate next to the key' members ' IdentityFile ~/keys/member'
 mkdir certificates
 mv keys/member-cert.pub certificates
 situation 'certificate elsewhere' members $' IdentityFile ~/keys/member\n CertificateFile ~/certificates/member-cert.pub'

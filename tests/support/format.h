@@ -89,7 +89,7 @@ static inline struct dataset format_read(const char *format, const char *setting
 	return dataset;
 }
 
-/* `text` as the training part, in a file of that name; `more` are settings beside it. */
+/* `text` as the training part, in a file of that name; `more` are further settings. */
 static inline struct dataset format_read_text(const char *format, const char *name,
 					      const char *text, const char *more)
 {

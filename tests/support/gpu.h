@@ -11,7 +11,7 @@
 #include "lib/base/memory.h"
 #include "runtime/gpu/gpu.h"
 
-/* Starts the test again with the double's libraries, which lie in `folder` beside tests/. With
+/* Starts the test again with the double's libraries, which lie in `folder` next to tests/. With
  * GPU_CHOSEN=1, the libraries are those that the environment leads to: see tests/gpu/first. */
 static inline void gpu_play(char **argv, const char *folder)
 {

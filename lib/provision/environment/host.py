@@ -101,7 +101,7 @@ class Build:
             own = "{}.{}".format(*sys.version_info)
             raise tools.Failure(
                 f"the environment needs Python {version}, which this host neither has nor can "
-                f"download; install it, or write {own} to .python-version beside the requirements"
+                f"download; install it, or write {own} to .python-version next to the requirements"
             )
         return found.strip().split(" ", 1)[1] if found else None
 

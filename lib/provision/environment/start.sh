@@ -1,4 +1,4 @@
-# Finds a Python for the modules beside this file; see environment_call.c, which sets $cache, and
+# Finds a Python for the modules next to this file; see environment_call.c, which sets $cache, and
 # $sent_uv if the user's uv has been uploaded. Without one, uv downloads it.
 # shellcheck shell=sh disable=SC2154
 is_recent='import sys; sys.exit(sys.version_info < (3, 8))'

@@ -69,8 +69,8 @@ static bool are_aligned(const struct line *lines, size_t count)
 
 char dialect_delimiter(const char *text, const char *end, bool plain_quotes)
 {
-	/* Priority: decimals and texts contain commas, and all texts contain blanks, beside another
-	 * delimiter. */
+	/* Priority: decimals and texts contain commas, and all texts contain blanks, even with
+	 * another delimiter. */
 	static const size_t order[DELIMITERS] = { 1, 2, 3, 0, 4 };
 	struct line lines[LINES] = { 0 };
 	size_t count = 0, most = 0;

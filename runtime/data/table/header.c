@@ -143,7 +143,7 @@ static bool recurs(const struct view *view, size_t at)
 	return false;
 }
 
-/* Integers such as years may be column names beside words. */
+/* Integers such as years may be column names if other names are words. */
 static bool has_years(const struct view *view, size_t at)
 {
 	const struct record *record = &view->records[at];

@@ -38,7 +38,7 @@ static int plan_bag(const void *params, const struct shape *input, const struct 
 	return 0;
 }
 
-/* Factor on each embedding of the row, beside its value. */
+/* Factor on each embedding of the row, in addition to its value. */
 static float embedding_bag_share(const struct embedding_bag_params *bag,
 				 const struct sparse_row *row)
 {

@@ -22,7 +22,7 @@
 
 enum {
 	CONSENSUS = 8, /* minimum steps; longer schedules of the plan stay as long */
-	LEAD = 8       /* steps before a change takes effect, beside two periods */
+	LEAD = 8       /* steps before a change takes effect, in addition to two periods */
 };
 
 /* Reports of all ranks on the same window of steps. */

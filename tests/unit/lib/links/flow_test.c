@@ -371,7 +371,7 @@ static void random_rates_are_max_min_fair(void **state)
 	}
 }
 
-/* What flow_finish should say: all rates anew after each end. */
+/* What flow_finish should say: all rates again after each end. */
 static void finish_slowly(const struct draw *d, struct flow_net *net, double *finish)
 {
 	double left[40], rates[40], now = 0;
@@ -402,7 +402,7 @@ static void finish_slowly(const struct draw *d, struct flow_net *net, double *fi
 	}
 }
 
-static void random_flows_end_as_if_all_rates_were_found_anew(void **state)
+static void random_flows_end_as_if_all_rates_were_found_again(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 1; seed <= 400; seed++) {
@@ -491,7 +491,7 @@ int main(void)
 		cmocka_unit_test(those_that_remain_get_faster_when_others_end),
 		cmocka_unit_test(a_flow_that_rises_pushes_a_faster_one_down),
 		cmocka_unit_test(random_rates_are_max_min_fair),
-		cmocka_unit_test(random_flows_end_as_if_all_rates_were_found_anew),
+		cmocka_unit_test(random_flows_end_as_if_all_rates_were_found_again),
 		cmocka_unit_test(one_net_serves_any_calls),
 		cmocka_unit_test(large_networks_are_quick),
 	};

@@ -322,7 +322,7 @@ static void skipped_ones_do_not_count_as_kept(void **state)
 	save(&collect, 20);
 	assert_newest(20);
 	assert_true(is_there(10, ""));
-	save(&collect, 30); /* made anew */
+	save(&collect, 30); /* made again */
 	assert_newest(30);
 	collect_release(&collect);
 }

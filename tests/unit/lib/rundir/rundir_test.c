@@ -78,7 +78,7 @@ static void a_directory_with_something_in_it_is_not_taken(void **state)
 	assert_non_null(strstr(err.text, "'full/.hidden' is not a directory"));
 }
 
-/* It may be a mount point, or of a mode that the user chose: it is used, not made anew. */
+/* It may be a mount point, or of a mode that the user chose: it is used, not made again. */
 static void an_empty_directory_is_used_as_it_is(void **state)
 {
 	struct rundir run = { 0 };

@@ -105,7 +105,7 @@ static void keys_of_all_kinds_log_in(void **state)
 	know_the_host(port);
 	succeeds("certificate", port, " IdentityFile ~/member\n CertificateFile ~/certificate");
 	shell("cp certificate member-cert.pub");
-	succeeds("certificate beside the key", port, " IdentityFile ~/member");
+	succeeds("certificate next to the key", port, " IdentityFile ~/member");
 	process_release(&other);
 
 	shell("cc -shared -fPIC -o security_key.so %s/tests/logins/security_key.c -lcrypto && "

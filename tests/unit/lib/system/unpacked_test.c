@@ -103,7 +103,7 @@ static void a_large_file_is_unpacked_once(void **state)
 	free(path);
 }
 
-static void a_copy_that_was_cut_or_changed_is_made_anew(void **state)
+static void a_copy_that_was_cut_or_changed_is_made_again(void **state)
 {
 	size_t count;
 	char *path;
@@ -201,7 +201,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_large_file_is_unpacked_once, begin),
-		cmocka_unit_test_setup(a_copy_that_was_cut_or_changed_is_made_anew, begin),
+		cmocka_unit_test_setup(a_copy_that_was_cut_or_changed_is_made_again, begin),
 		cmocka_unit_test_setup(half_a_copy_and_those_of_another_boot_are_removed, begin),
 		cmocka_unit_test_setup(a_source_that_changed_is_unpacked_again, begin),
 		cmocka_unit_test_setup(what_is_small_or_damaged_leaves_nothing, begin),

@@ -55,7 +55,7 @@ static void natural_gives_a_power_of_two_next_to_each_number(void **state)
 	free(y);
 }
 
-/* From the largest power that floats have down to the lowest beside it, and below. */
+/* From the largest power that floats have down to the lowest that goes with it, and below. */
 static void natural_spans_126_powers_and_rounds_less_at_random(void **state)
 {
 	enum { TINY = 4000 };

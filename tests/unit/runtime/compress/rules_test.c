@@ -203,8 +203,8 @@ static void what_is_wrong_with_a_rule_is_said_where_it_stands(void **state)
 }
 
 /* One step of momentum-corrected feedback by hand: u = m u + x, v = v + u; what is sent leaves v,
- * and its u starts anew. */
-static void momentum_comes_before_the_debt_and_starts_anew_where_it_was_sent(void **state)
+ * and its u starts again. */
+static void momentum_comes_before_the_debt_and_starts_again_where_it_was_sent(void **state)
 {
 	static const struct coder_span whole = { .name = "x", .count = 3 };
 	struct part topk = part_default(&compressors, "topk");
@@ -293,7 +293,7 @@ int main(void)
 		cmocka_unit_test(schemes_that_adapt_learn_of_their_own_tensors_alone),
 		cmocka_unit_test(rules_are_part_of_the_resolved_recipe),
 		cmocka_unit_test(what_is_wrong_with_a_rule_is_said_where_it_stands),
-		cmocka_unit_test(momentum_comes_before_the_debt_and_starts_anew_where_it_was_sent),
+		cmocka_unit_test(momentum_comes_before_the_debt_and_starts_again_where_it_was_sent),
 		cmocka_unit_test(feedback_has_any_momentum_of_the_optimizer),
 		cmocka_unit_test(a_running_mean_owes_nothing),
 	};

@@ -246,7 +246,7 @@ static void files_of_another_kind_are_named(void **state)
 		refuses_text(files[i][0], "", files[i][1]);
 }
 
-/* The ways of spreadsheets, Windows and people. `more`: settings beside the file. */
+/* The ways of spreadsheets, Windows and people. `more`: further settings. */
 static void other_ways_of_writing_give_the_same_samples(void **state)
 {
 	static const struct {

@@ -1,4 +1,4 @@
-/* Attention of one head by every set of kernels, beside the formula in double. */
+/* Attention of one head by every set of kernels, compared with the formula in double. */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,4 @@
-/* Functions of vectors by every set of kernels, beside the C library's in double. */
+/* Functions of vectors by every set of kernels, compared with the C library's in double. */
 #include "tests/support/unit.h"
 
 #include <math.h>

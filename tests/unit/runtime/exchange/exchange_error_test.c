@@ -1,4 +1,4 @@
-/* By how much sums are off, beside those of whole messages, which are encoded once. */
+/* Errors of sums, compared with those of whole messages, which are encoded once. */
 #include "tests/support/unit.h"
 
 #include "runtime/compress/core/compress.h"
@@ -14,7 +14,7 @@ static const double MOST = 1.4, NOTHING = 0.01;
 struct trial {
 	const struct part *compressor;
 	enum exchange_collective way;
-	double error; /* Euclidean, beside the sum itself */
+	double error; /* Euclidean, relative to the sum */
 };
 
 /* Few are large, as in gradients, and ranks have most of it in common. */

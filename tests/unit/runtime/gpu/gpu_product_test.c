@@ -1,4 +1,4 @@
-/* Products of a GPU beside their definition: our own kernel, and factors of bfloat16. */
+/* Products of a GPU, compared with their definition: our own kernel, and factors of bfloat16. */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -508,7 +508,7 @@ static void a_preset_says_what_data_it_lacks(void **state)
 	part_release(&logistic);
 }
 
-static void dropout_is_drawn_anew_at_every_step_of_training_alone(void **state)
+static void dropout_is_drawn_again_at_every_step_of_training_alone(void **state)
 {
 	struct bench b;
 	double first, same, next;
@@ -571,7 +571,7 @@ int main(void)
 		cmocka_unit_test(an_mlp_is_named_and_initialised_as_in_pytorch),
 		cmocka_unit_test(outputs_are_those_of_the_last_layer),
 		cmocka_unit_test(a_preset_says_what_data_it_lacks),
-		cmocka_unit_test(dropout_is_drawn_anew_at_every_step_of_training_alone),
+		cmocka_unit_test(dropout_is_drawn_again_at_every_step_of_training_alone),
 		cmocka_unit_test(models_of_several_threads_do_not_meet),
 	};
 

@@ -1,4 +1,4 @@
-/* The transformer in training, on a GPU beside the processor. */
+/* The transformer in training, on a GPU, compared with the CPU. */
 #include "tests/support/unit.h"
 
 #include "tests/support/gpu.h"

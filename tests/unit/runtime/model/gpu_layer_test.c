@@ -1,4 +1,4 @@
-/* Every layer on a GPU beside the same on the processor. */
+/* Every layer on a GPU, compared with the CPU. */
 #include "tests/support/unit.h"
 
 #include "runtime/model/gpu_layer.h"

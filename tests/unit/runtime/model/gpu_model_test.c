@@ -1,4 +1,4 @@
-/* Every preset on a GPU beside the same on the processor. */
+/* Every preset on a GPU, compared with the CPU. */
 #include "tests/support/unit.h"
 
 #include "runtime/device/cpu.h"

@@ -1,4 +1,4 @@
-/* Every optimizer on a GPU beside the same on the processor. */
+/* Every optimizer on a GPU, compared with the CPU. */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,5 +1,5 @@
 /* Every message of the orchestrator in every state of a worker: a real process, whose main function
- * is that of this program when it is given arguments, as a worker executes itself anew. */
+ * is that of this program when it is given arguments, as a worker re-executes itself. */
 #include "tests/support/unit.h"
 
 #include <fcntl.h>
