@@ -27,6 +27,7 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 
@@ -228,6 +229,8 @@ static bool replans(const struct train *train)
 
 static int prepare_plan(struct train *train, struct error *err)
 {
+	if (job_adapts(&train->load->job) && train_auto_restore(train, err) < 0)
+		return -1;
 	if (train->elastic) /* it plans for who is there */
 		return 0;
 	return replans(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);

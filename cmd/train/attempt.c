@@ -12,6 +12,7 @@
 #include "cmd/train/restart.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 #include "lib/metrics/metrics.h"
@@ -20,6 +21,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
@@ -34,7 +36,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
 	bool of_command = job_adopts(&train->load->job); /* struct programs shows its progress */
-	char **names = train_network_hosts(train);
+	char **names = train_network_names(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
@@ -51,6 +53,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 							    : train->restore.elapsed_s };
 	struct progress *progress = NULL;
 
+	train_network_record(train);
 	env.plan = train_plan_prediction(train);
 	if (train->restore.best.by == (uint32_t)params->best)
 		env.best = train->restore.best;
@@ -58,9 +61,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	env.metrics = train->metrics = metrics_open(&params->metrics, &metrics, err);
 	if (env.metrics)
 		progress = progress_open(&env);
-	for (uint32_t i = 0; i < env.world; i++)
-		free(names[i]);
-	free(names);
+	train_network_free(names, env.world);
 	return progress;
 }
 
@@ -71,6 +72,12 @@ static void digest_recipe(struct collect *collect, const struct train *train)
 	settings_print(&train->load->resolved, &recipe);
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
 	buf_release(&recipe);
+}
+
+static void copy_decisions(struct collect *collect, const struct train *train)
+{
+	json_free(collect->likeness.decisions);
+	collect->likeness.decisions = decisions_json(&train->adaptive.decisions, true);
 }
 
 struct collect attempt_collect(const struct train *train)
@@ -84,6 +91,7 @@ struct collect attempt_collect(const struct train *train)
 	collect.likeness.seed = params->seed;
 	collect.likeness.world = (uint32_t)hosts_slots(&train->hosts);
 	digest_recipe(&collect, train);
+	copy_decisions(&collect, train);
 	return collect;
 }
 
@@ -134,11 +142,24 @@ static void say_choices(const struct train *train)
 	job_load_advise(train->load, hosts_slots(&train->hosts));
 }
 
+/* The recipe of the workers can differ from the recorded one. */
+static void print_recipe(const struct train *train, struct buf *out)
+{
+	const struct settings *resolved = &train->load->resolved;
+	struct settings recipe = { 0 };
+
+	for (size_t i = 0; i < resolved->count; i++)
+		settings_copy(&recipe, resolved->entries[i].key, &resolved->entries[i]);
+	train_auto_recipe(train, &recipe);
+	settings_print(&recipe, out);
+	settings_release(&recipe);
+}
+
 static void put_settled(const struct train *train, struct buf *out)
 {
 	struct buf recipe = { 0 }, plan = { 0 }, payload = { 0 };
 
-	settings_print(&train->load->resolved, &recipe);
+	print_recipe(train, &recipe);
 	if (train->plan.rank_plan.world)
 		rank_plan_print(&train->plan.rank_plan, &plan);
 	wire_put_text(&payload, buf_text(&recipe));
@@ -177,6 +198,16 @@ static int outlined(void *arg, const char *outline, struct buf *answer, struct e
 		status = complete_plan(attempt, answer, err);
 	free(load->outline);
 	load->outline = NULL;
+	return status;
+}
+
+static int decided(void *arg, const struct json *message, struct error *err)
+{
+	struct attempt *attempt = arg;
+	int status = train_auto_take(attempt->train, message,
+				     attempt->launched.supervise.steps_before, err);
+
+	copy_decisions(&attempt->collect, attempt->train);
 	return status;
 }
 
@@ -228,6 +259,9 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .script = { .has_stacks = job->script.file || job_adopts(job),
 					   .stall_s = job->params.stall_s,
 					   .restarts = train->elastic && job_adopts(job) },
+			       .decided =
+				       job_adapts(job) && !train->adaptive.plain ? decided : NULL,
+			       .decided_arg = attempt,
 			       .begun = begun,
 			       .begun_arg = train },
 	};
@@ -242,7 +276,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 					       .rundir = &train->rundir,
 					       .live = shows_live(train->flags),
 					       .quiet = train->flags->common.quiet };
-	settings_print(&train->load->resolved, &attempt->recipe);
+	print_recipe(train, &attempt->recipe);
 	if (train->plan.rank_plan.world)
 		rank_plan_print(&train->plan.rank_plan, &attempt->plan);
 	else if (train->plan.pending)

@@ -10,6 +10,7 @@
 #include "cmd/train/train_environment.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
+#include "runtime/job/job_auto.h"
 
 /* Path of a file as the recipe names it. */
 static const char *shown_path(const struct provision_files *files, size_t i)
@@ -79,6 +80,8 @@ static void dry_run_print_text(const struct train *train)
 		       train->hosts.count, train->load->job.plan.probe_s);
 	if (plans_later(train))
 		printf("plan: chosen once the script has built its model\n");
+	if (job_adapts(&train->load->job) && train->plan.rank_plan.world)
+		printf("plan: chosen while training\n");
 	if (train->plan.why)
 		printf("plan: %s\n", train->plan.why);
 	if (train->plan.compression)
@@ -130,8 +133,8 @@ static void dry_run_print_json(const struct train *train)
 		json_add_real(result, "probe_s", train->load->job.plan.probe_s);
 	if (plans_later(train))
 		json_add_bool(result, "plan_pending", true);
-	if (train->plan.rank_plan.world)
-		json_add(result, "plan", plan_json(&train->plan.rank_plan.plan));
+	if (train_plan_chosen(train))
+		json_add(result, "plan", plan_json(train_plan_chosen(train)));
 	output_json(result);
 	json_free(result);
 }

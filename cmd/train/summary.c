@@ -101,6 +101,21 @@ static void print_evals(const struct json *result)
 	table_release(&table);
 }
 
+/* Prints the last decision of `--auto`. */
+static void print_decision(struct table *table, const struct json *result)
+{
+	const struct json *decisions = json_get(result, "decisions");
+	const struct json *last = json_at(decisions, json_size(decisions) - 1);
+	const char *summary = json_get_text(last, "summary"), *flags = json_get_text(last, "flags");
+
+	if (!summary || !flags)
+		return;
+	table_add(table, "auto");
+	table_add(table, "from step %llu: %s", json_get_count(last, "step", 0), summary);
+	table_add(table, "to fix it");
+	table_add(table, "%s", flags);
+}
+
 static void print_plan(struct table *table, const struct json *result)
 {
 	const struct json *plan = json_get(result, "plan");
@@ -220,6 +235,7 @@ static void print_command(const struct json *result)
 		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
 	summary_add_steps(&table, result);
 	print_plan(&table, result);
+	print_decision(&table, result);
 	print_privacy(&table, result);
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
@@ -305,6 +321,7 @@ void summary_print(const struct json *result)
 		  hosts == 1 ? "" : "s");
 	print_trained(&table, result);
 	print_plan(&table, result);
+	print_decision(&table, result);
 	print_traffic(&table, result);
 	print_privacy(&table, result);
 	print_model(&table, result);

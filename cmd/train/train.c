@@ -190,6 +190,7 @@ void train_release(struct train *train)
 	train_snapshot_release(train);
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
+	train_auto_release(&train->adaptive);
 	progress_totals_release(&train->totals);
 	manifest_release(&train->restore);
 	free(train->restore_dir);

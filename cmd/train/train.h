@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "cmd/train/train_auto.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
@@ -37,6 +38,7 @@ struct train {
 	struct train_snapshot snapshot;
 	struct rundir rundir;
 	struct train_plan plan;
+	struct train_auto adaptive;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
 	struct control_server *server; /* set by train_open, like `started` */

@@ -9,11 +9,11 @@
 
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/links/links_file.h"
 #include "lib/system/file.h"
-#include "runtime/transport/emulate.h"
 
 static const struct job *job_of(const struct train *train)
 {
@@ -27,7 +27,8 @@ static bool is_emulated(const struct train *train)
 
 static bool is_file(const char *links)
 {
-	return strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0;
+	return strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0 &&
+	       strcmp(links, "none") != 0;
 }
 
 /* Emulated links are measured only on request. */
@@ -61,13 +62,11 @@ static int select_hosts(struct train *train, const struct links *all, struct err
 /* `known`: links from another file; NULL: those of the emulated network itself. */
 static int read_emulated(struct train *train, const struct links *known, struct error *err)
 {
-	const struct job_params *params = &job_of(train)->params;
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	struct links network;
 	int status;
 
-	if (emulator_network(&network, &rank_plan->host_of, (int)hosts_slots(&train->hosts),
-			     params->emulate, params->emulate_rtt, err) < 0)
+	if (train_network_load(train, &network, &rank_plan->host_of, err) < 0)
 		return -1;
 	status = links_select(&rank_plan->links, known ? known : &network,
 			      (const char *const *)network.names, network.hosts, err);
@@ -83,34 +82,45 @@ static int store_links(struct train *train, const struct links *known, struct er
 	return select_hosts(train, known, err);
 }
 
-int train_links_read(struct train *train, struct error *err)
+int train_links_given(const struct train *train, struct links *out, struct error *err)
 {
 	const char *path = job_of(train)->plan.links;
 	struct problems problems = { 0 };
+	int *host_of = NULL, status = 0;
+
+	if (is_file(path))
+		status = links_load(out, NULL, path, NULL, &problems, err);
+	else if (is_emulated(train) && strcmp(path, "auto") == 0)
+		status = train_network_load(train, out, &host_of, err);
+	fputs(buf_text(&problems.text), stderr);
+	problems_release(&problems);
+	free(host_of);
+	return status;
+}
+
+int train_links_read(struct train *train, struct error *err)
+{
+	const char *path = job_of(train)->plan.links;
 	struct links all = { 0 };
 	int status;
 
 	if (!is_file(path))
 		return read_emulated(train, NULL, err);
-	status = links_load(&all, NULL, path, NULL, &problems, err);
-	fputs(buf_text(&problems.text), stderr);
+	status = train_links_given(train, &all, err);
 	if (status == 0 && store_links(train, &all, err) < 0)
 		status = error_prefix(err, "%s", path);
 	links_release(&all);
-	problems_release(&problems);
 	return status;
 }
 
 /* Names the hosts, and sets the host of each rank. */
 static int find_hosts(struct train *train, struct links *hosts, struct error *err)
 {
-	const struct job_params *params = &job_of(train)->params;
 	int **host_of = &train->plan.rank_plan.host_of;
 	const char **names;
 
 	if (is_emulated(train))
-		return emulator_network(hosts, host_of, (int)hosts_slots(&train->hosts),
-					params->emulate, params->emulate_rtt, err);
+		return train_network_load(train, hosts, host_of, err);
 	names = xcalloc(train->hosts.count, sizeof(*names));
 	for (size_t i = 0; i < train->hosts.count; i++)
 		names[i] = train->hosts.entries[i].name;

@@ -12,6 +12,9 @@ struct train;
 enum train_links { TRAIN_LINKS_NONE, TRAIN_LINKS_FILE, TRAIN_LINKS_PROBE };
 
 enum train_links train_links_source(const struct train *train);
+/* Reads all links of the plan.links file or, with `auto`, of the emulated network. Leaves `out`
+ * unchanged if there is neither. */
+int train_links_given(const struct train *train, struct links *out, struct error *err);
 /* Reads the links from a file or the emulated network into the rank plan, in host order, and maps
  * ranks to hosts. Any error is a usage error. */
 int train_links_read(struct train *train, struct error *err);

@@ -13,38 +13,52 @@
 #include "lib/system/log.h"
 #include "runtime/transport/emulate.h"
 
-static void record_links(const struct train *train, const struct links *links)
+int train_network_load(const struct train *train, struct links *links, int **host_of,
+		       struct error *err)
+{
+	const struct job_params *params = &train->load->job.params;
+
+	return emulator_network(links, host_of, (int)hosts_slots(&train->hosts), params->emulate,
+				params->emulate_rtt, err);
+}
+
+void train_network_record(const struct train *train)
 {
 	struct buf text = { 0 };
+	struct links links;
 	struct error err;
+	int *host_of;
 
-	links_print(links, &text);
+	if (!train->load->job.params.emulate || train->plan.rank_plan.world ||
+	    train_links_source(train) != TRAIN_LINKS_NONE ||
+	    train_network_load(train, &links, &host_of, &err) < 0)
+		return;
+	links_print(&links, &text);
 	if (rundir_write(&train->rundir, RUNDIR_LINKS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
 	buf_release(&text);
+	links_release(&links);
+	free(host_of);
 }
 
 /* Returns false if there is no such network, or its file cannot be read any more. */
 static bool name_emulated(const struct train *train, char **names, size_t world)
 {
-	const struct job_params *params = &train->load->job.params;
 	struct links links;
 	struct error ignored;
 	int *host_of;
 
-	if (!params->emulate || emulator_network(&links, &host_of, (int)world, params->emulate,
-						 params->emulate_rtt, &ignored) < 0)
+	if (!train->load->job.params.emulate ||
+	    train_network_load(train, &links, &host_of, &ignored) < 0)
 		return false;
 	for (size_t i = 0; i < world; i++)
 		names[i] = xstrdup(links.names[host_of[i]]);
-	if (train_links_source(train) == TRAIN_LINKS_NONE)
-		record_links(train, &links);
 	links_release(&links);
 	free(host_of);
 	return true;
 }
 
-char **train_network_hosts(const struct train *train)
+char **train_network_names(const struct train *train)
 {
 	size_t world = hosts_slots(&train->hosts), rank = 0;
 	char **names = xcalloc(world, sizeof(*names));
@@ -55,4 +69,11 @@ char **train_network_hosts(const struct train *train)
 		for (size_t slot = 0; slot < train->hosts.entries[i].slots; slot++)
 			names[rank++] = xstrdup(train->hosts.entries[i].name);
 	return names;
+}
+
+void train_network_free(char **names, size_t world)
+{
+	for (size_t rank = 0; rank < world; rank++)
+		free(names[rank]);
+	free(names);
 }

@@ -1,11 +1,20 @@
-/* Maps ranks to real or emulated hosts, for `dstrain report`. */
+/* Maps the ranks of a run to their hosts, which may be those of an emulated network. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_NETWORK_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_NETWORK_H
 
+#include <stddef.h>
+
+struct error;
+struct links;
 struct train;
 
-/* Returns the host name of each rank. For an emulated network, also writes its links to the run
- * directory unless the plan has done so. Caller frees the names and the array. */
-char **train_network_hosts(const struct train *train);
+/* Like emulator_network, for the run's emulated network and ranks. */
+int train_network_load(const struct train *train, struct links *links, int **host_of,
+		       struct error *err);
+/* Writes an emulated network to the run directory, unless the plan has recorded the links. */
+void train_network_record(const struct train *train);
+/* Returns the name of each rank's host. Free it with train_network_free. */
+char **train_network_names(const struct train *train);
+void train_network_free(char **names, size_t world);
 
 #endif

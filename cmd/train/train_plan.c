@@ -20,6 +20,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/sync/auto.h"
 
 static const char no_plan[] = "none"; /* kind in plan.json if no plan fits the recipe */
@@ -33,6 +34,8 @@ static bool is_chosen_by_plan(const struct job *job)
 
 int train_plan_prepare(struct train *train, struct error *err)
 {
+	if (job_adapts(&train->load->job))
+		return train_auto_links(train, err);
 	train->plan.source = train_links_source(train);
 	return train->plan.source == TRAIN_LINKS_FILE ? train_links_read(train, err) : 0;
 }
@@ -298,6 +301,8 @@ int train_plan_choose(struct train *train)
 	struct error err;
 	int status;
 
+	if (job_adapts(job))
+		return EXIT_DONE;
 	if (train->plan.source == TRAIN_LINKS_NONE)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
@@ -351,6 +356,10 @@ int train_plan_make(struct train *train)
 	struct error err;
 	int status = train->plan.source == TRAIN_LINKS_PROBE ? train_probe(train) : EXIT_DONE;
 
+	if (job_adapts(&train->load->job) && train_auto_prepare(train, &err) < 0) {
+		train_give_up(train, SUPERVISE_FAILED, &err);
+		return output_failure(EXIT_FAILED, &err);
+	}
 	if (status == EXIT_DONE)
 		status = train_plan_choose(train);
 	if (status == EXIT_DONE && train->plan.source != TRAIN_LINKS_NONE &&
@@ -442,7 +451,7 @@ int train_plan_restore(struct train *train, struct error *err)
 	const char *kind;
 	int status;
 
-	if (was_pending(train))
+	if (job_adapts(&train->load->job) || was_pending(train))
 		return train_plan_prepare(train, err);
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
@@ -453,21 +462,31 @@ int train_plan_restore(struct train *train, struct error *err)
 		status = json ? 0 : error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	}
 	kind = status == 0 ? json_get_text(json, "kind") : NULL;
-	if (status == 0 && kind && strcmp(kind, no_plan) == 0)
+	if (kind && strcmp(kind, TRAIN_PLAN_AUTO) == 0) { /* the strategy is now a named one */
+		train->plan.restored = false;
+		status = train_plan_prepare(train, err);
+	} else if (kind && strcmp(kind, no_plan) == 0) {
 		train->plan.why = xstrdup("none (saved plan)");
-	else if (status == 0)
+	} else if (status == 0) {
 		status = take_plan(train, json, err);
+	}
 	json_free(json);
 	buf_release(&text);
 	return status;
 }
 
+const struct plan *train_plan_chosen(const struct train *train)
+{
+	const struct plan *plan = &train->plan.rank_plan.plan;
+
+	return train->plan.rank_plan.world && plan->schedule.phases ? plan : NULL;
+}
+
 const struct plan *train_plan_prediction(const struct train *train)
 {
-	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+	const struct plan *plan = train_plan_chosen(train);
 
-	return rank_plan->world && predicts(&rank_plan->plan, &train->load->job) ? &rank_plan->plan
-										 : NULL;
+	return plan && predicts(plan, &train->load->job) ? plan : NULL;
 }
 
 void train_plan_release(struct train_plan *plan)

@@ -9,6 +9,8 @@ struct error;
 struct json;
 struct train;
 
+#define TRAIN_PLAN_AUTO "auto" /* kind in plan.json of a run with `--auto` */
+
 /* Zeroed is valid and means no plan. */
 struct train_plan {
 	enum train_links source;
@@ -38,6 +40,7 @@ int train_plan_complete(struct train *train, struct error *err);
 int train_plan_renew(struct train *train);
 /* Reads the saved plan from the run directory. */
 int train_plan_restore(struct train *train, struct error *err);
+const struct plan *train_plan_chosen(const struct train *train); /* NULL: none */
 /* Returns the plan if it predicts the step time of the run's strategy, otherwise NULL. */
 const struct plan *train_plan_prediction(const struct train *train);
 void train_plan_release(struct train_plan *plan);

@@ -77,7 +77,7 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	summary->rundir = train->rundir.path;
 	summary->hosts = train->hosts.count;
 	summary->world = hosts_slots(&train->hosts);
-	summary->plan = train->plan.rank_plan.world ? &train->plan.rank_plan.plan : NULL;
+	summary->plan = train_plan_chosen(train);
 	summary->strategy = train_plan_prediction(train) ? NULL : train->load->job.sync.entry->name;
 	summary->started = train->started;
 	summary->patience = train->load->job.params.patience;
@@ -85,6 +85,8 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	json = summary_json(summary);
 	if (input_history_overlaps(&train->history, &train->inputs, &why))
 		json_add_bool(json, "test_may_overlap_train", true);
+	if (train->adaptive.decisions.count)
+		json_add(json, "decisions", decisions_json(&train->adaptive.decisions, false));
 	if (train->elastic)
 		elastic_add_status(train->elastic, json);
 	return json;

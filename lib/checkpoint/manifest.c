@@ -36,6 +36,19 @@ int manifest_add(struct manifest *manifest, const char *dir, const char *file, s
 	return status;
 }
 
+static void add_decisions(struct json *to, const struct manifest *manifest)
+{
+	struct json *made = json_array_new();
+
+	for (size_t i = 0; i < json_size(manifest->decisions); i++)
+		if (json_get_count(json_at(manifest->decisions, i), "step", 0) <= manifest->step)
+			json_add(made, NULL, json_clone(json_at(manifest->decisions, i)));
+	if (json_size(made))
+		json_add(to, "decisions", made);
+	else
+		json_free(made);
+}
+
 int manifest_write(const struct manifest *manifest, const char *dir, struct error *err)
 {
 	struct json *json = json_object_new(), *files = json_array_new();
@@ -58,6 +71,7 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 	json_add_real(json, "elapsed_s", manifest->elapsed_s);
 	json_add_text(json, "recipe_sha256", manifest->recipe_digest);
 	best_add_json(json, &manifest->best);
+	add_decisions(json, manifest);
 	for (size_t i = 0; i < manifest->file_count; i++) {
 		struct json *file = json_object_new();
 
@@ -140,6 +154,8 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 	out->elapsed_s = json_get_real(json, "elapsed_s", 0);
 	copy_digest(out->recipe_digest, json_get_text(json, "recipe_sha256"));
 	out->best = best_get_json(json);
+	if (json_get(json, "decisions"))
+		out->decisions = json_clone(json_get(json, "decisions"));
 	return read_files(out, json_get(json, "files"), err);
 }
 
@@ -215,5 +231,6 @@ void manifest_release(struct manifest *manifest)
 	for (size_t i = 0; i < manifest->file_count; i++)
 		free(manifest->files[i].name);
 	free(manifest->files);
+	json_free(manifest->decisions);
 	*manifest = (struct manifest){ 0 };
 }

@@ -11,6 +11,7 @@
 #include "lib/system/digest.h"
 
 struct error;
+struct json;
 
 struct manifest_file {
 	char *name; /* owned */
@@ -24,7 +25,8 @@ struct manifest {
 	uint32_t world;
 	double elapsed_s; /* training time over all resumes */
 	char recipe_digest[DIGEST_HEX];
-	struct best best; /* of the evaluations up to this step */
+	struct best best;	/* of the evaluations up to this step */
+	struct json *decisions; /* of `--auto`, owned; only those up to this step are written */
 	struct manifest_file *files;
 	size_t file_count;
 };

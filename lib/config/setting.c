@@ -182,20 +182,28 @@ static void clear_way(struct settings *settings, const char *key)
 	free(prefix);
 }
 
-void settings_set(struct settings *settings, const char *key, const char *text,
-		  struct location place)
+void setting_replace(struct setting *setting, const char *text)
 {
 	size_t length = strlen(text);
 	bool list = length >= 2 && text[0] == '[' && text[length - 1] == ']';
-	struct setting *entry;
 
+	while (setting->count)
+		free(setting->values[--setting->count]);
+	free(setting->values);
+	setting->values = NULL;
+	setting->kind = list ? SETTING_LIST : SETTING_SCALAR;
+	if (list)
+		add_items(setting, text + 1, length - 2);
+	else
+		setting_add_value(setting, text, length);
+}
+
+void settings_set(struct settings *settings, const char *key, const char *text,
+		  struct location place)
+{
 	settings_remove(settings, key);
 	clear_way(settings, key);
-	entry = settings_add(settings, key, list ? SETTING_LIST : SETTING_SCALAR, place);
-	if (list)
-		add_items(entry, text + 1, length - 2);
-	else
-		setting_add_value(entry, text, length);
+	setting_replace(settings_add(settings, key, SETTING_SCALAR, place), text);
 }
 
 /* The rule of libyaml, which has to read the text again. */

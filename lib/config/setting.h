@@ -64,6 +64,7 @@ bool settings_has(const struct settings *settings, const char *key);
 /* Replaces or adds a scalar, or a list written "[a, b]". */
 void settings_set(struct settings *settings, const char *key, const char *text,
 		  struct location place);
+void setting_replace(struct setting *setting, const char *text); /* likewise, in its position */
 /* Drops an entry and all below it ("train" drops "train.epochs" too). */
 void settings_remove(struct settings *settings, const char *key);
 /* As YAML text, in the order of the entries, nested; "a.0", "a.1", ... are the items of a list. */

@@ -92,6 +92,9 @@ struct supervise {
 	 * workers, if any. May block. NULL unless the recipe has model.command. */
 	int (*outlined)(void *arg, const char *outline, struct buf *answer, struct error *err);
 	void *outlined_arg;
+	/* Takes the payload of a CONTROL_DECISION. May block. NULL unless the ranks adapt. */
+	int (*decided)(void *arg, const struct json *message, struct error *err);
+	void *decided_arg;
 	/* Opens a relay from a worker to a rank that it cannot reach directly, and returns the
 	 * relay's port on the worker's host. NULL if relaying is unavailable. */
 	int (*open_relay)(void *arg, const struct channel *from, const struct channel *to,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 #include "lib/hosts/hosts.h"
@@ -180,6 +181,24 @@ static int take_files_end(struct watch *w, const struct control_frame *frame, st
 	return 0;
 }
 
+static int take_decision(struct watch *w, const struct control_frame *frame, struct error *err)
+{
+	struct json *message;
+	int status;
+
+	if (frame->rank != 0)
+		return error_set(err, "unexpected decision from rank %u (protocol error)",
+				 frame->rank);
+	message = json_parse(frame->payload, frame->length, err);
+	if (!message)
+		return error_prefix(err, "malformed decision (protocol error)");
+	heartbeat_away(w->s->heartbeat); /* the disk may be slow */
+	status = w->s->decided(w->s->decided_arg, message, err);
+	heartbeat_back(w->s->heartbeat);
+	json_free(message);
+	return status;
+}
+
 static int take_suspended(const struct channel *channel, struct rank_state *state,
 			  const struct control_frame *frame, struct error *err)
 {
@@ -261,6 +280,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_FILE:
 	case CONTROL_FILES_END: return w->s->progress && w->started;
 	case CONTROL_OUTLINE: return w->s->outlined && w->started;
+	case CONTROL_DECISION: return w->s->decided && w->started;
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
 	case CONTROL_FINISH:
@@ -412,6 +432,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
 	case CONTROL_WARNING: watch_take_warning(w, frame); return 0;
 	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
+	case CONTROL_DECISION: return take_decision(w, frame, err);
 	case CONTROL_PLACE: stall_take_place(w, frame); return 0;
 	case CONTROL_FINISH: w->halt.ends = clock_now(); return 0;
 	case CONTROL_IN_USE:

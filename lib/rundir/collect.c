@@ -306,6 +306,7 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 		status = file_sync(collect->dir, err);
 	if (status == 0)
 		collect->last_bytes = manifest_bytes(&manifest);
+	manifest.decisions = NULL; /* borrowed */
 	manifest_release(&manifest);
 	free(final);
 	return status;
@@ -346,6 +347,7 @@ void collect_release(struct collect *collect)
 	collect_abandon(collect);
 	free(collect->pending);
 	free(collect->dir);
+	manifest_release(&collect->likeness);
 	*collect = (struct collect){ 0 };
 }
 

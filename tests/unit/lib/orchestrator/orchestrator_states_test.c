@@ -124,7 +124,8 @@ static const struct row {
 	[CONTROL_CLASSES] = { "dfffddddsslll0f", "unexpected control message" },
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
 	[CONTROL_WARNING] = { "ddddddddsslll0d" },
-	[CONTROL_OUTLINE] = NEVER, /* only of commands */
+	[CONTROL_OUTLINE] = NEVER,  /* only of commands */
+	[CONTROL_DECISION] = NEVER, /* only if the ranks adapt */
 	[CONTROL_PLACE] = { "ddddddddsslll0d" },
 	[CONTROL_FINISH] = { "dfffddddsslll0f", "unexpected control message" },
 	[CONTROL_IN_USE] = { "ddddddddsslll0d" },
@@ -133,7 +134,6 @@ static const struct row {
 	[CONTROL_PLAN] = NEVER, /* from here on, it is the orchestrator that sends them */
 	[CONTROL_PEERS] = NEVER,
 	[CONTROL_START] = NEVER,
-	[CONTROL_DECISION] = NEVER,
 	[CONTROL_SETTLED] = NEVER,
 	[CONTROL_STACK] = NEVER,
 	[CONTROL_HOLD] = NEVER,

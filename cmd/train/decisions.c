@@ -1,0 +1,174 @@
+/* The history of a run with `--auto`, and its JSON form. */
+#include "cmd/train/decisions.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+
+bool decision_restarts(const struct decision *decision)
+{
+	return decision->choice.keeps || decision->diverged;
+}
+
+bool decision_is_for(const struct decision *decision, char *const *hosts, size_t world)
+{
+	if ((size_t)decision->choice.world != world)
+		return false;
+	for (size_t rank = 0; rank < world; rank++)
+		if (strcmp(decision->hosts[rank], hosts[rank]) != 0)
+			return false;
+	return true;
+}
+
+void decision_kept(const struct decision *decision, struct buf *out)
+{
+	const char *last = NULL;
+
+	buf_addf(out, "[");
+	for (int rank = 0; rank < decision->choice.world; rank++) {
+		if ((decision->choice.keeps && !decision->choice.keeps[rank]) ||
+		    (last && strcmp(last, decision->hosts[rank]) == 0))
+			continue;
+		buf_addf(out, "%s", last ? ", " : "");
+		last = decision->hosts[rank];
+		setting_print_value(out, last);
+	}
+	buf_addf(out, "]");
+}
+
+static struct json *json_of(const struct decision *decision, bool groups, bool subset)
+{
+	struct choice choice = decision->choice;
+	struct json *json, *hosts = json_array_new();
+	struct buf text = { 0 }, flags = { 0 };
+
+	if (!groups)
+		choice.plan = (struct plan){ 0 };
+	json = choice_json(&choice);
+	for (int rank = 0; rank < choice.world; rank++)
+		json_add_text(hosts, NULL, decision->hosts[rank]);
+	json_add(json, "hosts", hosts);
+	if (decision->restarted)
+		json_add_count(json, "restart_step", decision->restart_step);
+	if (decision->diverged)
+		json_add_bool(json, "diverged", true);
+	choice_describe(&choice, &text);
+	json_add_text(json, "text", buf_text(&text));
+	choice_flags(&choice, &flags);
+	if (subset || choice.keeps) {
+		buf_addf(&flags, "%s--set 'plan.hosts=", flags.length ? " " : "");
+		decision_kept(decision, &flags);
+		buf_addf(&flags, "'");
+	}
+	json_add_text(json, "flags", buf_text(&flags));
+	buf_release(&text);
+	buf_release(&flags);
+	return json;
+}
+
+struct json *decision_json(const struct decision *decision, bool groups)
+{
+	return json_of(decision, groups, false);
+}
+
+struct decision *decisions_add(struct decisions *decisions, const struct choice *choice,
+			       char *const *hosts)
+{
+	struct decision *added;
+
+	decisions->entries = xgrow(decisions->entries, decisions->count, sizeof(*added));
+	added = &decisions->entries[decisions->count++];
+	*added = (struct decision){ .hosts = xcalloc((size_t)choice->world, sizeof(char *)) };
+	choice_copy(&added->choice, choice);
+	for (int rank = 0; rank < choice->world; rank++)
+		added->hosts[rank] = xstrdup(hosts[rank]);
+	return added;
+}
+
+struct decision *decisions_last(const struct decisions *decisions)
+{
+	return decisions->count ? &decisions->entries[decisions->count - 1] : NULL;
+}
+
+static void drop_last(struct decisions *decisions)
+{
+	struct decision *last = &decisions->entries[--decisions->count];
+
+	for (int rank = 0; rank < last->choice.world; rank++)
+		free(last->hosts[rank]);
+	free(last->hosts);
+	choice_release(&last->choice);
+}
+
+void decisions_trim(struct decisions *decisions, uint64_t step)
+{
+	while (decisions->count && decisions_last(decisions)->choice.step > step)
+		drop_last(decisions);
+}
+
+struct json *decisions_json(const struct decisions *decisions, bool groups)
+{
+	struct json *json = json_array_new();
+	bool subset = false;
+
+	for (size_t i = 0; i < decisions->count; i++) {
+		json_add(json, NULL, json_of(&decisions->entries[i], groups, subset));
+		subset |= decisions->entries[i].choice.keeps != NULL;
+	}
+	return json;
+}
+
+static int add_read(struct decisions *decisions, const struct choice *choice,
+		    const struct json *json, struct error *err)
+{
+	const struct json *hosts = json_get(json, "hosts");
+	const struct decision *last = decisions_last(decisions);
+	struct decision *added;
+	char **names;
+	size_t named = 0;
+
+	if (last && last->choice.step > choice->step)
+		return error_set(err, "the decisions are not in the order of their steps");
+	while (json_text(json_at(hosts, named)))
+		named++;
+	if (named != (size_t)choice->world)
+		return error_set(err, "invalid decision: 'hosts' must name the host of each rank");
+	names = xcalloc(named, sizeof(*names));
+	for (size_t rank = 0; rank < named; rank++)
+		names[rank] = (char *)(uintptr_t)json_text(json_at(hosts, rank));
+	added = decisions_add(decisions, choice, names);
+	added->diverged = json_get_bool(json, "diverged", false);
+	added->restart_step = json_get_count(json, "restart_step", 0);
+	added->restarted = json_get(json, "restart_step") && decision_restarts(added);
+	free(names);
+	return 0;
+}
+
+int decisions_read(struct decisions *decisions, const struct json *array, uint64_t first_step,
+		   struct error *err)
+{
+	int status = 0;
+
+	for (size_t i = 0; i < json_size(array) && status == 0; i++) {
+		struct choice choice;
+
+		status = choice_from_json(&choice, json_at(array, i), err);
+		if (status == 0 && choice.step >= first_step)
+			status = add_read(decisions, &choice, json_at(array, i), err);
+		choice_release(&choice);
+	}
+	return status;
+}
+
+void decisions_release(struct decisions *decisions)
+{
+	while (decisions->count)
+		drop_last(decisions);
+	free(decisions->entries);
+	*decisions = (struct decisions){ 0 };
+}
