@@ -77,6 +77,7 @@ static void mailbox_hand_over(struct mailbox *box, struct net_request *message,
 
 	if (!problem && message->length)
 		memcpy(request->bytes, message->bytes, message->length);
+	request->arrival = message->arrival;
 	mailbox_finish_request(box, request, problem);
 	free(message);
 }
@@ -298,9 +299,12 @@ void mailbox_unpin(struct mailbox *box, struct arrival *arrival)
 void mailbox_end(struct mailbox *box, struct arrival *arrival)
 {
 	struct net_request *message, *request;
+	double now = clock_now();
 
 	pthread_mutex_lock(&box->lock);
 	message = arrival->into; /* read late, as a receive may be cancelled until here */
+	if (message)
+		message->arrival = now;
 	unlink_arrival(box, arrival);
 	if (arrival->posted) {
 		mailbox_finish_request(box, message, NULL);

@@ -7,6 +7,7 @@
  */
 #include "runtime/transport/stripe.h"
 
+#include <math.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -198,6 +199,9 @@ int striper_wait(struct striper *striper, struct net_request *request, double de
 		if (striper->transport->wait(striper->state, &stripes->parts[i],
 					     status ? 0 : deadline, status ? &later : err) < 0)
 			status = -1;
+	request->arrival = stripes->head.arrival;
+	for (size_t i = 0; i < stripes->count; i++)
+		request->arrival = fmax(request->arrival, stripes->parts[i].arrival);
 	free(stripes);
 	request->stripes = NULL;
 	request->done = status == 0;

@@ -265,6 +265,11 @@ size_t net_received(const struct net_request *request)
 	return request->length;
 }
 
+double net_arrival(const struct net_request *request)
+{
+	return request->arrival;
+}
+
 static int wait_until(struct net *net, struct net_request *request, double deadline,
 		      struct error *err)
 {

@@ -101,6 +101,7 @@ struct net_request {
 	void *bytes;   /* borrowed; never written by a send */
 	size_t length; /* length of the received message, once complete */
 	uint64_t tag;
+	double arrival; /* see net_arrival */
 	int peer;
 	bool receive;
 	bool up_to;    /* a receive that accepts shorter messages */
@@ -200,6 +201,8 @@ void net_post_recv(struct net *net, int peer, uint64_t tag, void *bytes, size_t 
 void net_post_recv_up_to(struct net *net, int peer, uint64_t tag, void *bytes, size_t most,
 			 struct net_request *request);
 size_t net_received(const struct net_request *request);
+/* After the wait for a receive: the time (clock_now) at which its last byte arrived. */
+double net_arrival(const struct net_request *request);
 /* Blocks, within net_env.timeout_s. */
 int net_wait(struct net *net, struct net_request *request, struct error *err);
 /* Waits for all, even after an error (abort makes that quick); returns the first error. */
