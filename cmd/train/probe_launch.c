@@ -9,6 +9,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/links_cache.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -117,6 +118,10 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 		log_before_line(progress_hide);
 	end = launch(&launched, err);
 	progress_hide();
+	/* Threads have no real network, and pairs alone would hide the shared links. */
+	if (end == SUPERVISE_DONE && probe->report.has_links && !probe->threads &&
+	    !probe->params.pairs_only)
+		links_cache_store(&probe->report.links, probe->hosts);
 	probe->failures = launched.supervise.report;
 	buf_release(&params);
 	return end;

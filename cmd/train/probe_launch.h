@@ -33,7 +33,7 @@ struct probe_launch {
 };
 
 /* Blocks until the probe ends. Unless it returns DONE, `err` has the reason and the report has
- * partial results. */
+ * partial results. Complete results also go to the cache of links. */
 enum supervise_end probe_launch(struct probe_launch *probe, struct error *err);
 void probe_launch_release(struct probe_launch *probe);
 

@@ -97,6 +97,7 @@ static const char cache_rules[] =
 	"in_origins() { is_hex \"${n%.*}\" 64 && each \"$f\" false; }\n"
 	"in_digests() { n=${n%" FILE_TEMPORARY "}\n"
 	"case $n in *-*) is_hex \"${n%-*}${n##*-}\" 2 && drop ;; *) false ;; esac; }\n"
+	"in_links() { is_hex \"${n%" FILE_TEMPORARY "}\" 16 && drop; }\n"
 	"in_leases() { case $n in *.lease | *.lease" LOCK_RECORD "*) drop ;; *) false ;; esac; }\n"
 	"in_python() { is_build && each \"$f\" in_module; }\n"
 	"in_module() { case $n in\n"
@@ -120,7 +121,7 @@ static const char cache_rules[] =
 	"{ rm -f \"$f/complete.json\" && remove_work \"$f\" environment; } ||\n"
 	"[ ! -d \"$f\" ] || echo failed 0 \"$f\"; }\n"
 	"in_cache() { case $n in\n"
-	"bin | data | origins | digests | leases | python) each \"$f\" in_$n ;;\n"
+	"bin | data | origins | digests | links | leases | python) each \"$f\" in_$n ;;\n"
 	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
 

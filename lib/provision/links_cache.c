@@ -1,0 +1,230 @@
+/* An entry is a links.json in which each host's name is a digest of its identity. It is named after
+ * the digest of those names, and its modification time is that of the measurement. */
+#include "lib/provision/links_cache.h"
+
+#include <dirent.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/hosts/hosts.h"
+#include "lib/links/links.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/digest.h"
+#include "lib/system/digest_cache.h"
+#include "lib/system/file.h"
+
+enum { ENTRIES = 16, ENTRY_BYTES = 4 << 20, DIGITS = 16 };
+static const double LIFETIME_S = 7 * 24 * 3600;
+
+struct cached {
+	char *path;
+	double age_s;
+};
+
+static char *short_digest(const struct buf *text)
+{
+	char hex[DIGEST_HEX];
+
+	digest_bytes(hex, text->data, text->length);
+	return xstrndup(hex, DIGITS);
+}
+
+/* Digests everything that selects the machine and the network interface. Caller frees. */
+static char *host_identity(const struct host *host)
+{
+	struct utsname here = { 0 };
+	const char *address = host->address ? host->address : host->name;
+	const char *parts[] = { host->local && uname(&here) == 0 ? here.nodename : address,
+				host->proxy_jump, host->proxy_command, host->network,
+				host->data_addr };
+	struct buf text = { 0 };
+	char *identity;
+
+	buf_addf(&text, "%d", host->port);
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		buf_addf(&text, "\n%s", parts[i] ? parts[i] : "");
+	identity = short_digest(&text);
+	buf_release(&text);
+	return identity;
+}
+
+/* Renames a host, and its segments "NAME.up" and "NAME.down". */
+static void rename_host(struct links *links, size_t host, const char *name)
+{
+	size_t length = strlen(links->names[host]);
+
+	for (size_t i = 0; i < links->segment_count; i++) {
+		char *old = links->segments[i].name;
+
+		if (strncmp(old, links->names[host], length) != 0 ||
+		    (strcmp(old + length, ".up") != 0 && strcmp(old + length, ".down") != 0))
+			continue;
+		links->segments[i].name = xasprintf("%s%s", name, old + length);
+		free(old);
+	}
+	free(links->names[host]);
+	links->names[host] = xstrdup(name);
+}
+
+/* False if two hosts have the same identity, or if the rate of a pair is unknown. */
+static bool is_usable(const struct links *links)
+{
+	for (size_t from = 0; from < links->hosts; from++) {
+		if (links_find(links, links->names[from]) != from)
+			return false;
+		for (size_t to = 0; to < links->hosts; to++)
+			if (from != to && !(links_rate(links, from, to) > 0))
+				return false;
+	}
+	return links->hosts > 1;
+}
+
+static int by_age(const void *left, const void *right)
+{
+	const struct cached *a = left, *b = right;
+
+	return numbers_compare(&a->age_s, &b->age_s);
+}
+
+/* Lists the entries, latest first. One from the future counts as old. */
+static struct cached *list_entries(const char *dir, size_t *count)
+{
+	DIR *listing = dir ? opendir(dir) : NULL;
+	struct cached *entries = NULL;
+	struct dirent *file;
+
+	*count = 0;
+	while (listing && (file = readdir(listing))) {
+		char *path = path_join(dir, file->d_name);
+		struct file_stamp stamp;
+		struct error ignored;
+
+		if (strspn(file->d_name, "0123456789abcdef") != DIGITS || file->d_name[DIGITS] ||
+		    file_stamp_read(&stamp, path, &ignored) < 0) {
+			free(path);
+			continue;
+		}
+		entries = xgrow(entries, *count, sizeof(*entries));
+		entries[(*count)++] =
+			(struct cached){ path, fabs(clock_wall() - (double)stamp.mtime_ns / 1e9) };
+	}
+	if (listing)
+		closedir(listing);
+	if (*count > 0)
+		qsort(entries, *count, sizeof(*entries), by_age);
+	return entries;
+}
+
+static void remove_old_entries(const char *dir)
+{
+	size_t count;
+	struct cached *entries = list_entries(dir, &count);
+
+	for (size_t i = 0; i < count; i++) {
+		if (i >= ENTRIES || entries[i].age_s > LIFETIME_S)
+			unlink(entries[i].path);
+		free(entries[i].path);
+	}
+	free(entries);
+}
+
+static void write_entry(const struct links *links, const char *dir)
+{
+	struct buf names = { 0 }, text = { 0 };
+	struct error ignored;
+	char *name, *path;
+
+	for (size_t i = 0; i < links->hosts; i++)
+		buf_addf(&names, "%s\n", links->names[i]);
+	name = short_digest(&names);
+	path = path_join(dir, name);
+	links_print(links, &text);
+	if (text.length <= ENTRY_BYTES && dir_make(dir, &ignored) == 0 &&
+	    file_write_unsynced(path, text.data, text.length, &ignored) == 0)
+		remove_old_entries(dir);
+	buf_release(&names);
+	buf_release(&text);
+	free(name);
+	free(path);
+}
+
+void links_cache_store(const struct links *links, const struct hosts *hosts)
+{
+	struct error ignored;
+	char *dir = cache_path("links", "", &ignored);
+	struct links copy;
+	size_t renamed = 0;
+
+	links_copy(&copy, links);
+	free(copy.compute_s);
+	copy.compute_s = NULL;
+	for (size_t i = 0; i < hosts->count; i++) {
+		size_t host = links_find(links, hosts->entries[i].name);
+		char *identity = host_identity(&hosts->entries[i]);
+
+		if (host < links->hosts) {
+			rename_host(&copy, host, identity);
+			renamed++;
+		}
+		free(identity);
+	}
+	if (dir && renamed == links->hosts && is_usable(&copy))
+		write_entry(&copy, dir);
+	links_release(&copy);
+	free(dir);
+}
+
+static bool read_entry(struct links *out, const char *path, char **identities, size_t count)
+{
+	struct json *json = file_read_json(path, ENTRY_BYTES);
+	struct links all = { 0 }, selected = { 0 };
+	struct error ignored;
+	bool found = json && links_from_json(&all, json, &ignored) == 0 &&
+		     links_select(&selected, &all, (const char *const *)identities, count,
+				  &ignored) == 0 &&
+		     is_usable(&selected);
+
+	if (found)
+		*out = selected;
+	else
+		links_release(&selected);
+	links_release(&all);
+	json_free(json);
+	return found;
+}
+
+bool links_cache_load(struct links *out, const struct hosts *hosts)
+{
+	struct error ignored;
+	char *dir = cache_path("links", "", &ignored);
+	char **identities = xcalloc(hosts->count, sizeof(*identities));
+	size_t count;
+	struct cached *entries = list_entries(dir, &count);
+	bool found = false;
+
+	for (size_t i = 0; i < hosts->count; i++)
+		identities[i] = host_identity(&hosts->entries[i]);
+	for (size_t i = 0; i < count; i++) {
+		found = found || (entries[i].age_s <= LIFETIME_S &&
+				  read_entry(out, entries[i].path, identities, hosts->count));
+		free(entries[i].path);
+	}
+	for (size_t i = 0; i < hosts->count; i++) {
+		if (found)
+			rename_host(out, i, hosts->entries[i].name);
+		free(identities[i]);
+	}
+	free(identities);
+	free(entries);
+	free(dir);
+	return found;
+}

@@ -1,0 +1,144 @@
+/* The cache of measured links. */
+#include "tests/support/unit.h"
+
+#include <glob.h>
+#include <math.h>
+#include <utime.h>
+
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/links/links.h"
+#include "lib/provision/links_cache.h"
+#include "lib/system/clock.h"
+#include "tests/support/scratch.h"
+
+static char a[] = "a", b[] = "b", c[] = "c", one[] = "10.0.0.1", two[] = "10.0.0.2";
+static struct host three[] = { { .name = a, .address = one, .port = 22 },
+			       { .name = b, .address = two, .port = 22 },
+			       { .name = c, .address = two, .port = 2222 } };
+
+/* The rate from host i to host j is unit * (10 i + j); host 2 has a segment. */
+static void store(struct host *entries, size_t count, double unit)
+{
+	static const char *const names[] = { a, b, c };
+	struct links links;
+
+	links_init(&links, names, count);
+	links.compute_s = xcalloc(count, sizeof(*links.compute_s));
+	for (size_t p = 0; p < count * count; p++)
+		if (p / count != p % count)
+			links.pairs[p].bytes_per_s = unit * (double)(10 * (p / count) + p % count);
+	if (count == 3) {
+		struct link_segment *up = links_add_segment(&links, "c.up", 5000);
+
+		up->from[2] = up->to[0] = up->to[1] = true;
+	}
+	links_cache_store(&links, &(struct hosts){ .entries = entries, .count = count });
+	links_release(&links);
+}
+
+/* Returns the rate from the first host to the second, or 0 if nothing is cached. */
+static double load(struct host *entries, size_t count)
+{
+	struct links links = { 0 };
+	bool found =
+		links_cache_load(&links, &(struct hosts){ .entries = entries, .count = count });
+	double rate = found ? links_pair(&links, 0, 1)->bytes_per_s : 0;
+
+	links_release(&links);
+	return rate;
+}
+
+static int empty_cache(void **state)
+{
+	struct error err;
+
+	(void)state;
+	remove_tree("dstrain", &err);
+	return setenv("XDG_CACHE_HOME", scratch, 1);
+}
+
+static size_t age_entries(time_t seconds)
+{
+	time_t date = (time_t)clock_wall() - seconds;
+	struct utimbuf then = { date, date };
+	glob_t found = { 0 };
+	size_t count;
+
+	glob("dstrain/links/*", 0, NULL, &found);
+	for (count = 0; count < found.gl_pathc; count++)
+		assert_int_equal(utime(found.gl_pathv[count], &then), 0);
+	globfree(&found);
+	return count;
+}
+
+static void hosts_are_found_by_address_in_any_order(void **state)
+{
+	struct host renamed[] = { three[2], three[0] };
+	struct links links;
+
+	(void)state;
+	renamed[0].name = a;
+	renamed[1].name = b;
+	store(three, 3, 1);
+	assert_true(links_cache_load(&links, &(struct hosts){ .entries = renamed, .count = 2 }));
+	assert_string_equal(links.names[0], "a");
+	assert_true(links_rate(&links, 0, 1) == 20 && links_rate(&links, 1, 0) == 2);
+	assert_string_equal(links.segments[0].name, "a.up");
+	assert_null(links.compute_s);
+	links_release(&links);
+	renamed[0].port = 23;
+	assert_true(load(renamed, 2) == 0);
+	renamed[0] = three[0];
+	assert_true(load(renamed, 2) == 0);
+}
+
+static void the_latest_complete_measurement_counts_for_a_week(void **state)
+{
+	(void)state;
+	store(three, 3, 1);
+	age_entries(6 * 86400);
+	store(three, 2, 7);
+	store(three, 2, NAN);
+	assert_true(load(three, 2) == 7 && load(three, 3) == 1);
+	assert_int_equal(age_entries(8 * 86400), 2);
+	assert_true(load(three, 2) == 0);
+	store(three, 2, 3);
+	assert_int_equal(age_entries(0), 1);
+}
+
+static void the_number_of_entries_is_bounded(void **state)
+{
+	struct host pair[] = { three[0], three[1] };
+
+	(void)state;
+	for (pair[0].port = 1; pair[0].port <= 20; pair[0].port++)
+		store(pair, 2, 1);
+	assert_int_equal(age_entries(0), 16);
+}
+
+static void a_damaged_cache_is_ignored(void **state)
+{
+	(void)state;
+	write_text("dstrain", "not a directory");
+	store(three, 3, 1);
+	assert_true(load(three, 3) == 0);
+	remove("dstrain");
+	store(three, 3, 1);
+	age_entries(60);
+	write_text("dstrain/links/0123456789abcdef", "{\"hosts\": [");
+	assert_true(load(three, 3) == 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(hosts_are_found_by_address_in_any_order, empty_cache),
+		cmocka_unit_test_setup(the_latest_complete_measurement_counts_for_a_week,
+				       empty_cache),
+		cmocka_unit_test_setup(the_number_of_entries_is_bounded, empty_cache),
+		cmocka_unit_test_setup(a_damaged_cache_is_ignored, empty_cache),
+	};
+
+	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
+}
