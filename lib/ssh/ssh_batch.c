@@ -19,6 +19,7 @@
 #include "lib/ssh/ssh_arguments.h"
 #include "lib/ssh/ssh_launcher.h"
 #include "lib/system/clock.h"
+#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
 
@@ -195,12 +196,29 @@ static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *ba
 	ssh_arguments_add(arguments, "--nodelist=%s", batch->host->name);
 }
 
+/* By default, all of a user's mpirun processes on a host share a session directory, and one that
+ * exits can remove it while another is starting. Open MPI creates and removes this one on every
+ * host. It is not in TMPDIR, which may exist only on this machine. */
+static int add_session_dir(struct ssh_arguments *arguments, struct error *err)
+{
+	const char *base = getenv("OMPI_MCA_orte_tmpdir_base");
+	unsigned long long id;
+
+	if (random_bytes(&id, sizeof(id), err) < 0)
+		return -1;
+	ssh_arguments_add(arguments, "OMPI_MCA_orte_top_session_dir=%s/ompi.dstrain.%016llx",
+			  base && *base ? base : "/tmp", id);
+	return 0;
+}
+
 /* Needs Open MPI's mpirun; see ssh_batch_explain. It adds remarks to the messages of a program that
  * fails; only the first step has them, as they also tell why it cannot reach a host. */
-static void add_mpirun(struct ssh_arguments *arguments, struct ssh_batch *batch)
+static int add_mpirun(struct ssh_arguments *arguments, struct ssh_batch *batch, struct error *err)
 {
 	static const char *const options[] = { "-n", "1", "-bind-to", "none", "-wdir", "/" };
 
+	if (add_session_dir(arguments, err) < 0)
+		return -1;
 	if (atomic_flag_test_and_set(&batch->begun))
 		ssh_arguments_add(arguments, "OMPI_MCA_orte_execute_quiet=1");
 	ssh_arguments_add(arguments, "%s", batch->program);
@@ -208,6 +226,7 @@ static void add_mpirun(struct ssh_arguments *arguments, struct ssh_batch *batch)
 	ssh_arguments_add(arguments, "%s", batch->host->name);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
 		ssh_arguments_add(arguments, "%s", options[i]);
+	return 0;
 }
 
 /* As with SSH, the shell begins in the home directory, and SSH_CONNECTION has the address of its
@@ -244,16 +263,16 @@ int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process
 {
 	struct ssh_arguments arguments = { 0 };
 	struct step *step = xcalloc(1, sizeof(*step));
-	int theirs[3] = { -1, -1, -1 }, status = -1;
+	int theirs[3] = { -1, -1, -1 }, status = -1, prepared = 0;
 
 	*out = (struct process){ -1, -1, -1, &step_ops, step };
 	ssh_arguments_add(&arguments, "/usr/bin/env");
 	if (batch->client == HOST_CLIENT_SRUN)
 		add_srun(&arguments, batch);
 	else
-		add_mpirun(&arguments, batch);
+		prepared = add_mpirun(&arguments, batch, err);
 	add_command(&arguments, batch, command);
-	if (ssh_launcher_pair(&out->in, &theirs[0], err) == 0 &&
+	if (prepared == 0 && ssh_launcher_pair(&out->in, &theirs[0], err) == 0 &&
 	    ssh_launcher_pair(&out->out, &theirs[1], err) == 0 &&
 	    ssh_launcher_pair(&out->err, &theirs[2], err) == 0)
 		status = ssh_launcher_start(batch->launcher, arguments.texts, theirs,

@@ -8,11 +8,16 @@ load ../support/dstrain
 	unshare --net true 2>/dev/null || skip 'needs root and network namespaces (missing hardware)'
 	printf '%s\n' 192.0.2.1 192.0.2.1 192.0.2.2 >nodes
 	export PBS_NODEFILE=$PWD/nodes OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 XDG_CACHE_HOME=$PWD/cache
+	# A file in place of Open MPI's shared session directory makes any mpirun that uses it fail.
+	mkdir sessions
+	touch "sessions/ompi.$(hostname -s).0"
+	export OMPI_MCA_orte_tmpdir_base=$PWD/sessions
 	run unshare --net sh -c 'ip link add one type veth peer two; ip link set lo up; ip link set one up; ip link set two up
 		ip address add 192.0.2.1/24 dev one; ip address add 192.0.2.2/24 dev two
 		./dstrain run recipe.yaml --hosts mpirun --run-dir run'
 	assert_success
 	assert_line --partial '3 ranks on 2 hosts'
+	assert_equal "$(ls sessions)" "ompi.$(hostname -s).0"
 	unset PBS_NODEFILE
 	run ./dstrain run recipe.yaml --hosts mpirun
 	assert_failure 2
