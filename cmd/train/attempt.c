@@ -22,6 +22,7 @@
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_network.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
@@ -131,10 +132,26 @@ static void say_compression(const struct train_plan *plan)
 		log_info("%s", plan->compression);
 }
 
+/* Logs the options that the ranks will derive from the links. */
+static void say_derived(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+	struct compress_network network = job_network(
+		job, &train->plan.rank_plan, (int)hosts_slots(&train->hosts), train->plan.count);
+	struct buf text = { 0 };
+
+	if (!train->plan.pending)
+		job_network_describe(job, &network, &text);
+	if (text.length > 0)
+		log_info("%s", buf_text(&text));
+	buf_release(&text);
+}
+
 static void say_choices(const struct train *train)
 {
 	if (train->plan.why)
 		log_info("plan: %s", train->plan.why);
+	say_derived(train);
 	if (train->begun) /* it continues with other hosts */
 		return;
 	say_compression(&train->plan);
@@ -178,6 +195,7 @@ static int complete_plan(struct attempt *attempt, struct buf *answer, struct err
 		return -1;
 	if (train->plan.why)
 		log_info("plan: %s", train->plan.why);
+	say_derived(train);
 	say_compression(&train->plan);
 	digest_recipe(&attempt->collect, train);
 	progress_plan(attempt->launched.supervise.progress, train_plan_prediction(train));

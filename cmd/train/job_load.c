@@ -22,6 +22,7 @@
 #include "lib/hosts/allocation.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/job/job_network.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
@@ -489,6 +490,8 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	if (batch < ranks && batch > 0 && !job_adopts(&load->job))
 		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
 				 batch, ranks);
+	if (job_network_check(&load->job, ranks, err) < 0)
+		return -1;
 	return fault_check(&load->job.fault, ranks, err);
 }
 

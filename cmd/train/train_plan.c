@@ -68,6 +68,7 @@ static int ask_job(struct train *train, struct plan_env *env)
 	if (!model)
 		return EXIT_USAGE; /* reported with the recipe's other problems */
 	job_plan_inputs(job, (double)model_count(model) * sizeof(float), env);
+	train->plan.count = model_count(model);
 	calibrate_buckets(env, job, model);
 	calibrate_codec(&env->codec, job, model, train->load->steps, ranks_here(train));
 	model_free(model);

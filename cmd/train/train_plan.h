@@ -19,6 +19,7 @@ struct train_plan {
 	struct json *record;	    /* new plan.json; NULL: no plan, or a restored one */
 	char *why;		    /* one-line explanation of the choice; may be NULL */
 	char *compression;	    /* cost or benefit of compression; may be NULL */
+	size_t count;		    /* parameters of the model; 0: unknown */
 	bool pending;		    /* it will be chosen once a command has built its model */
 	bool restored;		    /* read from the run directory */
 	bool warns;		    /* the recipe's compression slows the run down */

@@ -10,17 +10,19 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/cutoff.h"
 #include "runtime/compress/core/indices.h"
+#include "runtime/compress/core/network.h"
 #include "runtime/compress/core/probabilities.h"
 #include "runtime/compress/core/sparse.h"
 #include "runtime/device/codec.h"
 #include "runtime/device/kernels.h"
 
 enum variant { SPARSIFY, SPARSIFY_QUANTISE, STOCHASTIC };
-enum cost { BITS, AFFINE, PACKETS, MEASURED, ETHERNET, PAPER, IOT };
+enum cost { BITS, AFFINE, PACKETS, MEASURED, ETHERNET, PAPER, IOT, LINKS };
 
 struct cat_params {
 	int variant, cost;
@@ -30,8 +32,8 @@ struct cat_params {
 };
 
 static const char *const variants[] = { "sparsify", "sparsify_quantise", "stochastic", NULL };
-static const char *const costs[] = { "bits",	 "affine", "packets", "measured",
-				     "ethernet", "paper",  "iot",     NULL };
+static const char *const costs[] = { "bits",  "affine", "packets", "measured", "ethernet",
+				     "paper", "iot",	"links",   NULL };
 
 static const struct opt options[] = {
 	{ "variant", OPT_CHOICE, offsetof(struct cat_params, variant), "sparsify",
@@ -46,9 +48,9 @@ static const struct opt options[] = {
 	{ "packet_cost", OPT_BYTES, offsetof(struct cat_params, packet_cost), "576",
 	  "cost per packet, for cost: packets", 1, 1e9 },
 	{ "latency", OPT_SECONDS, offsetof(struct cat_params, latency_s), "1ms",
-	  "latency assumed for unmeasured links, for cost: measured", 0, 1e6 },
+	  "latency assumed for unknown links, for cost: measured and links", 0, 1e6 },
 	{ "bandwidth", OPT_REAL, offsetof(struct cat_params, bandwidth), "1.25e7",
-	  "bytes per second assumed for unmeasured links, for cost: measured", 1, 1e15 },
+	  "bytes per second assumed for unknown links, for cost: measured and links", 1, 1e15 },
 	{ "joint", OPT_BOOL, offsetof(struct cat_params, joint), "yes",
 	  "count tensors that are sent together as one message in the cost model", .was = "no" },
 	{ "unbiased", OPT_BOOL, offsetof(struct cat_params, unbiased), "yes",
@@ -60,7 +62,8 @@ static const struct opt options[] = {
 
 static const uint32_t dense = UINT32_MAX; /* replaces the number of coordinates */
 
-/* Costs are in bytes; with `measured`, the bytes that the link carries in the same time. */
+/* Costs are in bytes; with `measured` and `links`, the bytes that the link carries in the same
+ * time. */
 static struct cutoff_cost cost_of(const struct cat_params *cat, const struct compress_link *link)
 {
 	const double bit = 1.0 / 8;
@@ -73,13 +76,43 @@ static struct cutoff_cost cost_of(const struct cat_params *cat, const struct com
 	case PACKETS:
 		return (struct cutoff_cost){ (double)cat->fixed_cost, (double)cat->packet_cost,
 					     8 * (double)cat->packet };
-	case MEASURED: return (struct cutoff_cost){ latency_s * rate, bit, 0 };
+	case MEASURED:
+	case LINKS: return (struct cutoff_cost){ latency_s * rate, bit, 0 };
 	case ETHERNET: return (struct cutoff_cost){ 0, 1518, 8 * 1460 };
 	case PAPER: return (struct cutoff_cost){ 64, 576, 8 * 512 };
 	case IOT: /* waking the radio costs ten packets */
 		return (struct cutoff_cost){ 1270, 127, 8 * 100 };
 	}
 	return (struct cutoff_cost){ 0, bit, 0 };
+}
+
+static bool cat_wants_links(const void *params)
+{
+	const struct cat_params *cat = params;
+
+	return cat->cost == LINKS;
+}
+
+/* Only describes the costs: encode gets each rank's link with its input. */
+static void cat_derive(void *params, const struct compress_network *network, int rank,
+		       struct buf *note)
+{
+	char text[32];
+
+	(void)rank;
+	if (!cat_wants_links(params))
+		return;
+	buf_addf(note, "fixed cost of a message on each rank, from %s",
+		 compress_network_is_known(network)
+			 ? "the links"
+			 : "latency and bandwidth, because the links are unknown");
+	for (int i = 0; i < network->world; i++) {
+		struct compress_link link = compress_network_link(network, i);
+		struct cutoff_cost cost = cost_of(params, link.bytes_per_s > 0 ? &link : NULL);
+
+		buf_addf(note, "%s %s", i ? "," : ":",
+			 units_show_bytes(text, sizeof(text), cost.fixed));
+	}
 }
 
 static struct cutoff_rule rule_of(const struct cat_params *cat, const struct compress_input *input)
@@ -369,6 +402,7 @@ const struct compressor compress_cat = {
 		   .params_size = sizeof(struct cat_params) },
 	.payload = PAYLOAD_OPAQUE,
 	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true, .diverges = diverges },
+	.linking = { .wants_links = cat_wants_links, .derive = cat_derive },
 	.planning = { .advise = cat_advise, .joint = joint },
 	.sparse = &sparse,
 	.bound = cat_bound,

@@ -1,26 +1,30 @@
 /*
  * Levels of a norm, more of them for larger gradients: B = log2(kappa a^((N - n) / 2) |g_n| + 1) +
  * 1 bits in step n of N (Yan et al., "Dynamic quantized SGD"). kappa is given, or follows from the
- * allowed quantisation error, or from the budget of bits.
+ * allowed quantisation error, or from the budget of bits, which may follow from the links.
  */
 #include "runtime/compress/core/compress.h"
 
 #include <math.h>
 
+#include "lib/base/buf.h"
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
+#include "lib/plan/plan_bits.h"
+#include "runtime/compress/core/network.h"
 #include "runtime/compress/core/width.h"
 
-enum mode { MODE_BUDGET, MODE_ERROR, MODE_FIXED };
+enum mode { MODE_BUDGET, MODE_ERROR, MODE_FIXED, MODE_LINKS };
 enum rounding { ROUND_CARRY, ROUND_NEAREST, ROUND_UP };
 
 struct dq_params {
 	struct levels levels;
 	int mode, rounding;
-	double budget, kappa, decay;
+	double budget, allowance_s, kappa, decay;
 	double error, lr, smoothness;
 };
 
-static const char *const modes[] = { "budget", "error", "fixed", NULL };
+static const char *const modes[] = { "budget", "error", "fixed", "links", NULL };
 static const char *const roundings[] = { "carry", "nearest", "up", NULL };
 
 #define ROW(field) offsetof(struct dq_params, field)
@@ -33,6 +37,8 @@ static const struct opt options[] = {
 	  "how the bit width is rounded; carry preserves its mean", .choices = roundings },
 	{ "budget", OPT_REAL, ROW(budget), "4.5", "mean bits per coordinate, for mode: budget",
 	  .min = 2, .max = 8 },
+	{ "allowance", OPT_SECONDS, ROW(allowance_s), "100ms",
+	  "mean transfer time of an exchange, for mode: links", .min = 1e-6, .max = 1e6 },
 	{ "kappa", OPT_REAL, ROW(kappa), "5",
 	  "quantisation levels per unit of gradient norm, for mode: fixed", .min = 1e-9,
 	  .max = 1e12 },
@@ -116,6 +122,11 @@ static float solve(const struct dq_params *dq, const struct compress_step *step,
 	if (step->steps > step->step)
 		left = (double)(step->steps - step->step);
 	wanted = (dq->budget * (n + left) - (double)state[USED]) / left;
+	if (dq->mode == MODE_LINKS) { /* counts exchanges, which may be fewer than steps */
+		double done = (double)state[STEPS] + 1;
+
+		wanted = dq->budget + (dq->budget * done - (double)state[USED]) * n / (done * left);
+	}
 	for (int i = 0; i < 40; i++) {
 		double middle = (low + high) / 2;
 
@@ -157,6 +168,11 @@ static float whole(const struct dq_params *dq, double bits, float *state)
 	return level;
 }
 
+static bool has_budget(const struct dq_params *dq)
+{
+	return dq->mode == MODE_BUDGET || dq->mode == MODE_LINKS;
+}
+
 static void dq_sgd_adapt(const void *params, const struct compress_step *step, float *state)
 {
 	const struct dq_params *dq = params;
@@ -168,7 +184,7 @@ static void dq_sgd_adapt(const void *params, const struct compress_step *step, f
 			       log_decay(dq, step, (double)step->step));
 		state[LEVEL] = whole(dq, bits, state);
 	} else if (state[LEVEL] == 0) {
-		state[LEVEL] = dq->mode == MODE_BUDGET ? width_clip(dq->budget) : LEVELS_WIDTH_MOST;
+		state[LEVEL] = has_budget(dq) ? width_clip(dq->budget) : LEVELS_WIDTH_MOST;
 	}
 	state[USED] += state[LEVEL];
 }
@@ -177,7 +193,45 @@ static bool dq_sgd_needs_steps(const void *params)
 {
 	const struct dq_params *dq = params;
 
-	return dq->mode == MODE_BUDGET || dq->decay < 1;
+	return has_budget(dq) || dq->decay < 1;
+}
+
+static bool dq_sgd_wants_links(const void *params)
+{
+	const struct dq_params *dq = params;
+
+	return dq->mode == MODE_LINKS;
+}
+
+/* Sets the budget that fills the allowance. With owners, a rank sends every other rank a slice, and
+ * then a sum of the same length with one more bit. */
+static void dq_sgd_derive(void *params, const struct compress_network *network, int rank,
+			  struct buf *note)
+{
+	struct dq_params *dq = params;
+	double extra = network->owners ? 0.5 : 0, bit_s = 0;
+	char takes[32], allowed[32];
+
+	(void)rank;
+	if (dq->mode != MODE_LINKS || (network->links && network->count == 0))
+		return;
+	if (network->links)
+		bit_s = plan_bits_seconds(network->links, network->host_of, network->world, NULL) *
+			(double)network->count * (network->owners ? 2.0 / network->world : 1);
+	if (bit_s == 0) {
+		buf_addf(note, "the links are unknown, so the budget is %g bits per element",
+			 dq->budget);
+		return;
+	}
+	dq->budget =
+		fmin(fmax(dq->allowance_s / bit_s - extra, LEVELS_WIDTH_LEAST), LEVELS_WIDTH_MOST);
+	buf_addf(note,
+		 "budget of %.2f bits per element, from the links: an exchange transfers for %s "
+		 "(allowance %s)",
+		 dq->budget,
+		 units_show_seconds(takes, sizeof(takes),
+				    bit_s * fmin(dq->budget + extra, LEVELS_WIDTH_MOST)),
+		 units_show_seconds(allowed, sizeof(allowed), dq->allowance_s));
 }
 
 const struct compressor compress_dq_sgd = {
@@ -188,5 +242,6 @@ const struct compressor compress_dq_sgd = {
 		   .params_size = sizeof(struct dq_params) },
 	WIDTH_COMPRESSOR,
 	.planning = { .needs_steps = dq_sgd_needs_steps },
+	.linking = { .wants_links = dq_sgd_wants_links, .derive = dq_sgd_derive },
 	.adaptive = { .state_count = STATE, .adapt = dq_sgd_adapt },
 };

@@ -23,6 +23,7 @@
 	X(dq_sgd)       \
 	X(adaqs)        \
 	X(adaptive_rms) \
+	X(fedtoe)       \
 	X(auto)
 
 #define DECLARE(name) extern const struct compressor compress_##name;

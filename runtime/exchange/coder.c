@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/registry.h"
@@ -32,6 +33,8 @@ struct coder {
 	struct coder_span *spans; /* [span_count]: those of env, some of them merged */
 	size_t span_count;
 	struct part exact;
+	struct compress_link link; /* bytes_per_s 0: unknown */
+	bool uneven;
 	struct scheme *schemes; /* [scheme_count]: of all tensors, of uncompressed ones, of rules */
 	size_t scheme_count;
 	struct scheme **scheme_of; /* [span_count] */
@@ -67,6 +70,18 @@ static void make_schemes(struct coder *coder)
 		coder->schemes[i].state = count ? coder->states + at : NULL;
 		at += count;
 	}
+}
+
+static void derive_schemes(struct coder *coder)
+{
+	struct buf note = { 0 }; /* the orchestrator logs the same text */
+
+	coder->link = compress_network_link(&coder->env.network, coder->env.rank);
+	for (size_t i = 0; i < coder->scheme_count; i++) {
+		scheme_derive(&coder->schemes[i], &coder->env.network, coder->env.rank, &note);
+		coder->uneven = coder->uneven || coder->schemes[i].uneven;
+	}
+	buf_release(&note);
 }
 
 static struct scheme *scheme_for(struct coder *coder, const struct coder_span *span)
@@ -105,6 +120,7 @@ struct coder *coder_new(const struct coder_env *env)
 		coder->env.span_count = 1;
 	}
 	make_schemes(coder);
+	derive_schemes(coder);
 	coder->scheme_of = xcalloc(coder->env.span_count, sizeof(struct scheme *));
 	coder->spans = xcalloc(coder->env.span_count, sizeof(*coder->spans));
 	for (size_t i = 0; i < coder->env.span_count; i++)
@@ -170,6 +186,11 @@ bool coder_is_lossy(const struct coder *coder, size_t offset, size_t count)
 		if (piece.compressor->payload != PAYLOAD_SUMS)
 			return true;
 	return false;
+}
+
+bool coder_is_uneven(const struct coder *coder)
+{
+	return coder->uneven;
 }
 
 float *coder_state(struct coder *coder, size_t *count)
@@ -322,7 +343,7 @@ static struct compress_input input_of(const struct coder *coder, size_t span,
 		.first = piece->offset - piece->span->offset,
 		.rng = rng_make(coder->env.seed, RNG_COMPRESS, which, coder->step),
 		.state = coder->scheme_of[span]->state,
-		.link = coder->env.link.bytes_per_s > 0 ? &coder->env.link : NULL,
+		.link = coder->link.bytes_per_s > 0 ? &coder->link : NULL,
 	};
 
 	for (size_t i = 0; i < coder->measure_count; i++) {

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/network.h"
 
 struct coder;
 struct compress_pairs;
@@ -37,12 +38,14 @@ struct coder_env {
 	const struct coder_span *spans; /* borrowed: contiguous and ordered, covering the block;
 					   NULL: a single span */
 	size_t span_count;
-	struct compress_link link; /* bytes_per_s 0: unknown */
+	struct compress_network network; /* only coder_new reads its pointers */
 };
 
 struct coder *coder_new(const struct coder_env *env);
 /* Returns true if any tensor in block[offset .. offset + count) has lossy compression. */
 bool coder_is_lossy(const struct coder *coder, size_t offset, size_t count);
+/* Returns true if messages must go directly to their receivers; see compress_linking. */
+bool coder_is_uneven(const struct coder *coder);
 
 /* The part of a tensor within a vector. */
 struct coder_piece {

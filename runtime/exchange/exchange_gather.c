@@ -16,9 +16,10 @@ static int exchange_gather_begin(struct exchange *exchange, const struct segment
 
 	for (int i = 0; i < group->count; i++)
 		most[i] = codec->extra + coder_bound(exchange->coder, due.offset, due.count);
-	coll_round_begin(segment->round, exchange->env.net, group,
-			 exchange_gather_algorithm(segment, (size_t)group->count * most[0]),
-			 segment->number, most, most);
+	coll_round_begin(
+		segment->round, exchange->env.net, group,
+		exchange_gather_algorithm(exchange, segment, (size_t)group->count * most[0]),
+		segment->number, most, most);
 	length = codec->encode(exchange, &due, codec->arg,
 			       coll_round_buffer(segment->round, group->index), err);
 	if (length == 0)

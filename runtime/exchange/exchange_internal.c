@@ -42,12 +42,14 @@ struct vector exchange_segment(const struct vector *vector, const struct segment
 	return exchange_part(vector, start, count);
 }
 
-enum coll_pattern exchange_gather_algorithm(const struct segment *segment, size_t bytes)
+enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
+					    const struct segment *segment, size_t bytes)
 {
 	const struct group *group = segment->transfer->sum.group;
 	const struct coll_cost *cost = coll_cost_of(group);
+	bool may_forward = segment->may_forward && !coder_is_uneven(exchange->coder);
 
-	return segment->may_forward && coll_cost_best(cost, group->count, bytes) == COLL_RING
+	return may_forward && coll_cost_best(cost, group->count, bytes) == COLL_RING
 		       ? COLL_SAME_RING
 		       : COLL_SAME_DIRECT;
 }

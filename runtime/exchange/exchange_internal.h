@@ -56,7 +56,8 @@ struct vector exchange_part(const struct vector *of, size_t start, size_t count)
 struct vector exchange_segment(const struct vector *vector, const struct segment *segment);
 /* Chooses the algorithm for an allgather of `bytes` in total. Prefers a ring unless it is
  * slower, because a ring crosses shared links least often. */
-enum coll_pattern exchange_gather_algorithm(const struct segment *segment, size_t bytes);
+enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
+					    const struct segment *segment, size_t bytes);
 /* Adds a peer's message to y. */
 int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
 		    size_t length, size_t offset, float *y, size_t count, struct error *err);

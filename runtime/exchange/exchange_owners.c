@@ -95,7 +95,8 @@ static void begin_sums(struct exchange *exchange, const struct segment *segment)
 		bytes += most[i];
 	}
 	coll_round_begin(segment->round, exchange->env.net, due->group,
-			 exchange_gather_algorithm(segment, bytes), segment->number, most, most);
+			 exchange_gather_algorithm(exchange, segment, bytes), segment->number, most,
+			 most);
 }
 
 static int exchange_owners_decode(struct exchange *exchange, const struct segment *segment,

@@ -6,21 +6,34 @@
 
 #include "lib/base/memory.h"
 #include "lib/config/registry.h"
+#include "runtime/compress/core/network.h"
 
 struct scheme scheme_open(const struct part *part, size_t steps)
 {
 	const struct compressor *compressor = PART_AS(part, struct compressor);
 	struct scheme scheme = { .compressor = compressor, .params = part->params };
 
-	if (compressor->planning.fit) {
+	if (compressor->planning.fit || compressor->linking.derive) {
 		scheme.fitted = xmalloc(compressor->entry.params_size);
 		memcpy(scheme.fitted, part->params, compressor->entry.params_size);
-		compressor->planning.fit(scheme.fitted, steps);
 		scheme.params = scheme.fitted;
 	}
+	if (compressor->planning.fit)
+		compressor->planning.fit(scheme.fitted, steps);
 	scheme.vote = compressor->vote ? compressor->vote(scheme.params) : VOTE_NO;
 	scheme.joint = compressor->planning.joint && compressor->planning.joint(scheme.params);
 	return scheme;
+}
+
+void scheme_derive(struct scheme *scheme, const struct compress_network *network, int rank,
+		   struct buf *note)
+{
+	const struct compress_linking *linking = &scheme->compressor->linking;
+
+	if (!linking->derive || network->world == 0)
+		return;
+	linking->derive(scheme->fitted, network, rank, note);
+	scheme->uneven = linking->is_uneven && linking->is_uneven(scheme->params);
 }
 
 void scheme_release(struct scheme *scheme)

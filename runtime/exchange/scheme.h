@@ -12,18 +12,21 @@ struct part;
 
 struct scheme {
 	const struct compressor *compressor;
-	void *fitted;	    /* copy of the params, if they depend on the number of steps */
+	void *fitted;	    /* copy of the params, if they depend on the run */
 	const void *params; /* `fitted`, or the recipe's params */
 	float *state; /* [scheme_states()], set by the coder; NULL: the scheme does not adapt */
 	struct moments moments;
 	enum vote vote;
-	bool joint;
+	bool joint, uneven;
 	size_t messages,
 		most; /* private schemes: messages in this step, and the maximum per step */
 };
 
 /* Opens a scheme for a run of `steps` steps (0: unknown). */
 struct scheme scheme_open(const struct part *part, size_t steps);
+/* Derives the options of `rank` from the network, as compress_linking.derive. Call it once. */
+void scheme_derive(struct scheme *scheme, const struct compress_network *network, int rank,
+		   struct buf *note);
 void scheme_release(struct scheme *scheme);
 size_t scheme_states(const struct scheme *scheme);
 

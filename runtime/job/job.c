@@ -20,6 +20,7 @@
 #include "runtime/job/feedback.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_command.h"
+#include "runtime/job/job_network.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
@@ -443,7 +444,9 @@ bool job_wants_plan(const struct job *job)
 	return strategy->chosen_by_plan || job->sync_params.order == SYNC_ORDER_PLANNED ||
 	       job->sync_params.allreduce == COLL_HIERARCHICAL ||
 	       (strategy->planning.wants_plan && strategy->planning.wants_plan(job->sync.params)) ||
-	       (strategy->planning.wants_links && strategy->planning.wants_links(job->sync.params));
+	       (strategy->planning.wants_links &&
+		strategy->planning.wants_links(job->sync.params)) ||
+	       job_network_is_wanted(job);
 }
 
 static bool is_opaque(const struct part *scheme)

@@ -169,7 +169,7 @@ int job_model_new(struct model **out, const struct job *job, const struct model_
 /* Returns one span per tensor. The caller frees the array. */
 struct coder_span *job_spans(const struct model *model, size_t *count);
 
-/* Returns true if the job's strategy needs a plan. */
+/* Returns true if the job's strategy or compression needs a plan. */
 bool job_wants_plan(const struct job *job);
 /* Returns true if any tensor is compressed. */
 bool job_compresses(const struct job *job);

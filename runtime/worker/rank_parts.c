@@ -9,6 +9,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
+#include "runtime/job/job_network.h"
 #include "runtime/job/version1.h"
 #include "runtime/worker/rank.h"
 
@@ -33,23 +34,6 @@ void parts_build_groups(struct rank *rank, struct parts *parts)
 		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
 	parts->world.parts = parts->by_part;
 	parts->world.cost = &parts->cost; /* measured later; subgroups copy the pointer */
-}
-
-/* The slowest outgoing link of this rank's host, if links are known. */
-static struct compress_link link_of(const struct rank *rank)
-{
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
-	size_t from, to;
-
-	if (!rank_plan)
-		return (struct compress_link){ 0 };
-	from = (size_t)rank_plan->host_of[rank->rank];
-	to = links_slowest(&rank_plan->links, from);
-	if (to == rank_plan->links.hosts)
-		return (struct compress_link){ 0 };
-	return (struct compress_link){ .latency_s =
-					       links_pair(&rank_plan->links, from, to)->rtt_s / 2,
-				       .bytes_per_s = links_rate(&rank_plan->links, from, to) };
 }
 
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
@@ -77,9 +61,10 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
 					       .ties_up = job->params.version == 1,
 					       .rules = &job->compress_rules,
 					       .seed = job->params.seed,
-					       .steps = loop->steps,
-					       .link = link_of(rank) } };
+					       .steps = loop->steps } };
 
+	env.coder.network =
+		job_network(job, rank->env->rank_plan, net_world(parts->net), env.count);
 	env.coder.spans = parts->spans = job_spans(loop->backend->model, &env.coder.span_count);
 	return exchange_new(&env);
 }

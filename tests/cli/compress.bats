@@ -63,3 +63,60 @@ advised() { # SCHEME
 	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=sign
 	refute_output --partial warning
 }
+
+unequal() { # FLAGS
+	train --emulate "$REPO/recipes/networks/unequal-uplinks.yaml" --set train.steps=12 "$@"
+}
+
+@test "fedtoe derives its widths from the links, and a resumed run keeps them" {
+	local sync
+
+	for sync in bsp diloco; do
+		rm -rf a b
+		set -- --set compress.scheme=fedtoe --set sync.strategy="$sync"
+		[ "$sync" != diloco ] || set -- "$@" --set sync.period=3
+		run unequal --run-dir a "$@"
+		assert_success
+		assert_output --partial 'bits per element of each rank, from the links: 4 6 8 8'
+		unequal --run-dir b "$@" --set train.steps=6
+		./dstrain resume b --set train.steps=12
+		assert_equal "$(digests a)" "$(digests b)"
+	done
+}
+
+@test "fedtoe takes explicit widths, refuses wrong ones, and reports unknown links" {
+	set -- --set compress.scheme=fedtoe --set train.steps=12
+	unequal --run-dir a "$@"
+	train --run-dir b --hosts local:4 "$@" --set 'compress.rank_bits=[4, 6, 8, 8]'
+	assert_equal "$(digests a)" "$(digests b)"
+	run train --hosts local:4 "$@"
+	assert_output --partial 'the links are unknown, so all ranks send 4 bits'
+	[ "$(digests a)" != "$(digests run)" ]
+	run -2 train --run-dir c --hosts local:3 "$@" --set 'compress.rank_bits=[4, 6]'
+	assert_output --partial 'rank_bits has 2 widths, but the run has 3 ranks'
+	run -2 train --run-dir c "$@" --set compress.max_bits=3
+	assert_output --partial 'max_bits (3) must be at least bits (4)'
+}
+
+@test "dq_sgd and cat derive their options from the links only on request" {
+	cat >links.json <<-'END'
+		{"hosts": ["h1", "h2"], "bytes_per_s": [[null, 8e6], [1e6, null]],
+		 "rtt_s": [[null, 0.001], [0.001, null]]}
+	END
+	cat >recipe.yaml <<-'END'
+		data: {format: synthetic, samples: 256, features: 99, classes: 10}
+		model: softmax
+		train: {steps: 3, batch: 16}
+	END
+	# 1000 parameters of 5 bits take 625 us at 1 MB/s.
+	run train --run-dir a --emulate links.json --set compress.scheme=dq_sgd \
+		--set compress.mode=links --set compress.allowance=0.625ms
+	assert_success
+	assert_output --partial 'dq_sgd: budget of 5.00 bits per element, from the links'
+	run train --run-dir b --emulate links.json --set compress.scheme=cat --set compress.cost=links
+	assert_output --partial 'message on each rank, from the links: 3.9 KiB, 500 B'
+	run train --run-dir c --emulate links.json --set compress.scheme=cat --set compress.cost=measured
+	assert_success
+	[ -e b/plan.json ]
+	[ ! -e c/plan.json ]
+}

@@ -11,6 +11,7 @@
 #include "runtime/device/rng.h"
 
 struct buf;
+struct compress_network;
 struct error;
 
 /* The payload format, which determines how payloads are summed. */
@@ -102,6 +103,21 @@ struct compress_planning {
 	bool (*needs_steps)(const void *params);
 	/* Returns true to encode adjacent tensors as one span, which saves per-message costs. */
 	bool (*joint)(const void *params);
+	/* Fails if the options contradict each other or the number of ranks. */
+	int (*check)(const void *params, size_t ranks, struct error *err);
+};
+
+/* Callbacks of a scheme that depends on the network. All are optional. */
+struct compress_linking {
+	/* Returns true if the run must obtain its links for these options. */
+	bool (*wants_links)(const void *params);
+	/* Sets the options of `rank` that depend on the network, and appends what the ranks use to
+	 * `note`, for the log. `params` is a shallow copy; bound() must not change. */
+	void (*derive)(void *params, const struct compress_network *network, int rank,
+		       struct buf *note);
+	/* After `derive`: returns true on all ranks if each rank's messages are sized for its own
+	 * link, so that other ranks must not forward them. */
+	bool (*is_uneven)(const void *params);
 };
 
 /* Callbacks of a scheme that sends only selected coordinates. */
@@ -127,6 +143,7 @@ struct compressor {
 	bool placeholder; /* a real scheme replaces it before or during training */
 	struct compress_feedback feedback;
 	struct compress_planning planning;
+	struct compress_linking linking;
 	struct compress_adaptive adaptive;
 	const struct compress_sparse *sparse; /* NULL: the scheme sends every coordinate */
 

@@ -1,7 +1,7 @@
 /*
  * Payloads whose bit width adapts during training: one byte for the width, followed by
  * quantisation levels. The scheme's `adapt` sets the width in state[0]. Its params begin with a
- * struct levels, whose `width` is unused. WIDTH_COMPRESSOR supplies the other callbacks.
+ * struct levels, whose `width` is not read here. WIDTH_COMPRESSOR supplies the other callbacks.
  */
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_WIDTH_H

@@ -56,6 +56,22 @@ static void fixed_kappa_follows_the_rule(void **state)
 	part_release(&run.part);
 }
 
+static void a_budget_from_the_links_holds_if_few_steps_communicate(void **state)
+{
+	static const char *const options[] = { "mode", "links", "budget", "3.5", NULL };
+	enum { PERIOD = 16, ROUNDS = 200 };
+	struct run run = begin("dq_sgd", options, PERIOD * ROUNDS);
+	double bits = 0;
+
+	(void)state;
+	for (size_t round = 0; round < ROUNDS; round++) {
+		bits += next(&run, 1 / (1 + 0.005 * (double)round));
+		run.step += PERIOD - 1;
+	}
+	assert_true(fabs(bits / ROUNDS - 3.5) < 0.1);
+	part_release(&run.part);
+}
+
 static void doubling_the_norm_adds_a_bit_at_most(void **state)
 {
 	static const char *const options[] = { "mode", "fixed", "rounding", "nearest", NULL };
@@ -327,6 +343,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(fixed_kappa_follows_the_rule),
+		cmocka_unit_test(a_budget_from_the_links_holds_if_few_steps_communicate),
 		cmocka_unit_test(doubling_the_norm_adds_a_bit_at_most),
 		cmocka_unit_test(later_steps_get_more_bits_with_decay),
 		cmocka_unit_test(an_error_target_decides_kappa),

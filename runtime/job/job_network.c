@@ -1,0 +1,84 @@
+/* The dependence of a job's compression schemes on its ranks and links. */
+#include "runtime/job/job_network.h"
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/protocol/rank_plan.h"
+#include "runtime/exchange/scheme.h"
+#include "runtime/job/job.h"
+
+/* The default scheme, then those of the rules; NULL after the last. */
+static const struct part *part_at(const struct job *job, size_t i)
+{
+	if (i > job->compress_rules.count)
+		return NULL;
+	return i == 0 ? &job->compressor : &job->compress_rules.items[i - 1].scheme;
+}
+
+bool job_network_is_wanted(const struct job *job)
+{
+	const struct part *part;
+
+	for (size_t i = 0; (part = part_at(job, i)); i++) {
+		const struct compressor *scheme = PART_AS(part, struct compressor);
+
+		if (scheme && scheme->linking.wants_links &&
+		    scheme->linking.wants_links(part->params))
+			return true;
+	}
+	return false;
+}
+
+int job_network_check(const struct job *job, size_t ranks, struct error *err)
+{
+	const struct part *part;
+
+	for (size_t i = 0; (part = part_at(job, i)); i++) {
+		const struct compressor *scheme = PART_AS(part, struct compressor);
+
+		if (scheme && scheme->planning.check &&
+		    scheme->planning.check(part->params, ranks, err) < 0)
+			return error_prefix(err, i == 0 ? "compress" : "compress.rules");
+	}
+	return 0;
+}
+
+/* From three ranks on, `collective: auto` uses owners for all but small vectors. */
+static bool uses_owners(const struct job *job, int world)
+{
+	int collective = job->exchange_params.collective;
+
+	if (sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy)))
+		return false;
+	return collective == EXCHANGE_OWNERS || (collective == EXCHANGE_AUTO && world > 2);
+}
+
+struct compress_network job_network(const struct job *job, const struct rank_plan *plan, int world,
+				    size_t count)
+{
+	bool known = plan && plan->world == world;
+
+	return (struct compress_network){ .links = known ? &plan->links : NULL,
+					  .host_of = known ? plan->host_of : NULL,
+					  .world = world,
+					  .count = count,
+					  .owners = uses_owners(job, world) };
+}
+
+void job_network_describe(const struct job *job, const struct compress_network *network,
+			  struct buf *out)
+{
+	const struct part *part;
+
+	for (size_t i = 0; (part = part_at(job, i)); i++) {
+		struct scheme scheme = scheme_open(part, 0);
+		struct buf note = { 0 };
+
+		scheme_derive(&scheme, network, 0, &note);
+		if (note.length > 0)
+			buf_addf(out, "%s%s: %s", out->length ? "; " : "", part->entry->name,
+				 buf_text(&note));
+		buf_release(&note);
+		scheme_release(&scheme);
+	}
+}
