@@ -8,7 +8,6 @@
 #include <math.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/plan/plan_bits.h"
 #include "runtime/compress/core/network.h"
@@ -210,7 +209,6 @@ static void dq_sgd_derive(void *params, const struct compress_network *network, 
 {
 	struct dq_params *dq = params;
 	double extra = network->owners ? 0.5 : 0, bit_s = 0;
-	char takes[32], allowed[32];
 
 	(void)rank;
 	if (dq->mode != MODE_LINKS || (network->links && network->count == 0))
@@ -226,12 +224,9 @@ static void dq_sgd_derive(void *params, const struct compress_network *network, 
 	dq->budget =
 		fmin(fmax(dq->allowance_s / bit_s - extra, LEVELS_WIDTH_LEAST), LEVELS_WIDTH_MOST);
 	buf_addf(note,
-		 "budget of %.2f bits per element, from the links: an exchange transfers for %s "
-		 "(allowance %s)",
-		 dq->budget,
-		 units_show_seconds(takes, sizeof(takes),
-				    bit_s * fmin(dq->budget + extra, LEVELS_WIDTH_MOST)),
-		 units_show_seconds(allowed, sizeof(allowed), dq->allowance_s));
+		 "budget of %.2f bits per element, from the links: an exchange transfers for "
+		 "%.3g s (allowance %.3g s)",
+		 dq->budget, bit_s * fmin(dq->budget + extra, LEVELS_WIDTH_MOST), dq->allowance_s);
 }
 
 const struct compressor compress_dq_sgd = {

@@ -113,6 +113,7 @@ unequal() { # FLAGS
 		--set compress.mode=links --set compress.allowance=0.625ms
 	assert_success
 	assert_output --partial 'dq_sgd: budget of 5.00 bits per element, from the links'
+	assert_output --partial 'an exchange transfers for 0.000625 s'
 	run train --run-dir b --emulate links.json --set compress.scheme=cat --set compress.cost=links
 	assert_output --partial 'message on each rank, from the links: 3.9 KiB, 500 B'
 	run train --run-dir c --emulate links.json --set compress.scheme=cat --set compress.cost=measured
