@@ -34,6 +34,9 @@ struct json *choice_json(const struct choice *choice)
 	json_add_text(json, "max_level", choice_levels[choice->most]);
 	json_add_text(json, "settings", choice->settings);
 	json_add_real(json, "step_s", choice->step_s);
+	json_add_real(json, "compute_s", choice->compute_s);
+	json_add_real(json, "comm_s", choice->comm_s);
+	json_add_count(json, "period", choice->period);
 	json_add_real(json, "exact_s", choice->exact_s);
 	json_add_real(json, "single_s", choice->single_s);
 	json_add_real(json, "step_factor", choice->factor);
@@ -97,6 +100,9 @@ int choice_from_json(struct choice *out, const struct json *json, struct error *
 {
 	*out = (struct choice){ .step = json_get_count(json, "step", 0),
 				.step_s = json_get_real(json, "step_s", NAN),
+				.compute_s = json_get_real(json, "compute_s", NAN),
+				.comm_s = json_get_real(json, "comm_s", NAN),
+				.period = json_get_count(json, "period", 1),
 				.exact_s = json_get_real(json, "exact_s", NAN),
 				.single_s = json_get_real(json, "single_s", NAN),
 				.factor = json_get_real(json, "step_factor", 1) };

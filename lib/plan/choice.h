@@ -34,12 +34,14 @@ struct choice {
 	/* [world] the ranks that continue, which are whole hosts; NULL: all. If set, the run should
 	 * restart on those, and only the members below apply. */
 	bool *keeps;
-	double step_s;	 /* predicted; NAN: unknown, like the next two */
-	double exact_s;	 /* likewise, for bsp without compression on all ranks */
-	double single_s; /* likewise, for the fastest host alone */
-	double factor;	 /* expected steps to a given loss, relative to bsp */
-	char *summary;	 /* "overlapped pairs, 4 bits" */
-	char *why;	 /* "h1.up, 19 Mbit/s" */
+	double step_s;		  /* predicted; NAN: unknown, like the next two */
+	double exact_s;		  /* likewise, for bsp without compression on all ranks */
+	double single_s;	  /* likewise, for the fastest host alone */
+	double compute_s, comm_s; /* predicted, per step; only a part of comm_s is exposed */
+	size_t period;		  /* steps between exchanges */
+	double factor;		  /* expected steps to a given loss, relative to bsp */
+	char *summary;		  /* "overlapped pairs, 4 bits" */
+	char *why;		  /* "h1.up, 19 Mbit/s" */
 };
 
 struct json *choice_json(const struct choice *choice);

@@ -1,21 +1,313 @@
-/* The search of `--auto`. */
+/* The search of `--auto`: batch shares, sets of hosts, and the choice among their methods. */
 #include "lib/plan/choice_search.h"
 
 #include <math.h>
+#include <stdlib.h>
+#include <string.h>
 
-void choice_search(struct choices *out, const struct choice_env *env)
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/slice.h"
+#include "lib/links/links.h"
+#include "lib/plan/choice_methods.h"
+#include "lib/plan/shares.h"
+
+static const double SAFE = 1.07;       /* a safer choice may take this much longer */
+static const double FEWER_GAIN = 1.2;  /* required to leave out hosts, which do not come back */
+static const double SHARES_GAIN = 1.1; /* required to change the shares */
+static const double QUICK_S = 10e-3;   /* exchanges this short start uncompressed */
+
+/* Every rank needs memory for the activations of this share. */
+size_t choice_most_share(size_t batch, size_t world)
 {
-	char settings[] = "sync=bsp compress=none", summary[] = "bsp", why[] = "default";
-	struct choice choice = { .world = env->world,
-				 .most = env->most,
-				 .settings = settings,
-				 .step_s = NAN,
-				 .exact_s = NAN,
-				 .single_s = NAN,
-				 .factor = 1,
-				 .summary = summary,
-				 .why = why };
+	return numbers_min(slice_pieces(3 * batch, 2 * world), batch);
+}
+
+/* Compute time of the slowest rank with `shares` of the batch; NULL: equal shares. */
+static double slowest(const struct choice_env *env, const size_t *shares)
+{
+	double seconds = 0;
+
+	for (int rank = 0; rank < env->world; rank++) {
+		double load = shares ? (double)shares[rank] * env->world / (double)env->batch : 1;
+
+		seconds = fmax(seconds, load * env->compute_s[rank]);
+	}
+	return seconds;
+}
+
+/* Returns the shares, which the caller frees, or NULL for equal shares. */
+static size_t *find_shares(const struct choice_env *env)
+{
+	size_t world = (size_t)env->world, *shares;
+	const size_t *current = env->current ? env->current->shares : NULL;
+	float *speed, *samples;
+
+	if (env->batch < world)
+		return NULL;
+	shares = xcalloc(world, sizeof(*shares));
+	speed = xcalloc(2 * world, sizeof(*speed));
+	samples = speed + world;
+	for (size_t rank = 0; rank < world; rank++)
+		speed[rank] = (float)(1 / fmax(env->compute_s[rank], 1e-9));
+	shares_allot(speed, world, env->batch, choice_most_share(env->batch, world), samples);
+	for (size_t rank = 0; rank < world; rank++)
+		shares[rank] = (size_t)samples[rank];
+	free(speed);
+	if (current && slowest(env, current) < SHARES_GAIN * slowest(env, shares))
+		return memcpy(shares, current, world * sizeof(*shares));
+	if (slowest(env, NULL) > SHARES_GAIN * slowest(env, shares))
+		return shares;
+	free(shares);
+	return NULL;
+}
+
+/* Appends the choices for all ranks of `env`. */
+static void search_ranks(struct choices *out, const struct choice_env *env)
+{
+	size_t first = out->count, bytes = (size_t)env->world * sizeof(size_t);
+	size_t *shares = find_shares(env);
+
+	choice_methods(out, env, slowest(env, shares));
+	for (size_t i = first; i < out->count && shares; i++) {
+		struct choice *choice = &out->entries[i];
+		char *summary = xasprintf("%s, batch shares by speed", choice->summary);
+
+		choice->shares = memcpy(xmalloc(bytes), shares, bytes);
+		free(choice->summary);
+		choice->summary = summary;
+	}
+	free(shares);
+}
+
+/* Index of the safest choice that is nearly as fast as any. They are in the order of levels. */
+static size_t safest(const struct choices *choices, const struct choice_env *env)
+{
+	double least = INFINITY;
+	size_t i = 0;
+
+	for (size_t k = 0; k < choices->count; k++)
+		least = fmin(least, choice_time(&choices->entries[k], env));
+	while (choice_time(&choices->entries[i], env) > SAFE * least)
+		i++;
+	return i;
+}
+
+static void name_hosts(struct choice *choice, const struct choice_env *env, size_t hosts, int host)
+{
+	char *summary = hosts == 1 ? xasprintf("%s alone", env->links->names[host])
+				   : xasprintf("%zu hosts, %s", hosts, choice->summary);
+
+	free(choice->summary);
+	choice->summary = summary;
+}
+
+/* Finds the best choice on the hosts that are `kept` [hosts]. Returns the number of their ranks. */
+static int search_hosts(struct choice *out, const struct choice_env *env, const bool *kept)
+{
+	int *host_of = xcalloc((size_t)env->world, sizeof(*host_of));
+	double *compute_s = xcalloc((size_t)env->world, sizeof(*compute_s));
+	bool *keeps = xcalloc((size_t)env->world, sizeof(*keeps));
+	struct choice_env fewer = *env;
+	struct choices found = { 0 };
+	size_t hosts = 0;
+
+	fewer.world = 0;
+	for (int rank = 0; rank < env->world; rank++) {
+		keeps[rank] = kept[env->host_of[rank]];
+		host_of[fewer.world] = env->host_of[rank];
+		compute_s[fewer.world] = env->compute_s[rank];
+		fewer.world += keeps[rank];
+	}
+	for (int rank = 0; rank < fewer.world; rank++)
+		compute_s[rank] *= (double)env->world / fewer.world;
+	for (size_t host = 0; host < env->links->hosts; host++)
+		hosts += kept[host];
+	fewer.host_of = host_of;
+	fewer.compute_s = compute_s;
+	fewer.current = NULL;
+	if (hosts == 1) { /* such a run is plain bsp */
+		fewer.most = CHOICE_EXACT;
+		fewer.batch = 0;
+	}
+	search_ranks(&found, &fewer);
+	choice_copy(out, &found.entries[safest(&found, &fewer)]);
+	name_hosts(out, env, hosts, host_of[0]);
+	plan_release(&out->plan);
+	free(out->shares);
+	out->shares = NULL;
+	out->keeps = keeps;
+	out->world = env->world;
+	out->most = env->most;
+	choices_release(&found);
+	free(compute_s);
+	free(host_of);
+	return fewer.world;
+}
+
+/* Sets speed[hosts] to the steps per second that each host would manage alone; 0: it has no rank.
+ */
+static void host_speeds(double *speed, const struct choice_env *env)
+{
+	for (int rank = 0; rank < env->world; rank++)
+		speed[env->host_of[rank]] += 1 / fmax(env->world * env->compute_s[rank], 1e-9);
+}
+
+/* The kept host that contributes least for the time that its messages to the others take. */
+static size_t costliest(const struct choice_env *env, const bool *kept, const double *speed)
+{
+	const struct links *links = env->links;
+	double most = -1;
+	size_t worst = 0;
+
+	for (size_t host = 0; host < links->hosts; host++) {
+		double seconds = 0;
+
+		for (size_t other = 0; other < links->hosts && kept[host]; other++) {
+			double rate = fmin(links_rate(links, host, other),
+					   links_rate(links, other, host));
+
+			if (kept[other] && other != host)
+				seconds += fmax(links_pair(links, host, other)->rtt_s, 0) +
+					   fmax(env->bytes / 8 / rate, 0);
+		}
+		if (kept[host] && seconds / speed[host] >= most) {
+			most = seconds / speed[host];
+			worst = host;
+		}
+	}
+	return worst;
+}
+
+static void keep_faster(struct choice *best, struct choice *other, const struct choice_env *env)
+{
+	if (best->world && choice_time(best, env) <= choice_time(other, env)) {
+		choice_release(other);
+		return;
+	}
+	choice_release(best);
+	*best = *other;
+}
+
+/* Drops the costliest host again and again, and prices every set that is an eighth smaller than
+ * the last. Sets *several to the best with more than one host, if there is one. */
+static void drop_hosts(struct choice *several, const struct choice_env *env, const double *speed,
+		       double to_beat_s)
+{
+	size_t hosts = 0, priced;
+	bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
+	double total = 0;
+
+	for (size_t host = 0; host < env->links->hosts; host++) {
+		hosts += kept[host] = speed[host] > 0;
+		total += speed[host];
+	}
+	for (priced = hosts; --hosts > 1;) {
+		size_t host = costliest(env, kept, speed);
+		struct choice choice;
+
+		kept[host] = false;
+		total -= speed[host];
+		if (1 / total > to_beat_s)
+			break;
+		if (8 * hosts > 7 * priced)
+			continue;
+		priced = hosts;
+		if (search_hosts(&choice, env, kept) >= env->fewest)
+			keep_faster(several, &choice, env);
+		else
+			choice_release(&choice);
+	}
+	free(kept);
+}
+
+/* Appends the best choice on fewer hosts, and on one host. Returns the step time of that host. */
+static double search_fewer(struct choices *out, const struct choice_env *env, double to_beat_s)
+{
+	double *speed = xcalloc(env->links->hosts, sizeof(*speed)), single_s;
+	bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
+	struct choice single, several = { 0 };
+	size_t fastest = 0;
+	int ranks;
+
+	host_speeds(speed, env);
+	for (size_t host = 0; host < env->links->hosts; host++)
+		if (speed[host] > SHARES_GAIN * speed[fastest])
+			fastest = host;
+	kept[fastest] = true;
+	ranks = search_hosts(&single, env, kept);
+	single_s = single.step_s;
+	if (env->fewest > 0 && ranks < env->world) {
+		drop_hosts(&several, env, speed, to_beat_s);
+		if (ranks >= env->fewest)
+			choices_add(out, &single);
+		if (several.world)
+			choices_add(out, &several);
+	}
+	choice_release(&single);
+	choice_release(&several);
+	free(kept);
+	free(speed);
+	return single_s;
+}
+
+static int by_time(const void *left, const void *right)
+{
+	const struct choice *a = left, *b = right;
+	double difference = a->step_s * a->factor - b->step_s * b->factor;
+
+	return difference != 0 ? (difference > 0) - (difference < 0)
+			       : (int)a->level - (int)b->level;
+}
+
+static void put_first(struct choices *choices, size_t chosen)
+{
+	struct choice first = choices->entries[chosen];
+
+	choices->entries[chosen] = choices->entries[0];
+	choices->entries[0] = first;
+	qsort(choices->entries + 1, choices->count - 1, sizeof(first), by_time);
+}
+
+/* Only the exchange can be predicted, and weights are not averaged on a guess. */
+static void search_untimed(struct choices *out, const struct choice_env *env)
+{
+	choice_methods(out, env, NAN);
+	put_first(out, out->entries[0].step_s < QUICK_S ? 0 : safest(out, env));
+	for (struct choice *choice = out->entries; choice < out->entries + out->count; choice++)
+		choice->step_s = choice->compute_s = choice->exact_s = choice->single_s = NAN;
+}
+
+void choice_search(struct choices *out, const struct choice_env *given)
+{
+	struct choice_env env = *given;
+	size_t chosen, all;
+	double to_beat_s, single_s;
 
 	*out = (struct choices){ 0 };
-	choices_add(out, &choice);
+	env.slowdown = fmax(env.slowdown, 1);
+	if (!env.compute_s) {
+		search_untimed(out, &env);
+		return;
+	}
+	search_ranks(out, &env);
+	chosen = safest(out, &env);
+	all = out->count;
+	to_beat_s = out->entries[chosen].step_s * out->entries[chosen].factor / FEWER_GAIN;
+	single_s = search_fewer(out, &env, to_beat_s);
+	for (size_t i = 0; i < out->count; i++) {
+		struct choice *choice = &out->entries[i];
+
+		choice->single_s = single_s;
+		choice->exact_s = out->entries[0].exact_s;
+		if (i >= all) {
+			free(choice->why);
+			choice->why = xstrdup(out->entries[0].why);
+		}
+		if (i >= all && choice_time(choice, &env) < to_beat_s) {
+			to_beat_s = choice_time(choice, &env) / SAFE;
+			chosen = i;
+		}
+	}
+	put_first(out, chosen);
 }

@@ -12,16 +12,22 @@ struct choice_env {
 	const struct links *links; /* unknown rates are assumed to be the lowest known one */
 	const int *host_of;	   /* [world] */
 	int world;
-	const double *compute_s; /* [world] compute time of a step with an equal share */
-	double bytes;		 /* size of the parameters */
-	double bucket_bytes;	 /* minimum size of a bucket of gradients */
-	size_t batch;		 /* samples per step; 0: the shares must stay as they are */
-	size_t steps;		 /* length of the run; 0: unknown */
-	int fewest;		 /* fewest ranks that may train; 0: no host may be left out */
-	bool adam;		 /* the optimizer normalises its updates, or is unknown */
+	const double
+		*compute_s;  /* [world] compute time of a step with an equal share; NULL: unknown */
+	double bytes;	     /* size of the parameters */
+	double bucket_bytes; /* minimum size of a bucket of gradients */
+	size_t batch;	     /* samples per step; 0: the shares must stay as they are */
+	size_t steps;	     /* length of the run; 0: unknown */
+	int fewest;	     /* fewest ranks that may train; 0: no host may be left out */
+	bool adam;	     /* the optimizer normalises its updates, or is unknown */
 	enum choice_level most;
+	const struct choice
+		*current; /* in force, and kept unless another is clearly better; or NULL */
+	double slowdown;  /* measured time of exchanges, relative to the cost model; 0: unknown */
 };
 
+/* Returns the largest share of a batch that a choice gives to one rank. */
+size_t choice_most_share(size_t batch, size_t world);
 /* Lists the best decision of each level on all hosts, and on fewer hosts if that may be faster.
  * The first is the choice, and the others follow by their time to a given loss. Never empty. */
 void choice_search(struct choices *out, const struct choice_env *env);

@@ -273,6 +273,21 @@ void schedule_copy(struct schedule *to, const struct schedule *from)
 		partition_copy(&to->phase[p], &from->phase[p]);
 }
 
+bool schedule_equal(const struct schedule *a, const struct schedule *b)
+{
+	if (a->world != b->world || a->phases != b->phases)
+		return false;
+	for (int p = 0; p < a->phases; p++) {
+		const struct partition *x = &a->phase[p], *y = &b->phase[p];
+
+		if (x->groups != y->groups ||
+		    memcmp(x->sizes, y->sizes, (size_t)x->groups * sizeof(int)) != 0 ||
+		    memcmp(x->ranks, y->ranks, (size_t)a->world * sizeof(int)) != 0)
+			return false;
+	}
+	return true;
+}
+
 void schedule_release(struct schedule *schedule)
 {
 	for (int p = 0; p < schedule->phases; p++)

@@ -55,6 +55,7 @@ struct schedule schedule_radix(int world, const int *order, const int *radix, in
 struct schedule schedule_rotating(int world, const int *order, int size, int phases);
 struct schedule schedule_flat(int world, const int *order);
 void schedule_copy(struct schedule *to, const struct schedule *from);
+bool schedule_equal(const struct schedule *a, const struct schedule *b);
 void schedule_release(struct schedule *schedule);
 
 /* Returns the minimum number of consecutive phases that yield the exact global average from any

@@ -251,33 +251,47 @@ static void set_networks(const struct plan_draft *draft)
 	}
 }
 
-int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err)
+void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, struct plan_list *out)
 {
-	struct links links;
-	struct plan_draft draft = { .env = env,
-				    .cost = { .links = &links,
-					      .host_of = env->host_of,
-					      .world = env->world,
-					      .bytes = env->bytes,
-					      .codec = codec_of(env) },
-				    .rates = plan_rates(env->links),
-				    .compute_s = compute_of(env),
-				    .deadline = clock_now() + env->search_s,
-				    .out = out };
-
 	assert(env->world > 0);
 	*out = (struct plan_list){ 0 };
-	complete(&links, &draft);
+	*draft = (struct plan_draft){ .env = env,
+				      .cost = { .links = &draft->links,
+						.host_of = env->host_of,
+						.world = env->world,
+						.bytes = env->bytes,
+						.codec = codec_of(env) },
+				      .rates = plan_rates(env->links),
+				      .compute_s = compute_of(env),
+				      .deadline = clock_now() + env->search_s,
+				      .out = out };
+	complete(&draft->links, draft);
+	draft->cost.rates = draft->rates;
+	draft->cost.net = flow_net_new(&draft->links);
+	draft->layout = plan_layout_new(&draft->links, env->host_of, env->world);
+	find_orders(draft);
+}
+
+void plan_draft_release(struct plan_draft *draft)
+{
+	free(draft->orders[ORDER_GIVEN].ranks);
+	free(draft->orders[ORDER_BEST].ranks);
+	free(draft->rates);
+	plan_layout_release(&draft->layout);
+	flow_net_free(draft->cost.net);
+	links_release(&draft->links);
+}
+
+int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err)
+{
+	struct plan_draft draft;
+
+	plan_draft_begin(&draft, env, out);
 	if (out->unmeasured > 0 && out->unmeasured == out->pairs && !env->assumes_links) {
-		links_release(&links);
-		free(draft.rates);
+		plan_draft_release(&draft);
 		return error_set(err, "the bandwidth between two of the hosts is unknown; measure "
 				      "it with `dstrain probe`");
 	}
-	draft.cost.rates = draft.rates;
-	draft.cost.net = flow_net_new(&links);
-	draft.layout = plan_layout_new(&links, env->host_of, env->world);
-	find_orders(&draft);
 	plan_add_bsp(&draft, false);
 	if (env->world > 2)
 		plan_add_ds_sync(&draft, false);
@@ -292,11 +306,6 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 			out->plans[i].distance = schedule_distance(&out->plans[i].schedule);
 	set_networks(&draft);
 	rank_plans(out);
-	free(draft.orders[ORDER_GIVEN].ranks);
-	free(draft.orders[ORDER_BEST].ranks);
-	free(draft.rates);
-	plan_layout_release(&draft.layout);
-	flow_net_free(draft.cost.net);
-	links_release(&links);
+	plan_draft_release(&draft);
 	return 0;
 }

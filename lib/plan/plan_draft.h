@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_PLAN_PLAN_DRAFT_H
 #define DSTRAIN_LIB_PLAN_PLAN_DRAFT_H
 
+#include "lib/links/links.h"
 #include "lib/plan/cost.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/plan_layout.h"
@@ -18,6 +19,7 @@ enum plan_order_name { ORDER_GIVEN, ORDER_MAJOR, ORDER_INTERLEAVED, ORDER_BEST, 
 
 struct plan_draft {
 	const struct plan_env *env;
+	struct links links;   /* those of `env`, with assumed values for unknown ones */
 	struct cost_env cost; /* cost model of the parameters, with the codec of the slowest host */
 	double *rates;	      /* result of plan_rates */
 	struct plan_layout layout;
@@ -25,6 +27,10 @@ struct plan_draft {
 	double compute_s, deadline;
 	struct plan_list *out;
 };
+
+/* Builds the cost model and the orders, and empties `out`. Borrows `env` and `out`. */
+void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, struct plan_list *out);
+void plan_draft_release(struct plan_draft *draft);
 
 /* Part of `comm_s` that the fraction `overlap` of the compute time does not hide. */
 double plan_exposed(const struct plan_draft *draft, double comm_s, double overlap);

@@ -1,7 +1,6 @@
 /* Split of a batch over the ranks: equal, or in proportion to their speed. */
 #include "runtime/backend/share.h"
 
-#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/buf.h"
@@ -9,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
+#include "lib/plan/shares.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/coll/coll.h"
@@ -17,50 +17,6 @@
 #include "runtime/job/job.h"
 
 enum { STEPS = 9 }; /* draws of injected stragglers in a speed measurement */
-
-/* The rank that would finish first with one more sample. */
-static size_t soonest(const float *speed, const float *samples, size_t world, size_t most)
-{
-	size_t best = world;
-
-	for (size_t r = 0; r < world; r++)
-		if (samples[r] < (float)most &&
-		    (best == world || ((double)samples[r] + 1) * speed[best] <
-					      ((double)samples[best] + 1) * speed[r]))
-			best = r;
-	return best;
-}
-
-/* The rank that finishes last, of those with more than one sample. */
-static size_t latest(const float *speed, const float *samples, size_t world)
-{
-	size_t worst = world;
-
-	for (size_t r = 0; r < world; r++)
-		if (samples[r] > 1 && (worst == world || (double)samples[r] * speed[worst] >
-								 (double)samples[worst] * speed[r]))
-			worst = r;
-	return worst;
-}
-
-void share_allot(const float *speed, size_t world, size_t batch, float *samples)
-{
-	double most = (double)share_most(SHARE_MEASURED, batch, world), sum = 0,
-	       left = (double)batch;
-
-	for (size_t r = 0; r < world; r++)
-		sum += speed[r];
-	for (size_t r = 0; r < world; r++) {
-		double ideal = floor((double)batch * speed[r] / sum);
-
-		samples[r] = (float)fmin(fmax(ideal, 1), most);
-		left -= samples[r];
-	}
-	for (; left > 0; left--)
-		samples[soonest(speed, samples, world, (size_t)most)]++;
-	for (; left < 0; left++)
-		samples[latest(speed, samples, world)]--;
-}
 
 int shares_measure(struct shares *out, const struct backend_env *env, const struct fault *fault,
 		   struct error *err)
@@ -90,7 +46,9 @@ int shares_agree(struct shares *shares, struct net *net, const struct group *wor
 	speed[world->ranks[world->index]] = (float)shares->speed;
 	status = coll_allreduce(net, world, COLL_AUTO, speed, shares->world, err);
 	if (status == 0) {
-		share_allot(speed, shares->world, shares->batch, shares->samples);
+		shares_allot(speed, shares->world, shares->batch,
+			     share_most(SHARE_MEASURED, shares->batch, shares->world),
+			     shares->samples);
 		status = shares_settle(shares, err);
 	}
 	free(speed);

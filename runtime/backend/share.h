@@ -16,10 +16,6 @@ struct group;
 struct net;
 struct backend_env;
 
-/* Divides `batch` samples into samples[world] in proportion to speed[world]. Each rank gets
- * between 1 and share_most samples. */
-void share_allot(const float *speed, size_t world, size_t batch, float *samples);
-
 /* A zeroed struct is valid and means equal shares. */
 struct shares {
 	size_t world, batch;

@@ -181,22 +181,6 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 		reader_add(reader, kind, chunk->size, chunk->bytes, chunk->length);
 }
 
-/* All members of the group get the bytes of one. */
-static int share_bytes(struct buf *bytes, struct net *net, const struct group *group, int root,
-		       struct error *err)
-{
-	uint64_t length = bytes->length;
-
-	if (coll_broadcast(net, group, root, &length, sizeof(length), err) < 0)
-		return -1;
-	if (group->index != root) {
-		buf_release(bytes);
-		buf_reserve(bytes, length);
-		bytes->length = length;
-	}
-	return length ? coll_broadcast(net, group, root, bytes->data, length, err) : 0;
-}
-
 /* All ranks get the spool of one. Each broadcast takes round trips, so it carries several pieces.
  */
 static int share_spool(struct spool *spool, struct net *net, const struct group *world, int root,
@@ -359,8 +343,8 @@ static int hand_over_residuals(struct checkpoint_reader *reader,
 		if (from == to)
 			buf_add(&mine, reader->residuals.data, reader->residuals.length);
 		else
-			status = share_bytes(own == from ? &reader->residuals : &mine, reader->net,
-					     &group, 0, err);
+			status = coll_broadcast_buf(reader->net, &group, 0,
+						    own == from ? &reader->residuals : &mine, err);
 	}
 	if (status == 0 && mine.length)
 		reader_add(reader, RESIDUALS, mine.length, mine.data, mine.length);

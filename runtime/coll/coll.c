@@ -4,10 +4,13 @@
 
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
+#include "lib/system/digest.h"
 #include "runtime/coll/coll_channel.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_direct.h"
@@ -216,4 +219,36 @@ int coll_allgather(struct net *net, const struct group *group, float *x, size_t 
 	if (coll_goes_direct(group, count * sizeof(*x)))
 		return coll_direct_phases(&call, COLL_GATHERS, x, count, err);
 	return ring_steps(&call, x, count, steps, 2 * steps, err);
+}
+
+int coll_broadcast_buf(struct net *net, const struct group *group, int root_index,
+		       struct buf *bytes, struct error *err)
+{
+	uint64_t length = bytes->length;
+
+	if (coll_broadcast(net, group, root_index, &length, sizeof(length), err) < 0)
+		return -1;
+	if (group->index != root_index) {
+		buf_release(bytes);
+		buf_reserve(bytes, length);
+		bytes->length = length;
+	}
+	return length ? coll_broadcast(net, group, root_index, bytes->data, length, err) : 0;
+}
+
+int coll_equal(struct net *net, const struct group *group, const void *bytes, size_t length,
+	       bool *equal, struct error *err)
+{
+	enum { FLOATS = 8 }; /* hold half of a digest */
+	size_t members = (size_t)group->count;
+	float *all = xcalloc(members * FLOATS, sizeof(*all));
+	char hex[DIGEST_HEX];
+	int status;
+
+	digest_bytes(hex, bytes, length);
+	memcpy(all + group->index * FLOATS, hex, FLOATS * sizeof(*all));
+	status = coll_allgather(net, group, all, members * FLOATS, err);
+	*equal = memcmp(all, all + FLOATS, (members - 1) * FLOATS * sizeof(*all)) == 0;
+	free(all);
+	return status;
 }

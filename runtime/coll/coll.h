@@ -18,9 +18,11 @@
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_H
 #define DSTRAIN_RUNTIME_COLL_COLL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+struct buf;
 struct coll_cost;
 struct coll_parts;
 struct error;
@@ -107,6 +109,12 @@ int coll_allgather_bytes(struct net *net, const struct group *group, const void 
 			 struct error *err);
 int coll_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,
 		   size_t length, struct error *err);
+/* Like coll_broadcast, for a length that only the root knows. */
+int coll_broadcast_buf(struct net *net, const struct group *group, int root_index,
+		       struct buf *bytes, struct error *err);
+/* Sets *equal if all members have the same bytes. Sends only their digests. */
+int coll_equal(struct net *net, const struct group *group, const void *bytes, size_t length,
+	       bool *equal, struct error *err);
 int coll_barrier(struct net *net, const struct group *group, struct error *err);
 
 #endif

@@ -116,6 +116,14 @@ void exchange_free(struct exchange *exchange)
 	free(exchange);
 }
 
+void exchange_continue(struct exchange *exchange, const struct exchange *before)
+{
+	struct coder_report totals = exchange_report(before);
+
+	coder_count(exchange->coder, totals.bytes, totals.coordinates);
+	exchange->saved += before->saved;
+}
+
 float *exchange_residual(struct exchange *exchange)
 {
 	return residual_values(exchange->residual);

@@ -180,6 +180,9 @@ const void *exchange_pushed(const struct exchange *exchange, int from, const uns
 			    size_t length, size_t offset, float *y, size_t count,
 			    struct error *err);
 
+/* Adds the totals of exchange_report and exchange_saved of an exchange that this one replaces. */
+void exchange_continue(struct exchange *exchange, const struct exchange *before);
+
 /* Returns the error feedback residual for the whole block, or NULL. */
 float *exchange_residual(struct exchange *exchange);
 /* For checkpoints: fills arrays[] (at most STATE_ARRAYS) and returns their number. */

@@ -122,6 +122,7 @@ struct backend {
 	float *velocity;      /* the slot that a step multiplies by lr and subtracts; may be NULL */
 	struct shard *shard;
 	size_t steps, steps_per_epoch;
+	bool plain_sgd; /* a script's optimizer is SGD, with or without momentum */
 	bool tolerates; /* input: allow non-finite losses, for fault injection */
 	bool continues; /* input to update: the next step follows immediately */
 	bool finished;	/* set by gradients: training ended early; the remaining steps are empty */

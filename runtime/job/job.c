@@ -13,6 +13,7 @@
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/metrics/metrics.h"
+#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/output_files.h"
 #include "runtime/compress/core/compress.h"
@@ -490,6 +491,8 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 
 size_t job_rank_batch(const struct job *job, size_t ranks)
 {
+	if (job_adapts(job) && job_changes_shares(job))
+		return choice_most_share(job->params.batch, ranks);
 	return share_most((enum share_rule)job->params.share, job->params.batch, ranks);
 }
 

@@ -149,6 +149,11 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 /* Reads a resolved recipe from text. Release `job` even after an error. */
 int job_parse(struct job *job, const char *recipe, struct error *err);
 
+static inline const struct sync_strategy *job_strategy(const struct job *job)
+{
+	return PART_AS(&job->sync, struct sync_strategy);
+}
+
 /* Returns true if the ranks run a command, job->launch. */
 bool job_has_command(const struct job *job);
 /* Returns true for launch.command, which communicates by itself. */

@@ -10,6 +10,7 @@
 #include "lib/plan/choice_search.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
+#include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 
@@ -47,6 +48,12 @@ void job_auto_read(struct job *job, const struct settings *resolved, struct prob
 		conflict(resolved, "sync.order", problems);
 }
 
+/* A script loads its samples many steps ahead. */
+bool job_changes_shares(const struct job *job)
+{
+	return job->data.entry && job->shard.kind == SHARD_IID && job->params.share == SHARE_EQUAL;
+}
+
 /* Ranks with data of their own keep their samples, and exchange gradients in every step: the cost
  * of drifting apart depends on how much their data differ. */
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env)
@@ -56,8 +63,8 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 
 	env->bytes = bytes;
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
-	env->batch = common && !job_adopts(job) ? job->params.batch : 0;
-	env->fewest = env->batch > 0;
+	env->batch = job_changes_shares(job) ? job->params.batch : 0;
+	env->fewest = common && !job_adopts(job);
 	env->adam = !optimizer || !optimizer->momentum;
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)

@@ -16,6 +16,8 @@ void job_auto_read(struct job *job, const struct settings *resolved, struct prob
 bool job_adapts(const struct job *job);
 /* Returns true if compress.scheme is `auto`, with any strategy. */
 bool job_chooses_scheme(const struct job *job);
+/* Returns true if `--auto` may change the batch shares of this job. */
+bool job_changes_shares(const struct job *job);
 /* Fills in the inputs of choice_search that come from the job, for `bytes` of parameters. The
  * caller adds the ranks, the network, the compute times and the steps. */
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);

@@ -11,6 +11,7 @@
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/script/outline.h"
@@ -24,16 +25,11 @@ static struct ddp *ddp_of(struct backend *backend)
 	return (struct ddp *)(void *)backend;
 }
 
-static const struct sync_strategy *strategy_of(const struct job *job)
-{
-	return PART_AS(&job->sync, struct sync_strategy);
-}
-
 bool ddp_needs_exchange(const struct job *job)
 {
 	const struct fault_params *fault = &job->fault;
 
-	return !strategy_of(job)->only_sums || job_compresses(job) || fault->kind != FAULT_NONE ||
+	return !job_strategy(job)->only_sums || job_compresses(job) || fault->kind != FAULT_NONE ||
 	       fault->compute_s > 0 || fault->probability > 0 || fault->permanent.count;
 }
 
@@ -64,9 +60,9 @@ int ddp_await_model(struct ddp *ddp, struct error *err)
 
 /* The script lists what prevents an exchange, because only this side knows whether one is wanted.
  */
-static int check_obstacles(const struct ddp *ddp, const struct json *json, struct error *err)
+static int check_obstacles(struct ddp *ddp, const struct json *json, struct error *err)
 {
-	const struct sync_strategy *strategy = strategy_of(ddp->job);
+	const struct sync_strategy *strategy = job_strategy(ddp->job);
 	const struct json *obstacles = json_get(json, "obstacles");
 	const char *text = json_get_text(obstacles, "any");
 
@@ -76,6 +72,12 @@ static int check_obstacles(const struct ddp *ddp, const struct json *json, struc
 		text = json_get_text(obstacles, "weights");
 	if (!text)
 		return 0;
+	if (job_adapts(ddp->job)) {
+		ddp->observes = true;
+		ddp->obstacle = xasprintf(
+			"--auto sums uncompressed gradients in every step, because %s", text);
+		return 0;
+	}
 	return error_set(err,
 			 "cannot use sync=%s with compress=%s, because %s; run it with sync=bsp "
 			 "and compress=none",
@@ -98,7 +100,7 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 		status = 0;
 	}
 	if (status == 0) {
-		ddp->nccl = json_get_bool(json, "nccl", false) && strategy_of(job)->only_sums;
+		ddp->nccl = json_get_bool(json, "nccl", false) && job_strategy(job)->only_sums;
 		ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
 		backend->steps = job->params.steps;
 		status = outline_optimizer(backend, json, job, world, &ddp->leaves, err);
@@ -151,7 +153,7 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	note.b = ddp->reads;
-	note.x = *part = strategy_of(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
+	note.x = *part = job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
 	link_send(&ddp->link, &note, NULL, err); /* the next receive reports a failure */
 	return 0;
 }
@@ -189,7 +191,7 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 			 struct backend_step *out, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	const struct sync_async *async = strategy_of(ddp->job)->async;
+	const struct sync_async *async = job_strategy(ddp->job)->async;
 	size_t left;
 	const struct tensor *tensors = model_tensors(backend->model, &left);
 	struct note note;
@@ -250,6 +252,7 @@ static void ddp_free(struct backend *backend)
 	struct ddp *ddp = ddp_of(backend);
 
 	link_close(&ddp->link);
+	free(ddp->obstacle);
 	model_free(backend->model);
 	free((void *)(uintptr_t)ddp->leaders.ranks);
 }

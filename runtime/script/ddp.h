@@ -34,15 +34,16 @@ struct ddp {
 
 	const struct job *job;
 	struct sync *sync;
-	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
-	bool nccl;     /* NCCL can sum the gradients within this host */
-	bool follows;  /* NCCL passes them to another rank of this host, which exchanges them */
-	bool observes; /* this rank exchanges nothing, and only records the script's steps */
-	bool reads;    /* the strategy reads the weights after the current step */
-	bool changed;  /* the strategy may have changed the weights */
-	bool idled;    /* it averaged the weights while the script was waiting in a collective */
-	bool stepping; /* the script has started a step that it has not finished */
-	size_t step;   /* the current step, as the strategy counts */
+	bool leaves;	/* the exchange applies momentum instead of the script's optimizer */
+	bool nccl;	/* NCCL can sum the gradients within this host */
+	bool follows;	/* NCCL passes them to another rank of this host, which exchanges them */
+	bool observes;	/* this rank exchanges nothing, and only records the script's steps */
+	bool reads;	/* the strategy reads the weights after the current step */
+	bool changed;	/* the strategy may have changed the weights */
+	bool idled;	/* it averaged the weights while the script was waiting in a collective */
+	bool stepping;	/* the script has started a step that it has not finished */
+	size_t step;	/* the current step, as the strategy counts */
+	char *obstacle; /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
 	double lr;
 	unsigned world;
 	struct group leaders; /* the ranks that do not follow; owns its array */

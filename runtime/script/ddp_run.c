@@ -7,12 +7,12 @@
 
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
-#include "lib/system/digest.h"
 #include "runtime/device/cpu.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
+#include "runtime/train/controller.h"
 #include "runtime/train/loop.h"
 
 /* Flags of NOTE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
@@ -21,14 +21,9 @@ enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_S
 #define FINISH_POLL_S 0.02
 #define ROUNDING      1e-4 /* relative distance between weights that count as equal */
 
-static const struct sync_strategy *strategy_of(const struct ddp *ddp)
-{
-	return PART_AS(&ddp->job->sync, struct sync_strategy);
-}
-
 static int share_memory(struct ddp *ddp, struct error *err)
 {
-	const struct sync_strategy *strategy = strategy_of(ddp);
+	const struct sync_strategy *strategy = job_strategy(ddp->job);
 	struct note note = { .b = 1, /* a mapping cannot be empty */
 			     .x = (ddp->observes ? 0 : EXCHANGES) |
 				  (sync_specialised(&ddp->job->sync).gradients ? GRADIENTS : 0) |
@@ -47,21 +42,13 @@ static int share_memory(struct ddp *ddp, struct error *err)
 static int equalise_weights(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	size_t bytes = model_count(ddp->backend.model) * sizeof(float);
-	struct digest *digest = digest_begin();
-	char own[DIGEST_HEX], first[DIGEST_HEX];
-	float differing;
+	bool equal;
 
-	digest_add(digest, ddp->backend.weight, bytes);
-	digest_end(digest, own);
-	memcpy(first, own, sizeof(first));
-	if (coll_broadcast(loop->net, &loop->world, 0, first, sizeof(first), err) < 0)
+	if (coll_equal(loop->net, &loop->world, ddp->backend.weight, bytes, &equal, err) < 0)
 		return -1;
-	differing = ddp->changed = strcmp(own, first) != 0;
-	if (coll_allreduce(loop->net, &loop->world, COLL_AUTO, &differing, 1, err) < 0)
-		return -1;
-	return differing == 0 ? 0
-			      : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight,
-					       bytes, err);
+	ddp->changed = !equal;
+	return equal ? 0
+		     : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight, bytes, err);
 }
 
 /* NOTE_UPDATED has the step's duration in microseconds in b, because the script does not wait for
@@ -94,7 +81,7 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	for (;;) {
-		if (strategy_of(ddp)->async &&
+		if (job_strategy(ddp->job)->async &&
 		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
 			return -1;
 		if (train_step(loop, ddp->steps, ddp->steps, err) < 0)
@@ -111,7 +98,7 @@ static int await_last_cut(struct ddp *ddp, struct error *err)
 
 	while ((status = sync_await_step(ddp->sync, weight, err)) > 0) {
 		clock_sleep(FINISH_POLL_S);
-		if (strategy_of(ddp)->async->needs_partners &&
+		if (job_strategy(ddp->job)->async->needs_partners &&
 		    sync_weights(ddp->sync, ddp->step, weight, err) < 0)
 			return -1;
 	}
@@ -120,12 +107,14 @@ static int await_last_cut(struct ddp *ddp, struct error *err)
 
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 {
-	const struct sync_strategy *strategy = strategy_of(ddp);
+	const struct sync_strategy *strategy = job_strategy(ddp->job);
 	struct finish_report report = { .trained = true };
 
 	ddp->sync = loop->sync;
 	if (share_memory(ddp, err) < 0 ||
 	    (!ddp->observes && !strategy->replicated && equalise_weights(ddp, loop, err) < 0))
+		return -1;
+	if (!ddp->observes && controller_start(loop->controller, err) < 0)
 		return -1;
 	metrics_start(&loop->metrics);
 	if ((ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err) < 0)

@@ -94,6 +94,7 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 			.dampening = json_get_real(given, "dampening", 0),
 			.nesterov = json_get_bool(given, "nesterov", false),
 		};
+	backend->plain_sgd = json_size(given) > 0;
 	backend->notes = advise(job, json_get_real(json, "lr", NAN), &momentum, world);
 	backend->exchange = xcalloc(1, sizeof(*backend->exchange));
 	return feedback_of_script(backend->exchange, job, &momentum, leaves, err);

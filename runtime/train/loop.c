@@ -17,6 +17,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
+#include "runtime/train/controller.h"
 #include "runtime/train/gate.h"
 #include "runtime/train/periodic.h"
 #include "runtime/train/straggler.h"
@@ -123,6 +124,8 @@ static int loop_start(struct loop *loop, struct error *err)
 
 	if (backend->ops->start && backend->ops->start(backend, loop->sync, err) < 0)
 		return -1;
+	if (controller_start(loop->controller, err) < 0)
+		return -1;
 	metrics_start(&loop->metrics);
 	return 0;
 }
@@ -155,7 +158,7 @@ int train_step(struct loop *loop, size_t index, size_t progress, struct error *e
 	if (!loop->backend->finished)
 		metrics_step(&loop->metrics, index + 1, &step.result.score, step.result.lr,
 			     step.result.norm);
-	return 0;
+	return controller_step(loop->controller, index + 1, err);
 }
 
 int loop_run(struct loop *loop, size_t *completed, struct error *err)

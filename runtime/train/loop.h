@@ -16,6 +16,7 @@
 #include "runtime/train/recovery.h"
 
 struct activity;
+struct controller;
 struct error;
 struct gate;
 struct sync;
@@ -25,6 +26,7 @@ struct backend;
 struct loop {
 	struct backend *backend;
 	struct sync *sync;
+	struct controller *controller; /* NULL: the strategy never changes */
 	struct net *net;
 	struct group world;
 	struct checkpoint_parts parts;

@@ -93,6 +93,7 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 
 	record.queued_s = net_queue_delay(metrics->net, &sender);
 	record.queued_from = (uint32_t)sender;
+	metrics->last = record;
 	control_put_step(&frame, CONTROL_STEP, metrics->rank, &record);
 	outbox_send(metrics->outbox, &frame);
 }

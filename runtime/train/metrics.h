@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/protocol/control.h"
 #include "lib/protocol/traffic.h"
 #include "runtime/model/batch.h"
 
@@ -26,8 +27,10 @@ struct metrics {
 	/* Communication outside `sync` in this step, and the part of compute_s spent waiting for
 	 * it. */
 	double other_comm_s, other_exposed_s;
-	uint64_t start; /* payload bytes sent before the first step; counted as control traffic */
-	struct traffic before; /* totals at the previous record */
+	uint64_t start; /* payload bytes of the start and of measurements; counted as control
+			   traffic */
+	struct control_step last; /* record of the last step */
+	struct traffic before;	  /* totals at the previous record */
 };
 
 void metrics_start(struct metrics *metrics); /* called before the first step */

@@ -16,6 +16,7 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
@@ -108,7 +109,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 		return -1;
 	if (job->loader_params.drop_last)
 		shard_drop_last(out->shard);
-	if (job->params.share == SHARE_MEASURED)
+	if (job->params.share == SHARE_MEASURED || (job_adapts(job) && job_changes_shares(job)))
 		shard_reserve(out->shard, job_rank_batch(job, env->world));
 	model.pool = out->pool = build_threads(env);
 	model.gpu = out->gpu;

@@ -16,7 +16,6 @@
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
-#include "runtime/coll/coll_measure.h"
 #include "runtime/script/ddp.h"
 #include "runtime/script/door.h"
 #include "runtime/script/finish.h"
@@ -66,6 +65,8 @@ static int build_strategy(struct adopted *adopted, struct rank *planned, struct 
 		return -1;
 	if (rank->rank == 0 && parts->backend->notes[0])
 		rank_warn(rank, parts->backend->notes);
+	if (rank->rank == 0 && adopted->ddp.obstacle)
+		rank_warn(rank, adopted->ddp.obstacle);
 	parts->loop = (struct loop){
 		.backend = parts->backend,
 		.sender = { .outbox = rank->env->outbox, .rank = rank->rank },
@@ -76,6 +77,8 @@ static int build_strategy(struct adopted *adopted, struct rank *planned, struct 
 	};
 	parts_build_groups(planned, parts);
 	parts->cost = adopted->initial.cost;
+	parts->links = adopted->initial.links;
+	adopted->initial.links = (struct links){ 0 };
 	parts_take_planned_cost(planned->env->rank_plan, &parts->cost);
 	parts->loop.world.cost = &parts->cost;
 	group_service_plan(adopted->ddp.service, &parts->world,
@@ -103,9 +106,8 @@ static int start_service(struct adopted *adopted, struct error *err)
 	struct parts *initial = &adopted->initial;
 	int pair[2];
 
-	if (coll_measure(initial->net, &initial->world, MEASURED_BYTES, &initial->cost, err) < 0)
+	if (parts_measure(adopted->rank, initial, MEASURED_BYTES, err) < 0)
 		return -1;
-	initial->loop.world.cost = &initial->cost;
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	adopted->group_socket = pair[1];

@@ -16,7 +16,6 @@
 #include "runtime/backend/share.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
-#include "runtime/coll/coll_measure.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
@@ -403,11 +402,9 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 	parts_build_groups(rank, parts);
 	if (!parts->backend->ops->serve && build_sync(rank, parts, err) < 0)
 		return -1;
-	if (coll_measure(parts->net, &parts->world, backend_bytes(parts->backend), &parts->cost,
-			 err) < 0)
+	if (parts_measure(rank, parts, backend_bytes(parts->backend), err) < 0)
 		return -1;
 	parts_take_planned_cost(rank->env->rank_plan, &parts->cost);
-	parts->loop.world.cost = &parts->cost;
 	if (parts->shares.world && shares_agree(&parts->shares, parts->net, &parts->world, err) < 0)
 		return -1;
 	if (!parts->backend->ops->serve)

@@ -3,15 +3,20 @@
 
 #include <stdlib.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
+#include "runtime/coll/coll_measure.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/version1.h"
+#include "runtime/train/controller.h"
 #include "runtime/worker/rank.h"
+#include "runtime/worker/rank_choice.h"
 
 enum { PLANNED_WORLD = 1 }; /* group id; group 0 has the ranks in order of numbers */
 
@@ -19,7 +24,7 @@ void parts_build_groups(struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = rank->env->rank_plan;
 	int world = (int)rank->env->plan->world, own = (int)rank->rank;
-	const struct partition *first = rank_plan ? &rank_plan->plan.schedule.phase[0] : NULL;
+	const struct partition *first = rank_plan ? rank_plan->plan.schedule.phase : NULL;
 
 	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
 	parts->cost = coll_cost_default;
@@ -46,26 +51,28 @@ void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost
 	cost->message_s = coll_cost_default.message_s;
 }
 
-static struct exchange *build_exchange(struct rank *rank, struct parts *parts)
+static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
+				       const struct job *job)
 {
-	const struct job *job = rank->env->job;
 	const struct loop *loop = &parts->loop;
-	struct exchange_env env = { .net = parts->net,
-				    .params = parts->backend->exchange ? *parts->backend->exchange
-								       : job->exchange_params,
-				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
-				    .count = model_count(loop->backend->model),
-				    .differences = sync_sends_deltas(
-					    PART_AS(&job->sync, struct sync_strategy)),
-				    .coder = { .compressor = &job->compressor,
-					       .ties_up = job->params.version == 1,
-					       .rules = &job->compress_rules,
-					       .seed = job->params.seed,
-					       .steps = loop->steps } };
+	struct exchange_env env = {
+		.net = parts->net,
+		.params = parts->backend->exchange && !parts->chosen ? *parts->backend->exchange
+								     : job->exchange_params,
+		.algorithm = (enum coll_algorithm)job->sync_params.allreduce,
+		.count = model_count(loop->backend->model),
+		.differences = sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy)),
+		.coder = { .compressor = &job->compressor,
+			   .ties_up = job->params.version == 1,
+			   .rules = &job->compress_rules,
+			   .seed = job->params.seed,
+			   .steps = loop->steps }
+	};
 
 	env.coder.network =
 		job_network(job, rank->env->rank_plan, net_world(parts->net), env.count);
-	env.coder.spans = parts->spans = job_spans(loop->backend->model, &env.coder.span_count);
+	env.coder.spans = parts->spans;
+	env.coder.span_count = parts->span_count;
 	return exchange_new(&env);
 }
 
@@ -86,57 +93,148 @@ static void add_slots(struct parts *parts, const struct job *job, struct sync_en
 		env->velocity = backend->velocity;
 }
 
+static void take_choice(struct parts *parts, const struct rank_choice *chosen, struct sync_env *env)
+{
+	struct loop *loop = &parts->loop;
+
+	env->world = &chosen->world;
+	env->plan = chosen->plan.schedule.phases ? &chosen->plan : NULL;
+	env->links = NULL;
+	env->switches = true;
+	if (chosen->count == 0)
+		return;
+	env->share = chosen->share;
+	loop->backend->ops->share(loop->backend, chosen->first, chosen->count);
+	loop->fault.share = (double)chosen->count / (double)chosen->job.params.batch;
+	loop->fault.load = chosen->share ? loop->fault.share * chosen->world.count : 1;
+}
+
+/* Builds the exchange and the strategy, or replaces them. */
+static int build_strategy(struct parts *parts, struct sync_env env, struct error *err)
+{
+	const struct job *job = parts->chosen ? &parts->chosen->job : parts->rank->env->job;
+	struct exchange *before = parts->exchange;
+	struct loop *loop = &parts->loop;
+	int status;
+
+	if (parts->chosen)
+		take_choice(parts, parts->chosen, &env);
+	env.exchange = parts->exchange = build_exchange(parts->rank, parts, job);
+	if (before)
+		exchange_continue(parts->exchange, before);
+	status = before ? sync_replace(loop->sync, &job->sync, &job->sync_params, &env, err)
+			: sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err);
+	exchange_free(before);
+	loop->metrics.exchange = loop->parts.exchange = parts->exchange;
+	/* The optimizers of a script's ranks may differ, because of an earlier strategy. */
+	loop->parts.replicated =
+		job_strategy(job)->replicated && (!parts->chosen || job->data.entry);
+	return status;
+}
+
+static int rebuild(void *arg, const struct choice *choice, struct error *err)
+{
+	struct parts *parts = arg;
+	struct rank_choice *before = parts->chosen;
+	struct rank_choice *next =
+		rank_choice_new(choice, parts->rank->env->job, &parts->world, err);
+	struct sync_env env = parts->sync_env;
+	int status;
+
+	if (!next)
+		return -1;
+	parts->chosen = next;
+	env.common = parts->backend->weight;
+	env.budget.first = choice->step;
+	status = build_strategy(parts, env, err);
+	rank_choice_free(before);
+	return status;
+}
+
+static int build_controller(struct rank *rank, struct parts *parts, struct error *err)
+{
+	const struct rank_env *env = rank->env;
+
+	if (!env->rank_plan)
+		return error_set(err, "internal error: the hosts of an --auto run are missing");
+	parts->chosen =
+		rank_choice_new(controller_inherited(env->rank_plan, parts->loop.first_step),
+				env->job, &parts->world, err);
+	if (!parts->chosen)
+		return -1;
+	parts->loop.controller = controller_new(&(struct controller_env){ .loop = &parts->loop,
+									  .job = env->job,
+									  .plan = env->rank_plan,
+									  .links = &parts->links,
+									  .rebuild = rebuild,
+									  .arg = parts });
+	return 0;
+}
+
+static struct sync_env sync_env_of(const struct rank *rank, struct parts *parts)
+{
+	const struct rank_plan *rank_plan = rank->env->rank_plan;
+	const struct backend *backend = parts->backend;
+
+	return (struct sync_env){ .net = parts->net,
+				  .world = &parts->world,
+				  .plan = rank_plan ? &rank_plan->plan : NULL,
+				  .links = rank_plan ? &rank_plan->links : NULL,
+				  .host_of = rank_plan ? rank_plan->host_of : NULL,
+				  .count = model_count(backend->model),
+				  .seed = rank->env->job->params.seed,
+				  .share = parts->shares.part,
+				  .samples = backend->shard ? shard_sizes(backend->shard) : NULL,
+				  .rate = loop_rate,
+				  .loss = loop_loss,
+				  .loss_arg = &parts->loop };
+}
+
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
 		     struct error *err)
 {
 	const struct job *job = rank->env->job;
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
 	struct loop *loop = &parts->loop;
-	struct sync_env env = { .net = parts->net,
-				.world = &parts->world,
-				.plan = rank_plan ? &rank_plan->plan : NULL,
-				.links = rank_plan ? &rank_plan->links : NULL,
-				.host_of = rank_plan ? rank_plan->host_of : NULL,
-				.count = model_count(loop->backend->model),
-				.seed = job->params.seed,
-				.share = parts->shares.part,
-				.samples = loop->backend->shard ? shard_sizes(loop->backend->shard)
-								: NULL,
-				.budget = *budget,
-				.rate = loop_rate,
-				.loss = loop_loss,
-				.loss_arg = loop };
-
+	struct sync_env *env = &parts->sync_env;
 	struct backend_peers peers = { .net = parts->net,
 				       .world = &parts->world,
 				       .by_host = &parts->by_host };
 
+	parts->rank = rank;
+	*env = sync_env_of(rank, parts);
+	env->budget = *budget;
 	loop->net = parts->net;
 	if (loop->backend->ops->join &&
-	    loop->backend->ops->join(loop->backend, &peers, &env.summing, err) < 0)
+	    loop->backend->ops->join(loop->backend, &peers, &env->summing, err) < 0)
 		return -1;
-	add_slots(parts, job, &env);
-	env.exchange = parts->exchange = build_exchange(rank, parts);
-	if (sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err) < 0)
-		return -1;
-	loop->parts = (struct checkpoint_parts){
-		.backend = loop->backend,
-		.sync = loop->sync,
-		.exchange = parts->exchange,
-		.shares = parts->shares.samples,
-		.world = parts->shares.world,
-		.replicated = PART_AS(&job->sync, struct sync_strategy)->replicated,
-	};
+	add_slots(parts, job, env);
+	parts->spans = job_spans(loop->backend->model, &parts->span_count);
+	loop->parts = (struct checkpoint_parts){ .backend = loop->backend,
+						 .shares = parts->shares.samples,
+						 .world = parts->shares.world };
 	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,
 							  .world = &loop->world,
 							  .local = !rank->env->plan->cache_dir[0] };
 	loop->metrics = (struct metrics){ .outbox = rank->env->outbox,
 					  .net = parts->net,
-					  .sync = loop->sync,
-					  .exchange = parts->exchange,
 					  .rank = rank->rank,
 					  .loss_scale = loop->backend->loss_scale };
+	if ((job_adapts(job) && build_controller(rank, parts, err) < 0) ||
+	    build_strategy(parts, *env, err) < 0)
+		return -1;
+	loop->metrics.sync = loop->parts.sync = loop->sync;
 	return 0;
+}
+
+int parts_measure(const struct rank *rank, struct parts *parts, size_t most, struct error *err)
+{
+	if (coll_measure(parts->net, &parts->world, most, &parts->cost, err) < 0)
+		return -1;
+	parts->loop.world.cost = &parts->cost;
+	parts->loop.net = parts->net;
+	if (!job_adapts(rank->env->job) || !rank->env->rank_plan)
+		return 0;
+	return controller_links(&parts->links, rank->env->rank_plan, &parts->loop, err);
 }
 
 void parts_release(struct parts *parts)
@@ -144,8 +242,11 @@ void parts_release(struct parts *parts)
 	struct loop *loop = &parts->loop;
 
 	checkpoint_sender_end(&loop->sender);
+	controller_free(loop->controller);
 	sync_free(loop->sync);
 	exchange_free(parts->exchange);
+	rank_choice_free(parts->chosen);
+	links_release(&parts->links);
 	free(parts->spans);
 	net_close(parts->net);
 	backend_free(parts->backend);

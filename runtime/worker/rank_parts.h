@@ -2,12 +2,14 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_RANK_PARTS_H
 #define DSTRAIN_RUNTIME_WORKER_RANK_PARTS_H
 
+#include "lib/links/links.h"
 #include "lib/plan/groups.h"
 #include "runtime/backend/share.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/train/loop.h"
 
 struct rank;
+struct rank_choice;
 struct rank_plan;
 
 /* State of the rank. Zeroed is valid. */
@@ -24,6 +26,13 @@ struct parts {
 	struct partition by_host;
 	struct coll_parts *by_part; /* world.parts */
 	float **slots;		    /* of the backend */
+	size_t span_count;
+
+	/* For replacing the strategy under `--auto`. */
+	struct rank *rank;
+	struct sync_env sync_env;
+	struct rank_choice *chosen; /* NULL: the job names its strategy */
+	struct links links;
 };
 
 /* Needs parts->net. The world has the plan's order if the recipe asks for it. */
@@ -31,6 +40,9 @@ void parts_build_groups(struct rank *rank, struct parts *parts);
 /* Needs the groups, parts->backend and parts->loop. Collective if the backend has `join`. */
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
 		     struct error *err);
+/* Collective. Measures the cost of messages of up to `most` bytes, and the links if `--auto` needs
+ * them. Needs the groups. */
+int parts_measure(const struct rank *rank, struct parts *parts, size_t most, struct error *err);
 /* On long links, the plan knows the network better than a short measurement does. */
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost);
 void parts_release(struct parts *parts);

@@ -20,55 +20,13 @@
 #include "runtime/exchange/overflow.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/pace.h"
+#include "runtime/sync/core/sync_internal.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/transport/transport.h"
 
 /* Group id of all ranks on the training thread, so that its messages do not mix with those of the
  * communication thread. */
 enum { TRAINING = 15 };
-
-struct sync {
-	const struct sync_strategy *strategy; /* points to `specialised` */
-	struct sync_strategy specialised;
-	void *state;
-	struct net *net;
-	const struct group *world;
-	size_t count, bucket;	   /* floats */
-	float *mean;		   /* mean of the weights; NULL: all ranks have the same */
-	bool has_mean;		   /* sync_mean has filled `mean` */
-	double part;		   /* sync_part of the world */
-	struct sync_env env;	   /* for parts that are known only after sync_new */
-	float *before;		   /* [count] the step's weights; NULL: the update is not scaled */
-	struct velocity *velocity; /* NULL: momentum is left to the optimizer */
-	pthread_t thread;
-	bool threaded;
-
-	struct pace *pace; /* NULL unless ranks are asynchronous */
-
-	/* Used by the training thread alone. */
-	size_t final; /* grad[final .. count) is */
-	size_t batch; /* minimum floats of a batch */
-	float scale;  /* factor on gradients */
-	bool begun;   /* the strategy has seen the initial weights */
-	double waited_s;
-	/* Checkpoint record: steps of this rank, over all resumes; 1 while may_step() has yet to
-	 * return 1. */
-	float clock[2];
-
-	pthread_mutex_t lock; /* guards all below */
-	pthread_cond_t changed;
-	const float *weight; /* waiting to be averaged; NULL: none */
-	float *grad;
-	size_t step;
-	double loss_scale;	   /* 0: the strategy receives the gradient as it is */
-	size_t *bounds;		   /* bucket i is grad[bounds[i + 1] .. bounds[i]) */
-	size_t *firsts;		   /* batch k has the buckets firsts[k] .. firsts[k + 1] - 1 */
-	size_t cut;		   /* number of buckets */
-	size_t batches, exchanged; /* numbers of batches */
-	bool stop, failed;
-	struct error problem; /* the first error, if failed */
-	struct sync_times times;
-};
 
 /* Runs unlocked: the fields it reads do not change while work is left. */
 static int exchange_next(struct sync *sync, double *took_s, struct error *err)
@@ -138,39 +96,6 @@ static void *communicate(void *arg)
 	return NULL;
 }
 
-static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
-{
-	struct sync *sync = arg;
-	uint64_t own = tag & ~NET_TAG_UNSOLICITED;
-
-	if (!sync->pace) {
-		sync->strategy->serve(sync->state, peer, tag, bytes, length);
-		return;
-	}
-	if (own >= SYNC_TAG_END) {
-		pace_serve(sync->pace, peer, own, bytes, length);
-		return;
-	}
-	sync->strategy->serve(sync->state, peer, own, bytes, length);
-	pace_served(sync->pace);
-}
-
-int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
-	      struct error *err)
-{
-	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
-	pace_sent(sync->pace);
-	return net_notify(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
-}
-
-int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
-		      struct error *err)
-{
-	assert(tag < SYNC_TAG_END && peer != net_rank(sync->net));
-	pace_sent(sync->pace);
-	return net_push(sync->net, peer, NET_TAG_UNSOLICITED | tag, bytes, length, err);
-}
-
 void sync_follow(const struct sync_env *env)
 {
 	env->sync->velocity = velocity_new(env, !env->sync->pace);
@@ -181,11 +106,6 @@ void sync_overlapped(struct sync *sync, double seconds)
 	pthread_mutex_lock(&sync->lock);
 	sync->times.comm_s += seconds;
 	pthread_mutex_unlock(&sync->lock);
-}
-
-void sync_wake(struct sync *sync)
-{
-	pace_wake(sync->pace);
 }
 
 static int start_thread(struct sync *sync, struct error *err)
@@ -232,10 +152,11 @@ void sync_share(struct sync *sync, double share)
 	sync->scale = (float)scale;
 }
 
-int sync_new(struct sync **out, const struct part *strategy, const struct sync_params *params,
-	     const struct sync_env *env, struct error *err)
+/* `sync` is zeroed. sync_end undoes this, also after a failure. */
+static int sync_start(struct sync *sync, const struct part *strategy,
+		      const struct sync_params *params, const struct sync_env *env,
+		      struct error *err)
 {
-	struct sync *sync = xcalloc(1, sizeof(*sync));
 	struct sync_env own = *env;
 
 	own.sync = sync;
@@ -257,19 +178,69 @@ int sync_new(struct sync **out, const struct part *strategy, const struct sync_p
 	sync->clock[0] = (float)env->budget.first;
 	if (sync->strategy->async)
 		sync->pace = pace_new(env->net, env->world, &env->budget);
-	if (sync->strategy->init(sync->state, strategy->params, &own, err) < 0) {
-		sync_free(sync);
+	if (sync->strategy->init(sync->state, strategy->params, &own, err) < 0)
 		return -1;
-	}
 	sync_weigh_steps(sync, &own);
-	if (start_thread(sync, err) < 0) {
-		sync_free(sync);
+	if (start_thread(sync, err) < 0)
 		return -1;
+	if (sync->strategy->serve || sync->pace)
+		net_serve(sync->net, sync_deliver, sync);
+	return 0;
+}
+
+static void sync_end(struct sync *sync)
+{
+	if (sync->threaded) {
+		pthread_mutex_lock(&sync->lock);
+		sync->stop = true;
+		pthread_cond_broadcast(&sync->changed);
+		pthread_mutex_unlock(&sync->lock);
+		pthread_join(sync->thread, NULL);
 	}
 	if (sync->strategy->serve || sync->pace)
-		net_serve(sync->net, deliver, sync);
+		net_serve(sync->net, NULL, NULL);
+	if (sync->strategy->fini)
+		sync->strategy->fini(sync->state);
+	velocity_free(sync->velocity);
+	pace_free(sync->pace);
+	pthread_cond_destroy(&sync->changed);
+	pthread_mutex_destroy(&sync->lock);
+	free(sync->mean);
+	free(sync->before);
+	free(sync->bounds);
+	free(sync->firsts);
+	free(sync->state);
+}
+
+int sync_new(struct sync **out, const struct part *strategy, const struct sync_params *params,
+	     const struct sync_env *env, struct error *err)
+{
+	struct sync *sync = xcalloc(1, sizeof(*sync));
+
+	if (sync_start(sync, strategy, params, env, err) < 0) {
+		sync_free(sync);
+		return -1;
+	}
 	*out = sync;
 	return 0;
+}
+
+int sync_replace(struct sync *sync, const struct part *strategy, const struct sync_params *params,
+		 const struct sync_env *env, struct error *err)
+{
+	sync_end(sync);
+	*sync = (struct sync){ 0 };
+	return sync_start(sync, strategy, params, env, err);
+}
+
+void sync_expect_replace(struct sync *sync, size_t completed)
+{
+	sync->replace_at = completed;
+}
+
+bool sync_is_replicated(const struct sync *sync)
+{
+	return sync->strategy->replicated;
 }
 
 void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
@@ -350,14 +321,14 @@ bool sync_leaves_weights(const struct sync *sync)
 	const struct sync_strategy *strategy = sync->strategy;
 
 	return sync_adds_up(strategy) && !strategy->weights && !strategy->average && !sync->pace &&
-	       !sync->before && !sync->mean && !sync->velocity;
+	       !sync->before && !sync->mean && !sync->velocity && !sync->env.switches;
 }
 
 bool sync_reads_weights(const struct sync *sync, size_t step)
 {
 	const struct sync_strategy *strategy = sync->strategy;
 
-	if (sync->pace || sync->before || sync->velocity)
+	if (sync->pace || sync->before || sync->velocity || step + 1 == sync->replace_at)
 		return true;
 	return (strategy->weights || strategy->average) &&
 	       !(strategy->skips && strategy->skips(sync->state, step));
@@ -437,76 +408,6 @@ int sync_weights(struct sync *sync, size_t step, float *weight, struct error *er
 	return pace_step(sync->pace, err);
 }
 
-static int await(struct sync *sync, float *weight, struct error *err)
-{
-	const struct sync_strategy *strategy = sync->strategy;
-	bool cut;
-	uint64_t wakes = pace_wakes(sync->pace, &cut);
-
-	while (!cut && (sync->clock[1] != 0 || !pace_may_step(sync->pace))) {
-		int may = sync->clock[1] == 0
-				  ? 1
-				  : strategy->async->may_step(sync->state, sync_steps(sync) - 1,
-							      weight, err);
-
-		if (may < 0)
-			return -1;
-		sync->clock[1] = may == 0;
-		if ((may == 0 || !pace_may_step(sync->pace)) &&
-		    pace_wait(sync->pace, wakes, err) < 0)
-			return -1;
-		wakes = pace_wakes(sync->pace, &cut);
-	}
-	return !cut;
-}
-
-/* No rank sends anything before all can receive. */
-static int sync_begin(struct sync *sync, float *weight, struct error *err)
-{
-	sync->begun = true;
-	if (!sync->strategy->async->begin)
-		return 0;
-	if (sync->strategy->async->begin(sync->state, weight, err) < 0)
-		return -1;
-	return coll_barrier(sync->net, sync->world, err);
-}
-
-int sync_await_step(struct sync *sync, float *weight, struct error *err)
-{
-	double began = clock_now();
-	int status = sync->begun ? 0 : sync_begin(sync, weight, err);
-
-	if (status == 0)
-		status = await(sync, weight, err);
-	if (status > 0)
-		velocity_end(sync->velocity, weight);
-	sync->waited_s += clock_now() - began;
-	return status;
-}
-
-int sync_cut(struct sync *sync, float *weight, struct sync_cut *cut, struct error *err)
-{
-	const struct sync_strategy *strategy = sync->strategy;
-
-	*cut = pace_begin_cut(sync->pace);
-	if (pace_settle(sync->pace, err) < 0 ||
-	    strategy->async->settle(sync->state, weight, err) < 0 ||
-	    coll_barrier(sync->net, sync->world, err) < 0)
-		return -1;
-	pace_end_cut(sync->pace);
-	return 0;
-}
-
-size_t sync_steps(const struct sync *sync)
-{
-	return (size_t)sync->clock[0];
-}
-
-size_t sync_progress(const struct sync *sync)
-{
-	return pace_progress(sync->pace);
-}
-
 struct drift sync_drift(struct sync *sync)
 {
 	struct drift drift = drift_none();
@@ -525,11 +426,21 @@ int sync_drain(struct sync *sync, struct error *err)
 
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err)
 {
+	bool equal = !sync->mean;
+
 	*mean = weight;
 	if (sync_drain(sync, err) < 0)
 		return -1;
-	if (!sync->mean)
+	/* A script's buffers and optimizer state may differ, although gradients are summed. */
+	if (sync->env.switches && sync->strategy->replicated &&
+	    coll_equal(sync->net, sync->world, weight, sync->count * sizeof(*weight), &equal, err) <
+		    0)
+		return -1;
+	sync->has_mean = false;
+	if (equal)
 		return 0;
+	if (!sync->mean)
+		sync->mean = xaligned(sync->count * sizeof(*sync->mean));
 	memcpy(sync->mean, weight, sync->count * sizeof(*weight));
 	if (sync->strategy->weighs)
 		cpu_scale(sync->mean, (float)sync_part(&sync->env, sync->world), sync->count);
@@ -564,27 +475,7 @@ size_t sync_state(struct sync *sync, struct state_array *arrays)
 
 void sync_free(struct sync *sync)
 {
-	if (!sync)
-		return;
-	if (sync->threaded) {
-		pthread_mutex_lock(&sync->lock);
-		sync->stop = true;
-		pthread_cond_broadcast(&sync->changed);
-		pthread_mutex_unlock(&sync->lock);
-		pthread_join(sync->thread, NULL);
-	}
-	if (sync->strategy->serve || sync->pace)
-		net_serve(sync->net, NULL, NULL);
-	if (sync->strategy->fini)
-		sync->strategy->fini(sync->state);
-	velocity_free(sync->velocity);
-	pace_free(sync->pace);
-	pthread_cond_destroy(&sync->changed);
-	pthread_mutex_destroy(&sync->lock);
-	free(sync->mean);
-	free(sync->before);
-	free(sync->bounds);
-	free(sync->firsts);
-	free(sync->state);
+	if (sync)
+		sync_end(sync);
 	free(sync);
 }

@@ -62,6 +62,10 @@ struct sync_env {
 	const double *share;   /* [world] each rank's initial fraction of a batch; NULL: equal */
 	const size_t *samples; /* [world] size of each rank's shard; NULL: shared data */
 	struct sync_budget budget;
+	bool switches; /* sync_replace may be called */
+	/* [count] The weights, if they are known to be equal on all ranks; valid during init. May
+	 * be NULL. */
+	const float *common;
 	/* Returns the mean training loss of `weight` on this rank's samples for any step,
 	 * without training. Call it only from weights(). */
 	double (*loss)(void *arg, size_t step, const float *weight);
@@ -219,6 +223,13 @@ struct sync_times {
 
 int sync_new(struct sync **out, const struct part *strategy, const struct sync_params *params,
 	     const struct sync_env *env, struct error *err);
+/* Between steps, after sync_mean. Runs another synchronous strategy from now on. After a failure,
+ * `sync` can only be freed. */
+int sync_replace(struct sync *sync, const struct part *strategy, const struct sync_params *params,
+		 const struct sync_env *env, struct error *err);
+/* Makes sync_reads_weights true for the step that brings the number of steps to `completed`. */
+void sync_expect_replace(struct sync *sync, size_t completed);
+bool sync_is_replicated(const struct sync *sync);
 /* Sets this rank's fraction of the next batch, overriding env->share. Call it before sync_step. */
 void sync_share(struct sync *sync, double share);
 /* Starts a step, before the forward pass. weight[env->count] must not change until

@@ -16,6 +16,10 @@ struct references references_new(const struct sync_env *env, size_t groups)
 		return (struct references){ 0 };
 	references.x = xaligned(groups * env->count * sizeof(*references.x));
 	references.valid = xcalloc(groups, sizeof(*references.valid));
+	for (size_t i = 0; i < groups && env->common; i++) {
+		memcpy(references.x + i * env->count, env->common, env->count * sizeof(float));
+		references.valid[i] = 1;
+	}
 	return references;
 }
 

@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
+#include "lib/plan/shares.h"
 #include "runtime/backend/share.h"
 #include "runtime/device/rng.h"
 
@@ -28,7 +29,7 @@ static void ranks_that_are_as_fast_get_equal_parts(void **state)
 	for (size_t world = 1; world <= MOST; world++) {
 		for (size_t r = 0; r < world; r++)
 			speed[r] = 1234.5f;
-		share_allot(speed, world, 100, samples);
+		shares_allot(speed, world, 100, share_most(SHARE_MEASURED, 100, world), samples);
 		for (size_t r = 0; r < world; r++) {
 			size_t length;
 
@@ -44,7 +45,7 @@ static void a_rank_that_is_slow_gets_as_much_less(void **state)
 	float samples[4];
 
 	(void)state;
-	share_allot(speed, 4, 130, samples);
+	shares_allot(speed, 4, 130, share_most(SHARE_MEASURED, 130, 4), samples);
 	assert_true(samples[0] == 40 && samples[1] == 40 && samples[2] == 10 && samples[3] == 40);
 }
 
@@ -55,11 +56,11 @@ static void everybody_gets_one_and_nobody_more_than_fits(void **state)
 	float samples[8];
 
 	(void)state;
-	share_allot(one_fast, 8, 80, samples);
+	shares_allot(one_fast, 8, 80, share_most(SHARE_MEASURED, 80, 8), samples);
 	assert_true(samples[0] == 40); /* four times an equal part */
 	assert_true(sum_of(samples, 8) == 80);
 	assert_true(samples[1] == 6 && samples[7] == 5);
-	share_allot(one_slow, 3, 3, samples);
+	shares_allot(one_slow, 3, 3, share_most(SHARE_MEASURED, 3, 3), samples);
 	assert_true(samples[0] == 1 && samples[1] == 1 && samples[2] == 1);
 	assert_int_equal(share_most(SHARE_MEASURED, 80, 8), 40);
 	assert_int_equal(share_most(SHARE_MEASURED, 80, 2), 80);
@@ -82,7 +83,8 @@ static void whatever_speeds_are_the_parts_are_the_batch(void **state)
 
 			speed[r] = (float)(1e-3 + 1e3 * wide * wide * wide * wide);
 		}
-		share_allot(speed, world, batch, samples);
+		shares_allot(speed, world, batch, share_most(SHARE_MEASURED, batch, world),
+			     samples);
 		assert_true(sum_of(samples, world) == (double)batch);
 		for (size_t r = 0; r < world; r++)
 			assert_true(samples[r] >= 1 && samples[r] <= most);

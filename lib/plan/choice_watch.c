@@ -1,0 +1,306 @@
+/* Compares an `--auto` run with its predictions. */
+#include "lib/plan/choice_watch.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/links/links.h"
+
+enum {
+	HISTORY = 5,	/* intervals over which compute times are medians */
+	CONFIRMED = 2,	/* successive observations that show a change */
+	LOSS_STEPS = 32 /* steps over which the loss is averaged */
+};
+
+static const double INTERVAL_S = 0.2, RANK_S = 2e-3; /* shortest interval, and likewise per rank */
+static const double CHANGED = 1.15;		     /* ratio of compute times that matters */
+static const double SLOW = 0.12, VERY_SLOW = 0.25;   /* unexpected waits, as fractions of a step */
+static const double QUICK = 0.4; /* communication this short shows that links have improved */
+static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement changes nothing */
+static const double RESTART_S = 1;	 /* of the workers on fewer hosts, without the checkpoint */
+/* The loss has risen if it exceeds its minimum by these fractions of that minimum, and of its fall
+ * since the start. The second matters if the loss is close to zero. */
+static const double RISE = 0.2, RISE_OF_FALL = 0.1;
+
+struct choice_watch {
+	struct choice_env env;
+	struct choice current; /* world 0: none yet */
+	double *history;       /* [world][HISTORY] compute times of an equal share */
+	size_t intervals;      /* entries ever added to it */
+	double *compute_s;     /* [world] their medians */
+	double *searched_s;    /* [world] likewise, at the last search; zeros: there was none */
+	double rtt_s;	       /* longest round trip */
+
+	double elapsed_s, step_s;   /* of all steps; of a step in the last interval */
+	double comm_s;		    /* shortest communication of a rank per step, likewise */
+	int slow, very_slow, quick; /* successive intervals that were so */
+	bool measured;		    /* the links are newer than the last search */
+	double measure_at_s, measure_every_s;
+	size_t switches, settles_at; /* shares do not change before that many intervals */
+
+	struct choice_report block; /* loss since the last average */
+	double first_loss, least_loss;
+	int rises;
+};
+
+static void find_rtt(struct choice_watch *watch)
+{
+	const struct links *links = watch->env.links;
+
+	watch->rtt_s = 0;
+	for (size_t i = 0; i < links->hosts * links->hosts; i++)
+		watch->rtt_s = fmax(watch->rtt_s, links->pairs[i].rtt_s);
+}
+
+struct choice_watch *choice_watch_new(const struct choice_env *env, const struct choice *current)
+{
+	struct choice_watch *watch = xcalloc(1, sizeof(*watch));
+	size_t world = (size_t)env->world;
+
+	watch->env = *env;
+	watch->env.slowdown = 1;
+	watch->history = xcalloc(world * HISTORY, sizeof(double));
+	watch->compute_s = xcalloc(world, sizeof(double));
+	watch->searched_s = xcalloc(world, sizeof(double));
+	watch->measure_every_s = MEASURE_EVERY_S;
+	watch->first_loss = watch->least_loss = NAN;
+	if (current)
+		choice_copy(&watch->current, current);
+	find_rtt(watch);
+	return watch;
+}
+
+void choice_watch_free(struct choice_watch *watch)
+{
+	if (!watch)
+		return;
+	choice_release(&watch->current);
+	free(watch->history);
+	free(watch->compute_s);
+	free(watch->searched_s);
+	free(watch);
+}
+
+static void add_compute(struct choice_watch *watch, int rank, double seconds)
+{
+	const struct choice *current = &watch->current;
+	double *history = watch->history + rank * HISTORY, sorted[HISTORY];
+
+	if (current->shares)
+		seconds *=
+			(double)watch->env.batch / current->world / (double)current->shares[rank];
+	history[watch->intervals % HISTORY] = fmax(seconds, 1e-6);
+	memcpy(sorted, history, sizeof(sorted));
+	watch->compute_s[rank] = numbers_median(sorted, numbers_min(watch->intervals + 1, HISTORY));
+}
+
+static void add_loss(struct choice_watch *watch)
+{
+	double loss = watch->block.loss / watch->block.samples, least = watch->least_loss;
+
+	if (watch->block.steps < LOSS_STEPS)
+		return;
+	if (watch->block.samples > 0) {
+		double margin =
+			fmax(RISE * fabs(least), RISE_OF_FALL * (watch->first_loss - least));
+
+		watch->rises = loss > least + margin ? watch->rises + 1 : 0;
+		watch->least_loss = fmin(least, loss);
+		if (isnan(watch->first_loss))
+			watch->first_loss = loss;
+	}
+	watch->block = (struct choice_report){ 0 };
+}
+
+static void tally(int *successive, bool seen)
+{
+	*successive = seen ? *successive + 1 : 0;
+}
+
+void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports)
+{
+	const struct choice *current = &watch->current;
+	double steps = reports[0].steps, compute_s = 0, most_comm_s = 0, excess_s;
+
+	if (steps == 0)
+		return;
+	watch->step_s = watch->comm_s = INFINITY;
+	for (int rank = 0; rank < watch->env.world; rank++) {
+		const struct choice_report *report = &reports[rank];
+
+		add_compute(watch, rank, report->compute_s / steps);
+		compute_s = fmax(compute_s, report->compute_s / steps);
+		watch->step_s = fmin(watch->step_s, report->step_s / steps);
+		watch->comm_s = fmin(watch->comm_s, report->comm_s / steps);
+		most_comm_s = fmax(most_comm_s, report->comm_s / steps);
+		watch->block.loss += report->loss;
+		watch->block.samples += report->samples;
+	}
+	watch->intervals++;
+	watch->step_s = fmax(watch->step_s, compute_s);
+	watch->elapsed_s += watch->step_s * steps;
+	excess_s = (watch->step_s - compute_s) - (current->step_s - current->compute_s);
+	tally(&watch->slow, excess_s > SLOW * watch->step_s);
+	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
+	tally(&watch->quick, current->factor > 1.03 && most_comm_s < QUICK * current->comm_s);
+	watch->block.steps += steps;
+	add_loss(watch);
+}
+
+void choice_watch_measured(struct choice_watch *watch)
+{
+	watch->measured = true;
+	watch->env.slowdown = 1;
+	watch->slow = watch->very_slow = watch->quick = 0;
+	watch->measure_at_s = watch->elapsed_s + watch->measure_every_s;
+	watch->measure_every_s *= 2;
+	find_rtt(watch);
+}
+
+static bool compute_changed(const struct choice_watch *watch)
+{
+	for (int rank = 0; rank < watch->env.world; rank++) {
+		double now = watch->compute_s[rank], before = watch->searched_s[rank];
+
+		if (now > CHANGED * before || before > CHANGED * now)
+			return watch->intervals >= watch->settles_at;
+	}
+	return false;
+}
+
+/* Quantisation is unbiased, so a rising loss is not its fault. */
+static bool loss_has_risen(struct choice_watch *watch)
+{
+	if (watch->rises < CONFIRMED)
+		return false;
+	watch->rises = 0;
+	watch->first_loss = watch->least_loss = NAN;
+	if (watch->current.level <= CHOICE_QUANTISED)
+		return false;
+	watch->env.most = watch->current.level - 1;
+	return true;
+}
+
+/* Corrects the cost model if exchanges take longer than the links explain. */
+static bool exchanges_are_slow(struct choice_watch *watch)
+{
+	double ratio = watch->comm_s / watch->current.comm_s;
+
+	if (watch->slow <= CONFIRMED || !(ratio > CHANGED))
+		return false;
+	watch->slow = 0;
+	watch->env.slowdown *= fmin(ratio, 2);
+	return true;
+}
+
+/* Returns the reason for a new search, "" if it needs no mention, or NULL. */
+static const char *reason_to_search(struct choice_watch *watch)
+{
+	if (watch->current.world == 0 || (watch->intervals == 1 && watch->searched_s[0] == 0))
+		return "";
+	if (loss_has_risen(watch))
+		return "the training loss has risen";
+	if (watch->measured)
+		return "the links have changed";
+	if (exchanges_are_slow(watch))
+		return "communication is slower than predicted";
+	return compute_changed(watch) ? "compute times have changed" : NULL;
+}
+
+static bool is_same(const struct choice *a, const struct choice *b)
+{
+	if (a->world != b->world || a->keeps || strcmp(a->settings, b->settings) != 0 ||
+	    !a->shares != !b->shares || !schedule_equal(&a->plan.schedule, &b->plan.schedule))
+		return false;
+	return !a->shares || memcmp(a->shares, b->shares, a->world * sizeof(*a->shares)) == 0;
+}
+
+/* Ranks whose weights differ average them without compression before they switch. */
+static bool repays(const struct choice_watch *watch, const struct choice *next, uint64_t step)
+{
+	const struct choice *current = &watch->current;
+	double left = watch->env.steps ? (double)watch->env.steps - (double)step : INFINITY;
+	double cost_s = current->level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
+	double gain_s = watch->step_s * current->factor - next->step_s * next->factor;
+
+	if (current->world == 0 || current->level > watch->env.most)
+		return true;
+	return gain_s * left > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
+}
+
+static void search(struct choice_watch *watch, uint64_t step, struct choice *out)
+{
+	struct choice_env env = watch->env;
+	struct choices found;
+
+	if (watch->intervals > 0)
+		env.compute_s = watch->compute_s;
+	if (isfinite(watch->current.compute_s) && watch->current.world)
+		env.current = &watch->current;
+	choice_search(&found, &env);
+	choice_copy(out, &found.entries[0]);
+	out->step = step;
+	choices_release(&found);
+	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));
+	watch->measured = false;
+}
+
+static void take(struct choice_watch *watch, const struct choice *choice)
+{
+	choice_release(&watch->current);
+	choice_copy(&watch->current, choice);
+	watch->slow = watch->very_slow = watch->quick = 0;
+}
+
+enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step, struct choice *out)
+{
+	bool measured = watch->measured;
+	const char *reason;
+
+	if ((watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
+	    watch->elapsed_s >= watch->measure_at_s)
+		return CHOICE_MEASURE;
+	reason = reason_to_search(watch);
+	if (!reason)
+		return CHOICE_KEEP;
+	search(watch, step, out);
+	if (is_same(out, &watch->current))
+		take(watch, out); /* for its newer predictions */
+	if (is_same(out, &watch->current) || !repays(watch, out, step)) {
+		choice_release(out);
+		return CHOICE_KEEP;
+	}
+	if (*reason) {
+		char *why = xasprintf("%s; %s", reason, out->why);
+
+		free(out->why);
+		out->why = why;
+	}
+	if (measured)
+		watch->measure_every_s = MEASURE_EVERY_S;
+	watch->settles_at = watch->intervals + ((size_t)2 << numbers_min(watch->switches++, 10));
+	if (out->keeps)
+		watch->env.fewest = 0; /* in case the run continues on all hosts */
+	else
+		take(watch, out);
+	return CHOICE_SWITCH;
+}
+
+size_t choice_watch_interval(const struct choice_watch *watch)
+{
+	const struct choice *current = &watch->current;
+	double seconds = fmax(INTERVAL_S, RANK_S * watch->env.world);
+	double step_s = isfinite(current->step_s) ? current->step_s : watch->step_s;
+	size_t period = current->period ? current->period : 1;
+
+	seconds = fmax(seconds, 1.5 * watch->rtt_s);
+	return (size_t)ceil(fmin(fmax(seconds / step_s, 2), 1e4) / (double)period) * period;
+}
+
+const double *choice_watch_compute(const struct choice_watch *watch)
+{
+	return watch->intervals ? watch->compute_s : NULL;
+}

@@ -1,0 +1,36 @@
+/*
+ * Follows the steps of an `--auto` run, and tells when to measure the links again or to switch to
+ * another choice. Pure; runs on rank 0.
+ */
+#ifndef DSTRAIN_LIB_PLAN_CHOICE_WATCH_H
+#define DSTRAIN_LIB_PLAN_CHOICE_WATCH_H
+
+#include "lib/plan/choice_search.h"
+
+struct choice_watch;
+
+/* Sums over one rank's steps in an interval. */
+struct choice_report {
+	double steps, step_s, compute_s, comm_s;
+	double loss, samples; /* `samples` is 0 if the loss is unknown */
+};
+
+enum choice_action { CHOICE_KEEP, CHOICE_MEASURE, CHOICE_SWITCH };
+
+/* Copies `env`, and borrows its links and host_of. `current` is in force; NULL: nothing is. */
+struct choice_watch *choice_watch_new(const struct choice_env *env, const struct choice *current);
+void choice_watch_free(struct choice_watch *watch); /* may be NULL */
+
+/* Adds reports[world] of an interval in which the current choice was in force. */
+void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports);
+/* Call after replacing the contents of env->links with a new measurement. */
+void choice_watch_measured(struct choice_watch *watch);
+/* For CHOICE_SWITCH, sets *out, which the caller releases. It then counts as being in force,
+ * unless it leaves hosts out. */
+enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
+				      struct choice *out);
+/* Returns the steps of the next interval. Its messages arrive before the one after it ends. */
+size_t choice_watch_interval(const struct choice_watch *watch);
+const double *choice_watch_compute(const struct choice_watch *watch); /* as in choice_env */
+
+#endif

@@ -1,0 +1,57 @@
+/* The state of `sync`, shared by sync.c and sync_async.c. */
+#ifndef DSTRAIN_RUNTIME_SYNC_CORE_SYNC_INTERNAL_H
+#define DSTRAIN_RUNTIME_SYNC_CORE_SYNC_INTERNAL_H
+
+#include <pthread.h>
+
+#include "lib/base/error.h"
+#include "runtime/sync/core/sync.h"
+
+struct sync {
+	const struct sync_strategy *strategy; /* points to `specialised` */
+	struct sync_strategy specialised;
+	void *state;
+	struct net *net;
+	const struct group *world;
+	size_t count, bucket;	   /* floats */
+	float *mean;		   /* mean of the weights; NULL: all ranks have the same */
+	bool has_mean;		   /* sync_mean has filled `mean` */
+	double part;		   /* sync_part of the world */
+	struct sync_env env;	   /* for parts that are known only after sync_new */
+	float *before;		   /* [count] the step's weights; NULL: the update is not scaled */
+	struct velocity *velocity; /* NULL: momentum is left to the optimizer */
+	pthread_t thread;
+	bool threaded;
+	size_t replace_at; /* see sync_expect_replace; 0: never */
+
+	struct pace *pace; /* NULL unless ranks are asynchronous */
+
+	/* Used by the training thread alone. */
+	size_t final; /* grad[final .. count) is */
+	size_t batch; /* minimum floats of a batch */
+	float scale;  /* factor on gradients */
+	bool begun;   /* the strategy has seen the initial weights */
+	double waited_s;
+	/* Checkpoint record: steps of this rank, over all resumes; 1 while may_step() has yet to
+	 * return 1. */
+	float clock[2];
+
+	pthread_mutex_t lock; /* guards all below */
+	pthread_cond_t changed;
+	const float *weight; /* waiting to be averaged; NULL: none */
+	float *grad;
+	size_t step;
+	double loss_scale;	   /* 0: the strategy receives the gradient as it is */
+	size_t *bounds;		   /* bucket i is grad[bounds[i + 1] .. bounds[i]) */
+	size_t *firsts;		   /* batch k has the buckets firsts[k] .. firsts[k + 1] - 1 */
+	size_t cut;		   /* number of buckets */
+	size_t batches, exchanged; /* numbers of batches */
+	bool stop, failed;
+	struct error problem; /* the first error, if failed */
+	struct sync_times times;
+};
+
+/* The net's handler of unsolicited messages; `arg` is the sync. */
+void sync_deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length);
+
+#endif

@@ -1,0 +1,431 @@
+/* Switches the strategy of an `--auto` run between steps. */
+#include "runtime/train/controller.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/plan/choice_watch.h"
+#include "lib/protocol/control.h"
+#include "lib/protocol/rank_plan.h"
+#include "lib/system/clock.h"
+#include "runtime/checkpoint/outbox.h"
+#include "runtime/coll/coll_flow.h"
+#include "runtime/coll/coll_links.h"
+#include "runtime/device/cpu.h"
+#include "runtime/job/backend.h"
+#include "runtime/job/job_auto.h"
+#include "runtime/train/activity.h"
+#include "runtime/train/gate.h"
+#include "runtime/train/loop.h"
+#include "runtime/transport/transport.h"
+
+enum { CONTROLLER = 253 }; /* group id */
+enum { TIMED_STEPS = 2 };  /* before the first review; they follow a step that warms up */
+
+static const double RESTART_S = 5; /* longest wait for the orchestrator to end the attempt */
+
+struct verdict {
+	uint64_t action;   /* enum choice_action */
+	uint64_t interval; /* steps */
+};
+
+struct controller {
+	struct controller_env env;
+	struct group group;
+	struct choice_watch *watch;  /* NULL unless this is rank 0, and it makes decisions */
+	struct choice_report report; /* since the last one was sent */
+	size_t review_at;	     /* completed steps at the end of the interval */
+	size_t interval;
+	bool reviewed;		       /* the first review is over */
+	bool reports_due, verdict_due; /* messages that the next review receives */
+	struct verdict verdict;	       /* the last that was received */
+	struct choice next;	       /* for CHOICE_SWITCH; it takes effect at next.step */
+	size_t replayed;	       /* decisions of the plan that are past */
+
+	struct verdict sent_verdict; /* these two are the buffers of `sends` */
+	struct choice_report sent_report;
+	struct coll_lane sends;
+};
+
+const struct choice *controller_inherited(const struct rank_plan *plan, size_t step)
+{
+	const struct choice *choice = choices_at(&plan->choices, step);
+
+	return choice && choice->world == plan->world && !choice->keeps ? choice : NULL;
+}
+
+static int measure_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
+			 struct error *err)
+{
+	links_release(links);
+	links_init(links, (const char *const *)plan->links.names, plan->links.hosts);
+	return coll_links(loop->net, &loop->world, plan->host_of, COLL_LINKS_BUDGET_S, links, err);
+}
+
+int controller_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
+		     struct error *err)
+{
+	if (!plan->replays && links_slowest(&plan->links, 0) == plan->links.hosts)
+		return measure_links(links, plan, loop, err);
+	links_copy(links, &plan->links);
+	return 0;
+}
+
+struct controller *controller_new(const struct controller_env *env)
+{
+	struct controller *controller = xcalloc(1, sizeof(*controller));
+
+	controller->env = *env;
+	controller->group = env->loop->world;
+	controller->group.id = CONTROLLER;
+	controller->sends = coll_lane_new((size_t)controller->group.count);
+	return controller;
+}
+
+void controller_free(struct controller *controller)
+{
+	struct error ignored;
+
+	if (!controller)
+		return;
+	coll_lanes_end(controller->env.loop->net, &controller->sends, 1, 0, &ignored);
+	choice_watch_free(controller->watch);
+	choice_release(&controller->next);
+	free(controller);
+}
+
+static uint64_t tag_of(const struct controller *controller)
+{
+	return coll_tag(&(struct coll_call){ .group = &controller->group, .kind = COLL_PAIRS });
+}
+
+static int receive(struct controller *controller, int rank, void *bytes, size_t length,
+		   struct error *err)
+{
+	struct net *net = controller->env.loop->net;
+	struct net_request request;
+
+	net_post_recv(net, rank, tag_of(controller), bytes, length, &request);
+	return net_wait(net, &request, err);
+}
+
+static int send_report(struct controller *controller, struct error *err)
+{
+	struct net *net = controller->env.loop->net;
+
+	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
+		return -1;
+	controller->sent_report = controller->report;
+	controller->report = (struct choice_report){ 0 };
+	controller->reports_due = true;
+	if (!controller->watch)
+		net_post_send(net, 0, tag_of(controller), &controller->sent_report,
+			      sizeof(controller->sent_report), coll_lane_next(&controller->sends));
+	return 0;
+}
+
+static int receive_reports(struct controller *controller, struct error *err)
+{
+	struct choice_report *reports;
+	int status = 0;
+
+	controller->reports_due = false;
+	if (!controller->watch)
+		return 0;
+	reports = xcalloc((size_t)controller->group.count, sizeof(*reports));
+	reports[0] = controller->sent_report;
+	for (int rank = 1; rank < controller->group.count && status == 0; rank++)
+		status = receive(controller, rank, &reports[rank], sizeof(*reports), err);
+	if (status == 0 && controller->verdict.action != CHOICE_SWITCH)
+		choice_watch_add(controller->watch, reports);
+	free(reports);
+	return status;
+}
+
+/* `step` is when a switch would take effect. */
+static int send_verdict(struct controller *controller, size_t step, struct error *err)
+{
+	struct net *net = controller->env.loop->net;
+	struct verdict *verdict = &controller->sent_verdict;
+
+	controller->verdict_due = true;
+	if (!controller->watch)
+		return 0;
+	if (coll_lane_wait(net, &controller->sends, SIZE_MAX, err) < 0)
+		return -1;
+	verdict->action = choice_watch_judge(controller->watch, step, &controller->next);
+	verdict->interval = choice_watch_interval(controller->watch);
+	for (int rank = 1; rank < controller->group.count; rank++)
+		net_post_send(net, rank, tag_of(controller), verdict, sizeof(*verdict),
+			      coll_lane_next(&controller->sends));
+	return 0;
+}
+
+static int receive_verdict(struct controller *controller, struct error *err)
+{
+	controller->verdict_due = false;
+	controller->verdict = controller->sent_verdict;
+	if (controller->watch)
+		return 0;
+	return receive(controller, 0, &controller->verdict, sizeof(controller->verdict), err);
+}
+
+/* Gives rank 0's controller->next to all ranks. */
+static int broadcast_choice(struct controller *controller, struct error *err)
+{
+	struct net *net = controller->env.loop->net;
+	struct json *json = controller->watch ? choice_json(&controller->next) : NULL;
+	struct buf text = { 0 };
+	int status;
+
+	if (json)
+		json_print(json, 0, &text);
+	status = coll_broadcast_buf(net, &controller->group, 0, &text, err);
+	if (status == 0 && !json) {
+		json = json_parse(text.data, text.length, err);
+		status = json ? choice_from_json(&controller->next, json, err) : -1;
+	}
+	json_free(json);
+	buf_release(&text);
+	return status;
+}
+
+static void announce(const struct controller *controller, const struct choice *choice)
+{
+	const struct metrics *metrics = &controller->env.loop->metrics;
+	const double *compute_s =
+		controller->watch ? choice_watch_compute(controller->watch) : NULL;
+	struct json *json = json_object_new();
+	struct buf text = { 0 }, frame = { 0 };
+	struct links links;
+
+	links_copy(&links, controller->env.links);
+	if (compute_s) {
+		free(links.compute_s);
+		links.compute_s = xcalloc(links.hosts, sizeof(*links.compute_s));
+		for (int rank = 0; rank < choice->world; rank++)
+			links.compute_s[controller->env.plan->host_of[rank]] = compute_s[rank];
+	}
+	json_add(json, "decision", choice_json(choice));
+	json_add(json, "links", links_json(&links));
+	json_print(json, 0, &text);
+	control_put(&frame, CONTROL_DECISION, metrics->rank, text.data, text.length);
+	outbox_send(metrics->outbox, &frame);
+	links_release(&links);
+	json_free(json);
+	buf_release(&text);
+}
+
+/* Ranks that sum gradients need the same optimizer state. A script's is out of reach, but it soon
+ * forgets the difference. */
+static int average_optimizer(struct loop *loop, struct error *err)
+{
+	struct backend *backend = loop->backend;
+	size_t count = model_count(backend->model);
+	float *mean = xaligned(count * sizeof(*mean));
+	const char *name;
+	int status = 0;
+
+	for (size_t i = 0; i < backend_slots(backend) && status == 0; i++) {
+		float *slot = backend->ops->slot(backend, i, &name);
+
+		memcpy(mean, slot, count * sizeof(*mean));
+		status = coll_allreduce(loop->net, &loop->world, COLL_AUTO, mean, count, err);
+		cpu_scale(mean, 1 / (float)loop->world.count, count);
+		if (status == 0)
+			memcpy(slot, mean, count * sizeof(*mean));
+	}
+	free(mean);
+	return status;
+}
+
+static int apply(struct controller *controller, const struct choice *choice, struct error *err)
+{
+	struct loop *loop = controller->env.loop;
+	struct backend *backend = loop->backend;
+	bool relaxed = !sync_is_replicated(loop->sync);
+	const float *mean;
+
+	if (!choice->keeps) {
+		if (sync_mean(loop->sync, backend->weight, &mean, err) < 0)
+			return -1;
+		if (mean != backend->weight)
+			memcpy(backend->weight, mean, model_count(backend->model) * sizeof(*mean));
+		if (controller->env.rebuild(controller->env.arg, choice, err) < 0)
+			return -1;
+		if (relaxed && sync_is_replicated(loop->sync) && average_optimizer(loop, err) < 0)
+			return -1;
+	}
+	if (controller->group.index == 0)
+		announce(controller, choice);
+	if (choice->keeps)
+		gate_sleep(loop->gate, clock_now() + RESTART_S);
+	return 0;
+}
+
+static void schedule_review(struct controller *controller, size_t step)
+{
+	controller->review_at = step;
+	if (!controller->reviewed || controller->verdict.action != CHOICE_KEEP)
+		sync_expect_replace(controller->env.loop->sync, step);
+}
+
+/* Carries out the verdict. A measurement is followed by another verdict. */
+static int act(struct controller *controller, size_t completed, struct error *err)
+{
+	struct controller_env *env = &controller->env;
+	int status = 0;
+
+	if (controller->verdict.action == CHOICE_MEASURE) {
+		uint64_t before;
+
+		if (sync_drain(env->loop->sync, err) < 0)
+			return -1;
+		before = net_payload_sent(env->loop->net);
+		if (measure_links(env->links, env->plan, env->loop, err) < 0)
+			return -1;
+		env->loop->metrics.start += net_payload_sent(env->loop->net) - before;
+		if (controller->watch)
+			choice_watch_measured(controller->watch);
+		if (send_verdict(controller, completed, err) < 0 ||
+		    receive_verdict(controller, err) < 0)
+			return -1;
+	}
+	if (controller->verdict.action == CHOICE_SWITCH) {
+		controller->next.step = completed;
+		status = broadcast_choice(controller, err);
+		if (status == 0)
+			status = apply(controller, &controller->next, err);
+		choice_release(&controller->next);
+	}
+	controller->verdict.action = CHOICE_KEEP;
+	controller->report = (struct choice_report){ .steps = -1 };
+	schedule_review(controller, completed + 1 + controller->verdict.interval);
+	return status;
+}
+
+/* Waits for a verdict on the steps so far. */
+static int decide_now(struct controller *controller, size_t completed, struct error *err)
+{
+	if (send_report(controller, err) < 0 || receive_reports(controller, err) < 0 ||
+	    send_verdict(controller, completed, err) < 0 || receive_verdict(controller, err) < 0)
+		return -1;
+	return act(controller, completed, err);
+}
+
+/* A verdict is carried out a step later, because a script provides its weights only on request. */
+static int review(struct controller *controller, size_t completed, struct error *err)
+{
+	bool judges = controller->reports_due;
+
+	if (!controller->reviewed) {
+		controller->reviewed = true;
+		return decide_now(controller, completed, err);
+	}
+	if (controller->verdict.action != CHOICE_KEEP)
+		return act(controller, completed, err);
+	if ((controller->verdict_due && receive_verdict(controller, err) < 0) ||
+	    (judges && receive_reports(controller, err) < 0))
+		return -1;
+	if (controller->verdict.action != CHOICE_KEEP) {
+		schedule_review(controller, completed + 1);
+		return 0;
+	}
+	schedule_review(controller, completed + controller->verdict.interval);
+	if (judges && send_verdict(controller, controller->review_at, err) < 0)
+		return -1;
+	return send_report(controller, err);
+}
+
+static int replay(struct controller *controller, size_t completed, struct error *err)
+{
+	const struct choices *choices = &controller->env.plan->choices;
+
+	for (; controller->replayed < choices->count; controller->replayed++) {
+		const struct choice *choice = &choices->entries[controller->replayed];
+
+		if (choice->step > completed) {
+			sync_expect_replace(controller->env.loop->sync, choice->step);
+			return 0;
+		}
+		if (choice->step == completed && choice->world == controller->group.count &&
+		    apply(controller, choice, err) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+static struct choice_watch *new_watch(const struct controller_env *env)
+{
+	const struct loop *loop = env->loop;
+	const struct choice *last = choices_at(&env->plan->choices, loop->first_step);
+	struct choice_env inputs = { .links = env->links,
+				     .host_of = env->plan->host_of,
+				     .world = env->plan->world,
+				     .steps = loop->steps };
+
+	job_choice_inputs(env->job, (double)model_count(loop->backend->model) * sizeof(float),
+			  &inputs);
+	inputs.adam &= !loop->backend->plain_sgd;
+	inputs.fewest = env->plan->fewest;
+	if (last && last->most < inputs.most)
+		inputs.most = last->most;
+	return choice_watch_new(&inputs, controller_inherited(env->plan, loop->first_step));
+}
+
+int controller_start(struct controller *controller, struct error *err)
+{
+	const struct rank_plan *plan;
+	const struct choice *inherited;
+	size_t first;
+
+	if (!controller)
+		return 0;
+	plan = controller->env.plan;
+	first = controller->env.loop->first_step;
+	inherited = controller_inherited(plan, first);
+	if (plan->replays) {
+		if (first > 0 && inherited)
+			controller->replayed = (size_t)(inherited - plan->choices.entries) + 1;
+		return replay(controller, first, err);
+	}
+	if (controller->group.index == 0)
+		controller->watch = new_watch(&controller->env);
+	if (inherited && first == 0 &&
+	    controller->env.rebuild(controller->env.arg, inherited, err) < 0)
+		return -1;
+	if (!inherited && decide_now(controller, first, err) < 0)
+		return -1;
+	controller->report = (struct choice_report){ .steps = -1 };
+	schedule_review(controller, first + 1 + TIMED_STEPS);
+	return 0;
+}
+
+/* Skips the first step after a pause, in which ranks wait for each other. */
+static void add_step(struct choice_report *report, const struct control_step *step)
+{
+	if (++report->steps == 0)
+		return;
+	report->step_s += step->step_s;
+	report->compute_s += step->data_s + step->compute_s;
+	report->comm_s += step->comm_s;
+	report->loss += step->loss_sum;
+	report->samples += (double)step->count;
+}
+
+int controller_step(struct controller *controller, size_t completed, struct error *err)
+{
+	struct loop *loop = controller ? controller->env.loop : NULL;
+
+	if (!loop || completed == loop->steps)
+		return 0;
+	if (controller->env.plan->replays)
+		return replay(controller, completed, err);
+	add_step(&controller->report, &loop->metrics.last);
+	return completed == controller->review_at ? review(controller, completed, err) : 0;
+}

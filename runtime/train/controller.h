@@ -1,0 +1,50 @@
+/*
+ * Switches the strategy, scheme and batch shares of an `--auto` run between steps.
+ *
+ * At the end of each interval of steps, every rank sends its times to rank 0. At the end of the
+ * next, rank 0 judges them (lib/plan/choice_watch.h) and sends a verdict, which the ranks read at
+ * the end of the third. No rank therefore waits for a message, unless there is something to do.
+ */
+#ifndef DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
+#define DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
+
+#include <stddef.h>
+
+struct choice;
+struct controller;
+struct error;
+struct job;
+struct links;
+struct loop;
+struct rank_plan;
+
+/* All pointers are borrowed. */
+struct controller_env {
+	struct loop *loop;
+	const struct job *job;
+	const struct rank_plan *plan;
+	struct links *links; /* the plan's, or measured; the controller updates them */
+	/* Replaces the strategy, the exchange and the shares. The weights are equal on all ranks.
+	 */
+	int (*rebuild)(void *arg, const struct choice *choice, struct error *err);
+	void *arg;
+};
+
+/* Returns the decision with which ranks start after `step` steps, or NULL if they need a new one.
+ */
+const struct choice *controller_inherited(const struct rank_plan *plan, size_t step);
+/* Collective. Sets *links to the plan's links, or measures them if they are unknown. */
+int controller_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
+		     struct error *err);
+
+struct controller *controller_new(const struct controller_env *env);
+void controller_free(struct controller *controller); /* may be NULL; before net_close */
+
+/* These two do nothing if `controller` is NULL. */
+
+/* Collective, once the weights are set. Makes the first decision unless there is one. */
+int controller_start(struct controller *controller, struct error *err);
+/* Call at the end of each step, after its metrics. */
+int controller_step(struct controller *controller, size_t completed, struct error *err);
+
+#endif
