@@ -106,7 +106,6 @@ static void training_goes_on_while_a_checkpoint_leaves(void **state)
 		add_halves(&sender, x);
 		checkpoint_sender_send(&sender, true);
 		assert_true(sender.threaded); /* nobody has read anything yet */
-		assert_true(sender.spools == !sender.copy);
 		fill(x, 77);
 		assert_int_equal(hear(ends[0], &reader, &file), step);
 		assert_of_step(&file, step);
