@@ -123,6 +123,7 @@ static void print_run(const struct run *run)
 	table_add(&table, "started");
 	table_add(&table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
 	add_training(&table, run->facts, run->live);
+	add_text(&table, run->facts, "advice", "note");
 	if (run->live && strcmp(run_state(run), "waiting") != 0)
 		add_seconds(&table, run->facts, "left_s", "time left");
 	output_table(&table);

@@ -72,6 +72,19 @@ static void print_errors(const void *arg, struct buf *out)
 	}
 }
 
+static void print_advice(const struct subject *subject, struct buf *out)
+{
+	const char *advice = json_get_text(subject->run.facts, "advice");
+
+	if (!advice)
+		return;
+	buf_addf(out, "<p class=\"advice\">");
+	html_element(out, "b", subject->label);
+	html_text(out, ": ");
+	html_text(out, advice);
+	buf_addf(out, "</p>\n");
+}
+
 static void print_caveats(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
@@ -84,6 +97,8 @@ static void print_caveats(const void *arg, struct buf *out)
 		buf_addf(out, "</p>\n");
 	}
 	caveats_release(&caveats);
+	for (size_t i = 0; i < page->count; i++)
+		print_advice(&page->subjects[i], out);
 }
 
 /* The script fills in new texts by these attributes. */

@@ -56,6 +56,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 
 	train_network_record(train);
 	env.plan = train_plan_prediction(train);
+	train_advice_watch(train, &env);
 	if (train->restore.best.by == (uint32_t)params->best)
 		env.best = train->restore.best;
 	metrics_close(train->metrics, NULL); /* an earlier attempt's */

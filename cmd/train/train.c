@@ -191,6 +191,7 @@ void train_release(struct train *train)
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
 	train_auto_release(&train->adaptive);
+	train_advice_release(&train->advice);
 	progress_totals_release(&train->totals);
 	manifest_release(&train->restore);
 	free(train->restore_dir);

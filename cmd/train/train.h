@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "cmd/train/train_advice.h"
 #include "cmd/train/train_auto.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
@@ -51,6 +52,7 @@ struct train {
 	struct progress_totals totals; /* summed over all attempts */
 	enum supervise_end gave_up;    /* set by train_give_up, like `reason` */
 	struct error reason;
+	struct train_advice advice;
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
 };

@@ -42,6 +42,8 @@ static void add_costs(struct json *to, const struct progress_totals *t)
 	}
 	if (t->slow)
 		json_add_text(to, "slow", t->slow);
+	if (t->advice)
+		json_add_text(to, "advice", t->advice);
 }
 
 static void add_training(struct json *to, const struct progress_totals *t)

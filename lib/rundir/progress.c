@@ -424,6 +424,8 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	if (progress->rank_times)
 		rank_times_pass(progress->rank_times, sum.step, progress_elapsed(progress));
 	measure_rate(progress);
+	if (progress->env.advise && record->reported == progress->env.world)
+		t->advice = progress->env.advise(progress->env.advise_arg, record->parts, t);
 	show_untested_epoch(progress);
 	show_step(progress);
 	return write_step(progress, &sum, record->reported, err);

@@ -19,6 +19,7 @@ struct control_server;
 struct metrics;
 struct plan;
 struct progress;
+struct progress_totals;
 struct rundir;
 
 struct progress_env {
@@ -34,6 +35,11 @@ struct progress_env {
 	uint64_t start_step;	  /* steps completed by earlier attempts */
 	double elapsed_s;	  /* training time of earlier attempts */
 	struct best best;	  /* best earlier evaluation */
+	/* Receives the reports of each step, [world]. Returns advice that outlives the totals, or
+	 * NULL. May be NULL. */
+	const char *(*advise)(void *arg, const struct control_step *parts,
+			      const struct progress_totals *totals);
+	void *advise_arg;
 };
 
 /* One evaluation, or the state at the end. Accuracies are fractions; NAN: not known. */
@@ -53,7 +59,8 @@ struct progress_totals {
 	double elapsed_s;				 /* over all resumes */
 	double here_s;					 /* since the start of this attempt */
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
-	const char *slow; /* warning while steps are slow, else NULL; valid until the next step */
+	const char *slow;   /* warning while steps are slow, else NULL; valid until the next step */
+	const char *advice; /* from progress_env.advise; NULL: none */
 	uint64_t tokens_per_sample; /* 0: the samples are not token sequences */
 	double last_loss;	    /* of the last batch */
 	double epoch_loss;	    /* mean over the targets of the last step's epoch so far */

@@ -47,6 +47,7 @@ void progress_totals_merge(struct progress_totals *all, const struct progress_to
 	sum.here_s += all->here_s;
 	traffic_add(&sum.traffic, &all->traffic);
 	sum.slow = NULL;
+	sum.advice = next->advice ? next->advice : all->advice;
 	merge_evals(&sum, all, next);
 	sum.step_s = xcalloc(next->step_count, sizeof(*sum.step_s));
 	for (size_t i = 0; i < next->step_count; i++)

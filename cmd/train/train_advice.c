@@ -1,0 +1,88 @@
+/* Supplies the job and the network for the advice of lib/rundir/waiting.h. */
+#include "cmd/train/train_advice.h"
+
+#include <stdlib.h>
+
+#include "cmd/train/job_load.h"
+#include "cmd/train/train.h"
+#include "lib/plan/choice_search.h"
+#include "lib/rundir/waiting.h"
+#include "lib/system/log.h"
+#include "runtime/job/job_auto.h"
+#include "runtime/transport/emulate.h"
+
+static bool has_rates(const struct links *links)
+{
+	for (size_t h = 0; h < links->hosts; h++)
+		if (links_slowest(links, h) < links->hosts)
+			return true;
+	return false;
+}
+
+static char *advice_of(const struct train *train, const struct waiting *waiting,
+		       struct choice_env *env)
+{
+	const struct job_params *params = &train->load->job.params;
+	const struct links *planned = &train->plan.rank_plan.links;
+	struct links emulated = { 0 };
+	struct error ignored;
+	char *advice = NULL;
+	int *host_of;
+
+	if (!params->emulate) {
+		host_of = rank_plan_host_of(&train->hosts);
+		env->links = has_rates(planned) ? planned : NULL;
+	} else if (emulator_network(&emulated, &host_of, env->world, params->emulate,
+				    params->emulate_rtt, &ignored) == 0) {
+		env->links = &emulated;
+	} else {
+		return NULL;
+	}
+	env->host_of = host_of;
+	if (host_of[0] != host_of[env->world - 1])
+		advice = waiting_advice(waiting, env);
+	links_release(&emulated);
+	free(host_of);
+	return advice;
+}
+
+/* Differentially private runs get no advice, as `--auto` would replace their scheme. */
+static const char *advise(void *arg, const struct control_step *parts,
+			  const struct progress_totals *totals)
+{
+	struct train *train = arg;
+	struct train_advice *advice = &train->advice;
+	struct choice_env env = { .steps = (size_t)totals->steps };
+
+	if (advice->text || totals->epsilon > 0 || totals->parameters == 0 ||
+	    !waiting_add(advice->waiting, parts))
+		return advice->text;
+	env.world = (int)hosts_slots(&train->hosts);
+	job_choice_inputs(&train->load->job, (double)totals->parameters * sizeof(float), &env);
+	advice->text = advice_of(train, advice->waiting, &env);
+	if (advice->text)
+		log_info("%s", advice->text);
+	return advice->text;
+}
+
+/* Strategies that need every rank's own gradient defend against faulty ranks, which `--auto` does
+ * not. */
+void train_advice_watch(struct train *train, struct progress_env *env)
+{
+	const struct job *job = &train->load->job;
+
+	if (job_adapts(job) ||
+	    PART_AS(&job->sync, struct sync_strategy)->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
+		return;
+	waiting_free(train->advice.waiting);
+	train->advice.waiting = waiting_new(env->world);
+	env->advise = advise;
+	env->advise_arg = train;
+}
+
+void train_advice_release(struct train_advice *advice)
+{
+	waiting_free(advice->waiting);
+	free(advice->text);
+	*advice = (struct train_advice){ 0 };
+}

@@ -1,0 +1,21 @@
+/* The gain of `--auto` or of a single host, as text. */
+#include "lib/plan/speedup.h"
+
+#include <math.h>
+
+#include "lib/base/memory.h"
+#include "lib/plan/choice.h"
+
+char *speedup_advice(const struct choice *best, double step_s, double least)
+{
+	double auto_s = best->step_s * best->factor;
+	bool single = best->single_s <= auto_s;
+	double gain = step_s / (single ? best->single_s : auto_s), unit;
+
+	if (!isfinite(gain) || gain < least)
+		return NULL;
+	unit = pow(10, floor(log10(gain)) - 1); /* two significant digits */
+	gain = round(gain / unit) * unit;
+	return xasprintf("%s would be about %.*f times faster",
+			 single ? "one host alone" : "--auto", gain < 10, gain);
+}

@@ -1,0 +1,12 @@
+/* Describes the gain of `--auto`, or of a single host, for runs and plans that use neither. */
+#ifndef DSTRAIN_LIB_PLAN_SPEEDUP_H
+#define DSTRAIN_LIB_PLAN_SPEEDUP_H
+
+struct choice;
+
+/* Returns "--auto would be about 4.2 times faster", or the same for one host if that is at least as
+ * fast as `best`. The time to the same loss is compared with steps of `step_s` that cost no
+ * quality. Returns NULL if the gain is unknown or less than `least`. Caller frees. */
+char *speedup_advice(const struct choice *best, double step_s, double least);
+
+#endif
