@@ -83,4 +83,6 @@ void draft_training(struct draft *draft, const struct dataset *train)
 		train_images(draft, train);
 	else
 		train_table(draft, train);
+	draft_add(&draft->rest, "choose both to suit the network between hosts", "sync: auto");
+	draft_add(&draft->rest, NULL, "compress: auto");
 }
