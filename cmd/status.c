@@ -8,6 +8,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
 #include "cmd/commands.h"
+#include "cmd/report/series.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/summary.h"
 #include "lib/base/buf.h"
@@ -187,6 +188,17 @@ static void print_lost(const struct json *lost)
 	}
 }
 
+/* The measured step times are in the metrics, which are read only if there are decisions. */
+static void print_decisions(const struct run *run)
+{
+	struct metrics_reader metrics = { .dir = run->dir };
+
+	if (decision_log_read(&metrics.decisions, run->dir))
+		metrics_reader_update(&metrics);
+	decision_log_print(&metrics.decisions);
+	metrics_reader_release(&metrics);
+}
+
 /* Also sets the key that the result has, for a run that has no result yet. */
 static void warn_overlap(struct run *run)
 {
@@ -219,6 +231,7 @@ static int status(const struct flags *flags)
 		print_run(&run);
 		print_ranks(json_get(run.facts, "ranks"));
 		changes_print(run.facts);
+		print_decisions(&run);
 		print_lost(json_get(run.facts, "lost"));
 		log_remedy(&run);
 	}

@@ -167,11 +167,27 @@ function thinLogTicks(scale, show) {
 		scale.ticks = scale.ticks.filter(({ value }) => round.test(value.toExponential(1)));
 }
 
+const verticals = values => ({
+	id: 'verticals',
+	beforeDatasetsDraw({ ctx, chartArea, scales }) {
+		ctx.save();
+		ctx.strokeStyle = paint('quiet');
+		ctx.setLineDash([3, 3]);
+		ctx.beginPath();
+		for (const x of values.map(value => scales.x.getPixelForValue(value))) {
+			ctx.moveTo(x, chartArea.top);
+			ctx.lineTo(x, chartArea.bottom);
+		}
+		ctx.stroke();
+		ctx.restore();
+	},
+});
+
 /*
  * Draws lines { name, colour, dash, x, y, low, high, raw, dots, marked } over `axis` { label, show, range, zoom }.
- * `show` formats y values; the y axis never exceeds `ceiling`.
+ * `show` formats y values; the y axis never exceeds `ceiling`. `marks` are x values that get a vertical line.
  */
-function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling = Infinity }) {
+function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling = Infinity, marks = [] }) {
 	const positive = lines.flatMap(line => line.raw || line.y).filter(y => y > 0);
 	const log = wantsLog && Math.max(...positive) > 4 * Math.min(...positive); /* a short range has too few ticks */
 	const [min, max] = axis.range || [0, Math.max(...lines.flatMap(line => line.x.slice(-1)))];
@@ -190,6 +206,7 @@ function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling
 		} };
 	const drawn = chart(parent, title, note, 240 + 20 * Math.floor(lines.length / 3), {
 		type: 'line', data: { datasets: lines.flatMap((line, i) => lineDatasets(line, i, unit, log, !wantsLog)) },
+		plugins: [verticals(marks.filter(mark => mark >= min && mark <= max).map(mark => mark / unit))],
 		options: { scales: { x, y }, interaction: { mode: 'lines', intersect: false }, layout: { padding: { top: 4, right: 6 } },
 			clip: axis.zoomed ? { left: 0, right: 0, top: 6, bottom: 6 } : 8, plugins: {
 				legend: { display: lines.length > 1, onClick: toggleLine, labels: { filter: item => item.text } },

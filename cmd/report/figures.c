@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
@@ -144,19 +145,31 @@ static void add_cost(struct figure **at, const struct subject *subject)
 	figure_add(at, "Data sent", "%s%s", text, text[0] ? less : "");
 }
 
+static void add_strategy(struct figure **at, const struct subject *subject)
+{
+	const struct setting *strategy = settings_find(&subject->recipe, "sync.strategy");
+	const char *name = strategy && strategy->count == 1 ? strategy->values[0] : "";
+	const char *chosen = decision_log_last(&subject->metrics.decisions);
+
+	if (!chosen && fact(subject, "hosts") == 1)
+		chosen = "bsp";
+	if (chosen && strcmp(name, "auto") == 0)
+		figure_add(at, "Strategy", "auto: %s", chosen);
+	else
+		figure_add(at, "Strategy", "%s", name);
+}
+
 void subject_figures(const struct subject *subject, struct figure figures[FIGURES])
 {
 	const struct json *run = subject->run.facts;
 	unsigned long long ranks = json_get_count(run, "world", 0);
 	unsigned long long parameters = json_get_count(run, "parameters", 0);
-	const struct setting *strategy = settings_find(&subject->recipe, "sync.strategy");
 	struct figure *at = figures;
 	char text[32] = "";
 
 	add_results(&at, subject);
 	add_cost(&at, subject);
-	figure_add(&at, "Strategy", "%s",
-		   strategy && strategy->count == 1 ? strategy->values[0] : "");
+	add_strategy(&at, subject);
 	if (!ranks)
 		ranks = json_size(json_get(run, "ranks"));
 	figure_add_real(&at, "Ranks", ranks ? (double)ranks : NAN, 0, "");

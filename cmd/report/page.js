@@ -44,11 +44,12 @@ function addLines(grid, title, candidates, options) {
 	const { runs } = state.report, lines = candidates.filter(Boolean), axis = AXES[state.axis];
 	const end = Math.max(...runs.flatMap(run => (axis.values(run.steps, run) || []).slice(-1)));
 	const width = Math.max(...lines.map(line => line.low ? line.width : 1));
+	const marks = runs.length === 1 ? decisionMarks(runs[0]) : [];
 	const notes = [width > 1 && `Each point is the mean of up to ${width} values${options.log ? '' : '; the band shows their range'}.`,
-		lines.some(line => line.marked >= 0) && 'The large dot marks the best checkpoint.'];
+		lines.some(line => line.marked >= 0) && 'The large dot marks the best checkpoint.', marks.length > 0 && 'Dashed lines mark decisions of --auto.'];
 
 	if (lines.some(line => line.x.length > 1))
-		curves(grid, title, notes.filter(Boolean).join(' '), { lines, ...options,
+		curves(grid, title, notes.filter(Boolean).join(' '), { lines, marks, ...options,
 			axis: { ...axis, range: state.range || [0, end], zoomed: state.range, zoom: range => update({ range }) } });
 }
 
@@ -187,6 +188,13 @@ function addBandwidth(grid, { network, topology }) {
 		describe: (row, column, value) => `${network.hosts[row]} to ${network.hosts[column]}: ${bits(value)}` });
 }
 
+function trafficNote(runs) {
+	const commands = runs.filter(run => run.command).length;
+
+	return commands === runs.length ? 'Counted over all starts of the command.' :
+		`Counted since the run was last started or resumed${commands ? '; for a command, over all its starts' : ''}.`;
+}
+
 function addTraffic(grid) {
 	const { runs } = state.report;
 	const rows = runs.filter(run => run.bytes_sent > 0).flatMap(run => {
@@ -198,8 +206,13 @@ function addTraffic(grid) {
 	});
 
 	if (rows.length)
-		bars(grid, 'Data sent by all ranks', 'Counted since the run was last started or resumed.', { rows, show: bytes });
+		bars(grid, 'Data sent by all ranks', trafficNote(runs), { rows, show: bytes });
 }
+
+/* `columns` are pairs of a heading and a function that returns the text of a row's cell. */
+const addTable = (grid, title, note, columns, rows) => figure(grid, title, note, element('div', { class: 'scroll' }, element('table', {},
+	element('tr', {}, ...columns.map(([name]) => element('th', {}, name))),
+	...rows.map(row => element('tr', {}, ...columns.map(([, text]) => element('td', {}, text(row))))))));
 
 /* Ranks change when a run resumes on other hosts, or continues without lost ones. */
 function addMembers(grid, run) {
@@ -210,9 +223,27 @@ function addMembers(grid, run) {
 			['Repeated steps', start => start.repeated_steps ? whole(start.repeated_steps) : ''], ['Reason', start => start.why || '']] : []];
 
 	if (starts.length > 1)
-		figure(grid, 'Restarts and resizes', '', element('div', { class: 'scroll' }, element('table', {},
-			element('tr', {}, ...columns.map(([name]) => element('th', {}, name))),
-			...starts.map(start => element('tr', {}, ...columns.map(([, text]) => element('td', {}, text(start))))))));
+		addTable(grid, 'Restarts and resizes', '', columns, starts);
+}
+
+function addDecisions(grid, { decisions }) {
+	if (!decisions)
+		return;
+	const time = value => value === null ? '–' : seconds(value), { flags } = decisions[decisions.length - 1];
+	const columns = [['After step', each => whole(each.step)], ['Choice', each => each.summary], ['Reason', each => each.why],
+		['Predicted step', each => time(each.step_s)], ['Measured step', each => time(each.measured_s)],
+		['Extra steps', each => each.step_factor < 1.015 ? 'none' : `${whole(100 * (each.step_factor - 1))} %`]];
+
+	addTable(grid, 'Decisions of --auto', 'Extra steps are those expected to reach the same loss as with exact averaging in every step (bsp). ' +
+		(flags ? `To fix the last choice: ${flags}` : ''), columns, decisions).classList.add('full');
+}
+
+/* The positions of a run's decisions on the x axis: the last point before each, where the axis is not in steps. */
+function decisionMarks(run) {
+	const x = AXES[state.axis].values(run.steps, run);
+
+	return (x && run.decisions || []).filter(({ step }) => step > 0 && step >= run.steps.step[0])
+		.map(({ step }) => state.axis === 'steps' ? step : x[run.steps.step.filter(each => each <= step).length - 1]);
 }
 
 /* Adds a grid that `fill` fills, below `heading` if there is one. An empty section is removed. */
@@ -226,6 +257,7 @@ function section(parent, heading, fill) {
 }
 
 function addRunDetails(grid, run) {
+	addDecisions(grid, run);
 	addRanks(grid, run);
 	addPrediction(grid, run);
 	addBandwidth(grid, run);

@@ -10,7 +10,9 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/result.h"
+#include "lib/system/file.h"
 
 enum { MEMBERS = 200 }; /* changes of ranks to list */
 
@@ -181,6 +183,7 @@ static void reader_take(struct metrics_reader *reader, const char *line, size_t 
 	if (kind)
 		reader->sent += json_get_real(record, "bytes_sent", 0);
 	if (kind && strcmp(kind, "step") == 0) {
+		decision_log_step(&reader->decisions, record);
 		reader_take_step(reader, record);
 	} else if (kind && strcmp(kind, "eval") == 0) {
 		reader_take_eval(reader, record);
@@ -195,11 +198,11 @@ static void reader_take(struct metrics_reader *reader, const char *line, size_t 
 
 static void reader_restart(struct metrics_reader *reader)
 {
-	char *path = reader->path;
+	struct metrics_reader empty = { .dir = reader->dir };
 
-	reader->path = NULL;
 	metrics_reader_release(reader);
-	reader->path = path;
+	*reader = empty;
+	decision_log_read(&reader->decisions, reader->dir);
 }
 
 /* True unless the file was cut to an earlier step since, and perhaps has grown again. */
@@ -217,14 +220,17 @@ static bool is_unchanged(const struct metrics_reader *reader, FILE *in)
 
 void metrics_reader_update(struct metrics_reader *reader)
 {
-	FILE *in = fopen(reader->path, "re");
+	char *path = path_join(reader->dir, RUNDIR_METRICS);
+	FILE *in = fopen(path, "re");
+	bool decided = decision_log_read(&reader->decisions, reader->dir);
 	char *lines[2] = { NULL, NULL }; /* the last whole one, and the next */
 	size_t room[2] = { 0, 0 }, next = 0;
 	ssize_t got;
 
+	free(path);
 	if (!in)
 		return;
-	if (!is_unchanged(reader, in)) {
+	if (decided || !is_unchanged(reader, in)) {
 		reader_restart(reader);
 		rewind(in);
 	}
@@ -324,7 +330,7 @@ void metrics_reader_release(struct metrics_reader *reader)
 	json_free(reader->last_eval);
 	json_free(reader->model);
 	json_free(reader->members);
+	decision_log_release(&reader->decisions);
 	free(reader->last_line);
-	free(reader->path);
 	*reader = (struct metrics_reader){ 0 };
 }

@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cmd/report/decision_log.h"
+
 struct json;
 
 enum { SERIES_POINTS = 400, SERIES_COLUMNS = 20 };
@@ -25,18 +27,19 @@ struct series {
 	size_t count, width;	     /* records in a full point */
 };
 
-/* Reads step and evaluation records from a file that may still grow. Zero it, then set `path`. */
+/* Reads step and evaluation records from a file that may still grow. Zero it, then set `dir`. */
 struct metrics_reader {
-	char *path; /* owned */
+	const char *dir; /* run directory; borrowed */
 	uint64_t read;
 	char *last_line; /* ends at `read`; NULL: none */
 	double sent;	 /* bytes so far */
 	struct series steps, evals;
 	struct json *last_step, *last_eval; /* records; NULL: none */
 	struct json *members;		    /* changes of membership, an array; NULL: none */
-	struct json *model;		    /* see result_model; NULL: no evaluation */
-	uint64_t steps_per_epoch;	    /* 0: the second epoch has not begun */
-	double loss_sum, targets;	    /* over the steps of the last step's epoch */
+	struct decision_log decisions;
+	struct json *model;	  /* see result_model; NULL: no evaluation */
+	uint64_t steps_per_epoch; /* 0: the second epoch has not begun */
+	double loss_sum, targets; /* over the steps of the last step's epoch */
 };
 
 /* Reads the lines that were added since the last call. A missing file has none. */

@@ -85,7 +85,7 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 			if (strcmp(subjects[k].run.dir, subjects[i].run.dir) == 0)
 				return error_set(err, "'%s' and '%s' are the same run", words[k],
 						 words[i]);
-		subjects[i].metrics.path = path_join(subjects[i].run.dir, RUNDIR_METRICS);
+		subjects[i].metrics.dir = subjects[i].run.dir;
 		read_metrics(&subjects[i]);
 		read_recipe(&subjects[i]);
 	}
@@ -176,6 +176,8 @@ struct json *subject_json(const struct subject *subject)
 		json_add(json, "classes", json_clone(classes));
 	if (subject->metrics.members)
 		json_add(json, "members", json_clone(subject->metrics.members));
+	add_if(json, "decisions", decision_log_json(&subject->metrics.decisions));
+	json_add_bool(json, "command", settings_has(&subject->recipe, "model.command"));
 	json_add_count(json, "steps_per_epoch", subject->metrics.steps_per_epoch);
 	if (checkpoint && strcmp(checkpoint, "best") == 0)
 		json_add_count(json, "best_step",
