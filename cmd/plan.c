@@ -9,6 +9,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
+#include "cmd/plan_auto.h"
 #include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -18,11 +19,16 @@
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
+#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
+#include "lib/plan/speedup.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/job_auto.h"
+
+#define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
 
 enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
 
@@ -45,6 +51,11 @@ struct planning {
 	struct plan_list list;
 	char *advice, *verdict; /* NULL: none */
 	bool measured;		/* compute_s, on this machine */
+	bool adapts;		/* the recipe has both sync and compress auto */
+	double *compute_s;	/* [world]; NULL without a recipe */
+	struct choice_env choice_env;
+	struct choices choices; /* of `--auto`; empty without a recipe */
+	char *speedup;		/* NULL: none */
 };
 
 /* True if the links file has the compute time of a host. */
@@ -68,14 +79,19 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return 0; /* reported with the recipe's other problems */
 	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
 	calibrate_buckets(&planning->env, job, model);
-	calibrate_codec(&planning->env.codec, job, model, load->steps,
-			job->params.emulate ? world : planning->slots[0]);
+	if (!job_chooses_scheme(job))
+		calibrate_codec(&planning->env.codec, job, model, load->steps,
+				job->params.emulate ? world : planning->slots[0]);
 	model_free(model);
 	planning->measured =
 		isnan(planning->env.compute_s) && !links_tell_compute(&planning->links);
 	if (planning->measured &&
 	    calibrate_job(job, world, planning->slots[0], &planning->env.compute_s, err) < 0)
 		return -1;
+	planning->adapts = job_adapts(job);
+	planning->compute_s = calibrate_ranks(&planning->env, job);
+	job_choice_inputs(job, planning->env.bytes, &planning->choice_env);
+	planning->choice_env.steps = load->steps;
 	calibrate_faults(&planning->env, job);
 	return 0;
 }
@@ -211,8 +227,7 @@ static void plan_add_row(struct table *table, const struct plan *plan, bool code
 	table_add(table, "%s", plan->bottleneck);
 }
 
-/* Prints all candidates, the chosen one first. */
-static void plan_print_table(const struct planning *planning)
+static void add_candidates(struct table *table, const struct planning *planning)
 {
 	static const char *const head[] = { "plan",	  "step ms", "comm ms",	   "sent/step",
 					    "sync steps", "drift",   "bottleneck", NULL };
@@ -220,14 +235,25 @@ static void plan_print_table(const struct planning *planning)
 						  "codec ms", "sent/step",  "sync steps",
 						  "drift",    "bottleneck", NULL };
 	bool coded = planning->verdict;
+
+	table->align = coded ? "lrrrrrrl" : "lrrrrrl";
+	table_head(table, coded ? coded_head : head);
+	for (size_t i = 0; i < planning->list.count; i++)
+		plan_add_row(table, &planning->list.plans[i], coded);
+}
+
+/* Prints all candidates, the chosen one first. */
+static void plan_print_table(const struct planning *planning)
+{
 	struct style style = terminal_style(STDOUT_FILENO, planning->flags->common.color);
-	struct table table = { .align = coded ? "lrrrrrrl" : "lrrrrrl" };
+	struct table table = { 0 };
 	struct buf out = { 0 };
 	char *choice, *rest;
 
-	table_head(&table, coded ? coded_head : head);
-	for (size_t i = 0; i < planning->list.count; i++)
-		plan_add_row(&table, &planning->list.plans[i], coded);
+	if (planning->adapts)
+		plan_auto_table(&table, &planning->choices);
+	else
+		add_candidates(&table, planning);
 	table_print(&table, &out);
 	choice = strchr(out.data, '\n') + 1;
 	rest = strchr(choice, '\n');
@@ -286,17 +312,10 @@ static bool add_steps(const struct schedule *schedule, int p, struct buf *out)
 	return true;
 }
 
-static void print_choice(const struct planning *planning)
+static void print_groups(const struct planning *planning, const struct plan *chosen)
 {
-	const struct plan *chosen = &planning->list.plans[0];
-	char *label = plan_label(chosen->name);
 	struct buf out = { 0 };
 
-	printf("\nchosen: %s", label);
-	free(label);
-	if (!is_reference(chosen))
-		printf(", %.2f times as fast as a ring in the given order", gain(planning));
-	printf("\n");
 	if (chosen->kind == PLAN_DS_SYNC)
 		printf("averaging groups, separated by |:\n");
 	for (int p = 0; p < chosen->schedule.phases; p++) {
@@ -308,11 +327,40 @@ static void print_choice(const struct planning *planning)
 		buf_addf(&out, "\n");
 	}
 	fputs(buf_text(&out), stdout);
+	buf_release(&out);
+}
+
+static void print_choice(const struct planning *planning)
+{
+	const struct plan *chosen = &planning->list.plans[0];
+	char *label = plan_label(chosen->name);
+
+	printf("\nchosen: %s", label);
+	free(label);
+	if (!is_reference(chosen))
+		printf(", %.2f times as fast as a ring in the given order", gain(planning));
+	printf("\n");
+	print_groups(planning, chosen);
 	if (planning->verdict)
 		printf("note: %s\n", planning->verdict);
 	if (planning->advice)
 		printf("note: %s\n", planning->advice);
-	buf_release(&out);
+	if (planning->speedup)
+		printf("note: %s than the chosen plan; add --auto for details\n",
+		       planning->speedup);
+	if (!planning->flags->common.quiet)
+		plan_label_legend(&planning->list);
+}
+
+static void print_decision(const struct planning *planning)
+{
+	const struct choice *choice = &planning->choices.entries[0];
+
+	plan_auto_print_choice(&planning->choices, &planning->choice_env);
+	if (choice->plan.schedule.phases && !choice->keeps)
+		print_groups(planning, &choice->plan);
+	if (!planning->flags->common.quiet)
+		plan_auto_print_legend();
 }
 
 static void plan_print_text(const struct planning *planning)
@@ -329,9 +377,10 @@ static void plan_print_text(const struct planning *planning)
 	       units_show_bytes(bytes, sizeof(bytes), planning->env.bytes), compute_s * 1e3,
 	       source);
 	plan_print_table(planning);
-	print_choice(planning);
-	if (!planning->flags->common.quiet)
-		plan_label_legend(&planning->list);
+	if (planning->adapts)
+		print_decision(planning);
+	else
+		print_choice(planning);
 }
 
 /* Ratio and speed of the recipe's compressor, measured here. */
@@ -368,8 +417,28 @@ static void plan_print_json(const struct planning *planning)
 	if (planning->verdict)
 		json_add(result, "codec", codec_json(planning));
 	json_add(result, "candidates", candidates);
+	if (planning->speedup)
+		json_add_text(result, "advice", planning->speedup);
+	if (planning->adapts)
+		plan_auto_add_json(result, &planning->choices, &planning->choice_env);
 	output_json(result);
 	json_free(result);
+}
+
+/* Finds the decision of `--auto`, or its gain if the recipe does not use it. */
+static void search_choices(struct planning *planning)
+{
+	struct choice_env *env = &planning->choice_env;
+
+	env->links = &planning->links;
+	env->host_of = planning->host_of;
+	env->world = planning->env.world;
+	env->compute_s = planning->compute_s;
+	env->bytes = planning->env.bytes;
+	choice_search(&planning->choices, env);
+	if (!planning->adapts && planning->links.hosts > 1)
+		planning->speedup = speedup_advice(&planning->choices.entries[0],
+						   planning->list.plans[0].step_s, WORTH_NOTE);
 }
 
 /* Exit status. */
@@ -398,6 +467,8 @@ static int make_plan(struct planning *planning)
 		return output_failure(EXIT_FAILED, &err);
 	planning->advice = plan_advice(&planning->env, &planning->list.plans[0]);
 	planning->verdict = plan_verdict(planning->env.scheme, &planning->list);
+	if (planning->compute_s)
+		search_choices(planning);
 	return EXIT_DONE;
 }
 
@@ -428,6 +499,9 @@ static int plan_main(const struct flags *common)
 	free(planning.host_of);
 	free(planning.advice);
 	free(planning.verdict);
+	free(planning.compute_s);
+	free(planning.speedup);
+	choices_release(&planning.choices);
 	plan_list_release(&planning.list);
 	links_release(&planning.links);
 	return status;
@@ -463,6 +537,7 @@ static const struct flag plan_flag_table[] = {
 
 static const struct help_item plan_examples[] = {
 	{ "plan recipe.yaml --links links.json", "Plan a recipe on a measured network" },
+	{ "plan recipe.yaml --links links.json --auto", "Show what --auto would choose, and why" },
 	{ "plan --links links.json --bytes 100MiB --compute 200ms",
 	  "Plan for a model size and compute time" },
 	{ 0 },
@@ -483,7 +558,9 @@ const struct command plan_command = {
 		   "networks you do not have. --hosts selects hosts and sets their slots.\n"
 		   "The compute time per step comes from --compute, the links file, or a short "
 		   "measurement on this machine. If the recipe has a compressor, its ratio and "
-		   "speed are measured too, and each plan is listed with and without it.",
+		   "speed are measured too, and each plan is listed with and without it.\n"
+		   "With --auto, also compares compression, overlap, longer periods and fewer "
+		   "hosts, by their time to reach the same loss.",
 	.examples = plan_examples,
 	.manual = "dstrain-network",
 	.run = plan_main,

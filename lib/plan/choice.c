@@ -134,7 +134,7 @@ void choice_describe(const struct choice *choice, struct buf *out)
 		if (choice->single_s > 1.05 * choice->step_s)
 			add_time(out, ", one host ", choice->single_s);
 	}
-	if (choice->factor >= 1.015)
+	if (choice->factor >= CHOICE_FREE)
 		buf_addf(out, "; expect about %.0f %% more steps for the same loss",
 			 100 * (choice->factor - 1));
 	else

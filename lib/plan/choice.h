@@ -22,6 +22,8 @@ enum choice_level {
 };
 extern const char *const choice_levels[]; /* NULL-terminated */
 
+#define CHOICE_FREE 1.015 /* smaller step factors are reported as no loss of quality */
+
 /* All pointers are owned. Zeroed is valid. */
 struct choice {
 	uint64_t step; /* steps completed when it takes effect */

@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
@@ -119,6 +120,21 @@ static double compute_of_rank(const struct plan_env *env, int rank)
 	if (!isnan(env->compute_s))
 		return env->compute_s;
 	return of_hosts ? fmax(of_hosts[env->host_of[rank]], 0) : 0;
+}
+
+double *calibrate_ranks(const struct plan_env *env, const struct job *job)
+{
+	double *mean_s = xcalloc((size_t)env->world, sizeof(*mean_s));
+
+	for (int rank = 0; rank < env->world; rank++) {
+		struct fault fault =
+			fault_of_rank(&job->fault, job->params.seed, (unsigned)rank, 1);
+
+		for (size_t step = 0; step < MOST; step++)
+			mean_s[rank] +=
+				fault_lasts(&fault, step, compute_of_rank(env, rank)) / MOST;
+	}
+	return mean_s;
 }
 
 void calibrate_faults(struct plan_env *env, const struct job *job)

@@ -22,6 +22,9 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model);
 /* Returns the slowdown when `ranks_here` ranks share this machine's CPUs. */
 double calibrate_crowding(size_t ranks_here);
+/* Returns the mean compute time of each rank, [env->world], with the job's injected delays. Call it
+ * before calibrate_faults. Caller frees. */
+double *calibrate_ranks(const struct plan_env *env, const struct job *job);
 /* Adds the job's injected delays (fault.compute and stragglers) to the compute time in `env`. */
 void calibrate_faults(struct plan_env *env, const struct job *job);
 
