@@ -19,6 +19,7 @@
 #include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
 #include "runtime/job/class_weights.h"
+#include "runtime/job/job_auto.h"
 
 struct check_flags {
 	struct flags common;
@@ -145,7 +146,7 @@ static void print_gpus(const struct job *job)
 }
 
 static void check_print_text(const struct job_load *load, const struct model *model, size_t ranks,
-			     const struct check_flags *flags)
+			     size_t hosts, const struct check_flags *flags)
 {
 	struct buf out = { 0 };
 
@@ -157,6 +158,9 @@ static void check_print_text(const struct job_load *load, const struct model *mo
 		if (model)
 			layers_print(load, model, ranks);
 		print_gpus(&load->job);
+		if (job_adapts(&load->job) && (hosts > 1 || load->job.params.emulate))
+			printf("auto: the strategy and compression are chosen during the run%s\n",
+			       load->path ? "; `dstrain plan` predicts the choice" : "");
 		printf("%s: ok\n", load->path ? flags->common.operands[0] : load->command);
 	}
 }
@@ -174,8 +178,9 @@ static void check_device(struct job_load *load, const struct hosts *hosts)
 				     "%s", err.text);
 }
 
-/* Checks the hosts file, if one is named, without connecting. Returns the number of ranks. */
-static size_t check_hosts(struct job_load *load)
+/* Checks the hosts file, if one is named, without connecting. Returns the number of ranks, and sets
+ * *count to that of hosts. */
+static size_t check_hosts(struct job_load *load, size_t *count)
 {
 	const struct setting *spec = settings_find(&load->resolved, "hosts");
 	size_t before = load->problems.count, ranks = 1;
@@ -186,6 +191,7 @@ static size_t check_hosts(struct job_load *load)
 		return ranks;
 	if (hosts_load(&hosts, spec->values[0], &load->problems, &err) == 0) {
 		ranks = hosts_slots(&hosts);
+		*count = hosts.count;
 		if (job_load_fits(load, ranks, &err) < 0)
 			problems_add(&load->problems, spec->value_location, "%s", err.text);
 		check_device(load, &hosts);
@@ -254,21 +260,21 @@ static int check_main(const struct flags *common)
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
 	struct job_load load = { .allocated = true };
 	struct model *model = NULL;
-	size_t ranks;
+	size_t ranks, hosts = 1;
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
-	ranks = check_hosts(&load);
+	ranks = check_hosts(&load, &hosts);
 	if (load.problems.count == 0 && load.job.data.entry) /* a script knows its own model */
 		model = check_model(&load, ranks);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	if (status == EXIT_DONE)
-		job_load_advise(&load, ranks);
+		job_load_advise(&load, ranks, hosts);
 	job_load_report(&load);
 	if (flags->common.json)
 		check_print_json(&load, model, ranks);
 	else if (status == EXIT_DONE)
-		check_print_text(&load, model, ranks, flags);
+		check_print_text(&load, model, ranks, hosts, flags);
 	model_free(model);
 	job_load_release(&load);
 	return status;

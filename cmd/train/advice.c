@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/transport/transport.h"
 
 static void advise_on_strategy(const struct job *job, size_t ranks)
@@ -33,7 +34,7 @@ static void advise_on_optimizer(const struct job *job, size_t ranks)
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 
 	if (ranks == 1 || job->shard.kind == SHARD_IID || !optimizer || optimizer->velocity ||
-	    strategy->chosen_by_plan || sync_adds_up(strategy))
+	    strategy->chosen_by_plan || job_adapts(job) || sync_adds_up(strategy))
 		return;
 	log_warn("train.optimizer=%s: with sync.strategy=%s, each rank adapts its step sizes to "
 		 "its own data, which reduces accuracy on non-IID data; set sync.strategy=bsp, or "
@@ -71,12 +72,14 @@ static bool normalises(const struct setting *setting)
 	return strncmp(setting->key, "model.", 6) == 0 && strcmp(last, ".sync") == 0;
 }
 
-static void advise_on_norm(const struct job_load *load, size_t ranks)
+/* On one host, `--auto` runs bsp. */
+static void advise_on_norm(const struct job_load *load, size_t ranks, size_t hosts)
 {
 	enum { FEW = 16 };
 	const struct sync_strategy *strategy = PART_AS(&load->job.sync, struct sync_strategy);
 	size_t share = load->job.params.batch / ranks;
-	bool adds_up = sync_adds_up(strategy), sync = false;
+	bool plain = job_adapts(&load->job) && hosts == 1 && !load->job.params.emulate;
+	bool adds_up = plain || sync_adds_up(strategy), sync = false;
 	struct error ignored;
 
 	if (ranks == 1 || share >= FEW || strategy->chosen_by_plan)
@@ -104,11 +107,11 @@ static void advise_on_transport(const struct job *job, size_t ranks)
 			 "network that you trust");
 }
 
-void job_load_advise(const struct job_load *load, size_t ranks)
+void job_load_advise(const struct job_load *load, size_t ranks, size_t hosts)
 {
 	advise_on_strategy(&load->job, ranks);
 	advise_on_optimizer(&load->job, ranks);
 	advise_on_scheme(load, ranks);
-	advise_on_norm(load, ranks);
+	advise_on_norm(load, ranks, hosts);
 	advise_on_transport(&load->job, ranks);
 }

@@ -81,7 +81,7 @@ static void dry_run_print_text(const struct train *train)
 	if (plans_later(train))
 		printf("plan: chosen once the script has built its model\n");
 	if (job_adapts(&train->load->job) && train->plan.rank_plan.world)
-		printf("plan: chosen while training\n");
+		printf("plan: the strategy and compression are chosen during the run\n");
 	if (train->plan.why)
 		printf("plan: %s\n", train->plan.why);
 	if (train->plan.compression)
