@@ -20,8 +20,10 @@ enum {
 	GROWTH = 8,	  /* maximum growth of a flow from round to round */
 	SPARSE_GROWTH = 3 /* growth in the sparse round */
 };
-static const double FLOW_PART = 1.0 / 6; /* intended duration of a flow, as part of the budget */
-static const double LEAST_S = 20e-6;	 /* resolution of a duration */
+static const double FLOWS = 6;	  /* the budget, as a multiple of a flow's intended duration */
+static const double JITTERS = 10; /* intended duration of a flow, as a multiple of the jitter */
+static const double BURST_BYTES = 64 << 10;    /* assumed limit of a token bucket */
+static const double LEAST_S = 20e-6;	       /* resolution of a duration */
 static const double MESSAGE_BYTES = 256 << 10; /* its transfer time is the distance between hosts */
 static const double GAP = 3; /* an island is this much farther from other hosts than it is wide */
 static const double GAIN = 1.4; /* flows that share a link gain at least this in the sparse round */
@@ -66,7 +68,14 @@ static double flow_rate(const struct timings *t, const struct timings_round *rou
 	return (double)round->bytes[pair] / duration(t, round, pair);
 }
 
-/* Rate of a pair while all hosts send. Small flows are ignored: they may fit into a burst. */
+/* Fraction of a transfer's rate that counts, if the largest transfer had `most` bytes. Much of a
+ * smaller one may have passed in a burst. */
+static double credit(double bytes, double most)
+{
+	return bytes >= 0.75 * most ? 1 : fmax(1 - BURST_BYTES / bytes, 0);
+}
+
+/* Rate of a pair while all hosts send. */
 static double crowded_rate(const struct timings *t, size_t pair)
 {
 	size_t most = 0;
@@ -75,8 +84,8 @@ static double crowded_rate(const struct timings *t, size_t pair)
 	for (size_t r = 0; r < t->count && !t->rounds[r].sparse; r++)
 		most = t->rounds[r].bytes[pair] > most ? t->rounds[r].bytes[pair] : most;
 	for (size_t r = 0; r < t->count && !t->rounds[r].sparse; r++)
-		if (2 * t->rounds[r].bytes[pair] > most)
-			rate = fmax(rate, flow_rate(t, &t->rounds[r], pair));
+		rate = fmax(rate, flow_rate(t, &t->rounds[r], pair) *
+					  credit((double)t->rounds[r].bytes[pair], (double)most));
 	return rate;
 }
 
@@ -170,10 +179,10 @@ static size_t next_bytes(const struct timings *t, size_t pair, double aim_s)
 
 /* Three rounds run unless the links are very slow, as a busy CPU may spoil one. Further rounds run
  * while flows still grow and the budget lasts. */
-static bool needs_crowded_round(const struct timings *t, double budget_s)
+static bool needs_crowded_round(const struct timings *t, double aim_s)
 {
 	size_t n = t->hosts;
-	double spent_s = 0, last_s = 0;
+	double budget_s = FLOWS * aim_s, spent_s = 0, last_s = 0;
 	bool grows = false;
 
 	for (size_t r = 0; r < t->count; r++) {
@@ -187,8 +196,8 @@ static bool needs_crowded_round(const struct timings *t, double budget_s)
 	if (t->count < 3)
 		return t->count < 2 || spent_s < 3 * budget_s;
 	for (size_t p = 0; p < n * n; p++)
-		grows |= p / n != p % n && next_bytes(t, p, FLOW_PART * budget_s) >
-						   2 * t->rounds[t->count - 1].bytes[p];
+		grows |= p / n != p % n &&
+			 next_bytes(t, p, aim_s) > 2 * t->rounds[t->count - 1].bytes[p];
 	return grows && t->count + 1 < TIMINGS_ROUNDS && spent_s + last_s < budget_s;
 }
 
@@ -217,8 +226,9 @@ struct timings_round *timings_next(struct timings *timings, double budget_s)
 {
 	size_t n = timings->hosts, count = timings->count;
 	size_t first = (size_t)fmax(FIRST_BYTES / (double)(n - 1), LEAST_FLOW_BYTES);
-	struct timings_round round = { .sparse = !needs_crowded_round(timings, budget_s) };
-	double aim_s = FLOW_PART * budget_s;
+	double least_s = budget_s / FLOWS;
+	double aim_s = fmin(fmax(JITTERS * timings->jitter_s, least_s), 3 * least_s);
+	struct timings_round round = { .sparse = !needs_crowded_round(timings, aim_s) };
 
 	if ((count > 0 && timings->rounds[count - 1].sparse) || (round.sparse && n == 2))
 		return NULL;
@@ -272,8 +282,7 @@ static struct load load_of_flows(struct transfer *flows, size_t count)
 		flows[periods++] = flow;
 		load.busy_s += flow.end - flow.begin;
 		load.bytes += flow.bytes;
-		if (load.bytes >= 0.75 * all)
-			load.rate = fmax(load.rate, load.bytes / load.busy_s);
+		load.rate = fmax(load.rate, load.bytes / load.busy_s * credit(load.bytes, all));
 	}
 	return load;
 }
@@ -299,7 +308,7 @@ static struct load load_of_segment(const struct timings *t, const struct timings
 	return load;
 }
 
-/* The best rate of the larger rounds. A token bucket lets a burst pass at once; the first round
+/* The best rate of the rounds. A token bucket lets a burst pass at once; the first round
  * reveals that by being too fast, and its bytes and time are then deducted. */
 static double capacity(const struct timings *t, const int *host_of,
 		       const struct link_segment *segment)
@@ -317,8 +326,7 @@ static double capacity(const struct timings *t, const int *host_of,
 		double deduction =
 			part <= 0.5 && time_part < part ? (1 - part) / (1 - time_part) : 1;
 
-		if (2 * loads[r].bytes > most)
-			best = fmax(best, loads[r].rate * deduction);
+		best = fmax(best, loads[r].rate * fmin(deduction, credit(loads[r].bytes, most)));
 	}
 	return best;
 }

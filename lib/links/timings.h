@@ -23,7 +23,8 @@ struct timings_round {
 
 struct timings {
 	size_t hosts;
-	double *delay; /* matrix: lowest one-way delay, plus the difference between the clocks */
+	double *delay;	 /* matrix: lowest one-way delay, plus the difference between the clocks */
+	double jitter_s; /* mean excess of a short message's delay over the lowest */
 	struct timings_round rounds[TIMINGS_ROUNDS];
 	size_t count;
 };
@@ -32,7 +33,8 @@ void timings_init(struct timings *timings, size_t hosts); /* at least two */
 void timings_release(struct timings *timings);
 
 /* Adds a round and sets its bytes; the caller fills in its times and updates the delays. Returns
- * NULL when the measurement is complete. All rounds together aim to take `budget_s`. */
+ * NULL when the measurement is complete. All rounds together aim to take `budget_s`, or up to three
+ * times as long if the jitter is high. */
 struct timings_round *timings_next(struct timings *timings, double budget_s);
 
 /*

@@ -35,6 +35,8 @@ struct measurement {
 	int *ranks, *hosts; /* [count] the first member on each host, and that host */
 	size_t count, self;
 	struct peer *peers; /* [count] */
+	double delay_sum;   /* of the timestamps that all peers sent in each exchange */
+	size_t exchanges;
 	struct timings timings;
 };
 
@@ -78,15 +80,28 @@ static int exchange(struct measurement *m, const void *bytes, struct error *err)
 	for (size_t i = 1; i < m->count; i++) {
 		struct peer *peer = &m->peers[after(m, i)];
 		struct wire wire = wire_reader(peer->stamp, NUMBER);
+		double delay;
 
 		if (coll_wait(m->net, peer->requests, MESSAGES, status ? &later : err) < 0)
 			status = -1;
 		peer->start = wire_get_f64(&wire);
-		peer->delay =
-			fmin(peer->delay, net_arrival(&peer->requests[STAMP_IN]) - peer->start);
+		delay = net_arrival(&peer->requests[STAMP_IN]) - peer->start;
+		peer->delay = fmin(peer->delay, delay);
+		m->delay_sum += delay;
 	}
+	m->exchanges++;
 	buf_release(&stamp);
 	return status;
+}
+
+/* The jitter of the timestamps that this host has received. */
+static double jitter(const struct measurement *m)
+{
+	double excess = m->delay_sum / (double)m->exchanges;
+
+	for (size_t i = 1; i < m->count; i++)
+		excess -= m->peers[after(m, i)].delay;
+	return excess / (double)(m->count - 1);
 }
 
 /* Exchanges the delay and the arrival time of each flow, which only its receiver knows. */
@@ -102,9 +117,11 @@ static int share_timings(struct measurement *m, struct timings_round *round, str
 		round->start[from] = peer->start;
 		wire_put_f64(&report, peer->delay);
 		wire_put_f64(&report, net_arrival(&peer->requests[BYTES_IN]));
-		peer->in = peer->out = 2 * n * NUMBER;
+		peer->in = peer->out = (2 * n + 1) * NUMBER;
 	}
+	wire_put_f64(&report, jitter(m));
 	status = exchange(m, report.data, err);
+	m->timings.jitter_s = 0;
 	for (size_t to = 0; to < n && status == 0; to++) {
 		struct wire wire = to == m->self
 					   ? wire_reader(report.data, report.length)
@@ -114,6 +131,7 @@ static int share_timings(struct measurement *m, struct timings_round *round, str
 			m->timings.delay[from * n + to] = wire_get_f64(&wire);
 			round->arrival[from * n + to] = wire_get_f64(&wire);
 		}
+		m->timings.jitter_s += wire_get_f64(&wire) / (double)n;
 	}
 	buf_release(&report);
 	return status;

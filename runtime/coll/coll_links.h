@@ -15,8 +15,9 @@ struct net;
  * round-trip times, rates and segments (lib/links/timings.h); other members' links are unchanged.
  * Nothing is measured within a host, or for a host without a member.
  *
- * Aims to take `budget_s`, which must be equal on all members, but needs about five round trips.
- * A host sends at most 12 MiB, which net_bytes counts as payload. Fails only if the net fails.
+ * Aims to take `budget_s`, which must be equal on all members, but needs about five round trips,
+ * and takes longer on a busy CPU. A host sends at most 12 MiB, which net_bytes counts as payload.
+ * Fails only if the net fails.
  */
 int coll_links(struct net *net, const struct group *world, const int *host_of, double budget_s,
 	       struct links *links, struct error *err);

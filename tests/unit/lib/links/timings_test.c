@@ -17,7 +17,8 @@ struct network {
 	struct links truth, found;
 	double burst_bytes; /* of each host, sent at once */
 	size_t stalled;	    /* from 1: a round in which host 1 receives 80 ms late */
-	double seconds;	    /* of all rounds */
+	double jitter_s;
+	double seconds; /* of all rounds */
 };
 
 /* Limits the traffic from and to the hosts in the bit mask. */
@@ -74,6 +75,7 @@ static void simulate(struct network *network, struct timings *t, struct timings_
 		round->arrival[p] = round->start[from] + t->delay[p] + finish[f] +
 				    (to == 1 && t->count == network->stalled ? 0.08 : 0);
 	}
+	t->jitter_s = network->jitter_s;
 	network->seconds += longest + network->truth.pairs[1].rtt_s;
 	flow_net_free(net);
 }
@@ -163,6 +165,21 @@ static void a_stalled_round_changes_little(void **state)
 	}
 }
 
+static void jitter_lengthens_the_rounds_up_to_threefold(void **state)
+{
+	double seconds[2];
+
+	(void)state;
+	for (size_t busy = 0; busy < 2; busy++) {
+		struct network office = network_new(4, 10 * MBIT, 1e-3);
+
+		office.jitter_s = (double)busy;
+		check(&office, 0.01, 0);
+		seconds[busy] = office.seconds;
+	}
+	assert_true(seconds[1] > 2 * seconds[0] && seconds[1] < 3 * seconds[0]);
+}
+
 static void a_burst_is_not_taken_for_the_rate(void **state)
 {
 	struct network shaped = network_new(4, 10 * MBIT, 1e-3);
@@ -180,6 +197,7 @@ int main(void)
 		cmocka_unit_test(unequal_racks_are_found_in_any_order),
 		cmocka_unit_test(limits_of_pairs_are_not_taken_for_shared_links),
 		cmocka_unit_test(a_stalled_round_changes_little),
+		cmocka_unit_test(jitter_lengthens_the_rounds_up_to_threefold),
 		cmocka_unit_test(a_burst_is_not_taken_for_the_rate),
 	};
 
