@@ -273,6 +273,23 @@ int exchange_mean_buckets(struct exchange *exchange, const struct group *group, 
 	return mean(exchange, &all, buckets->bounds, buckets->count, err);
 }
 
+int exchange_sum_exactly(struct exchange *exchange, const struct group *group,
+			 const struct buckets *buckets, struct error *err)
+{
+	struct coll_span *spans = xcalloc(buckets->count, sizeof(*spans));
+	const size_t *bounds = buckets->bounds;
+	int status;
+
+	overflow_announce(exchange, group, buckets);
+	for (size_t i = 0; i < buckets->count; i++)
+		spans[i] = (struct coll_span){ buckets->block + bounds[i + 1],
+					       bounds[i] - bounds[i + 1] };
+	status = coll_allreduce_many(exchange->env.net, group, COLL_AUTO, spans, buckets->count,
+				     err);
+	free(spans);
+	return status;
+}
+
 double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost)
 {
 	size_t count = exchange->env.count;

@@ -83,6 +83,9 @@ int exchange_sum_buckets(struct exchange *exchange, const struct group *group, s
 			 const struct buckets *buckets, struct error *err);
 int exchange_mean_buckets(struct exchange *exchange, const struct group *group, size_t step,
 			  const struct buckets *buckets, struct error *err);
+/* Sums the buckets without compression. May overlap with exchange_differences. */
+int exchange_sum_exactly(struct exchange *exchange, const struct group *group,
+			 const struct buckets *buckets, struct error *err);
 /* Estimates the seconds to compress and send one float. The result is the same on all ranks. */
 double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost);
 

@@ -98,7 +98,7 @@ static void restore_state(struct exchange *exchange, struct overflow *overflow)
 static void send_flag(struct exchange *exchange, struct overflow *overflow,
 		      const struct group *group)
 {
-	size_t *lengths = exchange->numbers;
+	size_t *lengths = xcalloc((size_t)group->count, sizeof(*lengths));
 
 	overflow->group = *group;
 	overflow->group.id = FLAGS;
@@ -108,6 +108,7 @@ static void send_flag(struct exchange *exchange, struct overflow *overflow,
 			 lengths, lengths);
 	*coll_round_buffer(overflow->round, group->index) = overflow->found;
 	coll_round_send(overflow->round, group->index, 1);
+	free(lengths);
 }
 
 static int receive_flags(struct overflow *overflow, struct error *err)
@@ -123,6 +124,15 @@ static int receive_flags(struct overflow *overflow, struct error *err)
 	return coll_round_end(overflow->round, err);
 }
 
+void overflow_announce(struct exchange *exchange, const struct group *group,
+		       const struct buckets *batch)
+{
+	struct overflow *overflow = exchange->overflow;
+
+	if (overflow && overflow->scale != 0 && buckets_start(batch) == 0 && group->count > 1)
+		send_flag(exchange, overflow, group);
+}
+
 void overflow_share(struct exchange *exchange, const struct group *group,
 		    const struct buckets *batch)
 {
@@ -132,8 +142,7 @@ void overflow_share(struct exchange *exchange, const struct group *group,
 		return;
 	if (buckets_end(batch) == exchange->env.count)
 		save_state(exchange, overflow);
-	if (buckets_start(batch) == 0 && group->count > 1)
-		send_flag(exchange, overflow, group);
+	overflow_announce(exchange, group, batch);
 }
 
 int overflow_rescale(struct exchange *exchange, double scale, const struct buckets *batch,

@@ -16,7 +16,7 @@ struct exchange;
 struct group;
 struct overflow;
 
-/* All three functions do nothing in a step whose scale is 0. */
+/* These functions do nothing in a step whose scale is 0. */
 
 /* Divides a batch by `scale`, before the strategy receives it. After an overflow, the batch becomes
  * zero instead. Fails if the scale has vanished, which means that training has diverged. */
@@ -25,6 +25,9 @@ int overflow_unscale(struct exchange *exchange, double scale, const struct bucke
 /* Declares that the group is about to combine this batch. */
 void overflow_share(struct exchange *exchange, const struct group *group,
 		    const struct buckets *batch);
+/* The same for a sum that neither reads nor changes the state of the exchange. */
+void overflow_announce(struct exchange *exchange, const struct group *group,
+		       const struct buckets *batch);
 /* Call it when the strategy has returned the batch, with the strategy's status, which it passes on.
  * After the last batch, multiplies the whole gradient by the scale, or fills it with NaNs. */
 int overflow_rescale(struct exchange *exchange, double scale, const struct buckets *batch,

@@ -195,6 +195,7 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	check_emulation(job, resolved, problems);
 	feedback_check(job, resolved, problems);
 	check_schemes(job, resolved, problems);
+	sync_report_conflicts(&job->sync, resolved, problems);
 	if (job_adopts(job))
 		job_command_check(job, resolved, problems);
 	check_fault(job, resolved, problems);
@@ -350,6 +351,8 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	class_weights_expand(given);
 	if (owner & (JOB_LAUNCH | JOB_COMMAND))
 		job_expand(given);
+	if (owner != JOB_LAUNCH)
+		sync_default_scheme(given);
 	job->launch.adopted = owner == JOB_COMMAND;
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		if (s->owner & owner)
@@ -442,7 +445,8 @@ bool job_wants_plan(const struct job *job)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
 
-	return strategy->chosen_by_plan || job->sync_params.order == SYNC_ORDER_PLANNED ||
+	return sync_wants_groups(&job->sync) || strategy->chosen_by_plan ||
+	       job->sync_params.order == SYNC_ORDER_PLANNED ||
 	       job->sync_params.allreduce == COLL_HIERARCHICAL ||
 	       (strategy->planning.wants_plan && strategy->planning.wants_plan(job->sync.params)) ||
 	       (strategy->planning.wants_links &&

@@ -84,6 +84,9 @@ const struct plan *sync_choose(const struct plan_list *list, const struct sync_w
 {
 	const struct plan *found = NULL;
 
+	for (size_t i = 0; i < list->count && sync_wants_groups(wish->strategy); i++)
+		if (list->plans[i].kind == PLAN_HIERARCHICAL && !list->plans[i].compressed)
+			return &list->plans[i];
 	for (size_t i = 0; i < list->count; i++) {
 		const struct plan *plan = &list->plans[i];
 

@@ -29,6 +29,7 @@ static const struct opt options[] = {
 	{ ROUND_PERIOD },
 	{ STREAMING_FRAGMENTS },
 	{ STREAMING_DELAY },
+	{ STREAMING_ISLANDS },
 	{ "divergence", OPT_REAL, ROW(divergence), "0",
 	  "threshold for adapting the period, which grows while the ranks' weights differ from "
 	  "their mean by less than this fraction and halves otherwise; 0: fixed period",
@@ -211,9 +212,6 @@ static int local_sgd_stream(void *memory, const void *params, const struct sync_
 	const struct params *given = params;
 	struct streaming_rule rule = { .lr = 1, .keeps_error = true };
 
-	if (given->divergence > 0)
-		return error_set(err, "sync.divergence: an adaptive period cannot be combined with "
-				      "sync.fragments or sync.delay; set it to 0");
 	return streaming_init(memory, &given->stream, &rule, env, err);
 }
 
@@ -225,6 +223,16 @@ static void local_sgd_specialise(const void *params, struct sync_strategy *copy)
 	copy->init = local_sgd_stream;
 }
 
+static int local_sgd_check(const void *params, struct error *err)
+{
+	const struct params *given = params;
+
+	if (given->divergence > 0 && streaming_is_wanted(params))
+		return error_set(err, "sync.divergence: an adaptive period cannot be combined with "
+				      "sync.fragments, sync.delay or sync.islands; set it to 0");
+	return streaming_check(params, err);
+}
+
 const struct sync_strategy sync_local_sgd = {
 	.entry = { .name = "local_sgd",
 		   .summary = "local SGD: weights are averaged every `period` steps",
@@ -234,7 +242,9 @@ const struct sync_strategy sync_local_sgd = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
-	.planning = { .advise = round_advise },
+	.planning = { .advise = round_advise,
+		      .check = local_sgd_check,
+		      .wants_groups = streaming_wants_groups },
 	.specialise = local_sgd_specialise,
 	.init = local_sgd_init,
 	.weights = local_sgd_weights,

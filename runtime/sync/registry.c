@@ -1,9 +1,12 @@
 /* The synchronisation strategies: one line each. */
 #include "runtime/sync/registry.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "runtime/sync/core/sync.h"
@@ -12,6 +15,7 @@
 	X(bsp)                 \
 	X(local_sgd)           \
 	X(diloco)              \
+	X(sparseloco)          \
 	X(fedavg)              \
 	X(fedprox)             \
 	X(scaffold)            \
@@ -63,5 +67,44 @@ void sync_report_misplaced(struct settings *given, struct problems *problems)
 				     setting->key, buf_text(&names));
 		setting->used |= names.length > 0;
 		buf_release(&names);
+	}
+}
+
+void sync_report_conflicts(const struct part *strategy, const struct settings *resolved,
+			   struct problems *problems)
+{
+	const struct sync_strategy *chosen = PART_AS(strategy, struct sync_strategy);
+	struct error err;
+
+	if (chosen && chosen->planning.check && chosen->planning.check(strategy->params, &err) < 0)
+		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
+			     "%s", err.text);
+}
+
+void sync_default_scheme(struct settings *given)
+{
+	const struct setting *named, *scheme;
+	struct part part = { 0 };
+	const char *const *pair;
+	struct location place;
+
+	registry_expand(given, "sync", "strategy");
+	named = settings_find(given, "sync.strategy");
+	if (named && named->count == 1)
+		part.entry = registry_find(&sync_strategies, named->values[0]);
+	pair = part.entry ? PART_AS(&part, struct sync_strategy)->compress : NULL;
+	if (!pair)
+		return;
+	place = named->value_location;
+	registry_expand(given, "compress", "scheme");
+	scheme = settings_find(given, "compress.scheme");
+	if (scheme && (scheme->count != 1 || strcmp(scheme->values[0], pair[1]) != 0))
+		return;
+	for (; *pair; pair += 2) {
+		char *key = xasprintf("compress.%s", pair[0]);
+
+		if (!settings_find(given, key))
+			settings_set(given, key, pair[1], place);
+		free(key);
 	}
 }

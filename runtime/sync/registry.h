@@ -8,5 +8,10 @@ extern const struct registry sync_strategies;
 
 /* Reports the unused keys that are options of other strategies, and marks them as used. */
 void sync_report_misplaced(struct settings *given, struct problems *problems);
+/* Reports options of the strategy that contradict each other. Its entry may be NULL. */
+void sync_report_conflicts(const struct part *strategy, const struct settings *resolved,
+			   struct problems *problems);
+/* Adds the missing keys of the named strategy's own scheme, unless another scheme is named. */
+void sync_default_scheme(struct settings *given);
 
 #endif

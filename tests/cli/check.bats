@@ -139,7 +139,23 @@ r.yaml: ok"
 
 @test "an option of another implementation" {
 	recipe <<<$'sync: {strategy: bsp, period: 4}'
-	refused "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: local_sgd, diloco, fedavg, fedprox, scaffold, fedchain"
+	refused "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: local_sgd, diloco, sparseloco, fedavg, fedprox, scaffold, fedchain"
+}
+
+@test "streaming options that contradict each other" {
+	recipe <<<$'sync: {strategy: diloco, period: 4, delay: 5}'
+	refused "r.yaml:3:18: sync.delay: 5 exceeds sync.period (4); lower the delay or raise the period"
+	recipe <<<$'sync: {strategy: local_sgd, fragments: 2, divergence: 0.1}'
+	refused "r.yaml:3:18: sync.divergence: an adaptive period cannot be combined with sync.fragments, sync.delay or sync.islands; set it to 0"
+}
+
+@test "sparseloco supplies the compression keys that the recipe omits" {
+	run "$DSTRAIN" check "$REPO/recipes/sparseloco.yaml" --print --set compress.chunk=512
+	assert_success
+	assert_output --regexp 'scheme: topk.*chunk: 512.*bits: .?2'
+	run "$DSTRAIN" check "$REPO/recipes/sparseloco.yaml" --print --set compress=qsgd
+	assert_success
+	assert_output --regexp 'scheme: qsgd.*bits: 4'
 }
 
 @test "a huge number" {

@@ -18,7 +18,8 @@ struct trial {
 	const char *const *options; /* of it, as of part_with */
 	const char *compressor;	    /* NULL: none */
 	enum exchange_collective collective;
-	int world;
+	int world, slots; /* slots: ranks per host; 0: 1 */
+	const struct plan *plan;
 	size_t first_step, steps;
 	uint64_t seed;		/* 0: 42 */
 	size_t all_steps;	/* of the run, this and what may follow; 0: steps */
@@ -192,6 +193,7 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 	struct sync_params params = { .bucket_bytes = 64 };
 	struct sync_env env = { .net = net,
 				.world = &world,
+				.plan = trial->plan,
 				.count = COUNT,
 				.seed = trial->seed ? trial->seed : 42,
 				.slots = slots,
@@ -224,7 +226,9 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 
 static inline void trial_run(struct trial *trial)
 {
-	cluster_run("inproc", trial->world, trial_body, trial);
+	struct cluster cluster = { .spec = "inproc", .world = trial->world, .slots = trial->slots };
+
+	cluster_go(&cluster, trial_body, trial);
 }
 
 /* Caller frees. */

@@ -26,3 +26,10 @@ struct sync_strategy sync_specialised(const struct part *strategy)
 		copy.specialise(strategy->params, &copy);
 	return copy;
 }
+
+bool sync_wants_groups(const struct part *strategy)
+{
+	const struct sync_planning *planning = &PART_AS(strategy, struct sync_strategy)->planning;
+
+	return planning->wants_groups && planning->wants_groups(strategy->params);
+}

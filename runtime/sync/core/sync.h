@@ -97,8 +97,11 @@ struct sync_planning {
 	/* Appends a warning and a remedy if the options do not suit these conditions. */
 	void (*advise)(const void *params, const struct sync_conditions *conditions,
 		       struct buf *out);
-	bool (*wants_plan)(const void *params);	 /* the strategy uses sync_env.plan */
-	bool (*wants_links)(const void *params); /* the strategy requires sync_env.links */
+	/* Fails if the options contradict each other. */
+	int (*check)(const void *params, struct error *err);
+	bool (*wants_groups)(const void *params); /* it uses the groups of a hierarchical plan */
+	bool (*wants_plan)(const void *params);	  /* the strategy uses sync_env.plan */
+	bool (*wants_links)(const void *params);  /* the strategy requires sync_env.links */
 	/* Sets the planner inputs that depend on the options: `momentum` and `ds_overlap`. */
 	void (*configure)(const void *params, struct plan_env *env);
 };
@@ -126,6 +129,9 @@ struct sync_strategy {
 	struct entry entry;
 	size_t state_size; /* `sync` allocates the state zeroed, and frees it */
 	enum sync_payload payload;
+	/* Optional. Defaults of the `compress` section: NULL-terminated pairs of key and value,
+	 * starting with the scheme. */
+	const char *const *compress;
 	bool replicated;     /* all ranks have equal weights and optimizer state after every step */
 	bool only_sums;	     /* the strategy only sums gradients, over sync_env.summing */
 	bool own_samples;    /* a rank's gradient is the mean over its own samples */
@@ -172,6 +178,7 @@ struct sync_strategy {
 
 /* Returns the strategy with the hooks that its options call for. */
 struct sync_strategy sync_specialised(const struct part *strategy);
+bool sync_wants_groups(const struct part *strategy); /* see struct sync_planning */
 
 static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
 {

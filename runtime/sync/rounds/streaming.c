@@ -18,8 +18,6 @@
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/background.h"
 
-enum { BACKGROUND = 4 }; /* group id */
-
 struct fragment {
 	size_t offset, count;
 	size_t step; /* of its last average */
@@ -34,15 +32,14 @@ struct stream {
 	size_t *queue; /* [count] job n averages fragment queue[n % count] */
 	size_t jobs;
 	struct background *background;
-	struct group group;
-	float part;  /* this rank's weight in the mean */
+	struct islands islands;
 	bool merged; /* the last step ended with a merge */
 
 	/* [count + 1] 1: the fragment awaits its merge; the last one: `model` is valid */
 	float *flags;
 	/* Each of these has env.count floats. */
 	float *model;	 /* result of the outer optimizer, bit-identical on all ranks */
-	float *sent;	 /* the weights when they were sent */
+	float *sent;	 /* the weights when they were sent, and then see damp_merge */
 	float *mean;	 /* mean difference of `sent` from the previous model */
 	float *error;	 /* compression error of this rank; NULL: uncompressed */
 	float *velocity; /* of the outer optimizer; NULL: no momentum */
@@ -53,6 +50,7 @@ static int average_differences(struct stream *stream, const struct fragment *fra
 {
 	size_t begin = fragment->offset, end = begin + fragment->count;
 	float *error = stream->error, feedback = (float)stream->rule.feedback;
+	float part = stream->islands.part;
 	struct exchange_differences differences = {
 		.offset = begin, .count = fragment->count, .x = stream->mean, .error = error
 	};
@@ -60,14 +58,37 @@ static int average_differences(struct stream *stream, const struct fragment *fra
 	for (size_t i = begin; i < end; i++) {
 		float change = stream->sent[i] - stream->model[i];
 
-		stream->mean[i] = stream->part * (error ? change + feedback * error[i] : change);
+		stream->mean[i] = part * (error ? change + feedback * error[i] : change);
 	}
-	if (exchange_differences(stream->env.exchange, &stream->group, fragment->step, &differences,
-				 err) < 0)
+	if (exchange_differences(stream->env.exchange, &stream->islands.leaders, fragment->step,
+				 &differences, err) < 0)
 		return -1;
 	if (error)
-		cpu_scale(error + begin, stream->part > 0 ? 1 / stream->part : 0, fragment->count);
+		cpu_scale(error + begin, part > 0 ? 1 / part : 0, fragment->count);
 	return 0;
+}
+
+static int tell_island(const struct stream *stream, const struct fragment *fragment, float *block,
+		       struct error *err)
+{
+	return islands_broadcast(&stream->islands, &stream->env, block + fragment->offset,
+				 fragment->count, err);
+}
+
+/*
+ * During the delay, local training removes much of a rank's distance from the mean by itself. A
+ * merge that subtracted all of it again would mirror the rank to the other side, and with delay =
+ * period this would repeat without decay. The merge therefore corrects only a part, down to half.
+ * The mean over the ranks is unchanged, because the rest stays in the weights.
+ */
+static void damp_merge(struct stream *stream, const struct fragment *fragment)
+{
+	float rest = 0.5f * (float)stream->delay / (float)stream->period;
+
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
+		stream->sent[i] += rest * (stream->model[i] + stream->mean[i] - stream->sent[i]);
+	if (stream->error)
+		cpu_scale(stream->error + fragment->offset, 1 - rest, fragment->count);
 }
 
 static void step_model(struct stream *stream, const struct fragment *fragment)
@@ -91,8 +112,14 @@ static int average_fragment(void *arg, size_t job, struct error *err)
 	struct stream *stream = arg;
 	const struct fragment *fragment = &stream->fragments[stream->queue[job % stream->count]];
 
-	if (average_differences(stream, fragment, err) < 0)
+	if (stream->islands.own.index == 0 && average_differences(stream, fragment, err) < 0)
 		return -1;
+	if (tell_island(stream, fragment, stream->mean, err) < 0)
+		return -1;
+	if (stream->error && stream->rule.keeps_error &&
+	    tell_island(stream, fragment, stream->error, err) < 0)
+		return -1;
+	damp_merge(stream, fragment);
 	step_model(stream, fragment);
 	return 0;
 }
@@ -189,6 +216,15 @@ static int streaming_begin(void *state, size_t step, const float *weight, struct
 	return 0;
 }
 
+static int streaming_gradients(void *state, size_t step, const struct buckets *batch,
+			       struct error *err)
+{
+	const struct stream *stream = state;
+
+	(void)step;
+	return islands_average(&stream->islands, &stream->env, batch, err);
+}
+
 static bool streaming_skips(const void *state, size_t step)
 {
 	const struct stream *stream = state;
@@ -239,6 +275,7 @@ static void streaming_fini(void *state)
 	background_free(stream->background);
 	if (stream->background)
 		exchange_set_background(stream->env.exchange, false);
+	islands_release(&stream->islands);
 	free(stream->fragments);
 	free(stream->queue);
 	free(stream->flags);
@@ -268,6 +305,29 @@ static void cut_fragments(struct stream *stream)
 	}
 }
 
+static int check_delay(size_t delay, size_t period, struct error *err)
+{
+	if (delay <= period)
+		return 0;
+	return error_set(
+		err,
+		"sync.delay: %zu exceeds sync.period (%zu); lower the delay or raise the period",
+		delay, period);
+}
+
+/* The default period is shorter for separate shards, which streaming_init checks. */
+int streaming_check(const void *params, struct error *err)
+{
+	const struct streaming_params *given = params;
+
+	return check_delay(given->delay, round_period(&given->round, &(struct sync_env){ 0 }), err);
+}
+
+bool streaming_wants_groups(const void *params)
+{
+	return ((const struct streaming_params *)params)->islands == ISLANDS_PLANNED;
+}
+
 int streaming_init(void *state, const struct streaming_params *params,
 		   const struct streaming_rule *rule, const struct sync_env *env, struct error *err)
 {
@@ -277,11 +337,8 @@ int streaming_init(void *state, const struct streaming_params *params,
 	stream->rule = *rule;
 	stream->period = round_period(&params->round, env);
 	stream->delay = params->delay;
-	if (stream->delay > stream->period)
-		return error_set(err,
-				 "sync.delay: %zu exceeds sync.period (%zu); lower the delay or "
-				 "raise the period",
-				 stream->delay, stream->period);
+	if (check_delay(stream->delay, stream->period, err) < 0)
+		return -1;
 	stream->count = numbers_min(numbers_min(params->fragments, stream->period), env->count);
 	cut_fragments(stream);
 	stream->queue = xcalloc(stream->count, sizeof(*stream->queue));
@@ -291,9 +348,7 @@ int streaming_init(void *state, const struct streaming_params *params,
 	stream->mean = zeros(env->count);
 	stream->error = exchange_is_lossy(env->exchange) ? zeros(env->count) : NULL;
 	stream->velocity = rule->momentum > 0 ? zeros(env->count) : NULL;
-	stream->group = *env->world;
-	stream->group.id = BACKGROUND;
-	stream->part = (float)sync_part(env, env->world);
+	stream->islands = islands_new((enum islands_kind)params->islands, env);
 	stream->background = background_new(average_fragment, stream, err);
 	if (!stream->background)
 		return -1;
@@ -303,12 +358,13 @@ int streaming_init(void *state, const struct streaming_params *params,
 
 bool streaming_is_wanted(const struct streaming_params *params)
 {
-	return params->fragments > 1 || params->delay > 0;
+	return params->fragments > 1 || params->delay > 0 || params->islands != ISLANDS_NONE;
 }
 
-void streaming_specialise(const struct streaming_params *params, struct sync_strategy *strategy)
+void streaming_specialise(const void *params, struct sync_strategy *strategy)
 {
-	(void)params;
+	if (((const struct streaming_params *)params)->islands != ISLANDS_NONE)
+		strategy->gradients = streaming_gradients;
 	strategy->state_size = sizeof(struct stream);
 	strategy->average = streaming_begin;
 	strategy->weights = streaming_weights;

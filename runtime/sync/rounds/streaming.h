@@ -13,12 +13,14 @@
 #include <stddef.h>
 
 #include "runtime/sync/core/sync.h"
+#include "runtime/sync/rounds/islands.h"
 #include "runtime/sync/rounds/round.h"
 
 /* Must be the first member of a strategy's params. */
 struct streaming_params {
 	struct round_params round;
 	size_t fragments, delay;
+	int islands; /* enum islands_kind */
 };
 
 #define STREAMING_FRAGMENTS                                                             \
@@ -29,6 +31,10 @@ struct streaming_params {
 	"delay", OPT_COUNT, offsetof(struct streaming_params, delay), "0",               \
 		"steps for which an average runs in the background; at most the period", \
 		.min = 0, .max = 1e9
+#define STREAMING_ISLANDS                                                          \
+	"islands", OPT_CHOICE, offsetof(struct streaming_params, islands), "none", \
+		"groups of ranks that sum their gradients exactly in every step",  \
+		.choices = islands_names
 
 /* The outer optimizer (see diloco.c), and the treatment of compression errors. */
 struct streaming_rule {
@@ -40,9 +46,13 @@ struct streaming_rule {
 /* Returns true if the options need more than a blocking average of the whole model. */
 bool streaming_is_wanted(const struct streaming_params *params);
 /* Replaces the state and all hooks except init, which must call streaming_init. */
-void streaming_specialise(const struct streaming_params *params, struct sync_strategy *strategy);
+void streaming_specialise(const void *params, struct sync_strategy *strategy);
 int streaming_init(void *state, const struct streaming_params *params,
 		   const struct streaming_rule *rule, const struct sync_env *env,
 		   struct error *err);
+
+/* Callbacks of struct sync_planning. */
+int streaming_check(const void *params, struct error *err);
+bool streaming_wants_groups(const void *params);
 
 #endif

@@ -11,11 +11,12 @@
 #include "lib/config/opt.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/compress/core/select.h"
+#include "tests/support/part.h"
 
 enum { LARGEST = 4003, KINDS = 8 };
 
 /* Vectors of every kind that selection could stumble over. */
-static void fill(float *x, size_t count, int kind)
+static void fill_kind(float *x, size_t count, int kind)
 {
 	struct rng rng = rng_make(3, RNG_DATA, (uint64_t)kind, count);
 
@@ -36,14 +37,14 @@ static void fill(float *x, size_t count, int kind)
 	}
 }
 
-struct location {
+struct ranked {
 	float size;
 	size_t index;
 };
 
 static int larger_first(const void *a, const void *b)
 {
-	const struct location *p = a, *q = b;
+	const struct ranked *p = a, *q = b;
 
 	if (p->size != q->size)
 		return p->size < q->size ? 1 : -1;
@@ -53,10 +54,10 @@ static int larger_first(const void *a, const void *b)
 /* in[i]: is x[i] one of the `chosen` largest? */
 static void choose_by_sorting(const float *x, size_t count, size_t chosen, bool *in)
 {
-	struct location *places = xcalloc(count + 1, sizeof(*places));
+	struct ranked *places = xcalloc(count + 1, sizeof(*places));
 
 	for (size_t i = 0; i < count; i++)
-		places[i] = (struct location){ .size = fabsf(x[i]), .index = i };
+		places[i] = (struct ranked){ .size = fabsf(x[i]), .index = i };
 	qsort(places, count, sizeof(*places), larger_first);
 	memset(in, 0, count);
 	for (size_t i = 0; i < chosen; i++)
@@ -88,7 +89,7 @@ static void selection_is_what_sorting_gives(void **state)
 	(void)state;
 	for (int kind = 0; kind < KINDS; kind++) {
 		for (size_t c = 0; c < ARRAY_SIZE(counts); c++) {
-			fill(x, counts[c], kind);
+			fill_kind(x, counts[c], kind);
 			for (size_t chosen = 0; chosen < counts[c]; chosen += 1 + chosen)
 				check_selection(x, counts[c], chosen, in);
 			check_selection(x, counts[c], counts[c], in);
@@ -107,7 +108,7 @@ static void samples_that_mislead_do_no_harm(void **state)
 
 	(void)state;
 	for (int kind = 0; kind < 4; kind++) {
-		fill(x, COUNT, 0);
+		fill_kind(x, COUNT, 0);
 		for (size_t i = 0; i < COUNT; i++)
 			if (kind < 2 && (i % EVERY == 0) == kind)
 				x[i] *= 1e-6f;
@@ -170,7 +171,7 @@ static void topk_sends_copies_of_exactly_the_largest(void **state)
 	for (int kind = 0; kind < KINDS; kind++) {
 		struct trip trip = { 0 };
 
-		fill(x, LARGEST, kind);
+		fill_kind(x, LARGEST, kind);
 		encode(&trip, "topk", x, LARGEST, 0);
 		decode(&trip, y, LARGEST);
 		choose_by_sorting(x, LARGEST, 41, in); /* 1 % of 4003, rounded up */
@@ -186,6 +187,42 @@ static void topk_sends_copies_of_exactly_the_largest(void **state)
 	free(in);
 }
 
+/* Four chunks, of which the last is shorter. */
+static void topk_selects_in_each_chunk_and_rounds_to_two_magnitudes(void **state)
+{
+	static const char *const options[] = { "chunk", "1024", "count", "30", "bits", "2", NULL };
+	float x[LARGEST], y[LARGEST], low = INFINITY, high = 0;
+	struct trip trip = { .part = part_with(registry_find(&compressors, "topk"), options) };
+	struct rng rng = rng_make(1, RNG_DATA, 0, 0);
+	double along = 0, squares = 0;
+	bool in[LARGEST];
+	struct error err;
+
+	(void)state;
+	for (size_t i = 0; i < LARGEST; i++)
+		x[i] = (float)rng_normal(&rng, i) * (i < 1024 ? 3 : 1);
+	encode(&trip, "topk", x, LARGEST, 0);
+	decode(&trip, y, LARGEST);
+	for (size_t at = 0; at < LARGEST; at += 1024)
+		choose_by_sorting(x + at, at + 1024 < LARGEST ? 1024 : LARGEST - at, 30, in + at);
+	for (size_t i = 0; i < LARGEST; i++) {
+		assert_true(in[i] ? x[i] * y[i] > 0 : y[i] == 0);
+		low = in[i] ? fminf(low, fabsf(y[i])) : low;
+		high = fmaxf(high, fabsf(y[i]));
+		along += (double)x[i] * y[i];
+		squares += (double)y[i] * y[i];
+	}
+	for (size_t i = 0; i < LARGEST; i++)
+		assert_true(!in[i] || fabsf(y[i]) == (i < 1024 ? high : low));
+	assert_true(fabs(along / squares - 1) < 1e-5); /* each magnitude is a mean */
+	assert_true(trip.length < 8 + 120 * (2 + 7) / 8);
+	for (size_t length = 0; length < trip.length; length++)
+		assert_int_equal(trip.compressor->decode_add(trip.part.params, trip.bytes, length,
+							     1, y, LARGEST, &err),
+				 -1);
+	release(&trip);
+}
+
 static void threshold_sends_copies_of_what_reaches_it(void **state)
 {
 	float *x = xcalloc(LARGEST, sizeof(*x)), *y = xcalloc(LARGEST, sizeof(*y));
@@ -194,7 +231,7 @@ static void threshold_sends_copies_of_what_reaches_it(void **state)
 	for (int kind = 0; kind < KINDS; kind++) {
 		struct trip trip = { 0 };
 
-		fill(x, LARGEST, kind);
+		fill_kind(x, LARGEST, kind);
 		x[7] = -0.001f; /* the threshold itself, and the number below it */
 		x[8] = nextafterf(0.001f, 0);
 		encode(&trip, "threshold", x, LARGEST, 0);
@@ -254,7 +291,7 @@ static void unbiased_randk_has_the_right_mean(void **state)
 			unbiased = (void *)((char *)trip.part.params + row->offset);
 	assert_non_null(unbiased);
 	*unbiased = true;
-	fill(x, COUNT, 0);
+	fill_kind(x, COUNT, 0);
 	for (uint64_t step = 0; step < DRAWS; step++) {
 		encode(&trip, "randk", x, COUNT, step);
 		decode(&trip, y, COUNT);
@@ -274,7 +311,7 @@ static void payloads_that_cannot_be_are_refused(void **state)
 	struct error err = { "" };
 
 	(void)state;
-	fill(x, 301, 5);
+	fill_kind(x, 301, 5);
 	for (size_t s = 0; s < ARRAY_SIZE(schemes); s++) {
 		struct trip trip = { 0 };
 
@@ -304,6 +341,7 @@ int main(void)
 		cmocka_unit_test(selection_is_what_sorting_gives),
 		cmocka_unit_test(samples_that_mislead_do_no_harm),
 		cmocka_unit_test(topk_sends_copies_of_exactly_the_largest),
+		cmocka_unit_test(topk_selects_in_each_chunk_and_rounds_to_two_magnitudes),
 		cmocka_unit_test(threshold_sends_copies_of_what_reaches_it),
 		cmocka_unit_test(randk_sends_one_coordinate_of_each_interval),
 		cmocka_unit_test(unbiased_randk_has_the_right_mean),

@@ -32,6 +32,7 @@ struct trial {
 	struct exchange_params params;
 	enum coll_algorithm algorithm;
 	bool local; /* ranks keep their own gradients */
+	int slots;  /* ranks per host; 0: 1 */
 };
 
 struct trainer {
@@ -173,7 +174,8 @@ static void compare_body(int rank, struct net *net, void *arg)
 
 static void run(struct trial trial, const char *transport, cluster_body *body)
 {
-	cluster_run(transport, WORLD, body, &trial);
+	cluster_go(&(struct cluster){ .spec = transport, .world = WORLD, .slots = trial.slots },
+		   body, &trial);
 	part_release(&trial.strategy);
 	part_release(&trial.scheme);
 }
@@ -229,7 +231,11 @@ static void rules_and_every_kind_of_feedback_skip_an_overflow(void **state)
 
 static void other_strategies_that_share_gradients_skip_together(void **state)
 {
+	struct trial island = trial_of("diloco", "islands", "hosts", "int8");
+
 	(void)state;
+	island.slots = WORLD;
+	run(island, "inproc", compare_body);
 	run(trial_of("robust", "rule", "trimmed_mean", "none"), "inproc", compare_body);
 	run(trial_of("robust", "rule", "krum", "none"), "inproc", compare_body);
 	run(trial_of("fedchain", "switch", "0", "none"), "inproc", compare_body);

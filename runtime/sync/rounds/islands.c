@@ -1,0 +1,100 @@
+/* Islands of ranks that sum their gradients exactly. */
+#include "runtime/sync/rounds/islands.h"
+
+#include <stdlib.h>
+
+#include "lib/base/memory.h"
+#include "lib/plan/plan.h"
+#include "lib/system/log.h"
+#include "runtime/device/cpu.h"
+#include "runtime/exchange/exchange.h"
+
+enum { LEADERS = 4, BROADCASTS, GRADIENTS }; /* group ids */
+
+const char *const islands_names[] = { "none", "hosts", "planned", NULL };
+
+static struct partition find_islands(enum islands_kind kind, const struct sync_env *env)
+{
+	const struct plan *plan = env->plan;
+	struct partition partition;
+
+	if (kind == ISLANDS_NONE)
+		return partition_alone(env->world->count);
+	if (kind == ISLANDS_PLANNED && plan && plan->kind == PLAN_HIERARCHICAL) {
+		partition_copy(&partition, &plan->schedule.phase[0]);
+		return partition;
+	}
+	if (kind == ISLANDS_PLANNED && env->world->index == 0)
+		log_warn(
+			"sync.islands: the plan has no groups of ranks, so each host is an island");
+	group_by_host(&partition, env->world, env->net);
+	return partition;
+}
+
+/* The island's fraction of all samples. */
+static double fraction_of(const struct group *island, const struct sync_env *env)
+{
+	struct group member = *env->world;
+	double sum = 0;
+
+	for (int i = 0; i < island->count; i++) {
+		member.index = group_index(env->world, island->ranks[i]);
+		sum += sync_part(env, &member);
+	}
+	return sum / env->world->count;
+}
+
+struct islands islands_new(enum islands_kind kind, const struct sync_env *env)
+{
+	const struct group *world = env->world;
+	struct islands islands = { .partition = find_islands(kind, env), .leaders = *world };
+	const int *at = islands.partition.ranks;
+	struct group *own = &islands.own, *leaders = &islands.leaders;
+	double fraction;
+
+	own->id = BROADCASTS;
+	own->index = partition_group(&islands.partition, world->ranks[world->index], &own->ranks,
+				     &own->count);
+	islands.first = xcalloc((size_t)islands.partition.groups, sizeof(*islands.first));
+	PARTITION_GROUPS (&islands.partition, g, at)
+		islands.first[g] = *at;
+	if (islands.partition.groups < world->count) {
+		*leaders = (struct group){ .ranks = islands.first,
+					   .count = islands.partition.groups,
+					   .cost = world->cost };
+		leaders->index = group_index(leaders, own->ranks[0]);
+	}
+	leaders->id = LEADERS;
+	fraction = fraction_of(own, env);
+	islands.part = (float)(fraction * leaders->count);
+	islands.share = fraction > 0 ? (float)(sync_part(env, own) / own->count) : 0;
+	return islands;
+}
+
+int islands_average(const struct islands *islands, const struct sync_env *env,
+		    const struct buckets *batch, struct error *err)
+{
+	struct group island = islands->own;
+	size_t start = buckets_start(batch);
+
+	if (island.count == 1)
+		return 0;
+	island.id = GRADIENTS;
+	cpu_scale(batch->block + start, islands->share, buckets_end(batch) - start);
+	return exchange_sum_exactly(env->exchange, &island, batch, err);
+}
+
+int islands_broadcast(const struct islands *islands, const struct sync_env *env, float *x,
+		      size_t count, struct error *err)
+{
+	if (islands->own.count == 1 || count == 0)
+		return 0;
+	return coll_broadcast(env->net, &islands->own, 0, x, count * sizeof(*x), err);
+}
+
+void islands_release(struct islands *islands)
+{
+	partition_release(&islands->partition);
+	free(islands->first);
+	*islands = (struct islands){ 0 };
+}
