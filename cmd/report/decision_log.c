@@ -110,8 +110,7 @@ static void add_time(struct table *table, double seconds)
 {
 	char text[32];
 
-	table_add(table, "%s",
-		  isnan(seconds) ? "-" : units_show_seconds(text, sizeof(text), seconds));
+	table_add(table, "%s", isnan(seconds) ? "-" : units_show_step(text, sizeof(text), seconds));
 }
 
 void decision_log_print(const struct decision_log *log)

@@ -180,3 +180,12 @@ char *units_show_seconds(char *out, size_t size, double seconds)
 		snprintf(out, size, "%luh%02lum", whole / 3600, whole / 60 % 60);
 	return out;
 }
+
+char *units_show_step(char *out, size_t size, double seconds)
+{
+	if (seconds < 0.9995)
+		snprintf(out, size, "%.3g ms", seconds * 1e3);
+	else
+		snprintf(out, size, seconds < 999.5 ? "%.3g s" : "%.0f s", seconds);
+	return out;
+}

@@ -22,5 +22,6 @@ char *units_show_bits(char *out, size_t size, double bytes_per_s); /* "200 Mbit/
 /* "0.1234", or "1.299e+09" for large values. */
 char *units_show_loss(char *out, size_t size, double loss);
 char *units_show_seconds(char *out, size_t size, double seconds);
+char *units_show_step(char *out, size_t size, double seconds); /* "52.3 ms", "1.25 s" */
 
 #endif

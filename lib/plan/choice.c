@@ -120,7 +120,7 @@ static void add_time(struct buf *out, const char *before, double seconds)
 {
 	char text[32];
 
-	buf_addf(out, "%s%s", before, units_show_seconds(text, sizeof(text), seconds));
+	buf_addf(out, "%s%s", before, units_show_step(text, sizeof(text), seconds));
 }
 
 void choice_describe(const struct choice *choice, struct buf *out)
