@@ -180,6 +180,8 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	/* Known links limit the gain: any further waiting has another cause, such as busy CPUs. */
 	if (env->links)
 		step_s = fmin(step_s, choices.entries[0].exact_s);
+	if (!slow_links)
+		choices.entries[0].single_s = NAN;
 	if (slow_links || choices.entries[0].shares)
 		gain = speedup_advice(&choices.entries[0], step_s, LEAST_GAIN);
 	if (gain && slow_links)
