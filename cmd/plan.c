@@ -435,6 +435,8 @@ static void search_choices(struct planning *planning)
 	env->world = planning->env.world;
 	env->compute_s = planning->compute_s;
 	env->bytes = planning->env.bytes;
+	if (planning->links.hosts == 1) /* such a run is plain bsp */
+		env->most = CHOICE_EXACT;
 	choice_search(&planning->choices, env);
 	if (!planning->adapts && planning->links.hosts > 1)
 		planning->speedup = speedup_advice(&planning->choices.entries[0],

@@ -75,6 +75,22 @@ void plan_auto_table(struct table *table, const struct choices *choices)
 	}
 }
 
+static void print_reason(const struct choices *choices)
+{
+	for (size_t i = 0; i < choices->count; i++) {
+		const struct choice *exact = &choices->entries[i];
+		char comm[32], compute[32];
+
+		if (exact->level != CHOICE_EXACT || exact->keeps)
+			continue;
+		printf("reason: exchanging uncompressed gradients takes %s per step, compared with "
+		       "%s of compute\nbottleneck: %s\n",
+		       units_show_step(comm, sizeof(comm), exact->comm_s),
+		       units_show_step(compute, sizeof(compute), exact->compute_s), exact->why);
+		return;
+	}
+}
+
 static void print_quality(const struct choice *choice, const struct choice_env *env)
 {
 	if (choice->factor < CHOICE_FREE) {
@@ -97,8 +113,10 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 
 	printf("\nchosen: %s", choice->summary);
 	if (isfinite(gain) && gain >= 1.05)
-		printf("; %.1f times as fast as uncompressed bsp", gain);
-	printf("\nreason: %s\n", choice->why);
+		printf("; reaches the same loss %.*f times sooner than uncompressed bsp", gain < 10,
+		       gain);
+	printf("\n");
+	print_reason(choices);
 	print_quality(choice, env);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
