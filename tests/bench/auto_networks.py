@@ -21,6 +21,7 @@ class Network:
     round_trip: float  # the longest
     links: dict[str, Any] | str  # a topology, or the text of a table
     faults: list[str] = dataclasses.field(default_factory=list)  # settings for every contestant
+    sharing: int = 1  # hosts behind the slowest link
     islands: bool = False  # some hosts have fast links to each other
     remainder: dict[str, Any] | None = None  # the topology without its one slow host
 
@@ -90,7 +91,8 @@ def racks(rng: random.Random, hosts: int) -> Network:
         },
     }
     summary = ", ".join(f"{size} behind {rate:g} Mbit/s" for size, rate in zip(sizes, uplinks))
-    return Network(summary, min(uplinks), 2.2, links, islands=True)
+    sharing = sizes[uplinks.index(min(uplinks))]
+    return Network(summary, min(uplinks), 2.2, links, sharing=sharing, islands=True)
 
 
 def wifi(rng: random.Random, hosts: int) -> Network:
@@ -104,7 +106,9 @@ def straggler(rng: random.Random, hosts: int) -> Network:
     rank, factor, rate = rng.randrange(hosts), draw(rng, 2, 6), draw(rng, 100, 1000)
     faults = [f"fault.straggle.permanent=[{rank}]", f"fault.straggle.factor={factor:g}"]
     summary = f"h{rank + 1} computes {factor:g} times as long; {rate:g} Mbit/s"
-    return Network(summary, rate, 0.2, switch(hosts, rate), faults, False, switch(hosts - 1, rate))
+    return Network(
+        summary, rate, 0.2, switch(hosts, rate), faults, remainder=switch(hosts - 1, rate)
+    )
 
 
 def degrading(rng: random.Random, hosts: int) -> Network:

@@ -7,7 +7,6 @@ import collections
 import concurrent.futures
 import dataclasses
 import itertools
-import json
 import math
 import os
 import pathlib
@@ -26,12 +25,13 @@ from functools import partial
 import auto_networks
 import auto_runs
 from auto_networks import SITUATIONS
-from auto_runs import Record
-from compression_runs import DSTRAIN, Results
+from auto_runs import Record, sets
+from compression_runs import DSTRAIN
 from markdown_table import head, row
 
 GOAL = 1.25
 COMPUTE_MS = 50  # per step, with equal shares on all hosts
+MARGIN = 1.2  # for headers and codecs, in the estimated duration of an average
 LIMIT_S = 300
 STAGGER_S = 0.5  # between starts, because loading the data keeps a CPU busy
 WARMUP = 16  # steps that may be slower, because the first exchange is not compressed
@@ -42,18 +42,15 @@ WINDOW = 64  # steps over which a hand choice's speed is judged; a multiple of e
 class Model:
     name: str
     parameters: int
+    relaxed: str  # the outer optimizer of diloco helps AdamW, but not SGD with momentum
     targets: dict[int, float]  # by ranks; relaxed strategies end at a higher loss with more ranks
     fewest_steps: dict[int, int]  # no strategy reaches the target sooner
 
 
 MODELS = {
-    "mlp": Model("MLP", 109_386, {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
-    "gpt": Model("transformer", 61_296, {4: 2.22, 8: 2.30}, {4: 400, 8: 280}),
+    "mlp": Model("MLP", 109_386, "local_sgd", {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
+    "gpt": Model("transformer", 61_296, "diloco", {4: 2.22, 8: 2.30}, {4: 400, 8: 280}),
 }
-
-
-def sets(*settings: str) -> list[str]:
-    return [f"--set={setting}" for setting in settings]
 
 
 class Case:
@@ -65,7 +62,7 @@ class Case:
         self.target = args.target or self.model.targets[ranks]
         self.fewest_steps = 0 if args.target else self.model.fewest_steps[ranks]
         self.key = {"case": self.name, "networks": args.networks, "target": self.target}
-        self.recipe = str(args.directory / f"{model}.yaml")
+        self.recipe = auto_runs.write_recipe(model, args.directory)
         self.stem = args.directory / self.name
         rng = random.Random(f"{args.networks} {self.name}")
         self.network = SITUATIONS[situation][1](rng, ranks)
@@ -82,23 +79,41 @@ class Case:
         milliseconds = COMPUTE_MS * self.ranks / hosts
         return [] if self.situation == "office" else sets(f"fault.compute={milliseconds:.4g}ms")
 
+    def streaming(self) -> dict[str, list[str]]:
+        """Returns streaming with the shortest period and delay that hide an average of 4 bits."""
+        network, hosts = self.network, self.ranks
+        model_ms = 4 * self.model.parameters / (1000 * network.rate)
+        inside = network.sharing
+        times = {  # for the transfer on the slowest link, and for latency
+            "gather": (inside * (hosts - inside) * model_ms, network.round_trip / 2),
+            "owners": (2 * inside * (hosts - inside) / hosts * model_ms, network.round_trip),
+        }
+        collective = min(times, key=lambda name: sum(times[name]))
+        transfer, latency = (MARGIN * ms / COMPUTE_MS for ms in times[collective])
+        fragments = math.ceil(transfer)
+        delay = math.ceil(transfer / fragments + latency)
+        period = max(fragments, delay)
+        keys = [f"sync={self.model.relaxed}", f"compress.collective={collective}"]
+        keys += [f"sync.period={period}", f"sync.fragments={fragments}", f"sync.delay={delay}"]
+        return {f"streaming {self.model.relaxed}, period {period}": keys}
+
     def hand_choices(self) -> dict[str, list[str]]:
         """Returns the choices, the likely winners first, so that the others can be ended early."""
         alone = {"one host": ["--hosts", "local:1", *self.compute(1)]}
-        strategies = {
-            "ds_sync, overlap": ["sync=ds_sync", "sync.variant=overlap"],
-            "bsp": ["sync=bsp"],
-            "diloco, period 4": ["sync=diloco", "sync.period=4"],
-            "diloco, period 16": ["sync=diloco", "sync.period=16"],
-        }
+        exact = {"bsp": ["sync=bsp"]}
+        overlap = {"ds_sync, overlap": ["sync=ds_sync", "sync.variant=overlap"]}
+        period = 32 if self.situation == "office" else 8
+        diloco = {f"diloco, period {period}": ["sync=diloco", f"sync.period={period}"]}
         suffix, shared = ", qsgd", ["compress=qsgd"]
         if self.situation == "straggler":
             suffix, shared = ", qsgd, measured shares", [*shared, "train.share=measured"]
-            strategies = {name: strategies[name] for name in ("bsp", "ds_sync, overlap")}
-        if self.situation == "office":
-            strategies = {name: strategies[name] for name in ("diloco, period 16",)}
+            strategies = {**exact, **overlap}
+        elif self.situation == "office":
+            strategies = diloco
+        else:
+            strategies = {**self.streaming(), **exact, **overlap, **diloco}
         choices = {
-            name + suffix: [*self.emulated, *sets(*keys, *shared)]
+            name + suffix: [*self.emulated, *sets(*shared, *keys)]
             for name, keys in strategies.items()
         }
         if self.network.remainder:
@@ -154,7 +169,7 @@ class Progress:
 class Contest:
     def __init__(self, args: argparse.Namespace) -> None:
         self.args = args
-        self.results = Results(os.environ.get("BENCH_RESULTS", args.directory / "results.jsonl"))
+        self.results = auto_runs.stored_results(args.directory)
         self.starting, self.recording = threading.Lock(), threading.Lock()
         self.cache = args.directory / "cache"
 
@@ -179,7 +194,6 @@ class Contest:
             return
         label = "-".join(contestant.replace(",", "").split())
         run_dir = pathlib.Path(f"{case.stem}-{label}-seed{seed}")
-        shutil.rmtree(run_dir, ignore_errors=True)
         progress = Progress(case, best_s)
         with tempfile.TemporaryDirectory(dir=self.args.directory) as cache:
             shutil.copytree(self.cache, cache, copy_function=os.link, dirs_exist_ok=True)
@@ -288,8 +302,6 @@ def in_parallel(tasks: list[Callable[[], None]], jobs: int) -> None:
 
 
 def regret(args: argparse.Namespace) -> None:
-    for model in args.models:
-        (args.directory / f"{model}.yaml").write_text(json.dumps(auto_runs.recipe(model), indent=1))
     cases = [
         Case(args, *key) for key in itertools.product(args.situations, args.models, args.ranks)
     ]

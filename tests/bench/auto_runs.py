@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,14 +15,22 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from compression_runs import fashion_files
+from compression_runs import Results, fashion_files
 
 Record = dict[str, Any]
 POLL_S = 0.02
 STOP_S = 60
 
 
-def recipe(model: str) -> dict[str, Any]:
+def sets(*settings: str) -> list[str]:
+    return [f"--set={setting}" for setting in settings]
+
+
+def stored_results(directory: pathlib.Path) -> Results:
+    return Results(os.environ.get("BENCH_RESULTS", directory / "results.jsonl"))
+
+
+def write_recipe(model: str, directory: pathlib.Path) -> str:
     train = {"threads": 1, "eval_ranks": "no"}
     if model == "mlp":
         data = {"format": "idx", "train": fashion_files("train"), "test": fashion_files("t10k")}
@@ -37,7 +46,10 @@ def recipe(model: str) -> dict[str, Any]:
         train["schedule"] = {"name": "cosine", "warmup": 40, "floor": 0.1}
         train["optimizer"] = {"name": "adamw", "lr": 5e-3, "beta2": 0.99, "weight_decay": 0.1}
         train["optimizer"]["decay"] = "matrices"
-    return {"data": data, "model": layers, "train": train, "checkpoint": {"every": 0}}
+    recipe = {"data": data, "model": layers, "train": train, "checkpoint": {"every": 0}}
+    path = directory / f"{model}.yaml"
+    path.write_text(json.dumps(recipe, indent=1))
+    return str(path)
 
 
 def follow(
@@ -48,6 +60,7 @@ def follow(
     Each record gains "time", the seconds since the command. Returns false if the run failed or
     exceeded the limit. Its output is kept next to the run directory.
     """
+    shutil.rmtree(run_dir, ignore_errors=True)
     command = [*command, "--run-dir", str(run_dir)]
     metrics, log = run_dir / "metrics.jsonl", run_dir.with_suffix(".log")
     start, offset, done, ended = time.monotonic(), 0, False, False

@@ -15,7 +15,12 @@ from typing import Any
 
 import torch
 import transformers
-from torch.distributed.algorithms.ddp_comm_hooks import default_hooks, powerSGD_hook
+from torch.distributed.algorithms.ddp_comm_hooks import (
+    default_hooks,
+    post_localSGD_hook,
+    powerSGD_hook,
+)
+from torch.distributed.algorithms.model_averaging.averagers import PeriodicModelAverager
 
 LICENCES = pathlib.Path("/usr/share/common-licenses")
 TRAINING = ("GPL-3", "LGPL-2.1", "GFDL-1.3", "MPL-1.1", "MPL-2.0", "Artistic", "CC0-1.0")
@@ -50,10 +55,18 @@ class Callback(transformers.TrainerCallback):
         if args.powersgd_hook:  # by default, it would not compress the first 1000 steps
             state = powerSGD_hook.PowerSGDState(None, args.powersgd_hook, start_powerSGD_iter=2)
             trainer.model_wrapped.register_comm_hook(state, powerSGD_hook.powerSGD_hook)
+        if args.post_local_sgd:  # averages just before evaluations, which helps it
+            state = post_localSGD_hook.PostLocalSGDState(None, None, 0, False)
+            trainer.model_wrapped.register_comm_hook(state, post_localSGD_hook.post_localSGD_hook)
+            self.averager = PeriodicModelAverager(args.post_local_sgd, args.post_local_sgd - 1)
         report(
             parameters=model.num_parameters(),
             bigram=bigram_loss(trainer.train_dataset, trainer.eval_dataset),
         )
+
+    def on_optimizer_step(self, *_: Any, **__: Any) -> None:
+        if args.post_local_sgd:
+            self.averager.average_parameters(model.parameters())
 
     def on_evaluate(self, _: Any, state: Any, control: Any, metrics: Any, **__: Any) -> None:
         report(step=state.global_step, loss=metrics["eval_loss"])
@@ -67,6 +80,7 @@ parser.add_argument("--lr", type=float, default=1.5e-3)
 parser.add_argument("--target", type=float, default=-math.inf, help="stop at this validation loss")
 parser.add_argument("--fp16-hook", action="store_true")
 parser.add_argument("--powersgd-hook", type=int, metavar="RANK")
+parser.add_argument("--post-local-sgd", type=int, metavar="PERIOD")
 args = parser.parse_args()
 
 torch.set_num_threads(1)

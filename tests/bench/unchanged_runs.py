@@ -1,0 +1,178 @@
+"""Runs an unchanged PyTorch script with torchrun or dstrain, locally or on a lab."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import dataclasses
+import json
+import math
+import os
+import pathlib
+import shlex
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import testbed
+
+HERE = pathlib.Path(__file__).resolve().parent
+TOPOLOGIES = HERE.parent / "lab" / "topologies"
+DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
+ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
+LIMIT_S = 3600
+EXTRA_STEPS = 2  # a row may take this many times the baseline's steps
+HOOKS = {
+    "torchrun, fp16 hook": ["--fp16-hook"],
+    "torchrun, PowerSGD hook, rank 4": ["--powersgd-hook", "4"],
+}
+
+
+@dataclasses.dataclass
+class Run:
+    results: list[dict[str, Any]]  # printed by rank 0; "time" is in seconds since the command
+    seconds: float  # until the command has exited
+
+
+def execute(
+    commands: list[list[str]], directory: pathlib.Path, log: str, cut_s: float = math.inf
+) -> Run:
+    """Runs the commands in parallel, and reads rank 0's results from the file `log`.
+
+    After `cut_s` seconds, ends them and returns the results so far.
+    """
+    start = time.time()
+    with open(directory.parent / "output", "wb") as output:
+        processes = [
+            subprocess.Popen(
+                command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            )
+            for command in commands
+        ]
+    try:
+        while None in (statuses := [process.poll() for process in processes]):
+            if any(statuses) or time.time() > start + min(cut_s, LIMIT_S):
+                break
+            time.sleep(0.05)
+        seconds = time.time() - start
+    finally:
+        for process in processes:
+            process.terminate()
+            process.wait()
+    if set(statuses) != {0} and seconds < cut_s:
+        text = (directory.parent / "output").read_text("utf-8", "replace")
+        sys.exit(f"{text}unchanged: '{shlex.join(commands[0])}' failed")
+    lines = (directory.parent / log).read_text("utf-8", "replace").splitlines()
+    results = [json.loads(line.partition("result ")[2]) for line in lines if 'result {"' in line]
+    return Run([{**result, "time": result["time"] - start} for result in results], seconds)
+
+
+@contextlib.contextmanager
+def project(script: str) -> Iterator[pathlib.Path]:
+    """Yields a directory that contains only the script, as train.py."""
+    with tempfile.TemporaryDirectory(prefix="unchanged-") as scratch:
+        directory = pathlib.Path(scratch, "project")
+        directory.mkdir()
+        shutil.copy(HERE / script, directory / "train.py")
+        yield directory
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def torchrun(
+    lab: testbed.Testbed | None, python: str, script: str, words: list[str], cut_s: float = math.inf
+) -> Run:
+    """Starts torchrun on every host by SSH. Copying the script is not timed."""
+    launcher = [python, "-m", "torch.distributed.run"]
+    with project(script) as directory:
+        if not lab:
+            flags = ["--nproc_per_node=2", f"--master_port={free_port()}"]
+            command = [*ENVIRONMENT, "GLOO_SOCKET_IFNAME=lo", *launcher, *flags, "train.py", *words]
+            return execute([command], directory, "output", cut_s)
+        commands, master = [], next(iter(lab.addresses.values()))
+        for rank, host in enumerate(lab.addresses):
+            copy = [*lab.on_host(host), "sh", "-c", "cat >train.py"]
+            subprocess.run(copy, input=(HERE / script).read_bytes(), check=True)
+            flags = [f"--nnodes={len(lab.addresses)}", f"--node_rank={rank}"]
+            flags += [f"--master_addr={master}", "train.py", *words]
+            command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])
+            commands.append([*lab.on_client, "ssh", "-F", lab.ssh_config, host, command])
+        return execute(commands, directory, "output", cut_s)
+
+
+def dstrain(
+    lab: testbed.Testbed | None,
+    python: str,
+    script: str,
+    words: list[str],
+    keys: list[str],
+    keep: pathlib.Path | None = None,
+) -> Run:
+    """`keys` are settings or flags. The cache is empty, because labs reuse their addresses."""
+    flags = ["--run-dir", "../run", "--hosts", lab.hosts_file if lab else "local:2"]
+    flags += [key if key.startswith("--") else f"--set={key}" for key in keys]
+    with project(script) as directory:
+        command = [*(lab.on_client if lab else []), "env", f"XDG_CACHE_HOME={directory.parent}"]
+        command += [DSTRAIN, "run", *flags, "--", *ENVIRONMENT, python, "train.py", *words]
+        run = execute([command], directory, "run/logs/rank-0.log")
+        if keep:
+            shutil.copytree(directory.parent / "run", keep, dirs_exist_ok=True)
+        return run
+
+
+def warm_up(python: str, code: str) -> None:
+    """Fills the page cache and Python's bytecode cache, so that the first row does not pay."""
+    if not shutil.which(python) or subprocess.run([*ENVIRONMENT, python, "-c", code]).returncode:
+        sys.exit(f"unchanged: '{python}' cannot run '{code}'; see tests/bench/torch-current")
+
+
+@contextlib.contextmanager
+def hosts(topology: str, python: str) -> Iterator[testbed.Testbed | None]:
+    if topology == "local":
+        yield None
+        return
+    with testbed.up(TOPOLOGIES / f"{topology}.yaml") as lab:
+        if subprocess.run([*lab.on_host("h1"), "test", "-x", python]).returncode:
+            sys.exit(f"unchanged: lab hosts cannot see '{python}'; move it out of /tmp and /root")
+        yield lab
+
+
+def bytes_sent(lab: testbed.Testbed) -> float:
+    """Returns the mean over the hosts, including packet headers."""
+    tables = [
+        subprocess.check_output([*lab.on_host(host), "cat", "/proc/net/dev"], text=True)
+        for host in lab.addresses
+    ]
+    return statistics.mean(int(table.partition("eth0:")[2].split()[8]) for table in tables)
+
+
+def train(
+    args: argparse.Namespace, words: list[str], settings: str = "", **options: Any
+) -> tuple[Run, float]:
+    """Runs the Trainer script on new hosts, so that dstrain has nothing cached on them."""
+    script, words = "unchanged_trainer.py", [f"--width={args.width}", *words]
+    with hosts(args.topology, args.torch) as lab:
+        if settings:
+            run = dstrain(lab, args.torch, script, words, settings.split(), **options)
+        else:
+            run = torchrun(lab, args.torch, script, words, **options)
+        return run, bytes_sent(lab) if lab else math.nan
+
+
+def target_of(baseline: Run) -> float:
+    """Returns the baseline's best validation loss, rounded up."""
+    return math.ceil(100 * min(point["loss"] for point in baseline.results[1:])) / 100
+
+
+def final_evaluation(run: Run, target: float) -> dict[str, Any]:
+    """Returns the first evaluation that reaches the target, or else the last one."""
+    return next((point for point in run.results[1:] if point["loss"] <= target), run.results[-1])
