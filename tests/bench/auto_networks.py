@@ -22,7 +22,7 @@ class Network:
     links: dict[str, Any] | str  # a topology, or the text of a table
     faults: list[str] = dataclasses.field(default_factory=list)  # settings for every contestant
     sharing: int = 1  # hosts behind the slowest link
-    islands: bool = False  # some hosts have fast links to each other
+    islands: int = 0  # groups of hosts with fast links inside; 0: there are none
     remainder: dict[str, Any] | None = None  # the topology without its one slow host
 
 
@@ -74,7 +74,7 @@ def regions(rng: random.Random, hosts: int) -> Network:
     text = "".join(",".join(map(str, cells)) + "\n" for cells in [heading, *links])
     round_trip, rate = max(link[2] for link in links), 1000 * min(link[3] for link in links)
     summary = f"{', '.join(sorted(chosen))}; round trips up to {round_trip:.0f} ms"
-    return Network(summary, rate, round_trip, text, islands=len(chosen) < hosts)
+    return Network(summary, rate, round_trip, text, islands=len(chosen) * (len(chosen) < hosts))
 
 
 def racks(rng: random.Random, hosts: int) -> Network:
@@ -92,14 +92,14 @@ def racks(rng: random.Random, hosts: int) -> Network:
     }
     summary = ", ".join(f"{size} behind {rate:g} Mbit/s" for size, rate in zip(sizes, uplinks))
     sharing = sizes[uplinks.index(min(uplinks))]
-    return Network(summary, min(uplinks), 2.2, links, sharing=sharing, islands=True)
+    return Network(summary, min(uplinks), 2.2, links, sharing=sharing, islands=len(sizes))
 
 
 def wifi(rng: random.Random, hosts: int) -> Network:
     host, rate, delay = f"h{rng.randint(1, hosts)}", draw(rng, 5, 40), draw(rng, 1, 8)
     links = {**switch(hosts), "overrides": {host: {"nic": kbit(rate), "delay": f"{delay}ms"}}}
     summary = f"{host} has {rate:g} Mbit/s and round trips of {2 * delay:g} ms"
-    return Network(summary, rate, 2 * delay, links, remainder=switch(hosts - 1))
+    return Network(summary, rate, 2 * delay, links, islands=2, remainder=switch(hosts - 1))
 
 
 def straggler(rng: random.Random, hosts: int) -> Network:

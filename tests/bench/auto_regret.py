@@ -32,6 +32,7 @@ from markdown_table import head, row
 GOAL = 1.25
 COMPUTE_MS = 50  # per step, with equal shares on all hosts
 MARGIN = 1.2  # for headers and codecs, in the estimated duration of an average
+QSGD = "compress=qsgd"
 LIMIT_S = 300
 STAGGER_S = 0.5  # between starts, because loading the data keeps a CPU busy
 WARMUP = 16  # steps that may be slower, because the first exchange is not compressed
@@ -42,14 +43,13 @@ WINDOW = 64  # steps over which a hand choice's speed is judged; a multiple of e
 class Model:
     name: str
     parameters: int
-    relaxed: str  # the outer optimizer of diloco helps AdamW, but not SGD with momentum
     targets: dict[int, float]  # by ranks; relaxed strategies end at a higher loss with more ranks
     fewest_steps: dict[int, int]  # no strategy reaches the target sooner
 
 
 MODELS = {
-    "mlp": Model("MLP", 109_386, "local_sgd", {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
-    "gpt": Model("transformer", 61_296, "diloco", {4: 2.22, 8: 2.30}, {4: 400, 8: 280}),
+    "mlp": Model("MLP", 109_386, {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
+    "gpt": Model("transformer", 61_296, {4: 2.22, 8: 2.30}, {4: 380, 8: 260}),
 }
 
 
@@ -79,46 +79,62 @@ class Case:
         milliseconds = COMPUTE_MS * self.ranks / hosts
         return [] if self.situation == "office" else sets(f"fault.compute={milliseconds:.4g}ms")
 
-    def streaming(self) -> dict[str, list[str]]:
-        """Returns streaming with the shortest period and delay that hide an average of 4 bits."""
-        network, hosts = self.network, self.ranks
-        model_ms = 4 * self.model.parameters / (1000 * network.rate)
-        inside = network.sharing
-        times = {  # for the transfer on the slowest link, and for latency
-            "gather": (inside * (hosts - inside) * model_ms, network.round_trip / 2),
-            "owners": (2 * inside * (hosts - inside) / hosts * model_ms, network.round_trip),
+    def streaming(self, senders: int, inside: int, *keys: str) -> tuple[int, list[str]]:
+        """Returns streaming with the shortest period and delay that hide an average of 4 bits.
+
+        `inside` of the `senders` are behind the slowest link.
+        """
+        network = self.network
+        pairs_ms = inside * (senders - inside) * 4 * self.model.parameters / (1000 * network.rate)
+        times = {  # of the transfer, and of latency
+            "gather": (pairs_ms, network.round_trip / 2),
+            "owners": (2 * pairs_ms / senders, network.round_trip),
         }
         collective = min(times, key=lambda name: sum(times[name]))
         transfer, latency = (MARGIN * ms / COMPUTE_MS for ms in times[collective])
         fragments = math.ceil(transfer)
         delay = math.ceil(transfer / fragments + latency)
         period = max(fragments, delay)
-        keys = [f"sync={self.model.relaxed}", f"compress.collective={collective}"]
-        keys += [f"sync.period={period}", f"sync.fragments={fragments}", f"sync.delay={delay}"]
-        return {f"streaming {self.model.relaxed}, period {period}": keys}
+        timing = [f"sync.period={period}", f"sync.fragments={fragments}", f"sync.delay={delay}"]
+        return period, ["sync=local_sgd", *timing, *keys, QSGD, f"compress.collective={collective}"]
+
+    def strategies(self) -> dict[str, list[str]]:
+        """Returns the settings of the choices that use all hosts, and can win in this situation."""
+        network, situation = self.network, self.situation
+        choices = {
+            "ds_sync, overlap, qsgd": ["sync=ds_sync", "sync.variant=overlap", QSGD],
+            "bsp, qsgd": ["sync=bsp", QSGD],
+        }
+        if situation == "straggler":
+            return {
+                f"{k}, measured shares": [*v, "train.share=measured"] for k, v in choices.items()
+            }
+        if situation == "office":
+            return {"diloco, period 32, qsgd": ["sync=diloco", "sync.period=32", QSGD]}
+        if network.islands:
+            period, keys = self.streaming(network.islands, 1, "sync.islands=planned")
+            choices[f"streaming local_sgd, islands, period {period}, qsgd"] = keys
+        if situation != "regions" or not network.islands:
+            period, keys = self.streaming(self.ranks, network.sharing)
+            choices[f"streaming local_sgd, period {period}, qsgd"] = keys
+        if situation != "wifi":
+            delay = round(network.round_trip / 2 / COMPUTE_MS)
+            choices["sparseloco, period 4"] = [
+                "sync=sparseloco",
+                "sync.period=4",
+                f"sync.delay={delay}",
+            ]
+        if situation in ("home", "regions"):
+            choices["diloco, period 8, qsgd"] = ["sync=diloco", "sync.period=8", QSGD]
+        return choices
 
     def hand_choices(self) -> dict[str, list[str]]:
         """Returns the choices, the likely winners first, so that the others can be ended early."""
         alone = {"one host": ["--hosts", "local:1", *self.compute(1)]}
-        exact = {"bsp": ["sync=bsp"]}
-        overlap = {"ds_sync, overlap": ["sync=ds_sync", "sync.variant=overlap"]}
-        period = 32 if self.situation == "office" else 8
-        diloco = {f"diloco, period {period}": ["sync=diloco", f"sync.period={period}"]}
-        suffix, shared = ", qsgd", ["compress=qsgd"]
-        if self.situation == "straggler":
-            suffix, shared = ", qsgd, measured shares", [*shared, "train.share=measured"]
-            strategies = {**exact, **overlap}
-        elif self.situation == "office":
-            strategies = diloco
-        else:
-            strategies = {**self.streaming(), **exact, **overlap, **diloco}
-        choices = {
-            name + suffix: [*self.emulated, *sets(*shared, *keys)]
-            for name, keys in strategies.items()
-        }
+        choices = {name: [*self.emulated, *sets(*keys)] for name, keys in self.strategies().items()}
         if self.network.remainder:
             links = auto_networks.write(self.network.remainder, pathlib.Path(f"{self.stem}-less"))
-            words = ["--emulate", links, *self.compute(self.ranks - 1), *sets("compress=qsgd")]
+            words = ["--emulate", links, *self.compute(self.ranks - 1), *sets(QSGD)]
             choices = {"bsp, qsgd, without the slow host": words, **choices}
         return {**alone, **choices} if self.situation == "office" else {**choices, **alone}
 

@@ -91,6 +91,7 @@ def follow(
 
 
 def decisions(run_dir: pathlib.Path) -> list[str]:
-    path = run_dir / "plan.json"
-    plan = json.loads(path.read_text()) if path.exists() else {}
-    return [f"step {item['step']}: {item['summary']}" for item in plan.get("decisions", [])]
+    """A run on one host has no plan.json, and one that was killed has no result."""
+    paths = [path for name in ("plan.json", "result.json") if (path := run_dir / name).exists()]
+    items = json.loads(paths[0].read_text()).get("decisions", []) if paths else []
+    return [f"step {item['step']}: {item['summary']}" for item in items]
