@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
+#include "runtime/job/feedback.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/transport/transport.h"
 
@@ -17,6 +18,7 @@ static void advise_on_strategy(const struct job *job, size_t ranks)
 					      .uneven_labels = job->shard.kind != SHARD_IID };
 	struct buf advice = { 0 };
 
+	conditions.adaptive = optimizer && !optimizer->velocity;
 	conditions.momentum =
 		!optimizer ||
 		(optimizer->momentum && optimizer->momentum(job->optimizer.params, false).keep > 0);
@@ -25,6 +27,12 @@ static void advise_on_strategy(const struct job *job, size_t ranks)
 	if (advice.length)
 		log_warn("sync.strategy=%s: %s", strategy->entry.name, buf_text(&advice));
 	buf_release(&advice);
+}
+
+/* Returns the setting with which all ranks sum their gradients. */
+static const char *summing_setting(const struct sync_strategy *strategy)
+{
+	return sync_targets_updates(strategy) ? "compress.target=gradients" : "sync.strategy=bsp";
 }
 
 /* Only sgd's momentum can be corrected to follow the averaged weights. */
@@ -37,9 +45,9 @@ static void advise_on_optimizer(const struct job *job, size_t ranks)
 	    strategy->chosen_by_plan || job_adapts(job) || sync_adds_up(strategy))
 		return;
 	log_warn("train.optimizer=%s: with sync.strategy=%s, each rank adapts its step sizes to "
-		 "its own data, which reduces accuracy on non-IID data; set sync.strategy=bsp, or "
+		 "its own data, which reduces accuracy on non-IID data; set %s, or "
 		 "use train.optimizer=sgd with momentum",
-		 optimizer->entry.name, strategy->entry.name);
+		 optimizer->entry.name, strategy->entry.name, summing_setting(strategy));
 }
 
 static void advise_on_scheme(const struct job_load *load, size_t ranks)
@@ -57,8 +65,8 @@ static void advise_on_scheme(const struct job_load *load, size_t ranks)
 	if (optimizer->momentum)
 		conditions.momentum = optimizer->momentum(job->optimizer.params, false).keep;
 	conditions.rate = *(const double *)job->optimizer.params / (1 - conditions.momentum);
-	if (scheme->planning.advise && sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
-		scheme->planning.advise(job->compressor.params, &conditions, &advice);
+	conditions.adaptive = !optimizer->velocity;
+	feedback_advise(job, &conditions, &advice);
 	if (advice.length)
 		log_warn("compress.scheme=%s: %s", scheme->entry.name, buf_text(&advice));
 	buf_release(&advice);
@@ -91,10 +99,10 @@ static void advise_on_norm(const struct job_load *load, size_t ranks, size_t hos
 		    (sync && adds_up))
 			continue;
 		log_warn("batch norm statistics are computed from only %zu sample%s per rank; set "
-			 "train.batch=%zu or %s",
+			 "train.batch=%zu or %s%s",
 			 share, share == 1 ? "" : "s", FEW * ranks,
-			 adds_up ? "set sync: yes on the layer"
-				 : "sync.strategy=bsp, or use group_norm");
+			 adds_up ? "set sync: yes on the layer" : summing_setting(strategy),
+			 adds_up ? "" : ", or use group_norm");
 		return;
 	}
 }

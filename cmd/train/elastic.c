@@ -29,6 +29,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "runtime/job/feedback.h"
 
 #define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
 #define PREPARE_S 10.0 /* a change by hand waits so long for its new hosts */
@@ -64,7 +65,7 @@ static struct views_run run_state_of(const struct train *train)
 
 	return (struct views_run){ .totals = &train->totals,
 				   .saved_step = train->saved_step,
-				   .replicated = strategy->replicated,
+				   .replicated = feedback_is_replicated(&train->load->job),
 				   .asynchronous = strategy->async,
 				   .server = train->server };
 }

@@ -398,12 +398,23 @@ static void keep_share(struct settings *given, const char *recorded)
 		settings_set(given, key, recorded, (struct location){ .file = "recipe" });
 }
 
+/* A run that was recorded before this key existed compressed gradients. */
+static void keep_target(struct settings *recorded)
+{
+	if (settings_find(recorded, "compress.feedback") &&
+	    !settings_find(recorded, "compress.target"))
+		settings_set(recorded, "compress.target", "gradients",
+			     (struct location){ .file = "default" });
+}
+
 static int check_recipe(struct job_load *load, const char *path, const struct job_flags *flags)
 {
 	const struct setting *share =
 		load->recorded ? settings_find(&load->given, "data.test_share") : NULL;
 	char *recorded = share && share->count == 1 ? xstrdup(share->values[0]) : NULL;
 
+	if (load->recorded)
+		keep_target(&load->given);
 	read_flags(load, flags);
 	keep_share(&load->given, recorded);
 	free(recorded);

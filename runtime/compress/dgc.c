@@ -140,7 +140,7 @@ const struct compressor compress_dgc = {
 		   .options = options,
 		   .params_size = sizeof(struct dgc_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = { .kind = FEEDBACK_MOMENTUM_CORRECTED },
+	.feedback = { .kind = FEEDBACK_MOMENTUM_CORRECTED, .updates = true },
 	.planning = { .advise = dgc_advise, .fit = fit, .needs_steps = dgc_needs_steps },
 	.adaptive = { .state_count = 1, .adapt = dgc_adapt },
 	.sparse = &sparse,

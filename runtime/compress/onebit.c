@@ -58,7 +58,7 @@ const struct compressor compress_onebit = {
 		   .options = options,
 		   .params_size = sizeof(struct onebit_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true },
+	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true, .updates = true },
 	.bound = onebit_bound,
 	.encode = onebit_encode,
 	.decode_add = onebit_decode_add,

@@ -169,7 +169,7 @@ const struct compressor compress_topk = {
 		   .options = options,
 		   .params_size = sizeof(struct topk_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true },
+	.feedback = { .kind = FEEDBACK_CLASSIC, .corrected = true, .updates = true },
 	.planning = { .advise = topk_advise },
 	.sparse = &sparse,
 	.bound = topk_bound,

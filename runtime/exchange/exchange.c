@@ -23,6 +23,7 @@ static const char *const feedbacks[] = { "auto",     "none", "classic", "momentu
 					 "momentum", NULL };
 
 static const char *const collectives[] = { "auto", "gather", "owners", "sparse", NULL };
+static const char *const targets[] = { "auto", "gradients", "updates", NULL };
 
 const struct opt exchange_options[] = {
 	{ "feedback", OPT_CHOICE, offsetof(struct exchange_params, feedback), "auto",
@@ -34,6 +35,10 @@ const struct opt exchange_options[] = {
 	  "how compressed gradients are summed across ranks: gather (allgather), owners "
 	  "(reduce-scatter) or sparse (index-value pairs)",
 	  .choices = collectives },
+	{ "target", OPT_CHOICE, offsetof(struct exchange_params, target), "auto",
+	  "whether bsp compresses gradients or each rank's optimizer updates; auto: updates if "
+	  "the scheme needs them with an adaptive optimizer",
+	  .choices = targets, .was = "gradients" },
 	{ 0 }
 };
 

@@ -38,11 +38,15 @@ struct part;
 /* The collective for payloads that an allreduce cannot add. */
 enum exchange_collective { EXCHANGE_AUTO, EXCHANGE_GATHER, EXCHANGE_OWNERS, EXCHANGE_SPARSE };
 
+/* The vectors that `bsp` compresses; runtime/job/feedback.h resolves this option. */
+enum exchange_target { EXCHANGE_TARGET_AUTO, EXCHANGE_TARGET_GRADIENTS, EXCHANGE_TARGET_UPDATES };
+
 /* Options in the `compress` section that apply to all schemes. */
 struct exchange_params {
 	int feedback; /* 0: the scheme's default; otherwise enum feedback + 1 */
 	double momentum;
 	int collective;	  /* enum exchange_collective */
+	int target;	  /* enum exchange_target */
 	double dampening; /* this and the fields below come from the optimizer, not from options */
 	bool nesterov;
 	double clip; /* maximum L2 norm of the gradient, applied before momentum; 0: none */

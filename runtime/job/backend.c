@@ -11,7 +11,7 @@ void backend_free(struct backend *backend)
 	free(backend->software);
 	free(backend->notes);
 	free(backend->outline);
-	free(backend->exchange);
+	free(backend->job);
 	backend->ops->free(backend);
 }
 

@@ -14,7 +14,6 @@ struct activity;
 struct class_scores;
 struct dataset;
 struct error;
-struct exchange_params;
 struct file_watch;
 struct fork_server;
 struct group;
@@ -131,7 +130,9 @@ struct backend {
 	 * scaler. */
 	double gradient_scale;
 
-	struct exchange_params *exchange; /* owned; NULL: use the job's */
+	/* An owned, shallow copy of the job, with the strategy and the error feedback that suit a
+	 * script's optimizer. NULL: the job applies as it is. */
+	struct job *job;
 	char *outline; /* owned JSON list of the tensors; NULL: the recipe defines them */
 
 	/* The remaining members are for reports. */

@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/setting.h"
 #include "runtime/compress/core/compress.h"
@@ -123,6 +124,64 @@ bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
 	return true;
 }
 
+static bool can_send_updates(const struct job *job)
+{
+	return has_feedback(job) && PART_AS(&job->sync, struct sync_strategy)->with_updates &&
+	       is_lossy(scheme_of(job));
+}
+
+/* Votes have no magnitude, and momentum belongs in front of the optimizer. */
+static bool needs_gradients(const struct job *job)
+{
+	int feedback = job->exchange_params.feedback;
+
+	return votes(&job->compressor) || any_rule_votes(&job->compress_rules) ||
+	       (feedback && has_momentum((enum feedback)(feedback - 1)));
+}
+
+/* True if the scheme's large residuals mislead an adaptive optimizer. */
+static bool misleads(const struct job *job)
+{
+	const struct part *scheme = scheme_of(job);
+
+	return PART_AS(scheme, struct compressor)->feedback.updates &&
+	       exchange_feedback(&job->exchange_params, scheme) != FEEDBACK_NONE;
+}
+
+/* On non-IID data, separate adaptive optimizers do more harm than compressed gradients. */
+static bool prefers_updates(const struct job *job)
+{
+	return can_send_updates(job) && !needs_gradients(job) && misleads(job) &&
+	       job->shard.kind == SHARD_IID;
+}
+
+static bool sends_updates(const struct job *job, bool adaptive)
+{
+	if (job->exchange_params.target == EXCHANGE_TARGET_AUTO)
+		return adaptive && prefers_updates(job);
+	return job->exchange_params.target == EXCHANGE_TARGET_UPDATES && can_send_updates(job) &&
+	       !needs_gradients(job);
+}
+
+/* Updates include the optimizer's momentum already. */
+static void choose_target(struct job *job, bool adaptive)
+{
+	struct exchange_params *params = &job->exchange_params;
+	enum feedback feedback;
+
+	if (!sends_updates(job, adaptive))
+		return;
+	feedback = exchange_feedback(params, scheme_of(job));
+	params->feedback = 1 + (int)(feedback == FEEDBACK_NONE ? FEEDBACK_NONE : FEEDBACK_CLASSIC);
+	job->sync.entry = &PART_AS(&job->sync, struct sync_strategy)->with_updates->entry;
+}
+
+bool feedback_is_replicated(const struct job *job)
+{
+	return PART_AS(&job->sync, struct sync_strategy)->replicated &&
+	       (job->optimizer.entry || !sends_updates(job, true));
+}
+
 void feedback_settle(struct job *job)
 {
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
@@ -130,21 +189,20 @@ void feedback_settle(struct job *job)
 
 	if (!has_feedback(job) || !optimizer)
 		return;
+	choose_target(job, !optimizer->velocity);
 	if (optimizer->momentum)
 		momentum = optimizer->momentum(job->optimizer.params, false);
 	if (feedback_adapt(job, &momentum))
 		optimizer->momentum(job->optimizer.params, true);
 }
 
-int feedback_of_script(struct exchange_params *out, const struct job *job,
-		       const struct optim_momentum *momentum, bool *leaves, struct error *err)
+int feedback_of_script(struct job *job, const struct optim_momentum *momentum, bool adaptive,
+		       bool *leaves, struct error *err)
 {
-	struct job own = *job;
-
-	*leaves = has_feedback(job) && feedback_adapt(&own, momentum);
-	*out = own.exchange_params;
+	choose_target(job, adaptive);
+	*leaves = has_feedback(job) && feedback_adapt(job, momentum);
 	if (*leaves || momentum->keep == 0 || !has_feedback(job) ||
-	    !has_momentum(exchange_feedback(out, &job->compressor)))
+	    !has_momentum(exchange_feedback(&job->exchange_params, &job->compressor)))
 		return 0;
 	return error_set(
 		err,
@@ -152,6 +210,37 @@ int feedback_of_script(struct exchange_params *out, const struct job *job,
 		"and sync.strategy '%s' sends updates that already include the optimizer's "
 		"momentum; set momentum=0 in the script, or set compress.feedback: classic",
 		job->compressor.entry->name, job->sync.entry->name);
+}
+
+static void advise_on_adaptive(const struct job *job, struct buf *out)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct compressor *scheme = PART_AS(scheme_of(job), struct compressor);
+
+	if (sync_targets_updates(strategy) || strategy->chosen_by_plan || strategy->compress)
+		return;
+	if (job->exchange_params.target == EXCHANGE_TARGET_GRADIENTS && prefers_updates(job))
+		buf_addf(out,
+			 "an adaptive optimizer trains poorly on gradients that are compressed "
+			 "this much; set compress.target=updates");
+	else if ((scheme->sparse && misleads(job)) ||
+		 (scheme->payload == PAYLOAD_FACTORS && sync_sends_deltas(strategy)))
+		buf_addf(out,
+			 "with sync.strategy '%s' and an adaptive optimizer, such strong "
+			 "compression slows training; set compress.scheme=qsgd",
+			 strategy->entry.name);
+}
+
+void feedback_advise(const struct job *job, const struct compress_conditions *conditions,
+		     struct buf *out)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
+
+	if (scheme->planning.advise && (sync_adds_up(strategy) || sync_targets_updates(strategy)))
+		scheme->planning.advise(job->compressor.params, conditions, out);
+	if (!out->length && conditions->adaptive && conditions->ranks > 1)
+		advise_on_adaptive(job, out);
 }
 
 /* Momentum both before and after the exchange would be applied twice. */
@@ -192,11 +281,24 @@ static void check_votes(const struct job *job, const struct settings *resolved,
 				     rules->items[i].scheme.entry->name);
 }
 
+static void check_target(const struct job *job, const struct settings *resolved,
+			 struct problems *problems)
+{
+	if (job->exchange_params.target == EXCHANGE_TARGET_UPDATES && can_send_updates(job) &&
+	    needs_gradients(job))
+		problems_add(
+			problems, settings_find(resolved, "compress.target")->value_location,
+			"compress.target: updates cannot be compressed with majority voting or "
+			"with a compress.feedback that applies momentum; set compress.target "
+			"to auto");
+}
+
 void feedback_check(const struct job *job, const struct settings *resolved,
 		    struct problems *problems)
 {
 	if (!has_feedback(job))
 		return;
+	check_target(job, resolved, problems);
 	check_momentum(job, resolved, problems);
 	check_votes(job, resolved, problems);
 }

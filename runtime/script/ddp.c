@@ -90,12 +90,18 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	struct json *json = json_parse(backend->outline, strlen(backend->outline), err);
 	int status = json ? outline_read(backend, json, err) : -1;
 
-	ddp->job = job;
+	if (status == 0)
+		status = outline_optimizer(backend, json, job, world, &ddp->leaves, err);
+	if (status < 0) {
+		json_free(json);
+		return -1;
+	}
+	ddp->job = job = backend->job;
 	ddp->world = world;
 	ddp->observes = !ddp_needs_exchange(job);
-	if (status == 0 && !ddp->observes)
+	if (!ddp->observes)
 		status = check_obstacles(ddp, json, err);
-	if (status < 0 && backend->model && world == 1) { /* there is nothing to exchange */
+	if (status < 0 && world == 1) { /* there is nothing to exchange */
 		ddp->observes = true;
 		status = 0;
 	}
@@ -103,7 +109,6 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 		ddp->nccl = json_get_bool(json, "nccl", false) && job_strategy(job)->only_sums;
 		ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
 		backend->steps = job->params.steps;
-		status = outline_optimizer(backend, json, job, world, &ddp->leaves, err);
 	}
 	json_free(json);
 	return status;

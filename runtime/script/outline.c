@@ -61,21 +61,41 @@ static char *take_text(const struct json *json, const char *key)
 	return xstrdup(text ? text : "");
 }
 
-/* What is to be said about the scheme with this learning rate and momentum. */
+/* Adds the warning that an adaptive optimizer causes. The orchestrator has given the others. */
+static void advise_on_strategy(const struct job *job, unsigned world, struct buf *note)
+{
+	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	struct sync_conditions conditions = { .ranks = world, .momentum = true };
+	struct buf given = { 0 }, advice = { 0 };
+
+	if (!strategy->planning.advise)
+		return;
+	strategy->planning.advise(job->sync.params, &conditions, &given);
+	conditions.adaptive = true;
+	strategy->planning.advise(job->sync.params, &conditions, &advice);
+	if (advice.length && !given.length)
+		buf_addf(note, "sync.strategy=%s: %s\n", strategy->entry.name, buf_text(&advice));
+	buf_release(&given);
+	buf_release(&advice);
+}
+
+/* Returns the warnings that depend on the script's optimizer. */
 static char *advise(const struct job *job, double lr, const struct optim_momentum *momentum,
-		    unsigned world)
+		    bool adaptive, unsigned world)
 {
 	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
 	struct compress_conditions conditions = { .ranks = world,
 						  .steps = (double)job->params.steps,
 						  .momentum = momentum->keep,
 						  .rate = lr / (1 - momentum->keep),
+						  .adaptive = adaptive,
 						  .of_script = true };
 	struct buf advice = { 0 }, note = { 0 };
 
-	if (scheme->planning.advise && world > 1 &&
-	    sync_adds_up(PART_AS(&job->sync, struct sync_strategy)))
-		scheme->planning.advise(job->compressor.params, &conditions, &advice);
+	if (adaptive && world > 1)
+		advise_on_strategy(job, world, &note);
+	if (world > 1)
+		feedback_advise(job, &conditions, &advice);
 	if (advice.length)
 		buf_addf(&note, "compress.scheme=%s: %s\n", scheme->entry.name, buf_text(&advice));
 	buf_release(&advice);
@@ -87,6 +107,8 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 {
 	const struct json *given = json_get(json, "momentum");
 	struct optim_momentum momentum = { 0 };
+	bool adaptive = json_get_bool(json, "adaptive", false);
+	bool sharded = json_get_text(json_get(json, "obstacles"), "weights");
 
 	if (given)
 		momentum = (struct optim_momentum){
@@ -95,9 +117,13 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 			.nesterov = json_get_bool(given, "nesterov", false),
 		};
 	backend->plain_sgd = json_size(given) > 0;
-	backend->notes = advise(job, json_get_real(json, "lr", NAN), &momentum, world);
-	backend->exchange = xcalloc(1, sizeof(*backend->exchange));
-	return feedback_of_script(backend->exchange, job, &momentum, leaves, err);
+	backend->job = xmalloc(sizeof(*backend->job));
+	*backend->job = *job;
+	if (feedback_of_script(backend->job, &momentum, adaptive && !sharded, leaves, err) < 0)
+		return -1;
+	backend->notes =
+		advise(backend->job, json_get_real(json, "lr", NAN), &momentum, adaptive, world);
+	return 0;
 }
 
 int outline_read(struct backend *backend, const struct json *json, struct error *err)

@@ -3,6 +3,8 @@
 
 #include "runtime/exchange/exchange.h"
 
+extern const struct sync_strategy sync_bsp_updates;
+
 struct state {
 	struct sync_env env;
 };
@@ -29,6 +31,7 @@ const struct sync_strategy sync_bsp = {
 	.state_size = sizeof(struct state),
 	.replicated = true,
 	.only_sums = true,
+	.with_updates = &sync_bsp_updates,
 	.init = bsp_init,
 	.gradients = bsp_gradients,
 };

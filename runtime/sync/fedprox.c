@@ -5,6 +5,7 @@
  */
 #include "runtime/sync/core/sync.h"
 
+#include "lib/base/buf.h"
 #include "runtime/sync/rounds/round.h"
 
 struct params {
@@ -51,6 +52,20 @@ static int fedprox_weights(void *memory, size_t step, float *weight, struct erro
 	return round_ends(memory, step) ? round_average(memory, step, weight, err) : 0;
 }
 
+static void fedprox_advise(const void *params, const struct sync_conditions *conditions,
+			   struct buf *out)
+{
+	const double harmless = 0.001;
+
+	round_advise(params, conditions, out);
+	if (!out->length && conditions->adaptive && !conditions->uneven_labels &&
+	    ((const struct params *)params)->mu > harmless)
+		buf_addf(out,
+			 "an adaptive optimizer amplifies the proximal term, which slows training; "
+			 "set sync.mu=%g",
+			 harmless);
+}
+
 const struct sync_strategy sync_fedprox = {
 	.entry = { .name = "fedprox",
 		   .summary = "fedavg with a proximal term that limits client drift",
@@ -60,7 +75,7 @@ const struct sync_strategy sync_fedprox = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
-	.planning = { .advise = round_advise },
+	.planning = { .advise = fedprox_advise },
 	.init = fedprox_init,
 	.average = round_begin,
 	.gradients = fedprox_gradients,

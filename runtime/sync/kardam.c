@@ -203,6 +203,9 @@ static void kardam_advise(const void *params, const struct sync_conditions *cond
 	if (conditions->uneven_labels)
 		buf_addf(out, "on non-IID data, the Byzantine filter rejects updates from honest "
 			      "ranks; set sync.strategy=asp or data.shard=iid");
+	else if (conditions->adaptive)
+		buf_addf(out, "the Byzantine filter slows training with an adaptive optimizer; set "
+			      "sync.strategy=robust");
 }
 
 const struct sync_strategy sync_kardam = {

@@ -55,19 +55,17 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 				       const struct job *job)
 {
 	const struct loop *loop = &parts->loop;
-	struct exchange_env env = {
-		.net = parts->net,
-		.params = parts->backend->exchange && !parts->chosen ? *parts->backend->exchange
-								     : job->exchange_params,
-		.algorithm = (enum coll_algorithm)job->sync_params.allreduce,
-		.count = model_count(loop->backend->model),
-		.differences = sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy)),
-		.coder = { .compressor = &job->compressor,
-			   .ties_up = job->params.version == 1,
-			   .rules = &job->compress_rules,
-			   .seed = job->params.seed,
-			   .steps = loop->steps }
-	};
+	struct exchange_env env = { .net = parts->net,
+				    .params = job->exchange_params,
+				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
+				    .count = model_count(loop->backend->model),
+				    .differences = sync_sends_deltas(
+					    PART_AS(&job->sync, struct sync_strategy)),
+				    .coder = { .compressor = &job->compressor,
+					       .ties_up = job->params.version == 1,
+					       .rules = &job->compress_rules,
+					       .seed = job->params.seed,
+					       .steps = loop->steps } };
 
 	env.coder.network =
 		job_network(job, rank->env->rank_plan, net_world(parts->net), env.count);
@@ -109,10 +107,17 @@ static void take_choice(struct parts *parts, const struct rank_choice *chosen, s
 	loop->fault.load = chosen->share ? loop->fault.share * chosen->world.count : 1;
 }
 
+static const struct job *current_job(const struct parts *parts)
+{
+	if (parts->chosen)
+		return &parts->chosen->job;
+	return parts->backend->job ? parts->backend->job : parts->rank->env->job;
+}
+
 /* Builds the exchange and the strategy, or replaces them. */
 static int build_strategy(struct parts *parts, struct sync_env env, struct error *err)
 {
-	const struct job *job = parts->chosen ? &parts->chosen->job : parts->rank->env->job;
+	const struct job *job = current_job(parts);
 	struct exchange *before = parts->exchange;
 	struct loop *loop = &parts->loop;
 	int status;

@@ -71,6 +71,7 @@ struct compress_conditions {
 	double rate;	     /* change of a weight per step for a constant gradient of 1 */
 	double momentum;     /* the optimizer's momentum, included in `rate` */
 	bool uneven_labels;  /* see struct sync_conditions */
+	bool adaptive;	     /* see struct sync_conditions */
 	bool of_script;	     /* a script, not the recipe, sets the learning rate */
 };
 
@@ -86,6 +87,7 @@ struct compress_feedback {
 	enum feedback kind; /* the default */
 	bool corrected;	    /* with a momentum optimizer, default to FEEDBACK_MOMENTUM_CORRECTED */
 	bool delays; /* coordinates are delayed regardless of magnitude, which rules out momentum */
+	bool updates; /* with an adaptive optimizer, compress updates instead of gradients */
 	/* Optional. Returns true if the residuals would grow without bound with these options. The
 	 * default is then no feedback. */
 	bool (*diverges)(const void *params);

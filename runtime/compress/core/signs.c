@@ -1,6 +1,7 @@
 /* Signs, one bit per element: scaled by the mean of |x|, or as votes. */
 #include "runtime/compress/core/signs.h"
 
+#include "lib/base/buf.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/sign_blocks.h"
 #include "runtime/compress/core/votes.h"
@@ -58,6 +59,11 @@ bool signs_votes(const void *params)
 
 void signs_advise(const void *params, const struct compress_conditions *conditions, struct buf *out)
 {
-	if (signs_votes(params))
+	if (!signs_votes(params))
+		return;
+	if (conditions->adaptive)
+		buf_addf(out, "majority voting on signs trains poorly with an adaptive optimizer; "
+			      "set compress.scheme=sign and compress.vote=no");
+	else
 		votes_advise(conditions, 0.001, out);
 }

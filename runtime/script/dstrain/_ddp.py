@@ -18,7 +18,7 @@ from ._connection import INITIAL, LEAVE, UPDATED, Link, Note, warn
 from ._ddp_exchange import Exchange, Mode, Tensors, refuse
 from ._group_script import Updates
 from ._group_usage import usage
-from ._pytorch import momentum_of
+from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
 
 FIRST_CHECK = 10  # step of the first comparison between ranks
@@ -193,7 +193,10 @@ class Training:
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
         host = _process_group.host_group() if tensors.on_gpu else None
+        # NCCL sums uncompressed gradients if all ranks are on one host.
+        compressible = host is None or host.size() < ddp.process_group.size()
         memory, note = self._announce(optimizers, {
+            "adaptive": compressible and any(map(is_adaptive, optimizers)),
             **tensors.describe(), "obstacles": tensors.obstacles(ddp, optimizers),
             "nccl": host is not None, "follows": host is not None and host.rank() > 0})
         assert self.link

@@ -101,6 +101,7 @@ class Script(Run):
             "device": str(self._torch.cuda.get_device_name(gpus[0])) if gpus else "",
             "lr": rate_of(self._optimizers[0]) if self._optimizers else 0.0,
             "momentum": momentum_of(self._optimizers[0]) if len(self._optimizers) == 1 else None,
+            "adaptive": any(map(is_adaptive, self._optimizers)),
         }
 
     def _yield_momentum(self) -> None:
@@ -552,6 +553,11 @@ def takes_sparse(optimizer: Any, parameter: Any) -> bool:
     return isinstance(inner, (optim.SparseAdam, optim.SGD, optim.Adagrad)) and any(
         not group.get("weight_decay") and any(p is parameter for p in group["params"])
         for group in optimizer.param_groups)
+
+
+def is_adaptive(optimizer: Any) -> bool:
+    """Returns True for optimizers that normalise gradients, such as Adam, Adagrad and Muon."""
+    return any(group.keys() & {"betas", "eps", "ns_steps"} for group in optimizer.param_groups)
 
 
 def momentum_of(optimizer: Any) -> dict[str, Any] | None:

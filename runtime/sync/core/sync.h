@@ -77,6 +77,7 @@ struct sync_conditions {
 	size_t ranks;
 	bool uneven_labels; /* the ranks' shards have different label distributions (non-IID) */
 	bool momentum;	    /* the optimizer uses momentum, or is part of a script */
+	bool adaptive;	    /* the optimizer is known to normalise gradients, as Adam does */
 };
 
 /* The data that a strategy sends, which determines how it can be compressed. */
@@ -141,6 +142,8 @@ struct sync_strategy {
 	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
+	/* The form of this strategy for `compress.target: updates`; NULL: the key has no effect. */
+	const struct sync_strategy *with_updates;
 
 	/* Optional. Replaces members of a copy of this struct if the options call for it. */
 	void (*specialise)(const void *params, struct sync_strategy *copy);
@@ -179,6 +182,11 @@ struct sync_strategy {
 /* Returns the strategy with the hooks that its options call for. */
 struct sync_strategy sync_specialised(const struct part *strategy);
 bool sync_wants_groups(const struct part *strategy); /* see struct sync_planning */
+
+static inline bool sync_targets_updates(const struct sync_strategy *strategy)
+{
+	return strategy->with_updates == strategy;
+}
 
 static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
 {
