@@ -80,9 +80,11 @@ static double measured_s(const struct decision_steps *steps)
 	return steps->count > 0 ? steps->sum_s / steps->count : NAN;
 }
 
-const char *decision_log_last(const struct decision_log *log)
+bool decision_log_strategy(const struct decision_log *log, char name[DECISION_NAME])
 {
-	return log->list ? text_of(json_at(log->list, json_size(log->list) - 1), "summary") : NULL;
+	return log->list &&
+	       sscanf(text_of(json_at(log->list, json_size(log->list) - 1), "settings"),
+		      "sync=%31s", name) == 1;
 }
 
 struct json *decision_log_json(const struct decision_log *log)

@@ -16,8 +16,9 @@ struct decision_log {
  * steps. */
 bool decision_log_read(struct decision_log *log, const char *dir);
 void decision_log_step(struct decision_log *log, const struct json *row); /* of metrics.jsonl */
-/* Returns the summary of the last decision, or NULL if there is none. */
-const char *decision_log_last(const struct decision_log *log);
+/* Copies the name of the last decision's strategy. Returns false if there is none. */
+enum { DECISION_NAME = 32 };
+bool decision_log_strategy(const struct decision_log *log, char name[DECISION_NAME]);
 /* Returns the last decisions, with step, summary, why, flags, step_s, measured_s and step_factor;
  * NULL if there are none. Caller frees. */
 struct json *decision_log_json(const struct decision_log *log);

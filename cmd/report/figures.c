@@ -149,12 +149,12 @@ static void add_strategy(struct figure **at, const struct subject *subject)
 {
 	const struct setting *strategy = settings_find(&subject->recipe, "sync.strategy");
 	const char *name = strategy && strategy->count == 1 ? strategy->values[0] : "";
-	const char *chosen = decision_log_last(&subject->metrics.decisions);
+	char chosen[DECISION_NAME] = "bsp"; /* on one host */
 
-	if (!chosen && fact(subject, "hosts") == 1)
-		chosen = "bsp";
-	if (chosen && strcmp(name, "auto") == 0)
-		figure_add(at, "Strategy", "auto: %s", chosen);
+	if (strcmp(name, "auto") == 0 &&
+	    (decision_log_strategy(&subject->metrics.decisions, chosen) ||
+	     fact(subject, "hosts") == 1))
+		figure_add(at, "Strategy", "auto (%s)", chosen);
 	else
 		figure_add(at, "Strategy", "%s", name);
 }

@@ -210,3 +210,25 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	wait "$server"
 	grep -q 'ssh -L' said
 }
+
+@test "the report and status list the decisions of --auto with their measured step times, and advice, as text" {
+	train --set train.steps=4
+	cat >run/plan.json <<-'END'
+		{"kind": "auto", "decisions": [{"step": 0, "summary": "first", "why": "start", "step_s": null},
+		{"step": 3, "summary": "<img src=x>", "why": "</script>\u001b", "step_s": 0.05, "step_factor": 1.25}]}
+	END
+	printf '{"kind": "step", "step": %d, "step_s": 0.0%d}\n' 1 1 2 2 3 3 4 4 >run/metrics.jsonl
+	sed -i '1s/{/{"advice": "<i>advice",/' run/result.json
+	run ./dstrain status run
+	assert_line --regexp '^note +<i>advice$'
+	assert_line --regexp '^ +0 +first +- +20 ms +none +start$'
+	assert_line --regexp '^ +3 +<img src=x> +50 ms +40 ms +25 % +</script>[? ]?$'
+	./dstrain report run
+	run read_page run.html
+	assert_success
+	assert grep -qE '</b>: &[#a-z0-9]+;i&[#a-z0-9]+;advice</p>' run.html
+	run render run.html
+	assert_line "Decisions of --auto"
+	assert grep -qF '<td>&lt;img src=x&gt;</td>' dom
+	assert grep -qF '<td>50 ms</td><td>40 ms</td><td>25 %</td>' dom
+}
