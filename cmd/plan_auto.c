@@ -14,6 +14,7 @@
 #include "lib/base/units.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
+#include "lib/plan/speedup.h"
 
 enum { TERM_WIDTH = 16 };
 
@@ -75,20 +76,15 @@ void plan_auto_table(struct table *table, const struct choices *choices)
 	}
 }
 
-static void print_reason(const struct choices *choices)
+static void print_reason(const struct choice *exact)
 {
-	for (size_t i = 0; i < choices->count; i++) {
-		const struct choice *exact = &choices->entries[i];
-		char comm[32], compute[32];
+	char comm[32], compute[32];
 
-		if (exact->level != CHOICE_EXACT || exact->keeps)
-			continue;
-		printf("reason: exchanging uncompressed gradients takes %s per step, compared with "
-		       "%s of compute\nbottleneck: %s\n",
-		       units_show_step(comm, sizeof(comm), exact->comm_s),
-		       units_show_step(compute, sizeof(compute), exact->compute_s), exact->why);
-		return;
-	}
+	printf("reason: exchanging uncompressed gradients takes %s per step, compared with %s of "
+	       "compute\n",
+	       units_show_step(comm, sizeof(comm), exact->comm_s),
+	       units_show_step(compute, sizeof(compute), exact->compute_s));
+	printf("bottleneck: %s\n", exact->why);
 }
 
 static void print_quality(const struct choice *choice, const struct choice_env *env)
@@ -113,10 +109,11 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 
 	printf("\nchosen: %s", choice->summary);
 	if (isfinite(gain) && gain >= 1.05)
-		printf("; reaches the same loss %.*f times sooner than uncompressed bsp", gain < 10,
-		       gain);
+		printf("\ngain: reaches the same loss %.*f times sooner than with uncompressed "
+		       "gradients",
+		       gain < 10, gain);
 	printf("\n");
-	print_reason(choices);
+	print_reason(speedup_baseline(choices));
 	print_quality(choice, env);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],

@@ -6,6 +6,14 @@
 #include "lib/base/memory.h"
 #include "lib/plan/choice.h"
 
+const struct choice *speedup_baseline(const struct choices *choices)
+{
+	for (size_t i = 1; i < choices->count; i++)
+		if (choices->entries[i].level == CHOICE_EXACT && !choices->entries[i].keeps)
+			return &choices->entries[i];
+	return &choices->entries[0];
+}
+
 char *speedup_advice(const struct choice *best, double step_s, double least)
 {
 	double auto_s = best->step_s * best->factor;

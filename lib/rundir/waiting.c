@@ -179,7 +179,8 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	search(&choices, waiting, *env);
 	/* Known links limit the gain: any further waiting has another cause, such as busy CPUs. */
 	if (env->links)
-		step_s = fmin(step_s, choices.entries[0].exact_s);
+		step_s = fmin(step_s, waiting->slowest_s / waiting->steps +
+					      speedup_baseline(&choices)->comm_s);
 	if (!slow_links)
 		choices.entries[0].single_s = NAN;
 	if (slow_links || choices.entries[0].shares)

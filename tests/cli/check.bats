@@ -511,11 +511,12 @@ r.yaml: ok"
 
 @test "--auto replaces the sections sync and compress, and --set still applies" {
 	recipe <<<$'sync: {strategy: local_sgd, period: 4}\ncompress: {scheme: qsgd, bits: 2}'
-	run --separate-stderr "$DSTRAIN" check r.yaml --auto --json
-	assert_equal "$(jq -c '.recipe | [.sync.strategy, .sync.period, .compress.scheme]' <<<"$output")" \
-		'["auto",null,"auto"]'
-	run --separate-stderr "$DSTRAIN" check r.yaml --set compress=int8 --auto --json
-	assert_equal "$(jq -c '.recipe | [.sync.strategy, .compress.scheme]' <<<"$output")" '["auto","int8"]'
+	run "$DSTRAIN" check r.yaml --auto --print
+	assert_line "  strategy: auto"
+	assert_line "  scheme: auto"
+	run "$DSTRAIN" check r.yaml --set compress=int8 --auto --print
+	assert_line "  strategy: auto"
+	assert_line "  scheme: int8"
 	run -2 "$DSTRAIN" run --auto --launch -- true
 	assert_output --partial "--auto: cannot be used with --launch"
 }

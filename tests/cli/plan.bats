@@ -244,3 +244,30 @@ compressing() { # LINKS [FLAGS]
 	assert_success
 	assert_output --partial "warning: rtt.csv: missing round-trip time from 'a' to 'b' (2 of 2 values are missing)"
 }
+
+@test "--auto shows its decision, the alternatives and the flags; without it, a note gives the gain" {
+	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
+	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
+	set -- r.yaml --links slow.yaml --bytes 1MiB
+	run plan "$@" --compute 300ms --auto
+	assert_line --index 1 --regexp '^choice +step ms +step factor +time to loss$'
+	assert_line --index 2 --regexp '^overlapped DS-Sync.* 1\.00$'
+	assert_line --regexp '^h1 alone +1200\.0 +1\.00 '
+	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
+	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
+	read -ra flags <<<"$(sed -n 's/^to fix this choice: //p' <<<"$output")"
+	run "$DSTRAIN" check r.yaml "${flags[@]}" --print
+	assert_line "  variant: overlap"
+	plan "$@" --compute 1ms --auto --json | python3 -c 'import json, sys
+it = json.load(sys.stdin)
+assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 1000), it
+assert it["alternatives"][0]["relative_time"] > 1, it'
+
+	run plan "$@" --compute 300ms
+	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than the chosen plan'
+	run plan "$@" --compute 1ms
+	assert_line --regexp '^note: one host alone would be about [0-9]+ times faster'
+	run plan "$@" --compute 60s
+	refute_output --partial 'would be about'
+	refused "--auto needs a RECIPE" --links slow.yaml --auto
+}

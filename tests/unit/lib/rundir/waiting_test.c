@@ -121,7 +121,7 @@ static void stragglers_are_reported_only_if_shares_help(void **state)
 	assert_null(strstr(advice_on(steps, &job), "network"));
 }
 
-static void waiting_that_known_links_cannot_explain_gets_no_advice(void **state)
+static void known_links_limit_the_gain_from_the_network_only(void **state)
 {
 	struct choice_env env = job;
 	struct links fast;
@@ -133,6 +133,8 @@ static void waiting_that_known_links_cannot_explain_gets_no_advice(void **state)
 	env.links = &fast;
 	assert_string_equal(advice_on((struct steps){ .compute_s = 0.08, .network_s = 0.42 }, &env),
 			    "");
+	contains(advice_on((struct steps){ .compute_s = 0.1, .extra_s = 0.5 }, &env),
+		 "smaller shares");
 	links_release(&fast);
 }
 
@@ -155,7 +157,7 @@ int main(void)
 		cmocka_unit_test(a_slow_network_gets_the_gain_of_auto_or_of_one_host),
 		cmocka_unit_test(ranks_that_mostly_compute_get_no_advice),
 		cmocka_unit_test(stragglers_are_reported_only_if_shares_help),
-		cmocka_unit_test(waiting_that_known_links_cannot_explain_gets_no_advice),
+		cmocka_unit_test(known_links_limit_the_gain_from_the_network_only),
 		cmocka_unit_test(the_gain_counts_the_extra_steps),
 	};
 
