@@ -8,29 +8,17 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
-#include "lib/plan/choice_quality.h"
-#include "lib/plan/plan_draft.h"
+#include "lib/plan/choice_pricing.h"
+#include "lib/plan/plan_bits.h"
 
 enum {
+	UNEVEN_RANKS = 64,    /* most ranks for which widths by link are computed */
 	BLOCK = 256,	      /* elements that share a scale */
-	LONGEST_PERIOD = 512, /* steps */
-	FEWEST_ROUNDS = 16,   /* averages in a run */
 	CONSENSUS_PERIOD = 8, /* see struct plan_env */
 };
 
 static const double ENCODE_S = 0.6e-9, DECODE_S = 0.2e-9; /* per byte of float32 */
 static const double SWITCH_GAIN = 1.15; /* required to replace the choice that is in force */
-
-/* The ranks, their network, and the best choices so far. */
-struct pricing {
-	const struct choice_env *env;
-	struct plan_env plan_env;
-	struct plan_draft draft;
-	struct partition all;
-	const struct partition *islands; /* NULL: there are none */
-	bool timed;			 /* the compute time is known */
-	struct choice best[CHOICE_LEVELS];
-};
 
 double choice_time(const struct choice *choice, const struct choice_env *env)
 {
@@ -41,7 +29,7 @@ double choice_time(const struct choice *choice, const struct choice_env *env)
 	return choice->step_s * choice->factor / (stays ? SWITCH_GAIN : 1);
 }
 
-static struct cost_env quantised(const struct pricing *pricing, int bits)
+struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
 {
 	struct cost_env env = pricing->draft.cost;
 
@@ -52,26 +40,34 @@ static struct cost_env quantised(const struct pricing *pricing, int bits)
 	return env;
 }
 
-static void add_scheme(struct buf *settings, struct buf *summary, int bits)
+static void add_widths(struct buf *out, const int *bits, int world)
 {
-	if (bits == 0) {
-		buf_addf(settings, " compress=none");
-		return;
-	}
-	buf_addf(settings, " compress=qsgd compress.bits=%d compress.block=%d", bits, BLOCK);
-	buf_addf(summary, ", %d bits", bits);
+	for (int rank = 0; rank < world; rank++)
+		buf_addf(out, "%s%d", rank ? "," : "[", bits[rank]);
+	buf_addf(out, "]");
 }
 
-/* A method with its price, and the beginnings of its settings and summary. */
-struct offer {
-	struct choice_method method;
-	struct buf settings, summary;
-	enum cost_method way; /* COST_CHOSEN: the settings name no collective */
-	struct cost cost;     /* of one exchange */
-	double exposed_s;     /* per step */
-	const struct plan *plan;
-	bool islands;
-};
+static void add_scheme(struct buf *settings, struct buf *summary,
+		       const struct choice_method *method, int world)
+{
+	if (method->level == CHOICE_EXACT) {
+		buf_addf(settings, " compress=none");
+	} else if (method->level == CHOICE_SPARSE) {
+		buf_addf(settings,
+			 " compress=topk compress.share=%g compress.chunk=4096 "
+			 "compress.bits=2",
+			 PRICING_SHARE);
+		buf_addf(summary, ", largest %g %% of the changes", 100 * PRICING_SHARE);
+	} else if (method->rank_bits) {
+		buf_addf(settings, " compress=fedtoe compress.block=%d compress.rank_bits=", BLOCK);
+		add_widths(settings, method->rank_bits, world);
+		buf_addf(summary, ", %d to %d bits by link", method->bits, PRICING_BITS);
+	} else {
+		buf_addf(settings, " compress=qsgd compress.bits=%d compress.block=%d",
+			 method->bits, BLOCK);
+		buf_addf(summary, ", %d bits", method->bits);
+	}
+}
 
 static struct plan plan_of_islands(const struct partition *islands, int world)
 {
@@ -84,7 +80,7 @@ static struct plan plan_of_islands(const struct partition *islands, int world)
 	return plan;
 }
 
-static void consider(struct pricing *pricing, struct offer *offer)
+void pricing_consider(struct pricing *pricing, struct offer *offer)
 {
 	const struct choice_env *env = pricing->env;
 	double period = (double)offer->method.period, compute_s = pricing->draft.compute_s;
@@ -100,7 +96,7 @@ static void consider(struct pricing *pricing, struct offer *offer)
 		.factor = choice_factor(&offer->method, env),
 	};
 
-	add_scheme(&offer->settings, &offer->summary, offer->method.bits);
+	add_scheme(&offer->settings, &offer->summary, &offer->method, env->world);
 	if (offer->way != COST_CHOSEN)
 		buf_addf(&offer->settings, " compress.collective=%s",
 			 offer->way == COST_GATHER ? "gather" : "owners");
@@ -121,7 +117,7 @@ static void consider(struct pricing *pricing, struct offer *offer)
 }
 
 /* The last bucket of gradients cannot overlap with the backward pass. */
-static double gradients_exposed(const struct pricing *pricing, double comm_s)
+double pricing_exposed(const struct pricing *pricing, double comm_s)
 {
 	const struct plan_env *env = &pricing->plan_env;
 
@@ -129,42 +125,63 @@ static double gradients_exposed(const struct pricing *pricing, double comm_s)
 		    comm_s / fmax(env->bytes / env->bucket_bytes, 1));
 }
 
-static void offer_bsp(struct pricing *pricing, int bits, enum cost_method way, bool islands)
+static void offer_bsp(struct pricing *pricing, struct choice_method method, enum cost_method way,
+		      bool islands)
 {
-	struct cost_env env = bits ? quantised(pricing, bits) : pricing->draft.cost;
-	struct offer offer = { .method = { bits ? CHOICE_QUANTISED : CHOICE_EXACT, bits, 1, 1 },
-			       .way = way,
-			       .islands = islands };
+	struct cost_env env =
+		method.bits ? pricing_quantised(pricing, method.bits) : pricing->draft.cost;
+	struct offer offer = { .method = method, .way = way, .islands = islands };
 
+	offer.method.level = method.bits ? CHOICE_QUANTISED : CHOICE_EXACT;
+	offer.method.period = 1;
 	if (islands)
-		offer.cost = (bits ? cost_across : cost_hierarchical)(&env, pricing->islands);
+		offer.cost =
+			(method.bits ? cost_across : cost_hierarchical)(&env, pricing->islands);
+	else if (method.bits)
+		offer.cost = cost_opaque(&env, &pricing->all, way);
 	else
-		offer.cost = bits ? cost_opaque(&env, &pricing->all, way)
-				  : cost_auto(&env, &pricing->all);
-	offer.exposed_s = gradients_exposed(pricing, pricing->env->slowdown * offer.cost.seconds);
+		offer.cost = cost_auto(&env, &pricing->all);
+	offer.exposed_s = pricing_exposed(pricing, pricing->env->slowdown * offer.cost.seconds);
 	buf_addf(&offer.settings, "sync=bsp%s", islands ? " sync.allreduce=hierarchical" : "");
-	buf_addf(&offer.summary, "gradients in every step");
+	buf_addf(&offer.summary, "bsp");
 	if (islands)
 		buf_addf(&offer.summary, ", summed within %d islands first",
 			 pricing->islands->groups);
-	consider(pricing, &offer);
+	pricing_consider(pricing, &offer);
+}
+
+/* Senders whose links have room for it keep the full precision. */
+static void offer_width(struct pricing *pricing, int bits)
+{
+	const struct choice_env *env = pricing->env;
+	int *rank_bits = xcalloc((size_t)env->world, sizeof(*rank_bits));
+	struct choice_method method = { .bits = bits };
+
+	if (pricing->islands)
+		offer_bsp(pricing, method, COST_CHOSEN, true);
+	offer_bsp(pricing, method, COST_OWNERS, false);
+	if (bits < PRICING_BITS && env->world <= UNEVEN_RANKS)
+		plan_bits(&pricing->draft.links, env->host_of, env->world, bits, PRICING_BITS,
+			  rank_bits);
+	for (int rank = 0; rank < env->world; rank++)
+		if (rank_bits[rank] > bits)
+			method.rank_bits = rank_bits;
+	offer_bsp(pricing, method, COST_GATHER, false);
+	if (method.rank_bits)
+		offer_bsp(pricing, method, COST_OWNERS, false);
+	free(rank_bits);
 }
 
 static void offer_gradients(struct pricing *pricing)
 {
-	static const int widths[] = { 8, 4 };
-
-	offer_bsp(pricing, 0, COST_CHOSEN, false);
+	offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, false);
 	if (pricing->islands)
-		offer_bsp(pricing, 0, COST_CHOSEN, true);
+		offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, true);
 	if (pricing->env->most < CHOICE_QUANTISED || pricing->env->world == 1)
 		return;
-	for (size_t i = 0; i < ARRAY_SIZE(widths); i++) {
-		offer_bsp(pricing, widths[i], COST_GATHER, false);
-		offer_bsp(pricing, widths[i], COST_OWNERS, false);
-		if (pricing->islands)
-			offer_bsp(pricing, widths[i], COST_CHOSEN, true);
-	}
+	offer_width(pricing, 8);
+	for (int bits = PRICING_BITS; bits >= (pricing->timed ? 2 : PRICING_BITS); bits--)
+		offer_width(pricing, bits);
 }
 
 /* The planner finds the groups. */
@@ -174,49 +191,26 @@ static void offer_overlap(struct pricing *pricing)
 	struct plan_list list = { 0 };
 	double slowdown = pricing->env->slowdown;
 
-	draft.cost = quantised(pricing, 4);
+	draft.cost = pricing_quantised(pricing, PRICING_BITS);
 	draft.compute_s /= slowdown;
 	draft.out = &list;
 	plan_add_ds_sync(&draft, true);
 	for (const struct plan *plan = list.plans; plan < list.plans + list.count; plan++) {
 		struct offer offer = {
-			.method = { CHOICE_OVERLAP, 4, 1, pricing->env->world },
+			.method = { .level = CHOICE_OVERLAP,
+				    .bits = PRICING_BITS,
+				    .period = 1,
+				    .replicas = pricing->env->world },
 			.cost = { .seconds = plan->comm_s, .codec_s = plan->codec_s },
 			.exposed_s = slowdown * (plan->step_s - plan->compute_s - plan->codec_s),
 			.plan = plan,
 		};
 
 		buf_addf(&offer.settings, "sync=ds_sync sync.variant=overlap");
-		buf_addf(&offer.summary, "overlapped DS-Sync");
-		consider(pricing, &offer);
+		buf_addf(&offer.summary, "overlapped ds_sync");
+		pricing_consider(pricing, &offer);
 	}
 	plan_list_release(&list);
-}
-
-/* Lengthens the period until computation hides the exchange. */
-static void offer_periods(struct pricing *pricing, enum cost_method way)
-{
-	const struct choice_env *env = pricing->env;
-	struct cost_env coded = quantised(pricing, 4);
-	size_t longest = env->steps ? env->steps / FEWEST_ROUNDS : LONGEST_PERIOD;
-	struct cost cost;
-	double exposed_s = INFINITY;
-
-	coded.codec.feedback = true;
-	cost = cost_opaque(&coded, &pricing->all, way);
-	for (size_t period = 1; period <= longest && period <= LONGEST_PERIOD && exposed_s > 0;
-	     period += period < 4 ? 1 : period / 2) {
-		struct offer offer = { .method = { CHOICE_STREAM, 4, period, env->world },
-				       .way = way,
-				       .cost = cost };
-
-		offer.exposed_s = exposed_s = plan_exposed(
-			&pricing->draft, env->slowdown * cost.seconds / (double)period, 1);
-		buf_addf(&offer.settings, "sync=local_sgd sync.period=%zu sync.delay=%zu", period,
-			 period);
-		buf_addf(&offer.summary, "averages in the background every %zu steps", period);
-		consider(pricing, &offer);
-	}
 }
 
 static void offer_weights(struct pricing *pricing)
@@ -227,10 +221,8 @@ static void offer_weights(struct pricing *pricing)
 		return;
 	if (env->most >= CHOICE_OVERLAP && env->world > 2)
 		offer_overlap(pricing);
-	if (env->most >= CHOICE_STREAM) {
-		offer_periods(pricing, COST_GATHER);
-		offer_periods(pricing, COST_OWNERS);
-	}
+	if (env->most >= CHOICE_STREAM)
+		pricing_streams(pricing);
 }
 
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)

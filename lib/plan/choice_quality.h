@@ -1,4 +1,4 @@
-/* The cost in quality of relaxed synchronisation. Pure. */
+/* The cost in quality of quantisation and of relaxed synchronisation. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_CHOICE_QUALITY_H
 #define DSTRAIN_LIB_PLAN_CHOICE_QUALITY_H
 
@@ -7,9 +7,10 @@
 /* A way to synchronise. */
 struct choice_method {
 	enum choice_level level;
-	int bits;      /* per element, of the slowest sender; 0: float32 */
-	size_t period; /* steps between exchanges */
-	int replicas;  /* models that drift apart between exchanges: ranks, or islands */
+	int bits;	      /* per element; 0: not quantised */
+	const int *rank_bits; /* [world] of each sender, at least `bits`; NULL: equal */
+	size_t period, delay; /* steps between averages, and until one takes effect */
+	int replicas;	      /* models that drift apart between averages: ranks, or islands */
 };
 
 /* Returns the steps that a method needs for a given loss, relative to bsp. */

@@ -10,7 +10,7 @@
 #include "lib/links/links.h"
 
 enum {
-	HISTORY = 5,	/* intervals over which compute times are medians */
+	HISTORY = 5,	/* intervals over which compute times are minima, as noise only adds */
 	CONFIRMED = 2,	/* successive observations that show a change */
 	LOSS_STEPS = 32 /* steps over which the loss is averaged */
 };
@@ -30,7 +30,7 @@ struct choice_watch {
 	struct choice current; /* world 0: none yet */
 	double *history;       /* [world][HISTORY] compute times of an equal share */
 	size_t intervals;      /* entries ever added to it */
-	double *compute_s;     /* [world] their medians */
+	double *compute_s;     /* [world] their minima */
 	double *searched_s;    /* [world] likewise, at the last search; zeros: there was none */
 	double rtt_s;	       /* longest round trip */
 
@@ -87,14 +87,15 @@ void choice_watch_free(struct choice_watch *watch)
 static void add_compute(struct choice_watch *watch, int rank, double seconds)
 {
 	const struct choice *current = &watch->current;
-	double *history = watch->history + rank * HISTORY, sorted[HISTORY];
+	double *history = watch->history + rank * HISTORY;
 
 	if (current->shares)
 		seconds *=
 			(double)watch->env.batch / current->world / (double)current->shares[rank];
 	history[watch->intervals % HISTORY] = fmax(seconds, 1e-6);
-	memcpy(sorted, history, sizeof(sorted));
-	watch->compute_s[rank] = numbers_median(sorted, numbers_min(watch->intervals + 1, HISTORY));
+	watch->compute_s[rank] = history[0];
+	for (size_t i = 1; i < HISTORY && i <= watch->intervals; i++)
+		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i]);
 }
 
 static void add_loss(struct choice_watch *watch)
