@@ -172,15 +172,19 @@ static void offer_width(struct pricing *pricing, int bits)
 	free(rank_bits);
 }
 
+/* Fewer than PRICING_BITS cost steps, so they count as a relaxation. */
 static void offer_gradients(struct pricing *pricing)
 {
+	int fewest_bits =
+		pricing->timed && pricing->env->most > CHOICE_QUANTISED ? 2 : PRICING_BITS;
+
 	offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, false);
 	if (pricing->islands)
 		offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, true);
 	if (pricing->env->most < CHOICE_QUANTISED || pricing->env->world == 1)
 		return;
 	offer_width(pricing, 8);
-	for (int bits = PRICING_BITS; bits >= (pricing->timed ? 2 : PRICING_BITS); bits--)
+	for (int bits = PRICING_BITS; bits >= fewest_bits; bits--)
 		offer_width(pricing, bits);
 }
 

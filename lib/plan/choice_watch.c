@@ -16,6 +16,7 @@ enum {
 };
 
 static const double INTERVAL_S = 0.2, RANK_S = 2e-3; /* shortest interval, and likewise per rank */
+static const double HARMLESS = 1.02;		     /* step factor */
 static const double CHANGED = 1.15;		     /* ratio of compute times that matters */
 static const double SLOW = 0.12, VERY_SLOW = 0.25;   /* unexpected waits, as fractions of a step */
 static const double QUICK = 0.4; /* communication this short shows that links have improved */
@@ -35,6 +36,7 @@ struct choice_watch {
 	double rtt_s;	       /* longest round trip */
 
 	double elapsed_s, step_s;   /* of all steps; of a step in the last interval */
+	double slowest_s;	    /* longest compute time of a rank per step, likewise */
 	double comm_s;		    /* shortest communication of a rank per step, likewise */
 	int slow, very_slow, quick; /* successive intervals that were so */
 	bool measured;		    /* the links are newer than the last search */
@@ -44,6 +46,7 @@ struct choice_watch {
 	struct choice_report block; /* loss since the last average */
 	double first_loss, least_loss;
 	int rises;
+	bool must_switch;
 };
 
 static void find_rtt(struct choice_watch *watch)
@@ -141,12 +144,13 @@ void choice_watch_add(struct choice_watch *watch, const struct choice_report *re
 		watch->block.samples += report->samples;
 	}
 	watch->intervals++;
+	watch->slowest_s = compute_s;
 	watch->step_s = fmax(watch->step_s, compute_s);
 	watch->elapsed_s += watch->step_s * steps;
 	excess_s = (watch->step_s - compute_s) - (current->step_s - current->compute_s);
 	tally(&watch->slow, excess_s > SLOW * watch->step_s);
 	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
-	tally(&watch->quick, current->factor > 1.03 && most_comm_s < QUICK * current->comm_s);
+	tally(&watch->quick, current->factor >= HARMLESS && most_comm_s < QUICK * current->comm_s);
 	watch->block.steps += steps;
 	add_loss(watch);
 }
@@ -172,16 +176,17 @@ static bool compute_changed(const struct choice_watch *watch)
 	return false;
 }
 
-/* Quantisation is unbiased, so a rising loss is not its fault. */
+/* A choice that follows bsp closely is not to blame for a rising loss. */
 static bool loss_has_risen(struct choice_watch *watch)
 {
 	if (watch->rises < CONFIRMED)
 		return false;
 	watch->rises = 0;
 	watch->first_loss = watch->least_loss = NAN;
-	if (watch->current.level <= CHOICE_QUANTISED)
+	if (watch->current.level <= CHOICE_QUANTISED && watch->current.factor < HARMLESS)
 		return false;
-	watch->env.most = watch->current.level - 1;
+	watch->env.most = watch->current.level - (watch->current.level > CHOICE_QUANTISED);
+	watch->must_switch = true;
 	return true;
 }
 
@@ -227,7 +232,7 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	double cost_s = current->level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
 	double gain_s = watch->step_s * current->factor - next->step_s * next->factor;
 
-	if (current->world == 0 || current->level > watch->env.most)
+	if (current->world == 0 || watch->must_switch)
 		return true;
 	return gain_s * left > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
 }
@@ -239,7 +244,7 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 
 	if (watch->intervals > 0)
 		env.compute_s = watch->compute_s;
-	if (isfinite(watch->current.compute_s) && watch->current.world)
+	if (isfinite(watch->current.compute_s) && watch->current.world && !watch->must_switch)
 		env.current = &watch->current;
 	choice_search(&found, &env);
 	choice_copy(out, &found.entries[0]);
@@ -253,7 +258,20 @@ static void take(struct choice_watch *watch, const struct choice *choice)
 {
 	choice_release(&watch->current);
 	choice_copy(&watch->current, choice);
+	watch->must_switch = false;
 	watch->slow = watch->very_slow = watch->quick = 0;
+}
+
+/* Updates what is expected of the current choice, by a new prediction if `best` has one. */
+static void keep(struct choice_watch *watch, const struct choice *best)
+{
+	if (is_same(best, &watch->current)) {
+		take(watch, best);
+		return;
+	}
+	watch->current.step_s = watch->step_s;
+	watch->current.compute_s = watch->slowest_s;
+	watch->current.comm_s = watch->comm_s;
 }
 
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step, struct choice *out)
@@ -268,9 +286,8 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 	if (!reason)
 		return CHOICE_KEEP;
 	search(watch, step, out);
-	if (is_same(out, &watch->current))
-		take(watch, out); /* for its newer predictions */
 	if (is_same(out, &watch->current) || !repays(watch, out, step)) {
+		keep(watch, out);
 		choice_release(out);
 		return CHOICE_KEEP;
 	}

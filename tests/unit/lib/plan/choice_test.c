@@ -39,6 +39,7 @@ static void site_init(struct site *site, struct links links, double rtt_s)
 					 .bucket_bytes = 1 << 20,
 					 .batch = 120,
 					 .steps = 10000,
+					 .adam = true,
 					 .most = CHOICE_SPARSE };
 }
 
@@ -227,6 +228,7 @@ struct run {
 	uint64_t step;
 	int switches, measurements;
 	double loss, extra_s; /* extra_s: unpredicted wait in each step */
+	double first_wait_s;  /* in steps without a prediction */
 	double new_rate;      /* that a measurement finds */
 };
 
@@ -257,7 +259,9 @@ static void train(struct run *run, int intervals)
 		const struct choice *current = &run->current;
 		const struct draw draw = { .seed = 1, .stream = run->step };
 		double noise_s = i ? 0.005 * (double)draw_below(&draw, 0, 10) : 0;
-		double wait_s = fmax(current->step_s - current->compute_s, 0) + run->extra_s;
+		double wait_s = isnan(current->step_s)
+					? run->first_wait_s
+					: current->step_s - current->compute_s + run->extra_s;
 		struct choice_report reports[4];
 
 		for (uint64_t rank = 0; rank < 4; rank++)
@@ -277,7 +281,7 @@ static void train(struct run *run, int intervals)
 
 static void run_begin(struct run *run, double rate)
 {
-	*run = (struct run){ .loss = 2, .new_rate = rate };
+	*run = (struct run){ .loss = 2, .new_rate = rate, .first_wait_s = 2e5 / rate };
 	site_init(&run->site, switched(4, rate), 1e-3);
 	run->site.env.compute_s = NULL;
 	run->watch = choice_watch_new(&run->site.env, NULL);
