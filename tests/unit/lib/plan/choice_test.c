@@ -259,9 +259,9 @@ static void train(struct run *run, int intervals)
 		const struct choice *current = &run->current;
 		const struct draw draw = { .seed = 1, .stream = run->step };
 		double noise_s = i ? 0.005 * (double)draw_below(&draw, 0, 10) : 0;
-		double wait_s = isnan(current->step_s)
-					? run->first_wait_s
-					: current->step_s - current->compute_s + run->extra_s;
+		double wait_s = run->extra_s + (isnan(current->step_s)
+							? run->first_wait_s
+							: current->step_s - current->compute_s);
 		struct choice_report reports[4];
 
 		for (uint64_t rank = 0; rank < 4; rank++)

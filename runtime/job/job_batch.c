@@ -1,0 +1,41 @@
+/* The batch of one rank, and the memory that it needs. */
+#include "lib/plan/choice_search.h"
+#include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
+#include "runtime/job/share_rule.h"
+
+size_t job_rank_batch(const struct job *job, size_t ranks)
+{
+	if (job_adapts(job) && job_changes_shares(job))
+		return choice_most_share(job->params.batch, ranks);
+	return share_most((enum share_rule)job->params.share, job->params.batch, ranks);
+}
+
+size_t job_part_batch(const struct job *job, size_t samples)
+{
+	size_t most = job->params.micro_batch;
+
+	return most && most < samples ? most : samples;
+}
+
+void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
+{
+	env->max_batch = job_part_batch(job, samples);
+	env->in_parts = env->max_batch < samples;
+}
+
+struct job_memory job_memory(const struct job *job, const struct model *model)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	size_t count;
+	const struct tensor *tensors = model_tensors(model, &count);
+	double block = (double)model_count(model) * sizeof(float);
+	struct job_memory memory = { .weights = block,
+				     .gradient = block,
+				     .arena = (double)model_arena_bytes(model) };
+
+	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
+		memory.slots += block;
+	memory.slots += (double)optim_scratch(optimizer, tensors, count) * sizeof(float);
+	return memory;
+}
