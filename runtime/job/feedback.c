@@ -224,7 +224,7 @@ static void advise_on_adaptive(const struct job *job, struct buf *out)
 			 "an adaptive optimizer trains poorly on gradients that are compressed "
 			 "this much; set compress.target=updates");
 	else if ((scheme->sparse && misleads(job)) ||
-		 (scheme->payload == PAYLOAD_FACTORS && sync_sends_deltas(strategy)))
+		 (scheme->payload == PAYLOAD_FACTORS && strategy->skips))
 		buf_addf(out,
 			 "with sync.strategy '%s' and an adaptive optimizer, such strong "
 			 "compression slows training; set compress.scheme=qsgd",
