@@ -195,6 +195,13 @@ benchmark_page() { # COMMAND...
 	assert_equal "$(sed '/<!-- begin/,/<!-- end/d' $page)" "$(sed '/<!-- begin/,/<!-- end/d' original)"
 }
 
+@test "publish --only keeps the results of other commands" {
+	benchmark_page false 'sed s/size/ranks/ table'
+	run -1 repo/tests/bench/publish topic --only other
+	repo/tests/bench/publish topic --only sed
+	assert_equal "$(grep -c 'old result' $page) $(grep -cxF '| ranks | time |' $page)" '1 1'
+}
+
 @test "publish leaves a page unchanged after a failed or partial run" {
 	# shellcheck disable=SC2016 # expanded by publish
 	for command in 'cat table; exit 3' 'echo nothing' 'head -n 2 table' 'head -c -5 table' 'cat table $UNSET_NAME'; do
