@@ -14,6 +14,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
 #include "lib/base/units.h"
+#include "lib/config/opt.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
 #include "lib/rundir/rundir.h"
@@ -69,6 +71,31 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 	}
 }
 
+/* Ranks are numbered over the hosts in plan.hosts, unless those are emulated ones. */
+static void skip_unused_hosts(struct hosts *hosts, const char *dir)
+{
+	char *path = path_join(dir, RUNDIR_RECIPE);
+	struct problems problems = { 0 };
+	struct settings recipe = { 0 };
+	struct opt_texts names = { 0 };
+	const struct setting *setting;
+	struct error ignored;
+	bool found = false;
+
+	recipe_load(&recipe, path, &problems, &ignored);
+	setting = settings_find(&recipe, "plan.hosts");
+	if (setting)
+		names = (struct opt_texts){ setting->values, setting->count };
+	for (size_t i = 0; i < hosts->count; i++)
+		found |= opt_texts_contain(&names, hosts->entries[i].name);
+	for (size_t i = 0; found && i < hosts->count; i++)
+		if (!opt_texts_contain(&names, hosts->entries[i].name))
+			hosts->entries[i].slots = 0;
+	settings_release(&recipe);
+	problems_release(&problems);
+	free(path);
+}
+
 static int find_sources(struct sources *sources, const char *dir, const char *only,
 			struct error *err)
 {
@@ -80,6 +107,7 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 	if (status == 0) {
 		if (!only)
 			add_source(sources, path_join(dir, RUNDIR_LOG), xstrdup("orchestrator: "));
+		skip_unused_hosts(&hosts, dir);
 		add_ranks(sources, dir, &hosts, only);
 		if (!sources->count)
 			status = error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu",

@@ -94,7 +94,7 @@ static char **emulated_names(const struct probe *probe, struct error *err)
 	int *host_of;
 
 	if (emulator_network(&links, &host_of, (int)probe->ranks, params->emulate,
-			     params->emulate_rtt, err) < 0)
+			     params->emulate_rtt, NULL, err) < 0)
 		return NULL;
 	names = xcalloc(probe->ranks, sizeof(*names));
 	before = xcalloc(links.hosts, sizeof(*before));

@@ -15,6 +15,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "lib/elastic/members.h"
 #include "lib/metrics/metrics.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/control_server.h"
@@ -42,16 +43,18 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
 				       .start_step = step };
-	struct progress_env env = { .rundir = &train->rundir,
-				    .world = (uint32_t)hosts_slots(&train->hosts),
-				    .most = train->elastic ? elastic_most(train->elastic) : 0,
-				    .hosts = (const char *const *)names,
-				    .live = shows_live(flags) && !of_command,
-				    .quiet = flags->common.quiet || of_command,
-				    .of_command = of_command,
-				    .start_step = step,
-				    .elapsed_s = of_command ? train->totals.elapsed_s
-							    : train->restore.elapsed_s };
+	struct progress_env env = {
+		.rundir = &train->rundir,
+		.world = (uint32_t)hosts_slots(&train->hosts),
+		.most = train->elastic ? (uint32_t)members_most(elastic_members(train->elastic))
+				       : 0,
+		.hosts = (const char *const *)names,
+		.live = shows_live(flags) && !of_command,
+		.quiet = flags->common.quiet || of_command,
+		.of_command = of_command,
+		.start_step = step,
+		.elapsed_s = of_command ? train->totals.elapsed_s : train->restore.elapsed_s
+	};
 	struct progress *progress = NULL;
 
 	train_network_record(train);
@@ -61,8 +64,10 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		env.best = train->restore.best;
 	metrics_close(train->metrics, NULL); /* an earlier attempt's */
 	env.metrics = train->metrics = metrics_open(&params->metrics, &metrics, err);
-	if (env.metrics)
+	if (env.metrics) {
+		train_auto_write_rows(train);
 		progress = progress_open(&env);
+	}
 	train_network_free(names, env.world);
 	return progress;
 }
@@ -163,11 +168,9 @@ static void say_choices(const struct train *train)
 /* The recipe of the workers can differ from the recorded one. */
 static void print_recipe(const struct train *train, struct buf *out)
 {
-	const struct settings *resolved = &train->load->resolved;
-	struct settings recipe = { 0 };
+	struct settings recipe = settings_clone(&train->load->resolved);
 
-	for (size_t i = 0; i < resolved->count; i++)
-		settings_copy(&recipe, resolved->entries[i].key, &resolved->entries[i]);
+	train_subset_recipe(train, &recipe);
 	train_auto_recipe(train, &recipe);
 	settings_print(&recipe, out);
 	settings_release(&recipe);
@@ -227,6 +230,7 @@ static int decided(void *arg, const struct json *message, struct error *err)
 				     attempt->launched.supervise.steps_before, err);
 
 	copy_decisions(&attempt->collect, attempt->train);
+	digest_recipe(&attempt->collect, attempt->train);
 	return status;
 }
 
@@ -281,6 +285,7 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .decided =
 				       job_adapts(job) && !train->adaptive.plain ? decided : NULL,
 			       .decided_arg = attempt,
+			       .until = train->adaptive.until,
 			       .begun = begun,
 			       .begun_arg = train },
 	};

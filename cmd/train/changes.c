@@ -12,6 +12,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/clock.h"
+#include "lib/system/log.h"
 
 enum { HOSTS_SHOWN = 8 };
 
@@ -38,6 +39,12 @@ struct json *change_json(const struct change *change)
 	if (!change->of_command)
 		json_add_count(json, "repeated_steps", change->repeated);
 	return json;
+}
+
+void changes_log(size_t ranks, uint64_t step)
+{
+	log_info("continuing with %zu rank%s from step %llu", ranks, ranks == 1 ? "" : "s",
+		 (unsigned long long)step);
 }
 
 static void show_hosts(struct buf *out, const struct json *hosts)

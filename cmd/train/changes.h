@@ -3,6 +3,7 @@
 #define DSTRAIN_CMD_TRAIN_CHANGES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct hosts;
@@ -19,6 +20,7 @@ struct change {
 };
 
 struct json *change_json(const struct change *change); /* a row of metrics.jsonl; caller frees */
+void changes_log(size_t ranks, uint64_t step);	       /* announces a further attempt */
 /* Prints the history in a run's status or result as a table, if the membership ever changed. */
 void changes_print(const struct json *facts);
 

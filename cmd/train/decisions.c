@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
+#include "lib/system/log.h"
 
 bool decision_restarts(const struct decision *decision)
 {
@@ -25,7 +26,42 @@ bool decision_is_for(const struct decision *decision, char *const *hosts, size_t
 	return true;
 }
 
-void decision_kept(const struct decision *decision, struct buf *out)
+bool decision_keeps_hosts(const struct decision *decision)
+{
+	const bool *keeps = decision->choice.keeps;
+	bool differ = false;
+
+	for (int rank = 1; rank < decision->choice.world; rank++) {
+		if (keeps[rank] == keeps[rank - 1])
+			continue;
+		if (strcmp(decision->hosts[rank], decision->hosts[rank - 1]) == 0)
+			return false;
+		differ = true;
+	}
+	return differ;
+}
+
+static void describe(const struct decision *decision, struct buf *out)
+{
+	const struct choice *choice = &decision->choice;
+
+	if (decision->diverged)
+		buf_addf(out, "%s (%s)", choice->summary, choice->why);
+	else
+		choice_describe(choice, out);
+}
+
+void decision_log(const struct decision *decision)
+{
+	struct buf text = { 0 };
+
+	describe(decision, &text);
+	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
+	buf_release(&text);
+}
+
+/* Appends the hosts that train after the decision, as "[a, b]". */
+static void add_kept(const struct decision *decision, struct buf *out)
 {
 	const char *last = NULL;
 
@@ -57,12 +93,13 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		json_add_count(json, "restart_step", decision->restart_step);
 	if (decision->diverged)
 		json_add_bool(json, "diverged", true);
-	choice_describe(&choice, &text);
+	describe(decision, &text);
 	json_add_text(json, "text", buf_text(&text));
-	choice_flags(&choice, &flags);
+	if (!choice.keeps) /* the ranks that remain decide on their own strategy */
+		choice_flags(&choice, &flags);
 	if (subset || choice.keeps) {
 		buf_addf(&flags, "%s--set 'plan.hosts=", flags.length ? " " : "");
-		decision_kept(decision, &flags);
+		add_kept(decision, &flags);
 		buf_addf(&flags, "'");
 	}
 	json_add_text(json, "flags", buf_text(&flags));
@@ -95,20 +132,21 @@ struct decision *decisions_last(const struct decisions *decisions)
 	return decisions->count ? &decisions->entries[decisions->count - 1] : NULL;
 }
 
-static void drop_last(struct decisions *decisions)
+void decisions_remove(struct decisions *decisions, struct decision *decision)
 {
-	struct decision *last = &decisions->entries[--decisions->count];
-
-	for (int rank = 0; rank < last->choice.world; rank++)
-		free(last->hosts[rank]);
-	free(last->hosts);
-	choice_release(&last->choice);
+	for (int rank = 0; rank < decision->choice.world; rank++)
+		free(decision->hosts[rank]);
+	free(decision->hosts);
+	choice_release(&decision->choice);
+	memmove(decision, decision + 1,
+		(size_t)(decisions_last(decisions) - decision) * sizeof(*decision));
+	decisions->count--;
 }
 
 void decisions_trim(struct decisions *decisions, uint64_t step)
 {
 	while (decisions->count && decisions_last(decisions)->choice.step > step)
-		drop_last(decisions);
+		decisions_remove(decisions, decisions_last(decisions));
 }
 
 struct json *decisions_json(const struct decisions *decisions, bool groups)
@@ -168,7 +206,7 @@ int decisions_read(struct decisions *decisions, const struct json *array, uint64
 void decisions_release(struct decisions *decisions)
 {
 	while (decisions->count)
-		drop_last(decisions);
+		decisions_remove(decisions, decisions_last(decisions));
 	free(decisions->entries);
 	*decisions = (struct decisions){ 0 };
 }

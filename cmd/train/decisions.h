@@ -22,8 +22,9 @@ struct decisions {
 bool decision_restarts(const struct decision *decision);
 /* True if the decision was made for these hosts, `hosts` [world]. */
 bool decision_is_for(const struct decision *decision, char *const *hosts, size_t world);
-/* Appends the hosts that train after the decision, as "[a, b]". */
-void decision_kept(const struct decision *decision, struct buf *out);
+/* True if choice.keeps has all ranks of some hosts, and none of the others, which must exist. */
+bool decision_keeps_hosts(const struct decision *decision);
+void decision_log(const struct decision *decision);
 /* `groups`: include the groups, which can be large. The caller frees the result. */
 struct json *decision_json(const struct decision *decision, bool groups);
 
@@ -31,6 +32,7 @@ struct json *decision_json(const struct decision *decision, bool groups);
 struct decision *decisions_add(struct decisions *decisions, const struct choice *choice,
 			       char *const *hosts);
 struct decision *decisions_last(const struct decisions *decisions); /* NULL: there is none */
+void decisions_remove(struct decisions *decisions, struct decision *decision);
 /* Drops the decisions that take effect after more than `step` steps. */
 void decisions_trim(struct decisions *decisions, uint64_t step);
 struct json *decisions_json(const struct decisions *decisions, bool groups);

@@ -6,12 +6,14 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/attempt.h"
+#include "cmd/train/changes.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/restart.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_estimate.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
@@ -122,10 +124,16 @@ static int drive_prepare(struct drive *drive)
 	int status = EXIT_DONE;
 	struct error err;
 
-	if (train->elastic)
+	if (train->elastic) {
 		status = elastic_prepare(train->elastic, drive->driver.inherits);
-	else if (!train->plan.restored)
+	} else if (train->plan.restored) {
+		train_estimate_scheme(train);
+	} else {
+		train_continue(train);
 		status = train_plan_make(train);
+	}
+	if (!train->elastic && drive->driver.attempts && status == EXIT_DONE)
+		changes_log(hosts_slots(&train->hosts), train->restore.step);
 	if (status != EXIT_DONE || train_record(train, &err) == 0)
 		return status;
 	log_error("%s", err.text);
@@ -146,15 +154,20 @@ static void drive_report(struct drive *drive)
 					 .step = totals.step,
 					 .saved = attempt->collect.last_step,
 					 .stepped = attempt->launched.supervise.stepped };
+	const char *why;
 
 	train->saved_step = report.saved;
 	if (totals.command && report.began) /* `totals` includes the earlier starts */
 		train->totals.traffic = (struct traffic){ 0 };
 	progress_totals_merge(&train->totals, &totals);
 	report.steps = train->totals.steps;
+	why = train_auto_conclude(train, attempt);
+	report.again = why != NULL;
 	driver_report(&drive->driver, &report);
-	if (!drive->driver.ended)
-		elastic_retry(train->elastic, attempt);
+	if (why)
+		buf_release(&attempt->launched.supervise.report);
+	if (!drive->driver.ended && train->elastic)
+		elastic_retry(train->elastic, attempt, why);
 	else if (drive->driver.crashes > drive->driver.max_restarts && drive->driver.max_restarts)
 		log_warn("giving up after %zu restart%s; to allow more, set model.max_restarts",
 			 drive->driver.max_restarts, drive->driver.max_restarts == 1 ? "" : "s");
@@ -213,7 +226,8 @@ static int drive_finish(struct drive *drive)
 		error_set(&attempt->err, "%s; no other host became available within %s",
 			  drive->shortage.text,
 			  units_show_seconds(time, sizeof(time), driver->patience_s));
-	if (driver->end == SUPERVISE_STOPPED && train->elastic && !driver->restarts)
+	if (driver->end == SUPERVISE_STOPPED && (train->elastic || driver->attempts > 1) &&
+	    !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;
 	if (!summary.checkpoint_step)
 		summary.checkpoint_step = restart_saved_step(train, summary.totals.step);
@@ -262,6 +276,7 @@ static void drive_begin(struct drive *drive)
 	error_set(&train->reason, "cannot choose a synchronisation plan; see %s/" RUNDIR_LOG,
 		  train->rundir.path);
 	train_open(train);
+	train_auto_begin(train);
 	drive_observe(drive);
 	if (train->elastic) {
 		drive->driver.unsaved = elastic_begin(train->elastic);

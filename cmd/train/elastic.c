@@ -65,7 +65,8 @@ static struct views_run run_state_of(const struct train *train)
 
 	return (struct views_run){ .totals = &train->totals,
 				   .saved_step = train->saved_step,
-				   .replicated = feedback_is_replicated(&train->load->job),
+				   .replicated = feedback_is_replicated(&train->load->job) ||
+						 train_auto_is_idle(train),
 				   .asynchronous = strategy->async,
 				   .server = train->server };
 }
@@ -96,7 +97,8 @@ static enum supervise_pause elastic_pauses(void *arg)
 		.evicted = owner,
 		.removed = members_miss(&elastic->members, &train->hosts),
 		.settling = settles(elastic),
-		.identical = run_state_of(train).replicated && !job_compresses(&train->load->job),
+		.identical = run_state_of(train).replicated &&
+			     (train->adaptive.plain || !job_compresses(&train->load->job)),
 	};
 	struct hosts next = members_next(&elastic->members, change.next_ranks);
 	enum supervise_pause pause;
@@ -170,8 +172,11 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	} else {
 		members->least = wanted.least;
 		members->most = wanted.most;
-		if (spec)
+		if (spec) {
 			members_replace(members, &hosts, !file_exists(spec));
+			train_subset_store(elastic->train, NULL, NULL, 0);
+			train_subset_apply(elastic->train);
+		}
 		elastic_record(elastic);
 		elastic->resized = clock_now();
 		return 0;
@@ -255,11 +260,9 @@ bool elastic_remote(const struct elastic *elastic)
 	return hosts_remote(&elastic->former);
 }
 
-uint32_t elastic_most(const struct elastic *elastic)
+const struct members *elastic_members(const struct elastic *elastic)
 {
-	size_t slots = members_slots(&elastic->members);
-
-	return (uint32_t)(slots < elastic->members.most ? slots : elastic->members.most);
+	return &elastic->members;
 }
 
 /* Moves the next hosts to train->hosts. */
@@ -350,7 +353,10 @@ int elastic_open(struct train *train, struct error *err)
 	*elastic = (struct elastic){
 		.train = train,
 		.restarts = job_adopts(&train->load->job),
-		.members = { .files = &train->files, .fits = recipe_fits, .arg = train->load },
+		.members = { .files = &train->files,
+			     .only = &train->subset.names,
+			     .fits = recipe_fits,
+			     .arg = train->load },
 		.hooks = { .pauses = elastic_pauses,
 			   .begun = elastic_begun,
 			   .add_status = add_status,
@@ -477,20 +483,21 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 	elastic->takes_over = false;
 	if (elastic->why && !elastic->restarts) {
 		choose_start(elastic, inherits);
-		log_info("continuing with %zu rank%s from step %llu", ranks, ranks == 1 ? "" : "s",
-			 (unsigned long long)train->restore.step);
+		changes_log(ranks, train->restore.step);
 	}
 	return train_plan_renew(train);
 }
 
-void elastic_retry(struct elastic *elastic, struct attempt *attempt)
+void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
 	const char *owner = owners_reason(&elastic->members, &elastic->train->hosts);
 
 	if (supervise->stepped > 0)
 		elastic->stepped = supervise->stepped;
-	if (attempt->end != SUPERVISE_LOST && attempt->end != SUPERVISE_FAILED)
+	if (why)
+		set_why(elastic, xstrdup(why));
+	if (why || (attempt->end != SUPERVISE_LOST && attempt->end != SUPERVISE_FAILED))
 		return;
 	if (!owner) { /* else it is logged, and its workers were late to leave */
 		log_warn("%s", attempt->err.text);

@@ -15,6 +15,7 @@ struct elastic;
 struct error;
 struct json;
 struct launch;
+struct members;
 struct supervise_elastic;
 struct train;
 
@@ -23,7 +24,7 @@ struct train;
 int elastic_open(struct train *train, struct error *err);
 bool elastic_remote(
 	const struct elastic *elastic); /* true if any current or former host is remote */
-uint32_t elastic_most(const struct elastic *elastic); /* number of ranks if all hosts took part */
+const struct members *elastic_members(const struct elastic *elastic);
 
 /* Call once the run is open. Records the run and checks whether the hosts' owners need them.
  * Returns true if workers of the previous orchestrator may be waiting. */
@@ -33,8 +34,8 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 /* Chooses the hosts, the initial state and the plan of the next attempt. Returns the same values as
  * train_plan_renew. */
 int elastic_prepare(struct elastic *elastic, bool inherits);
-/* Logs and records why another attempt follows this one. */
-void elastic_retry(struct elastic *elastic, struct attempt *attempt);
+/* Logs and records why another attempt follows this one. `why`: a logged reason, or NULL. */
+void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
 void elastic_adopt(struct elastic *elastic);				/* DRIVER_ADOPT */
 void elastic_save(struct elastic *elastic, uint64_t step, bool failed); /* DRIVER_SAVE */
 /* `abandoned`: workers on hosts that cannot be reached may still hold weights. */

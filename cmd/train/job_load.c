@@ -427,15 +427,27 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	return load->problems.count ? -1 : 0;
 }
 
-void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
+static void resolve_again(struct job_load *load)
 {
-	job_expand(&load->given);
-	sync_settle(&load->given, plan, keeps);
 	job_release(&load->unsettled);
 	load->unsettled = load->job;
 	load->job = (struct job){ 0 };
 	settings_release(&load->resolved);
 	resolve(load);
+}
+
+void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
+{
+	job_expand(&load->given);
+	sync_settle(&load->given, plan, keeps);
+	resolve_again(load);
+}
+
+void job_load_set(struct job_load *load, const char *key, const char *value)
+{
+	job_expand(&load->given);
+	settings_set(&load->given, key, value, (struct location){ .file = "plan" });
+	resolve_again(load);
 }
 
 /* Returns -1 if nothing could be parsed. */

@@ -22,14 +22,15 @@ struct job_load {
 	struct settings given;	  /* the recipe with --set, --hosts, --data and --links */
 	struct settings resolved; /* `given` plus all defaults; a valid recipe */
 	struct job job;
-	struct job unsettled;	  /* before job_load_settle; kept, as its strings are borrowed */
-	struct problems problems; /* in the order of the recipe's lines */
-	double sample_bytes;	  /* size of all training samples; set by job_load_model */
-	size_t steps;		  /* estimated total steps; 0: unknown; set by job_load_model */
-	char *outline;		  /* a script's tensors, as JSON; NULL: unknown */
-	size_t room;		  /* ranks in the emulated network; 0: no emulation */
-	char *path;		  /* recipe file; NULL: not loaded from a file */
-	char *command;		  /* the command, for messages; NULL: none */
+	struct job unsettled;	    /* before job_load_settle; kept, as its strings are borrowed */
+	struct problems problems;   /* in the order of the recipe's lines */
+	double sample_bytes;	    /* size of all training samples; set by job_load_model */
+	size_t steps;		    /* estimated total steps; 0: unknown; set by job_load_model */
+	struct model_env model_env; /* likewise; until then, its plan_only is false */
+	char *outline;		    /* a script's tensors, as JSON; NULL: unknown */
+	size_t room;		    /* ranks in the emulated network; 0: no emulation */
+	char *path;		    /* recipe file; NULL: not loaded from a file */
+	char *command;		    /* the command, for messages; NULL: none */
 };
 
 /*
@@ -48,6 +49,8 @@ int job_load_text(struct job_load *load, const char *text, const char *name,
 /* Replaces strategy auto with the choice of `plan`, which may be NULL. Keeps the recipe's
  * compressor if `keeps` is true. */
 void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps);
+/* Like job_load_settle, for one key. Call at most one of them, once. */
+void job_load_set(struct job_load *load, const char *key, const char *value);
 /* Checks that `ranks` ranks can train the recipe. */
 int job_load_fits(const struct job_load *load, size_t ranks, struct error *err);
 /* Builds the per-rank model for samples like `data`, without allocating activations. On failure,

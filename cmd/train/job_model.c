@@ -47,6 +47,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 					: job->params.epochs * data->count / job->params.batch;
 	job_set_batch(job, job_rank_batch(job, ranks), &env);
 	env.plan_only = true;
+	load->model_env = env;
 	if (job->params.batch > data->count)
 		problems_add(problems, job_load_place_of(load, "train.batch"),
 			     "train.batch: %zu exceeds the number of training samples (%zu)",

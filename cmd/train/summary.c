@@ -112,7 +112,7 @@ static void print_decision(struct table *table, const struct json *result)
 		return;
 	table_add(table, "auto");
 	table_add(table, "from step %llu: %s", json_get_count(last, "step", 0), summary);
-	table_add(table, "to fix it");
+	table_add(table, "same as");
 	table_add(table, "%s", flags);
 }
 

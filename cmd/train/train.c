@@ -17,6 +17,7 @@
 #include "cmd/train/summary.h"
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_inputs.h"
+#include "cmd/train/train_replay.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -78,9 +79,11 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
-	return train->flags->job.ranks
-		       ? elastic_open(train, err)
-		       : job_load_fits(train->load, hosts_slots(&train->hosts), err);
+	if ((!train->flags->job.ranks &&
+	     job_load_fits(train->load, hosts_slots(&train->hosts), err) < 0) ||
+	    train_replay_open(train, err) < 0 || train_subset_open(train, err) < 0)
+		return -1;
+	return train->flags->job.ranks ? elastic_open(train, err) : 0;
 }
 
 /* True if files have to be sent. */
@@ -133,13 +136,24 @@ void train_find_checkpoint(struct train *train, struct error *why)
 	train->restore_dir = rundir_newest_checkpoint(train->rundir.path, &train->restore, why);
 }
 
+void train_continue(struct train *train)
+{
+	struct error none;
+
+	if (train->saved_step == train->restore.step)
+		return;
+	manifest_release(&train->restore);
+	free(train->restore_dir);
+	train_find_checkpoint(train, &none);
+}
+
 int train_record(struct train *train, struct error *err)
 {
 	struct buf recipe = { 0 }, hosts = { 0 };
 	int status;
 
 	settings_print(&train->load->resolved, &recipe);
-	hosts_print(&train->hosts, &hosts);
+	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
 	status = rundir_record(&train->rundir, &recipe, &hosts, err);
 	if (status == 0)
 		status = train_snapshot_record(train, err);
@@ -183,7 +197,7 @@ void train_release(struct train *train)
 	control_server_close(train->server, NULL);
 	metrics_close(train->metrics, NULL);
 	elastic_free(train->elastic); /* it has the hosts */
-	hosts_release(&train->hosts);
+	train_subset_release(train);
 	provision_files_release(&train->files);
 	inputs_release(&train->inputs);
 	input_history_release(&train->history);

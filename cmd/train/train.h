@@ -8,6 +8,7 @@
 #include "cmd/train/train_auto.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
+#include "cmd/train/train_subset.h"
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
@@ -31,7 +32,8 @@ struct summary;
 struct train {
 	const struct train_flags *flags; /* borrowed, like `load` */
 	struct job_load *load;
-	struct hosts hosts;
+	struct hosts hosts; /* those that train */
+	struct train_subset subset;
 	struct provision_files files;
 	struct inputs inputs;	      /* set by train_files */
 	struct input_history history; /* inputs of earlier steps; includes `inputs` once recorded */
@@ -70,6 +72,8 @@ int train_files(struct train *train, struct error *err);
 /* Sets restore_dir and restore to the newest valid checkpoint. If there is none, sets restore_dir
  * to NULL and `why` to the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);
+/* Like train_find_checkpoint, for a further attempt of a fixed run. */
+void train_continue(struct train *train);
 /* Writes the recipe, hosts and inputs to the existing run directory. */
 int train_record(struct train *train, struct error *err);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */

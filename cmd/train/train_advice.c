@@ -5,11 +5,11 @@
 
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
 #include "lib/plan/choice_search.h"
 #include "lib/rundir/waiting.h"
 #include "lib/system/log.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/transport/emulate.h"
 
 static bool has_rates(const struct links *links)
 {
@@ -22,18 +22,16 @@ static bool has_rates(const struct links *links)
 static char *advice_of(const struct train *train, const struct waiting *waiting,
 		       struct choice_env *env)
 {
-	const struct job_params *params = &train->load->job.params;
 	const struct links *planned = &train->plan.rank_plan.links;
 	struct links emulated = { 0 };
 	struct error ignored;
 	char *advice = NULL;
 	int *host_of;
 
-	if (!params->emulate) {
+	if (!train->load->job.params.emulate) {
 		host_of = rank_plan_host_of(&train->hosts);
 		env->links = has_rates(planned) ? planned : NULL;
-	} else if (emulator_network(&emulated, &host_of, env->world, params->emulate,
-				    params->emulate_rtt, &ignored) == 0) {
+	} else if (train_network_load(train, &emulated, &host_of, &ignored) == 0) {
 		env->links = &emulated;
 	} else {
 		return NULL;

@@ -5,19 +5,27 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/train/attempt.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_estimate.h"
 #include "cmd/train/train_network.h"
+#include "cmd/train/train_replay.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/choice_search.h"
+#include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 #include "runtime/job/job_auto.h"
+
+#define ROUNDING 1e-6 /* relative error of a rate that has passed through JSON */
 
 static struct json *read_record(const struct train *train, const char *name)
 {
@@ -43,6 +51,7 @@ int train_auto_restore(struct train *train, struct error *err)
 	else if (decisions_read(&state->decisions, json_get(plan, "decisions"),
 				train->restore_dir ? train->restore.step + 1 : 0, err) < 0)
 		status = error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
+	state->written = state->decisions.count;
 	state->replans = job_record_is_set(train->load, "plan") ||
 			 job_record_is_set(train->load, "transport");
 	if (links && !job_record_is_set(train->load, "plan.links") &&
@@ -70,7 +79,7 @@ static int take_links(struct links *links, const struct links *from, struct erro
 }
 
 /* Leaves the rates unknown if no source has them. */
-static int find_rates(struct train *train, struct links *links, struct error *err)
+static int find_rates(const struct train *train, struct links *links, struct error *err)
 {
 	const struct job *job = &train->load->job;
 	struct links all = { 0 };
@@ -79,6 +88,8 @@ static int find_rates(struct train *train, struct links *links, struct error *er
 	if (take_links(links, &train->adaptive.known, err) == 0)
 		return 0;
 	status = train_links_given(train, &all, err);
+	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
+		links_cache_load(&all, &train->hosts);
 	if (status == 0 && all.hosts && take_links(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	if (job_adopts(job)) { /* a file of links may have the times of another model */
@@ -89,21 +100,18 @@ static int find_rates(struct train *train, struct links *links, struct error *er
 	return status;
 }
 
-int train_auto_links(struct train *train, struct error *err)
+int train_auto_network(const struct train *train, struct rank_plan *rank_plan, struct error *err)
 {
-	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	size_t world = hosts_slots(&train->hosts), count = 0;
 	char **names = train_network_names(train);
 	const char **hosts = xcalloc(world, sizeof(*hosts));
 
-	rank_plan_release(rank_plan);
 	rank_plan->host_of = xcalloc(world, sizeof(*rank_plan->host_of));
 	for (size_t rank = 0; rank < world; rank++) {
 		if (count == 0 || strcmp(hosts[count - 1], names[rank]) != 0)
 			hosts[count++] = names[rank];
 		rank_plan->host_of[rank] = (int)count - 1;
 	}
-	train->adaptive.plain = count < 2;
 	if (count >= 2) {
 		rank_plan->world = (int)world;
 		links_init(&rank_plan->links, hosts, count);
@@ -135,15 +143,6 @@ static int write_plan(const struct train *train, struct error *err)
 		json_add_count(json, "batch", train->load->job.params.batch);
 	json_add(json, "decisions", decisions_json(&train->adaptive.decisions, true));
 	return write_json(train, RUNDIR_PLAN, json, err);
-}
-
-static void log_decision(const struct decision *decision)
-{
-	struct buf text = { 0 };
-
-	choice_describe(&decision->choice, &text);
-	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
-	buf_release(&text);
 }
 
 /* Exact sums, without predictions. Its texts are borrowed. */
@@ -211,33 +210,105 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 	const struct decision *last = decisions_last(decisions);
 	struct choice choice;
 
-	if (!last || last->choice.keeps ||
+	if (!last || last->restarted ||
 	    strcmp(last->hosts[0], last->hosts[last->choice.world - 1]) == 0)
 		return;
 	choice = exact_choice(step, hosts_slots(&train->hosts), last->choice.most);
-	log_decision(decisions_add(decisions, &choice, hosts));
+	decision_log(decisions_add(decisions, &choice, hosts));
 }
 
-int train_auto_prepare(struct train *train, struct error *err)
+/* Adds a decision for the hosts that train. */
+static struct decision *add_decision(struct train *train, const struct choice *choice)
+{
+	char **hosts = train_network_names(train);
+	struct decision *added = decisions_add(&train->adaptive.decisions, choice, hosts);
+
+	train_network_free(hosts, hosts_slots(&train->hosts));
+	return added;
+}
+
+static void store_kept(struct train *train, const struct decision *decision)
+{
+	train_subset_store(train, decision->hosts, decision->choice.keeps,
+			   (size_t)decision->choice.world);
+}
+
+void train_auto_begin(struct train *train)
+{
+	struct choice choice;
+	struct decision *added;
+
+	if (!job_adapts(&train->load->job) || train->load->recorded ||
+	    !train_estimate_hosts(train, &choice))
+		return;
+	added = add_decision(train, &choice);
+	decision_log(added);
+	store_kept(train, added);
+	train_subset_apply(train);
+	train->adaptive.shrunk = true;
+	choice_release(&choice);
+}
+
+/* Notes the step at which the hosts of a decision were left out. */
+static void note_restart(struct train *train, uint64_t step, char *const *hosts)
+{
+	const struct decisions *decisions = &train->adaptive.decisions;
+
+	for (size_t i = 0; i < decisions->count; i++) {
+		struct decision *decision = &decisions->entries[i];
+
+		if (!decision->choice.keeps || decision->restarted ||
+		    !decision_is_for(decisions_last(decisions), decision->hosts,
+				     (size_t)decision->choice.world) ||
+		    decision_is_for(decision, hosts, hosts_slots(&train->hosts)))
+			continue;
+		decision->restarted = true;
+		decision->restart_step = step;
+	}
+}
+
+static void fill_plan(struct train *train, uint64_t step)
 {
 	struct train_auto *state = &train->adaptive;
-	uint64_t step = job_adopts(&train->load->job) ? train->totals.step : train->restore.step;
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	char **hosts = train_network_names(train);
-	int status = 0;
 
-	decisions_trim(&state->decisions, step);
-	if (state->plain)
+	state->plain = rank_plan->world == 0;
+	rank_plan->fewest = train_estimate_fewest(train);
+	rank_plan->trained_s = train->totals.here_s;
+	note_restart(train, step, hosts);
+	if (state->replay.count)
+		state->until = train_replay_pass(train);
+	else if (state->plain)
 		note_plain(train, step, hosts);
 	else
 		pass_decisions(train, hosts);
 	state->replans = false;
 	train_network_free(hosts, hosts_slots(&train->hosts));
-	if (!state->plain)
-		status = write_json(train, RUNDIR_LINKS, links_json(&train->plan.rank_plan.links),
-				    err);
-	if (status == 0 && (!state->plain || state->decisions.count))
-		status = write_plan(train, err);
-	return status;
+}
+
+int train_auto_prepare(struct train *train, struct error *err)
+{
+	struct train_auto *state = &train->adaptive;
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
+	uint64_t step = job_adopts(&train->load->job) ? train->totals.step : train->restore.step;
+
+	decisions_trim(&state->decisions, step);
+	state->written = numbers_min(state->written, state->decisions.count);
+	train_replay_advance(train, step);
+	rank_plan_release(rank_plan);
+	if (train_replay_check(train, err) < 0 || train_auto_network(train, rank_plan, err) < 0)
+		return -1;
+	fill_plan(train, step);
+	if (!state->plain &&
+	    write_json(train, RUNDIR_LINKS, links_json(&rank_plan->links), err) < 0)
+		return -1;
+	return train_auto_is_idle(train) ? 0 : write_plan(train, err);
+}
+
+bool train_auto_is_idle(const struct train *train)
+{
+	return train->adaptive.plain && train->adaptive.decisions.count == 0;
 }
 
 void train_auto_recipe(const struct train *train, struct settings *recipe)
@@ -263,17 +334,48 @@ static int write_row(const struct train *train, const struct decision *decision,
 	return status;
 }
 
-/* A file that cannot be written does not end the run: the checkpoints have the decisions too. */
-static void record(struct train *train, const struct choice *choice)
+void train_auto_write_rows(struct train *train)
 {
-	char **hosts = train_network_names(train);
-	const struct decision *added = decisions_add(&train->adaptive.decisions, choice, hosts);
+	struct train_auto *state = &train->adaptive;
 	struct error err;
 
-	train_network_free(hosts, hosts_slots(&train->hosts));
-	log_decision(added);
-	if (write_plan(train, &err) < 0 || write_row(train, added, &err) < 0)
+	while (state->written < state->decisions.count)
+		if (write_row(train, &state->decisions.entries[state->written++], &err) < 0)
+			log_warn("%s", err.text);
+}
+
+static bool may_shrink(const struct train *train, const struct decision *decision)
+{
+	int fewest = train->plan.rank_plan.fewest, kept = 0;
+
+	for (int rank = 0; rank < decision->choice.world; rank++)
+		kept += decision->choice.keeps[rank];
+	return !train->adaptive.shrinks && fewest > 0 && kept >= fewest &&
+	       decision_keeps_hosts(decision);
+}
+
+/* The recipe names the kept hosts at once, so that a run that ends first resumes on them. A file
+ * that cannot be written does not end the run. Returns 1 if the ranks must stop. */
+static int record(struct train *train, const struct choice *choice)
+{
+	struct train_auto *state = &train->adaptive;
+	struct decision *added = add_decision(train, choice);
+	struct error err;
+
+	if (choice->keeps && !may_shrink(train, added)) {
+		log_debug("auto: ignoring a request for fewer hosts: %s", choice->summary);
+		decisions_remove(&state->decisions, added);
+		return 0;
+	}
+	decision_log(added);
+	if (choice->keeps) {
+		state->shrinks = true;
+		store_kept(train, added);
+	}
+	if (write_plan(train, &err) < 0 || (choice->keeps && train_record(train, &err) < 0))
 		log_warn("%s", err.text);
+	train_auto_write_rows(train);
+	return choice->keeps != NULL;
 }
 
 static int check_choice(const struct train *train, const struct choice *choice, struct error *err)
@@ -291,6 +393,15 @@ static int check_choice(const struct train *train, const struct choice *choice, 
 	return 0;
 }
 
+/* True if the ranks have measured the links since they received `before`. */
+static bool has_changed(const struct links *before, const struct links *after)
+{
+	size_t count;
+
+	free(links_compare(before, after, ROUNDING, &count));
+	return count > 0;
+}
+
 static int take_reported(struct train *train, const struct json *json, struct error *err)
 {
 	struct links *links = &train->plan.rank_plan.links, reported;
@@ -301,6 +412,8 @@ static int take_reported(struct train *train, const struct json *json, struct er
 		return error_set(err, "its links are missing");
 	if (links_from_json(&reported, json, err) < 0)
 		return -1;
+	if (!train->load->job.params.emulate && has_changed(links, &reported))
+		links_cache_store(&reported, &train->hosts);
 	status = take_links(links, &reported, err);
 	links_release(&reported);
 	if (status < 0)
@@ -323,13 +436,98 @@ int train_auto_take(struct train *train, const struct json *message, uint64_t st
 			    take_reported(train, json_get(message, "links"), err) < 0))
 		status = error_prefix(err, "invalid decision");
 	if (status == 0)
-		record(train, &choice);
+		status = record(train, &choice);
 	choice_release(&choice);
 	return status;
 }
 
+/* Forbids the level at which training has diverged. Returns false if there is no safer one. */
+static bool fall_back(struct train *train, struct attempt *attempt)
+{
+	struct decisions *decisions = &train->adaptive.decisions;
+	bool command = job_adopts(&train->load->job);
+	uint64_t step = command ? train->totals.step : train->saved_step;
+	enum choice_level level = CHOICE_EXACT;
+	struct decision *added;
+	struct choice choice;
+	struct error err;
+
+	for (size_t i = 0; i < decisions->count; i++)
+		if (!decisions->entries[i].choice.keeps)
+			level = decisions->entries[i].choice.level;
+	if (level == CHOICE_EXACT || train->adaptive.plain || train->adaptive.replay.count)
+		return false;
+	log_warn("training diverged at level '%s' of --auto; %s with at most level '%s'%s%s",
+		 choice_levels[level], command ? "the next start continues" : "continuing",
+		 choice_levels[level - 1], command ? "" : ": ", command ? "" : attempt->err.text);
+	choice = exact_choice(step, hosts_slots(&train->hosts), level - 1);
+	choice.summary = xasprintf("at most level '%s'", choice_levels[level - 1]);
+	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[level],
+			       (unsigned long long)train->totals.step);
+	decisions_trim(decisions, step);
+	train->adaptive.written = numbers_min(train->adaptive.written, decisions->count);
+	added = add_decision(train, &choice);
+	added->diverged = added->restarted = true;
+	added->restart_step = step;
+	free(choice.summary);
+	free(choice.why);
+	if (write_plan(train, &err) < 0)
+		log_warn("%s", err.text);
+	return !command;
+}
+
+/* Withdraws the last decision, whose hosts cannot train by themselves: they may lack the memory. */
+static bool grow_back(struct train *train, const struct error *why)
+{
+	struct train_auto *state = &train->adaptive;
+	struct decision *decision = NULL;
+
+	for (size_t i = 0; i < state->decisions.count; i++)
+		if (state->decisions.entries[i].choice.keeps)
+			decision = &state->decisions.entries[i];
+	if (!decision)
+		return false;
+	log_warn("cannot train on fewer hosts, so the run returns to its former ones: %s",
+		 why->text);
+	train_subset_store(train, decision->hosts, NULL, (size_t)decision->choice.world);
+	train_subset_apply(train);
+	while (decisions_last(&state->decisions) != decision)
+		decisions_remove(&state->decisions, decisions_last(&state->decisions));
+	decisions_remove(&state->decisions, decision);
+	state->stays = state->replans = true;
+	return true;
+}
+
+const char *train_auto_conclude(struct train *train, struct attempt *attempt)
+{
+	const struct supervise *supervise = &attempt->launched.supervise;
+	struct train_auto *state = &train->adaptive;
+	bool shrunk = state->shrunk, shrinks = state->shrinks;
+
+	state->shrunk = shrinks;
+	state->shrinks = false;
+	if (attempt->end == SUPERVISE_DONE || stop_signal())
+		return NULL;
+	if (supervise->diverged && shrinks) /* the decision was for later steps than the restart */
+		train_subset_store(train, train->subset.names.values, NULL,
+				   train->subset.names.count);
+	if (supervise->diverged) {
+		state->shrunk = false;
+		return fall_back(train, attempt) ? "training diverged" : NULL;
+	}
+	if (shrinks)
+		train_subset_apply(train);
+	if (attempt->end == SUPERVISE_STOPPED)
+		return shrinks || state->until ? "fewer hosts are faster" : NULL;
+	if (!shrunk || shrinks || supervise->stepped > 0 ||
+	    (train->elastic && attempt->end != SUPERVISE_FAILED))
+		return NULL;
+	return grow_back(train, &attempt->err) ? "fewer hosts could not train" : NULL;
+}
+
 void train_auto_release(struct train_auto *state)
 {
+	decisions_release(&state->replay);
 	decisions_release(&state->decisions);
 	links_release(&state->known);
 }

@@ -19,7 +19,7 @@ int train_network_load(const struct train *train, struct links *links, int **hos
 	const struct job_params *params = &train->load->job.params;
 
 	return emulator_network(links, host_of, (int)hosts_slots(&train->hosts), params->emulate,
-				params->emulate_rtt, err);
+				params->emulate_rtt, &train->subset.names, err);
 }
 
 void train_network_record(const struct train *train)
@@ -42,14 +42,15 @@ void train_network_record(const struct train *train)
 }
 
 /* Returns false if there is no such network, or its file cannot be read any more. */
-static bool name_emulated(const struct train *train, char **names, size_t world)
+static bool name_emulated(const struct job_params *params, const struct opt_texts *only,
+			  char **names, size_t world)
 {
 	struct links links;
 	struct error ignored;
 	int *host_of;
 
-	if (!train->load->job.params.emulate ||
-	    train_network_load(train, &links, &host_of, &ignored) < 0)
+	if (!params->emulate || emulator_network(&links, &host_of, (int)world, params->emulate,
+						 params->emulate_rtt, only, &ignored) < 0)
 		return false;
 	for (size_t i = 0; i < world; i++)
 		names[i] = xstrdup(links.names[host_of[i]]);
@@ -58,17 +59,23 @@ static bool name_emulated(const struct train *train, char **names, size_t world)
 	return true;
 }
 
-char **train_network_names(const struct train *train)
+char **train_network_place(const struct train *train, const struct hosts *hosts,
+			   const struct opt_texts *only)
 {
-	size_t world = hosts_slots(&train->hosts), rank = 0;
+	size_t world = hosts_slots(hosts), rank = 0;
 	char **names = xcalloc(world, sizeof(*names));
 
-	if (name_emulated(train, names, world))
+	if (name_emulated(&train->load->job.params, only, names, world))
 		return names;
-	for (size_t i = 0; i < train->hosts.count; i++)
-		for (size_t slot = 0; slot < train->hosts.entries[i].slots; slot++)
-			names[rank++] = xstrdup(train->hosts.entries[i].name);
+	for (size_t i = 0; i < hosts->count; i++)
+		for (size_t slot = 0; slot < hosts->entries[i].slots; slot++)
+			names[rank++] = xstrdup(hosts->entries[i].name);
 	return names;
+}
+
+char **train_network_names(const struct train *train)
+{
+	return train_network_place(train, &train->hosts, &train->subset.names);
 }
 
 void train_network_free(char **names, size_t world)

@@ -5,7 +5,9 @@
 #include <stddef.h>
 
 struct error;
+struct hosts;
 struct links;
+struct opt_texts;
 struct train;
 
 /* Like emulator_network, for the run's emulated network and ranks. */
@@ -15,6 +17,9 @@ int train_network_load(const struct train *train, struct links *links, int **hos
 void train_network_record(const struct train *train);
 /* Returns the name of each rank's host. Free it with train_network_free. */
 char **train_network_names(const struct train *train);
+/* Likewise for `hosts`. `only`: as for emulator_network. */
+char **train_network_place(const struct train *train, const struct hosts *hosts,
+			   const struct opt_texts *only);
 void train_network_free(char **names, size_t world);
 
 #endif

@@ -11,8 +11,10 @@
 #include "cmd/cli/plan_label.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_estimate.h"
 #include "cmd/train/train_links.h"
 #include "cmd/train/train_probe.h"
+#include "cmd/train/train_replay.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -35,7 +37,9 @@ static bool is_chosen_by_plan(const struct job *job)
 int train_plan_prepare(struct train *train, struct error *err)
 {
 	if (job_adapts(&train->load->job))
-		return train_auto_links(train, err);
+		return !train->load->recorded && train_replay_check(train, err) < 0
+			       ? -1
+			       : train_auto_network(train, &train->plan.rank_plan, err);
 	train->plan.source = train_links_source(train);
 	return train->plan.source == TRAIN_LINKS_FILE ? train_links_read(train, err) : 0;
 }
@@ -75,6 +79,15 @@ static int ask_job(struct train *train, struct plan_env *env)
 	return 0;
 }
 
+static void add_faults(const struct train *train, struct plan_env *env)
+{
+	struct job job = train->load->job;
+
+	job.fault = train_subset_faults(train);
+	calibrate_faults(env, &job);
+	fault_release(&job.fault);
+}
+
 /* Adds the computation on this machine to the predictions. The plans are ranked before, so that
  * timing cannot change the result of a run on a given emulated network. */
 static void add_emulated_compute(const struct train *train, const struct plan_env *env,
@@ -90,7 +103,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 		return;
 	measured.compute_s *= calibrate_crowding(world);
 	measured.bsp_overlap = plan_bsp_overlap(env->bytes, env->bucket_bytes);
-	calibrate_faults(&measured, job);
+	add_faults(train, &measured);
 	for (size_t i = 0; i < list->count; i++)
 		plan_set_compute(&list->plans[i], &measured);
 }
@@ -304,6 +317,7 @@ int train_plan_choose(struct train *train)
 
 	if (job_adapts(job))
 		return EXIT_DONE;
+	train_estimate_scheme(train);
 	if (train->plan.source == TRAIN_LINKS_NONE)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
@@ -325,7 +339,7 @@ int train_plan_choose(struct train *train)
 		return give_up_plan(train, "the script has no DistributedDataParallel model");
 	env.host_of = rank_plan->host_of;
 	env.compute_s = NAN;
-	calibrate_faults(&env, job);
+	add_faults(train, &env);
 	if (plan_build(&list, &env, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (job->params.emulate)

@@ -79,10 +79,8 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
  * those that measure. */
 static void print_recipe(const struct settings *resolved, struct buf *out)
 {
-	struct settings quiet = { 0 };
+	struct settings quiet = settings_clone(resolved);
 
-	for (size_t i = 0; i < resolved->count; i++)
-		settings_copy(&quiet, resolved->entries[i].key, &resolved->entries[i]);
 	if (settings_find(&quiet, "transport.look"))
 		settings_set(&quiet, "transport.look", "0s", (struct location){ 0 });
 	settings_print(&quiet, out);

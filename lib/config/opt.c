@@ -243,6 +243,14 @@ void opt_read(const struct opt *table, struct settings *given, const char *prefi
 	}
 }
 
+bool opt_texts_contain(const struct opt_texts *texts, const char *text)
+{
+	for (size_t i = 0; i < texts->count; i++)
+		if (strcmp(texts->values[i], text) == 0)
+			return true;
+	return false;
+}
+
 void opt_defaults(const struct opt *table, void *params)
 {
 	struct settings none = { 0 }, resolved = { 0 };

@@ -43,6 +43,8 @@ struct opt_texts {
 	size_t count;
 };
 
+bool opt_texts_contain(const struct opt_texts *texts, const char *text);
+
 struct opt {
 	const char *key; /* may be dotted: "train.images" */
 	enum opt_type type;

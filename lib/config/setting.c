@@ -46,6 +46,15 @@ struct setting *settings_copy(struct settings *settings, const char *key,
 	return copy;
 }
 
+struct settings settings_clone(const struct settings *from)
+{
+	struct settings clone = { .version = from->version };
+
+	for (size_t i = 0; i < from->count; i++)
+		settings_copy(&clone, from->entries[i].key, &from->entries[i]);
+	return clone;
+}
+
 struct setting *settings_find(const struct settings *settings, const char *key)
 {
 	const struct setting_extent *found =

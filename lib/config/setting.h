@@ -54,6 +54,7 @@ void setting_add_value(struct setting *setting, const char *value, size_t length
 /* Copies `from`, with its values and locations, under `key`. The copy is not marked as used. */
 struct setting *settings_copy(struct settings *settings, const char *key,
 			      const struct setting *from);
+struct settings settings_clone(const struct settings *from); /* copies all entries */
 struct setting *settings_find(const struct settings *settings, const char *key); /* may be NULL */
 /* Returns the entry `key`, or the first entry nested in it, or NULL. */
 const struct setting *settings_first(const struct settings *settings, const char *key);

@@ -61,7 +61,7 @@ enum driver_action driver_next(struct driver *driver, const struct driver_facts 
 		driver->unsaved = driver->searching = false;
 	driver->saving = 0;
 	driver->searching |= driver->unsaved && facts->kept == 0;
-	if (facts->stop && driver->elastic && !driver->ended)
+	if (facts->stop && (driver->elastic || driver->attempts > 0) && !driver->ended)
 		driver_abandon(driver, SUPERVISE_STOPPED);
 	if (driver->ended)
 		return driver_finish(driver, facts);
@@ -139,7 +139,10 @@ void driver_report(struct driver *driver, const struct driver_attempt *attempt)
 		return;
 	}
 	driver_count(driver, attempt);
-	if (!driver->elastic || end == SUPERVISE_DONE || end == SUPERVISE_FAILED)
+	if (attempt->again && !attempt->stop)
+		return;
+	if ((!driver->elastic && !attempt->stop) || end == SUPERVISE_DONE ||
+	    end == SUPERVISE_FAILED)
 		driver_abandon(driver, end);
 	else if (attempt->stop) /* aborting a restart loses nothing */
 		driver_abandon(driver, end == SUPERVISE_ABORTED && trained && !attempt->began

@@ -1,6 +1,7 @@
 /*
  * Decides what a run does next, from its first attempt to its end. An attempt is one launch of the
- * workers. A fixed run ends with its first attempt; an elastic run retries. The driver performs no
+ * workers. A fixed run ends with its first attempt, unless that asks for another; an elastic run
+ * also retries. The driver performs no
  * I/O and reads no clock: the caller reports the facts and carries out the actions.
  *
  * The driver never abandons weights that a worker holds: the next attempt inherits them, or they
@@ -64,6 +65,7 @@ struct driver_attempt {
 	bool stop;
 	bool began;	/* training started */
 	bool alone;	/* a script ran its own training loop, without checkpoints */
+	bool again;	/* it ended in order to continue on other hosts, or with a safer strategy */
 	uint64_t step;	/* last completed step; valid if `began` */
 	uint64_t steps; /* total for the run; 0: unknown */
 	uint64_t saved;

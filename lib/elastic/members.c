@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/config/opt.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/reconnect.h"
 #include "lib/rundir/rundir.h"
@@ -183,6 +184,40 @@ size_t members_slots(const struct members *members)
 	return slots;
 }
 
+size_t members_most(const struct members *members)
+{
+	return numbers_min(members_slots(members), members->most);
+}
+
+struct hosts members_full(const struct members *members)
+{
+	struct hosts all = members_hosts(members);
+	size_t left = members->most;
+
+	for (all.count = 0; all.count < members->count && left > 0; all.count++) {
+		all.entries[all.count].slots = numbers_min(all.entries[all.count].slots, left);
+		left -= all.entries[all.count].slots;
+	}
+	return all;
+}
+
+/* Returns the slots of the hosts in `only`, or 0 if the spare hosts are needed too. */
+static size_t slots_without_spares(const struct members *members)
+{
+	size_t slots = 0;
+
+	for (size_t i = 0; members->only && i < members->count; i++) {
+		const struct member *member = &members->entries[i];
+
+		if (!opt_texts_contain(members->only, member->host.name))
+			continue;
+		if (!is_present(member))
+			return 0;
+		slots += member->host.slots;
+	}
+	return slots >= members->least ? slots : 0;
+}
+
 size_t members_ranks(const struct members *members, struct error *err)
 {
 	size_t slots = 0, ranks;
@@ -198,6 +233,8 @@ size_t members_ranks(const struct members *members, struct error *err)
 	}
 	while (ranks >= members->least && members->fits(members->arg, ranks, err) < 0)
 		ranks--;
+	if (slots_without_spares(members))
+		ranks = numbers_min(ranks, slots_without_spares(members));
 	return ranks < members->least ? 0 : ranks;
 }
 
@@ -217,11 +254,14 @@ static void prepare_spare(const struct members *members, struct member *member)
 struct hosts members_next(const struct members *members, size_t ranks)
 {
 	struct hosts next = { .entries = xcalloc(members->count, sizeof(*next.entries)) };
+	bool spares_wait = slots_without_spares(members) > 0;
 
 	for (size_t i = 0; i < members->count && ranks > 0; i++) {
 		struct host *host = &next.entries[next.count];
 
-		if (!is_present(&members->entries[i]))
+		if (!is_present(&members->entries[i]) ||
+		    (spares_wait &&
+		     !opt_texts_contain(members->only, members->entries[i].host.name)))
 			continue;
 		*host = members->entries[i].host;
 		host->slots = ranks < host->slots ? ranks : host->slots;

@@ -10,6 +10,7 @@
 struct buf;
 struct error;
 struct json;
+struct opt_texts;
 struct provision_files;
 struct reconnect;
 struct rundir;
@@ -40,6 +41,8 @@ struct members {
 	struct members_list *lists; /* owned; old lists are kept because sessions borrow them */
 	size_t list_count;
 	const struct provision_files *files; /* borrowed; set by the caller */
+	/* If set and not empty, other hosts train only while one of these is lost; borrowed. */
+	const struct opt_texts *only;
 	/* Checks that the recipe can train on `ranks` ranks; set by the caller. */
 	int (*fits)(void *arg, size_t ranks, struct error *err);
 	void *arg;
@@ -59,6 +62,9 @@ bool members_miss(const struct members *members, const struct hosts *training);
 /* Returns the number of ranks that keep their hosts. */
 size_t members_staying(const struct hosts *now, const struct hosts *next);
 size_t members_slots(const struct members *members); /* total over all hosts */
+size_t members_most(const struct members *members);  /* ranks if all hosts took part */
+/* Returns the hosts of those ranks; free like members_next. */
+struct hosts members_full(const struct members *members);
 /* Returns the number of ranks that can train now, or 0 with the reason in `err`. */
 size_t members_ranks(const struct members *members, struct error *err);
 /* Returns the hosts for `ranks` ranks, in order. The caller frees only the `entries` array. */

@@ -62,9 +62,9 @@ void halt_ask(struct halt *halt, bool begun, double grace_s, bool now)
 	halt_hold(halt, isnan(grace_s) ? halt->usual_s : grace_s);
 }
 
-void halt_pause(struct halt *halt)
+void halt_pause(struct halt *halt, double grace_s)
 {
-	halt_hold(halt, halt->usual_s);
+	halt_hold(halt, grace_s);
 }
 
 static double halt_part_of(const struct halt *halt, double seconds)

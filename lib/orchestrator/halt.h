@@ -27,7 +27,7 @@ void halt_take_signal(struct halt *halt, bool begun);
 /* Handles a stop request like SIGTERM. A grace_s of NAN selects the default. */
 void halt_ask(struct halt *halt, bool begun, double grace_s, bool now);
 /* Stops the run gracefully so that it can resume on a different set of hosts. */
-void halt_pause(struct halt *halt);
+void halt_pause(struct halt *halt, double grace_s);
 /* True if the run must abort now, either on request or because the grace period leaves only enough
  * time for workers to exit. Sets err to the reason. */
 bool halt_aborts(const struct halt *halt, struct error *err);

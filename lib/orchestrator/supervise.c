@@ -90,7 +90,7 @@ static void apply_changes(struct watch *w)
 	pause = elastic->pauses(elastic->arg);
 	w->leaving = pause == SUPERVISE_LEAVE;
 	if (pause != SUPERVISE_CONTINUE)
-		halt_pause(&w->halt);
+		halt_pause(&w->halt, w->halt.usual_s);
 }
 
 /* Makes all ranks hold if a signal, a control client or the time limit ends the run. Measurements
@@ -322,7 +322,7 @@ static void break_view(struct watch *w)
  * to stop has passed, there is no time to save it. */
 static bool keeps_state(const struct watch *w, enum supervise_end end)
 {
-	if (!w->s->elastic || !w->s->progress || w->s->programs || w->broken || w->diverged)
+	if (!w->s->elastic || !w->s->progress || w->s->programs || w->broken || w->s->diverged)
 		return false;
 	if (end == SUPERVISE_ABORTED)
 		return !w->started || !stop_signal();
@@ -376,7 +376,10 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 	if (w->s->programs || !w->s->progress)
 		return w->halt.holding ? SUPERVISE_STOPPED : SUPERVISE_DONE;
 	totals = progress_totals(w->s->progress);
-	return w->halt.holding && totals.step < totals.steps ? SUPERVISE_STOPPED : SUPERVISE_DONE;
+	return (w->halt.holding || (w->s->until && totals.step == w->s->until)) &&
+			       totals.step < totals.steps
+		       ? SUPERVISE_STOPPED
+		       : SUPERVISE_DONE;
 }
 
 enum supervise_end supervise(struct supervise *s, struct error *err)

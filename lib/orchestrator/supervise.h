@@ -92,9 +92,11 @@ struct supervise {
 	 * workers, if any. May block. NULL unless the recipe has model.command. */
 	int (*outlined)(void *arg, const char *outline, struct buf *answer, struct error *err);
 	void *outlined_arg;
-	/* Takes the payload of a CONTROL_DECISION. May block. NULL unless the ranks adapt. */
+	/* Takes the payload of a CONTROL_DECISION. May block. Returns 1 to make the ranks save a
+	 * checkpoint and stop. NULL unless the ranks adapt. */
 	int (*decided)(void *arg, const struct json *message, struct error *err);
 	void *decided_arg;
+	uint64_t until; /* the ranks save a checkpoint and stop after this many steps; 0: never */
 	/* Opens a relay from a worker to a rank that it cannot reach directly, and returns the
 	 * relay's port on the worker's host. NULL if relaying is unavailable. */
 	int (*open_relay)(void *arg, const struct channel *from, const struct channel *to,
@@ -106,6 +108,7 @@ struct supervise {
 	uint64_t steps_before; /* of a command's earlier starts; added to the steps that ranks
 				  report */
 	double stepped;	       /* out: clock_now of the last step's report; 0: none */
+	bool diverged;	       /* out: a loss or a weight was not finite */
 };
 
 /* Blocks until all workers have exited, or have left their view. For any end except DONE and

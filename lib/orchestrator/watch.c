@@ -1,6 +1,7 @@
 /* Dispatches the messages of workers, handles those sent during training, and records failures. */
 #include "lib/orchestrator/watch.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -66,7 +67,7 @@ static void watch_record(struct watch *w, struct channel *channel, uint32_t rank
 		w->failing = channel;
 	}
 	w->rejected |= rejected;
-	w->diverged |= failure->diverged;
+	w->s->diverged |= failure->diverged || (failure->unsendable && w->s->decided);
 	w->explained |= failure->killed || failure->unsendable;
 	w->own_failure |= own && !rejected;
 	w->peer_failure |= !own || rejected;
@@ -196,7 +197,9 @@ static int take_decision(struct watch *w, const struct control_frame *frame, str
 	status = w->s->decided(w->s->decided_arg, message, err);
 	heartbeat_back(w->s->heartbeat);
 	json_free(message);
-	return status;
+	if (status > 0 && !w->holding) /* the run is worth more than a slow checkpoint costs */
+		halt_pause(&w->halt, INFINITY);
+	return status < 0 ? -1 : 0;
 }
 
 static int take_suspended(const struct channel *channel, struct rank_state *state,

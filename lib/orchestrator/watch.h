@@ -49,7 +49,6 @@ struct watch {
 	bool asynchronous;	 /* ranks do not step in lockstep */
 	bool kernels_differ;	 /* the warning has been logged */
 	bool own_failure;	 /* a rank reported a local error */
-	bool diverged;		 /* that error was a non-finite loss or weight */
 	bool rejected;		 /* a host cannot join, and the run continues without it */
 	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;	 /* a rank reported that a peer is lost */

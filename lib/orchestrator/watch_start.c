@@ -121,6 +121,8 @@ static void start_ranks(struct watch *w)
 	w->started = true;
 	w->saved = clock_now();
 	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;
+	for (size_t i = 0; w->s->until && i < w->s->count; i++)
+		control_put_number(&w->s->channels[i].out, CONTROL_UNTIL, 0, w->s->until);
 	watch_broadcast(w, CONTROL_START);
 	if (w->s->elastic && w->s->progress)
 		w->s->elastic->begun(w->s->elastic->arg,

@@ -47,6 +47,7 @@ void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)
 	else
 		json_add(json, "decisions", choices_json(&rank_plan->choices));
 	json_add_bool(json, "replays", rank_plan->replays);
+	json_add_real(json, "trained_s", rank_plan->trained_s);
 	json_add_count(json, "fewest", (uint64_t)rank_plan->fewest);
 	json_add(json, "links", links_json(&rank_plan->links));
 	json_add(json, "host_of", host_of);
@@ -94,6 +95,7 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 	int status = json ? 0 : -1;
 
 	*out = (struct rank_plan){ .replays = json_get_bool(json, "replays", false),
+				   .trained_s = json_get_real(json, "trained_s", 0),
 				   .fewest = (int)json_get_count(json, "fewest", 0) };
 	if (status == 0 && json_get(json, "decisions"))
 		status = choices_from_json(&out->choices, json_get(json, "decisions"), err);

@@ -21,11 +21,13 @@ struct rank_plan {
 	/*
 	 * For `--auto`. The ranks measure the links unless their rates are known. They start with
 	 * the last decision up to their first step if it is for this world and keeps all ranks, and
-	 * otherwise make a new one, within the max_level of that decision.
+	 * otherwise make a new one, within the max_level of that decision. To make them
+	 * decide again, the orchestrator appends a decision for one rank.
 	 */
 	struct choices choices;
-	bool replays; /* follow `choices` instead of making new ones */
-	int fewest;   /* see struct choice_env */
+	bool replays;	  /* follow `choices` instead of making new ones */
+	double trained_s; /* time of the earlier attempts; an emulated network continues from it */
+	int fewest;	  /* see struct choice_env */
 };
 
 /* Host of each rank: ranks are numbered host by host, slot by slot. Caller frees. */

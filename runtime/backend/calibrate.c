@@ -2,7 +2,9 @@
 #include "runtime/backend/calibrate.h"
 
 #include <math.h>
+#include <stdlib.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/links.h"
@@ -18,7 +20,7 @@
 /* Warm-up steps run with cold caches. */
 enum { WARM = 2, MOST = 64 };
 
-static const double MOMENT_S = 0.3;
+static const double MOMENT_S = 0.3, GLANCE_S = 0.02;
 
 static void ignore(void *arg, size_t offset, size_t count)
 {
@@ -88,6 +90,48 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 		status = calibrate(&env, step_s, NULL, err);
 	dataset_release(&train);
 	return status;
+}
+
+/* Takes the shortest time, as other processes can only add to it. */
+static double time_passes(struct model *model, const struct batch *batch)
+{
+	float *weight = xaligned(model_count(model) * sizeof(float));
+	float *grad = xaligned(model_count(model) * sizeof(float));
+	double until = clock_now() + GLANCE_S, shortest_s = INFINITY;
+	struct score score;
+
+	model_init(model, weight);
+	for (size_t i = 0; i <= WARM || (i < MOST && clock_now() < until); i++) {
+		double begun = clock_now();
+
+		model_forward(model, weight, batch, &score);
+		model_backward(model, weight, batch, grad, ignore, NULL);
+		shortest_s = fmin(shortest_s, clock_now() - begun);
+	}
+	free(weight);
+	free(grad);
+	return shortest_s;
+}
+
+double calibrate_passes(const struct job *job, const struct model_env *outline, size_t samples)
+{
+	struct model_env env = *outline;
+	struct batch batch = { .count = job_part_batch(job, samples), .training = true };
+	struct model *model;
+	struct error ignored; /* training reports it */
+	double part_s;
+
+	env.plan_only = env.in_parts = false;
+	env.max_batch = batch.total = batch.count;
+	if (env.sparse || job_model_new(&model, job, &env, &ignored) < 0)
+		return NAN;
+	batch.x = xaligned(batch.count * shape_count(&env.input) * sizeof(float));
+	batch.targets = xaligned(batch.count * (env.labels ? env.labels : 1) * sizeof(float));
+	part_s = time_passes(model, &batch);
+	free(batch.x);
+	free(batch.targets);
+	model_free(model);
+	return part_s * (double)samples / (double)batch.count;
 }
 
 void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model)

@@ -8,6 +8,7 @@ struct cost_codec;
 struct error;
 struct job;
 struct model;
+struct model_env;
 struct plan_env;
 struct backend_env;
 
@@ -18,6 +19,9 @@ int calibrate(const struct backend_env *env, double *step_s, char **outline, str
 /* Loads the training data and calibrates one of the job's `world` ranks on this machine. */
 int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,
 		  struct error *err);
+/* Briefly times the forward and backward pass for `samples` blank samples, on one CPU core and
+ * without loading any data. Returns NAN if the model needs real samples or cannot be built. */
+double calibrate_passes(const struct job *job, const struct model_env *outline, size_t samples);
 /* Sets the number and size of the buckets in which the job sends the model's gradients. */
 void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model);
 /* Returns the slowdown when `ranks_here` ranks share this machine's CPUs. */

@@ -2,9 +2,13 @@
 #include "runtime/job/fault.h"
 
 #include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
 
@@ -101,6 +105,69 @@ void fault_describe(const struct fault_params *params, struct buf *out)
 		fault_begin(out);
 		buf_addf(out, "each step takes at least %g s to compute", params->compute_s);
 	}
+}
+
+static struct opt_counts renumber(const struct opt_counts *ranks, const bool *keeps, size_t world)
+{
+	struct opt_counts kept = { .values = xcalloc(ranks->count, sizeof(*kept.values)) };
+
+	for (size_t rank = 0, number = 0; rank < world; number += keeps[rank++])
+		if (keeps[rank] && lists(ranks, rank))
+			kept.values[kept.count++] = number;
+	return kept;
+}
+
+struct fault_params fault_select(const struct fault_params *params, const bool *keeps, size_t world)
+{
+	struct fault_params kept = *params;
+	size_t count = 0;
+
+	for (size_t rank = 0; rank < world; rank++)
+		count += keeps[rank];
+	kept.compute_s *= (double)world / (double)(count ? count : world);
+	kept.ranks = renumber(&params->ranks, keeps, world);
+	kept.stragglers = renumber(&params->stragglers, keeps, world);
+	kept.permanent = renumber(&params->permanent, keeps, world);
+	if (kept.ranks.count == 0)
+		kept.kind = FAULT_NONE;
+	if (params->stragglers.count && kept.stragglers.count == 0)
+		kept.probability = 0;
+	return kept;
+}
+
+static void write_ranks(struct setting *setting, const struct opt_counts *ranks)
+{
+	struct buf text = { 0 };
+
+	buf_addf(&text, "[");
+	for (size_t i = 0; i < ranks->count; i++)
+		buf_addf(&text, "%s%zu", i ? "," : "", ranks->values[i]);
+	buf_addf(&text, "]");
+	setting_replace(setting, buf_text(&text));
+	buf_release(&text);
+}
+
+void fault_write(const struct fault_params *params, struct settings *recipe)
+{
+	char text[40];
+
+	if (!settings_find(recipe, "fault.kind"))
+		return;
+	setting_replace(settings_find(recipe, "fault.kind"), kinds[params->kind]);
+	snprintf(text, sizeof(text), "%.9fs", params->compute_s);
+	setting_replace(settings_find(recipe, "fault.compute"), text);
+	if (params->probability == 0)
+		setting_replace(settings_find(recipe, "fault.straggle.probability"), "0");
+	write_ranks(settings_find(recipe, "fault.rank"), &params->ranks);
+	write_ranks(settings_find(recipe, "fault.straggle.ranks"), &params->stragglers);
+	write_ranks(settings_find(recipe, "fault.straggle.permanent"), &params->permanent);
+}
+
+void fault_release(struct fault_params *params)
+{
+	free(params->ranks.values);
+	free(params->stragglers.values);
+	free(params->permanent.values);
 }
 
 struct fault fault_of_rank(const struct fault_params *params, uint64_t seed, unsigned rank,

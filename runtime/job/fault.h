@@ -11,6 +11,7 @@
 
 struct buf;
 struct error;
+struct settings;
 
 enum fault_kind {
 	FAULT_NONE,
@@ -47,6 +48,14 @@ struct fault {
 int fault_check(const struct fault_params *params, size_t world, struct error *err);
 /* Appends a short description of the faults, if there are any. */
 void fault_describe(const struct fault_params *params, struct buf *out);
+
+/* Returns the faults of the ranks in `keeps` [world] when they train without the others: they are
+ * renumbered, and share the compute time of all. Release the result with fault_release. */
+struct fault_params fault_select(const struct fault_params *params, const bool *keeps,
+				 size_t world);
+/* Replaces the values that fault_select changes in a resolved recipe. */
+void fault_write(const struct fault_params *params, struct settings *recipe);
+void fault_release(struct fault_params *params);
 
 struct fault fault_of_rank(const struct fault_params *params, uint64_t seed, unsigned rank,
 			   double share);

@@ -88,7 +88,9 @@ struct job_plan {
 	char *links; /* auto, probe, none, or a file */
 	size_t consensus_period;
 	double probe_s;
-	int max_level; /* enum choice_level */
+	struct opt_texts hosts; /* names of the hosts that train; empty: all */
+	char *replay;		/* a run directory or its plan.json; NULL: none */
+	int max_level;		/* enum choice_level */
 };
 
 /* For a script, `data`, `model`, `device`, `optimizer` and `schedule` are empty. For a launched

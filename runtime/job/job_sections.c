@@ -191,6 +191,10 @@ static const struct opt plan_options[] = {
 	{ "links", OPT_TEXT, offsetof(struct job_plan, links), "auto",
 	  "source of link bandwidths: probe (measure), a file, or none; auto: probe if the plan "
 	  "needs them" },
+	{ "hosts", OPT_TEXTS, offsetof(struct job_plan, hosts), "",
+	  "names of the hosts that train; empty: all" },
+	{ "replay", OPT_TEXT, offsetof(struct job_plan, replay), "",
+	  "run directory or plan.json whose decisions --auto repeats" },
 	{ "max_level", OPT_CHOICE, offsetof(struct job_plan, max_level), "sparse",
 	  "most relaxed kind of synchronisation that --auto may choose", .choices = choice_levels },
 	{ "consensus_period", OPT_COUNT, offsetof(struct job_plan, consensus_period), "8",

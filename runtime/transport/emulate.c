@@ -19,6 +19,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
@@ -191,13 +192,17 @@ int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct
 
 /* Assigns ranks to hosts in order, up to each host's slots. */
 static int place_ranks(int *host_of, int world, const struct links *links,
-		       const struct links_script *script, struct error *err)
+		       const struct links_script *script, const struct opt_texts *only,
+		       struct error *err)
 {
 	int rank = 0;
 
-	for (size_t host = 0; host < links->hosts; host++)
+	for (size_t host = 0; host < links->hosts; host++) {
+		if (only && only->count && !opt_texts_contain(only, links->names[host]))
+			continue;
 		for (size_t slot = 0; slot < slots_of(script, host) && rank < world; slot++)
 			host_of[rank++] = (int)host;
+	}
 	if (rank < world)
 		return error_set(
 			err,
@@ -207,7 +212,8 @@ static int place_ranks(int *host_of, int world, const struct links *links,
 }
 
 static int load_network(struct links *links, struct links_script *script, int **host_of, int world,
-			const char *path, const char *rtt_path, struct error *err)
+			const char *path, const char *rtt_path, const struct opt_texts *only,
+			struct error *err)
 {
 	struct problems problems = { 0 };
 	int status = links_load(links, script, path, rtt_path, &problems, err);
@@ -218,7 +224,7 @@ static int load_network(struct links *links, struct links_script *script, int **
 	if (status < 0)
 		return -1;
 	*host_of = xcalloc((size_t)world, sizeof(**host_of));
-	if (place_ranks(*host_of, world, links, script, err) == 0)
+	if (place_ranks(*host_of, world, links, script, only, err) == 0)
 		return 0;
 	free(*host_of);
 	links_release(links);
@@ -227,11 +233,11 @@ static int load_network(struct links *links, struct links_script *script, int **
 }
 
 int emulator_network(struct links *links, int **host_of, int world, const char *path,
-		     const char *rtt_path, struct error *err)
+		     const char *rtt_path, const struct opt_texts *only, struct error *err)
 {
 	struct links_script script;
 
-	if (load_network(links, &script, host_of, world, path, rtt_path, err) < 0)
+	if (load_network(links, &script, host_of, world, path, rtt_path, only, err) < 0)
 		return -1;
 	links_script_release(&script);
 	return 0;
@@ -249,12 +255,18 @@ static int start_pacer(struct emulator *emulator, struct error *err)
 
 struct emulator *emulator_new(const char *path, const char *rtt_path, int world, struct error *err)
 {
+	return emulator_resume(path, rtt_path, world, NULL, 0, err);
+}
+
+struct emulator *emulator_resume(const char *path, const char *rtt_path, int world,
+				 const struct opt_texts *only, double past_s, struct error *err)
+{
 	struct emulator *emulator;
 	struct links_script script;
 	struct links links;
 	int *host_of;
 
-	if (load_network(&links, &script, &host_of, world, path, rtt_path, err) < 0)
+	if (load_network(&links, &script, &host_of, world, path, rtt_path, only, err) < 0)
 		return NULL;
 	emulator = xcalloc(1, sizeof(*emulator));
 	emulator->world = world;
@@ -267,7 +279,7 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 		emulator->hosts[rank] = xstrdup(links.names[host_of[rank]]);
 	}
 	emulator->paths =
-		paths_new(&links, &script, host_of, world, clock_now(), on_left, emulator);
+		paths_new(&links, &script, host_of, world, clock_now() - past_s, on_left, emulator);
 	links_release(&links);
 	links_script_release(&script);
 	free(host_of);

@@ -12,6 +12,7 @@ struct emulator;
 struct error;
 struct links;
 struct net_request;
+struct opt_texts;
 struct problems;
 
 /* Returns the number of ranks that a network file supports (lib/links/links_file.h; rtt_path may be
@@ -20,12 +21,15 @@ int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct
 		   struct error *err);
 
 /* Loads the links of a network file and the host of each of `world` ranks; the caller frees
- * `host_of`. Sets neither on failure. */
+ * `host_of`. Sets neither on failure. Unless `only` is NULL or empty, other hosts get no ranks. */
 int emulator_network(struct links *links, int **host_of, int world, const char *path,
-		     const char *rtt_path, struct error *err);
+		     const char *rtt_path, const struct opt_texts *only, struct error *err);
 
 /* Assigns ranks to the file's hosts in order. Scheduled changes of the links start now. */
 struct emulator *emulator_new(const char *path, const char *rtt_path, int world, struct error *err);
+/* Like emulator_new, on the hosts in `only`, and as if the schedule had started `past_s` ago. */
+struct emulator *emulator_resume(const char *path, const char *rtt_path, int world,
+				 const struct opt_texts *only, double past_s, struct error *err);
 void emulator_free(struct emulator *emulator); /* after all ranks have left; may be NULL */
 const char *emulator_host(const struct emulator *emulator, int rank);
 

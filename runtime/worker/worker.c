@@ -188,16 +188,17 @@ static struct net_peer *wait_peers(struct worker *worker)
 static int make_hub(struct rank_env *env, struct emulator **emulator, struct error *err)
 {
 	const struct job_params *params = &env->job->params;
-	int world = (int)env->plan->world;
+	double past_s = env->rank_plan ? env->rank_plan->trained_s : 0;
 
 	if (!PART_AS(&env->job->transport, struct transport)->threads)
 		return 0;
-	if (params->emulate) {
-		*emulator = emulator_new(params->emulate, params->emulate_rtt, world, err);
-		if (!*emulator)
-			return error_prefix(err, "transport.emulate");
-	}
-	env->hub = net_hub_new(world);
+	if (params->emulate)
+		*emulator =
+			emulator_resume(params->emulate, params->emulate_rtt, (int)env->plan->world,
+					&env->job->plan.hosts, past_s, err);
+	if (params->emulate && !*emulator)
+		return error_prefix(err, "transport.emulate");
+	env->hub = net_hub_new((int)env->plan->world);
 	net_hub_emulate(env->hub, *emulator);
 	return 0;
 }

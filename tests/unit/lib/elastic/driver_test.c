@@ -40,6 +40,45 @@ static void a_fixed_run_ends_with_its_first_attempt(void **state)
 	}
 }
 
+static void a_fixed_run_continues_if_an_attempt_asks_for_it(void **state)
+{
+	const struct driver_facts facts = { .now = 1, .ranks = 2 };
+	struct driver driver = new_driver(false);
+
+	(void)state;
+	for (enum supervise_end end = SUPERVISE_STOPPED; end <= SUPERVISE_LOST; end++) {
+		assert_int_equal(driver_next(&driver, &facts), DRIVER_TRAIN);
+		assert_false(driver.inherits);
+		driver_report(&driver,
+			      &(struct driver_attempt){
+				      .end = end, .began = true, .again = true, .step = 3 });
+	}
+	assert_int_equal(driver_next(&driver, &facts), DRIVER_TRAIN);
+	driver_report(&driver, &(struct driver_attempt){ .end = SUPERVISE_LOST, .began = true });
+	assert_int_equal(driver_next(&driver, &facts), DRIVER_END);
+	assert_int_equal(driver.end, SUPERVISE_LOST);
+}
+
+static void a_stop_during_a_restart_of_a_fixed_run_loses_nothing(void **state)
+{
+	const struct driver_attempt shrinks = {
+		.end = SUPERVISE_STOPPED, .began = true, .again = true, .step = 3, .saved = 3
+	};
+	const struct driver_facts stop = { .now = 2, .ranks = 1, .saved = 3, .stop = true };
+
+	(void)state;
+	for (int launched = 0; launched < 2; launched++) {
+		struct driver driver = new_driver(false);
+
+		driver_report(&driver, &shrinks);
+		if (launched)
+			driver_report(&driver, &(struct driver_attempt){ .end = SUPERVISE_ABORTED,
+									 .stop = true });
+		assert_int_equal(driver_next(&driver, &stop), DRIVER_END);
+		assert_int_equal(driver.end, SUPERVISE_STOPPED);
+	}
+}
+
 static void a_command_restarts_until_it_has_failed_too_often(void **state)
 {
 	static const struct driver_attempt attempts[] = {
@@ -257,6 +296,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_fixed_run_ends_with_its_first_attempt),
+		cmocka_unit_test(a_fixed_run_continues_if_an_attempt_asks_for_it),
+		cmocka_unit_test(a_stop_during_a_restart_of_a_fixed_run_loses_nothing),
 		cmocka_unit_test(a_command_restarts_until_it_has_failed_too_often),
 		cmocka_unit_test(weights_are_saved_unless_the_next_hosts_hold_them),
 		cmocka_unit_test(a_failed_run_saves_before_it_ends),

@@ -1,0 +1,256 @@
+/* Repeats the decisions of another run. Its restarts divide them into parts, one for each attempt.
+ */
+#include "cmd/train/train_replay.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/file.h"
+#include "runtime/job/job_auto.h"
+
+static int check_settings(const struct job *job, const struct choice *choice, struct error *err)
+{
+	size_t batch = 0;
+	struct job chosen;
+	int status = job_chosen(&chosen, job, choice->settings, err);
+
+	job_chosen_release(&chosen);
+	for (int rank = 0; choice->shares && rank < choice->world; rank++)
+		batch += choice->shares[rank];
+	if (status == 0 && choice->shares && batch != job->params.batch)
+		return error_set(err, "its shares add up to %zu samples, but train.batch is %zu",
+				 batch, job->params.batch);
+	return status;
+}
+
+/* True if `next` is for the ranks that train after `decision`. */
+static bool follows(const struct decision *decision, const struct decision *next)
+{
+	const bool *keeps = decision->restarted ? decision->choice.keeps : NULL;
+	int count = 0;
+
+	for (int rank = 0; rank < decision->choice.world; rank++)
+		if ((!keeps || keeps[rank]) &&
+		    (count == next->choice.world ||
+		     strcmp(decision->hosts[rank], next->hosts[count++]) != 0))
+			return false;
+	return count == next->choice.world;
+}
+
+static int check_decisions(const struct job *job, const struct decisions *replay, struct error *err)
+{
+	uint64_t start = 0; /* of the current part */
+	bool begun = false; /* the part has a strategy */
+
+	for (size_t i = 0; i < replay->count; i++) {
+		const struct decision *decision = &replay->entries[i];
+		unsigned long long step = decision->choice.step;
+
+		if (i > 0 && !follows(decision - 1, decision))
+			return error_set(err,
+					 "the run continued on other hosts at step %llu; only the "
+					 "changes of hosts that --auto made can be replayed",
+					 step);
+		if (decision->choice.keeps && (job_adopts(job) || !decision_keeps_hosts(decision)))
+			return error_set(err, "cannot leave out ranks as at step %llu", step);
+		if (!begun && (decision->restarted ? decision->restart_step : step) > start)
+			return error_set(err, "there is no decision for step %llu",
+					 (unsigned long long)start);
+		if (!decision_restarts(decision) && check_settings(job, &decision->choice, err) < 0)
+			return error_prefix(err, "decision of step %llu", step);
+		begun = !decision->restarted && (begun || !decision_restarts(decision));
+		start = decision->restarted ? decision->restart_step : start;
+	}
+	return 0;
+}
+
+static int read_replay(struct train *train, const char *path, struct error *err)
+{
+	const struct job *job = &train->load->job;
+	struct decisions *replay = &train->adaptive.replay;
+	struct buf text = { 0 };
+	struct json *json = file_read(&text, path, SIZE_MAX / 2, err) == 0
+				    ? json_parse(buf_text(&text), text.length, err)
+				    : NULL;
+	unsigned long long batch = json_get_count(json, "batch", job->params.batch);
+	int status = json ? decisions_read(replay, json_get(json, "decisions"), 0, err) : -1;
+
+	if (status == 0 && replay->count == 0)
+		status = error_set(err, "'%s' has no decisions of --auto", path);
+	if (status == 0 && batch != job->params.batch && !job_adopts(job))
+		status = error_set(err, "'%s' is for train.batch %llu, not %zu", path, batch,
+				   job->params.batch);
+	json_free(json);
+	buf_release(&text);
+	return status < 0 ? -1 : check_decisions(job, replay, err);
+}
+
+/* The recipe of the other run may name the hosts on which it ended. */
+static void start_alike(struct train *train)
+{
+	const struct decision *first = &train->adaptive.replay.entries[0];
+	struct opt_texts ranks = { .values = train_network_names(train),
+				   .count = hosts_slots(&train->hosts) };
+	size_t world = (size_t)first->choice.world, found = 0;
+
+	for (size_t rank = 0; rank < world; rank++)
+		found += opt_texts_contain(&ranks, first->hosts[rank]);
+	if (found == world)
+		train_subset_store(train, first->hosts, NULL, world < ranks.count ? world : 0);
+	train_network_free(ranks.values, ranks.count);
+}
+
+int train_replay_open(struct train *train, struct error *err)
+{
+	const struct job *job = &train->load->job;
+	char *path, *inside;
+	struct stat info;
+	int status;
+
+	if (!job->plan.replay)
+		return 0;
+	if (!job_adapts(job))
+		return error_set(err, "plan.replay: requires --auto; to use a named strategy, set "
+				      "plan.replay to \"\"");
+	if (train->flags->job.ranks)
+		return error_set(err, "plan.replay: cannot be used with --ranks");
+	path = path_absolute(job->plan.replay);
+	inside = path_join(path, RUNDIR_PLAN);
+	status = read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,
+			     err);
+	setting_replace(settings_find(&train->load->resolved, "plan.replay"), path);
+	if (status == 0 && !train->load->recorded)
+		start_alike(train);
+	free(inside);
+	free(path);
+	return status < 0 ? error_prefix(err, "plan.replay") : 0;
+}
+
+/* Returns the index after the last restart that this run has repeated. */
+static size_t part_start(const struct train_auto *state)
+{
+	size_t repeated = 0, at = 0;
+
+	for (size_t i = 0; i < state->decisions.count; i++)
+		repeated += state->decisions.entries[i].restarted;
+	for (; repeated > 0 && at < state->replay.count; at++)
+		repeated -= state->replay.entries[at].restarted;
+	return at;
+}
+
+/* Returns the restart that ends the current part, or NULL. */
+static const struct decision *part_end(const struct train_auto *state)
+{
+	for (size_t i = part_start(state); i < state->replay.count; i++)
+		if (state->replay.entries[i].restarted)
+			return &state->replay.entries[i];
+	return NULL;
+}
+
+static size_t count_hosts(char *const *hosts, size_t world)
+{
+	size_t count = 1;
+
+	for (size_t rank = 1; rank < world; rank++)
+		count += strcmp(hosts[rank], hosts[rank - 1]) != 0;
+	return count;
+}
+
+/* The names of the hosts may differ. */
+int train_replay_check(const struct train *train, struct error *err)
+{
+	const struct train_auto *state = &train->adaptive;
+	size_t world = hosts_slots(&train->hosts), at = part_start(state), other;
+	const struct decision *first;
+	char **hosts;
+	bool alike;
+
+	if (at == state->replay.count)
+		return 0;
+	first = &state->replay.entries[at];
+	other = (size_t)first->choice.world;
+	hosts = train_network_names(train);
+	alike = other == world;
+	for (size_t rank = 1; alike && rank < world; rank++)
+		alike = (strcmp(hosts[rank], hosts[rank - 1]) == 0) ==
+			(strcmp(first->hosts[rank], first->hosts[rank - 1]) == 0);
+	if (!alike)
+		error_set(err,
+			  "plan.replay: the decisions are for %zu ranks on %zu hosts, but this run "
+			  "has %zu on %zu; use hosts with the same slots, or --emulate",
+			  other, count_hosts(first->hosts, other), world,
+			  count_hosts(hosts, world));
+	train_network_free(hosts, world);
+	return alike ? 0 : -1;
+}
+
+/* The ranks report no decision that they start with after a restart. */
+static void add_initial(struct train *train, const struct decision *next, uint64_t step)
+{
+	struct train_auto *state = &train->adaptive;
+	char **hosts = train_network_names(train);
+	size_t world = hosts_slots(&train->hosts);
+
+	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
+	    !decision_restarts(next) && (size_t)next->choice.world == world)
+		decision_log(decisions_add(&state->decisions, &next->choice, hosts));
+	train_network_free(hosts, world);
+}
+
+void train_replay_advance(struct train *train, uint64_t step)
+{
+	struct train_auto *state = &train->adaptive;
+	const struct decision *due;
+
+	while ((due = part_end(state)) && due->restart_step <= step) {
+		size_t world = hosts_slots(&train->hosts);
+		bool applies =
+			world == (size_t)due->choice.world; /* else it was, before a resume */
+		const struct decision *last = decisions_last(&state->decisions);
+		char **hosts = train_network_names(train);
+		struct choice choice = due->choice;
+		struct decision *added;
+
+		if (last && last->choice.step > choice.step)
+			choice.step = last->choice.step;
+		added = decisions_add(&state->decisions, &choice, applies ? hosts : due->hosts);
+		added->diverged = due->diverged;
+		added->restarted = true;
+		added->restart_step = step;
+		decision_log(added);
+		if (applies && choice.keeps) {
+			train_subset_store(train, hosts, choice.keeps, world);
+			train_subset_apply(train);
+		}
+		train_network_free(hosts, world);
+		add_initial(train, due + 1, step);
+	}
+}
+
+uint64_t train_replay_pass(struct train *train)
+{
+	const struct train_auto *state = &train->adaptive;
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
+	uint64_t before = job_adopts(&train->load->job) ? train->totals.step : 0;
+
+	rank_plan->replays = true;
+	for (size_t i = part_start(state); i < state->replay.count; i++) {
+		const struct decision *decision = &state->replay.entries[i];
+		struct choice choice = decision->choice;
+
+		if (decision->restarted)
+			return job_adopts(&train->load->job) ? 0 : decision->restart_step;
+		choice.step = choice.step > before ? choice.step - before : 0;
+		if (!decision_restarts(decision))
+			choices_add(&rank_plan->choices, &choice);
+	}
+	return 0;
+}

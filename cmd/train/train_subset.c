@@ -1,0 +1,176 @@
+/* Restricts a run to the hosts in plan.hosts. */
+#include "cmd/train/train_subset.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
+#include "lib/base/memory.h"
+#include "lib/elastic/members.h"
+#include "lib/system/log.h"
+
+static const char key[] = "plan.hosts";
+
+/* Returns the host of each rank of the run without plan.hosts. */
+static struct opt_texts all_ranks(const struct train *train)
+{
+	struct hosts pool = train->elastic ? members_full(elastic_members(train->elastic))
+					   : (struct hosts){ 0 };
+	const struct hosts *all = train->elastic	    ? &pool
+				  : train->subset.all.count ? &train->subset.all
+							    : &train->hosts;
+	struct opt_texts ranks = { .values = train_network_place(train, all, NULL),
+				   .count = hosts_slots(all) };
+
+	free(pool.entries);
+	return ranks;
+}
+
+static void release_texts(struct opt_texts *texts)
+{
+	train_network_free(texts->values, texts->count);
+	*texts = (struct opt_texts){ 0 };
+}
+
+void train_subset_store(struct train *train, char *const *hosts, const bool *keeps, size_t world)
+{
+	struct setting *setting = settings_find(&train->load->resolved, key);
+	const char *last = "";
+
+	setting_replace(setting, "[]");
+	for (size_t rank = 0; rank < world; rank++) {
+		if ((keeps && !keeps[rank]) || strcmp(hosts[rank], last) == 0)
+			continue;
+		last = hosts[rank];
+		setting_add_value(setting, last, strlen(last));
+	}
+	settings_remove(&train->load->given, key);
+	settings_copy(&train->load->given, key, setting);
+}
+
+/* All ranks of an emulated network are slots of this machine. */
+static void select_hosts(struct train *train)
+{
+	const struct train_subset *subset = &train->subset;
+	struct opt_texts ranks = all_ranks(train);
+	struct hosts *hosts = &train->hosts;
+	size_t rank = 0;
+
+	hosts->count = 0;
+	for (size_t i = 0; i < subset->all.count; i++) {
+		struct host host = subset->all.entries[i];
+
+		host.slots = 0;
+		for (size_t slot = 0; slot < subset->all.entries[i].slots; slot++, rank++)
+			host.slots += subset->names.count == 0 ||
+				      opt_texts_contain(&subset->names, ranks.values[rank]);
+		host.patience_s = hosts->entries[0].patience_s;
+		if (host.slots)
+			hosts->entries[hosts->count++] = host;
+	}
+	release_texts(&ranks);
+}
+
+void train_subset_apply(struct train *train)
+{
+	const struct setting *setting = settings_find(&train->load->resolved, key);
+	struct train_subset *subset = &train->subset;
+
+	release_texts(&subset->names);
+	subset->names.values = xcalloc(setting->count, sizeof(char *));
+	for (size_t i = 0; i < setting->count; i++)
+		if (setting->values[i][0])
+			subset->names.values[subset->names.count++] = xstrdup(setting->values[i]);
+	if (train->flags->job.ranks) /* the members follow the names */
+		return;
+	if (subset->all.count == 0) {
+		subset->all = train->hosts;
+		train->hosts = (struct hosts){ .entries = xcalloc(subset->all.count,
+								  sizeof(struct host)) };
+	}
+	select_hosts(train);
+}
+
+/* Returns the first name in plan.hosts that is not a host of the run, or NULL. */
+static const char *find_unknown(const struct train *train, struct buf *known)
+{
+	const struct setting *setting = settings_find(&train->load->resolved, key);
+	struct opt_texts ranks = all_ranks(train);
+	const char *unknown = NULL;
+
+	for (size_t i = 0; i < setting->count && !unknown; i++)
+		if (setting->values[i][0] && !opt_texts_contain(&ranks, setting->values[i]))
+			unknown = setting->values[i];
+	for (size_t i = 0; i < ranks.count; i++)
+		if (i == 0 || strcmp(ranks.values[i], ranks.values[i - 1]) != 0)
+			buf_addf(known, "%s%s", i ? ", " : "", ranks.values[i]);
+	release_texts(&ranks);
+	return unknown;
+}
+
+/* A resumed run forgets its choice if it has other hosts. */
+int train_subset_open(struct train *train, struct error *err)
+{
+	const struct setting *setting = settings_find(&train->load->resolved, key);
+	struct buf known = { 0 };
+	const char *unknown;
+	int status = 0;
+
+	if (!setting || setting->count == 0)
+		return 0;
+	unknown = find_unknown(train, &known);
+	if (train->load->recorded && !job_record_is_set(train->load, key) &&
+	    (unknown || train->flags->job.hosts))
+		train_subset_store(train, NULL, NULL, 0);
+	else if (unknown)
+		status = error_set(err, "%s: '%s' is not a host of this run; its hosts are %s", key,
+				   unknown, buf_text(&known));
+	if (status == 0)
+		train_subset_apply(train);
+	buf_release(&known);
+	return status;
+}
+
+struct fault_params train_subset_faults(const struct train *train)
+{
+	struct opt_texts ranks = all_ranks(train),
+			 training = { .values = train_network_names(train),
+				      .count = hosts_slots(&train->hosts) };
+	bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
+	struct fault_params faults;
+
+	for (size_t rank = 0; rank < ranks.count; rank++)
+		keeps[rank] = train->subset.names.count == 0 ||
+			      opt_texts_contain(&training, ranks.values[rank]);
+	faults = fault_select(&train->load->job.fault, keeps, ranks.count);
+	free(keeps);
+	release_texts(&ranks);
+	release_texts(&training);
+	return faults;
+}
+
+void train_subset_recipe(const struct train *train, struct settings *recipe)
+{
+	struct fault_params faults;
+
+	if (train->subset.names.count == 0)
+		return;
+	faults = train_subset_faults(train);
+	fault_write(&faults, recipe);
+	fault_release(&faults);
+}
+
+void train_subset_release(struct train *train)
+{
+	release_texts(&train->subset.names);
+	if (train->subset.all.count) {
+		free(train->hosts.entries);
+		train->hosts = train->subset.all;
+	}
+	hosts_release(&train->hosts);
+}
