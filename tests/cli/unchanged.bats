@@ -77,6 +77,19 @@ assert_true() { # EXPRESSION
 	END
 }
 
+@test "delayed averages equal those made by hand, and the ranks of an island stay equal" {
+	local flags="--set sync=local_sgd --set sync.period=8 --set sync.delay=3"
+
+	adopt gloo --launch sgd --steps 30 --average 8 --delay 3
+	adopt delayed "$flags" sgd --steps 30
+	for rank in 0 1; do
+		assert_true "($(printed delayed loss $rank) - $(printed gloo loss $rank)) ^ 2 < 0.0002 ^ 2"
+	done
+	assert_true "($(printed gloo loss 0) - $(printed gloo loss 1)) ^ 2 > 0.001 ^ 2"
+	adopt island "$flags --set sync.islands=hosts" sgd --steps 30
+	assert_equal "$(printed island weights 1)" "$(printed island weights 0)"
+}
+
 @test "three ranks on slow links are told that the last step was not averaged, and why they wait" {
 	printf 'nic: 100mbit\ndelay: 25ms\nracks: {r1: [h1, h2, h3]}\n' >slow.yaml
 	run adopt run "--hosts local:3 --emulate slow.yaml --set sync=diloco --set sync.period=8

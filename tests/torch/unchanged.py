@@ -18,6 +18,7 @@ parser.add_argument("--steps", type=int, default=16)
 parser.add_argument("--width", type=int, default=32)
 parser.add_argument("--accumulate", type=int, default=1)
 parser.add_argument("--average", type=int, help="local SGD by hand, with this period")
+parser.add_argument("--delay", type=int, help="merge the averages this many steps later")
 parser.add_argument("--save")
 parser.add_argument("features", nargs="*")
 args = parser.parse_args()
@@ -54,6 +55,19 @@ def make_optimizers(net):
     return [torch.optim.AdamW(net.parameters(), 3e-3 * (1 + rank * ("drift" in args.features)))]
 
 
+def stream(net, done, pending):
+    """Delayed averages by hand, for a delay below the period."""
+    tensors = [tensor.data for tensor in (*net.parameters(), *net.norm.buffers())][:-1]
+    if done % args.average == 0:
+        for tensor in tensors:
+            total = tensor.clone()
+            dist.all_reduce(total)
+            pending.append(total / dist.get_world_size() - tensor)
+    if done % args.average == args.delay and pending:
+        for tensor in tensors:
+            tensor += (1 - args.delay / args.average / 2) * pending.pop(0)
+
+
 def train():
     torch.manual_seed(rank)  # DDP broadcasts rank 0's weights
     net = Model()
@@ -67,6 +81,7 @@ def train():
     optimizers = make_optimizers(net)
     scaler = torch.amp.GradScaler("cpu") if "scaler" in args.features else None
     generator = torch.Generator().manual_seed(rank)
+    pending = []
     for step in range(args.steps + 8 * rank * ("uneven" in args.features)):
         for part in range(args.accumulate):
             local = args.average or part < args.accumulate - 1
@@ -80,7 +95,9 @@ def train():
             optimizer.zero_grad()
         if scaler:
             scaler.update()
-        if args.average and (step + 1) % args.average == 0:
+        if args.delay:
+            stream(net, step + 1, pending)
+        elif args.average and (step + 1) % args.average == 0:
             for tensor in [*net.parameters(), net.norm.running_mean, net.norm.running_var]:
                 dist.all_reduce(tensor.data)
                 tensor.data /= dist.get_world_size()

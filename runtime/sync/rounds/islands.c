@@ -31,26 +31,12 @@ static struct partition find_islands(enum islands_kind kind, const struct sync_e
 	return partition;
 }
 
-/* The island's fraction of all samples. */
-static double fraction_of(const struct group *island, const struct sync_env *env)
-{
-	struct group member = *env->world;
-	double sum = 0;
-
-	for (int i = 0; i < island->count; i++) {
-		member.index = group_index(env->world, island->ranks[i]);
-		sum += sync_part(env, &member);
-	}
-	return sum / env->world->count;
-}
-
 struct islands islands_new(enum islands_kind kind, const struct sync_env *env)
 {
 	const struct group *world = env->world;
 	struct islands islands = { .partition = find_islands(kind, env), .leaders = *world };
 	const int *at = islands.partition.ranks;
 	struct group *own = &islands.own, *leaders = &islands.leaders;
-	double fraction;
 
 	own->id = BROADCASTS;
 	own->index = partition_group(&islands.partition, world->ranks[world->index], &own->ranks,
@@ -65,10 +51,19 @@ struct islands islands_new(enum islands_kind kind, const struct sync_env *env)
 		leaders->index = group_index(leaders, own->ranks[0]);
 	}
 	leaders->id = LEADERS;
-	fraction = fraction_of(own, env);
-	islands.part = (float)(fraction * leaders->count);
-	islands.share = fraction > 0 ? (float)(sync_part(env, own) / own->count) : 0;
 	return islands;
+}
+
+double islands_part(const struct islands *islands, const struct sync_env *env)
+{
+	struct group member = *env->world;
+	double sum = 0;
+
+	for (int i = 0; i < islands->own.count; i++) {
+		member.index = group_index(env->world, islands->own.ranks[i]);
+		sum += sync_part(env, &member);
+	}
+	return sum * islands->leaders.count / env->world->count;
 }
 
 int islands_average(const struct islands *islands, const struct sync_env *env,
@@ -80,7 +75,8 @@ int islands_average(const struct islands *islands, const struct sync_env *env,
 	if (island.count == 1)
 		return 0;
 	island.id = GRADIENTS;
-	cpu_scale(batch->block + start, islands->share, buckets_end(batch) - start);
+	cpu_scale(batch->block + start, (float)(sync_part(env, &island) / island.count),
+		  buckets_end(batch) - start);
 	return exchange_sum_exactly(env->exchange, &island, batch, err);
 }
 

@@ -16,11 +16,12 @@ struct islands {
 	int *first;	      /* [partition.groups] the leaders */
 	struct group own;     /* this rank's island, for the background thread */
 	struct group leaders; /* for the background thread; valid if own.index is 0 */
-	float part;	      /* the island's weight in a mean over the leaders, which averages 1 */
-	float share;	      /* this rank's fraction of its island's samples */
 };
 
 struct islands islands_new(enum islands_kind kind, const struct sync_env *env);
+/* Returns the island's weight in a mean over the leaders, which averages 1. Measured shares are
+ * known only from the first step on. */
+double islands_part(const struct islands *islands, const struct sync_env *env);
 /* Replaces the mean gradient of this rank's samples with that of its island's samples. */
 int islands_average(const struct islands *islands, const struct sync_env *env,
 		    const struct buckets *batch, struct error *err);

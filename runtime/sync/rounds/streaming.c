@@ -22,6 +22,7 @@ struct fragment {
 	size_t offset, count;
 	size_t step; /* of its last average */
 	size_t jobs; /* background jobs up to and including that average */
+	float part;  /* islands_part for that average */
 };
 
 struct stream {
@@ -50,7 +51,7 @@ static int average_differences(struct stream *stream, const struct fragment *fra
 {
 	size_t begin = fragment->offset, end = begin + fragment->count;
 	float *error = stream->error, feedback = (float)stream->rule.feedback;
-	float part = stream->islands.part;
+	float part = fragment->part;
 	struct exchange_differences differences = {
 		.offset = begin, .count = fragment->count, .x = stream->mean, .error = error
 	};
@@ -151,6 +152,7 @@ static void send_fragment(struct stream *stream, size_t which, size_t step, cons
 	stream->flags[which] = 1;
 	stream->queue[stream->jobs++ % stream->count] = which;
 	fragment->step = step;
+	fragment->part = (float)islands_part(&stream->islands, &stream->env);
 	fragment->jobs = stream->jobs;
 	background_add(stream->background);
 }
