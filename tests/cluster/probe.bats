@@ -174,6 +174,7 @@ begin_probe() { # FLAGS...
 		racks: {r1: "h[1-2]", r2: "h[3-4]"}
 	END
 	lab up racks.yaml >/dev/null
+	export XDG_CACHE_HOME=$PWD/cache
 	user=(lab run -- "$PWD/dstrain" probe -H "$LAB_DIR/racks/hosts.yaml" --quiet)
 	apart='min(mbit("h1", "h2"), mbit("h4", "h3")) > 2 * max(mbit("h1", "h3"), mbit("h4", "h2"))'
 	shared='("h1", "h2") in {tuple(s["from"]) for s in d["segments"]}'
@@ -184,6 +185,7 @@ begin_probe() { # FLAGS...
 	json before.json "$apart"
 	json before.json '3 < mbit("h1", "h3") < 14'
 	json before.json "$shared"
+	json cache/dstrain/links/* 'len(d["hosts"]) == 4 and d["segments"]'
 	lab rate r1.up 2mbit
 	"${user[@]}" --pairs-only --against before.json --json >out
 	json out 'any(c.get("from") == "h1" and c.get("to") == "h3" and c["after"] < c["before"] / 2 for c in d["changes"])'
