@@ -25,7 +25,7 @@ static const double JITTERS = 10; /* intended duration of a flow, as a multiple 
 static const double BURST_BYTES = 64 << 10;    /* assumed limit of a token bucket */
 static const double LEAST_S = 20e-6;	       /* resolution of a duration */
 static const double MESSAGE_BYTES = 256 << 10; /* its transfer time is the distance between hosts */
-static const double GAP = 3; /* an island is this much farther from other hosts than it is wide */
+static const double GAP = 3; /* hosts of an island reach each other this much faster than others */
 static const double GAIN = 1.4; /* flows that share a link gain at least this in the sparse round */
 
 void timings_init(struct timings *timings, size_t hosts)
@@ -89,37 +89,33 @@ static double crowded_rate(const struct timings *t, size_t pair)
 	return rate;
 }
 
-struct edge {
-	double seconds;
-	size_t a, b;
-};
-
-static int by_distance(const void *left, const void *right)
+/* Returns a matrix of the messages per second that two hosts can pass back and forth. */
+static double *pair_speeds(const struct timings *t)
 {
-	const struct edge *x = left, *y = right;
-
-	if (x->seconds != y->seconds)
-		return x->seconds < y->seconds ? -1 : 1;
-	if (x->a != y->a)
-		return x->a < y->a ? -1 : 1;
-	return x->b < y->b ? -1 : x->b > y->b;
-}
-
-/* Returns all n (n - 1) / 2 pairs, nearest first. Caller frees. */
-static struct edge *sorted_edges(const struct timings *t)
-{
-	size_t n = t->hosts, count = 0;
-	struct edge *edges = xcalloc(n * n, sizeof(*edges));
+	size_t n = t->hosts;
+	double *speeds = xcalloc(n * n, sizeof(*speeds));
 
 	for (size_t a = 0; a < n; a++)
 		for (size_t b = a + 1; b < n; b++) {
 			double rate = fmin(crowded_rate(t, a * n + b), crowded_rate(t, b * n + a));
-			double seconds = round_trip(t, a, b) / 2 + MESSAGE_BYTES / rate;
 
-			edges[count++] = (struct edge){ seconds, a, b };
+			speeds[a * n + b] = 1 / (round_trip(t, a, b) / 2 + MESSAGE_BYTES / rate);
+			speeds[b * n + a] = speeds[a * n + b];
 		}
-	qsort(edges, count, sizeof(*edges), by_distance);
-	return edges;
+	return speeds;
+}
+
+/* Returns the fastest pair of clusters, as a * n + b with a < b. A cluster is labelled with its
+ * first host. */
+static size_t fastest_pair(const double *speeds, const size_t *cluster, size_t n)
+{
+	size_t best = 0;
+
+	for (size_t a = 0; a < n; a++)
+		for (size_t b = a + 1; b < n && cluster[a] == a; b++)
+			if (cluster[b] == b && (best == 0 || speeds[a * n + b] > speeds[best]))
+				best = a * n + b;
+	return best;
 }
 
 static size_t count_equal(const size_t *labels, size_t count, size_t label)
@@ -133,36 +129,36 @@ static size_t count_equal(const size_t *labels, size_t count, size_t label)
 
 /*
  * Labels each host with the first host of its island, or with itself. Islands are the largest
- * clusters of single linkage that a gap separates from the other hosts. If a cluster lacks only one
- * host, that host's link explains the gap. Caller frees.
+ * clusters that a gap separates from the other hosts, by average linkage, since TCP shares a link
+ * unevenly. If a cluster lacks only one host, that host's link explains the gap. Caller frees.
  */
 static size_t *find_islands(const struct timings *t)
 {
 	size_t n = t->hosts;
 	size_t *island = xcalloc(n, sizeof(size_t)), *cluster = xcalloc(n, sizeof(size_t));
-	double *width = xcalloc(n, sizeof(*width));
-	struct edge *edges = sorted_edges(t);
+	double *speeds = pair_speeds(t), *within = xcalloc(n, sizeof(*within));
 
 	for (size_t h = 0; h < n; h++)
 		island[h] = cluster[h] = h;
-	for (const struct edge *edge = edges; edge < edges + n * (n - 1) / 2; edge++) {
-		size_t a = cluster[edge->a], b = cluster[edge->b], joined = numbers_min(a, b);
-		bool apart_a, apart_b;
+	for (size_t merged = 1; merged < n; merged++) {
+		size_t pair = fastest_pair(speeds, cluster, n), a = pair / n, b = pair % n;
+		size_t size_a = count_equal(cluster, n, a), size_b = count_equal(cluster, n, b);
+		bool apart_a = within[a] >= GAP * speeds[pair] && size_a < n - 1;
+		bool apart_b = within[b] >= GAP * speeds[pair] && size_b < n - 1;
+		double weight = (double)size_b / (double)(size_a + size_b);
 
-		if (a == b)
-			continue;
-		apart_a = edge->seconds >= GAP * width[a] && count_equal(cluster, n, a) < n - 1;
-		apart_b = edge->seconds >= GAP * width[b] && count_equal(cluster, n, b) < n - 1;
+		within[a] = speeds[pair];
 		for (size_t h = 0; h < n; h++) {
 			if ((cluster[h] == a && apart_a) || (cluster[h] == b && apart_b))
 				island[h] = cluster[h];
-			if (cluster[h] == a || cluster[h] == b)
-				cluster[h] = joined;
+			if (cluster[h] == b)
+				cluster[h] = a;
+			speeds[a * n + h] += weight * (speeds[b * n + h] - speeds[a * n + h]);
+			speeds[h * n + a] = speeds[a * n + h];
 		}
-		width[joined] = edge->seconds;
 	}
-	free(edges);
-	free(width);
+	free(speeds);
+	free(within);
 	free(cluster);
 	return island;
 }
