@@ -196,7 +196,9 @@ class Contest:
             with tempfile.TemporaryDirectory() as scratch:
                 command = ["env", f"XDG_CACHE_HOME={self.cache}", DSTRAIN, "run", f"{model}.yaml"]
                 command += ["--quiet", "--run-dir", f"{scratch}/run", *sets("train.steps=1")]
-                subprocess.run(command, cwd=self.args.directory, check=True, stdout=sys.stderr)
+                done = subprocess.run(command, cwd=self.args.directory, capture_output=True)
+                if done.returncode:
+                    sys.exit(done.stderr.decode())
 
     def result(self, case: Case, contestant: str, seed: int) -> Record | None:
         return (self.results.of(**case.key, contestant=contestant, seed=seed) or [None])[-1]
