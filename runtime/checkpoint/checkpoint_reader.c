@@ -15,6 +15,7 @@
 #include "runtime/checkpoint/checkpoint_arrays.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/coll/coll.h"
+#include "runtime/coll/coll_cost.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/model/model.h"
@@ -47,6 +48,8 @@ struct checkpoint_reader {
 enum { PAIR = 1 << 12 };
 
 enum { BROADCAST_BYTES = 16 * SPOOL_PIECE };
+
+static const double DIGEST_S = 4e-9; /* per byte, on a slow CPU */
 
 static const char *const names[ARRAY_FILES] = {
 	[MODEL] = "model.safetensors",
@@ -248,6 +251,19 @@ static int have_own(const struct checkpoint_reader *reader, bool *out, struct er
 	return 0;
 }
 
+/* At the start, the ranks usually have equal arrays already. Slow links are worth a comparison. */
+static int share_array(const struct checkpoint_reader *reader, int root, float *x, size_t bytes,
+		       struct error *err)
+{
+	const struct coll_cost *cost = reader->world->cost;
+	bool equal = false;
+
+	if (cost && cost->beta_s > DIGEST_S && cost->beta_s * (double)bytes > cost->alpha_s &&
+	    coll_equal(reader->net, reader->world, x, bytes, &equal, err) < 0)
+		return -1;
+	return equal ? 0 : coll_broadcast(reader->net, reader->world, root, x, bytes, err);
+}
+
 /* All ranks get the optimizer state of rank `from`, and if they want them, its weights. */
 static int share_arrays(const struct checkpoint_reader *reader, int from, bool weights,
 			struct error *err)
@@ -258,12 +274,11 @@ static int share_arrays(const struct checkpoint_reader *reader, int from, bool w
 	int root = group_index(reader->world, from);
 	const char *name;
 
-	if (weights &&
-	    coll_broadcast(reader->net, reader->world, root, backend->weight, bytes, err) < 0)
+	if (weights && share_array(reader, root, backend->weight, bytes, err) < 0)
 		return -1;
 	for (size_t i = 0; i < slots; i++)
-		if (coll_broadcast(reader->net, reader->world, root,
-				   backend->ops->slot(backend, i, &name), bytes, err) < 0)
+		if (share_array(reader, root, backend->ops->slot(backend, i, &name), bytes, err) <
+		    0)
 			return -1;
 	return 0;
 }
