@@ -10,9 +10,10 @@
 #include "lib/links/links.h"
 
 enum {
-	HISTORY = 5,	/* intervals over which compute times are minima, as noise only adds */
-	CONFIRMED = 2,	/* successive observations that show a change */
-	LOSS_STEPS = 32 /* steps over which the loss is averaged */
+	LIKELY_STEPS = 200, /* at least this many remain of a run whose length is unknown */
+	HISTORY = 5,	    /* intervals over which compute times are minima, as noise only adds */
+	CONFIRMED = 2,	    /* successive observations that show a change */
+	LOSS_STEPS = 32	    /* steps over which the loss is averaged */
 };
 
 static const double INTERVAL_S = 0.2, RANK_S = 2e-3; /* shortest interval, and likewise per rank */
@@ -210,7 +211,7 @@ static const char *reason_to_search(struct choice_watch *watch)
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
 	if (watch->measured)
-		return "the links have changed";
+		return "new link measurements";
 	if (exchanges_are_slow(watch))
 		return "communication is slower than predicted";
 	return compute_changed(watch) ? "compute times have changed" : NULL;
@@ -228,7 +229,8 @@ static bool is_same(const struct choice *a, const struct choice *b)
 static bool repays(const struct choice_watch *watch, const struct choice *next, uint64_t step)
 {
 	const struct choice *current = &watch->current;
-	double left = watch->env.steps ? (double)watch->env.steps - (double)step : INFINITY;
+	double left = watch->env.steps ? (double)watch->env.steps - (double)step
+				       : fmax((double)step, LIKELY_STEPS);
 	double cost_s = current->level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
 	double gain_s = watch->step_s * current->factor - next->step_s * next->factor;
 

@@ -320,7 +320,7 @@ static void the_choice_follows_a_link_that_degrades_and_recovers(void **state)
 	run.extra_s = 2;
 	train(&run, 2);
 	assert_true(run.current.level > CHOICE_QUANTISED);
-	assert_non_null(strstr(run.current.why, "links have changed"));
+	assert_non_null(strstr(run.current.why, "new link measurements"));
 	run.new_rate = 10000 * MBIT;
 	run.current.comm_s /= 100;
 	train(&run, 20);
