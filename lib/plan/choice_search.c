@@ -12,8 +12,8 @@
 #include "lib/plan/choice_methods.h"
 #include "lib/plan/shares.h"
 
-static const double SAFE = 1.07;	/* a safer choice may take this much longer */
-static const double FEWER_GAIN = 1.2;	/* required to leave out hosts, which do not come back */
+static const double SAFE = 1.05;	/* a safer choice may take this much longer */
+static const double FEWER_GAIN = 1.1;	/* required to leave out hosts, which do not come back */
 static const double SHARES_GAIN = 1.15; /* required to change the shares */
 static const double QUICK_S = 10e-3;	/* exchanges this short start uncompressed */
 
