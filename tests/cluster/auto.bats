@@ -244,3 +244,16 @@ compressed() { # RATE [FLAGS]
 	for h in h1 h2 h3 h4; do until_true no_worker_on $h; done
 	train run # what never trained is in nobody's way
 }
+
+@test "--auto caches the links that its ranks measure, and trains on the hosts in plan.hosts" {
+	local entry
+
+	export XDG_CACHE_HOME=$BATS_TEST_TMPDIR/cache
+	train run --auto --set 'plan.hosts=[h2, h3]' --set plan.max_level=exact --set data.shard=by_label
+	[ "$(json run/plan.json 'it["decisions"][0]["hosts"]')" = "['h2', 'h3']" ]
+	entry=$(find cache -path '*links*' -type f)
+	[ -s "$entry" ]
+	user run recipe.yaml --hosts hosts.yaml --run-dir cached --set 'plan.hosts=[h2, h3]' \
+		--set compress=auto --set train.steps=1 2>said
+	grep -q 'auto: compress.scheme is .* compressing with qsgd' said
+}
