@@ -4,12 +4,15 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cmd/cli/output.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/plan/choice.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
@@ -38,13 +41,35 @@ static bool same_steps(const struct json *one, const struct json *two)
 	return json_size(one) == json_size(two);
 }
 
+/* A run that was resumed with a named strategy may still have the plan.json of `--auto`. */
+static bool still_adapts(const char *dir)
+{
+	char *path = path_join(dir, RUNDIR_RECIPE);
+	struct problems problems = { 0 };
+	struct settings recipe = { 0 };
+	const struct setting *strategy;
+	struct error ignored;
+	bool adapts;
+
+	recipe_load(&recipe, path, &problems, &ignored);
+	strategy = settings_find(&recipe, "sync.strategy");
+	adapts = strategy && strategy->count == 1 && strcmp(strategy->values[0], "auto") == 0;
+	settings_release(&recipe);
+	problems_release(&problems);
+	free(path);
+	return adapts;
+}
+
 bool decision_log_read(struct decision_log *log, const char *dir)
 {
 	char *path = path_join(dir, RUNDIR_PLAN);
 	struct json *plan = file_read_json(path, SIZE_MAX);
 	const struct json *list = json_get(plan, "decisions");
-	bool changed = !same_steps(log->list, list);
+	bool changed;
 
+	if (list && !still_adapts(dir))
+		list = NULL;
+	changed = !same_steps(log->list, list);
 	if (changed)
 		decision_log_release(log);
 	if (changed && json_size(list)) {

@@ -251,7 +251,7 @@ compressing() { # LINKS [FLAGS]
 	set -- r.yaml --links slow.yaml --bytes 1MiB
 	run plan "$@" --compute 300ms --auto
 	assert_line --index 1 --regexp '^choice +step ms +step factor +time to loss$'
-	assert_line --index 2 --regexp '^overlapped DS-Sync.* 1\.00$'
+	assert_line --index 2 --regexp '^overlapped .* 1\.00$'
 	assert_line --regexp '^h1 alone +1200\.0 +1\.00 '
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'

@@ -212,7 +212,7 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 }
 
 @test "the report and status list the decisions of --auto with their measured step times, and advice, as text" {
-	train --set train.steps=4
+	train --auto --set train.steps=4
 	cat >run/plan.json <<-'END'
 		{"kind": "auto", "decisions": [{"step": 0, "summary": "first", "why": "start", "step_s": null},
 		{"step": 3, "summary": "<img src=x>", "why": "</script>\u001b", "step_s": 0.05, "step_factor": 1.25}]}
@@ -231,4 +231,8 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	assert_line "Decisions of --auto"
 	assert grep -qF '<td>&lt;img src=x&gt;</td>' dom
 	assert grep -qF '<td>50 ms</td><td>40 ms</td><td>25 %</td>' dom
+
+	./dstrain resume run --set sync=bsp --set compress=none --set train.steps=5
+	run ./dstrain status run
+	refute_output --partial 'extra steps'
 }
