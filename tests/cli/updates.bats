@@ -70,6 +70,35 @@ use_pytorch() {
 	assert_true "$(result run loss) < $(result whole loss) + 0.02"
 }
 
+has_views() { # COUNT
+	[ "$(grep -c '"members"' run/metrics.jsonl)" -ge "$1" ]
+}
+
+# Prints the digest of each rank's copy of the shared weights.
+shared_weights() { # CHECKPOINT
+	python3 - "$1"/rank-*.safetensors <<-'END'
+		import hashlib, json, sys
+		for path in sys.argv[1:]:
+		    data = open(path, "rb").read()
+		    start = 8 + int.from_bytes(data[:8], "little")
+		    begin, end = json.loads(data[8:start])["sync.shared"]["data_offsets"]
+		    print(hashlib.sha256(data[start + begin : start + end]).hexdigest())
+	END
+}
+
+# shellcheck disable=SC2154 # names of dstrain.bash
+@test "the ranks of an elastic run agree on the shared weights after losing a worker" {
+	sed -i 's/{name: sgd[^}]*}/adamw/' recipe.yaml
+	begin 20 --hosts local:3 --ranks 3..3 "${endless[@]}" --set checkpoint.every=0 \
+		--set fault.compute=5ms --set compress=topk
+	kill -9 "$(worker_of 1)"
+	wait_for 60 has_views 2
+	wait_for 60 has_steps run $(($(grep -c '"step"' run/metrics.jsonl) + 5))
+	./dstrain stop run
+	wait "$orchestrator" || true
+	assert_equal "$(shared_weights "$(newest run)" | uniq -c | awk '{ print $1 }')" 3
+}
+
 @test "a run that predates compress.target still compresses gradients when it resumes" {
 	use_adam
 	train --quiet --set compress=topk --set compress.target=gradients --set train.steps=40 --run-dir whole
