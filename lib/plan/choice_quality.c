@@ -13,7 +13,7 @@ struct drift {
 
 static const struct drift SGD = { 0.05, 0.03, 0.045, 0.11, 0.35 };
 /* Each replica normalises its updates by its own, noisier gradients, which shortens them. */
-static const struct drift ADAM = { 0.38, 0.2, 0.025, 0.14, 0.08 };
+static const struct drift ADAM = { 0.36, 0.28, 0.03, 0.12, 0.1 };
 
 /* The rounding error falls with the number of levels. */
 static double quantisation(int bits)

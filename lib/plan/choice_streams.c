@@ -62,13 +62,12 @@ static void price_stream(struct stream *stream, const struct pricing *pricing)
 	partition_release(&leaders);
 }
 
-/* DiLoCo's outer optimizer lengthens the updates, which local steps with Adam need. With SGD, it
- * overshoots in short periods. */
+/* In short periods, DiLoCo's outer momentum gains little, and sometimes stalls training. */
 static const char *stream_strategy(const struct choice_method *method, bool adam)
 {
 	if (method->level == CHOICE_SPARSE)
 		return "sparseloco";
-	return adam || method->period >= 8 ? "diloco" : "local_sgd";
+	return method->period >= (adam ? 16 : 8) ? "diloco" : "local_sgd";
 }
 
 /* Each fragment has until the next one is sent. Returns the wait per step. */
@@ -100,8 +99,6 @@ static double offer_stream(struct pricing *pricing, const struct stream *stream,
 	buf_addf(&offer.settings, "sync=%s sync.period=%zu sync.fragments=%zu sync.delay=%.0f%s",
 		 strategy, period, stream->fragments, delay,
 		 stream->islands ? " sync.islands=planned" : "");
-	if (period == 1 && env->adam) /* the default's gain, without the lag of its momentum */
-		buf_addf(&offer.settings, " sync.outer_lr=1.4 sync.outer_momentum=0");
 	buf_addf(&offer.summary, "streaming %s, period %zu, delay %.0f", strategy, period, delay);
 	if (stream->islands)
 		buf_addf(&offer.summary, ", between %d islands", pricing->islands->groups);
