@@ -118,7 +118,7 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
 		       rank + 1 == choice->world ? "\n" : "");
-	printf("to fix this choice: %s\n", json_get_text(json, "flags"));
+	printf("to repeat this choice: %s\n", json_get_text(json, "flags"));
 	json_free(json);
 }
 

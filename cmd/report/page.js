@@ -235,7 +235,7 @@ function addDecisions(grid, { decisions }) {
 		['Extra steps', each => each.step_factor < 1.015 ? 'none' : `${whole(100 * (each.step_factor - 1))} %`]];
 
 	addTable(grid, 'Decisions of --auto', 'Extra steps are those expected to reach the same loss as with exact averaging in every step (bsp). ' +
-		(flags ? `To fix the last choice: ${flags}` : ''), columns, decisions).classList.add('full');
+		(flags ? `To repeat the last choice: ${flags}` : ''), columns, decisions).classList.add('full');
 }
 
 /* The positions of a run's decisions on the x axis: the last point before each, where the axis is not in steps. */

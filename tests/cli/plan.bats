@@ -255,7 +255,7 @@ compressing() { # LINKS [FLAGS]
 	assert_line --regexp '^h1 alone +1200\.0 +1\.00 '
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
-	read -ra flags <<<"$(sed -n 's/^to fix this choice: //p' <<<"$output")"
+	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"
 	run "$DSTRAIN" check r.yaml "${flags[@]}" --print
 	assert_line "  variant: overlap"
 	plan "$@" --compute 1ms --auto --json | python3 -c 'import json, sys
