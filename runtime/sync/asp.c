@@ -1,5 +1,6 @@
 /* Asynchronous parallel: no rank waits for another. Dean et al., "Large scale distributed deep
  * networks", NIPS 2012. */
+#include "lib/base/buf.h"
 #include "runtime/sync/server/server.h"
 
 struct params {
@@ -32,12 +33,22 @@ static void asp_fini(void *memory)
 	server_free(((struct state *)memory)->server);
 }
 
+static void asp_advise(const void *params, const struct sync_conditions *conditions,
+		       struct buf *out)
+{
+	(void)params;
+	if (conditions->adaptive)
+		buf_addf(out, "updates of unbounded staleness can slow training with an adaptive "
+			      "optimizer; set sync.strategy=ssp");
+}
+
 const struct sync_strategy sync_asp = {
 	.entry = { .name = "asp",
 		   .summary = "asynchronous parameter server, sharded across the ranks",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.planning = { .advise = asp_advise },
 	.init = asp_init,
 	SERVER_STRATEGY,
 	.fini = asp_fini,

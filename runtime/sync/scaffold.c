@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
@@ -144,6 +145,15 @@ static void scaffold_fini(void *memory)
 	free(state->sent);
 }
 
+static void scaffold_advise(const void *params, const struct sync_conditions *conditions,
+			    struct buf *out)
+{
+	round_advise(params, conditions, out);
+	if (!out->length && conditions->adaptive && !conditions->uneven_labels)
+		buf_addf(out, "on IID data, control variates only add noise, which can slow an "
+			      "adaptive optimizer; set sync.strategy=fedavg");
+}
+
 const struct sync_strategy sync_scaffold = {
 	.entry = { .name = "scaffold",
 		   .summary = "fedavg with control variates that correct client drift",
@@ -153,7 +163,7 @@ const struct sync_strategy sync_scaffold = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
-	.planning = { .advise = round_advise },
+	.planning = { .advise = scaffold_advise },
 	.init = scaffold_init,
 	.average = round_begin,
 	.gradients = scaffold_gradients,
