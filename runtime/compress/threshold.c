@@ -1,6 +1,8 @@
 /* Sparsification by a constant magnitude threshold, with a variable number of coordinates. */
 #include "runtime/compress/core/compress.h"
 
+#include <math.h>
+
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/sparse.h"
@@ -10,17 +12,27 @@ struct threshold_params {
 };
 
 static const struct opt options[] = {
-	{ "tau", OPT_REAL, offsetof(struct threshold_params, tau), "0.001",
-	  "send only coordinates of at least this magnitude", 1e-30, 1e30 },
+	{ "tau", OPT_REAL, offsetof(struct threshold_params, tau), "0",
+	  "send only coordinates of at least this magnitude; 0: 0.001, or 0.005 if compress.target "
+	  "selects updates",
+	  0, 1e30, .was = "0.001" },
 	{ 0 },
 };
 
-static struct selection reaching(const void *params)
+static bool is_given(const void *params)
+{
+	return ((const struct threshold_params *)params)->tau > 0;
+}
+
+/* The floor keeps zeros from being sent. */
+static struct selection reaching(const void *params, const struct compress_input *input)
 {
 	const struct threshold_params *threshold = params;
+	double tau = is_given(params) ? fmax(threshold->tau, 1e-30)
+		     : input->updates ? 0.005
+				      : 0.001;
 
-	return (struct selection){ .size = select_size((float)threshold->tau),
-				   .equal = UINT32_MAX };
+	return (struct selection){ .size = select_size((float)tau), .equal = UINT32_MAX };
 }
 
 static size_t threshold_bound(const void *params, size_t count)
@@ -32,7 +44,7 @@ static size_t threshold_bound(const void *params, size_t count)
 static size_t threshold_encode(const void *params, const struct compress_input *input,
 			       unsigned char *out)
 {
-	struct selection selection = reaching(params);
+	struct selection selection = reaching(params, input);
 	size_t chosen = 0;
 
 	for (size_t i = 0; i < input->count; i++)
@@ -65,7 +77,7 @@ static int threshold_pairs(const void *params, const unsigned char *bytes, size_
 
 static double threshold_left_out(const void *params, const struct compress_input *input)
 {
-	return sparse_error(input->x, input->count, reaching(params));
+	return sparse_error(input->x, input->count, reaching(params, input));
 }
 
 static const struct compress_sparse sparse = { .chosen = any, .pairs = threshold_pairs };
@@ -76,7 +88,7 @@ const struct compressor compress_threshold = {
 		   .options = options,
 		   .params_size = sizeof(struct threshold_params) },
 	.payload = PAYLOAD_OPAQUE,
-	.feedback = { .kind = FEEDBACK_CLASSIC },
+	.feedback = { .kind = FEEDBACK_CLASSIC, .updates = true, .absolute = is_given },
 	.sparse = &sparse,
 	.bound = threshold_bound,
 	.encode = threshold_encode,

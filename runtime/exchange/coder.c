@@ -344,6 +344,7 @@ static struct compress_input input_of(const struct coder *coder, size_t span,
 		.rng = rng_make(coder->env.seed, RNG_COMPRESS, which, coder->step),
 		.state = coder->scheme_of[span]->state,
 		.link = coder->link.bytes_per_s > 0 ? &coder->link : NULL,
+		.updates = coder->env.updates,
 	};
 
 	for (size_t i = 0; i < coder->measure_count; i++) {

@@ -34,6 +34,7 @@ struct coder_env {
 	uint64_t seed;
 	size_t count;			/* floats in the block */
 	size_t steps;			/* total training steps; 0: unknown */
+	bool updates;			/* see struct compress_input */
 	bool ties_up;			/* tied votes count as +1, as in version 1 recipes */
 	const struct coder_span *spans; /* borrowed: contiguous and ordered, covering the block;
 					   NULL: a single span */

@@ -143,8 +143,9 @@ static bool needs_gradients(const struct job *job)
 static bool misleads(const struct job *job)
 {
 	const struct part *scheme = scheme_of(job);
+	const struct compress_feedback *feedback = &PART_AS(scheme, struct compressor)->feedback;
 
-	return PART_AS(scheme, struct compressor)->feedback.updates &&
+	return feedback->updates && !(feedback->absolute && feedback->absolute(scheme->params)) &&
 	       exchange_feedback(&job->exchange_params, scheme) != FEEDBACK_NONE;
 }
 
@@ -212,6 +213,7 @@ int feedback_of_script(struct job *job, const struct optim_momentum *momentum, b
 		job->compressor.entry->name, job->sync.entry->name);
 }
 
+/* A scheme with an absolute threshold sends more of larger vectors, so rounds do not starve it. */
 static void advise_on_adaptive(const struct job *job, struct buf *out)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
@@ -223,7 +225,7 @@ static void advise_on_adaptive(const struct job *job, struct buf *out)
 		buf_addf(out,
 			 "an adaptive optimizer trains poorly on gradients that are compressed "
 			 "this much; set compress.target=updates");
-	else if ((scheme->sparse && misleads(job)) ||
+	else if ((scheme->sparse && !scheme->feedback.absolute && misleads(job)) ||
 		 (scheme->payload == PAYLOAD_FACTORS && strategy->skips))
 		buf_addf(out,
 			 "with sync.strategy '%s' and an adaptive optimizer, such strong "

@@ -62,6 +62,7 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 				    .differences = sync_sends_deltas(
 					    PART_AS(&job->sync, struct sync_strategy)),
 				    .coder = { .compressor = &job->compressor,
+					       .updates = sync_targets_updates(job_strategy(job)),
 					       .ties_up = job->params.version == 1,
 					       .rules = &job->compress_rules,
 					       .seed = job->params.seed,

@@ -122,6 +122,18 @@ shared_weights() { # CHECKPOINT
 	assert_output --partial "on non-IID data; set compress.target=gradients"
 }
 
+@test "threshold compresses updates with its own default, and gradients with a given tau" {
+	local flags=(--quiet --set compress=threshold --set compress.tau=0.005)
+
+	use_adam
+	train --quiet --set compress=threshold
+	train "${flags[@]}" --set compress.target=updates --run-dir updates
+	assert_same_training updates run
+	train "${flags[@]}" --run-dir given
+	train "${flags[@]}" --set compress.target=gradients --run-dir gradients
+	assert_same_training gradients given
+}
+
 @test "check names a remedy for settings that do not suit an adaptive optimizer" {
 	use_adam
 	run -0 ./dstrain check recipe.yaml --set sync=diloco --set compress=topk
@@ -132,6 +144,10 @@ shared_weights() { # CHECKPOINT
 	assert_output --partial "set sync.mu=0.001"
 	run -0 ./dstrain check recipe.yaml --set sync=kardam
 	assert_output --partial "set sync.strategy=robust"
+	run -0 ./dstrain check recipe.yaml --set sync=asp
+	assert_output --partial "set sync.strategy=ssp"
+	run -0 ./dstrain check recipe.yaml --set sync=scaffold
+	assert_output --partial "set sync.strategy=fedavg"
 	run -2 ./dstrain check recipe.yaml --set compress=signum --set compress.target=updates
 	assert_output --partial "compress.target: updates cannot be compressed with majority voting"
 }

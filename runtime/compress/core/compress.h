@@ -55,6 +55,7 @@ struct compress_input {
 	float size;			  /* maximum of compressor.size over all ranks */
 	double norm;			  /* Euclidean norm, for private schemes */
 	const struct compress_link *link; /* NULL: unknown */
+	bool updates;			  /* x is an update of `bsp` (compress.target) */
 };
 
 /* Input to an adaptive scheme at the start of a step. */
@@ -91,6 +92,9 @@ struct compress_feedback {
 	/* Optional. Returns true if the residuals would grow without bound with these options. The
 	 * default is then no feedback. */
 	bool (*diverges)(const void *params);
+	/* Optional. Returns true if an option is in units of the gradient, which cancels `updates`.
+	 */
+	bool (*absolute)(const void *params);
 };
 
 /* Callbacks that run before training, on the scheme's options alone. All are optional. */
