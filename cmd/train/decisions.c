@@ -51,15 +51,6 @@ static void describe(const struct decision *decision, struct buf *out)
 		choice_describe(choice, out);
 }
 
-void decision_log(const struct decision *decision)
-{
-	struct buf text = { 0 };
-
-	describe(decision, &text);
-	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
-	buf_release(&text);
-}
-
 /* Appends the hosts that train after the decision, as "[a, b]". */
 static void add_kept(const struct decision *decision, struct buf *out)
 {
@@ -75,6 +66,19 @@ static void add_kept(const struct decision *decision, struct buf *out)
 		setting_print_value(out, last);
 	}
 	buf_addf(out, "]");
+}
+
+void decision_log(const struct decision *decision)
+{
+	struct buf text = { 0 };
+
+	describe(decision, &text);
+	if (decision->choice.keeps) {
+		buf_addf(&text, "; plan.hosts is now ");
+		add_kept(decision, &text);
+	}
+	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
+	buf_release(&text);
 }
 
 static struct json *json_of(const struct decision *decision, bool groups, bool subset)
