@@ -102,6 +102,26 @@ static bool has_times(const struct links *links)
 	return links->compute_s;
 }
 
+/* Several hosts also exchange uncompressed weights: at the start, at the end and, if their weights
+ * differ, for each evaluation. In a short run, that can make one host the fastest. */
+static const struct choice *fastest_run(const struct job_load *load, const struct choices *found)
+{
+	const struct job_params *params = &load->job.params;
+	const struct choice *best = &found->entries[0];
+	size_t exchanges = 2;
+	double several_s;
+
+	if (best->level > CHOICE_QUANTISED && params->eval_every && !params->steps)
+		exchanges += params->epochs / params->eval_every;
+	several_s = (double)load->steps * best->step_s * best->factor +
+		    (double)exchanges * fmax(best->exact_s - best->compute_s, 0);
+	for (const struct choice *other = best; other < best + found->count; other++)
+		if (other->keeps && other->step_s == other->single_s &&
+		    (double)load->steps * other->step_s < several_s)
+			return other;
+	return best;
+}
+
 /* Searches with `step_s` (NAN: the compute times of the links) plus the injected delays. */
 static bool search(const struct train *train, struct choice_env env, double step_s,
 		   struct choice *out)
@@ -111,15 +131,17 @@ static bool search(const struct train *train, struct choice_env env, double step
 	};
 	struct job job = train->load->job;
 	struct choices found;
+	const struct choice *best;
 	double *compute_s;
 	bool fewer;
 
 	job.fault = train_subset_faults(train);
 	env.compute_s = compute_s = calibrate_ranks(&timed, &job);
 	choice_search(&found, &env);
-	fewer = found.entries[0].keeps;
+	best = fastest_run(train->load, &found);
+	fewer = best->keeps;
 	if (fewer && out)
-		choice_copy(out, &found.entries[0]);
+		choice_copy(out, best);
 	choices_release(&found);
 	fault_release(&job.fault);
 	free(compute_s);
