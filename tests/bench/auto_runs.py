@@ -72,7 +72,7 @@ def follow(
             ended, now = process.poll() is not None, time.monotonic() - start
             with contextlib.suppress(FileNotFoundError), open(metrics, "rb") as file:
                 file.seek(offset)
-                lines = [line for line in file if line.endswith(b"\n")]
+                lines = [line for line in file.read().splitlines(True) if line.endswith(b"\n")]
                 offset += sum(map(len, lines))
                 done = any(enough({**json.loads(line), "time": now}) for line in lines)
     finally:
