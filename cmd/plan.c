@@ -90,8 +90,10 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return -1;
 	planning->adapts = job_adapts(job);
 	planning->compute_s = calibrate_ranks(&planning->env, job);
-	job_choice_inputs(job, planning->env.bytes, &planning->choice_env);
 	planning->choice_env.steps = load->steps;
+	job_choice_inputs(job, planning->env.bytes, &planning->choice_env);
+	if (job->plan.hosts.count)
+		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");
 	calibrate_faults(&planning->env, job);
 	return 0;
 }

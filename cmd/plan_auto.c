@@ -22,7 +22,7 @@ static double relative_time(const struct choices *choices, const struct choice *
 {
 	const struct choice *best = &choices->entries[0];
 
-	return choice->step_s * choice->factor / (best->step_s * best->factor);
+	return choice_seconds(choice) / choice_seconds(best);
 }
 
 /* Steps after which the loss is expected to equal that of bsp; 0: unknown. */
@@ -105,7 +105,7 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 {
 	const struct choice *choice = &choices->entries[0];
 	struct json *json = candidate_json(choices, 0, env, false);
-	double gain = choice->exact_s / (choice->step_s * choice->factor);
+	double gain = choice->exact_s / choice_seconds(choice);
 
 	printf("\nchosen: %s", choice->summary);
 	if (isfinite(gain) && gain >= 1.05)
@@ -129,6 +129,7 @@ void plan_auto_print_legend(void)
 	output_definition(2, TERM_WIDTH, "step factor",
 			  "expected steps to reach a given loss, relative to bsp");
 	output_definition(2, TERM_WIDTH, "time to loss",
-			  "step time multiplied by step factor, relative to the first row; a safer "
+			  "step time, plus any averages for evaluations, multiplied by step factor "
+			  "and relative to the first row; a safer "
 			  "choice is preferred if it is nearly as fast");
 }

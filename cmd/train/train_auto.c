@@ -168,7 +168,7 @@ static bool still_applies(const struct train *train, const struct decision *deci
 			  char *const *hosts)
 {
 	const struct choice *choice = &decision->choice;
-	struct choice_env env;
+	struct choice_env env = { 0 };
 	size_t batch = 0;
 
 	job_choice_inputs(&train->load->job, 0, &env);

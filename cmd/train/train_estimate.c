@@ -72,7 +72,7 @@ static bool has_memory(const struct train *train, size_t ranks)
 int train_estimate_fewest(const struct train *train)
 {
 	size_t world = hosts_slots(&train->hosts), fewest;
-	struct choice_env env;
+	struct choice_env env = { 0 };
 
 	job_choice_inputs(&train->load->job, 0, &env);
 	if (env.fewest == 0 || train->adaptive.stays || train->adaptive.replay.count)
@@ -102,26 +102,6 @@ static bool has_times(const struct links *links)
 	return links->compute_s;
 }
 
-/* Several hosts also exchange uncompressed weights: at the start, at the end and, if their weights
- * differ, for each evaluation. In a short run, that can make one host the fastest. */
-static const struct choice *fastest_run(const struct job_load *load, const struct choices *found)
-{
-	const struct job_params *params = &load->job.params;
-	const struct choice *best = &found->entries[0];
-	size_t exchanges = 2;
-	double several_s;
-
-	if (best->level > CHOICE_QUANTISED && params->eval_every && !params->steps)
-		exchanges += params->epochs / params->eval_every;
-	several_s = (double)load->steps * best->step_s * best->factor +
-		    (double)exchanges * fmax(best->exact_s - best->compute_s, 0);
-	for (const struct choice *other = best; other < best + found->count; other++)
-		if (other->keeps && other->step_s == other->single_s &&
-		    (double)load->steps * other->step_s < several_s)
-			return other;
-	return best;
-}
-
 /* Searches with `step_s` (NAN: the compute times of the links) plus the injected delays. */
 static bool search(const struct train *train, struct choice_env env, double step_s,
 		   struct choice *out)
@@ -138,7 +118,7 @@ static bool search(const struct train *train, struct choice_env env, double step
 	job.fault = train_subset_faults(train);
 	env.compute_s = compute_s = calibrate_ranks(&timed, &job);
 	choice_search(&found, &env);
-	best = fastest_run(train->load, &found);
+	best = &found.entries[0];
 	fewer = best->keeps;
 	if (fewer && out)
 		choice_copy(out, best);
@@ -167,9 +147,9 @@ bool train_estimate_hosts(struct train *train, struct choice *out)
 		return false;
 	samples = (load->job.params.batch + (size_t)env.world - 1) / (size_t)env.world;
 	flops = model_flops(model) * (double)samples;
+	env.steps = load->steps;
 	job_choice_inputs(&load->job, (double)model_count(model) * sizeof(float), &env);
 	model_free(model);
-	env.steps = load->steps;
 	env.fewest = train_estimate_fewest(train);
 	if (has_times(env.links))
 		return search(train, env, NAN, out);

@@ -15,6 +15,11 @@ enum { MOST_RANKS = 65535 };
 
 const char *const choice_levels[] = { "exact", "quantised", "overlap", "stream", "sparse", NULL };
 
+double choice_seconds(const struct choice *choice)
+{
+	return (choice->step_s + choice->pause_s) * choice->factor;
+}
+
 struct json *choice_json(const struct choice *choice)
 {
 	struct json *json = json_object_new(), *shares = json_array_new(),

@@ -40,12 +40,15 @@ struct choice {
 	double exact_s;		  /* likewise, for bsp without compression on all ranks */
 	double single_s;	  /* likewise, for the fastest host alone */
 	double compute_s, comm_s; /* predicted, per step; only a part of comm_s is exposed */
-	size_t period;		  /* steps between exchanges */
-	double factor;		  /* expected steps to a given loss, relative to bsp */
-	char *summary;		  /* "overlapped pairs, 4 bits" */
-	char *why;		  /* "h1.up, 19 Mbit/s" */
+	double pause_s; /* per step, of the uncompressed averages for evaluations and checkpoints */
+	size_t period;	/* steps between exchanges */
+	double factor;	/* expected steps to a given loss, relative to bsp */
+	char *summary;	/* "overlapped pairs, 4 bits" */
+	char *why;	/* "h1.up, 19 Mbit/s" */
 };
 
+/* Returns the time for the progress that bsp makes in one step. */
+double choice_seconds(const struct choice *choice);
 struct json *choice_json(const struct choice *choice);
 /* Validates untrusted JSON. `out` is zeroed after a failure. */
 int choice_from_json(struct choice *out, const struct json *json, struct error *err);

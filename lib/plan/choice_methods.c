@@ -26,7 +26,7 @@ double choice_time(const struct choice *choice, const struct choice_env *env)
 	bool stays = current && choice->world == current->world && !choice->keeps &&
 		     strcmp(choice->settings, current->settings) == 0;
 
-	return choice->step_s * choice->factor / (stays ? SWITCH_GAIN : 1);
+	return choice_seconds(choice) / (stays ? SWITCH_GAIN : 1);
 }
 
 struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
@@ -96,6 +96,8 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 		.factor = choice_factor(&offer->method, env),
 	};
 
+	if (choice.level > CHOICE_QUANTISED)
+		choice.pause_s = env->averages * pricing->best[CHOICE_EXACT].comm_s;
 	add_scheme(&offer->settings, &offer->summary, &offer->method, env->world);
 	if (offer->way != COST_CHOSEN)
 		buf_addf(&offer->settings, " compress.collective=%s",

@@ -254,7 +254,7 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 static int by_time(const void *left, const void *right)
 {
 	const struct choice *a = left, *b = right;
-	double difference = a->step_s * a->factor - b->step_s * b->factor;
+	double difference = choice_seconds(a) - choice_seconds(b);
 
 	return difference != 0 ? (difference > 0) - (difference < 0)
 			       : (int)a->level - (int)b->level;
@@ -293,7 +293,7 @@ void choice_search(struct choices *out, const struct choice_env *given)
 	search_ranks(out, &env);
 	chosen = safest(out, &env);
 	all = out->count;
-	to_beat_s = out->entries[chosen].step_s * out->entries[chosen].factor / FEWER_GAIN;
+	to_beat_s = choice_seconds(&out->entries[chosen]) / FEWER_GAIN;
 	single_s = search_fewer(out, &env, to_beat_s);
 	for (size_t i = 0; i < out->count; i++) {
 		struct choice *choice = &out->entries[i];

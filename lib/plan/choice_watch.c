@@ -11,15 +11,19 @@
 
 enum {
 	LIKELY_STEPS = 200, /* at least this many remain of a run whose length is unknown */
-	HISTORY = 5,	    /* intervals over which compute times are minima, as noise only adds */
+	HISTORY = 5,	    /* samples over which compute times are minima, as noise only adds */
 	CONFIRMED = 2,	    /* successive observations that show a change */
 	LOSS_STEPS = 32	    /* steps over which the loss is averaged */
 };
 
-static const double INTERVAL_S = 0.2, RANK_S = 2e-3; /* shortest interval, and likewise per rank */
-static const double HARMLESS = 1.02;		     /* step factor */
-static const double CHANGED = 1.15;		     /* ratio of compute times that matters */
-static const double SLOW = 0.12, VERY_SLOW = 0.25;   /* unexpected waits, as fractions of a step */
+/* Reports are frequent, because every step may suddenly take far longer. They are added up to
+ * samples, which are long enough to be judged. */
+static const double SAMPLE_S = 0.2;
+static const double RANK_S = 2e-3;   /* shortest interval between reports, for each rank */
+static const double HARMLESS = 1.02; /* step factor */
+static const double CHANGED = 1.15;  /* ratio of compute times that matters */
+static const double SLOW = 0.12, VERY_SLOW = 0.25;    /* unexpected waits, as fractions of a step */
+static const double COLLAPSED = 0.7, COLLAPSED_S = 1; /* such a wait needs no confirmation */
 static const double QUICK = 0.4; /* communication this short shows that links have improved */
 static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement changes nothing */
 static const double RESTART_S = 1;	 /* of the workers on fewer hosts, without the checkpoint */
@@ -29,20 +33,21 @@ static const double RISE = 0.2, RISE_OF_FALL = 0.1;
 
 struct choice_watch {
 	struct choice_env env;
-	struct choice current; /* world 0: none yet */
-	double *history;       /* [world][HISTORY] compute times of an equal share */
-	size_t intervals;      /* entries ever added to it */
-	double *compute_s;     /* [world] their minima */
-	double *searched_s;    /* [world] likewise, at the last search; zeros: there was none */
-	double rtt_s;	       /* longest round trip */
+	struct choice current;	      /* world 0: none yet */
+	struct choice_report *sample; /* [world] incomplete */
+	double *history;	      /* [world][HISTORY] compute times of an equal share */
+	size_t samples;		      /* entries ever added to it */
+	double *compute_s;	      /* [world] their minima */
+	double *searched_s; /* [world] likewise, at the last search; zeros: there was none */
+	double rtt_s;	    /* longest round trip */
 
-	double elapsed_s, step_s;   /* of all steps; of a step in the last interval */
+	double elapsed_s, step_s;   /* of all steps; of a step in the last sample */
 	double slowest_s;	    /* longest compute time of a rank per step, likewise */
 	double comm_s;		    /* shortest communication of a rank per step, likewise */
-	int slow, very_slow, quick; /* successive intervals that were so */
+	int slow, very_slow, quick; /* successive samples that were so */
 	bool measured;		    /* the links are newer than the last search */
 	double measure_at_s, measure_every_s;
-	size_t switches, settles_at; /* shares do not change before that many intervals */
+	size_t switches, settles_at; /* shares do not change before that many samples */
 
 	struct choice_report block; /* loss since the last average */
 	double first_loss, least_loss;
@@ -66,6 +71,7 @@ struct choice_watch *choice_watch_new(const struct choice_env *env, const struct
 
 	watch->env = *env;
 	watch->env.slowdown = 1;
+	watch->sample = xcalloc(world, sizeof(*watch->sample));
 	watch->history = xcalloc(world * HISTORY, sizeof(double));
 	watch->compute_s = xcalloc(world, sizeof(double));
 	watch->searched_s = xcalloc(world, sizeof(double));
@@ -82,6 +88,7 @@ void choice_watch_free(struct choice_watch *watch)
 	if (!watch)
 		return;
 	choice_release(&watch->current);
+	free(watch->sample);
 	free(watch->history);
 	free(watch->compute_s);
 	free(watch->searched_s);
@@ -96,9 +103,9 @@ static void add_compute(struct choice_watch *watch, int rank, double seconds)
 	if (current->shares)
 		seconds *=
 			(double)watch->env.batch / current->world / (double)current->shares[rank];
-	history[watch->intervals % HISTORY] = fmax(seconds, 1e-6);
+	history[watch->samples % HISTORY] = fmax(seconds, 1e-6);
 	watch->compute_s[rank] = history[0];
-	for (size_t i = 1; i < HISTORY && i <= watch->intervals; i++)
+	for (size_t i = 1; i < HISTORY && i <= watch->samples; i++)
 		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i]);
 }
 
@@ -125,13 +132,11 @@ static void tally(int *successive, bool seen)
 	*successive = seen ? *successive + 1 : 0;
 }
 
-void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports)
+static void add_sample(struct choice_watch *watch, const struct choice_report *reports)
 {
 	const struct choice *current = &watch->current;
 	double steps = reports[0].steps, compute_s = 0, most_comm_s = 0, excess_s;
 
-	if (steps == 0)
-		return;
 	watch->step_s = watch->comm_s = INFINITY;
 	for (int rank = 0; rank < watch->env.world; rank++) {
 		const struct choice_report *report = &reports[rank];
@@ -144,16 +149,42 @@ void choice_watch_add(struct choice_watch *watch, const struct choice_report *re
 		watch->block.loss += report->loss;
 		watch->block.samples += report->samples;
 	}
-	watch->intervals++;
+	watch->samples++;
 	watch->slowest_s = compute_s;
 	watch->step_s = fmax(watch->step_s, compute_s);
 	watch->elapsed_s += watch->step_s * steps;
 	excess_s = (watch->step_s - compute_s) - (current->step_s - current->compute_s);
 	tally(&watch->slow, excess_s > SLOW * watch->step_s);
 	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
+	if (excess_s > COLLAPSED * watch->step_s && excess_s * steps > COLLAPSED_S)
+		watch->very_slow = CONFIRMED;
 	tally(&watch->quick, current->factor >= HARMLESS && most_comm_s < QUICK * current->comm_s);
 	watch->block.steps += steps;
 	add_loss(watch);
+}
+
+static void clear_sample(struct choice_watch *watch)
+{
+	memset(watch->sample, 0, (size_t)watch->env.world * sizeof(*watch->sample));
+}
+
+/* The first steps are judged at once. */
+void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports)
+{
+	struct choice_report *sample = watch->sample;
+
+	for (int rank = 0; rank < watch->env.world; rank++) {
+		sample[rank].steps += reports[rank].steps;
+		sample[rank].step_s += reports[rank].step_s;
+		sample[rank].compute_s += reports[rank].compute_s;
+		sample[rank].comm_s += reports[rank].comm_s;
+		sample[rank].loss += reports[rank].loss;
+		sample[rank].samples += reports[rank].samples;
+	}
+	if (sample->steps == 0 || (watch->samples > 0 && sample->step_s < SAMPLE_S))
+		return;
+	add_sample(watch, sample);
+	clear_sample(watch);
 }
 
 void choice_watch_measured(struct choice_watch *watch)
@@ -172,7 +203,7 @@ static bool compute_changed(const struct choice_watch *watch)
 		double now = watch->compute_s[rank], before = watch->searched_s[rank];
 
 		if (now > CHANGED * before || before > CHANGED * now)
-			return watch->intervals >= watch->settles_at;
+			return watch->samples >= watch->settles_at;
 	}
 	return false;
 }
@@ -206,7 +237,7 @@ static bool exchanges_are_slow(struct choice_watch *watch)
 /* Returns the reason for a new search, "" if it needs no mention, or NULL. */
 static const char *reason_to_search(struct choice_watch *watch)
 {
-	if (watch->current.world == 0 || (watch->intervals == 1 && watch->searched_s[0] == 0))
+	if (watch->current.world == 0 || (watch->samples == 1 && watch->searched_s[0] == 0))
 		return "";
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
@@ -232,7 +263,7 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	double left = watch->env.steps ? (double)watch->env.steps - (double)step
 				       : fmax((double)step, LIKELY_STEPS);
 	double cost_s = current->level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
-	double gain_s = watch->step_s * current->factor - next->step_s * next->factor;
+	double gain_s = (watch->step_s + current->pause_s) * current->factor - choice_seconds(next);
 
 	if (current->world == 0 || watch->must_switch)
 		return true;
@@ -244,7 +275,7 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	struct choice_env env = watch->env;
 	struct choices found;
 
-	if (watch->intervals > 0)
+	if (watch->samples > 0)
 		env.compute_s = watch->compute_s;
 	if (isfinite(watch->current.compute_s) && watch->current.world && !watch->must_switch)
 		env.current = &watch->current;
@@ -261,6 +292,7 @@ static void take(struct choice_watch *watch, const struct choice *choice)
 	choice_release(&watch->current);
 	choice_copy(&watch->current, choice);
 	watch->must_switch = false;
+	clear_sample(watch);
 	watch->slow = watch->very_slow = watch->quick = 0;
 }
 
@@ -301,7 +333,7 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 	}
 	if (measured)
 		watch->measure_every_s = MEASURE_EVERY_S;
-	watch->settles_at = watch->intervals + ((size_t)2 << numbers_min(watch->switches++, 10));
+	watch->settles_at = watch->samples + ((size_t)2 << numbers_min(watch->switches++, 10));
 	if (out->keeps)
 		watch->env.fewest = 0; /* in case the run continues on all hosts */
 	else
@@ -312,15 +344,14 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 size_t choice_watch_interval(const struct choice_watch *watch)
 {
 	const struct choice *current = &watch->current;
-	double seconds = fmax(INTERVAL_S, RANK_S * watch->env.world);
+	double seconds = fmax(1.5 * watch->rtt_s, RANK_S * watch->env.world);
 	double step_s = isfinite(current->step_s) ? current->step_s : watch->step_s;
 	size_t period = current->period ? current->period : 1;
 
-	seconds = fmax(seconds, 1.5 * watch->rtt_s);
 	return (size_t)ceil(fmin(fmax(seconds / step_s, 2), 1e4) / (double)period) * period;
 }
 
 const double *choice_watch_compute(const struct choice_watch *watch)
 {
-	return watch->intervals ? watch->compute_s : NULL;
+	return watch->samples ? watch->compute_s : NULL;
 }

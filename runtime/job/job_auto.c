@@ -1,6 +1,7 @@
 /* Jobs whose ranks choose their strategy as they train. */
 #include "runtime/job/job_auto.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,7 +61,11 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 {
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 	bool common = job->shard.kind == SHARD_IID;
+	double averages = 1;
 
+	if (job->params.eval_every && !job->params.steps)
+		averages = fmax((double)job->params.epochs / (double)job->params.eval_every, 1);
+	env->averages = env->steps ? averages / (double)env->steps : 0;
 	env->bytes = bytes;
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;

@@ -372,6 +372,10 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	job_choice_inputs(env->job, (double)model_count(loop->backend->model) * sizeof(float),
 			  &inputs);
 	inputs.adam &= !loop->backend->plain_sgd;
+	if (loop->eval_every && loop->backend->test_samples)
+		inputs.averages = fmax(inputs.averages, 1 / (double)loop->eval_every);
+	if (loop->checkpoint_every)
+		inputs.averages += 1 / (double)loop->checkpoint_every;
 	inputs.fewest = env->plan->fewest;
 	if (last && last->most < inputs.most)
 		inputs.most = last->most;

@@ -329,6 +329,19 @@ static void the_choice_follows_a_link_that_degrades_and_recovers(void **state)
 	run_end(&run);
 }
 
+static void a_collapse_is_seen_in_one_short_interval(void **state)
+{
+	struct run run;
+
+	(void)state;
+	run_begin(&run, 10000 * MBIT);
+	assert_int_equal(choice_watch_interval(run.watch), 2);
+	run.extra_s = 3;
+	train(&run, 1);
+	assert_int_equal(run.measurements, 1);
+	run_end(&run);
+}
+
 static void measurements_that_explain_nothing_become_rare(void **state)
 {
 	struct run run;
@@ -373,6 +386,7 @@ int main(void)
 		cmocka_unit_test(every_choice_on_random_networks_is_usable),
 		cmocka_unit_test(noise_changes_nothing),
 		cmocka_unit_test(the_choice_follows_a_link_that_degrades_and_recovers),
+		cmocka_unit_test(a_collapse_is_seen_in_one_short_interval),
 		cmocka_unit_test(measurements_that_explain_nothing_become_rare),
 		cmocka_unit_test(a_rising_loss_lowers_the_level_for_good),
 	};
