@@ -41,9 +41,10 @@ struct choice_watch {
 	double *searched_s; /* [world] likewise, at the last search; zeros: there was none */
 	double rtt_s;	    /* longest round trip */
 
-	double elapsed_s, step_s;   /* of all steps; of a step in the last sample */
-	double slowest_s;	    /* longest compute time of a rank per step, likewise */
-	double comm_s;		    /* shortest communication of a rank per step, likewise */
+	double elapsed_s,
+		step_s;	  /* of all steps; of a step in the last sample, or 0 after a switch */
+	double slowest_s; /* longest compute time of a rank per step, likewise */
+	double comm_s;	  /* shortest communication of a rank per step, likewise */
 	int slow, very_slow, quick; /* successive samples that were so */
 	bool measured;		    /* the links are newer than the last search */
 	double measure_at_s, measure_every_s;
@@ -334,10 +335,12 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 	if (measured)
 		watch->measure_every_s = MEASURE_EVERY_S;
 	watch->settles_at = watch->samples + ((size_t)2 << numbers_min(watch->switches++, 10));
-	if (out->keeps)
+	if (out->keeps) {
 		watch->env.fewest = 0; /* in case the run continues on all hosts */
-	else
-		take(watch, out);
+		return CHOICE_SWITCH;
+	}
+	take(watch, out);
+	watch->step_s = 0;
 	return CHOICE_SWITCH;
 }
 
@@ -345,7 +348,7 @@ size_t choice_watch_interval(const struct choice_watch *watch)
 {
 	const struct choice *current = &watch->current;
 	double seconds = fmax(1.5 * watch->rtt_s, RANK_S * watch->env.world);
-	double step_s = isfinite(current->step_s) ? current->step_s : watch->step_s;
+	double step_s = fmax(current->step_s, watch->step_s);
 	size_t period = current->period ? current->period : 1;
 
 	return (size_t)ceil(fmin(fmax(seconds / step_s, 2), 1e4) / (double)period) * period;

@@ -2,33 +2,18 @@
 # The orchestrator's part of --auto: records, fewer hosts, replays, and the fallback after a divergence.
 
 load ../support/dstrain
+load ../support/auto
 
 setup_file() {
 	cd "$BATS_FILE_TMPDIR" || return
 	printf 'hosts: 3\nnic: 10gbit\n' >fast.yaml
 	printf 'hosts: 3\nnic: 1mbit\n' >slow.yaml
 	# An exchange takes longer than the computation of a whole run.
-	printf 'hosts: 3\nnic: 100mbit\ndelay: 30ms\n' >far.yaml
+	printf 'hosts: 3\nnic: 100mbit\ndelay: 50ms\n' >far.yaml
 }
 
 on() { # NETWORK [FLAGS]
 	train --emulate "$BATS_FILE_TMPDIR/$1.yaml" --set train.steps=30 "${@:2}"
-}
-
-# Writes replay.json from decisions "STEP HOSTS LEVEL SETTINGS [MEMBERS]", with HOSTS as digits.
-decide() {
-	python3 - "$@" >replay.json <<-'END'
-	import json, sys
-	def decision(step, hosts, level, settings, more="{}"):
-	    return dict(step=int(step), ranks=len(hosts), hosts=["h" + h for h in hosts], level=level,
-	                max_level="sparse", settings=settings.replace(",", " "), summary=level, why="test",
-	                **json.loads(more))
-	print(json.dumps(dict(kind="auto", batch=64, decisions=[decision(*a.split(None, 4)) for a in sys.argv[1:]])))
-	END
-}
-
-decisions() { # FILE
-	json '" ".join("%d:%d:%s" % (d["step"], d["ranks"], d["level"]) for d in it["decisions"])' <"$1"
 }
 
 @test "on one host, --auto is plain bsp without output or records, and the recipe keeps auto" {
