@@ -90,7 +90,7 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return -1;
 	planning->adapts = job_adapts(job);
 	planning->compute_s = calibrate_ranks(&planning->env, job);
-	planning->choice_env.steps = load->steps;
+	job_choice_steps(job, load->steps, load->epoch_steps, &planning->choice_env);
 	job_choice_inputs(job, planning->env.bytes, &planning->choice_env);
 	if (job->plan.hosts.count)
 		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");

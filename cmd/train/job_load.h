@@ -27,6 +27,7 @@ struct job_load {
 	double sample_bytes;	    /* size of all training samples; set by job_load_model */
 	size_t steps;		    /* estimated total steps; 0: unknown; set by job_load_model */
 	struct model_env model_env; /* likewise; until then, its plan_only is false */
+	size_t epoch_steps;	    /* likewise, of one epoch */
 	char *outline;		    /* a script's tensors, as JSON; NULL: unknown */
 	size_t room;		    /* ranks in the emulated network; 0: no emulation */
 	char *path;		    /* recipe file; NULL: not loaded from a file */

@@ -45,6 +45,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	load->sample_bytes = dataset_bytes(data);
 	load->steps = job->params.steps ? job->params.steps
 					: job->params.epochs * data->count / job->params.batch;
+	load->epoch_steps = data->count / job->params.batch;
 	job_set_batch(job, job_rank_batch(job, ranks), &env);
 	env.plan_only = true;
 	load->model_env = env;

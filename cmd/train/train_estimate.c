@@ -102,7 +102,8 @@ static bool has_times(const struct links *links)
 	return links->compute_s;
 }
 
-/* Searches with `step_s` (NAN: the compute times of the links) plus the injected delays. */
+/* Searches with `step_s` (NAN: the compute times of the links) plus the injected delays. An
+ * estimate from this machine justifies only a single host; other choices wait for real steps. */
 static bool search(const struct train *train, struct choice_env env, double step_s,
 		   struct choice *out)
 {
@@ -119,7 +120,7 @@ static bool search(const struct train *train, struct choice_env env, double step
 	env.compute_s = compute_s = calibrate_ranks(&timed, &job);
 	choice_search(&found, &env);
 	best = &found.entries[0];
-	fewer = best->keeps;
+	fewer = best->keeps && (isnan(step_s) || best->step_s == best->single_s);
 	if (fewer && out)
 		choice_copy(out, best);
 	choices_release(&found);
@@ -147,7 +148,7 @@ bool train_estimate_hosts(struct train *train, struct choice *out)
 		return false;
 	samples = (load->job.params.batch + (size_t)env.world - 1) / (size_t)env.world;
 	flops = model_flops(model) * (double)samples;
-	env.steps = load->steps;
+	job_choice_steps(&load->job, load->steps, load->epoch_steps, &env);
 	job_choice_inputs(&load->job, (double)model_count(model) * sizeof(float), &env);
 	model_free(model);
 	env.fewest = train_estimate_fewest(train);

@@ -14,6 +14,7 @@
 
 static const double SAFE = 1.05;	/* a safer choice may take this much longer */
 static const double FEWER_GAIN = 1.1;	/* required to leave out hosts, which do not come back */
+static const double SINGLE_GAIN = 1.2;	/* of some of the hosts, required to prefer them to one */
 static const double SHARES_GAIN = 1.15; /* required to change the shares */
 static const double QUICK_S = 10e-3;	/* exchanges this short start uncompressed */
 
@@ -305,7 +306,7 @@ void choice_search(struct choices *out, const struct choice_env *given)
 			choice->why = xstrdup(out->entries[0].why);
 		}
 		if (i >= all && choice_time(choice, &env) < to_beat_s) {
-			to_beat_s = choice_time(choice, &env) / SAFE;
+			to_beat_s = choice_time(choice, &env) / SINGLE_GAIN;
 			chosen = i;
 		}
 	}

@@ -1,7 +1,6 @@
 /* Jobs whose ranks choose their strategy as they train. */
 #include "runtime/job/job_auto.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,11 +60,7 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 {
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 	bool common = job->shard.kind == SHARD_IID;
-	double averages = 1;
 
-	if (job->params.eval_every && !job->params.steps)
-		averages = fmax((double)job->params.epochs / (double)job->params.eval_every, 1);
-	env->averages = env->steps ? averages / (double)env->steps : 0;
 	env->bytes = bytes;
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;
@@ -74,6 +69,18 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)
 		env->most = CHOICE_QUANTISED;
+}
+
+void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,
+		      struct choice_env *env)
+{
+	size_t every[] = { steps, job->params.eval_every * epoch_steps,
+			   job->params.checkpoint_every.count };
+
+	env->steps = steps;
+	env->averages = 0;
+	for (size_t i = 0; i < ARRAY_SIZE(every); i++)
+		env->averages += every[i] ? 1 / (double)every[i] : 0;
 }
 
 static void parse_settings(struct settings *out, const char *settings)

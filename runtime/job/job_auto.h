@@ -3,6 +3,7 @@
 #define DSTRAIN_RUNTIME_JOB_JOB_AUTO_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct choice_env;
 struct error;
@@ -21,6 +22,9 @@ bool job_changes_shares(const struct job *job);
 /* Fills in the inputs of choice_search that come from the job, for `bytes` of parameters. The
  * caller adds the ranks, the network, the compute times and the steps. */
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);
+/* Likewise, for the length of the run and of an epoch; 0: unknown. */
+void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,
+		      struct choice_env *env);
 
 /* Sets *out to `job` with the strategy and scheme of choice.settings. It borrows everything
  * else. Release it with job_chosen_release, also after an error. */

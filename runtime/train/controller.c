@@ -366,16 +366,13 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	const struct choice *last = choices_at(&env->plan->choices, loop->first_step);
 	struct choice_env inputs = { .links = env->links,
 				     .host_of = env->plan->host_of,
-				     .world = env->plan->world,
-				     .steps = loop->steps };
+				     .world = env->plan->world };
 
 	job_choice_inputs(env->job, (double)model_count(loop->backend->model) * sizeof(float),
 			  &inputs);
 	inputs.adam &= !loop->backend->plain_sgd;
-	if (loop->eval_every && loop->backend->test_samples)
-		inputs.averages = fmax(inputs.averages, 1 / (double)loop->eval_every);
-	if (loop->checkpoint_every)
-		inputs.averages += 1 / (double)loop->checkpoint_every;
+	job_choice_steps(env->job, loop->steps,
+			 loop->backend->test_samples ? loop->backend->steps_per_epoch : 0, &inputs);
 	inputs.fewest = env->plan->fewest;
 	if (last && last->most < inputs.most)
 		inputs.most = last->most;
