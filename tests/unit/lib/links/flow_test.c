@@ -371,7 +371,7 @@ static void random_rates_are_max_min_fair(void **state)
 	}
 }
 
-/* What flow_finish should say: all rates again after each end. */
+/* The reference for flow_finish: recomputes all rates after each flow ends. */
 static void finish_slowly(const struct draw *d, struct flow_net *net, double *finish)
 {
 	double left[40], rates[40], now = 0;
