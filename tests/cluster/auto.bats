@@ -257,3 +257,22 @@ compressed() { # RATE [FLAGS]
 		--set compress=auto --set train.steps=1 2>said
 	grep -q 'auto: compress.scheme is .* compressing with qsgd' said
 }
+
+@test "an elastic run with --auto relaxes on the slow link, and decides again after a resize" {
+	relaxed() { # COUNT: decisions whose weights differ, and a step after them
+		[ "$(grep -cE '"kind":"decision".*"level":"(overlap|stream|sparse)"' run/metrics.jsonl)" -ge "$1" ] &&
+			tail -n 1 run/metrics.jsonl | grep -q '"kind":"step"'
+	}
+	export XDG_CACHE_HOME=$BATS_TEST_TMPDIR/cache
+	{ grep -v '^  h' hosts.yaml; grep '^  h[12]:' hosts.yaml | sed 's/{/{slots: 2, /'; } >two.yaml
+	mv two.yaml hosts.yaml
+	begin run 3 --auto --ranks 3..4 --set model.hidden=20000 --set checkpoint.every=0
+	until_true relaxed 1
+	user resize run --ranks 3
+	until_true grep -q '"kind":"decision","step":[0-9]*,"ranks":3' run/metrics.jsonl
+	until_true relaxed 2
+	user stop run
+	wait "$pid" || true
+	cat run.out
+	assert_equal "$(grep -o '"repeated_steps":[0-9]*' run/metrics.jsonl | sort -u)" '"repeated_steps":0'
+}
