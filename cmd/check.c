@@ -269,7 +269,7 @@ static int check_main(const struct flags *common)
 		model = check_model(&load, ranks);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	if (status == EXIT_DONE)
-		job_load_advise(&load, ranks, hosts);
+		job_load_advise(&load, ranks);
 	job_load_report(&load);
 	if (flags->common.json)
 		check_print_json(&load, model, ranks);

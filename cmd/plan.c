@@ -79,6 +79,8 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return 0; /* reported with the recipe's other problems */
 	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
 	calibrate_buckets(&planning->env, job, model);
+	planning->choice_env.world = planning->env.world;
+	job_choice_model(job, model, &planning->choice_env);
 	if (!job_chooses_scheme(job))
 		calibrate_codec(&planning->env.codec, job, model, load->steps,
 				job->params.emulate ? world : planning->slots[0]);
@@ -91,7 +93,6 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 	planning->adapts = job_adapts(job);
 	planning->compute_s = calibrate_ranks(&planning->env, job);
 	job_choice_steps(job, load->steps, load->epoch_steps, &planning->choice_env);
-	job_choice_inputs(job, planning->env.bytes, &planning->choice_env);
 	if (job->plan.hosts.count)
 		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");
 	calibrate_faults(&planning->env, job);

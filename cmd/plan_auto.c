@@ -84,7 +84,7 @@ static void print_reason(const struct choice *exact)
 	       "compute\n",
 	       units_show_step(comm, sizeof(comm), exact->comm_s),
 	       units_show_step(compute, sizeof(compute), exact->compute_s));
-	printf("bottleneck: %s\n", exact->why);
+	printf("%s\n", exact->why);
 }
 
 static void print_quality(const struct choice *choice, const struct choice_env *env)
@@ -109,8 +109,8 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 
 	printf("\nchosen: %s", choice->summary);
 	if (isfinite(gain) && gain >= 1.05)
-		printf("\ngain: reaches the same loss %.*f times sooner than with uncompressed "
-		       "gradients",
+		printf("\ngain: reaches the same loss %.*f times sooner than uncompressed bsp on "
+		       "all hosts",
 		       gain < 10, gain);
 	printf("\n");
 	print_reason(speedup_baseline(choices));

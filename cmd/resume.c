@@ -84,6 +84,8 @@ static void resume_add_value(const struct setting *setting, struct buf *out)
 		buf_addf(out, "not set");
 	else if (setting->kind == SETTING_SCALAR)
 		buf_addf(out, "%s", setting->values[0][0] ? setting->values[0] : "\"\"");
+	else if (setting->kind == SETTING_LIST && setting->count == 0)
+		buf_addf(out, "[]");
 	for (size_t i = 0; setting && setting->kind == SETTING_LIST && i < setting->count; i++)
 		buf_addf(out, "%s%s%s", i ? ", " : "[", setting->values[i],
 			 i + 1 == setting->count ? "]" : "");

@@ -82,7 +82,7 @@ static const struct flag run_flag_table[] = {
 
 static const struct help_item run_examples[] = {
 	{ "run -H hosts.yaml --auto -- python train.py",
-	  "Run a torchrun script, adapting its communication to the network" },
+	  "Run a torchrun script with automatic settings" },
 	{ "run recipe.yaml --set train.epochs=20",
 	  "Train on this machine, overriding a recipe key" },
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },

@@ -80,17 +80,15 @@ static bool normalises(const struct setting *setting)
 	return strncmp(setting->key, "model.", 6) == 0 && strcmp(last, ".sync") == 0;
 }
 
-/* On one host, `--auto` runs bsp. */
-static void advise_on_norm(const struct job_load *load, size_t ranks, size_t hosts)
+/* With so few samples, `--auto` chooses only among the levels of bsp. */
+static void advise_on_norm(const struct job_load *load, size_t ranks)
 {
-	enum { FEW = 16 };
 	const struct sync_strategy *strategy = PART_AS(&load->job.sync, struct sync_strategy);
 	size_t share = load->job.params.batch / ranks;
-	bool plain = job_adapts(&load->job) && hosts == 1 && !load->job.params.emulate;
-	bool adds_up = plain || sync_adds_up(strategy), sync = false;
+	bool adds_up = job_adapts(&load->job) || sync_adds_up(strategy), sync = false;
 	struct error ignored;
 
-	if (ranks == 1 || share >= FEW || strategy->chosen_by_plan)
+	if (ranks == 1 || share >= JOB_FEW_SAMPLES || strategy->chosen_by_plan)
 		return;
 	for (size_t i = 0; i < load->resolved.count; i++) {
 		const struct setting *setting = &load->resolved.entries[i];
@@ -100,7 +98,7 @@ static void advise_on_norm(const struct job_load *load, size_t ranks, size_t hos
 			continue;
 		log_warn("batch norm statistics are computed from only %zu sample%s per rank; set "
 			 "train.batch=%zu or %s%s",
-			 share, share == 1 ? "" : "s", FEW * ranks,
+			 share, share == 1 ? "" : "s", JOB_FEW_SAMPLES * ranks,
 			 adds_up ? "set sync: yes on the layer" : summing_setting(strategy),
 			 adds_up ? "" : ", or use group_norm");
 		return;
@@ -115,11 +113,11 @@ static void advise_on_transport(const struct job *job, size_t ranks)
 			 "network that you trust");
 }
 
-void job_load_advise(const struct job_load *load, size_t ranks, size_t hosts)
+void job_load_advise(const struct job_load *load, size_t ranks)
 {
 	advise_on_strategy(&load->job, ranks);
 	advise_on_optimizer(&load->job, ranks);
 	advise_on_scheme(load, ranks);
-	advise_on_norm(load, ranks, hosts);
+	advise_on_norm(load, ranks);
 	advise_on_transport(&load->job, ranks);
 }

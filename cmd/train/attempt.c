@@ -162,7 +162,7 @@ static void say_choices(const struct train *train)
 		return;
 	say_compression(&train->plan);
 	say_faults(train);
-	job_load_advise(train->load, hosts_slots(&train->hosts), train->hosts.count);
+	job_load_advise(train->load, hosts_slots(&train->hosts));
 }
 
 /* The recipe of the workers can differ from the recorded one. */

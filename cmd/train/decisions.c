@@ -76,6 +76,7 @@ void decision_log(const struct decision *decision)
 	if (decision->choice.keeps) {
 		buf_addf(&text, "; plan.hosts is now ");
 		add_kept(decision, &text);
+		buf_addf(&text, " (to keep all hosts, set plan.drop_hosts=no)");
 	}
 	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
 	buf_release(&text);

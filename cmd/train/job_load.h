@@ -66,8 +66,8 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 bool job_load_has_model(struct job_load *load, size_t ranks);
 /* Checks the recipe against the model in load->outline. */
 int job_load_check_outline(struct job_load *load, struct error *err);
-/* Warns about valid settings that harm the result with `ranks` ranks on `hosts` hosts. */
-void job_load_advise(const struct job_load *load, size_t ranks, size_t hosts);
+/* Warns about valid settings that harm the result with `ranks` ranks. */
+void job_load_advise(const struct job_load *load, size_t ranks);
 void job_load_report(const struct job_load *load); /* prints all problems to stderr */
 void job_load_release(struct job_load *load);
 

@@ -149,7 +149,7 @@ bool train_estimate_hosts(struct train *train, struct choice *out)
 	samples = (load->job.params.batch + (size_t)env.world - 1) / (size_t)env.world;
 	flops = model_flops(model) * (double)samples;
 	job_choice_steps(&load->job, load->steps, load->epoch_steps, &env);
-	job_choice_inputs(&load->job, (double)model_count(model) * sizeof(float), &env);
+	job_choice_model(&load->job, model, &env);
 	model_free(model);
 	env.fewest = train_estimate_fewest(train);
 	if (has_times(env.links))

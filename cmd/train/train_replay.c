@@ -64,6 +64,11 @@ static int check_decisions(const struct job *job, const struct decisions *replay
 		if (!begun && (decision->restarted ? decision->restart_step : step) > start)
 			return error_set(err, "there is no decision for step %llu",
 					 (unsigned long long)start);
+		if ((int)decision->choice.level > job->plan.max_level)
+			return error_set(err,
+					 "the decision of step %llu has level '%s', which exceeds "
+					 "plan.max_level; to decide again, set plan.replay=''",
+					 step, choice_levels[decision->choice.level]);
 		if (!decision_restarts(decision) && check_settings(job, &decision->choice, err) < 0)
 			return error_prefix(err, "decision of step %llu", step);
 		begun = !decision->restarted && (begun || !decision_restarts(decision));

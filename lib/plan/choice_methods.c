@@ -14,6 +14,7 @@
 enum {
 	UNEVEN_RANKS = 64,    /* most ranks for which widths by link are computed */
 	BLOCK = 256,	      /* elements that share a scale */
+	SUM_BYTES = 512,      /* statistics of a layer */
 	CONSENSUS_PERIOD = 8, /* see struct plan_env */
 };
 
@@ -84,6 +85,7 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 {
 	const struct choice_env *env = pricing->env;
 	double period = (double)offer->method.period, compute_s = pricing->draft.compute_s;
+	char *limit;
 	struct choice *best = &pricing->best[offer->method.level];
 	struct choice choice = {
 		.world = env->world,
@@ -108,8 +110,10 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 		choice_release(&choice);
 		return;
 	}
-	choice.why = offer->plan ? xstrdup(offer->plan->bottleneck)
-				 : plan_bottleneck(&pricing->draft.cost, &offer->cost);
+	limit = offer->plan ? xstrdup(offer->plan->bottleneck)
+			    : plan_bottleneck(&pricing->draft.cost, &offer->cost);
+	choice.why = xasprintf("bottleneck: %s", limit);
+	free(limit);
 	if (offer->plan)
 		plan_copy(&choice.plan, offer->plan);
 	else if (offer->islands)
@@ -144,6 +148,7 @@ static void offer_bsp(struct pricing *pricing, struct choice_method method, enum
 	else
 		offer.cost = cost_auto(&env, &pricing->all);
 	offer.exposed_s = pricing_exposed(pricing, pricing->env->slowdown * offer.cost.seconds);
+	offer.exposed_s += pricing->sums_s;
 	buf_addf(&offer.settings, "sync=bsp%s", islands ? " sync.allreduce=hierarchical" : "");
 	buf_addf(&offer.summary, "bsp");
 	if (islands)
@@ -234,6 +239,7 @@ static void offer_weights(struct pricing *pricing)
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)
 {
 	struct plan_list unused = { 0 };
+	struct cost_env tiny;
 	struct pricing pricing = {
 		.env = env,
 		.plan_env = { .links = env->links,
@@ -252,6 +258,9 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	plan_draft_begin(&pricing.draft, &pricing.plan_env, &unused);
 	if (pricing.draft.layout.racks > 1 && pricing.draft.layout.racks < env->world)
 		pricing.islands = &pricing.draft.layout.rack;
+	tiny = pricing.draft.cost;
+	tiny.bytes = SUM_BYTES;
+	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;
 	offer_gradients(&pricing);
 	offer_weights(&pricing);
 	for (int level = 0; level < CHOICE_LEVELS; level++) {

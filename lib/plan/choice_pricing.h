@@ -16,6 +16,7 @@ struct pricing {
 	struct plan_draft draft;
 	struct partition all;
 	const struct partition *islands; /* NULL: there are none */
+	double sums_s;			 /* time of env->sums */
 	bool timed;			 /* the compute time is known */
 	struct choice best[CHOICE_LEVELS];
 };

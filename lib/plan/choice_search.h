@@ -18,9 +18,11 @@ struct choice_env {
 	double bucket_bytes; /* minimum size of a bucket of gradients */
 	size_t batch;	     /* samples per step; 0: the shares must stay as they are */
 	size_t steps;	     /* length of the run; 0: unknown */
-	double averages;     /* evaluations and checkpoints per step */
-	int fewest;	     /* fewest ranks that may train; 0: no host may be left out */
-	bool adam;	     /* the optimizer normalises its updates, or is unknown */
+	size_t sums; /* small allreduces per step for batch normalisation, if gradients are summed
+		      */
+	double averages; /* evaluations and checkpoints per step */
+	int fewest;	 /* fewest ranks that may train; 0: no host may be left out */
+	bool adam;	 /* the optimizer normalises its updates, or is unknown */
 	enum choice_level most;
 	const struct choice
 		*current; /* in force, and kept unless another is clearly better; or NULL */

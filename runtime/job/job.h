@@ -90,7 +90,8 @@ struct job_plan {
 	double probe_s;
 	struct opt_texts hosts; /* names of the hosts that train; empty: all */
 	char *replay;		/* a run directory or its plan.json; NULL: none */
-	int max_level;		/* enum choice_level */
+	bool drop_hosts;
+	int max_level; /* enum choice_level */
 };
 
 /* For a script, `data`, `model`, `device`, `optimizer` and `schedule` are empty. For a launched

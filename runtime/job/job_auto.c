@@ -64,10 +64,20 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 	env->bytes = bytes;
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;
-	env->fewest = common && !job_adopts(job);
+	env->fewest = job->plan.drop_hosts && common && !job_adopts(job);
 	env->adam = !optimizer || !optimizer->momentum;
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)
+		env->most = CHOICE_QUANTISED;
+}
+
+/* Relaxed levels normalise by each rank's own samples, which must not be too few. */
+void job_choice_model(const struct job *job, const struct model *model, struct choice_env *env)
+{
+	job_choice_inputs(job, (double)model_count(model) * sizeof(float), env);
+	env->sums = model_sums(model);
+	if (env->sums && job->params.batch < JOB_FEW_SAMPLES * (size_t)env->world &&
+	    env->most > CHOICE_QUANTISED)
 		env->most = CHOICE_QUANTISED;
 }
 

@@ -8,8 +8,11 @@
 struct choice_env;
 struct error;
 struct job;
+struct model;
 struct problems;
 struct settings;
+
+enum { JOB_FEW_SAMPLES = 16 }; /* fewer per rank give poor statistics for batch normalisation */
 
 /* For job_read. If both keys are `auto`, sets job->sync to sync_adaptive and reports the keys that
  * conflict with it. */
@@ -22,6 +25,8 @@ bool job_changes_shares(const struct job *job);
 /* Fills in the inputs of choice_search that come from the job, for `bytes` of parameters. The
  * caller adds the ranks, the network, the compute times and the steps. */
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);
+/* Like job_choice_inputs, for a known model. Needs env->world. */
+void job_choice_model(const struct job *job, const struct model *model, struct choice_env *env);
 /* Likewise, for the length of the run and of an epoch; 0: unknown. */
 void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,
 		      struct choice_env *env);

@@ -193,6 +193,8 @@ static const struct opt plan_options[] = {
 	  "needs them" },
 	{ "hosts", OPT_TEXTS, offsetof(struct job_plan, hosts), "",
 	  "names of the hosts that train; empty: all" },
+	{ "drop_hosts", OPT_BOOL, offsetof(struct job_plan, drop_hosts), "yes",
+	  "let --auto leave out hosts if that is faster" },
 	{ "replay", OPT_TEXT, offsetof(struct job_plan, replay), "",
 	  "run directory or plan.json whose decisions --auto repeats" },
 	{ "max_level", OPT_CHOICE, offsetof(struct job_plan, max_level), "sparse",

@@ -20,6 +20,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
@@ -121,6 +122,9 @@ static int builtin_load(struct backend *backend, size_t step, double *part, stru
 {
 	struct builtin *builtin = builtin_of(backend);
 
+	if (builtin->sync && job_adapts(builtin->job))
+		model_set_peers(backend->model,
+				sync_is_replicated(builtin->sync) ? &builtin->peers : NULL);
 	builtin->batch = loader_step(builtin->own.loader, step);
 	if (builtin->weights) {
 		builtin->weighted = class_weights_add(builtin->weights, builtin->batch);

@@ -368,8 +368,7 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 				     .host_of = env->plan->host_of,
 				     .world = env->plan->world };
 
-	job_choice_inputs(env->job, (double)model_count(loop->backend->model) * sizeof(float),
-			  &inputs);
+	job_choice_model(env->job, loop->backend->model, &inputs);
 	inputs.adam &= !loop->backend->plain_sgd;
 	job_choice_steps(env->job, loop->steps,
 			 loop->backend->test_samples ? loop->backend->steps_per_epoch : 0, &inputs);

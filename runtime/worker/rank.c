@@ -183,6 +183,8 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 	char *loss = xstrdup(model_loss_name(backend->model)), none[] = "";
 	const struct json *names = json_get(json_get(backend->schema, "label"), "classes");
 	bool serves = backend->ops->serve; /* only the script knows its model then */
+	bool adds_up =
+		!serves && parts->world.count > 1 && sync_adds_up(job_strategy(rank->env->job));
 	struct control_ready ready = { .parameters = serves ? 0 : model_count(backend->model),
 				       .samples = backend->samples,
 				       .test_samples = backend->test_samples,
@@ -195,8 +197,9 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 				       .asynchronous = is_paced(rank),
 				       .accuracy = backend->accuracy,
 				       .labels = backend->labels,
-				       .sums_s = (double)model_sums(backend->model) *
-						 parts->cost.alpha_s,
+				       .sums_s = adds_up ? (double)model_sums(backend->model) *
+								   parts->cost.alpha_s
+							 : 0,
 				       .mean_loss = backend->mean_loss,
 				       .label_variance = backend->label_variance,
 				       .majority_accuracy = backend->majority.accuracy,

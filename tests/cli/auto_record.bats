@@ -33,6 +33,9 @@ on() { # NETWORK [FLAGS]
 	assert_output --regexp 'auto: step 0: h[123] alone'
 	assert_output --regexp "--set 'plan.hosts=\[h[123]\]'"
 	assert_equal "$(digests run)" "$(digests alone)"
+	run ./dstrain plan recipe.yaml --auto --links "$BATS_FILE_TMPDIR/far.yaml" --compute 1us --set plan.drop_hosts=no
+	assert_success
+	refute_output --partial alone
 	assert_equal "$(grep -c '"kind":"decision"' run/metrics.jsonl)" 1
 	assert_equal "$(./dstrain resume run --set train.steps=35 --json | json 'it["world"], len(it["decisions"])')" '(1, 1)'
 	assert_equal "$(./dstrain resume run --set train.steps=36 -H local:3 --set sync=bsp --set compress=none --json |
@@ -80,6 +83,10 @@ on() { # NETWORK [FLAGS]
 	run on fast --auto --set plan.replay=replay.json
 	assert_failure 2
 	assert_output --partial 'the run continued on other hosts at step 9'
+	decide '0 123 quantised sync=bsp,compress=qsgd'
+	run on fast --auto --set plan.replay=replay.json --set plan.max_level=exact
+	assert_failure 2
+	assert_output --partial 'exceeds plan.max_level'
 	decide '0 123 exact sync=none_such'
 	run on fast --auto --set plan.replay=replay.json
 	assert_failure 2

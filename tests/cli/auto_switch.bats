@@ -48,6 +48,21 @@ every_level() { # [SHARES]
 	assert_output --partial 'rank 0 cannot take 60 samples'
 }
 
+@test "with few samples per rank, batch normalisation is synchronised as under bsp" {
+	sed -i 's/^model:.*/model: {layers: [{layer: linear, outputs: 16}, batch_norm, relu, linear]}/' recipe.yaml
+	local flags=(--emulate "$BATS_FILE_TMPDIR/fast.yaml" --set train.batch=6 --set train.steps=20)
+
+	decide '0 123 exact sync=bsp,compress=none'
+	sed -i 's/"batch": 64/"batch": 6/' replay.json
+	train "${flags[@]}" --auto --set plan.replay=replay.json
+	train "${flags[@]}" --run-dir plain
+	assert_same_training run plain
+	printf 'hosts: 3\nnic: 1mbit\n' >slow.yaml
+	run ./dstrain plan recipe.yaml --auto --links slow.yaml --compute 1ms --set train.batch=6
+	assert_success
+	refute_output --regexp 'streaming|ds_sync'
+}
+
 @test "a run through every level trains, resumes exactly from each, and ends with equal ranks" {
 	every_level '"shares": [30, 10, 24]'
 	replay run --set checkpoint.every=7 --set checkpoint.keep=99

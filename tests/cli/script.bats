@@ -46,7 +46,10 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 # Without PyTorch, which takes seconds to start.
 @test "every strategy and every scheme trains a script, here one with NumPy" {
 	for strategy in $(registry sync); do
-		train --quiet --run-dir "$strategy" --set model.script=arrays.py \
+		period=()
+		# Five rounds would send only a seventh of the weights.
+		[ "$strategy" != sparseloco ] || period=(--set sync.period=2)
+		train --quiet --run-dir "$strategy" --set model.script=arrays.py "${period[@]}" \
 			--set sync="$strategy" || fail "$strategy"
 		assert_learns "$strategy"
 	done

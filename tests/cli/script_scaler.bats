@@ -21,6 +21,7 @@ setup() {
 		train: {steps: 8, batch: 6}
 		compress:
 		  scheme: topk
+		  target: gradients
 		  rules: [{match: "2.weight", scheme: powersgd}, {match: "*.bias", scheme: fp16}]
 	END
 }
@@ -29,6 +30,11 @@ setup() {
 	MODE=scaler train --quiet --run-dir scaler
 	MODE=plain train --quiet --run-dir plain --set train.steps=6
 	cmp scaler/checkpoints/step-8/model.safetensors plain/checkpoints/step-6/model.safetensors
+}
+
+@test "with compressed updates, an overflow on one rank does not end the run" {
+	MODE=scaler train --quiet --set compress.target=updates
+	assert_equal "$(json 'it["state"], it["step"]' <run/result.json)" "('done', 8)"
 }
 
 @test "without a scaler, an infinite gradient ends the run" {

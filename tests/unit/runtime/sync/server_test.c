@@ -316,7 +316,7 @@ static void every_scheme_that_has_no_factors_goes_to_the_holders(void **state)
 		for (size_t s = 0; s < ARRAY_SIZE(strategies); s++) {
 			static struct run run;
 			const char *scheme = compressors.entries[c]->name;
-			bool plain = strcmp(scheme, "none") == 0;
+			bool plain = strcmp(scheme, "none") == 0 || strcmp(scheme, "auto") == 0;
 
 			if (has_factors(compressors.entries[c]) || (c + s) % SPACING != 0)
 				continue;
