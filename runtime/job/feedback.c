@@ -14,6 +14,8 @@
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 
+enum { MANY_RANKS = 8 }; /* from which compressed updates trail bsp noticeably */
+
 static bool is_lossy(const struct part *scheme)
 {
 	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
@@ -214,11 +216,17 @@ int feedback_of_script(struct job *job, const struct optim_momentum *momentum, b
 }
 
 /* A scheme with an absolute threshold sends more of larger vectors, so rounds do not starve it. */
-static void advise_on_adaptive(const struct job *job, struct buf *out)
+static void advise_on_adaptive(const struct job *job, double ranks, struct buf *out)
 {
 	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
 	const struct compressor *scheme = PART_AS(scheme_of(job), struct compressor);
 
+	if (sync_targets_updates(strategy) && ranks >= MANY_RANKS)
+		buf_addf(out,
+			 "each of the %.0f ranks runs the adaptive optimizer on its own samples "
+			 "alone, which slows training; raise train.batch, or set "
+			 "compress.scheme=qsgd",
+			 ranks);
 	if (sync_targets_updates(strategy) || strategy->chosen_by_plan || strategy->compress)
 		return;
 	if (job->exchange_params.target == EXCHANGE_TARGET_GRADIENTS && prefers_updates(job))
@@ -242,7 +250,7 @@ void feedback_advise(const struct job *job, const struct compress_conditions *co
 	if (scheme->planning.advise && (sync_adds_up(strategy) || sync_targets_updates(strategy)))
 		scheme->planning.advise(job->compressor.params, conditions, out);
 	if (!out->length && conditions->adaptive && conditions->ranks > 1)
-		advise_on_adaptive(job, out);
+		advise_on_adaptive(job, conditions->ranks, out);
 }
 
 /* Momentum both before and after the exchange would be applied twice. */

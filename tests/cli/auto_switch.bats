@@ -56,7 +56,7 @@ every_level() { # [SHARES]
 	sed -i 's/"batch": 64/"batch": 6/' replay.json
 	train "${flags[@]}" --auto --set plan.replay=replay.json
 	train "${flags[@]}" --run-dir plain
-	assert_same_training run plain
+	assert_equal "$(digests run)" "$(digests plain)"
 	printf 'hosts: 3\nnic: 1mbit\n' >slow.yaml
 	run ./dstrain plan recipe.yaml --auto --links slow.yaml --compute 1ms --set train.batch=6
 	assert_success

@@ -49,8 +49,8 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 		period=()
 		# Five rounds would send only a seventh of the weights.
 		[ "$strategy" != sparseloco ] || period=(--set sync.period=2)
-		train --quiet --run-dir "$strategy" --set model.script=arrays.py "${period[@]}" \
-			--set sync="$strategy" || fail "$strategy"
+		train --quiet --run-dir "$strategy" --set model.script=arrays.py \
+			--set sync="$strategy" "${period[@]}" || fail "$strategy"
 		assert_learns "$strategy"
 	done
 	for scheme in $(registry compress); do

@@ -53,6 +53,8 @@ use_pytorch() {
 	refute_output --partial warning
 	run -0 train --quiet --run-dir gradients --set compress=topk --set compress.target=gradients
 	assert_output --partial "set compress.target=updates"
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress=topk
+	assert_output --partial "each of the 8 ranks"
 	assert_true "$(result auto test_loss) < $(result none test_loss) + 0.15"
 	assert_true "$(result gradients test_loss) > $(result none test_loss) + 0.3"
 	assert_true "$(result auto payload_sent) < 1.25 * $(result gradients payload_sent)"
