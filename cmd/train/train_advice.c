@@ -20,7 +20,7 @@ static bool has_rates(const struct links *links)
 }
 
 static char *advice_of(const struct train *train, const struct waiting *waiting,
-		       struct choice_env *env)
+		       struct choice_env env)
 {
 	const struct links *planned = &train->plan.rank_plan.links;
 	struct links emulated = { 0 };
@@ -30,15 +30,15 @@ static char *advice_of(const struct train *train, const struct waiting *waiting,
 
 	if (!train->load->job.params.emulate) {
 		host_of = rank_plan_host_of(&train->hosts);
-		env->links = has_rates(planned) ? planned : NULL;
+		env.links = has_rates(planned) ? planned : NULL;
 	} else if (train_network_load(train, &emulated, &host_of, &ignored) == 0) {
-		env->links = &emulated;
+		env.links = &emulated;
 	} else {
 		return NULL;
 	}
-	env->host_of = host_of;
-	if (host_of[0] != host_of[env->world - 1])
-		advice = waiting_advice(waiting, env);
+	env.host_of = host_of;
+	if (host_of[0] != host_of[env.world - 1])
+		advice = waiting_advice(waiting, &env);
 	links_release(&emulated);
 	free(host_of);
 	return advice;
@@ -57,7 +57,7 @@ static const char *advise(void *arg, const struct control_step *parts,
 		return advice->text;
 	env.world = (int)hosts_slots(&train->hosts);
 	job_choice_inputs(&train->load->job, (double)totals->parameters * sizeof(float), &env);
-	advice->text = advice_of(train, advice->waiting, &env);
+	advice->text = advice_of(train, advice->waiting, env);
 	if (advice->text)
 		log_info("%s", advice->text);
 	return advice->text;

@@ -123,7 +123,7 @@ static void offer_periods(struct pricing *pricing, struct stream stream)
 
 void pricing_streams(struct pricing *pricing)
 {
-	for (int islands = 0; islands <= (pricing->islands != NULL); islands++) {
+	for (int islands = 0; islands < (pricing->islands ? 2 : 1); islands++) {
 		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_GATHER, islands });
 		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_OWNERS, islands });
 		if (pricing->env->most >= CHOICE_SPARSE)

@@ -54,9 +54,9 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 		assert_learns "$strategy"
 	done
 	for scheme in $(registry compress); do
-		train --quiet --run-dir "$scheme" --set model.script=arrays.py \
+		train --quiet --run-dir "with-$scheme" --set model.script=arrays.py \
 			--set compress="$scheme" || fail "$scheme"
-		tail -n 1 "$scheme/metrics.jsonl" | grep -q '"step":80' || fail "$scheme"
+		tail -n 1 "with-$scheme/metrics.jsonl" | grep -q '"step":80' || fail "$scheme"
 	done
 }
 
