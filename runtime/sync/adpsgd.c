@@ -46,7 +46,8 @@ struct state {
 	pthread_mutex_t lock; /* guards all below */
 	enum stage stage;
 	bool replied, alone;
-	float *other;	  /* [count] the peer's weights: from an answer, or from a request */
+	uint64_t requests; /* varies the partner if a script's rank repeats a step's average */
+	float *other;	   /* [count] the peer's weights: from an answer, or from a request */
 	float *published; /* [count] published weights of a passive rank, moved by averages since */
 	float *moved;	  /* [count] movement by averages */
 	bool is_published;
@@ -178,7 +179,7 @@ static int adpsgd_request(struct state *state, size_t step, const float *weight,
 {
 	const struct group *world = state->env.world;
 	struct rng rng = rng_make(state->env.seed, RNG_GRAPH, (uint64_t)world->index, step);
-	uint64_t drawn = rng_below(&rng, 0, (uint64_t)(world->count / 2));
+	uint64_t drawn = rng_below(&rng, state->requests++, (uint64_t)(world->count / 2));
 
 	state->stage = WAITING;
 	state->replied = false;
@@ -269,7 +270,9 @@ static void adpsgd_fini(void *memory)
 	free(state->moved);
 }
 
-static const struct sync_async async = { .may_step = may_step, .settle = adpsgd_settle };
+static const struct sync_async async = { .may_step = may_step,
+					 .settle = adpsgd_settle,
+					 .needs_partners = true };
 
 const struct sync_strategy sync_adpsgd = {
 	.entry = { .name = "adpsgd",

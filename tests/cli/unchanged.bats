@@ -113,6 +113,11 @@ assert_true() { # EXPRESSION
 	test -f run/checkpoints/step-16/model.safetensors
 }
 
+@test "adpsgd's passive ranks finish while the active ones wait in a barrier" {
+	adopt run "--hosts local:4 --set sync=adpsgd --set sync.alone=1" slow
+	test -f run/checkpoints/step-16/model.safetensors
+}
+
 @test "strategies of every kind train an unchanged script" {
 	local strategies=(ds_sync fedprox adpsgd ssp) strategy
 

@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import hashlib
 import os
+import time
 
 import torch
 import torch.distributed as dist
@@ -103,6 +104,8 @@ def train():
                 tensor.data /= dist.get_world_size()
         if "metric" in args.features:
             dist.all_reduce(loss.detach())  # the collective of every step
+        if "slow" in args.features and rank % 2:
+            time.sleep(0.03)
         if "fail" in args.features and (step, rank) == (2, 1):
             raise ValueError("bad batch")
     if "second" in args.features:
