@@ -10,6 +10,8 @@ enum {
 	FEWEST_ROUNDS = 16    /* averages in a run */
 };
 
+/* Transfers and steps vary, and a wait costs more than a longer period does. */
+static const double MARGIN = 0.25;
 static const double SPARSE_BITS = 0.24; /* per element of the model */
 static const double SELECT_S = 1.5e-9;	/* to find the largest elements, per byte of float32 */
 
@@ -76,7 +78,9 @@ static double offer_stream(struct pricing *pricing, const struct stream *stream,
 	const struct choice_env *env = pricing->env;
 	double fragments = (double)stream->fragments, compute_s = pricing->draft.compute_s;
 	double within_s = pricing_exposed(pricing, env->slowdown * stream->within_s);
-	double needed = env->slowdown * stream->fragment.seconds / fmax(compute_s + within_s, 1e-9);
+	double margin_s = MARGIN * (stream->fragment.seconds - stream->fragment.latency_s);
+	double needed = env->slowdown * (stream->fragment.seconds + margin_s) /
+			fmax(compute_s + within_s, 1e-9);
 	double delay = fmin(fmax(ceil(needed), 1), (double)(period / stream->fragments));
 	double wait_s =
 		fmax(needed - delay, 0) * (compute_s + within_s) * fragments / (double)period;
