@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2016  # single quotes: what stands in them is expanded elsewhere
+# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; pid comes from `begin`
 # From links to a plan, and training by it: two racks of two, with a slow way between them.
 
 load ../support/lab
