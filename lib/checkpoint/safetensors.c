@@ -387,3 +387,8 @@ void safetensors_release(struct safetensors *file)
 	free(file->entries);
 	*file = (struct safetensors){ 0 };
 }
+
+const char *safetensor_type(const struct safetensor *tensor)
+{
+	return types[tensor->type].name;
+}

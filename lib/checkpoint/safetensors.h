@@ -51,7 +51,8 @@ int safetensors_read_header(struct safetensors *out, const void *bytes, size_t l
 size_t safetensors_add(struct safetensors *file, const struct safetensor *tensor, const char *type);
 /* True if both tensors have the same type and values. */
 bool safetensor_equal(const struct safetensor *a, const struct safetensor *b);
-size_t safetensor_size(const struct safetensor *tensor); /* in bytes, as read */
+size_t safetensor_size(const struct safetensor *tensor);      /* in bytes, as read */
+const char *safetensor_type(const struct safetensor *tensor); /* as read: "F32", "BF16" */
 /* Converts a tensor that was read to floats, which may lose precision. */
 void safetensor_floats(const struct safetensor *tensor, float *to); /* [count] */
 const struct safetensor *safetensors_find(const struct safetensors *file, const char *name);

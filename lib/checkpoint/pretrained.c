@@ -1,0 +1,88 @@
+/* The mapped weights of a pretrained model. */
+#define _DEFAULT_SOURCE /* madvise */
+#include "lib/checkpoint/pretrained.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+
+static int map_file(struct pretrained_file *out, const char *path, struct error *err)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC), status = 0;
+	struct stat info;
+	void *bytes;
+
+	if (fd < 0)
+		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	if (fstat(fd, &info) < 0 || !S_ISREG(info.st_mode) || info.st_size == 0)
+		status = error_set(err, "'%s' is empty or not a regular file", path);
+	else if ((bytes = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_SHARED, fd, 0)) ==
+		 MAP_FAILED)
+		status = error_set(err, "cannot map '%s': %s", path, strerror(errno));
+	else
+		*out = (struct pretrained_file){ bytes, (size_t)info.st_size };
+	close(fd);
+	return status;
+}
+
+static int add_tensors(struct safetensors *all, const struct pretrained_file *file,
+		       struct error *err)
+{
+	struct safetensors shard;
+	int status = 0;
+
+	if (safetensors_read(&shard, file->bytes, file->length, err) < 0)
+		return -1;
+	for (size_t i = 0; i < shard.count && status == 0; i++) {
+		if (safetensors_find(all, shard.entries[i].name)) {
+			status = error_set(err, "tensor '%s' is also in an earlier file",
+					   shard.entries[i].name);
+			continue;
+		}
+		all->entries = xgrow(all->entries, all->count, sizeof(*all->entries));
+		all->entries[all->count++] = shard.entries[i];
+		shard.entries[i].name = NULL;
+	}
+	safetensors_release(&shard);
+	return status;
+}
+
+int pretrained_open(struct pretrained *out, char *const *paths, size_t count, struct error *err)
+{
+	struct pretrained all = { .files = xcalloc(count, sizeof(*all.files)) };
+	int status = 0;
+
+	for (size_t i = 0; i < count && status == 0; i++) {
+		status = map_file(&all.files[i], paths[i], err);
+		all.file_count += status == 0;
+		if (status == 0 && add_tensors(&all.tensors, &all.files[i], err) < 0)
+			status = error_prefix(err, "'%s'", paths[i]);
+	}
+	if (status == 0)
+		*out = all;
+	else
+		pretrained_release(&all);
+	return status;
+}
+
+void pretrained_evict(const struct pretrained *pretrained)
+{
+	for (size_t i = 0; i < pretrained->file_count; i++)
+		madvise(pretrained->files[i].bytes, pretrained->files[i].length, MADV_DONTNEED);
+}
+
+void pretrained_release(struct pretrained *pretrained)
+{
+	for (size_t i = 0; i < pretrained->file_count; i++)
+		munmap(pretrained->files[i].bytes, pretrained->files[i].length);
+	free(pretrained->files);
+	safetensors_release(&pretrained->tensors);
+	*pretrained = (struct pretrained){ 0 };
+}
