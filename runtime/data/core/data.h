@@ -40,6 +40,7 @@ struct sparse_rows {
  * - floats [count][shape], scaled in the same way if `scale` is set;
  * - sparse rows: the shape is the number of columns;
  * - tokens, in `pieces`: the shape is the context length, and the targets are the next tokens.
+ *   If `masked` is set, each piece is one sample of its own length; see chat_record.h.
  * All pointers are owned, except that pieces point into `files`, as do floats if there are files.
  */
 struct dataset {
@@ -50,6 +51,7 @@ struct dataset {
 	uint32_t *rows;	      /* [count] index of each sample in pieces or floats; NULL: in order */
 	size_t stride;	      /* bytes between the samples of a piece */
 	size_t token_width;   /* 1, 2 or 4 bytes, little-endian; 0: no tokens */
+	bool masked;	      /* some tokens are not trained on: their targets are -1 */
 	float *scale, *shift; /* [channels]; NULL: no scaling */
 	float *floats;
 	struct sparse_rows sparse;
@@ -121,6 +123,14 @@ struct data_format {
 	 */
 	int (*prepare)(const void *params, const char *path, struct cache_file **out,
 		       struct error *err);
+	/*
+	 * Optional, if `prepare` may give another result later. `store` saves the prepared file for
+	 * `path` in a directory of the run, unless it is there already. After `use_store`, the
+	 * format reads the files in that directory in place of their sources.
+	 */
+	int (*store)(const void *params, const char *path, const struct cache_file *prepared,
+		     const char *directory, struct error *err);
+	void (*use_store)(void *params, const char *directory);
 	bool folders;			/* a folder is one input, not a list of shards */
 	size_t stored_offset;		/* offset of the struct stored in the params; 0: none */
 	const struct rows_source *rows; /* reader of inference inputs; NULL: unsupported */
@@ -130,6 +140,8 @@ struct data_format {
 
 extern const struct registry data_formats;
 
+/* Calls use_store, if there is a format and it has one. */
+void data_use_store(const struct part *format, const char *directory);
 /* Reads the metadata of the training split that is needed to build a model. May load the samples
  * too. */
 int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
