@@ -17,6 +17,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/log.h"
 
@@ -50,9 +51,7 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 	unsigned long long start = json_get_count(facts, "start_step", 0);
 	struct buf text = { 0 };
 
-	buf_addf(&text, "%.0f samples/s", speed);
-	if (tokens > 0)
-		buf_addf(&text, ", %.0f tokens/s", tokens * speed / mean);
+	progress_add_speed(&text, speed, tokens > 0 ? tokens * speed / mean : 0);
 	if (!live && start)
 		buf_addf(&text, " since step %llu", start);
 	table_add(table, "speed");

@@ -54,11 +54,14 @@ void scores_add_rows(struct table *table, const struct json *scores, const char 
 {
 	double loss = json_get_real(scores, "loss", NAN);
 	double accuracy = json_get_real(scores, "accuracy", NAN);
+	double perplexity = json_get_real(scores, "perplexity", NAN);
 	double auc = json_get_real(scores, "roc_auc", NAN);
 	double r2 = json_get_real(scores, "r2", NAN), rmse = json_get_real(scores, "rmse", NAN);
 
 	if (add_label(table, scores, is_test(scores) ? test_loss : "loss", loss))
 		table_add(table, "%.6g", loss);
+	if (add_label(table, scores, "perplexity", perplexity))
+		table_add(table, "%.2f", perplexity);
 	if (add_label(table, scores, "accuracy", accuracy))
 		table_add(table, "%.2f %%", 100 * accuracy);
 	if (add_label(table, scores, "ROC AUC", auc))

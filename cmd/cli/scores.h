@@ -6,9 +6,9 @@
 struct json;
 struct table;
 
-/* Adds a label and a value for each of loss, accuracy, ROC AUC, R2, RMSE and the baseline that is
- * known. Labels start with the name of the split, except on test data, where `test_loss` is the
- * label of the loss. */
+/* Adds a label and a value for each of loss, perplexity, accuracy, ROC AUC, R2, RMSE and the
+ * baseline that is known. Labels start with the name of the split, except on test data, where
+ * `test_loss` is the label of the loss. */
 void scores_add_rows(struct table *table, const struct json *scores, const char *test_loss);
 /* Warns if the model is not significantly better than the baseline. */
 void scores_warn(const struct json *scores);

@@ -55,6 +55,7 @@ static void add_scores(struct figure **at, const struct json *model)
 		int decimals;
 	} scores[] = {
 		{ "accuracy", "Accuracy", "Validation accuracy", " %", 100, 2 },
+		{ "perplexity", "Perplexity", "Validation perplexity", "", 1, 2 },
 		{ "roc_auc", "ROC AUC", "Validation ROC AUC", "", 1, 4 },
 		{ "r2", "R²", "Validation R²", "", 1, 3 },
 	};

@@ -22,6 +22,7 @@
 #include "lib/plan/plan.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/progress.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
@@ -284,9 +285,8 @@ static void print_trained(struct table *table, const struct json *result)
 	struct buf speed = { 0 };
 	char time[32];
 
-	buf_addf(&speed, "%.0f samples/s", json_get_real(result, "samples_per_s", 0));
-	if (json_get(result, "tokens_per_s"))
-		buf_addf(&speed, ", %.0f tokens/s", json_get_real(result, "tokens_per_s", 0));
+	progress_add_speed(&speed, json_get_real(result, "samples_per_s", 0),
+			   json_get_real(result, "tokens_per_s", 0));
 	table_add(table, "trained");
 	table_add(table, "%llu steps in %s%s%s", step,
 		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),

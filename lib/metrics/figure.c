@@ -45,6 +45,8 @@ const struct figure figures[] = {
 	{ "eval", "loss", "loss/test", "test_loss", "Loss on the test data.", .diverges = true },
 	{ "eval", "accuracy", "accuracy", "test_accuracy_ratio",
 	  "Accuracy on the test data, as a fraction." },
+	{ "eval", "perplexity", "perplexity", "test_perplexity", "Perplexity on the test data.",
+	  .diverges = true },
 	{ "eval", "r2", "r2", "test_r2", "Coefficient of determination on the test data." },
 	{ "eval", "rmse", "rmse", "test_rmse", "Root mean squared error on the test data." },
 	{ "eval", "roc_auc", "roc_auc", "test_roc_auc",

@@ -61,6 +61,8 @@ static void add_training(struct json *to, const struct progress_totals *t)
 		json_add_text(to, "split", eval_split(t->validation));
 		json_add_real(to, "test_loss", t->evals[t->eval_count - 1].loss);
 		json_add_real(to, "accuracy", t->evals[t->eval_count - 1].accuracy);
+		if (t->perplexity)
+			json_add_real(to, "perplexity", exp(t->evals[t->eval_count - 1].loss));
 		progress_add_r2(to, &t->evals[t->eval_count - 1]);
 	}
 	if (t->model)
@@ -69,7 +71,7 @@ static void add_training(struct json *to, const struct progress_totals *t)
 	json_add_real(to, "since_start_s", t->here_s);
 	json_add_real(to, "samples_per_s", samples_per_s);
 	if (t->tokens_per_sample)
-		json_add_real(to, "tokens_per_s", samples_per_s * (double)t->tokens_per_sample);
+		json_add_real(to, "tokens_per_s", t->here_s > 0 ? (double)t->tokens_seen / t->here_s : 0);
 }
 
 void status_add_totals(struct json *to, const struct progress_totals *t)

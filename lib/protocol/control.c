@@ -96,6 +96,7 @@ static const struct field ready_fields[] = {
 	FIELD(control_ready, steps_per_epoch),
 	FIELD(control_ready, loss),
 	FIELD(control_ready, accuracy),
+	FIELD(control_ready, perplexity),
 	FIELD(control_ready, labels),
 	FIELD(control_ready, asynchronous),
 	FIELD(control_ready, sums_s),
@@ -120,7 +121,8 @@ static const struct field step_fields[] = {
 	FIELD(control_step, epsilon),	  FIELD(control_step, best.by),
 	FIELD(control_step, best.step),	  FIELD(control_step, best.value),
 	FIELD(control_step, best.since),  FIELD(control_step, queued_s),
-	FIELD(control_step, queued_from), { 0 },
+	FIELD(control_step, queued_from), FIELD(control_step, ignored),
+	FIELD(control_step, padding),	  { 0 },
 };
 
 static const struct field chunk_fields[] = {

@@ -167,7 +167,8 @@ struct control_ready {
 	uint64_t parameters, samples, test_samples, steps, steps_per_epoch;
 	char *loss;	   /* name, owned */
 	bool accuracy;	   /* accuracy is defined for this loss */
-	uint64_t labels;   /* targets per sample; step counts are in targets */
+	bool perplexity;   /* the loss is the negative log-likelihood of tokens */
+	uint64_t labels;   /* positions per sample; step counts are in positions */
 	bool asynchronous; /* ranks report their own steps, not in lockstep */
 	double sums_s;	   /* time per step that layers spend in cross-rank reductions */
 	double mean_loss;  /* test loss of always predicting the training mean; NAN: classification
@@ -187,6 +188,7 @@ struct control_step {
 	uint64_t step; /* steps completed, from 1 */
 	double loss_sum, lr, gradient_norm;
 	uint64_t correct, count;
+	uint64_t ignored, padding; /* positions without a target; see struct score */
 	double data_s, compute_s, comm_s, exposed_comm_s, step_s;
 	double queued_s;      /* longest queueing delay of a message to this rank */
 	uint32_t queued_from; /* sender of that message */

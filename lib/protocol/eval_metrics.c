@@ -60,6 +60,8 @@ void eval_metrics_add(struct json *to, const struct eval_sums *sums)
 	json_add_count(to, "samples", sums->samples);
 	json_add_real(to, "loss", sums->loss);
 	json_add_real(to, "accuracy", sums->accuracy);
+	if (sums->perplexity)
+		json_add_real(to, "perplexity", exp(sums->loss));
 	if (sums->classes && sums->classes->classes == 2)
 		json_add_real(to, "roc_auc", class_scores_roc_auc(sums->classes));
 	if (sums->regression || !isnan(sums->mean_loss)) {

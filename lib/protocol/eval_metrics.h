@@ -13,6 +13,7 @@ struct json;
 struct eval_sums {
 	bool validation; /* this split is also used for model selection */
 	bool regression; /* implied by a mean_loss */
+	bool perplexity; /* the loss is the negative log-likelihood of tokens */
 	uint64_t samples;
 	double loss;	       /* mean */
 	double accuracy;       /* NAN: regression */
@@ -28,7 +29,7 @@ struct eval_sums {
 double eval_r2(double mse, double label_variance);
 const char *eval_split(bool validation); /* "validation" or "test" */
 bool eval_is_validation(const struct json *metrics);
-/* Adds `split`, `samples`, `loss` and `accuracy`, and where they apply `r2`, `rmse`,
+/* Adds `split`, `samples`, `loss` and `accuracy`, and where they apply `perplexity`, `r2`, `rmse`,
  * `baseline_rmse`, `roc_auc`, `majority_class`, `majority_accuracy` and `beats_baseline`. */
 void eval_metrics_add(struct json *to, const struct eval_sums *sums);
 

@@ -27,6 +27,7 @@ void evaluations_begin(struct evaluations *evals, const struct control_ready *re
 	char text[CLASS_TEXT], *name;
 
 	evals->constants = (struct eval_sums){ .validation = validation,
+					       .perplexity = ready->perplexity,
 					       .samples = ready->test_samples,
 					       .label_variance = ready->label_variance,
 					       .mean_loss = ready->mean_loss,

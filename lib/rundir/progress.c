@@ -52,7 +52,6 @@ struct progress {
 	double began, shown, told, rated, checked;
 	uint64_t loss_epoch; /* epoch that totals.epoch_loss belongs to */
 	uint64_t rated_bytes;
-	uint64_t labels; /* targets of one sample */
 	double rate_bytes_per_s;
 	uint32_t gpus;	/* ranks that compute on one */
 	char *gpu;	/* name of the first; owned */
@@ -166,9 +165,9 @@ void progress_begin(struct progress *progress, const struct control_ready *ready
 	progress->totals.parameters = ready->parameters;
 	progress->accuracy = ready->accuracy;
 	progress->totals.tokens_per_sample = ready->labels > 1 ? ready->labels : 0;
+	progress->totals.perplexity = ready->perplexity;
 	progress->asynchronous = ready->asynchronous;
 	progress->drift = drift_none();
-	progress->labels = ready->labels ? ready->labels : 1;
 	if (ready->sums_s >= LONG_SUMS_S)
 		log_warn("synchronised batch norm adds a network round trip to every layer, %.2g s "
 			 "per step on these links; to avoid that, set `sync: no` on each "
@@ -278,27 +277,19 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 	const struct progress_totals *t = &progress->totals;
 	double steps_per_s = speed_steps_per_s(progress->speed);
 	double left = steps_per_s > 0 ? (double)(t->steps - t->step) / steps_per_s : 0;
-	char rate_text[32], left_text[32], ratio_text[32], drift_text[112];
+	char rate_text[32], left_text[32], ratio_text[32], drift_text[112], speed[PROGRESS_SPEED];
 
+	progress_show_speed(speed, t, speed_samples_per_s(progress->speed));
 	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
 	units_show_rate(rate_text, sizeof(rate_text), progress->rate_bytes_per_s);
 	units_show_seconds(left_text, sizeof(left_text), left);
 	add_common(progress, "  ", full);
 	add_common(progress, "\t", narrow); /* the least important fields come last */
-	buf_addf(narrow, "\tleft %s\t%.0f samples/s", left_text,
-		 speed_samples_per_s(progress->speed));
-	if (t->eval_count && progress->accuracy) {
-		double percent = 100 * t->evals[t->eval_count - 1].accuracy;
-
-		buf_addf(full, "  accuracy %.2f %%", percent);
-		buf_addf(narrow, "\t%.2f %%", percent);
-	} else if (t->eval_count && !isnan(t->evals[t->eval_count - 1].r2)) {
-		buf_addf(full, "  R2 %.3f", t->evals[t->eval_count - 1].r2);
-		buf_addf(narrow, "\tR2 %.3f", t->evals[t->eval_count - 1].r2);
-	}
+	buf_addf(narrow, "\tleft %s\t%s", left_text, speed);
+	progress_add_score(t, full, narrow);
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
-	buf_addf(full, "  %.0f samples/s  %s%s%s  left %s", speed_samples_per_s(progress->speed),
+	buf_addf(full, "  %s  %s%s%s  left %s", speed,
 		 rate_text, ratio_text[0] ? "  " : "", ratio_text, left_text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
 	buf_addf(narrow, "\t%s\t%s", rate_text, ratio_text);
@@ -330,7 +321,7 @@ static void show_live(struct progress *progress)
 static void show_step(struct progress *progress)
 {
 	double since = clock_now() - progress->shown;
-	char loss[32];
+	char loss[32], speed[PROGRESS_SPEED];
 
 	if (progress->env.quiet)
 		return;
@@ -338,13 +329,13 @@ static void show_step(struct progress *progress)
 		if (since >= LIVE_S)
 			show_live(progress);
 	} else if (since >= PLAIN_S) {
-		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s, %.0f samples/s",
+		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s, %s",
 			     (unsigned long long)epoch_of(progress, progress->totals.step),
 			     (unsigned long long)epochs(progress),
 			     (unsigned long long)progress->totals.step,
 			     (unsigned long long)progress->totals.steps,
 			     units_show_loss(loss, sizeof(loss), progress->totals.last_loss),
-			     speed_samples_per_s(progress->speed));
+			     progress_show_speed(speed, &progress->totals, speed_samples_per_s(progress->speed)));
 		progress->shown = clock_now();
 	}
 }
@@ -400,24 +391,25 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	struct progress_totals *t = &progress->totals;
 
 	/* Asynchronous ranks without samples report too; a command's loss may be unknown. */
-	if (sum.count == 0 && !progress->env.of_command)
+	if (sum.count + sum.ignored == 0 && !progress->env.of_command)
 		return progress->asynchronous
 			       ? 0
 			       : error_set(err, "internal error: step %llu had no samples",
 					   (unsigned long long)sum.step);
-	if (sum.count) {
+	if (sum.count + sum.ignored)
 		add_to_epoch(progress, &sum);
+	if (sum.count)
 		t->last_loss = sum.loss_sum / (double)sum.count;
-	}
 	t->step = sum.step;
 	t->times.step_s += sum.step_s;
 	t->times.comm_s += sum.comm_s;
 	t->times.exposed_comm_s += sum.exposed_comm_s;
-	t->samples_seen += sum.count / progress->labels;
+	t->samples_seen += step_samples(&sum, t);
+	t->tokens_seen += step_tokens(&sum);
 	traffic_add(&t->traffic, &sum.traffic);
 	t->epsilon = sum.epsilon;
 	progress->drift = sum.drift;
-	speed_step(progress->speed, sum.count / progress->labels, clock_now());
+	speed_step(progress->speed, step_samples(&sum, t), clock_now());
 	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));
 	progress->step_s[t->step_count++] = sum.step_s;
 	t->step_s = progress->step_s;

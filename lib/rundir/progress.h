@@ -10,6 +10,7 @@
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/traffic.h"
 
+struct buf;
 struct class_scores;
 struct control_ready;
 struct control_step;
@@ -52,9 +53,9 @@ struct progress_eval {
 	struct best best;		   /* of all evaluations up to this one */
 };
 
-/* Totals of a run so far. samples_seen, traffic and evals cover the steps after start_step. */
+/* Totals of a run so far. Samples, tokens, traffic and evals cover the steps after start_step. */
 struct progress_totals {
-	uint64_t step, steps, steps_per_epoch, samples_seen, parameters;
+	uint64_t step, steps, steps_per_epoch, samples_seen, tokens_seen, parameters;
 	struct traffic traffic;
 	uint64_t start_step;				 /* steps completed before this attempt */
 	double elapsed_s;				 /* over all resumes */
@@ -62,7 +63,8 @@ struct progress_totals {
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
 	const char *slow;   /* warning while steps are slow, else NULL; valid until the next step */
 	const char *advice; /* from progress_env.advise; NULL: none */
-	uint64_t tokens_per_sample; /* 0: the samples are not token sequences */
+	uint64_t tokens_per_sample; /* with padding; 0: the samples are not token sequences */
+	bool perplexity;	    /* the loss is the negative log-likelihood of tokens */
 	double last_loss;	    /* of the last batch */
 	double epoch_loss;	    /* mean over the targets of the last step's epoch so far */
 	uint64_t epoch_targets;	    /* their number; 0: epoch_loss is unknown */
@@ -126,6 +128,14 @@ void progress_server(const struct progress *progress, struct control_server *ser
 /* Shows `full` as the live line on a terminal. If it is too long, shows as many of the
  * tab-separated fields of `narrow` as fit. */
 void progress_show(const char *full, const char *narrow);
+/* Adds "1200 samples/s", or "0.24 samples/s, 123 tokens/s" if tokens_per_s is positive. */
+void progress_add_speed(struct buf *line, double samples_per_s, double tokens_per_s);
+enum { PROGRESS_SPEED = 80 };
+/* Writes the same text to `out`, for samples of the mean length so far, and returns it. */
+char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals *totals,
+			  double samples_per_s);
+/* Adds the main score of the last evaluation, if there is one, to both forms of the live line. */
+void progress_add_score(const struct progress_totals *totals, struct buf *full, struct buf *narrow);
 /* Logs a finished epoch or evaluation, which attached clients also receive. Leaves out the test
  * loss if `totals` has no evaluations, and the speed if it is NAN. */
 void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,

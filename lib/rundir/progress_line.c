@@ -49,11 +49,51 @@ void progress_show(const char *full, const char *narrow)
 	buf_release(&line);
 }
 
+void progress_add_speed(struct buf *line, double samples_per_s, double tokens_per_s)
+{
+	buf_addf(line, "%.*f samples/s", tokens_per_s > 0 && samples_per_s < 10 ? 2 : 0,
+		 samples_per_s);
+	if (tokens_per_s > 0)
+		buf_addf(line, ", %.0f tokens/s", tokens_per_s);
+}
+
+char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals *totals,
+			  double samples_per_s)
+{
+	bool tokens = totals->tokens_per_sample && totals->samples_seen;
+	double length = tokens ? (double)totals->tokens_seen / (double)totals->samples_seen : 0;
+	struct buf text = { 0 };
+
+	progress_add_speed(&text, samples_per_s, samples_per_s * length);
+	snprintf(out, PROGRESS_SPEED, "%s", buf_text(&text));
+	buf_release(&text);
+	return out;
+}
+
+void progress_add_score(const struct progress_totals *totals, struct buf *full, struct buf *narrow)
+{
+	const struct progress_eval *eval;
+
+	if (totals->eval_count == 0)
+		return;
+	eval = &totals->evals[totals->eval_count - 1];
+	if (totals->perplexity) {
+		buf_addf(full, "  perplexity %.2f", exp(eval->loss));
+		buf_addf(narrow, "\tperplexity %.2f", exp(eval->loss));
+	} else if (!isnan(eval->accuracy)) {
+		buf_addf(full, "  accuracy %.2f %%", 100 * eval->accuracy);
+		buf_addf(narrow, "\t%.2f %%", 100 * eval->accuracy);
+	} else if (!isnan(eval->r2)) {
+		buf_addf(full, "  R2 %.3f", eval->r2);
+		buf_addf(narrow, "\tR2 %.3f", eval->r2);
+	}
+}
+
 void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
 			double samples_per_s)
 {
 	struct buf line = { 0 };
-	char loss[32];
+	char loss[32], speed[PROGRESS_SPEED];
 
 	buf_addf(&line, "epoch %llu/%llu", (unsigned long long)eval->epoch,
 		 (unsigned long long)((totals->steps - 1) / totals->steps_per_epoch + 1));
@@ -63,6 +103,8 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 	if (totals->eval_count)
 		buf_addf(&line, ", %s loss %s", eval_split(totals->validation),
 			 units_show_loss(loss, sizeof(loss), eval->loss));
+	if (totals->eval_count && totals->perplexity)
+		buf_addf(&line, ", perplexity %.2f", exp(eval->loss));
 	if (!isnan(eval->accuracy))
 		buf_addf(&line, ", accuracy %.2f %%", 100 * eval->accuracy);
 	else if (!isnan(eval->r2))
@@ -70,7 +112,7 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 	if (!isnan(eval->worst_accuracy))
 		buf_addf(&line, " (%.2f %% on the worst rank)", 100 * eval->worst_accuracy);
 	if (!isnan(samples_per_s))
-		buf_addf(&line, ", %.0f samples/s", samples_per_s);
+		buf_addf(&line, ", %s", progress_show_speed(speed, totals, samples_per_s));
 	log_info("%s", buf_text(&line));
 	buf_release(&line);
 }

@@ -44,6 +44,7 @@ void progress_totals_merge(struct progress_totals *all, const struct progress_to
 	if (all->here_s > 0)
 		sum.start_step = all->start_step;
 	sum.samples_seen += all->samples_seen;
+	sum.tokens_seen += all->tokens_seen;
 	sum.here_s += all->here_s;
 	traffic_add(&sum.traffic, &all->traffic);
 	sum.slow = NULL;

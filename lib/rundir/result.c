@@ -51,6 +51,7 @@ struct json *result_model(const struct json *row, bool best)
 					    "samples",
 					    "loss",
 					    "accuracy",
+					    "perplexity",
 					    "roc_auc",
 					    "precision",
 					    "recall",

@@ -17,6 +17,8 @@ struct control_step step_merge(const struct control_step *parts, uint32_t count)
 		sum.loss_sum += part->loss_sum;
 		sum.correct += part->correct;
 		sum.count += part->count;
+		sum.ignored += part->ignored;
+		sum.padding += part->padding;
 		sum.gradient_norm += part->gradient_norm / n;
 		sum.data_s += part->data_s / n;
 		sum.compute_s += part->compute_s / n;
@@ -29,6 +31,17 @@ struct control_step step_merge(const struct control_step *parts, uint32_t count)
 	}
 	sum.drift = drift_merge(&parts[0].drift, sizeof(*parts), count);
 	return sum;
+}
+
+uint64_t step_samples(const struct control_step *sum, const struct progress_totals *totals)
+{
+	return (sum->count + sum->ignored) /
+	       (totals->tokens_per_sample ? totals->tokens_per_sample : 1);
+}
+
+uint64_t step_tokens(const struct control_step *sum)
+{
+	return sum->count + sum->ignored - sum->padding;
 }
 
 static struct json *new_row(const struct control_step *sum)
@@ -58,17 +71,16 @@ static void add_costs(struct json *json, const struct control_step *sum)
 struct json *step_row(const struct control_step *sum, uint64_t epoch,
 		      const struct progress_totals *totals)
 {
-	uint64_t labels = totals->tokens_per_sample ? totals->tokens_per_sample : 1;
 	struct json *json = new_row(sum);
 
 	json_add_count(json, "epoch", epoch);
 	json_add_real(json, "loss", sum->loss_sum / (double)sum->count);
 	json_add_real(json, "lr", sum->lr);
 	json_add_real(json, "gradient_norm", sum->gradient_norm);
-	json_add_real(json, "samples_per_s", (double)(sum->count / labels) / sum->step_s);
+	json_add_real(json, "samples_per_s", (double)step_samples(sum, totals) / sum->step_s);
 	if (totals->tokens_per_sample)
-		json_add_real(json, "tokens_per_s", (double)sum->count / sum->step_s);
-	json_add_real(json, "epoch_loss", totals->epoch_loss);
+		json_add_real(json, "tokens_per_s", (double)step_tokens(sum) / sum->step_s);
+	json_add_real(json, "epoch_loss", totals->epoch_targets ? totals->epoch_loss : NAN);
 	json_add_count(json, "epoch_targets", totals->epoch_targets);
 	add_costs(json, sum);
 	return json;

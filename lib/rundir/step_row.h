@@ -11,6 +11,9 @@ struct progress_totals;
 
 /* Returns the sums and means of parts[count], in rank order. */
 struct control_step step_merge(const struct control_step *parts, uint32_t count);
+/* Returns the samples of a step, and the tokens that they have without padding. */
+uint64_t step_samples(const struct control_step *sum, const struct progress_totals *totals);
+uint64_t step_tokens(const struct control_step *sum);
 /* `totals` already include the step. Caller frees. */
 struct json *step_row(const struct control_step *sum, uint64_t epoch,
 		      const struct progress_totals *totals);

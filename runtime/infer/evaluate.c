@@ -101,6 +101,11 @@ size_t evaluate_classes(const struct dataset *train)
 	return train->targets && train->labels == 1 ? train->classes : 0;
 }
 
+bool evaluate_has_perplexity(const struct model *model, const struct dataset *train)
+{
+	return train->labels > 1 && train->classes > 0 && !model_has_margins(model);
+}
+
 /* Zeroed is valid. */
 struct parts {
 	struct frozen frozen;
@@ -181,6 +186,7 @@ int evaluate_builtin(struct evaluation *out, const struct job *job, const char *
 					    .regression = labelled && frozen->train.classes == 0,
 					    .names = names_of(&frozen->train),
 					    .majority = majority_of(&frozen->train, &parts.test) };
+		out->perplexity = evaluate_has_perplexity(frozen->model, &frozen->train);
 		class_scores_new(&out->classes, single ? frozen->train.classes : 0, true);
 		out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0,
 				      parts.test.count, &out->classes);
@@ -203,6 +209,7 @@ void evaluation_add_json(struct json *json, const struct evaluation *evaluation,
 	struct eval_sums sums = {
 		.validation = validation,
 		.regression = evaluation->regression,
+		.perplexity = evaluation->perplexity,
 		.samples = evaluation->samples,
 		.loss = evaluation->score.loss_sum / count,
 		.accuracy = evaluation->accuracy ? (double)evaluation->score.correct / count : NAN,

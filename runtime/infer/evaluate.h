@@ -23,12 +23,15 @@ struct score evaluate(struct model *model, const float *weight, struct loader *l
 		      size_t count, struct class_scores *classes);
 /* Returns the number of classes with per-class scores: 0 for regression and language models. */
 size_t evaluate_classes(const struct dataset *train);
+/* True if the model's loss is the negative log-likelihood of tokens. */
+bool evaluate_has_perplexity(const struct model *model, const struct dataset *train);
 
 struct evaluation {
 	size_t samples, parameters;
 	struct score score;
 	bool accuracy;	 /* classification, for which accuracy is defined */
 	bool regression; /* built-in regression, for which R2 and RMSE are defined */
+	bool perplexity; /* see evaluate_has_perplexity */
 	double mean_loss, label_variance; /* see struct eval_sums */
 	struct class_scores classes;
 	struct json *names;	  /* owned class names; NULL: classes are numbered */

@@ -162,6 +162,7 @@ struct backend {
 	size_t samples, test_samples;
 	size_t labels;		   /* targets per sample */
 	bool accuracy;		   /* accuracy is defined */
+	bool perplexity;	   /* perplexity is defined */
 	size_t classes;		   /* classes with per-class scores; 0: none */
 	struct majority majority;  /* majority-class baseline */
 	double mean_loss;	   /* see dataset_mean_loss */

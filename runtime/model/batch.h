@@ -26,6 +26,10 @@ struct sparse_row {
 	size_t count;
 };
 
+/* A position of a token sequence with this target is neither trained nor scored. Shorter samples
+ * are padded with it, so the length of a sample is that up to its last target. */
+#define BATCH_IGNORED (-1.0f)
+
 /* Samples are either dense, in x[count][features], or sparse, in rows[count]; the other pointer is
  * NULL. Tokens are stored in x as integers. */
 struct batch {
@@ -34,15 +38,15 @@ struct batch {
 	float *targets; /* [count][labels]: one per sample, or one per position of a sequence */
 	size_t count;
 	size_t first; /* position of sample 0 in the global batch */
-	size_t total; /* global batch size, by which gradients are divided */
+	size_t total; /* global batch size */
 	size_t step;
 	bool training; /* enables dropout */
 	/* Gradient accumulation over micro-batches. adds: backward adds to the gradient of earlier
 	 * micro-batches. partial: more micro-batches follow. */
 	bool adds, partial;
-	/* Per-class sample weights. If set, the gradient is divided by weight_sum, their sum over
-	 * the global batch, instead of by `total`. NULL: unweighted. */
-	const float *class_weights;
+	const float *class_weights; /* per-class sample weights; NULL: unweighted */
+	/* Sum of the targets' weights over the global batch, in which ignored targets count as 0.
+	 * The gradient is divided by it. 0: divide by total * labels. */
 	double weight_sum;
 };
 
@@ -50,8 +54,15 @@ struct score {
 	double loss_sum; /* sum over the samples, without class weights */
 	double weighted; /* sum with class weights; otherwise unused */
 	size_t correct;	 /* correct predictions; unused for regression */
-	size_t count;	 /* number of targets: samples * labels */
+	size_t count;	 /* number of targets: samples * labels - ignored */
+	size_t ignored;	 /* positions without a target */
+	size_t padding;	 /* those of them that follow the last target of their sample */
 };
+
+/* Returns the length of the longest sample, at least 1. */
+size_t batch_length(const struct batch *batch, size_t labels);
+/* Returns a score with only `count`, `ignored` and `padding` set. For token sequences only. */
+struct score batch_count_targets(const struct batch *batch, size_t labels);
 
 void score_add(struct score *sum, const struct score *part);
 

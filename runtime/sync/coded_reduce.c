@@ -45,7 +45,7 @@ static const struct opt options[] = {
 /* A message. The score is coded like the gradient, so that it covers the whole batch too. */
 struct sum {
 	uint64_t step;
-	double loss, correct, targets;
+	double loss, correct, targets, ignored, padding;
 	float grad[];
 };
 
@@ -215,6 +215,8 @@ static void accumulate(struct state *state, double factor, const struct sum *sco
 	state->sum->loss += factor * score->loss;
 	state->sum->correct += factor * score->correct;
 	state->sum->targets += factor * score->targets;
+	state->sum->ignored += factor * score->ignored;
+	state->sum->padding += factor * score->padding;
 	cpu_axpy(state->sum->grad, (float)factor, grad, state->env.count);
 }
 
@@ -230,7 +232,9 @@ static int add_own(struct state *state, size_t step, const float *grad, struct e
 		accumulate(state, range->coefficient,
 			   &(struct sum){ .loss = score.loss_sum,
 					  .correct = (double)score.correct,
-					  .targets = (double)score.count },
+					  .targets = (double)score.count,
+					  .ignored = (double)score.ignored,
+					  .padding = (double)score.padding },
 			   grad);
 	}
 	return 0;
@@ -285,7 +289,9 @@ static int take_result(struct state *state, float *grad, struct score *score, st
 	if (is_root(state))
 		*score = (struct score){ .loss_sum = result->loss,
 					 .correct = (size_t)llround(result->correct),
-					 .count = (size_t)llround(result->targets) };
+					 .count = (size_t)llround(result->targets),
+					 .ignored = (size_t)llround(result->ignored),
+					 .padding = (size_t)llround(result->padding) };
 	free(result);
 	return report_taken(state, err);
 }

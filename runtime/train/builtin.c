@@ -373,6 +373,7 @@ static void builtin_describe(struct backend *backend, const struct backend_env *
 	backend->test_samples = env->test->count;
 	backend->labels = env->train->labels;
 	backend->accuracy = env->train->classes > 0;
+	backend->perplexity = evaluate_has_perplexity(backend->model, env->train);
 	backend->classes = evaluate_classes(env->train);
 	backend->majority = majority_of(env->train, env->test);
 	backend->mean_loss = dataset_mean_loss(env->train, env->test);

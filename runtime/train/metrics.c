@@ -76,6 +76,8 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 		.loss_sum = score->loss_sum * metrics->loss_scale,
 		.correct = score->correct,
 		.count = score->count,
+		.ignored = score->ignored,
+		.padding = score->padding,
 		.lr = lr,
 		.gradient_norm = gradient_norm,
 		.data_s = metrics->data_s,

@@ -220,6 +220,7 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 				       .notes = backend->notes,
 				       .asynchronous = is_paced(rank),
 				       .accuracy = backend->accuracy,
+				       .perplexity = backend->perplexity,
 				       .labels = backend->labels,
 				       .sums_s = adds_up ? (double)model_sums(backend->model) *
 								   parts->cost.alpha_s
