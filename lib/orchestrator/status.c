@@ -71,7 +71,8 @@ static void add_training(struct json *to, const struct progress_totals *t)
 	json_add_real(to, "since_start_s", t->here_s);
 	json_add_real(to, "samples_per_s", samples_per_s);
 	if (t->tokens_per_sample)
-		json_add_real(to, "tokens_per_s", t->here_s > 0 ? (double)t->tokens_seen / t->here_s : 0);
+		json_add_real(to, "tokens_per_s",
+			      t->here_s > 0 ? (double)t->tokens_seen / t->here_s : 0);
 }
 
 void status_add_totals(struct json *to, const struct progress_totals *t)

@@ -289,8 +289,8 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 	progress_add_score(t, full, narrow);
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
-	buf_addf(full, "  %s  %s%s%s  left %s", speed,
-		 rate_text, ratio_text[0] ? "  " : "", ratio_text, left_text);
+	buf_addf(full, "  %s  %s%s%s  left %s", speed, rate_text, ratio_text[0] ? "  " : "",
+		 ratio_text, left_text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
 	buf_addf(narrow, "\t%s\t%s", rate_text, ratio_text);
 }
@@ -335,7 +335,8 @@ static void show_step(struct progress *progress)
 			     (unsigned long long)progress->totals.step,
 			     (unsigned long long)progress->totals.steps,
 			     units_show_loss(loss, sizeof(loss), progress->totals.last_loss),
-			     progress_show_speed(speed, &progress->totals, speed_samples_per_s(progress->speed)));
+			     progress_show_speed(speed, &progress->totals,
+						 speed_samples_per_s(progress->speed)));
 		progress->shown = clock_now();
 	}
 }

@@ -103,7 +103,7 @@ static double time_passes(struct model *model, const struct batch *batch)
 	for (size_t i = 0; i <= WARM || (i < MOST && clock_now() < until); i++) {
 		double begun = clock_now();
 
-		model_forward(model, weight, batch, &score);
+		model_forward_training(model, weight, batch, grad, &score);
 		model_backward(model, weight, batch, grad, ignore, NULL);
 		shortest_s = fmin(shortest_s, clock_now() - begun);
 	}

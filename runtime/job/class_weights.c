@@ -21,8 +21,9 @@
 
 struct class_weights {
 	const struct dataset *train;
-	float *weights;	     /* [train->classes] */
-	double mean;	     /* over the training samples */
+	float *weights;	     /* [train->classes]; NULL for masked data */
+	struct batch one;    /* for masked data: room for a sample */
+	double mean;	     /* over the training samples; only without `whole` */
 	struct shard *whole; /* global batches; NULL: ranks have their own samples */
 };
 
@@ -197,27 +198,34 @@ int class_weights_new(struct class_weights **out, const struct job *job,
 		      const struct dataset *train, bool names, struct error *err)
 {
 	const struct opt_texts *texts = &job->params.class_weights;
+	bool none = class_weights_none(texts);
 	struct class_weights *weights;
 	int status = 0;
 
 	*out = NULL;
-	if (class_weights_none(texts))
+	if (none && !train->masked)
 		return 0;
-	if (train->classes == 0 || !train->targets || train->labels != 1)
+	if (!none && (train->classes == 0 || !train->targets || train->labels != 1))
 		return error_set(err, KEY ": class weights need a classification task, but %s",
 				 train->classes ? "the targets are tokens"
 						: "this is a regression task");
 	weights = *out = xcalloc(1, sizeof(*weights));
 	weights->train = train;
-	weights->weights = xcalloc(train->classes, sizeof(*weights->weights));
-	for (size_t i = 0; i < train->classes; i++)
-		weights->weights[i] = 1;
 	if (job->shard.kind == SHARD_IID) {
 		weights->whole =
 			shard_new(&job->shard, train, job->params.batch, 0, 1, job->params.seed);
 		if (job->loader_params.drop_last)
 			shard_drop_last(weights->whole);
 	}
+	if (train->masked) {
+		weights->one = (struct batch){ .x = xcalloc(train->labels, sizeof(float)),
+					       .targets = xcalloc(train->labels, sizeof(float)),
+					       .count = 1 };
+		return 0;
+	}
+	weights->weights = xcalloc(train->classes, sizeof(*weights->weights));
+	for (size_t i = 0; i < train->classes; i++)
+		weights->weights[i] = 1;
 	if (is_word(texts, "balanced"))
 		balance(weights);
 	else if (names)
@@ -237,17 +245,30 @@ static double pooled_mean_weight(const struct class_weights *weights)
 	return total ? sum / (double)total : 1;
 }
 
+/* Returns the sum of the weights of a training sample's targets. */
+static double sample_weight(struct class_weights *weights, uint32_t sample)
+{
+	const struct dataset *train = weights->train;
+
+	if (weights->weights)
+		return weights->weights[(size_t)train->targets[sample]];
+	dataset_gather(train, &sample, &weights->one);
+	return (double)batch_count_targets(&weights->one, train->labels).count;
+}
+
 int class_weights_share(struct class_weights *weights, struct net *net, const struct group *world,
 			struct error *err)
 {
 	const struct dataset *train = weights->train;
 
-	if (coll_broadcast(net, world, group_index(world, 0), weights->weights,
-			   train->classes * sizeof(*weights->weights), err) < 0)
+	if (weights->weights && coll_broadcast(net, world, group_index(world, 0), weights->weights,
+					       train->classes * sizeof(*weights->weights), err) < 0)
 		return -1;
+	if (weights->whole)
+		return 0;
 	weights->mean = 0;
-	for (size_t i = 0; i < train->count; i++)
-		weights->mean += (double)weights->weights[(size_t)train->targets[i]];
+	for (uint32_t i = 0; i < train->count; i++)
+		weights->mean += sample_weight(weights, i);
 	weights->mean =
 		train->pooled ? pooled_mean_weight(weights) : weights->mean / (double)train->count;
 	return 0;
@@ -268,8 +289,7 @@ struct batch class_weights_add(struct class_weights *weights, const struct batch
 	samples = shard_step(weights->whole, batch->step, &count, &first, &total);
 	weighted.weight_sum = 0;
 	for (size_t i = 0; i < count; i++)
-		weighted.weight_sum +=
-			(double)weights->weights[(size_t)weights->train->targets[samples[i]]];
+		weighted.weight_sum += sample_weight(weights, samples[i]);
 	return weighted;
 }
 
@@ -279,5 +299,7 @@ void class_weights_free(struct class_weights *weights)
 		return;
 	shard_free(weights->whole);
 	free(weights->weights);
+	free(weights->one.x);
+	free(weights->one.targets);
 	free(weights);
 }

@@ -1,5 +1,6 @@
 /* Class weights for the training loss. The loss is the weighted mean over the global batch, as
- * in PyTorch's CrossEntropyLoss(weight=...). */
+ * in PyTorch's CrossEntropyLoss(weight=...). In masked data, targets have the weight 1 and ignored
+ * positions 0, as with its ignore_index. */
 #ifndef DSTRAIN_RUNTIME_JOB_CLASS_WEIGHTS_H
 #define DSTRAIN_RUNTIME_JOB_CLASS_WEIGHTS_H
 
@@ -24,7 +25,7 @@ void class_weights_expand(struct settings *given);
 void class_weights_check(const struct opt_texts *texts, const struct settings *resolved,
 			 struct problems *problems);
 
-/* Sets *out to NULL if all classes have equal weight. `names` is true if this rank has the class
+/* Sets *out to NULL if all samples have equal weight. `names` is true if this rank has the class
  * names; other ranks receive the weights from rank 0 in class_weights_share. Borrows `train`. */
 int class_weights_new(struct class_weights **out, const struct job *job,
 		      const struct dataset *train, bool names, struct error *err);

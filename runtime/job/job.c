@@ -418,6 +418,7 @@ struct model_env job_model_env(const struct job *job, const struct dataset *data
 				   .classes = dataset->classes,
 				   .labels = dataset->labels,
 				   .vocabulary = dataset->vocabulary,
+				   .masked = dataset->masked,
 				   .recompute = (enum model_recompute)job->params.recompute,
 				   .init = (enum model_init_rule)job->model_params.init,
 				   .seed = job->params.seed + job->model_params.seed_offset };

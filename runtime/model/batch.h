@@ -40,6 +40,9 @@ struct batch {
 	size_t first; /* position of sample 0 in the global batch */
 	size_t total; /* global batch size */
 	size_t step;
+	/* Set only within a model: x and targets are packed as [count][length], where length is
+	 * that of the longest sample. 0: they have the data's shape. */
+	size_t length;
 	bool training; /* enables dropout */
 	/* Gradient accumulation over micro-batches. adds: backward adds to the gradient of earlier
 	 * micro-batches. partial: more micro-batches follow. */

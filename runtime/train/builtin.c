@@ -40,7 +40,7 @@ struct builtin {
 	struct file_watch *inputs;
 	const struct batch *batch; /* of the step */
 	size_t step, ranks_here;
-	struct class_weights *weights; /* NULL: classes count alike */
+	struct class_weights *weights; /* NULL: all samples have the same weight */
 	struct batch weighted;
 	struct gpu_group gpus;
 	struct sync *sync;	  /* NULL until the start */
@@ -223,7 +223,7 @@ static int builtin_gradients(struct backend *backend, model_ready *ready, void *
 	while (model_part(model, builtin->batch, &part)) {
 		struct score own;
 
-		model_forward(model, backend->weight, &part, &own);
+		model_forward_training(model, backend->weight, &part, backend->grad, &own);
 		if (model_check(model, err) < 0)
 			return -1;
 		if (!isfinite(own.loss_sum) && !backend->tolerates)
@@ -281,8 +281,8 @@ static double builtin_loss(struct backend *backend, size_t step, const float *we
 	if (score.count == 0)
 		return 0;
 	if (builtin->weights)
-		return score.weighted / weighted.weight_sum * (double)batch->total /
-		       (double)score.count;
+		return (batch->class_weights ? score.weighted : score.loss_sum) /
+		       batch->weight_sum * (double)batch->total / (double)batch->count;
 	return score.loss_sum / (double)score.count;
 }
 

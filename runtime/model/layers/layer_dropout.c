@@ -23,10 +23,11 @@ static int plan_dropout(const void *params, const struct shape *input, const str
 	return 0;
 }
 
-/* One draw serves two features, 32 bits each. */
+/* One draw serves two features, 32 bits each. Draws are numbered as for samples of the planned
+ * size, so that they do not depend on the length of a micro-batch. */
 static void draw_kept(const struct layer_call *call, double rate)
 {
-	size_t features = call->inputs, pairs = (features + 1) / 2;
+	size_t features = call->inputs, pairs = (shape_count(&call->plan->output) + 1) / 2;
 	uint64_t threshold = (uint64_t)(rate * 0x1p32);
 	unsigned char *kept = call->scratch;
 
