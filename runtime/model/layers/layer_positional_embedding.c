@@ -1,4 +1,6 @@
 /* Adds a learned position embedding to each position of a sequence. */
+#include <string.h>
+
 #include "lib/base/error.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
@@ -51,11 +53,12 @@ static void positional_embedding_forward(const struct layer_call *call, const fl
 static void positional_embedding_backward(const struct layer_call *call, const float *in,
 					  const float *out, float *dout, float *din)
 {
-	size_t count = call->inputs;
+	size_t count = call->inputs, unused = shape_count(&call->plan->tensor[0].shape) - count;
 
 	(void)in;
 	(void)out;
 	vector_sum_rows(call->pool, call->grad[0], dout, call->batch, count);
+	memset(call->grad[0] + count, 0, unused * sizeof(float));
 	if (din && din != dout)
 		vector_copy(call->pool, din, dout, call->batch * count);
 }
