@@ -15,6 +15,8 @@
 struct attention {
 	size_t positions, width; /* sequence length and head dimension */
 	size_t step, y_step;	 /* floats between positions in q, k and v, and in y */
+	size_t kv_step;		 /* replaces `step` for k and v, unless it is 0 */
+	size_t earlier;		 /* for attention_extend: positions of k and v before those of q */
 	bool causal;		 /* causal mask: no attention to later positions */
 	const float *q, *k, *v, *dy;
 	float *y;
@@ -24,6 +26,15 @@ struct attention {
 };
 
 typedef void attention_kernel(const struct attention *head);
+
+/* Causal forward pass for positions that continue a sequence. It does not set `norm`, and `temp`
+ * needs one float per position of k. */
+void attention_extend(const struct attention *head);
+
+static inline size_t attention_kv_step(const struct attention *head)
+{
+	return head->kv_step ? head->kv_step : head->step;
+}
 
 /* Queries per block. Lengths are padded to a multiple of it, and widths to a multiple of half of
  * it. */

@@ -26,6 +26,7 @@ struct conv_view;
 struct lamb_step;
 struct plane_norm;
 struct pool;
+struct rms_rows;
 struct rng;
 struct sgd_step;
 
@@ -47,15 +48,21 @@ struct sgd_step;
 	X(void, gelu, (float *y, const float *x, size_t count)) \
 	X(void, gelu_backward, (float *dx, const float *x, const float *dy, size_t count)) \
 	X(void, gelu_tanh, (float *y, const float *x, size_t count)) \
-	X(void, gelu_tanh_backward, (float *dx, const float *x, const float *dy, size_t count))
+	X(void, gelu_tanh_backward, (float *dx, const float *x, const float *dy, size_t count)) \
+	X(void, swiglu, (float *y, const float *gate, const float *up, size_t count)) /* silu(gate) up */ \
+	X(void, swiglu_backward, (float *gate, float *up, const float *dy, size_t count)) /* replaces both by their gradients */
 
 #define ROW_KERNELS(X) \
 	X(void, sum_rows, (float *sum, const float *x, size_t rows, size_t step, size_t count)) /* count: length of each row */ \
 	X(void, norm_rows, (const struct norm_rows *rows)) /* see runtime/device/norm.h */ \
 	X(void, norm_rows_backward, (const struct norm_backward *rows)) \
+	X(void, rms_rows, (const struct rms_rows *rows)) \
+	X(void, rms_rows_backward, (const struct rms_rows *rows)) \
 	X(void, cross_entropy, (const struct cross_entropy *rows, double *loss, size_t *correct)) /* adds to *loss and *correct */
 
 #define ATTENTION_KERNELS(X) /* see runtime/device/attention.h */ \
+	/* in place; `angles` has width / 2 cosines, then the sines; sign -1 gives the transpose */ \
+	X(void, rotate_heads, (float *x, size_t heads, size_t width, const float *angles, float sign)) \
 	X(void, attention, (const struct attention *head)) \
 	X(void, attention_backward, (const struct attention *head))
 

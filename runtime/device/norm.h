@@ -23,4 +23,17 @@ struct norm_backward {
 	float *dweight, *dbias; /* accumulated */
 };
 
+/* RMS normalisation: y = x / sqrt(mean(x^2) + epsilon) * weight, row by row; y may alias x. */
+struct rms_rows {
+	size_t rows, count; /* `count` elements in each row */
+	const float *x, *weight;
+	float epsilon;
+	float *y;
+
+	/* Only for the backward pass. */
+	const float *dy;
+	float *dx;	/* may alias dy, or be NULL */
+	float *dweight; /* accumulated; may be NULL */
+};
+
 #endif

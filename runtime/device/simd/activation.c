@@ -72,3 +72,27 @@ GRADIENT(sigmoid_backward, sigmoid_backward)
 GRADIENT(tanh_backward, tanh_backward)
 GRADIENT(gelu_backward, gelu_backward)
 GRADIENT(gelu_tanh_backward, gelu_tanh_backward)
+
+/* Shazeer, "GLU variants improve transformer", 2020, equation 5. */
+void KERNEL(swiglu)(float *y, const float *gate, const float *up, size_t count)
+{
+	for (size_t i = 0; i < count; i += WIDTH) {
+		size_t rest = count - i;
+		vec g = vec_load_rest(gate + i, rest);
+
+		vec_store_rest(y + i, g * vec_sigmoid(g) * vec_load_rest(up + i, rest), rest);
+	}
+}
+
+/* The derivative of g s is s + g s (1 - s), where s = sigmoid(g). */
+void KERNEL(swiglu_backward)(float *gate, float *up, const float *dy, size_t count)
+{
+	for (size_t i = 0; i < count; i += WIDTH) {
+		size_t rest = count - i;
+		vec g = vec_load_rest(gate + i, rest), s = vec_sigmoid(g);
+		vec d = vec_load_rest(dy + i, rest) * s;
+
+		vec_store_rest(gate + i, d * vec_load_rest(up + i, rest) * (1 + g * (1 - s)), rest);
+		vec_store_rest(up + i, d * g, rest);
+	}
+}

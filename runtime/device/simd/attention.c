@@ -263,10 +263,10 @@ static float factor(const struct attention *a)
 void KERNEL(attention)(const struct attention *a)
 {
 	struct temp r = lay_out(a);
-	size_t all = r.positions;
+	size_t all = r.positions, step = attention_kv_step(a);
 
-	copy_rows(r.k, r.width, a->k, a->step, a->width, 0, all, a->positions, 1);
-	copy_rows(r.v, r.width, a->v, a->step, a->width, 0, all, a->positions, 1);
+	copy_rows(r.k, r.width, a->k, step, a->width, 0, all, a->positions, 1);
+	copy_rows(r.v, r.width, a->v, step, a->width, 0, all, a->positions, 1);
 	make_panels(&r, r.k_panels, r.k);
 	for (size_t first = 0; first < all; first += BLOCK) {
 		copy_rows(r.q, r.width, a->q, a->step, a->width, first, BLOCK, a->positions,
@@ -324,10 +324,11 @@ void KERNEL(attention_backward)(const struct attention *a)
 {
 	struct temp r = lay_out(a);
 	size_t all = r.positions, bytes = all * r.width * sizeof(float);
+	size_t step = attention_kv_step(a);
 
-	copy_rows(r.v, r.width, a->v, a->step, a->width, 0, all, a->positions, 1);
+	copy_rows(r.v, r.width, a->v, step, a->width, 0, all, a->positions, 1);
 	make_panels(&r, r.v_panels, r.v);
-	copy_rows(r.k, r.width, a->k, a->step, a->width, 0, all, a->positions, 1);
+	copy_rows(r.k, r.width, a->k, step, a->width, 0, all, a->positions, 1);
 	make_panels(&r, r.k_panels, r.k);
 	memset(r.dk, 0, bytes);
 	memset(r.dv, 0, bytes);

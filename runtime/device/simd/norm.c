@@ -83,3 +83,58 @@ void KERNEL(norm_rows_backward)(const struct norm_backward *n)
 		row_gradients(n, n->x + row * n->count, n->stats[2 * row], n->stats[2 * row + 1],
 			      n->dy + row * n->count, n->dx ? n->dx + row * n->count : NULL);
 }
+
+/* Zhang and Sennrich, "Root mean square layer normalization", 2019, equation 4. */
+static float rms_scale(const struct rms_rows *n, const float *x)
+{
+	return 1 / sqrtf(variance_of(x, 0, n->count) + n->epsilon);
+}
+
+void KERNEL(rms_rows)(const struct rms_rows *n)
+{
+	size_t count = n->count;
+
+	for (size_t row = 0; row < n->rows; row++) {
+		const float *x = n->x + row * count;
+		float *y = n->y + row * count, scale = rms_scale(n, x);
+
+		for (size_t i = 0; i < count; i += WIDTH) {
+			size_t rest = count - i;
+			vec z = vec_load_rest(x + i, rest) * scale;
+
+			vec_store_rest(y + i, z * vec_load_rest(n->weight + i, rest), rest);
+		}
+	}
+}
+
+/* dx = scale (g - z mean(g z)), with g = dy weight and the normalised input z */
+static void rms_gradients(const struct rms_rows *n, const float *x, const float *dy, float *dx)
+{
+	float scale = rms_scale(n, x), mean_gz;
+	size_t count = n->count;
+	vec sum = { 0 };
+
+	for (size_t i = 0; i < count; i += WIDTH) {
+		size_t rest = count - i;
+		vec dw = vec_load_rest(x + i, rest) * scale * vec_load_rest(dy + i, rest);
+
+		sum += dw * vec_load_rest(n->weight + i, rest);
+		if (n->dweight)
+			vec_store_rest(n->dweight + i, vec_load_rest(n->dweight + i, rest) + dw,
+				       rest);
+	}
+	mean_gz = vec_sum(sum) / (float)count;
+	for (size_t i = 0; dx && i < count; i += WIDTH) {
+		size_t rest = count - i;
+		vec z = vec_load_rest(x + i, rest) * scale;
+		vec g = vec_load_rest(dy + i, rest) * vec_load_rest(n->weight + i, rest);
+
+		vec_store_rest(dx + i, scale * (g - z * mean_gz), rest);
+	}
+}
+
+void KERNEL(rms_rows_backward)(const struct rms_rows *n)
+{
+	for (size_t at = 0; at < n->rows * n->count; at += n->count)
+		rms_gradients(n, n->x + at, n->dy + at, n->dx ? n->dx + at : NULL);
+}
