@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct stored;
 struct thread_pool;
 
 /* Returns the instruction set in use, such as "avx512". GEMM rounding differs between instruction
@@ -21,6 +22,7 @@ struct cpu_gemm {
 	size_t m, n, k;
 	size_t lda, ldb, ldc; /* floats between stored rows; 0: contiguous rows */
 	const float *a, *b;
+	const struct stored *stored; /* replaces b and ldb; may be NULL */
 	float beta;
 	const float *bias;	  /* [n]; may be NULL */
 	float *c;		  /* must not overlap a, b or bias */

@@ -11,6 +11,7 @@
 #include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/openblas.h"
+#include "runtime/device/stored.h"
 #include "runtime/device/thread_pool.h"
 
 /* Cost of transposing a vector's worth of floats within a tile, in multiplications. */
@@ -50,6 +51,7 @@ static struct gemm_part straight(const struct cpu_gemm *gemm)
 		.beta = gemm->beta,
 		.bias = gemm->bias,
 		.relu = gemm->relu,
+		.stored = gemm->stored,
 	};
 }
 
@@ -97,7 +99,10 @@ static void run_part(void *arg, size_t chunk, size_t member)
 	part.y = gemm_cut(part.y, down + 1, shared->down, 1) - y;
 	part.x = gemm_cut(part.x, across + 1, shared->across, GEMM_COLUMNS) - x;
 	part.s += y * part.s_y;
-	part.v += x * part.v_x;
+	if (part.stored)
+		part.stored_x = x;
+	else
+		part.v += x * part.v_x;
 	part.c += y * part.c_y + x * part.c_x;
 	if (part.bias)
 		part.bias += part.c_x == 1 ? x : y;
@@ -140,9 +145,21 @@ static void share_alike(struct shared *shared)
 	} while (shared->down * shared->across > MOST_PARTS);
 }
 
+/* A stored matrix of aligned floats needs no conversion, so every kernel can read it. */
+static struct gemm_part unwrap(struct gemm_part part)
+{
+	const struct stored *stored = part.stored;
+
+	if (stored && stored->type == STORED_F32 && (uintptr_t)stored->bytes % sizeof(float) == 0) {
+		part.v = (const float *)(const void *)stored->bytes;
+		part.stored = NULL;
+	}
+	return part;
+}
+
 void cpu_gemm(const struct cpu_gemm *gemm)
 {
-	struct gemm_part part = straight(gemm), turned = gemm_turn(&part);
+	struct gemm_part part = unwrap(straight(gemm)), turned = gemm_turn(&part);
 	struct shared shared = {
 		.whole = &part, .down = 1, .across = 1, .kernel = kernels()->gemm
 	};
@@ -151,7 +168,7 @@ void cpu_gemm(const struct cpu_gemm *gemm)
 
 	if (gemm->m == 0 || gemm->n == 0)
 		return;
-	if (!gemm->alike && openblas_takes(gemm->m, gemm->n, gemm->k)) {
+	if (!gemm->alike && !part.stored && openblas_takes(gemm->m, gemm->n, gemm->k)) {
 		shared.kernel = openblas_gemm;
 		if (openblas_split_is_exact())
 			gemm_share(&shared, threads < most ? threads : most);
@@ -160,10 +177,10 @@ void cpu_gemm(const struct cpu_gemm *gemm)
 		thread_pool_run(gemm->pool, shared.down * shared.across, run_part, &shared);
 		return;
 	}
-	if (part.s_k == 1 && part.v_k == 1 && (part.y <= FEW || part.x <= FEW))
+	if (!part.stored && part.s_k == 1 && part.v_k == 1 && (part.y <= FEW || part.x <= FEW))
 		shared.kernel = kernels()->dots;
-	else if (gemm->n > 1 && cost(&turned) < cost(&part)) /* only one step of C is 1 */
-		part = turned;
+	else if (!part.stored && gemm->n > 1 && cost(&turned) < cost(&part))
+		part = turned; /* with n > 1, only one stride of C is 1 */
 	gemm_share(&shared, threads < most ? threads : most);
 	thread_pool_run(gemm->pool, shared.down * shared.across, run_part, &shared);
 }

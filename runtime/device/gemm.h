@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct stored;
+
 /*
  * C[y][x] = S[y][k] * V[k][x] + beta * C + bias, then relu. V is loaded as vectors and S as
  * scalars. Element (i, j) of a matrix is at i * its first stride + j * its second stride; one of
@@ -22,6 +24,10 @@ struct gemm_part {
 	float beta;
 	const float *bias; /* along the dimension of C with stride 1; may be NULL */
 	bool relu;
+	/* If not NULL, V is this matrix from x = stored_x on, and `v` is unused. Only for the gemm
+	 * kernel. */
+	const struct stored *stored;
+	size_t stored_x;
 };
 
 #endif

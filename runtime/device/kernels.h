@@ -29,6 +29,7 @@ struct pool;
 struct rms_rows;
 struct rng;
 struct sgd_step;
+struct stored;
 
 /* clang-format off */
 #define POINTWISE_KERNELS(X) \
@@ -135,6 +136,8 @@ struct sgd_step;
 	X(void, range_add, (float *y, const unsigned char *bytes, size_t count, float low, float step))
 
 #define GEMM_KERNELS(X) \
+	/* converts `count` elements of a stored row to floats */ \
+	X(void, widen, (float *to, const struct stored *matrix, size_t row, size_t column, size_t count)) \
 	X(void, gemm, (const struct gemm_part *part)) /* see runtime/device/gemm.h */ \
 	X(void, dots, (const struct gemm_part *part)) /* like gemm, with contiguous k (s_k and v_k are 1) */
 

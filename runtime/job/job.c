@@ -21,6 +21,7 @@
 #include "runtime/job/feedback.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_command.h"
+#include "runtime/job/job_lora.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
@@ -384,6 +385,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner == JOB_BUILTIN) {
 		shard_read(given, &job->shard, resolved, problems);
 		census_read_job(job, resolved, problems);
+		job_lora_check(job, given, resolved, problems);
 	}
 	if (owner != JOB_LAUNCH)
 		sync_report_misplaced(given, problems);
@@ -421,6 +423,7 @@ struct model_env job_model_env(const struct job *job, const struct dataset *data
 				   .masked = dataset->masked,
 				   .recompute = (enum model_recompute)job->params.recompute,
 				   .init = (enum model_init_rule)job->model_params.init,
+				   .lora = job_lora(job),
 				   .seed = job->params.seed + job->model_params.seed_offset };
 }
 

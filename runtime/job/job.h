@@ -63,11 +63,17 @@ struct job_params {
 
 extern const char *const job_precisions[]; /* indexed by enum gpu_precision */
 
+enum model_base { MODEL_BASE_STORED, MODEL_BASE_INT8 };
+
 /* Options shared by presets and layer lists. */
 struct model_params {
 	int init;	 /* enum model_init_rule */
 	char *init_from; /* safetensors file; NULL: random weights */
 	size_t seed_offset;
+	size_t lora_rank; /* see job_lora.h */
+	double lora_alpha;
+	struct opt_texts lora_targets;
+	int base; /* enum model_base */
 };
 
 /* A user's script that trains its own model. */

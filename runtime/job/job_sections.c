@@ -80,6 +80,7 @@ static const struct opt command_options[] = {
 };
 
 static const char *const init_rules[] = { "default", "kaiming", "xavier", "critical", NULL };
+static const char *const bases[] = { "stored", "int8", NULL }; /* enum model_base */
 
 static const struct opt model_options[] = {
 	{ "init", OPT_CHOICE, offsetof(struct model_params, init), "default",
@@ -88,6 +89,14 @@ static const struct opt model_options[] = {
 	  "initial weights: a safetensors file, or an llm.c checkpoint for gpt" },
 	{ "seed_offset", OPT_COUNT, offsetof(struct model_params, seed_offset), "0",
 	  "added to the seed for the initial weights and dropout", .max = 1e9 },
+	{ "lora.rank", OPT_COUNT, offsetof(struct model_params, lora_rank), "0",
+	  "rank of the LoRA adapters; 0: train all weights", .max = 4096 },
+	{ "lora.alpha", OPT_REAL, offsetof(struct model_params, lora_alpha), "0",
+	  "the adapters are scaled by alpha / rank; 0: twice the rank", .max = 1e6 },
+	{ "lora.targets", OPT_TEXTS, offsetof(struct model_params, lora_targets), "",
+	  "matrices to adapt, such as q_proj; default: all matrices of the blocks" },
+	{ "base", OPT_CHOICE, offsetof(struct model_params, base), "stored",
+	  "format of the frozen matrices under LoRA", .choices = bases },
 	{ 0 }
 };
 

@@ -2,11 +2,11 @@
 #ifndef DSTRAIN_RUNTIME_MODEL_BASE_H
 #define DSTRAIN_RUNTIME_MODEL_BASE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct error;
 struct model;
+struct pretrained;
 struct safetensors;
 struct tensor;
 
@@ -20,12 +20,8 @@ const struct tensor *base_tensors(const struct model *model, size_t *count);
  */
 int base_attach(struct model *model, const struct safetensors *file, struct error *err);
 /* Replaces the attached matrices with int8 copies, which are converted once and kept in the host's
- * cache. `paths` are the files that hold the attached arrays. */
-int base_quantise(struct model *model, const char *const *paths, size_t count, struct error *err);
-
-/* Adds (alpha / rank) B A to `matrix`, the values of the frozen tensor `name` as [outputs][inputs],
- * or as [inputs][outputs] if `transposed`. Returns false if the tensor has no adapter. */
-bool base_merge(const struct model *model, const float *weight, const char *name, float *matrix,
-		bool transposed);
+ * cache. `files` holds the attached arrays and was opened from `paths`. */
+int base_quantise(struct model *model, const struct pretrained *files, char *const *paths,
+		  struct error *err);
 
 #endif

@@ -61,12 +61,13 @@ void model_init(const struct model *model, float *weight)
 
 		for (size_t j = stage->plan.tied ? 1 : 0; j < stage->plan.tensors; j++) {
 			size_t number = stage->tensor[j];
-			const struct tensor *tensor = &model->tensors[number];
+			const struct tensor *tensor = stage_tensor(model, stage, j);
 			struct layer_tensor how =
 				ruled(&stage->plan.tensor[j], model->env.init, stage->critical);
 
-			init_fill(&how, rng_make(model->env.seed, RNG_INIT, number, 0),
-				  weight + tensor->offset, tensor->count);
+			if (!stage->plan.tensor[j].frozen)
+				init_fill(&how, rng_make(model->env.seed, RNG_INIT, number, 0),
+					  weight + tensor->offset, tensor->count);
 		}
 	}
 }

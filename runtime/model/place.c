@@ -124,7 +124,7 @@ static void read_by(const struct model *model, size_t i, struct life *lives)
 		lives[from].out_ends = later(lives[from].out_ends, i);
 		if (reader->again)
 			live_back(model, from, again_at(model, i), &lives[from]);
-		if (stage_reads_in(reader))
+		if (stage_reads_in(reader) && !reader->constant)
 			live_back(model, from, backward_at(model, i), &lives[from]);
 	}
 }
@@ -152,7 +152,7 @@ static struct life *live_all(const struct model *model)
 		};
 		if (stage->again)
 			live_back(model, i, again_at(model, i), &lives[i]);
-		if (stage_reads_out(stage))
+		if (stage_reads_out(stage) && !stage->constant)
 			live_back(model, i, backward_at(model, i), &lives[i]);
 		if (stage->in_place)
 			lives[i].out_owner = lives[stage->from[0]].out_owner;
@@ -198,7 +198,7 @@ static bool adds_to_gradient(const struct model *model, const struct life *lives
 {
 	int from = model->stages[i].from[input];
 
-	return from != FROM_BATCH && lives[from].last_reader != i;
+	return stage_needs_din(model, &model->stages[i], input) && lives[from].last_reader != i;
 }
 
 static bool adds_din(const struct model *model, const struct life *lives, size_t i)
@@ -229,7 +229,8 @@ static size_t part_grad_bytes(const struct model *model, const struct stage *sta
 	    (stage->on_gpu && stage->on_gpu->accumulates))
 		return 0;
 	for (size_t i = 0; i < stage->plan.tensors; i++)
-		count += model->tensors[stage->tensor[i]].count;
+		if (!stage->plan.tensor[i].frozen)
+			count += stage_tensor(model, stage, i)->count;
 	return count * sizeof(float);
 }
 
@@ -252,7 +253,7 @@ static void plan_forward(const struct model *model, const struct life *life, siz
 	const struct layer_plan *plan = &stage->plan;
 	size_t batch = model->env.max_batch, out_bytes = batch_bytes(model, stage, stage->out_bf16);
 	size_t again = again_at(model, i), back = backward_at(model, i);
-	size_t end = stage->again || model->env.forward_only ? i : back;
+	size_t end = stage->again || stage->constant || model->env.forward_only ? i : back;
 
 	live(&items[life->out_owner][OUT], out_bytes, i, life->out_ends);
 	items[i][SCRATCH] = arena_item_at(batch * plan->scratch_bytes, i, end);

@@ -68,9 +68,8 @@ static bool is_known(const struct tensor *tensors, size_t count, const char *nam
 	return false;
 }
 
-/* Checks that the file has exactly the model's tensors. */
-static int weights_check(const struct tensor *tensors, size_t count, const struct safetensors *file,
-			 struct error *err)
+int weights_check(const struct tensor *tensors, size_t count, const struct safetensors *file,
+		  struct error *err)
 {
 	struct list missing = { 0 }, unexpected = { 0 }, shapes = { 0 };
 	struct buf all = { 0 };
@@ -96,17 +95,23 @@ static int weights_check(const struct tensor *tensors, size_t count, const struc
 	return status;
 }
 
+int weights_copy(float *weight, const struct model *model, const struct safetensors *file,
+		 struct error *err)
+{
+	if (weights_check(model->tensors, model->tensor_count, file, err) < 0)
+		return -1;
+	for (size_t i = 0; i < model->tensor_count; i++)
+		safetensor_floats(safetensors_find(file, model->tensors[i].name),
+				  weight + model->tensors[i].offset);
+	return 0;
+}
+
 /* Releases *file. */
 static int weights_take(float *weight, const struct model *model, struct safetensors *file,
 			struct error *err)
 {
-	size_t count;
-	const struct tensor *tensors = model_tensors(model, &count);
-	int status = weights_check(tensors, count, file, err);
+	int status = weights_copy(weight, model, file, err);
 
-	for (size_t i = 0; i < count && status == 0; i++)
-		safetensor_floats(safetensors_find(file, tensors[i].name),
-				  weight + tensors[i].offset);
 	safetensors_release(file);
 	return status;
 }
@@ -140,7 +145,7 @@ static int weights_read_any(float *weight, const struct model *model, const stru
 {
 	struct safetensors file;
 
-	if (!model->preset || !model->preset->read)
+	if (!model->preset || !model->preset->read || model->env.lora.rank)
 		return weights_read(weight, model, bytes->data, bytes->length, err);
 	if (model->preset->read(model, bytes->data, bytes->length, &file, err) < 0)
 		return -1;

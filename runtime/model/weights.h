@@ -10,6 +10,11 @@ struct json;
 struct model;
 struct part;
 struct safetensors;
+struct tensor;
+
+/* Checks that the file has exactly these tensors. */
+int weights_check(const struct tensor *tensors, size_t count, const struct safetensors *file,
+		  struct error *err);
 
 /*
  * Reads weights from the bytes of a file, whose tensor names and shapes must match the model
@@ -17,6 +22,9 @@ struct safetensors;
  * float32. Changes `weight` only on success.
  */
 int weights_read(float *weight, const struct model *model, const void *bytes, size_t length,
+		 struct error *err);
+/* Like weights_read, from a file that has been parsed. */
+int weights_copy(float *weight, const struct model *model, const struct safetensors *file,
 		 struct error *err);
 /* Checks only a file's header, and sets to[i] to the destination of its array i within `weight`. */
 int weights_place(float *weight, const struct model *model, const struct safetensors *file,

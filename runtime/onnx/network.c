@@ -28,6 +28,10 @@ static const char *add_stage(const struct operators_call *call, struct error *er
 	operators_add *add = operators_find(stage->layer->entry.name);
 	const char *out;
 
+	if (call->model->env.lora.rank) {
+		error_set(err, "ONNX export does not support LoRA; use --format transformers");
+		return NULL;
+	}
 	if (!add) {
 		error_set(err, "cannot export layer '%s': ONNX export does not support '%s'",
 			  stage->name, stage->layer->entry.name);

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 #include "runtime/device/gemm.h"
+#include "runtime/device/stored.h"
 
 /* Size of a tile: its sums, a row of V and an element of S fill the registers. */
 enum { ROWS = WIDTH == 16 ? 14 : REGISTERS == 32 ? 12 : 6, COLUMNS = 2 * WIDTH };
@@ -264,6 +265,40 @@ static void fill_panels(const struct block *b)
 	}
 }
 
+/* Converts and packs a stored V whose rows run along k. */
+static void widen_turned(const struct block *b)
+{
+	enum { STEP = MOST_ADJOINING + LINE }; /* spreads the rows over the cache's sets */
+	_Alignas(64) float rows[COLUMNS * STEP];
+	size_t x = b->part->stored_x + b->x;
+
+	for (size_t j = 0; j < b->width; j += COLUMNS) {
+		size_t columns = at_most(b->width - j, COLUMNS);
+
+		for (size_t i = 0; i < columns; i++)
+			KERNEL(widen)(rows + i * STEP, b->part->stored, x + j + i, b->p, b->k);
+		turn_panel(b->panels + j * b->k, COLUMNS, rows, STEP, columns, b->k);
+	}
+}
+
+/* Converts and packs a stored V whose rows run along x. */
+static void widen_straight(const struct block *b)
+{
+	enum { PIECE = 16 * COLUMNS };
+	_Alignas(64) float row[PIECE];
+	size_t x = b->part->stored_x + b->x;
+
+	for (size_t p = 0; p < b->k; p++)
+		for (size_t at = 0; at < b->width; at += PIECE) {
+			size_t count = at_most(b->width - at, PIECE);
+
+			KERNEL(widen)(row, b->part->stored, b->p + p, x + at, count);
+			for (size_t j = 0; j < count; j += COLUMNS)
+				copy_panel(b->panels + (at + j) * b->k + p * COLUMNS, row + j, 0,
+					   at_most(count - j, COLUMNS), 1);
+		}
+}
+
 /* Packs rows of S whose steps are apart: in place, each step would be a cache line of its own, of
  * which few find room in the L1 cache. Vectors may reach into the next steps, but not beyond S. */
 static void pack_rows(struct tile *t, float *to)
@@ -285,7 +320,7 @@ static void run_row(const struct block *b, struct tile *t, size_t y)
 {
 	_Alignas(64) float rows[(PACKS ? MOST_ADJOINING : MOST_SCATTERED) * PACKED_ROWS];
 	const struct gemm_part *part = b->part;
-	bool adjoin = part->s_k == 1, direct = y == 0 && part->v_x == 1;
+	bool adjoin = part->s_k == 1, direct = y == 0 && part->v_x == 1 && !part->stored;
 
 	t->s = part->s + y * part->s_y + b->p * part->s_k;
 	t->s_k = part->s_k;
@@ -335,7 +370,12 @@ static void run_block(const struct block *b)
 			  .beta = b->first ? part->beta : 1,
 			  .relu = part->relu && b->last };
 
-	fill_panels(b);
+	if (!part->stored)
+		fill_panels(b);
+	else if (part->v_k == 1 && part->stored->columns == part->k)
+		widen_turned(b);
+	else
+		widen_straight(b);
 	for (size_t i = 0; i < count; i++) {
 		size_t y = cut(part->y, i, count);
 

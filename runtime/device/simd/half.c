@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "runtime/device/simd/simd.h"
+#include "runtime/device/stored.h"
 
 enum { BYTES = 2 };
 
@@ -132,4 +133,52 @@ void KERNEL(bfloat_add)(float *restrict y, const unsigned char *restrict bytes, 
 		memcpy(&value, bytes + BYTES * i, BYTES);
 		y[i] += scale * float_of((uint32_t)value << 16);
 	}
+}
+
+INLINE void widen_codes(float *restrict to, const int8_t *restrict codes, float scale, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		to[i] = scale * (float)codes[i];
+}
+
+static void widen_int8(float *to, const int8_t *codes, const float *scales, size_t at, size_t end)
+{
+	while (at < end) {
+		size_t count = STORED_GROUP - at % STORED_GROUP;
+
+		count = count < end - at ? count : end - at;
+		if (count == STORED_GROUP) /* a constant count leaves no scalar loop */
+			widen_codes(to, codes + at, scales[at / STORED_GROUP], STORED_GROUP);
+		else
+			widen_codes(to, codes + at, scales[at / STORED_GROUP], count);
+		to += count;
+		at += count;
+	}
+}
+
+INLINE void widen_halves(float *restrict to, const unsigned char *restrict bytes, size_t count,
+			 bool bfloat)
+{
+	for (size_t i = 0; i < count; i++) {
+		uint16_t value;
+
+		memcpy(&value, bytes + BYTES * i, BYTES);
+		to[i] = bfloat ? float_of((uint32_t)value << 16) : half_to(value);
+	}
+}
+
+void KERNEL(widen)(float *to, const struct stored *matrix, size_t row, size_t column, size_t count)
+{
+	size_t start = row * matrix->columns, at = start + column;
+	size_t groups = (matrix->columns + STORED_GROUP - 1) / STORED_GROUP;
+
+	if (matrix->type == STORED_F32)
+		memcpy(to, matrix->bytes + at * sizeof(*to), count * sizeof(*to));
+	else if (matrix->type == STORED_BF16)
+		widen_halves(to, matrix->bytes + at * BYTES, count, true);
+	else if (matrix->type == STORED_F16)
+		widen_halves(to, matrix->bytes + at * BYTES, count, false);
+	else
+		widen_int8(to, (const int8_t *)matrix->bytes + start, matrix->scales + row * groups,
+			   column, column + count);
 }

@@ -8,9 +8,9 @@
 #include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
-#include "runtime/device/vector.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
+#include "runtime/model/projection.h"
 
 enum { ATTN_WEIGHT, PROJ_WEIGHT, ATTN_BIAS, PROJ_BIAS };
 
@@ -23,30 +23,6 @@ static const struct opt options[] = {
 	  "add a bias to queries, keys, values and outputs" },
 	{ 0 }
 };
-
-static struct layer_tensor weight(const char *suffix, size_t outputs, size_t inputs,
-				  double deviation)
-{
-	return (struct layer_tensor){
-		.suffix = suffix,
-		.shape = { .dim = { outputs, inputs }, .rank = 2 },
-		.init = deviation > 0 ? INIT_NORMAL : INIT_UNIFORM,
-		.value = deviation > 0 ? deviation : 1 / sqrt((double)inputs),
-		.fan_in = inputs,
-		.fan_out = outputs,
-	};
-}
-
-static struct layer_tensor bias(const char *suffix, size_t outputs, size_t inputs, double deviation)
-{
-	return (struct layer_tensor){
-		.suffix = suffix,
-		.shape = { .dim = { outputs }, .rank = 1 },
-		.init = INIT_UNIFORM,
-		.value = deviation > 0 ? 0 : 1 / sqrt((double)inputs),
-		.bias = true,
-	};
-}
 
 static int plan_attention(const void *params, const struct shape *input,
 			  const struct model_env *env, struct layer_plan *plan, struct error *err)
@@ -61,10 +37,12 @@ static int plan_attention(const void *params, const struct shape *input,
 	if (width % p->heads != 0)
 		return error_set(err, "the embedding size (%zu) must be divisible by heads (%zu)",
 				 width, p->heads);
-	plan->tensor[ATTN_WEIGHT] = weight("c_attn.weight", 3 * width, width, p->deviation);
-	plan->tensor[PROJ_WEIGHT] = weight("c_proj.weight", width, width, p->last_deviation);
-	plan->tensor[ATTN_BIAS] = bias("c_attn.bias", 3 * width, width, p->deviation);
-	plan->tensor[PROJ_BIAS] = bias("c_proj.bias", width, width, p->deviation);
+	plan->tensor[ATTN_WEIGHT] =
+		projection_weight("c_attn.weight", 3 * width, width, p->deviation);
+	plan->tensor[PROJ_WEIGHT] =
+		projection_weight("c_proj.weight", width, width, p->last_deviation);
+	plan->tensor[ATTN_BIAS] = projection_bias("c_attn.bias", 3 * width, width, p->deviation);
+	plan->tensor[PROJ_BIAS] = projection_bias("c_proj.bias", width, width, p->deviation);
 	plan->tensors = p->bias ? 4 : 2;
 	plan->scratch_bytes = positions * (4 * width + 2 * p->heads) * sizeof(float);
 	plan->workspace_bytes = attention_temp_floats(positions, width / p->heads) * sizeof(float);
@@ -179,86 +157,42 @@ static void extend_head(void *arg, size_t head, size_t member)
 	}
 }
 
-/* out = in W^T + b */
-static void linear(const struct heads *h, const float *in, size_t inputs, size_t which, float *out,
-		   size_t outputs)
+static struct projection attention_projection(const struct heads *h, size_t weight)
 {
 	const struct attention_params *params = h->call->params;
 
-	cpu_gemm(&(struct cpu_gemm){
-		.tb = true,
-		.m = h->rows,
-		.n = outputs,
-		.k = inputs,
-		.a = in,
-		.b = h->call->weight[which],
-		.bias = params->bias ? h->call->weight[which + ATTN_BIAS] : NULL,
-		.c = out,
-		.pool = h->call->pool,
-	});
-}
-
-/* dW = dy^T x, db = the sum of dy over rows */
-static void linear_grads(const struct heads *h, const float *in, size_t inputs, size_t which,
-			 const float *dout, size_t outputs)
-{
-	const struct attention_params *params = h->call->params;
-
-	cpu_gemm(&(struct cpu_gemm){
-		.ta = true,
-		.m = outputs,
-		.n = inputs,
-		.k = h->rows,
-		.a = dout,
-		.b = in,
-		.c = h->call->grad[which],
-		.pool = h->call->pool,
-	});
-	if (params->bias)
-		vector_sum_rows(h->call->pool, h->call->grad[which + ATTN_BIAS], dout, h->rows,
-				outputs);
-}
-
-/* dx = dy W */
-static void linear_gradients(const struct heads *h, const float *dout, size_t outputs, size_t which,
-			     float *din, size_t inputs)
-{
-	cpu_gemm(&(struct cpu_gemm){
-		.m = h->rows,
-		.n = inputs,
-		.k = outputs,
-		.a = dout,
-		.b = h->call->weight[which],
-		.c = din,
-		.pool = h->call->pool,
-	});
+	return (struct projection){ .call = h->call,
+				    .weight = weight,
+				    .bias = params->bias ? weight + ATTN_BIAS : PROJECTION_NO_BIAS,
+				    .rows = h->rows };
 }
 
 static void attention_forward(const struct layer_call *call, const float *in, float *out)
 {
 	const struct attention_params *params = call->params;
 	struct heads h = heads_of(call);
+	struct projection c_attn = attention_projection(&h, ATTN_WEIGHT);
+	struct projection c_proj = attention_projection(&h, PROJ_WEIGHT);
 
-	linear(&h, in, h.width, ATTN_WEIGHT, h.qkv, 3 * h.width);
+	projection_forward(&c_attn, in, h.qkv);
 	if (call->position > 0)
 		thread_pool_run(call->pool, params->heads, extend_head, &h);
 	else
 		run_heads(&h, kernels()->attention);
-	linear(&h, h.y, h.width, PROJ_WEIGHT, out, h.width);
+	projection_forward(&c_proj, h.y, out);
 }
 
 static void layer_attention_backward(const struct layer_call *call, const float *in,
 				     const float *out, float *dout, float *din)
 {
 	struct heads h = heads_of(call);
+	struct projection c_attn = attention_projection(&h, ATTN_WEIGHT);
+	struct projection c_proj = attention_projection(&h, PROJ_WEIGHT);
 
 	(void)out;
-	linear_grads(&h, h.y, h.width, PROJ_WEIGHT, dout, h.width);
-	linear_gradients(&h, dout, h.width, PROJ_WEIGHT, h.y, h.width);
+	projection_backward(&c_proj, h.y, dout, h.y);
 	run_heads(&h, kernels()->attention_backward);
-	linear_grads(&h, in, h.width, ATTN_WEIGHT, h.qkv, 3 * h.width);
-	if (din)
-		linear_gradients(&h, h.qkv, 3 * h.width, ATTN_WEIGHT, din, h.width);
+	projection_backward(&c_attn, in, h.qkv, din);
 }
 
 const struct layer layer_attention = {

@@ -5,6 +5,7 @@
 #include "lib/base/slice.h"
 #include "lib/config/opt.h"
 #include "runtime/device/cpu.h"
+#include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
@@ -40,6 +41,7 @@ static int plan_embedding(const void *params, const struct shape *input,
 			   .rank = 2 },
 		.init = INIT_NORMAL,
 		.value = embedding->deviation > 0 ? embedding->deviation : 1,
+		.mapped = true,
 	};
 	plan->tensors = 1;
 	return 0;
@@ -65,8 +67,12 @@ static void embedding_gather(void *arg, size_t sample, size_t member)
 
 	(void)member;
 	for (size_t i = 0; i < words; i++)
-		memcpy(out + i * width, g->call->weight[0] + (size_t)in[i] * width,
-		       width * sizeof(*out));
+		if (g->call->plan->tensor[0].frozen)
+			kernels()->widen(out + i * width, g->call->stored[0], (size_t)in[i], 0,
+					 width);
+		else
+			memcpy(out + i * width, g->call->weight[0] + (size_t)in[i] * width,
+			       width * sizeof(*out));
 }
 
 static void embedding_forward(const struct layer_call *call, const float *in, float *out)

@@ -122,6 +122,8 @@ static void layer_norm_backward(const struct layer_call *call, const float *in, 
 	n.dout = dout;
 	n.din = din;
 	thread_pool_run(call->pool, PARTS, backward_part, &n);
+	if (!call->grad[WEIGHT]) /* frozen */
+		return;
 	kernels()->sum_rows(call->grad[WEIGHT], sums, PARTS, 2 * n.width, n.width);
 	kernels()->sum_rows(call->grad[BIAS], sums + n.width, PARTS, 2 * n.width, n.width);
 }

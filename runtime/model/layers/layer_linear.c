@@ -3,15 +3,14 @@
  * [positions][channels], over all features of other data. The weight may be shared with an
  * embedding.
  */
-#include <math.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
-#include "runtime/device/cpu.h"
 #include "runtime/device/vector.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
+#include "runtime/model/projection.h"
 
 enum { WEIGHT, BIAS };
 
@@ -37,47 +36,28 @@ static int plan_linear(const void *params, const struct shape *input, const stru
 	const struct linear_params *linear = params;
 	size_t outputs = linear->outputs ? linear->outputs : env->classes ? env->classes : 1;
 	size_t inputs = shape_count(input) / positions(input);
-	double bound = 1 / sqrt((double)inputs);
 
 	(void)err;
 	plan->output = (struct shape){ .dim = { outputs }, .rank = 1 };
 	if (input->rank == 2)
 		plan->output = (struct shape){ .dim = { input->dim[0], outputs }, .rank = 2 };
-	plan->tensor[WEIGHT] = (struct layer_tensor){
-		.suffix = "weight",
-		.shape = { .dim = { outputs, inputs }, .rank = 2 },
-		.init = linear->deviation > 0 ? INIT_NORMAL : INIT_UNIFORM,
-		.value = linear->deviation > 0 ? linear->deviation : bound,
-		.fan_in = inputs,
-		.fan_out = outputs,
-	};
-	plan->tensor[BIAS] = (struct layer_tensor){
-		.suffix = "bias",
-		.shape = { .dim = { outputs }, .rank = 1 },
-		.init = INIT_UNIFORM,
-		.value = linear->deviation > 0 ? 0 : bound,
-		.bias = true,
-	};
+	plan->tensor[WEIGHT] = projection_weight("weight", outputs, inputs, linear->deviation);
+	plan->tensor[BIAS] = projection_bias("bias", outputs, inputs, linear->deviation);
 	plan->tensors = linear->bias ? 2 : 1;
 	plan->tied = linear->tie;
 	plan->flops = 2.0 * (double)(positions(input) * inputs * outputs);
 	return 0;
 }
 
-static size_t rows_of(const struct layer_call *call)
+static struct projection linear_projection(const struct layer_call *call)
 {
-	return call->batch * positions(call->input);
-}
+	const struct linear_params *linear = call->params;
 
-/* Number of features of a row, and of its outputs. */
-static size_t row_inputs(const struct layer_call *call)
-{
-	return call->inputs / positions(call->input);
-}
-
-static size_t row_outputs(const struct layer_call *call)
-{
-	return call->outputs / positions(call->input);
+	return (struct projection){ .call = call,
+				    .weight = WEIGHT,
+				    .bias = linear->bias ? BIAS : PROJECTION_NO_BIAS,
+				    .rows = call->batch * positions(call->input),
+				    .relu = call->relu };
 }
 
 static const float *bias_of(const struct layer_call *call)
@@ -109,22 +89,12 @@ static void forward_sparse(const struct layer_call *call, float *out)
 
 static void linear_forward(const struct layer_call *call, const float *in, float *out)
 {
-	if (call->rows) {
+	struct projection projection = linear_projection(call);
+
+	if (call->rows)
 		forward_sparse(call, out);
-		return;
-	}
-	cpu_gemm(&(struct cpu_gemm){
-		.tb = true,
-		.m = rows_of(call),
-		.n = row_outputs(call),
-		.k = row_inputs(call),
-		.a = in,
-		.b = call->weight[WEIGHT],
-		.bias = bias_of(call),
-		.relu = call->relu,
-		.c = out,
-		.pool = call->pool,
-	});
+	else
+		projection_forward(&projection, in, out);
 }
 
 static void backward_sparse(const struct layer_call *call, const float *dout)
@@ -143,42 +113,21 @@ static void backward_sparse(const struct layer_call *call, const float *dout)
 				g[row->index[k]] += gradient * row->value[k];
 		}
 	}
+	if (bias_of(call))
+		vector_sum_rows(call->pool, call->grad[BIAS], dout, call->batch, call->outputs);
 }
 
-/* dW = dy^T x, db = the sum of dy over rows, dx = dy W */
 static void linear_backward(const struct layer_call *call, const float *in, const float *out,
 			    float *dout, float *din)
 {
-	const struct linear_params *linear = call->params;
-	size_t rows = rows_of(call), inputs = row_inputs(call), outputs = row_outputs(call);
+	struct projection projection = linear_projection(call);
 
 	if (call->relu)
-		vector_relu_backward(call->pool, dout, out, dout, rows * outputs);
+		vector_relu_backward(call->pool, dout, out, dout, call->batch * call->outputs);
 	if (call->rows)
 		backward_sparse(call, dout);
 	else
-		cpu_gemm(&(struct cpu_gemm){
-			.ta = true,
-			.m = outputs,
-			.n = inputs,
-			.k = rows,
-			.a = dout,
-			.b = in,
-			.c = call->grad[WEIGHT],
-			.pool = call->pool,
-		});
-	if (linear->bias)
-		vector_sum_rows(call->pool, call->grad[BIAS], dout, rows, outputs);
-	if (din)
-		cpu_gemm(&(struct cpu_gemm){
-			.m = rows,
-			.n = inputs,
-			.k = outputs,
-			.a = dout,
-			.b = call->weight[WEIGHT],
-			.c = din,
-			.pool = call->pool,
-		});
+		projection_backward(&projection, in, dout, din);
 }
 
 const struct layer layer_linear = {

@@ -136,6 +136,7 @@ const struct preset preset_gpt = {
 		   .params_size = sizeof(struct gpt_params) },
 	.read = gpt2_weights_read,
 	.transposes = gpt2_weights_transposes,
+	.prefix = "transformer.",
 	.shortens = true,
 	.extends = true,
 	.build = gpt_build,

@@ -1,0 +1,94 @@
+/* The recipe's LoRA settings. */
+#include "runtime/job/job_lora.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+#include "lib/system/file.h"
+#include "runtime/job/job.h"
+
+enum { LARGEST_CONFIG = 1 << 20 };
+
+struct model_lora job_lora(const struct job *job)
+{
+	const struct model_params *params = &job->model_params;
+
+	if (params->lora_rank == 0)
+		return (struct model_lora){ 0 };
+	return (struct model_lora){
+		.rank = params->lora_rank,
+		.alpha =
+			params->lora_alpha > 0 ? params->lora_alpha : 2 * (double)params->lora_rank,
+		.targets = params->lora_targets.values,
+		.target_count = params->lora_targets.count,
+	};
+}
+
+void job_lora_check(const struct job *job, const struct settings *given,
+		    const struct settings *resolved, struct problems *problems)
+{
+	const struct model_params *params = &job->model_params;
+	const struct setting *section = settings_find(given, "model.lora");
+	const struct setting *rank = settings_find(resolved, "model.lora.rank");
+	const struct setting *pretrained = settings_find(given, "model.pretrained");
+	bool lacks_rank =
+		settings_has(given, "model.lora") && !settings_find(given, "model.lora.rank");
+
+	if (!rank) /* invalid, and already reported */
+		return;
+	if (lacks_rank)
+		problems_add(problems, section ? section->place : rank->value_location,
+			     "model.lora: requires a rank, such as 'lora: {rank: 16}'");
+	if (params->lora_rank && !(pretrained && pretrained->count && pretrained->values[0][0]))
+		problems_add(problems, rank->value_location,
+			     "model.lora: requires model.pretrained, the model to adapt");
+	if (params->base == MODEL_BASE_INT8 && !params->lora_rank && !lacks_rank)
+		problems_add(problems, settings_find(resolved, "model.base")->value_location,
+			     "model.base: int8 weights cannot be trained; add 'lora: {rank: 16}' "
+			     "to freeze them");
+}
+
+static int compare_config(const struct json *config, const struct model_lora *lora,
+			  struct error *err)
+{
+	double rank = json_get_real(config, "r", (double)lora->rank);
+	double alpha = json_get_real(config, "lora_alpha", lora->alpha);
+
+	if (json_get_bool(config, "use_rslora", false))
+		return error_set(err, "'use_rslora' is not supported");
+	if (json_size(json_get(config, "alpha_pattern")))
+		return error_set(err, "'alpha_pattern' is not supported");
+	if (rank != (double)lora->rank || alpha != lora->alpha)
+		return error_set(err,
+				 "the adapter was trained with other settings; set "
+				 "model.lora.rank: %g, model.lora.alpha: %.15g",
+				 rank, alpha);
+	return 0;
+}
+
+int job_lora_check_adapter(const struct job *job, struct error *err)
+{
+	const char *file = job->model_params.init_from, *slash = file ? strrchr(file, '/') : NULL;
+	struct model_lora lora = job_lora(job);
+	struct json *config;
+	char *path;
+	int status = 0;
+
+	if (!file || !lora.rank)
+		return 0;
+	path = xasprintf("%.*sadapter_config.json", slash ? (int)(slash + 1 - file) : 0, file);
+	config = file_read_json(path, LARGEST_CONFIG);
+	if (config)
+		status = compare_config(config, &lora, err);
+	else if (file_exists(path))
+		status = error_set(err, "cannot read the file as JSON");
+	if (status < 0)
+		error_prefix(err, "model.init_from: '%s'", path);
+	json_free(config);
+	free(path);
+	return status;
+}

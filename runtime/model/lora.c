@@ -1,0 +1,149 @@
+/* Freezes the tensors of layers and adds LoRA adapters, with peft's names and initialisation. */
+#include <assert.h>
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/slice.h"
+#include "runtime/model/stage.h"
+
+/* The module of a projection's weight in Transformers' model: "transformer.h.0.attn.c_attn". */
+static void module_name(char out[TENSOR_NAME], const struct model *model, const struct stage *stage,
+			size_t i)
+{
+	snprintf(out, TENSOR_NAME, "%s%s.%s", model->preset->prefix ? model->preset->prefix : "",
+		 stage->name, stage->plan.tensor[i].suffix);
+	*strrchr(out, '.') = '\0';
+}
+
+/* As in peft, a target is a module's name or its last components. */
+static bool is_target(const char *module, const char *target)
+{
+	size_t length = strlen(module), tail = strlen(target);
+
+	return length >= tail && strcmp(module + length - tail, target) == 0 &&
+	       (length == tail || module[length - tail - 1] == '.');
+}
+
+static bool is_adaptable(const struct stage *stage, size_t i)
+{
+	return stage->plan.tensor[i].projects && strcmp(stage->name, "lm_head") != 0;
+}
+
+static bool is_wanted(const struct model *model, const struct stage *stage, size_t i)
+{
+	const struct model_lora *lora = &model->env.lora;
+	char module[TENSOR_NAME];
+
+	module_name(module, model, stage, i);
+	for (size_t k = 0; k < lora->target_count; k++)
+		if (is_target(module, lora->targets[k]))
+			return true;
+	return lora->target_count == 0;
+}
+
+/* B starts at zero, so that a new adapter changes nothing. */
+static void add_adapter(struct layer_plan *plan, size_t i, size_t rank)
+{
+	size_t outputs = plan->tensor[i].shape.dim[0], inputs = plan->tensor[i].shape.dim[1];
+
+	assert(plan->tensors + 2 <= LAYER_TENSORS);
+	plan->tensor[i].adapter = plan->tensors;
+	plan->tensor[plan->tensors++] = (struct layer_tensor){
+		.suffix = "lora_A.weight",
+		.shape = { .dim = { rank, inputs }, .rank = 2 },
+		.init = INIT_UNIFORM,
+		.value = 1 / sqrt((double)inputs),
+	};
+	plan->tensor[plan->tensors++] = (struct layer_tensor){
+		.suffix = "lora_B.weight",
+		.shape = { .dim = { outputs, rank }, .rank = 2 },
+	};
+}
+
+void lora_plan(const struct model *model, struct stage *stage)
+{
+	const struct model_lora *lora = &model->env.lora;
+	struct layer_plan *plan = &stage->plan;
+	size_t own = plan->tensors, rows = model->env.max_batch * model->env.input.dim[0];
+
+	for (size_t i = 0; i < own; i++) {
+		plan->tensor[i].frozen = true;
+		if (is_adaptable(stage, i) && is_wanted(model, stage, i))
+			add_adapter(plan, i, lora->rank);
+	}
+	stage->constant = plan->tensors == own;
+	for (size_t k = 0; k < stage->fed_by; k++)
+		if (stage_needs_din(model, stage, k))
+			stage->constant = false;
+	if (plan->tensors == own)
+		return;
+	plan->adapter_scale = (float)(lora->alpha / (double)lora->rank);
+	plan->adapter_temp = slice_round_up(plan->temp_bytes, 64);
+	plan->temp_bytes = plan->adapter_temp + rows * lora->rank * sizeof(float);
+}
+
+void lora_name(struct tensor *tensor, const struct model *model, const struct stage *stage,
+	       size_t i)
+{
+	const struct layer_tensor *planned = stage->plan.tensor;
+	char module[TENSOR_NAME];
+	size_t owner = 0;
+
+	while (!planned[owner].adapter || i > planned[owner].adapter + 1)
+		owner++;
+	module_name(module, model, stage, owner);
+	snprintf(tensor->name, sizeof(tensor->name), "base_model.model.%.200s.%s", module,
+		 planned[i].suffix);
+}
+
+/* Returns true if `target` names a matrix. Adds the last components of other names to `known`. */
+static bool find_target(const struct model *model, const char *target, struct buf *known)
+{
+	char module[TENSOR_NAME], quoted[TENSOR_NAME + 2];
+
+	for (size_t s = 0; s < model->stage_count; s++)
+		for (size_t i = 0; i < model->stages[s].plan.tensors; i++) {
+			const char *dot;
+
+			if (!is_adaptable(&model->stages[s], i))
+				continue;
+			module_name(module, model, &model->stages[s], i);
+			if (is_target(module, target))
+				return true;
+			dot = strrchr(module, '.');
+			snprintf(quoted, sizeof(quoted), "'%s'", dot ? dot + 1 : module);
+			if (!strstr(buf_text(known), quoted))
+				buf_addf(known, "%s%s", known->length ? ", " : "", quoted);
+		}
+	return false;
+}
+
+int lora_check_targets(const struct model *model, struct error *err)
+{
+	const struct model_lora *lora = &model->env.lora;
+	int status = 0;
+
+	for (size_t k = 0; k < lora->target_count && status == 0; k++) {
+		struct buf known = { 0 };
+
+		if (!find_target(model, lora->targets[k], &known))
+			status = error_set(err,
+					   "model.lora.targets: the model's blocks have no matrix "
+					   "'%s'; choose from %s",
+					   lora->targets[k], buf_text(&known));
+		buf_release(&known);
+	}
+	return status;
+}
+
+int lora_check_env(const struct model *model, struct error *err)
+{
+	if (!model->preset || model->env.vocabulary == 0)
+		return error_set(err, "model.lora: requires a pretrained language model and text");
+	if (model->env.gpu)
+		return error_set(err, "LoRA is not supported on GPUs; set train.device: cpu");
+	return 0;
+}

@@ -1,0 +1,396 @@
+/* LoRA over a frozen base, compared with a model whose trainable weights are W + (alpha / rank) B
+ * A, and with finite differences. */
+#include "tests/support/unit.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/checkpoint/pretrained.h"
+#include "runtime/device/kernels.h"
+#include "runtime/device/thread_pool.h"
+#include "runtime/model/base.h"
+#include "runtime/model/layer.h"
+#include "runtime/model/presets/gpt2_weights.h"
+#include "tests/support/part.h"
+#include "tests/support/scratch.h"
+
+enum { BATCH = 3, POSITIONS = 19, WORDS = 37, TOKENS = BATCH * POSITIONS, RANK = 3, ALPHA = 5 };
+
+struct trial {
+	bool full; /* no LoRA */
+	const char *type, *target;
+	bool transposed, recompute, int8;
+	size_t threads, micro_batch;
+};
+
+struct bench {
+	struct part preset;
+	struct thread_pool *pool;
+	struct model *model;
+	struct safetensors file;
+	unsigned char *bytes;
+	char *target;
+	size_t count;
+	float *weight, *grad;
+};
+
+/* Multiples of 1/256 below 1/2, which all three float types hold exactly. */
+static float base_value(const char *name, size_t i)
+{
+	uint64_t hash = i;
+
+	for (; *name; name++)
+		hash = (hash + (unsigned char)*name) * 0x9e3779b97f4a7c15;
+	return (float)((int)((hash ^ hash >> 29) * 0xbf58476d1ce4e5b9 >> 57) - 64) / 256;
+}
+
+static void store(unsigned char *to, const struct safetensor *entry, const char *type)
+{
+	for (size_t i = 0; i < entry->count; i++) {
+		float value = base_value(entry->name, i);
+		size_t at = entry->transposed
+				    ? i % entry->dim[1] * entry->dim[0] + i / entry->dim[1]
+				    : i;
+
+		if (strcmp(type, "BF16") == 0)
+			kernels()->bfloat_pack(to + 2 * at, &value, 1);
+		else if (strcmp(type, "F16") == 0)
+			kernels()->half_pack(to + 2 * at, &value, 1);
+		else
+			memcpy(to + 4 * at, &value, 4);
+	}
+}
+
+/* The arrays of a transposed base are also unaligned. */
+static void make_base(struct bench *b, const struct trial *trial)
+{
+	size_t count, total = 1, at = trial->transposed;
+	const struct tensor *tensors = base_tensors(b->model, &count);
+	const char *type = trial->type ? trial->type : "BF16";
+
+	for (size_t i = 0; i < count; i++)
+		total += tensors[i].count;
+	b->bytes = xcalloc(total, sizeof(float));
+	for (size_t i = 0; i < count; i++) {
+		struct safetensor entry = {
+			.name = (char *)(uintptr_t)tensors[i].name,
+			.rank = tensors[i].shape.rank,
+			.bytes = b->bytes + at,
+			.transposed = trial->transposed && gpt2_weights_transposes(tensors[i].name),
+		};
+		size_t size;
+
+		memcpy(entry.dim, tensors[i].shape.dim, sizeof(entry.dim));
+		size = safetensors_add(&b->file, &entry, type);
+		store(b->bytes + at, &b->file.entries[i], type);
+		at += size;
+	}
+}
+
+static int bench_build(struct bench *b, const struct trial *trial, struct error *err)
+{
+	static const char *const options[] = { "layers", "2", "width", "42", "heads", "3", NULL };
+	struct model_env env = { .input = { .dim = { POSITIONS }, .rank = 1 },
+				 .classes = WORDS,
+				 .labels = POSITIONS,
+				 .vocabulary = WORDS,
+				 .max_batch = trial->micro_batch ? trial->micro_batch : BATCH,
+				 .in_parts = trial->micro_batch > 0,
+				 .recompute = trial->recompute ? MODEL_RECOMPUTE_YES
+							       : MODEL_RECOMPUTE_NO };
+
+	*b = (struct bench){ .preset = part_with(registry_find(&models, "gpt"), options),
+			     .pool = thread_pool_new(trial->threads ? trial->threads : 1),
+			     .target = trial->target ? xstrdup(trial->target) : NULL };
+	env.pool = b->pool;
+	if (!trial->full)
+		env.lora = (struct model_lora){ RANK, ALPHA, &b->target, b->target != NULL };
+	return model_new(&b->model, &b->preset, &env, err);
+}
+
+static void bench_init(struct bench *b, struct trial trial)
+{
+	static char source[] = "source";
+	struct pretrained_file mapping = { 0 };
+	struct pretrained files = { .files = &mapping, .file_count = 1 };
+	struct error err;
+
+	if (bench_build(b, &trial, &err) < 0)
+		fail_msg("%s", err.text);
+	make_base(b, &trial);
+	if (base_attach(b->model, &b->file, &err) < 0 ||
+	    (trial.int8 && base_quantise(b->model, &files, (char *[]){ source }, &err) < 0))
+		fail_msg("%s", err.text);
+	b->count = model_count(b->model);
+	b->weight = xaligned(b->count * sizeof(float));
+	b->grad = xaligned(b->count * sizeof(float));
+	model_init(b->model, b->weight);
+}
+
+static void bench_release(struct bench *b)
+{
+	model_free(b->model);
+	thread_pool_free(b->pool);
+	safetensors_release(&b->file);
+	free(b->bytes);
+	free(b->target);
+	free(b->weight);
+	free(b->grad);
+	part_release(&b->preset);
+}
+
+static void bench_trained(struct bench *b, struct trial trial)
+{
+	bench_init(b, trial);
+	for (size_t i = 0; i < b->count; i++)
+		b->weight[i] = base_value("adapter", i);
+}
+
+static void count_ready(void *arg, size_t offset, size_t count)
+{
+	size_t *left = arg;
+
+	assert_int_equal(offset + count, *left);
+	*left = offset;
+}
+
+/* Returns the mean loss, and sets the gradient. */
+static double step(struct bench *b)
+{
+	float x[TOKENS], targets[TOKENS];
+	struct batch batch = {
+		.x = x, .targets = targets, .count = BATCH, .total = BATCH, .training = true
+	};
+	struct batch part = { 0 };
+	size_t left = b->count;
+	double sum = 0;
+
+	for (size_t i = 0; i < TOKENS; i++) {
+		x[i] = (float)(i * i % WORDS);
+		targets[i] = (float)(i * 5 % WORDS);
+	}
+	for (size_t i = 0; i < b->count; i++)
+		b->grad[i] = NAN;
+	while (model_part(b->model, &batch, &part)) {
+		struct score score;
+
+		model_forward(b->model, b->weight, &part, &score);
+		model_backward(b->model, b->weight, &part, b->grad, count_ready, &left);
+		sum += score.loss_sum;
+	}
+	assert_int_equal(left, 0);
+	return sum / TOKENS;
+}
+
+/* Returns the adapter's A for the base tensor `name`, or NULL. B follows it. */
+static const struct tensor *adapter_of(const struct bench *b, const char *name)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(b->model, &count);
+	char wanted[2 * TENSOR_NAME];
+
+	snprintf(wanted, sizeof(wanted), "base_model.model.transformer.%.*s.lora_A.weight",
+		 (int)(strlen(name) - strlen(".weight")), name);
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(tensors[i].name, wanted) == 0)
+			return &tensors[i];
+	return NULL;
+}
+
+static void bench_merged(struct bench *full, const struct bench *b)
+{
+	const struct tensor *tensors;
+	size_t count;
+
+	bench_init(full, (struct trial){ .full = true });
+	tensors = model_tensors(full->model, &count);
+	for (const struct tensor *t = tensors; t < tensors + count; t++) {
+		const struct tensor *a = adapter_of(b, t->name);
+		size_t inputs = t->shape.dim[1];
+
+		for (size_t i = 0; i < t->count; i++) {
+			double sum = 0;
+
+			for (size_t r = 0; a && r < RANK; r++)
+				sum += b->weight[a[1].offset + i / inputs * RANK + r] *
+				       b->weight[a[0].offset + r * inputs + i % inputs];
+			full->weight[t->offset + i] =
+				base_value(t->name, i) + (float)(sum * ALPHA / RANK);
+		}
+	}
+}
+
+/* By the chain rule, dA = s B^T dW and dB = s dW A^T. */
+static void chain(const struct bench *full, const struct bench *b, double *grad)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(full->model, &count);
+
+	for (const struct tensor *t = tensors; t < tensors + count; t++) {
+		const struct tensor *a = adapter_of(b, t->name);
+		size_t inputs = t->shape.dim[1];
+
+		for (size_t i = 0; a && i < t->count; i++)
+			for (size_t r = 0; r < RANK; r++) {
+				size_t in_a = a[0].offset + r * inputs + i % inputs;
+				size_t in_b = a[1].offset + i / inputs * RANK + r;
+				double dw = (double)full->grad[t->offset + i] * ALPHA / RANK;
+
+				grad[in_a] += dw * b->weight[in_b];
+				grad[in_b] += dw * b->weight[in_a];
+			}
+	}
+}
+
+/* `tolerance` is relative, to the loss and to the norm of the gradient. */
+static void compare_with_merged(struct trial trial, double tolerance)
+{
+	struct bench b, full;
+	double *grad, loss, error = 0, norm = 0;
+
+	bench_trained(&b, trial);
+	bench_merged(&full, &b);
+	loss = step(&full);
+	assert_true(fabs(step(&b) - loss) <= tolerance * loss);
+	grad = xcalloc(b.count, sizeof(*grad));
+	chain(&full, &b, grad);
+	for (size_t i = 0; i < b.count; i++) {
+		error += pow(b.grad[i] - grad[i], 2);
+		norm += pow(grad[i], 2);
+	}
+	assert_true(norm > 0 && sqrt(error / norm) <= tolerance);
+	assert_true(!trial.int8 || sqrt(error / norm) > 1e-4);
+	free(grad);
+	bench_release(&b);
+	bench_release(&full);
+}
+
+static void adapters_match_merged_weights(void **state)
+{
+	static const char *const types[] = { "F32", "BF16", "F16" };
+
+	(void)state;
+	for (const struct kernels *const *set = kernels_all(); *set; set++) {
+		kernels_choose(*set);
+		for (size_t i = 0; i < 2 * ARRAY_SIZE(types); i++)
+			compare_with_merged(
+				(struct trial){ .type = types[i / 2], .transposed = i % 2 }, 2e-5);
+	}
+	kernels_choose(NULL);
+}
+
+static void any_targets_work_with_recomputation_and_micro_batches(void **state)
+{
+	static const char *const targets[] = { NULL, "c_attn", "c_proj", "h.0.mlp.c_fc",
+					       "transformer.h.1.mlp.c_proj" };
+
+	(void)state;
+	for (size_t i = 0; i < 4 * ARRAY_SIZE(targets); i++)
+		compare_with_merged((struct trial){ .target = targets[i / 4],
+						    .recompute = i & 1,
+						    .micro_batch = i & 2 },
+				    2e-5);
+}
+
+static void an_int8_base_is_close(void **state)
+{
+	(void)state;
+	write_text("source", "stands for the base's file");
+	compare_with_merged((struct trial){ .int8 = true }, 0.02);
+	compare_with_merged((struct trial){ .int8 = true, .transposed = true, .type = "F32" },
+			    0.02);
+}
+
+static void gradients_match_finite_differences(void **state)
+{
+	struct bench b;
+	float *grad;
+
+	(void)state;
+	bench_trained(&b, (struct trial){ 0 });
+	step(&b);
+	grad = memcpy(xcalloc(b.count, sizeof(float)), b.grad, b.count * sizeof(float));
+	for (size_t i = 0; i < b.count; i += 97) {
+		double above;
+
+		b.weight[i] += 1.0f / 64;
+		above = step(&b);
+		b.weight[i] -= 1.0f / 32;
+		assert_true(fabs((above - step(&b)) * 32 - grad[i]) < 3e-5 + 0.01 * fabs(grad[i]));
+		b.weight[i] += 1.0f / 64;
+	}
+	free(grad);
+	bench_release(&b);
+}
+
+static void a_new_adapter_gives_the_loss_of_the_base(void **state)
+{
+	struct bench b, full;
+	const struct tensor *a;
+	float most = 0;
+
+	(void)state;
+	bench_init(&b, (struct trial){ .target = "c_fc" });
+	assert_int_equal(b.count, 2 * RANK * (42 + 168));
+	a = adapter_of(&b, "h.1.mlp.c_fc.weight");
+	assert_string_equal(a[1].name, "base_model.model.transformer.h.1.mlp.c_fc.lora_B.weight");
+	for (size_t i = 0; i < a->count; i++)
+		most = fmaxf(most, fabsf(b.weight[a->offset + i]) * sqrtf(42));
+	assert_true(most > 0.9 && most <= 1);
+	for (size_t i = 0; i < a[1].count; i++)
+		assert_true(b.weight[a[1].offset + i] == 0);
+	bench_merged(&full, &b);
+	assert_true(fabs(step(&b) - step(&full)) < 1e-6);
+	bench_release(&b);
+	bench_release(&full);
+}
+
+static void threads_change_no_bit(void **state)
+{
+	struct bench one, many;
+
+	(void)state;
+	bench_trained(&one, (struct trial){ 0 });
+	bench_trained(&many, (struct trial){ .threads = 5 });
+	assert_true(step(&one) == step(&many));
+	assert_memory_equal(one.grad, many.grad, one.count * sizeof(float));
+	bench_release(&one);
+	bench_release(&many);
+}
+
+static void unknown_targets_and_other_bases_are_refused(void **state)
+{
+	static const char *const targets[] = { "q_proj", "proj", "lm_head", "wte" };
+	struct bench b;
+	struct error err;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(targets); i++) {
+		assert_int_equal(bench_build(&b, &(struct trial){ .target = targets[i] }, &err),
+				 -1);
+		assert_non_null(strstr(err.text, "choose from 'c_attn', 'c_proj', 'c_fc'"));
+		bench_release(&b);
+	}
+	bench_init(&b, (struct trial){ 0 });
+	b.file.entries[0].dim[0]--;
+	assert_int_equal(base_attach(b.model, &b.file, &err), -1);
+	assert_non_null(strstr(err.text, "'wte.weight' has shape [36, 42] instead of [37, 42]"));
+	bench_release(&b);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(adapters_match_merged_weights),
+		cmocka_unit_test(any_targets_work_with_recomputation_and_micro_batches),
+		cmocka_unit_test(an_int8_base_is_close),
+		cmocka_unit_test(gradients_match_finite_differences),
+		cmocka_unit_test(a_new_adapter_gives_the_loss_of_the_base),
+		cmocka_unit_test(threads_change_no_bit),
+		cmocka_unit_test(unknown_targets_and_other_bases_are_refused),
+	};
+
+	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
+}
