@@ -6,6 +6,7 @@
 #define LAYERS(X) \
 	X(linear) X(conv2d) X(embedding_bag) \
 	X(embedding) X(positional_embedding) X(attention) \
+	X(rotary_attention) X(gated_mlp) X(rms_norm) \
 	X(relu) X(tanh) X(sigmoid) X(gelu) \
 	X(max_pool2d) X(avg_pool2d) X(global_avg_pool) X(flatten) \
 	X(batch_norm) X(group_norm) X(layer_norm) \
@@ -15,7 +16,7 @@
 #define PRESETS(X) \
 	X(softmax) X(logistic) X(svm) X(mlp) \
 	X(lenet5) X(resnet20) X(vgg11_small) \
-	X(fasttext) X(gpt)
+	X(fasttext) X(gpt) X(llama)
 /* clang-format on */
 
 #define LAYER_DECLARATION(name) extern const struct layer layer_##name;

@@ -13,6 +13,7 @@ static const struct {
 	{ { .dim = { 7 }, .rank = 1 } },
 	{ { .dim = { 3, 5 }, .rank = 2 } },
 	{ { .dim = { 5, 4 }, .rank = 2 } },
+	{ { .dim = { 2, 6 }, .rank = 2 } },
 	{ { .dim = { 2, 3, 3 }, .rank = 3 } },
 	{ { .dim = { 4, 6, 6 }, .rank = 3 } },
 	{ { .dim = { 3, 9, 8 }, .rank = 3 } },

@@ -9,6 +9,8 @@ import torch
 from torch import nn
 from torch.nn import functional as f
 
+import llama
+
 ACTIVATIONS = {"relu": nn.ReLU, "tanh": nn.Tanh, "sigmoid": nn.Sigmoid}
 
 
@@ -206,7 +208,8 @@ class FastText(nn.Module):
 
 
 PRESETS = {"mlp": mlp, "softmax": linear, "logistic": linear, "svm": linear, "lenet5": LeNet5,
-           "resnet20": ResNet20, "vgg11-small": VGG11Small, "gpt": GPT, "fasttext": FastText}
+           "resnet20": ResNet20, "vgg11-small": VGG11Small, "gpt": GPT, "llama": llama.Llama,
+           "fasttext": FastText}
 
 
 def make(preset, **sizes):

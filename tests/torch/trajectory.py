@@ -24,6 +24,8 @@ SGD = {"optimizer.name": "sgd", "optimizer.lr": 0.1, "optimizer.momentum": 0.9}
 DEEP = {**SGD, "optimizer.lr": 0.01}
 GPT = {"shape": "[16]", "vocabulary": 17, "batch": 4, "model.preset": "gpt", "model.layers": 2,
        "model.width": 32, "model.heads": 4}
+LLAMA = {**GPT, "shape": "[35]", "model.preset": "llama", "model.width": 24, **DEEP}
+SCALED = {"model.rope.theta": 100, "model.rope.factor": 4, "model.rope.original_context": 64}
 
 CASES = {
     "mlp-784-32-16-10": {"shape": "[784]", "classes": 10, "batch": 16, "model.preset": "mlp",
@@ -69,6 +71,15 @@ CASES = {
     "gpt": {**GPT, **DEEP},
     "gpt-tanh": {**GPT, "model.gelu": "tanh", "shape": "[11]", "batch": 3, **DEEP},
     "gpt-adam": {**GPT, "optimizer.name": "adam", "optimizer.lr": 1e-3, "optimizer.eps": 1e-3},
+    "llama": {**LLAMA, "model.heads": 6, "model.kv_heads": 2},
+    "llama-linear": {**LLAMA, "model.layers": 1, "model.bias": "all",
+                     "model.rope.scaling": "linear", "model.rope.factor": 3},
+    "qwen2-yarn": {**LLAMA, **SCALED, "model.rope.scaling": "yarn", "model.rope.beta_fast": 4,
+                   "model.heads": 2, "model.kv_heads": 1, "model.bias": "qkv", "model.tie": "no",
+                   "model.vocabulary": 20},
+    "qwen3-llama3": {**LLAMA, **SCALED, "model.rope.scaling": "llama3", "model.rope.beta_fast": 4,
+                     "model.kv_heads": 2, "model.head_dim": 18, "model.qk_norm": "yes",
+                     "model.mlp_width": 21, "model.eps": 0.01},
     "fasttext": {"shape": "[100]", "filled": 7, "classes": 4, "batch": 8,
                  "model.preset": "fasttext", "model.width": 16, **SGD},
     "logistic-sparse": {"shape": "[123]", "filled": 14, "classes": 2, "batch": 8,
@@ -147,7 +158,10 @@ def counts(text):
 def sizes(case):
     """What modules.make() wants for this case."""
     shape, preset = counts(case["shape"]), case["model.preset"]
-    given = {key.split(".")[1]: value for key, value in case.items() if key.startswith("model.")}
+    given = {key.split(".")[-1]: value for key, value in case.items() if key.startswith("model.")}
+    if preset == "llama":
+        return {"vocabulary": case["vocabulary"],
+                **{key: value for key, value in given.items() if key != "preset"}}
     given["hidden"] = counts(given.get("hidden", "[]"))
     classes = case.get("classes")
     if preset in ("logistic", "svm") and classes == 2:

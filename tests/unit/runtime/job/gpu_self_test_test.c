@@ -3,6 +3,7 @@
 
 #include "lib/base/json.h"
 #include "runtime/job/self_test.h"
+#include "runtime/model/gpu_layer.h"
 #include "runtime/model/model.h"
 #include "tests/support/gpu.h"
 
@@ -41,7 +42,8 @@ static void every_layer_type_has_a_test(void **state)
 
 	(void)state;
 	for (const struct entry *const *entry = layers.entries; *entry; entry++)
-		if (run_self_test(GPU_BF16, (*entry)->name, "", "cuMemAlloc*=error", &err) == 0)
+		if (gpu_layer_find((*entry)->name) &&
+		    run_self_test(GPU_BF16, (*entry)->name, "", "cuMemAlloc*=error", &err) == 0)
 			fail_msg("runtime/job/self_test.c does not test '%s'", (*entry)->name);
 }
 

@@ -24,6 +24,8 @@ static const struct {
 	{ "vgg11-small", { "width", "2" } },
 };
 
+static const char *const small_llama[] = { "layers", "2", "width", "32", "kv_heads", "2", NULL };
+
 typedef void visit(struct bench *bench);
 
 /* Fit for hundreds of forward passes; of the others there are lighter variants. */
@@ -57,6 +59,7 @@ static void for_each(visit *check)
 	for (size_t i = 0; i < ARRAY_SIZE(variants); i++)
 		assert_true(visit_all(check, registry_find(&models, variants[i].preset),
 				      variants[i].options) >= 3);
+	assert_true(visit_all(check, registry_find(&models, "llama"), small_llama) > 0);
 }
 
 static bool has_statistics(const struct bench *b)

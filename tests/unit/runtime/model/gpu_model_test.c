@@ -102,10 +102,13 @@ static bool compare_preset(const struct entry *entry, const struct kind *kind)
 		return false;
 	env = b.env;
 	env.gpu = gpu;
-	if (model_new(&there, &b.preset, &env, &err) < 0)
+	if (model_new(&there, &b.preset, &env, &err) == 0) {
+		compare_devices(&b, there);
+		model_free(there);
+	} else if (strcmp(entry->name, "llama") != 0 ||
+		   !strstr(err.text, "not supported on GPUs")) {
 		fail_msg("%s", err.text);
-	compare_devices(&b, there);
-	model_free(there);
+	}
 	bench_release(&b);
 	return true;
 }

@@ -1,6 +1,7 @@
 /* The translation of config.json into options of the preset llama. */
 #include "tests/support/unit.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -46,6 +46,7 @@ struct run {
 	struct part preset, optimizer, schedule;
 	struct optim_params optim_params;
 	struct schedule_params schedule_params;
+	struct model_env env;
 	struct model *model;
 	struct optim *optim;
 	float *weight, *grad;
@@ -191,14 +192,13 @@ static void run_init(struct run *r, struct settings *given)
 	const struct tensor *tensors;
 	size_t tensor_count;
 	struct error err = { "" };
-	struct model_env env;
 
 	*r = (struct run){ .schedule = part_default(&schedules, "constant") };
 	read_params(r, given);
 	r->shape.rank = r->params.shape.count;
 	for (size_t i = 0; i < r->shape.rank; i++)
 		r->shape.dim[i] = r->params.shape.values[i];
-	env = (struct model_env){
+	r->env = (struct model_env){
 		.input = r->shape,
 		.sparse = r->params.filled > 0,
 		.classes = r->params.vocabulary ? r->params.vocabulary : r->params.classes,
@@ -206,7 +206,7 @@ static void run_init(struct run *r, struct settings *given)
 		.vocabulary = r->params.vocabulary,
 		.max_batch = r->params.batch,
 	};
-	if (model_new(&r->model, &r->preset, &env, &err) < 0)
+	if (model_new(&r->model, &r->preset, &r->env, &err) < 0)
 		fail_msg("%s: %s", r->preset.entry->name, err.text);
 	tensors = model_tensors(r->model, &tensor_count);
 	r->optim = optim_new(&(struct optim_env){ .optimizer = &r->optimizer,
@@ -339,12 +339,33 @@ static double weight_of(const struct run *r, const char *name, size_t i)
 	return r->weight[tensor->offset + i];
 }
 
+/* A model with a fused head yields logits only by decoding: here a prompt, then one more token. */
+static double decoded_output(const struct run *r, size_t i)
+{
+	size_t count, rows = model_tensors(r->model, &count)->shape.dim[0];
+	size_t position = i / rows % r->shape.dim[0];
+	float *token = r->batch.x + i / rows;
+	struct model_env env = r->env;
+	struct model *model;
+	struct error err;
+	double output;
+
+	env.forward_only = env.extends = true;
+	assert_int_equal(model_new(&model, &r->preset, &env, &err), 0);
+	if (position > 0)
+		model_extend(model, r->weight, token - position, 0, position);
+	output = model_extend(model, r->weight, token, position, 1)[i % rows];
+	model_free(model);
+	return output;
+}
+
 static double output_of(const struct run *r, size_t i)
 {
 	size_t outputs;
-	const float *output = model_outputs(r->model, &outputs);
 
-	return output[i];
+	if (strcmp(r->preset.entry->name, "llama") == 0)
+		return decoded_output(r, i);
+	return model_outputs(r->model, &outputs)[i];
 }
 
 static double norm_of(const struct run *r, const char *name)
@@ -435,7 +456,7 @@ static void repeat_all(size_t world)
 		free(path);
 	}
 	closedir(dir);
-	assert_true(cases >= 29);
+	assert_true(cases >= 33);
 }
 
 static void ten_steps_of_every_case_are_pytorch_s(void **state)
