@@ -1,11 +1,8 @@
 /* Multi-head self-attention, causal by default: c_attn computes queries, keys and values of all
  * heads, in this order; c_proj projects the heads' outputs. Names and layouts are nanoGPT's. */
-#include <math.h>
-
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 #include "runtime/device/attention.h"
-#include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/layer.h"
@@ -83,16 +80,18 @@ static void one_head(void *arg, size_t chunk, size_t member)
 	size_t width = h->width / params->heads, first = sample * h->positions;
 	float *q = h->qkv + first * 3 * h->width + head * width;
 	float *k = q + h->width, *v = k + h->width, *y = h->y + first * h->width + head * width;
+	size_t earlier = h->call->position * 3 * h->width;
 
 	h->kernel(&(struct attention){
 		.positions = h->positions,
+		.earlier = h->call->position,
 		.width = width,
 		.step = 3 * h->width,
 		.y_step = h->width,
 		.causal = params->causal,
 		.q = q,
-		.k = k,
-		.v = v,
+		.k = k - earlier,
+		.v = v - earlier,
 		.dy = y,
 		.y = y,
 		.norm = h->norm + chunk * 2 * h->positions,
@@ -111,52 +110,6 @@ static void run_heads(struct heads *heads, attention_kernel *kernel)
 	thread_pool_run(heads->call->pool, heads->call->batch * params->heads, one_head, heads);
 }
 
-static void softmax(float *score, size_t count, float factor)
-{
-	float most = score[0], sum = 0;
-
-	for (size_t i = 1; i < count; i++)
-		most = score[i] > most ? score[i] : most;
-	for (size_t i = 0; i < count; i++) {
-		score[i] = expf((score[i] - most) * factor);
-		sum += score[i];
-	}
-	cpu_scale(score, 1 / sum, count);
-}
-
-/* One head of the new positions, each with all before it. */
-static void extend_head(void *arg, size_t head, size_t member)
-{
-	const struct heads *h = arg;
-	const struct attention_params *params = h->call->params;
-	size_t width = h->width / params->heads, step = 3 * h->width;
-	const float *k = (const float *)h->call->scratch + h->width + head * width;
-	float *score = thread_pool_workspace(h->call->pool, member);
-
-	for (size_t i = 0; i < h->positions; i++) {
-		size_t seen = h->call->position + i + 1;
-
-		cpu_gemm(&(struct cpu_gemm){ .tb = true,
-					     .m = 1,
-					     .n = seen,
-					     .k = width,
-					     .a = h->qkv + i * step + head * width,
-					     .b = k,
-					     .ldb = step,
-					     .c = score,
-					     .alike = true });
-		softmax(score, seen, 1 / sqrtf((float)width));
-		cpu_gemm(&(struct cpu_gemm){ .m = 1,
-					     .n = width,
-					     .k = seen,
-					     .a = score,
-					     .b = k + h->width,
-					     .ldb = step,
-					     .c = h->y + i * h->width + head * width,
-					     .alike = true });
-	}
-}
-
 static struct projection attention_projection(const struct heads *h, size_t weight)
 {
 	const struct attention_params *params = h->call->params;
@@ -169,16 +122,12 @@ static struct projection attention_projection(const struct heads *h, size_t weig
 
 static void attention_forward(const struct layer_call *call, const float *in, float *out)
 {
-	const struct attention_params *params = call->params;
 	struct heads h = heads_of(call);
 	struct projection c_attn = attention_projection(&h, ATTN_WEIGHT);
 	struct projection c_proj = attention_projection(&h, PROJ_WEIGHT);
 
 	projection_forward(&c_attn, in, h.qkv);
-	if (call->position > 0)
-		thread_pool_run(call->pool, params->heads, extend_head, &h);
-	else
-		run_heads(&h, kernels()->attention);
+	run_heads(&h, call->position > 0 ? attention_extend : kernels()->attention);
 	projection_forward(&c_proj, h.y, out);
 }
 
