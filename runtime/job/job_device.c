@@ -13,6 +13,7 @@
 #include "runtime/gpu/gpu_probe.h"
 #include "runtime/gpu/gpu_remedy.h"
 #include "runtime/job/job.h"
+#include "runtime/model/gpu_layer.h"
 
 /* One attempt to use a GPU. */
 struct attempt {
@@ -214,6 +215,14 @@ int job_device_build(struct model **out, const struct job *job, struct model_env
 	if (library_load(job->params.libraries.values, job->params.libraries.count, err) < 0 ||
 	    job_model_new(&plan, job, &outline, err) < 0)
 		return -1;
+	if (gpu_layers_support(plan, &reason) < 0) {
+		model_free(plan);
+		if (!attempt.falls_back)
+			return error_set(err, "%s; set train.device to auto or cpu", reason.text);
+		error_prefix(&reason, "using the CPU");
+		tell(rank, &reason);
+		return 0;
+	}
 	attempt.plan = plan;
 	attempt.number =
 		device_choose(rank->index, rank->ranks_here, attempt.reserves, &attempt.shared);

@@ -43,4 +43,7 @@ static inline struct gpu_array gpu_dout(const struct layer_call *call, const flo
 /* Returns NULL if the layer has no GPU implementation. */
 const struct gpu_layer *gpu_layer_find(const char *name);
 
+/* Fails with the reason if a model that was planned for the CPU could not be built on a GPU. */
+int gpu_layers_support(const struct model *model, struct error *err);
+
 #endif

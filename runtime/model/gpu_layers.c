@@ -1,7 +1,9 @@
 /* All layers on a GPU. To add one, write its calls in a file gpu_*.c and add one word here. */
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "runtime/model/gpu_layer.h"
+#include "runtime/model/stage.h"
 
 /* clang-format off */
 #define GPU_LAYERS(X) \
@@ -25,4 +27,21 @@ const struct gpu_layer *gpu_layer_find(const char *name)
 		if (strcmp(all[i]->name, name) == 0)
 			return all[i];
 	return NULL;
+}
+
+int gpu_layers_support(const struct model *model, struct error *err)
+{
+	if (model->env.lora.rank)
+		return error_set(err, "LoRA is not supported on GPUs");
+	if (model->env.masked)
+		return error_set(err, "chats are not supported on GPUs");
+	for (size_t i = 0; i < model->stage_count; i++) {
+		const struct layer *layer = model->stages[i].layer;
+
+		/* On a GPU, presets replace a fused head by a linear layer. */
+		if (!layer->evaluate && !gpu_layer_find(layer->entry.name))
+			return error_set(err, "'%s' layers are not supported on GPUs",
+					 layer->entry.name);
+	}
+	return 0;
 }

@@ -50,6 +50,19 @@ install_blas() { # DIRECTORY
 	assert_output --partial "unset CUDA_DISABLE_PTX_JIT; to continue without it, set train.device to auto or cpu"
 }
 
+@test "a model without GPU kernels trains on the CPU with auto, and is refused with cuda" {
+	seq 100 >text.txt
+	cat >recipe.yaml <<-'END'
+		data: {format: text, train: text.txt, context: 8}
+		model: {preset: llama, layers: 1, width: 16, heads: 2}
+		train: {batch: 2}
+	END
+	run -0 on_gpu "" short auto auto
+	assert_output --partial "using the CPU: 'rms_norm' layers are not supported on GPUs"
+	run -1 on_gpu "" short cuda cuda
+	assert_output --partial "layers are not supported on GPUs; set train.device to auto or cpu"
+}
+
 @test "a driver that hangs does not hang dstrain" {
 	export DSTRAIN_SELF_TEST_TIMEOUT=300ms
 	run -0 on_gpu cuInit=hang short auto run
