@@ -396,14 +396,19 @@ void job_load_set(struct job_load *load, const char *key, const char *value)
 	resolve_again(load);
 }
 
-/* Runs that predate data.plain read JSON Lines as plain text. */
-static void keep_plain_text(struct settings *given, const char *path)
+/* Runs that predate these keys of the text format keep their tokens. */
+static void keep_text_rules(struct settings *given, const char *path)
 {
+	static const char *const earlier[][2] = { { "data.plain", "yes" },
+						  { "data.exact_tokens", "no" } };
 	const struct setting *format = settings_find(given, "data.format");
 
-	if (format && format->count && strcmp(format->values[0], "text") == 0 &&
-	    !settings_find(given, "data.plain"))
-		settings_set(given, "data.plain", "yes", (struct location){ .file = path });
+	if (!format || !format->count || strcmp(format->values[0], "text") != 0)
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(earlier); i++)
+		if (!settings_find(given, earlier[i][0]))
+			settings_set(given, earlier[i][0], earlier[i][1],
+				     (struct location){ .file = path });
 }
 
 /* Returns -1 if nothing could be parsed. */
@@ -425,7 +430,7 @@ static int read_recipe(struct job_load *load, const char *name)
 	if (load->recorded && !settings_find(&load->given, "version"))
 		settings_set(&load->given, "version", "1", (struct location){ .file = path });
 	if (load->recorded)
-		keep_plain_text(&load->given, path);
+		keep_text_rules(&load->given, path);
 	return 0;
 }
 

@@ -34,8 +34,9 @@ struct text_params {
 	double test_share;
 	struct opt_texts fields;
 	int unit;
-	bool raw, plain;
+	bool raw, plain, exact_tokens;
 	char *tokenizer;
+	size_t vocabulary;
 	struct sequence_params sequence;
 	struct stored stored;
 };
@@ -58,6 +59,12 @@ static const struct opt text_options[] = {
 	{ "raw", OPT_BOOL, offsetof(struct text_params, raw), "no",
 	  "keep byte order marks and Windows line endings as characters", .was = "yes" },
 	TOKENIZER_OPTION(text_params, tokenizer),
+	{ "vocabulary", OPT_COUNT, offsetof(struct text_params, vocabulary), "0",
+	  "with a tokenizer, the vocabulary size if it is larger than the tokenizer's", .min = 0,
+	  .max = MOST_TOKENS },
+	{ "exact_tokens", OPT_BOOL, offsetof(struct text_params, exact_tokens), "yes",
+	  "with a tokenizer, add its BOS token to each file, and leave accents to its normalizer",
+	  .was = "no" },
 	SEQUENCE_OPTIONS(text_params, sequence),
 	{ 0 }
 };
@@ -127,13 +134,14 @@ struct encoder {
 	struct cache_writer *writer;
 	const struct tokenizer *tokenizer; /* NULL: use the alphabet */
 	struct alphabet alphabet;
-	bool learning;	    /* the alphabet comes from the training text */
-	bool whole;	    /* the training split is written, not only the test split */
-	bool expected;	    /* the size has been forecast */
-	size_t width;	    /* bytes per token */
-	size_t count;	    /* characters of the training text */
-	size_t skip, take;  /* characters still to be skipped, and then to be encoded */
-	struct buf pending; /* text that the tokenizer has not split yet */
+	bool learning;	   /* the alphabet comes from the training text */
+	bool whole;	   /* the training split is written, not only the test split */
+	bool expected;	   /* the size has been forecast */
+	size_t width;	   /* bytes per token */
+	size_t count;	   /* characters of the training text */
+	size_t skip, take; /* characters still to be skipped, and then to be encoded */
+	struct tokenizer_stream stream;
+	struct token_list list; /* tokens that have not been written yet */
 	struct buf tokens, notes;
 	corpus_visit *visit;
 	uint64_t before, size; /* stored bytes of the earlier files, and of the current one */
@@ -202,26 +210,39 @@ static int encode_units(void *encoder, const struct corpus_chunk *chunk, struct 
 	return spool_append(cache_output(e->writer), first, (size_t)(out - first), err);
 }
 
-static int encode_pending(struct encoder *e, size_t length, struct error *err)
+static void add_affix(struct encoder *e,
+		      const uint32_t *(*affix)(const struct tokenizer *, size_t *))
 {
-	size_t written;
+	size_t count;
+	const uint32_t *ids = affix(e->tokenizer, &count);
 
-	if (length == 0)
-		return 0;
-	tokenizer_encode(e->tokenizer, e->pending.data, length, &e->tokens);
-	buf_consume(&e->pending, length);
-	written = e->tokens.length;
-	e->tokens.length = 0;
-	return spool_append(cache_output(e->writer), e->tokens.data, written, err);
+	for (size_t i = 0; i < count && e->params->exact_tokens; i++)
+		token_list_add(&e->list, (struct token){ .id = ids[i] });
 }
 
-static int encode_settled(void *encoder, const struct corpus_chunk *chunk, struct error *err)
+/* Writes the tokens that later text cannot change, or all if this is the `last` part of a file. */
+static int encode_pending(struct encoder *e, const char *path, bool last, struct error *err)
+{
+	uint8_t *first, *out;
+
+	if (tokenizer_drain(e->tokenizer, &e->stream, last, &e->list, err) < 0)
+		return error_prefix(err, "%s", path);
+	if (last)
+		add_affix(e, tokenizer_suffix);
+	first = out = (uint8_t *)buf_reserve(&e->tokens, e->list.count * e->width);
+	for (size_t i = 0; i < e->list.count; i++)
+		for (size_t byte = 0; byte < e->width; byte++)
+			*out++ = (uint8_t)(e->list.items[i].id >> 8 * byte);
+	e->list.count = 0;
+	return spool_append(cache_output(e->writer), first, (size_t)(out - first), err);
+}
+
+static int encode_tokens(void *encoder, const struct corpus_chunk *chunk, struct error *err)
 {
 	struct encoder *e = encoder;
 
-	buf_add(&e->pending, chunk->text, chunk->length);
-	return encode_pending(
-		e, tokenizer_settled(e->tokenizer, e->pending.data, e->pending.length), err);
+	buf_add(&e->stream.pending, chunk->text, chunk->length);
+	return encode_pending(e, chunk->path, false, err);
 }
 
 /* The counting pass writes nothing, so the writer cannot forecast the size by itself. Each unit
@@ -258,11 +279,14 @@ static int read_texts(struct encoder *e, enum data_part part, corpus_visit *visi
 	e->visit = visit;
 	if (arrow_file_convert(paths, ARROW_TEXT, err) < 0)
 		return -1;
-	for (size_t i = 0; i < paths->count; i++, e->before += e->size)
+	for (size_t i = 0; i < paths->count; i++, e->before += e->size) {
+		if (e->tokenizer)
+			add_affix(e, tokenizer_prefix);
 		if (file_size(&e->size, paths->values[i], err) < 0 ||
 		    corpus_read(paths->values[i], &e->corpus, visit_chunk, e, notes, err) < 0 ||
-		    encode_pending(e, e->pending.length, err) < 0)
+		    (e->tokenizer && encode_pending(e, paths->values[i], true, err) < 0))
 			return -1;
+	}
 	return 0;
 }
 
@@ -286,7 +310,7 @@ static int encode_training(struct encoder *e, bool train, bool held, size_t *kep
 
 	if (e->tokenizer) {
 		e->width = tokenizer_width(e->tokenizer);
-		status = train || held ? read_texts(e, DATA_TRAIN, encode_settled, err) : 0;
+		status = train || held ? read_texts(e, DATA_TRAIN, encode_tokens, err) : 0;
 		*kept = kept_for_training(e->params, tokens_written(e));
 		return status;
 	}
@@ -341,7 +365,7 @@ static int encode_splits(struct encoder *e, struct dataset *train, struct datase
 	first = own ? tokens_written(e) : kept;
 	e->skip = 0;
 	e->take = SIZE_MAX;
-	if (own && read_texts(e, DATA_TEST, e->tokenizer ? encode_settled : encode_units, err) < 0)
+	if (own && read_texts(e, DATA_TEST, e->tokenizer ? encode_tokens : encode_units, err) < 0)
 		return -1;
 	if (e->notes.length)
 		(train ? train : test)->notes = buf_take(&e->notes);
@@ -350,11 +374,20 @@ static int encode_splits(struct encoder *e, struct dataset *train, struct datase
 	return test ? add_split(e, DATA_TEST, first, tokens_written(e), test, err) : 0;
 }
 
+static int read_tokenizer(const struct text_params *params, struct dataset *out, struct error *err)
+{
+	if (params->vocabulary && !(params->tokenizer && params->tokenizer[0]))
+		return error_set(err,
+				 "data.vocabulary needs data.tokenizer, because the vocabulary "
+				 "otherwise comes from the text; remove data.vocabulary");
+	out->vocabulary = params->vocabulary;
+	return sequence_name_tokens(params->tokenizer, params->stored.schema, out, err);
+}
+
 static int text_convert(const void *params_of_format, uint64_t seed, struct cache_writer *writer,
 			struct dataset *train, struct dataset *test, struct error *err)
 {
 	const struct text_params *params = params_of_format;
-	const struct json *schema = params->stored.schema;
 	struct encoder e = { .params = params, .writer = writer };
 	const char *end;
 	int status;
@@ -364,19 +397,21 @@ static int text_convert(const void *params_of_format, uint64_t seed, struct cach
 		test = NULL;
 	if (!train && !test)
 		return 0;
-	if ((train && sequence_name_tokens(params->tokenizer, schema, train, err) < 0) ||
-	    (test && sequence_name_tokens(params->tokenizer, schema, test, err) < 0))
+	if ((train && read_tokenizer(params, train, err) < 0) ||
+	    (test && read_tokenizer(params, test, err) < 0))
 		return -1;
 	e.tokenizer = (train ? train : test)->tokenizer;
 	end = e.tokenizer ? tokenizer_end_of_text(e.tokenizer) : NULL;
 	e.corpus = (struct corpus_params){ .fields = params->fields,
 					   .separator = end ? end : "\n\n",
 					   .raw = params->raw,
+					   .keep_accents = e.tokenizer && params->exact_tokens,
 					   .bytes = params->unit == UNIT_BYTE,
 					   .plain = params->plain };
 	status = encode_splits(&e, train, test, err);
 	free(e.alphabet.numbers);
-	buf_release(&e.pending);
+	buf_release(&e.stream.pending);
+	token_list_release(&e.list);
 	buf_release(&e.tokens);
 	buf_release(&e.notes);
 	return status;
@@ -399,7 +434,7 @@ static int text_describe_stored(const void *params_of_format, struct dataset *ou
 	const struct json *schema = params->stored.schema;
 
 	if (params->tokenizer && params->tokenizer[0]) {
-		if (sequence_name_tokens(params->tokenizer, schema, out, err) < 0)
+		if (read_tokenizer(params, out, err) < 0)
 			return -1;
 	} else if (json_get(schema, "characters")) {
 		struct alphabet alphabet = { 0 };

@@ -110,8 +110,8 @@ static int add_words(struct writer *w, const char *prompt, struct error *err)
 static int encode_prompt(struct writer *w, const char *prompt, struct error *err)
 {
 	const struct tokenizer *tokenizer = w->data->tokenizer;
-	struct buf tokens = { 0 };
-	size_t width;
+	struct token_list tokens = { 0 };
+	int status;
 
 	if (!prompt || !prompt[0]) {
 		w->prompt = xcalloc(1, sizeof(*w->prompt));
@@ -121,14 +121,13 @@ static int encode_prompt(struct writer *w, const char *prompt, struct error *err
 	}
 	if (!tokenizer)
 		return add_words(w, prompt, err);
-	width = tokenizer_width(tokenizer);
-	tokenizer_encode(tokenizer, prompt, strlen(prompt), &tokens);
-	w->prompt_count = tokens.length / width;
+	status = tokenizer_tokenize(tokenizer, prompt, strlen(prompt), &tokens, err);
+	w->prompt_count = tokens.count;
 	w->prompt = xcalloc(w->prompt_count, sizeof(*w->prompt));
-	for (size_t i = 0; i < tokens.length; i++)
-		w->prompt[i / width] |= (uint32_t)(unsigned char)tokens.data[i] << i % width * 8;
-	buf_release(&tokens);
-	return 0;
+	for (size_t i = 0; i < tokens.count; i++)
+		w->prompt[i] = tokens.items[i].id;
+	token_list_release(&tokens);
+	return status;
 }
 
 static void emit(struct writer *w, const struct generate *g, uint32_t word)

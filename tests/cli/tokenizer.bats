@@ -43,3 +43,57 @@ load ../support/recipes
 	assert_success
 	assert_output '!!!!'
 }
+
+# Writes the tokenizer NAME.json and two texts, and sets $python.
+reference_files() { # NAME
+	python=$(cd "$REPO" && realpath -s "$(tests/readers)") || skip "no tokenizers from PyPI"
+	"$python" "$REPO/tests/support/tokenizer_cases.py" . "$1"
+	printf 'Tre\xcc\x80s bien, 12345 times.\n%.0s' {1..3000} >a.txt
+	printf 'to be <s>or not\n%.0s' {1..20} >b.txt
+	cat >text.yaml <<-EOF
+	data: {format: text, train: [a.txt, b.txt], context: 8, vocabulary: 1600, tokenizer: $1.json}
+	model: {preset: gpt, layers: 1, width: 8, heads: 1}
+	train: {batch: 64, steps: 4}
+	checkpoint: {every: 2, keep: 2}
+	EOF
+}
+
+# Checks that the run `text` equals a run on the tokens of a Python expression.
+same_tokens() { # NAME EXPRESSION
+	"$python" - <<-EOF
+	import array, tokenizers
+	encode = tokenizers.Tokenizer.from_file("$1.json").encode
+	a, b = (open(name, encoding="utf-8").read() for name in ("a.txt", "b.txt"))
+	open("ids", "wb").write(array.array("H", $2))
+	EOF
+	sed 's/format: text, train: .a.txt, b.txt./format: tokens, train: ids, layout: uint16/' text.yaml >tokens.yaml
+	./dstrain run tokens.yaml --run-dir tokens --hosts local:1 --quiet
+	cmp text/model.safetensors tokens/model.safetensors
+}
+
+@test "each text file gets one BOS token, and keeps its combining accents" {
+	reference_files llama2
+	./dstrain run text.yaml --run-dir text --hosts local:1 --quiet
+	same_tokens llama2 'encode(a).ids + encode(b).ids'
+}
+
+@test "a run that predates data.exact_tokens keeps its tokens when it is resumed" {
+	reference_files llama3
+	./dstrain run text.yaml --run-dir text --hosts local:1 --quiet --set data.exact_tokens=no --set train.steps=2
+	grep -q exact_tokens text/recipe.yaml
+	sed -i /exact_tokens/d text/recipe.yaml
+	./dstrain resume text --quiet --set train.steps=4
+	same_tokens llama3 'encode(a.replace("e\u0300", "è")).ids[1:] + encode(b).ids[1:]'
+}
+
+@test "an unsupported component is refused by name, and so is a vocabulary without a tokenizer" {
+	recipe_files
+	sed -i 's/"ByteLevel"/"Whitespace"/' gpt2/tokenizer.json
+	printf '%s\n' "data: {format: text, train: my.txt, vocabulary: 300}" "model: {preset: gpt}" >text.yaml
+	run ./dstrain check text.yaml --set data.tokenizer=gpt2/tokenizer.json
+	assert_failure
+	assert_output --partial "the pre-tokenizer 'Whitespace' is not supported; train with a PyTorch script"
+	run ./dstrain check text.yaml
+	assert_failure
+	assert_output --partial "data.vocabulary needs data.tokenizer"
+}

@@ -118,7 +118,8 @@ static int visit_text(struct corpus *c, struct error *err)
 {
 	if (!c->params->raw && !c->params->bytes) {
 		decode_lines(&c->text);
-		spelling_compose(&c->text);
+		if (!c->params->keep_accents)
+			spelling_compose(&c->text);
 	}
 	c->chunk.text = (const uint8_t *)c->text.data;
 	c->chunk.length = c->text.length;

@@ -15,6 +15,7 @@ struct corpus_params {
 	struct opt_texts fields; /* hold the text of JSON Lines */
 	const char *separator;	 /* follows the text of each record */
 	bool raw;		 /* keep the encoding, line endings and combining accents */
+	bool keep_accents;	 /* do not compose them, even without `raw` */
 	bool bytes;		 /* the text need not be UTF-8; implies raw */
 	bool plain; /* without `fields`, read JSON Lines as plain text instead of failing */
 };

@@ -97,9 +97,13 @@ static void digest_tokens(char hex[DIGEST_HEX], const struct tokenizer *tokenize
 {
 	struct digest *digest = digest_begin();
 
-	for (size_t i = 0; i < tokenizer_size(tokenizer); i++)
-		digest_add(digest, tokenizer_word(tokenizer, i),
-			   strlen(tokenizer_word(tokenizer, i)) + 1);
+	for (size_t i = 0; i < tokenizer_size(tokenizer); i++) {
+		/* Stored models have digests without the text of unused tokens. */
+		const char *word =
+			tokenizer_is_unused(tokenizer, i) ? "" : tokenizer_word(tokenizer, i);
+
+		digest_add(digest, word, strlen(word) + 1);
+	}
 	digest_end(digest, hex);
 }
 

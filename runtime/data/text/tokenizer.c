@@ -1,436 +1,414 @@
 /*
- * Byte-level byte-pair encoding (Radford et al., "Language models are unsupervised multitask
- * learners", 2019; section 2.2). A text is split into words with the space before them, and the
- * bytes of each are joined: always the pair of tokens that comes first in the list of merges.
+ * The stages of a tokenizer.json. Added tokens are found first. The text between them is
+ * normalised, searched for the added tokens that are marked as normalised, and split into words,
+ * which BPE encodes one by one.
  */
 #include "runtime/data/text/tokenizer.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/utf8.h"
 #include "lib/system/file.h"
-#include "runtime/data/text/unicode.h"
+#include "runtime/data/text/added_tokens.h"
+#include "runtime/data/text/bpe.h"
+#include "runtime/data/text/component.h"
+#include "runtime/data/text/normalizer.h"
+#include "runtime/data/text/pre_tokenizer.h"
 
-enum { LARGEST_FILE = 1 << 28, MOST_WORDS = 1 << 24, BYTES = 256 };
-
-struct merge {
-	uint32_t left, right, token;
-	uint32_t rank; /* from 1; 0: a free slot */
-};
-
-struct special {
-	char *text; /* owned */
-	uint32_t token;
-};
+enum { LARGEST_FILE = 1 << 28 };
+/* A stream looks for a cut after STREAM_BYTES, and tests it on CUT_MARGIN bytes to either side. */
+enum { STREAM_BYTES = 1 << 16, CUT_MARGIN = 256, CUT_TRIES = 32 };
+enum stage { ORIGINAL, NORMALIZED };
+enum side { PREFIX, SUFFIX };
 
 struct tokenizer {
-	char **words; /* [size], owned; NULL: no text */
-	size_t size;
-	uint32_t bytes[BYTES]; /* token of each byte */
-	struct merge *merges;  /* [capacity], a power of two: a hash table */
-	size_t capacity;
-	struct special *specials; /* [special_count] whole in a text, such as <|endoftext|> */
-	size_t special_count;
+	struct added_tokens added[2]; /* indexed by enum stage */
+	struct normalizer normalizer;
+	struct pre_tokenizer pre;
+	struct bpe bpe;
+	uint32_t *affixes[2]; /* [affix_counts], owned; indexed by enum side */
+	size_t affix_counts[2];
 };
 
-/* The slot of a pair, or the free one for it. The table is never full. */
-static struct merge *slot_of(const struct tokenizer *t, uint32_t left, uint32_t right)
+struct encoding {
+	const struct tokenizer *t;
+	struct bpe_workspace workspace;
+	struct bpe_input word;
+	bool continued; /* the text follows a cut, so it does not start with an implicit space */
+	struct token_list *out;
+};
+
+static int read_added(struct tokenizer *t, const struct json *entry, struct error *err)
 {
-	uint64_t key = ((uint64_t)left << 32 | right) * 11400714819323198485u;
+	const char *text = json_get_text(entry, "content");
+	uint64_t id = json_get_count(entry, "id", BPE_NONE);
+	bool special = json_get_bool(entry, "special", false);
+	struct normalizer_output normal = { 0 };
+	struct bpe_word *word;
 
-	for (size_t at = (size_t)(key >> 32);; at++) {
-		struct merge *merge = &t->merges[at & (t->capacity - 1)];
-
-		if (!merge->rank || (merge->left == left && merge->right == right))
-			return merge;
+	if (!text || id >= BPE_NONE)
+		return error_set(err, "an added token needs a content and an ID from 0 to %d",
+				 BPE_NONE - 1);
+	if (!text[0])
+		return 0;
+	word = bpe_set_word(&t->bpe, (uint32_t)id, xstrdup(text));
+	word->produced = true;
+	word->special = special;
+	if (!json_get_bool(entry, "normalized", !special)) {
+		added_tokens_add(&t->added[ORIGINAL], (uint32_t)id, text, entry);
+		return 0;
 	}
-}
-
-/* Reading */
-
-/* Files write a byte as a character that can be seen: itself, or one from 256 on. */
-static void show_byte(char out[5], unsigned byte)
-{
-	uint32_t code = byte, hidden = 0;
-
-	for (unsigned i = 0; i <= byte; i++) {
-		bool seen = (i > 32 && i < 127) || (i > 160 && i != 173);
-
-		code = seen ? i : BYTES + hidden++;
-	}
-	out[utf8_put((unsigned char *)out, code)] = '\0';
-}
-
-/* Number of a token in the file's vocabulary; MOST_WORDS: none. */
-static uint32_t number_of(const struct json *vocabulary, const char *word)
-{
-	uint64_t number = json_get_count(vocabulary, word, MOST_WORDS);
-
-	return number < MOST_WORDS ? (uint32_t)number : MOST_WORDS;
-}
-
-/* Takes ownership of `text`. */
-static void set_word(struct tokenizer *t, uint32_t token, char *text)
-{
-	if (token >= t->size) {
-		t->words = xrealloc(t->words, (size_t)token + 1, sizeof(*t->words));
-		memset(t->words + t->size, 0, (token + 1 - t->size) * sizeof(*t->words));
-		t->size = (size_t)token + 1;
-	}
-	free(t->words[token]);
-	t->words[token] = text;
-}
-
-static int read_bytes(struct tokenizer *t, const struct json *vocabulary, struct error *err)
-{
-	char shown[5];
-
-	for (unsigned byte = 0; byte < BYTES; byte++) {
-		const char raw = (char)byte;
-
-		show_byte(shown, byte);
-		t->bytes[byte] = number_of(vocabulary, shown);
-		if (t->bytes[byte] == MOST_WORDS)
-			return error_set(err, "the vocabulary has no token for byte %u", byte);
-		set_word(t, t->bytes[byte], xstrndup(&raw, 1));
-	}
+	normalizer_apply(&t->normalizer, text, strlen(text), &normal);
+	added_tokens_add(&t->added[NORMALIZED], (uint32_t)id, normal.text.data, entry);
+	normalizer_output_release(&normal);
 	return 0;
 }
 
-/* A merge is "left right", or a list of both. */
-static int read_merge(struct tokenizer *t, const struct json *vocabulary, const struct json *item,
-		      uint32_t rank, struct error *err)
+static int add_affix(struct tokenizer *t, enum side side, const struct json *id, struct error *err)
 {
-	const char *both = json_text(item), *space = both ? strchr(both, ' ') : NULL;
-	const char *first = space ? both : json_text(json_at(item, 0));
-	const char *second = space ? space + 1 : json_text(json_at(item, 1));
-	char *left = xstrndup(first ? first : "",
-			      space ? (size_t)(space - both) : strlen(first ? first : ""));
-	char *word = xasprintf("%s%s", left, second ? second : "");
-	struct merge merge = { .left = number_of(vocabulary, left),
-			       .right = number_of(vocabulary, second ? second : ""),
-			       .token = number_of(vocabulary, word),
-			       .rank = rank };
+	uint64_t token = json_count(id, BPE_NONE);
 
-	free(left);
-	free(word);
-	if (merge.left >= t->size || merge.right >= t->size || merge.token == MOST_WORDS ||
-	    !t->words[merge.left] || !t->words[merge.right])
-		return error_set(err, "BPE merge %u uses a token that is not in the vocabulary",
-				 rank);
-	*slot_of(t, merge.left, merge.right) = merge;
-	set_word(t, merge.token, xasprintf("%s%s", t->words[merge.left], t->words[merge.right]));
+	if (token >= t->bpe.size)
+		return error_set(err,
+				 "the post-processor adds a token that is not in the vocabulary");
+	t->affixes[side] = xgrow(t->affixes[side], t->affix_counts[side], sizeof(uint32_t));
+	t->affixes[side][t->affix_counts[side]++] = (uint32_t)token;
 	return 0;
 }
 
-static int read_merges(struct tokenizer *t, const struct json *model, struct error *err)
+/* The template for a single text lists special tokens around one "Sequence", which is the text. */
+static int read_template(struct tokenizer *t, const struct json *step, struct error *err)
 {
-	const struct json *vocabulary = json_get(model, "vocab"),
-			  *merges = json_get(model, "merges");
-	size_t count = merges ? json_size(merges) : 0;
+	const struct json *single = json_get(step, "single");
+	size_t texts = 0;
 
-	for (t->capacity = BYTES; t->capacity < 2 * count + 2;)
-		t->capacity *= 2;
-	t->merges = xcalloc(t->capacity, sizeof(*t->merges));
-	if (!vocabulary || count == 0 || count >= MOST_WORDS)
-		return error_set(err, "only BPE tokenizers are supported");
-	if (read_bytes(t, vocabulary, err) < 0)
-		return -1;
-	for (size_t i = 0; i < count; i++)
-		if (read_merge(t, vocabulary, json_at(merges, i), (uint32_t)i + 1, err) < 0)
-			return -1;
-	return 0;
-}
+	for (size_t i = 0; json_list(single) && i < json_size(single); i++) {
+		const struct json *piece = json_at(single, i), *ids;
+		const char *name = json_get_text(json_get(piece, "SpecialToken"), "id");
 
-static void read_specials(struct tokenizer *t, const struct json *added)
-{
-	for (size_t i = 0; added && i < json_size(added); i++) {
-		const char *text = json_get_text(json_at(added, i), "content");
-		uint32_t token = number_of(json_at(added, i), "id");
-
-		if (!text || !text[0] || token == MOST_WORDS)
+		if (json_get(piece, "Sequence")) {
+			texts++;
 			continue;
-		set_word(t, token, xstrdup(text));
-		t->specials = xgrow(t->specials, t->special_count, sizeof(*t->specials));
-		t->specials[t->special_count++] =
-			(struct special){ .text = xstrdup(text), .token = token };
+		}
+		ids = json_get(json_get(json_get(step, "special_tokens"), name ? name : ""), "ids");
+		if (!json_list(ids))
+			return error_set(err, "the post-processor uses an undefined special token");
+		for (size_t k = 0; k < json_size(ids); k++)
+			if (add_affix(t, texts ? SUFFIX : PREFIX, json_at(ids, k), err) < 0)
+				return -1;
 	}
+	return texts == 1 ? 0 : component_refuse(err, "a TemplateProcessing of %zu texts", texts);
 }
 
-/* Other ways to split a text would give other tokens than the model has learned. */
-static int check_kind(const struct json *file, struct error *err)
+static int read_processor(void *tokenizer, const struct json *step, struct error *err)
 {
-	const struct json *split = json_get(file, "pre_tokenizer");
-	const struct json *normalizer = json_get(file, "normalizer");
-	const char *kind = split ? json_get_text(split, "type") : NULL;
+	struct tokenizer *t = tokenizer;
+	const char *type = component_type(step);
 
-	if (!kind || strcmp(kind, "ByteLevel") != 0 ||
-	    json_get_bool(split, "add_prefix_space", false) ||
-	    !json_get_bool(split, "use_regex", true) || (normalizer && !json_unset(normalizer)))
-		return error_set(err, "only GPT-2's pre-tokenizer is supported");
+	if (strcmp(type, "ByteLevel") == 0) /* only trims offsets */
+		return 0;
+	if (t->affix_counts[PREFIX] || t->affix_counts[SUFFIX])
+		return component_refuse(err, "a second post-processor '%s'", type);
+	if (strcmp(type, "TemplateProcessing") == 0)
+		return read_template(t, step, err);
+	if (strcmp(type, "RobertaProcessing") != 0)
+		return component_refuse(err, "the post-processor '%s'", type);
+	if (add_affix(t, PREFIX, json_at(json_get(step, "cls"), 1), err) < 0)
+		return -1;
+	return add_affix(t, SUFFIX, json_at(json_get(step, "sep"), 1), err);
+}
+
+/* Tokens are decoded by inverting the encoding, so the file's decoder must do no more than that. */
+static int check_decoder(void *tokenizer, const struct json *step, struct error *err)
+{
+	static const char *const types[] = { "Metaspace", "ByteFallback", "Fuse", "Strip" };
+	const struct tokenizer *t = tokenizer;
+	bool known = component_has(step, "type", "Replace") &&
+		     component_has(json_get(step, "pattern"), "String", BPE_SPACE) &&
+		     component_has(step, "content", " ");
+
+	for (size_t i = 0; i < ARRAY_SIZE(types); i++)
+		known |= component_has(step, "type", types[i]);
+	if (t->pre.byte_level ? component_has(step, "type", "ByteLevel") : known)
+		return 0;
+	return component_refuse(err, "the decoder '%s'", component_type(step));
+}
+
+static int read_components(struct tokenizer *t, const struct json *file, struct error *err)
+{
+	const struct json *model = json_get(file, "model"), *added = json_get(file, "added_tokens");
+
+	if (bpe_check(model, err) < 0 ||
+	    normalizer_read(&t->normalizer, json_get(file, "normalizer"), err) < 0 ||
+	    pre_tokenizer_read(&t->pre, json_get(file, "pre_tokenizer"), err) < 0)
+		return -1;
+	if (!t->pre.byte_level && !t->pre.metaspace && !t->normalizer.replace)
+		return component_refuse(err, "BPE without ByteLevel or Metaspace");
+	if (component_each(json_get(file, "decoder"), "decoders", check_decoder, t, err) < 0 ||
+	    bpe_read(&t->bpe, model, t->pre.byte_level, err) < 0)
+		return -1;
+	for (size_t i = 0; json_list(added) && i < json_size(added); i++)
+		if (read_added(t, json_at(added, i), err) < 0)
+			return -1;
+	return component_each(json_get(file, "post_processor"), "processors", read_processor, t,
+			      err);
+}
+
+static void encode_word(void *encoding, const char *word, size_t length)
+{
+	struct encoding *e = encoding;
+
+	e->word.start = (size_t)(word - e->word.text);
+	e->word.end = e->word.start + length;
+	bpe_encode(&e->t->bpe, &e->workspace, &e->word, e->out);
+}
+
+/* Returns true if Metaspace puts a space before `text`. */
+static bool is_prefixed(const struct encoding *e, const char *text, bool first)
+{
+	enum pre_tokenizer_prefix prefix = e->t->pre.prefix;
+
+	if (text[0] == ' ' || strncmp(text, BPE_SPACE, strlen(BPE_SPACE)) == 0)
+		return false;
+	return first ? prefix != PRE_TOKENIZER_NEVER && !e->continued
+		     : prefix == PRE_TOKENIZER_ALWAYS;
+}
+
+static int encode_normalized(struct encoding *e, const struct buf *text, bool first,
+			     struct error *err)
+{
+	e->word.text = text->data;
+	for (size_t at = 0; at < text->length;) {
+		struct token added = { .start = text->length, .end = text->length };
+		bool found = added_tokens_find(&e->t->added[NORMALIZED], text->data, at,
+					       text->length, &added);
+
+		e->word.prefixed = is_prefixed(e, text->data + at, first && at == 0);
+		if (pre_tokenizer_split(&e->t->pre, text->data + at, added.start - at, encode_word,
+					e, err) < 0)
+			return -1;
+		if (found)
+			token_list_add(e->out, added);
+		at = added.end;
+	}
 	return 0;
 }
 
-static int tokenizer_parse(struct tokenizer *t, const struct buf *text, struct error *err)
+/* Encodes text[start, end), which lies between added tokens. */
+static int encode_between(struct encoding *e, const char *text, size_t start, size_t end,
+			  struct error *err)
 {
-	struct json *file = json_parse(text->data, text->length, err);
-	int status = -1;
+	struct normalizer normalizer = e->t->normalizer;
+	struct normalizer_output normal = { 0 };
+	size_t first = e->out->count;
+	int status;
 
-	if (file && check_kind(file, err) == 0 &&
-	    read_merges(t, json_get(file, "model"), err) == 0) {
-		read_specials(t, json_get(file, "added_tokens"));
-		status = 0;
+	normalizer.prepend &= start > 0 || !e->continued;
+	normalizer_apply(&normalizer, text + start, end - start, &normal);
+	status = encode_normalized(e, &normal.text, start == 0, err);
+	for (size_t i = first; i < e->out->count; i++) {
+		struct token *token = &e->out->items[i];
+
+		normalizer_restore(&normal, token);
+		token->start += start;
+		token->end += start;
 	}
-	json_free(file);
+	normalizer_output_release(&normal);
 	return status;
+}
+
+static int encode(const struct tokenizer *t, const char *text, size_t length, bool continued,
+		  struct token_list *out, struct error *err)
+{
+	struct encoding e = { .t = t, .continued = continued, .out = out };
+	size_t before = out->count;
+	int status = 0;
+
+	for (size_t at = 0; status == 0 && at < length;) {
+		struct token added = { .start = length, .end = length };
+		bool found = added_tokens_find(&t->added[ORIGINAL], text, at, length, &added);
+
+		status = encode_between(&e, text, at, added.start, err);
+		if (found)
+			token_list_add(out, added);
+		at = added.end;
+	}
+	bpe_workspace_release(&e.workspace);
+	if (status < 0)
+		out->count = before;
+	return status;
+}
+
+/* Returns true if a cut at `at` leaves the tokens of the `margin` bytes to either side unchanged.
+ */
+static bool is_safe_cut(const struct tokenizer *t, const char *at, size_t margin)
+{
+	struct token_list whole = { 0 }, parts = { 0 };
+	struct error ignored; /* encoding the uncut text reports it */
+	bool same = encode(t, at - margin, 2 * margin, true, &whole, &ignored) == 0 &&
+		    encode(t, at - margin, margin, true, &parts, &ignored) == 0 &&
+		    encode(t, at, margin, true, &parts, &ignored) == 0 &&
+		    whole.count == parts.count;
+
+	for (size_t i = 0; same && i < whole.count; i++)
+		same = whole.items[i].id == parts.items[i].id;
+	token_list_release(&whole);
+	token_list_release(&parts);
+	return same;
+}
+
+/* Returns a position near the end at which the text can be cut, or 0. The candidates are the end
+ * of a word and the start of a line. Patterns and added tokens may span either, hence the test. */
+static size_t find_cut(const struct tokenizer *t, const struct buf *text)
+{
+	size_t margin = CUT_MARGIN + t->added[ORIGINAL].longest + t->added[NORMALIZED].longest;
+	size_t tries = 0;
+
+	if (text->length < 2 * margin)
+		return 0;
+	for (size_t at = text->length - margin; at > margin && tries < CUT_TRIES; at--) {
+		unsigned char before = (unsigned char)text->data[at - 1],
+			      after = (unsigned char)text->data[at];
+
+		if (before > ' ' ? after != ' ' && after != '\n' : before != '\n' || after <= ' ')
+			continue;
+		if (is_safe_cut(t, text->data + at, margin))
+			return at;
+		tries++;
+	}
+	return 0;
 }
 
 struct tokenizer *tokenizer_read(const char *path, struct error *err)
 {
-	struct tokenizer *t = xcalloc(1, sizeof(*t));
 	struct buf text = { 0 };
-	int status = file_read(&text, path, LARGEST_FILE, err);
+	struct tokenizer *t;
+	struct json *file;
 
-	if (status == 0 && tokenizer_parse(t, &text, err) < 0)
-		status = error_prefix(err, "cannot load the tokenizer '%s'", path);
+	if (file_read(&text, path, LARGEST_FILE, err) < 0) {
+		buf_release(&text);
+		return NULL;
+	}
+	file = json_parse(buf_text(&text), text.length, err);
 	buf_release(&text);
-	if (status == 0)
-		return t;
-	tokenizer_free(t);
-	return NULL;
+	t = xcalloc(1, sizeof(*t));
+	if (!file || read_components(t, file, err) < 0) {
+		error_prefix(err, "cannot load the tokenizer '%s'", path);
+		tokenizer_free(t);
+		t = NULL;
+	}
+	json_free(file);
+	return t;
 }
 
 void tokenizer_free(struct tokenizer *t)
 {
 	if (!t)
 		return;
-	for (size_t i = 0; i < t->size; i++)
-		free(t->words[i]);
-	for (size_t i = 0; i < t->special_count; i++)
-		free(t->specials[i].text);
-	free(t->words);
-	free(t->specials);
-	free(t->merges);
+	for (size_t i = 0; i < 2; i++) {
+		added_tokens_release(&t->added[i]);
+		free(t->affixes[i]);
+	}
+	pre_tokenizer_release(&t->pre);
+	bpe_release(&t->bpe);
 	free(t);
 }
 
 size_t tokenizer_size(const struct tokenizer *t)
 {
-	return t->size;
+	return t->bpe.size;
 }
 
 size_t tokenizer_width(const struct tokenizer *t)
 {
-	return t->size <= 1 << 16 ? 2 : 4;
+	return t->bpe.size <= 1 << 16 ? 2 : 4;
 }
 
 const char *tokenizer_word(const struct tokenizer *t, size_t token)
 {
-	return token < t->size && t->words[token] ? t->words[token] : "";
+	return token < t->bpe.size && t->bpe.words[token].text ? t->bpe.words[token].text : "";
+}
+
+bool tokenizer_is_special(const struct tokenizer *t, size_t token)
+{
+	return token < t->bpe.size && t->bpe.words[token].special;
+}
+
+bool tokenizer_is_unused(const struct tokenizer *t, size_t token)
+{
+	return token >= t->bpe.size || !(t->bpe.vocabulary || t->bpe.words[token].produced);
+}
+
+static bool find_added(const struct tokenizer *t, const char *text, uint32_t *token)
+{
+	for (size_t stage = 0; stage < ARRAY_SIZE(t->added); stage++)
+		for (size_t i = 0; i < t->added[stage].count; i++)
+			if (strcmp(tokenizer_word(t, t->added[stage].items[i].id), text) == 0) {
+				*token = t->added[stage].items[i].id;
+				return true;
+			}
+	return false;
+}
+
+bool tokenizer_find(const struct tokenizer *t, const char *text, uint32_t *token)
+{
+	if (find_added(t, text, token))
+		return true;
+	/* Search backwards, because a character's own token follows its fallback byte. */
+	for (size_t i = t->bpe.size; text[0] && i-- > 0;)
+		if (strcmp(tokenizer_word(t, i), text) == 0) {
+			*token = (uint32_t)i;
+			return true;
+		}
+	return false;
 }
 
 const char *tokenizer_end_of_text(const struct tokenizer *t)
 {
 	static const char *const names[] = { "<|endoftext|>", "<|end_of_text|>", "</s>", "<eos>" };
+	uint32_t token;
 
-	for (size_t k = 0; k < ARRAY_SIZE(names); k++)
-		for (size_t i = 0; i < t->special_count; i++)
-			if (strcmp(t->specials[i].text, names[k]) == 0)
-				return names[k];
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (find_added(t, names[i], &token))
+			return names[i];
 	return NULL;
 }
 
-/* Splitting */
-
-enum kind { LETTER, NUMBER, SPACE, OTHER };
-
-static bool is_space(uint32_t code)
+const uint32_t *tokenizer_prefix(const struct tokenizer *t, size_t *count)
 {
-	return (code >= 9 && code <= 13) || code == ' ' || code == 0x85 || code == 0xa0 ||
-	       code == 0x1680 || (code >= 0x2000 && code <= 0x200a) || code == 0x2028 ||
-	       code == 0x2029 || code == 0x202f || code == 0x205f || code == 0x3000;
+	*count = t->affix_counts[PREFIX];
+	return t->affixes[PREFIX];
 }
 
-static enum kind kind_at(const char *text, size_t left, size_t *step)
+const uint32_t *tokenizer_suffix(const struct tokenizer *t, size_t *count)
 {
-	enum unicode_class class;
-	uint32_t code;
-
-	*step = utf8_next((const unsigned char *)text, left, &code);
-	if (*step == 0) {
-		*step = 1;
-		return OTHER;
-	}
-	if (is_space(code))
-		return SPACE;
-	class = unicode_class(code);
-	return class == UNICODE_LETTER ? LETTER : class == UNICODE_NUMBER ? NUMBER : OTHER;
+	*count = t->affix_counts[SUFFIX];
+	return t->affixes[SUFFIX];
 }
 
-/* Length of characters of the kind. *last: start of the last one. */
-static size_t span(const char *text, size_t left, enum kind kind, size_t *last)
+int tokenizer_tokenize(const struct tokenizer *t, const char *text, size_t length,
+		       struct token_list *out, struct error *err)
 {
-	size_t at = 0, step;
-
-	for (*last = 0; at < left && kind_at(text + at, left - at, &step) == kind; at += step)
-		*last = at;
-	return at;
+	return encode(t, text, length, false, out, err);
 }
 
-/* Length of the next word. GPT-2's pattern:
- * 's|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+ */
-static size_t word_length(const char *text, size_t left)
+int tokenizer_drain(const struct tokenizer *t, struct tokenizer_stream *stream, bool last,
+		    struct token_list *out, struct error *err)
 {
-	static const char *const ends[] = { "'s", "'t", "'re", "'ve", "'m", "'ll", "'d" };
-	size_t last, length, step;
+	size_t length = stream->pending.length;
 
-	for (size_t i = 0; i < ARRAY_SIZE(ends) && *text == '\''; i++)
-		if (strlen(ends[i]) <= left && memcmp(text, ends[i], strlen(ends[i])) == 0)
-			return strlen(ends[i]);
-	length = span(text, left, SPACE, &last);
-	if (length == left || last > 0)
-		return length == left ? left : last;
-	if (length > 0 && *text != ' ')
-		return length;
-	return length + span(text + length, left - length,
-			     kind_at(text + length, left - length, &step), &last);
-}
-
-/* True if a special token may cover both the byte before `at` and the byte at it. */
-static bool is_in_special(const struct tokenizer *t, const char *at)
-{
-	const char pair[] = { at[-1], at[0], '\0' };
-
-	for (size_t i = 0; i < t->special_count; i++)
-		if (strstr(t->specials[i].text, pair))
-			return true;
-	return false;
-}
-
-/* A word always ends where white space follows another character. */
-size_t tokenizer_settled(const struct tokenizer *t, const char *text, size_t length)
-{
-	for (size_t at = length, step; at-- > 1;) {
-		size_t before = at - 1;
-
-		if (text[at] != ' ' && text[at] != '\n')
-			continue;
-		while (before > 0 && at - before < 4 && (text[before] & 0xc0) == 0x80)
-			before--;
-		if (kind_at(text + before, at - before, &step) != SPACE &&
-		    !is_in_special(t, text + at))
-			return at;
-	}
+	if (!last && length < 2 * stream->kept + STREAM_BYTES)
+		return 0;
+	if (!last)
+		length = find_cut(t, &stream->pending);
+	if (encode(t, buf_text(&stream->pending), length, stream->continued, out, err) < 0)
+		return -1;
+	if (length > 0)
+		buf_consume(&stream->pending, length);
+	stream->kept = stream->pending.length;
+	stream->continued = !last && (stream->continued || length > 0);
 	return 0;
-}
-
-/* Encoding */
-
-struct symbol {
-	uint32_t token;
-	const struct merge *merge; /* with the next one; NULL: none */
-};
-
-static void find_merges(const struct tokenizer *t, struct symbol *symbols, size_t count)
-{
-	for (size_t i = 0; i < count; i++) {
-		const struct merge *merge =
-			i + 1 < count ? slot_of(t, symbols[i].token, symbols[i + 1].token) : NULL;
-
-		symbols[i].merge = merge && merge->rank ? merge : NULL;
-	}
-}
-
-/* Joins pairs until none is left to join. Returns the number of symbols. */
-static size_t join(const struct tokenizer *t, struct symbol *symbols, size_t count)
-{
-	for (;;) {
-		const struct merge *first = NULL;
-		size_t kept = 0;
-
-		find_merges(t, symbols, count);
-		for (size_t i = 0; i < count; i++)
-			if (symbols[i].merge && (!first || symbols[i].merge->rank < first->rank))
-				first = symbols[i].merge;
-		if (!first)
-			return count;
-		for (size_t i = 0; i < count; i++, kept++) {
-			symbols[kept] = symbols[i];
-			if (symbols[i].merge == first) {
-				symbols[kept].token = first->token;
-				i++;
-			}
-		}
-		count = kept;
-	}
-}
-
-static void put_token(const struct tokenizer *t, uint32_t token, struct buf *out)
-{
-	const uint8_t bytes[4] = { (uint8_t)token, (uint8_t)(token >> 8), (uint8_t)(token >> 16),
-				   (uint8_t)(token >> 24) };
-
-	buf_add(out, bytes, tokenizer_width(t));
-}
-
-/* Length of the text before the next special token; *special is NULL at the end of the text. */
-static size_t find_special(const struct tokenizer *t, const char *text, size_t length,
-			   const struct special **special)
-{
-	for (size_t at = 0; at < length; at++)
-		for (size_t i = 0; i < t->special_count; i++) {
-			const char *name = t->specials[i].text;
-
-			*special = &t->specials[i];
-			if (text[at] == *name && strlen(name) <= length - at &&
-			    memcmp(text + at, name, strlen(name)) == 0)
-				return at;
-		}
-	*special = NULL;
-	return length;
-}
-
-static void encode_words(const struct tokenizer *t, const char *text, size_t length,
-			 struct buf *out)
-{
-	struct symbol *symbols = NULL;
-	size_t capacity = 0, word;
-
-	for (size_t at = 0; at < length; at += word) {
-		size_t count = word = word_length(text + at, length - at);
-
-		if (word > capacity) {
-			capacity = 2 * word;
-			symbols = xrealloc(symbols, capacity, sizeof(*symbols));
-		}
-		for (size_t i = 0; i < word; i++)
-			symbols[i].token = t->bytes[(unsigned char)text[at + i]];
-		count = join(t, symbols, count);
-		for (size_t i = 0; i < count; i++)
-			put_token(t, symbols[i].token, out);
-	}
-	free(symbols);
-}
-
-void tokenizer_encode(const struct tokenizer *t, const char *text, size_t length, struct buf *out)
-{
-	const struct special *special;
-
-	while (length > 0) {
-		size_t before = find_special(t, text, length, &special);
-
-		encode_words(t, text, before, out);
-		if (special) {
-			put_token(t, special->token, out);
-			before += strlen(special->text);
-		}
-		text += before;
-		length -= before;
-	}
 }

@@ -7,20 +7,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct buf;
+#include "lib/base/buf.h"
+#include "runtime/data/text/token_list.h"
+
 struct error;
 struct tokenizer;
 
-struct token {
-	uint32_t id;
-	/* The bytes [start, end) of the original text. Neither decreases from one token to the
-	 * next. Tokens that share a character changed by normalisation each cover all of it. */
-	size_t start, end;
-};
-
-struct token_list {
-	struct token *items; /* [count], owned */
-	size_t count, capacity;
+/* A long text that arrives in parts. Zeroed is valid and empty. */
+struct tokenizer_stream {
+	struct buf pending; /* the caller appends to it, and releases it */
+	size_t kept;	    /* bytes that the last attempt left pending */
+	bool continued;	    /* the start of the text has been encoded */
 };
 
 /* Returns NULL on error. An unsupported component is refused by name. */
@@ -33,6 +30,8 @@ size_t tokenizer_width(const struct tokenizer *tokenizer); /* bytes per token: 2
 const char *tokenizer_word(const struct tokenizer *tokenizer, size_t token);
 /* Returns true for an added token that is marked as special, such as <|im_end|>. */
 bool tokenizer_is_special(const struct tokenizer *tokenizer, size_t token);
+/* Returns true for a token that no byte, merge or added token can produce. */
+bool tokenizer_is_unused(const struct tokenizer *tokenizer, size_t token);
 /* Finds the token that decodes to `text`, preferring added tokens. Returns false if none does. */
 bool tokenizer_find(const struct tokenizer *tokenizer, const char *text, uint32_t *token);
 /* Returns the special token that ends a document, such as "<|endoftext|>", or NULL. */
@@ -46,13 +45,10 @@ const uint32_t *tokenizer_suffix(const struct tokenizer *tokenizer, size_t *coun
  * in the text are recognised. */
 int tokenizer_tokenize(const struct tokenizer *tokenizer, const char *text, size_t length,
 		       struct token_list *out, struct error *err);
-void token_list_release(struct token_list *list);
-
-/* Returns the length of a prefix whose tokens do not depend on the text that follows it; 0 if none
- * is found. */
-size_t tokenizer_settled(const struct tokenizer *tokenizer, const char *text, size_t length);
-/* Appends the tokens of `text` as little-endian integers of tokenizer_width bytes. */
-void tokenizer_encode(const struct tokenizer *tokenizer, const char *text, size_t length,
-		      struct buf *out);
+/* Removes text from stream->pending and appends its tokens, whose offsets refer to the removed
+ * text. Unless `last` is set, it keeps the end, whose tokens depend on the text that follows. After
+ * `last`, the stream starts a new text. */
+int tokenizer_drain(const struct tokenizer *tokenizer, struct tokenizer_stream *stream, bool last,
+		    struct token_list *out, struct error *err);
 
 #endif

@@ -2,11 +2,11 @@
 #include "runtime/data/text/unicode.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utf8proc.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/system/log.h"
 
@@ -71,6 +71,34 @@ enum unicode_class unicode_class(uint32_t code)
 	    code == ZERO_WIDTH_NON_JOINER || code == ZERO_WIDTH_JOINER)
 		return UNICODE_MARK;
 	return UNICODE_OTHER;
+}
+
+bool unicode_is_space(uint32_t code)
+{
+	return (code >= 9 && code <= 13) || code == ' ' || code == 0x85 || code == 0xa0 ||
+	       code == 0x1680 || (code >= 0x2000 && code <= 0x200a) || code == 0x2028 ||
+	       code == 0x2029 || code == 0x202f || code == 0x205f || code == 0x3000;
+}
+
+bool unicode_is_word(uint32_t code)
+{
+	utf8proc_category_t category = utf8proc_category((int32_t)code);
+
+	return category == UTF8PROC_CATEGORY_PC ||
+	       (unicode_class(code) != UNICODE_OTHER && category != UTF8PROC_CATEGORY_NO);
+}
+
+void unicode_add_nfc(struct buf *out, const char *text, size_t length)
+{
+	utf8proc_uint8_t *composed = NULL;
+	utf8proc_ssize_t count =
+		utf8proc_map((const utf8proc_uint8_t *)text, (utf8proc_ssize_t)length, &composed,
+			     UTF8PROC_STABLE | UTF8PROC_COMPOSE);
+
+	if (count < 0) /* the text is valid UTF-8, so memory has run out */
+		abort();
+	buf_add(out, composed, (size_t)count);
+	free(composed);
 }
 
 uint32_t unicode_casefold(uint32_t code)

@@ -3,7 +3,11 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_UNICODE_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_UNICODE_H
 
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
+
+struct buf;
 
 enum unicode_class {
 	UNICODE_OTHER,
@@ -13,6 +17,10 @@ enum unicode_class {
 };
 
 enum unicode_class unicode_class(uint32_t code);
+bool unicode_is_space(uint32_t code); /* the property White_Space */
+bool unicode_is_word(uint32_t code);  /* a letter, digit, mark or connector such as '_' */
+/* Appends the normalisation form C of valid UTF-8. This uses utf8proc's version of Unicode. */
+void unicode_add_nfc(struct buf *out, const char *text, size_t length);
 /* Maps all cases of a letter to one code point, whose UTF-8 encoding is never longer than that of
  * `code`, so that text can be folded in place. */
 uint32_t unicode_casefold(uint32_t code);

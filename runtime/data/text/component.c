@@ -1,0 +1,57 @@
+/* Walks the components of a tokenizer.json, and refuses those that are not implemented. */
+#include "runtime/data/text/component.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/utf8.h"
+
+int component_each(const struct json *component, const char *list, component_visit *visit,
+		   void *arg, struct error *err)
+{
+	const struct json *items = json_get(component, list);
+
+	if (!component || json_unset(component))
+		return 0;
+	if (!component_has(component, "type", "Sequence"))
+		return visit(arg, component, err);
+	if (!json_list(items))
+		return error_set(err, "a Sequence has no list '%s'", list);
+	for (size_t i = 0; i < json_size(items); i++)
+		if (component_each(json_at(items, i), list, visit, arg, err) < 0)
+			return -1;
+	return 0;
+}
+
+const char *component_type(const struct json *component)
+{
+	const char *type = json_get_text(component, "type");
+
+	return type ? type : "";
+}
+
+bool component_has(const struct json *object, const char *key, const char *text)
+{
+	const char *value = json_get_text(object, key);
+
+	return value && strcmp(value, text) == 0;
+}
+
+int component_refuse(struct error *err, const char *format, ...)
+{
+	va_list args;
+	char *subject;
+
+	va_start(args, format);
+	subject = xvasprintf(format, args);
+	va_end(args);
+	utf8_mask_controls(subject);
+	error_set(err,
+		  "%.200s is not supported; train with a PyTorch script (model.script) instead",
+		  subject);
+	free(subject);
+	return -1;
+}
