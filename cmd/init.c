@@ -22,7 +22,7 @@
 
 struct init_flags {
 	struct flags common;
-	char *label, *output;
+	char *label, *model, *output;
 	struct flag_list set;
 	bool force;
 };
@@ -148,6 +148,8 @@ static int draft_samples(struct init *init, struct error *err)
 
 	if (begin_draft(init, false, err) < 0)
 		return -1;
+	if (init->flags->model)
+		return draft_pretrained(draft, init->flags->model, &init->train, err);
 	if (!init->data)
 		draft_synthetic(init);
 	else if (draft_data(draft, err) < 0)
@@ -246,6 +248,9 @@ static void print_result(const struct init *init, const char *samples)
 		       draft->reason);
 	print_choices(draft, stdout);
 	printf("next: dstrain run %s\n", shell_path(init->recipe).text);
+	if (init->flags->model)
+		printf("then: dstrain export %s --format transformers -o tuned\n",
+		       shell_path(init->name).text);
 	if (draft->target)
 		printf("then: dstrain predict %s NEW_DATA.csv\n", shell_path(init->name).text);
 }
@@ -277,9 +282,12 @@ static int write_recipe(struct init *init, struct error *err)
 	init->whole = init->train;
 	if (init->draft.scale > 0 && !init->draft.estimate)
 		init->whole.count = (size_t)((double)init->train.count * init->draft.scale);
-	draft_training(&init->draft, &init->whole);
+	if (!flags->model)
+		draft_training(&init->draft, &init->whole);
 	log_warn_lines(init->draft.notes.data);
-	samples = describe_samples(&init->draft, &init->whole);
+	samples = flags->model ? xasprintf("LoRA fine-tuning of %s, %zu training samples",
+					   flags->model, init->whole.count)
+			       : describe_samples(&init->draft, &init->whole);
 	init->text = draft_text(&init->draft, init->name, samples);
 	status = draft_override(&init->draft, &init->text, err) < 0 ? -1 : check_text(init, err);
 	if (status == 0 && flags->common.json && strcmp(init->recipe, "-") == 0)
@@ -350,6 +358,10 @@ static const struct flag init_flag_table[] = {
 	    "column to predict, by name or 1-based number; for .npy and IDX data, the label file; "
 	    "for .npz, the array (default: detected)" },
 	  "COLUMN" },
+	{ { "model", OPT_TEXT, TO(model), "",
+	    "language model to fine-tune on chats or text: a folder, or a name on the Hugging Face "
+	    "hub" },
+	  "NAME" },
 	{ { "output", OPT_TEXT, TO(output), "",
 	    "output file, or - for standard output (default: named after the data file)" },
 	  "FILE",
@@ -369,6 +381,8 @@ static const struct help_item init_examples[] = {
 	{ "init data/", "Write data.yaml for a folder of shards" },
 	{ "init houses.csv --label price -o houses.yaml",
 	  "Choose the label column and the output file" },
+	{ "init chats.jsonl --model HuggingFaceTB/SmolLM2-135M-Instruct",
+	  "Fine-tune a language model" },
 	{ "init sales.csv --set data.decimal=comma", "Override a detected setting" },
 	{ 0 },
 };

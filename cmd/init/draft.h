@@ -87,6 +87,9 @@ int draft_data(struct draft *draft, struct error *err);
 int draft_read_samples(struct draft *draft, struct dataset *train, struct error *err);
 /* Chooses a model and hyperparameters for the dataset and writes their sections. */
 void draft_training(struct draft *draft, const struct dataset *train);
+/* Writes all sections of a recipe that fine-tunes `model` with LoRA, and describes the samples. */
+int draft_pretrained(struct draft *draft, const char *model, struct dataset *train,
+		     struct error *err);
 /* Returns the whole recipe for the run `name`, with `about` as its first comment. Caller frees. */
 char *draft_text(const struct draft *draft, const char *name, const char *about);
 void draft_release(struct draft *draft);

@@ -5,6 +5,7 @@
 #include "cmd/cli/job_flags.h"
 #include "cmd/init/draft.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_pretrained.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/recipe.h"
@@ -151,6 +152,7 @@ int draft_override(const struct draft *draft, char **text, struct error *err)
 	if (flags.set.count && job_load_text(&load, *text, draft->recipe, &flags) < 0) {
 		status = draft_problem(&load, err);
 	} else if (flags.set.count) {
+		job_pretrained_collapse(&load.given);
 		print_commented(&out, &load.given, *text);
 		free(*text);
 		*text = buf_take(&out);

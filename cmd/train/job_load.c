@@ -13,6 +13,7 @@
 #include "cmd/cli/job_flags.h"
 #include "cmd/train/command.h"
 #include "cmd/train/job_paths.h"
+#include "cmd/train/job_pretrained.h"
 #include "cmd/train/recipe_path.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -365,6 +366,8 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	keep_share(&load->given, recorded);
 	free(recorded);
 	command_name_run(&load->given);
+	if (job_pretrained_expand(load) < 0)
+		return -1;
 	resolve(load);
 	if (job_adopts(&load->job) && !load->recorded)
 		command_check(load, flags);

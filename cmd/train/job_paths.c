@@ -17,8 +17,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/job/census.h"
 
-/* A relative path that leads nowhere from here may start at the recipe. */
-static void try_recipe_directory(char **path, const char *recipe)
+void job_paths_try_recipe_directory(char **path, const char *recipe)
 {
 	const char *slash = recipe ? strrchr(recipe, '/') : NULL;
 	char *nearby;
@@ -97,7 +96,7 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 	for (size_t i = 0; paths && i < count; i++) {
 		char *absolute;
 
-		try_recipe_directory(&paths[i], setting->value_location.file);
+		job_paths_try_recipe_directory(&paths[i], setting->value_location.file);
 		absolute = path_absolute(paths[i]);
 		if (load->deferred && !file_exists(paths[i]))
 			log_info("%s: '%s' does not exist yet; it must exist when the job starts",

@@ -7,5 +7,8 @@ struct job_load;
 /* Expands patterns and folders, and makes all paths absolute, in load->job and load->resolved. Adds
  * missing files to load->problems. */
 void job_paths_resolve(struct job_load *load);
+/* Replaces a relative path that does not exist with one that starts at the recipe, if that exists.
+ */
+void job_paths_try_recipe_directory(char **path, const char *recipe);
 
 #endif

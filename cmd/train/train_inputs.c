@@ -62,6 +62,12 @@ static int compare_record(struct train *train, const struct inputs *before, stru
 	for (size_t i = 0; i < before->count; i++) /* a resumed run no longer reads these */
 		if (strcmp(before->files[i].key, "model.init_from") == 0)
 			inputs_append(now, &before->files[i]);
+	if (inputs_differ(before, now, "model.pretrained_weights", &change))
+		return error_set(
+			err,
+			"the pretrained model is not the one that the run was trained with: %s; "
+			"restore it, or name its new folder with --set model.pretrained=FOLDER",
+			change.text);
 	if (!train->flags->allow_changes && has_unrequested_change(train, before, &change))
 		return refuse_change(train, &change, err);
 	if (inputs_differ(before, now, "", &change) || inputs_holdout_differs(before, now, &change))

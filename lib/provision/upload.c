@@ -351,6 +351,33 @@ static bool is_done(const struct rounds *rounds)
 	return true;
 }
 
+/* Hosts forward the data to each other, so the largest need determines the time. */
+static void announce(const struct rounds *rounds)
+{
+	const struct provision_files *files = rounds->upload->files;
+	const double noticeable = 64 << 20, gigabit = 125e6;
+	char bytes_text[32], time_text[32];
+	uint64_t most = 0;
+	size_t hosts = 0;
+
+	for (size_t i = 0; i < rounds->upload->count; i++) {
+		const struct target *target = &rounds->targets[i];
+		uint64_t bytes = 0;
+
+		for (size_t file = 0; file + 1 < files->count; file++)
+			if (role_of(target, file) == UPLOAD_NEEDS)
+				bytes += files->entries[1 + file].bytes -
+					 json_count(state_of(target, file), 0);
+		hosts += bytes > 0;
+		most = bytes > most ? bytes : most;
+	}
+	if ((double)most >= noticeable)
+		log_info("uploading %s to %zu host%s, which takes at least %s at 1 Gbit/s",
+			 units_show_bytes(bytes_text, sizeof(bytes_text), (double)most), hosts,
+			 hosts == 1 ? "" : "s",
+			 units_show_seconds(time_text, sizeof(time_text), (double)most / gigabit));
+}
+
 static void run_rounds(struct rounds *rounds)
 {
 	struct upload *upload = rounds->upload;
@@ -362,6 +389,7 @@ static void run_rounds(struct rounds *rounds)
 		};
 	upload_tree_init(&rounds->tree, upload);
 	on_all(rounds, upload->width, open_agent);
+	announce(rounds);
 	while (!is_done(rounds)) {
 		rounds->number++;
 		plan_round(rounds);

@@ -28,6 +28,7 @@ struct checkpoint_parts {
 	struct exchange *exchange;
 	float *shares; /* [world] samples per batch; NULL: equal shares */
 	size_t world;
+	bool pretrained; /* the run begins, and every rank has read the initial weights itself */
 	bool replicated; /* weights and optimizer state are the same on all ranks */
 };
 

@@ -295,6 +295,23 @@ static int share_arrays(const struct checkpoint_reader *reader, int from, bool w
 	return 0;
 }
 
+/* The optimizer state is still zero. New adapters may be rounded differently on another CPU. */
+static int share_start(const struct checkpoint_reader *reader, struct error *err)
+{
+	const struct backend *backend = reader->parts->backend;
+	size_t bytes = model_count(backend->model) * sizeof(float);
+	bool equal = reader->world->count == 1;
+
+	if (!reader->parts->pretrained)
+		return share_arrays(reader, 0, true, err);
+	if (!equal &&
+	    coll_equal(reader->net, reader->world, backend->weight, bytes, &equal, err) < 0)
+		return -1;
+	return equal ? 0
+		     : coll_broadcast(reader->net, reader->world, group_index(reader->world, 0),
+				      backend->weight, bytes, err);
+}
+
 static int reader_check(struct checkpoint_reader *reader, struct error *err)
 {
 	for (enum kind kind = 0; kind < ARRAY_FILES && !reader->failed; kind++) {
@@ -315,7 +332,7 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	bool own;
 
 	if (reader_check(reader, err) < 0 || have_own(reader, &own, err) < 0 ||
-	    (!own && share_arrays(reader, 0, true, err) < 0) || share_common(reader, 0, err) < 0 ||
+	    (!own && share_start(reader, err) < 0) || share_common(reader, 0, err) < 0 ||
 	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))
 		return -1;
 	reader_add_own(reader);

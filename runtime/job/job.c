@@ -20,6 +20,7 @@
 #include "runtime/job/class_weights.h"
 #include "runtime/job/feedback.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_base.h"
 #include "runtime/job/job_command.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_methods.h"
@@ -383,6 +384,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner != JOB_LAUNCH)
 		compress_rules_read(&job->compress_rules, given, "compress", resolved, problems);
 	if (owner == JOB_BUILTIN) {
+		job->base = job->model_params.pretrained ? job_base_new() : NULL;
 		shard_read(given, &job->shard, resolved, problems);
 		census_read_job(job, resolved, problems);
 		job_lora_check(job, given, resolved, problems);
@@ -430,6 +432,8 @@ struct model_env job_model_env(const struct job *job, const struct dataset *data
 int job_model_new(struct model **out, const struct job *job, const struct model_env *env,
 		  struct error *err)
 {
+	if (job->base)
+		return job_base_model_new(out, job, env, err);
 	return job->layers.count ? model_new_listed(out, &job->layers, env, err)
 				 : model_new(out, &job->model, env, err);
 }
@@ -577,5 +581,6 @@ void job_release(struct job *job)
 	}
 	compress_rules_release(&job->compress_rules);
 	layer_list_release(&job->layers);
+	job_base_free(job->base);
 	*job = (struct job){ 0 };
 }

@@ -18,6 +18,7 @@
 #include "runtime/sync/core/sync.h"
 
 struct gpu;
+struct job_base;
 struct plan;
 struct plan_env;
 struct plan_list;
@@ -70,6 +71,10 @@ struct model_params {
 	int init;	 /* enum model_init_rule */
 	char *init_from; /* safetensors file; NULL: random weights */
 	size_t seed_offset;
+	char *pretrained;	 /* a folder or a name on the hub; NULL: none */
+	char *pretrained_commit; /* NULL for a folder */
+	char *pretrained_folder; /* exists only on the machine that starts the run */
+	struct opt_texts pretrained_weights;
 	size_t lora_rank; /* see job_lora.h */
 	double lora_alpha;
 	struct opt_texts lora_targets;
@@ -111,6 +116,7 @@ struct job {
 	struct compress_rules compress_rules;
 	struct layer_list layers; /* alternative to a preset */
 	struct model_params model_params;
+	struct job_base *base; /* see job_base.h; NULL without model.pretrained */
 	struct script_params script;
 	const char *snapshot;	  /* replaces the code in job_directory; borrowed, may be NULL */
 	const char *private_file; /* completes a trained model's weights; borrowed, may be NULL */

@@ -18,7 +18,8 @@ static void list_row(void *arg, const char *prefix, const struct opt *row, void 
 	size_t count;
 	char **paths = opt_files(row, params, &count);
 
-	if (strcmp(prefix, "data") != 0 && strcmp(row->key, "init_from") != 0)
+	if (strcmp(prefix, "data") != 0 && strcmp(row->key, "init_from") != 0 &&
+	    strcmp(row->key, "pretrained_weights") != 0)
 		return;
 	for (size_t i = 0; paths && i < count; i++) {
 		struct job_input *input;

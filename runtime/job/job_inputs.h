@@ -1,4 +1,5 @@
-/* The input files that determine the trained model: data, tokenizer and initial weights. */
+/* The input files that determine the trained model: data, tokenizer, and pretrained and initial
+ * weights. */
 #ifndef DSTRAIN_RUNTIME_JOB_JOB_INPUTS_H
 #define DSTRAIN_RUNTIME_JOB_JOB_INPUTS_H
 

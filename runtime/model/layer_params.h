@@ -19,6 +19,7 @@ struct embedding_params {
 
 struct position_params {
 	double deviation; /* as in embedding_params */
+	size_t rows;	  /* 0: the length of the input; not an option */
 };
 
 struct gelu_params {

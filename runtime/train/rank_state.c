@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/system/file.h"
 #include "lib/system/file_watch.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
@@ -18,6 +19,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_base.h"
 #include "runtime/job/job_device.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
@@ -94,6 +96,42 @@ static int read_initial_weights(struct rank_state *out, const struct backend_env
 	return file_watch_verify(env->inputs, path, err);
 }
 
+/* Each rank reads its host's copy of a pretrained model. Otherwise rank 0 reads model.init_from and
+ * broadcasts the shared weights. */
+static int init_weights(struct rank_state *out, const struct backend_env *env, struct error *err)
+{
+	const struct job *job = env->job;
+
+	if (env->resumes && !out->personal) /* a new host has no private tensors to restore */
+		return 0;
+	if (!job->base)
+		model_init(out->model, out->weight);
+	else if (job_base_init(out->weight, job, out->model, err) < 0)
+		return -1;
+	if (job->model_params.init_from && (env->rank == 0 || out->personal || job->base) &&
+	    !env->resumes)
+		return read_initial_weights(out, env, err);
+	return 0;
+}
+
+/* With LoRA, the pretrained weights are read during the whole run. */
+static int watch_base(const struct backend_env *env, struct error *err)
+{
+	const struct model_params *params = &env->job->model_params;
+
+	for (size_t i = 0; i < params->pretrained_weights.count && env->inputs; i++) {
+		const char *path = params->pretrained_weights.values[i];
+		uint64_t bytes;
+
+		if (file_watch_verify(env->inputs, path, err) < 0 ||
+		    file_size(&bytes, path, err) < 0)
+			return -1;
+		if (params->lora_rank)
+			file_watch_mark_mapped(env->inputs, bytes);
+	}
+	return 0;
+}
+
 static int place_model(struct rank_state *out, const struct backend_env *env,
 		       struct model_env *model, struct error *err)
 {
@@ -153,12 +191,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 		return -1;
 	out->weight = floats_new(out);
 	out->grad = floats_new(out);
-	if (!env->resumes || out->personal) /* a new host has no private tensors to restore */
-		model_init(out->model, out->weight);
-	/* Rank 0 reads the file and broadcasts the shared weights. */
-	if (job->model_params.init_from && (env->rank == 0 || out->personal) && !env->resumes)
-		return read_initial_weights(out, env, err);
-	return 0;
+	return init_weights(out, env, err) < 0 ? -1 : watch_base(env, err);
 }
 
 static void build_optim(struct rank_state *out, const struct backend_env *env)

@@ -242,6 +242,8 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 	add_slots(parts, job, env);
 	parts->spans = job_spans(loop->backend->model, &parts->span_count);
 	loop->parts = (struct checkpoint_parts){ .backend = loop->backend,
+						 .pretrained = job->base &&
+							       rank->env->plan->start_step == 0,
 						 .shares = parts->shares.samples,
 						 .world = parts->shares.world };
 	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,

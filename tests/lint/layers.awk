@@ -5,7 +5,7 @@ BEGIN {
 	order = "lib/base\n" \
 		"lib/system\n" \
 		"lib/config lib/checkpoint\n" \
-		"lib/hosts lib/links lib/metrics\n" \
+		"lib/hosts lib/hub lib/links lib/metrics\n" \
 		"lib/plan lib/survey lib/ssh\n" \
 		"lib/schedule lib/protocol\n" \
 		"lib/rundir\n" \

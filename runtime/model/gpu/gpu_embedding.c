@@ -52,8 +52,12 @@ static void positional_embedding_forward(const struct layer_call *call, const fl
 static void positional_embedding_backward(const struct layer_call *call, const float *in,
 					  const float *out, float *dout, float *din)
 {
+	size_t all = shape_count(&call->plan->tensor[0].shape);
+
 	(void)in;
 	(void)out;
+	if (!call->accumulate && all > call->inputs) /* positions beyond the context */
+		gpu_clear(call->gpu, call->grad[0], all * sizeof(float));
 	gpu_sum_rows(call->gpu, (struct sum_rows_call){ .x = gpu_dout(call, dout),
 							.sum = call->grad[0],
 							.rows = (uint32_t)call->batch,

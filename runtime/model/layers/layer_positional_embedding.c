@@ -23,6 +23,11 @@ static int plan_positions(const void *params, const struct shape *input,
 		.init = INIT_NORMAL,
 		.value = position->deviation > 0 ? position->deviation : 1,
 	};
+	if (position->rows && position->rows < input->dim[0])
+		return error_set(err, "the model has only %zu positions, but data.context is %zu",
+				 position->rows, input->dim[0]);
+	if (position->rows)
+		plan->tensor[0].shape.dim[0] = position->rows;
 	plan->tensors = 1;
 	return 0;
 }

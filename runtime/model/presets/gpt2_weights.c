@@ -124,6 +124,7 @@ static struct gpt2_size size_of_file(const struct safetensors *file)
 {
 	const struct safetensor *words = safetensors_find(file, "wte.weight");
 	const struct safetensor *positions = safetensors_find(file, "wpe.weight");
+	const struct safetensor *matrix = safetensors_find(file, "h.0.attn.c_attn.weight");
 	struct gpt2_size size = { .blocks = blocks_of(file) };
 
 	if (!words || !positions || words->rank != 2 || positions->rank != 2)
@@ -131,7 +132,7 @@ static struct gpt2_size size_of_file(const struct safetensors *file)
 	size.words = words->dim[0];
 	size.width = words->dim[1];
 	size.positions = positions->dim[0];
-	if (is_conv1d(file))
+	if (matrix && matrix->transposed)
 		guess_options(&size);
 	return size;
 }
@@ -233,16 +234,12 @@ static void transpose_matrices(struct safetensors *file)
 	}
 }
 
-/* Gives the arrays the names and shapes of the model's. */
-static int adapt(const struct model *model, struct safetensors *file, size_t heads,
-		 struct error *err)
+int gpt2_weights_adapt(struct safetensors *file, struct error *err)
 {
 	strip_prefixes(file);
 	drop_masks(file);
-	if (check_names(file, err) < 0 || drop_head(file, err) < 0 ||
-	    check_size(model, file, heads, err) < 0)
+	if (check_names(file, err) < 0 || drop_head(file, err) < 0)
 		return -1;
-	cut_positions(model, file);
 	if (is_conv1d(file))
 		transpose_matrices(file);
 	return 0;
@@ -256,8 +253,10 @@ int gpt2_weights_read(const struct model *model, const void *bytes, size_t lengt
 	if ((llmc_found(bytes, length) ? llmc_read(out, &heads, bytes, length, err)
 				       : safetensors_read(out, bytes, length, err)) < 0)
 		return -1;
-	if (adapt(model, out, heads, err) == 0)
+	if (gpt2_weights_adapt(out, err) == 0 && check_size(model, out, heads, err) == 0) {
+		cut_positions(model, out);
 		return 0;
+	}
 	safetensors_release(out);
 	return -1;
 }

@@ -12,6 +12,7 @@ struct safetensors;
 /* See struct preset. The model must come from preset gpt. */
 int gpt2_weights_read(const struct model *model, const void *bytes, size_t length,
 		      struct safetensors *out, struct error *err);
+int gpt2_weights_adapt(struct safetensors *file, struct error *err);
 bool gpt2_weights_transposes(const char *tensor);
 
 #endif

@@ -8,12 +8,13 @@
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
+#include "runtime/model/head.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
 #include "runtime/model/presets/gpt2_weights.h"
 
 struct gpt_params {
-	size_t layers, width, heads;
+	size_t layers, width, heads, positions;
 	double dropout;
 	int gelu; /* index in gelus[]; as gelu_params.approximate */
 };
@@ -27,6 +28,8 @@ static const struct opt options[] = {
 	  "embedding size; must be divisible by heads", .min = 1, .max = 65536 },
 	{ "heads", OPT_COUNT, offsetof(struct gpt_params, heads), "4", "attention heads per block",
 	  .min = 1, .max = 4096 },
+	{ "positions", OPT_COUNT, offsetof(struct gpt_params, positions), "0",
+	  "number of position embeddings; 0: the context length", .max = 1e7 },
 	{ "dropout", OPT_REAL, offsetof(struct gpt_params, dropout), "0",
 	  "dropout rate for embeddings and residual branches", .min = 0, .max = 0.95 },
 	{ "gelu", OPT_CHOICE, offsetof(struct gpt_params, gelu), "erf",
@@ -106,14 +109,28 @@ static int add_feed_forward(const struct block *block, struct error *err)
 	return join(block, mark, "mlp.dropout", "mlp.add", err);
 }
 
+/* The fused head rounds differently, so only recipes with `positions`, as those of pretrained
+ * models, use it. */
+static int add_head(const struct gpt_params *gpt, const struct model_env *env,
+		    struct model_builder *builder, struct error *err)
+{
+	struct head_params fused = { .outputs = env->vocabulary, .tie = "wte.weight" };
+	struct linear_params head = { .outputs = env->vocabulary, .tie = "wte.weight" };
+
+	if (gpt->positions && !env->gpu)
+		return model_add_head(builder, "lm_head", &fused, err);
+	if (model_add(builder, "lm_head", "linear", &head, err) < 0)
+		return -1;
+	return model_set_loss(builder, "softmax_cross_entropy", err);
+}
+
 static int gpt_build(const void *params, const struct model_env *env, struct model_builder *builder,
 		     struct error *err)
 {
 	const struct gpt_params *gpt = params;
 	struct embedding_params words = { .width = gpt->width, .deviation = deviation };
-	struct position_params positions = { .deviation = deviation };
+	struct position_params positions = { .deviation = deviation, .rows = gpt->positions };
 	struct dropout_params dropout = { .rate = gpt->dropout };
-	struct linear_params head = { .outputs = env->vocabulary, .tie = "wte.weight" };
 	struct block block = { .builder = builder, .gpt = gpt };
 
 	if (model_add(builder, "wte", "embedding", &words, err) < 0 ||
@@ -123,10 +140,9 @@ static int gpt_build(const void *params, const struct model_env *env, struct mod
 	for (block.number = 0; block.number < gpt->layers; block.number++)
 		if (add_attention(&block, err) < 0 || add_feed_forward(&block, err) < 0)
 			return -1;
-	if (model_add(builder, "ln_f", "layer_norm", NULL, err) < 0 ||
-	    model_add(builder, "lm_head", "linear", &head, err) < 0)
+	if (model_add(builder, "ln_f", "layer_norm", NULL, err) < 0)
 		return -1;
-	return model_set_loss(builder, "softmax_cross_entropy", err);
+	return add_head(gpt, env, builder, err);
 }
 
 const struct preset preset_gpt = {
@@ -135,6 +151,7 @@ const struct preset preset_gpt = {
 		   .options = options,
 		   .params_size = sizeof(struct gpt_params) },
 	.read = gpt2_weights_read,
+	.adapt = gpt2_weights_adapt,
 	.transposes = gpt2_weights_transposes,
 	.prefix = "transformer.",
 	.shortens = true,

@@ -1,0 +1,163 @@
+/* Writes a recipe that fine-tunes a pretrained language model with LoRA. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/cli/job_flags.h"
+#include "cmd/init/draft.h"
+#include "cmd/train/job_load.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/units.h"
+#include "lib/system/file.h"
+#include "lib/system/folder.h"
+#include "runtime/data/text/arrow_file.h"
+#include "runtime/data/text/json_line.h"
+#include "runtime/data/text/text_stream.h"
+
+enum {
+	TEXT_CONTEXT = 512,
+	SHORTEST_CONTEXT = 16,
+	BATCH = 16,
+	FEWEST_STEPS = 100,
+	MOST_EPOCHS = 10
+};
+enum { BYTES_PER_CONTEXT = 200 }; /* leaves a few sequences in the held-out twentieth of a text */
+enum { FEWEST_HELD_OUT = 40 };	  /* with fewer chats than this, all are trained on */
+
+enum content { PLAIN_TEXT, DOCUMENTS, CHATS };
+
+/* Examines the first record. *records counts those at the start of the file, up to FEWEST_HELD_OUT.
+ * Errors are left to the data format. */
+static enum content detect_content(const char *path, size_t *records)
+{
+	enum content content = arrow_file_is(path) ? DOCUMENTS : PLAIN_TEXT;
+	struct json_lines lines = { 0 };
+	struct text_stream stream;
+	struct buf text = { 0 };
+	struct error ignored;
+	struct json *record;
+
+	if (text_stream_open(&stream, path, &ignored) == 0) {
+		stream.markup = true;
+		if (text_stream_read(&stream, &text, &ignored) > 0 && text.length)
+			lines = (struct json_lines){ text.data, text.data + text.length, 0 };
+	}
+	for (*records = 0;
+	     *records < FEWEST_HELD_OUT && json_lines_next(&lines, &record, &ignored) > 0;
+	     ++*records) {
+		bool chat = json_line_refuse_chat(record, path, &ignored) < 0 ||
+			    (json_get(record, "prompt") && json_get(record, "completion"));
+
+		if (*records == 0)
+			content = chat ? CHATS : DOCUMENTS;
+		json_free(record);
+	}
+	text_stream_release(&stream);
+	buf_release(&text);
+	return content;
+}
+
+static void add_data(struct draft *draft)
+{
+	const char *given = draft_given(draft, "data.format");
+	size_t records;
+	enum content content = detect_content(draft->path, &records);
+	bool chat = given ? strcmp(given, "chat") == 0 : content == CHATS;
+
+	draft->format = chat ? "chat" : "text";
+	draft_add(&draft->data, chat ? "only the answers are trained" : NULL, "  format: %s",
+		  draft->format);
+	draft_add_files(draft, chat && records < FEWEST_HELD_OUT ? "0" : "0.05");
+	if (!chat && content == DOCUMENTS)
+		draft_jsonl_fields(draft);
+}
+
+static void add_model(struct draft *draft, const char *model)
+{
+	char *path = folder_is(model) && draft->absolute ? path_absolute(model) : xstrdup(model);
+	struct buf value = { 0 };
+
+	setting_print_value(&value, path);
+	draft_add(&draft->rest, NULL, "model:");
+	draft_add(&draft->rest, NULL, "  pretrained: %s", buf_text(&value));
+	draft_add(&draft->rest, "remove to train all weights, with a lower lr",
+		  "  lora: {rank: 16}");
+	buf_release(&value);
+	free(path);
+}
+
+/* Loads the sections so far, with --set. The first call may download the model. */
+static int load_draft(const struct draft *draft, struct job_load *load, struct error *err)
+{
+	char *text = draft_text(draft, "draft", "");
+	struct job_flags flags = { .set = *draft->set };
+	int status =
+		job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
+
+	free(text);
+	return status;
+}
+
+static int add_context(struct draft *draft, struct error *err)
+{
+	struct job_load load = { 0 };
+	int status = load_draft(draft, &load, err);
+	bool chat = strcmp(draft->format, "chat") == 0;
+	struct error ignored;
+	uint64_t bytes, context = 0;
+
+	if (status == 0)
+		status = units_count(&context,
+				     settings_find(&load.resolved, "data.context")->values[0], err);
+	if (!chat && !draft->shards.count && file_size(&bytes, draft->path, &ignored) == 0)
+		while (context > SHORTEST_CONTEXT && context * BYTES_PER_CONTEXT > bytes)
+			context /= 2;
+	draft_add(&draft->data, chat ? "tokens; longer chats are truncated" : "tokens per sequence",
+		  "  context: %zu", chat ? (size_t)context : numbers_min(context, TEXT_CONTEXT));
+	job_load_release(&load);
+	return status;
+}
+
+/* A small dataset gets smaller batches and more epochs, so that the adapters take enough steps. */
+static void add_training(struct draft *draft, size_t samples)
+{
+	struct buf *out = &draft->rest;
+	size_t batch = BATCH, epochs = 2;
+
+	while (batch > samples || (batch > BATCH / 2 && epochs * samples < FEWEST_STEPS * batch))
+		batch /= 2;
+	while (epochs < MOST_EPOCHS && epochs * samples < FEWEST_STEPS * batch)
+		epochs++;
+	draft_add(out, NULL, "train:");
+	draft_add(out, "passes over the training data", "  epochs: %zu", epochs);
+	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
+	draft_add(out, "samples per pass; limits the memory use", "  micro_batch: 1");
+	draft_add(out, NULL, "  clip: 1");
+	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 2e-4}");
+	draft_add(out, NULL, "  schedule: {name: cosine, warmup: %zu}",
+		  batch ? epochs * samples / batch / 20 : 0);
+}
+
+int draft_pretrained(struct draft *draft, const char *model, struct dataset *train,
+		     struct error *err)
+{
+	struct job_load load = { 0 };
+	int status;
+
+	if (!draft->path || draft->label)
+		return error_set(err, "--model needs a file of chats or text, and cannot be "
+				      "combined with --label");
+	if (draft_shards(draft, err) < 0)
+		return -1;
+	add_data(draft);
+	add_model(draft, model);
+	status = add_context(draft, err) < 0 ? -1 : load_draft(draft, &load, err);
+	if (status == 0)
+		status = dataset_describe(&load.job.data, load.job.params.seed, train, err);
+	if (status == 0)
+		add_training(draft, train->count);
+	job_load_release(&load);
+	return status;
+}

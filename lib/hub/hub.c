@@ -1,0 +1,384 @@
+/*
+ * Models by name. Both caches keep a model in models--OWNER--MODEL/snapshots/COMMIT, and the commit
+ * of the main branch in refs/main. A download becomes a snapshot only when it is complete.
+ */
+#include "lib/hub/hub.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/config/opt.h"
+#include "lib/hub/model_folder.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/lock.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define LOCK_POLL_S  0.5
+
+/* Downloaded if the model has them. */
+static const char *const optional_files[] = {
+	MODEL_FOLDER_TOKENIZER, "tokenizer_config.json",  "special_tokens_map.json",
+	"chat_template.jinja",	"generation_config.json",
+};
+
+/* A download in progress. */
+struct snapshot {
+	const struct hub_request *request;
+	struct download_site site;
+	char commit[COMMIT_HEX];
+	char *folder;		/* receives the files */
+	struct opt_texts files; /* still to download */
+	uint64_t bytes, stored; /* their total size, and the part from earlier attempts */
+};
+
+bool hub_is_name(const char *name)
+{
+	const char *slash = strchr(name, '/'), *model = slash ? slash + 1 : name;
+
+	return !name[strspn(name, ALPHANUMERIC "._-/")] && strspn(name, ALPHANUMERIC "_") &&
+	       strspn(model, ALPHANUMERIC "_") && !strchr(model, '/') && !strstr(name, "..") &&
+	       !strstr(name, "--");
+}
+
+static bool is_commit(const char *text)
+{
+	return strlen(text) == COMMIT_HEX - 1 && !text[strspn(text, "0123456789abcdef")];
+}
+
+/* Returns NULL for an empty variable too. */
+static const char *variable(const char *name)
+{
+	const char *value = getenv(name);
+
+	return value && value[0] ? value : NULL;
+}
+
+static bool is_offline(void)
+{
+	static const char *const truths[] = { "1", "on", "yes", "true" };
+	const char *value = variable("HF_HUB_OFFLINE");
+
+	for (size_t i = 0; value && i < ARRAY_SIZE(truths); i++)
+		if (strcasecmp(value, truths[i]) == 0)
+			return true;
+	return false;
+}
+
+/* Returns the model's directory in the cache of Hugging Face's libraries. Caller frees. */
+static char *shared_repository(const char *entry)
+{
+	static const char *const roots[][2] = { { "HF_HUB_CACHE", "" },
+						{ "HF_HOME", "/hub" },
+						{ "XDG_CACHE_HOME", "/huggingface/hub" },
+						{ "HOME", "/.cache/huggingface/hub" } };
+
+	for (size_t i = 0; i < ARRAY_SIZE(roots); i++) {
+		char *root = variable(roots[i][0]) ? path_expand(variable(roots[i][0])) : NULL;
+		char *path = root ? xasprintf("%s%s/%s", root, roots[i][1], entry) : NULL;
+
+		free(root);
+		if (path)
+			return path;
+	}
+	return NULL;
+}
+
+static bool has_file(const char *folder, const char *name)
+{
+	char *path = path_join(folder, name);
+	bool exists = file_exists(path);
+
+	free(path);
+	return exists;
+}
+
+/* Hugging Face's libraries fetch only the files that a program has used. */
+static bool is_complete(const char *folder, bool needs_tokenizer)
+{
+	struct opt_texts weights = { 0 };
+	struct error ignored;
+	bool complete = has_file(folder, MODEL_FOLDER_CONFIG) &&
+			(!needs_tokenizer || has_file(folder, MODEL_FOLDER_TOKENIZER)) &&
+			model_folder_weights(&weights, folder, &ignored) == 0;
+
+	opt_texts_release(&weights);
+	return complete;
+}
+
+static bool find_snapshot(struct hub_model *out, const char *repository, const char *commit,
+			  bool needs_tokenizer)
+{
+	char *ref = path_join(repository, "refs/main"), *folder = NULL;
+	struct buf text = { 0 };
+	struct error ignored;
+	bool found;
+
+	if (!commit && file_read(&text, ref, COMMIT_HEX, &ignored) == 0 && text.length) {
+		text.data[strcspn(text.data, "\n")] = '\0';
+		commit = text.data;
+	}
+	if (commit && is_commit(commit))
+		folder = xasprintf("%s/snapshots/%s", repository, commit);
+	found = folder && is_complete(folder, needs_tokenizer);
+	if (found) {
+		out->folder = path_absolute(folder);
+		memcpy(out->commit, commit, COMMIT_HEX);
+	}
+	buf_release(&text);
+	free(folder);
+	free(ref);
+	return found;
+}
+
+static int refuse_status(const struct snapshot *snapshot, const char *file, int status,
+			 struct error *err)
+{
+	const char *remedy = "try again later";
+
+	if (status == 404)
+		remedy = snapshot->request->commit ? "check the name and the commit"
+						   : "check the name";
+	else if (status == 401 || status == 403)
+		remedy = snapshot->site.token
+				 ? "check the name, and that the account of HF_TOKEN has access to "
+				   "the model"
+				 : "check the name; for a private or gated model, set HF_TOKEN";
+	return error_set(err,
+			 "'%s' is not a folder, and the hub answered the request for its %s with "
+			 "HTTP status %d; %s",
+			 snapshot->request->name, file, status, remedy);
+}
+
+static char *resource_of(const struct snapshot *snapshot, const char *file)
+{
+	return xasprintf("%s/resolve/%s/%s", snapshot->request->name,
+			 snapshot->commit[0] ? snapshot->commit : "main", file);
+}
+
+/* Returns 1, or 0 if an optional file does not exist, or -1. */
+static int describe(struct remote_file *info, const struct snapshot *snapshot, const char *file,
+		    bool required, struct error *err)
+{
+	char *resource = resource_of(snapshot, file);
+	int status = download_describe(info, &snapshot->site, resource, err);
+
+	free(resource);
+	if (status < 0)
+		return -1;
+	if (info->status == 200)
+		return 1;
+	return info->status == 404 && !required ? 0
+						: refuse_status(snapshot, file, info->status, err);
+}
+
+/* Adds a file to those to download. Returns as describe does. */
+static int plan_file(struct snapshot *snapshot, const char *file, bool required, struct error *err)
+{
+	struct remote_file info;
+	int found = describe(&info, snapshot, file, required, err);
+	char *path = path_join(snapshot->folder, file);
+
+	if (found > 0) {
+		opt_texts_add(&snapshot->files, file);
+		snapshot->bytes += info.bytes;
+		snapshot->stored += download_stored(path);
+	}
+	free(path);
+	return found;
+}
+
+static int fetch_file(const struct snapshot *snapshot, const char *file, struct error *err)
+{
+	char *resource = resource_of(snapshot, file), *path = path_join(snapshot->folder, file);
+	int status = download_file(&snapshot->site, resource, path, err);
+
+	free(path);
+	free(resource);
+	return status;
+}
+
+static int plan_weights(struct snapshot *snapshot, struct error *err)
+{
+	int status = plan_file(snapshot, MODEL_FOLDER_WEIGHTS, false, err);
+	struct opt_texts shards;
+
+	if (status != 0)
+		return status < 0 ? -1 : 0;
+	status = plan_file(snapshot, MODEL_FOLDER_INDEX, false, err);
+	if (status == 0)
+		return error_set(err, "'%s' has no safetensors files; %s", snapshot->request->name,
+				 MODEL_FOLDER_CONVERT);
+	if (status < 0 || fetch_file(snapshot, MODEL_FOLDER_INDEX, err) < 0 ||
+	    model_folder_shards(&shards, snapshot->folder, err) < 0)
+		return -1;
+	for (size_t i = 0; i < shards.count && status > 0; i++)
+		status = plan_file(snapshot, shards.values[i], true, err);
+	opt_texts_release(&shards);
+	return status < 0 ? -1 : 0;
+}
+
+static int fetch_files(struct snapshot *snapshot, const char *destination, struct error *err)
+{
+	char total[32], left[32];
+
+	if (dir_make(snapshot->folder, err) < 0 ||
+	    fetch_file(snapshot, MODEL_FOLDER_CONFIG, err) < 0 ||
+	    snapshot->request->check(snapshot->folder, err) < 0 || plan_weights(snapshot, err) < 0)
+		return -1;
+	for (size_t i = 0; i < ARRAY_SIZE(optional_files); i++)
+		if (plan_file(snapshot, optional_files[i], false, err) < 0)
+			return -1;
+	units_show_bytes(total, sizeof(total), (double)snapshot->bytes);
+	units_show_bytes(left, sizeof(left), (double)snapshot->bytes - (double)snapshot->stored);
+	if (snapshot->stored)
+		log_info("downloading the remaining %s of %s (%s) to '%s'", left,
+			 snapshot->request->name, total, destination);
+	else
+		log_info("downloading %s (%s) to '%s'", snapshot->request->name, total,
+			 destination);
+	for (size_t i = 0; i < snapshot->files.count; i++)
+		if (fetch_file(snapshot, snapshot->files.values[i], err) < 0)
+			return -1;
+	return 0;
+}
+
+/* The caller holds the repository's lock. */
+static int complete_snapshot(struct snapshot *snapshot, const char *repository, struct error *err)
+{
+	char *folder = xasprintf("%s/snapshots/%s", repository, snapshot->commit);
+	char *refs = path_join(repository, "refs"), *ref = path_join(refs, "main");
+	int status = 0;
+
+	snapshot->folder = xasprintf("%s.partial", folder);
+	if (!is_complete(folder, false)) {
+		rename(folder,
+		       snapshot->folder); /* keeps the files of a damaged snapshot, if any */
+		status = fetch_files(snapshot, folder, err);
+		if (status == 0 && rename(snapshot->folder, folder) < 0)
+			status = error_set(err, "cannot create '%s': %s", folder, strerror(errno));
+	}
+	if (status == 0 && !snapshot->request->commit &&
+	    (dir_make(refs, err) < 0 || file_write(ref, snapshot->commit, COMMIT_HEX - 1, err) < 0))
+		status = -1;
+	free(ref);
+	free(refs);
+	free(folder);
+	return status;
+}
+
+static int wait_for_lock(struct lock **lock, const char *repository, struct error *err)
+{
+	char *path = path_join(repository, "lock");
+	int status = dir_make(repository, err) < 0 ? -1 : lock_take(lock, path, err);
+
+	if (status == 1)
+		log_info("waiting for another process that is downloading to '%s'", repository);
+	while (status == 1) {
+		clock_sleep(LOCK_POLL_S);
+		status = stop_signal() ? error_set(err, "interrupted") : lock_take(lock, path, err);
+	}
+	free(path);
+	return status;
+}
+
+static int check_site(const struct download_site *site, struct error *err)
+{
+	if (strncmp(site->endpoint, "https://", strlen("https://")) != 0 &&
+	    strncmp(site->endpoint, "http://", strlen("http://")) != 0)
+		return error_set(err, "HF_ENDPOINT must begin with https:// or http://");
+	for (const char *at = site->token; at && *at; at++)
+		if (*at <= ' ' || *at > '~')
+			return error_set(err, "HF_TOKEN contains a space or a character that is "
+					      "not printable ASCII");
+	return 0;
+}
+
+/* All files come from one commit, even if the branch moves during the download. */
+static int pin_commit(struct snapshot *snapshot, struct error *err)
+{
+	struct remote_file info;
+
+	if (snapshot->request->commit)
+		memcpy(snapshot->commit, snapshot->request->commit, COMMIT_HEX);
+	if (describe(&info, snapshot, MODEL_FOLDER_CONFIG, true, err) < 0)
+		return -1;
+	if (!snapshot->commit[0])
+		memcpy(snapshot->commit, info.commit, COMMIT_HEX);
+	if (!snapshot->commit[0])
+		return error_set(err,
+				 "the server did not report the commit of '%s'; check HF_ENDPOINT",
+				 snapshot->request->name);
+	return 0;
+}
+
+static int download_model(struct hub_model *out, const struct hub_request *request,
+			  const char *repository, struct error *err)
+{
+	char *endpoint = xstrdup(variable("HF_ENDPOINT") ? variable("HF_ENDPOINT")
+							 : "https://huggingface.co");
+	struct snapshot snapshot = { .request = request, .site = { endpoint, request->token } };
+	struct lock *lock = NULL;
+	int status = 0;
+
+	if (endpoint[strlen(endpoint) - 1] == '/')
+		endpoint[strlen(endpoint) - 1] = '\0';
+	if (check_site(&snapshot.site, err) < 0 || pin_commit(&snapshot, err) < 0 ||
+	    wait_for_lock(&lock, repository, err) < 0 ||
+	    complete_snapshot(&snapshot, repository, err) < 0)
+		status = -1;
+	else if (!find_snapshot(out, repository, snapshot.commit, false))
+		status =
+			error_set(err, "the download in '%s' is incomplete; remove it", repository);
+	lock_release(lock);
+	opt_texts_release(&snapshot.files);
+	free(snapshot.folder);
+	free(endpoint);
+	return status;
+}
+
+static char *cache_entry(const char *name)
+{
+	const char *slash = strchr(name, '/');
+
+	return slash ? xasprintf("models--%.*s--%s", (int)(slash - name), name, slash + 1)
+		     : xasprintf("models--%s", name);
+}
+
+int hub_find(struct hub_model *out, const struct hub_request *request, struct error *err)
+{
+	char *entry = cache_entry(request->name), *shared = shared_repository(entry);
+	char *own = cache_path("models", entry, err);
+	const char *commit = request->commit;
+	int status;
+
+	if (commit && !is_commit(commit))
+		status = error_set(err, "the commit '%s' does not consist of 40 hexadecimal digits",
+				   commit);
+	else if ((shared && find_snapshot(out, shared, commit, true)) ||
+		 (own && find_snapshot(out, own, commit, false)))
+		status = 0;
+	else if (!request->offline && !is_offline())
+		status = own ? download_model(out, request, own, err) : -1;
+	else if (shared && find_snapshot(out, shared, commit, false))
+		status = 0;
+	else
+		status = error_set(err,
+				   "'%s' is neither a folder nor a cached model; to download it, "
+				   "unset HF_HUB_OFFLINE",
+				   request->name);
+	free(own);
+	free(shared);
+	free(entry);
+	return status;
+}

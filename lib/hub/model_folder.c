@@ -1,0 +1,107 @@
+/* Finds the weight files in the folder of a model. */
+#include "lib/hub/model_folder.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/config/opt.h"
+#include "lib/system/file.h"
+
+enum { JSON_BYTES = 64 << 20 };
+
+struct json *model_folder_json(const char *folder, const char *name, struct error *err)
+{
+	char *path = path_join(folder, name);
+	struct buf text = { 0 };
+	struct json *json = NULL;
+
+	if (file_read(&text, path, JSON_BYTES, err) == 0 &&
+	    !(json = json_parse(buf_text(&text), text.length, err)))
+		error_prefix(err, "'%s'", path);
+	buf_release(&text);
+	free(path);
+	return json;
+}
+
+/* An index is untrusted: its names become paths and parts of URLs. */
+static bool is_shard_name(const char *name)
+{
+	static const char allowed[] =
+		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+	const char *extension = strrchr(name, '.');
+
+	return name[0] != '.' && !name[strspn(name, allowed)] && extension &&
+	       strcmp(extension, ".safetensors") == 0;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static int list_shards(struct opt_texts *names, const struct json *map, struct error *err)
+{
+	for (const char *key = NULL; (key = json_next_key(map, key));) {
+		const char *name = json_get_text(map, key);
+
+		if (!name || !is_shard_name(name))
+			return error_set(err,
+					 "the shard '%s' is not the name of a .safetensors file in "
+					 "the same folder",
+					 name ? name : "");
+		if (!opt_texts_contain(names, name))
+			opt_texts_add(names, name);
+	}
+	if (names->count == 0)
+		return error_set(err, "'weight_map' is missing or empty");
+	qsort(names->values, names->count, sizeof(*names->values), compare_names);
+	return 0;
+}
+
+int model_folder_shards(struct opt_texts *names, const char *folder, struct error *err)
+{
+	struct json *index = model_folder_json(folder, MODEL_FOLDER_INDEX, err);
+	int status = index ? 0 : -1;
+
+	*names = (struct opt_texts){ 0 };
+	if (index && list_shards(names, json_get(index, "weight_map"), err) < 0) {
+		status = error_prefix(err, "'%s/%s'", folder, MODEL_FOLDER_INDEX);
+		opt_texts_release(names);
+	}
+	json_free(index);
+	return status;
+}
+
+int model_folder_weights(struct opt_texts *paths, const char *folder, struct error *err)
+{
+	char *single = path_join(folder, MODEL_FOLDER_WEIGHTS);
+	char *index = path_join(folder, MODEL_FOLDER_INDEX);
+	struct opt_texts names = { 0 };
+	int status = 0;
+
+	*paths = (struct opt_texts){ 0 };
+	if (file_exists(single))
+		opt_texts_add(&names, MODEL_FOLDER_WEIGHTS);
+	else if (file_exists(index))
+		status = model_folder_shards(&names, folder, err);
+	else
+		status = error_set(err, "'%s' has neither %s nor %s; %s", folder,
+				   MODEL_FOLDER_WEIGHTS, MODEL_FOLDER_INDEX, MODEL_FOLDER_CONVERT);
+	for (size_t i = 0; i < names.count && status == 0; i++) {
+		char *path = path_join(folder, names.values[i]);
+		uint64_t bytes;
+
+		status = file_size(&bytes, path, err);
+		opt_texts_add(paths, path);
+		free(path);
+	}
+	if (status < 0)
+		opt_texts_release(paths);
+	opt_texts_release(&names);
+	free(index);
+	free(single);
+	return status;
+}

@@ -1,0 +1,178 @@
+#!/usr/bin/env bats
+# model.pretrained: folders, caches, downloads from a mock hub, and `init --model`.
+# shellcheck disable=SC2154 # set by run
+# shellcheck disable=SC2030,SC2031 # each test sets its own variables
+
+bats_require_minimum_version 1.5.0
+
+load ../support/dstrain
+
+commit=0123456789abcdef0123456789abcdef01234567
+
+setup_file() {
+	export models=$BATS_FILE_TMPDIR/test
+	"$REPO/tests/support/hub.py" write "$BATS_FILE_TMPDIR"
+	seq 1 300 | sed 's/.*/line & of the text/' >"$BATS_FILE_TMPDIR/text.txt"
+}
+
+# Downloads stay off until a test starts its hub.
+prepare() { # MODEL
+	export XDG_CACHE_HOME=$PWD/cache HF_HUB_OFFLINE=1 no_proxy=127.0.0.1
+	unset HF_TOKEN HF_HOME HF_HUB_CACHE
+	cat >recipe.yaml <<-END
+		data: {format: text, train: $BATS_FILE_TMPDIR/text.txt, context: 12}
+		model: {pretrained: $1}
+		train: {steps: 4, batch: 5, optimizer: {name: sgd, lr: 0.3, momentum: 0.9}}
+	END
+}
+
+# The hub is a child of timeout(1), so that it also ends after a failed test.
+start_hub() {
+	timeout 300 "$REPO/tests/support/hub.py" serve "$BATS_FILE_TMPDIR" >hub.log 2>&1 3>&- &
+	hub=$!
+	wait_for 60 test -s port
+	HF_ENDPOINT=http://127.0.0.1:$(cat port)
+	export HF_ENDPOINT HF_HUB_OFFLINE=0
+}
+
+teardown() {
+	[ -z "${hub-}" ] || kill "$hub"
+	wait_for 8 nothing_runs
+}
+
+weights() { # RUN
+	find "$1/checkpoints" -name model.safetensors | sort | tail -n 1
+}
+
+refused() { # ERROR [FLAGS]
+	run ./dstrain check recipe.yaml "${@:2}"
+	assert_failure
+	assert_output --partial "$1"
+}
+
+@test "shards of every type train as model.init_from does, and keep all positions" {
+	prepare "$models/f32"
+	for type in f32 f16 bf16; do
+		./dstrain run recipe.yaml -q --run-dir "$type" --hosts local:2 --set "model.pretrained=$models/$type"
+		cmp "$(weights f32)" "$(weights "$type")"
+	done
+	sed -i "s|^model:.*|model: {preset: gpt, layers: 1, width: 16, heads: 2, gelu: tanh}|" recipe.yaml
+	./dstrain run recipe.yaml -q --run-dir short --set "model.init_from=$models/f32/model.safetensors" \
+		--set "data.tokenizer=$models/f32/tokenizer.json" --set data.vocabulary=260
+	"$REPO/tests/support/hub.py" compare "$(weights bf16)" "$(weights short)"
+}
+
+@test "unsupported models and contradictions are refused by name" {
+	prepare "$models/f32"
+	refused "model_type 'granite' is not supported" --set "model.pretrained=$models/granite"
+	assert_output --partial "PyTorch script"
+	refused "has the unsupported dtype I32" --set "model.pretrained=$models/integers"
+	refused "the shard '../f32/model.safetensors' is not" --set "model.pretrained=$models/escape"
+	refused "model.heads is '4' in the recipe, but the model's config.json requires '2'" --set model.heads=4
+	refused "only 40 positions, but data.context is 41" --set data.context=41
+	refused "cannot be trained on data.format 'csv'" --set data.format=csv
+	refused "'../x/y' is neither a folder nor a model name" --set model.pretrained=../x/y
+	refused "unset HF_HUB_OFFLINE" --set model.pretrained=test/f32
+	cp -r "$models/bf16" copy
+	sed -i 's/"n_inner": null/"n_inner": 8/' copy/config.json
+	refused "n_inner other than" --set model.pretrained=copy
+	sed -i 's/"n_inner": 8/"n_inner": 64/; s/"n_layer": 1/"n_layer": 2/' copy/config.json
+	refused "missing 'h.1.ln_1.weight'" --set model.pretrained=copy
+	cp copy/part-0.safetensors copy/part-1.safetensors
+	refused "is also in an earlier file" --set model.pretrained=copy
+	rm copy/part-1.safetensors
+	refused "copy/part-1.safetensors" --set model.pretrained=copy
+}
+
+@test "a LoRA run resumes exactly with its base, wherever that is, and with no other" {
+	prepare base
+	cp -r "$models/llama" base
+	flags=(-q --hosts local:3 --set model.lora.rank=2 --set train.optimizer.name=adamw --set train.optimizer.lr=0.01)
+	sed -i 's/, momentum: 0.9//' recipe.yaml
+	./dstrain run recipe.yaml --run-dir whole "${flags[@]}"
+	./dstrain run recipe.yaml --run-dir parts "${flags[@]}" --set train.steps=2
+	mv base moved
+	cp -r moved other
+	printf '\1\1' | dd of=other/part-1.safetensors bs=1 seek=3000 conv=notrunc status=none
+	run ./dstrain resume parts --set train.steps=4 --set model.pretrained=other --allow-changes
+	assert_failure
+	assert_output --partial "the pretrained model is not the one that the run was trained with"
+	./dstrain resume parts -q --set train.steps=4 --set model.pretrained=moved
+	cmp "$(weights whole)" "$(weights parts)"
+	sed -i 's/"hidden_size"/"rms_norm_eps": 0.5, &/' moved/config.json
+	run ./dstrain resume parts --set train.steps=6
+	assert_failure
+	assert_output --partial "config.json requires '0.5'"
+}
+
+@test "a model in the Hugging Face cache needs no network, and its commit is recorded" {
+	prepare test/bf16
+	export HF_HOME=$PWD/hf
+	entry=hf/hub/models--test--bf16
+	mkdir -p "$entry/refs" "$entry/snapshots/$commit"
+	ln -s "$models"/bf16/* "$entry/snapshots/$commit"
+	printf %s "$commit" >"$entry/refs/main"
+	./dstrain run recipe.yaml -q --run-dir run
+	grep -q "pretrained_commit: \"*$commit" run/recipe.yaml
+	refused "nor a cached model" --set "model.pretrained_commit=${commit/0/f}"
+	refused "40 hexadecimal digits" --set model.pretrained_commit=../..
+}
+
+@test "an interrupted download continues, and a corrupt one is discarded" {
+	prepare test/bf16
+	start_hub
+	touch cut
+	refused "repeat the command to continue"
+	assert_output --partial "downloading "
+	mv cut corrupt
+	refused "SHA-256 digest"
+	grep -q '^storage GET .*part-0.* bytes=[1-9]' requests
+	mv corrupt cut
+	refused "repeat the command to continue"
+	mv cut no-ranges
+	./dstrain check recipe.yaml
+	diff -r "$models/bf16" "cache/dstrain/models/models--test--bf16/snapshots/$commit"
+	rm requests
+	./dstrain check recipe.yaml
+	[ ! -e requests ]
+}
+
+@test "nothing large is downloaded for a model that cannot be trained" {
+	prepare test/granite
+	start_hub
+	refused "model_type 'granite' is not supported"
+	refused "the shard '../f32/model.safetensors' is not" --set model.pretrained=test/escape
+	refused "HTTP status 404; check the name" --set model.pretrained=test/absent
+	run ! grep '^storage' requests
+}
+
+@test "the token reaches only the hub" {
+	prepare test/llama
+	start_hub
+	printf hf_secret >gated
+	refused "for a private or gated model, set HF_TOKEN"
+	mkdir bin
+	printf '#!/bin/sh\n{ echo "$@"; env; } >>%s/calls\nexec %s "$@"\n' "$PWD" "$(command -v curl)" >bin/curl
+	chmod +x bin/curl
+	HF_TOKEN=$'hf_secret\nverbose' refused "HF_TOKEN contains"
+	PATH=$PWD/bin:$PATH HF_TOKEN=hf_secret ./dstrain run recipe.yaml -v --run-dir run >log 2>&1
+	grep -q '^hub GET .* Bearer hf_secret' requests
+	grep -q '^storage GET .* anonymous' requests
+	run -1 grep '^storage.*Bearer' requests
+	run -1 grep -r hf_secret calls log run cache state
+}
+
+@test "init --model writes a LoRA recipe for text or chats" {
+	prepare unused
+	cp "$BATS_FILE_TMPDIR/text.txt" .
+	seq 1 50 | sed 's/.*/{"prompt": "Say &.", "completion": "&"}/' >pairs.jsonl
+	./dstrain init text.txt --model "$models/f32"
+	./dstrain init pairs.jsonl --model "$models/llama" --set train.epochs=1
+	grep -q 'format: text' text.yaml
+	grep -q 'format: chat' pairs.yaml
+	run -1 grep -E 'pretrained_|preset|tokenizer' pairs.yaml
+	for name in text pairs; do
+		./dstrain run "$name.yaml" -q --run-dir "$name" --set train.steps=2
+		grep -qa lora_A "$(weights "$name")"
+	done
+}
