@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/chat_preview.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
@@ -16,6 +17,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
+#include "runtime/data/chat.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
@@ -28,6 +30,12 @@ struct check_flags {
 	struct flags common;
 	struct job_flags job;
 	bool print;
+};
+
+/* The description of conversations; zeroed for other data. */
+struct chats {
+	struct json *report;
+	struct buf text;
 };
 
 static void check_add_value(struct json *to, const char *key, const char *text)
@@ -114,7 +122,8 @@ static void add_problems(struct json *result, const char *text)
 	json_add(result, "problems", list);
 }
 
-static void check_print_json(const struct job_load *load, const struct model *model, size_t ranks)
+static void check_print_json(const struct job_load *load, const struct model *model, size_t ranks,
+			     const struct chats *chats)
 {
 	struct json *result = json_object_new();
 
@@ -125,6 +134,8 @@ static void check_print_json(const struct job_load *load, const struct model *mo
 		json_add(result, "recipe", nested(&load->resolved, ""));
 		if (model)
 			json_add(result, "model", layers_json(load, model, ranks));
+		if (chats->report)
+			json_add(result, "data", json_clone(chats->report));
 	}
 	output_json(result);
 	json_free(result);
@@ -234,7 +245,7 @@ static void check_classes(struct job_load *load, const struct dataset *data)
 }
 
 /* Builds the model, reading only the data that it depends on; NULL after a problem. */
-static struct model *check_model(struct job_load *load, size_t ranks)
+static struct model *check_model(struct job_load *load, size_t ranks, struct chats *chats)
 {
 	const struct job *job = &load->job;
 	struct model *model;
@@ -242,13 +253,17 @@ static struct model *check_model(struct job_load *load, size_t ranks)
 	struct dataset data = { 0 }, test = { 0 };
 	struct error err;
 
-	if (read_data(job, &data, &test, &err) < 0) {
+	if (read_data(job, &data, &test, &err) < 0 ||
+	    (data.masked && !(chats->report = chat_report(&job->data, job->params.seed, &err)))) {
+		dataset_release(&test);
 		dataset_release(&data);
 		problems_add(&load->problems,
 			     settings_find(&load->resolved, "data.format")->value_location, "%s",
 			     err.text);
 		return NULL;
 	}
+	if (chats->report)
+		chat_preview(chats->report, &data, &chats->text);
 	notes_add(&notes, &data, &test, &job->data);
 	dataset_release(&test);
 	log_warn_lines(notes.data);
@@ -264,6 +279,7 @@ static int check_main(const struct flags *common)
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
 	struct job_load load = { .allocated = true };
 	struct model *model = NULL;
+	struct chats chats = { 0 };
 	size_t ranks, hosts = 1;
 	int status;
 
@@ -273,15 +289,19 @@ static int check_main(const struct flags *common)
 	if (load.problems.count == 0 && job_data_on_hosts(&load.job))
 		job_load_has_model(&load, ranks);
 	else if (load.problems.count == 0 && load.job.data.entry)
-		model = check_model(&load, ranks);
+		model = check_model(&load, ranks, &chats);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	if (status == EXIT_DONE)
 		job_load_advise(&load, ranks);
 	job_load_report(&load);
+	if (status == EXIT_DONE && !flags->common.json && !flags->common.quiet && !flags->print)
+		fputs(buf_text(&chats.text), stdout);
 	if (flags->common.json)
-		check_print_json(&load, model, ranks);
+		check_print_json(&load, model, ranks, &chats);
 	else if (status == EXIT_DONE)
 		check_print_text(&load, model, ranks, hosts, flags);
+	json_free(chats.report);
+	buf_release(&chats.text);
 	model_free(model);
 	job_load_release(&load);
 	return status;

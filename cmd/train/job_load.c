@@ -21,7 +21,9 @@
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
+#include "runtime/data/core/data.h"
 #include "runtime/job/job_network.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
@@ -293,6 +295,17 @@ static void check_share(struct job_load *load)
 			     "one of them");
 }
 
+/* A run keeps its prepared inputs next to its recipe. */
+static void use_store(struct job_load *load)
+{
+	const char *slash = strrchr(load->path, '/');
+	char *store = xasprintf("%.*s" RUNDIR_TOKENS, slash ? (int)(slash + 1 - load->path) : 0,
+				load->path);
+
+	data_use_store(&load->job.data, store);
+	free(store);
+}
+
 static void resolve(struct job_load *load)
 {
 	job_read(&load->job, &load->given, &load->resolved, &load->problems);
@@ -307,6 +320,8 @@ static void resolve(struct job_load *load)
 			&load->problems, settings_first(&load->given, "sync.only")->value_location,
 			"sync.only cannot be changed for an existing run; start a new run with "
 			"model.init_from");
+	if (load->recorded && load->path)
+		use_store(load);
 	job_paths_resolve(load);
 	check_share(load);
 }

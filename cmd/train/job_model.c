@@ -201,7 +201,7 @@ bool job_load_has_model(struct job_load *load, size_t ranks)
 
 	if (job_data_on_hosts(&load->job) && !load->census)
 		return check_strategy_without_data(load);
-	if (!format || !(format->describe || load->census) ||
+	if (!format || !(format->describe || format->store || load->census) ||
 	    job_load_build(load, ranks, &model, &err) < 0)
 		return true;
 	model_free(model);

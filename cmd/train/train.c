@@ -114,7 +114,7 @@ static int add_input(struct train *train, const struct input_file *input, struct
 	const struct data_format *format = PART_AS(data, struct data_format);
 	struct cache_file *prepared = NULL;
 
-	if (travels(train) && format && format->prepare &&
+	if (format && format->prepare && (travels(train) || format->store) &&
 	    strncmp(input->key, "data.", strlen("data.")) == 0 &&
 	    format->prepare(data->params, input->path, &prepared, err) < 0)
 		return -1;
@@ -137,6 +137,8 @@ int train_files(struct train *train, struct error *err)
 		if (fields[i] != &job->script.file) /* it is in the directory */
 			status = provision_add_file(&train->files, *fields[i], travels(train), err);
 	train->files.links = &train->plan.rank_plan.links;
+	if (train->rundir.path && !train->files.store) /* the run is being resumed */
+		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
 	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
@@ -162,6 +164,26 @@ void train_continue(struct train *train)
 	train_find_checkpoint(train, &none);
 }
 
+/* Saves the prepared inputs that could not be reproduced. Local workers read these copies. */
+static int store_prepared(struct train *train, struct error *err)
+{
+	const struct part *data = &train->load->job.data;
+	const struct data_format *format = PART_AS(data, struct data_format);
+	struct provision_files *files = &train->files;
+
+	if (!format || !format->store || train->inputs_recorded)
+		return 0;
+	if (!files->store)
+		files->store = rundir_file(&train->rundir, RUNDIR_TOKENS);
+	data_use_store(data, files->store);
+	for (const struct provision_file *f = files->entries; f < files->entries + files->count;
+	     f++)
+		if (f->prepared &&
+		    format->store(data->params, f->path, f->prepared, files->store, err) < 0)
+			return -1;
+	return 0;
+}
+
 int train_record(struct train *train, struct error *err)
 {
 	struct buf recipe = { 0 }, hosts = { 0 };
@@ -169,7 +191,9 @@ int train_record(struct train *train, struct error *err)
 
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
-	status = rundir_record(&train->rundir, &recipe, &hosts, err);
+	status = store_prepared(train, err);
+	if (status == 0)
+		status = rundir_record(&train->rundir, &recipe, &hosts, err);
 	if (status == 0)
 		status = train_snapshot_record(train, err);
 	if (status == 0)

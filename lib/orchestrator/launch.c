@@ -388,6 +388,7 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	}
 	plan->work = text_or_empty(host->local ? start->launch->files->snapshot
 					       : start->launch->files->workdir.id);
+	plan->store = text_or_empty(host->local ? start->launch->files->store : NULL);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
 }

@@ -56,6 +56,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, relayed),
 	FIELD(control_plan, cache_dir),
 	FIELD(control_plan, work),
+	FIELD(control_plan, store),
 	FIELD(control_plan, loopback_allowed),
 	FIELD(control_plan, owner),
 	FIELD(control_plan, patience_s),

@@ -138,7 +138,8 @@ struct control_plan {
 	char *dialled, *towards;   /* as in struct address_hints */
 	char *relayed;	 /* per rank: '1' if its host needed a relay to this host, else '0' */
 	char *cache_dir; /* data files are CACHE/data/DIGEST; "" on this machine */
-	char *work; /* ID of the working directory, CACHE/work/ID; on this machine, job.snapshot */
+	char *work;  /* ID of the working directory, CACHE/work/ID; on this machine, job.snapshot */
+	char *store; /* on this machine, the directory for data_format.use_store; "": none */
 	char **paths, **digests; /* [files] data files, with paths as in the recipe */
 	uint32_t files;
 	bool loopback_allowed; /* all ranks are on one machine */

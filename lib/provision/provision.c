@@ -155,6 +155,7 @@ void provision_files_release(struct provision_files *files)
 	}
 	free(files->entries);
 	free(files->schema);
+	free(files->store);
 	if (files->programs)
 		provision_programs_release(files->programs);
 	free(files->programs);

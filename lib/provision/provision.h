@@ -44,6 +44,7 @@ struct provision_files {
 	const char *ports;		     /* transport.port; borrowed, may be NULL */
 	char *schema;			     /* control_plan.schema, or a census; may be NULL */
 	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
+	char *store;	      /* control_plan.store, for local workers; may be NULL */
 	struct workdir workdir;
 	struct environment environment;
 	struct upload_sources *sources;

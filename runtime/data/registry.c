@@ -5,7 +5,8 @@
 #define FORMATS(X) \
 	X(idx)     \
 	X(csv)     \
-	X(jsonl) X(libsvm) X(cifar10) X(cifar100) X(npy) X(images) X(tokens) X(text) X(synthetic)
+	X(jsonl)   \
+	X(libsvm) X(cifar10) X(cifar100) X(npy) X(images) X(tokens) X(text) X(chat) X(synthetic)
 
 #define FORMAT_DECLARATION(name) extern const struct data_format format_##name;
 #define FORMAT_ENTRY(name)	 &format_##name.entry,

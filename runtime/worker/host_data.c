@@ -196,6 +196,7 @@ int host_data_load(struct host_data *data, const struct control_plan *plan, stru
 		if (!data->schema)
 			return -1;
 	}
+	data_use_store(&job->data, plan->store);
 	data->inputs = file_watch_new();
 	if (watch_inputs(data->inputs, plan, job, err) < 0)
 		return -1;

@@ -8,10 +8,19 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "runtime/data/core/chat_record.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/text/tokenizer.h"
 #include "runtime/device/kernels.h"
+
+void data_use_store(const struct part *format, const char *directory)
+{
+	const struct data_format *chosen = PART_AS(format, struct data_format);
+
+	if (chosen && chosen->use_store)
+		chosen->use_store(format->params, directory);
+}
 
 int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
 		     struct error *err)
@@ -23,11 +32,22 @@ int dataset_describe(const struct part *format, uint64_t seed, struct dataset *o
 				: dataset_load(format, seed, out, NULL, err);
 }
 
+static double file_bytes(const struct dataset *dataset)
+{
+	double bytes = 0;
+
+	for (size_t i = 0; i < dataset->file_count; i++)
+		bytes += (double)dataset->files[i].length;
+	return bytes;
+}
+
 double dataset_bytes(const struct dataset *dataset)
 {
 	double count = (double)dataset->count;
 	double targets = dataset->token_width ? 0 : count * (double)dataset->labels * sizeof(float);
 
+	if (dataset->masked)
+		return file_bytes(dataset);
 	if (dataset->sparse.start)
 		return targets + (double)dataset->sparse.start[dataset->count] *
 					 (sizeof(uint32_t) + sizeof(float));
@@ -186,6 +206,12 @@ static void gather_tokens(const struct dataset *dataset, size_t sample, float *x
 	const uint8_t *at = dataset_sample(dataset, sample);
 	size_t length = dataset->labels, width = dataset->token_width;
 
+	if (dataset->masked) {
+		struct chat_record record = chat_record_at(at);
+
+		chat_record_gather(&record, length, x, targets);
+		return;
+	}
 	for (size_t i = 0; i < length; i++)
 		x[i] = token(at + i * width, width);
 	for (size_t i = 1; i < length; i++)

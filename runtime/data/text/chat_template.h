@@ -21,6 +21,9 @@ void chat_template_close(struct chat_template *template); /* may be NULL */
 
 /* Returns the text of a special token, such as "eos_token", or NULL. */
 const char *chat_template_token(const struct chat_template *template, const char *name);
+/* Defines a special token, unless the folder does or `text` is NULL. Call it before rendering. */
+void chat_template_default_token(struct chat_template *template, const char *name,
+				 const char *text);
 /* Appends a text that changes whenever the output for the same conversation may change. */
 void chat_template_describe(const struct chat_template *template, struct buf *out);
 

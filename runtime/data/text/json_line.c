@@ -228,11 +228,12 @@ int json_line_refuse_chat(const struct json *record, const char *path, struct er
 
 		if ((json_get(turn, "role") && json_get(turn, "content")) ||
 		    (json_get(turn, "from") && json_get(turn, "value")))
-			return error_set(err,
-					 "'%s' has chat conversations in the field '%s', which are "
-					 "not supported; to train a language model on them, join "
-					 "the turns of each record into one string field",
-					 path, key);
+			return error_set(
+				err,
+				"'%s' has chat conversations in the field '%s'; to fine-tune a "
+				"model on them, use data.format: chat, or pass --model to dstrain "
+				"init",
+				path, key);
 	}
 	return 0;
 }

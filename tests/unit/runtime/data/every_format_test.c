@@ -29,6 +29,7 @@ static const struct {
 	{ "images", "train=photos test=photos size=3 shift=1" },
 	{ "tokens", "train=[tokens,tokens] test=tokens layout=uint16 context=3 stride=2" },
 	{ "text", "train=letters test=letters context=2" },
+	{ "chat", "train=chats test=chats tokenizer=tokenizer.json context=4" },
 };
 
 static void write_pictures(const char *name, size_t labels)
@@ -68,11 +69,23 @@ static int make_files(void **state)
 	static const char letters[] = "a text of some letters";
 	static const float x[] = { 1, 2, -3, 4, 5, 6 };
 	static const uint8_t y[] = { 0, 2, 1 };
+	char *cache;
 
 	if (scratch_make(state) < 0)
 		return -1;
+	cache = path_absolute("cache");
+	setenv("XDG_CACHE_HOME", cache, 1);
+	free(cache);
 	write_text("rows.jsonl",
 		   "{\"x\": 1, \"y\": 0}\n{\"x\": 2, \"y\": 1}\n{\"x\": 4, \"y\": 1}\n");
+	write_text("chats", "{\"prompt\": \"a\", \"completion\": \"b\"}\n"
+			    "{\"prompt\": \"ab\", \"completion\": \"bbaa\"}\n"
+			    "{\"prompt\": \"b\", \"completion\": \"aa\"}\n");
+	write_text(
+		"tokenizer.json",
+		"{\"pre_tokenizer\": {\"type\": \"ByteLevel\", \"add_prefix_space\": false}, "
+		"\"model\": {\"vocab\": {\"a\": 0, \"b\": 1}, \"merges\": []}, \"added_tokens\": "
+		"[{\"id\": 2, \"content\": \"<|endoftext|>\", \"special\": true}]}");
 	scratch_write("rows.svm", svm, sizeof(svm) - 1);
 	scratch_write("tokens", tokens, sizeof(tokens) - 1);
 	scratch_write("letters", letters, sizeof(letters) - 1);
@@ -168,6 +181,9 @@ static void assert_sound(const struct dataset *dataset)
 			 1);
 	all = all_of(dataset);
 	assert_numbers(all.x, dataset->count * features, dataset->vocabulary);
+	for (size_t i = 0; dataset->masked && i < dataset->count * dataset->labels; i++)
+		if (all.targets[i] == -1)
+			all.targets[i] = 0;
 	assert_numbers(all.targets, dataset->count * dataset->labels, dataset->classes);
 	drop(&all);
 }

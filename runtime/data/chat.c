@@ -1,0 +1,381 @@
+/*
+ * Conversations for fine-tuning, of which only the answers are trained on. The starting machine
+ * renders and tokenises each file once. Workers read only the result, which is stored with the run,
+ * because a template may give another text tomorrow.
+ */
+#include "runtime/data/chat.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/system/cache_file.h"
+#include "lib/system/digest_cache.h"
+#include "lib/system/file.h"
+#include "runtime/data/core/chat_encoder.h"
+#include "runtime/data/core/chat_record.h"
+#include "runtime/data/core/data.h"
+#include "runtime/data/core/holdout.h"
+#include "runtime/data/core/mapped.h"
+#include "runtime/data/core/sequence.h"
+
+struct chat_params {
+	struct opt_texts paths[2]; /* indexed by enum data_part */
+	double test_share;
+	char *tokenizer, *template;
+	size_t vocabulary;
+	struct sequence_params sequence;
+	struct stored stored;
+	char store[PATH_MAX]; /* see data_format.use_store; "": none */
+};
+
+static const struct opt chat_options[] = {
+	{ "train", OPT_PATHS, offsetof(struct chat_params, paths[DATA_TRAIN]), NULL,
+	  "JSON Lines of conversations, optionally compressed" },
+	{ "test", OPT_PATHS, offsetof(struct chat_params, paths[DATA_TEST]), "",
+	  "conversations held out for evaluation" },
+	HOLDOUT_OPTION(chat_params, test_share),
+	{ "context", OPT_COUNT, offsetof(struct chat_params, sequence.length), "1024",
+	  "context length, in tokens; longer samples are truncated", .min = 1, .max = 1 << 20 },
+	{ "template", OPT_PATH, offsetof(struct chat_params, template), "",
+	  "Jinja file to use in place of the model's chat template" },
+	{ "tokenizer", OPT_PATH, offsetof(struct chat_params, tokenizer), NULL,
+	  "path to the model's tokenizer.json; model.pretrained sets it" },
+	{ "vocabulary", OPT_COUNT, offsetof(struct chat_params, vocabulary), "0",
+	  "vocabulary size, if it exceeds the tokenizer's", .min = 0, .max = MOST_TOKENS },
+	{ 0 }
+};
+
+extern const struct data_format format_chat;
+
+/* Samples that have something in common, and where the first of them is. */
+struct occurrences {
+	size_t count;
+	const char *path;
+	uint32_t line;
+};
+
+struct statistics {
+	struct occurrences kept, truncated, without_targets, unterminated;
+	size_t targets;
+};
+
+static struct chat_encoder encoder_for(const struct chat_params *params)
+{
+	return (struct chat_encoder){ .tokenizer_path = params->tokenizer,
+				      .template_path = params->template };
+}
+
+/* A stored file is named after the recorded inputs that it comes from. The model's own template is
+ * not among them, so a change to it does not affect the run. Returns NULL on error. */
+static char *stored_path(const struct chat_params *params, const char *directory, const char *path,
+			 struct error *err)
+{
+	const char *const sources[] = { path, params->tokenizer, params->template };
+	char digests[ARRAY_SIZE(sources)][DIGEST_HEX] = { "" }, name[DIGEST_HEX];
+	struct file_stamp stamp;
+
+	for (size_t i = 0; i < ARRAY_SIZE(sources); i++)
+		if (sources[i] && digest_cached(digests[i], &stamp, sources[i], err) < 0)
+			return NULL;
+	digest_bytes(name, digests, sizeof(digests));
+	return path_join(directory, name);
+}
+
+static bool is_tokenised(const char *path)
+{
+	char head[CHAT_MAGIC_BYTES];
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	bool complete = fd >= 0 && read(fd, head, sizeof(head)) == sizeof(head);
+
+	file_close(&fd);
+	return complete && memcmp(head, CHAT_MAGIC, sizeof(head)) == 0;
+}
+
+/* Opens the tokens of `path`: the file itself on a remote host, else the run's copy, else a new
+ * conversion. */
+static int open_tokens(const struct chat_params *params, struct chat_encoder *encoder,
+		       const char *path, size_t vocabulary, struct cache_file **out,
+		       struct error *err)
+{
+	char *copy = NULL;
+	int status;
+
+	if (is_tokenised(path))
+		copy = xstrdup(path);
+	else if (params->store[0] && !(copy = stored_path(params, params->store, path, err)))
+		return -1;
+	if (copy && file_exists(copy)) {
+		path = copy;
+		status = cache_file_adopt(out, open(copy, O_RDONLY | O_CLOEXEC), err);
+	} else {
+		status = chat_encoder_convert(encoder, path, out, err);
+	}
+	if (status == 0 &&
+	    (status = chat_record_check((*out)->bytes, (*out)->length, vocabulary, path, err)) < 0)
+		cache_file_close(*out);
+	free(copy);
+	return status;
+}
+
+static int open_files(const struct chat_params *params, const struct opt_texts *paths,
+		      struct dataset *out, struct error *err)
+{
+	struct chat_encoder encoder = encoder_for(params);
+	int status = 0;
+
+	out->files = xcalloc(paths->count, sizeof(*out->files));
+	for (size_t i = 0; i < paths->count && status == 0; i++) {
+		struct cache_file *file;
+
+		status = open_tokens(params, &encoder, paths->values[i], out->vocabulary, &file,
+				     err);
+		if (status < 0)
+			break;
+		file_close(&file->fd); /* there may be many shards; the mapping remains */
+		out->files[out->file_count++] = mapped_cached(file);
+	}
+	chat_encoder_release(&encoder);
+	return status;
+}
+
+static void occur(struct occurrences *occurrences, const char *path, uint32_t line)
+{
+	if (occurrences->count++ > 0)
+		return;
+	occurrences->path = path;
+	occurrences->line = line;
+}
+
+static void keep_sample(struct dataset *out, const uint8_t *start, const char *path,
+			struct statistics *statistics)
+{
+	struct chat_record record = chat_record_at(start);
+	size_t targets = chat_record_targets(&record, out->labels);
+
+	if (targets == 0) {
+		occur(&statistics->without_targets, path, record.line);
+		return;
+	}
+	if (targets < chat_record_targets(&record, SIZE_MAX))
+		occur(&statistics->truncated, path, record.line);
+	if (record.flags & CHAT_UNTERMINATED)
+		occur(&statistics->unterminated, path, record.line);
+	occur(&statistics->kept, path, record.line);
+	statistics->targets += targets;
+	out->pieces = xgrow(out->pieces, out->piece_count, sizeof(*out->pieces));
+	out->pieces[out->piece_count++] = (struct piece){ start, out->count++ };
+}
+
+static size_t count_conversations(const struct dataset *dataset)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < dataset->file_count; i++) {
+		const uint8_t *at = dataset->files[i].bytes + CHAT_MAGIC_BYTES;
+
+		for (uint32_t last = 0, line; (line = chat_record_at(at).line); last = line) {
+			count += line != last;
+			at = chat_record_next(at);
+		}
+	}
+	return count;
+}
+
+/* Keeps the conversations for which held[] equals `wanted`. The samples of one conversation stay
+ * together, because the later ones contain the answers of the earlier ones. */
+static void keep_samples(struct dataset *out, const struct opt_texts *paths, const bool *held,
+			 bool wanted, struct statistics *statistics)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < out->file_count; i++) {
+		const uint8_t *at = out->files[i].bytes + CHAT_MAGIC_BYTES;
+
+		for (uint32_t last = 0, line; (line = chat_record_at(at).line); last = line) {
+			count += line != last;
+			if (held[count - 1] == wanted)
+				keep_sample(out, at, paths->values[i], statistics);
+			at = chat_record_next(at);
+		}
+	}
+}
+
+static void add_note(struct buf *notes, const struct occurrences *found, const char *split,
+		     size_t total, const char *text)
+{
+	if (found->count)
+		buf_addf(notes, "%s (%zu of %zu %s samples, first at %s:%u)\n", text, found->count,
+			 total, split, found->path, found->line);
+}
+
+static int add_notes(struct dataset *out, const struct statistics *statistics, enum data_part part,
+		     const char *path, struct error *err)
+{
+	const char *split = part == DATA_TRAIN ? "training" : "test";
+	size_t total = out->count + statistics->without_targets.count;
+	struct buf notes = { 0 };
+
+	if (total == 0)
+		return error_set(err, "'%s' has no %s conversations", path, split);
+	if (out->count == 0)
+		return error_set(
+			err,
+			"no %s sample in '%s' has an answer within the context of %zu "
+			"tokens; check that answers have the role 'assistant', or increase "
+			"data.context",
+			split, path, out->labels);
+	add_note(&notes, &statistics->truncated, split, total,
+		 "truncating answers that exceed data.context");
+	add_note(&notes, &statistics->without_targets, split, total,
+		 "skipping samples that have no answer within data.context");
+	add_note(&notes, &statistics->unterminated, split, total,
+		 "answers have no end token, so the model will not learn to stop; check the chat "
+		 "template");
+	out->notes = notes.data;
+	return 0;
+}
+
+static int chat_describe_stored(const void *params_of_format, struct dataset *out,
+				struct error *err)
+{
+	const struct chat_params *params = params_of_format;
+
+	out->vocabulary = params->vocabulary;
+	if (sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) < 0)
+		return -1;
+	sequence_describe(&params->sequence, out);
+	out->token_width = sizeof(uint32_t);
+	out->masked = true;
+	return 0;
+}
+
+static int load_split(const struct chat_params *params, enum data_part part, uint64_t seed,
+		      struct dataset *out, struct statistics *statistics, struct error *err)
+{
+	bool own = part == DATA_TEST && params->paths[DATA_TEST].count;
+	const struct opt_texts *paths = &params->paths[own ? DATA_TEST : DATA_TRAIN];
+	bool *held;
+
+	if (part == DATA_TEST && !own && params->test_share == 0)
+		return 0;
+	if (chat_describe_stored(params, out, err) < 0 || open_files(params, paths, out, err) < 0)
+		return -1;
+	held = holdout_choose(count_conversations(out), own ? 0 : params->test_share, seed, NULL,
+			      0);
+	keep_samples(out, paths, held, part == DATA_TEST && !own, statistics);
+	free(held);
+	dataset_forget(out);
+	if (part == DATA_TRAIN)
+		out->schema = sequence_schema(out);
+	return add_notes(out, statistics, part, paths->values[0], err);
+}
+
+static int chat_load(const void *params, enum data_part part, uint64_t seed, struct dataset *out,
+		     struct error *err)
+{
+	struct dataset split = { 0 };
+
+	if (load_split(params, part, seed, &split, &(struct statistics){ 0 }, err) < 0) {
+		dataset_release(&split);
+		return -1;
+	}
+	*out = split;
+	return 0;
+}
+
+static int chat_prepare(const void *params_of_format, const char *path, struct cache_file **out,
+			struct error *err)
+{
+	const struct chat_params *params = params_of_format;
+	struct chat_encoder encoder = encoder_for(params);
+	int status = 0;
+
+	*out = NULL;
+	if (opt_texts_contain(&params->paths[DATA_TRAIN], path) ||
+	    opt_texts_contain(&params->paths[DATA_TEST], path))
+		status = open_tokens(params, &encoder, path, MOST_TOKENS, out, err);
+	chat_encoder_release(&encoder);
+	return status;
+}
+
+static int chat_store(const void *params, const char *path, const struct cache_file *prepared,
+		      const char *directory, struct error *err)
+{
+	char *copy = stored_path(params, directory, path, err);
+	int status = copy ? dir_make(directory, err) : -1;
+
+	if (status == 0 && !file_exists(copy))
+		status = file_write(copy, prepared->bytes, prepared->length, err);
+	free(copy);
+	return status;
+}
+
+static void chat_use_store(void *params_of_format, const char *directory)
+{
+	struct chat_params *params = params_of_format;
+
+	snprintf(params->store, sizeof(params->store), "%s", directory);
+}
+
+static struct json *report_example(const struct dataset *train, const struct occurrences *kept)
+{
+	struct json *example = json_object_new(), *tokens = json_array_new();
+	struct json *trained = json_array_new();
+	struct chat_record record = chat_record_at(dataset_sample(train, 0));
+
+	for (size_t i = 0; i < record.count && i <= train->labels; i++) {
+		json_add_count(tokens, NULL, chat_record_token(&record, i));
+		json_add_count(trained, NULL, chat_record_is_trained(&record, i));
+	}
+	json_add_text(example, "file", kept->path);
+	json_add_count(example, "line", kept->line);
+	json_add(example, "tokens", tokens);
+	json_add(example, "trained", trained);
+	return example;
+}
+
+const char *chat_template_path(const struct part *format)
+{
+	const struct chat_params *params = format->params;
+
+	return format->entry == &format_chat.entry ? params->template : NULL;
+}
+
+struct json *chat_report(const struct part *format, uint64_t seed, struct error *err)
+{
+	struct statistics statistics = { 0 };
+	struct dataset train = { 0 };
+	struct json *report = NULL;
+
+	if (load_split(format->params, DATA_TRAIN, seed, &train, &statistics, err) == 0) {
+		report = json_object_new();
+		json_add_count(report, "samples", train.count);
+		json_add_count(report, "targets", statistics.targets);
+		json_add_count(report, "truncated", statistics.truncated.count);
+		json_add_count(report, "without_targets", statistics.without_targets.count);
+		json_add(report, "example", report_example(&train, &statistics.kept));
+	}
+	dataset_release(&train);
+	return report;
+}
+
+const struct data_format format_chat = {
+	.entry = { .name = "chat",
+		   .summary = "conversations, or prompts and completions, for fine-tuning",
+		   .options = chat_options,
+		   .params_size = sizeof(struct chat_params) },
+	.load = chat_load,
+	.prepare = chat_prepare,
+	.store = chat_store,
+	.use_store = chat_use_store,
+	.describe_stored = chat_describe_stored,
+	.stored_offset = offsetof(struct chat_params, stored),
+};

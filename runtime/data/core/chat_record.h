@@ -1,0 +1,41 @@
+/*
+ * Files of tokenised conversations. After CHAT_MAGIC, each sample is a record of little-endian
+ * 32-bit words: its line in the source, its flags, the number of tokens, and the tokens. The top
+ * bit of a token is set if it is trained on. A record with line 0 and no tokens ends the file.
+ */
+#ifndef DSTRAIN_RUNTIME_DATA_CORE_CHAT_RECORD_H
+#define DSTRAIN_RUNTIME_DATA_CORE_CHAT_RECORD_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct buf;
+struct error;
+
+#define CHAT_MAGIC "\0DSCHAT1"
+
+enum { CHAT_MAGIC_BYTES = 8 };
+enum { CHAT_UNTERMINATED = 1 }; /* flag: an answer has no end token */
+
+struct chat_record {
+	uint32_t line, flags, count;
+	const uint8_t *tokens;
+};
+
+void chat_record_put_header(struct buf *out, const struct chat_record *record);
+void chat_record_put_token(struct buf *out, uint32_t token, bool trained);
+
+/* Checks a whole file. The functions below trust their input. */
+int chat_record_check(const uint8_t *bytes, size_t length, size_t vocabulary, const char *path,
+		      struct error *err);
+struct chat_record chat_record_at(const uint8_t *start);
+const uint8_t *chat_record_next(const uint8_t *start);
+uint32_t chat_record_token(const struct chat_record *record, size_t i);
+bool chat_record_is_trained(const struct chat_record *record, size_t i);
+/* Counts the targets of the first `context` positions. */
+size_t chat_record_targets(const struct chat_record *record, size_t context);
+/* Fills x[context] and targets[context]. The padding is token 0 with target -1. */
+void chat_record_gather(const struct chat_record *record, size_t context, float *x, float *targets);
+
+#endif

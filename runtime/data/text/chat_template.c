@@ -1,0 +1,286 @@
+/* Finds a model's chat template, and runs chat_template.py, which describes the protocol. */
+#include "runtime/data/text/chat_template.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/utf8.h"
+#include "lib/system/file.h"
+#include "lib/system/stop.h"
+#include "runtime/data/text/interpreter.h"
+#include "runtime/data/text/json_line.h"
+
+extern const char chat_module[];
+__asm__(".section .rodata\n.globl chat_module\nchat_module:\n"
+	".incbin \"runtime/data/text/chat_template.py\"\n.byte 0\n.previous\n");
+
+#define PURPOSE "rendering a chat template"
+#define PACKAGE "jinja2"
+
+enum { FILE_BYTES = 16 << 20 };
+
+struct chat_template {
+	char *folder;
+	char *source;		/* the file that has the template; NULL: there is none */
+	struct json *templates; /* by name: "default", and optionally "tool_use" */
+	struct json *tokens;	/* by name, such as "eos_token" */
+	struct interpreter child;
+};
+
+/* Adds the special tokens that are not known yet. Each is a string, or an object with "content". */
+static void add_tokens(struct json *tokens, const struct json *config)
+{
+	for (const char *key = NULL; (key = json_next_key(config, key));) {
+		const struct json *value = json_get(config, key);
+		const char *text =
+			json_text(value) ? json_text(value) : json_get_text(value, "content");
+		const char *suffix = strrchr(key, '_');
+
+		if (text && suffix && strcmp(suffix, "_token") == 0 && !json_get(tokens, key))
+			json_add_text(tokens, key, text);
+	}
+}
+
+/* `given` is one template, or a list of named ones. */
+static void add_templates(struct chat_template *template, const struct json *given,
+			  const char *path)
+{
+	if (json_text(given))
+		json_add_text(template->templates, "default", json_text(given));
+	for (size_t i = 0; json_list(given) && i < json_size(given); i++) {
+		const char *name = json_get_text(json_at(given, i), "name");
+		const char *text = json_get_text(json_at(given, i), "template");
+
+		if (name && text && (strcmp(name, "default") == 0 || strcmp(name, "tool_use") == 0))
+			json_add_text(template->templates, name, text);
+	}
+	if (json_get(template->templates, "default"))
+		template->source = xstrdup(path);
+}
+
+/* The file is optional. Python may have written Infinity in it, which json_line_parse accepts. */
+static int read_config(struct chat_template *template, const char *name, struct error *err)
+{
+	char *path = path_join(template->folder, name);
+	struct json *config = NULL;
+	struct buf text = { 0 };
+	int status = 0;
+
+	if (file_exists(path) && (status = file_read(&text, path, FILE_BYTES, err)) == 0 &&
+	    !(config = json_line_parse(buf_text(&text), text.length, err)))
+		status = error_prefix(err, "%s", path);
+	if (config)
+		add_tokens(template->tokens, config);
+	if (!template->source)
+		add_templates(template, json_get(config, "chat_template"), path);
+	json_free(config);
+	buf_release(&text);
+	free(path);
+	return status;
+}
+
+static bool is_text(const struct buf *text)
+{
+	uint32_t code;
+
+	for (size_t at = 0, length; at < text->length; at += length) {
+		length =
+			utf8_next((const unsigned char *)text->data + at, text->length - at, &code);
+		if (length == 0 || code == 0)
+			return false;
+	}
+	return true;
+}
+
+static int read_template(struct chat_template *template, const char *path, struct error *err)
+{
+	struct buf text = { 0 };
+	int status = file_read(&text, path, FILE_BYTES, err);
+
+	if (status == 0 && !is_text(&text))
+		status = error_set(err, "the chat template '%s' is not UTF-8 text", path);
+	if (status == 0) {
+		json_add_text(template->templates, "default", buf_text(&text));
+		template->source = xstrdup(path);
+	}
+	buf_release(&text);
+	return status;
+}
+
+static int explain_exit(struct interpreter *child, struct error *err)
+{
+	struct process_status status = interpreter_finish(child);
+
+	if (status.exited && status.code == INTERPRETER_NO_PACKAGE)
+		return interpreter_lacks(child, PURPOSE, PACKAGE, err);
+	if (status.signal == SIGPROF)
+		return error_set(err, "the chat template was stopped because it took too long; "
+				      "check it for endless loops");
+	if (status.signal)
+		return error_set(err, "'%s' was killed by signal %d while " PURPOSE, child->python,
+				 status.signal);
+	return error_set(err, "'%s' exited while " PURPOSE "%s%s", child->python,
+			 child->errors.length ? ": " : "", buf_text(&child->errors));
+}
+
+/* Sends a request, and returns the result or NULL. Caller frees. */
+static struct json *request(struct interpreter *child, const char *verb, const char *text,
+			    size_t length, struct error *err)
+{
+	struct buf *output = &child->output;
+	struct json *reply, *result = NULL;
+
+	buf_addf(&child->input, "%s ", verb);
+	buf_add(&child->input, text, length);
+	buf_add(&child->input, "\n", 1);
+	output->length = 0;
+	while (output->length == 0 || output->data[output->length - 1] != '\n') {
+		if (stop_signal()) {
+			error_set(err, "interrupted while " PURPOSE);
+			return NULL;
+		}
+		if (!interpreter_exchange(child)) {
+			explain_exit(child, err);
+			return NULL;
+		}
+	}
+	reply = json_line_parse(output->data, output->length - 1, err);
+	if (json_get(reply, "result"))
+		result = json_clone(json_get(reply, "result"));
+	else if (json_get_text(reply, "error"))
+		error_set(err, "%s", json_get_text(reply, "error"));
+	else
+		error_set(err, "unexpected output from '%s': %.80s", child->python, output->data);
+	if (!result)
+		utf8_mask_controls(err->text);
+	json_free(reply);
+	return result;
+}
+
+static void print_setup(const struct chat_template *template, struct buf *out)
+{
+	buf_addf(out, "{\"templates\": ");
+	json_print(template->templates, 0, out);
+	buf_addf(out, ", \"tokens\": ");
+	json_print(template->tokens, 0, out);
+	buf_addf(out, "}");
+}
+
+static int start_renderer(struct chat_template *template, struct error *err)
+{
+	struct buf setup = { 0 };
+	struct json *result;
+
+	if (template->child.python)
+		return 0;
+	if (!template->source)
+		return error_set(err,
+				 "'%s' has no chat template in chat_template.jinja or "
+				 "tokenizer_config.json; use an instruction-tuned model, or set "
+				 "data.template to a Jinja file",
+				 template->folder);
+	if (interpreter_start(&template->child, chat_module, PURPOSE, PACKAGE, err) < 0)
+		return -1;
+	print_setup(template, &setup);
+	result = request(&template->child, "setup", setup.data, setup.length, err);
+	buf_release(&setup);
+	if (!result) {
+		interpreter_release(&template->child);
+		return error_prefix(err, "%s", template->source);
+	}
+	json_free(result);
+	return 0;
+}
+
+struct chat_template *chat_template_open(const char *tokenizer, const char *override,
+					 struct error *err)
+{
+	struct chat_template *template = xcalloc(1, sizeof(*template));
+	const char *slash = strrchr(tokenizer, '/');
+	char *own;
+	int status = 0;
+
+	template->folder =
+		slash ? xstrndup(tokenizer, (size_t)(slash - tokenizer) + (slash == tokenizer))
+		      : xstrdup(".");
+	template->templates = json_object_new();
+	template->tokens = json_object_new();
+	own = path_join(template->folder, "chat_template.jinja");
+	if (override || file_exists(own))
+		status = read_template(template, override ? override : own, err);
+	free(own);
+	if (status < 0 || read_config(template, "tokenizer_config.json", err) < 0 ||
+	    read_config(template, "special_tokens_map.json", err) < 0) {
+		chat_template_close(template);
+		return NULL;
+	}
+	return template;
+}
+
+void chat_template_close(struct chat_template *template)
+{
+	if (!template)
+		return;
+	interpreter_release(&template->child);
+	json_free(template->templates);
+	json_free(template->tokens);
+	free(template->source);
+	free(template->folder);
+	free(template);
+}
+
+const char *chat_template_token(const struct chat_template *template, const char *name)
+{
+	return json_get_text(template->tokens, name);
+}
+
+void chat_template_default_token(struct chat_template *template, const char *name, const char *text)
+{
+	if (text && !chat_template_token(template, name))
+		json_add_text(template->tokens, name, text);
+}
+
+void chat_template_describe(const struct chat_template *template, struct buf *out)
+{
+	size_t start = out->length;
+	time_t now = time(NULL);
+	struct tm today;
+
+	print_setup(template, out);
+	if (strstr(out->data + start, "strftime_now") && localtime_r(&now, &today))
+		buf_addf(out, " %d %d", today.tm_year, today.tm_yday);
+}
+
+int chat_template_prompt(struct chat_template *template, const struct json *messages,
+			 struct buf *out, struct error *err)
+{
+	struct buf record = { 0 };
+	struct json *result;
+
+	if (start_renderer(template, err) < 0)
+		return -1;
+	buf_addf(&record, "{\"messages\": ");
+	json_print(messages, 0, &record);
+	buf_addf(&record, "}");
+	result = request(&template->child, "prompt", record.data, record.length, err);
+	buf_release(&record);
+	if (!result)
+		return -1;
+	buf_addf(out, "%s", json_text(result));
+	json_free(result);
+	return 0;
+}
+
+struct json *chat_template_samples(struct chat_template *template, const char *line, size_t length,
+				   struct error *err)
+{
+	if (start_renderer(template, err) < 0)
+		return NULL;
+	return request(&template->child, "samples", line, length, err);
+}
