@@ -57,3 +57,21 @@ runs_twice() {
 	echo 'hosts: {"h[1-2]": {data_dir: /root}}' >hosts.yaml
 	runs_twice
 }
+
+@test "the shards of a pretrained model travel once, and hosts train as local ranks do" {
+	"$REPO/tests/support/hub.py" write .
+	seq 1 300 >text.txt
+	cat >recipe.yaml <<-END
+		data: {format: text, train: text.txt, context: 12}
+		model: {pretrained: test/llama, lora: {rank: 2}}
+		train: {steps: 3, batch: 4}
+	END
+	run user run recipe.yaml --hosts hosts.yaml --run-dir first
+	assert_success
+	assert_output --regexp 'h[12]: .* (sent|received from)'
+	run user run recipe.yaml --hosts hosts.yaml --run-dir second
+	assert_success
+	refute_output --regexp 'h[12]: .* (sent|received from)'
+	user run recipe.yaml --hosts local:2 --run-dir here
+	cmp second/checkpoints/*/model.safetensors here/checkpoints/*/model.safetensors
+}

@@ -93,7 +93,7 @@ def write_model(folder, config, tensors, dtype, shards=1):
     folder.mkdir(parents=True)
     files = {"config.json": config, "tokenizer.json": tokenizer(),
              "tokenizer_config.json": {"eos_token": "<|endoftext|>"}}
-    names = [f"part-{i}.safetensors" for i in range(shards)] if shards > 1 else ["model.safetensors"]
+    names = [f"part-{i}.safetensors" if shards > 1 else "model.safetensors" for i in range(shards)]
     places = {name: names[i % shards] for i, name in enumerate(tensors)}
     for file in names:
         save(folder / file, {name: x for name, x in tensors.items() if places[name] == file}, dtype)
