@@ -6,19 +6,46 @@
 #include "cmd/trained.h"
 #include "lib/base/error.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
 #include "runtime/infer/export.h"
+#include "runtime/infer/export_folder.h"
+#include "runtime/job/job.h"
+
+enum format { FORMAT_FILE, FORMAT_TRANSFORMERS, FORMAT_PEFT };
+static const char *const formats[] = { "file", "transformers", "peft", NULL };
 
 struct export_flags {
 	struct trained_flags trained;
 	char *output;
+	int format; /* enum format */
+	int dtype;  /* enum tuned_dtype */
 };
 
-static int write_model(const struct trained *trained, const struct job *job,
-		       const struct trained_flags *shared, struct error *err)
+static int write_folder(const struct trained *trained, const struct job *job,
+			const struct trained_flags *shared, struct error *err)
+{
+	const struct export_flags *flags = FLAGS_AS(shared, struct export_flags);
+	struct export_folder folder = { .path = flags->output,
+					.adapters = flags->format == FORMAT_PEFT,
+					.dtype = (enum tuned_dtype)flags->dtype };
+
+	stop_install(false); /* an interrupted export removes its temporary folder */
+	if (export_folder(&folder, job, trained->model, err) < 0)
+		return -1;
+	printf("%s\n", folder.path);
+	return 0;
+}
+
+static int write_file(const struct trained *trained, const struct job *job,
+		      const struct trained_flags *shared, struct error *err)
 {
 	const struct export_flags *flags = FLAGS_AS(shared, struct export_flags);
 	const char *path = flags->output ? flags->output : "model.onnx";
 
+	if (job->model_params.pretrained)
+		return error_set(err, "a run with model.pretrained is exported as a folder; pass "
+				      "--format transformers -o FOLDER");
 	if (!flags->output && file_exists(path))
 		return error_set(err, "'%s' already exists; to overwrite it, pass -o %s", path,
 				 path);
@@ -30,7 +57,19 @@ static int write_model(const struct trained *trained, const struct job *job,
 
 static int export(const struct flags *common)
 {
-	return trained_run_alone(FLAGS_AS(common, struct trained_flags), write_model);
+	const struct export_flags *flags = FLAGS_AS(common, struct export_flags);
+	bool is_file = flags->format == FORMAT_FILE;
+
+	if (is_file && flags->dtype != TUNED_FLOAT32) {
+		log_error("--dtype %s needs --format transformers or --format peft",
+			  tuned_dtypes[flags->dtype]);
+		return EXIT_USAGE;
+	}
+	if (!is_file && !flags->output) {
+		log_error("--format %s needs -o FOLDER", formats[flags->format]);
+		return EXIT_USAGE;
+	}
+	return trained_run_alone(&flags->trained, is_file ? write_file : write_folder);
 }
 
 #define TO(field) offsetof(struct export_flags, field)
@@ -39,15 +78,23 @@ static const struct flag export_flag_table[] = {
 	{ FLAG_SET(TO(trained.job.set)) },
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
 	{ FLAG_HOST(TO(trained.host)) },
-	{ { "output", OPT_TEXT, TO(output), "", "output file (default: model.onnx)" },
+	{ { "output", OPT_TEXT, TO(output), "", "output file or folder (default: model.onnx)" },
 	  "FILE",
 	  'o' },
+	{ { "format", OPT_CHOICE, TO(format), "file",
+	    "file (ONNX or safetensors), or a folder for transformers or peft",
+	    .choices = formats },
+	  "NAME" },
+	{ { "dtype", OPT_CHOICE, TO(dtype), "float32",
+	    "type of a folder's weights: float32, float16 or bfloat16", .choices = tuned_dtypes },
+	  "TYPE" },
 	{ { 0 } },
 };
 
 static const struct help_item export_examples[] = {
 	{ "export runs/iris", "Write model.onnx" },
 	{ "export runs/iris -o iris.safetensors", "Export the weights for PyTorch" },
+	{ "export chats --format transformers -o tuned", "Export a fine-tuned language model" },
 	{ 0 },
 };
 
@@ -59,12 +106,14 @@ const struct command export_command = {
 	.operand_kind = OPERAND_FILE,
 	.flags = export_flag_table,
 	.flags_size = sizeof(struct export_flags),
-	.summary = "Export a trained model to ONNX or safetensors",
+	.summary = "Export a trained model to ONNX, safetensors or Transformers",
 	.details = "RUN is a run, a checkpoint or a safetensors file, as for `dstrain eval`. The "
 		   "training data is not needed. The ONNX model takes a batch of any size, with "
 		   "unscaled features as they appear in the data.\n"
 		   "An output file ending in .safetensors contains only the weights, in PyTorch's "
-		   "layout (for GPT-2, the Hugging Face Transformers layout).",
+		   "layout (for GPT-2, the Hugging Face Transformers layout).\n"
+		   "A run with model.pretrained is exported as a folder: the whole model with "
+		   "--format transformers, or only its LoRA adapters with --format peft.",
 	.examples = export_examples,
 	.manual = "dstrain-results",
 	.publishes = true,

@@ -5,11 +5,13 @@
 #include "cmd/commands.h"
 #include "cmd/trained.h"
 #include "lib/system/divert.h"
+#include "lib/system/log.h"
 #include "runtime/infer/generate.h"
 
 struct sample_flags {
 	struct trained_flags trained;
-	char *prompt;
+	char *prompt, *system;
+	bool chat;
 	size_t tokens, top_k, seed;
 	double temperature;
 };
@@ -28,6 +30,8 @@ static int print_sample(const struct trained *trained, const struct job *job,
 {
 	const struct sample_flags *flags = FLAGS_AS(shared, struct sample_flags);
 	struct generate generate = { .prompt = flags->prompt,
+				     .chat = flags->chat,
+				     .system = flags->system,
 				     .tokens = flags->tokens,
 				     .temperature = flags->temperature,
 				     .top_k = flags->top_k,
@@ -45,7 +49,17 @@ static int print_sample(const struct trained *trained, const struct job *job,
 
 static int sample(const struct flags *common)
 {
-	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_sample);
+	const struct sample_flags *flags = FLAGS_AS(common, struct sample_flags);
+
+	if (flags->chat && !flags->prompt) {
+		log_error("--chat needs the user's message; pass it with --prompt TEXT");
+		return EXIT_USAGE;
+	}
+	if (flags->system && !flags->chat) {
+		log_error("--system needs --chat");
+		return EXIT_USAGE;
+	}
+	return trained_run_alone(&flags->trained, print_sample);
 }
 
 #define TO(field) offsetof(struct sample_flags, field)
@@ -55,6 +69,8 @@ static const struct flag sample_flag_table[] = {
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
 	{ FLAG_HOST(TO(trained.host)) },
 	{ { "prompt", OPT_TEXT, TO(prompt), "", "text to continue (default: a newline)" }, "TEXT" },
+	{ { "chat", OPT_BOOL, TO(chat), "no", "answer the prompt, using the chat template" } },
+	{ { "system", OPT_TEXT, TO(system), "", "system message for --chat" }, "TEXT" },
 	{ { "tokens", OPT_COUNT, TO(tokens), "500", "number of tokens to generate", .min = 0,
 	    .max = 1e9 },
 	  "COUNT" },
@@ -73,6 +89,7 @@ static const struct flag sample_flag_table[] = {
 static const struct help_item sample_examples[] = {
 	{ "sample runs/gpt --prompt ROMEO: --tokens 200", "Continue a prompt for 200 tokens" },
 	{ "sample runs/gpt --temperature 0.7 --top-k 40", "Sample more conservatively" },
+	{ "sample chats --chat --prompt Hello --temperature 0", "Print the most likely answer" },
 	{ 0 },
 };
 

@@ -8,6 +8,7 @@
 #include "cmd/train/job_record.h"
 #include "cmd/trained.h"
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -166,6 +167,55 @@ static int prepare_test(struct data_state *state, struct trained *trained, struc
 	return choose_encoding(state, trained, load, held_out, err);
 }
 
+/* Hashes the files of `key`, and compares them with `before`. */
+static int check_unchanged(const struct inputs *before, struct job_load *load, const char *key,
+			   const char *setting, struct error *err)
+{
+	size_t count;
+	struct job_input *files = job_inputs_list(&load->job, &count);
+	struct inputs now = { 0 };
+	struct error change;
+	int status = 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(files[i].key, key) == 0)
+			inputs_add(&now, key, files[i].path);
+	if (inputs_hash(&now, &change) < 0 || inputs_differ(before, &now, key, &change))
+		status =
+			error_set(err,
+				  "the model needs the files that it was trained with: %s; restore "
+				  "them, or select the original with --set %s=PATH",
+				  change.text, setting);
+	inputs_release(&now);
+	free(files);
+	return status;
+}
+
+/* Refuses another pretrained model, and a tokenizer or template that changed unless a flag names
+ * it. Does not read the training data. */
+static int check_pretrained(const struct trained *trained, struct job_load *load, struct error *err)
+{
+	static const char *const keys[] = { "data.tokenizer", "data.template" };
+	struct input_history history = { 0 };
+	const struct inputs *before;
+	int status = 0;
+
+	if (trained->run && input_history_read(&history, trained->run, UINT64_MAX, err) < 0)
+		return -1;
+	before = input_history_last(&history);
+	if (before)
+		status = check_unchanged(before, load, "model.pretrained_weights",
+					 "model.pretrained", err);
+	else
+		log_warn("cannot verify that '%s' was trained from '%s', because no run records it",
+			 trained->model, load->job.model_params.pretrained);
+	for (size_t i = 0; i < ARRAY_SIZE(keys) && before && status == 0; i++)
+		if (load->recorded && !job_record_is_set(load, keys[i]))
+			status = check_unchanged(before, load, keys[i], keys[i], err);
+	input_history_release(&history);
+	return status;
+}
+
 /* The run's own test data is on the hosts, so a flag must name a file on this machine. */
 static int prepare_own_test(struct trained *trained, struct job_load *load, struct error *err)
 {
@@ -188,6 +238,8 @@ int trained_data_for_test(struct trained *trained, struct job_load *load, bool a
 
 	if (job_data_on_hosts(&load->job))
 		status = prepare_own_test(trained, load, err);
+	else if (load->job.model_params.pretrained && check_pretrained(trained, load, err) < 0)
+		status = -1;
 	else if (stored_of(&load->job.data))
 		status = prepare_test(&state, trained, load, allow_changes, err);
 	data_state_release(&state);
@@ -202,6 +254,8 @@ int trained_data_for_inference(struct trained *trained, struct job_load *load, s
 
 	if (stored && trained->schema)
 		*stored = (struct stored){ .schema = trained->schema, .without_train = true };
+	if (load->job.model_params.pretrained)
+		return check_pretrained(trained, load, err);
 	if (!stored || trained->schema || count_files(load, "data.train", true))
 		return 0;
 	status = data_state_read(&state, trained, load, err);

@@ -85,18 +85,19 @@ size_t safetensor_size(const struct safetensor *tensor)
 	return tensor->count * types[tensor->type].bytes;
 }
 
-static struct json *safetensors_describe(const struct safetensor *tensor, size_t start)
+static struct json *safetensors_describe(const struct safetensor *tensor, const struct type *type,
+					 size_t start)
 {
 	struct json *entry = json_object_new();
 	struct json *shape = json_array_new();
 	struct json *range = json_array_new();
 
-	json_add_text(entry, "dtype", "F32");
+	json_add_text(entry, "dtype", type->name);
 	for (size_t i = 0; i < tensor->rank; i++)
 		json_add_count(shape, NULL, tensor->dim[i]);
 	json_add(entry, "shape", shape);
 	json_add_count(range, NULL, start);
-	json_add_count(range, NULL, start + tensor->count * sizeof(float));
+	json_add_count(range, NULL, start + tensor->count * type->bytes);
 	json_add(entry, "data_offsets", range);
 	return entry;
 }
@@ -115,8 +116,8 @@ static void add_metadata(struct json *header, const struct json *schema)
 	json_add(header, "__metadata__", metadata);
 }
 
-size_t safetensors_header(struct buf *out, const struct safetensor *tensors, size_t count,
-			  const struct json *schema)
+static size_t add_header(struct buf *out, const struct safetensor *tensors, size_t count,
+			 const struct type *type, const struct json *schema)
 {
 	struct json *header = json_object_new();
 	struct buf text = { 0 };
@@ -124,14 +125,14 @@ size_t safetensors_header(struct buf *out, const struct safetensor *tensors, siz
 
 	add_metadata(header, schema);
 	for (size_t i = 0; i < count; i++) {
-		json_add(header, tensors[i].name, safetensors_describe(&tensors[i], start));
-		start += tensors[i].count * sizeof(float);
+		json_add(header, tensors[i].name, safetensors_describe(&tensors[i], type, start));
+		start += tensors[i].count * type->bytes;
 	}
 	json_print(header, 0, &text);
 	json_free(header);
 	if (schema && text.length > LONGEST_HEADER - ALIGNMENT) {
 		buf_release(&text);
-		return safetensors_header(out, tensors, count, NULL);
+		return add_header(out, tensors, count, type, NULL);
 	}
 	while (text.length % ALIGNMENT)
 		buf_add(&text, " ", 1);
@@ -139,6 +140,22 @@ size_t safetensors_header(struct buf *out, const struct safetensor *tensors, siz
 	buf_add(out, text.data, text.length);
 	buf_release(&text);
 	return start;
+}
+
+size_t safetensors_header(struct buf *out, const struct safetensor *tensors, size_t count,
+			  const struct json *schema)
+{
+	return add_header(out, tensors, count, &types[0], schema);
+}
+
+size_t safetensors_header_as(struct buf *out, const struct safetensor *tensors, size_t count,
+			     const char *type)
+{
+	const struct type *found = types;
+
+	while (strcmp(found->name, type) != 0)
+		found++;
+	return add_header(out, tensors, count, found, NULL);
 }
 
 /* Fills dims, rank and count. `most` is how many numbers the file could hold. */

@@ -31,6 +31,9 @@ struct safetensor {
  */
 size_t safetensors_header(struct buf *out, const struct safetensor *tensors, size_t count,
 			  const struct json *schema);
+/* Like safetensors_header, for arrays with an element type such as "BF16". */
+size_t safetensors_header_as(struct buf *out, const struct safetensor *tensors, size_t count,
+			     const char *type);
 
 /* Validates all offsets against `length`. The result owns the names; its arrays point into `bytes`,
  * which must outlive it. */

@@ -8,11 +8,15 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "runtime/data/chat.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/text/chat_template.h"
 #include "runtime/data/text/tokenizer.h"
 #include "runtime/device/rng.h"
 #include "runtime/infer/frozen.h"
+#include "runtime/infer/origin.h"
 #include "runtime/job/job.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
@@ -30,13 +34,20 @@ struct writer {
 	size_t done;		    /* the first of them, which the model has computed */
 	uint32_t *prompt;	    /* [prompt_count] tokens */
 	size_t prompt_count;
+	size_t hidden;	   /* leading tokens of the prompt that are not emitted */
+	struct json *ends; /* list of the tokens that end the text; NULL: none */
 };
 
 static int generate_load(struct writer *w, const struct job *job, struct error *err)
 {
 	w->data = &w->frozen.train;
-	if (frozen_load(&w->frozen, job, err) < 0)
+	if (job->model_params.pretrained) {
+		w->ends = origin_end_tokens(job, err);
+		if (!w->ends || origin_describe(job, &w->frozen.train, err) < 0)
+			return -1;
+	} else if (frozen_load(&w->frozen, job, err) < 0) {
 		return -1;
+	}
 	if (!w->data->words || w->data->labels != shape_count(&w->data->shape))
 		return error_set(err,
 				 "cannot generate text: data format '%s' has no vocabulary; use "
@@ -53,7 +64,7 @@ static int generate_build(struct writer *w, const struct job *job, const char *p
 	struct dataset *data = &w->frozen.train;
 	size_t needed = w->prompt_count + tokens;
 
-	if (weights_shorten(&job->model) && needed < data->labels)
+	if ((job->model_params.pretrained || weights_shorten(&job->model)) && needed < data->labels)
 		data->labels = data->shape.dim[0] = needed; /* less to compute for each token */
 	w->seen = data->labels;
 	w->x = xcalloc(w->seen, sizeof(float));
@@ -66,6 +77,7 @@ static int generate_build(struct writer *w, const struct job *job, const char *p
 
 static void writer_release(struct writer *w)
 {
+	json_free(w->ends);
 	free(w->prompt);
 	free(w->order);
 	free(w->share);
@@ -90,6 +102,12 @@ static bool find_word(const struct writer *w, const char *text, uint32_t *word)
 	return longest > 0;
 }
 
+static void add_token(struct writer *w, uint32_t token)
+{
+	w->prompt = xgrow(w->prompt, w->prompt_count, sizeof(*w->prompt));
+	w->prompt[w->prompt_count++] = token;
+}
+
 /* Adds the longest words that the prompt consists of. */
 static int add_words(struct writer *w, const char *prompt, struct error *err)
 {
@@ -101,36 +119,82 @@ static int add_words(struct writer *w, const char *prompt, struct error *err)
 					 "the prompt contains text that is not in the model's "
 					 "vocabulary, starting at byte %zu: '%s'",
 					 (size_t)(at - prompt) + 1, at);
-		w->prompt = xgrow(w->prompt, w->prompt_count, sizeof(*w->prompt));
-		w->prompt[w->prompt_count++] = word;
+		add_token(w, word);
 	}
 	return 0;
+}
+
+static int add_text(struct writer *w, const char *text, struct error *err)
+{
+	struct token_list tokens = { 0 };
+	int status = tokenizer_tokenize(w->data->tokenizer, text, strlen(text), &tokens, err);
+
+	for (size_t i = 0; i < tokens.count; i++)
+		add_token(w, tokens.items[i].id);
+	token_list_release(&tokens);
+	if (status == 0 && w->prompt_count == 0)
+		return error_set(err, "the tokenizer has no tokens for the prompt '%s'", text);
+	return status;
 }
 
 static int encode_prompt(struct writer *w, const char *prompt, struct error *err)
 {
 	const struct tokenizer *tokenizer = w->data->tokenizer;
-	struct token_list tokens = { 0 };
+	const uint32_t *prefix = tokenizer ? tokenizer_prefix(tokenizer, &w->hidden) : NULL;
+	uint32_t newline = 0;
+
+	for (size_t i = 0; prefix && i < w->hidden; i++)
+		add_token(w, prefix[i]);
+	if (prompt && prompt[0])
+		return tokenizer ? add_text(w, prompt, err) : add_words(w, prompt, err);
+	find_word(w, "\n", &newline);
+	add_token(w, newline);
+	return 0;
+}
+
+static void add_message(struct json *messages, const char *role, const char *content)
+{
+	struct json *message = json_object_new();
+
+	json_add_text(message, "role", role);
+	json_add_text(message, "content", content);
+	json_add(messages, NULL, message);
+}
+
+static int encode_chat(struct writer *w, const struct generate *g, const struct job *job,
+		       struct error *err)
+{
+	struct chat_template *template;
+	struct json *messages;
+	struct buf text = { 0 };
 	int status;
 
-	if (!prompt || !prompt[0]) {
-		w->prompt = xcalloc(1, sizeof(*w->prompt));
-		w->prompt_count = 1;
-		find_word(w, "\n", w->prompt);
-		return 0;
-	}
-	if (!tokenizer)
-		return add_words(w, prompt, err);
-	status = tokenizer_tokenize(tokenizer, prompt, strlen(prompt), &tokens, err);
-	w->prompt_count = tokens.count;
-	w->prompt = xcalloc(w->prompt_count, sizeof(*w->prompt));
-	for (size_t i = 0; i < tokens.count; i++)
-		w->prompt[i] = tokens.items[i].id;
-	token_list_release(&tokens);
+	if (!w->data->tokenizer)
+		return error_set(err, "--chat needs a model with a tokenizer and a chat template; "
+				      "omit --chat to continue the prompt");
+	template = chat_template_open(origin_tokenizer(job), chat_template_path(&job->data), err);
+	if (!template)
+		return -1;
+	messages = json_array_new();
+	if (g->system)
+		add_message(messages, "system", g->system);
+	add_message(messages, "user", g->prompt);
+	status = chat_template_prompt(template, messages, &text, err);
+	if (status == 0)
+		status = add_text(w, buf_text(&text), err);
+	w->hidden = w->prompt_count;
+	chat_template_close(template);
+	json_free(messages);
+	buf_release(&text);
+	if (status == 0 && w->prompt_count > w->data->labels)
+		return error_set(err,
+				 "the conversation has %zu tokens, but the model's context is %zu; "
+				 "shorten the prompt",
+				 w->prompt_count, w->data->labels);
 	return status;
 }
 
-static void emit(struct writer *w, const struct generate *g, uint32_t word)
+static void append(struct writer *w, uint32_t word)
 {
 	if (w->count == w->seen) {
 		memmove(w->x, w->x + 1, (w->seen - 1) * sizeof(*w->x));
@@ -138,7 +202,6 @@ static void emit(struct writer *w, const struct generate *g, uint32_t word)
 		w->done = 0; /* all positions have changed */
 	}
 	w->x[w->count++] = (float)word;
-	g->emit(g->arg, w->data->words[word]);
 }
 
 /* Scores of the token after the last one, from the tokens since the last call where the model keeps
@@ -202,25 +265,50 @@ static uint32_t generate_draw(struct writer *w, const struct generate *g, const 
 	return w->order[0];
 }
 
+/* A template may end a turn with a special token that the configuration does not list. */
+static bool is_end(const struct writer *w, const struct generate *g, uint32_t word)
+{
+	for (size_t i = 0; i < json_size(w->ends); i++)
+		if (json_count(json_at(w->ends, i), UINT64_MAX) == word)
+			return true;
+	return g->chat && tokenizer_is_special(w->data->tokenizer, word);
+}
+
+static int generate_run(struct writer *w, const struct generate *g, struct error *err)
+{
+	for (size_t i = 0; i < w->prompt_count; i++) {
+		append(w, w->prompt[i]);
+		if (i >= w->hidden)
+			g->emit(g->arg, w->data->words[w->prompt[i]]);
+	}
+	for (size_t i = 0; i < g->tokens; i++) {
+		const float *score = model_extends(w->frozen.model) ? extend(w) : scores(w);
+		uint32_t word;
+
+		if (model_check(w->frozen.model, err) < 0)
+			return -1;
+		word = generate_draw(w, g, score, i);
+		if (is_end(w, g, word))
+			break;
+		append(w, word);
+		g->emit(g->arg, w->data->words[word]);
+	}
+	return 0;
+}
+
 int generate_file(const struct generate *generate, const struct job *job, const char *path,
 		  struct error *err)
 {
 	struct writer w = { 0 };
-	int status = -1;
+	int status = generate_load(&w, job, err);
 
-	if (generate_load(&w, job, err) == 0 && encode_prompt(&w, generate->prompt, err) == 0 &&
-	    generate_build(&w, job, path, generate->tokens, err) == 0) {
-		for (size_t i = 0; i < w.prompt_count; i++)
-			emit(&w, generate, w.prompt[i]);
-		status = 0;
-	}
-	for (size_t i = 0; i < generate->tokens && status == 0; i++) {
-		const float *score = model_extends(w.frozen.model) ? extend(&w) : scores(&w);
-
-		status = model_check(w.frozen.model, err);
-		if (status == 0)
-			emit(&w, generate, generate_draw(&w, generate, score, i));
-	}
+	if (status == 0)
+		status = generate->chat ? encode_chat(&w, generate, job, err)
+					: encode_prompt(&w, generate->prompt, err);
+	if (status == 0)
+		status = generate_build(&w, job, path, generate->tokens, err);
+	if (status == 0)
+		status = generate_run(&w, generate, err);
 	writer_release(&w);
 	return status;
 }

@@ -1,0 +1,211 @@
+/* Exports a fine-tuned model as a folder for Hugging Face Transformers or peft. */
+#include "runtime/infer/export_folder.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/hub/model_folder.h"
+#include "lib/system/file.h"
+#include "runtime/data/chat.h"
+#include "runtime/infer/origin.h"
+#include "runtime/infer/staging.h"
+#include "runtime/job/job.h"
+
+#define ADAPTER_WEIGHTS "adapter_model.safetensors"
+#define ADAPTER_CONFIG	"adapter_config.json"
+#define TEMPLATE	"chat_template.jinja"
+
+enum { WRITTEN = 4, LONGEST_COPY = 1 << 30 };
+
+/* All files of an export. Those after the first WRITTEN are copied if the base has them. */
+static const char *const names[] = {
+	MODEL_FOLDER_WEIGHTS,
+	MODEL_FOLDER_CONFIG,
+	ADAPTER_WEIGHTS,
+	ADAPTER_CONFIG,
+	ORIGIN_GENERATION,
+	MODEL_FOLDER_TOKENIZER,
+	TEMPLATE,
+	"tokenizer_config.json",
+	"special_tokens_map.json",
+	"added_tokens.json",
+	"vocab.json",
+	"merges.txt",
+	"tokenizer.model",
+	NULL,
+};
+
+/* Zeroed is valid. */
+struct export
+{
+	const struct job *job;
+	enum tuned_dtype dtype;
+	struct json *config; /* of the base */
+	struct tuned tuned;
+	struct staging staging;
+};
+
+static int save(const struct export *export, const char *name, const struct buf *bytes,
+		struct error *err)
+{
+	char *path = path_join(export->staging.path, name);
+	int status = file_save(path, bytes->data, bytes->length, err);
+
+	free(path);
+	return status;
+}
+
+static int save_json(const struct export *export, const char *name, const struct json *json,
+		     struct error *err)
+{
+	struct buf text = { 0 };
+	int status;
+
+	json_print(json, 2, &text);
+	status = save(export, name, &text, err);
+	buf_release(&text);
+	return status;
+}
+
+/* The tokenizer and the template are those that the run was trained with. */
+static int copy(const struct export *export, const char *name, struct error *err)
+{
+	const struct job *job = export->job;
+	char *path = path_join(job->model_params.pretrained_folder, name);
+	const char *own = strcmp(name, MODEL_FOLDER_TOKENIZER) == 0 ? origin_tokenizer(job)
+			  : strcmp(name, TEMPLATE) == 0		    ? chat_template_path(&job->data)
+								    : NULL;
+	struct buf bytes = { 0 };
+	int status = 0;
+
+	if ((own || file_exists(path)) &&
+	    (file_read(&bytes, own ? own : path, LONGEST_COPY, err) < 0 ||
+	     save(export, name, &bytes, err) < 0))
+		status = -1;
+	buf_release(&bytes);
+	free(path);
+	return status;
+}
+
+/* Transformers 4.56 renamed torch_dtype to dtype, and still reads both. */
+static int write_model(struct export *export, struct error *err)
+{
+	char *path = path_join(export->staging.path, MODEL_FOLDER_WEIGHTS);
+	int status = tuned_write_model(&export->tuned, export->dtype, path, err);
+	bool renamed = json_get(export->config, "dtype");
+
+	free(path);
+	if (renamed)
+		json_add_text(export->config, "dtype", tuned_dtypes[export->dtype]);
+	if (!renamed || json_get(export->config, "torch_dtype"))
+		json_add_text(export->config, "torch_dtype", tuned_dtypes[export->dtype]);
+	return status < 0 ? -1 : save_json(export, MODEL_FOLDER_CONFIG, export->config, err);
+}
+
+static struct json *adapter_config(const struct export *export)
+{
+	const struct model_params *model = &export->job->model_params;
+	struct json *config = json_object_new(), *list = json_array_new();
+	struct opt_texts targets = { 0 };
+
+	tuned_targets(&export->tuned, &targets);
+	for (size_t i = 0; i < targets.count; i++)
+		json_add_text(list, NULL, targets.values[i]);
+	opt_texts_release(&targets);
+	json_add_text(config, "peft_type", "LORA");
+	json_add_text(config, "task_type", "CAUSAL_LM");
+	json_add_text(config, "base_model_name_or_path",
+		      model->pretrained_commit ? model->pretrained : model->pretrained_folder);
+	json_add_text(config, "revision", model->pretrained_commit);
+	json_add_count(config, "r", export->tuned.rank);
+	json_add_real(config, "lora_alpha", export->tuned.alpha);
+	json_add_real(config, "lora_dropout", 0);
+	json_add(config, "target_modules", list);
+	json_add_bool(config, "fan_in_fan_out", export->tuned.gpt2);
+	json_add_text(config, "bias", "none");
+	json_add_bool(config, "inference_mode", true);
+	return config;
+}
+
+static int write_adapters(struct export *export, struct error *err)
+{
+	char *path = path_join(export->staging.path, ADAPTER_WEIGHTS);
+	struct json *config = adapter_config(export);
+	int status = tuned_write_adapters(&export->tuned, export->dtype, path, err);
+
+	if (status == 0)
+		status = save_json(export, ADAPTER_CONFIG, config, err);
+	json_free(config);
+	free(path);
+	return status;
+}
+
+static bool is_same_folder(const char *a, const char *b)
+{
+	struct stat one, two;
+
+	return stat(a, &one) == 0 && stat(b, &two) == 0 && one.st_dev == two.st_dev &&
+	       one.st_ino == two.st_ino;
+}
+
+static int check_request(const struct export_folder *folder, const struct job *job, bool has_lora,
+			 struct error *err)
+{
+	if (!job->model_params.pretrained)
+		return error_set(err,
+				 "this format needs a run with model.pretrained; omit --format "
+				 "to export an ONNX or safetensors file");
+	if (folder->adapters && !has_lora)
+		return error_set(err, "this run has no adapters, because it was trained without "
+				      "model.lora; use --format transformers");
+	if (job->private_file)
+		return error_set(err, "a model with private layers (sync.only) cannot be exported "
+				      "as a folder");
+	if (is_same_folder(folder->path, job->model_params.pretrained_folder))
+		return error_set(err, "'%s' is the run's pretrained model; pass a new folder to -o",
+				 folder->path);
+	return 0;
+}
+
+static int open_sources(struct export *export, const char *model, struct error *err)
+{
+	const char *type;
+
+	export->config = model_folder_json(export->job->model_params.pretrained_folder,
+					   MODEL_FOLDER_CONFIG, err);
+	if (!export->config)
+		return -1;
+	type = json_get_text(export->config, "model_type");
+	export->tuned.gpt2 = type && strcmp(type, "gpt2") == 0;
+	return tuned_open(&export->tuned, &export->job->model_params.pretrained_weights, model,
+			  err);
+}
+
+int export_folder(const struct export_folder *folder, const struct job *job, const char *model,
+		  struct error *err)
+{
+	const struct model_lora lora = job_model_env(job, &(struct dataset){ 0 }).lora;
+	struct export export = { .job = job,
+				 .dtype = folder->dtype,
+				 .tuned = { .rank = lora.rank, .alpha = lora.alpha } };
+	int status = 0;
+
+	if (check_request(folder, job, lora.rank > 0, err) < 0 ||
+	    open_sources(&export, model, err) < 0 ||
+	    staging_begin(&export.staging, folder->path, names, err) < 0)
+		status = -1;
+	for (size_t i = WRITTEN; names[i] && status == 0; i++)
+		status = copy(&export, names[i], err);
+	if (status == 0)
+		status = (folder->adapters ? write_adapters : write_model)(&export, err);
+	if (status == 0)
+		status = staging_commit(&export.staging, err);
+	staging_release(&export.staging);
+	tuned_release(&export.tuned);
+	json_free(export.config);
+	return status;
+}

@@ -1,0 +1,131 @@
+#!/usr/bin/env bats
+# dstrain export and dstrain sample, for runs with model.pretrained.
+
+bats_require_minimum_version 1.5.0
+load ../support/dstrain
+
+tuned() { "$REPO/tests/support/tuned.py" "$@"; }
+
+# Trains the model in the folder `base` on text, and then removes the text.
+train() { # [FLAGS]
+	seq 100 >text.txt
+	cat >recipe.yaml <<-END
+		model: {pretrained: base}
+		data: {format: text, train: text.txt, context: 8}
+		train: {steps: 3, batch: 2, optimizer: {name: adamw, lr: 0.05}}
+	END
+	./dstrain run recipe.yaml --quiet --run-dir run "$@"
+	rm text.txt
+}
+
+refused() { # MESSAGE ARGUMENT...
+	run ./dstrain "${@:2}"
+	assert_failure
+	assert_output --partial "$1"
+	[ -z "$(find . -name '*.dstrain.tmp')" ]
+}
+
+@test "a fully trained model is exported in the layout of its base, in every dtype" {
+	for kind in gpt2 llama; do
+		tuned make $kind base
+		train
+		for dtype in float32 float16 bfloat16; do
+			./dstrain export run --format transformers -o out/ --dtype $dtype
+			tuned check base run out $dtype
+		done
+		refused "this run has no adapters" export run --format peft -o adapter
+		rm -r base run
+	done
+}
+
+@test "adapters are merged into the original weights, or exported for peft" {
+	for kind in gpt2 llama; do
+		tuned make $kind base
+		train --set model.lora.rank=3 --set model.lora.alpha=5 --set model.base=int8
+		./dstrain export run --format transformers -o out
+		tuned check base run out float32 1.66666667
+		./dstrain export run --format peft -o out
+		tuned check base run out float32
+		[ ! -e out/model.safetensors ]
+		[ ! -e out/config.json ]
+		json 'it["r"], it["lora_alpha"] == 5, it["fan_in_fan_out"], *sorted(it["target_modules"])' \
+			<out/adapter_config.json | tr -d "(),'[]\"" | xargs >>configs
+		rm -r base run
+	done
+	assert_equal "$(tr TF tf <configs)" "3 true true attn.c_attn attn.c_proj mlp.c_fc mlp.c_proj
+3 true false down_proj gate_proj k_proj o_proj q_proj up_proj v_proj"
+}
+
+@test "a matrix that is written in several blocks is merged correctly" {
+	tuned make llama base 33001
+	train --set model.lora.rank=2 --set model.lora.alpha=4
+	./dstrain export run --format transformers -o out
+	tuned check base run out float32 2
+}
+
+@test "an export never replaces the user's files, and a failed one changes nothing" {
+	tuned make llama base
+	train --set model.lora.rank=2
+	mkdir mine empty
+	echo mine >mine/config.json
+	ln -s empty link
+	for path in mine mine/config.json link; do
+		refused "'$path' exists and is not an earlier export" export run --format peft -o $path
+	done
+	assert_equal "$(cat mine/*)" mine
+	refused "'base' is the run's pretrained model" export run --format peft -o base
+	refused "cannot create 'no/such'" export run --format peft -o no/such
+
+	./dstrain export run --format transformers -o empty
+	cp -r empty before
+	refused "is too large; use --dtype float32" export run --format transformers -o empty \
+		--dtype float16 --set model.lora.alpha=1e6
+	refused "has an unexpected name or shape" export run --format peft -o empty --set model.lora.rank=3
+	diff -r before empty
+	touch empty/README.md
+	refused "'empty' contains files that dstrain did not write" export run --format peft -o empty
+
+	mv before killed.dstrain.tmp
+	./dstrain export run --format peft -o killed
+	[ ! -e killed/model.safetensors ]
+	[ ! -e killed.dstrain.tmp ]
+}
+
+@test "export and sample refuse another base, and flags that do not fit" {
+	tuned make llama base
+	train --set model.lora.rank=2
+	refused "pass --format transformers -o FOLDER" export run
+	refused "--format peft needs -o FOLDER" export run --format peft
+	refused "--dtype float16 needs --format" export run --dtype float16
+	refused "--chat needs the user's message" sample run --chat
+	refused "--system needs --chat" sample run --system hello
+	refused "but the model's context is 160" sample run --chat --prompt "$(seq 100)"
+	printf '\1\1' | dd of=base/model.safetensors bs=1 seek=9000 conv=notrunc status=none
+	refused "has changed" export run --format transformers -o out
+	refused "has changed" sample run
+	[ ! -e out ]
+}
+
+@test "a model answers as it was taught, stops at the end of its turn, and exports its template" {
+	tuned make llama base
+	cat >chats.jsonl <<-'END'
+		{"messages": [{"role": "user", "content": "1"}, {"role": "assistant", "content": "one"}]}
+		{"messages": [{"role": "system", "content": "fr"}, {"role": "user", "content": "1"}, {"role": "assistant", "content": "un"}]}
+		{"prompt": "2=", "completion": "two"}
+	END
+	printf %s '{% for m in messages %}{{ m.role[0] }}>{{ m.content }}<|im_end|>{% endfor %}' \
+		'{% if add_generation_prompt %}a>{% endif %}' >own.jinja
+	cat >recipe.yaml <<-END
+		model: {pretrained: base}
+		data: {format: chat, train: chats.jsonl, context: 16, template: own.jinja}
+		train: {steps: 150, batch: 3, optimizer: {name: adamw, lr: 0.01}}
+	END
+	./dstrain run recipe.yaml --quiet --run-dir run
+	rm chats.jsonl
+	assert_equal "$(./dstrain sample run --temperature 0 --chat --prompt 1)" one
+	assert_equal "$(./dstrain sample run --temperature 0 --chat --prompt 1 --system fr)" un
+	assert_equal "$(./dstrain sample run --temperature 0 --chat --prompt 1 --tokens 2)" on
+	assert_equal "$(./dstrain sample run --temperature 0 --prompt 2=)" 2=two
+	./dstrain export run --format transformers -o out
+	cmp own.jinja out/chat_template.jinja
+}
