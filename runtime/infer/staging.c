@@ -61,7 +61,8 @@ static int open_temporary(const struct staging *staging, const char *path, struc
 	}
 	for (const char *const *name = staging->names; *name; name++)
 		unlinkat(fd, *name, 0);
-	fchmodat(fd, OWNED_MARK KIND, 0644, 0); /* other users may copy the whole folder */
+	if (fchmodat(fd, OWNED_MARK KIND, 0644, 0) < 0) /* other users may copy the whole folder */
+		log_debug("cannot make the mark in '%s' readable: %s", path, strerror(errno));
 	return fd;
 }
 
