@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/checkpoint/pretrained.h"
+#include "lib/system/cache_file.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/base.h"
@@ -110,18 +111,23 @@ static int bench_build(struct bench *b, const struct trial *trial, struct error 
 	return model_new(&b->model, &b->preset, &env, err);
 }
 
-static void bench_init(struct bench *b, struct trial trial)
+static int quantise(struct bench *b, struct error *err)
 {
-	static char source[] = "source";
+	char source[] = "source";
 	struct pretrained_file mapping = { 0 };
 	struct pretrained files = { .files = &mapping, .file_count = 1 };
+
+	return base_quantise(b->model, &files, (char *[]){ source }, err);
+}
+
+static void bench_init(struct bench *b, struct trial trial)
+{
 	struct error err;
 
 	if (bench_build(b, &trial, &err) < 0)
 		fail_msg("%s", err.text);
 	make_base(b, &trial);
-	if (base_attach(b->model, &b->file, &err) < 0 ||
-	    (trial.int8 && base_quantise(b->model, &files, (char *[]){ source }, &err) < 0))
+	if (base_attach(b->model, &b->file, &err) < 0 || (trial.int8 && quantise(b, &err) < 0))
 		fail_msg("%s", err.text);
 	b->count = model_count(b->model);
 	b->weight = xaligned(b->count * sizeof(float));
@@ -303,6 +309,32 @@ static void an_int8_base_is_close(void **state)
 			    0.02);
 }
 
+/* The base is damaged in memory, which only a new conversion notices. */
+static void int8_is_converted_again_only_if_the_file_changes(void **state)
+{
+	struct bench first, b;
+	struct error err;
+
+	(void)state;
+	setenv("XDG_CACHE_HOME", scratch, 1);
+	write_text("source", "");
+	assert_int_equal(truncate("source", 2 * CACHE_SMALL_BYTES), 0);
+	bench_trained(&first, (struct trial){ .int8 = true });
+	bench_trained(&b, (struct trial){ 0 });
+	memset(b.bytes, 0xff, 2);
+	assert_int_equal(quantise(&b, &err), 0);
+	assert_true(step(&b) == step(&first));
+	bench_release(&first);
+	bench_release(&b);
+
+	assert_int_equal(truncate("source", 3 * CACHE_SMALL_BYTES), 0);
+	bench_trained(&b, (struct trial){ 0 });
+	memset(b.bytes, 0xff, 2);
+	assert_int_equal(quantise(&b, &err), -1);
+	assert_non_null(strstr(err.text, "'wte.weight' contains NaN or infinity"));
+	bench_release(&b);
+}
+
 static void gradients_match_finite_differences(void **state)
 {
 	struct bench b;
@@ -386,6 +418,7 @@ int main(void)
 		cmocka_unit_test(adapters_match_merged_weights),
 		cmocka_unit_test(any_targets_work_with_recomputation_and_micro_batches),
 		cmocka_unit_test(an_int8_base_is_close),
+		cmocka_unit_test(int8_is_converted_again_only_if_the_file_changes),
 		cmocka_unit_test(gradients_match_finite_differences),
 		cmocka_unit_test(a_new_adapter_gives_the_loss_of_the_base),
 		cmocka_unit_test(threads_change_no_bit),
