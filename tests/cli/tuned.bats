@@ -48,12 +48,12 @@ refused() { # MESSAGE ARGUMENT...
 		tuned check base run out float32
 		[ ! -e out/model.safetensors ]
 		[ ! -e out/config.json ]
-		json 'it["r"], it["lora_alpha"] == 5, it["fan_in_fan_out"], *sorted(it["target_modules"])' \
-			<out/adapter_config.json | tr -d "(),'[]\"" | xargs >>configs
+		json '[it["r"], it["lora_alpha"], it["fan_in_fan_out"], *sorted(it["target_modules"])]' \
+			<out/adapter_config.json >>configs
 		rm -r base run
 	done
-	assert_equal "$(tr TF tf <configs)" "3 true true attn.c_attn attn.c_proj mlp.c_fc mlp.c_proj
-3 true false down_proj gate_proj k_proj o_proj q_proj up_proj v_proj"
+	assert_equal "$(cat configs)" "3 5.0 True attn.c_attn attn.c_proj mlp.c_fc mlp.c_proj
+3 5.0 False down_proj gate_proj k_proj o_proj q_proj up_proj v_proj"
 }
 
 @test "a matrix that is written in several blocks is merged correctly" {
@@ -65,7 +65,7 @@ refused() { # MESSAGE ARGUMENT...
 
 @test "an export never replaces the user's files, and a failed one changes nothing" {
 	tuned make llama base
-	train --set model.lora.rank=2
+	train --set model.lora.rank=2 --set train.optimizer.lr=1
 	mkdir mine empty
 	echo mine >mine/config.json
 	ln -s empty link
