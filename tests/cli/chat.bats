@@ -22,11 +22,11 @@ conversation() { # TEXT...: the user and the assistant take turns
 
 # Prints the sample that check shows, with | for each line break.
 sample() {
-	./dstrain check recipe.yaml | sed -n 's/^    //p; /^$/q' | paste -sd '|'
+	./dstrain check recipe.yaml --set train.batch=1 | sed -n 's/^    //p; /^$/q' | paste -sd '|'
 }
 
 counts() { # [FLAGS]
-	./dstrain check recipe.yaml --json "$@" 2>/dev/null |
+	./dstrain check recipe.yaml --set train.batch=1 --json "$@" 2>/dev/null |
 		json '[it["data"][key] for key in ("samples", "targets", "truncated", "without_targets")]'
 }
 
@@ -43,7 +43,7 @@ counts() { # [FLAGS]
 	assert_equal "$(sample)" '<s>u: a<end>|a: b<end>|u: c<end>|a: [[d<end>]]'
 
 	echo '{"prompt": "1+1=", "completion": "2"}' >chats.jsonl
-	DSTRAIN_PYTHON=/absent run -0 ./dstrain check recipe.yaml --json
+	DSTRAIN_PYTHON=/absent run -0 ./dstrain check recipe.yaml --set train.batch=1 --json
 	assert_equal "$(json '[*it["data"]["example"]["tokens"], *it["data"]["example"]["trained"]]' <<<"$output")" \
 		"49 43 49 61 50 257 0 0 0 0 1 1"
 }
@@ -81,7 +81,7 @@ counts() { # [FLAGS]
 	{ conversation q abc && conversation q abcd; } | gzip >shards/1.jsonl.gz
 	{ echo && conversation 'a long question' a && conversation unanswered; } | zstd >shards/2.jsonl.zst
 	assert_equal "$(counts --set data.train=shards --set data.context=13)" "2 8 1 2"
-	run -0 ./dstrain check recipe.yaml --set data.train=shards --set data.context=13
+	run -0 ./dstrain check recipe.yaml --set data.train=shards --set data.context=13 --set train.batch=1
 	assert_output --partial "(1 of 4 training samples, first at $PWD/shards/1.jsonl.gz:2)"
 	assert_output --partial "(2 of 4 training samples, first at $PWD/shards/2.jsonl.zst:2)"
 	run -2 ./dstrain check recipe.yaml --set data.context=3
