@@ -12,7 +12,7 @@ static const struct kind text = { { { POSITIONS }, 1 }, WORDS, POSITIONS, WORDS 
 
 static const char *const variants[][19] = {
 	{ "layers", "3", "width", "24", "heads", "6", "kv_heads", "2" },
-	{ "layers", "2", "width", "10", "heads", "2", "bias", "qkv", "tie", "no", "rope.scaling",
+	{ "layers", "2", "width", "12", "heads", "2", "bias", "qkv", "tie", "no", "rope.scaling",
 	  "yarn", "rope.factor", "4", "rope.original_context", "16" },
 	{ "layers", "2", "width", "9", "heads", "4", "kv_heads", "1", "head_dim", "18", "qk_norm",
 	  "yes", "bias", "all", "vocabulary", "14" },
