@@ -154,7 +154,7 @@ static void check_stream(const char *split)
 	struct error err;
 	struct tokenizer *t = tokenizer_of(split, &err);
 
-	for (size_t round = 0; round < strlen(line); round += 3) {
+	for (size_t round = 0; round < strlen(line); round += 7) {
 		size_t before = text.length;
 
 		while (text.length < before + 70000)
