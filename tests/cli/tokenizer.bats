@@ -68,7 +68,9 @@ same_tokens() { # NAME EXPRESSION
 	EOF
 	sed 's/format: text, train: .a.txt, b.txt./format: tokens, train: ids, layout: uint16/' text.yaml >tokens.yaml
 	./dstrain run tokens.yaml --run-dir tokens --hosts local:1 --quiet
-	cmp text/model.safetensors tokens/model.safetensors
+	./dstrain export text -o text.safetensors
+	./dstrain export tokens -o tokens.safetensors
+	cmp text.safetensors tokens.safetensors
 }
 
 @test "each text file gets one BOS token, and keeps its combining accents" {
