@@ -152,7 +152,7 @@ static void put_ready(struct buf *out)
 {
 	control_put_ready(
 		out, 1,
-		&(struct control_ready){ 1, 2, 3, 4, 5, loss, 1, 6, 0, 0, 0, text, loss, text });
+		&(struct control_ready){ 1, 2, 3, 4, 5, loss, 1, 1, 6, 0, 0, 0, text, loss, text });
 }
 
 static int get_ready(const struct control_frame *frame, struct error *err)
@@ -164,6 +164,7 @@ static int get_ready(const struct control_frame *frame, struct error *err)
 	assert_true(got.parameters == 1 && got.samples == 2 && got.test_samples == 3);
 	assert_true(got.steps == 4 && got.steps_per_epoch == 5 && got.accuracy && got.labels == 6);
 	assert_true(strcmp(got.loss, loss) == 0 && strcmp(got.notes, text) == 0);
+	assert_true(got.perplexity);
 	assert_string_equal(got.device, loss);
 	assert_string_equal(got.software, text);
 	control_ready_release(&got);
@@ -179,6 +180,8 @@ static void put_step(struct buf *out)
 						 .gradient_norm = 3,
 						 .correct = 4,
 						 .count = 5,
+						 .ignored = 19,
+						 .padding = 18,
 						 .data_s = 6,
 						 .compute_s = 7,
 						 .comm_s = 8,
@@ -196,6 +199,7 @@ static int get_step(const struct control_frame *frame, struct error *err)
 		return -1;
 	assert_true(got.step == 1 && got.loss_sum == 1e-300 && got.lr == 2);
 	assert_true(got.gradient_norm == 3 && got.correct == 4 && got.count == 5);
+	assert_true(got.ignored == 19 && got.padding == 18);
 	assert_true(got.data_s == 6 && got.compute_s == 7 && got.comm_s == 8);
 	assert_true(got.exposed_comm_s == 9 && got.step_s == 10 && got.level == 17);
 	assert_memory_equal(&got.traffic, ((uint64_t[]){ 11, 12, 13, 14, 15, 16 }), 6 * 8);
