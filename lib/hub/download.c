@@ -93,6 +93,18 @@ static uint64_t size_or_zero(const char *path)
 	return file_size(&bytes, path, &ignored) < 0 ? 0 : bytes;
 }
 
+static void show_progress(const struct transfer *transfer)
+{
+	double done = (double)size_or_zero(transfer->path), bytes = (double)transfer->bytes;
+	char done_text[32], bytes_text[32];
+	char *text = xasprintf("%s: %s of %s downloaded", transfer->name,
+			       units_show_bytes(done_text, sizeof(done_text), done),
+			       units_show_bytes(bytes_text, sizeof(bytes_text), bytes));
+
+	log_status(done / bytes, text);
+	free(text);
+}
+
 static int read_reply(struct process *process, struct transfer *transfer, struct error *err)
 {
 	struct pollfd ready = { .fd = process->out, .events = POLLIN };
@@ -107,8 +119,7 @@ static int read_reply(struct process *process, struct transfer *transfer, struct
 		if (got > 0)
 			buf_add(&transfer->reply, piece, (size_t)got);
 		else if (transfer->path && transfer->bytes)
-			log_status((double)size_or_zero(transfer->path) / (double)transfer->bytes,
-				   transfer->name);
+			show_progress(transfer);
 		if (transfer->reply.length > REPLY_BYTES)
 			return error_set(err, "the response headers are too long");
 	}
