@@ -256,7 +256,8 @@ def compare_greedy(model, tokenizer, prompt, chat):
     new = model.generate(input_ids=torch.tensor([tokens]), do_sample=False,
                          max_new_tokens=32)[0, len(tokens):].tolist()
     count = len(new) - (new[-1] == tokenizer.eos_token_id)
-    expected = ("" if chat else prompt) + tokenizer.decode(new[:count]) + "\n"
+    text = tokenizer.decode(new[:count]).replace("\0", "")  # sample does not print NUL bytes
+    expected = ("" if chat else prompt) + text + "\n"
     ours = dstrain("sample", "run", "--temperature", 0, "--tokens", 32, "--prompt", prompt,
                    *["--chat"] * chat)
     expect(ours == expected, f"generated {ours!r}, expected {expected!r}")
@@ -325,7 +326,7 @@ def main(part, pattern):
         if not re.search(pattern, name):
             continue
         directory = ROOT / re.sub(r"\W+", "-", name)
-        directory.mkdir()
+        directory.mkdir(parents=True)
         os.chdir(directory)
         try:
             print(f"{part:12} {name:40}", ", ".join(test()), flush=True)
