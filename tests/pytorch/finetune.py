@@ -277,7 +277,7 @@ def download(name):
 
 
 def test_pretrained(name, chat):
-    """dstrain finds the model by name. A learning rate of 0 keeps it unchanged."""
+    """dstrain finds the model by name. The smallest learning rate has no effect."""
     model, tokenizer = load_model(download(name)), load_tokenizer(download(name))
     if chat:
         data, samples = chat_data(), chat_samples(download(name))
@@ -286,7 +286,7 @@ def test_pretrained(name, chat):
         data = {"format": "text", "train": TINY / "text.txt", "context": len(tokens) - 1}
         samples = [(tokens, tokens)]
     ours = run({"pretrained": name, "lora": {"rank": 4}}, data, steps=1, batch=len(samples),
-               micro_batch=1, optimizer={"name": "sgd", "lr": 0})
+               micro_batch=1, optimizer={"name": "sgd", "lr": 1e-12})
     with torch.no_grad():
         yield compare_losses(ours, [mean_loss(model, samples).item()])
     count = compare_greedy(model, tokenizer, "Explain why rivers flow to the sea.", chat)
