@@ -35,7 +35,7 @@ static void write_model(struct bench *b)
 
 	b->batch.training = false;
 	model_forward(b->model, b->weight, &b->batch, &score);
-	y = model_outputs(b->model, &outputs);
+	y = model_has_head(b->model) ? NULL : model_outputs(b->model, &outputs);
 	case_write(b->preset.entry->name, b->model, b->weight, BATCH, x ? x : b->batch.x, y);
 	free(x);
 }
