@@ -176,3 +176,21 @@ refused() { # ERROR [FLAGS]
 		grep -qa lora_A "$(weights "$name")"
 	done
 }
+
+@test "neither the weights nor the optimizer's zeros are broadcast" {
+	prepare "$models/f32"
+	./dstrain run recipe.yaml -q --run-dir run --hosts local:2 --set train.steps=1
+	# Each rank sends one gradient of 8112 floats; a broadcast would add as much again.
+	sent=$(sed -n 's/^  "bytes_sent": \([0-9]*\).*/\1/p' run/result.json)
+	((sent > 2 * 4 * 8112 && sent < 3 * 4 * 8112))
+}
+
+@test "resuming downloads the recorded commit if the cache has been removed" {
+	prepare test/f16
+	start_hub
+	./dstrain run recipe.yaml -q --run-dir run --set train.steps=2
+	rm -r cache requests
+	./dstrain resume run -q --set train.steps=3
+	grep -q "/resolve/$commit/config.json" requests
+	run -1 grep /resolve/main/ requests
+}
