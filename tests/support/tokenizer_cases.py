@@ -11,7 +11,9 @@ import sys
 from pathlib import Path
 
 from tokenizers import AddedToken, Regex, Tokenizer, decoders, models, trainers
-from tokenizers import normalizers as norm, pre_tokenizers as pre, processors as post
+from tokenizers import normalizers as norm
+from tokenizers import pre_tokenizers as pre
+from tokenizers import processors as post
 
 TEXTS = [
     "", " ", "It's what they'RE doing, and I'll say we'd've known. 'ſ",
@@ -36,8 +38,13 @@ def random_texts(count, seed):
     pieces += [" ", "\n", "<s>", *(token.content for token in ADDED)] * 8
     blocks = [(1, 0x250), (0x300, 0x370), (0x400, 0x500), (0x2000, 0x2070), (0x4e00, 0x9fa6),
               (0xac00, 0xd7a4), (0x1f600, 0x1f650)]
-    return ["".join(rng.choice(pieces) if rng.random() < 0.85 else chr(rng.randrange(*rng.choice(blocks)))
-                    for _ in range(rng.randrange(40))) for _ in range(count)]
+
+    def piece():
+        if rng.random() < 0.85:
+            return rng.choice(pieces)
+        return chr(rng.randrange(*rng.choice(blocks)))
+
+    return ["".join(piece() for _ in range(rng.randrange(40))) for _ in range(count)]
 
 
 def split(digits):
