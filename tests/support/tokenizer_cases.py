@@ -3,6 +3,7 @@
 tokenizer_cases.py DIRECTORY [NAME...] writes NAME.json and cases.json. A name that ends in .json is
 an existing tokenizer, which allows a comparison with that of a real model.
 """
+# ruff: noqa: RUF001
 import itertools
 import json
 import os
