@@ -1,4 +1,4 @@
-"""The preset llama, written from the equations of its papers, with the tensor names of Transformers."""
+"""The preset llama, written from the equations, with the tensor names of Transformers."""
 import math
 import types
 
