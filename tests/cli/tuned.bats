@@ -100,10 +100,25 @@ refused() { # MESSAGE ARGUMENT...
 	refused "--chat needs the user's message" sample run --chat
 	refused "--system needs --chat" sample run --system hello
 	refused "but the model's context is 160" sample run --chat --prompt "$(seq 100)"
+	mv base moved
+	refused "--set model.pretrained=PATH" export run --format peft -o out
+	./dstrain export run --format peft -o adapter --set model.pretrained=moved
+	assert_equal "$(json 'it["base_model_name_or_path"]' <adapter/adapter_config.json)" "$(pwd -P)/moved"
+	mv moved base
+	echo >>base/tokenizer.json
+	refused "(data.tokenizer) has changed" export run --format peft -o out
+	truncate -s -1 base/tokenizer.json
 	printf '\1\1' | dd of=base/model.safetensors bs=1 seek=9000 conv=notrunc status=none
 	refused "has changed" export run --format transformers -o out
 	refused "has changed" sample run
 	[ ! -e out ]
+
+	seq 100 >text.txt
+	refused "(model.pretrained_weights) has changed" eval run --data text.txt
+	sed -i 's/pretrained: base/preset: gpt, layers: 1, width: 8/' recipe.yaml
+	./dstrain run recipe.yaml --quiet --run-dir own
+	refused "needs a run with model.pretrained" export own --format transformers -o out
+	refused "--chat needs a model with a tokenizer" sample own --chat --prompt 1
 }
 
 @test "a model answers as it was taught, stops at the end of its turn, and exports its template" {
