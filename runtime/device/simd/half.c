@@ -167,11 +167,23 @@ INLINE void widen_halves(float *restrict to, const unsigned char *restrict bytes
 	}
 }
 
+/* Products read the same columns of consecutive rows, which the hardware does not prefetch. */
+INLINE void prefetch_later_row(const struct stored *matrix, size_t row, size_t column, size_t count)
+{
+	enum { AHEAD = 4, LINE = 64 };
+	size_t size = matrix->type == STORED_F32 ? 4 : matrix->type == STORED_INT8 ? 1 : BYTES;
+	size_t at = ((row + AHEAD) * matrix->columns + column) * size;
+
+	for (size_t i = 0; i < count * size && row + AHEAD < matrix->rows; i += LINE)
+		__builtin_prefetch(matrix->bytes + at + i);
+}
+
 void KERNEL(widen)(float *to, const struct stored *matrix, size_t row, size_t column, size_t count)
 {
 	size_t start = row * matrix->columns, at = start + column;
 	size_t groups = (matrix->columns + STORED_GROUP - 1) / STORED_GROUP;
 
+	prefetch_later_row(matrix, row, column, count);
 	if (matrix->type == STORED_F32)
 		memcpy(to, matrix->bytes + at * sizeof(*to), count * sizeof(*to));
 	else if (matrix->type == STORED_BF16)
