@@ -24,6 +24,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job_lora.h"
 #include "runtime/job/job_network.h"
 #include "runtime/sync/auto.h"
 #include "runtime/transport/emulate.h"
@@ -343,6 +344,16 @@ static void check_emulation(struct job_load *load)
 			     "transport.emulate: %s", err.text);
 }
 
+static void check_adapter(struct job_load *load)
+{
+	struct error err;
+
+	if (!load->recorded && job_lora_check_adapter(&load->job, &err) < 0)
+		problems_add(&load->problems,
+			     settings_find(&load->resolved, "model.init_from")->value_location,
+			     "%s", err.text);
+}
+
 /* The means and classes of a trained model come from the samples that were not held out, even if
  * other samples test it: "--set data.test=FILE --set data.test_share=0" sets the first alone. */
 static void keep_share(struct settings *given, const char *recorded)
@@ -387,6 +398,7 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	if (job_adopts(&load->job) && !load->recorded)
 		command_check(load, flags);
 	check_emulation(load);
+	check_adapter(load);
 	sort_problems(&load->problems, path);
 	return load->problems.count ? -1 : 0;
 }

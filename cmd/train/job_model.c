@@ -8,7 +8,6 @@
 #include "lib/base/memory.h"
 #include "runtime/data/table/schema.h"
 #include "runtime/job/census.h"
-#include "runtime/job/job_lora.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
@@ -148,8 +147,6 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 		problems_add(problems, job_load_place_of(load, "sync.strategy"), "%s", err.text);
 	if (!model)
 		return NULL;
-	if (job_lora_check_adapter(job, &err) < 0)
-		problems_add(problems, job_load_place_of(load, "model.init_from"), "%s", err.text);
 	check_additive(load, model);
 	check_aggregators(load, model, ranks);
 	if (job_private_match(job, model, &err) < 0)

@@ -62,6 +62,20 @@ refused() { # ERROR [FLAGS]
 	"$REPO/tests/support/hub.py" compare "$(weights bf16)" "$(weights short)"
 }
 
+@test "a run continues from an adapter, unless its configuration has another scale" {
+	prepare "$models/bf16"
+	./dstrain run recipe.yaml -q --run-dir first --set model.lora.rank=2
+	cp "$(weights first)" adapter_model.safetensors
+	flags=(-q --set model.lora.rank=2 --set model.init_from=adapter_model.safetensors
+		--set train.optimizer.lr=1e-12)
+	echo '{"r": 2, "lora_alpha": 3}' >adapter_config.json
+	run -2 ./dstrain run recipe.yaml "${flags[@]}"
+	assert_output --partial "set model.lora.rank: 2, model.lora.alpha: 3"
+	echo '{"r": 2, "lora_alpha": 4}' >adapter_config.json
+	./dstrain run recipe.yaml "${flags[@]}" --run-dir second --hosts local:2
+	cmp adapter_model.safetensors "$(weights second)"
+}
+
 @test "unsupported models and contradictions are refused by name" {
 	prepare "$models/f32"
 	refused "model_type 'granite' is not supported" --set "model.pretrained=$models/granite"
