@@ -13,12 +13,16 @@ load ../support/lean
 @test "the first-run guide runs as shown" { replay man/guides/first-run.md; }
 @test "the GPU guide runs as shown" { replay man/guides/gpus.md; }
 @test "the strategy guide runs as shown" { replay man/guides/choosing-a-strategy.md; }
-@test "the fine-tuning guide runs as shown" { replay man/guides/fine-tuning.md; }
 @test "the federated guide runs as shown" { replay man/guides/federated.md; }
 @test "the queue guide runs as shown" { replay man/guides/job-queue.md; }
 @test "the troubleshooting guide runs as shown" { replay man/guides/troubleshooting.md; }
 @test "the architecture guide runs as shown" { replay man/guides/architecture.md; }
 @test "the methods guide runs as shown" { replay man/guides/methods.md; }
+
+@test "the fine-tuning guide runs as shown" {
+	ln -s "$REPO/tests" . # makes a tiny model in place of the download
+	replay man/guides/fine-tuning.md
+}
 
 @test "the PyTorch guide runs as shown" {
 	lean_torch
