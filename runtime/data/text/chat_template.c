@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
+#include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
 #include "runtime/data/text/interpreter.h"
@@ -249,7 +250,7 @@ void chat_template_default_token(struct chat_template *template, const char *nam
 void chat_template_describe(const struct chat_template *template, struct buf *out)
 {
 	size_t start = out->length;
-	time_t now = time(NULL);
+	time_t now = (time_t)clock_wall();
 	struct tm today;
 
 	print_setup(template, out);
