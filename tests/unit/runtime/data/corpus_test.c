@@ -106,8 +106,9 @@ static void braces_are_not_text(void **state)
 
 static void conversations_are_named(void **state)
 {
-	const char *message = "'chat' has chat conversations in the field 'messages'; to fine-tune a "
-			      "model on them, use data.format: chat, or pass --model to dstrain init";
+	const char *message =
+		"'chat' has chat conversations in the field 'messages'; to fine-tune a "
+		"model on them, use data.format: chat, or pass --model to dstrain init";
 
 	(void)state;
 	write_text("chat", "{\"messages\": [{\"role\": \"user\", \"content\": \"Hello\"}]}\n");
