@@ -42,10 +42,11 @@ def train(
 ) -> list[float]:
     """Returns the seconds of each step. With rank 0, all weights are trained."""
     torch.set_num_threads(1)
-    tokens = transformers.AutoTokenizer.from_pretrained(folder)(Path(text).read_text()).input_ids
+    tokenizer = transformers.AutoTokenizer.from_pretrained(folder)
+    tokens = tokenizer(Path(text).read_text(), verbose=False).input_ids
     model = transformers.AutoModelForCausalLM.from_pretrained(folder, dtype=torch.float32)
     if recompute == "yes":
-        model.gradient_checkpointing_enable({"use_reentrant": False})
+        model.activation_checkpointing_enable()
     if int(rank):
         lora = peft.LoraConfig(r=int(rank), lora_alpha=2 * int(rank), target_modules="all-linear")
         model = peft.get_peft_model(model, lora)
