@@ -1,6 +1,6 @@
 /* Multi-head self-attention on a GPU; see layer_attention.c. */
 #include "runtime/gpu/gpu_heads.h"
-#include "runtime/model/gpu/gpu_linear.h"
+#include "runtime/model/gpu/gpu_projection.h"
 #include "runtime/model/layer_params.h"
 
 enum { ATTN_WEIGHT, PROJ_WEIGHT, ATTN_BIAS, PROJ_BIAS };
@@ -53,43 +53,37 @@ static struct gpu_heads heads_of(const struct layer_call *call)
 	return heads;
 }
 
-static struct gpu_projection projection(const struct layer_call *call, size_t weight)
+static struct projection projection(const struct layer_call *call, size_t weight)
 {
 	const struct attention_params *params = call->params;
-	size_t width = call->input->dim[1];
 
-	return (struct gpu_projection){ .weight = weight,
-					.bias = weight + ATTN_BIAS,
-					.has_bias = params->bias,
-					.rows = call->batch * call->input->dim[0],
-					.residual = weight == PROJ_WEIGHT ? call->residual : NULL,
-					.inputs = width,
-					.outputs = weight == ATTN_WEIGHT ? 3 * width : width };
+	return (struct projection){ .call = call,
+				    .weight = weight,
+				    .bias = params->bias ? weight + ATTN_BIAS : PROJECTION_NO_BIAS,
+				    .rows = call->batch * call->input->dim[0] };
 }
 
 static void attention_forward(const struct layer_call *call, const float *in, float *out)
 {
 	struct gpu_heads heads = heads_of(call);
-	struct gpu_projection qkv = projection(call, ATTN_WEIGHT),
-			      y = projection(call, PROJ_WEIGHT);
+	struct projection qkv = projection(call, ATTN_WEIGHT), y = projection(call, PROJ_WEIGHT);
 
-	gpu_project(call, &qkv, gpu_in(call, in), gpu_array(heads.qkv, heads.bf16));
+	gpu_project(&qkv, gpu_in(call, in), gpu_array(heads.qkv, heads.bf16), NULL);
 	gpu_heads_forward(call->gpu, &heads);
-	gpu_project(call, &y, gpu_array(heads.y, heads.bf16), gpu_out(call, out));
+	gpu_project(&y, gpu_array(heads.y, heads.bf16), gpu_out(call, out), call->residual);
 }
 
 static void attention_backward(const struct layer_call *call, const float *in, const float *out,
 			       float *dout, float *din)
 {
 	struct gpu_heads heads = heads_of(call);
-	struct gpu_projection qkv = projection(call, ATTN_WEIGHT),
-			      y = projection(call, PROJ_WEIGHT);
+	struct projection qkv = projection(call, ATTN_WEIGHT), y = projection(call, PROJ_WEIGHT);
 
 	(void)out;
-	gpu_project_back(call, &y, gpu_array(heads.y, heads.bf16), gpu_dout(call, dout),
+	gpu_project_back(&y, gpu_array(heads.y, heads.bf16), gpu_dout(call, dout),
 			 gpu_array(heads.dy, heads.bf16));
 	gpu_heads_backward(call->gpu, &heads);
-	gpu_project_back(call, &qkv, gpu_in(call, in), gpu_array(heads.dqkv, heads.bf16),
+	gpu_project_back(&qkv, gpu_in(call, in), gpu_array(heads.dqkv, heads.bf16),
 			 gpu_in(call, din));
 }
 
