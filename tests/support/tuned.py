@@ -2,8 +2,9 @@
 """Makes tiny pretrained models, and checks exports of them with NumPy alone.
 
 tuned.py make gpt2|llama FOLDER
-tuned.py check BASE RUN EXPORT DTYPE [SCALE]    SCALE is alpha / rank; without it, all weights trained
+tuned.py check BASE RUN EXPORT DTYPE [SCALE]    SCALE is alpha / rank, for LoRA runs only
 """
+
 import json
 import struct
 import sys
@@ -13,19 +14,21 @@ import numpy as np
 
 WIDTH, POSITIONS = 32, 160
 SPECIAL = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
-TEMPLATE = ("{% for m in messages %}<|im_start|>{{ m.role[0] }}:{{ m.content }}<|im_end|>{% endfor %}"
-            "{% if add_generation_prompt %}<|im_start|>a:{% endif %}")
+TEMPLATE = (
+    "{% for m in messages %}<|im_start|>{{ m.role[0] }}:{{ m.content }}<|im_end|>{% endfor %}"
+    "{% if add_generation_prompt %}<|im_start|>a:{% endif %}"
+)
 TYPES = {"float32": "F32", "float16": "F16", "bfloat16": "BF16"}
 
 
 def load(path):
     content = path.read_bytes()
     (length,) = struct.unpack_from("<Q", content)
-    header = json.loads(content[8:8 + length])
+    header = json.loads(content[8 : 8 + length])
     assert header.pop("__metadata__")["format"] == "pt"
     tensors = {}
     for name, entry in header.items():
-        raw = content[8 + length:][slice(*entry["data_offsets"])]
+        raw = content[8 + length :][slice(*entry["data_offsets"])]
         x = np.frombuffer(raw, {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}[entry["dtype"]])
         if entry["dtype"] == "BF16":
             x = (x.astype("<u4") << 16).view("<f4")
@@ -37,59 +40,127 @@ def save_bfloat16(path, tensors):
     header, data = {"__metadata__": {"format": "pt"}}, b""
     for name, x in tensors.items():
         raw = (x.astype("<f4").view("<u4") >> 16).astype("<u2").tobytes()
-        header[name] = {"dtype": "BF16", "shape": x.shape, "data_offsets": [len(data), len(data) + len(raw)]}
+        header[name] = {
+            "dtype": "BF16",
+            "shape": x.shape,
+            "data_offsets": [len(data), len(data) + len(raw)],
+        }
         data += raw
     text = json.dumps(header).encode()
     path.write_bytes(struct.pack("<Q", len(text)) + text + data)
 
 
 def gpt2(words):
-    config = {"model_type": "gpt2", "n_embd": WIDTH, "n_head": 2, "n_layer": 1, "n_positions": POSITIONS,
-              "activation_function": "gelu_new", "layer_norm_epsilon": 1e-5,
-              "resid_pdrop": 0.0, "embd_pdrop": 0.0, "attn_pdrop": 0.0}
-    shapes = {"wte.weight": (words, WIDTH), "wpe.weight": (POSITIONS, WIDTH), "h.0.attn.bias": (1, 1, 4, 4)}
+    config = {
+        "model_type": "gpt2",
+        "n_embd": WIDTH,
+        "n_head": 2,
+        "n_layer": 1,
+        "n_positions": POSITIONS,
+        "activation_function": "gelu_new",
+        "layer_norm_epsilon": 1e-5,
+        "resid_pdrop": 0.0,
+        "embd_pdrop": 0.0,
+        "attn_pdrop": 0.0,
+    }
+    shapes = {
+        "wte.weight": (words, WIDTH),
+        "wpe.weight": (POSITIONS, WIDTH),
+        "h.0.attn.bias": (1, 1, 4, 4),
+    }
     for name in "h.0.ln_1", "h.0.ln_2", "ln_f":
         shapes.update({f"{name}.weight": (WIDTH,), f"{name}.bias": (WIDTH,)})
-    for name, i, o in ("attn.c_attn", 1, 3), ("attn.c_proj", 1, 1), ("mlp.c_fc", 1, 4), ("mlp.c_proj", 4, 1):
-        shapes.update({f"h.0.{name}.weight": (i * WIDTH, o * WIDTH), f"h.0.{name}.bias": (o * WIDTH,)})
+    for name, i, o in (
+        ("attn.c_attn", 1, 3),
+        ("attn.c_proj", 1, 1),
+        ("mlp.c_fc", 1, 4),
+        ("mlp.c_proj", 4, 1),
+    ):
+        shapes.update(
+            {f"h.0.{name}.weight": (i * WIDTH, o * WIDTH), f"h.0.{name}.bias": (o * WIDTH,)}
+        )
     return config, shapes
 
 
 def llama(words, inner=56):
-    config = {"model_type": "llama", "hidden_size": WIDTH, "num_attention_heads": 4, "num_key_value_heads": 2,
-              "num_hidden_layers": 1, "intermediate_size": inner, "max_position_embeddings": POSITIONS,
-              "rms_norm_eps": 1e-5, "rope_theta": 1e4, "tie_word_embeddings": True, "torch_dtype": "bfloat16"}
-    block = {"input_layernorm": (WIDTH,), "post_attention_layernorm": (WIDTH,),
-             "self_attn.q_proj": (WIDTH, WIDTH), "self_attn.o_proj": (WIDTH, WIDTH),
-             "self_attn.k_proj": (WIDTH // 2, WIDTH), "self_attn.v_proj": (WIDTH // 2, WIDTH),
-             "mlp.gate_proj": (inner, WIDTH), "mlp.up_proj": (inner, WIDTH), "mlp.down_proj": (WIDTH, inner)}
-    return config, {"model.embed_tokens.weight": (words, WIDTH), "model.norm.weight": (WIDTH,),
-                    **{f"model.layers.0.{name}.weight": shape for name, shape in block.items()}}
+    config = {
+        "model_type": "llama",
+        "hidden_size": WIDTH,
+        "num_attention_heads": 4,
+        "num_key_value_heads": 2,
+        "num_hidden_layers": 1,
+        "intermediate_size": inner,
+        "max_position_embeddings": POSITIONS,
+        "rms_norm_eps": 1e-5,
+        "rope_theta": 1e4,
+        "tie_word_embeddings": True,
+        "torch_dtype": "bfloat16",
+    }
+    block = {
+        "input_layernorm": (WIDTH,),
+        "post_attention_layernorm": (WIDTH,),
+        "self_attn.q_proj": (WIDTH, WIDTH),
+        "self_attn.o_proj": (WIDTH, WIDTH),
+        "self_attn.k_proj": (WIDTH // 2, WIDTH),
+        "self_attn.v_proj": (WIDTH // 2, WIDTH),
+        "mlp.gate_proj": (inner, WIDTH),
+        "mlp.up_proj": (inner, WIDTH),
+        "mlp.down_proj": (WIDTH, inner),
+    }
+    return config, {
+        "model.embed_tokens.weight": (words, WIDTH),
+        "model.norm.weight": (WIDTH,),
+        **{f"model.layers.0.{name}.weight": shape for name, shape in block.items()},
+    }
 
 
 def tokenizer():
     """One token for each byte, and the special ones."""
     visible = [*range(33, 127), *range(161, 173), *range(174, 256)]
     letters = [chr(code) for code in visible + list(range(256, 512 - len(visible)))]
-    level = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
-    added = [{"id": 256 + i, "content": text, "special": True, "single_word": False, "lstrip": False,
-              "rstrip": False, "normalized": False} for i, text in enumerate(SPECIAL)]
-    return {"added_tokens": added, "pre_tokenizer": level, "decoder": level,
-            "model": {"type": "BPE", "vocab": {c: i for i, c in enumerate(letters)}, "merges": []}}
+    level = {
+        "type": "ByteLevel",
+        "add_prefix_space": False,
+        "trim_offsets": True,
+        "use_regex": True,
+    }
+    added = [
+        {
+            "id": 256 + i,
+            "content": text,
+            "special": True,
+            "single_word": False,
+            "lstrip": False,
+            "rstrip": False,
+            "normalized": False,
+        }
+        for i, text in enumerate(SPECIAL)
+    ]
+    return {
+        "added_tokens": added,
+        "pre_tokenizer": level,
+        "decoder": level,
+        "model": {"type": "BPE", "vocab": {c: i for i, c in enumerate(letters)}, "merges": []},
+    }
 
 
 def make(kind, folder, inner=None):
     folder, words, random = Path(folder), 256 + len(SPECIAL), np.random.default_rng(1)
     config, shapes = gpt2(words) if kind == "gpt2" else llama(words, int(inner or 56))
-    tensors = {name: random.normal(len(shape) == 1 and name.endswith("weight"), 0.2, shape)
-               for name, shape in shapes.items()}
+    tensors = {
+        name: random.normal(len(shape) == 1 and name.endswith("weight"), 0.2, shape)
+        for name, shape in shapes.items()
+    }
     if kind == "llama":  # as in Qwen3's files, the tied head is stored too
         tensors["lm_head.weight"] = tensors["model.embed_tokens.weight"]
     folder.mkdir(parents=True)
     save_bfloat16(folder / "model.safetensors", tensors)
-    for name, value in {"config": {**config, "vocab_size": words, "eos_token_id": 256},
-                        "generation_config": {"eos_token_id": [256]}, "tokenizer": tokenizer(),
-                        "tokenizer_config": {"eos_token": SPECIAL[0], "chat_template": TEMPLATE}}.items():
+    for name, value in {
+        "config": {**config, "vocab_size": words, "eos_token_id": 256},
+        "generation_config": {"eos_token_id": [256]},
+        "tokenizer": tokenizer(),
+        "tokenizer_config": {"eos_token": SPECIAL[0], "chat_template": TEMPLATE},
+    }.items():
         (folder / f"{name}.json").write_text(json.dumps(value))
 
 
@@ -97,11 +168,15 @@ def expected_model(base, trained, is_gpt2, scale):
     base.pop("h.0.attn.bias", None)
     if scale is None:
         base.pop("lm_head.weight", None)
-        return {name: trained[name].T if is_gpt2 and ".c_" in name else trained[name] for name in base}
+        return {
+            name: trained[name].T if is_gpt2 and ".c_" in name else trained[name] for name in base
+        }
     for name in [name for name in trained if "lora_A" in name]:
         update = float(scale) * trained[name.replace("lora_A", "lora_B")] @ trained[name]
         assert np.abs(update).max() > 0.01, name
-        target = name.replace("base_model.model.", "").replace("transformer.", "").replace(".lora_A", "")
+        target = (
+            name.replace("base_model.model.", "").replace("transformer.", "").replace(".lora_A", "")
+        )
         base[target] += update.T if is_gpt2 else update
     return base
 

@@ -47,10 +47,9 @@ static int get_hello(const struct control_frame *frame, struct error *err)
 
 	if (control_get_hello(&hello, frame, err) < 0)
 		return -1;
-	assert_string_equal(hello.release, release);
 	assert_true(strcmp(hello.digest, digest) == 0 && strcmp(hello.machine, machine) == 0);
 	assert_true(strcmp(hello.address, address) == 0 && strcmp(hello.kernel, kernel) == 0);
-	assert_string_equal(hello.kills_file, address);
+	assert_true(strcmp(hello.release, release) == 0 && strcmp(hello.kills_file, address) == 0);
 	assert_true(hello.version == CONTROL_VERSION && hello.pid == 77 && hello.cores == 16);
 	assert_true(hello.memory_bytes == UINT64_C(1) << 40 && hello.wall_s == 1.5);
 	control_hello_release(&hello);
@@ -164,9 +163,7 @@ static int get_ready(const struct control_frame *frame, struct error *err)
 	assert_true(got.parameters == 1 && got.samples == 2 && got.test_samples == 3);
 	assert_true(got.steps == 4 && got.steps_per_epoch == 5 && got.accuracy && got.labels == 6);
 	assert_true(strcmp(got.loss, loss) == 0 && strcmp(got.notes, text) == 0);
-	assert_true(got.perplexity);
-	assert_string_equal(got.device, loss);
-	assert_string_equal(got.software, text);
+	assert_true(got.perplexity && !strcmp(got.device, loss) && !strcmp(got.software, text));
 	control_ready_release(&got);
 	return 0;
 }
@@ -197,10 +194,9 @@ static int get_step(const struct control_frame *frame, struct error *err)
 
 	if (control_get_step(&got, frame, err) < 0)
 		return -1;
-	assert_true(got.step == 1 && got.loss_sum == 1e-300 && got.lr == 2);
+	assert_true(got.step == 1 && got.loss_sum == 1e-300 && got.lr == 2 && got.padding == 18);
 	assert_true(got.gradient_norm == 3 && got.correct == 4 && got.count == 5);
-	assert_true(got.ignored == 19 && got.padding == 18);
-	assert_true(got.data_s == 6 && got.compute_s == 7 && got.comm_s == 8);
+	assert_true(got.data_s == 6 && got.compute_s == 7 && got.comm_s == 8 && got.ignored == 19);
 	assert_true(got.exposed_comm_s == 9 && got.step_s == 10 && got.level == 17);
 	assert_memory_equal(&got.traffic, ((uint64_t[]){ 11, 12, 13, 14, 15, 16 }), 6 * 8);
 	return 0;
