@@ -221,7 +221,7 @@ for entries in json.load(sys.stdin).values():
 	END
 }
 
-@test "the item of an option names every strategy, scheme and model that has it" {
+@test "the item or heading of an option names every strategy, scheme and model that has it" {
 	run python3 - <("$DSTRAIN" list --json) <<-'END'
 	import json, re, sys
 	page = "".join(open(f"man/dstrain-{name}.5").read() for name in ("sync", "compress", "models"))
@@ -230,6 +230,9 @@ for entries in json.load(sys.stdin).values():
 	        for key in (option["key"] for option in entry["options"]):
 	            item = rf"^\.It Cm (?:[^\n]* )?{category}\.{re.escape(key)} .*?(?=^\.It Cm {category}\.|^\.S[hs])"
 	            text = "".join(re.findall(item, page, re.M | re.S))
+	            own = re.search(rf"^\.Ss Options of {entry['name']}$.*?(?=^\.S[hs])", page, re.M | re.S)
+	            if text and own and text in own[0]:
+	                continue
 	            if not re.search(rf"(?<![\w-]){entry['name']}(?![\w-])", text):
 	                print(f"{category}.{key} does not name {entry['name']}")
 	END
