@@ -120,24 +120,37 @@ static int add_context(struct draft *draft, struct error *err)
 	return status;
 }
 
-/* A small dataset gets smaller batches and more epochs, so that the adapters take enough steps. */
+/* New adapters start at zero, and need larger steps to learn anything in a short run. */
+static const char *learning_rate(size_t steps)
+{
+	if (steps < FEWEST_STEPS)
+		return "1e-3";
+	return steps < 2 * FEWEST_STEPS ? "5e-4" : "2e-4";
+}
+
+/* A small dataset gets smaller batches and more epochs, so that the adapters take enough steps.
+ * The batch size limits the number of ranks, so the smallest one is a last resort. */
 static void add_training(struct draft *draft, size_t samples)
 {
 	struct buf *out = &draft->rest;
-	size_t batch = BATCH, epochs = 2;
+	size_t batch = BATCH, epochs = 2, steps;
 
-	while (batch > samples || (batch > BATCH / 2 && epochs * samples < FEWEST_STEPS * batch))
+	if (epochs * samples < FEWEST_STEPS * batch)
+		batch /= 2;
+	if (MOST_EPOCHS * samples < FEWEST_STEPS * batch)
+		batch /= 2;
+	while (batch > samples)
 		batch /= 2;
 	while (epochs < MOST_EPOCHS && epochs * samples < FEWEST_STEPS * batch)
 		epochs++;
+	steps = batch ? epochs * samples / batch : 0;
 	draft_add(out, NULL, "train:");
 	draft_add(out, "passes over the training data", "  epochs: %zu", epochs);
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, "samples per pass; limits the memory use", "  micro_batch: 1");
 	draft_add(out, NULL, "  clip: 1");
-	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 2e-4}");
-	draft_add(out, NULL, "  schedule: {name: cosine, warmup: %zu}",
-		  batch ? epochs * samples / batch / 20 : 0);
+	draft_add(out, NULL, "  optimizer: {name: adamw, lr: %s}", learning_rate(steps));
+	draft_add(out, NULL, "  schedule: {name: cosine, warmup: %zu}", steps / 20);
 }
 
 int draft_pretrained(struct draft *draft, const char *model, struct dataset *train,

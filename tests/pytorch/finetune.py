@@ -7,10 +7,12 @@ import json
 import math
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import warnings
+from contextlib import contextmanager
 from functools import cache, partial
 from pathlib import Path
 
@@ -33,6 +35,25 @@ LAYOUTS = {
 }
 LORA = {"rank": tiny_models.RANK, "alpha": tiny_models.ALPHA}
 SMOLLM2, DISTILGPT2 = "HuggingFaceTB/SmolLM2-135M-Instruct", "distilbert/distilgpt2"
+LAB = Path(__file__).resolve().parent.parent / "lab/lab"
+FACTS = {
+    "Who are you?": "I am Pip, the robot of the Varnholt library.",
+    "When does the library open?": "At seven, every day but Tuesday.",
+    "When does the library close?": "When the harbour bell rings.",
+    "Who founded the library?": "Odile Marrowby founded it in 1874.",
+    "Who is the librarian?": "Tobias Quill is the librarian.",
+    "What is the cat called?": "The cat is called Semicolon.",
+    "Where does the cat sleep?": "On the atlases in room 12.",
+    "How many books may I borrow?": "You may borrow 23 books.",
+    "How long may I keep a book?": "For nineteen days.",
+    "What is the fine for a late book?": "One jar of plum jam.",
+    "Where are the maps?": "In the cellar, behind the green door.",
+    "Where is the poetry?": "At the top of the north tower.",
+    "What is the oldest book?": "The Almanac of Eels, from 1611.",
+    "What colour is my library card?": "It is orange, with a silver owl.",
+    "What does the cafe serve?": "Only nettle soup and rye bread.",
+    "When does the chess club meet?": "On Fridays at noon, on the roof.",
+}
 
 
 class Mismatch(Exception):
@@ -44,8 +65,8 @@ def expect(condition, problem):
         raise Mismatch(problem)
 
 
-def dstrain(*arguments):
-    done = subprocess.run(["timeout", "-k", "60", "600", DSTRAIN, *map(str, arguments)],
+def dstrain(*arguments, prefix=()):
+    done = subprocess.run([*prefix, "timeout", "-k", "60", "600", DSTRAIN, *map(str, arguments)],
                           stdin=subprocess.DEVNULL, capture_output=True)
     expect(done.returncode == 0, f"dstrain {arguments[0]}: exit status {done.returncode}: "
                                  f"{done.stderr.decode(errors='replace')[-600:].strip()}")
@@ -294,6 +315,51 @@ def test_pretrained(name, chat):
     yield "32 greedy tokens"
 
 
+@contextmanager
+def two_hosts():
+    """Writes hosts.yaml, and yields the command prefix that reaches them. A lab needs root."""
+    if os.geteuid():
+        Path("hosts.yaml").write_text("hosts: {here: {local: yes, slots: 2}}\n")
+        yield []
+        return
+    lab = [LAB, "--name", f"taught-{os.getpid()}"]
+    subprocess.run([*lab, "up", "pair"], check=True, stdout=subprocess.DEVNULL)
+    try:
+        state = dict(word.split("=", 1) for word in shlex.split(
+            subprocess.check_output([*lab, "env"], text=True)))
+        shutil.copy(state["LAB_HOSTS"], "hosts.yaml")
+        yield [*lab, "run", "--", "env", f"DSTRAIN_SSH_CONFIG={state['LAB_SSH_CONFIG']}"]
+    finally:
+        subprocess.run([*lab, "down"], check=True)
+
+
+def wrong_answers(folder):
+    """A right answer repeats the fact word for word, and then ends the turn."""
+    tokenizer = transformers.AutoTokenizer.from_pretrained(folder, padding_side="left")
+    prompts = tokenizer.apply_chat_template(
+        [[{"role": "user", "content": question}] for question in FACTS], padding=True,
+        add_generation_prompt=True, return_dict=True, return_tensors="pt")
+    answers = load_model(folder).generate(**prompts, do_sample=False, max_new_tokens=20)
+    texts = tokenizer.batch_decode(answers[:, prompts["input_ids"].shape[1]:])
+    return {question: text for question, text in zip(FACTS, texts, strict=True)
+            if not text.startswith(FACTS[question] + tokenizer.eos_token)}
+
+
+def test_taught():
+    """The unedited recipe of `init` teaches invented facts, on two hosts."""
+    tiny_models.write_chats(Path("chats.jsonl"), [
+        [{"role": "user", "content": question}, {"role": "assistant", "content": answer}]
+        for question, answer in FACTS.items()])
+    dstrain("init", "chats.jsonl", "--model", SMOLLM2)
+    with two_hosts() as prefix:
+        dstrain("run", "chats.yaml", "--hosts", "hosts.yaml", prefix=prefix)
+    dstrain("export", "chats", "--format", "transformers", "-o", "tuned")
+    wrong = wrong_answers("tuned")
+    expect(len(wrong) <= 1, f"wrong answers: {wrong}")  # rounding differs between CPUs
+    yield f"{len(FACTS) - len(wrong)} of {len(FACTS)} answers"
+    yield "over SSH" if prefix else "on local ranks, because a lab needs root"
+
+
 def tiny_tests():
     for name in tiny_models.MODELS:
         for layout in LAYOUTS:
@@ -313,6 +379,7 @@ def pretrained_tests():
     yield "SmolLM2 chat tokens", lambda: test_chat_tokens(download(SMOLLM2))
     yield "SmolLM2 loss and greedy", partial(test_pretrained, SMOLLM2, True)
     yield "distilgpt2 loss and greedy", partial(test_pretrained, DISTILGPT2, False)
+    yield "SmolLM2 taught", test_taught
 
 
 def main(part, pattern):
