@@ -92,7 +92,8 @@ struct sum_rows_call {
 };
 enum { SUM_ROWS_COLUMNS = 128, SUM_ROWS_THREADS = 256 };
 
-/* Softmax cross-entropy, one block per row. Writes loss[i] and correct[i] (1 or 0). */
+/* Softmax cross-entropy, one block per row. Writes loss[i] and correct[i] (1 or 0). A negative
+ * target is ignored: all results of its row are 0. */
 struct cross_entropy_call {
 	const float *logits, *targets;
 	const float *weights;	    /* per class, for the gradients; may be NULL */
@@ -100,6 +101,23 @@ struct cross_entropy_call {
 	float *loss, *correct;
 	uint32_t outputs, stride; /* of a row of logits or gradients */
 	float scale;
+};
+
+/* Lists the targets in all[rows] that are not negative, and their rows, in order. One block. */
+struct find_targets_call {
+	const float *all;
+	float *found;
+	uint32_t *row;
+	uint32_t rows;
+};
+enum { FIND_TARGETS_THREADS = 256 };
+
+/* to[to_row[i]] = from[from_row[i]] for i < rows. A NULL index array stands for i itself. */
+struct copy_rows_call {
+	float *to;
+	const float *from;
+	const uint32_t *to_row, *from_row;
+	uint32_t rows, width;
 };
 
 /* Adds up the results of cross_entropy, with one block of SUM_THREADS for each sum. */
@@ -154,6 +172,8 @@ struct bag_backward_call {
 	X(sum, struct sum_call)                                       \
 	X(sum_rows, struct sum_rows_call)                             \
 	X(cross_entropy, struct cross_entropy_call)                   \
+	X(find_targets, struct find_targets_call)                     \
+	X(copy_rows, struct copy_rows_call)                           \
 	X(score, struct score_call)                                   \
 	X(sparse_linear, struct sparse_linear_call)                   \
 	X(sparse_linear_backward, struct sparse_linear_backward_call) \

@@ -41,6 +41,14 @@ KERNEL(cross_entropy)(struct cross_entropy_call c)
 {
 	__shared__ float room[WARP];
 	uint64_t first = (uint64_t)blockIdx.x * c.stride;
+
+	if (c.targets[blockIdx.x] < 0) { /* the whole block returns, before any barrier */
+		if (threadIdx.x == 0)
+			c.loss[blockIdx.x] = c.correct[blockIdx.x] = 0;
+		for (uint32_t i = threadIdx.x; c.gradients.at && i < c.outputs; i += blockDim.x)
+			store(c.gradients, first + i, 0);
+		return;
+	}
 	uint32_t target = (uint32_t)c.targets[blockIdx.x];
 	const float *z = c.logits + first;
 	float wanted = z[target]; /* read before a barrier, as gradients may overwrite it */
@@ -69,6 +77,39 @@ KERNEL(cross_entropy)(struct cross_entropy_call c)
 			q.x[j] = scale * share;
 		}
 		store4(c.gradients, first + i, c.outputs - i, q);
+	}
+}
+
+/* Each thread counts the targets in its share of the rows, and lists them after those of the
+ * threads before it. */
+KERNEL(find_targets)(struct find_targets_call c)
+{
+	__shared__ uint32_t counts[FIND_TARGETS_THREADS];
+	uint32_t share = (c.rows + FIND_TARGETS_THREADS - 1) / FIND_TARGETS_THREADS;
+	uint32_t begin = threadIdx.x * share, end = begin + share < c.rows ? begin + share : c.rows;
+	uint32_t count = 0, next = 0;
+
+	for (uint32_t i = begin; i < end; i++)
+		count += !(c.all[i] < 0);
+	counts[threadIdx.x] = count;
+	__syncthreads();
+	for (uint32_t i = 0; i < threadIdx.x; i++)
+		next += counts[i];
+	for (uint32_t i = begin; i < end; i++) {
+		if (c.all[i] < 0)
+			continue;
+		c.found[next] = c.all[i];
+		c.row[next++] = i;
+	}
+}
+
+KERNEL(copy_rows)(struct copy_rows_call c)
+{
+	FOR_EACH (i, (uint64_t)c.rows * c.width) {
+		uint64_t row = i / c.width, column = i % c.width;
+
+		c.to[(c.to_row ? c.to_row[row] : row) * c.width + column] =
+			c.from[(c.from_row ? c.from_row[row] : row) * c.width + column];
 	}
 }
 

@@ -31,7 +31,7 @@ KERNEL(dropout)(struct dropout_call d)
 		uint64_t sample = i / pairs, row = sample * d.features;
 		uint32_t first = (uint32_t)(i % pairs) * 2, random[2];
 
-		draw(d.seed, d.stream, d.first * pairs + i, random);
+		draw(d.seed, d.stream, (d.first + sample) * d.draws + i % pairs, random);
 		for (uint32_t j = 0; j < 2; j++)
 			if (first + j < d.features)
 				store(d.y, row + first + j,

@@ -62,3 +62,13 @@ void gpu_sum_rows(struct gpu *gpu, struct sum_rows_call call)
 	second.input.at = first.weighted;
 	sum_in_parts(gpu, second, 1);
 }
+
+void gpu_cross_entropy(struct gpu *gpu, size_t rows, const struct cross_entropy_call *call)
+{
+	enum { WARP = 32, MOST_THREADS = 1024, LEAST_PER_THREAD = 16 };
+	uint32_t threads = WARP;
+
+	while (threads < MOST_THREADS && 2 * threads * LEAST_PER_THREAD <= call->outputs)
+		threads *= 2;
+	gpu_launch(gpu, GPU_cross_entropy, (uint32_t[]){ (uint32_t)rows, 1, 1 }, threads, call);
+}

@@ -23,5 +23,6 @@ void gpu_convert(struct gpu *gpu, struct gpu_array to, struct gpu_array from, ui
 void gpu_relu_backward(struct gpu *gpu, struct gpu_array dy, struct gpu_array y, uint64_t count);
 /* Column sums; see struct sum_rows_call. A stride of 0 means contiguous rows. */
 void gpu_sum_rows(struct gpu *gpu, struct sum_rows_call call);
+void gpu_cross_entropy(struct gpu *gpu, size_t rows, const struct cross_entropy_call *call);
 
 #endif

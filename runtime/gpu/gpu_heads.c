@@ -137,6 +137,23 @@ size_t gpu_heads_temp_bytes(const struct gpu_heads *h)
 	return pass_of(NULL, h, NULL).temp_bytes;
 }
 
+size_t gpu_heads_most_temp_bytes(const struct gpu_heads *h)
+{
+	struct gpu_heads shorter = *h;
+	size_t most = gpu_heads_temp_bytes(h);
+
+	/* Of the lengths with the same padded length, those that are padded need the most. */
+	for (size_t end = ATTENTION_ALIGN; end <= padded(h->positions); end += ATTENTION_ALIGN) {
+		size_t bytes;
+
+		shorter.positions = end - 1;
+		gpu_heads_plan(&shorter, !h->keeps);
+		bytes = gpu_heads_temp_bytes(&shorter);
+		most = bytes > most ? bytes : most;
+	}
+	return most;
+}
+
 /* Copies one of the caller's tensors to the pass's padded array, or back, unless they are the same.
  */
 static void pad(const struct pass *pass, void *tensor, void *array, size_t parts, bool back)

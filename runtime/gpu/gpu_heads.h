@@ -28,6 +28,10 @@ void gpu_heads_plan(struct gpu_heads *heads, bool forward_only);
 /* Neither size decreases with the number of samples. */
 size_t gpu_heads_kept_bytes(const struct gpu_heads *heads);
 size_t gpu_heads_temp_bytes(const struct gpu_heads *heads);
+/* The largest temporary memory for any number of positions up to heads->positions. Fewer positions
+ * may need more, for padding or wider bands. They are planned as forward_only unless heads->keeps.
+ */
+size_t gpu_heads_most_temp_bytes(const struct gpu_heads *heads);
 
 /* Sets y from qkv. */
 void gpu_heads_forward(struct gpu *gpu, const struct gpu_heads *heads);

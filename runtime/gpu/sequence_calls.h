@@ -105,6 +105,7 @@ struct attention_softmax_call {
 struct dropout_call {
 	struct gpu_array y, x; /* [samples][features] */
 	uint64_t seed, stream, first;
+	uint64_t draws; /* per sample; a shortened sample does not use all */
 	uint32_t samples, features, threshold;
 	float scale;
 };

@@ -17,6 +17,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/rng.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/model/head.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
 #include "runtime/optim/optim.h"
@@ -79,6 +80,7 @@ static const struct test_model test_models[] = {
 	  { CONV, LAYER(batch_norm, batch_norm_params, 1e-5, 0.1, false), OUTPUT } },
 	{ "group_norm", &images, { CONV, LAYER(group_norm, group_norm_params, 2, 1e-5), OUTPUT } },
 	{ "embedding", &tokens, { EMBEDDING, TIED } },
+	{ "lm_head", &tokens, { EMBEDDING, LAYER(lm_head, head_params, VOCABULARY, NULL, 0.25) } },
 	{ "positional_embedding", &tokens,
 	  { EMBEDDING, LAYER(positional_embedding, position_params, 0.25), TIED } },
 	{ "attention", &tokens,
@@ -102,6 +104,8 @@ static int build_test_model(const void *params, const struct model_env *env,
 	for (size_t i = 0; test->layers[i].type; i++) {
 		const char *type = test->layers[i].type, *next = test->layers[i + 1].type;
 
+		if (strcmp(type, "lm_head") == 0)
+			return model_add_head(builder, type, test->layers[i].params, err);
 		if (next && strcmp(next, "add") == 0)
 			mark = model_mark(builder);
 		if (strcmp(type, "add") == 0

@@ -8,6 +8,15 @@
 #include "runtime/gpu/gpu_array.h"
 #include "runtime/model/layer.h"
 
+/* Arguments of a head that is fused with its loss; see head.h. */
+struct gpu_head_call {
+	const float *in, *targets;
+	size_t count;	       /* targets other than BATCH_IGNORED */
+	float scale;	       /* multiplies the gradients */
+	float *din;	       /* NULL: no gradients are computed */
+	float *loss, *correct; /* [count] results; see struct cross_entropy_call */
+};
+
 struct gpu_layer {
 	const char *name;
 	bool varies;	  /* its kernel arguments change with every training step */
@@ -22,6 +31,8 @@ struct gpu_layer {
 	void (*forward)(const struct layer_call *call, const float *in, float *out);
 	void (*backward)(const struct layer_call *call, const float *in, const float *out,
 			 float *dout, float *din);
+	/* Replaces forward and backward in a fused head. It is never captured in a CUDA graph. */
+	void (*evaluate)(const struct layer_call *call, const struct gpu_head_call *head);
 };
 
 /* Attach the element type to a call's in or din, its out, and its dout. */

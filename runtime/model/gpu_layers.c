@@ -7,7 +7,7 @@
 
 /* clang-format off */
 #define GPU_LAYERS(X) \
-	X(linear) X(embedding_bag) \
+	X(linear) X(lm_head) X(embedding_bag) \
 	X(embedding) X(positional_embedding) X(layer_norm) X(attention) X(dropout) \
 	X(relu) X(tanh) X(sigmoid) X(gelu) \
 	X(flatten) X(add) \
@@ -33,13 +33,12 @@ int gpu_layers_support(const struct model *model, struct error *err)
 {
 	if (model->env.lora.rank)
 		return error_set(err, "LoRA is not supported on GPUs");
-	if (model->env.masked)
-		return error_set(err, "chats are not supported on GPUs");
+	if (model->env.extends && model_has_head(model))
+		return error_set(err, "this model cannot generate text on a GPU");
 	for (size_t i = 0; i < model->stage_count; i++) {
 		const struct layer *layer = model->stages[i].layer;
 
-		/* On a GPU, presets replace a fused head by a linear layer. */
-		if (!layer->evaluate && !gpu_layer_find(layer->entry.name))
+		if (!gpu_layer_find(layer->entry.name))
 			return error_set(err, "'%s' layers are not supported on GPUs",
 					 layer->entry.name);
 	}

@@ -157,7 +157,8 @@ static bool repeats(const struct model *model, enum gpu_pass pass, const struct 
 {
 	bool fetches = pass == GPU_BACKWARD && !batch->partial && !model->resident->keeps_gradient;
 
-	if (model->env.sparse || fetches)
+	/* The lengths of shortened batches vary too much for their graphs to be reused. */
+	if (model->env.sparse || fetches || (batch->length && batch->length < model_labels(model)))
 		return false;
 	for (size_t i = 0; i < model->stage_count; i++)
 		if ((batch->training && model->stages[i].on_gpu->varies) ||
@@ -262,17 +263,19 @@ static void round_weights(struct model *model)
 void gpu_model_load(struct model *model, const float *weight, const struct batch *batch)
 {
 	struct gpu *gpu = model->env.gpu;
-	size_t features = batch->count * shape_count(&model->env.input);
+	size_t features = batch->length ? batch->length : shape_count(&model->env.input);
+	size_t labels = batch->length ? batch->length : model_labels(model);
 	struct error err;
 
 	load_weights(model, weight);
 	round_weights(model);
 	if (!batch->rows)
-		gpu_up(gpu, GPU_COMPUTE, model->resident->x, batch->x, features * sizeof(float));
+		gpu_up(gpu, GPU_COMPUTE, model->resident->x, batch->x,
+		       batch->count * features * sizeof(float));
 	else if (gpu_rows_load(model->resident->sparse, batch->rows, batch->count, &err) < 0)
 		gpu_fail(gpu);
 	gpu_up(gpu, GPU_COMPUTE, model->resident->targets, batch->targets,
-	       batch->count * model_labels(model) * sizeof(float));
+	       batch->count * labels * sizeof(float));
 }
 
 float *gpu_model_weight(const struct model *model)
@@ -329,29 +332,25 @@ static void add_up_rows(const struct model *model, const struct loss_call *call,
 
 static void cross_entropy(struct model *model, const struct loss_call *call, struct score *score)
 {
-	enum { WARP = 32, MOST_THREADS = 1024, LEAST_PER_THREAD = 16 };
 	const struct stage *last = &model->stages[model->stage_count - 1];
 	struct gpu *gpu = model->env.gpu;
 	float *loss = model->resident->rows;
 	float *weights = call->weights ? model->resident->class_weights : NULL;
-	uint32_t threads = WARP;
 
-	while (threads < MOST_THREADS && 2 * threads * LEAST_PER_THREAD <= call->outputs)
-		threads *= 2;
 	if (weights)
 		gpu_up(gpu, GPU_COMPUTE, weights, call->weights,
 		       model->env.classes * sizeof(float));
-	gpu_launch(gpu, GPU_cross_entropy, (uint32_t[]){ (uint32_t)call->rows, 1, 1 }, threads,
-		   &(struct cross_entropy_call){
-			   .logits = call->logits,
-			   .targets = call->targets,
-			   .weights = weights,
-			   .gradients = gpu_array(call->dlogits, last->gradient_bf16),
-			   .loss = loss,
-			   .correct = loss + call->rows,
-			   .outputs = (uint32_t)call->outputs,
-			   .stride = (uint32_t)(last->stride ? last->stride : call->outputs),
-			   .scale = call->scale });
+	gpu_cross_entropy(gpu, call->rows,
+			  &(struct cross_entropy_call){
+				  .logits = call->logits,
+				  .targets = call->targets,
+				  .weights = weights,
+				  .gradients = gpu_array(call->dlogits, last->gradient_bf16),
+				  .loss = loss,
+				  .correct = loss + call->rows,
+				  .outputs = (uint32_t)call->outputs,
+				  .stride = (uint32_t)(last->stride ? last->stride : call->outputs),
+				  .scale = call->scale });
 	add_up_rows(model, call, score);
 }
 
@@ -378,6 +377,15 @@ void gpu_model_loss(struct model *model, const struct loss_call *call, const flo
 		cross_entropy(model, call, score);
 	else
 		on_host(model, call, targets, score);
+}
+
+void gpu_model_head(struct model *model, const struct layer_call *call, struct gpu_head_call head,
+		    struct score *score)
+{
+	head.loss = model->resident->rows;
+	head.correct = head.loss + head.count;
+	model->stages[model->stage_count - 1].on_gpu->evaluate(call, &head);
+	add_up_rows(model, &(struct loss_call){ .rows = head.count }, score);
 }
 
 void gpu_model_fetch(struct model *model, size_t stage, float *grad)

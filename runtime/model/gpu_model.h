@@ -7,9 +7,11 @@
 #include <stdint.h>
 
 struct batch;
+struct gpu_head_call;
 struct gpu_mirror;
 struct gpu_ring;
 struct error;
+struct layer_call;
 struct loss_call;
 struct model;
 struct device_rows;
@@ -60,6 +62,9 @@ struct batch gpu_model_batch(const struct model *model, const struct batch *batc
 const struct device_rows *gpu_model_rows(const struct model *model); /* NULL: dense samples */
 /* Evaluates the loss on device arrays; `targets` is the host copy. */
 void gpu_model_loss(struct model *model, const struct loss_call *call, const float *targets,
+		    struct score *score);
+/* Runs the fused head, for which it sets head.loss and head.correct, and adds to the score. */
+void gpu_model_head(struct model *model, const struct layer_call *call, struct gpu_head_call head,
 		    struct score *score);
 /* Copies a stage's gradient to the host's `grad`, overlapping the backward pass of earlier stages.
  */

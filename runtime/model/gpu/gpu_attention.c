@@ -35,7 +35,9 @@ static void plan_attention(const void *params, const struct shape *input,
 	plan->workspace_bytes = 0;
 	plan->scratch_bytes = 4 * sample_bytes(&heads);
 	plan->kept_bytes = gpu_heads_kept_bytes(&heads);
-	plan->temp_bytes = gpu_heads_temp_bytes(&heads) + env->max_batch * plan->scratch_bytes;
+	plan->temp_bytes =
+		(env->masked ? gpu_heads_most_temp_bytes : gpu_heads_temp_bytes)(&heads) +
+		env->max_batch * plan->scratch_bytes;
 }
 
 static struct gpu_heads heads_of(const struct layer_call *call)

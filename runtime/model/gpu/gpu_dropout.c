@@ -27,6 +27,7 @@ static void apply(const struct layer_call *call, struct gpu_array from, struct g
 						.seed = call->rng.seed,
 						.stream = call->rng.stream,
 						.first = call->first,
+						.draws = (shape_count(&call->plan->output) + 1) / 2,
 						.samples = (uint32_t)call->batch,
 						.features = (uint32_t)call->inputs,
 						.threshold = (uint32_t)(dropout->rate * 0x1p32),

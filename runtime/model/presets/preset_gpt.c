@@ -117,7 +117,7 @@ static int add_head(const struct gpt_params *gpt, const struct model_env *env,
 	struct head_params fused = { .outputs = env->vocabulary, .tie = "wte.weight" };
 	struct linear_params head = { .outputs = env->vocabulary, .tie = "wte.weight" };
 
-	if (gpt->positions && !env->gpu)
+	if (gpt->positions)
 		return model_add_head(builder, "lm_head", &fused, err);
 	if (model_add(builder, "lm_head", "linear", &head, err) < 0)
 		return -1;

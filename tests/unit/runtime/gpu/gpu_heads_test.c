@@ -291,6 +291,31 @@ static void memory_grows_linearly_with_the_context(void **state)
 	}
 }
 
+static void planned_memory_suffices_for_every_shorter_length(void **state)
+{
+	static const size_t contexts[] = { 5, 64, 131, 1024, 2056, 4096 };
+
+	(void)state;
+	for (size_t i = 0; i < 4 * ARRAY_SIZE(contexts); i++) {
+		struct gpu_heads full = { .samples = 3,
+					  .positions = contexts[i / 4],
+					  .heads = 12,
+					  .width = 64,
+					  .causal = true,
+					  .bf16 = i & 1 },
+				 h;
+		size_t most;
+
+		gpu_heads_plan(&full, i & 2);
+		most = gpu_heads_most_temp_bytes(&full);
+		for (h = full; h.positions > 0; h.positions--) {
+			gpu_heads_plan(&h, !full.keeps);
+			assert_true(gpu_heads_temp_bytes(&h) <= most);
+			assert_true(gpu_heads_kept_bytes(&h) <= gpu_heads_kept_bytes(&full));
+		}
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -301,6 +326,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(large_scores_stay_accurate_in_bf16),
 		cmocka_unit_test(overflowing_scores_give_nan_in_bf16),
 		cmocka_unit_test(memory_grows_linearly_with_the_context),
+		cmocka_unit_test(planned_memory_suffices_for_every_shorter_length),
 	};
 
 	(void)argc;
