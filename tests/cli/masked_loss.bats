@@ -59,3 +59,40 @@ llama() { # NAME TIE
 	./dstrain report run -o report.html
 	grep -Eq '<dt>Perplexity</dt><dd[^>]*>[0-9]' report.html
 }
+
+on_gpus() { # COMMAND...
+	GPU_NUMBER=3 LD_LIBRARY_PATH=$("$REPO/tests/gpu/played") "$@"
+}
+
+@test "GPT-2 trains on 3 GPUs as on the CPU, resumes on the other device, and generates text" {
+	local cuda=(--set train.device=cuda --set train.precision=float32)
+
+	"$helper" write
+	recipe "{preset: gpt, layers: 1, width: 8, heads: 2, positions: 160, dropout: 0.1}"
+	train --quiet --run-dir cpu --hosts local:1
+	on_gpus train --run-dir gpus --hosts local:3 "${cuda[@]}" --set train.micro_batch=1 2>said
+	grep -q "3 of 3 ranks compute on GPUs" said
+	train --quiet --run-dir moved --hosts local:2 --set train.steps=1
+	on_gpus ./dstrain resume moved --quiet --hosts local:3 "${cuda[@]}" --set train.steps=4
+	on_gpus ./dstrain eval gpus --json >eval.json
+	python3 - <<-'END'
+		import json, math
+		def scores(run):
+		    rows = [json.loads(line) for line in open(run + "/metrics.jsonl")]
+		    rows = [row for row in rows if row["kind"] == "step"]
+		    final = json.load(open(run + "/result.json"))["model"]
+		    tokens = [row["tokens_per_s"] * row["step_s"] for row in rows]
+		    steps = [row[key] for row in rows for key in ("loss", "epoch_targets")]
+		    return [*steps, *tokens, final["accuracy"], final["perplexity"]]
+		wanted = scores("cpu")
+		assert len(wanted) == 14
+		for run in "gpus", "moved":
+		    for a, b in zip(scores(run), wanted, strict=True):
+		        assert math.isclose(a, b, rel_tol=1e-4), (run, a, b)
+		assert math.isclose(json.load(open("eval.json"))["perplexity"], wanted[-1], rel_tol=1e-4)
+	END
+	./dstrain sample cpu --prompt abc --tokens 5 >cpu.txt
+	on_gpus ./dstrain sample gpus --prompt abc --tokens 5 >gpus.txt 2>said
+	cmp cpu.txt gpus.txt
+	grep -q "using the CPU: this model cannot generate text on a GPU" said
+}
