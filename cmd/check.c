@@ -159,7 +159,8 @@ static void print_gpus(const struct job *job)
 }
 
 static void check_print_text(const struct job_load *load, const struct model *model, size_t ranks,
-			     size_t hosts, const struct check_flags *flags)
+			     size_t hosts, const struct chats *chats,
+			     const struct check_flags *flags)
 {
 	struct buf out = { 0 };
 
@@ -179,6 +180,7 @@ static void check_print_text(const struct job_load *load, const struct model *mo
 			       load->path && !job_data_on_hosts(&load->job)
 				       ? "; `dstrain plan` predicts the choice"
 				       : "");
+		fputs(buf_text(&chats->text), stdout);
 		printf("%s: ok\n", load->path ? flags->common.operands[0] : load->command);
 	}
 }
@@ -294,12 +296,10 @@ static int check_main(const struct flags *common)
 	if (status == EXIT_DONE)
 		job_load_advise(&load, ranks);
 	job_load_report(&load);
-	if (status == EXIT_DONE && !flags->common.json && !flags->common.quiet && !flags->print)
-		fputs(buf_text(&chats.text), stdout);
 	if (flags->common.json)
 		check_print_json(&load, model, ranks, &chats);
 	else if (status == EXIT_DONE)
-		check_print_text(&load, model, ranks, hosts, flags);
+		check_print_text(&load, model, ranks, hosts, &chats, flags);
 	json_free(chats.report);
 	buf_release(&chats.text);
 	model_free(model);

@@ -2,6 +2,7 @@
 #include "cmd/layers.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/train/job_load.h"
@@ -11,6 +12,7 @@
 #include "runtime/model/model.h"
 
 enum { TEXT = 32 };
+enum { SHORT_TABLE = 40 }; /* rows; a longer table shows repeated blocks only once */
 
 static double total(const struct job_memory *memory)
 {
@@ -26,29 +28,105 @@ static void add_costs(struct table *table, size_t parameters, double flops, doub
 	table_add(table, "%s", units_show_bytes(text, sizeof(text), bytes));
 }
 
+/* Returns the length of a prefix such as "h.3", or 0 if the layer is not in a numbered block. */
+static size_t block_prefix(const char *name)
+{
+	for (const char *dot = name; (dot = strchr(dot, '.')); dot++) {
+		size_t digits = strspn(dot + 1, "0123456789");
+
+		if (digits && dot[1 + digits] == '.')
+			return (size_t)(dot - name) + 1 + digits;
+	}
+	return 0;
+}
+
+/* Counts the rows from `first` to the end of its block; 1 if it is not in a block. */
+static size_t block_rows(const struct model *model, size_t first)
+{
+	struct model_row head, row;
+	size_t count = 1, prefix = model_row(model, first, &head) ? block_prefix(head.name) : 0;
+
+	while (prefix && model_row(model, first + count, &row) &&
+	       strncmp(row.name, head.name, prefix + 1) == 0)
+		count++;
+	return count;
+}
+
+/* True if the rows differ only in their blocks and their memory. */
+static bool rows_match(const struct model *model, size_t i, size_t k)
+{
+	char shapes[2][SHAPE_TEXT];
+	struct model_row a, b;
+
+	return model_row(model, i, &a) && model_row(model, k, &b) && block_prefix(a.name) &&
+	       strcmp(a.name + block_prefix(a.name), b.name + block_prefix(b.name)) == 0 &&
+	       strcmp(a.layer, b.layer) == 0 && a.relu == b.relu && a.parameters == b.parameters &&
+	       a.flops == b.flops &&
+	       strcmp(shape_show(shapes[0], &a.output), shape_show(shapes[1], &b.output)) == 0;
+}
+
+/* Counts the copies that follow the block of `rows` rows at `first`. */
+static size_t count_repeats(const struct model *model, size_t first, size_t rows)
+{
+	size_t matched = 0;
+
+	while (rows_match(model, first + matched % rows, first + rows + matched))
+		matched++;
+	return matched / rows;
+}
+
+static struct model_row sum_rows(const struct model *model, size_t first, size_t count)
+{
+	struct model_row sum = { 0 }, row;
+
+	for (size_t i = 0; i < count && model_row(model, first + i, &row); i++) {
+		sum.parameters += row.parameters;
+		sum.flops += row.flops;
+		sum.bytes += row.bytes;
+	}
+	return sum;
+}
+
+/* Adds the block at `first`, and one row for its copies. Returns the index of the next row. */
+static size_t add_block(struct table *table, const struct model *model, size_t first)
+{
+	struct model_row row;
+	size_t rows = block_rows(model, first), end = first + rows;
+	size_t repeats =
+		model_row(model, SHORT_TABLE, &row) ? count_repeats(model, first, rows) : 0;
+
+	for (size_t i = first; i < end && model_row(model, i, &row); i++) {
+		char shape[SHAPE_TEXT];
+
+		table_add(table, "%s", row.name);
+		table_add(table, "%s%s", row.layer, row.relu ? " + relu" : "");
+		table_add(table, "%s", shape_show(shape, &row.output));
+		add_costs(table, row.parameters, row.flops, (double)row.bytes);
+	}
+	if (repeats < 2)
+		return end;
+	row = sum_rows(model, end, repeats * rows);
+	table_add(table, "...");
+	table_add(table, "%zu more such blocks", repeats);
+	table_add(table, "%s", "");
+	add_costs(table, row.parameters, row.flops, (double)row.bytes);
+	return end + repeats * rows;
+}
+
 static void layers_print_table(const struct model *model)
 {
 	static const char *const heads[] = { "layer", "kind",	"output", "parameters",
 					     "FLOPs", "memory", NULL };
 	struct table table = { .align = "lllrrr" };
-	double flops = 0, bytes = 0;
-	struct model_row row;
+	struct model_row all = sum_rows(model, 0, SIZE_MAX), row;
 
 	table_head(&table, heads);
-	for (size_t i = 0; model_row(model, i, &row); i++) {
-		char shape[SHAPE_TEXT];
-
-		table_add(&table, "%s", row.name);
-		table_add(&table, "%s%s", row.layer, row.relu ? " + relu" : "");
-		table_add(&table, "%s", shape_show(shape, &row.output));
-		add_costs(&table, row.parameters, row.flops, (double)row.bytes);
-		flops += row.flops;
-		bytes += (double)row.bytes;
-	}
+	for (size_t i = 0; model_row(model, i, &row);)
+		i = add_block(&table, model, i);
 	table_add(&table, "all");
 	table_add(&table, "loss %s", model_loss_name(model));
 	table_add(&table, "%s", "");
-	add_costs(&table, model_count(model), flops, bytes);
+	add_costs(&table, model_count(model), all.flops, (double)all.bytes);
 	output_table(&table);
 	table_release(&table);
 }

@@ -1,6 +1,7 @@
 /* Writes a recipe that fine-tunes a pretrained language model with LoRA. */
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/init/draft.h"
@@ -26,7 +27,27 @@ enum {
 enum { BYTES_PER_CONTEXT = 200 }; /* leaves a few sequences in the held-out twentieth of a text */
 enum { FEWEST_HELD_OUT = 40 };	  /* with fewer chats than this, all are trained on */
 
-enum content { PLAIN_TEXT, DOCUMENTS, CHATS };
+enum content { PLAIN_TEXT, DOCUMENTS, CHATS, TABLE };
+
+/* Classifies a file whose first line is not a JSON object. The chat format explains what is wrong
+ * with other JSON. */
+static enum content detect_structure(const char *path, const char *text)
+{
+	static const char blanks[] = " \t\r\n";
+	static const char header[] = "abcdefghijklmnopqrstuvwxyz0123456789_\",;\t";
+	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+	const char *ending = name + draft_stem(name), *start = text + strspn(text, blanks);
+	const char *second = *start ? start + 1 + strspn(start + 1, blanks) : start;
+	size_t length = strcspn(start, "\r\n"), separator = strcspn(start, ",;\t");
+
+	if (strncasecmp(ending, ".json", 5) == 0 || (*start == '{' && *second == '"') ||
+	    (*start == '[' && *second == '{'))
+		return CHATS;
+	if (strncasecmp(ending, ".csv", 4) == 0 || strncasecmp(ending, ".tsv", 4) == 0 ||
+	    (strspn(start, header) == length && separator + 1 < length))
+		return TABLE;
+	return PLAIN_TEXT;
+}
 
 /* Examines the first record. *records counts those at the start of the file, up to FEWEST_HELD_OUT.
  * Errors are left to the data format. */
@@ -48,30 +69,40 @@ static enum content detect_content(const char *path, size_t *records)
 	     *records < FEWEST_HELD_OUT && json_lines_next(&lines, &record, &ignored) > 0;
 	     ++*records) {
 		bool chat = json_line_refuse_chat(record, path, &ignored) < 0 ||
-			    (json_get(record, "prompt") && json_get(record, "completion"));
+			    (json_get(record, "prompt") && json_get(record, "completion")) ||
+			    (json_get(record, "instruction") && json_get(record, "output"));
 
 		if (*records == 0)
 			content = chat ? CHATS : DOCUMENTS;
 		json_free(record);
 	}
+	if (content == PLAIN_TEXT)
+		content = detect_structure(path, buf_text(&text));
 	text_stream_release(&stream);
 	buf_release(&text);
 	return content;
 }
 
-static void add_data(struct draft *draft)
+static int add_data(struct draft *draft, struct error *err)
 {
 	const char *given = draft_given(draft, "data.format");
 	size_t records;
 	enum content content = detect_content(draft->path, &records);
 	bool chat = given ? strcmp(given, "chat") == 0 : content == CHATS;
 
+	if (content == TABLE && !given)
+		return error_set(err,
+				 "'%s' is a table, but --model needs JSON Lines or plain text; to "
+				 "convert it, see \"Other layouts\" in `man dstrain-data`, or pass "
+				 "--set data.format=text to train on it as it is",
+				 draft->path);
 	draft->format = chat ? "chat" : "text";
 	draft_add(&draft->data, chat ? "only the answers are trained" : NULL, "  format: %s",
 		  draft->format);
 	draft_add_files(draft, chat && records < FEWEST_HELD_OUT ? "0" : "0.05");
 	if (!chat && content == DOCUMENTS)
 		draft_jsonl_fields(draft);
+	return 0;
 }
 
 static void add_model(struct draft *draft, const char *model)
@@ -162,9 +193,8 @@ int draft_pretrained(struct draft *draft, const char *model, struct dataset *tra
 	if (!draft->path || draft->label)
 		return error_set(err, "--model needs a file of chats or text, and cannot be "
 				      "combined with --label");
-	if (draft_shards(draft, err) < 0)
+	if (draft_shards(draft, err) < 0 || add_data(draft, err) < 0)
 		return -1;
-	add_data(draft);
 	add_model(draft, model);
 	status = add_context(draft, err) < 0 ? -1 : load_draft(draft, &load, err);
 	if (status == 0)

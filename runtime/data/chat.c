@@ -63,7 +63,7 @@ struct occurrences {
 };
 
 struct statistics {
-	struct occurrences kept, truncated, without_targets, unterminated;
+	struct occurrences kept, truncated, unanswered, beyond_context, unterminated, empty;
 	size_t targets;
 };
 
@@ -161,13 +161,17 @@ static void keep_sample(struct dataset *out, const uint8_t *start, const char *p
 	size_t targets = chat_record_targets(&record, out->labels);
 
 	if (targets == 0) {
-		occur(&statistics->without_targets, path, record.line);
+		occur(chat_record_targets(&record, SIZE_MAX) ? &statistics->beyond_context
+							     : &statistics->unanswered,
+		      path, record.line);
 		return;
 	}
 	if (targets < chat_record_targets(&record, SIZE_MAX))
 		occur(&statistics->truncated, path, record.line);
 	if (record.flags & CHAT_UNTERMINATED)
 		occur(&statistics->unterminated, path, record.line);
+	if (record.flags & CHAT_EMPTY)
+		occur(&statistics->empty, path, record.line);
 	occur(&statistics->kept, path, record.line);
 	statistics->targets += targets;
 	out->pieces = xgrow(out->pieces, out->piece_count, sizeof(*out->pieces));
@@ -220,21 +224,29 @@ static int add_notes(struct dataset *out, const struct statistics *statistics, e
 		     const char *path, struct error *err)
 {
 	const char *split = part == DATA_TRAIN ? "training" : "test";
-	size_t total = out->count + statistics->without_targets.count;
+	size_t total = out->count + statistics->unanswered.count + statistics->beyond_context.count;
 	struct buf notes = { 0 };
 
 	if (total == 0)
 		return error_set(err, "'%s' has no %s conversations", path, split);
-	if (out->count == 0)
+	if (statistics->unanswered.count == total)
 		return error_set(
 			err,
-			"no %s sample in '%s' has an answer within the context of %zu "
-			"tokens; check that answers have the role 'assistant', or increase "
-			"data.context",
-			split, path, out->labels);
+			"no %s conversation in '%s' has an assistant message to train on; "
+			"answers must have the role 'assistant' and follow another message",
+			split, path);
+	if (out->count == 0)
+		return error_set(err,
+				 "no %s sample in '%s' has an answer within the context of %zu "
+				 "tokens; increase data.context",
+				 split, path, out->labels);
 	add_note(&notes, &statistics->truncated, split, total,
 		 "truncating answers that exceed data.context");
-	add_note(&notes, &statistics->without_targets, split, total,
+	add_note(&notes, &statistics->unanswered, split, total,
+		 "skipping conversations that have no assistant message to train on");
+	add_note(&notes, &statistics->empty, split, total,
+		 "answers are empty, so the model will learn to say nothing");
+	add_note(&notes, &statistics->beyond_context, split, total,
 		 "skipping samples that have no answer within data.context");
 	add_note(&notes, &statistics->unterminated, split, total,
 		 "answers have no end token, so the model will not learn to stop; check the chat "
@@ -360,7 +372,8 @@ struct json *chat_report(const struct part *format, uint64_t seed, struct error 
 		json_add_count(report, "samples", train.count);
 		json_add_count(report, "targets", statistics.targets);
 		json_add_count(report, "truncated", statistics.truncated.count);
-		json_add_count(report, "without_targets", statistics.without_targets.count);
+		json_add_count(report, "without_targets",
+			       statistics.unanswered.count + statistics.beyond_context.count);
 		json_add(report, "example", report_example(&train, &statistics.kept));
 	}
 	dataset_release(&train);

@@ -83,7 +83,8 @@ counts() { # [FLAGS]
 	assert_equal "$(counts --set data.train=shards --set data.context=13)" "2 8 1 2"
 	run -0 ./dstrain check recipe.yaml --set data.train=shards --set data.context=13 --set train.batch=1
 	assert_output --partial "(1 of 4 training samples, first at $PWD/shards/1.jsonl.gz:2)"
-	assert_output --partial "(2 of 4 training samples, first at $PWD/shards/2.jsonl.zst:2)"
+	assert_output --partial "within data.context (1 of 4 training samples, first at $PWD/shards/2.jsonl.zst:2)"
+	assert_output --partial "no assistant message to train on (1 of 4 training samples, first at $PWD/shards/2.jsonl.zst:3)"
 	run -2 ./dstrain check recipe.yaml --set data.context=3
 	assert_output --partial "has an answer within the context of 3 tokens"
 }
@@ -97,6 +98,13 @@ counts() { # [FLAGS]
 	done <<-'END'
 		{"messages": [|
 		{"text": "a"}|expected the list 'messages'
+		[{"messages": []}]|expected one JSON object on each line, but found an array
+		{"instruction": "a", "input": "", "output": "b"}|the Alpaca layout
+		{"conversations": [{"from": "human", "value": "a"}]}|the ShareGPT layout
+		{"system": "a", "messages": [{"role": "user", "content": "b"}]}|the field 'system' would be ignored
+		{"system": "a", "prompt": "b", "completion": "c"}|the field 'system' would be ignored
+		{"messages": [{"role": "Assistant", "content": "a"}]}|message 1 has the unknown role 'Assistant'
+		{"messages": [{"role": "assistant", "content": "", "tool_calls": [{}]}]}|message 1 has 'tool_calls', which
 		{"messages": []}|the conversation has no messages
 		{"messages": [{"from": "human", "value": "a"}]}|message 1 must be an object with the string 'role'
 		{"messages": [{"role": "user", "content": ["a"]}]}|message 1 must have the string 'content'
@@ -104,6 +112,23 @@ counts() { # [FLAGS]
 	run -1 train
 	assert_output --partial "chats.jsonl:3: message 1"
 	assert [ ! -e run ]
+}
+
+@test "empty and missing answers are reported, and a template may have roles of its own" {
+	begin_chat
+	{ conversation q a && conversation q ''; } >chats.jsonl
+	run -0 sample
+	assert_output --partial "say nothing (1 of 2 training samples, first at $PWD/chats.jsonl:2)"
+	conversation q a | sed s/assistant/critic/ >chats.jsonl
+	run -2 ./dstrain check recipe.yaml
+	assert_output --partial "message 2 has the unknown role 'critic'"
+	echo '{{ messages | selectattr("role", "eq", "critic") | list }}' >model/chat_template.jinja
+	run -2 ./dstrain check recipe.yaml
+	assert_output --partial "has an assistant message to train on"
+	refute_output --partial data.context
+	printf '{a\n{}\n{b\n\n{c\n' >chats.jsonl
+	run -2 ./dstrain check recipe.yaml
+	assert_output --regexp "chats.jsonl:1: invalid JSON.*at least 2 more invalid lines"
 }
 
 @test "a template that fails, loops or grows without limit is stopped" {
@@ -159,4 +184,13 @@ counts() { # [FLAGS]
 	assert_output --partial "inputs have changed"
 	./dstrain resume run --quiet --set train.steps=4 --allow-changes
 	assert_equal "$(find run/tokens -type f | wc -l)" 3
+}
+
+@test "check shows repeated blocks once, and the sample after them" {
+	begin_chat
+	run -0 ./dstrain check recipe.yaml --set model.layers=30
+	((${#lines[@]} < 30))
+	assert_output --regexp "h\.0\.mlp\.add.*29 more such blocks +$((29 * 872)) .*ln_f.*memory per rank.*sample from"
+	run -0 ./dstrain check recipe.yaml --set model.layers=3
+	assert_line --partial h.2.attn
 }

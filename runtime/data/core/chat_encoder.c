@@ -19,6 +19,8 @@
 #include "runtime/data/text/text_stream.h"
 #include "runtime/data/text/tokenizer.h"
 
+#define CONVERT "; to convert it, see \"Other layouts\" in `man dstrain-data`"
+
 struct conversion {
 	struct chat_encoder *encoder;
 	const char *path;
@@ -39,6 +41,7 @@ static uint32_t mark_answers(const struct conversion *c, const struct json *part
 	for (size_t i = 0; i < json_size(parts); i++) {
 		size_t length = strlen(json_text(json_at(parts, i)));
 		bool is_answer = i % 2, terminated = false;
+		size_t first = next;
 
 		end += length;
 		if (length == 0)
@@ -51,6 +54,8 @@ static uint32_t mark_answers(const struct conversion *c, const struct json *part
 		}
 		if (is_answer && !terminated)
 			flags |= CHAT_UNTERMINATED;
+		else if (is_answer && next - first == 1)
+			flags |= CHAT_EMPTY;
 	}
 	for (; next < c->tokens.count; next++)
 		chat_record_put_token(out, token[next].id, false);
@@ -129,18 +134,61 @@ static int add_conversation(struct conversion *c, const char *start, struct erro
 	return status;
 }
 
+/* True if the record has a system prompt that is not among its messages. */
+static bool has_stray_system(const struct json *record)
+{
+	const struct json *messages = json_get(record, "messages");
+	const struct json *first = json_at(messages ? messages : json_get(record, "prompt"), 0);
+	const char *system = json_get_text(record, "system"), *role = json_get_text(first, "role");
+
+	return system && system[0] && !(role && strcmp(role, "system") == 0);
+}
+
+static int refuse_layout(const struct json *record, struct error *err)
+{
+	if (json_get(record, "instruction") && json_get(record, "output"))
+		return error_set(err, "the Alpaca layout (instruction, input, output) is not "
+				      "supported" CONVERT);
+	if (json_get(json_at(json_get(record, "conversations"), 0), "from"))
+		return error_set(err, "the ShareGPT layout (conversations, from, value) is not "
+				      "supported" CONVERT);
+	return error_set(err, "expected the list 'messages', or 'prompt' and 'completion' as two "
+			      "strings or two lists of messages");
+}
+
 static int add_record(struct conversion *c, const struct json *record, const char *start,
 		      struct error *err)
 {
 	const struct json *prompt = json_get(record, "prompt");
 	const struct json *completion = json_get(record, "completion");
+	bool has_messages = json_list(json_get(record, "messages")) ||
+			    (json_list(prompt) && json_list(completion));
 
-	if (json_list(json_get(record, "messages")) || (json_list(prompt) && json_list(completion)))
+	if (!has_messages && !(json_text(prompt) && json_text(completion)))
+		return refuse_layout(record, err);
+	if (has_stray_system(record))
+		return error_set(err, "the field 'system' would be ignored; move its text to a "
+				      "first message with the role 'system', or to the prompt");
+	if (has_messages)
 		return add_conversation(c, start, err);
-	if (json_text(prompt) && json_text(completion))
-		return add_completion(c, json_text(prompt), json_text(completion), err);
-	return error_set(err, "expected the list 'messages', or 'prompt' and 'completion' as two "
-			      "strings or two lists of messages");
+	return add_completion(c, json_text(prompt), json_text(completion), err);
+}
+
+/* Extends the error about the invalid JSON at `start`. Examines only the text read so far. */
+static void explain_syntax(struct json_lines rest, const char *start, struct error *err)
+{
+	struct error first = *err, ignored;
+	struct json *record;
+	size_t more = 0;
+
+	for (int status; (status = json_lines_next(&rest, &record, &ignored)); json_free(record))
+		more += status < 0;
+	if (start[strspn(start, " \t\r\n")] == '[')
+		error_set(err, "expected one JSON object on each line, but found an array; convert "
+			       "the file with `jq -c '.[]' FILE >chats.jsonl`");
+	else if (more)
+		error_set(err, "%s (and at least %zu more invalid line%s)", first.text, more,
+			  more == 1 ? "" : "s");
 }
 
 static int add_lines(struct conversion *c, const struct buf *text, struct error *err)
@@ -156,6 +204,8 @@ static int add_lines(struct conversion *c, const struct buf *text, struct error 
 		status = json_lines_next(&c->lines, &record, err);
 		if (status > 0)
 			status = add_record(c, record, start, err);
+		else if (status < 0)
+			explain_syntax(c->lines, start, err);
 		json_free(record);
 	}
 	return status < 0 ? error_prefix(err, "%s:%zu", c->path, c->lines.line) : 0;

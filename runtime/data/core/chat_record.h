@@ -16,7 +16,10 @@ struct error;
 #define CHAT_MAGIC "\0DSCHAT1"
 
 enum { CHAT_MAGIC_BYTES = 8 };
-enum { CHAT_UNTERMINATED = 1 }; /* flag: an answer has no end token */
+enum chat_flag {
+	CHAT_UNTERMINATED = 1, /* an answer has no end token */
+	CHAT_EMPTY = 2,	       /* an answer has only an end token */
+};
 
 struct chat_record {
 	uint32_t line, flags, count;

@@ -29,6 +29,7 @@ except ImportError:
 CPU_SECONDS = 3  # for one rendering
 MEMORY_BYTES = 1 << 30
 MOST_CHARACTERS = 1 << 23  # for one conversation
+ROLES = ("system", "developer", "user", "assistant", "tool")
 
 
 class InputError(Exception):
@@ -106,6 +107,7 @@ class Renderer:
         # The time stands still, so that the renderings of one conversation agree.
         environment.globals["strftime_now"] = datetime.now().strftime
         self.tokens = setup["tokens"]
+        self.source = "".join(setup["templates"].values())
         with time_limit():
             self.templates = {
                 name: environment.from_string(text) for name, text in setup["templates"].items()
@@ -128,9 +130,26 @@ class Renderer:
     def prompt(self, record: dict[str, Any]) -> str:
         return self.render(record, read_messages(record)[0], prompt=True)
 
+    def check_message(self, number: int, message: dict[str, Any]) -> None:
+        """Most templates accept any role, and drop the fields that they do not know."""
+        role = message["role"]
+        named = f"'{role}'" in self.source or f'"{role}"' in self.source
+        if role not in ROLES and (role.lower() in ROLES or not named):
+            raise InputError(
+                f"message {number} has the unknown role {role[:40]!r}; "
+                f"use one of {', '.join(ROLES)}"
+            )
+        if message.get("tool_calls") and "tool_calls" not in self.source:
+            raise InputError(
+                f"message {number} has 'tool_calls', which the chat template ignores; write the "
+                "calls in 'content', or set data.template to a template that renders them"
+            )
+
     def samples(self, record: dict[str, Any]) -> list[list[str]]:
         """Each sample alternates between context and answers."""
         messages, first = read_messages(record)
+        for number, message in enumerate(messages, 1):
+            self.check_message(number, message)
         whole = self.render(record, messages)
         samples: list[list[str]] = []
         parts: list[str] = []
