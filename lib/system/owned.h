@@ -9,7 +9,7 @@
 
 struct error;
 
-/* The mark is an empty file with this name followed by the kind of directory, such as "job". */
+/* The mark is a file with this name followed by the kind of directory, such as "job". */
 #define OWNED_MARK   ".dstrain-owned-"
 #define OWNED_NUMBER "+([0-9])" /* in a pattern: a decimal number */
 

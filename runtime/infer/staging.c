@@ -11,14 +11,69 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 
 #define KIND "export"
+
+enum { LONGEST_MARK = 1 << 16 };
+
+/* Appends the file's line in the format of sha256sum, or nothing if the file does not exist. */
+static int add_digest(struct buf *out, const char *folder, const char *name, struct error *err)
+{
+	char *path = path_join(folder, name), digest[DIGEST_HEX];
+	struct file_stamp stamp;
+	int status = 0;
+
+	if (file_exists(path) && (status = digest_cached(digest, &stamp, path, err)) == 0)
+		buf_addf(out, "%s  %s\n", digest, name);
+	free(path);
+	return status;
+}
+
+/* The mark lists the files, so that a later export can tell whether the user has changed them. */
+static int write_digests(const struct staging *staging, struct error *err)
+{
+	char *mark = path_join(staging->path, OWNED_MARK KIND);
+	struct buf lines = { 0 };
+	int status = 0;
+
+	for (const char *const *name = staging->names; *name && status == 0; name++)
+		status = add_digest(&lines, staging->path, *name, err);
+	if (status == 0)
+		status = file_save(mark, lines.data, lines.length, err);
+	buf_release(&lines);
+	free(mark);
+	return status;
+}
+
+static int check_digests(const struct staging *staging, struct error *err)
+{
+	char *mark = path_join(staging->target, OWNED_MARK KIND);
+	struct buf written = { 0 };
+	int status = file_read(&written, mark, LONGEST_MARK, err);
+
+	for (const char *const *name = staging->names; *name && status == 0; name++) {
+		struct buf line = { 0 };
+
+		status = add_digest(&line, staging->target, *name, err);
+		if (status == 0 && !strstr(buf_text(&written), buf_text(&line)))
+			status = error_set(err,
+					   "'%s/%s' was changed or added after the earlier export; "
+					   "move it, or pass a new folder to -o",
+					   staging->target, *name);
+		buf_release(&line);
+	}
+	buf_release(&written);
+	free(mark);
+	return status;
+}
 
 static int check_target(const struct staging *staging, struct error *err)
 {
@@ -40,7 +95,7 @@ static int check_target(const struct staging *staging, struct error *err)
 				 "'%s' contains files that dstrain did not write; move them, or "
 				 "pass a new folder to -o",
 				 target);
-	return 0;
+	return owned_is_marked(target, KIND) ? check_digests(staging, err) : 0;
 }
 
 /* Returns the locked descriptor of a new folder, or of one that a killed export left behind. */
@@ -61,8 +116,6 @@ static int open_temporary(const struct staging *staging, const char *path, struc
 	}
 	for (const char *const *name = staging->names; *name; name++)
 		unlinkat(fd, *name, 0);
-	if (fchmodat(fd, OWNED_MARK KIND, 0644, 0) < 0) /* other users may copy the whole folder */
-		log_debug("cannot make the mark in '%s' readable: %s", path, strerror(errno));
 	return fd;
 }
 
@@ -109,6 +162,7 @@ static int replace_earlier(const struct staging *staging, struct error *err)
 	struct error ignored;
 	int status;
 
+	log_info("replacing the earlier export in '%s'", staging->target);
 	discard(staging, old);
 	status = move(staging->target, old, err);
 	if (status == 0 && move(staging->path, staging->target, err) < 0) {
@@ -123,7 +177,8 @@ static int replace_earlier(const struct staging *staging, struct error *err)
 
 int staging_commit(struct staging *staging, struct error *err)
 {
-	if (file_sync(staging->path, err) < 0 || check_target(staging, err) < 0)
+	if (write_digests(staging, err) < 0 || file_sync(staging->path, err) < 0 ||
+	    check_target(staging, err) < 0)
 		return -1;
 	if ((owned_is_marked(staging->target, KIND)
 		     ? replace_earlier(staging, err)

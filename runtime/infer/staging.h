@@ -15,7 +15,7 @@ struct staging {
 /*
  * Creates the temporary folder. `names` is the NULL-terminated list of all files that an export can
  * contain. Refuses a `target` that exists, unless it is an empty folder or an earlier export with
- * no other files. Release `staging` even after a failure.
+ * no changed or added files. Release `staging` even after a failure.
  */
 int staging_begin(struct staging *staging, const char *target, const char *const *names,
 		  struct error *err);

@@ -82,6 +82,13 @@ refused() { # MESSAGE ARGUMENT...
 		--dtype float16 --set model.lora.alpha=1e6
 	refused "has an unexpected name or shape" export run --format peft -o empty --set model.lora.rank=3
 	diff -r before empty
+	run -0 ./dstrain export run --format peft -o empty
+	assert_output --partial "replacing the earlier export in 'empty'"
+	for file in adapter_config.json vocab.json; do
+		echo >>empty/$file
+		refused "'empty/$file' was changed or added" export run --format peft -o empty
+		rm empty/$file
+	done
 	touch empty/README.md
 	refused "'empty' contains files that dstrain did not write" export run --format peft -o empty
 
