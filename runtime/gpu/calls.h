@@ -86,7 +86,7 @@ struct sum_call {
 struct sum_rows_call {
 	struct gpu_array x, input;
 	const float *stats;
-	float *sum, *weighted; /* weighted may be NULL, and then input and stats are not read */
+	float *sum, *weighted; /* either may be NULL; only weighted reads input and stats */
 	uint64_t stride;
 	uint32_t rows, count, add;
 };

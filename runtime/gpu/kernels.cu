@@ -9,5 +9,6 @@
 #include "runtime/gpu/planes.hh"
 #include "runtime/gpu/pointwise.hh"
 #include "runtime/gpu/product.hh"
+#include "runtime/gpu/rotary.hh"
 #include "runtime/gpu/sparse.hh"
 #include "runtime/gpu/window.hh"

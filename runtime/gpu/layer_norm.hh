@@ -1,4 +1,5 @@
-/* Layer normalisation; see runtime/device/simd/norm.c. */
+/* Layer normalisation, and RMS normalisation, which takes the means as 0 and has no bias; see
+ * runtime/device/simd/norm.c. */
 #include "runtime/gpu/array.hh"
 #include "runtime/gpu/reduce.hh"
 
@@ -14,7 +15,7 @@ KERNEL(layer_norm)(struct layer_norm_call n)
 		uint64_t first = row * n.width;
 		float sum = 0, squares = 0, mean, scale;
 
-		FOR_EACH_COLUMN (i, n.width) {
+		FOR_EACH_COLUMN (i, n.bias ? n.width : 0) {
 			quad x = load4(n.x, first + i, n.width - i);
 
 			sum += (x.x[0] + x.x[1]) + (x.x[2] + x.x[3]);
@@ -30,7 +31,7 @@ KERNEL(layer_norm)(struct layer_norm_call n)
 		FOR_EACH_COLUMN (i, n.width) {
 			quad x = load4(n.x, first + i, n.width - i);
 			quad weight = load4(floats(n.weight), i, n.width - i);
-			quad bias = load4(floats(n.bias), i, n.width - i);
+			quad bias = load4(floats(n.bias), i, n.bias ? n.width - i : 0);
 
 			UNROLLED (j, QUAD)
 				x.x[j] = (x.x[j] - mean) * scale * weight.x[j] + bias.x[j];
@@ -71,7 +72,7 @@ KERNEL(layer_norm_backward)(struct layer_norm_backward_call n)
 				sum_z += g.x[j] * z.x[j];
 			}
 		}
-		sum = warp_sum(sum) / (float)n.width;
+		sum = warp_sum(n.rms ? 0 : sum) / (float)n.width;
 		sum_z = warp_sum(sum_z) / (float)n.width;
 		FOR_EACH_COLUMN (i, n.width) {
 			quad dx = {};

@@ -30,7 +30,7 @@ struct add_row_call {
 	uint32_t width;
 };
 
-/* Layer norm; see struct norm_rows in runtime/device/norm.h. One warp per row. */
+/* Layer norm, or RMS norm if `bias` is NULL; see runtime/device/norm.h. One warp per row. */
 struct layer_norm_call {
 	struct gpu_array x, y; /* y may be x */
 	const float *weight, *bias;
@@ -44,7 +44,7 @@ struct layer_norm_backward_call {
 	struct gpu_array x, dy, dx;
 	void *dx_bf16; /* receives a copy; may be NULL */
 	const float *weight, *stats;
-	uint32_t rows, width, add;
+	uint32_t rows, width, add, rms;
 };
 
 /* The kernels of attention, which run between its batched GEMMs; see gpu_heads.c. They load and
@@ -100,6 +100,41 @@ struct attention_softmax_call {
 	float scale;
 };
 
+/* A rotation in the plane. */
+struct rotary_turn {
+	double cosine, sine;
+};
+
+/* Fills the pairs from `first` on in the table of rope_table, angles[positions][width]. One thread
+ * per position and element of `step`. */
+enum { ROTARY_PAIRS = 32 };
+struct rotary_table_call {
+	float *angles;
+	struct rotary_turn step[ROTARY_PAIRS]; /* from one position to the next */
+	double amplitude;
+	uint32_t positions, width, first;
+};
+
+/*
+ * rotary sets qkv[rows][3][kv_heads][group][width] to the rotated q and k, and to v, repeating each
+ * head of k and v `group` times. rotary_backward sets q, k and v to their gradients, given that of
+ * qkv. One thread per pair of elements of k.
+ */
+struct rotary_call {
+	float *q;     /* [rows][kv_heads][group][width] */
+	float *k, *v; /* [rows][kv_heads][width] */
+	float *qkv;
+	const float *angles; /* [positions][width] */
+	uint32_t rows, positions, kv_heads, group, width;
+};
+
+/* swiglu sets product = silu(gate) * up. swiglu_backward replaces gate and up by their gradients,
+ * given that of the product. */
+struct swiglu_call {
+	float *gate, *up, *product;
+	uint64_t count;
+};
+
 /* y = x * scale where a random number is at least the threshold, else 0. Uses the same draws as
  * runtime/device/rng.c, one for every two features. */
 struct dropout_call {
@@ -121,6 +156,11 @@ struct dropout_call {
 	X(attention_float16, struct attention_float16_call)          \
 	X(attention_softmax, struct attention_softmax_call)          \
 	X(attention_softmax_backward, struct attention_softmax_call) \
+	X(rotary_table, struct rotary_table_call)                    \
+	X(rotary, struct rotary_call)                                \
+	X(rotary_backward, struct rotary_call)                       \
+	X(swiglu, struct swiglu_call)                                \
+	X(swiglu_backward, struct swiglu_call)                       \
 	X(dropout, struct dropout_call)
 
 #endif

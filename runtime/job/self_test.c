@@ -20,6 +20,7 @@
 #include "runtime/model/head.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
+#include "runtime/model/llama_params.h"
 #include "runtime/optim/optim.h"
 
 /* Sizes are aligned for tensor cores, except the vocabulary, which is padded like GPT-2's. */
@@ -59,6 +60,8 @@ struct test_model {
 #define POOL(type) LAYER(type, pool2d_params, .kernel = 2)
 #define EMBEDDING LAYER(embedding, embedding_params, .width = WIDTH, .deviation = 0.25)
 #define TIED	  LAYER(linear, linear_params, .tie = "embedding.weight")
+#define ROTARY(...) LAYER(rotary_attention, rotary_attention_params, __VA_ARGS__, .eps = 1e-5, \
+			  .rope.theta = 100, .deviation = 0.3)
 
 static const struct test_model test_models[] = {
 	{ "linear", &vectors, { HIDDEN, PLAIN(relu), OUTPUT } },
@@ -69,6 +72,8 @@ static const struct test_model test_models[] = {
 	{ "gelu", &vectors, { HIDDEN, LAYER(gelu, gelu_params, 1), OUTPUT } },
 	{ "dropout", &vectors, { HIDDEN, LAYER(dropout, dropout_params, 0.5), OUTPUT } },
 	{ "layer_norm", &vectors, { HIDDEN, PLAIN(layer_norm), OUTPUT } },
+	{ "rms_norm", &vectors, { HIDDEN, LAYER(rms_norm, rms_norm_params, 1e-5), OUTPUT } },
+	{ "gated_mlp", &vectors, { HIDDEN, LAYER(gated_mlp, gated_mlp_params, WIDTH, 0.2), OUTPUT } },
 	{ "add", &vectors, { HIDDEN, HIDDEN, PLAIN(add), OUTPUT } },
 	{ "conv2d", &images, { CONV, PLAIN(relu), OUTPUT } },
 	{ "conv2d", &images, { CONV, CONV, OUTPUT } },
@@ -87,6 +92,10 @@ static const struct test_model test_models[] = {
 	  { EMBEDDING, LAYER(attention, attention_params, 2, true, true, 0.5, 0.2), TIED } },
 	{ "attention", &tokens, /* heads that need padding */
 	  { EMBEDDING, LAYER(attention, attention_params, 16, false, false, 0.5, 0.2), TIED } },
+	{ "rotary_attention", &tokens,
+	  { EMBEDDING, ROTARY(.heads = 2, .kv_heads = 1, .bias = ROTARY_BIAS_QKV), TIED } },
+	{ "rotary_attention", &tokens, /* heads that need padding */
+	  { EMBEDDING, ROTARY(.heads = 2, .head_dim = 6, .qk_norm = true), TIED } },
 	{ "embedding_bag", &sparse,
 	  { LAYER(embedding_bag, embedding_bag_params, WIDTH, BAG_MEAN), OUTPUT } },
 	{ "sparse", &sparse, { HIDDEN, OUTPUT } },
@@ -240,7 +249,7 @@ static int compare_gradients(const struct model *model, const float *got, const 
 static int test_passes(struct gpu *gpu, const struct test_model *test, double tolerance,
 		       struct error *err)
 {
-	bool replays = test == test_models || strcmp(test->type, "attention") == 0;
+	bool replays = test == test_models || strstr(test->type, "attention");
 	struct model *on_cpu = NULL, *on_gpu = NULL;
 	int status = -1;
 

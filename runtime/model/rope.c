@@ -27,7 +27,7 @@ static double pair_with(const struct rope *rope, size_t width, double turns)
 	       log(rope->theta);
 }
 
-static double frequency(const struct rope *rope, size_t width, size_t pair)
+double rope_frequency(const struct rope *rope, size_t width, size_t pair)
 {
 	double plain = pow(rope->theta, -2 * (double)pair / (double)width);
 	double share = rope->scaling == ROPE_LINEAR ? 1 : 0; /* of the scaled frequency */
@@ -42,7 +42,7 @@ static double frequency(const struct rope *rope, size_t width, size_t pair)
 	return share > 0 ? plain * (1 - share + share / rope->factor) : plain;
 }
 
-static double amplitude(const struct rope *rope)
+double rope_amplitude(const struct rope *rope)
 {
 	if (rope->scaling != ROPE_YARN)
 		return 1;
@@ -70,9 +70,9 @@ int rope_check(const struct rope *rope, struct error *err)
 void rope_table(const struct rope *rope, size_t width, size_t first, size_t count, float *table)
 {
 	for (size_t pair = 0; pair < width / 2; pair++) {
-		double step = frequency(rope, width, pair), c = cos(step), s = sin(step);
-		double x = amplitude(rope) * cos(step * (double)first);
-		double y = amplitude(rope) * sin(step * (double)first);
+		double step = rope_frequency(rope, width, pair), c = cos(step), s = sin(step);
+		double x = rope_amplitude(rope) * cos(step * (double)first);
+		double y = rope_amplitude(rope) * sin(step * (double)first);
 
 		for (size_t i = 0; i < count; i++) {
 			double next = x * c - y * s;

@@ -23,6 +23,10 @@ struct rope {
 };
 
 int rope_check(const struct rope *rope, struct error *err);
+/* The angle by which a pair of a head of `width` elements turns per position. */
+double rope_frequency(const struct rope *rope, size_t width, size_t pair);
+/* The factor of all cosines and sines. */
+double rope_amplitude(const struct rope *rope);
 
 /* Fills table[count][width] for the positions from `first`. A row has width / 2 cosines, then the
  * sines. */

@@ -50,17 +50,26 @@ install_blas() { # DIRECTORY
 	assert_output --partial "unset CUDA_DISABLE_PTX_JIT; to continue without it, set train.device to auto or cpu"
 }
 
-@test "a model without GPU kernels trains on the CPU with auto, and is refused with cuda" {
+@test "a Llama model is self-tested, trained and evaluated on a GPU, and sampled on the CPU" {
 	seq 100 >text.txt
+	seq 101 140 >test.txt
 	cat >recipe.yaml <<-'END'
-		data: {format: text, train: text.txt, context: 8}
-		model: {preset: llama, layers: 1, width: 16, heads: 2}
-		train: {batch: 2}
+		data: {format: text, train: text.txt, test: test.txt, context: 9}
+		model: {preset: llama, layers: 1, width: 16, heads: 2, kv_heads: 1, qk_norm: yes}
+		train: {batch: 2, precision: float32}
 	END
+	for kernel in rotary_table rotary_backward swiglu_backward; do
+		run -1 on_gpu "cuLaunchKernel/gpu_$kernel=skip" short cuda "$kernel"
+		assert_output --regexp "failed the self-test.* of '(rotary_attention|gated_mlp)'"
+	done
 	run -0 on_gpu "" short auto auto
-	assert_output --partial "using the CPU: 'rms_norm' layers are not supported on GPUs"
-	run -1 on_gpu "" short cuda cuda
-	assert_output --partial "layers are not supported on GPUs; set train.device to auto or cpu"
+	assert_output --partial "1 of 1 ranks compute on GPUs"
+	run -0 on_gpu "" ./dstrain eval auto
+	refute_output --partial "using the CPU"
+	assert_line "$(./dstrain eval auto | grep perplexity)"
+	run -0 on_gpu "" ./dstrain sample auto --prompt 12 --tokens 12
+	assert_output --partial "using the CPU: this model cannot generate text on a GPU"
+	assert_output --partial "$(./dstrain sample auto --prompt 12 --tokens 12)"
 }
 
 @test "a driver that hangs does not hang dstrain" {

@@ -1,61 +1,79 @@
-/* Layer normalisation on a GPU. */
+/* Layer and RMS normalisation on a GPU. */
+#include "runtime/model/gpu/gpu_layer_norm.h"
+
 #include "runtime/device/norm.h"
-#include "runtime/gpu/gpu.h"
-#include "runtime/model/gpu_layer.h"
+#include "runtime/model/llama_params.h"
 
 enum { WEIGHT, BIAS };
 
+void gpu_normalise_back(const struct layer_call *call, size_t weight,
+			const struct layer_norm_call *norm, struct layer_norm_backward_call back)
+{
+	struct sum_rows_call sums = { .x = back.dy,
+				      .input = norm->x,
+				      .stats = norm->stats,
+				      .sum = norm->bias ? call->grad[weight + BIAS] : NULL,
+				      .weighted = call->grad[weight],
+				      .rows = norm->rows,
+				      .count = norm->width,
+				      .add = call->accumulate };
+
+	if (sums.sum || sums.weighted)
+		gpu_sum_rows(call->gpu, sums);
+	back.x = norm->x;
+	back.weight = norm->weight;
+	back.stats = norm->stats;
+	back.rows = norm->rows;
+	back.width = norm->width;
+	back.rms = !norm->bias;
+	if (back.dx.at)
+		gpu_launch_warps(call->gpu, GPU_layer_norm_backward, back.rows, &back);
+}
+
+/* Scratch holds the two statistics of each row. */
 static void plan_norm(const void *params, const struct shape *input, const struct model_env *env,
 		      struct layer_plan *plan)
 {
 	(void)params;
-	(void)input;
 	(void)env;
-	plan->kept_bytes = 0;
+	plan->scratch_bytes = 2 * shape_count(input) / input->dim[input->rank - 1] * sizeof(float);
+	plan->kept_bytes = plan->temp_bytes = 0;
+}
+
+/* rms_norm is the layer without a bias. */
+static struct layer_norm_call norm_of(const struct layer_call *call, const float *in)
+{
+	const struct rms_norm_params *rms = call->plan->tensors > BIAS ? NULL : call->params;
+	size_t width = call->input->dim[call->input->rank - 1];
+
+	return (struct layer_norm_call){ .x = gpu_in(call, in),
+					 .weight = call->weight[WEIGHT],
+					 .bias = rms ? NULL : call->weight[BIAS],
+					 .stats = call->scratch,
+					 .rows = (uint32_t)(call->batch * (call->inputs / width)),
+					 .width = (uint32_t)width,
+					 .epsilon = rms ? (float)rms->eps : LAYER_NORM_EPSILON };
 }
 
 static void layer_norm_forward(const struct layer_call *call, const float *in, float *out)
 {
-	size_t width = call->input->dim[call->input->rank - 1];
-	size_t rows = call->batch * (call->inputs / width);
+	struct layer_norm_call norm = norm_of(call, in);
 
-	gpu_launch_warps(call->gpu, GPU_layer_norm, rows,
-			 &(struct layer_norm_call){ .x = gpu_in(call, in),
-						    .weight = call->weight[WEIGHT],
-						    .bias = call->weight[BIAS],
-						    .y = gpu_out(call, out),
-						    .stats = call->scratch,
-						    .rows = (uint32_t)rows,
-						    .width = (uint32_t)width,
-						    .epsilon = LAYER_NORM_EPSILON });
+	norm.y = gpu_out(call, out);
+	gpu_launch_warps(call->gpu, GPU_layer_norm, norm.rows, &norm);
 }
 
 static void layer_norm_backward(const struct layer_call *call, const float *in, const float *out,
 				float *dout, float *din)
 {
-	size_t width = call->input->dim[call->input->rank - 1];
-	size_t rows = call->batch * (call->inputs / width);
+	struct layer_norm_call norm = norm_of(call, in);
 
 	(void)out;
-	gpu_sum_rows(call->gpu, (struct sum_rows_call){ .x = gpu_dout(call, dout),
-							.input = gpu_in(call, in),
-							.stats = call->scratch,
-							.sum = call->grad[BIAS],
-							.weighted = call->grad[WEIGHT],
-							.rows = (uint32_t)rows,
-							.count = (uint32_t)width,
-							.add = call->accumulate });
-	if (din)
-		gpu_launch_warps(call->gpu, GPU_layer_norm_backward, rows,
-				 &(struct layer_norm_backward_call){ .x = gpu_in(call, in),
-								     .dy = gpu_dout(call, dout),
-								     .dx = gpu_in(call, din),
-								     .dx_bf16 = call->din_bf16,
-								     .weight = call->weight[WEIGHT],
-								     .stats = call->scratch,
-								     .rows = (uint32_t)rows,
-								     .width = (uint32_t)width,
-								     .add = call->adds_din });
+	gpu_normalise_back(call, WEIGHT, &norm,
+			   (struct layer_norm_backward_call){ .dy = gpu_dout(call, dout),
+							      .dx = gpu_in(call, din),
+							      .dx_bf16 = call->din_bf16,
+							      .add = call->adds_din });
 }
 
 const struct gpu_layer gpu_layer_layer_norm = { .name = "layer_norm",
@@ -65,3 +83,11 @@ const struct gpu_layer gpu_layer_layer_norm = { .name = "layer_norm",
 						.plan = plan_norm,
 						.forward = layer_norm_forward,
 						.backward = layer_norm_backward };
+
+const struct gpu_layer gpu_layer_rms_norm = { .name = "rms_norm",
+					      .mixed = true,
+					      .accumulates = true,
+					      .adds_din = true,
+					      .plan = plan_norm,
+					      .forward = layer_norm_forward,
+					      .backward = layer_norm_backward };

@@ -5,10 +5,9 @@
 #include "lib/config/opt.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
+#include "runtime/model/layers/gated_mlp.h"
 #include "runtime/model/llama_params.h"
-#include "runtime/model/projection.h"
 
-enum { GATE, UP, DOWN };
 enum { CHUNK = 16384 }; /* elements per task */
 
 static const struct opt options[] = {
@@ -37,14 +36,7 @@ static int plan_gated_mlp(const void *params, const struct shape *input,
 	return 0;
 }
 
-/* The hidden activations, each [rows][hidden]. Backward replaces them by their gradients. */
-struct gated {
-	const struct layer_call *call;
-	size_t rows, count;
-	float *gate, *up, *product;
-};
-
-static struct gated gated_of(const struct layer_call *call)
+struct gated gated_of(const struct layer_call *call)
 {
 	size_t rows = call->batch * (call->input->rank == 2 ? call->input->dim[0] : 1);
 	size_t count = rows * call->plan->tensor[GATE].shape.dim[0];
@@ -76,7 +68,7 @@ static void gate_chunk_backward(void *arg, size_t chunk, size_t member)
 	kernels()->swiglu_backward(g->gate + at, g->up + at, g->product + at, gated_chunk(g, at));
 }
 
-static struct projection gated_projection(const struct gated *g, size_t weight)
+struct projection gated_projection(const struct gated *g, size_t weight)
 {
 	return (struct projection){ .call = g->call,
 				    .weight = weight,

@@ -12,11 +12,9 @@
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/layers/rms_norm.h"
+#include "runtime/model/layers/rotary_attention.h"
 #include "runtime/model/llama_params.h"
-#include "runtime/model/projection.h"
 
-/* The tensors are the four weights, the biases in the same order, then the two norms. */
-enum { QUERY, KEY, VALUE, OUTPUT, PROJECTIONS };
 enum { ROWS = 16 }; /* per task of the rotations */
 
 const char *const rotary_biases[] = { "none", "qkv", "all", NULL };
@@ -163,21 +161,26 @@ static struct rotary rotary_of(const struct layer_call *call)
 	return r;
 }
 
-static struct projection rotary_projection(const struct rotary *r, size_t which)
+struct projection rotary_projection(const struct layer_call *call, size_t which)
 {
 	return (struct projection){
-		.call = r->call,
+		.call = call,
 		.weight = which,
-		.bias = which < bias_count(r->params) ? PROJECTIONS + which : PROJECTION_NO_BIAS,
-		.rows = r->rows,
+		.bias = which < bias_count(call->params) ? PROJECTIONS + which : PROJECTION_NO_BIAS,
+		.rows = call->batch * call->input->dim[0],
 		.adds_din = which == KEY || which == VALUE,
 	};
+}
+
+size_t rotary_norm_tensor(const struct layer_call *call, size_t which)
+{
+	return PROJECTIONS + bias_count(call->params) + which;
 }
 
 /* The normalisation of the heads of QUERY or KEY, in either direction. */
 static struct rms_rows head_norm(const struct rotary *r, size_t which)
 {
-	size_t tensor = PROJECTIONS + bias_count(r->params) + which;
+	size_t tensor = rotary_norm_tensor(r->call, which);
 
 	return (struct rms_rows){ .rows = r->rows * (r->width[which] / r->head_dim),
 				  .count = r->head_dim,
@@ -274,10 +277,10 @@ static void run_query_heads(struct rotary *r, attention_kernel *kernel)
 static void rotary_forward(const struct layer_call *call, const float *in, float *out)
 {
 	struct rotary r = rotary_of(call);
-	struct projection output = rotary_projection(&r, OUTPUT);
+	struct projection output = rotary_projection(call, OUTPUT);
 
 	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(&r, i);
+		struct projection projection = rotary_projection(call, i);
 
 		projection_forward(&projection, in, r.projected[i]);
 	}
@@ -291,7 +294,7 @@ static void rotary_backward(const struct layer_call *call, const float *in, cons
 			    float *dout, float *din)
 {
 	struct rotary r = rotary_of(call);
-	struct projection output = rotary_projection(&r, OUTPUT);
+	struct projection output = rotary_projection(call, OUTPUT);
 
 	(void)out;
 	projection_backward(&output, r.y, dout, r.y);
@@ -306,7 +309,7 @@ static void rotary_backward(const struct layer_call *call, const float *in, cons
 		rms_norm_backward(call->pool, &rows, r.sums);
 	}
 	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(&r, i);
+		struct projection projection = rotary_projection(call, i);
 
 		projection_backward(&projection, in, i == VALUE ? r.projected[i] : r.rotated[i],
 				    din);

@@ -8,6 +8,7 @@
 
 static struct gpu *gpu;
 static size_t compared;
+static size_t context; /* planned length of sequences; 0: that of the input */
 
 /* A bench's arrays on the GPU. */
 struct there {
@@ -22,11 +23,13 @@ struct there {
 static void there_init(struct there *t, struct bench *b, const struct gpu_layer *layer)
 {
 	const struct model_env env = { .max_batch = b->trial.batch, .gpu = gpu };
+	struct shape planned = b->trial.input;
 	struct error err = { "" };
 
 	*t = (struct there){ .plan = b->plan, .call = *bench_call(b) };
+	planned.dim[0] = context ? context : planned.dim[0];
 	if (layer->plan)
-		layer->plan(b->part.params, &b->trial.input, &env, &t->plan);
+		layer->plan(b->part.params, &planned, &env, &t->plan);
 	t->in_bytes = b->call.batch * b->call.inputs * sizeof(float);
 	t->out_bytes = b->call.batch * b->call.outputs * sizeof(float);
 	t->in = gpu_copied(gpu, b->in, t->in_bytes);
@@ -96,16 +99,6 @@ static void compare(const struct bench *b, const char *what, const float *wanted
 	free(got);
 }
 
-static bool is_cpu_only(const char *name)
-{
-	static const char *const names[] = { "rms_norm", "rotary_attention", "gated_mlp" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (strcmp(names[i], name) == 0)
-			return true;
-	return false;
-}
-
 static void compare_both(struct bench *b)
 {
 	const struct gpu_layer *layer = gpu_layer_find(b->layer->entry.name);
@@ -113,8 +106,6 @@ static void compare_both(struct bench *b)
 	struct error err = { "" };
 	struct there t;
 
-	if (!layer && is_cpu_only(b->layer->entry.name))
-		return;
 	if (!layer)
 		fail_msg("%s has no GPU kernels; see .github/CONTRIBUTING.md",
 			 b->layer->entry.name);
@@ -162,7 +153,7 @@ static void options_compute_the_same_together(void **state)
 static void large_inputs_compute_the_same_in_parts(void **state)
 {
 	static const struct {
-		const char *layer, *options[5];
+		const char *layer, *options[11];
 		struct shape input;
 	} large[] = {
 		/* more than the temp memory of a convolution holds */
@@ -174,6 +165,19 @@ static void large_inputs_compute_the_same_in_parts(void **state)
 		{ "linear", { "outputs", "11" }, { { 700, 3 }, 2 } },
 		/* column sums in two stages, with two blocks of columns */
 		{ "layer_norm", { NULL }, { { 53, 131 }, 2 } },
+		{ "rms_norm", { "eps", "0.1" }, { { 53, 131 }, 2 } },
+		{ "gated_mlp", { "width", "37" }, { { 9, 13 }, 2 } },
+		/* groups of three heads; the norms' column sums have two stages */
+		{ "rotary_attention",
+		  { "heads", "6", "kv_heads", "2", "head_dim", "6", "qk_norm", "yes", "bias",
+		    "all" },
+		  { { 27, 11 }, 2 } },
+		/* two launches fill the table of angles */
+		{ "rotary_attention",
+		  { "heads", "2", "kv_heads", "1", "head_dim", "72", "bias", "qkv" },
+		  { { 8, 5 }, 2 } },
+		/* two strips of queries, without kept probabilities */
+		{ "rotary_attention", { NULL }, { { 270, 4 }, 2 } },
 	};
 
 	(void)state;
@@ -185,6 +189,28 @@ static void large_inputs_compute_the_same_in_parts(void **state)
 					     .training = true };
 
 		assert_true(try_layer(&trial, compare_both));
+	}
+}
+
+/* A shorter sequence may need padding, or be short enough to keep its probabilities. */
+static void rotary_attention_takes_sequences_shorter_than_planned(void **state)
+{
+	static const char *const options[] = {
+		"heads", "2", "kv_heads", "1", "qk_norm", "yes", NULL
+	};
+	static const size_t lengths[][2] = { { 16, 15 }, { 16, 8 }, { 16, 1 }, { 600, 13 } };
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(lengths); i++) {
+		const struct trial trial = { .entry = registry_find(&layers, "rotary_attention"),
+					     .options = options,
+					     .input = { { lengths[i][1], 16 }, 2 },
+					     .batch = 3,
+					     .training = true };
+
+		context = lengths[i][0];
+		assert_true(try_layer(&trial, compare_both));
+		context = 0;
 	}
 }
 
@@ -228,6 +254,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(gelu_of_a_large_input_is_its_relu),
 		cmocka_unit_test(options_compute_the_same_together),
 		cmocka_unit_test(large_inputs_compute_the_same_in_parts),
+		cmocka_unit_test(rotary_attention_takes_sequences_shorter_than_planned),
 	};
 
 	(void)argc;

@@ -34,31 +34,22 @@ static void compare(const struct bench *b, const char *what, const float *wanted
 			 sqrt(miss), norm);
 }
 
-/* One pass of a batch: the loss, and the outputs, which the caller frees. */
-static double forward(const struct bench *b, struct model *model, float **out, size_t *count)
-{
-	struct score score;
-	const float *outputs;
-
-	model_forward(model, b->weight, &b->batch, &score);
-	outputs = model_outputs(model, count);
-	*count *= b->batch.count;
-	*out = xaligned(*count * sizeof(**out));
-	memcpy(*out, outputs, *count * sizeof(**out));
-	return score.loss_sum;
-}
-
 static void compare_forward(const struct bench *b, struct model *there)
 {
-	float *wanted, *got;
+	struct score here, score;
+	const float *wanted, *got;
 	size_t count;
-	double here = forward(b, b->model, &wanted, &count), loss = forward(b, there, &got, &count);
 
-	compare(b, "outputs", wanted, got, count);
-	if (!(fabs(loss - here) <= nearness(b) * fabs(here)))
-		fail_msg("%s: the loss is %g, and %g on a GPU", b->preset.entry->name, here, loss);
-	free(wanted);
-	free(got);
+	model_forward(b->model, b->weight, &b->batch, &here);
+	model_forward(there, b->weight, &b->batch, &score);
+	if (!(fabs(score.loss_sum - here.loss_sum) <= nearness(b) * fabs(here.loss_sum)))
+		fail_msg("%s: the loss is %g, and %g on a GPU", b->preset.entry->name,
+			 here.loss_sum, score.loss_sum);
+	if (model_has_head(there)) /* it keeps no logits */
+		return;
+	wanted = model_outputs(b->model, &count);
+	got = model_outputs(there, &count);
+	compare(b, "outputs", wanted, got, count * b->batch.count);
 }
 
 /* Training, then evaluation by a model for that alone. */
@@ -102,13 +93,10 @@ static bool compare_preset(const struct entry *entry, const struct kind *kind)
 		return false;
 	env = b.env;
 	env.gpu = gpu;
-	if (model_new(&there, &b.preset, &env, &err) == 0) {
-		compare_devices(&b, there);
-		model_free(there);
-	} else if (strcmp(entry->name, "llama") != 0 ||
-		   !strstr(err.text, "not supported on GPUs")) {
+	if (model_new(&there, &b.preset, &env, &err) < 0)
 		fail_msg("%s", err.text);
-	}
+	compare_devices(&b, there);
+	model_free(there);
 	bench_release(&b);
 	return true;
 }

@@ -9,13 +9,14 @@ static struct gpu *gpu;
 
 /* Options that make a preset small, or what it builds differ. */
 static const struct {
-	const char *preset, *options[7];
+	const char *preset, *options[9];
 } variants[] = {
 	{ "softmax", { NULL } },
 	{ "mlp", { "hidden", "[9, 8]", "activation", "tanh", "dropout", "0.3" } },
 	{ "lenet5", { NULL } },
 	{ "fasttext", { NULL } },
 	{ "gpt", { "layers", "2", "width", "16", "dropout", "0.2" } },
+	{ "llama", { "layers", "1", "width", "16", "kv_heads", "2", "qk_norm", "yes" } },
 };
 
 static void note_ready(void *arg, size_t offset, size_t count)

@@ -15,8 +15,11 @@ static const struct kind table = { .input = { .dim = { 11 }, .rank = 1 },
 				   .classes = CLASSES,
 				   .labels = 1 };
 
+#define SMALL  "layers", "2", "width", "16", "mlp_width", "21"
+#define SCALED "rope.factor", "4", "rope.original_context", "32"
+
 static const struct variant {
-	const char *preset, *options[9];
+	const char *preset, *options[21];
 	const struct kind *kind;
 	size_t micro_batch;
 	bool recompute, weighted;
@@ -29,6 +32,15 @@ static const struct variant {
 	  .recompute = true },
 	{ "gpt", { "layers", "2", "width", "16", "heads", "2" }, &text, 5, .recompute = true },
 	{ "gpt", { "layers", "1", "width", "18", "heads", "3" }, &text, .micro_batch = 5 },
+	{ "llama",
+	  { SMALL, "kv_heads", "2", "bias", "qkv", "rope.scaling", "llama3", SCALED },
+	  &text,
+	  3,
+	  .recompute = true },
+	{ "llama",
+	  { SMALL, "head_dim", "6", "qk_norm", "yes", "rope.scaling", "yarn", SCALED },
+	  &text,
+	  .micro_batch = 5 },
 	{ "mlp", { "hidden", "[16, 9, 8]", "activation", "tanh" }, &table, 3, .weighted = true },
 	{ "mlp", { "hidden", "[8, 16]" }, &table, .micro_batch = BATCH },
 };
@@ -119,7 +131,8 @@ static void compare_variant(struct gpu *gpu, const struct variant *v)
 		for (size_t i = 0; i < b.count; i++)
 			b.weight[i] = 1.25f * b.weight[i] - 0.05f * b.grad[i];
 	}
-	compare_logits(&b, model, tolerance);
+	if (!model_has_head(model)) /* a fused head keeps no logits */
+		compare_logits(&b, model, tolerance);
 	if (model_check(model, &err) < 0)
 		fail_msg("%s", err.text);
 	model_free(model);

@@ -17,6 +17,7 @@ static const struct {
 	{ "fasttext", { NULL } },
 	{ "gpt", { "layers", "1", "width", "16" } },
 	{ "gpt", { "layers", "5", "width", "16", "dropout", "0.2" } },
+	{ "llama", { "layers", "2", "width", "16", "kv_heads", "2", "qk_norm", "yes" } },
 };
 
 /* The same model with other settings; caller frees. */
