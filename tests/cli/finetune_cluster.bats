@@ -105,3 +105,18 @@ has_changes() { # COUNT
 	wait_for 60 are "done"
 	assert_equal "$(digests runs/chats)" "$(digests runs/chats-sweep/rank=7)"
 }
+
+@test "init gives a small file smaller batches, more epochs and a higher learning rate" {
+	prepare
+	for count in 3 16 120 600 3000; do
+		seq "$count" | sed 's/.*/{"prompt": "&?", "completion": "&"}/' >"$count.jsonl"
+		./dstrain init "$count.jsonl" --model base
+		grep -oE '(epochs|batch|lr): [0-9e-]+' "$count.yaml" | cut -d ' ' -f 2 | xargs >>chosen
+	done
+	# epochs, batch, micro_batch and lr
+	assert_equal "$(cat chosen)" "10 2 1 1e-3
+10 4 1 1e-3
+8 8 1 5e-4
+2 8 1 5e-4
+2 16 1 2e-4"
+}
