@@ -24,3 +24,26 @@ with_python() { # INTERPRETER ARGUMENT...
 	lab exec h1 grep -rlq DSCHAT1 /root/.cache/dstrain/data
 	run -1 lab exec h1 grep -rl assistant /root/.cache/dstrain/data
 }
+
+@test "a host that joins an elastic run receives the pretrained model and the tokens" {
+	chat_files
+	"$REPO/tests/support/tuned.py" make llama base
+	cat >recipe.yaml <<-'END'
+		model: {pretrained: base, lora: {rank: 3}, base: int8}
+		data: {format: chat, train: chats.jsonl, context: 63}
+		train: {batch: 5, optimizer: {name: adamw, lr: 0.01}}
+		fault: {compute: 5ms}
+	END
+	export XDG_CACHE_HOME=$PWD/cache
+	begin run 5 --hosts h1 --ranks 1..2
+	user resize run --hosts h1,h2
+	until_true grep -q "continuing with 2 ranks" run.out
+	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 5))
+	user stop run
+	wait "$pid" || [ $? = 143 ]
+	joined=$(sed -n 's/.*continuing with 2 ranks from step \([0-9]*\).*/\1/p' run.out)
+	last=$(find run/checkpoints -name 'step-*' -printf '%f\n' | sort -V | tail -n 1)
+	user run recipe.yaml -q -H local:1 --run-dir chain --set train.steps="$joined"
+	user resume chain -q -H local:2 --set train.steps="${last#step-}"
+	cmp {run,chain}/checkpoints/"$last"/model.safetensors
+}
