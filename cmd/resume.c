@@ -9,6 +9,7 @@
 #include "cmd/commands.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
@@ -243,8 +244,9 @@ static int prepare_plan(struct train *train, struct error *err)
 }
 
 /* Files of a run directory that define its training. The recipe comes first. */
-static const char *const records[] = { RUNDIR_RECIPE,  RUNDIR_HOSTS, RUNDIR_LINKS,  RUNDIR_PLAN,
-				       RUNDIR_ELASTIC, RUNDIR_POOL,  RUNDIR_INPUTS, RUNDIR_CENSUS };
+static const char *const records[] = { RUNDIR_RECIPE, RUNDIR_HOSTS,   RUNDIR_LINKS,
+				       RUNDIR_PLAN,   RUNDIR_ELASTIC, RUNDIR_POOL,
+				       RUNDIR_INPUTS, RUNDIR_CENSUS,  RUNDIR_TEMPLATE };
 
 struct before {
 	bool there;
@@ -425,7 +427,8 @@ static int resume_start(struct train *train)
 {
 	struct error err;
 
-	if (open_hosts(train, &err) < 0) {
+	if (job_record_check_adapters(train->load, train->rundir.path, &err) < 0 ||
+	    open_hosts(train, &err) < 0) {
 		log_error("%s", err.text);
 		return EXIT_USAGE;
 	}

@@ -57,11 +57,27 @@ static void say_best(const struct manifest *manifest)
 			 (unsigned long long)manifest->step, best_show(text, &manifest->best));
 }
 
+static bool has_file(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+	bool exists = file_exists(path);
+
+	free(path);
+	return exists;
+}
+
 static int find_in_run(struct trained *out, const char *word, struct error *err)
 {
 	char *run = run_path(word, err), *chosen;
 	struct manifest manifest = { 0 };
 
+	if (!run && (has_file(word, "config.json") || has_file(word, "adapter_config.json"))) {
+		error_set(err,
+			  "'%s' is a folder for Transformers or peft, not a run; pass the run that "
+			  "it was exported from (see `dstrain ps`)",
+			  word);
+		return EXIT_USAGE;
+	}
 	if (!run) {
 		error_prefix(err, "no safetensors file or checkpoint");
 		return EXIT_USAGE;
@@ -122,13 +138,10 @@ static int refuse_recipe(const char *path, struct error *err)
 
 static int trained_find(struct trained *out, const char *word, struct error *err)
 {
-	char *manifest = path_join(word, "manifest.json");
-	bool is_checkpoint = file_exists(manifest);
 	struct stat about;
 	char *dir;
 
-	free(manifest);
-	if (is_checkpoint)
+	if (has_file(word, "manifest.json"))
 		return find_in_checkpoint(out, word, err);
 	if (stat(word, &about) < 0 || S_ISDIR(about.st_mode))
 		return find_in_run(out, word, err);
@@ -310,6 +323,9 @@ static int use_with_job(struct trained *trained, const struct trained_flags *fla
 
 	if (load_recipe(&load, trained, flags) < 0) {
 		job_load_report(&load);
+		status = EXIT_USAGE;
+	} else if (job_record_check_adapters(&load, trained->run, &err) < 0) {
+		log_error("%s", err.text);
 		status = EXIT_USAGE;
 	} else if (job_adopts(&load.job)) {
 		log_error("this model was trained by `%s`, and only that script can run it; load "

@@ -191,6 +191,17 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 	return status;
 }
 
+static void warn_replaced(const struct inputs *before, struct job_load *load, const char *key)
+{
+	struct error ignored;
+
+	if (check_unchanged(before, load, key, key, &ignored) < 0)
+		log_warn(
+			"%s differs from the one that the model was trained with, so the model may "
+			"answer badly",
+			key);
+}
+
 /* Refuses another pretrained model, and a tokenizer or template that changed unless a flag names
  * it. Does not read the training data. */
 static int check_pretrained(const struct trained *trained, struct job_load *load, struct error *err)
@@ -212,6 +223,8 @@ static int check_pretrained(const struct trained *trained, struct job_load *load
 	for (size_t i = 0; i < ARRAY_SIZE(keys) && before && status == 0; i++)
 		if (load->recorded && !job_record_is_set(load, keys[i]))
 			status = check_unchanged(before, load, keys[i], keys[i], err);
+		else
+			warn_replaced(before, load, keys[i]);
 	input_history_release(&history);
 	return status;
 }

@@ -296,15 +296,32 @@ static void check_share(struct job_load *load)
 			     "one of them");
 }
 
-/* A run keeps its prepared inputs next to its recipe. */
-static void use_store(struct job_load *load)
+/* A run keeps its files next to its recipe. Caller frees. */
+static char *run_file(const struct job_load *load, const char *name)
 {
 	const char *slash = strrchr(load->path, '/');
-	char *store = xasprintf("%.*s" RUNDIR_TOKENS, slash ? (int)(slash + 1 - load->path) : 0,
-				load->path);
+
+	return xasprintf("%.*s%s", slash ? (int)(slash + 1 - load->path) : 0, load->path, name);
+}
+
+static void use_store(struct job_load *load)
+{
+	char *store = run_file(load, RUNDIR_TOKENS);
 
 	data_use_store(&load->job.data, store);
 	free(store);
+}
+
+static void use_stored_template(struct job_load *load)
+{
+	struct setting *template = settings_find(&load->given, "data.template");
+	char *copy = run_file(load, RUNDIR_TEMPLATE);
+
+	if (template && template->count == 1 && template->values[0][0] && file_exists(copy)) {
+		free(template->values[0]);
+		template->values[0] = path_absolute(copy);
+	}
+	free(copy);
 }
 
 static void resolve(struct job_load *load)
@@ -461,6 +478,8 @@ static int read_recipe(struct job_load *load, const char *name)
 		settings_set(&load->given, "version", "1", (struct location){ .file = path });
 	if (load->recorded)
 		keep_text_rules(&load->given, path);
+	if (load->recorded)
+		use_stored_template(load);
 	return 0;
 }
 

@@ -6,6 +6,7 @@
 
 #include "cmd/train/file_pattern.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_record.h"
 #include "cmd/train/shard_files.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
@@ -69,6 +70,19 @@ static int expand_row(struct job_load *load, struct setting *setting, struct opt
 	return 0;
 }
 
+/* A run records absolute paths, which become invalid when its project moves. */
+static void report_unreadable(struct job_load *load, const struct setting *setting,
+			      const char *path, const struct error *why)
+{
+	if (load->recorded && !job_record_is_set(load, setting->key) && !file_exists(path))
+		problems_add(&load->problems, setting->value_location,
+			     "%s: %s; if it has moved, pass --set %s=PATH", setting->key, why->text,
+			     setting->key);
+	else
+		problems_add(&load->problems, setting->value_location, "%s: %s", setting->key,
+			     why->text);
+}
+
 /* Files that a row names must exist before any worker starts. Their paths become absolute, as a run
  * may be resumed from another directory. */
 static void check_row(void *arg, const char *prefix, const struct opt *row, void *params)
@@ -108,8 +122,7 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 		else if (!load->alone && !is_in_snapshot(load, &paths[i]) &&
 			 !((takes_folders || (is_data && load->deferred)) && folder_is(paths[i])) &&
 			 file_size(&bytes, paths[i], &err) < 0)
-			problems_add(&load->problems, setting->value_location, "%s: %s", key,
-				     err.text);
+			report_unreadable(load, setting, paths[i], &err);
 		free(paths[i]);
 		paths[i] = absolute;
 		free(setting->values[i]);

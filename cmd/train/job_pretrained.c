@@ -252,6 +252,11 @@ static int find_model(struct hub_model *out, struct job_load *load, struct error
 	}
 	if (out->folder)
 		return 0;
+	if (load->recorded && !request.commit && !job_record_is_set(load, "model.pretrained"))
+		return error_set(err,
+				 "cannot find the folder '%s'; if it has moved, pass --set "
+				 "model.pretrained=PATH",
+				 request.name);
 	if (!hub_is_name(request.name))
 		return error_set(err,
 				 "'%s' is neither a folder nor a model name such as "

@@ -29,7 +29,9 @@
 #include "lib/rundir/notify.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/data/chat.h"
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
 
@@ -164,6 +166,26 @@ void train_continue(struct train *train)
 	train_find_checkpoint(train, &none);
 }
 
+/* Later commands read this copy of data.template. An equal copy is left alone, because it may be in
+ * use as an input. */
+static int store_template(const struct train *train, struct error *err)
+{
+	const char *path = chat_template_path(&train->load->job.data);
+	char *copy = rundir_file(&train->rundir, RUNDIR_TEMPLATE);
+	struct buf text = { 0 }, stored = { 0 };
+	struct error absent;
+	int status = path ? file_read(&text, path, SIZE_MAX / 2, err) : 0;
+
+	if (path && status == 0 &&
+	    (file_read(&stored, copy, SIZE_MAX / 2, &absent) < 0 ||
+	     strcmp(buf_text(&stored), buf_text(&text)) != 0))
+		status = file_write(copy, buf_text(&text), text.length, err);
+	buf_release(&stored);
+	buf_release(&text);
+	free(copy);
+	return status;
+}
+
 /* Saves the prepared inputs that could not be reproduced. Local workers read these copies. */
 static int store_prepared(struct train *train, struct error *err)
 {
@@ -181,7 +203,7 @@ static int store_prepared(struct train *train, struct error *err)
 		if (f->prepared &&
 		    format->store(data->params, f->path, f->prepared, files->store, err) < 0)
 			return -1;
-	return 0;
+	return store_template(train, err);
 }
 
 int train_record(struct train *train, struct error *err)

@@ -9,7 +9,8 @@
 #define RUNDIR_HOSTS	   "hosts.yaml"
 #define RUNDIR_INPUTS	   "inputs.json"
 #define RUNDIR_CENSUS	   "census.json"
-#define RUNDIR_TOKENS	   "tokens" /* see data_format.store */
+#define RUNDIR_TOKENS	   "tokens"		 /* see data_format.store */
+#define RUNDIR_TEMPLATE	   "chat_template.jinja" /* a copy of data.template */
 #define RUNDIR_LINKS	   "links.json"
 #define RUNDIR_PLAN	   "plan.json"
 #define RUNDIR_ELASTIC	   "elastic.json" /* options of an elastic run */

@@ -78,9 +78,11 @@ refused() { # MESSAGE ARGUMENT...
 
 	./dstrain export run --format transformers -o empty
 	cp -r empty before
-	refused "is too large; use --dtype float32" export run --format transformers -o empty \
-		--dtype float16 --set model.lora.alpha=1e6
-	refused "has an unexpected name or shape" export run --format peft -o empty --set model.lora.rank=3
+	cp -r run edited
+	sed -i 's/^    alpha: 0/    alpha: 1e6/' edited/recipe.yaml
+	refused "is too large; use --dtype float32" export edited --format transformers -o empty --dtype float16
+	sed -i 's/^    rank: 2/    rank: 3/' edited/recipe.yaml
+	refused "has an unexpected name or shape" export edited --format peft -o empty
 	diff -r before empty
 	run -0 ./dstrain export run --format peft -o empty
 	assert_output --partial "replacing the earlier export in 'empty'"
@@ -126,6 +128,55 @@ refused() { # MESSAGE ARGUMENT...
 	./dstrain run recipe.yaml --quiet --run-dir own
 	refused "needs a run with model.pretrained" export own --format transformers -o out
 	refused "--chat needs a model with a tokenizer" sample own --chat --prompt 1
+}
+
+@test "the settings of trained adapters cannot be changed" {
+	tuned make llama base
+	train --set model.lora.rank=2
+	seq 100 >text.txt
+	for command in resume eval sample 'export --format peft -o out'; do
+		for setting in rank=3 alpha=256 'targets=[q_proj]'; do
+			# shellcheck disable=SC2086 # several words
+			refused "model.lora.${setting%=*} cannot be changed" $command run --set "model.lora.$setting"
+		done
+	done
+	refused "model.lora.rank cannot be changed" sample run --recipe recipe.yaml
+	run -0 ./dstrain sample run --tokens 1 --set model.lora.alpha=4 --set model.base=int8
+	assert_output --partial "model.base differs"
+	./dstrain export run --format peft -o out
+	refused "'out' is a folder for Transformers or peft, not a run" sample out
+}
+
+@test "a run keeps its template, and names the settings for files that have moved" {
+	export HF_HUB_OFFLINE=1
+	mkdir project
+	cd project
+	tuned make llama base
+	echo '{"messages": [{"role": "user", "content": "1"}, {"role": "assistant", "content": "a"}]}' >chats.jsonl
+	echo '{% for m in messages %}{{ m.content }}<|im_end|>{% endfor %}' | tee own.jinja >../first.jinja
+	cat >recipe.yaml <<-END
+		model: {pretrained: base, lora: {rank: 2}}
+		data: {format: chat, train: chats.jsonl, context: 16, template: own.jinja}
+		train: {steps: 1, batch: 1}
+	END
+	../dstrain run recipe.yaml --quiet --run-dir run
+	cd "$BATS_TEST_TMPDIR"
+	mv project/* .
+	mv base moved
+	sed -i 's/^/>/' own.jinja
+	refused "if it has moved, pass --set model.pretrained=PATH" resume run
+	refused "if it has moved, pass --set data.train=PATH" resume run --set model.pretrained=moved
+	./dstrain resume run --quiet --set model.pretrained=moved --set data.train=chats.jsonl --set train.steps=2
+	./dstrain sample run --chat --prompt 1 --tokens 1
+	./dstrain export run --format peft -o out
+	cmp first.jinja out/chat_template.jinja
+	run -0 ./dstrain export run --format peft -o out --set data.template=own.jinja
+	assert_output --partial "data.template differs from the one that the model was trained with"
+
+	./dstrain resume run --quiet --set data.template=own.jinja --set train.steps=3
+	mv own.jinja second.jinja
+	./dstrain export run --format peft -o out
+	cmp second.jinja out/chat_template.jinja
 }
 
 @test "a model answers as it was taught, stops at the end of its turn, and exports its template" {
