@@ -65,6 +65,7 @@ sample() { # FORMAT
 	for format in $(./dstrain list data --json | python3 -c 'import json, sys
 print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
 		[[ $format != synthetic && $format != images ]] || continue # see images.bats
+		[[ $format != chat ]] || continue # needs a model; see pretrained.bats
 		file=$(sample "$format") || fail "init has no sample of $format"
 		run ./dstrain init "$file" -o "$format.yaml"
 		assert_success

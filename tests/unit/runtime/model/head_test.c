@@ -39,20 +39,20 @@ static void any_number_of_threads_gives_the_same_bits(void **state)
 static void decoding_returns_the_logits_of_the_last_token(void **state)
 {
 	const struct model_env env = { .forward_only = true, .extends = true };
-	struct model *fused = model_of((struct variant){ .fused = true }, env);
+	struct model *model = model_of((struct variant){ .fused = true }, env);
 	struct model *separate = model_of((struct variant){ 0 }, env);
-	float tokens[] = { 3, 1, 4, 1, 5 }, *weight = xaligned(model_count(fused) * sizeof(float));
+	float tokens[] = { 3, 1, 4, 1, 5 }, *weight = xaligned(model_count(model) * sizeof(float));
 	const float *found, *expected;
 
 	(void)state;
-	model_init(fused, weight);
-	model_extend(fused, weight, tokens, 0, 3);
-	found = model_extend(fused, weight, tokens + 3, 3, 2);
+	model_init(model, weight);
+	model_extend(model, weight, tokens, 0, 3);
+	found = model_extend(model, weight, tokens + 3, 3, 2);
 	expected = model_extend(separate, weight, tokens, 0, 5);
 	for (size_t i = 0; i < WORDS; i++)
 		assert_true(fabsf(found[i] - expected[i]) < 1e-5f);
 	free(weight);
-	model_free(fused);
+	model_free(model);
 	model_free(separate);
 }
 
