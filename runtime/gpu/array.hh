@@ -30,6 +30,17 @@ INLINE float widen(uint32_t half)
 	return x;
 }
 
+/* Converts the float16 in the lower half. */
+INLINE float widen_float16(uint32_t half)
+{
+	uint32_t bits = (uint32_t)((int32_t)(half << 16) >> 3) & 0x8fffffff;
+	float x;
+
+	__builtin_memcpy(&x, &bits, sizeof(x));
+	x *= 0x1p112f;
+	return fabsf(x) < 65536 ? x : x * INFINITY;
+}
+
 INLINE gpu_array floats(const float *x)
 {
 	return { (void *)x, 0 };

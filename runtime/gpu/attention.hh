@@ -32,11 +32,7 @@ INLINE uint32_t bits_of(float x)
 /* Converts the lower 16 bits. */
 INLINE float widen(uint32_t half, enum type type)
 {
-	if (type == BFLOAT16)
-		return ::widen(half);
-	float x = float_of((uint32_t)((int32_t)(half << 16) >> 3) & 0x8fffffff) * 0x1p112f;
-
-	return fabsf(x) < 65536 ? x : x * INFINITY;
+	return type == BFLOAT16 ? ::widen(half) : widen_float16(half);
 }
 
 /* Rounds to the nearest value, ties to even, and returns it in the lower 16 bits. */

@@ -53,6 +53,13 @@ struct finish_call {
 	uint32_t rows, count, relu;
 };
 
+/* x *= factor */
+struct scale_call {
+	float *x;
+	uint64_t count;
+	float factor;
+};
+
 enum map_function { MAP_RELU, MAP_SIGMOID, MAP_TANH, MAP_GELU, MAP_GELU_TANH, MAP_IDENTITY };
 
 /* y = f(x) */
@@ -167,6 +174,7 @@ struct bag_backward_call {
 	X(product, struct product_call)                               \
 	X(round, struct round_call)                                   \
 	X(finish, struct finish_call)                                 \
+	X(scale, struct scale_call)                                   \
 	X(map, struct map_call)                                       \
 	X(map_backward, struct map_backward_call)                     \
 	X(sum, struct sum_call)                                       \

@@ -1,13 +1,38 @@
 /* Embeddings of tokens and positions. */
-#include "runtime/gpu/calls.h"
-#include "runtime/gpu/cuda.hh"
+#include "runtime/device/stored.h"
+#include "runtime/gpu/array.hh"
 
-KERNEL(embedding)(struct embedding_call e)
+INLINE quad load_stored(const struct gather_call &g, uint64_t row, uint32_t column)
 {
-	FOR_EACH (i, e.count * e.width) {
-		uint64_t token = (uint64_t)e.tokens[i / e.width];
+	static_assert(STORED_GROUP % QUAD == 0, "a quad must have a single scale");
+	uint64_t at = row * g.columns + column;
+	uint32_t left = g.columns - column, groups = (g.columns + STORED_GROUP - 1) / STORED_GROUP;
+	quad q;
 
-		e.out[i] = e.weight[token * e.width + i % e.width];
+	if (g.type == STORED_INT8) {
+		float scale = g.scales[row * groups + column / STORED_GROUP];
+
+		UNROLLED (j, QUAD)
+			q.x[j] = (uint32_t)j < left ? scale * ((const int8_t *)g.from)[at + j] : 0;
+	} else if (g.type == STORED_F16) {
+		UNROLLED (j, QUAD)
+			q.x[j] = (uint32_t)j < left ? widen_float16(((const uint16_t *)g.from)[at + j]) : 0;
+	} else {
+		q = load4({ (void *)g.from, g.type == STORED_BF16 }, at, left);
+	}
+	return q;
+}
+
+KERNEL(gather)(struct gather_call g)
+{
+	uint32_t quads = (g.columns + QUAD - 1) / QUAD;
+
+	FOR_EACH (i, g.rows * quads) {
+		uint64_t row = i / quads;
+		uint32_t column = (uint32_t)(i - row * quads) * QUAD;
+
+		store4(g.to, row * g.stride + column, g.columns - column,
+		       load_stored(g, g.tokens ? (uint64_t)g.tokens[row] : g.first + row, column));
 	}
 }
 

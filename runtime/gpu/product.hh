@@ -81,3 +81,9 @@ KERNEL(finish)(struct finish_call f)
 		store(f.c, at, f.relu ? fmaxf(x, 0) : x);
 	}
 }
+
+KERNEL(scale)(struct scale_call s)
+{
+	FOR_EACH (i, s.count)
+		s.x[i] *= s.factor;
+}

@@ -4,12 +4,14 @@
 
 #include <stdint.h>
 
-/* out[i] = weight[tokens[i]] */
-struct embedding_call {
-	const float *tokens, *weight; /* weight: [vocabulary][width] */
-	float *out;
-	uint64_t count; /* tokens */
-	uint32_t width;
+/* Converts rows of a struct stored: row i of `to` is row tokens[i], or without tokens row first +
+ * i. One thread per GPU_QUAD elements of a row. */
+struct gather_call {
+	struct gpu_array to;
+	const void *from;
+	const float *scales, *tokens;
+	uint64_t first, rows;
+	uint32_t type, columns, stride; /* elements between the rows of `to` */
 };
 
 /* Adds to grad[token] the rows of dout at the token's positions, in order. One block per position
@@ -146,7 +148,7 @@ struct dropout_call {
 };
 
 #define SEQUENCE_KERNELS(X)                                          \
-	X(embedding, struct embedding_call)                          \
+	X(gather, struct gather_call)                                \
 	X(embedding_backward, struct embedding_backward_call)        \
 	X(add_row, struct add_row_call)                              \
 	X(layer_norm, struct layer_norm_call)                        \

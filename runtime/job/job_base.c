@@ -8,8 +8,10 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/checkpoint/pretrained.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/job/job.h"
 #include "runtime/model/base.h"
+#include "runtime/model/gpu_base.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/weights.h"
 
@@ -109,18 +111,42 @@ static int attach(struct model *model, const struct job *job, const struct model
 		return status;
 	if (base_attach(model, &base->weights.tensors, err) < 0)
 		return -1;
-	if (job->model_params.base != MODEL_BASE_INT8)
+	if (job->model_params.base == MODEL_BASE_INT8 &&
+	    base_quantise(model, &base->weights, job->model_params.pretrained_weights.values, err) <
+		    0)
+		return -1;
+	if (!env->gpu)
 		return 0;
-	return base_quantise(model, &base->weights, job->model_params.pretrained_weights.values,
-			     err);
+	status = gpu_base_upload(model, GPU_PANEL_BYTES, err);
+	pretrained_evict(&base->weights);
+	return status;
+}
+
+/* Occupies the base's share of the GPU while the model is planned, so that gpu_model_fits counts
+ * it. job_device_build has opened the weights. */
+static int reserve_base(void **out, const struct job *job, struct gpu *gpu, struct error *err)
+{
+	bool int8 = job->model_params.base == MODEL_BASE_INT8;
+	size_t bytes;
+
+	pthread_mutex_lock(&job->base->lock);
+	bytes = gpu_base_bytes(&job->base->weights.tensors, int8);
+	pthread_mutex_unlock(&job->base->lock);
+	return gpu_alloc(gpu, out, bytes, err);
 }
 
 int job_base_model_new(struct model **out, const struct job *job, const struct model_env *env,
 		       struct error *err)
 {
 	struct model *model;
+	void *reserved = NULL;
+	int status;
 
-	if (model_new(&model, &job->model, env, err) < 0)
+	if (env->gpu && env->lora.rank && reserve_base(&reserved, job, env->gpu, err) < 0)
+		return -1;
+	status = model_new(&model, &job->model, env, err);
+	gpu_free(env->gpu, reserved);
+	if (status < 0)
 		return -1;
 	if (attach(model, job, env, err) < 0) {
 		model_free(model);

@@ -54,6 +54,8 @@ static struct json *test_request(const struct attempt *attempt)
 		add_type(types, row.layer);
 	if (attempt->env->sparse)
 		add_type(types, "sparse");
+	if (attempt->env->lora.rank)
+		add_type(types, "lora");
 	for (size_t i = 0; i < job->params.libraries.count; i++)
 		json_add_text(libraries, NULL, job->params.libraries.values[i]);
 	json_add_count(request, "gpu", attempt->number);
@@ -114,14 +116,16 @@ static int check_room(const struct attempt *attempt, struct error *err)
 	return 0;
 }
 
-static int advise_on_memory(struct error *err)
+static int advise_on_memory(const struct job *job, struct error *err)
 {
+	bool can_quantise =
+		job->model_params.lora_rank && job->model_params.base != MODEL_BASE_INT8;
 	struct error reason = *err;
 
 	if (!gpu_is_full(&reason))
 		return -1;
-	return error_set(err, "%s; to use less memory, set train.micro_batch or train.recompute",
-			 reason.text);
+	return error_set(err, "%s; to use less memory, set train.micro_batch or train.recompute%s",
+			 reason.text, can_quantise ? ", or model.base: int8" : "");
 }
 
 static int build_on_gpu(struct model **out, struct attempt *attempt, struct error *err)
@@ -135,7 +139,7 @@ static int build_on_gpu(struct model **out, struct attempt *attempt, struct erro
 			       : open_tested(attempt, err) < 0)
 		return -1;
 	if (job_model_new(out, attempt->job, env, err) < 0 || check_room(attempt, err) < 0)
-		return env->forward_only ? -1 : advise_on_memory(err);
+		return env->forward_only ? -1 : advise_on_memory(attempt->job, err);
 	if (attempt->shared) {
 		error_set(&warning,
 			  "sharing GPU %zu with another run, because no visible GPU is free",

@@ -15,8 +15,12 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/checkpoint/safetensors.h"
+#include "runtime/device/kernels.h"
 #include "runtime/device/rng.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/model/base.h"
+#include "runtime/model/gpu_base.h"
 #include "runtime/model/head.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
@@ -25,8 +29,9 @@
 
 /* Sizes are aligned for tensor cores, except the vocabulary, which is padded like GPT-2's. */
 enum { BATCH = 8, WIDTH = 32, CLASSES = 16, POSITIONS = 16, VOCABULARY = 259, MOST_LAYERS = 6 };
-enum { ROW_VALUES = 4 };   /* of a sparse sample */
-enum { GRAPH_PASSES = 3 }; /* enough to capture a CUDA graph and replay it */
+enum { ROW_VALUES = 4 };		   /* of a sparse sample */
+enum { BASE_VALUES = VOCABULARY * WIDTH }; /* of the largest frozen tensor */
+enum { GRAPH_PASSES = 3 };		   /* enough to capture a CUDA graph and replay it */
 
 /* Relative error in the 2-norm: about ten times what rounding causes, or more. */
 static const double tolerances[] = { [GPU_FLOAT32] = 1e-3, [GPU_TF32] = 1e-2, [GPU_BF16] = 6e-2 };
@@ -40,6 +45,11 @@ static const struct model_env tokens = { .input = { { POSITIONS }, 1 },
 					 .classes = VOCABULARY,
 					 .labels = POSITIONS,
 					 .vocabulary = VOCABULARY };
+static const struct model_env adapted = { .input = { { POSITIONS }, 1 },
+					  .classes = VOCABULARY,
+					  .labels = POSITIONS,
+					  .vocabulary = VOCABULARY,
+					  .lora = { .rank = 8, .alpha = 4 } };
 
 /* A model that tests one layer type. */
 struct test_model {
@@ -96,6 +106,8 @@ static const struct test_model test_models[] = {
 	  { EMBEDDING, ROTARY(.heads = 2, .kv_heads = 1, .bias = ROTARY_BIAS_QKV), TIED } },
 	{ "rotary_attention", &tokens, /* heads that need padding */
 	  { EMBEDDING, ROTARY(.heads = 2, .head_dim = 6, .qk_norm = true), TIED } },
+	{ "lora", &adapted,
+	  { EMBEDDING, LAYER(attention, attention_params, .heads = 2, .bias = true), OUTPUT } },
 	{ "embedding_bag", &sparse,
 	  { LAYER(embedding_bag, embedding_bag_params, WIDTH, BAG_MEAN), OUTPUT } },
 	{ "sparse", &sparse, { HIDDEN, OUTPUT } },
@@ -165,6 +177,32 @@ static float *exact_weights(const struct model *model)
 	for (size_t i = 0; tensor->shape.rank == 1 && i < tensor->count; i++)
 		weight[tensor->offset + i] += i % 2 ? 1.0f : -1.0f;
 	return weight;
+}
+
+/* Gives both models the same bfloat16 base. Its tensors overlap in `values`. */
+static int attach_base(struct model *on_cpu, struct model *on_gpu,
+		       unsigned char values[2 * BASE_VALUES], struct error *err)
+{
+	float *x = draw_floats(BASE_VALUES, 31, -15, 1 / 64.0f);
+	struct safetensors file = { 0 };
+	size_t count;
+	const struct tensor *tensors = base_tensors(on_cpu, &count);
+	int status = -1;
+
+	kernels()->bfloat_pack(values, x, BASE_VALUES);
+	for (size_t i = 0; i < count; i++)
+		safetensors_add(&file,
+				&(struct safetensor){
+					.name = (char *)(uintptr_t)tensors[i].name,
+					.dim = { tensors[i].shape.dim[0], tensors[i].shape.dim[1] },
+					.rank = tensors[i].shape.rank,
+					.bytes = values },
+				"BF16");
+	if (base_attach(on_cpu, &file, err) == 0 && base_attach(on_gpu, &file, err) == 0)
+		status = gpu_base_upload(on_gpu, GPU_PANEL_BYTES, err);
+	safetensors_release(&file);
+	free(x);
+	return status;
 }
 
 static void ignore_ready(void *arg, size_t offset, size_t count)
@@ -250,12 +288,16 @@ static int test_passes(struct gpu *gpu, const struct test_model *test, double to
 		       struct error *err)
 {
 	bool replays = test == test_models || strstr(test->type, "attention");
+	bool has_base = test->data->lora.rank > 0;
 	struct model *on_cpu = NULL, *on_gpu = NULL;
+	unsigned char base[2 * BASE_VALUES];
 	int status = -1;
 
 	if (test_model_new(&on_cpu, test, NULL, err) == 0 &&
-	    test_model_new(&on_gpu, test, gpu, err) == 0) {
-		float *weight = exact_weights(on_cpu);
+	    test_model_new(&on_gpu, test, gpu, err) == 0 &&
+	    (!has_base || attach_base(on_cpu, on_gpu, base, err) == 0)) {
+		float *weight = has_base ? draw_floats(model_count(on_cpu), 33, -16, 1 / 64.0f)
+					 : exact_weights(on_cpu);
 		float *wanted = run_passes(on_cpu, test->data, weight, 1);
 		float *got = run_passes(on_gpu, test->data, weight, replays ? GRAPH_PASSES : 1);
 

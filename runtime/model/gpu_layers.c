@@ -32,8 +32,6 @@ const struct gpu_layer *gpu_layer_find(const char *name)
 
 int gpu_layers_support(const struct model *model, struct error *err)
 {
-	if (model->env.lora.rank)
-		return error_set(err, "LoRA is not supported on GPUs");
 	if (model->env.extends && model_has_head(model))
 		return error_set(err, "this model cannot generate text on a GPU");
 	for (size_t i = 0; i < model->stage_count; i++) {

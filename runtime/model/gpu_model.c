@@ -136,6 +136,7 @@ void gpu_model_free(struct model *model)
 	gpu_event_free(gpu, resident->computed);
 	gpu_rows_free(resident->sparse);
 	gpu_free(gpu, model->arena);
+	gpu_free(gpu, model->gpu_base);
 	gpu_free(gpu, resident->weight);
 	gpu_free(gpu, resident->grad);
 	gpu_free(gpu, resident->x);

@@ -143,7 +143,5 @@ int lora_check_env(const struct model *model, struct error *err)
 {
 	if (!model->preset || model->env.vocabulary == 0)
 		return error_set(err, "model.lora: requires a pretrained language model and text");
-	if (model->env.gpu)
-		return error_set(err, "LoRA is not supported on GPUs; set train.device: cpu");
 	return 0;
 }

@@ -177,11 +177,11 @@ def compare(full, short):
         assert np.abs(ours[name][:len(x)] - x).max() < 1e-5, name
 
 
-if sys.argv[1] == "serve":
+if __name__ == "__main__" and sys.argv[1] == "serve":
     servers = [ThreadingHTTPServer(("127.0.0.1", 0), Handler) for _ in range(2)]
     threading.Thread(target=servers[1].serve_forever, daemon=True).start()
     Path("port.new").write_text(str(servers[0].server_port))
     os.rename("port.new", "port")
     servers[0].serve_forever()
-else:
+elif __name__ == "__main__":
     {"write": write, "compare": compare}[sys.argv[1]](*sys.argv[2:])

@@ -1,16 +1,19 @@
 /* Embeddings of tokens and positions on a GPU. */
+#include "runtime/device/stored.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/model/gpu_base.h"
 #include "runtime/model/gpu_layer.h"
 
 static void embedding_forward(const struct layer_call *call, const float *in, float *out)
 {
-	gpu_launch_each(
-		call->gpu, GPU_embedding, (uint64_t)call->batch * call->outputs,
-		&(struct embedding_call){ .tokens = in,
-					  .weight = call->weight[0],
-					  .out = out,
-					  .count = (uint64_t)call->batch * call->inputs,
-					  .width = (uint32_t)(call->outputs / call->inputs) });
+	const struct shape *shape = &call->plan->tensor[0].shape;
+	const struct stored trainable = { .type = STORED_F32,
+					  .rows = shape->dim[0],
+					  .columns = shape->dim[1],
+					  .bytes = (const void *)call->weight[0] };
+
+	gpu_base_gather(call->gpu, call->plan->tensor[0].frozen ? call->stored[0] : &trainable, in,
+			call->batch * call->inputs, out);
 }
 
 static void embedding_backward(const struct layer_call *call, const float *in, const float *out,

@@ -1,9 +1,11 @@
 /* The matrix products of layers on a GPU; see projection.c. */
 #include "runtime/model/gpu/gpu_projection.h"
 
-static const struct shape *shape_of(const struct layer_call *call, size_t i)
+#include "runtime/model/gpu_base.h"
+
+static const struct shape *shape_of(const struct projection *p, size_t i)
 {
-	return &call->plan->tensor[i].shape;
+	return &p->call->plan->tensor[i].shape;
 }
 
 static bool accumulates(const struct projection *p)
@@ -11,47 +13,84 @@ static bool accumulates(const struct projection *p)
 	return p->accumulate || p->call->accumulate;
 }
 
-/* Prefers the cached bfloat16 copy. If its rows are misaligned, gpu_gemm makes an aligned one. */
-static struct gpu_array weight_of(const struct layer_call *call, size_t i)
+/* Runs `gemm` with the layer's matrix i as B: c = a W^T with gemm.tb, else c = a W. */
+static void multiply_by(const struct projection *p, size_t i, struct gpu_gemm gemm,
+			struct gpu_array a, struct gpu_array c)
 {
+	const struct layer_call *call = p->call;
 	const uint16_t *rounded = call->rounded ? call->rounded[i] : NULL;
-	size_t inputs = shape_of(call, i)->dim[1];
+	size_t outputs = shape_of(p, i)->dim[0], inputs = shape_of(p, i)->dim[1];
 
-	if (rounded && ((uintptr_t)rounded / sizeof(*rounded) | inputs) % GPU_ALIGNMENT == 0)
-		return gpu_array(rounded, true);
-	return gpu_array(call->weight[i], false);
-}
-
-static void multiply(struct gpu *gpu, struct gpu_gemm gemm, struct gpu_array a, struct gpu_array b,
-		     struct gpu_array c)
-{
+	gemm.m = p->rows;
+	gemm.n = gemm.tb ? outputs : inputs;
+	gemm.k = gemm.tb ? inputs : outputs;
 	gemm.a = a.at;
-	gemm.b = b.at;
-	gemm.c = c.at;
 	gemm.a_bf16 = a.bf16;
-	gemm.b_bf16 = b.bf16;
+	gemm.c = c.at;
 	gemm.c_bf16 = c.bf16;
-	gpu_gemm(gpu, &gemm);
+	if (call->plan->tensor[i].frozen) {
+		gpu_base_gemm(call->gpu, call->stored[i], &gemm);
+		return;
+	}
+	/* If the rows of the cached bfloat16 copy are misaligned, gpu_gemm makes an aligned one. */
+	gemm.b_bf16 =
+		rounded && ((uintptr_t)rounded / sizeof(*rounded) | inputs) % GPU_ALIGNMENT == 0;
+	gemm.b = gemm.b_bf16 ? (const void *)rounded : call->weight[i];
+	gpu_gemm(call->gpu, &gemm);
 }
 
+/* Multiplies x by the adapter's matrix i and by alpha / rank. Returns the result, [rows][rank]. */
+static struct gpu_array reduce_by(const struct projection *p, size_t i, struct gpu_gemm gemm,
+				  struct gpu_array x)
+{
+	const struct layer_plan *plan = p->call->plan;
+	struct gpu_array low = gpu_array((char *)p->call->temp + plan->adapter_temp, false);
+	uint64_t count = p->rows * shape_of(p, plan->tensor[p->weight].adapter)->dim[0];
+
+	multiply_by(p, i, gemm, x, low);
+	gpu_launch_each(
+		p->call->gpu, GPU_scale, count,
+		&(struct scale_call){ .x = low.at, .count = count, .factor = plan->adapter_scale });
+	return low;
+}
+
+/* The adapter's small term comes first, so that it loses little if the result is bfloat16. */
 void gpu_project(const struct projection *p, struct gpu_array in, struct gpu_array out,
 		 const float *residual)
 {
 	const struct layer_call *call = p->call;
-	const struct shape *shape = shape_of(call, p->weight);
-	struct gpu_gemm gemm = { .tb = true,
-				 .relu = p->relu,
-				 .m = p->rows,
-				 .n = shape->dim[0],
-				 .k = shape->dim[1],
-				 .ldc = p->out_step,
-				 .addend = residual };
+	size_t a = call->plan->tensor[p->weight].adapter;
+	struct gpu_gemm gemm = { .tb = true, .ldc = p->out_step, .addend = residual };
 
+	if (a) {
+		multiply_by(p, a + 1, gemm, reduce_by(p, a, (struct gpu_gemm){ .tb = true }, in),
+			    out);
+		gemm.addend = NULL;
+		gemm.beta = 1;
+	}
+	gemm.relu = p->relu;
 	if (p->bias != PROJECTION_NO_BIAS) {
 		gemm.bias = call->weight[p->bias];
 		gemm.bias_bf16 = call->rounded ? call->rounded[p->bias] : NULL;
 	}
-	multiply(call->gpu, gemm, in, weight_of(call, p->weight), out);
+	multiply_by(p, p->weight, gemm, in, out);
+}
+
+/* The gradient of the layer's matrix i, which maps x to y: dy^T x. */
+static void matrix_gradient(const struct projection *p, size_t i, struct gpu_array x,
+			    struct gpu_array dy, size_t dy_step)
+{
+	gpu_gemm(p->call->gpu, &(struct gpu_gemm){ .ta = true,
+						   .m = shape_of(p, i)->dim[0],
+						   .n = shape_of(p, i)->dim[1],
+						   .k = p->rows,
+						   .a = dy.at,
+						   .a_bf16 = dy.bf16,
+						   .lda = dy_step,
+						   .b = x.at,
+						   .b_bf16 = x.bf16,
+						   .beta = accumulates(p) ? 1 : 0,
+						   .c = p->call->grad[i] });
 }
 
 void gpu_project_bias(const struct projection *p, struct gpu_array dout)
@@ -64,32 +103,31 @@ void gpu_project_bias(const struct projection *p, struct gpu_array dout)
 						.sum = call->grad[p->bias],
 						.stride = p->out_step,
 						.rows = (uint32_t)p->rows,
-						.count = (uint32_t)shape_of(call, p->bias)->dim[0],
+						.count = (uint32_t)shape_of(p, p->bias)->dim[0],
 						.add = accumulates(p) });
 }
 
-/* dW = dy^T x, db = the sum of dy over rows, dx = dy W */
 void gpu_project_back(const struct projection *p, struct gpu_array in, struct gpu_array dout,
 		      struct gpu_array din)
 {
-	const struct layer_call *call = p->call;
-	const struct shape *shape = shape_of(call, p->weight);
-	const struct gpu_gemm dw = { .ta = true,
-				     .m = shape->dim[0],
-				     .n = shape->dim[1],
-				     .k = p->rows,
-				     .lda = p->out_step,
-				     .beta = accumulates(p) ? 1 : 0 };
-	const struct gpu_gemm dx = { .m = p->rows,
-				     .n = shape->dim[1],
-				     .k = shape->dim[0],
-				     .lda = p->out_step,
-				     .beta = p->adds_din ? 1 : 0 };
+	size_t a = p->call->plan->tensor[p->weight].adapter;
+	struct gpu_gemm gemm = { .lda = p->out_step, .beta = p->adds_din ? 1 : 0 };
 
-	multiply(call->gpu, dw, dout, in, gpu_array(call->grad[p->weight], false));
+	if (p->call->grad[p->weight])
+		matrix_gradient(p, p->weight, in, dout, p->out_step);
 	gpu_project_bias(p, dout);
+	if (a) {
+		struct gpu_array low = reduce_by(p, a, (struct gpu_gemm){ .tb = true }, in);
+
+		matrix_gradient(p, a + 1, low, dout, p->out_step);
+		low = reduce_by(p, a + 1, (struct gpu_gemm){ .lda = p->out_step }, dout);
+		matrix_gradient(p, a, in, low, 0);
+		if (din.at)
+			multiply_by(p, a, (struct gpu_gemm){ .beta = gemm.beta }, low, din);
+		gemm.beta = 1;
+	}
 	if (din.at)
-		multiply(call->gpu, dx, dout, weight_of(call, p->weight), din);
+		multiply_by(p, p->weight, gemm, dout, din);
 }
 
 void gpu_projection_forward(const struct projection *projection, const float *in, float *out)

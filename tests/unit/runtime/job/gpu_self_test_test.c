@@ -61,12 +61,23 @@ static void only_the_given_layers_and_optimizer_are_tested(void **state)
 	assert_non_null(strstr(err.text, "the update of 'adamw' differs from the CPU result"));
 }
 
+static void adapters_are_tested(void **state)
+{
+	struct error err;
+
+	(void)state;
+	assert_int_equal(
+		run_self_test(GPU_BF16, "lora", "", "cuLaunchKernel/gpu_scale*=skip", &err), -1);
+	assert_non_null(strstr(err.text, "of 'lora' differs"));
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_working_gpu_passes_at_every_precision),
 		cmocka_unit_test(every_layer_type_has_a_test),
 		cmocka_unit_test(only_the_given_layers_and_optimizer_are_tested),
+		cmocka_unit_test(adapters_are_tested),
 	};
 
 	(void)argc;
