@@ -96,3 +96,16 @@ on_gpus() { # COMMAND...
 	cmp cpu.txt gpus.txt
 	grep -q "using the CPU: this model cannot generate text on a GPU" said
 }
+
+@test "Llama and listed layers on GPUs give PyTorch's losses, updates and token counts" {
+	local cuda=(--quiet --set train.device=cuda --set train.precision=float32)
+
+	"$helper" write
+	llama tied yes
+	on_gpus train "${cuda[@]}" --run-dir tied-3 --hosts local:3 --set train.recompute=yes
+	llama untied no
+	on_gpus train "${cuda[@]}" --run-dir untied-2 --hosts local:2 --set train.micro_batch=2
+	recipe '{layers: [{layer: embedding, name: in, width: 8}, {layer: linear, name: out, bias: no}], init_from: bigram.safetensors}'
+	on_gpus train "${cuda[@]}" --run-dir bigram-1 --hosts local:1 --set train.micro_batch=2
+	"$helper" check tied-3 untied-2 bigram-1
+}
