@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Conversations are rendered on the starting machine, and hosts receive only their tokens.
+# shellcheck disable=SC2154 # names of lab.bash
 
 load ../support/lab
 load ../support/recipes
