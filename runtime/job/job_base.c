@@ -132,7 +132,9 @@ static int reserve_base(void **out, const struct job *job, struct gpu *gpu, stru
 	pthread_mutex_lock(&job->base->lock);
 	bytes = gpu_base_bytes(&job->base->weights.tensors, int8);
 	pthread_mutex_unlock(&job->base->lock);
-	return gpu_alloc(gpu, out, bytes, err);
+	if (gpu_alloc(gpu, out, bytes, err) < 0)
+		return error_prefix(err, "cannot store the frozen weights");
+	return 0;
 }
 
 int job_base_model_new(struct model **out, const struct job *job, const struct model_env *env,

@@ -58,3 +58,11 @@ same_adapters() { # RUN RUN
 		assert_output "${case#*:}"
 	done
 }
+
+@test "a base that does not fit is reported, with the remedy" {
+	export DSTRAIN_SELF_TEST_TIMEOUT=0
+	# Little more than the workspace of cuBLAS.
+	GPU_MEMORY=$(((32 << 20) + 8192)) run on_gpus full f32 --hosts local:1
+	assert_failure
+	assert_output --regexp "cannot store the frozen weights: .* out of memory .* model.base: int8"
+}
