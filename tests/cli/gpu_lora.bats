@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # LoRA on the GPU test double: see tests/gpu/double.cc.
 # shellcheck disable=SC2154 # set by run
+# shellcheck disable=SC2030,SC2031 # each test sets its own variables
 
 load ../support/dstrain
 
