@@ -47,18 +47,6 @@ static void set_count(struct settings *settings, const char *key, unsigned long 
 	set_text(settings, key, text);
 }
 
-/* srun and mpirun pass the whole environment to the hosts. A sweep may need the token again. */
-static const char *take_token(void)
-{
-	static char *token;
-	const char *value = getenv("HF_TOKEN");
-
-	if (!token && value && value[0])
-		token = xstrdup(value);
-	unsetenv("HF_TOKEN");
-	return token;
-}
-
 static int translate(struct settings *out, const struct json *config, struct error *err)
 {
 	const char *type = json_get_text(config, "model_type");
@@ -235,7 +223,7 @@ static int find_model(struct hub_model *out, struct job_load *load, struct error
 	struct setting *setting = settings_find(&load->given, "model.pretrained");
 	struct hub_request request = { .name = setting->values[0],
 				       .commit = value_of(&load->given, "model.pretrained_commit"),
-				       .token = take_token(),
+				       .token = hub_take_token(),
 				       .offline = load->alone,
 				       .check = check_config };
 	char *path;

@@ -217,29 +217,36 @@ static int follow(char **url, const char *reply, struct error *err)
 		       : error_set(err, "the server sent an invalid redirect");
 }
 
-/* Returns 1 after replacing *url with a redirect that needs another request, otherwise 0 or -1. */
-static int request_headers(struct remote_file *info, char **url, const struct download_site *site,
-			   struct error *err)
+int download_read_headers(struct remote_file *info, char **url, const struct download_site *site,
+			  const char *reply, struct error *err)
 {
-	struct transfer transfer = { .url = *url };
-	int status = run_curl(site, &transfer, err);
-	const char *reply = buf_text(&transfer.reply);
-
-	if (status == 0 &&
-	    (transfer.code != 0 || sscanf(reply, "HTTP/%*s %3d", &info->status) != 1))
-		status = report_curl(&transfer, err);
+	if (sscanf(reply, "HTTP/%*s %3d", &info->status) != 1)
+		return error_set(err, "the response has no HTTP status");
 	take_hex(info->commit, COMMIT_HEX, reply, "x-repo-commit");
 	take_hex(info->digest, DIGEST_HEX, reply, "x-linked-etag");
 	take_size(&info->bytes, reply, "x-linked-size");
 	if (info->status == 200)
 		take_size(&info->bytes, reply, "content-length");
-	if (status == 0 && info->status / 100 == 3)
-		status = follow(url, reply, err) < 0 ? -1 : 1;
-	/* The signed URL of a storage server may allow only GET. */
-	if (status == 1 && info->bytes != UINT64_MAX && !is_own(site, *url)) {
-		info->status = 200;
-		status = 0;
-	}
+	if (info->status / 100 != 3)
+		return 0;
+	if (follow(url, reply, err) < 0)
+		return -1;
+	if (info->bytes == UINT64_MAX || is_own(site, *url))
+		return 1;
+	info->status = 200; /* the signed URL of a storage server may allow only GET */
+	return 0;
+}
+
+static int request_headers(struct remote_file *info, char **url, const struct download_site *site,
+			   struct error *err)
+{
+	struct transfer transfer = { .url = *url };
+	int status = run_curl(site, &transfer, err);
+
+	if (status == 0 && transfer.code != 0)
+		status = report_curl(&transfer, err);
+	if (status == 0)
+		status = download_read_headers(info, url, site, buf_text(&transfer.reply), err);
 	buf_release(&transfer.reply);
 	return status;
 }

@@ -21,6 +21,11 @@ struct remote_file {
 	char commit[COMMIT_HEX], digest[DIGEST_HEX]; /* "": unknown */
 };
 
+/* Adds the headers of the response for *url to `info`, whose size is UINT64_MAX while it is
+ * unknown. A redirect replaces *url, possibly with NULL on error. Returns 1 if the new URL needs
+ * another request, otherwise 0 or -1. */
+int download_read_headers(struct remote_file *info, char **url, const struct download_site *site,
+			  const char *reply, struct error *err);
 /* Describes the file at `resource`, a path below the endpoint. An HTTP error is not a failure. */
 int download_describe(struct remote_file *out, const struct download_site *site,
 		      const char *resource, struct error *err);

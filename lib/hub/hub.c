@@ -26,6 +26,8 @@
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define LOCK_POLL_S  0.5
 
+enum { TOKEN_BYTES = 1 << 16 };
+
 /* Downloaded if the model has them. */
 static const char *const optional_files[] = {
 	MODEL_FOLDER_TOKENIZER, "tokenizer_config.json",  "special_tokens_map.json",
@@ -64,10 +66,10 @@ static const char *variable(const char *name)
 	return value && value[0] ? value : NULL;
 }
 
-static bool is_offline(void)
+static bool is_enabled(const char *name)
 {
 	static const char *const truths[] = { "1", "on", "yes", "true" };
-	const char *value = variable("HF_HUB_OFFLINE");
+	const char *value = variable(name);
 
 	for (size_t i = 0; value && i < ARRAY_SIZE(truths); i++)
 		if (strcasecmp(value, truths[i]) == 0)
@@ -75,23 +77,65 @@ static bool is_offline(void)
 	return false;
 }
 
-/* Returns the model's directory in the cache of Hugging Face's libraries. Caller frees. */
-static char *shared_repository(const char *entry)
+/* Returns the path in the variable `override`, or else that of `name` in the directory of Hugging
+ * Face's libraries, or NULL. Caller frees. */
+static char *shared_path(const char *override, const char *name)
 {
-	static const char *const roots[][2] = { { "HF_HUB_CACHE", "" },
-						{ "HF_HOME", "/hub" },
-						{ "XDG_CACHE_HOME", "/huggingface/hub" },
-						{ "HOME", "/.cache/huggingface/hub" } };
+	static const char *const roots[][2] = { { "HF_HOME", "" },
+						{ "XDG_CACHE_HOME", "/huggingface" },
+						{ "HOME", "/.cache/huggingface" } };
 
+	if (variable(override))
+		return path_expand(variable(override));
 	for (size_t i = 0; i < ARRAY_SIZE(roots); i++) {
 		char *root = variable(roots[i][0]) ? path_expand(variable(roots[i][0])) : NULL;
-		char *path = root ? xasprintf("%s%s/%s", root, roots[i][1], entry) : NULL;
+		char *path = root ? xasprintf("%s%s/%s", root, roots[i][1], name) : NULL;
 
 		free(root);
 		if (path)
 			return path;
 	}
 	return NULL;
+}
+
+/* Returns a copy without the surrounding white space, or NULL if nothing remains. */
+static char *trim_token(const char *text)
+{
+	static const char spaces[] = " \t\r\n";
+	const char *start = text + strspn(text, spaces);
+	size_t length = strlen(start);
+
+	while (length && strchr(spaces, start[length - 1]))
+		length--;
+	return length ? xstrndup(start, length) : NULL;
+}
+
+const char *hub_take_token(void)
+{
+	static const char *const names[] = { "HF_TOKEN", "HUGGING_FACE_HUB_TOKEN" };
+	static char *token;
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		if (!token && variable(names[i]))
+			token = trim_token(variable(names[i]));
+		unsetenv(names[i]);
+	}
+	return token;
+}
+
+/* Reads the file that `hf auth login` writes. Sets *token to NULL if there is none. */
+static int read_token(char **token, struct error *err)
+{
+	char *path = shared_path("HF_TOKEN_PATH", "token");
+	struct buf text = { .secret = true };
+	int status = 0;
+
+	if (path && file_exists(path) && !is_enabled("HF_HUB_DISABLE_IMPLICIT_TOKEN"))
+		status = file_read(&text, path, TOKEN_BYTES, err);
+	*token = status == 0 ? trim_token(buf_text(&text)) : NULL;
+	buf_release(&text);
+	free(path);
+	return status;
 }
 
 static bool has_file(const char *folder, const char *name)
@@ -151,8 +195,9 @@ static int refuse_status(const struct snapshot *snapshot, const char *file, int 
 						   : "check the name";
 	else if (status == 401 || status == 403)
 		remedy = snapshot->site.token
-				 ? "check the name, and that the account of HF_TOKEN has access to "
-				   "the model"
+				 ? "check the name, and that the token in HF_TOKEN or Hugging "
+				   "Face's "
+				   "token file gives access to the model"
 				 : "check the name; for a private or gated model, set HF_TOKEN";
 	return error_set(err,
 			 "'%s' is not a folder, and the hub answered the request for its %s with "
@@ -299,8 +344,10 @@ static int check_site(const struct download_site *site, struct error *err)
 		return error_set(err, "HF_ENDPOINT must begin with https:// or http://");
 	for (const char *at = site->token; at && *at; at++)
 		if (*at <= ' ' || *at > '~')
-			return error_set(err, "HF_TOKEN contains a space or a character that is "
-					      "not printable ASCII");
+			return error_set(err,
+					 "the access token contains a space or a character "
+					 "that is not printable ASCII; check HF_TOKEN or Hugging "
+					 "Face's token file");
 	return 0;
 }
 
@@ -329,11 +376,14 @@ static int download_model(struct hub_model *out, const struct hub_request *reque
 							 : "https://huggingface.co");
 	struct snapshot snapshot = { .request = request, .site = { endpoint, request->token } };
 	struct lock *lock = NULL;
-	int status = 0;
+	char *saved = NULL;
+	int status = request->token ? 0 : read_token(&saved, err);
 
+	if (saved)
+		snapshot.site.token = saved;
 	if (endpoint[strlen(endpoint) - 1] == '/')
 		endpoint[strlen(endpoint) - 1] = '\0';
-	if (check_site(&snapshot.site, err) < 0 || pin_commit(&snapshot, err) < 0 ||
+	if (status < 0 || check_site(&snapshot.site, err) < 0 || pin_commit(&snapshot, err) < 0 ||
 	    wait_for_lock(&lock, repository, err) < 0 ||
 	    complete_snapshot(&snapshot, repository, err) < 0)
 		status = -1;
@@ -344,6 +394,7 @@ static int download_model(struct hub_model *out, const struct hub_request *reque
 	opt_texts_release(&snapshot.files);
 	free(snapshot.folder);
 	free(endpoint);
+	free(saved);
 	return status;
 }
 
@@ -357,7 +408,8 @@ static char *cache_entry(const char *name)
 
 int hub_find(struct hub_model *out, const struct hub_request *request, struct error *err)
 {
-	char *entry = cache_entry(request->name), *shared = shared_repository(entry);
+	char *entry = cache_entry(request->name), *cache = shared_path("HF_HUB_CACHE", "hub");
+	char *shared = cache ? path_join(cache, entry) : NULL;
 	char *own = cache_path("models", entry, err);
 	const char *commit = request->commit;
 	int status;
@@ -368,7 +420,7 @@ int hub_find(struct hub_model *out, const struct hub_request *request, struct er
 	else if ((shared && find_snapshot(out, shared, commit, true)) ||
 		 (own && find_snapshot(out, own, commit, false)))
 		status = 0;
-	else if (!request->offline && !is_offline())
+	else if (!request->offline && !is_enabled("HF_HUB_OFFLINE"))
 		status = own ? download_model(out, request, own, err) : -1;
 	else if (shared && find_snapshot(out, shared, commit, false))
 		status = 0;
@@ -379,6 +431,7 @@ int hub_find(struct hub_model *out, const struct hub_request *request, struct er
 				   request->name);
 	free(own);
 	free(shared);
+	free(cache);
 	free(entry);
 	return status;
 }

@@ -11,7 +11,7 @@ struct error;
 struct hub_request {
 	const char *name;   /* see hub_is_name */
 	const char *commit; /* NULL: the branch main */
-	const char *token;  /* may be NULL */
+	const char *token;  /* NULL: that of the token file, if any */
 	bool offline;	    /* never download; HF_HUB_OFFLINE has the same effect */
 	/* Checks a folder that has only config.json, before anything else is downloaded. */
 	int (*check)(const char *folder, struct error *err);
@@ -22,6 +22,9 @@ struct hub_model {
 	char commit[COMMIT_HEX];
 };
 
+/* Returns the access token from the environment, or NULL, and removes it there: local workers,
+ * srun, mpirun and queued jobs would inherit it. Later calls return the same token. */
+const char *hub_take_token(void);
 /* True for "OWNER/MODEL" or "MODEL" with the characters that the hub allows. */
 bool hub_is_name(const char *name);
 /* Looks in the cache of Hugging Face's libraries, then in ours, and otherwise downloads the model

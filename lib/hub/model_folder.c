@@ -12,13 +12,26 @@
 
 enum { JSON_BYTES = 64 << 20 };
 
+int model_folder_read(struct buf *out, const char *path, size_t limit, struct error *err)
+{
+	static const char mark[] = "\xef\xbb\xbf";
+
+	if (file_read(out, path, limit, err) < 0)
+		return -1;
+	if (strncmp(buf_text(out), mark, strlen(mark)) == 0) {
+		out->length -= strlen(mark);
+		memmove(out->data, out->data + strlen(mark), out->length + 1);
+	}
+	return 0;
+}
+
 struct json *model_folder_json(const char *folder, const char *name, struct error *err)
 {
 	char *path = path_join(folder, name);
 	struct buf text = { 0 };
 	struct json *json = NULL;
 
-	if (file_read(&text, path, JSON_BYTES, err) == 0 &&
+	if (model_folder_read(&text, path, JSON_BYTES, err) == 0 &&
 	    !(json = json_parse(buf_text(&text), text.length, err)))
 		error_prefix(err, "'%s'", path);
 	buf_release(&text);

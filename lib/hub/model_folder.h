@@ -2,6 +2,9 @@
 #ifndef DSTRAIN_LIB_HUB_MODEL_FOLDER_H
 #define DSTRAIN_LIB_HUB_MODEL_FOLDER_H
 
+#include <stddef.h>
+
+struct buf;
 struct error;
 struct json;
 struct opt_texts;
@@ -14,6 +17,8 @@ struct opt_texts;
 #define MODEL_FOLDER_CONVERT \
 	"other weight formats must first be converted with save_pretrained in Transformers"
 
+/* Reads a file into the empty `out`, without the byte order mark that some editors add. */
+int model_folder_read(struct buf *out, const char *path, size_t limit, struct error *err);
 /* Reads a JSON file of the folder. Returns NULL on failure. Caller frees. */
 struct json *model_folder_json(const char *folder, const char *name, struct error *err);
 /* Sets *names to the sorted shards of the folder's index. They are plain file names. */

@@ -106,6 +106,23 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 	assert_line --partial '4 ranks on 2 hosts'
 }
 
+@test "srun does not get the access token of a pretrained model" {
+	"$REPO/tests/support/hub.py" write .
+	seq 300 >text.txt
+	cat >recipe.yaml <<-END
+		data: {format: text, train: text.txt, context: 12}
+		model: {pretrained: test/llama, lora: {rank: 2}}
+		train: {steps: 1, batch: 4}
+	END
+	mkdir bin
+	printf '#!/bin/sh\n{ echo "$@"; env; } >>%s/calls\nexec %s "$@"\n' "$PWD" "$(command -v srun)" >bin/srun
+	chmod +x bin/srun
+	PATH=$PWD/bin:$PATH HF_TOKEN=hf_secret job "$DSTRAIN" run recipe.yaml --run-dir run
+	grep -q SLURM_JOB_ID calls
+	run grep -r hf_secret calls run
+	assert_failure 1
+}
+
 @test "--hosts slurm starts each process with all processors and GPUs of the job on its host" {
 	job --ntasks-per-node=1 --cpus-per-task=2 --gpus-per-task=2 \
 		"$DSTRAIN" run --launch --quiet --hosts slurm --run-dir run -- \
