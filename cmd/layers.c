@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "runtime/job/job_base.h"
 #include "runtime/model/model.h"
 
 enum { TEXT = 32 };
@@ -151,6 +152,9 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	       units_show_bytes(text[3], TEXT, memory.slots),
 	       units_show_bytes(text[4], TEXT, memory.arena),
 	       units_show_bytes(text[5], TEXT, load->sample_bytes));
+	if (job->model_params.lora_rank)
+		printf("frozen weights: %s, mapped once per host\n",
+		       units_show_bytes(text[0], TEXT, job_base_bytes(job, model)));
 }
 
 static struct json *row_json(const struct model_row *row)
@@ -199,5 +203,7 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 	json_add_count(json, "micro_batch", job_part_batch(job, job_rank_batch(job, ranks)));
 	json_add(json, "memory", memory_json(&memory));
 	json_add_count(json, "sample_bytes", (uint64_t)load->sample_bytes);
+	if (job->model_params.lora_rank)
+		json_add_count(json, "frozen_bytes", (uint64_t)job_base_bytes(job, model));
 	return json;
 }

@@ -14,6 +14,7 @@
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_base.h"
 #include "runtime/job/job_private.h"
 
 #define FAST_FLOPS    200e9 /* of a CPU, for a lower bound of the compute time */
@@ -57,17 +58,19 @@ static bool has_memory(const struct train *train, size_t ranks)
 	struct model *model = outline_model(train->load, ranks);
 	struct job_memory memory;
 	size_t slots = 1;
+	double frozen;
 
 	if (!model)
 		return true;
 	memory = job_memory(&train->load->job, model);
+	frozen = job_base_bytes(&train->load->job, model);
 	model_free(model);
 	for (size_t i = 0; i < train->hosts.count; i++)
 		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
 							      : slots;
 	return (double)(slots < ranks ? slots : ranks) *
 		       (memory.weights + memory.gradient + memory.slots + memory.arena) <=
-	       (double)limit_memory().bytes / 2;
+	       (double)limit_memory().bytes / 2 - frozen;
 }
 
 int train_estimate_fewest(const struct train *train)

@@ -171,6 +171,24 @@ int job_base_init(float *weight, const struct job *job, const struct model *mode
 	return status;
 }
 
+double job_base_bytes(const struct job *job, const struct model *model)
+{
+	size_t count;
+	const struct tensor *tensors = base_tensors(model, &count);
+	double bytes = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct safetensor *stored =
+			safetensors_find(&job->base->weights.tensors, tensors[i].name);
+		double each = strcmp(safetensor_type(stored), "F32") == 0 ? 4 : 2;
+
+		if (job->model_params.base == MODEL_BASE_INT8 && stored->rank == 2)
+			each = base_int8_size();
+		bytes += each * (double)stored->count;
+	}
+	return bytes;
+}
+
 void job_base_free(struct job_base *base)
 {
 	if (!base)

@@ -16,6 +16,8 @@ int job_base_model_new(struct model **out, const struct job *job, const struct m
 /* Sets the initial weights: the pretrained ones, or with LoRA new adapters. */
 int job_base_init(float *weight, const struct job *job, const struct model *model,
 		  struct error *err);
+/* Returns the approximate size of the model's frozen weights, which a host's ranks share. */
+double job_base_bytes(const struct job *job, const struct model *model);
 void job_base_free(struct job_base *base); /* may be NULL */
 
 #endif

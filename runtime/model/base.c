@@ -64,6 +64,11 @@ int base_attach(struct model *model, const struct safetensors *file, struct erro
 	return 0;
 }
 
+double base_int8_size(void)
+{
+	return 1 + (double)sizeof(float) / STORED_GROUP;
+}
+
 /* In the cache file, each matrix has its codes and then its scales, both padded. */
 static size_t code_bytes(const struct stored *matrix)
 {

@@ -19,6 +19,8 @@ const struct tensor *base_tensors(const struct model *model, size_t *count);
  * outlive the model, `file` need not. Vectors and position embeddings are copied as float32.
  */
 int base_attach(struct model *model, const struct safetensors *file, struct error *err);
+/* Returns the bytes per element of an int8 matrix, including its scales. */
+double base_int8_size(void);
 /* Replaces the attached matrices with int8 copies, which are converted once and kept in the host's
  * cache. `files` holds the attached arrays and was opened from `paths`. */
 int base_quantise(struct model *model, const struct pretrained *files, char *const *paths,

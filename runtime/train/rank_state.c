@@ -56,8 +56,9 @@ static int check_memory(const struct job *job, const struct model_env *env, stru
 	if (job_model_new(&model, job, &plan, err) < 0)
 		return -1;
 	memory = job_memory(job, model);
+	bytes = memory.weights + memory.gradient + memory.slots +
+		(env->gpu ? 0 : memory.arena + job_base_bytes(job, model));
 	model_free(model);
-	bytes = memory.weights + memory.gradient + memory.slots + (env->gpu ? 0 : memory.arena);
 	if (bytes <= most)
 		return 0;
 	return error_set(err,
