@@ -7,6 +7,7 @@
 #include "cmd/train/train_census.h"
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
+#include "runtime/data/core/data.h"
 #include "runtime/job/census.h"
 
 /* Prints a plan only if the links and the model are known. */
@@ -25,14 +26,18 @@ static int run_start(struct train *train)
 {
 	const struct job_params *params = &train->load->job.params;
 	const struct train_flags *flags = train->flags;
+	const struct data_format *format = PART_AS(&train->load->job.data, struct data_format);
+	bool prepared = format && format->store; /* the model needs the result of train_files */
 	struct error err;
 
 	if (train_hosts(train, params->hosts, &err) < 0 || train_plan_prepare(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	if (!job_load_has_model(train->load, hosts_slots(&train->hosts)))
+	if (!prepared && !job_load_has_model(train->load, hosts_slots(&train->hosts)))
 		return EXIT_USAGE;
 	if (train_files(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	if (prepared && !job_load_has_model(train->load, hosts_slots(&train->hosts)))
+		return EXIT_USAGE;
 	if (flags->dry_run)
 		return dry_run(train);
 	if (train_census_open(train, &err) < 0)

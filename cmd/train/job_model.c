@@ -190,6 +190,29 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 	return 0;
 }
 
+/* A pretrained model can be checked without reading the text, which may take long. */
+static bool check_pretrained(struct job_load *load, const struct data_format *format)
+{
+	struct dataset data = { 0 };
+	struct model *model = NULL;
+	struct error err;
+	bool valid = true;
+
+	if (format->describe_stored(load->job.data.params, &data, &err) == 0) {
+		struct model_env env = job_model_env(&load->job, &data);
+
+		env.max_batch = 1;
+		env.plan_only = true;
+		valid = job_model_new(&model, &load->job, &env, &err) == 0;
+	}
+	if (!valid)
+		problems_add(&load->problems, job_load_place_of(load, "model.preset"), "%s",
+			     err.text);
+	model_free(model);
+	dataset_release(&data);
+	return valid;
+}
+
 bool job_load_has_model(struct job_load *load, size_t ranks)
 {
 	const struct data_format *format = PART_AS(&load->job.data, struct data_format);
@@ -198,6 +221,9 @@ bool job_load_has_model(struct job_load *load, size_t ranks)
 
 	if (job_data_on_hosts(&load->job) && !load->census)
 		return check_strategy_without_data(load);
+	if (load->job.model_params.pretrained && format && format->describe_stored &&
+	    !format->store && !load->census && !load->problems.count)
+		return check_pretrained(load, format);
 	if (!format || !(format->describe || format->store || load->census) ||
 	    job_load_build(load, ranks, &model, &err) < 0)
 		return true;
