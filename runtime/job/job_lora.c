@@ -8,10 +8,11 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
+#include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
 
-enum { LARGEST_CONFIG = 1 << 20 };
+#define ADAPTER_CONFIG "adapter_config.json"
 
 struct model_lora job_lora(const struct job *job)
 {
@@ -55,13 +56,14 @@ void job_lora_check(const struct job *job, const struct settings *given,
 static int compare_config(const struct json *config, const struct model_lora *lora,
 			  struct error *err)
 {
-	double rank = json_get_real(config, "r", (double)lora->rank);
-	double alpha = json_get_real(config, "lora_alpha", lora->alpha);
+	double rank = json_get_real(config, "r", 0), alpha = json_get_real(config, "lora_alpha", 0);
 
 	if (json_get_bool(config, "use_rslora", false))
 		return error_set(err, "'use_rslora' is not supported");
 	if (json_size(json_get(config, "alpha_pattern")))
 		return error_set(err, "'alpha_pattern' is not supported");
+	if (rank <= 0 || alpha <= 0)
+		return error_set(err, "'r' and 'lora_alpha' must be positive numbers");
 	if (rank != (double)lora->rank || alpha != lora->alpha)
 		return error_set(err,
 				 "the adapter was trained with other settings; set "
@@ -74,21 +76,20 @@ int job_lora_check_adapter(const struct job *job, struct error *err)
 {
 	const char *file = job->model_params.init_from, *slash = file ? strrchr(file, '/') : NULL;
 	struct model_lora lora = job_lora(job);
-	struct json *config;
-	char *path;
+	struct json *config = NULL;
+	char *folder, *path;
 	int status = 0;
 
 	if (!file || !lora.rank)
 		return 0;
-	path = xasprintf("%.*sadapter_config.json", slash ? (int)(slash + 1 - file) : 0, file);
-	config = file_read_json(path, LARGEST_CONFIG);
-	if (config)
-		status = compare_config(config, &lora, err);
-	else if (file_exists(path))
-		status = error_set(err, "cannot read the file as JSON");
-	if (status < 0)
-		error_prefix(err, "model.init_from: '%s'", path);
+	folder = slash ? xstrndup(file, (size_t)(slash - file)) : xstrdup(".");
+	path = path_join(folder, ADAPTER_CONFIG);
+	if (file_exists(path) && !(config = model_folder_json(folder, ADAPTER_CONFIG, err)))
+		status = error_prefix(err, "model.init_from");
+	else if (config && compare_config(config, &lora, err) < 0)
+		status = error_prefix(err, "model.init_from: '%s'", path);
 	json_free(config);
 	free(path);
+	free(folder);
 	return status;
 }

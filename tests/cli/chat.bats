@@ -54,7 +54,7 @@ counts() { # [FLAGS]
 	printf '%s' '{{ tools | tojson }}{% for m in messages %}{% if m.role == "user" %}{% continue %}{% endif %}' \
 		'{% generation %}{{ m.content + eos_token }}{% endgeneration %}{% endfor %}' >model/chat_template.jinja
 	assert_equal "$(sample)" '[{"z": "<é>", "a": 1.5}][[a<end>]]'
-	echo '{% for m in messages %}{{ m.content }} {% endfor %}' >own.jinja
+	printf '\xef\xbb\xbf%s\r\n' '{% for m in messages %}{{ m.content }} {% endfor %}' >own.jinja
 	sed -i 's|context:|template: own.jinja, &|' recipe.yaml
 	run -0 sample
 	assert_line 'q [[a]] '
@@ -109,8 +109,11 @@ counts() { # [FLAGS]
 		{"messages": [{"from": "human", "value": "a"}]}|message 1 must be an object with the string 'role'
 		{"messages": [{"role": "user", "content": ["a"]}]}|message 1 must have the string 'content'
 	END
-	run -1 train
+	printf '#!/bin/sh\necho >>starts\nexec /usr/bin/python3 "$@"\n' >counted
+	chmod +x counted
+	DSTRAIN_PYTHON=./counted run -1 train
 	assert_output --partial "chats.jsonl:3: message 1"
+	assert_equal "$(wc -l <starts)" 1
 	assert [ ! -e run ]
 }
 
@@ -140,6 +143,7 @@ counts() { # [FLAGS]
 	done <<-'END'
 		{% if %}|own.jinja: syntax error in line 1 of the chat template
 		{{ raise_exception("no \x1b") }}|chats.jsonl:1: the chat template rejects the conversation: no ?
+		{{ "a\n" if add_generation_prompt else "ab" }}|check the template for trailing spaces
 		{{ messages.append(1) }}|failed with SecurityError
 		{{ messages[0].role * 3000000 }}|produces more than 8388608 characters
 		{{ messages[0].role * 10**10 }}|needs more than 1024 MiB of memory

@@ -18,7 +18,7 @@ setup_file() {
 # Downloads stay off until a test starts its hub.
 prepare() { # MODEL
 	export XDG_CACHE_HOME=$PWD/cache HF_HUB_OFFLINE=1 no_proxy=127.0.0.1
-	unset HF_TOKEN HF_HOME HF_HUB_CACHE
+	unset HF_TOKEN HF_TOKEN_PATH HUGGING_FACE_HUB_TOKEN HF_HOME HF_HUB_CACHE
 	cat >recipe.yaml <<-END
 		data: {format: text, train: $BATS_FILE_TMPDIR/text.txt, context: 12}
 		model: {pretrained: $1}
@@ -71,7 +71,10 @@ refused() { # ERROR [FLAGS]
 	echo '{"r": 2, "lora_alpha": 3}' >adapter_config.json
 	run -2 ./dstrain run recipe.yaml "${flags[@]}"
 	assert_output --partial "set model.lora.rank: 2, model.lora.alpha: 3"
-	echo '{"r": 2, "lora_alpha": 4}' >adapter_config.json
+	echo '{"r": 2, "lora_alpha": "3"}' >adapter_config.json
+	run -2 ./dstrain run recipe.yaml "${flags[@]}"
+	assert_output --partial "must be positive numbers"
+	printf '\xef\xbb\xbf{"r": 2, "lora_alpha": 4}\r\n' >adapter_config.json
 	./dstrain run recipe.yaml "${flags[@]}" --run-dir second --hosts local:2
 	cmp adapter_model.safetensors "$(weights second)"
 }
@@ -168,12 +171,75 @@ refused() { # ERROR [FLAGS]
 	mkdir bin
 	printf '#!/bin/sh\n{ echo "$@"; env; } >>%s/calls\nexec %s "$@"\n' "$PWD" "$(command -v curl)" >bin/curl
 	chmod +x bin/curl
-	HF_TOKEN=$'hf_secret\nverbose' refused "HF_TOKEN contains"
+	HF_TOKEN=$'hf_secret\nverbose' refused "the access token contains"
 	PATH=$PWD/bin:$PATH HF_TOKEN=hf_secret ./dstrain run recipe.yaml -v --run-dir run >log 2>&1
 	grep -q '^hub GET .* Bearer hf_secret' requests
 	grep -q '^storage GET .* anonymous' requests
 	run -1 grep '^storage.*Bearer' requests
 	run -1 grep -r hf_secret calls log run cache state
+}
+
+@test "a gated model works in the queue and in sweeps, whose jobs never get the token" {
+	prepare test/llama
+	start_hub
+	printf hf_secret >gated
+	export HF_TOKEN=hf_secret HUGGING_FACE_HUB_TOKEN=hf_secret_old DSTRAIN_SLOTS=$PWD/slots
+	{
+		./dstrain queue add recipe.yaml -v --run-dir queued --notify 'env >inherited'
+		./dstrain sweep recipe.yaml -v --parallel --run-dir sweep1 --set 'model.pretrained=[test/f16],[test/f32]'
+		./dstrain sweep recipe.yaml -v --run-dir sweep2 --set 'model.pretrained=[test/f32],[test/bf16]'
+		wait_for 60 test -s inherited
+		./dstrain report queued -o report.html
+		# A job that waits keeps its environment in a file.
+		HF_TOKEN='' HUGGING_FACE_HUB_TOKEN='' ./dstrain queue add -- sleep 600
+		./dstrain queue add recipe.yaml --after 4
+	} >log 2>&1 3>&-
+	cp state/dstrain/queue/jobs/5/environment stored
+	./dstrain queue rm 4 5
+	assert_equal "$(find queued sweep? -name model.safetensors -path '*step-*4/*' | wc -l)" 5
+	grep -q HF_ENDPOINT inherited
+	grep -qa HF_ENDPOINT stored
+	run -1 grep -r hf_secret inherited stored log queued sweep1 sweep2 report.html cache state
+}
+
+@test "the token file is read unless a variable has the token" {
+	prepare test/granite # is refused once its configuration has been downloaded
+	start_hub
+	printf hf_secret >gated
+	mkdir -p cache/huggingface home
+	printf ' hf_secret\r\n' >cache/huggingface/token
+	refused "'granite' is not supported"
+	HF_HUB_DISABLE_IMPLICIT_TOKEN=1 refused "set HF_TOKEN"
+	HF_TOKEN=hf_other refused "HTTP status 401"
+	HF_HOME=home refused "set HF_TOKEN"
+	mv cache/huggingface/token home
+	HF_HOME=home refused "'granite' is not supported"
+	HF_TOKEN_PATH=home/token HF_HOME=absent refused "'granite' is not supported"
+}
+
+@test "a mistake in the LoRA targets is found before a run is created" {
+	prepare "$models/llama"
+	flags=(--set model.lora.rank=2 --set 'model.lora.targets=[q_proj, query]')
+	for command in run 'queue add'; do
+		# shellcheck disable=SC2086 # one or two words
+		run -2 ./dstrain $command recipe.yaml --run-dir run "${flags[@]}"
+		assert_output --partial "'query'"
+	done
+	[ ! -e run ]
+}
+
+@test "check counts the frozen weights as they are stored" {
+	prepare "$models/f32"
+	frozen() {
+		./dstrain check recipe.yaml --json --set model.lora.rank=2 "$@" | json 'it["model"]["frozen_bytes"]'
+	}
+	count=$(./dstrain check recipe.yaml --json | json 'it["model"]["parameters"]')
+	assert_equal "$(frozen)" $((4 * count))
+	assert_equal "$(frozen --set "model.pretrained=$models/bf16")" $((2 * count))
+	int8=$(frozen --set model.base=int8)
+	((int8 > count && int8 < 2 * count))
+	run -0 ./dstrain check recipe.yaml --set model.lora.rank=2
+	assert_output --partial "frozen weights: 31.7 KiB, mapped once per host"
 }
 
 @test "init --model writes a LoRA recipe for text or chats" {

@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
+#include "lib/hub/model_folder.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
@@ -102,7 +103,7 @@ static bool is_text(const struct buf *text)
 static int read_template(struct chat_template *template, const char *path, struct error *err)
 {
 	struct buf text = { 0 };
-	int status = file_read(&text, path, FILE_BYTES, err);
+	int status = model_folder_read(&text, path, FILE_BYTES, err);
 
 	if (status == 0 && !is_text(&text))
 		status = error_set(err, "the chat template '%s' is not UTF-8 text", path);

@@ -159,6 +159,12 @@ class Renderer:
                 continue
             before = self.render(record, messages[:i], prompt=True)
             after = whole if i + 1 == len(messages) else self.render(record, messages[: i + 1])
+            if not after.startswith(before) and after.startswith(before.rstrip()):
+                raise InputError(
+                    "the chat template's generation prompt ends with white space that does not "
+                    f"precede the answer in message {i + 1}; check the template for trailing "
+                    "spaces and blank lines"
+                )
             if not after.startswith(before):
                 raise InputError(
                     f"cannot find the answer in message {i + 1}, because the chat template does "

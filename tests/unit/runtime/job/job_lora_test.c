@@ -39,7 +39,7 @@ static void an_adapter_with_another_scale_is_refused(void **state)
 		{ "{\"r\": 2, \"lora_alpha\": 8}", "model.lora.rank: 2, model.lora.alpha: 8" },
 		{ "{\"use_rslora\": true}", "'use_rslora' is not supported" },
 		{ "{\"alpha_pattern\": {\"c_fc\": 1}}", "'alpha_pattern' is not supported" },
-		{ "{", "cannot read the file as JSON" },
+		{ "{", "adapter_config.json': line 1" },
 	};
 	char file[] = "adapter_model.safetensors";
 	const struct job job = { .model_params = { .init_from = file, .lora_rank = 4 } };
