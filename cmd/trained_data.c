@@ -12,6 +12,7 @@
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/data/chat.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_inputs.h"
@@ -203,8 +204,8 @@ static void warn_replaced(const struct inputs *before, struct job_load *load, co
 }
 
 /* Refuses another pretrained model, and a tokenizer or template that changed unless a flag names
- * it. Does not read the training data. */
-static int check_pretrained(const struct trained *trained, struct job_load *load, struct error *err)
+ * it. Warns about changed configuration files. Does not read the training data. */
+static int check_origin(const struct trained *trained, struct job_load *load, struct error *err)
 {
 	static const char *const keys[] = { "data.tokenizer", "data.template" };
 	struct input_history history = { 0 };
@@ -217,7 +218,7 @@ static int check_pretrained(const struct trained *trained, struct job_load *load
 	if (before)
 		status = check_unchanged(before, load, "model.pretrained_weights",
 					 "model.pretrained", err);
-	else
+	else if (load->job.model_params.pretrained)
 		log_warn("cannot verify that '%s' was trained from '%s', because no run records it",
 			 trained->model, load->job.model_params.pretrained);
 	for (size_t i = 0; i < ARRAY_SIZE(keys) && before && status == 0; i++)
@@ -225,6 +226,8 @@ static int check_pretrained(const struct trained *trained, struct job_load *load
 			status = check_unchanged(before, load, keys[i], keys[i], err);
 		else
 			warn_replaced(before, load, keys[i]);
+	if (status == 0)
+		job_record_warn_metadata(before, load);
 	input_history_release(&history);
 	return status;
 }
@@ -251,7 +254,7 @@ int trained_data_for_test(struct trained *trained, struct job_load *load, bool a
 
 	if (job_data_on_hosts(&load->job))
 		status = prepare_own_test(trained, load, err);
-	else if (load->job.model_params.pretrained && check_pretrained(trained, load, err) < 0)
+	else if (load->job.model_params.pretrained && check_origin(trained, load, err) < 0)
 		status = -1;
 	else if (stored_of(&load->job.data))
 		status = prepare_test(&state, trained, load, allow_changes, err);
@@ -267,8 +270,8 @@ int trained_data_for_inference(struct trained *trained, struct job_load *load, s
 
 	if (stored && trained->schema)
 		*stored = (struct stored){ .schema = trained->schema, .without_train = true };
-	if (load->job.model_params.pretrained)
-		return check_pretrained(trained, load, err);
+	if (load->job.model_params.pretrained || chat_is_format(&load->job.data))
+		return check_origin(trained, load, err);
 	if (!stored || trained->schema || count_files(load, "data.train", true))
 		return 0;
 	status = data_state_read(&state, trained, load, err);

@@ -17,6 +17,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/npy.h"
 #include "runtime/data/table/stored.h"
+#include "runtime/infer/origin.h"
 #include "runtime/infer/predict.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_inputs.h"
@@ -74,6 +75,39 @@ int job_record_collect(struct inputs *out, struct job_load *load, struct error *
 	out->holdout = describe_holdout(&load->resolved);
 	free(files);
 	return inputs_hash(out, err);
+}
+
+int job_record_metadata(struct inputs *out, const struct job_load *load, struct error *err)
+{
+	struct opt_texts paths = { 0 };
+	struct inputs files = { 0 };
+	int status;
+
+	origin_metadata(&load->job, &paths);
+	for (size_t i = 0; i < paths.count; i++)
+		inputs_add(&files, INPUTS_METADATA, paths.values[i]);
+	status = inputs_hash(&files, err);
+	for (size_t i = 0; i < files.count && status == 0; i++)
+		inputs_append(out, &files.files[i]);
+	inputs_release(&files);
+	opt_texts_release(&paths);
+	return status;
+}
+
+void job_record_warn_metadata(const struct inputs *before, const struct job_load *load)
+{
+	struct inputs now = { 0 };
+	struct error change;
+
+	if (!before || !inputs_have(before, INPUTS_METADATA, NULL))
+		return;
+	if (job_record_metadata(&now, load, &change) < 0)
+		log_warn("%s", change.text);
+	else if (inputs_differ(before, &now, INPUTS_METADATA, &change))
+		log_warn("%s since the run started; restore the original, or samples, exports and "
+			 "new data may not match what the model was trained with",
+			 change.text);
+	inputs_release(&now);
 }
 
 bool job_record_is_set(const struct job_load *load, const char *key)

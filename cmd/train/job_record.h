@@ -13,6 +13,10 @@ struct json;
 /* Hashes the recipe's input files into `out`, which can be released after a failure. Skips missing
  * files if load->alone is set. */
 int job_record_collect(struct inputs *out, struct job_load *load, struct error *err);
+/* Appends the files of INPUTS_METADATA, with their digests. */
+int job_record_metadata(struct inputs *out, const struct job_load *load, struct error *err);
+/* Warns if those files differ from the ones in `before`, which may be NULL. */
+void job_record_warn_metadata(const struct inputs *before, const struct job_load *load);
 /* True if a flag has set `key` or a key below it. */
 bool job_record_is_set(const struct job_load *load, const char *key);
 /* Fails if flags or another recipe change model.lora from that of the run in the directory `run`

@@ -60,7 +60,8 @@ static int compare_record(struct train *train, const struct inputs *before, stru
 	struct error change;
 
 	for (size_t i = 0; i < before->count; i++) /* a resumed run no longer reads these */
-		if (strcmp(before->files[i].key, "model.init_from") == 0)
+		if (strcmp(before->files[i].key, "model.init_from") == 0 ||
+		    strcmp(before->files[i].key, INPUTS_METADATA) == 0)
 			inputs_append(now, &before->files[i]);
 	if (inputs_differ(before, now, "model.pretrained_weights", &change))
 		return error_set(
@@ -73,6 +74,7 @@ static int compare_record(struct train *train, const struct inputs *before, stru
 	if (inputs_differ(before, now, "", &change) || inputs_holdout_differs(before, now, &change))
 		log_warn("%s; the new inputs apply after step %llu", change.text,
 			 (unsigned long long)now->from_step);
+	job_record_warn_metadata(before, train->load);
 	if (inputs_test_differs(before, now))
 		reset_best(train);
 	return 0;
@@ -201,6 +203,9 @@ int train_inputs_record(struct train *train, struct error *err)
 
 	if (train->inputs_recorded && step >= train->inputs.from_step)
 		return 0;
+	if (!train->inputs_recorded && history->count == 0 &&
+	    job_record_metadata(&train->inputs, train->load, err) < 0)
+		return -1;
 	if (!train->inputs_recorded)
 		train_snapshot_inputs(train, &train->inputs);
 	train->inputs_recorded = true;

@@ -69,7 +69,7 @@ static bool key_is_within(const char *key, const char *parent)
 	size_t length = strlen(parent);
 
 	if (length == 0)
-		return strcmp(key, INPUTS_SNAPSHOT) != 0;
+		return strcmp(key, INPUTS_SNAPSHOT) != 0 && strcmp(key, INPUTS_METADATA) != 0;
 	return strncmp(key, parent, length) == 0 && (!key[length] || key[length] == '.');
 }
 

@@ -14,6 +14,9 @@ struct error;
 /* Key of the files in the snapshot of a script. The key "" excludes them: editing the originals
  * does not change what a run reads. */
 #define INPUTS_SNAPSHOT "snapshot"
+/* Key of a language model's configuration files, as they were when the run started. The key ""
+ * excludes them too, because training reads only what has been derived from them. */
+#define INPUTS_METADATA "metadata"
 #define INPUTS_OVERLAP                                                                           \
 	"the data changed during the run, so the test samples held out from '%s' may have been " \
 	"used for training; test scores may be too optimistic"

@@ -25,6 +25,7 @@
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/sequence.h"
+#include "runtime/data/text/tokenizer.h"
 
 struct chat_params {
 	struct opt_texts paths[2]; /* indexed by enum data_part */
@@ -62,9 +63,13 @@ struct occurrences {
 	uint32_t line;
 };
 
+enum { MOST_ENDS = 16 };
+
 struct statistics {
 	struct occurrences kept, truncated, unanswered, beyond_context, unterminated, empty;
 	size_t targets;
+	uint32_t ends[MOST_ENDS]; /* the special tokens with which answers end */
+	size_t end_count;
 };
 
 static struct chat_encoder encoder_for(const struct chat_params *params)
@@ -154,6 +159,33 @@ static void occur(struct occurrences *occurrences, const char *path, uint32_t li
 	occurrences->line = line;
 }
 
+static void note_ends(const struct dataset *out, const struct chat_record *record,
+		      struct statistics *statistics)
+{
+	for (size_t i = 1; i < record->count && i <= out->labels; i++) {
+		uint32_t token = chat_record_token(record, i);
+		size_t k = 0;
+
+		if (!chat_record_is_trained(record, i) || chat_record_is_trained(record, i + 1) ||
+		    !tokenizer_is_special(out->tokenizer, token))
+			continue;
+		while (k < statistics->end_count && statistics->ends[k] != token)
+			k++;
+		if (k == statistics->end_count && k < MOST_ENDS)
+			statistics->ends[statistics->end_count++] = token;
+	}
+}
+
+static struct json *schema_of(const struct dataset *train, const struct statistics *statistics)
+{
+	struct json *schema = sequence_schema(train), *ends = json_array_new();
+
+	for (size_t i = 0; i < statistics->end_count; i++)
+		json_add_count(ends, NULL, statistics->ends[i]);
+	json_add(schema, CHAT_END_TOKENS, ends);
+	return schema;
+}
+
 static void keep_sample(struct dataset *out, const uint8_t *start, const char *path,
 			struct statistics *statistics)
 {
@@ -173,6 +205,7 @@ static void keep_sample(struct dataset *out, const uint8_t *start, const char *p
 	if (record.flags & CHAT_EMPTY)
 		occur(&statistics->empty, path, record.line);
 	occur(&statistics->kept, path, record.line);
+	note_ends(out, &record, statistics);
 	statistics->targets += targets;
 	out->pieces = xgrow(out->pieces, out->piece_count, sizeof(*out->pieces));
 	out->pieces[out->piece_count++] = (struct piece){ start, out->count++ };
@@ -286,7 +319,7 @@ static int load_split(const struct chat_params *params, enum data_part part, uin
 	free(held);
 	dataset_forget(out);
 	if (part == DATA_TRAIN)
-		out->schema = sequence_schema(out);
+		out->schema = schema_of(out, statistics);
 	return add_notes(out, statistics, part, paths->values[0], err);
 }
 
@@ -354,11 +387,16 @@ static struct json *report_example(const struct dataset *train, const struct occ
 	return example;
 }
 
+bool chat_is_format(const struct part *format)
+{
+	return format->entry == &format_chat.entry;
+}
+
 const char *chat_template_path(const struct part *format)
 {
 	const struct chat_params *params = format->params;
 
-	return format->entry == &format_chat.entry ? params->template : NULL;
+	return chat_is_format(format) ? params->template : NULL;
 }
 
 struct json *chat_report(const struct part *format, uint64_t seed, struct error *err)

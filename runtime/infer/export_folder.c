@@ -8,8 +8,10 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/data/chat.h"
 #include "runtime/infer/origin.h"
 #include "runtime/infer/staging.h"
@@ -17,7 +19,6 @@
 
 #define ADAPTER_WEIGHTS "adapter_model.safetensors"
 #define ADAPTER_CONFIG	"adapter_config.json"
-#define TEMPLATE	"chat_template.jinja"
 
 enum { WRITTEN = 4, LONGEST_COPY = 1 << 30 };
 
@@ -29,7 +30,7 @@ static const char *const names[] = {
 	ADAPTER_CONFIG,
 	ORIGIN_GENERATION,
 	MODEL_FOLDER_TOKENIZER,
-	TEMPLATE,
+	ORIGIN_TEMPLATE,
 	"tokenizer_config.json",
 	"special_tokens_map.json",
 	"added_tokens.json",
@@ -75,19 +76,41 @@ static int save_json(const struct export *export, const char *name, const struct
 static int copy(const struct export *export, const char *name, struct error *err)
 {
 	const struct job *job = export->job;
-	char *path = path_join(job->model_params.pretrained_folder, name);
+	char *folder = strcmp(name, ORIGIN_GENERATION) == 0
+			       ? xstrdup(job->model_params.pretrained_folder)
+			       : origin_tokenizer_folder(job);
+	char *path = path_join(folder, name);
 	const char *own = strcmp(name, MODEL_FOLDER_TOKENIZER) == 0 ? origin_tokenizer(job)
-			  : strcmp(name, TEMPLATE) == 0		    ? chat_template_path(&job->data)
+			  : strcmp(name, ORIGIN_TEMPLATE) == 0	    ? chat_template_path(&job->data)
 								    : NULL;
 	struct buf bytes = { 0 };
 	int status = 0;
 
 	if ((own || file_exists(path)) &&
-	    (file_read(&bytes, own ? own : path, LONGEST_COPY, err) < 0 ||
+	    (model_folder_read(&bytes, own ? own : path, LONGEST_COPY, err) < 0 ||
 	     save(export, name, &bytes, err) < 0))
 		status = -1;
 	buf_release(&bytes);
 	free(path);
+	free(folder);
+	return status;
+}
+
+/* Replaces the copied generation configuration if it would not stop at the end of an answer. */
+static int add_end_tokens(const struct export *export, bool adapters, struct error *err)
+{
+	size_t added = 0;
+	struct json *config = origin_generation(export->job, &added, err);
+	int status = config ? 0 : -1;
+
+	if (added)
+		status = save_json(export, ORIGIN_GENERATION, config, err);
+	if (added && adapters)
+		log_warn("the pretrained model does not stop at the end token of the trained "
+			 "answers, "
+			 "and peft ignores the adapter's " ORIGIN_GENERATION "; pass its "
+			 "eos_token_id to generate()");
+	json_free(config);
 	return status;
 }
 
@@ -200,6 +223,8 @@ int export_folder(const struct export_folder *folder, const struct job *job, con
 		status = -1;
 	for (size_t i = WRITTEN; names[i] && status == 0; i++)
 		status = copy(&export, names[i], err);
+	if (status == 0)
+		status = add_end_tokens(&export, folder->adapters, err);
 	if (status == 0)
 		status = (folder->adapters ? write_adapters : write_model)(&export, err);
 	if (status == 0)

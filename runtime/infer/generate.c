@@ -34,16 +34,18 @@ struct writer {
 	size_t done;		    /* the first of them, which the model has computed */
 	uint32_t *prompt;	    /* [prompt_count] tokens */
 	size_t prompt_count;
-	size_t hidden;	   /* leading tokens of the prompt that are not emitted */
-	struct json *ends; /* list of the tokens that end the text; NULL: none */
+	size_t hidden;	     /* leading tokens of the prompt that are not emitted */
+	struct json *config; /* see origin_generation; may be NULL */
 };
 
 static int generate_load(struct writer *w, const struct job *job, struct error *err)
 {
+	size_t added;
+
 	w->data = &w->frozen.train;
 	if (job->model_params.pretrained) {
-		w->ends = origin_end_tokens(job, err);
-		if (!w->ends || origin_describe(job, &w->frozen.train, err) < 0)
+		w->config = origin_generation(job, &added, err);
+		if (!w->config || origin_describe(job, &w->frozen.train, err) < 0)
 			return -1;
 	} else if (frozen_load(&w->frozen, job, err) < 0) {
 		return -1;
@@ -77,7 +79,7 @@ static int generate_build(struct writer *w, const struct job *job, const char *p
 
 static void writer_release(struct writer *w)
 {
-	json_free(w->ends);
+	json_free(w->config);
 	free(w->prompt);
 	free(w->order);
 	free(w->share);
@@ -175,6 +177,8 @@ static int encode_chat(struct writer *w, const struct generate *g, const struct 
 	template = chat_template_open(origin_tokenizer(job), chat_template_path(&job->data), err);
 	if (!template)
 		return -1;
+	chat_template_default_token(template, "eos_token",
+				    tokenizer_end_of_text(w->data->tokenizer));
 	messages = json_array_new();
 	if (g->system)
 		add_message(messages, "system", g->system);
@@ -268,8 +272,10 @@ static uint32_t generate_draw(struct writer *w, const struct generate *g, const 
 /* A template may end a turn with a special token that the configuration does not list. */
 static bool is_end(const struct writer *w, const struct generate *g, uint32_t word)
 {
-	for (size_t i = 0; i < json_size(w->ends); i++)
-		if (json_count(json_at(w->ends, i), UINT64_MAX) == word)
+	const struct json *ends = json_get(w->config, "eos_token_id");
+
+	for (size_t i = 0; i < json_size(ends); i++)
+		if (json_count(json_at(ends, i), UINT64_MAX) == word)
 			return true;
 	return g->chat && tokenizer_is_special(w->data->tokenizer, word);
 }

@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
+#include "runtime/data/chat.h"
 #include "runtime/data/core/sequence.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/job/job.h"
@@ -21,6 +23,52 @@ const char *origin_tokenizer(const struct job *job)
 			return paths[0];
 	}
 	return NULL;
+}
+
+static bool has_file(const char *folder, const char *name)
+{
+	char *path = path_join(folder, name);
+	bool exists = file_exists(path);
+
+	free(path);
+	return exists;
+}
+
+char *origin_tokenizer_folder(const struct job *job)
+{
+	const char *tokenizer = origin_tokenizer(job), *base = job->model_params.pretrained_folder;
+	const char *slash = tokenizer ? strrchr(tokenizer, '/') : NULL;
+	char *own = slash ? xstrndup(tokenizer, (size_t)(slash - tokenizer)) : xstrdup(".");
+
+	if (tokenizer && (has_file(own, "tokenizer_config.json") || has_file(own, ORIGIN_TEMPLATE)))
+		return own;
+	free(own);
+	return base ? xstrdup(base) : NULL;
+}
+
+static void add_file(struct opt_texts *paths, const char *folder, const char *name)
+{
+	char *path = folder ? path_join(folder, name) : NULL;
+
+	if (path && file_exists(path))
+		opt_texts_add(paths, path);
+	free(path);
+}
+
+void origin_metadata(const struct job *job, struct opt_texts *paths)
+{
+	char *folder;
+
+	if (!job->model_params.pretrained && !chat_is_format(&job->data))
+		return;
+	folder = origin_tokenizer_folder(job);
+	add_file(paths, job->model_params.pretrained_folder, MODEL_FOLDER_CONFIG);
+	add_file(paths, job->model_params.pretrained_folder, ORIGIN_GENERATION);
+	add_file(paths, folder, "tokenizer_config.json");
+	add_file(paths, folder, "special_tokens_map.json");
+	if (!chat_template_path(&job->data))
+		add_file(paths, folder, ORIGIN_TEMPLATE);
+	free(folder);
 }
 
 int origin_describe(const struct job *job, struct dataset *out, struct error *err)
@@ -43,21 +91,50 @@ int origin_describe(const struct job *job, struct dataset *out, struct error *er
 	return status;
 }
 
-/* As in Transformers, the generation configuration takes precedence if it exists. */
-struct json *origin_end_tokens(const struct job *job, struct error *err)
+/* As in Transformers, config.json supplies the tokens if there is no generation configuration. */
+static struct json *read_generation(const char *folder, struct error *err)
 {
-	const char *folder = job->model_params.pretrained_folder;
-	char *path = path_join(folder, ORIGIN_GENERATION);
-	struct json *config = model_folder_json(
-		folder, file_exists(path) ? ORIGIN_GENERATION : MODEL_FOLDER_CONFIG, err);
-	const struct json *given = json_get(config, "eos_token_id");
-	struct json *list = NULL;
+	static const char *const keys[] = { "bos_token_id", "eos_token_id", "pad_token_id" };
+	struct json *config, *generation;
 
-	if (config)
-		list = json_list(given) ? json_clone(given) : json_array_new();
-	if (given && !json_list(given))
-		json_add(list, NULL, json_clone(given));
+	if (has_file(folder, ORIGIN_GENERATION))
+		return model_folder_json(folder, ORIGIN_GENERATION, err);
+	config = model_folder_json(folder, MODEL_FOLDER_CONFIG, err);
+	generation = config ? json_object_new() : NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (json_get(config, keys[i]))
+			json_add(generation, keys[i], json_clone(json_get(config, keys[i])));
 	json_free(config);
-	free(path);
-	return list;
+	return generation;
+}
+
+/* Returns true if `token` is a number that the list did not have. */
+static bool add_token(struct json *list, const struct json *token)
+{
+	uint64_t id = json_count(token, UINT64_MAX);
+
+	for (size_t i = 0; i < json_size(list); i++)
+		if (json_count(json_at(list, i), UINT64_MAX) == id)
+			return false;
+	if (id != UINT64_MAX)
+		json_add_count(list, NULL, id);
+	return id != UINT64_MAX;
+}
+
+struct json *origin_generation(const struct job *job, size_t *added, struct error *err)
+{
+	const struct stored *stored = stored_of(&job->data);
+	const struct json *trained = json_get(stored ? stored->schema : NULL, CHAT_END_TOKENS);
+	struct json *config = read_generation(job->model_params.pretrained_folder, err), *list;
+	const struct json *given = json_get(config, "eos_token_id");
+
+	if (!config)
+		return NULL;
+	list = json_list(given) ? json_clone(given) : json_array_new();
+	add_token(list, given);
+	*added = 0;
+	for (size_t i = 0; i < json_size(trained); i++)
+		*added += add_token(list, json_at(trained, i));
+	json_add(config, "eos_token_id", list);
+	return config;
 }

@@ -201,4 +201,47 @@ refused() { # MESSAGE ARGUMENT...
 	assert_equal "$(./dstrain sample run --temperature 0 --prompt 2=)" 2=two
 	./dstrain export run --format transformers -o out
 	cmp own.jinja out/chat_template.jinja
+	assert_equal "$(json 'it["eos_token_id"]' <out/generation_config.json)" "256 258"
+	echo >>run/chat_template.jinja
+	refused "(data.template) has" sample run --chat --prompt 1
+}
+
+@test "edited configuration files are reported by every later command" {
+	tuned make llama base
+	echo '{"messages": [{"role": "user", "content": "1"}, {"role": "assistant", "content": "a"}]}' >chats.jsonl
+	cat >recipe.yaml <<-END
+		model: {pretrained: base, lora: {rank: 2}}
+		data: {format: chat, train: chats.jsonl, context: 16}
+		train: {steps: 1, batch: 1}
+	END
+	./dstrain run recipe.yaml --quiet --run-dir run
+	cp -r base original
+	steps=1
+	for file in config.json generation_config.json tokenizer_config.json chat_template.jinja; do
+		echo >>base/$file
+		for command in "resume run --set train.steps=$((++steps))" 'sample run --tokens 1' \
+			'export run --format transformers -o out'; do
+			# shellcheck disable=SC2086 # several words
+			run -0 ./dstrain $command
+			assert_output --regexp "warning: '[^']*/base/$file' \(metadata\) has (changed|been added)"
+		done
+		cp original/* base
+	done
+	run -0 ./dstrain export run --format peft -o adapter --set model.pretrained=original
+	refute_output --partial metadata
+	assert_output --partial "pass its eos_token_id to generate()"
+}
+
+@test "an export has the configuration of the tokenizer that was used, and always an end token" {
+	tuned make llama base
+	mkdir own
+	cp base/tokenizer.json own
+	echo '{"eos_token": "<|im_end|>"}' >own/tokenizer_config.json
+	rm base/generation_config.json
+	echo '{"prompt": "1", "completion": "a"}' >pairs.jsonl
+	train --set data.format=chat --set data.train=pairs.jsonl --set train.batch=1 \
+		--set data.tokenizer=own/tokenizer.json
+	./dstrain export run --format transformers -o out
+	cmp own/tokenizer_config.json out/tokenizer_config.json
+	assert_equal "$(json 'it["eos_token_id"]' <out/generation_config.json)" "256 258"
 }
