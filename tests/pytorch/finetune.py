@@ -232,10 +232,54 @@ def test_text(name):
     context = 37
     tokens = load_tokenizer(TINY / name)(tiny_models.TEXT).input_ids
     samples = [[tokens[at:at + context + 1]] * 2 for at in range(0, len(tokens) - context, context)]
-    losses, before, after = train_reference(load_model(TINY / name), samples)
     data = {"format": "text", "train": TINY / "text.txt", "context": context}
+    yield from compare_training(name, data, samples)
+
+
+def compare_training(name, data, samples):
+    losses, before, after = train_reference(load_model(TINY / name), samples)
     yield compare_losses(run({"pretrained": TINY / name}, data, 2, batch=len(samples)), losses)
     yield compare_updates(weights_of(load_model(export("transformers"))), before, after)
+
+
+def test_completions(name):
+    """The prompt gets the tokenizer's BOS token, if it has one, and the completion an end token."""
+    pairs = [("Rivers carry", " water to the sea."), ("2+2=", "4"), ("Naïve 世界:\n", "ja, schön")]
+    Path("pairs.jsonl").write_text("".join(
+        json.dumps({"prompt": prompt, "completion": completion}) + "\n"
+        for prompt, completion in pairs))
+    tokenizer, samples = load_tokenizer(TINY / name), []
+    for prompt, completion in pairs:
+        start = tokenizer(prompt).input_ids
+        tokens = tokenizer(prompt + completion + tokenizer.eos_token).input_ids
+        expect(tokens[:len(start)] == start, f"a token spans the end of {prompt!r}")
+        samples.append((tokens, [IGNORED] * len(start) + tokens[len(start):]))
+    yield from compare_training(name, {**chat_data(), "train": "pairs.jsonl"}, samples)
+
+
+def test_truncation(name):
+    """The context ends within an answer. Samples that lose all their answers are skipped."""
+    whole = chat_samples(TINY / name)
+    starts = sorted(next(i for i, label in enumerate(labels) if label != IGNORED)
+                    for _, labels in whole)
+    context = starts[len(starts) // 2] + 1
+    cut = [(tokens[:context + 1], labels[:context + 1]) for tokens, labels in whole]
+    samples = [sample for sample in cut if set(sample[1]) != {IGNORED}]
+    expect(len(samples) < len(whole), f"no sample is skipped: answers start at {starts}")
+    yield from compare_training(name, {**chat_data(), "context": context}, samples)
+
+
+def test_end_token(name):
+    """generate() must stop at the token with which data.template ends an answer."""
+    Path("own.jinja").write_text(
+        "{% for m in messages %}{{ m.role }}\n{{ m.content }}<|im_start|>{% endfor %}"
+        "{% if add_generation_prompt %}assistant\n{% endif %}")
+    run(adapted(name), {**chat_data(), "template": "own.jinja"})
+    ends = load_model(export("transformers")).generation_config.eos_token_id
+    tokenizer = load_tokenizer("transformers")
+    last = tokenizer.apply_chat_template(CHATS[0], return_dict=True)["input_ids"][-1]
+    expect(ends == [tokenizer.eos_token_id, last], f"generation stops at {ends}, not at {last}")
+    yield f"tokens {ends}"
 
 
 def test_half_precision_export(name):
@@ -369,9 +413,12 @@ def tiny_tests():
     for name in "gpt2", "llama", "llama-llama3", "qwen3":  # one for each kind of tokenizer
         yield f"{name} chat tokens", partial(test_chat_tokens, TINY / name)
         yield f"{name} text", partial(test_text, name)
+        yield f"{name} completions", partial(test_completions, name)
     for name in "gpt2", "qwen3":
         yield f"{name} fresh adapter", partial(test_fresh_adapter, name)
         yield f"{name} int8", partial(test_int8, name)
+        yield f"{name} truncation", partial(test_truncation, name)
+        yield f"{name} end token", partial(test_end_token, name)
         yield f"{name} half-precision export", partial(test_half_precision_export, name)
 
 
