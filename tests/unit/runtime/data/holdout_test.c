@@ -7,9 +7,10 @@
 
 #include "lib/base/buf.h"
 #include "runtime/data/core/holdout.h"
+#include "runtime/model/batch.h"
 #include "tests/support/format.h"
 
-enum { SAMPLES = 20 };
+enum { SAMPLES = 20, BITS = 5, CONTEXT = 8 };
 
 /* Settings without a test part. */
 static const struct {
@@ -25,6 +26,7 @@ static const struct {
 	{ "npy", "train.x=x.npy train.y=labels.npy" },
 	{ "tokens", "train=[tokens,tokens] layout=uint16 context=2" },
 	{ "text", "train=[letters,letters] context=2" },
+	{ "chat", "train=chats tokenizer=tokenizer.json context=8" },
 	{ "synthetic", "samples=20" },
 };
 
@@ -53,6 +55,29 @@ static void write_photo(size_t i)
 	assert_true(png_image_write_to_file(&image, path, 0, (uint8_t[]){ (uint8_t)i }, 0, NULL));
 	free(folder);
 	free(path);
+}
+
+/* The prompt of each conversation is its index in binary. */
+static void write_chats(void)
+{
+	char *cache = path_absolute("cache");
+	struct buf chats = { 0 };
+
+	setenv("XDG_CACHE_HOME", cache, 1);
+	free(cache);
+	for (size_t i = 0; i < SAMPLES; i++) {
+		buf_addf(&chats, "{\"completion\": \"1\", \"prompt\": \"");
+		for (size_t bit = BITS; bit-- > 0;)
+			buf_addf(&chats, "%zu", i >> bit & 1);
+		buf_addf(&chats, "\"}\n");
+	}
+	scratch_write("chats", chats.data, chats.length);
+	buf_release(&chats);
+	write_text(
+		"tokenizer.json",
+		"{\"pre_tokenizer\": {\"type\": \"ByteLevel\", \"add_prefix_space\": false}, "
+		"\"model\": {\"vocab\": {\"0\": 0, \"1\": 1}, \"merges\": []}, \"added_tokens\": "
+		"[{\"id\": 2, \"content\": \"<|endoftext|>\", \"special\": true}]}");
 }
 
 static int make_files(void **state)
@@ -95,6 +120,7 @@ static int make_files(void **state)
 	write_text("letters", "the end of a long text");
 	npy_write("x.npy", "<f4", "20, 1", x, sizeof(x));
 	npy_write("labels.npy", "|u1", "20,", labels + 8, SAMPLES);
+	write_chats();
 	write_pictures("batch", 1);
 	write_pictures("batch100", 2);
 	for (size_t i = 0; i < 2; i++) {
@@ -118,9 +144,22 @@ static struct dataset load_example(const struct entry *entry, double share, enum
 	return (struct dataset){ 0 };
 }
 
+static float chat_index(const struct dataset *dataset, size_t i)
+{
+	float x[CONTEXT], targets[CONTEXT], index = 0;
+	struct batch batch = { .x = x, .targets = targets, .count = 1 };
+
+	dataset_gather(dataset, (uint32_t[]){ (uint32_t)i }, &batch);
+	for (size_t bit = 0; bit < BITS; bit++)
+		index = 2 * index + x[bit];
+	return index;
+}
+
 /* A number that is larger in each sample than in the one before. */
 static float first_of(const struct dataset *dataset, size_t i)
 {
+	if (dataset->masked)
+		return chat_index(dataset, i);
 	if (dataset->sparse.start)
 		return dataset->sparse.value[dataset->sparse.start[i]];
 	return dataset->floats ? dataset_floats(dataset, i)[0] : dataset_sample(dataset, i)[0];
@@ -140,7 +179,10 @@ static void assert_split(const struct dataset *all, const struct dataset *train,
 			      (next[1] < test->count &&
 			       first_of(test, next[1]) < first_of(train, next[0]));
 
-		assert_true(parts[part]->targets[next[part]] == all->targets[i]);
+		if (all->masked)
+			assert_true(chat_index(parts[part], next[part]) == (float)i);
+		else
+			assert_true(parts[part]->targets[next[part]] == all->targets[i]);
 		next[part]++;
 	}
 }
@@ -156,7 +198,7 @@ static void every_format_holds_samples_out(void **state)
 
 		assert_memory_equal(&train.shape, &test.shape, sizeof(train.shape));
 		assert_int_equal(train.classes, test.classes);
-		if (train.token_width) { /* the end */
+		if (train.token_width && !train.masked) { /* the end */
 			assert_true(all.count - train.count - test.count <= 1);
 			assert_true(test.count >= 4);
 			assert_memory_equal(dataset_sample(&train, 1), dataset_sample(&all, 1),
