@@ -77,7 +77,7 @@ struct score evaluate(struct model *model, const float *weight, struct loader *l
 		struct score score = { 0 }, own;
 		struct batch part = { 0 };
 
-		while (model_part(model, &batch, &part)) {
+		while (model_micro_batch(model, &batch, &part)) {
 			model_forward(model, weight, &part, &own);
 			score_add(&score, &own);
 			if (classes && classes->classes)

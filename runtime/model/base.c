@@ -14,7 +14,7 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/device/kernels.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 #include "runtime/model/weights.h"
 
 enum { ALIGNMENT = 64, LARGEST_CODE = 127 };

@@ -7,7 +7,7 @@
 #include "lib/base/slice.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/gpu/gpu_array.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 enum { ARRAY_ALIGNMENT = 256 };
 

@@ -3,7 +3,7 @@
 
 #include "lib/base/error.h"
 #include "runtime/model/gpu_layer.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 /* clang-format off */
 #define GPU_LAYERS(X) \
@@ -34,8 +34,8 @@ int gpu_layers_support(const struct model *model, struct error *err)
 {
 	if (model->env.extends && model_has_head(model))
 		return error_set(err, "this model cannot generate text on a GPU");
-	for (size_t i = 0; i < model->stage_count; i++) {
-		const struct layer *layer = model->stages[i].layer;
+	for (size_t i = 0; i < model->node_count; i++) {
+		const struct layer *layer = model->nodes[i].layer;
 
 		if (!gpu_layer_find(layer->entry.name))
 			return error_set(err, "'%s' layers are not supported on GPUs",

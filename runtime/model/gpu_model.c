@@ -12,7 +12,7 @@
 #include "runtime/gpu/gpu_ring.h"
 #include "runtime/model/gpu_layer.h"
 #include "runtime/model/gpu_rows.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 /* Host memory for copies. It grows on demand, because page-locked memory is scarce. */
 struct staging {
@@ -34,7 +34,7 @@ struct gpu_model {
 	bool across, leads;    /* see gpu_model_join */
 	struct gpu_graph *graph[GPU_PASSES];
 	struct CUevent_st *computed; /* the gradient that is fetched next */
-	struct CUevent_st **fetched; /* [stage_count] */
+	struct CUevent_st **fetched; /* [node_count] */
 };
 
 static size_t most_rows(const struct model *model)
@@ -81,7 +81,7 @@ static int allocate(struct model *model, struct error *err)
 }
 
 /* No copy to or from the buffer may be pending. */
-static float *stage_host(struct gpu *gpu, struct staging *staging, size_t bytes)
+static float *node_host(struct gpu *gpu, struct staging *staging, size_t bytes)
 {
 	if (!staging->x || bytes > staging->bytes) {
 		gpu_host_free(gpu, staging->x);
@@ -94,7 +94,7 @@ static float *stage_host(struct gpu *gpu, struct staging *staging, size_t bytes)
 static void *download(const struct model *model, const void *from, size_t bytes)
 {
 	struct gpu *gpu = model->env.gpu;
-	float *here = stage_host(gpu, &model->resident->out, bytes);
+	float *here = node_host(gpu, &model->resident->out, bytes);
 
 	gpu_down(gpu, GPU_COMPUTE, here, from, bytes);
 	gpu_wait(gpu, GPU_COMPUTE);
@@ -106,7 +106,7 @@ int gpu_model_new(struct model *model, struct error *err)
 	struct gpu *gpu = model->env.gpu;
 
 	model->resident = xcalloc(1, sizeof(*model->resident));
-	model->resident->fetched = xcalloc(model->stage_count, sizeof(*model->resident->fetched));
+	model->resident->fetched = xcalloc(model->node_count, sizeof(*model->resident->fetched));
 	if (allocate(model, err) < 0)
 		return -1;
 	model->resident->kept = (struct gpu_mirror){ .gpu = gpu,
@@ -117,7 +117,7 @@ int gpu_model_new(struct model *model, struct error *err)
 	for (int i = 0; i < GPU_PASSES; i++)
 		model->resident->graph[i] = gpu_graph_new(gpu);
 	model->resident->computed = gpu_event_new(gpu);
-	for (size_t i = 0; i < model->stage_count; i++)
+	for (size_t i = 0; i < model->node_count; i++)
 		model->resident->fetched[i] = gpu_event_new(gpu);
 	return gpu_check(gpu, err);
 }
@@ -129,7 +129,7 @@ void gpu_model_free(struct model *model)
 
 	if (!resident)
 		return;
-	for (size_t i = 0; i < model->stage_count; i++)
+	for (size_t i = 0; i < model->node_count; i++)
 		gpu_event_free(gpu, resident->fetched[i]);
 	for (int i = 0; i < GPU_PASSES; i++)
 		gpu_graph_free(resident->graph[i]);
@@ -161,9 +161,9 @@ static bool repeats(const struct model *model, enum gpu_pass pass, const struct 
 	/* The lengths of shortened batches vary too much for their graphs to be reused. */
 	if (model->env.sparse || fetches || (batch->length && batch->length < model_labels(model)))
 		return false;
-	for (size_t i = 0; i < model->stage_count; i++)
-		if ((batch->training && model->stages[i].on_gpu->varies) ||
-		    (model->peers && model->stages[i].plan.sums))
+	for (size_t i = 0; i < model->node_count; i++)
+		if ((batch->training && model->nodes[i].on_gpu->varies) ||
+		    (model->peers && model->nodes[i].plan.sums))
 			return false;
 	return true;
 }
@@ -333,7 +333,7 @@ static void add_up_rows(const struct model *model, const struct loss_call *call,
 
 static void cross_entropy(struct model *model, const struct loss_call *call, struct score *score)
 {
-	const struct stage *last = &model->stages[model->stage_count - 1];
+	const struct node *last = &model->nodes[model->node_count - 1];
 	struct gpu *gpu = model->env.gpu;
 	float *loss = model->resident->rows;
 	float *weights = call->weights ? model->resident->class_weights : NULL;
@@ -365,7 +365,7 @@ static void on_host(struct model *model, const struct loss_call *call, const flo
 
 	here.logits = download(model, call->logits, bytes);
 	here.targets = targets;
-	here.dlogits = call->dlogits ? stage_host(gpu, &model->resident->dlogits, bytes) : NULL;
+	here.dlogits = call->dlogits ? node_host(gpu, &model->resident->dlogits, bytes) : NULL;
 	loss_evaluate(model->loss, &here, score);
 	if (call->dlogits)
 		gpu_up(gpu, GPU_COMPUTE, call->dlogits, here.dlogits, bytes);
@@ -385,15 +385,15 @@ void gpu_model_head(struct model *model, const struct layer_call *call, struct g
 {
 	head.loss = model->resident->rows;
 	head.correct = head.loss + head.count;
-	model->stages[model->stage_count - 1].on_gpu->evaluate(call, &head);
+	model->nodes[model->node_count - 1].on_gpu->evaluate(call, &head);
 	add_up_rows(model, &(struct loss_call){ .rows = head.count }, score);
 }
 
-void gpu_model_fetch(struct model *model, size_t stage, float *grad)
+void gpu_model_fetch(struct model *model, size_t node, float *grad)
 {
 	struct gpu_model *resident = model->resident;
 	struct gpu *gpu = model->env.gpu;
-	const struct stage *done = &model->stages[stage];
+	const struct node *done = &model->nodes[node];
 
 	if (resident->keeps_gradient)
 		return;
@@ -405,19 +405,19 @@ void gpu_model_fetch(struct model *model, size_t stage, float *grad)
 	if (descends(resident))
 		gpu_down(gpu, GPU_TRAFFIC, grad + done->offset, resident->grad + done->offset,
 			 done->count * sizeof(*grad));
-	gpu_record(gpu, GPU_TRAFFIC, resident->fetched[stage]);
+	gpu_record(gpu, GPU_TRAFFIC, resident->fetched[node]);
 }
 
-bool gpu_model_await(struct model *model, size_t stage)
+bool gpu_model_await(struct model *model, size_t node)
 {
 	struct gpu_model *resident = model->resident;
-	bool last = model->stages[stage].offset == 0;
+	bool last = model->nodes[node].offset == 0;
 
 	if (resident->ring) /* only sums that are sent to other hosts are awaited separately */
 		return (!last && !resident->across) ||
-		       gpu_ring_finish(resident->ring, resident->fetched[stage]);
+		       gpu_ring_finish(resident->ring, resident->fetched[node]);
 	if (descends(resident))
-		gpu_until(model->env.gpu, resident->fetched[stage]);
+		gpu_until(model->env.gpu, resident->fetched[node]);
 	return !gpu_has_failed(model->env.gpu); /* other ranks must not get an undefined gradient */
 }
 
@@ -434,13 +434,13 @@ static void widen(float *x, size_t count)
 	}
 }
 
-const float *gpu_model_outputs(const struct model *model, size_t stage, size_t samples)
+const float *gpu_model_outputs(const struct model *model, size_t node, size_t samples)
 {
-	const struct stage *of = &model->stages[stage];
-	size_t count = samples * stage_stored(of), width = stage_width(of);
+	const struct node *of = &model->nodes[node];
+	size_t count = samples * node_stored(of), width = node_width(of);
 	float *here;
 
-	stage_host(model->env.gpu, &model->resident->out, count * sizeof(float));
+	node_host(model->env.gpu, &model->resident->out, count * sizeof(float));
 	here = download(model, of->out, count * (of->out_bf16 ? 2 : sizeof(float)));
 	if (of->out_bf16)
 		widen(here, count);

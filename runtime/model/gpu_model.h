@@ -66,12 +66,12 @@ void gpu_model_loss(struct model *model, const struct loss_call *call, const flo
 /* Runs the fused head, for which it sets head.loss and head.correct, and adds to the score. */
 void gpu_model_head(struct model *model, const struct layer_call *call, struct gpu_head_call head,
 		    struct score *score);
-/* Copies a stage's gradient to the host's `grad`, overlapping the backward pass of earlier stages.
+/* Copies a node's gradient to the host's `grad`, overlapping the backward pass of earlier nodes.
  */
-void gpu_model_fetch(struct model *model, size_t stage, float *grad);
+void gpu_model_fetch(struct model *model, size_t node, float *grad);
 /* Waits for that gradient. Returns false if NCCL has failed; see gpu_ring_check. */
-bool gpu_model_await(struct model *model, size_t stage);
-/* Returns a host copy of a stage's output for `samples` samples, valid until the next call. */
-const float *gpu_model_outputs(const struct model *model, size_t stage, size_t samples);
+bool gpu_model_await(struct model *model, size_t node);
+/* Returns a host copy of a node's output for `samples` samples, valid until the next call. */
+const float *gpu_model_outputs(const struct model *model, size_t node, size_t samples);
 
 #endif

@@ -10,7 +10,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/rng.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 /* Applies the recipe's scheme instead of the layer's own. */
 static struct layer_tensor ruled(const struct layer_tensor *tensor, enum model_init_rule rule,
@@ -56,16 +56,16 @@ static void init_fill(const struct layer_tensor *how, struct rng rng, float *x, 
 
 void model_init(const struct model *model, float *weight)
 {
-	for (size_t i = 0; i < model->stage_count; i++) {
-		const struct stage *stage = &model->stages[i];
+	for (size_t i = 0; i < model->node_count; i++) {
+		const struct node *node = &model->nodes[i];
 
-		for (size_t j = stage->plan.tied ? 1 : 0; j < stage->plan.tensors; j++) {
-			size_t number = stage->tensor[j];
-			const struct tensor *tensor = stage_tensor(model, stage, j);
+		for (size_t j = node->plan.tied ? 1 : 0; j < node->plan.tensors; j++) {
+			size_t number = node->tensor[j];
+			const struct tensor *tensor = node_tensor(model, node, j);
 			struct layer_tensor how =
-				ruled(&stage->plan.tensor[j], model->env.init, stage->critical);
+				ruled(&node->plan.tensor[j], model->env.init, node->critical);
 
-			if (!stage->plan.tensor[j].frozen)
+			if (!node->plan.tensor[j].frozen)
 				init_fill(&how, rng_make(model->env.seed, RNG_INIT, number, 0),
 					  weight + tensor->offset, tensor->count);
 		}

@@ -7,14 +7,14 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/slice.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 /* The module of a projection's weight in Transformers' model: "transformer.h.0.attn.c_attn". */
-static void module_name(char out[TENSOR_NAME], const struct model *model, const struct stage *stage,
+static void module_name(char out[TENSOR_NAME], const struct model *model, const struct node *node,
 			size_t i)
 {
 	snprintf(out, TENSOR_NAME, "%s%s.%s", model->preset->prefix ? model->preset->prefix : "",
-		 stage->name, stage->plan.tensor[i].suffix);
+		 node->name, node->plan.tensor[i].suffix);
 	*strrchr(out, '.') = '\0';
 }
 
@@ -27,17 +27,17 @@ static bool is_target(const char *module, const char *target)
 	       (length == tail || module[length - tail - 1] == '.');
 }
 
-static bool is_adaptable(const struct stage *stage, size_t i)
+static bool is_adaptable(const struct node *node, size_t i)
 {
-	return stage->plan.tensor[i].projects && strcmp(stage->name, "lm_head") != 0;
+	return node->plan.tensor[i].projects && strcmp(node->name, "lm_head") != 0;
 }
 
-static bool is_wanted(const struct model *model, const struct stage *stage, size_t i)
+static bool is_wanted(const struct model *model, const struct node *node, size_t i)
 {
 	const struct model_lora *lora = &model->env.lora;
 	char module[TENSOR_NAME];
 
-	module_name(module, model, stage, i);
+	module_name(module, model, node, i);
 	for (size_t k = 0; k < lora->target_count; k++)
 		if (is_target(module, lora->targets[k]))
 			return true;
@@ -63,21 +63,21 @@ static void add_adapter(struct layer_plan *plan, size_t i, size_t rank)
 	};
 }
 
-void lora_plan(const struct model *model, struct stage *stage)
+void lora_plan(const struct model *model, struct node *node)
 {
 	const struct model_lora *lora = &model->env.lora;
-	struct layer_plan *plan = &stage->plan;
+	struct layer_plan *plan = &node->plan;
 	size_t own = plan->tensors, rows = model->env.max_batch * model->env.input.dim[0];
 
 	for (size_t i = 0; i < own; i++) {
 		plan->tensor[i].frozen = true;
-		if (is_adaptable(stage, i) && is_wanted(model, stage, i))
+		if (is_adaptable(node, i) && is_wanted(model, node, i))
 			add_adapter(plan, i, lora->rank);
 	}
-	stage->constant = plan->tensors == own;
-	for (size_t k = 0; k < stage->fed_by; k++)
-		if (stage_needs_din(model, stage, k))
-			stage->constant = false;
+	node->constant = plan->tensors == own;
+	for (size_t k = 0; k < node->fed_by; k++)
+		if (node_needs_din(model, node, k))
+			node->constant = false;
 	if (plan->tensors == own)
 		return;
 	plan->adapter_scale = (float)(lora->alpha / (double)lora->rank);
@@ -85,16 +85,15 @@ void lora_plan(const struct model *model, struct stage *stage)
 	plan->temp_bytes = plan->adapter_temp + rows * lora->rank * sizeof(float);
 }
 
-void lora_name(struct tensor *tensor, const struct model *model, const struct stage *stage,
-	       size_t i)
+void lora_name(struct tensor *tensor, const struct model *model, const struct node *node, size_t i)
 {
-	const struct layer_tensor *planned = stage->plan.tensor;
+	const struct layer_tensor *planned = node->plan.tensor;
 	char module[TENSOR_NAME];
 	size_t owner = 0;
 
 	while (!planned[owner].adapter || i > planned[owner].adapter + 1)
 		owner++;
-	module_name(module, model, stage, owner);
+	module_name(module, model, node, owner);
 	snprintf(tensor->name, sizeof(tensor->name), "base_model.model.%.200s.%s", module,
 		 planned[i].suffix);
 }
@@ -104,13 +103,13 @@ static bool find_target(const struct model *model, const char *target, struct bu
 {
 	char module[TENSOR_NAME], quoted[TENSOR_NAME + 2];
 
-	for (size_t s = 0; s < model->stage_count; s++)
-		for (size_t i = 0; i < model->stages[s].plan.tensors; i++) {
+	for (size_t s = 0; s < model->node_count; s++)
+		for (size_t i = 0; i < model->nodes[s].plan.tensors; i++) {
 			const char *dot;
 
-			if (!is_adaptable(&model->stages[s], i))
+			if (!is_adaptable(&model->nodes[s], i))
 				continue;
-			module_name(module, model, &model->stages[s], i);
+			module_name(module, model, &model->nodes[s], i);
 			if (is_target(module, target))
 				return true;
 			dot = strrchr(module, '.');

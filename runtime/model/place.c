@@ -1,9 +1,9 @@
 /*
- * Lifetimes of the arrays between layers, and their memory. Stage i of n runs forward at moment i,
- * the loss at n; then each segment from the last to the first: its stages forward, if they are
+ * Lifetimes of the arrays between layers, and their memory. Node i of n runs forward at moment i,
+ * the loss at n; then each segment from the last to the first: its nodes forward, if they are
  * computed again, and backward. An output lives until its last reader has run; a gradient (the
- * derivative of the loss by an output) from the backward pass of the last stage that reads that
- * output to that of its own stage.
+ * derivative of the loss by an output) from the backward pass of the last node that reads that
+ * output to that of its own node.
  */
 #include <assert.h>
 #include <stdint.h>
@@ -14,7 +14,7 @@
 #include "runtime/model/arena.h"
 #include "runtime/model/gpu_layer.h"
 #include "runtime/model/gpu_model.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 enum array {
 	OUT,
@@ -33,20 +33,19 @@ enum array {
 	PARTS
 };
 
-/* Moments of a segment: twice its stages. */
+/* Moments of a segment: twice its nodes. */
 static size_t again_at(const struct model *model, size_t i)
 {
-	const struct stage *stage = &model->stages[i];
+	const struct node *node = &model->nodes[i];
 
-	return model->stage_count + 1 + 2 * (model->stage_count - 1 - stage->end) + i -
-	       stage->begin;
+	return model->node_count + 1 + 2 * (model->node_count - 1 - node->end) + i - node->begin;
 }
 
 static size_t backward_at(const struct model *model, size_t i)
 {
-	const struct stage *stage = &model->stages[i];
+	const struct node *node = &model->nodes[i];
 
-	return again_at(model, stage->end) + 1 + stage->end - i;
+	return again_at(model, node->end) + 1 + node->end - i;
 }
 
 static size_t later(size_t a, size_t b)
@@ -54,58 +53,57 @@ static size_t later(size_t a, size_t b)
 	return a > b ? a : b;
 }
 
-/* Lifetime of a stage's output and gradient, and the owners of their arrays. */
+/* Lifetime of a node's output and gradient, and the owners of their arrays. */
 struct life {
 	size_t out_ends;       /* moment of the output's last reader */
 	size_t again_ends;     /* the same where it is computed again */
-	size_t last_reader;    /* the stage itself without readers */
-	size_t out_owner;      /* the stage, or the one whose output it overwrites */
-	size_t gradient_owner; /* the stage, or its only reader, which overwrites the gradient */
+	size_t last_reader;    /* the node itself without readers */
+	size_t out_owner;      /* the node, or the one whose output it overwrites */
+	size_t gradient_owner; /* the node, or its only reader, which overwrites the gradient */
 };
 
-/* True if stage i may overwrite the gradient of its output with that of its first input. It must be
+/* True if node i may overwrite the gradient of its output with that of its first input. It must be
  * the input's only reader or, on a GPU, the last one, to whose gradient the others add. */
 static bool may_be_in_place(const struct model *model, size_t i)
 {
-	const struct stage *stage = &model->stages[i], *feeder;
+	const struct node *node = &model->nodes[i], *feeder;
 
-	if (!stage->layer->in_place || stage->from[0] == FROM_BATCH)
+	if (!node->layer->in_place || node->from[0] == FROM_BATCH)
 		return false;
-	feeder = &model->stages[stage->from[0]];
-	if (feeder->out_bf16 != stage->out_bf16)
+	feeder = &model->nodes[node->from[0]];
+	if (feeder->out_bf16 != node->out_bf16)
 		return false;
-	for (size_t j = i + 1; j < model->stage_count && feeder->readers > 1; j++)
-		for (size_t k = 0; k < model->stages[j].fed_by; k++)
-			if (model->stages[j].from[k] == stage->from[0])
+	for (size_t j = i + 1; j < model->node_count && feeder->readers > 1; j++)
+		for (size_t k = 0; k < model->nodes[j].fed_by; k++)
+			if (model->nodes[j].from[k] == node->from[0])
 				return false;
-	return feeder->readers == 1 || stage->on_gpu;
+	return feeder->readers == 1 || node->on_gpu;
 }
 
 /* The output of a segment that is computed again has an array of its own. */
 static bool keeps_output(const struct model *model, size_t i)
 {
-	return model->stages[i].again && !stage_drops_output(model, i);
+	return model->nodes[i].again && !node_drops_output(model, i);
 }
 
 static void choose_in_place(struct model *model)
 {
-	for (size_t i = 0; i < model->stage_count; i++) {
-		struct stage *stage = &model->stages[i];
+	for (size_t i = 0; i < model->node_count; i++) {
+		struct node *node = &model->nodes[i];
 
-		stage->gradient_in_place = may_be_in_place(model, i);
-		stage->in_place =
-			stage->gradient_in_place && model->stages[stage->from[0]].readers == 1 &&
+		node->gradient_in_place = may_be_in_place(model, i);
+		node->in_place =
+			node->gradient_in_place && model->nodes[node->from[0]].readers == 1 &&
 			(model->env.forward_only ||
-			 (!stage_reads_in(stage) &&
-			  !stage_reads_out(&model->stages[stage->from[0]]) &&
-			  !keeps_output(model, i) && !keeps_output(model, (size_t)stage->from[0])));
+			 (!node_reads_in(node) && !node_reads_out(&model->nodes[node->from[0]]) &&
+			  !keeps_output(model, i) && !keeps_output(model, (size_t)node->from[0])));
 	}
 }
 
-/* Extends the lifetime of the output of stage i to a moment of the passes after the loss. */
+/* Extends the lifetime of the output of node i to a moment of the passes after the loss. */
 static void live_back(const struct model *model, size_t i, size_t moment, struct life *life)
 {
-	size_t *ends = stage_drops_output(model, i) ? &life->again_ends : &life->out_ends;
+	size_t *ends = node_drops_output(model, i) ? &life->again_ends : &life->out_ends;
 
 	if (!model->env.forward_only)
 		*ends = later(*ends, moment);
@@ -113,7 +111,7 @@ static void live_back(const struct model *model, size_t i, size_t moment, struct
 
 static void read_by(const struct model *model, size_t i, struct life *lives)
 {
-	const struct stage *reader = &model->stages[i];
+	const struct node *reader = &model->nodes[i];
 
 	for (size_t k = 0; k < reader->fed_by; k++) {
 		size_t from = (size_t)reader->from[k];
@@ -124,45 +122,45 @@ static void read_by(const struct model *model, size_t i, struct life *lives)
 		lives[from].out_ends = later(lives[from].out_ends, i);
 		if (reader->again)
 			live_back(model, from, again_at(model, i), &lives[from]);
-		if (stage_reads_in(reader) && !reader->constant)
+		if (node_reads_in(reader) && !reader->constant)
 			live_back(model, from, backward_at(model, i), &lives[from]);
 	}
 }
 
-/* True if the loss's derivative overwrites the output of stage i, the last one, as nothing else
+/* True if the loss's derivative overwrites the output of node i, the last one, as nothing else
  * reads that: with a large vocabulary it is a model's largest array. */
 static bool loss_overwrites(const struct model *model, size_t i)
 {
-	const struct stage *stage = &model->stages[i];
+	const struct node *node = &model->nodes[i];
 
-	return i + 1 == model->stage_count && !model->env.forward_only &&
-	       !stage->gradient_in_place && !stage_reads_out(stage) && !stage->gradient_bf16;
+	return i + 1 == model->node_count && !model->env.forward_only && !node->gradient_in_place &&
+	       !node_reads_out(node) && !node->gradient_bf16;
 }
 
 static struct life *live_all(const struct model *model)
 {
-	size_t count = model->stage_count;
+	size_t count = model->node_count;
 	struct life *lives = xcalloc(count, sizeof(*lives));
 
 	for (size_t i = 0; i < count; i++) {
-		const struct stage *stage = &model->stages[i];
+		const struct node *node = &model->nodes[i];
 
 		lives[i] = (struct life){
 			.out_ends = i, .last_reader = i, .out_owner = i, .gradient_owner = i
 		};
-		if (stage->again)
+		if (node->again)
 			live_back(model, i, again_at(model, i), &lives[i]);
-		if (stage_reads_out(stage) && !stage->constant)
+		if (node_reads_out(node) && !node->constant)
 			live_back(model, i, backward_at(model, i), &lives[i]);
-		if (stage->in_place)
-			lives[i].out_owner = lives[stage->from[0]].out_owner;
-		if (stage->fused)
+		if (node->in_place)
+			lives[i].out_owner = lives[node->from[0]].out_owner;
+		if (node->fused)
 			lives[i].out_owner = i - 1;
 		read_by(model, i, lives);
 	}
 	for (size_t i = count; i-- > 0;)
-		if (model->stages[i].gradient_in_place)
-			lives[model->stages[i].from[0]].gradient_owner = lives[i].gradient_owner;
+		if (model->nodes[i].gradient_in_place)
+			lives[model->nodes[i].from[0]].gradient_owner = lives[i].gradient_owner;
 	lives[count - 1].out_ends = later(lives[count - 1].out_ends, count);
 	if (loss_overwrites(model, count - 1))
 		lives[count - 1].out_ends = backward_at(model, count - 1);
@@ -181,13 +179,13 @@ static void live(struct arena_item *item, size_t bytes, size_t begin, size_t end
 	item->end = later(item->end, end);
 }
 
-/* The gradient of stage i begins with the first backward pass that writes to it: the loss's, or
+/* The gradient of node i begins with the first backward pass that writes to it: the loss's, or
  * that of its last reader. */
 static size_t gradient_begins(const struct model *model, const struct life *lives, size_t i)
 {
-	if (i + 1 == model->stage_count)
-		return model->stage_count;
-	if (model->stages[i + 1].rounded_by_reader)
+	if (i + 1 == model->node_count)
+		return model->node_count;
+	if (model->nodes[i + 1].rounded_by_reader)
 		return backward_at(model, i + 2);
 	return backward_at(model, lives[i].last_reader);
 }
@@ -196,14 +194,14 @@ static size_t gradient_begins(const struct model *model, const struct life *live
 static bool adds_to_gradient(const struct model *model, const struct life *lives, size_t i,
 			     size_t input)
 {
-	int from = model->stages[i].from[input];
+	int from = model->nodes[i].from[input];
 
-	return stage_needs_din(model, &model->stages[i], input) && lives[from].last_reader != i;
+	return node_needs_din(model, &model->nodes[i], input) && lives[from].last_reader != i;
 }
 
 static bool adds_din(const struct model *model, const struct life *lives, size_t i)
 {
-	const struct gpu_layer *layer = model->stages[i].on_gpu;
+	const struct gpu_layer *layer = model->nodes[i].on_gpu;
 
 	return layer && layer->adds_din && adds_to_gradient(model, lives, i, 0);
 }
@@ -215,22 +213,22 @@ static bool needs_addend(const struct model *model, const struct life *lives, si
 	       !(input == 0 && adds_din(model, lives, i));
 }
 
-static size_t batch_bytes(const struct model *model, const struct stage *stage, bool bf16)
+static size_t batch_bytes(const struct model *model, const struct node *node, bool bf16)
 {
-	return model->env.max_batch * stage_stored(stage) * gpu_element_bytes(bf16);
+	return model->env.max_batch * node_stored(node) * gpu_element_bytes(bf16);
 }
 
-/* Size of the gradients of a later part of a batch, by all tensors that the stage reads. */
-static size_t part_grad_bytes(const struct model *model, const struct stage *stage)
+/* Size of the gradients of a later part of a batch, by all tensors that the node reads. */
+static size_t part_grad_bytes(const struct model *model, const struct node *node)
 {
 	size_t count = 0;
 
-	if (!model->env.in_parts || stage->layer->accumulates ||
-	    (stage->on_gpu && stage->on_gpu->accumulates))
+	if (!model->env.in_parts || node->layer->accumulates ||
+	    (node->on_gpu && node->on_gpu->accumulates))
 		return 0;
-	for (size_t i = 0; i < stage->plan.tensors; i++)
-		if (!stage->plan.tensor[i].frozen)
-			count += stage_tensor(model, stage, i)->count;
+	for (size_t i = 0; i < node->plan.tensors; i++)
+		if (!node->plan.tensor[i].frozen)
+			count += node_tensor(model, node, i)->count;
 	return count * sizeof(float);
 }
 
@@ -239,29 +237,29 @@ static struct arena_item arena_item_at(size_t bytes, size_t begin, size_t end)
 	return (struct arena_item){ .bytes = bytes, .begin = begin, .end = end };
 }
 
-/* True if the stage's output is recomputed in another array. */
+/* True if the node's output is recomputed in another array. */
 static bool has_second_output(const struct model *model, size_t i)
 {
-	return stage_drops_output(model, stage_adds_residual(model, i) ? i + 1 : i);
+	return node_drops_output(model, node_adds_residual(model, i) ? i + 1 : i);
 }
 
 /* Arrays of the passes that compute outputs. */
 static void plan_forward(const struct model *model, const struct life *life, size_t i,
 			 struct arena_item (*items)[PARTS])
 {
-	const struct stage *stage = &model->stages[i];
-	const struct layer_plan *plan = &stage->plan;
-	size_t batch = model->env.max_batch, out_bytes = batch_bytes(model, stage, stage->out_bf16);
+	const struct node *node = &model->nodes[i];
+	const struct layer_plan *plan = &node->plan;
+	size_t batch = model->env.max_batch, out_bytes = batch_bytes(model, node, node->out_bf16);
 	size_t again = again_at(model, i), back = backward_at(model, i);
-	size_t end = stage->again || stage->constant || model->env.forward_only ? i : back;
+	size_t end = node->again || node->constant || model->env.forward_only ? i : back;
 
 	live(&items[life->out_owner][OUT], out_bytes, i, life->out_ends);
 	items[i][SCRATCH] = arena_item_at(batch * plan->scratch_bytes, i, end);
 	if (model->env.extends)
-		live(&items[i][SCRATCH], 0, 0, model->stage_count);
+		live(&items[i][SCRATCH], 0, 0, model->node_count);
 	items[i][KEPT] = arena_item_at(plan->kept_bytes, i, end);
 	items[i][ROOM] = arena_item_at(plan->temp_bytes, i, i);
-	if (!stage->again)
+	if (!node->again)
 		return;
 	if (has_second_output(model, i))
 		live(&items[life->out_owner][OUT_AGAIN], out_bytes, again, life->again_ends);
@@ -273,18 +271,18 @@ static void plan_forward(const struct model *model, const struct life *life, siz
 static void plan_backward(const struct model *model, const struct life *lives, size_t i,
 			  struct arena_item (*items)[PARTS])
 {
-	const struct stage *stage = &model->stages[i];
+	const struct node *node = &model->nodes[i];
 	size_t sample = model->env.max_batch * sizeof(float), back = backward_at(model, i);
 
-	items[i][ROOM_BACK] = arena_item_at(stage->plan.temp_bytes, back, back);
-	items[i][PART_GRAD] = arena_item_at(part_grad_bytes(model, stage), back, back);
+	items[i][ROOM_BACK] = arena_item_at(node->plan.temp_bytes, back, back);
+	items[i][PART_GRAD] = arena_item_at(part_grad_bytes(model, node), back, back);
 	if (!loss_overwrites(model, i))
 		live(&items[lives[i].gradient_owner][GRADIENT],
-		     batch_bytes(model, stage, stage->gradient_bf16),
+		     batch_bytes(model, node, node->gradient_bf16),
 		     gradient_begins(model, lives, i), back);
-	for (size_t k = 0; k < stage->fed_by; k++)
+	for (size_t k = 0; k < node->fed_by; k++)
 		if (needs_addend(model, lives, i, k))
-			items[i][ADDEND_1 + k] = arena_item_at(sample * stage->inputs, back, back);
+			items[i][ADDEND_1 + k] = arena_item_at(sample * node->inputs, back, back);
 }
 
 static float *floats_at(const struct model *model, const struct arena_item *item)
@@ -295,35 +293,35 @@ static float *floats_at(const struct model *model, const struct arena_item *item
 static void point_forward(struct model *model, const struct life *life, size_t i,
 			  struct arena_item (*items)[PARTS])
 {
-	struct stage *stage = &model->stages[i];
+	struct node *node = &model->nodes[i];
 	unsigned char *arena = model->arena;
-	int again = stage->again ? 1 : 0;
+	int again = node->again ? 1 : 0;
 
-	stage->out = stage->out_back = floats_at(model, &items[life->out_owner][OUT]);
+	node->out = node->out_back = floats_at(model, &items[life->out_owner][OUT]);
 	if (has_second_output(model, i))
-		stage->out_back = floats_at(model, &items[life->out_owner][OUT_AGAIN]);
-	stage->scratch[FORWARD] = arena + items[i][SCRATCH].offset;
-	stage->kept[FORWARD] = arena + items[i][KEPT].offset;
-	stage->scratch[AGAIN] = stage->scratch[BACKWARD] = arena + items[i][SCRATCH + again].offset;
-	stage->kept[AGAIN] = stage->kept[BACKWARD] = arena + items[i][KEPT + again].offset;
+		node->out_back = floats_at(model, &items[life->out_owner][OUT_AGAIN]);
+	node->scratch[FORWARD] = arena + items[i][SCRATCH].offset;
+	node->kept[FORWARD] = arena + items[i][KEPT].offset;
+	node->scratch[AGAIN] = node->scratch[BACKWARD] = arena + items[i][SCRATCH + again].offset;
+	node->kept[AGAIN] = node->kept[BACKWARD] = arena + items[i][KEPT + again].offset;
 	for (int pass = FORWARD; pass < PASSES; pass++)
-		stage->temp[pass] = arena + items[i][ROOM + pass].offset;
+		node->temp[pass] = arena + items[i][ROOM + pass].offset;
 }
 
 static void point_backward(struct model *model, const struct life *lives, size_t i,
 			   struct arena_item (*items)[PARTS])
 {
-	struct stage *stage = &model->stages[i];
+	struct node *node = &model->nodes[i];
 
-	stage->adds_din = adds_din(model, lives, i);
+	node->adds_din = adds_din(model, lives, i);
 	if (items[i][PART_GRAD].bytes)
-		stage->part_grad = floats_at(model, &items[i][PART_GRAD]);
-	stage->gradient = loss_overwrites(model, i)
-				  ? stage->out
-				  : floats_at(model, &items[lives[i].gradient_owner][GRADIENT]);
-	for (size_t k = 0; k < stage->fed_by; k++)
+		node->part_grad = floats_at(model, &items[i][PART_GRAD]);
+	node->gradient = loss_overwrites(model, i)
+				 ? node->out
+				 : floats_at(model, &items[lives[i].gradient_owner][GRADIENT]);
+	for (size_t k = 0; k < node->fed_by; k++)
 		if (needs_addend(model, lives, i, k))
-			stage->addend[k] = floats_at(model, &items[i][ADDEND_1 + k]);
+			node->addend[k] = floats_at(model, &items[i][ADDEND_1 + k]);
 }
 
 /* Activations, the largest part of a model's memory. */
@@ -343,13 +341,13 @@ static struct life *plan_arena(struct model *model, size_t every, struct arena_i
 	model_divide(model, every);
 	choose_in_place(model);
 	lives = live_all(model);
-	memset(items, 0, model->stage_count * sizeof(*items));
-	for (size_t i = 0; i < model->stage_count; i++) {
+	memset(items, 0, model->node_count * sizeof(*items));
+	for (size_t i = 0; i < model->node_count; i++) {
 		plan_forward(model, &lives[i], i, items);
 		if (!model->env.forward_only)
 			plan_backward(model, lives, i, items);
 	}
-	model->arena_bytes = arena_place(&items[0][0], model->stage_count * PARTS);
+	model->arena_bytes = arena_place(&items[0][0], model->node_count * PARTS);
 	return lives;
 }
 
@@ -379,13 +377,13 @@ static size_t choose_every(struct model *model, struct arena_item (*items)[PARTS
 
 int model_place(struct model *model, struct error *err)
 {
-	struct arena_item(*items)[PARTS] = xcalloc(model->stage_count, sizeof(*items));
+	struct arena_item(*items)[PARTS] = xcalloc(model->node_count, sizeof(*items));
 	struct life *lives = plan_arena(model, choose_every(model, items), items);
 	int status = 0;
 
 	if (!model->env.plan_only)
 		status = allocate_arena(model, err);
-	for (size_t i = 0; i < model->stage_count && status == 0 && !model->env.plan_only; i++) {
+	for (size_t i = 0; i < model->node_count && status == 0 && !model->env.plan_only; i++) {
 		point_forward(model, &lives[i], i, items);
 		if (!model->env.forward_only)
 			point_backward(model, lives, i, items);

@@ -4,27 +4,27 @@
  * may end where no later layer reads an earlier output: behind each residual branch of a
  * transformer, or anywhere in a plain chain of layers.
  */
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
-/* Sets the segment of stages[begin..end]. */
+/* Sets the segment of nodes[begin..end]. */
 static void set_segment(struct model *model, size_t begin, size_t end)
 {
 	for (size_t i = begin; i <= end; i++) {
-		struct stage *stage = &model->stages[i];
+		struct node *node = &model->nodes[i];
 
-		stage->begin = begin;
-		stage->end = end;
-		stage->again = end + 1 < model->stage_count; /* the last one's are still there */
+		node->begin = begin;
+		node->end = end;
+		node->again = end + 1 < model->node_count; /* the last one's are still there */
 	}
 }
 
 size_t model_divide(struct model *model, size_t every)
 {
-	size_t end = model->stage_count - 1, ends = 0;
-	int earliest = (int)end; /* output that a stage behind `i` reads */
+	size_t end = model->node_count - 1, ends = 0;
+	int earliest = (int)end; /* output that a node behind `i` reads */
 
 	for (size_t i = end; i-- > 0;) {
-		const struct stage *next = &model->stages[i + 1];
+		const struct node *next = &model->nodes[i + 1];
 
 		for (size_t k = 0; k < next->fed_by; k++)
 			if (next->from[k] != FROM_BATCH && next->from[k] < earliest)

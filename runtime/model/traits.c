@@ -3,21 +3,21 @@
 
 #include <string.h>
 
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
-static bool is_layer(const struct stage *stage, const char *name)
+static bool is_layer(const struct node *node, const char *name)
 {
-	return strcmp(stage->layer->entry.name, name) == 0;
+	return strcmp(node->layer->entry.name, name) == 0;
 }
 
-static bool is_stochastic(const struct stage *stage)
+static bool is_stochastic(const struct node *node)
 {
-	return is_layer(stage, "dropout") || is_layer(stage, "batch_norm");
+	return is_layer(node, "dropout") || is_layer(node, "batch_norm");
 }
 
 struct model_traits model_traits(const struct model *model)
 {
-	const struct stage *last = &model->stages[model->stage_count - 1];
+	const struct node *last = &model->nodes[model->node_count - 1];
 	struct model_traits traits = {
 		.loss = model->loss,
 		.smooth = !model->loss->nonsmooth,
@@ -29,11 +29,11 @@ struct model_traits model_traits(const struct model *model)
 		.max_batch = model->env.max_batch,
 	};
 
-	for (const struct stage *stage = model->stages; stage <= last; stage++) {
-		if (stage < last && !is_layer(stage, "flatten"))
+	for (const struct node *node = model->nodes; node <= last; node++) {
+		if (node < last && !is_layer(node, "flatten"))
 			traits.linear = false;
-		if (is_stochastic(stage) && !traits.stochastic)
-			traits.stochastic = stage->name;
+		if (is_stochastic(node) && !traits.stochastic)
+			traits.stochastic = node->name;
 	}
 	return traits;
 }

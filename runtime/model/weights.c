@@ -10,7 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/file.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 enum { LISTED = 8 }; /* names listed of each kind; the rest is counted */
 

@@ -7,7 +7,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/norm.h"
 #include "runtime/model/layer_params.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 #include "runtime/onnx/graph.h"
 
 /* Added to the score of a later position, whose share of attention is 0 then. */
@@ -16,7 +16,7 @@
 /* The layer's tensor `i`, which several layers may share. */
 static const char *tensor(const struct operators_call *call, size_t i)
 {
-	size_t index = call->stage->tensor[i];
+	size_t index = call->node->tensor[i];
 	const struct tensor *about = &call->model->tensors[index];
 
 	if (!call->tensors[index])
@@ -28,7 +28,7 @@ static const char *tensor(const struct operators_call *call, size_t i)
 /* The same numbers in another shape. */
 static const char *reshaped(const struct operators_call *call, size_t i, struct shape shape)
 {
-	size_t offset = call->model->tensors[call->stage->tensor[i]].offset;
+	size_t offset = call->model->tensors[call->node->tensor[i]].offset;
 
 	return graph_floats(call->graph, NULL, &shape, call->weight + offset);
 }
@@ -70,10 +70,10 @@ static const char *add_flat(const struct operators_call *call)
 
 static const char *add_linear(const struct operators_call *call)
 {
-	const struct linear_params *linear = call->stage->params;
+	const struct linear_params *linear = call->node->params;
 	const char *bias = linear->bias ? tensor(call, 1) : NULL, *out;
 
-	if (call->stage->input.rank == 2)
+	if (call->node->input.rank == 2)
 		return add_rows(call->graph, call->in, tensor(call, 0), bias);
 	out = graph_node(call->graph, "Gemm", add_flat(call), tensor(call, 0), bias);
 	graph_set_integer(call->graph, "transB", 1);
@@ -92,7 +92,7 @@ static void set_window(struct graph *graph, size_t kernel, size_t stride, size_t
 
 static const char *add_conv2d(const struct operators_call *call)
 {
-	const struct conv2d_params *conv = call->stage->params;
+	const struct conv2d_params *conv = call->node->params;
 	const char *out = graph_node(call->graph, "Conv", call->in, tensor(call, 0),
 				     conv->bias ? tensor(call, 1) : NULL);
 
@@ -103,7 +103,7 @@ static const char *add_conv2d(const struct operators_call *call)
 
 static const char *add_pool(const struct operators_call *call, const char *operator)
 {
-	const struct pool2d_params *pool = call->stage->params;
+	const struct pool2d_params *pool = call->node->params;
 	const char *out = graph_node(call->graph, operator, call->in, NULL, NULL);
 
 	set_window(call->graph, pool->kernel, pool->stride ? pool->stride : pool->kernel,
@@ -135,8 +135,8 @@ static const char *add_global_avg_pool(const struct operators_call *call)
 static const char *add_batch_norm(const struct operators_call *call)
 {
 	static const int64_t swapped[] = { 0, 2, 1 };
-	const struct batch_norm_params *norm = call->stage->params;
-	bool sequence = call->stage->input.rank == 2;
+	const struct batch_norm_params *norm = call->node->params;
+	bool sequence = call->node->input.rank == 2;
 	const char *in = sequence ? transpose(call->graph, call->in, swapped, 3) : call->in;
 	const char *inputs[] = { in, tensor(call, 0), tensor(call, 1), tensor(call, 2),
 				 tensor(call, 3) };
@@ -150,8 +150,8 @@ static const char *add_batch_norm(const struct operators_call *call)
 /* Groups are normalised as if they were channels. */
 static const char *add_group_norm(const struct operators_call *call)
 {
-	const struct group_norm_params *norm = call->stage->params;
-	const struct shape *input = &call->stage->input;
+	const struct group_norm_params *norm = call->node->params;
+	const struct shape *input = &call->node->input;
 	struct shape groups = { .dim = { norm->groups }, .rank = 1 }, channels = *input;
 	float *ones = graph_memory(call->graph, norm->groups * sizeof(*ones));
 	const float *zeros = graph_memory(call->graph, norm->groups * sizeof(*zeros));
@@ -207,7 +207,7 @@ static const char *scaled(struct graph *graph, const char *in, double factor)
 /* x/2 (1 + erf(x / sqrt 2)), or x/2 (1 + tanh(sqrt(2 / pi) (x + 0.044715 x^3))) */
 static const char *add_gelu(const struct operators_call *call)
 {
-	const struct gelu_params *gelu = call->stage->params;
+	const struct gelu_params *gelu = call->node->params;
 	struct graph *graph = call->graph;
 	const char *x = call->in, *out;
 
@@ -243,7 +243,7 @@ static const char *add_positional_embedding(const struct operators_call *call)
 static const char *add_embedding_bag(const struct operators_call *call)
 {
 	static const int64_t columns[] = { 1 };
-	const struct embedding_bag_params *bag = call->stage->params;
+	const struct embedding_bag_params *bag = call->node->params;
 	struct graph *graph = call->graph;
 	const char *sum = graph_node(graph, "MatMul", call->in, tensor(call, 0), NULL);
 	const char *count, *none, *zero;
@@ -274,8 +274,8 @@ static const char *add_mask(struct graph *graph, size_t positions)
 static const char *add_attention(const struct operators_call *call)
 {
 	static const int64_t heads_first[] = { 0, 2, 1, 3 }, keys_last[] = { 0, 2, 3, 1 };
-	const struct attention_params *params = call->stage->params;
-	size_t positions = call->stage->input.dim[0], width = call->stage->input.dim[1];
+	const struct attention_params *params = call->node->params;
+	size_t positions = call->node->input.dim[0], width = call->node->input.dim[1];
 	int64_t heads = (int64_t)params->heads, each = (int64_t)width / heads;
 	struct graph *graph = call->graph;
 	const char *part[3], *out;

@@ -5,7 +5,7 @@
 
 struct graph;
 struct model;
-struct stage;
+struct node;
 
 /* One layer of a model, whose inputs are already in the graph. */
 struct operators_call {
@@ -13,7 +13,7 @@ struct operators_call {
 	const struct model *model;
 	const float *weight;  /* all parameters of the model */
 	const char **tensors; /* [tensor_count] graph name of each tensor; NULL: not added yet */
-	const struct stage *stage;
+	const struct node *node;
 	const char *in, *in2; /* in2: second input, if the layer has two */
 };
 

@@ -220,7 +220,7 @@ static int builtin_gradients(struct backend *backend, model_ready *ready, void *
 
 	if (place_state(builtin, err) < 0)
 		return -1;
-	while (model_part(model, builtin->batch, &part)) {
+	while (model_micro_batch(model, builtin->batch, &part)) {
 		struct score own;
 
 		model_forward_training(model, backend->weight, &part, backend->grad, &own);

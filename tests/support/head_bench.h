@@ -11,7 +11,7 @@
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/head.h"
 #include "runtime/model/layer_params.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 enum { SAMPLES = 5, MOST_SAMPLES = 40, POSITIONS = 131, WORDS = 37, WIDTH = 12 };
 
@@ -130,7 +130,7 @@ static inline struct outcome step(struct variant v, const struct spans *spans)
 	out.grad = memset(xaligned(out.count * sizeof(float)), 0xff, out.count * sizeof(float));
 	fill(&batch, spans, &out.expected);
 	model_init(model, weight);
-	while (model_part(model, &batch, &part)) {
+	while (model_micro_batch(model, &batch, &part)) {
 		struct score own;
 
 		if (!v.gpu)

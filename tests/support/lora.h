@@ -189,7 +189,7 @@ static inline double step(struct bench *b)
 	}
 	for (size_t i = 0; i < b->count; i++)
 		b->grad[i] = NAN;
-	while (model_part(b->model, &batch, &part)) {
+	while (model_micro_batch(b->model, &batch, &part)) {
 		struct score score;
 
 		model_forward(b->model, b->weight, &part, &score);

@@ -3,7 +3,7 @@
 #ifndef DSTRAIN_TESTS_SUPPORT_ONNX_H
 #define DSTRAIN_TESTS_SUPPORT_ONNX_H
 
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 #include "runtime/onnx/graph.h"
 #include "runtime/onnx/network.h"
 #include "tests/support/scratch.h"

@@ -16,7 +16,7 @@
 #include "lib/checkpoint/llmc.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/model/layer_params.h"
-#include "runtime/model/stage.h"
+#include "runtime/model/node.h"
 
 enum { HEAD_WIDTH = 64, SMALLEST_WIDTH = 768 }; /* of GPT-2 */
 
@@ -137,15 +137,15 @@ static struct gpt2_size size_of_file(const struct safetensors *file)
 	return size;
 }
 
-/* Stage "h.0.NAME". */
-static const struct stage *first_block_of(const struct model *model, const char *name)
+/* Node "h.0.NAME". */
+static const struct node *first_block_of(const struct model *model, const char *name)
 {
 	size_t i = 0;
 
-	while (strncmp(model->stages[i].name, "h.0.", 4) != 0 ||
-	       strcmp(model->stages[i].name + 4, name) != 0)
+	while (strncmp(model->nodes[i].name, "h.0.", 4) != 0 ||
+	       strcmp(model->nodes[i].name + 4, name) != 0)
 		i++;
-	return &model->stages[i];
+	return &model->nodes[i];
 }
 
 static struct gpt2_size size_of_model(const struct model *model)
@@ -159,8 +159,8 @@ static struct gpt2_size size_of_model(const struct model *model)
 				  .heads = attention->heads,
 				  .tanh = gelu->approximate };
 
-	for (size_t i = 0; i < model->stage_count; i++)
-		size.blocks += ends_with(model->stages[i].name, ".attn");
+	for (size_t i = 0; i < model->node_count; i++)
+		size.blocks += ends_with(model->nodes[i].name, ".attn");
 	return size;
 }
 

@@ -38,7 +38,7 @@ static struct score train_in_parts(struct bench *b, struct model *model, size_t 
 	for (size_t i = 0; i < b->count; i++)
 		b->grad[i] = NAN;
 	b->ready = b->count;
-	for (; model_part(model, &b->batch, &part); parts++) {
+	for (; model_micro_batch(model, &b->batch, &part); parts++) {
 		assert_int_equal(b->ready, b->count); /* nothing is handed over before */
 		model_forward(model, b->weight, &part, &score);
 		model_backward(model, b->weight, &part, b->grad, note_ready, b);

@@ -64,7 +64,7 @@ static struct score train(struct bench *b, struct model *model, float *grad)
 	struct score sum = { 0 }, score;
 	struct batch part = { 0 };
 
-	while (model_part(model, &b->batch, &part)) {
+	while (model_micro_batch(model, &b->batch, &part)) {
 		model_forward(model, b->weight, &part, &score);
 		model_backward(model, b->weight, &part, grad, ignore, NULL);
 		score_add(&sum, &score);

@@ -45,7 +45,7 @@ static void train_once(struct bench *b, struct model *model, float *grad)
 
 	for (size_t i = 0; i < b->count; i++)
 		grad[i] = NAN;
-	while (model_part(model, &b->batch, &part)) {
+	while (model_micro_batch(model, &b->batch, &part)) {
 		if (!model->resident)
 			memset(model->arena, 0xff, model->arena_bytes); /* nobody relies on it */
 		model_forward(model, b->weight, &part, &score);

@@ -91,7 +91,7 @@ static void run_micro_batches(struct bench *b, size_t size)
 	b->env.max_batch = size;
 	b->env.in_parts = true;
 	rebuild(b);
-	while (model_part(b->model, &b->batch, &part)) {
+	while (model_micro_batch(b->model, &b->batch, &part)) {
 		memset(b->model->arena, 0xff, b->model->arena_bytes);
 		model_forward(b->model, b->weight, &part, &score);
 		model_backward(b->model, b->weight, &part, b->copy, ignore, NULL);

@@ -9,16 +9,16 @@ static void write_layer(struct bench *b)
 {
 	struct tensor tensors[LAYER_TENSORS] = { 0 };
 	char name[] = "test";
-	struct stage stage = { .layer = b->layer,
-			       .name = name,
-			       .params = b->part.params,
-			       .from = { FROM_BATCH, FROM_BATCH },
-			       .fed_by = b->layer->joins ? 2 : 1,
-			       .input = b->trial.input,
-			       .plan = b->plan,
-			       .relu = b->trial.relu };
-	struct model model = { .stages = &stage,
-			       .stage_count = 1,
+	struct node node = { .layer = b->layer,
+			     .name = name,
+			     .params = b->part.params,
+			     .from = { FROM_BATCH, FROM_BATCH },
+			     .fed_by = b->layer->joins ? 2 : 1,
+			     .input = b->trial.input,
+			     .plan = b->plan,
+			     .relu = b->trial.relu };
+	struct model model = { .nodes = &node,
+			       .node_count = 1,
 			       .tensors = tensors,
 			       .tensor_count = b->plan.tensors,
 			       .env = { .input = b->trial.input,
@@ -29,7 +29,7 @@ static void write_layer(struct bench *b)
 	for (size_t i = 0; i < b->plan.tensors; i++) {
 		weight = xrealloc(weight, count + b->count[i], sizeof(*weight));
 		memcpy(weight + count, b->tensor[i], b->count[i] * sizeof(*weight));
-		stage.tensor[i] = i;
+		node.tensor[i] = i;
 		tensors[i] = (struct tensor){ .shape = b->plan.tensor[i].shape, .offset = count };
 		snprintf(tensors[i].name, sizeof(tensors[i].name), "%s", b->plan.tensor[i].suffix);
 		count += b->count[i];

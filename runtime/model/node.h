@@ -1,6 +1,6 @@
 /* Model internals, shared by the files that build and run a model. */
-#ifndef DSTRAIN_RUNTIME_STAGE_H
-#define DSTRAIN_RUNTIME_STAGE_H
+#ifndef DSTRAIN_RUNTIME_NODE_H
+#define DSTRAIN_RUNTIME_NODE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -9,37 +9,37 @@
 #include "runtime/device/stored.h"
 #include "runtime/model/layer.h"
 
-enum { STAGE_INPUTS = 2, FROM_BATCH = -1 };
+enum { NODE_INPUTS = 2, FROM_BATCH = -1 };
 
-/* Passes of a stage. AGAIN recomputes the forward pass for BACKWARD (activation checkpointing). */
+/* Passes of a node. AGAIN recomputes the forward pass for BACKWARD (activation checkpointing). */
 enum pass { FORWARD, AGAIN, BACKWARD, PASSES };
 
 /* One layer of the model. */
-struct stage {
+struct node {
 	const struct layer *layer;
 	const struct gpu_layer *on_gpu; /* NULL: runs on the CPU */
 	char *name;
-	void *params;		/* owned */
-	int from[STAGE_INPUTS]; /* stages, or FROM_BATCH */
-	size_t fed_by;		/* number of inputs */
+	void *params;	       /* owned */
+	int from[NODE_INPUTS]; /* nodes, or FROM_BATCH */
+	size_t fed_by;	       /* number of inputs */
 	struct shape input;
 	struct layer_plan plan;
 	size_t inputs, outputs;	      /* elements per sample */
 	size_t tensor[LAYER_TENSORS]; /* index in model->tensors, or in model->frozen */
 	size_t offset, count;	      /* its range in the parameter and gradient blocks */
-	size_t readers;		      /* number of stages that read its output */
+	size_t readers;		      /* number of nodes that read its output */
 	bool relu;		      /* has a fused relu */
 	bool marked;		      /* its output may be read before any fused relu */
-	bool shared;		      /* a later stage is tied to it */
+	bool shared;		      /* a later node is tied to it */
 	bool constant;	 /* with LoRA: no adapter affects its output, so it has no backward pass */
 	double critical; /* C_W of the activation after it; 0: none */
-	size_t begin, end; /* first and last stage of its segment */
+	size_t begin, end; /* first and last node of its segment */
 	bool again;	   /* the backward pass recomputes its segment */
 
 	/* Formats on a GPU. */
 	bool out_bf16, gradient_bf16;
-	bool fused;		/* a sum that the stage before it computes; the two share `out` */
-	bool rounded_by_reader; /* a fused sum: the next stage sets its branch's gradient */
+	bool fused;		/* a sum that the node before it computes; the two share `out` */
+	bool rounded_by_reader; /* a fused sum: the next node sets its branch's gradient */
 	size_t stride;		/* elements between rows of `out` and `gradient`; 0: contiguous */
 
 	/* Memory in the arena. */
@@ -54,7 +54,7 @@ struct stage {
 	bool adds_din;		/* the layer adds to the gradient of from[0] itself */
 	float *part_grad; /* gradients of the current micro-batch, in tensor order; NULL: the layer
 			     accumulates them itself */
-	float *addend[STAGE_INPUTS]; /* buffer for din if the input's gradient has other
+	float *addend[NODE_INPUTS]; /* buffer for din if the input's gradient has other
 					contributions; NULL: written directly */
 };
 
@@ -75,8 +75,8 @@ struct base_tensor {
 };
 
 struct model {
-	struct stage *stages;
-	size_t stage_count;
+	struct node *nodes;
+	size_t node_count;
 	struct tensor *tensors;
 	size_t tensor_count;
 	size_t count;
@@ -103,79 +103,78 @@ static inline size_t model_labels(const struct model *model)
 	return model->env.labels ? model->env.labels : 1;
 }
 
-/* True if the last stage is fused with the loss; see head.h. */
+/* True if the last node is fused with the loss; see head.h. */
 static inline bool model_has_head(const struct model *model)
 {
-	return model->stage_count > 0 && model->stages[model->stage_count - 1].layer->evaluate;
+	return model->node_count > 0 && model->nodes[model->node_count - 1].layer->evaluate;
 }
 
-static inline const struct tensor *stage_tensor(const struct model *model,
-						const struct stage *stage, size_t i)
+static inline const struct tensor *node_tensor(const struct model *model, const struct node *node,
+					       size_t i)
 {
-	return &(stage->plan.tensor[i].frozen ? model->frozen : model->tensors)[stage->tensor[i]];
+	return &(node->plan.tensor[i].frozen ? model->frozen : model->tensors)[node->tensor[i]];
 }
 
-/* True if the backward pass computes the gradient of the stage's input k. */
-static inline bool stage_needs_din(const struct model *model, const struct stage *stage, size_t k)
+/* True if the backward pass computes the gradient of the node's input k. */
+static inline bool node_needs_din(const struct model *model, const struct node *node, size_t k)
 {
-	return stage->from[k] != FROM_BATCH && !model->stages[stage->from[k]].constant;
+	return node->from[k] != FROM_BATCH && !model->nodes[node->from[k]].constant;
 }
 
-/* True if stage i also computes the residual sum that follows it. */
-static inline bool stage_adds_residual(const struct model *model, size_t i)
+/* True if node i also computes the residual sum that follows it. */
+static inline bool node_adds_residual(const struct model *model, size_t i)
 {
-	return i + 1 < model->stage_count && model->stages[i + 1].fused;
+	return i + 1 < model->node_count && model->nodes[i + 1].fused;
 }
 
-/* Length of a row of the stage's output. */
-static inline size_t stage_width(const struct stage *stage)
+/* Length of a row of the node's output. */
+static inline size_t node_width(const struct node *node)
 {
-	return stage->plan.output.dim[stage->plan.output.rank - 1];
+	return node->plan.output.dim[node->plan.output.rank - 1];
 }
 
 /* Elements per sample in `out` or `gradient`, including padding. A fused head stores only the
  * last position. */
-static inline size_t stage_stored(const struct stage *stage)
+static inline size_t node_stored(const struct node *node)
 {
-	if (stage->layer->evaluate)
-		return stage_width(stage);
-	return stage->stride ? stage->outputs / stage_width(stage) * stage->stride : stage->outputs;
+	if (node->layer->evaluate)
+		return node_width(node);
+	return node->stride ? node->outputs / node_width(node) * node->stride : node->outputs;
 }
 
-/* True if the stage's backward pass reads its input (or, below, its output). */
-static inline bool stage_reads_in(const struct stage *stage)
+/* True if the node's backward pass reads its input (or, below, its output). */
+static inline bool node_reads_in(const struct node *node)
 {
-	return stage->layer->reads_in;
+	return node->layer->reads_in;
 }
 
-static inline bool stage_reads_out(const struct stage *stage)
+static inline bool node_reads_out(const struct node *node)
 {
-	return stage->layer->reads_out || stage->relu;
+	return node->layer->reads_out || node->relu;
 }
 
-/* True if the stage's output is dropped after forward and recomputed for its segment's backward
+/* True if the node's output is dropped after forward and recomputed for its segment's backward
  * pass. */
-static inline bool stage_drops_output(const struct model *model, size_t i)
+static inline bool node_drops_output(const struct model *model, size_t i)
 {
-	return model->stages[i].again && model->stages[i].end != i;
+	return model->nodes[i].again && model->nodes[i].end != i;
 }
 
 /* Splits the model into checkpointing segments at every `every`-th possible boundary. Returns the
  * number of possible boundaries. */
 size_t model_divide(struct model *model, size_t every);
 
-/* For models with LoRA. lora_plan freezes the tensors of a planned stage and adds its adapters;
+/* For models with LoRA. lora_plan freezes the tensors of a planned node and adds its adapters;
  * lora_name names the adapter tensor at index i of the plan. */
 int lora_check_env(const struct model *model, struct error *err);
-void lora_plan(const struct model *model, struct stage *stage);
-void lora_name(struct tensor *tensor, const struct model *model, const struct stage *stage,
-	       size_t i);
+void lora_plan(const struct model *model, struct node *node);
+void lora_name(struct tensor *tensor, const struct model *model, const struct node *node, size_t i);
 int lora_check_targets(const struct model *model, struct error *err);
 
-/* Sets the formats of the stages of a model on a GPU. */
+/* Sets the formats of the nodes of a model on a GPU. */
 void model_choose_formats(struct model *model);
 
-/* Plans the arena and sets the stages' pointers into it. Fails only if the GPU is out of memory. */
+/* Plans the arena and sets the nodes' pointers into it. Fails only if the GPU is out of memory. */
 int model_place(struct model *model, struct error *err);
 
 #endif
