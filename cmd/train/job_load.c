@@ -515,6 +515,7 @@ int job_load_text(struct job_load *load, const char *text, const char *name,
 int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 {
 	size_t batch = load->job.params.batch; /* 0: it was refused already */
+	size_t replicas = 1;
 
 	if (job_launches(&load->job))
 		return 0;
@@ -522,10 +523,15 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 		return error_set(
 			err, "transport.emulate: '%s' describes only %zu ranks, but %zu are needed",
 			load->job.params.emulate, load->room, ranks);
-	if (batch < ranks && batch > 0 && !job_adopts(&load->job))
-		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
-				 batch, ranks);
-	if (job_network_check(&load->job, ranks, err) < 0)
+	if (job_stages(&load->job) > 0) {
+		if (job_parallel_check_world(&load->job, ranks, err) < 0)
+			return -1;
+		replicas = job_replicas(&load->job, ranks);
+	}
+	if (batch < replicas && batch > 0 && !job_adopts(&load->job))
+		return error_set(err, "train.batch: %zu is smaller than the number of %s (%zu)",
+				 batch, replicas < ranks ? "replicas" : "ranks", replicas);
+	if (job_network_check(&load->job, replicas, err) < 0)
 		return -1;
 	return fault_check(&load->job.fault, ranks, err);
 }

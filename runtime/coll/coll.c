@@ -2,6 +2,7 @@
  * All members get the same bits, since every element is added in an order fixed by the group. */
 #include "runtime/coll/coll.h"
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -251,4 +252,15 @@ int coll_equal(struct net *net, const struct group *group, const void *bytes, si
 	*equal = memcmp(all, all + FLOATS, (members - 1) * FLOATS * sizeof(*all)) == 0;
 	free(all);
 	return status;
+}
+
+int coll_convert(struct net *net, const struct group *group, enum placement_kind from,
+		 enum placement_kind to, float *x, size_t count, struct error *err)
+{
+	assert(from != to && from != PLACEMENT_BROADCAST && to != PLACEMENT_PARTIAL);
+	if (from == PLACEMENT_SPLIT)
+		return coll_allgather(net, group, x, count, err);
+	if (to == PLACEMENT_SPLIT)
+		return coll_reduce_scatter(net, group, x, count, err);
+	return coll_allreduce(net, group, COLL_AUTO, x, count, err);
 }

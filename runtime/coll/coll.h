@@ -22,6 +22,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/checkpoint/placement.h"
+
 struct buf;
 struct coll_cost;
 struct coll_parts;
@@ -116,5 +118,12 @@ int coll_broadcast_buf(struct net *net, const struct group *group, int root_inde
 int coll_equal(struct net *net, const struct group *group, const void *bytes, size_t length,
 	       bool *equal, struct error *err);
 int coll_barrier(struct net *net, const struct group *group, struct error *err);
+
+/*
+ * Changes the placement of x[count] among the members: partial to broadcast, partial to split, or
+ * split to broadcast. A split x has the size of the whole, and only this rank's slice is valid.
+ */
+int coll_convert(struct net *net, const struct group *group, enum placement_kind from,
+		 enum placement_kind to, float *x, size_t count, struct error *err);
 
 #endif

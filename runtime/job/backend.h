@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "runtime/data/core/majority.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/batch.h"
 #include "runtime/model/model.h"
 
@@ -32,13 +33,14 @@ struct backend_env {
 	const struct job *job;
 	const struct dataset *train, *test; /* empty if the recipe names no data */
 	struct file_watch *inputs;	    /* NULL: files are not checked for changes */
-	unsigned rank, world;
-	const char *host;	   /* name in the hosts file; may be NULL */
-	size_t index_here;	   /* local rank */
-	size_t ranks_here;	   /* ranks on this host */
-	bool resumes;		   /* the weights will be restored from a checkpoint */
-	bool quiet;		   /* discard the script's output */
-	struct fork_server *forks; /* restarts the script; NULL: it starts only once */
+	unsigned rank, world;		    /* index and number of the replicas */
+	struct position position;	    /* zeroed: the rank has the whole model */
+	const char *host;		    /* name in the hosts file; may be NULL */
+	size_t index_here;		    /* local rank */
+	size_t ranks_here;		    /* ranks on this host */
+	bool resumes;			    /* the weights will be restored from a checkpoint */
+	bool quiet;			    /* discard the script's output */
+	struct fork_server *forks;	    /* restarts the script; NULL: it starts only once */
 	void (*warn)(void *arg, const char *text); /* shows a warning to the user; may be NULL */
 	void *warn_arg;
 	struct activity *activity; /* for waits within the backend's operations; may be NULL */
@@ -63,9 +65,12 @@ enum backend_state { BACKEND_COMMON, BACKEND_OWN, BACKEND_WHOLE };
 
 /* The ranks that train together. Borrowed for the backend's lifetime. */
 struct backend_peers {
-	struct net *net;
+	struct net *net; /* the ranks that hold the same part of the model, one per replica */
 	const struct group *world;
 	const struct partition *by_host;
+	struct net *all; /* all ranks; `net` itself unless the model is divided */
+	/* On `all`, the ranks that differ from this one only in stage or only in member. */
+	const struct group *stages, *members;
 };
 
 /* All operations are called on the thread that created the backend. */

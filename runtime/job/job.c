@@ -211,6 +211,7 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	job_solver_check(job, resolved, problems);
 	check_fault(job, resolved, problems);
 	job_methods_check(job, resolved, problems);
+	job_parallel_check(job, resolved, problems);
 	check_patience(job, resolved, problems);
 	class_weights_check(&job->params.class_weights, resolved, problems);
 }

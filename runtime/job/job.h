@@ -12,6 +12,7 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/fault.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/list.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
@@ -127,6 +128,7 @@ struct job {
 	struct schedule_params schedule_params;
 	struct sync_params sync_params;
 	struct fault_params fault;
+	struct parallel_params parallel;
 };
 
 /* Bit set of the job kinds that a recipe section applies to. */

@@ -253,6 +253,7 @@ const struct job_section job_sections[] = {
 	  "sgd", IN_JOB(optimizer) },
 	{ JOB_BUILTIN, "train.schedule", schedule_options, IN_JOB(schedule_params), &schedules,
 	  "name", "constant", IN_JOB(schedule) },
+	{ JOB_BUILTIN, "parallel", parallel_options, IN_JOB(parallel) },
 	{ JOB_SYNCS, "sync", sync_options, IN_JOB(sync_params), &sync_strategies, "strategy", "bsp",
 	  IN_JOB(sync) },
 	{ JOB_SYNCS, "plan", plan_options, IN_JOB(plan) },

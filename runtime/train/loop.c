@@ -315,7 +315,7 @@ int loop_end(struct loop *loop, size_t completed, struct error *err)
 	/* The last checkpoint has already computed the mean. */
 	if (backend->ops->end && sync_last_mean(loop->sync, backend->weight, &mean, err) < 0)
 		return -1;
-	if (coll_barrier(loop->net, &loop->world, err) < 0)
+	if (coll_barrier(loop->all, &loop->everyone, err) < 0)
 		return -1;
 	if (!backend->ops->end)
 		return 0;

@@ -28,8 +28,10 @@ struct loop {
 	struct backend *backend;
 	struct sync *sync;
 	struct controller *controller; /* NULL: the strategy never changes */
-	struct net *net;
+	struct net *net;	       /* the ranks that hold the same part of the model */
 	struct group world;
+	struct net *all; /* all ranks; `net` itself unless the model is divided */
+	struct group everyone;
 	struct checkpoint_parts parts;
 	struct checkpoint_sender sender; /* may be sending until checkpoint_sender_end */
 	struct gate *gate;

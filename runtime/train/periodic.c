@@ -54,7 +54,7 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 		status = backend->ops->evaluate(backend, backend->weight, &own, err);
 	activity_waits(loop->activity);
 	if (status == 0)
-		status = early_stop_judge(&loop->early, loop->net, &loop->world, &slice.score,
+		status = early_stop_judge(&loop->early, loop->all, &loop->everyone, &slice.score,
 					  completed, err);
 	if (status == 0)
 		metrics_eval(&loop->metrics, completed, &slice, own.score.count ? &own.score : NULL,

@@ -23,15 +23,19 @@
 struct net {
 	const struct transport *transport;
 	struct net_env env;
+	/* A subset has only `parent`, `ranks`, env.rank, env.world and payload_sent. */
+	struct net *parent;
+	const int *ranks;
 	void *state;
 	struct striper *striper;
 	struct emulator *emulator; /* link emulator; NULL: none */
 	struct queue_delay *queue_delay;
 	atomic_bool timestamps; /* set by net_watch_queues */
 
-	pthread_mutex_t serve_lock; /* guards the next three lines; held while a handler runs */
+	pthread_mutex_t serve_lock; /* guards the next four lines; held while a handler runs */
 	net_handler *handler, *script_handler;
 	void *arg, *script_arg;
+	const struct net *served; /* the subset whose handler it is, or this net */
 	struct queue script_backlog;
 
 	pthread_mutex_t abort_lock; /* guards why */
@@ -40,6 +44,15 @@ struct net {
 	atomic_uint_fast64_t payload_sent, payload_received, told, messages;
 	struct net_fault fault; /* set before the first message */
 };
+
+/* Returns the number that a rank of the parent has in a subset, or -1. */
+static int index_in(const struct net *subset, int rank)
+{
+	for (int i = 0; i < subset->env.world; i++)
+		if (subset->ranks[i] == rank)
+			return i;
+	return -1;
+}
 
 static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
 {
@@ -56,7 +69,7 @@ static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t
 		net->script_handler(net->script_arg, peer, tag, bytes, length);
 	else if (tag & NET_TAG_SCRIPT)
 		queue_add(&net->script_backlog, queue_detach(peer, tag, bytes, length));
-	else if (net->handler)
+	else if (net->handler && (net->served == net || (peer = index_in(net->served, peer)) >= 0))
 		net->handler(net->arg, peer, tag, bytes, length);
 	pthread_mutex_unlock(&net->serve_lock);
 }
@@ -101,6 +114,42 @@ struct net *net_open(const struct part *transport, const struct net_env *env, st
 	return NULL;
 }
 
+struct net *net_subset(struct net *parent, const int *ranks, int count)
+{
+	struct net *net = xcalloc(1, sizeof(*net));
+
+	assert(!parent->parent);
+	net->parent = parent;
+	net->ranks = ranks;
+	net->env.world = count;
+	net->env.rank = index_in(net, parent->env.rank);
+	assert(net->env.rank >= 0);
+	return net;
+}
+
+/* Returns the net that has the connections. */
+static struct net *whole(const struct net *net)
+{
+	return net->parent ? net->parent : (struct net *)(uintptr_t)net;
+}
+
+/* Like `whole`, and gives *rank its number in that net. */
+static struct net *resolve(const struct net *net, int *rank)
+{
+	assert(*rank >= 0 && *rank < net->env.world);
+	if (net->parent)
+		*rank = net->ranks[*rank];
+	return whole(net);
+}
+
+/* Like `resolve`, for a message with `payload` bytes. */
+static struct net *resolve_send(struct net *net, int *peer, size_t payload)
+{
+	if (net->parent)
+		atomic_fetch_add(&net->payload_sent, payload);
+	return resolve(net, peer);
+}
+
 int net_rank(const struct net *net)
 {
 	return net->env.rank;
@@ -113,27 +162,29 @@ int net_world(const struct net *net)
 
 const char *net_host(const struct net *net, int rank)
 {
-	assert(rank >= 0 && rank < net->env.world);
+	net = resolve(net, &rank);
 	return net->emulator ? emulator_host(net->emulator, rank) : net->env.peers[rank].host;
 }
 
 int net_streams(const struct net *net, int peer)
 {
+	net = resolve(net, &peer);
 	return net->transport->streams ? net->transport->streams(net->state, peer) : 1;
 }
 
 double net_timeout(const struct net *net)
 {
-	return net->env.timeout_s;
+	return whole(net)->env.timeout_s;
 }
 
 size_t net_stream_bytes(const struct net *net)
 {
-	return striper_part_bytes(net->striper);
+	return striper_part_bytes(whole(net)->striper);
 }
 
 void net_limit_incoming(struct net *net, size_t bytes)
 {
+	net = whole(net);
 	if (net->transport->limit)
 		net->transport->limit(net->state, bytes);
 }
@@ -213,6 +264,7 @@ double net_queue_delay(struct net *net, int *peer)
 void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 		   struct net_request *request)
 {
+	net = resolve_send(net, &peer, length);
 	check_message(net, peer, bytes, length);
 	assert(tag < NET_TAG_UNSOLICITED);
 	*request = (struct net_request){
@@ -231,9 +283,10 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 static void post_recv(struct net *net, const struct net_request *receive,
 		      struct net_request *request)
 {
-	check_message(net, receive->peer, receive->bytes, receive->length);
-	assert(receive->tag < NET_TAG_UNSOLICITED);
 	*request = *receive;
+	net = resolve(net, &request->peer);
+	check_message(net, request->peer, request->bytes, request->length);
+	assert(request->tag < NET_TAG_UNSOLICITED);
 	striper_post_recv(net->striper, request);
 }
 
@@ -284,17 +337,17 @@ static int wait_until(struct net *net, struct net_request *request, double deadl
 
 int net_wait(struct net *net, struct net_request *request, struct error *err)
 {
-	return wait_until(net, request, clock_now() + net->env.timeout_s, err);
+	return wait_until(whole(net), request, clock_now() + net_timeout(net), err);
 }
 
 int net_wait_all(struct net *net, struct net_request *requests, size_t count, struct error *err)
 {
-	double deadline = clock_now() + net->env.timeout_s;
+	double deadline = clock_now() + net_timeout(net);
 	struct error later;
 	int status = 0;
 
 	for (size_t i = 0; i < count; i++)
-		if (wait_until(net, &requests[i], deadline, status ? &later : err) < 0)
+		if (wait_until(whole(net), &requests[i], deadline, status ? &later : err) < 0)
 			status = -1;
 	return status;
 }
@@ -314,6 +367,7 @@ static int send_detached(struct net *net, int peer, uint64_t tag, const void *by
 int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	       struct error *err)
 {
+	net = resolve(net, &peer);
 	atomic_fetch_add(&net->told, length);
 	return send_detached(net, peer, tag, bytes, length, err);
 }
@@ -321,16 +375,20 @@ int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_
 int net_push(struct net *net, int peer, uint64_t tag, const void *bytes, size_t length,
 	     struct error *err)
 {
+	net = resolve_send(net, &peer, length);
 	count_sent(net, length);
 	return send_detached(net, peer, tag, bytes, length, err);
 }
 
 void net_serve(struct net *net, net_handler *handler, void *arg)
 {
-	pthread_mutex_lock(&net->serve_lock);
-	net->handler = handler;
-	net->arg = arg;
-	pthread_mutex_unlock(&net->serve_lock);
+	struct net *server = whole(net);
+
+	pthread_mutex_lock(&server->serve_lock);
+	server->handler = handler;
+	server->arg = arg;
+	server->served = net;
+	pthread_mutex_unlock(&server->serve_lock);
 }
 
 void net_serve_script(struct net *net, net_handler *handler, void *arg)
@@ -349,7 +407,9 @@ void net_serve_script(struct net *net, net_handler *handler, void *arg)
 
 const struct net_shared *net_shared(const struct net *net)
 {
-	return net->transport->shared && !net->emulator ? net->transport->shared(net->state) : NULL;
+	if (net->parent || net->emulator || !net->transport->shared)
+		return NULL;
+	return net->transport->shared(net->state);
 }
 
 int net_shared_use(struct net *net, size_t sent, size_t received, struct error *err)
@@ -363,6 +423,7 @@ int net_shared_use(struct net *net, size_t sent, size_t received, struct error *
 
 int net_check(struct net *net, int peer, struct error *err)
 {
+	net = resolve(net, &peer);
 	return net->transport->check(net->state, peer, err);
 }
 
@@ -376,6 +437,7 @@ int net_check_all(struct net *net, struct error *err)
 
 void net_abort(struct net *net, const char *why)
 {
+	net = whole(net);
 	pthread_mutex_lock(&net->abort_lock);
 	if (!net->why) {
 		net->why = xstrdup(why);
@@ -412,8 +474,10 @@ void net_inject(struct net *net, struct net_fault fault)
 
 void net_close(struct net *net)
 {
-	if (!net)
+	if (!net || net->parent) {
+		free(net);
 		return;
+	}
 	if (net->emulator)
 		emulator_leave(net->emulator, net->env.rank, clock_now() + net->env.timeout_s);
 	net->transport->close(net->state);

@@ -181,6 +181,12 @@ struct net_bytes {
 };
 
 struct net *net_open(const struct part *transport, const struct net_env *env, struct error *err);
+/*
+ * Returns a net of ranks[count] of `parent`, this rank among them, numbered from 0. It uses the
+ * parent's connections and tags, shares no memory, and must be closed first. Statistics other than
+ * net_payload_sent, and the functions for scripts and tests, require the parent. Borrows `ranks`.
+ */
+struct net *net_subset(struct net *parent, const int *ranks, int count);
 int net_rank(const struct net *net);
 int net_world(const struct net *net);
 const char *net_host(const struct net *net, int rank);

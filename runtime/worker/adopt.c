@@ -200,7 +200,7 @@ static void end_connection(struct adopted *adopted)
 
 static int supervise(struct adopted *adopted, struct error *err)
 {
-	struct net *net = adopted->parts.net;
+	struct net *net = adopted->parts.all;
 	pthread_t thread;
 	int status = pthread_create(&thread, NULL, follow, adopted);
 
@@ -231,8 +231,8 @@ static int prepare(struct adopted *adopted, struct error *err)
 	adopted->launch.socket = adopted->door.name;
 	adopted->launch.master_port = adopted->door.master_port;
 	activity_waits(&rank->activity);
-	rank->net = adopted->parts.net = initial->net = rank_connect(rank, err);
-	if (!initial->net)
+	rank->net = adopted->parts.all = initial->all = rank_connect(rank, err);
+	if (!initial->all)
 		return -1;
 	parts_build_groups(rank, initial);
 	return finish_new(&adopted->ddp.finish, initial->net, err);
@@ -243,7 +243,7 @@ static void adopted_free(struct adopted *adopted)
 	file_close(&adopted->group_socket);
 	group_service_end(adopted->ddp.service);
 	finish_free(adopted->ddp.finish);
-	adopted->rank->net = adopted->initial.net = NULL;
+	adopted->rank->net = adopted->initial.all = adopted->initial.net = NULL;
 	parts_release(&adopted->parts);
 	parts_release(&adopted->initial);
 	door_release(&adopted->door);
@@ -269,11 +269,11 @@ void *adopt_main(void *arg)
 		status = supervise(adopted, &err);
 	}
 	if (status < 0)
-		rank_fail(rank, adopted->parts.net, &err);
+		rank_fail(rank, adopted->parts.all, &err);
 	else
 		rank_done(rank, adopted->ddp.steps);
 	if (adopted->launch.stopped)
-		net_abort(adopted->parts.net, "the run was stopped");
+		net_abort(adopted->parts.all, "the run was stopped");
 	rank->done = status == 0;
 	adopted_free(adopted);
 	rank->over = true;

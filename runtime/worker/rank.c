@@ -78,15 +78,18 @@ void rank_warn(void *arg, const char *text)
 static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 {
 	const struct job *job = rank->env->job;
+	uint32_t world = rank->env->plan->world;
+	struct position position = job_position(job, rank->rank, world);
 	struct backend_env env = { .job = job,
 				   .train = rank->env->train,
 				   .test = rank->env->test,
 				   .inputs = rank->env->inputs,
-				   .rank = rank->rank,
-				   .world = rank->env->plan->world,
+				   .rank = (unsigned)position.index[AXIS_REPLICA],
+				   .world = (unsigned)position.count[AXIS_REPLICA],
+				   .position = position,
 				   .host = rank->env->peers[rank->rank].host,
 				   .index_here = ranks_here(rank, rank->rank),
-				   .ranks_here = ranks_here(rank, rank->env->plan->world),
+				   .ranks_here = ranks_here(rank, world),
 				   .resumes = rank->env->plan->start_step > 0,
 				   .forks = forks_of(rank->env),
 				   .activity = &rank->activity,
@@ -467,8 +470,8 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 	activity_waits(&rank->activity);
 	if (status < 0)
 		return -1;
-	rank->net = parts->net = rank_connect(rank, err);
-	if (!parts->net)
+	rank->net = parts->all = rank_connect(rank, err);
+	if (!parts->all)
 		return -1;
 	parts_build_groups(rank, parts);
 	if (!parts->backend->ops->serve && build_sync(rank, parts, err) < 0)
@@ -496,7 +499,7 @@ void *rank_main(void *arg)
 	bool done = status == 0 && !parts->loop.recovery.common;
 
 	if (status < 0)
-		rank_fail(rank, parts->net, &err);
+		rank_fail(rank, parts->all, &err);
 	else if (done)
 		rank_done(rank, completed);
 	rank->done = done;

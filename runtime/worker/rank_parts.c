@@ -20,12 +20,39 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_choice.h"
 
-enum { PLANNED_WORLD = 1 }; /* group id; group 0 has the ranks in order of numbers */
+/* Group ids. Group 0 has the ranks in order of numbers. Groups along different axes share no pair
+ * of ranks, so their ids may be equal. */
+enum { PLANNED_WORLD = 1, STAGES = 1 << 13, EVERYONE };
 
-void parts_build_groups(struct rank *rank, struct parts *parts)
+/* Leaves parts->net with one rank of each replica. */
+static void divide_ranks(const struct rank *rank, struct parts *parts)
+{
+	const struct job *job = rank->env->job;
+	int world = net_world(parts->all);
+	struct position at = job_position(job, rank->rank, (size_t)world);
+
+	for (enum axis axis = 0; axis < AXES; axis++)
+		parts->line[axis] = job_line(job, &at, axis);
+	parts->stages = (struct group){ .ranks = parts->line[AXIS_STAGE],
+					.count = (int)at.count[AXIS_STAGE],
+					.index = (int)at.index[AXIS_STAGE],
+					.id = STAGES };
+	parts->members = (struct group){ .ranks = parts->line[AXIS_TENSOR],
+					 .count = (int)at.count[AXIS_TENSOR],
+					 .index = (int)at.index[AXIS_TENSOR] };
+	parts->everyone = xcalloc((size_t)world, sizeof(*parts->everyone));
+	parts->loop.everyone = group_world(parts->everyone, world, (int)rank->rank);
+	parts->loop.all = parts->net = parts->all;
+	if (!job_divides_model(job))
+		return;
+	parts->loop.everyone.id = EVERYONE;
+	parts->net = net_subset(parts->all, parts->line[AXIS_REPLICA], (int)at.count[AXIS_REPLICA]);
+}
+
+static void group_replicas(const struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = rank->env->rank_plan;
-	int world = (int)rank->env->plan->world, own = (int)rank->rank;
+	int world = net_world(parts->net), own = net_rank(parts->net);
 	const struct partition *first = rank_plan ? rank_plan->plan.schedule.phase : NULL;
 
 	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
@@ -41,6 +68,12 @@ void parts_build_groups(struct rank *rank, struct parts *parts)
 		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
 	parts->world.parts = parts->by_part;
 	parts->world.cost = &parts->cost; /* measured later; subgroups copy the pointer */
+}
+
+void parts_build_groups(struct rank *rank, struct parts *parts)
+{
+	divide_ranks(rank, parts);
+	group_replicas(rank, parts);
 }
 
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
@@ -227,7 +260,10 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 	struct sync_env *env = &parts->sync_env;
 	struct backend_peers peers = { .net = parts->net,
 				       .world = &parts->world,
-				       .by_host = &parts->by_host };
+				       .by_host = &parts->by_host,
+				       .all = parts->all,
+				       .stages = &parts->stages,
+				       .members = &parts->members };
 
 	parts->rank = rank;
 	*env = sync_env_of(rank, parts);
@@ -250,7 +286,7 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 							  .world = &loop->world,
 							  .local = !rank->env->plan->cache_dir[0] };
 	loop->metrics = (struct metrics){ .outbox = rank->env->outbox,
-					  .net = parts->net,
+					  .net = parts->all,
 					  .rank = rank->rank,
 					  .loss_scale = loop->backend->loss_scale };
 	if ((job_adapts(job) && build_controller(rank, parts, err) < 0) ||
@@ -282,7 +318,9 @@ void parts_release(struct parts *parts)
 	rank_choice_free(parts->chosen);
 	links_release(&parts->links);
 	free(parts->spans);
-	net_close(parts->net);
+	if (parts->net != parts->all)
+		net_close(parts->net);
+	net_close(parts->all);
 	backend_free(parts->backend);
 	free(parts->slots);
 	free(parts->label_counts);
@@ -290,4 +328,7 @@ void parts_release(struct parts *parts)
 	coll_parts_free(parts->by_part);
 	partition_release(&parts->by_host);
 	free(parts->ranks);
+	free(parts->everyone);
+	for (enum axis axis = 0; axis < AXES; axis++)
+		free(parts->line[axis]);
 }

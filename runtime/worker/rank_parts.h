@@ -16,7 +16,9 @@ struct rank_plan;
 struct parts {
 	struct backend *backend;
 	struct loop loop;
-	struct net *net;
+	struct net *all, *net; /* see struct backend_peers */
+	struct group stages, members;
+	int *everyone, *line[AXES];
 	struct exchange *exchange;
 	struct coder_span *spans; /* one for each tensor of the model */
 	struct group world; /* all ranks in sync's order; loop.world has them in order of numbers */
@@ -36,7 +38,7 @@ struct parts {
 	struct links links;
 };
 
-/* Needs parts->net. The world has the plan's order if the recipe asks for it. */
+/* Needs parts->all. The world has the plan's order if the recipe asks for it. */
 void parts_build_groups(struct rank *rank, struct parts *parts);
 /* Needs the groups, parts->backend and parts->loop. Collective if the backend has `join`. */
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,

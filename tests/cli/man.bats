@@ -50,6 +50,7 @@ recipe_page() { # KEY | CATEGORY
 	train | checkpoint | fault | optim | schedule | device) echo dstrain-training.5 ;;
 	sync | plan | transport) echo dstrain-sync.5 ;;
 	compress) echo dstrain-compress.5 ;;
+	parallel) echo dstrain-parallel.5 ;;
 	*) echo dstrain-recipe.5 ;;
 	esac
 }

@@ -1,0 +1,57 @@
+/*
+ * Model parallelism. The ranks form replicas of the model; a replica is a ring of pipeline stages,
+ * and a stage is a group of ranks that split its matrices.
+ */
+#ifndef DSTRAIN_RUNTIME_JOB_JOB_PARALLEL_H
+#define DSTRAIN_RUNTIME_JOB_JOB_PARALLEL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/config/opt.h"
+
+struct error;
+struct job;
+struct model_part;
+struct problems;
+struct settings;
+
+enum parallel_wire { PARALLEL_WIRE_FP32, PARALLEL_WIRE_BF16 };
+enum parallel_shard { PARALLEL_SHARD_NONE, PARALLEL_SHARD_OPTIMIZER };
+
+/* The recipe that workers receive has a number of stages, and the planner's blocks and order. */
+struct parallel_params {
+	char *stages;		  /* a number, or "auto" */
+	struct opt_counts blocks; /* of each stage; empty: equal numbers */
+	struct opt_counts order;  /* ranks by replica, then stage, then member; empty: ascending */
+	size_t tensor;
+	int wire;  /* enum parallel_wire */
+	int shard; /* enum parallel_shard */
+};
+extern const struct opt parallel_options[];
+
+enum axis { AXIS_REPLICA, AXIS_STAGE, AXIS_TENSOR, AXES };
+
+/* A rank's coordinates in the grid of all ranks. */
+struct position {
+	size_t index[AXES], count[AXES];
+};
+
+size_t job_stages(const struct job *job); /* 0: auto */
+/* Returns true if a rank may hold only a part of the model. */
+bool job_divides_model(const struct job *job);
+/* Refuses what does not work with the section's settings, whatever the number of ranks. */
+void job_parallel_check(const struct job *job, const struct settings *resolved,
+			struct problems *problems);
+/* Checks that the layout suits `world` ranks. The functions below require that it does. */
+int job_parallel_check_world(const struct job *job, size_t world, struct error *err);
+
+size_t job_replicas(const struct job *job, size_t world);
+struct position job_position(const struct job *job, size_t rank, size_t world);
+/* Returns the position->count[axis] ranks that differ from `position` only along `axis`, in the
+ * order of that axis. The caller frees the array. */
+int *job_line(const struct job *job, const struct position *position, enum axis axis);
+/* Returns the part of the model at a position. It borrows from the job. */
+struct model_part job_model_part(const struct job *job, const struct position *position);
+
+#endif
