@@ -14,6 +14,7 @@ void backend_free(struct backend *backend)
 	free(backend->notes);
 	free(backend->outline);
 	free(backend->job);
+	model_free(backend->layout.whole);
 	backend->ops->free(backend);
 }
 

@@ -136,12 +136,25 @@ struct backend_private {
 	bool restored;	       /* from a checkpoint or a previous view */
 };
 
+/* What a rank holds of its replica's state, for checkpoints. Zeroed, it holds everything. */
+struct backend_layout {
+	/* An owned outline of the whole model, or NULL if backend.model is whole. Each tensor of
+	 * backend.model is the part of the whole tensor of that name that its placement selects. */
+	struct model *whole;
+	size_t member; /* only member 0 saves the tensors that are not split */
+	/* If `sharded`, each optimizer slot has only slot_count floats, for the parameters from
+	 * weight[slot_first] on. The replicas' slices cover the parameters exactly once. */
+	bool sharded;
+	size_t slot_first, slot_count;
+};
+
 struct backend {
 	const struct backend_ops *ops;
 	struct model *model;  /* tensors and loss; only the backend runs its passes */
 	float *weight, *grad; /* [model_count] */
 	float *velocity;      /* the slot that a step multiplies by lr and subtracts; may be NULL */
 	struct backend_private *personal; /* NULL unless the members above omit private tensors */
+	struct backend_layout layout;
 	struct shard *shard;
 	const struct pooled *pooled; /* NULL unless each host has its own data */
 	struct objective *objective; /* set if the strategy is a solver */
