@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
@@ -21,6 +22,7 @@ struct piece {
 	size_t first;		     /* first piece of the same tensor */
 	double decays;		     /* as in struct optim_update */
 	const struct tensor *matrix; /* its tensor, if `update_matrix` updates it; else NULL */
+	bool split;		     /* other ranks have the rest of its tensor */
 	double squares, sums[OPTIM_SUMS];
 };
 
@@ -34,6 +36,7 @@ struct optim {
 	size_t piece_count;
 	struct optim_gpu *resident; /* owned; NULL: the CPU */
 	float scale;		    /* see optim_scale */
+	struct optim_peers peers;   /* zeroed: this rank has the whole model */
 };
 
 /* A pass over all pieces. */
@@ -82,7 +85,8 @@ static void optim_cut(struct optim *optim, const struct tensor *tensor, size_t c
 					.count = length,
 					.first = first,
 					.decays = decays_of(optim, tensor),
-					.matrix = matrix };
+					.matrix = matrix,
+					.split = tensor->placement.kind == PLACEMENT_SPLIT };
 	}
 }
 
@@ -93,6 +97,7 @@ static bool belongs(const struct optim *optim, const struct tensor *first, size_
 	return !optim->optimizer->measure && next->rate == 0 &&
 	       !is_matrix(optim->optimizer, first) && !is_matrix(optim->optimizer, next) &&
 	       next->offset == first->offset + count &&
+	       next->placement.kind == first->placement.kind &&
 	       decays_of(optim, next) == decays_of(optim, first);
 }
 
@@ -152,6 +157,11 @@ struct optim *optim_new(const struct optim_env *env)
 		optim->scratch = xaligned(scratch_bytes(optim));
 	cut_all(optim);
 	return optim;
+}
+
+void optim_set_peers(struct optim *optim, const struct optim_peers *peers)
+{
+	optim->peers = *peers;
 }
 
 int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
@@ -271,13 +281,38 @@ static void pass_all(struct pass *pass, optim_pass *call)
 	pass->squares = false;
 }
 
-static double optim_norm_of(const struct optim *optim)
+static bool sum_norm(const struct optim *optim, double *norm)
 {
+	const struct optim_peers *peers = &optim->peers;
 	double sum = 0;
 
 	for (size_t i = 0; i < optim->piece_count; i++)
-		sum += optim->pieces[i].squares;
-	return sqrt(sum) * (double)optim->scale;
+		if (optim->pieces[i].split || !peers->duplicates)
+			sum += optim->pieces[i].squares;
+	if (peers->sum && !peers->sum(peers->arg, OPTIM_SPAN_MODEL, &sum, 1))
+		return false;
+	*norm = sqrt(sum) * (double)optim->scale;
+	return true;
+}
+
+/* Adds the sums of the other ranks' slices to the first piece of each split tensor. */
+static bool sum_split_tensors(struct optim *optim)
+{
+	struct piece *pieces = optim->pieces;
+	double(*sums)[OPTIM_SUMS] = xcalloc(optim->env.tensor_count, sizeof(*sums));
+	size_t count = 0;
+	bool summed;
+
+	for (size_t i = 0; i < optim->piece_count; i++)
+		if (pieces[i].split && pieces[i].first == i)
+			memcpy(sums[count++], pieces[i].sums, sizeof(*sums));
+	summed = count == 0 || optim->peers.sum(optim->peers.arg, OPTIM_SPAN_TENSOR,
+						(double *)sums, count * OPTIM_SUMS);
+	for (size_t i = 0, next = 0; i < optim->piece_count; i++)
+		if (pieces[i].split && pieces[i].first == i)
+			memcpy(pieces[i].sums, sums[next++], sizeof(*sums));
+	free(sums);
+	return summed;
 }
 
 /* PyTorch's clip_grad_norm_, with its 1e-6. */
@@ -289,7 +324,7 @@ static float clip(double most, double norm)
 }
 
 /* Collects each tensor's sums in its first piece. */
-static void optim_measure(struct pass *pass)
+static bool optim_measure(struct pass *pass)
 {
 	struct piece *pieces = pass->optim->pieces;
 	size_t count = pass->optim->piece_count;
@@ -301,6 +336,7 @@ static void optim_measure(struct pass *pass)
 	for (size_t i = 0; i < count; i++)
 		for (size_t j = 0; j < OPTIM_SUMS && pieces[i].first != i; j++)
 			pieces[pieces[i].first].sums[j] += pieces[i].sums[j];
+	return !pass->optim->peers.sum || sum_split_tensors(pass->optim);
 }
 
 static void update_matrices(const struct pass *pass)
@@ -350,19 +386,22 @@ double optim_step(struct optim *optim, size_t step, float *weight, const float *
 					 .scale = optim->scale,
 					 .weight = weight,
 					 .grad = grad } };
+	double norm = NAN;
 
 	if (optim->resident)
 		optim_gpu_begin(optim->resident);
 	if (optim->env.clip > 0) {
 		pass_all(&pass, NULL);
-		pass.update.scale *= clip(optim->env.clip, optim_norm_of(optim));
+		if (!sum_norm(optim, &norm))
+			return NAN;
+		pass.update.scale *= clip(optim->env.clip, norm);
 	}
-	if (optim->optimizer->measure)
-		optim_measure(&pass);
+	if (optim->optimizer->measure && !optim_measure(&pass))
+		return NAN;
 	pass_all(&pass, optim->optimizer->update);
 	update_matrices(&pass);
 	follow_statistics(optim, weight, grad);
-	return optim_norm_of(optim);
+	return optim->env.clip > 0 || sum_norm(optim, &norm) ? norm : NAN;
 }
 
 float *optim_slot(struct optim *optim, size_t i, const char **name)

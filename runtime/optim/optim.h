@@ -101,11 +101,27 @@ struct optim_env {
 	struct thread_pool *pool; /* may be NULL; does not affect results */
 };
 
+enum optim_span {
+	OPTIM_SPAN_MODEL, /* the ranks that hold one copy of the model between them */
+	OPTIM_SPAN_TENSOR /* those of them that hold slices of this rank's split tensors */
+};
+
+/* The ranks that hold the other parts of a model. */
+struct optim_peers {
+	/* Sums x[count] over a span, with the same result on all its ranks. Returns false on
+	 * failure. */
+	bool (*sum)(void *arg, enum optim_span span, double *x, size_t count);
+	void *arg;
+	bool duplicates; /* another rank adds the tensors that are not split to the norm */
+};
+
 /* Floats of temporary memory that an optimizer needs for these tensors, in addition to its slots.
  */
 size_t optim_scratch(const struct optimizer *optimizer, const struct tensor *tensors, size_t count);
 
 struct optim *optim_new(const struct optim_env *env);
+/* Makes the gradient norm and the sums of `measure` those of the whole model. Copies `peers`. */
+void optim_set_peers(struct optim *optim, const struct optim_peers *peers);
 /* Moves the optimizer state to a GPU, or with NULL to the CPU. optim_step takes pointers to that
  * device's memory. */
 int optim_move(struct optim *optim, struct gpu *gpu, struct error *err);
@@ -116,7 +132,8 @@ void optim_scale(struct optim *optim, float scale);
 double optim_lr(const struct optim *optim, size_t step);
 /*
  * Updates `weight`, and returns the gradient's 2-norm before clipping; grad is not changed. Running
- * statistics (struct tensor) are excluded from the norm, clipping and weight decay.
+ * statistics (struct tensor) are excluded from the norm, clipping and weight decay. If
+ * optim_peers.sum fails, returns NAN; the weights are then either unchanged or fully updated.
  */
 double optim_step(struct optim *optim, size_t step, float *weight, const float *grad);
 float *optim_slot(struct optim *optim, size_t i, const char **name); /* NULL after the last slot */
