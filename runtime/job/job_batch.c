@@ -15,6 +15,8 @@ size_t job_part_batch(const struct job *job, size_t samples)
 {
 	size_t most = job->params.micro_batch;
 
+	if (most == 0 && job_stages(job) != 1)
+		most = 1;
 	return most && most < samples ? most : samples;
 }
 
