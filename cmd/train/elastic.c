@@ -52,6 +52,7 @@ struct elastic {
 	char *why;	 /* reason of the change under way; NULL: the run starts */
 	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
 	bool restarts;	 /* a command starts anew in each attempt: workers keep no state */
+	bool keeps;	 /* workers keep the whole state of training between views */
 	bool alone;	 /* a script trains by itself, without checkpoints */
 	double began;	 /* clock_now when training last began */
 	double stepped;	 /* and of the last step; 0: none yet */
@@ -108,7 +109,7 @@ static enum supervise_pause elastic_pauses(void *arg)
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_CONTINUE)
 		return pause;
-	pause = elastic->restarts ? SUPERVISE_SAVE : pause;
+	pause = elastic->keeps ? pause : SUPERVISE_SAVE;
 	set_why(elastic, owner			? xstrdup(owner)
 			 : elastic->resized > 0 ? xstrdup("resize requested")
 						: xasprintf("hosts for %zu ranks are available",
@@ -254,6 +255,8 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 	if (elastic->restarts)
 		return;
 	views_launch(&elastic->views, &run, launch);
+	if (!elastic->keeps)
+		return;
 	launch->orphans_s = orphan_seconds(elastic->train);
 	launch->outlives = elastic->train->flags->orphans_s > 0;
 }
@@ -322,6 +325,10 @@ static int check_job(const struct job *job, const struct train_flags *flags, str
 	if (job_adopts(job) && flags->orphans_s > 0)
 		return error_set(err, "--orphans cannot be used with a command, whose workers keep "
 				      "no weights; remove it");
+	if (job_divides_state(job) && flags->orphans_s > 0)
+		return error_set(err,
+				 "--orphans cannot be used with the section 'parallel', because "
+				 "such runs resume only from checkpoints; remove it");
 	if (job_launches(job))
 		return error_set(err,
 				 "--ranks cannot be used with --launch: elastic training needs "
@@ -359,6 +366,7 @@ int elastic_open(struct train *train, struct error *err)
 	*elastic = (struct elastic){
 		.train = train,
 		.restarts = job_adopts(&train->load->job),
+		.keeps = !job_adopts(&train->load->job) && !job_divides_state(&train->load->job),
 		.members = { .files = &train->files,
 			     .only = &train->subset.names,
 			     .fits = recipe_fits,
@@ -421,7 +429,7 @@ bool elastic_begin(struct elastic *elastic)
 	elastic->first_step = train->restore.step;
 	elastic->first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
-	if (!elastic->restarts &&
+	if (elastic->keeps &&
 	    (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count))
 		elastic->takes_over =
 			orphans_begin(&train->rundir, train->flags->job.ranks,
@@ -479,7 +487,7 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 	elastic->unasked =
 		(struct hosts){ .entries = xcalloc(train->hosts.count, sizeof(struct host)) };
 	for (size_t i = 0; i < train->hosts.count; i++)
-		if (!train->hosts.entries[i].local)
+		if (!train->hosts.entries[i].local && elastic->keeps)
 			elastic->unasked.entries[elastic->unasked.count++] =
 				train->hosts.entries[i];
 	if (elastic->takes_over && !elastic->why &&

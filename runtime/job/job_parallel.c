@@ -53,6 +53,41 @@ bool job_divides_model(const struct job *job)
 	return job_stages(job) != 1 || tensor_ranks(job) > 1;
 }
 
+const char *job_dividing_key(const struct job *job)
+{
+	return job_stages(job) != 1 ? "parallel.stages" : "parallel.tensor";
+}
+
+bool job_divides_state(const struct job *job)
+{
+	return job_divides_model(job) || job->parallel.shard != PARALLEL_SHARD_NONE;
+}
+
+/* All parts of a replica must take the same steps, on the same samples. */
+static void check_strategy(const struct job *job, const struct settings *resolved,
+			   struct problems *problems)
+{
+	struct sync_strategy strategy = sync_specialised(&job->sync);
+	const char *reason = NULL;
+
+	if (strategy.async && !job_strategy(job)->async)
+		reason = "with a quorum or a deadline is asynchronous";
+	else if (strategy.async)
+		reason = strategy.lockstep ? "uses parameter servers" : "is asynchronous";
+	else if (strategy.solver || strategy.uses_head)
+		reason = "needs the whole model on each rank";
+	else if (strategy.compute)
+		reason = "chooses the samples of each rank";
+	if (reason)
+		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
+			     "sync.strategy: '%s' %s, so it cannot be used with %s; use bsp, or "
+			     "diloco on slow links",
+			     strategy.entry.name, reason, job_dividing_key(job));
+	if (job->sync_params.only.count)
+		problems_add(problems, settings_find(resolved, "sync.only")->value_location,
+			     "sync.only: cannot be used with %s", job_dividing_key(job));
+}
+
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
@@ -61,6 +96,8 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 
 	if (!parallel->stages)
 		return;
+	if (job_divides_model(job) && job->sync.entry)
+		check_strategy(job, resolved, problems);
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",

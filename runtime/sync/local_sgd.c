@@ -103,6 +103,14 @@ static int local_sgd_measure(struct state *state, const float *weight, struct er
 
 	cpu_axpy(state->before, -1, mean, env->count);
 	squares = (float)cpu_sum_squares(state->before, env->count);
+	if (env->sum_parts) {
+		float sums[] = { squares, (float)size };
+
+		if (env->sum_parts(env->parts_arg, sums, ARRAY_SIZE(sums), err) < 0)
+			return -1;
+		squares = sums[0];
+		size = (double)sums[1];
+	}
 	state->distance = sqrt((double)squares / size);
 	if (coll_allreduce(env->net, env->world, COLL_AUTO, &squares, 1, err) < 0)
 		return -1;

@@ -123,13 +123,14 @@ static int robust_gather(struct state *state, const float *slice, size_t count, 
 /* All ranks sum the same distances, and so choose the same rows. */
 static int robust_choose(struct state *state, size_t count, struct error *err)
 {
-	const struct group *world = state->env.world;
-	size_t n = (size_t)world->count;
+	const struct sync_env *env = &state->env;
+	size_t n = (size_t)env->world->count;
 
 	if (!aggregate_chooses(state->aggregate))
 		return 0;
 	aggregate_distances(state->aggregate, state->rows, count, state->distance);
-	if (coll_allreduce(state->env.net, world, COLL_AUTO, state->distance, n * n, err) < 0)
+	if (coll_allreduce(env->net, env->world, COLL_AUTO, state->distance, n * n, err) < 0 ||
+	    (env->sum_parts && env->sum_parts(env->parts_arg, state->distance, n * n, err) < 0))
 		return -1;
 	return aggregate_choose(state->aggregate, state->distance, err);
 }

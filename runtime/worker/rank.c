@@ -47,8 +47,9 @@ static size_t ranks_here(const struct rank *rank, uint32_t limit)
 static struct recovery recovery_of(struct rank *rank)
 {
 	const struct control_plan *plan = rank->env->plan;
+	bool keeps = plan->elastic && !job_divides_state(rank->env->job);
 
-	return (struct recovery){ .lock = plan->elastic ? &rank->state : NULL,
+	return (struct recovery){ .lock = keeps ? &rank->state : NULL,
 				  .inherits = plan->state_source.count > 0,
 				  .evaluated = plan->state_source.evaluated,
 				  .saved = plan->state_source.saved };

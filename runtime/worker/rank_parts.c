@@ -22,7 +22,7 @@
 
 /* Group ids. Group 0 has the ranks in order of numbers. Groups along different axes share no pair
  * of ranks, so their ids may be equal. */
-enum { PLANNED_WORLD = 1, STAGES = 1 << 13, EVERYONE };
+enum { PLANNED_WORLD = 1, STAGES = 1 << 13, EVERYONE, STATISTICS };
 
 /* Leaves parts->net with one rank of each replica. */
 static void divide_ranks(const struct rank *rank, struct parts *parts)
@@ -229,6 +229,17 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 	return 0;
 }
 
+static int sum_parts(void *arg, float *x, size_t count, struct error *err)
+{
+	const struct parts *parts = arg;
+	struct group stages = parts->stages, members = parts->members;
+
+	stages.id = members.id = STATISTICS; /* the communication thread may be the caller */
+	if (coll_allreduce(parts->all, &members, COLL_FLAT, x, count, err) < 0)
+		return -1;
+	return coll_allreduce(parts->all, &stages, COLL_FLAT, x, count, err);
+}
+
 static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = rank->env->rank_plan;
@@ -248,6 +259,8 @@ static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 				  .loss = loop_loss,
 				  .borrow = loop_borrow,
 				  .loss_arg = &parts->loop,
+				  .sum_parts = parts->net == parts->all ? NULL : sum_parts,
+				  .parts_arg = parts,
 				  .warn = rank_warn,
 				  .warn_arg = rank };
 }

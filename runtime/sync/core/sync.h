@@ -104,6 +104,10 @@ struct sync_env {
 	/* See sync_borrow; called with loss_arg. NULL: the state is always in host memory. */
 	int (*borrow)(void *arg, const struct sync_range *range, struct error *err);
 	void *loss_arg;
+	/* If the parameters are a part of a model, sums statistics x[count] over all its parts;
+	 * otherwise NULL. The ranks with the other parts must make the same calls. */
+	int (*sum_parts)(void *arg, float *x, size_t count, struct error *err);
+	void *parts_arg;
 	void (*warn)(void *arg, const char *text); /* shows a warning to the user; may be NULL */
 	void *warn_arg;
 };
