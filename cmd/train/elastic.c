@@ -320,24 +320,6 @@ static void elastic_begun(void *arg, bool alone)
 			 "lost");
 }
 
-static int check_job(const struct job *job, const struct train_flags *flags, struct error *err)
-{
-	if (job_adopts(job) && flags->orphans_s > 0)
-		return error_set(err, "--orphans cannot be used with a command, whose workers keep "
-				      "no weights; remove it");
-	if (job_divides_state(job) && flags->orphans_s > 0)
-		return error_set(err,
-				 "--orphans cannot be used with the section 'parallel', because "
-				 "such runs resume only from checkpoints; remove it");
-	if (job_launches(job))
-		return error_set(err,
-				 "--ranks cannot be used with --launch: elastic training needs "
-				 "dstrain's checkpoints, which a launched program does not write");
-	if (job->params.emulate)
-		return error_set(err, "--ranks cannot be used with an emulated network");
-	return 0;
-}
-
 /* A resume may have replaced the hosts on which workers are waiting. */
 static void read_former_hosts(struct elastic *elastic)
 {
@@ -383,7 +365,7 @@ int elastic_open(struct train *train, struct error *err)
 	members_take(members, &train->hosts);
 	train->elastic = elastic;
 	read_former_hosts(elastic);
-	if (check_job(&train->load->job, train->flags, err) < 0 ||
+	if (terms_check_elastic(&train->load->job, train->flags, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
 	if (members_slots(members) < members->least)
