@@ -16,6 +16,8 @@ static void choose_input(struct model *model, const struct node *reader)
 	int from = reader->from[reader->fed_by - 1]; /* the branch, if two are added */
 	struct node *producer = from == FROM_BATCH ? NULL : &model->nodes[from];
 
+	if (producer && (producer->plan.partial_out || reader->plan.partial_din))
+		return; /* members sum float32 arrays */
 	if (producer && producer->readers == 1 && !producer->layer->joins &&
 	    is_mixed(model, producer) && is_mixed(model, reader) &&
 	    node_width(producer) % GPU_ALIGNMENT == 0)

@@ -158,6 +158,8 @@ static bool repeats(const struct model *model, enum gpu_pass pass, const struct 
 {
 	bool fetches = pass == GPU_BACKWARD && !batch->partial && !model->resident->keeps_gradient;
 
+	if (model->members)
+		return false;
 	/* The lengths of shortened batches vary too much for their graphs to be reused. */
 	if (model->env.sparse || fetches || (batch->length && batch->length < model_labels(model)))
 		return false;
@@ -387,6 +389,16 @@ void gpu_model_head(struct model *model, const struct layer_call *call, struct g
 	head.correct = head.loss + head.count;
 	model->nodes[model->node_count - 1].on_gpu->evaluate(call, &head);
 	add_up_rows(model, &(struct loss_call){ .rows = head.count }, score);
+}
+
+void gpu_model_sum(const struct model *model, const struct model_peers *peers, float *x,
+		   size_t count)
+{
+	float *here = download(model, x, count * sizeof(*x));
+
+	if (peers->sum(peers->arg, here, count, false))
+		gpu_up(model->env.gpu, GPU_COMPUTE, x, here, count * sizeof(*x));
+	gpu_wait(model->env.gpu, GPU_COMPUTE); /* the next download may free `here` */
 }
 
 void gpu_model_fetch(struct model *model, size_t node, float *grad)

@@ -14,6 +14,7 @@ struct error;
 struct layer_call;
 struct loss_call;
 struct model;
+struct model_peers;
 struct device_rows;
 struct score;
 
@@ -66,6 +67,9 @@ void gpu_model_loss(struct model *model, const struct loss_call *call, const flo
 /* Runs the fused head, for which it sets head.loss and head.correct, and adds to the score. */
 void gpu_model_head(struct model *model, const struct layer_call *call, struct gpu_head_call head,
 		    struct score *score);
+/* Sums the device array x[count] over `peers`, through host memory. */
+void gpu_model_sum(const struct model *model, const struct model_peers *peers, float *x,
+		   size_t count);
 /* Copies a node's gradient to the host's `grad`, overlapping the backward pass of earlier nodes.
  */
 void gpu_model_fetch(struct model *model, size_t node, float *grad);

@@ -10,6 +10,7 @@ struct linear_params {
 	bool bias;
 	const char *tie;  /* borrowed; NULL: none */
 	double deviation; /* initial weight std; 0: PyTorch's default; not an option */
+	int split;	  /* enum projection_split; not an option */
 };
 
 struct embedding_params {

@@ -44,10 +44,23 @@ static bool is_wanted(const struct model *model, const struct node *node, size_t
 	return lora->target_count == 0;
 }
 
+/* The factor that has the split axis of its matrix is split alike. The other one is replicated. */
+static void split_adapter(struct layer_plan *plan, const struct layer_tensor *matrix)
+{
+	size_t axis = matrix->placement.axis;
+	struct layer_tensor *split = &plan->tensor[matrix->adapter + (axis == 0)];
+
+	split->placement = matrix->placement;
+	split->whole = split->shape;
+	split->whole.dim[axis] = matrix->whole.dim[axis];
+	plan->tensor[matrix->adapter + (axis != 0)].partial_gradient = true;
+}
+
 /* B starts at zero, so that a new adapter changes nothing. */
 static void add_adapter(struct layer_plan *plan, size_t i, size_t rank)
 {
 	size_t outputs = plan->tensor[i].shape.dim[0], inputs = plan->tensor[i].shape.dim[1];
+	bool split = plan->tensor[i].placement.kind == PLACEMENT_SPLIT;
 
 	assert(plan->tensors + 2 <= LAYER_TENSORS);
 	plan->tensor[i].adapter = plan->tensors;
@@ -55,12 +68,14 @@ static void add_adapter(struct layer_plan *plan, size_t i, size_t rank)
 		.suffix = "lora_A.weight",
 		.shape = { .dim = { rank, inputs }, .rank = 2 },
 		.init = INIT_UNIFORM,
-		.value = 1 / sqrt((double)inputs),
+		.value = 1 / sqrt((double)plan->tensor[i].fan_in),
 	};
 	plan->tensor[plan->tensors++] = (struct layer_tensor){
 		.suffix = "lora_B.weight",
 		.shape = { .dim = { outputs, rank }, .rank = 2 },
 	};
+	if (split)
+		split_adapter(plan, &plan->tensor[i]);
 }
 
 void lora_plan(const struct model *model, struct node *node)

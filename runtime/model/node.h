@@ -88,7 +88,7 @@ struct model {
 	const struct preset *preset; /* NULL: listed layers */
 	const struct loss *loss;
 	struct model_env env;
-	const struct model_peers *peers;
+	const struct model_peers *peers, *members;
 	struct thread_pool *alone; /* owned; used if env.pool is NULL */
 	unsigned char *arena;	   /* owned; device memory if `resident` is set */
 	size_t arena_bytes;
@@ -170,6 +170,12 @@ int lora_check_env(const struct model *model, struct error *err);
 void lora_plan(const struct model *model, struct node *node);
 void lora_name(struct tensor *tensor, const struct model *model, const struct node *node, size_t i);
 int lora_check_targets(const struct model *model, struct error *err);
+
+/* Collectives over model->members. They do nothing unless the array is partial. */
+void split_sum_output(const struct model *model, const struct layer_call *call, float *out);
+void split_sum_din(const struct model *model, const struct layer_call *call, float *din);
+/* Completes the gradients of the node's replicated tensors, after the last micro-batch. */
+void split_sum_gradients(const struct model *model, const struct node *node, float *grad);
 
 /* Sets the formats of the nodes of a model on a GPU. */
 void model_choose_formats(struct model *model);

@@ -362,7 +362,7 @@ static size_t choose_every(struct model *model, struct arena_item (*items)[PARTS
 	/* Recomputation repeats a layer's allreduces, so then all ranks must make the same choice.
 	 */
 	if (model->env.recompute == MODEL_RECOMPUTE_AUTO && model->env.gpu &&
-	    model_sums(model) == 0 && gpu_model_fits(model))
+	    model_sums(model) == 0 && model->env.part.members < 2 && gpu_model_fits(model))
 		return best;
 	least = model->arena_bytes;
 	for (size_t every = 1; every <= places; every *= 2) {

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/stored.h"
 #include "runtime/device/vector.h"
@@ -42,6 +43,42 @@ struct layer_tensor projection_bias(const char *suffix, size_t outputs, size_t i
 		.value = deviation > 0 ? 0 : 1 / sqrt((double)inputs),
 		.bias = true,
 	};
+}
+
+void projection_split(struct layer_plan *plan, size_t i, enum projection_split split,
+		      const struct model_part *part)
+{
+	struct layer_tensor *tensor = &plan->tensor[i];
+	size_t axis = split == PROJECTION_BY_INPUTS;
+
+	if (part->members < 2 || split == PROJECTION_WHOLE || axis >= tensor->shape.rank)
+		return;
+	tensor->placement = (struct placement){ .kind = PLACEMENT_SPLIT,
+						.member = part->member,
+						.members = part->members,
+						.axis = axis };
+	tensor->whole = tensor->shape;
+	tensor->shape.dim[axis] /= part->members;
+	plan->partial_out |= split == PROJECTION_BY_INPUTS;
+	plan->partial_din |= split == PROJECTION_BY_OUTPUTS;
+}
+
+int projection_check_split(const struct model_part *part, const char *what, size_t count,
+			   struct error *err)
+{
+	if (part->members < 2 || count % part->members == 0)
+		return 0;
+	return error_set(err,
+			 "parallel.tensor (%zu) must divide %s (%zu); choose a divisor, or use "
+			 "parallel.stages",
+			 part->members, what, count);
+}
+
+bool projection_adds_bias(const struct projection *projection)
+{
+	const struct placement *of = &projection->call->plan->tensor[projection->weight].placement;
+
+	return projection->bias != PROJECTION_NO_BIAS && (of->axis == 0 || of->member == 0);
 }
 
 static struct product product_of(const struct projection *projection)
@@ -102,8 +139,7 @@ void projection_forward(const struct projection *projection, const float *in, fl
 		.n = p.outputs,
 		.k = p.inputs,
 		.a = in,
-		.bias = projection->bias == PROJECTION_NO_BIAS ? NULL
-							       : call->weight[projection->bias],
+		.bias = projection_adds_bias(projection) ? call->weight[projection->bias] : NULL,
 		.relu = projection->relu && !p.rank,
 		.c = out,
 		.ldc = p.step,

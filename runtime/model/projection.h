@@ -21,6 +21,29 @@ struct layer_tensor projection_weight(const char *suffix, size_t outputs, size_t
 struct layer_tensor projection_bias(const char *suffix, size_t outputs, size_t inputs,
 				    double deviation);
 
+/*
+ * Tensor parallelism (Shoeybi et al., "Megatron-LM", 2019, section 3). A projection that is split
+ * by outputs reads the whole input, so each member's din is partial. One that is split by inputs
+ * has a partial output, and only member 0 adds its bias, which is replicated.
+ */
+enum projection_split { PROJECTION_WHOLE, PROJECTION_BY_OUTPUTS, PROJECTION_BY_INPUTS };
+
+/* Reduces the planned weight or bias i to the member's slice. The members must divide its size.
+ * Does nothing if there is only one member. */
+void projection_split(struct layer_plan *plan, size_t i, enum projection_split split,
+		      const struct model_part *part);
+/* Fails unless the members can divide `count` things equally. `what` names them. */
+int projection_check_split(const struct model_part *part, const char *what, size_t count,
+			   struct error *err);
+
+/* Returns a member's share of `count` heads or features of a layer whose tensor 0 may be split. */
+static inline size_t projection_share(const struct layer_plan *plan, size_t count)
+{
+	size_t members = plan->tensor[0].placement.members;
+
+	return members ? count / members : count;
+}
+
 /* One product within a layer's call. It uses call->pool, so pool work must not run it. */
 struct projection {
 	const struct layer_call *call;
@@ -32,6 +55,7 @@ struct projection {
 	bool accumulate; /* backward adds to the tensors' gradients even without call->accumulate */
 };
 
+bool projection_adds_bias(const struct projection *projection);
 /* in is [rows][inputs], out is [rows][outputs]. */
 void projection_forward(const struct projection *projection, const float *in, float *out);
 /* Computes the gradients of the trainable tensors, then din, which may be NULL or alias `in`. */

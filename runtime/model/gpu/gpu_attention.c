@@ -6,11 +6,12 @@
 enum { ATTN_WEIGHT, PROJ_WEIGHT, ATTN_BIAS, PROJ_BIAS };
 
 static struct gpu_heads plan_heads(const struct gpu *gpu, const struct attention_params *params,
-				   const struct shape *input, size_t samples, bool forward_only)
+				   const struct layer_plan *plan, const struct shape *input,
+				   size_t samples, bool forward_only)
 {
 	struct gpu_heads heads = { .samples = samples,
 				   .positions = input->dim[0],
-				   .heads = params->heads,
+				   .heads = projection_share(plan, params->heads),
 				   .width = input->dim[1] / params->heads,
 				   .causal = params->causal,
 				   .bf16 = gpu_precision(gpu) == GPU_BF16 };
@@ -30,7 +31,7 @@ static void plan_attention(const void *params, const struct shape *input,
 			   const struct model_env *env, struct layer_plan *plan)
 {
 	struct gpu_heads heads =
-		plan_heads(env->gpu, params, input, env->max_batch, env->forward_only);
+		plan_heads(env->gpu, params, plan, input, env->max_batch, env->forward_only);
 
 	plan->workspace_bytes = 0;
 	plan->scratch_bytes = 4 * sample_bytes(&heads);
@@ -42,8 +43,8 @@ static void plan_attention(const void *params, const struct shape *input,
 
 static struct gpu_heads heads_of(const struct layer_call *call)
 {
-	struct gpu_heads heads = plan_heads(call->gpu, call->params, call->input, call->batch,
-					    call->plan->kept_bytes == 0);
+	struct gpu_heads heads = plan_heads(call->gpu, call->params, call->plan, call->input,
+					    call->batch, call->plan->kept_bytes == 0);
 	size_t qkv_bytes = 3 * call->batch * sample_bytes(&heads);
 
 	heads.qkv = call->scratch;

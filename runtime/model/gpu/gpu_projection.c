@@ -69,7 +69,7 @@ void gpu_project(const struct projection *p, struct gpu_array in, struct gpu_arr
 		gemm.beta = 1;
 	}
 	gemm.relu = p->relu;
-	if (p->bias != PROJECTION_NO_BIAS) {
+	if (projection_adds_bias(p)) {
 		gemm.bias = call->weight[p->bias];
 		gemm.bias_bf16 = call->rounded ? call->rounded[p->bias] : NULL;
 	}

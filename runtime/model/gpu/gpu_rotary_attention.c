@@ -61,6 +61,7 @@ static void place_arrays(struct rotary *r, void *scratch, void *temp)
 static struct rotary rotary_of(const struct layer_call *call, bool forward_only)
 {
 	const struct rotary_attention_params *params = call->params;
+	size_t heads = projection_share(call->plan, params->heads);
 	struct rotary r = { .call = call,
 			    .params = params,
 			    .rows = call->batch * call->input->dim[0] };
@@ -69,8 +70,8 @@ static struct rotary rotary_of(const struct layer_call *call, bool forward_only)
 		r.width[i] = call->plan->tensor[i].shape.dim[0];
 	r.heads = (struct gpu_heads){ .samples = call->batch,
 				      .positions = call->input->dim[0],
-				      .heads = params->heads,
-				      .width = r.width[QUERY] / params->heads,
+				      .heads = heads,
+				      .width = r.width[QUERY] / heads,
 				      .causal = true,
 				      .kept = call->kept };
 	gpu_heads_plan(&r.heads, forward_only);

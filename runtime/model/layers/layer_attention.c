@@ -21,19 +21,32 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
+/* Each member has the queries, keys and values of its own heads. */
+static void split_attention(struct layer_plan *plan, const struct model_part *part)
+{
+	for (size_t i = 0; i < plan->tensors; i++) {
+		bool qkv = i == ATTN_WEIGHT || i == ATTN_BIAS;
+
+		projection_split(plan, i, qkv ? PROJECTION_BY_OUTPUTS : PROJECTION_BY_INPUTS, part);
+		if (qkv && part->members > 1)
+			plan->tensor[i].placement.sections = 3;
+	}
+}
+
 static int plan_attention(const void *params, const struct shape *input,
 			  const struct model_env *env, struct layer_plan *plan, struct error *err)
 {
 	const struct attention_params *p = params;
-	size_t positions = input->dim[0], width = input->dim[1];
+	size_t positions = input->dim[0], width = input->dim[1], own;
 
-	(void)env;
 	if (input->rank != 2)
 		return error_set(
 			err, "expects a sequence of vectors, such as the output of 'embedding'");
 	if (width % p->heads != 0)
 		return error_set(err, "the embedding size (%zu) must be divisible by heads (%zu)",
 				 width, p->heads);
+	if (projection_check_split(&env->part, "the number of heads", p->heads, err) < 0)
+		return -1;
 	plan->tensor[ATTN_WEIGHT] =
 		projection_weight("c_attn.weight", 3 * width, width, p->deviation);
 	plan->tensor[PROJ_WEIGHT] =
@@ -41,9 +54,12 @@ static int plan_attention(const void *params, const struct shape *input,
 	plan->tensor[ATTN_BIAS] = projection_bias("c_attn.bias", 3 * width, width, p->deviation);
 	plan->tensor[PROJ_BIAS] = projection_bias("c_proj.bias", width, width, p->deviation);
 	plan->tensors = p->bias ? 4 : 2;
-	plan->scratch_bytes = positions * (4 * width + 2 * p->heads) * sizeof(float);
+	split_attention(plan, &env->part);
+	own = projection_share(plan, width);
+	plan->scratch_bytes =
+		positions * (4 * own + 2 * projection_share(plan, p->heads)) * sizeof(float);
 	plan->workspace_bytes = attention_temp_floats(positions, width / p->heads) * sizeof(float);
-	plan->flops = 2.0 * (double)(positions * width * (4 * width + 2 * positions));
+	plan->flops = 2.0 * (double)(positions * own * (4 * width + 2 * positions));
 	return 0;
 }
 
@@ -52,20 +68,24 @@ static int plan_attention(const void *params, const struct shape *input,
  * of its earlier positions lie before them. */
 struct heads {
 	const struct layer_call *call;
-	size_t rows, positions, width;
+	size_t rows, positions;
+	size_t count, width; /* of this member's heads, and of a row of their outputs */
 	float *qkv, *y, *norm;
 	attention_kernel *kernel;
 };
 
 static struct heads heads_of(const struct layer_call *call)
 {
-	size_t positions = call->input->dim[0], width = call->input->dim[1];
+	const struct attention_params *params = call->params;
+	size_t positions = call->input->dim[0];
+	size_t width = projection_share(call->plan, call->input->dim[1]);
 	size_t rows = call->batch * positions;
 	float *qkv = (float *)call->scratch + call->position * 3 * width;
 
 	return (struct heads){ .call = call,
 			       .rows = rows,
 			       .positions = positions,
+			       .count = projection_share(call->plan, params->heads),
 			       .width = width,
 			       .qkv = qkv,
 			       .y = qkv + rows * 3 * width,
@@ -76,8 +96,8 @@ static void one_head(void *arg, size_t chunk, size_t member)
 {
 	const struct heads *h = arg;
 	const struct attention_params *params = h->call->params;
-	size_t sample = chunk / params->heads, head = chunk % params->heads;
-	size_t width = h->width / params->heads, first = sample * h->positions;
+	size_t sample = chunk / h->count, head = chunk % h->count;
+	size_t width = h->width / h->count, first = sample * h->positions;
 	float *q = h->qkv + first * 3 * h->width + head * width;
 	float *k = q + h->width, *v = k + h->width, *y = h->y + first * h->width + head * width;
 	size_t earlier = h->call->position * 3 * h->width;
@@ -104,10 +124,8 @@ static void one_head(void *arg, size_t chunk, size_t member)
 
 static void run_heads(struct heads *heads, attention_kernel *kernel)
 {
-	const struct attention_params *params = heads->call->params;
-
 	heads->kernel = kernel;
-	thread_pool_run(heads->call->pool, heads->call->batch * params->heads, one_head, heads);
+	thread_pool_run(heads->call->pool, heads->call->batch * heads->count, one_head, heads);
 }
 
 static struct projection attention_projection(const struct heads *h, size_t weight)

@@ -26,10 +26,16 @@ static int plan_gated_mlp(const void *params, const struct shape *input,
 	if (input->rank > 2)
 		return error_set(err, "expects a feature vector or a sequence of vectors; add "
 				      "'flatten' before it");
+	if (projection_check_split(&env->part, "mlp_width", hidden, err) < 0)
+		return -1;
 	plan->tensor[GATE] = projection_weight("gate_proj.weight", hidden, width, p->deviation);
 	plan->tensor[UP] = projection_weight("up_proj.weight", hidden, width, p->deviation);
 	plan->tensor[DOWN] = projection_weight("down_proj.weight", width, hidden, p->deviation);
 	plan->tensors = 3;
+	projection_split(plan, GATE, PROJECTION_BY_OUTPUTS, &env->part);
+	projection_split(plan, UP, PROJECTION_BY_OUTPUTS, &env->part);
+	projection_split(plan, DOWN, PROJECTION_BY_INPUTS, &env->part);
+	hidden = projection_share(plan, hidden);
 	plan->scratch_bytes = 2 * rows * hidden * sizeof(float);
 	plan->temp_bytes = env->max_batch * rows * hidden * sizeof(float);
 	plan->flops = 6.0 * (double)rows * (double)(width * hidden);

@@ -38,14 +38,19 @@ static int plan_linear(const void *params, const struct shape *input, const stru
 	size_t inputs = shape_count(input) / positions(input);
 
 	(void)err;
-	plan->output = (struct shape){ .dim = { outputs }, .rank = 1 };
-	if (input->rank == 2)
-		plan->output = (struct shape){ .dim = { input->dim[0], outputs }, .rank = 2 };
+	if (linear->split == PROJECTION_BY_INPUTS && env->part.members > 1)
+		inputs *= env->part.members; /* the input is already a slice */
 	plan->tensor[WEIGHT] = projection_weight("weight", outputs, inputs, linear->deviation);
 	plan->tensor[BIAS] = projection_bias("bias", outputs, inputs, linear->deviation);
 	plan->tensors = linear->bias ? 2 : 1;
+	for (size_t i = 0; i < plan->tensors; i++)
+		projection_split(plan, i, (enum projection_split)linear->split, &env->part);
+	outputs = plan->tensor[WEIGHT].shape.dim[0];
+	plan->output = (struct shape){ .dim = { outputs }, .rank = 1 };
+	if (input->rank == 2)
+		plan->output = (struct shape){ .dim = { input->dim[0], outputs }, .rank = 2 };
 	plan->tied = linear->tie;
-	plan->flops = 2.0 * (double)(positions(input) * inputs * outputs);
+	plan->flops = 2.0 * (double)(shape_count(input) * outputs);
 	return 0;
 }
 

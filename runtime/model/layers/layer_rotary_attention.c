@@ -42,7 +42,8 @@ static size_t bias_count(const struct rotary_attention_params *p)
 	return p->bias == ROTARY_BIAS_ALL ? PROJECTIONS : p->bias == ROTARY_BIAS_QKV ? OUTPUT : 0;
 }
 
-static int check_heads(const struct rotary_attention_params *p, size_t width, struct error *err)
+static int check_heads(const struct rotary_attention_params *p, size_t width,
+		       const struct model_part *part, struct error *err)
 {
 	size_t head_dim = p->head_dim ? p->head_dim : width / p->heads;
 
@@ -57,6 +58,9 @@ static int check_heads(const struct rotary_attention_params *p, size_t width, st
 	if (p->kv_heads && p->heads % p->kv_heads != 0)
 		return error_set(err, "heads (%zu) must be divisible by kv_heads (%zu)", p->heads,
 				 p->kv_heads);
+	if (projection_check_split(part, "the number of heads", p->heads, err) < 0 ||
+	    projection_check_split(part, "the number of key and value heads", p->kv_heads, err) < 0)
+		return -1;
 	return rope_check(&p->rope, err);
 }
 
@@ -85,6 +89,20 @@ static void plan_rotary_tensors(const struct rotary_attention_params *p, size_t 
 	plan->tensor[plan->tensors++] = rms_norm_weight("k_norm.weight", q_width / p->heads);
 }
 
+/* Each member has whole groups of heads. All heads share the weights of the two norms. */
+static void split_rotary(const struct rotary_attention_params *p, const struct model_part *part,
+			 struct layer_plan *plan)
+{
+	for (size_t i = 0; i < plan->tensors; i++)
+		if (i < PROJECTIONS + bias_count(p))
+			projection_split(plan, i,
+					 i % PROJECTIONS == OUTPUT ? PROJECTION_BY_INPUTS
+								   : PROJECTION_BY_OUTPUTS,
+					 part);
+		else
+			plan->tensor[i].partial_gradient = part->members > 1;
+}
+
 static int plan_rotary(const void *params, const struct shape *input, const struct model_env *env,
 		       struct layer_plan *plan, struct error *err)
 {
@@ -93,15 +111,20 @@ static int plan_rotary(const void *params, const struct shape *input, const stru
 	size_t head_dim = p->head_dim ? p->head_dim : width / p->heads;
 	size_t q_width = p->heads * head_dim;
 	size_t kv_width = p->kv_heads ? p->kv_heads * head_dim : q_width;
-	size_t temp_row = 2 * q_width + (p->qk_norm ? q_width + kv_width : 0);
+	size_t temp_row;
 
 	if (input->rank != 2)
 		return error_set(
 			err, "expects a sequence of vectors, such as the output of 'embedding'");
-	if (check_heads(p, width, err) < 0)
+	if (check_heads(p, width, &env->part, err) < 0)
 		return -1;
 	plan_rotary_tensors(p, width, q_width, kv_width, plan);
-	plan->scratch_bytes = positions * 2 * (q_width + kv_width + p->heads) * sizeof(float);
+	split_rotary(p, &env->part, plan);
+	q_width = projection_share(plan, q_width);
+	kv_width = projection_share(plan, kv_width);
+	temp_row = 2 * q_width + (p->qk_norm ? q_width + kv_width : 0);
+	plan->scratch_bytes =
+		positions * 2 * (q_width + kv_width + q_width / head_dim) * sizeof(float);
 	plan->temp_bytes =
 		((positions + RMS_NORM_PARTS) * head_dim + env->max_batch * positions * temp_row) *
 		sizeof(float);
@@ -116,6 +139,7 @@ struct rotary {
 	const struct layer_call *call;
 	const struct rotary_attention_params *params;
 	size_t rows, positions, head_dim;
+	size_t heads;	      /* this member's query heads */
 	size_t group;	      /* query heads per key head */
 	size_t width[OUTPUT]; /* of a row of queries, keys and values */
 	attention_kernel *kernel;
@@ -137,12 +161,14 @@ static struct rotary rotary_of(const struct layer_call *call)
 	const struct rotary_attention_params *p = call->params;
 	size_t q_width = call->plan->tensor[QUERY].shape.dim[0];
 	size_t kv_width = call->plan->tensor[KEY].shape.dim[0];
+	size_t heads = projection_share(call->plan, p->heads);
 	size_t cache = call->batch * call->plan->output.dim[0] * kv_width;
 	struct rotary r = { .call = call,
 			    .params = p,
 			    .rows = call->batch * call->input->dim[0],
 			    .positions = call->input->dim[0],
-			    .head_dim = q_width / p->heads,
+			    .head_dim = q_width / heads,
+			    .heads = heads,
 			    .group = q_width / kv_width,
 			    .width = { q_width, kv_width, kv_width },
 			    .angles = call->temp };
@@ -242,7 +268,7 @@ static void normalise_and_rotate(struct rotary *r)
 static void query_head(void *arg, size_t chunk, size_t member)
 {
 	const struct rotary *r = arg;
-	size_t head = chunk % r->params->heads, row = chunk / r->params->heads * r->positions;
+	size_t head = chunk % r->heads, row = chunk / r->heads * r->positions;
 	size_t q = row * r->width[QUERY] + head * r->head_dim;
 	size_t kv = row * r->width[KEY] + head / r->group * r->head_dim;
 	size_t earlier = r->call->position * r->width[KEY];
@@ -271,7 +297,7 @@ static void query_head(void *arg, size_t chunk, size_t member)
 static void run_query_heads(struct rotary *r, attention_kernel *kernel)
 {
 	r->kernel = kernel;
-	thread_pool_run(r->call->pool, r->call->batch * r->params->heads, query_head, r);
+	thread_pool_run(r->call->pool, r->call->batch * r->heads, query_head, r);
 }
 
 static void rotary_forward(const struct layer_call *call, const float *in, float *out)

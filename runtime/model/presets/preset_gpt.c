@@ -12,6 +12,7 @@
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
 #include "runtime/model/presets/gpt2_weights.h"
+#include "runtime/model/projection.h"
 
 struct gpt_params {
 	size_t layers, width, heads, positions;
@@ -94,10 +95,12 @@ static int add_feed_forward(const struct block *block, struct error *err)
 {
 	struct linear_params wide = { .outputs = 4 * block->gpt->width,
 				      .bias = true,
-				      .deviation = deviation };
+				      .deviation = deviation,
+				      .split = PROJECTION_BY_OUTPUTS };
 	struct linear_params narrow = { .outputs = block->gpt->width,
 					.bias = true,
-					.deviation = last_deviation(block->gpt) };
+					.deviation = last_deviation(block->gpt),
+					.split = PROJECTION_BY_INPUTS };
 	struct gelu_params gelu = { .approximate = block->gpt->gelu };
 	int mark = model_mark(block->builder);
 
@@ -156,5 +159,6 @@ const struct preset preset_gpt = {
 	.prefix = "transformer.",
 	.shortens = true,
 	.extends = true,
+	.splits = true,
 	.build = gpt_build,
 };

@@ -137,5 +137,6 @@ const struct preset preset_llama = {
 		   .options = options,
 		   .params_size = sizeof(struct llama_params) },
 	.extends = true,
+	.splits = true,
 	.build = llama_build,
 };
