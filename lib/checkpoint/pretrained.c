@@ -13,7 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 
-static int map_file(struct pretrained_file *out, const char *path, struct error *err)
+int pretrained_map(struct pretrained_file *out, const char *path, struct error *err)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC), status = 0;
 	struct stat info;
@@ -30,6 +30,11 @@ static int map_file(struct pretrained_file *out, const char *path, struct error 
 		*out = (struct pretrained_file){ bytes, (size_t)info.st_size };
 	close(fd);
 	return status;
+}
+
+void pretrained_unmap(const struct pretrained_file *file)
+{
+	munmap(file->bytes, file->length);
 }
 
 static int add_tensors(struct safetensors *all, const struct pretrained_file *file,
@@ -60,7 +65,7 @@ int pretrained_open(struct pretrained *out, char *const *paths, size_t count, st
 	int status = 0;
 
 	for (size_t i = 0; i < count && status == 0; i++) {
-		status = map_file(&all.files[i], paths[i], err);
+		status = pretrained_map(&all.files[i], paths[i], err);
 		all.file_count += status == 0;
 		if (status == 0 && add_tensors(&all.tensors, &all.files[i], err) < 0)
 			status = error_prefix(err, "'%s'", paths[i]);
@@ -81,7 +86,7 @@ void pretrained_evict(const struct pretrained *pretrained)
 void pretrained_release(struct pretrained *pretrained)
 {
 	for (size_t i = 0; i < pretrained->file_count; i++)
-		munmap(pretrained->files[i].bytes, pretrained->files[i].length);
+		pretrained_unmap(&pretrained->files[i]);
 	free(pretrained->files);
 	safetensors_release(&pretrained->tensors);
 	*pretrained = (struct pretrained){ 0 };

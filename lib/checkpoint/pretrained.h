@@ -13,6 +13,10 @@ struct pretrained_file {
 	size_t length;
 };
 
+/* Maps one file of any format. */
+int pretrained_map(struct pretrained_file *out, const char *path, struct error *err);
+void pretrained_unmap(const struct pretrained_file *file);
+
 struct pretrained {
 	/* The tensors of all files, with the names and shapes that the files give them. Their
 	 * `bytes` point into the mappings and may be unaligned. See safetensors_find. */

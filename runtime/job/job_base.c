@@ -13,6 +13,7 @@
 #include "runtime/model/base.h"
 #include "runtime/model/gpu_base.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/stage.h"
 #include "runtime/model/weights.h"
 
 struct job_base {
@@ -99,9 +100,10 @@ static int attach(struct model *model, const struct job *job, const struct model
 		  struct error *err)
 {
 	struct job_base *base = job->base;
+	const struct model *whole = model_whole(model);
 	size_t count;
 	const struct tensor *tensors =
-		env->lora.rank ? base_tensors(model, &count) : model_tensors(model, &count);
+		env->lora.rank ? base_tensors(whole, &count) : model_tensors(whole, &count);
 	int status;
 
 	pthread_mutex_lock(&base->lock);
@@ -115,24 +117,29 @@ static int attach(struct model *model, const struct job *job, const struct model
 	    base_quantise(model, &base->weights, job->model_params.pretrained_weights.values, err) <
 		    0)
 		return -1;
-	if (!env->gpu)
-		return 0;
-	status = gpu_base_upload(model, GPU_PANEL_BYTES, err);
-	pretrained_evict(&base->weights);
+	status = env->gpu ? gpu_base_upload(model, GPU_PANEL_BYTES, err) : 0;
+	if (env->gpu || env->part.members > 1) /* both have made copies */
+		pretrained_evict(&base->weights);
 	return status;
 }
 
 /* Occupies the base's share of the GPU while the model is planned, so that gpu_model_fits counts
- * it. job_device_build has opened the weights. */
-static int reserve_base(void **out, const struct job *job, struct gpu *gpu, struct error *err)
+ * it. */
+static int reserve_base(void **out, const struct job *job, const struct model_env *env,
+			struct error *err)
 {
-	bool int8 = job->model_params.base == MODEL_BASE_INT8;
+	struct model_env sizes = *env;
+	struct model *planned;
 	size_t bytes;
 
-	pthread_mutex_lock(&job->base->lock);
-	bytes = gpu_base_bytes(&job->base->weights.tensors, int8);
-	pthread_mutex_unlock(&job->base->lock);
-	if (gpu_alloc(gpu, out, bytes, err) < 0)
+	sizes.plan_only = true;
+	sizes.gpu = NULL;
+	if (job_base_model_new(&planned, job, &sizes, err) < 0)
+		return -1;
+	bytes = gpu_base_bytes(planned, &job->base->weights.tensors,
+			       job->model_params.base == MODEL_BASE_INT8);
+	model_free(planned);
+	if (gpu_alloc(env->gpu, out, bytes, err) < 0)
 		return error_prefix(err, "cannot store the frozen weights");
 	return 0;
 }
@@ -144,7 +151,7 @@ int job_base_model_new(struct model **out, const struct job *job, const struct m
 	void *reserved = NULL;
 	int status;
 
-	if (env->gpu && env->lora.rank && reserve_base(&reserved, job, env->gpu, err) < 0)
+	if (env->gpu && env->lora.rank && reserve_base(&reserved, job, env, err) < 0)
 		return -1;
 	status = model_new(&model, &job->model, env, err);
 	gpu_free(env->gpu, reserved);
@@ -184,7 +191,7 @@ double job_base_bytes(const struct job *job, const struct model *model)
 
 		if (job->model_params.base == MODEL_BASE_INT8 && stored->rank == 2)
 			each = base_int8_size();
-		bytes += each * (double)stored->count;
+		bytes += each * (double)tensors[i].count;
 	}
 	return bytes;
 }

@@ -15,6 +15,7 @@
 #include "lib/system/spool.h"
 #include "runtime/device/kernels.h"
 #include "runtime/model/node.h"
+#include "runtime/model/stage.h"
 #include "runtime/model/weights.h"
 
 enum { ALIGNMENT = 64, LARGEST_CODE = 127 };
@@ -47,19 +48,23 @@ static int map_matrix(struct stored *out, const struct safetensor *tensor, struc
 
 int base_attach(struct model *model, const struct safetensors *file, struct error *err)
 {
-	if (weights_check(model->frozen, model->frozen_count, file, err) < 0)
+	const struct model *whole = model_whole(model);
+
+	if (weights_check(whole->frozen, whole->frozen_count, file, err) < 0)
 		return -1;
 	for (size_t i = 0; i < model->frozen_count; i++) {
-		const struct safetensor *found = safetensors_find(file, model->frozen[i].name);
 		struct base_tensor *tensor = &model->base[i];
+		struct safetensor slice;
 
+		free(tensor->slice);
+		tensor->slice = weights_slice(&slice, &model->frozen[i], file);
 		if (tensor->mapped) {
-			if (map_matrix(&tensor->stored, found, err) < 0)
+			if (map_matrix(&tensor->stored, &slice, err) < 0)
 				return -1;
 			continue;
 		}
-		tensor->floats = xrealloc(tensor->floats, found->count, sizeof(float));
-		safetensor_floats(found, tensor->floats);
+		tensor->floats = xrealloc(tensor->floats, slice.count, sizeof(float));
+		safetensor_floats(&slice, tensor->floats);
 	}
 	return 0;
 }
@@ -162,6 +167,8 @@ static void use_int8(struct model *model)
 
 		if (!model->base[i].mapped)
 			continue;
+		free(model->base[i].slice);
+		model->base[i].slice = NULL;
 		matrix->type = STORED_INT8;
 		matrix->bytes = at;
 		matrix->scales = (const float *)(const void *)(at + code_bytes(matrix));
@@ -187,6 +194,8 @@ int base_quantise(struct model *model, const struct pretrained *files, char *con
 		if (!model->base[i].mapped)
 			continue;
 		buf_addf(&key, " %s %zux%zu", model->frozen[i].name, matrix->rows, matrix->columns);
+		if (model->frozen[i].placement.kind == PLACEMENT_SPLIT)
+			buf_addf(&key, " slice %zu", model->frozen[i].placement.member);
 		request.estimate += code_bytes(matrix) + scale_bytes(matrix);
 	}
 	request.key = buf_text(&key);

@@ -11,19 +11,19 @@
 
 enum { ARRAY_ALIGNMENT = 256 };
 
-size_t gpu_base_bytes(const struct safetensors *file, bool int8)
+size_t gpu_base_bytes(const struct model *model, const struct safetensors *file, bool int8)
 {
 	size_t bytes = 0, largest = 0;
 
-	for (size_t i = 0; i < file->count; i++) {
-		const struct safetensor *tensor = &file->entries[i];
-		size_t floats = tensor->count * sizeof(float);
+	for (size_t i = 0; i < model->frozen_count; i++) {
+		const struct safetensor *stored = safetensors_find(file, model->frozen[i].name);
+		size_t count = model->frozen[i].count, floats = count * sizeof(float);
 
-		if (tensor->rank < 2)
+		if (stored->rank < 2)
 			bytes += floats;
 		else
-			bytes += int8 ? tensor->count + floats / STORED_GROUP
-				      : safetensor_size(tensor);
+			bytes += int8 ? count + floats / STORED_GROUP
+				      : count * (safetensor_size(stored) / stored->count);
 		largest = floats > largest ? floats : largest;
 	}
 	return bytes + (largest < GPU_PANEL_BYTES ? largest : GPU_PANEL_BYTES);

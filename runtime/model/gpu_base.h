@@ -14,8 +14,8 @@ struct stored;
 
 enum { GPU_PANEL_BYTES = 32 << 20 };
 
-/* Estimates the device memory for a base with the tensors of `file`. */
-size_t gpu_base_bytes(const struct safetensors *file, bool int8);
+/* Estimates the device memory for the model's base, whose tensors are in `file`. */
+size_t gpu_base_bytes(const struct model *model, const struct safetensors *file, bool int8);
 /* Copies the base to the model's GPU. Required once, after base_attach and base_quantise. Matrices
  * that cuBLAS cannot read are converted as they are used, about `panel_bytes` at a time. */
 int gpu_base_upload(struct model *model, size_t panel_bytes, struct error *err);

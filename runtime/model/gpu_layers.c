@@ -4,6 +4,7 @@
 #include "lib/base/error.h"
 #include "runtime/model/gpu_layer.h"
 #include "runtime/model/node.h"
+#include "runtime/model/stage.h"
 
 /* clang-format off */
 #define GPU_LAYERS(X) \
@@ -32,6 +33,7 @@ const struct gpu_layer *gpu_layer_find(const char *name)
 
 int gpu_layers_support(const struct model *model, struct error *err)
 {
+	model = model_whole(model);
 	if (model->env.extends && model_has_head(model))
 		return error_set(err, "this model cannot generate text on a GPU");
 	for (size_t i = 0; i < model->node_count; i++) {

@@ -160,6 +160,8 @@ static bool repeats(const struct model *model, enum gpu_pass pass, const struct 
 
 	if (model->members)
 		return false;
+	if (model->whole) /* the passes of a stage differ in their nodes and slots */
+		return false;
 	/* The lengths of shortened batches vary too much for their graphs to be reused. */
 	if (model->env.sparse || fetches || (batch->length && batch->length < model_labels(model)))
 		return false;
@@ -272,6 +274,8 @@ void gpu_model_load(struct model *model, const float *weight, const struct batch
 
 	load_weights(model, weight);
 	round_weights(model);
+	if (model->env.part.stage > 0) /* only stage 0 has data */
+		return;
 	if (!batch->rows)
 		gpu_up(gpu, GPU_COMPUTE, model->resident->x, batch->x,
 		       batch->count * features * sizeof(float));

@@ -37,21 +37,34 @@ static struct layer_tensor ruled(const struct layer_tensor *tensor, enum model_i
 	return out;
 }
 
-static void init_fill(const struct layer_tensor *how, struct rng rng, float *x, size_t count)
+/* Fills x with the elements of a whole tensor from `first` on. */
+static void init_fill(const struct layer_tensor *how, struct rng rng, size_t first, float *x,
+		      size_t count)
 {
 	double numbers[256];
 
 	for (size_t i = 0; i < count; i++)
 		x[i] = how->init == INIT_CONSTANT ? (float)how->value : 0;
 	if (how->init == INIT_NORMAL)
-		rng_add_normals(&rng, 0, how->value, x, count);
+		rng_add_normals(&rng, first, how->value, x, count);
 	for (size_t at = 0; how->init == INIT_UNIFORM && at < count; at += ARRAY_SIZE(numbers)) {
 		size_t part = count - at < ARRAY_SIZE(numbers) ? count - at : ARRAY_SIZE(numbers);
 
-		rng_uniforms(&rng, at, numbers, part);
+		rng_uniforms(&rng, first + at, numbers, part);
 		for (size_t i = 0; i < part; i++)
 			x[at + i] = (float)((2 * numbers[i] - 1) * how->value);
 	}
+}
+
+static void init_tensor(const struct model *model, const struct layer_tensor *how,
+			const struct tensor *tensor, float *x)
+{
+	struct rng rng = rng_make(model->env.seed, RNG_INIT, tensor->number, 0);
+	const struct shape *whole = tensor_whole(tensor);
+	struct placement_ranges own = placement_ranges(&tensor->placement, whole->dim, whole->rank);
+
+	for (size_t i = 0; i < own.count; i++)
+		init_fill(how, rng, own.first + i * own.stride, x + i * own.length, own.length);
 }
 
 void model_init(const struct model *model, float *weight)
@@ -60,14 +73,12 @@ void model_init(const struct model *model, float *weight)
 		const struct node *node = &model->nodes[i];
 
 		for (size_t j = node->plan.tied ? 1 : 0; j < node->plan.tensors; j++) {
-			size_t number = node->tensor[j];
 			const struct tensor *tensor = node_tensor(model, node, j);
 			struct layer_tensor how =
 				ruled(&node->plan.tensor[j], model->env.init, node->critical);
 
 			if (!node->plan.tensor[j].frozen)
-				init_fill(&how, rng_make(model->env.seed, RNG_INIT, number, 0),
-					  weight + tensor->offset, tensor->count);
+				init_tensor(model, &how, tensor, weight + tensor->offset);
 		}
 	}
 }

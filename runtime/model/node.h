@@ -19,6 +19,7 @@ struct node {
 	const struct layer *layer;
 	const struct gpu_layer *on_gpu; /* NULL: runs on the CPU */
 	char *name;
+	size_t number;	       /* index in the whole model */
 	void *params;	       /* owned */
 	int from[NODE_INPUTS]; /* nodes, or FROM_BATCH */
 	size_t fed_by;	       /* number of inputs */
@@ -31,6 +32,7 @@ struct node {
 	bool relu;		      /* has a fused relu */
 	bool marked;		      /* its output may be read before any fused relu */
 	bool shared;		      /* a later node is tied to it */
+	bool cut;		      /* a pipeline stage may end with it */
 	bool constant;	 /* with LoRA: no adapter affects its output, so it has no backward pass */
 	double critical; /* C_W of the activation after it; 0: none */
 	size_t begin, end; /* first and last node of its segment */
@@ -71,6 +73,7 @@ struct base_tensor {
 	bool mapped; /* `stored` is used instead of `floats` */
 	struct stored stored;
 	float *floats; /* owned */
+	void *slice;   /* owned: the bytes of `stored`, if they are not contiguous in the file */
 	struct gpu_frozen on_gpu;
 };
 
@@ -96,6 +99,13 @@ struct model {
 	size_t samples;		    /* batch size of the last forward pass */
 	float *packed;		    /* owned, with a fused head: [2][max_batch][labels] */
 	bool head_done;		    /* the last forward pass computed the head's gradients */
+
+	/* Only in a pipeline stage. Its nodes are the front (on stage 0), a node that holds the
+	 * activations from the previous stage, and the nodes from `first` on. */
+	struct model *whole; /* owned; has no memory */
+	size_t first;
+	size_t slot_bytes; /* the arena ends with a slot for each micro-batch in flight */
+	size_t slot;	   /* to which the nodes point */
 };
 
 static inline size_t model_labels(const struct model *model)
@@ -177,10 +187,28 @@ void split_sum_din(const struct model *model, const struct layer_call *call, flo
 /* Completes the gradients of the node's replicated tensors, after the last micro-batch. */
 void split_sum_gradients(const struct model *model, const struct node *node, float *grad);
 
+/* Replaces *model, which has not been placed, with the stage that its env.part selects. */
+int model_cut(struct model **model, struct error *err);
+
+/* Approximate FLOPs of a node's forward and backward pass per sample. */
+double node_flops(const struct model *model, const struct node *node);
+
+/* Steps of a pass. model_load makes *batch the batch that nodes read, which may be a packed copy
+ * or one on the GPU, and returns the weights that they read. The others take these results, and run
+ * the nodes in [begin, end). */
+const float *model_load(struct model *model, const float *weight, const struct batch **batch,
+			struct batch *copy);
+void nodes_forward(struct model *model, size_t begin, size_t end, const float *weight,
+		   const struct batch *batch);
+void nodes_backward(struct model *model, size_t begin, size_t end, const float *weight,
+		    const struct batch *batch, float *grad, model_ready *ready, void *arg);
+
 /* Sets the formats of the nodes of a model on a GPU. */
 void model_choose_formats(struct model *model);
 
 /* Plans the arena and sets the nodes' pointers into it. Fails only if the GPU is out of memory. */
 int model_place(struct model *model, struct error *err);
+/* Points the nodes of a stage at the activations of another micro-batch in flight. */
+void model_select_slot(struct model *model, size_t slot);
 
 #endif

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/slice.h"
 #include "runtime/model/arena.h"
 #include "runtime/model/gpu_layer.h"
 #include "runtime/model/gpu_model.h"
@@ -134,7 +135,7 @@ static bool loss_overwrites(const struct model *model, size_t i)
 	const struct node *node = &model->nodes[i];
 
 	return i + 1 == model->node_count && !model->env.forward_only && !node->gradient_in_place &&
-	       !node_reads_out(node) && !node->gradient_bf16;
+	       !node_reads_out(node) && !node->gradient_bf16 && model->env.part.stage == 0;
 }
 
 static struct life *live_all(const struct model *model)
@@ -333,6 +334,60 @@ static int allocate_arena(struct model *model, struct error *err)
 	return 0;
 }
 
+static size_t slot_count(const struct model *model)
+{
+	return later(model->env.part.in_flight, 1);
+}
+
+/* In a later stage, other micro-batches run between a forward pass and its backward pass. Arrays
+ * that live that long go to a slot at the end of the arena; the others are shared. */
+static void place_items(struct model *model, struct arena_item *items, size_t count)
+{
+	size_t *kept = xcalloc(count, sizeof(*kept)), loss = model->node_count, shared;
+
+	for (size_t i = 0; i < count && model->env.part.stage > 0; i++)
+		if (items[i].begin < loss && items[i].end > loss) {
+			kept[i] = items[i].bytes;
+			items[i].bytes = 0;
+		}
+	shared = arena_place(items, count);
+	model->slot_bytes = 0;
+	for (size_t i = 0; i < count; i++)
+		if (kept[i]) {
+			items[i].offset = shared + model->slot_bytes;
+			model->slot_bytes += slice_round_up(kept[i], 64);
+		}
+	model->arena_bytes = shared + slot_count(model) * model->slot_bytes;
+	free(kept);
+}
+
+/* Returns the address in `slot` that corresponds to one in the current slot. */
+static void *in_slot(const struct model *model, void *pointer, size_t slot)
+{
+	size_t shared = model->arena_bytes - slot_count(model) * model->slot_bytes;
+	size_t offset = (size_t)((unsigned char *)pointer - model->arena);
+
+	if (offset < shared)
+		return pointer;
+	return model->arena + (offset - model->slot * model->slot_bytes + slot * model->slot_bytes);
+}
+
+void model_select_slot(struct model *model, size_t slot)
+{
+	assert(slot < slot_count(model));
+	for (size_t i = 0; i < model->node_count; i++) {
+		struct node *node = &model->nodes[i];
+
+		node->out = in_slot(model, node->out, slot);
+		node->out_back = in_slot(model, node->out_back, slot);
+		for (int pass = FORWARD; pass < PASSES; pass++) {
+			node->scratch[pass] = in_slot(model, node->scratch[pass], slot);
+			node->kept[pass] = in_slot(model, node->kept[pass], slot);
+		}
+	}
+	model->slot = slot;
+}
+
 /* Plans the arena for segments of `every` places, see model_divide. */
 static struct life *plan_arena(struct model *model, size_t every, struct arena_item (*items)[PARTS])
 {
@@ -347,7 +402,7 @@ static struct life *plan_arena(struct model *model, size_t every, struct arena_i
 		if (!model->env.forward_only)
 			plan_backward(model, lives, i, items);
 	}
-	model->arena_bytes = arena_place(&items[0][0], model->node_count * PARTS);
+	place_items(model, &items[0][0], model->node_count * PARTS);
 	return lives;
 }
 

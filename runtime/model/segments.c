@@ -14,7 +14,8 @@ static void set_segment(struct model *model, size_t begin, size_t end)
 
 		node->begin = begin;
 		node->end = end;
-		node->again = end + 1 < model->node_count; /* the last one's are still there */
+		/* The activations of the last segment are still there. */
+		node->again = begin >= model->first && end + 1 < model->node_count;
 	}
 }
 
@@ -23,7 +24,7 @@ size_t model_divide(struct model *model, size_t every)
 	size_t end = model->node_count - 1, ends = 0;
 	int earliest = (int)end; /* output that a node behind `i` reads */
 
-	for (size_t i = end; i-- > 0;) {
+	for (size_t i = end; i-- > model->first;) {
 		const struct node *next = &model->nodes[i + 1];
 
 		for (size_t k = 0; k < next->fed_by; k++)
@@ -34,6 +35,8 @@ size_t model_divide(struct model *model, size_t every)
 		set_segment(model, i + 1, end);
 		end = i;
 	}
-	set_segment(model, 0, end);
+	set_segment(model, model->first, end);
+	if (model->first) /* a stage keeps its input */
+		set_segment(model, 0, model->first - 1);
 	return ends;
 }

@@ -8,9 +8,10 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/checkpoint/safetensors.h"
+#include "lib/checkpoint/pretrained.h"
 #include "lib/system/file.h"
 #include "runtime/model/node.h"
+#include "runtime/model/stage.h"
 
 enum { LISTED = 8 }; /* names listed of each kind; the rest is counted */
 
@@ -51,13 +52,15 @@ static void list_shape(struct list *list, const struct tensor *tensor,
 	buf_addf(&list->text, "%s'%s' has shape ", list->count == 1 ? "" : ", ", tensor->name);
 	show_shape(&list->text, found->dim, found->rank);
 	buf_addf(&list->text, " instead of ");
-	show_shape(&list->text, tensor->shape.dim, tensor->shape.rank);
+	show_shape(&list->text, tensor_whole(tensor)->dim, tensor_whole(tensor)->rank);
 }
 
 static bool same_shape(const struct tensor *tensor, const struct safetensor *found)
 {
-	return tensor->shape.rank == found->rank &&
-	       memcmp(tensor->shape.dim, found->dim, found->rank * sizeof(*found->dim)) == 0;
+	const struct shape *whole = tensor_whole(tensor);
+
+	return whole->rank == found->rank &&
+	       memcmp(whole->dim, found->dim, found->rank * sizeof(*found->dim)) == 0;
 }
 
 static bool is_known(const struct tensor *tensors, size_t count, const char *name)
@@ -95,14 +98,49 @@ int weights_check(const struct tensor *tensors, size_t count, const struct safet
 	return status;
 }
 
+void *weights_slice(struct safetensor *slice, const struct tensor *tensor,
+		    const struct safetensors *file)
+{
+	const struct safetensor *found = safetensors_find(file, tensor->name);
+	struct placement placement = tensor->placement;
+	struct placement_ranges own;
+	size_t swapped[] = { found->dim[1], found->dim[0] }, size;
+	unsigned char *copy;
+
+	*slice = *found;
+	if (placement.kind != PLACEMENT_SPLIT)
+		return NULL;
+	size = safetensor_size(found) / found->count;
+	slice->count = tensor->count;
+	memcpy(slice->dim, tensor->shape.dim, found->rank * sizeof(*slice->dim));
+	if (found->transposed)
+		placement.axis = 1 - placement.axis;
+	own = placement_ranges(&placement, found->transposed ? swapped : found->dim, found->rank);
+	slice->bytes += own.first * size;
+	if (own.count == 1)
+		return NULL;
+	copy = xcalloc(tensor->count, size);
+	for (size_t i = 0; i < own.count; i++)
+		memcpy(copy + i * own.length * size, slice->bytes + i * own.stride * size,
+		       own.length * size);
+	slice->bytes = copy;
+	return copy;
+}
+
 int weights_copy(float *weight, const struct model *model, const struct safetensors *file,
 		 struct error *err)
 {
-	if (weights_check(model->tensors, model->tensor_count, file, err) < 0)
+	const struct model *whole = model_whole(model);
+
+	if (weights_check(whole->tensors, whole->tensor_count, file, err) < 0)
 		return -1;
-	for (size_t i = 0; i < model->tensor_count; i++)
-		safetensor_floats(safetensors_find(file, model->tensors[i].name),
-				  weight + model->tensors[i].offset);
+	for (size_t i = 0; i < model->tensor_count; i++) {
+		struct safetensor slice;
+		void *copy = weights_slice(&slice, &model->tensors[i], file);
+
+		safetensor_floats(&slice, weight + model->tensors[i].offset);
+		free(copy);
+	}
 	return 0;
 }
 
@@ -140,24 +178,41 @@ int weights_read(float *weight, const struct model *model, const void *bytes, si
 	return weights_take(weight, model, &file, err);
 }
 
-static int weights_read_any(float *weight, const struct model *model, const struct buf *bytes,
-			    struct error *err)
+static int weights_read_any(float *weight, const struct model *model, const void *bytes,
+			    size_t length, struct error *err)
 {
 	struct safetensors file;
 
 	if (!model->preset || !model->preset->read || model->env.lora.rank)
-		return weights_read(weight, model, bytes->data, bytes->length, err);
-	if (model->preset->read(model, bytes->data, bytes->length, &file, err) < 0)
+		return weights_read(weight, model, bytes, length, err);
+	if (model->preset->read(model_whole(model), bytes, length, &file, err) < 0)
 		return -1;
 	return weights_take(weight, model, &file, err);
+}
+
+/* The whole file may not fit in the memory of a rank that holds a part of the model. */
+static int read_mapped(float *weight, const struct model *model, const char *path,
+		       struct error *err)
+{
+	struct pretrained_file file;
+	int status;
+
+	if (pretrained_map(&file, path, err) < 0)
+		return -1;
+	status = weights_read_any(weight, model, file.bytes, file.length, err);
+	pretrained_unmap(&file);
+	return status < 0 ? error_prefix(err, "'%s'", path) : 0;
 }
 
 int weights_read_file(float *weight, const struct model *model, const char *path, struct error *err)
 {
 	struct buf bytes = { 0 };
-	int status = file_read(&bytes, path, SIZE_MAX / 2, err);
+	int status;
 
-	if (status == 0 && weights_read_any(weight, model, &bytes, err) < 0)
+	if (model->env.part.stages > 1 || model->env.part.members > 1)
+		return read_mapped(weight, model, path, err);
+	status = file_read(&bytes, path, SIZE_MAX / 2, err);
+	if (status == 0 && weights_read_any(weight, model, bytes.data, bytes.length, err) < 0)
 		status = error_prefix(err, "'%s'", path);
 	buf_release(&bytes);
 	return status;
@@ -202,7 +257,7 @@ int weights_read_personal(float *weight, const struct model *model, const char *
 		status = read_arrays(&own, &own_bytes, private_path, err);
 	if (status == 0)
 		merge_files(&merged, model, &shared, &own);
-	if (status == 0 && weights_read_any(weight, model, &merged, err) < 0)
+	if (status == 0 && weights_read_any(weight, model, merged.data, merged.length, err) < 0)
 		status = error_prefix(err, "'%s' with '%s'", path, private_path);
 	safetensors_release(&shared);
 	safetensors_release(&own);

@@ -9,17 +9,22 @@ struct error;
 struct json;
 struct model;
 struct part;
+struct safetensor;
 struct safetensors;
 struct tensor;
 
-/* Checks that the file has exactly these tensors. */
+/* Checks that the file has exactly these tensors, each with its whole shape. */
 int weights_check(const struct tensor *tensors, size_t count, const struct safetensors *file,
 		  struct error *err);
+/* Sets *slice to the elements that a rank holds of a tensor in a checked file, in the file's type
+ * and layout. Copies them unless they are contiguous; returns that copy to be freed, or NULL. */
+void *weights_slice(struct safetensor *slice, const struct tensor *tensor,
+		    const struct safetensors *file);
 
 /*
  * Reads weights from the bytes of a file, whose tensor names and shapes must match the model
  * exactly. The error lists all missing, unexpected and misshapen tensors. Converts other dtypes to
- * float32. Changes `weight` only on success.
+ * float32. Changes `weight` only on success. A part of a model reads from the file of the whole.
  */
 int weights_read(float *weight, const struct model *model, const void *bytes, size_t length,
 		 struct error *err);

@@ -112,15 +112,15 @@ static int add_feed_forward(const struct block *block, struct error *err)
 	return join(block, mark, "mlp.dropout", "mlp.add", err);
 }
 
-/* The fused head rounds differently, so only recipes with `positions`, as those of pretrained
- * models, use it. */
+/* The fused head rounds differently, so only pipelines and recipes with `positions`, as those of
+ * pretrained models, use it. */
 static int add_head(const struct gpt_params *gpt, const struct model_env *env,
 		    struct model_builder *builder, struct error *err)
 {
 	struct head_params fused = { .outputs = env->vocabulary, .tie = "wte.weight" };
 	struct linear_params head = { .outputs = env->vocabulary, .tie = "wte.weight" };
 
-	if (gpt->positions)
+	if (gpt->positions || env->part.stages > 1)
 		return model_add_head(builder, "lm_head", &fused, err);
 	if (model_add(builder, "lm_head", "linear", &head, err) < 0)
 		return -1;
@@ -140,9 +140,12 @@ static int gpt_build(const void *params, const struct model_env *env, struct mod
 	    model_add(builder, "wpe", "positional_embedding", &positions, err) < 0 ||
 	    (gpt->dropout > 0 && model_add(builder, "drop", "dropout", &dropout, err) < 0))
 		return -1;
-	for (block.number = 0; block.number < gpt->layers; block.number++)
+	model_mark_cut(builder);
+	for (block.number = 0; block.number < gpt->layers; block.number++) {
 		if (add_attention(&block, err) < 0 || add_feed_forward(&block, err) < 0)
 			return -1;
+		model_mark_cut(builder);
+	}
 	if (model_add(builder, "ln_f", "layer_norm", NULL, err) < 0)
 		return -1;
 	return add_head(gpt, env, builder, err);

@@ -122,10 +122,13 @@ static int llama_build(const void *params, const struct model_env *env,
 	if (check_llama_data(llama, env, err) < 0 ||
 	    model_add(builder, "model.embed_tokens", "embedding", &words, err) < 0)
 		return -1;
-	for (size_t block = 0; block < llama->layers; block++)
+	model_mark_cut(builder);
+	for (size_t block = 0; block < llama->layers; block++) {
 		if (add_llama_branch(builder, block, &branches[0], &norm, err) < 0 ||
 		    add_llama_branch(builder, block, &branches[1], &norm, err) < 0)
 			return -1;
+		model_mark_cut(builder);
+	}
 	if (model_add(builder, "model.norm", "rms_norm", &norm, err) < 0)
 		return -1;
 	return model_add_head(builder, "lm_head", &head, err);
