@@ -22,7 +22,9 @@ enum coll_kind {
 	COLL_BROADCAST,
 	COLL_BARRIER,
 	COLL_MEASURE,
-	COLL_PAIRS
+	COLL_PAIRS,
+	COLL_FORWARD, /* activations between pipeline stages */
+	COLL_BACKWARD
 };
 
 /* State of a collective. */

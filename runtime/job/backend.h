@@ -46,11 +46,17 @@ struct backend_env {
 	struct activity *activity; /* for waits within the backend's operations; may be NULL */
 };
 
+/* Called after a pass that began at `start` (clock_now) and did a fraction of a replica's step. */
+typedef void backend_pass_done(void *arg, double start, double fraction);
+
 /* Results of a step's forward pass and update. */
 struct backend_step {
 	struct score score; /* over this rank's samples */
 	double lr;
-	double norm; /* gradient norm; 0: unknown */
+	double norm;	 /* gradient norm; 0: unknown */
+	double waited_s; /* time that the operations spent waiting for other ranks */
+	/* Input, for a backend with `in_passes`. Takes the argument of `ready`; may be NULL. */
+	backend_pass_done *pass_done;
 };
 
 /* A range of test samples and its scores. */
@@ -163,6 +169,7 @@ struct backend {
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */
 	bool plain_sgd;	    /* a script's optimizer is SGD, with or without momentum */
 	bool compares;	/* set by join: only faulty hardware can make the ranks' weights differ */
+	bool in_passes; /* a step consists of passes that alternate with those of other ranks */
 	bool tolerates; /* input: allow non-finite losses, for fault injection */
 	bool continues; /* input to update: the next step follows immediately */
 	bool finished;	/* set by gradients: training ended early; the remaining steps are empty */

@@ -2,6 +2,7 @@
 #include "lib/plan/choice_search.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
 
 size_t job_rank_batch(const struct job *job, size_t ranks)
@@ -24,6 +25,10 @@ void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
 {
 	env->max_batch = job_part_batch(job, samples);
 	env->in_parts = env->max_batch < samples;
+	if (env->part.stages > 1)
+		env->part.in_flight =
+			stages_in_flight(env->part.stage, env->part.stages,
+					 stages_micro_batches(samples, env->max_batch));
 }
 
 struct job_memory job_memory(const struct job *job, const struct model *model)

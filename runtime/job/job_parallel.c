@@ -177,7 +177,9 @@ struct model_part job_model_part(const struct job *job, const struct position *p
 {
 	return (struct model_part){ .stage = position->index[AXIS_STAGE],
 				    .stages = position->count[AXIS_STAGE],
-				    .blocks = job->parallel.blocks.values,
+				    .blocks = job->parallel.blocks.count
+						      ? job->parallel.blocks.values
+						      : NULL,
 				    .member = position->index[AXIS_TENSOR],
 				    .members = position->count[AXIS_TENSOR] };
 }

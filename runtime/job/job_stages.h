@@ -9,6 +9,12 @@
 
 #include "lib/base/numbers.h"
 
+/* A batch without samples has one empty micro-batch. */
+static inline size_t stages_micro_batches(size_t samples, size_t micro_batch)
+{
+	return samples ? (samples - 1) / micro_batch + 1 : 1;
+}
+
 /*
  * Returns the number of micro-batches whose activations a stage's blocks keep. Plain 1F1B keeps one
  * for each later stage. A second one hides the transfers, as long as a round trip between
@@ -17,12 +23,6 @@
 static inline size_t stages_in_flight(size_t stage, size_t stages, size_t micro_batches)
 {
 	return numbers_min(stage == 0 ? 1 : 1 + 2 * (stages - stage), micro_batches);
-}
-
-/* The embedding runs one window of stage 1 ahead of the head, and its backward pass one behind. */
-static inline size_t stages_embeddings_in_flight(size_t stages, size_t micro_batches)
-{
-	return numbers_min(2 * stages_in_flight(1, stages, micro_batches), micro_batches);
 }
 
 /* Returns a stage's number of message buffers, each for the activations of one micro-batch. */

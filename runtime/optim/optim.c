@@ -166,11 +166,13 @@ void optim_set_peers(struct optim *optim, const struct optim_peers *peers)
 
 int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 {
-	const struct tensor *last = &optim->env.tensors[optim->env.tensor_count - 1];
-	size_t count = last->offset + last->count;
+	const struct tensor *last;
+	size_t count;
 
-	if (!gpu == !optim->resident)
+	if (!gpu == !optim->resident || optim->env.tensor_count == 0)
 		return 0;
+	last = &optim->env.tensors[optim->env.tensor_count - 1];
+	count = last->offset + last->count;
 	optim_borrow(optim, 0, count, false);
 	optim_gpu_free(optim->resident);
 	optim->resident = gpu ? optim_gpu_new(gpu) : NULL;
@@ -306,8 +308,8 @@ static bool sum_split_tensors(struct optim *optim)
 	for (size_t i = 0; i < optim->piece_count; i++)
 		if (pieces[i].split && pieces[i].first == i)
 			memcpy(sums[count++], pieces[i].sums, sizeof(*sums));
-	summed = count == 0 || optim->peers.sum(optim->peers.arg, OPTIM_SPAN_TENSOR,
-						(double *)sums, count * OPTIM_SUMS);
+	summed = count == 0 || optim->peers.sum(optim->peers.arg, OPTIM_SPAN_TENSOR, (double *)sums,
+						count * OPTIM_SUMS);
 	for (size_t i = 0, next = 0; i < optim->piece_count; i++)
 		if (pieces[i].split && pieces[i].first == i)
 			memcpy(pieces[i].sums, sums[next++], sizeof(*sums));

@@ -29,4 +29,29 @@ static inline void activity_waits(struct activity *activity)
 	activity->since = clock_now();
 }
 
+/* A wait for other ranks in the middle of a step. */
+struct activity_pause {
+	struct activity *resumes; /* NULL: the rank was not computing */
+	double start;
+};
+
+/* `activity` may be NULL. */
+static inline struct activity_pause activity_pause(struct activity *activity)
+{
+	struct activity_pause pause = { activity && activity->computes ? activity : NULL,
+					clock_now() };
+
+	if (pause.resumes)
+		activity_waits(activity);
+	return pause;
+}
+
+/* Returns the length of the pause in seconds. */
+static inline double activity_resume(const struct activity_pause *pause)
+{
+	if (pause->resumes)
+		activity_computes(pause->resumes, pause->resumes->step);
+	return clock_now() - pause->start;
+}
+
 #endif

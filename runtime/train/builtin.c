@@ -31,7 +31,9 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/solver/objective.h"
 #include "runtime/train/gpu_group.h"
+#include "runtime/train/part_sums.h"
 #include "runtime/train/rank_state.h"
+#include "runtime/train/stages.h"
 
 struct builtin {
 	struct backend backend;
@@ -47,6 +49,9 @@ struct builtin {
 	struct model_peers peers; /* of layers that sum over ranks */
 	bool same_updates;	  /* the GPUs of all ranks compute bit-identical updates */
 	bool resident;		  /* the optimizer runs on the GPU */
+	struct part_sums sums;
+	struct stages *stages;	/* NULL: no pipeline */
+	bool duplicates_scores; /* another member of the stage reports them */
 };
 
 static struct builtin *builtin_of(struct backend *backend)
@@ -106,12 +111,29 @@ static int compare_gpus(struct builtin *builtin, const struct backend_peers *pee
 	return 0;
 }
 
+static void join_parts(struct builtin *builtin, const struct backend_peers *peers)
+{
+	struct optim_peers optim;
+
+	builtin->sums = (struct part_sums){ .net = peers->all,
+					    .stages = peers->stages,
+					    .members = peers->members,
+					    .activity = builtin->gpus.activity };
+	optim = part_sums_peers(&builtin->sums);
+	optim_set_peers(builtin->own.optim, &optim);
+	builtin->duplicates_scores = optim.duplicates;
+	if (builtin->stages)
+		stages_join(builtin->stages, peers);
+}
+
 static int builtin_join(struct backend *backend, const struct backend_peers *peers,
 			const struct group **summing, struct error *err)
 {
 	struct builtin *builtin = builtin_of(backend);
 	struct gpu_group *gpus = &builtin->gpus;
 
+	if (job_divides_model(builtin->job))
+		join_parts(builtin, peers);
 	if (builtin->weights &&
 	    class_weights_share(builtin->weights, peers->net, peers->world, err) < 0)
 		return -1;
@@ -195,7 +217,9 @@ static int builtin_lend(struct backend *backend, const struct sync_range *range,
 	return model_check(backend->model, err);
 }
 
-static int builtin_diverged(struct backend *backend, const struct batch *part, struct error *err)
+/* Blames `otherwise` unless a tensor or a layer is not finite. */
+static int builtin_diverged(struct backend *backend, const struct batch *part,
+			    const char *otherwise, struct error *err)
 {
 	const char *where;
 
@@ -206,20 +230,17 @@ static int builtin_diverged(struct backend *backend, const struct batch *part, s
 		err,
 		"the loss became NaN or infinite at step %zu (first seen in '%s'); try a "
 		"lower train.optimizer.lr or gradient clipping (train.clip)",
-		builtin_of(backend)->step + 1, where ? where : model_loss_name(backend->model));
+		builtin_of(backend)->step + 1, where ? where : otherwise);
 }
 
-/* Both passes of a batch, in parts if the recipe wants so: the gradients are final, and go to
- * `ready`, in the last one. */
-static int builtin_gradients(struct backend *backend, model_ready *ready, void *arg,
-			     struct backend_step *out, struct error *err)
+/* Runs both passes of each micro-batch. The gradients are final, and go to `ready`, in the last. */
+static int run_whole(struct backend *backend, model_ready *ready, void *arg,
+		     struct backend_step *out, struct error *err)
 {
 	struct model *model = backend->model;
 	struct builtin *builtin = builtin_of(backend);
 	struct batch part = { 0 };
 
-	if (place_state(builtin, err) < 0)
-		return -1;
 	while (model_micro_batch(model, builtin->batch, &part)) {
 		struct score own;
 
@@ -227,15 +248,47 @@ static int builtin_gradients(struct backend *backend, model_ready *ready, void *
 		if (model_check(model, err) < 0)
 			return -1;
 		if (!isfinite(own.loss_sum) && !backend->tolerates)
-			return builtin_diverged(backend, &part, err);
+			return builtin_diverged(backend, &part, model_loss_name(model), err);
 		model_backward(model, backend->weight, &part, backend->grad, ready, arg);
 		score_add(&out->score, &own);
 	}
-	return model_check(model, err) < 0 ? -1 : gpu_group_check(&builtin_of(backend)->gpus, err);
+	return model_check(model, err);
 }
 
-static int builtin_update(struct backend *backend, size_t done, struct backend_step *out,
-			  struct error *err)
+static int run_stages(struct backend *backend, model_ready *ready, void *arg,
+		      struct backend_step *out, struct error *err)
+{
+	struct builtin *builtin = builtin_of(backend);
+	struct stages_call call = { .weight = backend->weight,
+				    .batch = builtin->batch,
+				    .grad = backend->grad,
+				    .ready = ready,
+				    .pass_done = out->pass_done,
+				    .arg = arg,
+				    .strict = !backend->tolerates };
+	struct error why;
+
+	if (stages_run(builtin->stages, &call, out, &why) == 0)
+		return 0;
+	*err = why;
+	return why.kind == ERROR_DIVERGED ? builtin_diverged(backend, NULL, why.text, err) : -1;
+}
+
+static int builtin_gradients(struct backend *backend, model_ready *ready, void *arg,
+			     struct backend_step *out, struct error *err)
+{
+	struct builtin *builtin = builtin_of(backend);
+
+	if (place_state(builtin, err) < 0 ||
+	    (builtin->stages ? run_stages : run_whole)(backend, ready, arg, out, err) < 0)
+		return -1;
+	if (builtin->duplicates_scores)
+		out->score = (struct score){ 0 };
+	return gpu_group_check(&builtin->gpus, err);
+}
+
+static int run_optimizer(struct backend *backend, size_t done, struct backend_step *out,
+			 struct error *err)
 {
 	struct builtin *builtin = builtin_of(backend);
 	struct model *model = backend->model;
@@ -261,6 +314,37 @@ static int builtin_update(struct backend *backend, size_t done, struct backend_s
 	return 0;
 }
 
+static int builtin_update(struct backend *backend, size_t done, struct backend_step *out,
+			  struct error *err)
+{
+	struct part_sums *sums = &builtin_of(backend)->sums;
+
+	sums->waited_s = 0;
+	if (run_optimizer(backend, done, out, err) < 0)
+		return -1;
+	out->waited_s += sums->waited_s;
+	return part_sums_check(sums, err);
+}
+
+/* Gives every stage the score that stage 0 computes. Returns false on failure. */
+static bool score_on_stages(struct builtin *builtin, const float *weight, const struct batch *batch,
+			    struct score *score)
+{
+	struct stages_call call = { .weight = weight, .batch = batch };
+	struct backend_step result = { 0 };
+	struct part_sums *sums = &builtin->sums;
+	double x[2];
+
+	if (!sums->failed)
+		sums->failed = stages_run(builtin->stages, &call, &result, &sums->error) < 0;
+	x[0] = result.score.loss_sum;
+	x[1] = (double)result.score.count;
+	if (!part_sums_add(sums, sums->stages, x, 2))
+		return false;
+	*score = (struct score){ .loss_sum = x[0], .count = (size_t)x[1] };
+	return true;
+}
+
 static double builtin_rate(const struct backend *backend, size_t step)
 {
 	return optim_lr(builtin_is(backend)->own.optim, step);
@@ -277,7 +361,10 @@ static double builtin_loss(struct backend *backend, size_t step, const float *we
 		weighted = class_weights_add(builtin->weights, batch);
 		batch = &weighted;
 	}
-	model_score(backend->model, weight, batch, &score);
+	if (!builtin->stages)
+		model_score(backend->model, weight, batch, &score);
+	else if (!score_on_stages(builtin, weight, batch, &score))
+		return NAN;
 	if (score.count == 0)
 		return 0;
 	if (builtin->weights)
@@ -290,14 +377,20 @@ static int builtin_evaluate(struct backend *backend, const float *weight, struct
 			    struct error *err)
 {
 	struct builtin *builtin = builtin_of(backend);
+	int status = 0;
 
 	if (builtin->own.gpu)
 		gpu_model_keep(backend->model, weight);
-	test->score = evaluate(backend->model, weight, builtin->own.loader, test->first,
-			       test->count, test->classes);
+	if (builtin->stages)
+		status = stages_evaluate(builtin->stages, weight, test, err);
+	else
+		test->score = evaluate(backend->model, weight, builtin->own.loader, test->first,
+				       test->count, test->classes);
+	if (builtin->duplicates_scores)
+		test->score = (struct score){ 0 };
 	if (builtin->own.gpu)
 		gpu_model_keep(backend->model, backend->weight);
-	if (file_watch_check_mapped(builtin->inputs, err) < 0)
+	if (status < 0 || file_watch_check_mapped(builtin->inputs, err) < 0)
 		return -1;
 	return model_check(backend->model, err);
 }
@@ -311,6 +404,7 @@ static void builtin_free(struct backend *backend)
 {
 	struct builtin *builtin = builtin_of(backend);
 
+	stages_free(builtin->stages);
 	objective_free(backend->objective);
 	class_weights_free(builtin->weights);
 	gpu_group_release(&builtin->gpus); /* before its GPU */
@@ -396,7 +490,9 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	builtin->ranks_here = env->ranks_here;
 	builtin->gpus.activity = env->activity;
 	builtin->backend.ops = &builtin_ops;
+	builtin->backend.in_passes = env->position.count[AXIS_STAGE] > 1;
 	if (rank_state_build(own, env, err) < 0 ||
+	    (builtin->backend.in_passes && stages_new(&builtin->stages, env, own, err) < 0) ||
 	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0) {
 		builtin_free(&builtin->backend);
 		return -1;

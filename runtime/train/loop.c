@@ -54,10 +54,18 @@ static void gradient_ready(void *arg, size_t offset, size_t count)
 	struct loop *loop = step->loop;
 
 	fault_gradient(&loop->fault, step->index, offset, loop->backend->grad + offset, count);
-	if (offset == 0)
-		straggler_delay(loop, step->index, step->start);
+	if (offset == 0 && !loop->backend->in_passes)
+		straggler_delay(loop, step->index, step->start, 1);
 	sync_loss_scale(loop->sync, loop->backend->gradient_scale);
 	sync_ready(loop->sync, offset, count);
+}
+
+static void pass_done(void *arg, double start, double fraction)
+{
+	struct step *step = arg;
+
+	if (fraction > 0)
+		straggler_delay(step->loop, step->index, start, fraction);
 }
 
 /* Asks the orchestrator to end the run, and waits until the ranks have agreed on a last step. */
@@ -79,6 +87,7 @@ static int forward_backward(struct loop *loop, struct step *step, struct error *
 	int status;
 
 	step->start = clock_now();
+	step->result.pass_done = pass_done;
 	sync_step(loop->sync, step->index, backend->weight, backend->grad);
 	recovery_unlock(loop);
 	status = backend->ops->gradients(backend, gradient_ready, step, &step->result, err);
@@ -140,6 +149,8 @@ static int update_weights(struct loop *loop, struct step *step, struct error *er
 	if (backend->ops->update(backend, step->progress, &step->result, err) < 0)
 		return -1;
 	metrics_compute(&loop->metrics);
+	if (step->result.waited_s > 0)
+		loop->metrics.other_comm_s = loop->metrics.other_exposed_s = step->result.waited_s;
 	loop->recovery.completed = step->progress + 1;
 	return 0;
 }
@@ -212,7 +223,7 @@ static int solver_step(struct loop *loop, size_t index, struct error *err)
 				      index + 1);
 	memcpy(backend->weight, next, bytes);
 	loop->recovery.completed = index + 1;
-	straggler_delay(loop, index, clock_now() - (objective->busy_s - busy_s));
+	straggler_delay(loop, index, clock_now() - (objective->busy_s - busy_s), 1);
 	metrics_compute(&loop->metrics);
 	activity_waits(loop->activity);
 	metrics_step(&loop->metrics, index + 1, &score, 0, 0);

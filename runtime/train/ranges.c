@@ -35,7 +35,7 @@ static int range_gradient(void *arg, size_t step, size_t first, size_t count, st
 	*score = result.score;
 	loop->fault.load = loop->fault.share * loop->world.count;
 	fault_gradient(&loop->fault, step, 0, backend->grad, model_count(backend->model));
-	straggler_delay(loop, step, start);
+	straggler_delay(loop, step, start, 1);
 	metrics_compute(&loop->metrics);
 	activity_waits(loop->activity);
 	return 0;

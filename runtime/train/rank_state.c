@@ -181,6 +181,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 	if (job->params.share == SHARE_MEASURED || (job_adapts(job) && job_changes_shares(job)))
 		shard_reserve(out->shard, job_rank_batch(job, env->world));
 	model.pool = out->pool = build_threads(env);
+	model.part = job_model_part(job, &env->position);
 	job_set_batch(job, shard_most(out->shard), &model);
 	if (place_model(out, env, &model, err) < 0 ||
 	    job_solver_check_model(job, out->model, err) < 0)

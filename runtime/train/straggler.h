@@ -6,8 +6,8 @@
 
 struct loop;
 
-/* Sleeps until the step that started at `start` (clock_now) has lasted long enough. Returns early
- * if the rank has to stop or a peer is lost. */
-void straggler_delay(struct loop *loop, size_t step, double start);
+/* Sleeps until the fraction of a step that started at `start` (clock_now) has lasted long enough.
+ * Returns early if the rank has to stop or a peer is lost. */
+void straggler_delay(struct loop *loop, size_t step, double start, double fraction);
 
 #endif
