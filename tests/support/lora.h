@@ -14,6 +14,7 @@
 #include "runtime/model/gpu_base.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/presets/gpt2_weights.h"
+#include "runtime/model/stage.h"
 #include "tests/support/part.h"
 
 enum { BATCH = 3, POSITIONS = 19, WORDS = 37, TOKENS = BATCH * POSITIONS, RANK = 3, ALPHA = 5 };
@@ -26,6 +27,8 @@ struct trial {
 	const char *const *model; /* a preset, followed by its options; NULL: a small GPT */
 	struct gpu *gpu;
 	size_t panel_bytes; /* 0: the default */
+	struct model_part part;
+	bool masked, forward_only;
 };
 
 struct bench {
@@ -70,11 +73,11 @@ static inline void store(unsigned char *to, const struct safetensor *entry, cons
 static inline void make_base(struct bench *b, const struct trial *trial)
 {
 	size_t count, total = 1, at = trial->transposed;
-	const struct tensor *tensors = base_tensors(b->model, &count);
+	const struct tensor *tensors = base_tensors(model_whole(b->model), &count);
 	const char *type = trial->type ? trial->type : "BF16";
 
 	for (size_t i = 0; i < count; i++)
-		total += tensors[i].count;
+		total += shape_count(tensor_whole(&tensors[i]));
 	b->bytes = xcalloc(total, sizeof(float));
 	for (size_t i = 0; i < count; i++) {
 		struct safetensor entry = {
@@ -85,7 +88,7 @@ static inline void make_base(struct bench *b, const struct trial *trial)
 		};
 		size_t size;
 
-		memcpy(entry.dim, tensors[i].shape.dim, sizeof(entry.dim));
+		memcpy(entry.dim, tensor_whole(&tensors[i])->dim, sizeof(entry.dim));
 		size = safetensors_add(&b->file, &entry, type);
 		store(b->bytes + at, &b->file.entries[i], type);
 		at += size;
@@ -102,6 +105,9 @@ static inline int bench_build(struct bench *b, const struct trial *trial, struct
 				 .classes = WORDS,
 				 .labels = POSITIONS,
 				 .vocabulary = WORDS,
+				 .masked = trial->masked,
+				 .forward_only = trial->forward_only,
+				 .part = trial->part,
 				 .max_batch = trial->micro_batch ? trial->micro_batch : BATCH,
 				 .in_parts = trial->micro_batch > 0,
 				 .recompute = trial->recompute ? MODEL_RECOMPUTE_YES
