@@ -10,6 +10,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "runtime/job/job_base.h"
+#include "runtime/job/job_memory.h"
 #include "runtime/model/model.h"
 
 enum { TEXT = 32 };
@@ -135,7 +136,7 @@ static void layers_print_table(const struct model *model)
 void layers_print(const struct job_load *load, const struct model *model, size_t ranks)
 {
 	const struct job *job = &load->job;
-	struct job_memory memory = job_memory(job, model);
+	struct job_memory memory = job_memory(job, model, &(struct memory_env){ 0 });
 	size_t samples = job_rank_batch(job, ranks), part = job_part_batch(job, samples);
 	char text[6][TEXT], parts[2 * TEXT] = "";
 
@@ -189,7 +190,7 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 {
 	const struct job *job = &load->job;
 	struct json *json = json_object_new(), *rows = json_array_new();
-	struct job_memory memory = job_memory(job, model);
+	struct job_memory memory = job_memory(job, model, &(struct memory_env){ 0 });
 	struct model_row row;
 
 	for (size_t i = 0; model_row(model, i, &row); i++)

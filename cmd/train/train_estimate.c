@@ -15,6 +15,7 @@
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
+#include "runtime/job/job_memory.h"
 #include "runtime/job/job_private.h"
 
 #define FAST_FLOPS    200e9 /* of a CPU, for a lower bound of the compute time */
@@ -62,7 +63,7 @@ static bool has_memory(const struct train *train, size_t ranks)
 
 	if (!model)
 		return true;
-	memory = job_memory(&train->load->job, model);
+	memory = job_memory(&train->load->job, model, &(struct memory_env){ 0 });
 	frozen = job_base_bytes(&train->load->job, model);
 	model_free(model);
 	for (size_t i = 0; i < train->hosts.count; i++)

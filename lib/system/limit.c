@@ -144,11 +144,24 @@ static void apply_all(const struct hierarchy *kinds, size_t count, apply *to, vo
 	buf_release(&groups);
 }
 
+static uint64_t process_limit(void)
+{
+	static const int resources[] = { RLIMIT_AS, RLIMIT_DATA };
+	uint64_t least = UINT64_MAX;
+	struct rlimit limit;
+
+	for (size_t i = 0; i < ARRAY_SIZE(resources); i++)
+		if (getrlimit(resources[i], &limit) == 0 && limit.rlim_cur < least)
+			least = limit.rlim_cur;
+	return least;
+}
+
 struct limit_memory limit_memory(void)
 {
 	struct limit_memory memory = {
 		.bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE),
 		.available_bytes = file_number("/proc/meminfo", "MemAvailable:"),
+		.process_bytes = process_limit(),
 	};
 
 	memory.available_bytes =

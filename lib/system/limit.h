@@ -13,6 +13,7 @@ int limit_descriptors(size_t wanted, const char *what, struct error *err);
 /* Memory limit of all processes in our cgroup, and its unused part. */
 struct limit_memory {
 	uint64_t bytes, available_bytes;
+	uint64_t process_bytes; /* resource limit of each process; UINT64_MAX: none */
 };
 struct limit_memory limit_memory(void);
 /* Returns the path of the file that counts OOM kills, under LIMIT_KILLS_KEY, in our cgroup or else

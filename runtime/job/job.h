@@ -211,11 +211,6 @@ size_t job_rank_batch(const struct job *job, size_t ranks);
 size_t job_part_batch(const struct job *job, size_t samples);
 /* Sets the batch size per pass in *env, for at most `samples` per rank and step. */
 void job_set_batch(const struct job *job, size_t samples, struct model_env *env);
-/* Memory use of one rank in bytes, excluding the data. */
-struct job_memory {
-	double weights, gradient, slots, arena;
-};
-struct job_memory job_memory(const struct job *job, const struct model *model);
 
 /* Drops the options that only affect the initial weights, when resuming from a checkpoint. */
 void job_begun(struct job *job);

@@ -1,4 +1,4 @@
-/* The batch of one rank, and the memory that it needs. */
+/* The batch of one rank. */
 #include "lib/plan/choice_search.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
@@ -29,20 +29,4 @@ void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
 		env->part.in_flight =
 			stages_in_flight(env->part.stage, env->part.stages,
 					 stages_micro_batches(samples, env->max_batch));
-}
-
-struct job_memory job_memory(const struct job *job, const struct model *model)
-{
-	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
-	size_t count;
-	const struct tensor *tensors = model_tensors(model, &count);
-	double block = (double)model_count(model) * sizeof(float);
-	struct job_memory memory = { .weights = block,
-				     .gradient = block,
-				     .arena = (double)model_arena_bytes(model) };
-
-	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
-		memory.slots += block;
-	memory.slots += (double)optim_scratch(optimizer, tensors, count) * sizeof(float);
-	return memory;
 }

@@ -1,5 +1,6 @@
 /* Builds a job's model on the device that train.device selects, after testing that device. */
 #include "runtime/job/job_device.h"
+#include "runtime/job/job_memory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -110,7 +111,10 @@ static int check_room(const struct attempt *attempt, struct error *err)
 
 	if (attempt->env->forward_only)
 		return 0;
-	if (gpu_alloc(gpu, &room, (size_t)job_memory(attempt->job, attempt->plan).slots, err) < 0)
+	if (gpu_alloc(gpu, &room,
+		      (size_t)job_memory(attempt->job, attempt->plan, &(struct memory_env){ 0 })
+			      .slots,
+		      err) < 0)
 		return -1;
 	gpu_free(gpu, room);
 	return 0;

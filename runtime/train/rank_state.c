@@ -21,6 +21,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_device.h"
+#include "runtime/job/job_memory.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
 #include "runtime/job/share_rule.h"
@@ -55,7 +56,7 @@ static int check_memory(const struct job *job, const struct model_env *env, stru
 	plan.gpu = NULL;
 	if (job_model_new(&model, job, &plan, err) < 0)
 		return -1;
-	memory = job_memory(job, model);
+	memory = job_memory(job, model, &(struct memory_env){ 0 });
 	bytes = memory.weights + memory.gradient + memory.slots +
 		(env->gpu ? 0 : memory.arena + job_base_bytes(job, model));
 	model_free(model);

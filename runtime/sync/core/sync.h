@@ -134,6 +134,19 @@ enum sync_payload {
 	SYNC_PAYLOAD_RAW_GRADIENTS
 };
 
+/* The inputs of a strategy's memory use. */
+struct sync_sizes {
+	size_t count, ranks, slots; /* parameters, ranks, and arrays of optimizer state */
+	bool lossy;		    /* some tensor is compressed */
+	bool velocity;		    /* sync_env.velocity is set */
+};
+
+/* Memory of the rank that needs most, in copies of the weights. */
+struct sync_memory {
+	double arrays;	 /* allocated until fini */
+	double messages; /* in flight at the peak */
+};
+
 /* Callbacks that run before training, on the strategy's options alone. All are optional. */
 struct sync_planning {
 	/* Appends a warning and a remedy if the options do not suit these conditions. */
@@ -191,6 +204,10 @@ struct sync_strategy {
 	bool changes_slots; /* it accesses sync_env.slots */
 	bool uses_head;	    /* it requires sync_env.head */
 	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
+	/* Arrays of the size of the weights that it always allocates, and optionally what depends
+	 * on the options and the run. */
+	unsigned copies;
+	struct sync_memory (*memory)(const void *params, const struct sync_sizes *sizes);
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
 	const struct solver *solver;	/* replaces the hooks of a step; see solver/solver.h */
