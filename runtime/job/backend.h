@@ -98,6 +98,8 @@ struct backend_ops {
 	/* Runs the optimizer. `done` is the position in the learning rate schedule. */
 	int (*update)(struct backend *backend, size_t done, struct backend_step *out,
 		      struct error *err);
+	/* Required with `drifts`. Collective, after the strategy has synchronised the weights. */
+	int (*reconcile)(struct backend *backend, struct error *err);
 	double (*rate)(const struct backend *backend, size_t step); /* the learning rate */
 	/* Returns the mean loss of `weight` on this rank's samples for a step, without training.
 	 * Returns NAN on failure; the next operation reports the error. */
@@ -169,6 +171,7 @@ struct backend {
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */
 	bool plain_sgd;	    /* a script's optimizer is SGD, with or without momentum */
 	bool compares;	/* set by join: only faulty hardware can make the ranks' weights differ */
+	bool drifts;	/* set by join: ranks that share weights may update them differently */
 	bool in_passes; /* a step consists of passes that alternate with those of other ranks */
 	bool tolerates; /* input: allow non-finite losses, for fault injection */
 	bool continues; /* input to update: the next step follows immediately */

@@ -9,6 +9,7 @@
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
+#include "runtime/model/layer.h"
 
 enum { MOST_PARTS = 1024 };
 
@@ -88,6 +89,23 @@ static void check_strategy(const struct job *job, const struct settings *resolve
 			     "sync.only: cannot be used with %s", job_dividing_key(job));
 }
 
+static void check_tensor(const struct job *job, const struct settings *resolved,
+			 struct problems *problems)
+{
+	const struct setting *tensor = settings_find(resolved, "parallel.tensor");
+
+	if (!job->model.entry || job->layers.count || !PART_AS(&job->model, struct preset)->splits)
+		problems_add(
+			problems, tensor->value_location,
+			"parallel.tensor: only the built-in models gpt and llama can be split; "
+			"remove the key to give each rank the whole model");
+	if (job->optimizer.entry && PART_AS(&job->optimizer, struct optimizer)->update_matrix)
+		problems_add(problems, tensor->value_location,
+			     "parallel.tensor: the optimizer '%s' needs whole matrices; use adamw, "
+			     "or parallel.stages",
+			     job->optimizer.entry->name);
+}
+
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
@@ -98,6 +116,8 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 		return;
 	if (job_divides_model(job) && job->sync.entry)
 		check_strategy(job, resolved, problems);
+	if (parallel->tensor > 1)
+		check_tensor(job, resolved, problems);
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",

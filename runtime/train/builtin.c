@@ -31,6 +31,7 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/solver/objective.h"
 #include "runtime/train/gpu_group.h"
+#include "runtime/train/members.h"
 #include "runtime/train/part_sums.h"
 #include "runtime/train/rank_state.h"
 #include "runtime/train/stages.h"
@@ -50,6 +51,7 @@ struct builtin {
 	bool same_updates;	  /* the GPUs of all ranks compute bit-identical updates */
 	bool resident;		  /* the optimizer runs on the GPU */
 	struct part_sums sums;
+	struct members members;
 	struct stages *stages;	/* NULL: no pipeline */
 	bool duplicates_scores; /* another member of the stage reports them */
 };
@@ -134,6 +136,9 @@ static int builtin_join(struct backend *backend, const struct backend_peers *pee
 
 	if (job_divides_model(builtin->job))
 		join_parts(builtin, peers);
+	if (builtin->job->parallel.tensor > 1 &&
+	    members_join(&builtin->members, backend, builtin->job, builtin->own.gpu, err) < 0)
+		return -1;
 	if (builtin->weights &&
 	    class_weights_share(builtin->weights, peers->net, peers->world, err) < 0)
 		return -1;
@@ -223,7 +228,7 @@ static int builtin_diverged(struct backend *backend, const struct batch *part,
 {
 	const char *where;
 
-	if (backend_fetch(backend, err) < 0)
+	if (part_sums_check(&builtin_of(backend)->sums, err) < 0 || backend_fetch(backend, err) < 0)
 		return -1;
 	where = model_nonfinite(backend->model, backend->weight, part);
 	return error_diverged(
@@ -279,8 +284,10 @@ static int builtin_gradients(struct backend *backend, model_ready *ready, void *
 {
 	struct builtin *builtin = builtin_of(backend);
 
+	builtin->sums.waited_s = 0;
 	if (place_state(builtin, err) < 0 ||
-	    (builtin->stages ? run_stages : run_whole)(backend, ready, arg, out, err) < 0)
+	    (builtin->stages ? run_stages : run_whole)(backend, ready, arg, out, err) < 0 ||
+	    part_sums_check(&builtin->sums, err) < 0)
 		return -1;
 	if (builtin->duplicates_scores)
 		out->score = (struct score){ 0 };
@@ -319,11 +326,15 @@ static int builtin_update(struct backend *backend, size_t done, struct backend_s
 {
 	struct part_sums *sums = &builtin_of(backend)->sums;
 
-	sums->waited_s = 0;
 	if (run_optimizer(backend, done, out, err) < 0)
 		return -1;
 	out->waited_s += sums->waited_s;
 	return part_sums_check(sums, err);
+}
+
+static int builtin_reconcile(struct backend *backend, struct error *err)
+{
+	return members_reconcile(&builtin_of(backend)->members, backend, err);
 }
 
 /* Gives every stage the score that stage 0 computes. Returns false on failure. */
@@ -390,7 +401,8 @@ static int builtin_evaluate(struct backend *backend, const float *weight, struct
 		test->score = (struct score){ 0 };
 	if (builtin->own.gpu)
 		gpu_model_keep(backend->model, backend->weight);
-	if (status < 0 || file_watch_check_mapped(builtin->inputs, err) < 0)
+	if (status < 0 || part_sums_check(&builtin->sums, err) < 0 ||
+	    file_watch_check_mapped(builtin->inputs, err) < 0)
 		return -1;
 	return model_check(backend->model, err);
 }
@@ -419,6 +431,7 @@ static const struct backend_ops builtin_ops = {
 	.load = builtin_load,
 	.gradients = builtin_gradients,
 	.update = builtin_update,
+	.reconcile = builtin_reconcile,
 	.rate = builtin_rate,
 	.loss = builtin_loss,
 	.evaluate = builtin_evaluate,
@@ -489,6 +502,7 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	builtin->inputs = env->inputs;
 	builtin->ranks_here = env->ranks_here;
 	builtin->gpus.activity = env->activity;
+	builtin->members = (struct members){ env->warn, env->warn_arg, .sums = &builtin->sums };
 	builtin->backend.ops = &builtin_ops;
 	builtin->backend.in_passes = env->position.count[AXIS_STAGE] > 1;
 	if (rank_state_build(own, env, err) < 0 ||

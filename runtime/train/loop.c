@@ -168,6 +168,18 @@ static int begin_average(struct loop *loop, size_t step, struct error *err)
 	return 0;
 }
 
+static int reconcile_weights(struct loop *loop, struct error *err)
+{
+	struct metrics *metrics = &loop->metrics;
+	struct activity_pause pause = activity_pause(loop->activity);
+	int status = loop->backend->ops->reconcile(loop->backend, err);
+	double waited_s = activity_resume(&pause);
+
+	metrics->other_comm_s = metrics->other_exposed_s += waited_s;
+	metrics->compute_s += waited_s; /* metrics_step subtracts it */
+	return status;
+}
+
 static int synchronise_weights(struct loop *loop, struct step *step, struct error *err)
 {
 	if (begin_average(loop, step->index, err) < 0 ||
@@ -175,7 +187,7 @@ static int synchronise_weights(struct loop *loop, struct step *step, struct erro
 		return -1;
 	disturb_average(loop, step->index);
 	recovery_end_average(loop);
-	return 0;
+	return loop->backend->drifts ? reconcile_weights(loop, err) : 0;
 }
 
 static int loop_start(struct loop *loop, struct error *err)
