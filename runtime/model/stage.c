@@ -79,13 +79,12 @@ void stage_back(struct model *model, const struct stage_call *call, const float 
 {
 	const struct batch *batch = call->batch;
 	size_t bytes = boundary_bytes(model, batch);
-	bool trains = batch->training && call->grad;
-	float none, *grad = model->count ? call->grad : &none; /* NULL would skip din too */
+	float *grad = batch->training ? call->grad : NULL;
 
 	assert(model->env.part.stage == 0);
 	copy_in(model, received_node(model)->out, in, bytes);
-	model_forward_training(model, call->weight, batch, trains ? grad : NULL, score);
-	if (!trains)
+	model_forward_training(model, call->weight, batch, grad, score);
+	if (!grad)
 		return;
 	model_backward(model, call->weight, batch, grad, call->ready, call->arg);
 	copy_out(model, din, received_node(model)->gradient,

@@ -70,7 +70,7 @@ static inline struct stage_call call_of(struct chain *c, size_t stage, size_t m,
 	return (struct stage_call){ .weight = c->stage[stage].weight,
 				    .batch = batch,
 				    .slot = m % IN_FLIGHT,
-				    .grad = c->stage[stage].count ? c->stage[stage].grad : NULL,
+				    .grad = c->stage[stage].grad,
 				    .ready = count_ready,
 				    .arg = &c->left[stage] };
 }
