@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/checkpoint/selection.h"
 
 /* Finds the array that starts at the position; arrays nearly always are in order. */
 static void stream_next(struct safetensors_stream *stream)
@@ -19,6 +20,23 @@ static void stream_next(struct safetensors_stream *stream)
 	stream->current = i;
 }
 
+/* Replaces the file's arrays by the items, which are empty unless the file has them. */
+static void stream_select(struct safetensors_stream *stream)
+{
+	struct safetensors items = { 0 };
+
+	stream->data = 0;
+	for (size_t i = 0; i < stream->selection->count; i++) {
+		const struct selection_item *item = &stream->selection->items[i];
+		struct safetensor array = { .name = item->name, .rank = 1, .start = stream->data };
+
+		array.dim[0] = selection_find(&stream->file, item) ? item->count : 0;
+		stream->data += safetensors_add(&items, &array, "F32");
+	}
+	safetensors_release(&stream->file);
+	stream->file = items;
+}
+
 static int stream_begin(struct safetensors_stream *stream, struct error *err)
 {
 	const struct buf *rest = &stream->rest;
@@ -30,10 +48,15 @@ static int stream_begin(struct safetensors_stream *stream, struct error *err)
 		return -1;
 	stream->begun = true;
 	stream->data = stream->size - header;
-	stream->to = xcalloc(stream->file.count, sizeof(*stream->to));
+	stream->to = xcalloc(stream->selection ? stream->selection->count : stream->file.count,
+			     sizeof(*stream->to));
 	buf_consume(&stream->rest, header);
+	if (stream->place(stream->arg, &stream->file, stream->to, err) < 0)
+		return -1;
+	if (stream->selection)
+		stream_select(stream);
 	stream_next(stream);
-	return stream->place(stream->arg, &stream->file, stream->to, err);
+	return 0;
 }
 
 /* Puts whole numbers of the current array in place; returns the bytes used. */

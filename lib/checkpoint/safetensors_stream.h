@@ -9,8 +9,10 @@
 #include "lib/base/buf.h"
 #include "lib/checkpoint/safetensors.h"
 
+struct selection;
+
 /* Called once the header is complete. Sets to[i] to the destination of tensor i, or leaves it NULL
- * to skip the tensor. */
+ * to skip the tensor. With a selection, i is the index of an item. */
 typedef int safetensors_place(void *arg, const struct safetensors *file, float **to,
 			      struct error *err);
 
@@ -19,6 +21,7 @@ struct safetensors_stream {
 	size_t size; /* of the whole file */
 	safetensors_place *place;
 	void *arg;
+	const struct selection *selection; /* the stream is an excerpt (excerpt.h); may be NULL */
 
 	struct buf rest; /* unconsumed bytes of the header or of an element */
 	struct safetensors file;

@@ -197,6 +197,7 @@ static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, str
 
 	if (!rescue_combine(&fetch->model, NULL, 1 / (float)count))
 		return error_set(err, "the weights contain NaN or infinity");
+	collect->ranks = 0;
 	collect->likeness.samples = donor->samples;
 	collect->likeness.steps_per_epoch = donor->steps_per_epoch;
 	heartbeat_away(fetch->heartbeat); /* the disk may be slow */

@@ -9,19 +9,17 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
-#include "lib/checkpoint/residuals.h"
-#include "lib/checkpoint/safetensors.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/collect.h"
 #include "lib/system/file.h"
-
-static const char *const residuals[] = { CHECKPOINT_RESIDUALS };
 
 enum {
 	QUEUED_BYTES = 1 << 20,
@@ -36,6 +34,7 @@ struct course {
 	uint32_t rank;
 	enum kind kind;
 	uint64_t offset;
+	struct excerpt *excerpt; /* NULL unless one is being sent */
 };
 
 struct restore {
@@ -45,17 +44,20 @@ struct restore {
 	struct manifest newest;
 };
 
-static int restore_read_file(const struct restore *restore, const char *name, struct buf *bytes,
-			     struct error *err)
+static struct restore_rank rank_of(const struct restore *restore, uint32_t rank)
 {
-	char *path = path_join(restore->env.dir, name);
-	int status;
+	return restore->env.ranks ? restore->env.ranks[rank]
+				  : (struct restore_rank){ .replica = rank };
+}
 
-	heartbeat_away(restore->env.heartbeat);
-	status = file_read(bytes, path, SIZE_MAX / 2, err);
-	heartbeat_back(restore->env.heartbeat);
-	free(path);
-	return status;
+/* Returns NULL if the rank needs the whole file, or none of it. */
+static const struct json *selection_of(const struct restore *restore, uint32_t rank, enum kind kind)
+{
+	static const char *const keys[KINDS] = {
+		[MODEL] = "model", [OPTIMIZER] = "optimizer", [OWN] = "own", [SUMS] = "own"
+	};
+
+	return keys[kind] ? json_get(rank_of(restore, rank).selection, keys[kind]) : NULL;
 }
 
 /* Private tensors belong to a slot of a host, whatever its rank is now. */
@@ -83,104 +85,57 @@ static const struct manifest_file *find_file(const struct restore *restore, uint
 					      [OPTIMIZER] = "optimizer.safetensors",
 					      [SCRIPT] = "script.pt" };
 	const struct manifest *manifest = restore->env.manifest;
+	uint32_t replica = rank_of(restore, rank).replica;
 	char name[64];
 
 	if (restore->newest_dir)
 		return NULL;
 	if (kind <= SCRIPT)
-		return rank == 0 ? manifest_find(manifest, common[kind]) : NULL;
-	snprintf(name, sizeof(name), "rank-%u.%s", rank, kind == OWN ? "safetensors" : "pt");
+		return replica == 0 || selection_of(restore, rank, kind)
+			       ? manifest_find(manifest, common[kind])
+			       : NULL;
+	snprintf(name, sizeof(name), "rank-%u.%s", replica, kind == OWN ? "safetensors" : "pt");
 	return manifest->world == restore->env.world ? manifest_find(manifest, name) : NULL;
 }
 
-/* Sums of the arrays in `residuals`, in that order; x is NULL if there was none. */
-struct sums {
-	struct safetensor arrays[ARRAY_SIZE(residuals)];
-	float *x[ARRAY_SIZE(residuals)];
-};
-
-static int add_array(struct sums *sums, size_t i, const struct safetensor *array, struct error *err)
-{
-	struct safetensor *sum = &sums->arrays[i];
-	float *more;
-
-	if (!sums->x[i]) {
-		sums->x[i] = xcalloc(array->count, sizeof(float));
-		*sum = *array;
-		sum->name = (char *)(uintptr_t)residuals[i];
-		sum->x = sums->x[i];
-	}
-	if (array->count != sum->count)
-		return error_set(err,
-				 "array '%s' has %zu elements in this file, but %zu in the "
-				 "checkpoint's other files",
-				 residuals[i], array->count, sum->count);
-	more = xmalloc(array->count * sizeof(*more));
-	safetensor_floats(array, more);
-	for (size_t k = 0; k < array->count; k++)
-		sums->x[i][k] += more[k];
-	free(more);
-	return 0;
-}
-
-static int restore_add_rank(const struct restore *restore, struct sums *sums, const char *name,
-			    struct error *err)
-{
-	struct safetensors file = { 0 };
-	struct buf bytes = { 0 };
-	int status = restore_read_file(restore, name, &bytes, err);
-
-	if (status == 0)
-		status = safetensors_read(&file, bytes.data, bytes.length, err);
-	for (size_t i = 0; i < ARRAY_SIZE(residuals) && status == 0; i++) {
-		const struct safetensor *array = safetensors_find(&file, residuals[i]);
-
-		if (array)
-			status = add_array(sums, i, array, err);
-	}
-	safetensors_release(&file);
-	buf_release(&bytes);
-	return status < 0 ? error_prefix(err, "checkpoint file '%s'", name) : 0;
-}
-
-static void send_sums(const struct restore *restore, struct channel *channel, uint32_t rank,
-		      const struct sums *sums)
-{
-	struct safetensor arrays[ARRAY_SIZE(residuals)];
-	struct buf bytes = { 0 };
-	size_t count = 0;
-
-	for (size_t i = 0; i < ARRAY_SIZE(residuals); i++)
-		if (sums->x[i])
-			arrays[count++] = sums->arrays[i];
-	if (count == 0)
-		return;
-	safetensors_header(&bytes, arrays, count, NULL);
-	for (size_t i = 0; i < count; i++)
-		buf_add(&bytes, arrays[i].x, arrays[i].count * sizeof(float));
-	control_put_file(&channel->out, rank, restore->env.manifest->step, "residuals.safetensors",
-			 bytes.data, bytes.length);
-	buf_release(&bytes);
-}
-
-/* Sends a rank its share of the residuals of the former ranks. */
-static int restore_hand_over(const struct restore *restore, struct channel *channel, uint32_t rank,
-			     struct error *err)
+/* Opens the rank's share of the residuals of the former replicas. */
+static struct excerpt *open_sums(const struct restore *restore, uint32_t rank, struct error *err)
 {
 	const struct manifest *manifest = restore->env.manifest;
-	struct sums sums = { 0 };
-	int status = 0;
-	char name[64];
+	struct excerpt *excerpt;
+	char **paths = NULL, name[64];
+	size_t count = 0;
 
-	for (uint32_t old = rank; old < manifest->world && status == 0; old += restore->env.world) {
+	for (uint32_t old = rank_of(restore, rank).replica; old < manifest->world;
+	     old += restore->env.world) {
 		snprintf(name, sizeof(name), "rank-%u.safetensors", old);
-		if (manifest_find(manifest, name))
-			status = restore_add_rank(restore, &sums, name, err);
+		if (!manifest_find(manifest, name))
+			continue;
+		paths = xgrow(paths, count, sizeof(*paths));
+		paths[count++] = path_join(restore->env.dir, name);
 	}
-	if (status == 0)
-		send_sums(restore, channel, rank, &sums);
-	for (size_t i = 0; i < ARRAY_SIZE(residuals); i++)
-		free(sums.x[i]);
+	excerpt = excerpt_open_sums(paths, count, selection_of(restore, rank, SUMS), err);
+	while (count > 0)
+		free(paths[--count]);
+	free(paths);
+	return excerpt;
+}
+
+/* Reads the next bytes of an excerpt of `file`, or of the sums if that is NULL. */
+static int read_excerpt(const struct restore *restore, struct course *course,
+			const struct manifest_file *file, struct buf *out, struct error *err)
+{
+	char *path = file ? path_join(restore->env.dir, file->name) : NULL;
+	const struct json *selection = selection_of(restore, course->rank, course->kind);
+	int status;
+
+	heartbeat_away(restore->env.heartbeat);
+	if (!course->excerpt)
+		course->excerpt = file ? excerpt_open(path, selection, err)
+				       : open_sums(restore, course->rank, err);
+	status = course->excerpt ? excerpt_read(course->excerpt, PIECE_BYTES, out, err) : -1;
+	heartbeat_back(restore->env.heartbeat);
+	free(path);
 	return status;
 }
 
@@ -210,16 +165,22 @@ static int read_piece(const struct restore *restore, const struct manifest_file 
 	return out->length < wanted ? -1 : 0;
 }
 
-/* Queues the next bytes of the course's file, and moves behind them. */
+/* Queues the next bytes of a file, or of the sums if it is NULL. Returns 1 if there were any. */
 static int send_piece(const struct restore *restore, struct channel *channel, struct course *course,
 		      const struct manifest_file *file, struct error *err)
 {
+	char sums[] = "residuals.safetensors";
 	struct control_chunk chunk = { .step = restore->env.manifest->step,
-				       .name = file->name,
-				       .size = file->bytes };
+				       .name = file ? file->name : sums };
 	struct buf piece = { 0 };
-	int status = read_piece(restore, file, course->offset, &piece, err);
+	int status = 0;
 
+	if (!file || selection_of(restore, course->rank, course->kind))
+		status = read_excerpt(restore, course, file, &piece, err);
+	else if (course->offset < file->bytes)
+		status = read_piece(restore, file, course->offset, &piece, err);
+	if (status == 0)
+		chunk.size = file ? file->bytes : excerpt_file_size(course->excerpt);
 	for (size_t done = 0; status == 0 && done < piece.length; done += chunk.length) {
 		chunk.offset = course->offset + done;
 		chunk.bytes = piece.data + done;
@@ -230,31 +191,31 @@ static int send_piece(const struct restore *restore, struct channel *channel, st
 	}
 	course->offset += piece.length;
 	buf_release(&piece);
-	return status;
+	return status < 0 ? -1 : chunk.length > 0;
 }
 
 /* Returns 1 at the end of the course, 0 after a piece. */
 static int advance(const struct restore *restore, struct channel *channel, struct course *course,
 		   struct error *err)
 {
-	const struct manifest_file *file;
+	const struct manifest_file *file = NULL;
+	bool sums = course->kind == SUMS && !restore->newest_dir &&
+		    restore->env.manifest->world != restore->env.world;
+	int sent;
 
 	if (course->rank == channel->first_rank + channel->ranks)
 		return 1;
-	if (course->kind == SUMS) {
-		uint32_t rank = course->rank++;
-
-		course->kind = MODEL;
-		return restore->newest_dir || restore->env.manifest->world == restore->env.world
-			       ? 0
-			       : restore_hand_over(restore, channel, rank, err);
-	}
-	file = course->kind == PRIVATE ? find_private(restore, channel, course->rank)
-				       : find_file(restore, course->rank, course->kind);
-	if (file && course->offset < file->bytes)
-		return send_piece(restore, channel, course, file, err);
-	course->kind++;
-	course->offset = 0;
+	if (course->kind == PRIVATE)
+		file = find_private(restore, channel, course->rank);
+	else if (course->kind != SUMS)
+		file = find_file(restore, course->rank, course->kind);
+	sent = file || sums ? send_piece(restore, channel, course, file, err) : 0;
+	if (sent != 0)
+		return sent < 0 ? -1 : 0;
+	excerpt_free(course->excerpt);
+	*course = course->kind == SUMS
+			  ? (struct course){ .rank = course->rank + 1 }
+			  : (struct course){ .rank = course->rank, .kind = course->kind + 1 };
 	return 0;
 }
 
@@ -306,6 +267,8 @@ void restore_free(struct restore *restore)
 {
 	if (!restore)
 		return;
+	for (size_t i = 0; i < restore->env.count; i++)
+		excerpt_free(restore->courses[i].excerpt);
 	manifest_release(&restore->newest);
 	free(restore->newest_dir);
 	free(restore->courses);

@@ -8,23 +8,32 @@
 struct channel;
 struct error;
 struct heartbeat;
+struct json;
 struct manifest;
 struct restore;
+
+/* What a rank has reported in struct control_ready. */
+struct restore_rank {
+	uint32_t replica;
+	struct json *selection; /* NULL: the rank needs whole files */
+};
 
 /* All borrowed. */
 struct restore_env {
 	struct channel *channels; /* [count], in rank order */
 	size_t count;
-	uint32_t world;
-	struct heartbeat *heartbeat; /* serves the channels while a file is read */
+	uint32_t world;			  /* replicas */
+	const struct restore_rank *ranks; /* NULL: each rank is a whole replica */
+	struct heartbeat *heartbeat;	  /* serves the channels while a file is read */
 	const char *dir;
 	const struct manifest *manifest;
 };
 
 /*
- * Rank 0 receives the model and broadcasts it. If the world size is unchanged, each rank receives
- * its own state. Otherwise compression residuals are redistributed: rank r receives the sum of the
- * residuals of former ranks r, r + world, r + 2 world, and so on.
+ * Replica 0 receives the model and broadcasts it. If the number of replicas is unchanged, each
+ * receives its own state. Otherwise compression residuals are redistributed: replica r receives the
+ * sum of the residuals of former replicas r, r + world, r + 2 world, and so on. A rank with a
+ * selection receives excerpts (lib/checkpoint/excerpt.h) instead of files.
  */
 struct restore *restore_new(const struct restore_env *env);
 /* For ranks that inherit their state: sends only the private tensors of the newest checkpoint in

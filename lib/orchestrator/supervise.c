@@ -406,6 +406,9 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	for (uint32_t i = 0; i < s->world; i++)
 		control_address_release(&w.rank_states[i].address);
 	restore_free(w.restore);
+	for (uint32_t i = 0; w.restore_ranks && i < w.s->world; i++)
+		json_free(w.restore_ranks[i].selection);
+	free(w.restore_ranks);
 	free(w.rank_states);
 	free(w.polls);
 	return end;

@@ -30,12 +30,13 @@ struct watch {
 	struct rank_state *rank_states; /* [world] */
 	struct pollfd *polls;
 	uint32_t listening, ready, held, done;
-	struct restore *restore; /* a checkpoint that is being sent; NULL: none */
-	bool started, holding;	 /* START was sent; HOLD was sent, to stop */
-	bool saving;		 /* HOLD was sent, for a checkpoint */
-	bool leaving;		 /* HOLD was sent, to leave the view */
-	bool breaking;		 /* a rank was lost, so the others leave the view immediately */
-	double saved;		 /* time of START or of the last HOLD for a checkpoint */
+	struct restore_rank *restore_ranks; /* [world]; NULL until a rank is ready */
+	struct restore *restore;	    /* a checkpoint that is being sent; NULL: none */
+	bool started, holding;		    /* START was sent; HOLD was sent, to stop */
+	bool saving;			    /* HOLD was sent, for a checkpoint */
+	bool leaving;			    /* HOLD was sent, to leave the view */
+	bool breaking;	   /* a rank was lost, so the others leave the view immediately */
+	double saved;	   /* time of START or of the last HOLD for a checkpoint */
 	uint64_t due;	   /* step of the next checkpoint of synchronous ranks, or of the last */
 	double arrived;	   /* last time at which a checkpoint transfer was in progress */
 	uint64_t complete; /* latest checkpoint step when pending changes were last applied */

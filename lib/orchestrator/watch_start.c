@@ -2,8 +2,10 @@
 #include "lib/orchestrator/watch.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
@@ -154,21 +156,44 @@ void watch_restore(struct watch *w)
 		start_ranks(w);
 }
 
+static uint32_t count_replicas(const struct watch *w, const struct control_ready *ready)
+{
+	return ready->replicas ? ready->replicas : w->s->world;
+}
+
 static void begin_training(struct watch *w, const struct control_ready *ready)
 {
 	log_warn_lines(ready->notes);
+	w->s->collect->ranks = w->s->world;
+	w->s->collect->likeness.world = count_replicas(w, ready);
 	w->s->collect->likeness.steps_per_epoch = ready->steps_per_epoch;
 	w->s->collect->likeness.samples = ready->samples;
 	w->asynchronous = ready->asynchronous;
 	progress_begin(w->s->progress, ready);
 }
 
-static void restore_or_start(struct watch *w)
+static int note_selection(struct watch *w, uint32_t rank, const struct control_ready *ready,
+			  struct error *err)
+{
+	struct restore_rank *noted;
+
+	if (!w->restore_ranks)
+		w->restore_ranks = xcalloc(w->s->world, sizeof(*w->restore_ranks));
+	noted = &w->restore_ranks[rank];
+	noted->replica = ready->replicas ? ready->replica : rank;
+	if (!ready->selection[0])
+		return 0;
+	noted->selection = json_parse(ready->selection, strlen(ready->selection), err);
+	return noted->selection ? 0 : error_prefix(err, "malformed selection (protocol error)");
+}
+
+static void restore_or_start(struct watch *w, const struct control_ready *ready)
 {
 	const struct supervise *s = w->s;
 	struct restore_env env = { .channels = s->channels,
 				   .count = s->count,
-				   .world = s->world,
+				   .world = count_replicas(w, ready),
+				   .ranks = w->restore_ranks,
 				   .heartbeat = s->heartbeat,
 				   .dir = s->restore_dir,
 				   .manifest = s->restore };
@@ -191,13 +216,17 @@ int watch_take_ready(struct watch *w, struct rank_state *state, const struct con
 			       ? error_set(err, "rank %u reported ready twice (protocol error)",
 					   frame->rank)
 			       : -1;
+	if (note_selection(w, frame->rank, &ready, err) < 0) {
+		control_ready_release(&ready);
+		return -1;
+	}
 	state->ready = true;
 	if (w->s->progress)
 		progress_rank(w->s->progress, frame->rank, &ready);
 	if (++w->ready == w->s->world) {
 		if (w->s->progress)
 			begin_training(w, &ready);
-		restore_or_start(w);
+		restore_or_start(w, &ready);
 	}
 	control_ready_release(&ready);
 	return 0;

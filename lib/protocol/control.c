@@ -109,6 +109,9 @@ static const struct field ready_fields[] = {
 	FIELD(control_ready, device),
 	FIELD(control_ready, software),
 	FIELD(control_ready, label_variance),
+	FIELD(control_ready, replica),
+	FIELD(control_ready, replicas),
+	FIELD(control_ready, selection),
 	{ 0 },
 };
 
@@ -130,6 +133,8 @@ static const struct field chunk_fields[] = {
 	FIELD(control_chunk, step),
 	FIELD(control_chunk, size),
 	FIELD(control_chunk, offset),
+	FIELD(control_chunk, run),
+	FIELD(control_chunk, stride),
 	FIELD(control_chunk, name),
 	{ 0 },
 };
@@ -466,6 +471,16 @@ static bool is_plain_name(const char *name)
 	       strspn(name, plain) == strlen(name);
 }
 
+static bool is_within_file(const struct control_chunk *chunk)
+{
+	uint64_t left = chunk->size - chunk->offset, run = chunk->run;
+
+	if (chunk->offset > chunk->size || chunk->length > left)
+		return false;
+	return !run || (chunk->length >= run && chunk->length % run == 0 && chunk->stride >= run &&
+			chunk->length / run - 1 <= (left - run) / chunk->stride);
+}
+
 int control_get_chunk(struct control_chunk *out, const struct control_frame *frame,
 		      struct error *err)
 {
@@ -473,8 +488,7 @@ int control_get_chunk(struct control_chunk *out, const struct control_frame *fra
 
 	get_fields(&wire, chunk_fields, out);
 	out->bytes = wire_get_bytes(&wire, &out->length);
-	if (!is_plain_name(out->name) || out->offset > out->size ||
-	    out->length > out->size - out->offset)
+	if (!is_plain_name(out->name) || !is_within_file(out))
 		wire.failed = true;
 	if (check_end(&wire, frame, err) == 0)
 		return 0;

@@ -183,6 +183,10 @@ struct control_ready {
 	char *classes; /* JSON array of names, from rank 0; owned, "": classes are numbered */
 	/* Variance of the test labels; NAN: classification. */
 	double label_variance;
+	uint32_t replica, replicas; /* of the model; replicas is 0 if each rank is one */
+	/* JSON with the ranges (lib/checkpoint/selection.h) that the rank needs of a checkpoint's
+	 * "model", "optimizer" and "own" file; owned, "": it needs whole files. */
+	char *selection;
 };
 
 struct control_step {
@@ -209,8 +213,9 @@ struct control_row {
 
 struct control_chunk {
 	uint64_t step, size, offset;
-	char *name;	   /* owned; a plain file name */
-	const void *bytes; /* points into the frame */
+	uint64_t run, stride; /* unless `run` is 0, the bytes are runs that start `stride` apart */
+	char *name;	      /* owned; a plain file name */
+	const void *bytes;    /* points into the frame */
 	size_t length;
 };
 

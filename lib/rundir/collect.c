@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "lib/base/draw.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
@@ -38,10 +39,8 @@ static struct collect_pending *collect_find(struct collect *collect, uint64_t st
 
 static void pending_release(struct collect_pending *pending)
 {
-	for (size_t i = 0; i < pending->file_count; i++) {
+	for (size_t i = 0; i < pending->file_count; i++)
 		free(pending->files[i].name);
-		free(pending->files[i].pieces);
-	}
 	free(pending->files);
 	free(pending->dir);
 }
@@ -115,35 +114,28 @@ static struct collect_file *find_file(struct collect_pending *pending,
 	return file;
 }
 
-/* The piece that the chunk continues or begins. NULL: it overlaps with another. */
-static struct collect_piece *find_piece(struct collect_file *file,
-					const struct control_chunk *chunk)
+/*
+ * A file may arrive as millions of rows, too many to list. The sum of hash(end) - hash(start) over
+ * its pieces telescopes to hash(size) - hash(0) only if they cover it exactly once.
+ */
+static uint64_t hash_bounds(uint64_t start, uint64_t end)
 {
-	struct collect_piece *found = NULL;
+	const struct draw hash = { 0 };
 
-	for (size_t i = 0; i < file->piece_count; i++) {
-		struct collect_piece *piece = &file->pieces[i];
-
-		if (chunk->offset < piece->end && piece->start < chunk->offset + chunk->length)
-			return NULL;
-		if (piece->end == chunk->offset)
-			found = piece;
-	}
-	if (found)
-		return found;
-	file->pieces = xgrow(file->pieces, file->piece_count, sizeof(*file->pieces));
-	found = &file->pieces[file->piece_count++];
-	*found = (struct collect_piece){ .start = chunk->offset, .end = chunk->offset };
-	return found;
+	return draw_u64(&hash, end) - draw_u64(&hash, start);
 }
 
-/* Returns 0 or the reason, an errno. `last`: the file is whole then. */
+/* Returns 0 or an errno. `last`: the chunk completes the file. */
 static int write_chunk(const char *path, const struct control_chunk *chunk, bool last)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = 0;
+	size_t run = chunk->run ? chunk->run : chunk->length;
+	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = fd < 0 ? errno : 0;
 
-	if (fd < 0 || lseek(fd, (off_t)chunk->offset, SEEK_SET) < 0 ||
-	    file_write_all(fd, chunk->bytes, chunk->length) < 0 || (last && fsync(fd) < 0))
+	for (size_t i = 0; i * run < chunk->length && !reason; i++)
+		if (lseek(fd, (off_t)(chunk->offset + i * chunk->stride), SEEK_SET) < 0 ||
+		    file_write_all(fd, (const char *)chunk->bytes + i * run, run) < 0)
+			reason = errno;
+	if (!reason && last && fsync(fd) < 0)
 		reason = errno;
 	file_close(&fd);
 	return reason;
@@ -154,12 +146,15 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 		       const struct control_chunk *chunk, struct error *err)
 {
 	struct collect_file *file = find_file(pending, chunk);
-	struct collect_piece *piece = find_piece(file, chunk);
-	uint64_t written = file->written + chunk->length;
+	uint64_t written = file->written + chunk->length, ends = file->ends, at = chunk->offset;
+	size_t run = chunk->run ? chunk->run : chunk->length;
 	char *path;
 	int reason;
 
-	if (!piece || chunk->size != file->size)
+	for (size_t done = 0; done < chunk->length; done += run, at += chunk->stride)
+		ends += hash_bounds(at, at + run);
+	if (chunk->size != file->size || written > file->size ||
+	    (written == file->size && ends != hash_bounds(0, file->size)))
 		return error_set(
 			err,
 			"received inconsistent pieces of checkpoint file '%s' (protocol error)",
@@ -170,7 +165,7 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 		refuse_write(collect, pending, path, reason, err);
 	} else {
 		file->written = written;
-		piece->end += chunk->length;
+		file->ends = ends;
 	}
 	free(path);
 	return reason ? -1 : 0;
@@ -318,7 +313,7 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 
 	if (!pending)
 		return -1;
-	if (++pending->complete < collect->likeness.world)
+	if (++pending->complete < (collect->ranks ? collect->ranks : collect->likeness.world))
 		return 0;
 	if (commit(collect, pending, elapsed_s, err) < 0)
 		return error_prefix(err, "checkpoint of step %llu", (unsigned long long)step);

@@ -14,14 +14,11 @@
 struct control_chunk;
 struct error;
 
-/* A file that is received whole from one rank, or in sequential pieces from several ranks. */
+/* A file that is received whole from one rank, or in pieces from several ranks. */
 struct collect_file {
 	char *name;
 	uint64_t written, size;
-	struct collect_piece {
-		uint64_t start, end;
-	} * pieces; /* non-overlapping */
-	size_t piece_count;
+	uint64_t ends; /* checksum of the bounds of the pieces */
 };
 
 /* A checkpoint being collected. */
@@ -36,6 +33,7 @@ struct collect_pending {
 struct collect {
 	char *dir;		  /* "RUN/checkpoints"; owned */
 	struct manifest likeness; /* template for this run's manifests, without files */
+	uint32_t ranks;		  /* that send files; 0: likeness.world, the number of replicas */
 	size_t keep;
 	struct collect_pending *pending;
 	size_t pending_count;

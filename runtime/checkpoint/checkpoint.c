@@ -6,6 +6,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
+#include "runtime/checkpoint/checkpoint_layout.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
@@ -52,19 +53,16 @@ static int add_states(struct checkpoint_sender *sender, const struct checkpoint_
 			 parts->replicated ? BACKEND_OWN : BACKEND_WHOLE, err);
 }
 
-int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
-		    struct checkpoint_sender *sender, struct error *err)
+/* Adds the files of a rank that holds a whole replica. */
+static int add_whole(const struct checkpoint_parts *parts, const float *mean,
+		     struct checkpoint_sender *sender, struct error *err)
 {
 	bool in_pieces = checkpoint_pieces_pay(&sender->pieces, parts);
+	size_t replica = parts->position.index[AXIS_REPLICA];
 	struct checkpoint_arrays arrays = { 0 };
 	char name[64];
-	const float *mean;
 
-	if (sync_mean(parts->sync, parts->backend->weight, &mean, err) < 0)
-		return -1;
-	checkpoint_sender_begin(sender, step);
-	sender->spools = parts->backend->ops->save != NULL;
-	if (sender->rank == 0 || in_pieces) {
+	if (replica == 0 || in_pieces) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
 		add_arrays(sender, "model.safetensors", parts->backend->schema, &arrays);
 		checkpoint_arrays_slots(&arrays, parts);
@@ -74,13 +72,26 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool cont
 	    checkpoint_pieces_cut(&sender->pieces, sender->files, sender->count, err) < 0)
 		return -1;
 	checkpoint_arrays_own(&arrays, parts);
-	snprintf(name, sizeof(name), "rank-%u.safetensors", sender->rank);
+	snprintf(name, sizeof(name), "rank-%zu.safetensors", replica);
 	if (arrays.count)
 		add_arrays(sender, name, NULL, &arrays);
 	checkpoint_arrays_private(&arrays, parts);
 	if (arrays.count)
 		add_arrays(sender, parts->backend->personal->file, NULL, &arrays);
-	if (add_states(sender, parts, err) < 0)
+	return add_states(sender, parts, err);
+}
+
+int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
+		    struct checkpoint_sender *sender, struct error *err)
+{
+	const float *mean;
+
+	if (sync_mean(parts->sync, parts->backend->weight, &mean, err) < 0)
+		return -1;
+	checkpoint_sender_begin(sender, step);
+	sender->spools = parts->backend->ops->save != NULL;
+	if ((checkpoint_is_divided(parts) ? checkpoint_layout_save : add_whole)(parts, mean, sender,
+										err) < 0)
 		return -1;
 	checkpoint_sender_send(sender, continues);
 	return 0;

@@ -3,13 +3,16 @@
  * provides model.safetensors (the mean over ranks, if they differ) and optimizer.safetensors.
  * rank-N.safetensors holds the own state of rank N. A script adds state in its own format:
  * script.pt from rank 0, and rank-N.pt. The private tensors of sync.only are in none of these, but
- * in one file per slot (lib/checkpoint/private.h).
+ * in one file per slot (lib/checkpoint/private.h). If several ranks share a replica of the model,
+ * they write these files together, as if the replica were one rank (checkpoint_layout.h).
  */
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_H
 
 #include <stdbool.h>
 #include <stddef.h>
+
+#include "runtime/job/job_parallel.h"
 
 struct checkpoint_memory;
 struct checkpoint_sender;
@@ -28,11 +31,14 @@ struct checkpoint_parts {
 	struct exchange *exchange;
 	float *shares; /* [world] samples per batch; NULL: equal shares */
 	size_t world;
+	struct position position;
+	struct net *all; /* all ranks, of all replicas */
+	const struct group *everyone;
 	bool pretrained; /* the run begins, and every rank has read the initial weights itself */
 	bool replicated; /* weights and optimizer state are the same on all ranks */
 };
 
-/* Collective if the ranks' weights differ: every rank calls it at the same step. If `continues`,
+/* Collective: every rank calls it at the same step. If `continues`,
  * the state is copied and sent in the background, memory permitting. A script's is copied to disk.
  */
 int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
@@ -52,6 +58,8 @@ struct control_chunk;
 /* `world` lists all ranks in ascending order. Borrows all arguments. */
 struct checkpoint_reader *checkpoint_reader_new(const struct checkpoint_parts *parts,
 						struct net *net, const struct group *world);
+/* Returns control_ready.selection, or NULL if the rank needs whole files. The caller frees it. */
+char *checkpoint_reader_select(struct checkpoint_reader *reader);
 /* Consumes the next chunk of a file. May be called from any thread while the rank waits.
  * checkpoint_reader_end reports any error. */
 void checkpoint_reader_take(struct checkpoint_reader *reader, const struct control_chunk *chunk);

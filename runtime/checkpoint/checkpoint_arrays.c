@@ -35,13 +35,13 @@ void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 
 		memcpy(entry->dim, tensors[i].shape.dim, sizeof(entry->dim));
 		entry->rank = tensors[i].shape.rank;
-		entry->x = block + tensors[i].offset;
+		entry->x = block ? block + tensors[i].offset : NULL;
 		entry->count = tensors[i].count;
 	}
 }
 
-static void add_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
-		     const float *x, size_t count)
+void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
+			    const float *x, size_t count)
 {
 	struct safetensor *entry = arrays_add(arrays, prefix, name);
 
@@ -84,18 +84,23 @@ void checkpoint_arrays_private(struct checkpoint_arrays *arrays,
 		checkpoint_arrays_add(arrays, "feedback.", personal->model, personal->velocity);
 }
 
-void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+void checkpoint_arrays_flats(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
 {
 	struct state_array state[STATE_ARRAYS];
 	size_t states = sync_state(parts->sync, state);
 
 	for (size_t i = 0; i < states; i++)
-		add_flat(arrays, "sync.", state[i].name, state[i].x, state[i].count);
+		checkpoint_arrays_flat(arrays, "sync.", state[i].name, state[i].x, state[i].count);
 	states = exchange_state(parts->exchange, state);
 	for (size_t i = 0; i < states; i++)
-		add_flat(arrays, "", state[i].name, state[i].x, state[i].count);
+		checkpoint_arrays_flat(arrays, "", state[i].name, state[i].x, state[i].count);
 	if (parts->shares)
-		add_flat(arrays, "", "shares", parts->shares, parts->world);
+		checkpoint_arrays_flat(arrays, "", "shares", parts->shares, parts->world);
+}
+
+void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+{
+	checkpoint_arrays_flats(arrays, parts);
 	if (!parts->replicated) {
 		checkpoint_arrays_add(arrays, "weight.", parts->backend->model,
 				      parts->backend->weight);
@@ -113,7 +118,8 @@ void checkpoint_arrays_residuals(struct checkpoint_arrays *arrays,
 	for (size_t i = 0; i < states; i++)
 		for (size_t k = 0; k < ARRAY_SIZE(residuals); k++)
 			if (strcmp(state[i].name, residuals[k]) == 0)
-				add_flat(arrays, "", state[i].name, state[i].x, state[i].count);
+				checkpoint_arrays_flat(arrays, "", state[i].name, state[i].x,
+						       state[i].count);
 }
 
 void checkpoint_arrays_release(struct checkpoint_arrays *arrays)
@@ -121,5 +127,6 @@ void checkpoint_arrays_release(struct checkpoint_arrays *arrays)
 	for (size_t i = 0; i < arrays->count; i++)
 		free(arrays->entries[i].name);
 	free(arrays->entries);
+	selection_release(&arrays->selection);
 	*arrays = (struct checkpoint_arrays){ 0 };
 }

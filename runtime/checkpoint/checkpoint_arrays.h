@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#include "lib/checkpoint/selection.h"
+
 struct checkpoint_parts;
 struct model;
 struct safetensor;
@@ -12,9 +14,12 @@ struct safetensor;
 struct checkpoint_arrays {
 	struct safetensor *entries;
 	size_t count;
+	struct selection selection; /* the place of each entry; empty: entries are whole arrays */
 };
 
-/* Splits a block of parameters into the model's tensors. */
+void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
+			    const float *x, size_t count);
+/* Splits a block of parameters into the model's tensors. If it is NULL, they have no data. */
 void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 			   const struct model *model, const float *block);
 void checkpoint_arrays_slots(struct checkpoint_arrays *arrays,
@@ -22,6 +27,9 @@ void checkpoint_arrays_slots(struct checkpoint_arrays *arrays,
 /* Adds the private tensors (sync.only) and their optimizer state, if there are any. */
 void checkpoint_arrays_private(struct checkpoint_arrays *arrays,
 			       const struct checkpoint_parts *parts);
+/* Adds the arrays of the strategy and the compressor, and the shares of the batch. */
+void checkpoint_arrays_flats(struct checkpoint_arrays *arrays,
+			     const struct checkpoint_parts *parts);
 /* Adds the state that differs between ranks. */
 void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts);
 /* Adds only the residuals, which other ranks can take over. */

@@ -5,6 +5,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/checkpoint/private.h"
@@ -14,6 +15,7 @@
 #include "lib/system/log.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
+#include "runtime/checkpoint/checkpoint_layout.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
@@ -29,7 +31,9 @@ enum kind { MODEL, OPTIMIZER, OWN, RESIDUALS, PRIVATE, ARRAY_FILES };
 struct file {
 	const struct checkpoint_parts *parts;
 	enum kind kind;
-	bool skipped; /* it holds the state of another strategy or compressor */
+	bool skipped; /* it holds the state of another strategy, compressor or layout */
+	bool relaid;  /* some of its arrays belong to another layout */
+	struct checkpoint_arrays selected; /* if only an excerpt arrives */
 	struct safetensors_stream stream;
 };
 
@@ -61,37 +65,103 @@ static const char *const names[ARRAY_FILES] = {
 	[PRIVATE] = "private-HOST-SLOT.safetensors",
 };
 
-/* Finds the arrays of `wanted`, which need equal sizes: either all are required, or missing ones
- * are skipped. */
+/* Returns the array from which entry i is read, or NULL unless the file has one of that size. */
+static const struct safetensor *find_entry(const struct checkpoint_arrays *wanted, size_t i,
+					   const struct safetensors *read)
+{
+	const struct safetensor *from;
+
+	if (wanted->selection.count)
+		return selection_find(read, &wanted->selection.items[i]);
+	from = safetensors_find(read, wanted->entries[i].name);
+	return from && from->count == wanted->entries[i].count ? from : NULL;
+}
+
+/* Finds the arrays of `wanted`. With `all`, each is required. Otherwise missing ones are skipped,
+ * and so are those of another layout. */
 static int find_places(const struct checkpoint_arrays *wanted, bool all,
 		       const struct safetensors *read, float **to, struct error *err)
 {
+	const struct selection_item *items = wanted->selection.items;
+
 	for (size_t i = 0; i < wanted->count; i++) {
 		const struct safetensor *place = &wanted->entries[i];
-		const struct safetensor *from = safetensors_find(read, place->name);
+		const struct safetensor *from = find_entry(wanted, i, read);
 
-		if (!from && !all)
-			continue;
-		if (!from || from->count != place->count)
+		if (!from && all)
 			return error_set(err,
 					 "expected an array '%s' with %zu values; check that the "
 					 "recipe matches the checkpoint",
-					 place->name, place->count);
-		/* The arrays were made from writable pointers. */
-		to[from - read->entries] = (float *)(uintptr_t)place->x;
+					 place->name, items ? items[i].whole : place->count);
+		if (from) /* the arrays were made from writable pointers */
+			to[items ? i : (size_t)(from - read->entries)] =
+				(float *)(uintptr_t)place->x;
 	}
 	return 0;
 }
 
-static bool has_all(const struct safetensors *read, const struct checkpoint_arrays *wanted)
+/* An array may be listed in several forms, of which the file needs one. */
+static bool has_array(const struct checkpoint_arrays *wanted, const char *name,
+		      const struct safetensors *read)
+{
+	for (size_t i = 0; i < wanted->count; i++)
+		if (strcmp(wanted->entries[i].name, name) == 0 && find_entry(wanted, i, read))
+			return true;
+	return false;
+}
+
+/* A compressor can do without what it has learnt, but a strategy's arrays depend on each other. */
+static void check_own(struct file *file, const struct checkpoint_arrays *wanted,
+		      const struct safetensors *read)
 {
 	for (size_t i = 0; i < wanted->count; i++) {
-		const struct safetensor *from = safetensors_find(read, wanted->entries[i].name);
+		const char *name = wanted->entries[i].name;
+		bool relaid;
 
-		if (!from || from->count != wanted->entries[i].count)
-			return false;
+		if (has_array(wanted, name, read))
+			continue;
+		relaid = checkpoint_layout_differs(file->parts, read, name);
+		file->relaid |= relaid;
+		file->skipped |= !relaid || strncmp(name, "sync.", strlen("sync.")) == 0;
 	}
-	return true;
+}
+
+static int check_residuals(const struct checkpoint_arrays *wanted, const struct safetensors *read,
+			   struct error *err)
+{
+	for (size_t i = 0; i < wanted->count; i++) {
+		const char *name = wanted->entries[i].name;
+
+		if (safetensors_find(read, name) && !has_array(wanted, name, read))
+			return error_set(err,
+					 "array '%s' has the wrong size; check that the recipe "
+					 "matches the checkpoint",
+					 name);
+	}
+	return 0;
+}
+
+static int check_model(const struct backend *backend, const struct safetensors *read,
+		       struct error *err)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(
+		backend->layout.whole ? backend->layout.whole : backend->model, &count);
+
+	return weights_check(tensors, count, read, err);
+}
+
+static int place_wanted(struct file *file, const struct checkpoint_arrays *wanted,
+			const struct safetensors *read, float **to, struct error *err)
+{
+	if (file->kind == OWN)
+		check_own(file, wanted, read);
+	if ((file->kind == MODEL && check_model(file->parts->backend, read, err) < 0) ||
+	    (file->kind == RESIDUALS && check_residuals(wanted, read, err) < 0))
+		return -1;
+	if (file->skipped)
+		return 0;
+	return find_places(wanted, file->kind != OWN && file->kind != RESIDUALS, read, to, err);
 }
 
 static int reader_place(void *arg, const struct safetensors *read, float **to, struct error *err)
@@ -101,6 +171,8 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 	struct checkpoint_arrays wanted = { 0 };
 	int status;
 
+	if (file->stream.selection)
+		return place_wanted(file, &file->selected, read, to, err);
 	if (file->kind == MODEL)
 		return weights_place(parts->backend->weight, parts->backend->model, read, to, err);
 	if (file->kind == OPTIMIZER)
@@ -109,8 +181,7 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 		checkpoint_arrays_private(&wanted, parts);
 	else
 		checkpoint_arrays_own(&wanted, parts);
-	file->skipped = file->kind == OWN && !has_all(read, &wanted);
-	status = file->skipped ? 0 : find_places(&wanted, file->kind != RESIDUALS, read, to, err);
+	status = place_wanted(file, &wanted, read, to, err);
 	if (file->kind == PRIVATE && parts->backend->personal)
 		parts->backend->personal->restored = true;
 	checkpoint_arrays_release(&wanted);
@@ -128,6 +199,36 @@ struct checkpoint_reader *checkpoint_reader_new(const struct checkpoint_parts *p
 	for (enum kind kind = 0; kind < ARRAY_FILES; kind++)
 		reader->files[kind] = (struct file){ .parts = parts, .kind = kind };
 	return reader;
+}
+
+/* Expects an excerpt of the file, and asks for it under `key` unless that is NULL. */
+static void select_file(struct file *file, struct json *json, const char *key,
+			void list(struct checkpoint_arrays *, const struct checkpoint_parts *))
+{
+	list(&file->selected, file->parts);
+	file->stream.selection = &file->selected.selection;
+	if (key)
+		json_add(json, key, selection_to_json(file->stream.selection));
+}
+
+char *checkpoint_reader_select(struct checkpoint_reader *reader)
+{
+	bool first = net_rank(reader->net) == 0;
+	struct buf text = { 0 };
+	struct json *json;
+
+	if (!checkpoint_is_divided(reader->parts))
+		return NULL;
+	json = json_object_new();
+	if (first)
+		select_file(&reader->files[MODEL], json, "model", checkpoint_layout_model);
+	if (first || reader->parts->backend->layout.sharded)
+		select_file(&reader->files[OPTIMIZER], json, "optimizer", checkpoint_layout_slots);
+	select_file(&reader->files[OWN], json, "own", checkpoint_layout_own);
+	select_file(&reader->files[RESIDUALS], json, NULL, checkpoint_layout_own);
+	json_print(json, 0, &text);
+	json_free(json);
+	return buf_take(&text);
 }
 
 static void reader_fail(struct checkpoint_reader *reader, enum kind kind)
@@ -282,7 +383,7 @@ static int share_arrays(const struct checkpoint_reader *reader, int from, bool w
 {
 	const struct backend *backend = reader->parts->backend;
 	size_t bytes = model_count(backend->model) * sizeof(float);
-	size_t slots = backend_slots(backend);
+	size_t slots = backend->layout.sharded ? 0 : backend_slots(backend);
 	int root = group_index(reader->world, from);
 	const char *name;
 
@@ -326,6 +427,23 @@ static int reader_check(struct checkpoint_reader *reader, struct error *err)
 	return -1;
 }
 
+static void report_own(const struct file *own)
+{
+	const size_t *index = own->parts->position.index;
+
+	if (own->skipped && own->relaid)
+		log_info("stage %zu: the strategy's state was saved for another layout, so all "
+			 "replicas start from the averaged weights",
+			 index[AXIS_STAGE]);
+	else if (own->relaid)
+		log_info("stage %zu: the compressor's state was saved for another layout, so it is "
+			 "reset; residuals are kept",
+			 index[AXIS_STAGE]);
+	else if (own->skipped && index[AXIS_STAGE] == 0 && index[AXIS_TENSOR] == 0)
+		log_info("the checkpoint has no per-rank state for this sync strategy and "
+			 "compressor, so all ranks start from the averaged weights");
+}
+
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 {
 	struct backend *backend = reader->parts->backend;
@@ -336,9 +454,8 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))
 		return -1;
 	reader_add_own(reader);
-	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
-		log_info("the checkpoint has no per-rank state for this sync strategy and "
-			 "compressor, so all ranks start from the averaged weights");
+	if (net_rank(reader->net) == 0)
+		report_own(&reader->files[OWN]);
 	return reader_check(reader, err);
 }
 
@@ -443,8 +560,10 @@ void checkpoint_reader_free(struct checkpoint_reader *reader)
 {
 	if (!reader)
 		return;
-	for (enum kind kind = 0; kind < ARRAY_FILES; kind++)
+	for (enum kind kind = 0; kind < ARRAY_FILES; kind++) {
 		safetensors_stream_release(&reader->files[kind].stream);
+		checkpoint_arrays_release(&reader->files[kind].selected);
+	}
 	state_spool_release(&reader->common);
 	state_spool_release(&reader->state);
 	state_spool_release(&reader->own);

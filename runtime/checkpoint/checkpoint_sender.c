@@ -75,6 +75,22 @@ static void send_spool(struct checkpoint_sender *sender, struct control_chunk *c
 	outbox_send(sender->outbox, &frame);
 }
 
+/* A frame carries as many runs as fit. */
+static void send_item(struct checkpoint_sender *sender, struct control_chunk chunk,
+		      const struct selection_item *item, const float *x)
+{
+	for (size_t done = 0, count; done < item->count; done += count) {
+		struct placement_ranges next =
+			selection_next(item, done, CONTROL_CHUNK / sizeof(*x));
+
+		count = next.count * next.length;
+		chunk.offset = next.first * sizeof(*x);
+		chunk.run = next.count > 1 ? next.length * sizeof(*x) : 0;
+		chunk.stride = next.stride * sizeof(*x);
+		send_bytes(sender, &chunk, x + done, count * sizeof(*x));
+	}
+}
+
 static void send_file(struct checkpoint_sender *sender, const struct checkpoint_file *file)
 {
 	struct control_chunk chunk = {
@@ -82,9 +98,14 @@ static void send_file(struct checkpoint_sender *sender, const struct checkpoint_
 	};
 
 	send_bytes(sender, &chunk, file->head.data, file->head.length);
-	for (size_t i = 0; i < file->arrays.count; i++)
-		send_bytes(sender, &chunk, file->arrays.entries[i].x,
-			   file->arrays.entries[i].count * sizeof(float));
+	for (size_t i = 0; i < file->arrays.count; i++) {
+		const struct safetensor *entry = &file->arrays.entries[i];
+
+		if (file->arrays.selection.count)
+			send_item(sender, chunk, &file->arrays.selection.items[i], entry->x);
+		else
+			send_bytes(sender, &chunk, entry->x, entry->count * sizeof(float));
+	}
 	send_spool(sender, &chunk, &file->spool);
 }
 
@@ -179,7 +200,8 @@ void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkp
 	sender->files = xgrow(sender->files, sender->count, sizeof(*sender->files));
 	added = &sender->files[sender->count++];
 	*added = *file;
-	added->size = file->head.length + arrays_bytes(&file->arrays) + file->spool.length;
+	if (!added->size)
+		added->size = file->head.length + arrays_bytes(&file->arrays) + file->spool.length;
 }
 
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)

@@ -20,8 +20,8 @@ struct checkpoint_file {
 	struct buf head; /* the arrays' header */
 	struct checkpoint_arrays arrays;
 	struct state_spool spool;
-	/* Set by checkpoint_sender_add: the size of the whole file, and this piece's offset in
-	 * it. */
+	/* The size of the whole file, which checkpoint_sender_add sets if it is 0, and this piece's
+	 * offset in it. The arrays' selection, if any, counts floats from the start of the file. */
 	size_t size, offset;
 };
 
@@ -46,7 +46,7 @@ struct checkpoint_sender {
 
 /* Waits until the previous checkpoint is sent, then starts the checkpoint for `step`. */
 void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step);
-/* Takes ownership of the contents of *file, which must be a whole file. */
+/* Takes ownership of the contents of *file. */
 void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file);
 /* Sends all files. If `continues`, the arrays are about to change, so large ones are copied and
  * sent in the background. */

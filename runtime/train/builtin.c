@@ -491,6 +491,19 @@ static void builtin_describe(struct backend *backend, const struct backend_env *
 		describe_pooled(backend, env->train->pooled);
 }
 
+static int describe_layout(struct backend_layout *layout, const struct backend_env *env,
+			   struct error *err)
+{
+	struct model_env whole = job_model_env(env->job, env->train);
+
+	if (env->position.count[AXIS_STAGE] <= 1 && env->position.count[AXIS_TENSOR] <= 1)
+		return 0;
+	whole.plan_only = true;
+	whole.max_batch = 1;
+	layout->member = env->position.index[AXIS_TENSOR];
+	return job_model_new(&layout->whole, env->job, &whole, err);
+}
+
 int builtin_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	struct builtin *builtin = xcalloc(1, sizeof(*builtin));
@@ -507,7 +520,8 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	builtin->backend.in_passes = env->position.count[AXIS_STAGE] > 1;
 	if (rank_state_build(own, env, err) < 0 ||
 	    (builtin->backend.in_passes && stages_new(&builtin->stages, env, own, err) < 0) ||
-	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0) {
+	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0 ||
+	    describe_layout(&builtin->backend.layout, env, err) < 0) {
 		builtin_free(&builtin->backend);
 		return -1;
 	}

@@ -238,11 +238,16 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 	if (names)
 		json_print(names, 0, &classes);
 	ready.classes = buf_take(&classes);
+	ready.replica = (uint32_t)parts->loop.world.index;
+	ready.replicas = (uint32_t)parts->loop.world.count;
+	if (!serves && rank->env->plan->start_step && !rank->env->plan->state_source.count)
+		ready.selection = checkpoint_reader_select(rank->reader);
 	control_put_ready(&frame, rank->rank, &ready);
 	if (rank->rank == 0 && rank->env->plan->cache_dir[0]) /* not on the orchestrator's host */
 		trial_put(&frame, rank->rank, saved_bytes(&parts->loop));
 	outbox_send(rank->env->outbox, &frame);
 	free(ready.classes);
+	free(ready.selection);
 	free(loss);
 }
 

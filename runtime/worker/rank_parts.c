@@ -290,11 +290,15 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 		return -1;
 	add_slots(parts, job, env);
 	parts->spans = job_spans(loop->backend->model, &parts->span_count);
-	loop->parts = (struct checkpoint_parts){ .backend = loop->backend,
-						 .pretrained = job->base &&
-							       rank->env->plan->start_step == 0,
-						 .shares = parts->shares.samples,
-						 .world = parts->shares.world };
+	loop->parts = (struct checkpoint_parts){
+		.backend = loop->backend,
+		.pretrained = job->base && rank->env->plan->start_step == 0,
+		.position = job_position(job, rank->rank, (size_t)net_world(parts->all)),
+		.all = parts->all,
+		.everyone = &loop->everyone,
+		.shares = parts->shares.samples,
+		.world = parts->shares.world
+	};
 	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,
 							  .world = &loop->world,
 							  .local = !rank->env->plan->cache_dir[0] };

@@ -497,15 +497,15 @@ static void what_is_no_frame_between_frames_is_an_error(void **state)
 
 static int read_chunk_named(const char *name, uint64_t size, uint64_t offset)
 {
+	const uint64_t fields[] = { 1, size, offset, 0, 0 };
 	struct buf p = { 0 };
 	struct control_frame frame = { .type = CONTROL_FILE };
 	struct control_chunk chunk;
 	struct error err;
 	int status;
 
-	wire_put_u64(&p, 1);
-	wire_put_u64(&p, size);
-	wire_put_u64(&p, offset);
+	for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+		wire_put_u64(&p, fields[i]);
 	wire_put_text(&p, name);
 	wire_put_bytes(&p, "abc", 3);
 	frame.payload = p.data;

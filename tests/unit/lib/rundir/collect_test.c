@@ -208,10 +208,9 @@ static void pieces_that_do_not_fit_are_an_error(void **state)
 
 	(void)state;
 	assert_int_equal(chunk(&collect, 1, "g", "cd", 6, 2, &err), 0);
-	assert_int_equal(chunk(&collect, 1, "g", "cd", 6, 2, &err), -1);
+	assert_int_equal(chunk(&collect, 1, "g", "abcd", 6, 0, &err), -1);
 	assert_non_null(strstr(err.text, "inconsistent pieces of checkpoint file 'g'"));
-	assert_int_equal(chunk(&collect, 1, "g", "abc", 6, 0, &err), -1);
-	assert_int_equal(chunk(&collect, 1, "g", "def", 6, 3, &err), -1);
+	assert_int_equal(chunk(&collect, 1, "g", "cdef", 6, 2, &err), -1);
 	assert_int_equal(chunk(&collect, 1, "g", "abcdef", 6, 0, &err), -1);
 	assert_int_equal(chunk(&collect, 1, "g", "ab", 7, 0, &err), -1); /* another size */
 	collect_release(&collect);

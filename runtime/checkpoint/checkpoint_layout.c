@@ -1,0 +1,482 @@
+/* Maps a part of a replica's state to the files of the whole replica. */
+#include "runtime/checkpoint/checkpoint_layout.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/checkpoint/safetensors.h"
+#include "lib/system/digest.h"
+#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
+#include "runtime/coll/coll.h"
+#include "runtime/exchange/state_array.h"
+#include "runtime/job/backend.h"
+
+enum { FLAT_ARRAYS = 2 * STATE_ARRAYS + 1, FLAT_NAME = 48, PART_NAME = 17 };
+enum { COMPARED_FLOATS = 4096 }; /* larger arrays count as different on each rank */
+
+/* Arrays that refer to the rank's tensors, buckets or fragments, even if they happen to be equal on
+ * all ranks. */
+static const char *const positional[] = { "compress", "factors", "sync.pending" };
+
+/* What each rank tells the others before a checkpoint. */
+struct summary {
+	size_t replica, parameters;
+	bool leads;	   /* it sends the headers of its replica's files */
+	size_t model_head; /* bytes; the schema may differ between hosts */
+	char part[PART_NAME];
+	size_t count;
+	struct flat {
+		char name[FLAT_NAME];
+		size_t count;
+		char digest[DIGEST_HEX]; /* "": not compared */
+	} flats[FLAT_ARRAYS];
+};
+
+/* The rank's ranges of one file, and the file's arrays. */
+struct listing {
+	const struct checkpoint_parts *parts;
+	bool saves;	   /* leaves out tensors that another member saves */
+	size_t begin, end; /* only these parameters are listed */
+	struct checkpoint_arrays own, whole;
+};
+
+bool checkpoint_is_divided(const struct checkpoint_parts *parts)
+{
+	return parts->backend->layout.whole || parts->backend->layout.sharded;
+}
+
+static const struct model *whole_model(const struct checkpoint_parts *parts)
+{
+	const struct backend *backend = parts->backend;
+
+	return backend->layout.whole ? backend->layout.whole : backend->model;
+}
+
+static struct listing listing_of(const struct checkpoint_parts *parts, bool saves, bool sliced)
+{
+	const struct backend_layout *layout = &parts->backend->layout;
+	struct listing listing = { .parts = parts, .saves = saves, .end = SIZE_MAX };
+
+	if (sliced && layout->sharded) {
+		listing.begin = layout->slot_first;
+		listing.end = layout->slot_first + layout->slot_count;
+	}
+	return listing;
+}
+
+static void add_item(struct listing *listing, const char *name, const char *stored, const float *x,
+		     const struct selection_item *item)
+{
+	checkpoint_arrays_flat(&listing->own, "", name, x, item->count);
+	selection_add(&listing->own.selection, stored, item);
+}
+
+/* Sets the item to the listed elements of a tensor. Returns false if there are none. */
+static bool select_tensor(const struct listing *listing, const struct tensor *tensor,
+			  struct selection_item *item)
+{
+	const struct shape *shape = tensor_whole(tensor);
+	size_t begin = tensor->offset > listing->begin ? tensor->offset : listing->begin;
+	size_t end = numbers_min(tensor->offset + tensor->count, listing->end);
+
+	if (begin >= end || (listing->saves && listing->parts->backend->layout.member &&
+			     tensor->placement.kind != PLACEMENT_SPLIT))
+		return false;
+	*item = (struct selection_item){ .whole = 1,
+					 .ranges = placement_ranges(&tensor->placement, shape->dim,
+								    shape->rank),
+					 .skip = begin - tensor->offset,
+					 .count = end - begin };
+	for (size_t i = 0; i < shape->rank; i++)
+		item->whole *= shape->dim[i];
+	return true;
+}
+
+/* Lists one array per tensor. x[0] belongs to the first listed parameter. */
+static void list_tensors(struct listing *listing, const char *prefix, const float *x)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(listing->parts->backend->model, &count);
+	struct selection_item item;
+
+	checkpoint_arrays_add(&listing->whole, prefix, whole_model(listing->parts), NULL);
+	for (size_t i = 0; i < count; i++) {
+		char *name = xasprintf("%s%s", prefix, tensors[i].name);
+
+		if (select_tensor(listing, &tensors[i], &item))
+			add_item(listing, name, name,
+				 x + (tensors[i].offset + item.skip - listing->begin), &item);
+		free(name);
+	}
+}
+
+static void list_slots(struct listing *listing)
+{
+	const struct backend *backend = listing->parts->backend;
+	size_t slots = backend_slots(backend);
+
+	for (size_t i = 0; i < slots; i++) {
+		const char *name;
+		const float *slot = backend->ops->slot(backend, i, &name);
+		char *prefix = xasprintf("%s.", name);
+
+		list_tensors(listing, prefix, slot);
+		free(prefix);
+	}
+}
+
+static void list_replica(struct listing *listing)
+{
+	if (listing->parts->replicated)
+		return;
+	list_tensors(listing, "weight.", listing->parts->backend->weight);
+	list_slots(listing);
+}
+
+static size_t whole_offset(const struct checkpoint_parts *parts, const struct tensor *tensor)
+{
+	size_t count, offset = 0;
+	const struct tensor *tensors = model_tensors(whole_model(parts), &count);
+
+	for (size_t i = 0; i < count && strcmp(tensors[i].name, tensor->name) != 0; i++)
+		offset += tensors[i].count;
+	return offset;
+}
+
+/* Lists a flat array that consists of `blocks` blocks with one value per parameter. */
+static void list_blocks(struct listing *listing, const char *name, const float *x, size_t blocks)
+{
+	const struct model *model = listing->parts->backend->model;
+	size_t count, whole = model_count(whole_model(listing->parts));
+	const struct tensor *tensors = model_tensors(model, &count);
+	struct selection_item item;
+
+	checkpoint_arrays_flat(&listing->whole, "", name, NULL, blocks * whole);
+	for (size_t block = 0; block < blocks; block++)
+		for (size_t i = 0; i < count; i++) {
+			if (!select_tensor(listing, &tensors[i], &item))
+				continue;
+			item.whole = blocks * whole;
+			item.ranges.first +=
+				block * whole + whole_offset(listing->parts, &tensors[i]);
+			add_item(listing, name, name,
+				 x + block * model_count(model) + tensors[i].offset, &item);
+		}
+}
+
+/* Lists a flat array that is stored as it is: as NAME@PART, or as NAME if `part` is NULL. If x is
+ * NULL, another rank has it. */
+static void list_intact(struct listing *listing, const char *name, const char *part, const float *x,
+			size_t count)
+{
+	struct selection_item item = { .whole = count,
+				       .ranges = { .length = count, .stride = count, .count = 1 },
+				       .count = count };
+	char *stored = xasprintf("%s%s%s", name, part ? "@" : "", part ? part : "");
+
+	checkpoint_arrays_flat(&listing->whole, "", stored, NULL, count);
+	if (x && count)
+		add_item(listing, name, stored, x, &item);
+	free(stored);
+}
+
+static bool is_positional(const struct checkpoint_parts *parts, const char *name)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(positional) && parts->backend->layout.whole; i++)
+		if (strcmp(name, positional[i]) == 0)
+			return true;
+	return false;
+}
+
+static void name_part(char name[PART_NAME], const struct checkpoint_parts *parts)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(parts->backend->model, &count);
+	const size_t *index = parts->position.index;
+	struct buf text = { 0 };
+	char digest[DIGEST_HEX];
+
+	buf_addf(&text, "%zu %zu", index[AXIS_STAGE], index[AXIS_TENSOR]);
+	for (size_t i = 0; i < count; i++)
+		buf_addf(&text, " %s %zu", tensors[i].name, tensors[i].count);
+	digest_bytes(digest, text.data, text.length);
+	memcpy(name, digest, PART_NAME - 1);
+	name[PART_NAME - 1] = '\0';
+	buf_release(&text);
+}
+
+static void summarise(struct summary *summary, const struct checkpoint_parts *parts,
+		      const struct checkpoint_arrays *flats)
+{
+	const size_t *index = parts->position.index;
+
+	summary->replica = index[AXIS_REPLICA];
+	summary->leads = index[AXIS_STAGE] == 0 && index[AXIS_TENSOR] == 0;
+	summary->parameters = model_count(parts->backend->model);
+	name_part(summary->part, parts);
+	summary->count = flats->count;
+	for (size_t i = 0; i < flats->count; i++) {
+		const struct safetensor *array = &flats->entries[i];
+		struct flat *flat = &summary->flats[i];
+
+		snprintf(flat->name, sizeof(flat->name), "%s", array->name);
+		flat->count = array->count;
+		if ((array->count <= COMPARED_FLOATS || !parts->backend->layout.whole) &&
+		    !is_positional(parts, array->name))
+			digest_bytes(flat->digest, array->x,
+				     numbers_min(array->count, COMPARED_FLOATS) * sizeof(float));
+	}
+}
+
+/* Sets all[parts->everyone->count]. */
+static int gather(const struct checkpoint_parts *parts, const struct summary *own,
+		  struct summary *all, struct error *err)
+{
+	size_t world = (size_t)parts->everyone->count;
+	size_t *starts = xcalloc(2 * world, sizeof(*starts)), *lengths = starts + world;
+	unsigned char *bytes = NULL;
+	int status = coll_allgather_bytes(parts->all, parts->everyone, own, sizeof(*own), &bytes,
+					  starts, lengths, err);
+
+	for (size_t i = 0; i < world && status == 0; i++)
+		if (lengths[i] == sizeof(*own))
+			memcpy(&all[i], bytes + starts[i], sizeof(*own));
+		else
+			status = error_set(
+				err, "rank %zu is not saving a checkpoint (protocol error)", i);
+	free(bytes);
+	free(starts);
+	return status;
+}
+
+static const struct flat *find_flat(const struct summary *summary, const char *name)
+{
+	for (size_t i = 0; i < summary->count; i++)
+		if (strcmp(summary->flats[i].name, name) == 0)
+			return &summary->flats[i];
+	return NULL;
+}
+
+/* Returns the first rank of a replica that has the array. One must exist. */
+static const struct summary *first_with(const struct summary *all, size_t replica, const char *name)
+{
+	while (all->replica != replica || !find_flat(all, name))
+		all++;
+	return all;
+}
+
+/* Returns the array's values per parameter, or 0 unless that is one integer on all ranks. */
+static size_t count_blocks(const struct summary *all, size_t world, const char *name)
+{
+	size_t blocks = 0;
+
+	for (size_t i = 0; i < world; i++) {
+		const struct flat *flat = find_flat(&all[i], name);
+		size_t count = flat ? flat->count : 0;
+
+		if (!blocks && all[i].parameters)
+			blocks = count < all[i].parameters ? 1 : count / all[i].parameters;
+		if (count != blocks * all[i].parameters)
+			return 0;
+	}
+	return blocks;
+}
+
+/* Returns true if the array is equal within each replica, so that all store it in the same way. */
+static bool is_common(const struct summary *all, size_t world, const char *name)
+{
+	for (size_t i = 0; i < world; i++) {
+		const struct flat *flat = find_flat(&all[i], name), *first;
+
+		if (!flat)
+			continue;
+		first = find_flat(first_with(all, all[i].replica, name), name);
+		if (!flat->digest[0] || strcmp(flat->digest, first->digest) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Lists the flat arrays of all ranks of this rank's replica. */
+static void list_flats(struct listing *listing, const struct summary *all,
+		       const struct checkpoint_arrays *flats)
+{
+	size_t world = (size_t)listing->parts->everyone->count;
+	const struct summary *own = &all[listing->parts->everyone->index];
+
+	for (const struct summary *rank = all; rank < all + world; rank++)
+		for (size_t i = 0; i < rank->count && rank->replica == own->replica; i++) {
+			const struct flat *flat = &rank->flats[i],
+					  *mine = find_flat(own, flat->name);
+			const float *x = mine ? flats->entries[mine - own->flats].x : NULL;
+			size_t blocks = count_blocks(all, world, flat->name);
+			bool first = first_with(all, own->replica, flat->name) == rank;
+
+			if (blocks && first)
+				list_blocks(listing, flat->name, x, blocks);
+			else if (!blocks && !is_common(all, world, flat->name))
+				list_intact(listing, flat->name, rank->part, rank == own ? x : NULL,
+					    flat->count);
+			else if (first)
+				list_intact(listing, flat->name, NULL, rank == own ? x : NULL,
+					    flat->count);
+		}
+}
+
+static size_t add_head(struct buf *head, const struct listing *listing, const struct json *schema)
+{
+	return safetensors_header(head, listing->whole.entries, listing->whole.count, schema);
+}
+
+/* Gives the listed ranges to the sender, and releases the listing. `head` is the header's length,
+ * if another rank determines it. */
+static void add_file(struct checkpoint_sender *sender, const char *name, struct listing *listing,
+		     const struct json *schema, size_t head, bool leads)
+{
+	struct checkpoint_file file = { .name = xstrdup(name), .arrays = listing->own };
+	const struct selection *selection = &file.arrays.selection;
+	size_t data = add_head(&file.head, listing, schema);
+
+	head = head ? head : file.head.length;
+	file.size = head + data;
+	for (size_t i = 0; i < selection->count; i++) {
+		struct selection_item *item = &selection->items[i];
+		const struct safetensor *array = listing->whole.entries;
+
+		item->ranges.first += head / sizeof(float); /* headers are padded */
+		for (; strcmp(array->name, item->name) != 0; array++)
+			item->ranges.first += array->count;
+	}
+	if (!leads)
+		buf_release(&file.head);
+	checkpoint_sender_add(sender, &file);
+	checkpoint_arrays_release(&listing->whole);
+}
+
+/* Replica 0 sends these files. If the optimizer is sharded, each replica sends its slice. */
+static void add_shared(const struct checkpoint_parts *parts, const float *mean,
+		       const struct summary *all, struct checkpoint_sender *sender)
+{
+	const struct summary *own = &all[parts->everyone->index], *leader = all;
+	struct listing model = listing_of(parts, true, true), slots = model;
+
+	if (own->replica != 0 && !parts->backend->layout.sharded)
+		return;
+	while (leader->replica != 0 || !leader->leads)
+		leader++;
+	list_tensors(&model, "", mean + model.begin);
+	add_file(sender, "model.safetensors", &model, parts->backend->schema, leader->model_head,
+		 own == leader);
+	list_slots(&slots);
+	add_file(sender, "optimizer.safetensors", &slots, NULL, 0, own == leader);
+}
+
+static size_t measure_model_head(const struct checkpoint_parts *parts)
+{
+	struct listing model = { 0 };
+	struct buf head = { 0 };
+	size_t length;
+
+	checkpoint_arrays_add(&model.whole, "", whole_model(parts), NULL);
+	add_head(&head, &model, parts->backend->schema);
+	length = head.length;
+	buf_release(&head);
+	checkpoint_arrays_release(&model.whole);
+	return length;
+}
+
+int checkpoint_layout_save(const struct checkpoint_parts *parts, const float *mean,
+			   struct checkpoint_sender *sender, struct error *err)
+{
+	size_t world = (size_t)parts->everyone->count;
+	struct summary *all = xcalloc(world + 1, sizeof(*all)), *own = &all[world];
+	struct listing listing = listing_of(parts, true, false);
+	struct checkpoint_arrays flats = { 0 };
+	char name[64];
+	int status;
+
+	checkpoint_arrays_flats(&flats, parts);
+	summarise(own, parts, &flats);
+	own->model_head = measure_model_head(parts);
+	status = gather(parts, own, all, err);
+	if (status == 0) {
+		add_shared(parts, mean, all, sender);
+		list_flats(&listing, all, &flats);
+		list_replica(&listing);
+	}
+	snprintf(name, sizeof(name), "rank-%zu.safetensors", own->replica);
+	if (listing.whole.count)
+		add_file(sender, name, &listing, NULL, 0, own->leads);
+	checkpoint_arrays_release(&flats);
+	free(all);
+	return status;
+}
+
+static void take_listing(struct checkpoint_arrays *out, struct listing *listing)
+{
+	*out = listing->own;
+	checkpoint_arrays_release(&listing->whole);
+}
+
+void checkpoint_layout_model(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+{
+	struct listing listing = listing_of(parts, false, false);
+
+	list_tensors(&listing, "", parts->backend->weight);
+	take_listing(out, &listing);
+}
+
+void checkpoint_layout_slots(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+{
+	struct listing listing = listing_of(parts, false, true);
+
+	list_slots(&listing);
+	take_listing(out, &listing);
+}
+
+void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+{
+	size_t parameters = model_count(parts->backend->model);
+	bool has_all = parameters == model_count(whole_model(parts));
+	struct listing listing = listing_of(parts, false, false);
+	struct checkpoint_arrays flats = { 0 };
+	char part[PART_NAME];
+
+	name_part(part, parts);
+	checkpoint_arrays_flats(&flats, parts);
+	for (const struct safetensor *flat = flats.entries;
+	     flat && flat < flats.entries + flats.count; flat++) {
+		size_t blocks =
+			parameters && flat->count % parameters == 0 ? flat->count / parameters : 0;
+
+		if (blocks)
+			list_blocks(&listing, flat->name, flat->x, blocks);
+		if (!(blocks && has_all) && !is_positional(parts, flat->name))
+			list_intact(&listing, flat->name, NULL, flat->x, flat->count);
+		list_intact(&listing, flat->name, part, flat->x, flat->count);
+	}
+	list_replica(&listing);
+	checkpoint_arrays_release(&flats);
+	take_listing(out, &listing);
+}
+
+bool checkpoint_layout_differs(const struct checkpoint_parts *parts, const struct safetensors *file,
+			       const char *name)
+{
+	size_t length = strlen(name);
+
+	for (size_t i = 0; i < file->count; i++) {
+		const char *stored = file->entries[i].name;
+
+		if (strncmp(stored, name, length) == 0 &&
+		    (stored[length] == '@' || (!stored[length] && is_positional(parts, name))))
+			return true;
+	}
+	return false;
+}
