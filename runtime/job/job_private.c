@@ -145,7 +145,7 @@ int job_private_match(const struct job *job, const struct model *model, struct e
 		if (t == count)
 			return report_names(model, only->values[i], "matches no tensor", err);
 	}
-	if (count_shared(job, model, &count) == 0)
+	if (job_selects_tensors(job) && count_shared(job, model, &count) == 0)
 		return report_names(model, only->values[only->count - 1],
 				    "leaves no tensor to share", err);
 	return 0;
