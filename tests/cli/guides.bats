@@ -17,6 +17,7 @@ load ../support/lean
 @test "the queue guide runs as shown" { replay man/guides/job-queue.md; }
 @test "the troubleshooting guide runs as shown" { replay man/guides/troubleshooting.md; }
 @test "the architecture guide runs as shown" { replay man/guides/architecture.md; }
+@test "the guide to large models runs as shown" { replay man/guides/large-models.md; }
 @test "the methods guide runs as shown" { replay man/guides/methods.md; }
 
 @test "the fine-tuning guide runs as shown" {
