@@ -1,0 +1,119 @@
+"""distilgpt2 on two pipeline stages at 100 Mbit/s, with one thread per rank.
+
+A step has 16 micro-batches of 128 tokens. The pipeline is compared with one rank and with bsp on
+an emulated link or, with --lab, also with torch.distributed.pipelining on two lab hosts.
+"""
+
+from __future__ import annotations
+
+import argparse
+import functools
+import json
+import os
+import random
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import testbed
+from markdown_table import head, row
+
+HERE = Path(__file__).resolve().parent
+DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
+MODEL, MICRO_BATCHES, CONTEXT = "distilbert/distilgpt2", 16, 128
+WORDS = "the a river hill town road runs crosses reaches leaves old wide slowly and then , ."
+# The head costs about as much as the six blocks.
+STAGES = ("--set", "parallel.stages=2", "--set", "parallel.blocks=[0, 6]")
+OURS = "two stages"
+
+Case = Callable[[], list[float]]  # returns the seconds of each step
+
+
+def train(*flags: str, prefix: Sequence[str] = ()) -> list[float]:
+    subprocess.run([*prefix, DSTRAIN, "run", "recipe.yaml", "--run-dir", "run", "-q", *flags],
+                   check=True, stdout=subprocess.DEVNULL)
+    records = map(json.loads, Path("run/metrics.jsonl").read_text().splitlines())
+    shutil.rmtree("run")
+    return [record["step_s"] for record in records if record["kind"] == "step"]
+
+
+def train_peer(bed: testbed.Testbed, args: argparse.Namespace, tied: bool) -> list[float]:
+    with tempfile.TemporaryDirectory(dir=".") as meeting:
+        settings = {"folder": args.folder, "steps": args.steps, "micro_batches": MICRO_BATCHES,
+                    "context": CONTEXT, "tied": tied, "store": os.path.abspath(f"{meeting}/store")}
+        ranks = [subprocess.Popen([*bed.on_host(host), args.python, HERE / "stages_peer.py",
+                                   str(rank), json.dumps(settings)],
+                                  stdout=subprocess.PIPE, text=True)
+                 for rank, host in enumerate(bed.addresses)]
+        outputs = [rank.communicate()[0] for rank in ranks]
+    if any(rank.returncode for rank in ranks):
+        sys.exit("parallel: PyTorch failed")
+    return json.loads(outputs[0].splitlines()[-1])
+
+
+def compare(cases: dict[str, Case], rounds: int) -> None:
+    """Leaves out the first step of each run, which allocates memory."""
+    times = [{name: statistics.median(case()[1:]) for name, case in cases.items()}
+             for _ in range(rounds)]
+    head("layout", "step, s", "speed-up of two stages", "range of speed-ups")
+    for name in cases:
+        ratios = [seconds[name] / seconds[OURS] for seconds in times]
+        row(name, f"{statistics.median(seconds[name] for seconds in times):.2f}",
+            f"{statistics.median(ratios):.2f}", f"{min(ratios):.2f} to {max(ratios):.2f}")
+
+
+def our_cases(*hosts: str, prefix: Sequence[str] = ()) -> dict[str, Case]:
+    return {
+        OURS: functools.partial(train, *hosts, *STAGES, prefix=prefix),
+        "two stages, `wire: bf16`": functools.partial(
+            train, *hosts, *STAGES, "--set", "parallel.wire=bf16", prefix=prefix),
+        "one rank": functools.partial(train, "--hosts", "local:1"),
+        "two ranks, `bsp`": functools.partial(train, *hosts, prefix=prefix),
+    }
+
+
+def compare_in_lab(args: argparse.Namespace) -> None:
+    with testbed.up(Path("link.yaml").resolve()) as bed:
+        os.environ["DSTRAIN_SSH_CONFIG"] = bed.ssh_config
+        compare({
+            **our_cases("--hosts", bed.hosts_file, prefix=bed.on_client),
+            "PyTorch, two stages": functools.partial(train_peer, bed, args, True),
+            "PyTorch, two stages, untied head": functools.partial(train_peer, bed, args, False),
+        }, args.rounds)
+
+
+def write_inputs(folder: str, steps: int) -> None:
+    words = random.Random(0).choices(WORDS.split(), k=steps * MICRO_BATCHES * CONTEXT + 1)
+    Path("text.txt").write_text(" ".join(words))
+    Path("link.yaml").write_text("hosts: 2\nnic: 100mbit\n")
+    Path("recipe.yaml").write_text(json.dumps({
+        "model": {"pretrained": folder},
+        "data": {"format": "text", "train": "text.txt", "context": CONTEXT},
+        "train": {"steps": steps, "batch": MICRO_BATCHES, "micro_batch": 1, "threads": 1,
+                  "device": "cpu", "optimizer": {"name": "adamw", "lr": 1e-5}},
+        "checkpoint": {"every": 0},
+    }))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--python", required=True, type=os.path.abspath,
+                        help="path of a Python with Transformers and peft")
+    parser.add_argument("--lab", action="store_true", help="use two lab hosts (needs root)")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each case (default: 3)")
+    parser.add_argument("--steps", type=int, default=3, help="steps of each run (default: 3)")
+    args = parser.parse_args()
+    found = subprocess.check_output([args.python, HERE / "finetune_peer.py", "download", MODEL])
+    args.folder = json.loads(found.splitlines()[-1])["folder"]
+    with tempfile.TemporaryDirectory(prefix="parallel-") as scratch:
+        os.chdir(scratch)
+        os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
+        write_inputs(args.folder, args.steps)
+        if args.lab:
+            compare_in_lab(args)
+        else:
+            compare(our_cases("--emulate", "link.yaml"), args.rounds)
