@@ -95,7 +95,7 @@ void train_advice_end(const struct train *train, const struct progress_totals *t
 }
 
 /* Strategies that need every rank's own gradient defend against faulty ranks, which `--auto` does
- * not. It does not support sync.only either. */
+ * not. It does not support sync.only or divided models either. */
 void train_advice_watch(struct train *train, struct progress_env *env)
 {
 	const struct job *job = &train->load->job;
@@ -105,7 +105,7 @@ void train_advice_watch(struct train *train, struct progress_env *env)
 		env->advise_arg = &train->advice;
 		return;
 	}
-	if (job_adapts(job) || job_selects_tensors(job) ||
+	if (job_adapts(job) || job_selects_tensors(job) || job_divides_model(job) ||
 	    PART_AS(&job->sync, struct sync_strategy)->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
 		return;
 	waiting_free(train->advice.waiting);

@@ -9,6 +9,7 @@
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
+#include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"
 
 enum { MOST_PARTS = 1024 };
@@ -106,6 +107,24 @@ static void check_tensor(const struct job *job, const struct settings *resolved,
 			     job->optimizer.entry->name);
 }
 
+static void check_training(const struct job *job, const struct settings *resolved,
+			   struct problems *problems)
+{
+	const char *key = job_dividing_key(job), *what = NULL;
+
+	if (job->script.file || job_has_command(job))
+		what = "a script; use a built-in model, or divide the model in the script";
+	else if (job->params.share == SHARE_MEASURED)
+		what = "train.share: measured; use equal shares";
+	else if (job->loader_params.where == DATA_ON_HOSTS)
+		what = "data.where: hosts, because all parts of the model need the same samples";
+	else if (fault_is_noisy(&job->fault))
+		what = "fault.aggregate, which needs the whole model on each rank";
+	if (what)
+		problems_add(problems, settings_find(resolved, key)->value_location,
+			     "%s: cannot be used with %s", key, what);
+}
+
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
@@ -118,6 +137,8 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 		check_strategy(job, resolved, problems);
 	if (parallel->tensor > 1)
 		check_tensor(job, resolved, problems);
+	if (stages != 1 || tensor_ranks(job) > 1)
+		check_training(job, resolved, problems);
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",

@@ -208,12 +208,13 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 {
 	const struct backend *backend = parts->backend;
 	const struct model *model = backend_whole(backend)->model;
+	const struct model *whole = backend->layout.whole ? backend->layout.whole : model;
 	char *loss = xstrdup(model_loss_name(model)), none[] = "";
 	const struct json *names = json_get(json_get(backend->schema, "label"), "classes");
 	bool serves = backend->ops->serve; /* only the script knows its model then */
 	bool adds_up =
 		!serves && parts->world.count > 1 && sync_adds_up(job_strategy(rank->env->job));
-	struct control_ready ready = { .parameters = serves ? 0 : model_count(model),
+	struct control_ready ready = { .parameters = serves ? 0 : model_count(whole),
 				       .samples = backend->samples,
 				       .test_samples = backend->test_samples,
 				       .steps = backend->steps,
