@@ -73,6 +73,24 @@ static void check_aggregators(struct job_load *load, const struct model *model, 
 	aggregation_release(&plan);
 }
 
+/* Returns false if the model cannot be cut as the recipe says. Any stage checks all cuts. */
+static bool check_cuts(struct job_load *load, struct model_env env)
+{
+	const struct job *job = &load->job;
+	const char *key = job->parallel.blocks.count ? "parallel.blocks" : "parallel.stages";
+	const struct position first = { .count = { 1, job_stages(job), 1 } };
+	struct model *stage = NULL;
+	struct error err;
+
+	env.part = job_model_part(job, &first);
+	if (env.part.stages > 1 && job_model_new(&stage, job, &env, &err) < 0) {
+		problems_add(&load->problems, job_load_place_of(load, key), "%s", err.text);
+		return false;
+	}
+	model_free(stage);
+	return true;
+}
+
 static int check_strategy(const struct job *job, const struct model *model, struct error *err)
 {
 	struct sync_head head;
@@ -147,6 +165,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 		problems_add(problems, job_load_place_of(load, "sync.strategy"), "%s", err.text);
 	if (!model)
 		return NULL;
+	check_cuts(load, env);
 	check_additive(load, model);
 	check_aggregators(load, model, ranks);
 	if (job_private_match(job, model, &err) < 0)
@@ -203,11 +222,11 @@ static bool check_pretrained(struct job_load *load, const struct data_format *fo
 
 		env.max_batch = 1;
 		env.plan_only = true;
-		valid = job_model_new(&model, &load->job, &env, &err) == 0;
+		if (job_model_new(&model, &load->job, &env, &err) < 0)
+			problems_add(&load->problems, job_load_place_of(load, "model.preset"), "%s",
+				     err.text);
+		valid = model && check_cuts(load, env);
 	}
-	if (!valid)
-		problems_add(&load->problems, job_load_place_of(load, "model.preset"), "%s",
-			     err.text);
 	model_free(model);
 	dataset_release(&data);
 	return valid;

@@ -508,6 +508,17 @@ r.yaml: ok"
 	assert_output --partial "too large: more than 10000 keys"
 }
 
+@test "a model that cannot be cut into the given stages is refused" {
+	recipe <<<'parallel: {stages: 2}'
+	run -2 "$DSTRAIN" check r.yaml -H local:2
+	assert_output --partial "r.yaml:3:20: parallel.stages: model 'softmax' cannot be divided"
+	seq 2000 >text.txt
+	printf 'data: {format: text, train: text.txt, context: 8}\nmodel: gpt\n' >r.yaml
+	run -0 "$DSTRAIN" check r.yaml -H local:2 --set parallel.stages=2
+	run -2 "$DSTRAIN" check r.yaml -H local:2 --set parallel.stages=2 --set 'parallel.blocks=[1,2]'
+	assert_output --partial "parallel.blocks: the sum is 3, but the model has 4 blocks"
+}
+
 @test "a recipe that comes with dstrain needs only its name" {
 	run -0 "$DSTRAIN" check synthetic-mlp
 	run -2 "$DSTRAIN" check no-such-recipe
