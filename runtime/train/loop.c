@@ -149,7 +149,7 @@ static int update_weights(struct loop *loop, struct step *step, struct error *er
 	if (backend->ops->update(backend, step->progress, &step->result, err) < 0)
 		return -1;
 	metrics_compute(&loop->metrics);
-	if (step->result.waited_s > 0)
+	if (!sync_computes(loop->sync))
 		loop->metrics.other_comm_s = loop->metrics.other_exposed_s = step->result.waited_s;
 	loop->recovery.completed = step->progress + 1;
 	return 0;
