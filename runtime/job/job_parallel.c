@@ -50,13 +50,25 @@ static size_t tensor_ranks(const struct job *job)
 	return job->parallel.tensor ? job->parallel.tensor : 1;
 }
 
+static bool strategy_splits(const struct job *job)
+{
+	return job->sync.entry && job_strategy(job)->splits_model;
+}
+
+static size_t member_count(const struct job *job, size_t world)
+{
+	return strategy_splits(job) ? world : tensor_ranks(job);
+}
+
 bool job_divides_model(const struct job *job)
 {
-	return job_stages(job) != 1 || tensor_ranks(job) > 1;
+	return job_stages(job) != 1 || tensor_ranks(job) > 1 || strategy_splits(job);
 }
 
 const char *job_dividing_key(const struct job *job)
 {
+	if (strategy_splits(job))
+		return "sync.strategy";
 	return job_stages(job) != 1 ? "parallel.stages" : "parallel.tensor";
 }
 
@@ -133,7 +145,7 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 
 	if (!parallel->stages)
 		return;
-	if (job_divides_model(job) && job->sync.entry)
+	if (job_divides_model(job) && job->sync.entry && !strategy_splits(job))
 		check_strategy(job, resolved, problems);
 	if (parallel->tensor > 1)
 		check_tensor(job, resolved, problems);
@@ -182,14 +194,14 @@ int job_parallel_check_world(const struct job *job, size_t world, struct error *
 
 size_t job_replicas(const struct job *job, size_t world)
 {
-	return world / (job_stages(job) * tensor_ranks(job));
+	return world / (job_stages(job) * member_count(job, world));
 }
 
 struct position job_position(const struct job *job, size_t rank, size_t world)
 {
 	const struct opt_counts *order = &job->parallel.order;
 	struct position position = { .count = { job_replicas(job, world), job_stages(job),
-						tensor_ranks(job) } };
+						member_count(job, world) } };
 	size_t at = order->count ? 0 : rank;
 
 	while (order->count && order->values[at] != rank)

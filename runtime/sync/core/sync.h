@@ -203,6 +203,7 @@ struct sync_strategy {
 			       changes none of them if it fails */
 	bool changes_slots; /* it accesses sync_env.slots */
 	bool uses_head;	    /* it requires sync_env.head */
+	bool splits_model;  /* all ranks are members of one replica; a backend implements it */
 	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
 	/* Arrays of the size of the weights that it always allocates, and optionally what depends
 	 * on the options and the run. */
