@@ -8,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "runtime/data/table/schema.h"
 #include "runtime/job/census.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
@@ -161,7 +162,8 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 		problems_add_line(problems, err.text);
 	else if (!model)
 		problems_add(problems, job_load_place_of(load, "model.preset"), "%s", err.text);
-	else if (check_strategy(job, model, &err) < 0)
+	else if (check_strategy(job, model, &err) < 0 ||
+		 job_ist_check_model(job, model, ranks, &err) < 0)
 		problems_add(problems, job_load_place_of(load, "sync.strategy"), "%s", err.text);
 	if (!model)
 		return NULL;

@@ -2,8 +2,10 @@
 #include "runtime/backend/registry.h"
 
 #include "runtime/job/job.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/script/script.h"
 #include "runtime/train/builtin.h"
+#include "runtime/train/subnets.h"
 
 static bool has_script(const struct job *job)
 {
@@ -16,6 +18,7 @@ static const struct backend_kind {
 	int (*create)(struct backend **out, const struct backend_env *env, struct error *err);
 } kinds[] = {
 	{ has_script, script_new },
+	{ job_trains_subnets, subnets_new },
 	{ NULL, builtin_new },
 };
 

@@ -22,7 +22,8 @@ enum rng_purpose {
 	RNG_GRAPH,
 	RNG_FAULT,
 	RNG_HOLDOUT,
-	RNG_GENERATOR
+	RNG_GENERATOR,
+	RNG_SUBNETS
 };
 
 struct rng {

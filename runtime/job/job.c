@@ -22,6 +22,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_command.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_network.h"
@@ -209,6 +210,7 @@ static void check_values(const struct job *job, const struct settings *resolved,
 		job_command_check(job, resolved, problems);
 	job_private_check(job, resolved, problems);
 	job_solver_check(job, resolved, problems);
+	job_ist_check(job, resolved, problems);
 	check_fault(job, resolved, problems);
 	job_methods_check(job, resolved, problems);
 	job_parallel_check(job, resolved, problems);
@@ -262,6 +264,7 @@ void job_expand(struct settings *given)
 		if (s->registry)
 			registry_expand(given, s->prefix, s->key);
 	layer_list_expand(given, "model");
+	job_ist_expand(given);
 }
 
 /* Version of the defaults. Versions other than 1 and 2 are reported by the option's own check. */
@@ -366,6 +369,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	given->version = defaults_version(given);
 	expand_batch(given);
 	class_weights_expand(given);
+	job_ist_expand(given);
 	if (owner & (JOB_LAUNCH | JOB_COMMAND))
 		job_expand(given);
 	if (owner != JOB_LAUNCH)

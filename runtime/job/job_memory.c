@@ -4,6 +4,7 @@
 #include "lib/base/slice.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_base.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/model/stage.h"
 
@@ -49,6 +50,8 @@ int job_memory_at(struct job_memory *out, const struct job *job, const struct mo
 	struct model_env plan = *whole;
 	struct model *model;
 
+	if (job_trains_subnets(job))
+		return job_ist_memory(out, job, whole, env, err);
 	plan.plan_only = true;
 	plan.gpu = NULL;
 	plan.part = job_model_part(job, &env->position);

@@ -36,6 +36,7 @@
 	X(prague)              \
 	X(dsgd_aau)            \
 	X(coded_reduce)        \
+	X(ist)                 \
 	X(auto)                \
 	X(auq_admm)            \
 	X(gadmm)               \

@@ -139,7 +139,7 @@ r.yaml: ok"
 
 @test "an option of another implementation" {
 	recipe <<<$'sync: {strategy: bsp, period: 4}'
-	refused "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: local_sgd, diloco, sparseloco, fedavg, fedprox, scaffold, fedgen, fedchain"
+	refused "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: local_sgd, diloco, sparseloco, fedavg, fedprox, scaffold, fedgen, fedchain, ist"
 }
 
 @test "streaming options that contradict each other" {

@@ -304,7 +304,7 @@ print(said["samples"], abs(said["loss"] - json.load(open("run/result.json"))["te
 
 @test "parts of a batch by speed suit every strategy" {
 	for strategy in $(batch_strategies); do
-		[ "$strategy" != coded_reduce ] || continue # divides the batch itself
+		[[ $strategy != @(coded_reduce|ist) ]] || continue # these divide the batch themselves
 		train --quiet --hosts local:3 --run-dir "$strategy" --set train.share=measured \
 			--set sync="$strategy" || fail "$strategy"
 		tail -n 1 "$strategy/metrics.jsonl" | python3 -c 'import json, sys

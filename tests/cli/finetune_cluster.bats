@@ -42,7 +42,7 @@ assert_resumes_exactly() { # FLAGS
 
 @test "adapters learn with every strategy, and resume exactly where ranks wait for each other" {
 	prepare
-	for strategy in $(batch_strategies | grep -vx fedgen); do
+	for strategy in $(batch_strategies | grep -vxE 'fedgen|ist'); do
 		assert_resumes_exactly --set sync="$strategy"
 		assert_learned run
 	done

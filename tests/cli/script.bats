@@ -46,7 +46,7 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 # Without PyTorch, which takes seconds to start.
 @test "every strategy and every scheme trains a script, here one with NumPy" {
 	for strategy in $(batch_strategies); do
-		[[ $strategy != @(coded_reduce|fedgen) ]] || continue # for built-in models only
+		[[ $strategy != @(coded_reduce|fedgen|ist) ]] || continue # for built-in models only
 		period=()
 		# Five rounds would send only a seventh of the weights.
 		[ "$strategy" != sparseloco ] || period=(--set sync.period=2)

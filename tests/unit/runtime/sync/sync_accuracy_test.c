@@ -315,7 +315,7 @@ static int count_behind(struct contest *contest, double extra)
 		const struct sync_strategy *strategy = strategy_named((*entry)->name);
 
 		if (!strategy->chosen_by_plan && !strategy->solver && !strategy->compute &&
-		    !is_advised_against(*entry, &contest->job))
+		    !strategy->splits_model && !is_advised_against(*entry, &contest->job))
 			behind += falls_behind(contest, strategy, extra);
 	}
 	return behind;

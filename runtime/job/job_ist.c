@@ -1,0 +1,143 @@
+/* The rules for jobs with independent subnet training. */
+#include "runtime/job/job_ist.h"
+
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+#include "runtime/job/job_auto.h"
+#include "runtime/job/job_memory.h"
+#include "runtime/job/share_rule.h"
+#include "runtime/model/subnet.h"
+#include "runtime/sync/ist.h"
+
+bool job_trains_subnets(const struct job *job)
+{
+	return job->sync.entry == &sync_ist.entry;
+}
+
+void job_subnet_init(struct job_subnet *out, const struct job *job, struct subnet *subnet)
+{
+	*out = (struct job_subnet){ *job, sync_ist };
+	out->strategy.splits_model = false;
+	out->job.sync.entry = &out->strategy.entry;
+	out->job.model = subnet_preset(subnet);
+	out->job.layers = (struct layer_list){ 0 };
+}
+
+/* Adds the shard with its optimizer state, and the messages in which one array moves. */
+static void add_shard(struct job_memory *memory, const struct job *job, const struct model *shard,
+		      size_t members)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	double block = (double)model_count(shard) * sizeof(float), slots = 0;
+	double messages = 2 * memory->weights * (double)(members - 1) / (double)members;
+	double arena = (double)model_arena_bytes(shard);
+
+	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
+		slots += block;
+	memory->weights += block;
+	memory->slots += slots;
+	memory->arena += arena;
+	memory->sync += messages;
+	memory->host += block + slots + arena + messages;
+	memory->checkpoint = block + slots;
+}
+
+int job_ist_memory(struct job_memory *out, const struct job *job, const struct model_env *whole,
+		   const struct memory_env *env, struct error *err)
+{
+	size_t members = env->position.count[AXIS_TENSOR] ? env->position.count[AXIS_TENSOR] : 1;
+	struct subnet subnet = { .member = env->position.index[AXIS_TENSOR], .members = members };
+	struct model_env plan = *whole;
+	struct model *outline, *trained = NULL, *shard = NULL;
+	struct job_subnet trainer;
+	int status;
+
+	plan.plan_only = true;
+	job_set_batch(job, job_rank_batch(job, members), &plan);
+	if (job_model_new(&outline, job, &plan, err) < 0)
+		return -1;
+	subnet.whole = outline;
+	job_subnet_init(&trainer, job, &subnet);
+	status = subnet_check(outline, members, err) < 0
+			 ? -1
+			 : job_model_new(&trained, &trainer.job, &plan, err);
+	plan.max_batch = JOB_IST_TEST_BATCH;
+	if (status == 0)
+		status = subnet_shard_new(&shard, &subnet, &plan, err);
+	if (status == 0) {
+		*out = job_memory(&trainer.job, trained, &(struct memory_env){ 0 });
+		add_shard(out, job, shard, members);
+	}
+	model_free(shard);
+	model_free(trained);
+	model_free(outline);
+	return status;
+}
+
+void job_ist_expand(struct settings *given)
+{
+	const struct setting *named = settings_find(given, "sync.strategy");
+	const struct setting *steps = settings_find(given, "sync.local_steps");
+
+	if (!steps || !named || named->count != 1 ||
+	    strcmp(named->values[0], sync_ist.entry.name) != 0)
+		return;
+	settings_remove(given, "sync.period");
+	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
+}
+
+void job_ist_check(const struct job *job, const struct settings *resolved,
+		   struct problems *problems)
+{
+	const struct {
+		bool applies;
+		const char *what, *remedy;
+	} conflicts[] = {
+		{ job->script.file || job_adopts(job), "scripts", "set model.preset=mlp" },
+		{ job->base != NULL, "pretrained models", "set model.preset=mlp" },
+		{ job->device.entry && strcmp(job->device.entry->name, "cpu") != 0, "GPUs",
+		  "set train.device=cpu" },
+		{ job_stages(job) != 1 || job->parallel.tensor > 1 ||
+			  job->parallel.shard != PARALLEL_SHARD_NONE || job->parallel.order.count,
+		  "the section parallel", "remove it" },
+		{ job_chooses_scheme(job), "--auto", "remove it" },
+		{ job->shard.kind == SHARD_HOSTS, "data that stay on the hosts",
+		  "remove data.where" },
+		{ job->sync_params.only.count > 0, "private layers", "remove sync.only" },
+		{ job->sync_params.order == SYNC_ORDER_PLANNED, "a planned order",
+		  "remove sync.order" },
+		{ job->sync_params.allreduce != COLL_AUTO, "a choice of allreduce",
+		  "remove sync.allreduce" },
+		{ job->params.share != SHARE_EQUAL, "measured batch shares", "remove train.share" },
+		{ job->fault.kind != FAULT_NONE, "corrupted gradients", "remove fault.kind" },
+	};
+
+	for (size_t i = 0; job_trains_subnets(job) && i < ARRAY_SIZE(conflicts); i++)
+		if (conflicts[i].applies)
+			problems_add(problems,
+				     settings_find(resolved, "sync.strategy")->value_location,
+				     "sync.strategy: 'ist' does not support %s; %s, or set "
+				     "sync.strategy=local_sgd",
+				     conflicts[i].what, conflicts[i].remedy);
+}
+
+int job_ist_check_model(const struct job *job, const struct model *whole, size_t ranks,
+			struct error *err)
+{
+	struct error why;
+
+	if (!job_trains_subnets(job))
+		return 0;
+	if (job->params.batch < ranks)
+		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
+				 job->params.batch, ranks);
+	if (subnet_check(whole, ranks, &why) == 0)
+		return 0;
+	return error_set(err,
+			 "sync.strategy: 'ist' needs a multilayer perceptron, but %s; use a wide "
+			 "model.preset=mlp, or set sync.strategy=local_sgd",
+			 why.text);
+}

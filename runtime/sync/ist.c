@@ -1,0 +1,34 @@
+/*
+ * Independent subnet training. All ranks together hold one replica of the model, so the strategy
+ * has nothing to exchange; the method is a backend, runtime/train/subnets.c.
+ */
+#include "runtime/sync/ist.h"
+
+#include "runtime/sync/core/sync.h"
+
+static const struct opt options[] = {
+	{ "period", OPT_COUNT, offsetof(struct ist_params, period), "20",
+	  "steps between reassignments of the hidden units; also called local_steps", .min = 1,
+	  .max = 1e9 },
+	{ 0 }
+};
+
+static int ist_init(void *state, const void *params, const struct sync_env *env, struct error *err)
+{
+	(void)state;
+	(void)params;
+	(void)env;
+	(void)err;
+	return 0;
+}
+
+const struct sync_strategy sync_ist = {
+	.entry = { .name = "ist",
+		   .summary = "independent subnet training: each rank trains a part of an MLP",
+		   .options = options,
+		   .params_size = sizeof(struct ist_params) },
+	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
+	.replicated = true,
+	.splits_model = true,
+	.init = ist_init,
+};
