@@ -74,17 +74,18 @@ static void check_aggregators(struct job_load *load, const struct model *model, 
 	aggregation_release(&plan);
 }
 
-/* Returns false if the model cannot be cut as the recipe says. Any stage checks all cuts. */
+/* Returns false if the model cannot be divided as the recipe says. Any part checks all cuts. */
 static bool check_cuts(struct job_load *load, struct model_env env)
 {
 	const struct job *job = &load->job;
-	const char *key = job->parallel.blocks.count ? "parallel.blocks" : "parallel.stages";
-	const struct position first = { .count = { 1, job_stages(job), 1 } };
+	const char *key = job->parallel.blocks.count ? "parallel.blocks" : job_dividing_key(job);
+	const struct position first = { .count = { 1, job_stages(job), job->parallel.tensor } };
 	struct model *stage = NULL;
 	struct error err;
 
 	env.part = job_model_part(job, &first);
-	if (env.part.stages > 1 && job_model_new(&stage, job, &env, &err) < 0) {
+	if ((env.part.stages > 1 || env.part.members > 1) &&
+	    job_model_new(&stage, job, &env, &err) < 0) {
 		problems_add(&load->problems, job_load_place_of(load, key), "%s", err.text);
 		return false;
 	}

@@ -58,7 +58,7 @@ static void warn_of_hosts(const struct members *members)
 static bool only_sums_in_order(const struct job *job, size_t replicas, const struct gpu *gpu)
 {
 	return PART_AS(&job->sync, struct sync_strategy)->only_sums && !job_compresses(job) &&
-	       job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault) &&
+	       job->fault.kind == FAULT_NONE &&
 	       (replicas == 1 || (!gpu && job->sync_params.allreduce != COLL_HIERARCHICAL));
 }
 
