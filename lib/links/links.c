@@ -13,9 +13,12 @@ void links_init(struct links *links, const char *const *names, size_t hosts)
 {
 	*links = (struct links){ .hosts = hosts,
 				 .names = xcalloc(hosts, sizeof(*links->names)),
-				 .pairs = xcalloc(hosts * hosts, sizeof(*links->pairs)) };
-	for (size_t i = 0; i < hosts; i++)
+				 .pairs = xcalloc(hosts * hosts, sizeof(*links->pairs)),
+				 .machines = xcalloc(hosts, sizeof(*links->machines)) };
+	for (size_t i = 0; i < hosts; i++) {
 		links->names[i] = xstrdup(names[i]);
+		links->machines[i] = (struct link_host){ NAN, NAN, NAN, NAN };
+	}
 	for (size_t i = 0; i < hosts * hosts; i++)
 		links->pairs[i] = (struct link_pair){ NAN, NAN, NAN, NAN };
 }
@@ -24,6 +27,8 @@ void links_copy(struct links *to, const struct links *from)
 {
 	links_init(to, (const char *const *)from->names, from->hosts);
 	memcpy(to->pairs, from->pairs, from->hosts * from->hosts * sizeof(*from->pairs));
+	for (size_t i = 0; i < from->hosts; i++)
+		to->machines[i] = from->machines[i];
 	for (size_t i = 0; i < from->segment_count; i++)
 		links_copy_segment(to, &from->segments[i]);
 	if (from->compute_s) {
@@ -42,6 +47,7 @@ void links_release(struct links *links)
 	free(links->pairs);
 	free(links->segments);
 	free(links->compute_s);
+	free(links->machines);
 	*links = (struct links){ 0 };
 }
 
@@ -165,6 +171,8 @@ int links_select(struct links *out, const struct links *links, const char *const
 			*links_pair(out, i, j) = *links_pair(links, chosen[i], chosen[j]);
 	for (size_t i = 0; i < links->segment_count; i++)
 		select_segment(out, &links->segments[i], chosen);
+	for (size_t i = 0; i < hosts; i++)
+		out->machines[i] = links->machines[chosen[i]];
 	if (links->compute_s) {
 		out->compute_s = xcalloc(hosts, sizeof(*out->compute_s));
 		for (size_t i = 0; i < hosts; i++)

@@ -28,6 +28,14 @@ struct link_segment {
 	bool *from, *to;    /* [hosts], owned */
 };
 
+/* Resources of a host, for placing the stages of a model. NAN: unknown. */
+struct link_host {
+	double block_flops_per_s; /* of one rank, in transformer blocks */
+	double head_flops_per_s;  /* likewise, in the embedding and the head */
+	double memory_bytes;	  /* available to all of its ranks together */
+	double gpu_memory_bytes;  /* available to each rank */
+};
+
 struct links {
 	size_t hosts;
 	char **names;		 /* [hosts] */
@@ -35,7 +43,8 @@ struct links {
 				    host, and unknown unless it has several ranks */
 	struct link_segment *segments;
 	size_t segment_count;
-	double *compute_s; /* [hosts] compute time of a job's step; NULL or NAN: unknown */
+	double *compute_s;	    /* [hosts] compute time of a job's step; NULL or NAN: unknown */
+	struct link_host *machines; /* [hosts] */
 };
 
 /* Initialises all rates as unknown, without segments; `names` [hosts] are copied. */

@@ -24,6 +24,35 @@ static const struct column {
 	{ "rtt_min_s", offsetof(struct link_pair, rtt_min_s), true },
 };
 
+/* The optional lists of links.json, one for each number of a host. */
+static const struct column host_columns[] = {
+	{ "block_flops_per_s", offsetof(struct link_host, block_flops_per_s), false },
+	{ "head_flops_per_s", offsetof(struct link_host, head_flops_per_s), false },
+	{ "memory_bytes", offsetof(struct link_host, memory_bytes), true },
+	{ "gpu_memory_bytes", offsetof(struct link_host, gpu_memory_bytes), true },
+};
+
+static double *host_number(const struct links *links, size_t host, const struct column *column)
+{
+	return (void *)((char *)&links->machines[host] + column->offset);
+}
+
+static void print_host_column(const struct links *links, const struct column *column,
+			      struct json *to)
+{
+	struct json *list = json_array_new();
+	size_t known = 0;
+
+	for (size_t i = 0; i < links->hosts; i++) {
+		json_add_real(list, NULL, *host_number(links, i, column));
+		known += !isnan(*host_number(links, i, column));
+	}
+	if (known)
+		json_add(to, column->key, list);
+	else
+		json_free(list);
+}
+
 static double *pair_number(struct link_pair *pair, size_t offset)
 {
 	return (void *)((char *)pair + offset);
@@ -101,6 +130,8 @@ struct json *links_json(const struct links *links)
 			json_add_real(compute, NULL, links->compute_s[i]);
 		json_add(json, "compute_s", compute);
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
+		print_host_column(links, &host_columns[i], json);
 	return json;
 }
 
@@ -255,6 +286,19 @@ static int read_compute(struct links *out, const struct json *json, struct error
 	return 0;
 }
 
+static int read_host_column(struct links *out, const struct column *column, const struct json *list,
+			    struct error *err)
+{
+	if (list && json_size(list) != out->hosts)
+		return error_set(err, "'%s' needs a number for each of the %zu hosts", column->key,
+				 out->hosts);
+	for (size_t i = 0; list && i < out->hosts; i++)
+		if (links_json_read_number(host_number(out, i, column), json_at(list, i),
+					   column->may_be_zero, err) < 0)
+			return error_prefix(err, "'%s', item %zu", column->key, i + 1);
+	return 0;
+}
+
 static int links_json_read_all(struct links *out, const struct json *json, struct error *err)
 {
 	const struct json *segments = json_get(json, "segments");
@@ -267,6 +311,10 @@ static int links_json_read_all(struct links *out, const struct json *json, struc
 	for (size_t i = 0; i < json_size(segments); i++)
 		if (read_segment(out, json_at(segments, i), err) < 0)
 			return error_prefix(err, "segment %zu", i + 1);
+	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
+		if (read_host_column(out, &host_columns[i], json_get(json, host_columns[i].key),
+				     err) < 0)
+			return -1;
 	return read_compute(out, json_get(json, "compute_s"), err);
 }
 

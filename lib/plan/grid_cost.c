@@ -1,0 +1,398 @@
+/* Cuts a model into stages for one order of the ranks, and predicts the step time. */
+#include "lib/plan/grid_cost.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#include "lib/base/memory.h"
+#include "lib/links/flow.h"
+#include "lib/links/links.h"
+
+enum { SUMS_PER_BLOCK = 4 }; /* allreduces of the members, in both passes */
+
+/* A cell is one stage of one replica, numbered replica * stages + stage. */
+static size_t cells_of(const struct grid_trial *trial)
+{
+	return trial->grid.replicas * trial->grid.stages;
+}
+
+static size_t place_of(const struct grid_trial *trial, size_t replica, size_t stage, size_t member)
+{
+	return (replica * trial->grid.stages + stage) * trial->grid.members + member;
+}
+
+static size_t host_at(const struct grid_trial *trial, size_t place)
+{
+	return (size_t)trial->env->host_of[trial->order[place]];
+}
+
+static const struct link_host *machine_at(const struct grid_trial *trial, size_t place)
+{
+	return &trial->env->links->machines[host_at(trial, place)];
+}
+
+static double send_seconds(const struct grid_trial *trial, size_t from, size_t to, double bytes)
+{
+	size_t hosts = trial->cost->links->hosts;
+
+	return bytes / trial->cost->rates[host_at(trial, from) * hosts + host_at(trial, to)];
+}
+
+static double delay_seconds(const struct grid_trial *trial, size_t from, size_t to)
+{
+	const struct link_pair *pair =
+		links_pair(trial->cost->links, host_at(trial, from), host_at(trial, to));
+
+	return fmax(fmin(pair->rtt_min_s, pair->rtt_s), 0) / 2; /* NAN loses */
+}
+
+/* Time of a ring allreduce among `count` places that are `stride` apart. */
+static double ring_seconds(const struct grid_trial *trial, size_t first, size_t stride,
+			   size_t count, double bytes)
+{
+	double slowest_s = 0;
+
+	for (size_t i = 0; i < count && count > 1; i++) {
+		size_t from = first + i * stride, to = first + (i + 1) % count * stride;
+
+		slowest_s = fmax(slowest_s,
+				 delay_seconds(trial, from, to) +
+					 send_seconds(trial, from, to, bytes / (double)count));
+	}
+	return 2 * (double)(count - 1) * slowest_s;
+}
+
+/* Returns the place of the same member in the next stage, or with `back` in the previous one. */
+static size_t neighbour(const struct grid_trial *trial, size_t place, bool back)
+{
+	size_t members = trial->grid.members, ring = trial->grid.stages * members;
+
+	return place - place % ring + (place + (back ? ring - members : members)) % ring;
+}
+
+/* Each micro-batch makes a stage send to both neighbours, usually over the same interface. */
+static void time_cell(struct grid_trial *trial, size_t cell)
+{
+	const struct grid_env *env = trial->env;
+	size_t members = env->members, first = cell * members;
+	double samples = trial->shape->samples, bytes = samples * env->message_bytes;
+	double block_s = 0, head_s = 0, message_s = 0, hop_s = 0;
+
+	for (size_t place = first; place < first + members; place++) {
+		const struct link_host *machine = machine_at(trial, place);
+		double work = samples * (env->slowdown ? env->slowdown[trial->order[place]] : 1);
+		size_t next = neighbour(trial, place, false), last = neighbour(trial, place, true);
+		double on_s = send_seconds(trial, place, next, bytes);
+
+		block_s = fmax(block_s, work * env->block_flops / machine->block_flops_per_s);
+		head_s = fmax(head_s, work * env->head_flops / machine->head_flops_per_s);
+		if (trial->grid.stages == 1)
+			continue;
+		message_s = fmax(message_s, on_s + send_seconds(trial, place, last, bytes));
+		hop_s = fmax(hop_s, on_s + send_seconds(trial, next, place, bytes) +
+					    2 * delay_seconds(trial, place, next));
+	}
+	trial->block_s[cell] =
+		block_s / (double)members +
+		SUMS_PER_BLOCK * ring_seconds(trial, first, 1, members, samples * env->sum_bytes);
+	trial->head_s[cell] = cell % trial->grid.stages == 0 ? head_s : 0;
+	trial->message_s[cell] = message_s;
+	trial->hop_s[cell] = hop_s;
+}
+
+/* Replaces the estimates of time_cell: all ranks send to both neighbours at the same time. */
+static void share_links(struct grid_trial *trial)
+{
+	size_t count = 2 * grid_count(&trial->grid);
+	struct flow_hop *hops = xcalloc(count, sizeof(*hops));
+	struct flow *flows = xcalloc(count, sizeof(*flows));
+	double *finish = xcalloc(count, sizeof(*finish));
+
+	for (size_t i = 0; i < count; i++) {
+		hops[i] = (struct flow_hop){ (int)host_at(trial, i / 2),
+					     (int)host_at(trial, neighbour(trial, i / 2, i % 2)) };
+		flows[i] = (struct flow){ &hops[i], 1,
+					  trial->shape->samples * trial->env->message_bytes,
+					  INFINITY };
+	}
+	flow_finish(trial->cost->net, flows, count, finish);
+	for (size_t cell = 0; cell < cells_of(trial) && trial->grid.stages > 2; cell++)
+		trial->message_s[cell] = 0; /* two stages share one pair of hosts */
+	for (size_t i = 0; i < count; i++) {
+		double *message_s = &trial->message_s[i / 2 / trial->grid.members];
+
+		*message_s = fmax(*message_s, finish[i]);
+	}
+	free(hops);
+	free(flows);
+	free(finish);
+}
+
+static struct grid_bytes stage_bytes(const struct grid_trial *trial, size_t stage, size_t blocks)
+{
+	const struct grid_size *size = &trial->shape->sizes[stage];
+	double count = (double)blocks;
+
+	return (struct grid_bytes){ size->fixed.host + count * size->per_block.host,
+				    size->fixed.gpu + count * size->per_block.gpu,
+				    size->fixed.exchanged + count * size->per_block.exchanged };
+}
+
+/* Takes `bytes` from the host of each rank of a stage, and returns how much of it was missing. */
+static double take_room(struct grid_trial *trial, size_t stage, double bytes)
+{
+	double missing = 0;
+
+	for (size_t replica = 0; replica < trial->grid.replicas; replica++)
+		for (size_t member = 0; member < trial->grid.members; member++) {
+			double *room = &trial->room[host_at(
+				trial, place_of(trial, replica, stage, member))];
+
+			missing += fmax(bytes - fmax(*room, 0), 0);
+			*room -= bytes;
+		}
+	return missing;
+}
+
+static double missing_on_gpus(const struct grid_trial *trial, size_t stage, size_t blocks)
+{
+	double bytes = stage_bytes(trial, stage, blocks).gpu, missing = 0;
+
+	for (size_t replica = 0; replica < trial->grid.replicas && bytes > 0; replica++)
+		for (size_t member = 0; member < trial->grid.members; member++) {
+			size_t place = place_of(trial, replica, stage, member);
+
+			missing += fmax(bytes - machine_at(trial, place)->gpu_memory_bytes, 0);
+		}
+	return missing;
+}
+
+/* Returns the memory that one more block on a stage would lack. */
+static double missing_for_block(struct grid_trial *trial, size_t stage)
+{
+	size_t blocks = trial->grid.blocks[stage];
+	double bytes = trial->shape->sizes[stage].per_block.host;
+	double missing = take_room(trial, stage, bytes);
+
+	take_room(trial, stage, -bytes);
+	return missing + missing_on_gpus(trial, stage, blocks + 1) -
+	       missing_on_gpus(trial, stage, blocks);
+}
+
+/* Sets the time of the slowest replica of a stage, if it had one more block. */
+static void time_next_block(struct grid_trial *trial, size_t stage)
+{
+	double blocks = (double)trial->grid.blocks[stage] + 1;
+
+	trial->next_s[stage] = 0;
+	for (size_t cell = stage; cell < cells_of(trial); cell += trial->grid.stages)
+		trial->next_s[stage] = fmax(trial->next_s[stage],
+					    trial->head_s[cell] + blocks * trial->block_s[cell]);
+}
+
+/* Returns the stage that would be the fastest with one more block, among those that have the memory
+ * for it. With `saves_memory`, it is the one in which a block is smallest. */
+static size_t choose_stage(struct grid_trial *trial, bool saves_memory)
+{
+	size_t best = 0;
+	double best_missing = INFINITY, best_cost = INFINITY;
+
+	for (size_t stage = trial->grid.stages; stage-- > 0;) {
+		double cost = saves_memory ? trial->shape->sizes[stage].per_block.host
+					   : trial->next_s[stage];
+		double missing;
+
+		if (best_missing == 0 && cost >= best_cost)
+			continue;
+		missing = missing_for_block(trial, stage);
+		if (missing < best_missing || (missing == best_missing && cost < best_cost)) {
+			best = stage;
+			best_missing = missing;
+			best_cost = cost;
+		}
+	}
+	return best;
+}
+
+/*
+ * Minimises the time of the slowest stage. Transfers do not depend on the cuts, and all blocks are
+ * alike, so adding one block at a time where it costs least is optimal (Ibaraki and Katoh,
+ * "Resource Allocation Problems", 1988). It may not be if the stages of one host compete for its
+ * memory with blocks of different sizes.
+ */
+static void cut(struct grid_trial *trial, bool saves_memory)
+{
+	const struct grid_env *env = trial->env;
+	struct grid *grid = &trial->grid;
+	size_t placed = 0;
+
+	for (size_t place = 0; place < grid_count(grid); place++) /* unknown: unlimited */
+		trial->room[host_at(trial, place)] =
+			fmin(machine_at(trial, place)->memory_bytes, INFINITY);
+	grid->missing_bytes = 0;
+	for (size_t stage = 0; stage < grid->stages; stage++) {
+		size_t blocks = grid->stages == 1 ? env->blocks : stage > 0;
+
+		placed += grid->blocks[stage] = blocks = env->cuts ? env->cuts[stage] : blocks;
+		grid->missing_bytes +=
+			take_room(trial, stage, stage_bytes(trial, stage, blocks).host);
+		time_next_block(trial, stage);
+	}
+	for (; placed < env->blocks; placed++) {
+		size_t stage = choose_stage(trial, saves_memory);
+
+		grid->missing_bytes +=
+			take_room(trial, stage, trial->shape->sizes[stage].per_block.host);
+		grid->blocks[stage]++;
+		time_next_block(trial, stage);
+	}
+	for (size_t stage = 0; stage < grid->stages; stage++)
+		grid->missing_bytes += missing_on_gpus(trial, stage, grid->blocks[stage]);
+}
+
+static double cell_seconds(const struct grid_trial *trial, size_t cell)
+{
+	return trial->head_s[cell] +
+	       (double)trial->grid.blocks[cell % trial->grid.stages] * trial->block_s[cell];
+}
+
+/*
+ * A stage starts once the first micro-batch has reached it, and the last one must return from it.
+ * Micro-batches pass stages 1, 2, ... and then stage 0. The first and last of them also need a
+ * whole round trip, and so does each batch of those that are in flight together.
+ */
+static double replica_seconds(const struct grid_trial *trial, size_t replica)
+{
+	size_t stages = trial->grid.stages, first = replica * stages;
+	size_t count = trial->shape->micro_batches, in_flight = trial->shape->in_flight;
+	size_t rounds = (count + in_flight - 1) / in_flight;
+	double before_s = 0, longest_s = 0, message_s = 0;
+
+	for (size_t i = 1; i <= stages; i++) {
+		size_t cell = first + i % stages;
+
+		before_s += trial->hop_s[first + i - 1];
+		longest_s = fmax(longest_s, before_s + (double)count * cell_seconds(trial, cell));
+		before_s += cell_seconds(trial, cell);
+		message_s = fmax(message_s, trial->message_s[cell]);
+	}
+	longest_s = fmax(longest_s, before_s + (double)(count - 1) * message_s);
+	return fmax(longest_s, (double)rounds * before_s);
+}
+
+/* Time of one exchange by the flow model, with all stages as large as the slowest. */
+static double shared_exchange_seconds(const struct grid_trial *trial)
+{
+	const struct grid *grid = &trial->grid;
+	size_t count = grid_count(grid), ring = grid->stages * grid->members;
+	struct partition lines = { .ranks = xcalloc(count, sizeof(int)),
+				   .sizes = xcalloc(ring, sizeof(int)),
+				   .groups = (int)ring };
+	struct cost_env env = *trial->cost;
+	struct cost cost;
+
+	for (size_t place = 0; place < count; place++)
+		lines.ranks[place % ring * grid->replicas + place / ring] = trial->order[place];
+	for (size_t line = 0; line < ring; line++)
+		lines.sizes[line] = (int)grid->replicas;
+	env.bytes = grid->ranks[grid->slowest].bytes.exchanged;
+	env.brief = true;
+	cost = env.codec.ratio > 0 ? cost_opaque(&env, &lines, env.codec.way)
+				   : cost_auto(&env, &lines);
+	partition_release(&lines);
+	return cost.seconds + cost.codec_s;
+}
+
+static double exchange_seconds(struct grid_trial *trial, bool shares_links)
+{
+	struct grid *grid = &trial->grid;
+	size_t ring = grid->stages * grid->members;
+	double ratio = trial->env->codec.ratio > 0 ? trial->env->codec.ratio : 1, slowest_s = 0;
+
+	grid->slowest = 0;
+	for (size_t place = 0; place < ring; place++) {
+		double bytes = grid->ranks[place].bytes.exchanged;
+		double seconds = ring_seconds(trial, place, ring, grid->replicas, ratio * bytes);
+
+		if (seconds > slowest_s ||
+		    (seconds == slowest_s && bytes > grid->ranks[grid->slowest].bytes.exchanged)) {
+			slowest_s = seconds;
+			grid->slowest = place;
+		}
+	}
+	return shares_links && grid->replicas > 1 && grid->ranks[grid->slowest].bytes.exchanged > 0
+		       ? shared_exchange_seconds(trial)
+		       : slowest_s;
+}
+
+static void predict(struct grid_trial *trial, bool shares_links)
+{
+	struct grid *grid = &trial->grid;
+	double count = (double)grid->micro_batches, busiest_s = 0, passes_s = 0, hidden_s;
+
+	for (size_t place = 0; place < grid_count(grid); place++) {
+		size_t cell = place / grid->members, stage = cell % grid->stages;
+		struct grid_rank *rank = &grid->ranks[place];
+
+		*rank = (struct grid_rank){ .rank = trial->order[place],
+					    .bytes = stage_bytes(trial, stage, grid->blocks[stage]),
+					    .compute_s = count * cell_seconds(trial, cell),
+					    .transfer_s = count * trial->message_s[cell] };
+		busiest_s = fmax(busiest_s, fmax(rank->compute_s, rank->transfer_s));
+	}
+	for (size_t replica = 0; replica < grid->replicas; replica++)
+		passes_s = fmax(passes_s, replica_seconds(trial, replica));
+	hidden_s = trial->env->overlap * busiest_s / count;
+	grid->bubble_s = fmax(passes_s - busiest_s, 0);
+	grid->exchange_s =
+		fmax(exchange_seconds(trial, shares_links) - hidden_s, 0) / trial->env->period;
+	grid->step_s = passes_s + grid->exchange_s;
+}
+
+void grid_try(struct grid_trial *trial, const int *order, bool shares_links)
+{
+	struct grid *grid = &trial->grid;
+
+	trial->order = order;
+	grid->replicas = trial->shape->replicas;
+	grid->stages = trial->shape->stages;
+	grid->micro_batches = trial->shape->micro_batches;
+	for (size_t cell = 0; cell < cells_of(trial); cell++)
+		time_cell(trial, cell);
+	if (shares_links && grid->stages > 1)
+		share_links(trial);
+	cut(trial, false);
+	if (grid->missing_bytes > 0)
+		cut(trial, true);
+	predict(trial, shares_links);
+}
+
+void grid_trial_init(struct grid_trial *trial, const struct grid_env *env,
+		     const struct cost_env *cost)
+{
+	size_t world = env->world;
+
+	*trial = (struct grid_trial){ .env = env,
+				      .cost = cost,
+				      .grid = { .members = env->members,
+						.blocks = xcalloc(world, sizeof(size_t)),
+						.ranks = xcalloc(world, sizeof(struct grid_rank)) },
+				      .block_s = xcalloc(world, sizeof(double)),
+				      .head_s = xcalloc(world, sizeof(double)),
+				      .message_s = xcalloc(world, sizeof(double)),
+				      .hop_s = xcalloc(world, sizeof(double)),
+				      .next_s = xcalloc(world, sizeof(double)),
+				      .room = xcalloc(env->links->hosts, sizeof(double)) };
+}
+
+void grid_trial_release(struct grid_trial *trial)
+{
+	free(trial->grid.blocks);
+	free(trial->grid.ranks);
+	free(trial->block_s);
+	free(trial->head_s);
+	free(trial->message_s);
+	free(trial->hop_s);
+	free(trial->next_s);
+	free(trial->room);
+}
