@@ -10,6 +10,8 @@
 #include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
 #include "cmd/plan_auto.h"
+#include "cmd/plan_links.h"
+#include "cmd/plan_stages.h"
 #include "cmd/train/job_aggregation.h"
 #include "cmd/train/job_load.h"
 #include "lib/base/error.h"
@@ -17,9 +19,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
-#include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
-#include "lib/links/links_file.h"
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
@@ -127,68 +127,13 @@ static int read_recipe(struct planning *planning, const char *path)
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (job_load(load, path, &planning->flags->job) == 0 &&
+	if (job_load(load, path, &planning->flags->job) == 0 && !job_has_layout(&load->job) &&
 	    judge_recipe(planning, load, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	if (load->problems.count > 0)
 		status = EXIT_USAGE;
 	job_load_report(load);
 	return status;
-}
-
-/* Selects the hosts of --hosts, in their order, from the links file. */
-static int select_hosts(struct planning *planning, struct links *all, struct problems *problems,
-			struct error *err)
-{
-	struct hosts hosts = { 0 };
-	const char **names;
-	int status = hosts_load(&hosts, planning->flags->job.hosts, problems, err);
-
-	if (status == 0) {
-		names = xcalloc(hosts.count, sizeof(*names));
-		planning->slots = xrealloc(planning->slots, hosts.count, sizeof(size_t));
-		for (size_t i = 0; i < hosts.count; i++) {
-			names[i] = hosts.entries[i].name;
-			planning->slots[i] = hosts.entries[i].slots;
-		}
-		status = links_select(&planning->links, all, names, hosts.count, err);
-		if (status < 0)
-			error_prefix(err, "%s", planning->flags->job.links);
-		free(names);
-	}
-	hosts_release(&hosts);
-	return status;
-}
-
-static int read_links(struct planning *planning)
-{
-	const struct plan_flags *flags = planning->flags;
-	struct links_script script = { 0 };
-	struct problems problems = { 0 };
-	struct links all = { 0 };
-	struct error err;
-	int status = links_load(&all, &script, flags->job.links, flags->rtt, &problems, &err);
-
-	if (status == 0) {
-		planning->slots = xcalloc(all.hosts, sizeof(size_t));
-		for (size_t h = 0; h < all.hosts; h++)
-			planning->slots[h] = script.slots ? script.slots[h] : 1;
-		if (flags->job.hosts) {
-			status = select_hosts(planning, &all, &problems, &err);
-		} else {
-			planning->links = all;
-			all = (struct links){ 0 };
-		}
-	}
-	if (status == 0 && script.table && links_check_rated(&planning->links, &err) < 0)
-		status = error_prefix(&err, "%s", flags->job.links);
-	fputs(buf_text(&problems.text), stderr);
-	if (status < 0)
-		output_failure(EXIT_USAGE, &err);
-	links_script_release(&script);
-	links_release(&all);
-	problems_release(&problems);
-	return status < 0 ? EXIT_USAGE : EXIT_DONE;
 }
 
 /* "h1", or "h1:0" where a host has several. */
@@ -471,7 +416,7 @@ static int make_plan(struct planning *planning)
 {
 	const struct plan_flags *flags = planning->flags;
 	struct error err;
-	int status = read_links(planning);
+	int status = plan_links_read(&planning->links, &planning->slots, &flags->job, flags->rtt);
 
 	if (status != EXIT_DONE)
 		return status;
@@ -482,7 +427,7 @@ static int make_plan(struct planning *planning)
 	planning->env.compute_s = flags->compute_s > 0 ? flags->compute_s : NAN;
 	if (flags->common.operand_count > 0)
 		status = read_recipe(planning, flags->common.operands[0]);
-	if (status != EXIT_DONE)
+	if (status != EXIT_DONE || job_has_layout(&planning->load.job))
 		return status;
 	if (flags->bytes > 0)
 		planning->env.bytes = (double)flags->bytes;
@@ -497,6 +442,19 @@ static int make_plan(struct planning *planning)
 	if (planning->compute_s && !job_selects_tensors(&planning->load.job))
 		search_choices(planning);
 	return EXIT_DONE;
+}
+
+static int plan_layout(struct planning *planning)
+{
+	const struct plan_flags *flags = planning->flags;
+
+	if (flags->bytes == 0 && flags->compute_s == 0)
+		return plan_stages(&planning->load, &planning->env, planning->slots[0],
+				   flags->common.json);
+	log_error("%s cannot be used with parallel.stages or parallel.tensor; the recipe gives the "
+		  "model's size, and the links file may give the speed of each host",
+		  flags->bytes ? "--bytes" : "--compute");
+	return EXIT_USAGE;
 }
 
 static int plan_main(const struct flags *common)
@@ -518,7 +476,9 @@ static int plan_main(const struct flags *common)
 		return EXIT_USAGE;
 	}
 	status = make_plan(&planning);
-	if (status == EXIT_DONE && flags->common.json)
+	if (status == EXIT_DONE && job_has_layout(&planning.load.job))
+		status = plan_layout(&planning);
+	else if (status == EXIT_DONE && flags->common.json)
 		plan_print_json(&planning);
 	else if (status == EXIT_DONE)
 		plan_print_text(&planning);

@@ -151,7 +151,7 @@ static void say_aggregation(const struct train *train, const struct progress *pr
 	env.plan = train_plan_chosen(train);
 	env.links = rank_plan->world ? &rank_plan->links : NULL;
 	env.host_of = rank_plan->host_of;
-	env.world = (int)hosts_slots(&train->hosts);
+	env.world = train_layout_world(train);
 	env.bytes = (double)(count * sizeof(float));
 	if (env.bytes == 0 || aggregation_choose(&plan, &env, &ignored) < 0)
 		return;
@@ -203,8 +203,8 @@ static void say_compression(const struct train_plan *plan)
 static void say_derived(const struct train *train)
 {
 	const struct job *job = &train->load->job;
-	struct compress_network network = job_network(
-		job, &train->plan.rank_plan, (int)hosts_slots(&train->hosts), train->plan.count);
+	struct compress_network network = job_network(job, &train->plan.rank_plan,
+						      train_layout_world(train), train->plan.count);
 	struct buf text = { 0 }, graph = { 0 };
 
 	if (train->plan.pending || job_launches(job))
@@ -222,6 +222,11 @@ static void say_derived(const struct train *train)
 
 static void say_choices(const struct train *train)
 {
+	char *layout = train_layout_describe(train);
+
+	if (layout)
+		log_info("layout: %s", layout);
+	free(layout);
 	if (train->plan.why)
 		log_info("plan: %s", train->plan.why);
 	say_derived(train);
@@ -239,6 +244,7 @@ static void print_recipe(const struct train *train, struct buf *out)
 
 	train_subset_recipe(train, &recipe);
 	train_auto_recipe(train, &recipe);
+	train_layout_recipe(train, &recipe);
 	settings_print(&recipe, out);
 	settings_release(&recipe);
 }

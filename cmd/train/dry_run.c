@@ -1,6 +1,7 @@
 /* Prints the steps of a run without taking them, as text or JSON. */
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
@@ -55,6 +56,7 @@ static bool plans_later(const struct train *train)
 
 static void dry_run_print_text(const struct train *train)
 {
+	char *layout = train_layout_describe(train);
 	size_t rank = 0;
 
 	for (size_t i = 0; i < train->hosts.count; i++) {
@@ -82,6 +84,9 @@ static void dry_run_print_text(const struct train *train)
 		printf("plan: chosen once the script has built its model\n");
 	if (job_adapts(&train->load->job) && train->plan.rank_plan.world)
 		printf("plan: the strategy and compression are chosen during the run\n");
+	if (layout)
+		printf("layout: %s\n", layout);
+	free(layout);
 	if (train->plan.why)
 		printf("plan: %s\n", train->plan.why);
 	if (train->plan.compression)
@@ -135,6 +140,8 @@ static void dry_run_print_json(const struct train *train)
 		json_add_bool(result, "plan_pending", true);
 	if (train_plan_chosen(train))
 		json_add(result, "plan", plan_json(train_plan_chosen(train)));
+	if (train->layout.record)
+		json_add(result, "layout", json_clone(train->layout.record));
 	output_json(result);
 	json_free(result);
 }

@@ -271,6 +271,7 @@ void train_release(struct train *train)
 	train_snapshot_release(train);
 	rundir_release(&train->rundir);
 	train_plan_release(&train->plan);
+	json_free(train->layout.record);
 	train_auto_release(&train->adaptive);
 	train_advice_release(&train->advice);
 	progress_totals_release(&train->totals);

@@ -6,6 +6,7 @@
 
 #include "cmd/train/train_advice.h"
 #include "cmd/train/train_auto.h"
+#include "cmd/train/train_layout.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
 #include "cmd/train/train_subset.h"
@@ -43,6 +44,7 @@ struct train {
 	struct train_snapshot snapshot;
 	struct rundir rundir;
 	struct train_plan plan;
+	struct train_layout layout;
 	struct train_auto adaptive;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/train/job_grid.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
@@ -31,6 +32,14 @@ static bool is_file(const char *links)
 	       strcmp(links, "none") != 0;
 }
 
+/* Split matrices alone need no measurements: their ranks stay together in the given order. */
+static bool plans_stages(const struct job_load *load)
+{
+	const struct setting *stages = settings_find(&load->resolved, "parallel.stages");
+
+	return job_grid_is_wanted(load) && strcmp(stages->values[0], "1") != 0;
+}
+
 /* Emulated links are measured only on request. */
 enum train_links train_links_source(const struct train *train)
 {
@@ -38,7 +47,8 @@ enum train_links train_links_source(const struct train *train)
 
 	if (strcmp(links, "none") == 0 || (train->hosts.count < 2 && !is_emulated(train)))
 		return TRAIN_LINKS_NONE;
-	if (strcmp(links, "auto") == 0 && !job_wants_plan(job_of(train)))
+	if (strcmp(links, "auto") == 0 && !job_wants_plan(job_of(train)) &&
+	    !plans_stages(train->load))
 		return TRAIN_LINKS_NONE;
 	if (strcmp(links, "probe") == 0 && hosts_slots(&train->hosts) > 1)
 		return TRAIN_LINKS_PROBE;
@@ -148,6 +158,9 @@ static void copy_measured(struct links *links, const struct links *measured, con
 			to->to[h] = first[h] >= 0 && from->to[first[h]];
 		}
 	}
+	for (size_t h = 0; h < links->hosts; h++)
+		if (first[h] >= 0)
+			links->machines[h] = measured->machines[first[h]];
 	if (!measured->compute_s)
 		return;
 	links->compute_s = xcalloc(links->hosts, sizeof(*links->compute_s));

@@ -10,6 +10,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/train/job_aggregation.h"
+#include "cmd/train/job_grid.h"
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
@@ -70,7 +71,9 @@ static int ask_job(struct train *train, struct plan_env *env)
 	struct model *model;
 	struct error err;
 
-	if (job_load_build(train->load, hosts_slots(&train->hosts), &model, &err) < 0)
+	if (train->layout.record
+		    ? job_grid_slowest_part(&model, train->load, train->layout.record, &err) < 0
+		    : job_load_build(train->load, hosts_slots(&train->hosts), &model, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!model)
 		return EXIT_USAGE; /* reported with the recipe's other problems */
@@ -102,7 +105,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 	struct plan_env measured = *env;
 	struct error ignored; /* training reports it */
 
-	if (env->links->compute_s || !job->data.entry ||
+	if (env->links->compute_s || !job->data.entry || train->layout.record ||
 	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
 		return;
 	measured.compute_s *= calibrate_crowding(world);
@@ -159,6 +162,10 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 	if (job_aggregation(job).mode != AGGREGATION_ALLREDUCE)
 		return xstrdup("the aggregation is chosen from the links");
 	plan_label_add(&text, chosen->name);
+	if (job_has_layout(job)) {
+		buf_addf(&text, " between the replicas");
+		return buf_take(&text);
+	}
 	if (isnan(chosen->step_s) || !predicts(chosen, job)) {
 		buf_addf(&text, ", step time not predicted");
 		return buf_take(&text);
@@ -264,7 +271,7 @@ static int choose_from(struct train *train, const struct plan_list *list)
 
 	if (!chosen)
 		return find_none(train);
-	plan->rank_plan.world = (int)hosts_slots(&train->hosts);
+	plan->rank_plan.world = train_layout_world(train);
 	plan_copy(&plan->rank_plan.plan, chosen);
 	plan->why = reason(list, chosen, job);
 	plan->record = record_of(list, chosen, plan->why);
@@ -310,12 +317,12 @@ static int choose(struct train *train, struct plan_list *list)
 	return choose_from(train, list);
 }
 
-int train_plan_choose(struct train *train)
+static int choose_sync(struct train *train)
 {
 	const struct job *job = &train->load->job;
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	struct plan_env env = { .links = &rank_plan->links,
-				.world = (int)hosts_slots(&train->hosts),
+				.world = train_layout_world(train),
 				.search_s = SEARCH_S,
 				.assumes_links = true };
 	struct plan_list list = { 0 };
@@ -329,6 +336,9 @@ int train_plan_choose(struct train *train)
 		return go_without(train, strcmp(job->plan.links, "none") == 0
 						 ? "plan.links is none"
 						 : "there is only one host");
+	if (train->layout.record && (env.world == 1 || !job_wants_plan(job)))
+		return go_without(train, "there is only one replica");
+	train_layout_replicas(train);
 	train->plan.pending = job_adopts(job) && !train->load->outline;
 	if (train->plan.pending)
 		return EXIT_DONE;
@@ -356,14 +366,38 @@ int train_plan_choose(struct train *train)
 	return status;
 }
 
+int train_plan_choose(struct train *train)
+{
+	struct train_plan *plan = &train->plan;
+	struct error err;
+	int status;
+
+	if (train_layout_choose(train, &err) < 0) {
+		train_give_up(train, SUPERVISE_FAILED, &err);
+		return output_failure(EXIT_USAGE, &err);
+	}
+	status = choose_sync(train);
+	if (status != EXIT_DONE || !train->layout.record)
+		return status;
+	job_grid_apply(train->load, train->layout.record); /* the job may have been read again */
+	if (!plan->record)
+		record_none(plan);
+	json_add(plan->record, "layout", json_clone(train->layout.record));
+	return EXIT_DONE;
+}
+
 static int write_files(const struct train *train, struct error *err)
 {
 	const struct train_plan *plan = &train->plan;
 	struct buf links = { 0 }, chosen = { 0 };
-	int status;
+	int status = 0;
 
-	links_print(&plan->rank_plan.links, &links);
-	status = rundir_write(&train->rundir, RUNDIR_LINKS, links.data, links.length, err);
+	if (plan->source != TRAIN_LINKS_NONE) {
+		links_print(&plan->rank_plan.links, &links);
+		status = rundir_write(&train->rundir, RUNDIR_LINKS, links.data, links.length, err);
+	}
+	if (status == 0 && !plan->record)
+		train_layout_remove(train);
 	if (status == 0 && plan->record) {
 		json_print(plan->record, 2, &chosen);
 		status = rundir_write(&train->rundir, RUNDIR_PLAN, chosen.data, chosen.length, err);
@@ -384,8 +418,7 @@ int train_plan_make(struct train *train)
 	}
 	if (status == EXIT_DONE)
 		status = train_plan_choose(train);
-	if (status == EXIT_DONE && train->plan.source != TRAIN_LINKS_NONE &&
-	    write_files(train, &err) < 0)
+	if (status == EXIT_DONE && write_files(train, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
 	return status;
 }
@@ -436,7 +469,7 @@ static char *saved_reason(const struct plan *plan)
 static int take_plan(struct train *train, const struct json *json, struct error *err)
 {
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	size_t world = hosts_slots(&train->hosts);
+	size_t world = (size_t)train_layout_world(train);
 
 	if (plan_from_json(&rank_plan->plan, json, err) < 0)
 		return error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
@@ -448,6 +481,7 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 				 world);
 	if (train_links_restore(train, RUNDIR_LINKS, err) < 0)
 		return -1;
+	train_layout_replicas(train);
 	rank_plan->world = (int)world;
 	train->plan.count = (size_t)json_get_real(json, "parameters", 0);
 	if (rank_plan->plan.kind == PLAN_DS_SYNC && !predicts(&rank_plan->plan, &train->load->job))
@@ -469,6 +503,21 @@ static bool was_pending(const struct train *train)
 	return pending;
 }
 
+/* Reuses a saved layout with its plan, or else prepares new ones. */
+static int restore_layout(struct train *train, struct json *json, struct error *err)
+{
+	const char *kind = json_get_text(json, "kind");
+	int status = 0;
+
+	train->plan.restored = kind && train_layout_restore(train, json);
+	if (!train->plan.restored)
+		status = train_plan_prepare(train, err);
+	else if (strcmp(kind, no_plan) != 0)
+		status = take_plan(train, json, err);
+	json_free(json);
+	return status;
+}
+
 int train_plan_restore(struct train *train, struct error *err)
 {
 	struct buf text = { 0 };
@@ -478,6 +527,9 @@ int train_plan_restore(struct train *train, struct error *err)
 
 	if (job_adapts(&train->load->job) || was_pending(train))
 		return train_plan_prepare(train, err);
+	json = train_layout_saved(train);
+	if (json || job_grid_is_wanted(train->load))
+		return restore_layout(train, json, err);
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
 		return 0;
@@ -511,7 +563,7 @@ const struct plan *train_plan_prediction(const struct train *train)
 {
 	const struct plan *plan = train_plan_chosen(train);
 
-	return plan && predicts(plan, &train->load->job) ? plan : NULL;
+	return plan && !train->layout.record && predicts(plan, &train->load->job) ? plan : NULL;
 }
 
 void train_plan_release(struct train_plan *plan)

@@ -11,6 +11,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/elastic/members.h"
 #include "lib/system/log.h"
 
@@ -96,6 +97,45 @@ void train_subset_apply(struct train *train)
 	select_hosts(train);
 }
 
+static size_t count_name(const char *const *names, size_t count, const char *name)
+{
+	size_t found = 0;
+
+	for (size_t i = 0; i < count; i++)
+		found += strcmp(names[i], name) == 0;
+	return found;
+}
+
+void train_subset_narrow(struct train *train, const char *const *hosts, size_t world)
+{
+	struct train_subset *subset = &train->subset;
+	struct opt_texts kept = { .values = xcalloc(world, sizeof(char *)) };
+	bool emulated = train->load->job.params.emulate;
+	size_t count = 0, left = world;
+
+	if (!train->elastic && subset->all.count == 0)
+		train_subset_apply(train);
+	for (size_t i = 0; i < train->hosts.count; i++) {
+		struct host host = train->hosts.entries[i];
+
+		host.slots = emulated ? numbers_min(host.slots, left)
+				      : count_name(hosts, world, host.name);
+		left -= host.slots;
+		if (host.slots)
+			train->hosts.entries[count++] = host;
+	}
+	train->hosts.count = count;
+	for (size_t i = 0; i < world && !train->elastic; i++)
+		if (!opt_texts_contain(&kept, hosts[i]))
+			kept.values[kept.count++] = xstrdup(hosts[i]);
+	if (!train->elastic) { /* its members follow the names, and the spare ones must return */
+		release_texts(&subset->names);
+		subset->names = kept;
+	} else {
+		release_texts(&kept);
+	}
+}
+
 /* Returns the first name in plan.hosts that is not a host of the run, or NULL. */
 static const char *find_unknown(const struct train *train, struct buf *known)
 {
@@ -144,9 +184,12 @@ struct fault_params train_subset_faults(const struct train *train)
 	bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
 	struct fault_params faults;
 
-	for (size_t rank = 0; rank < ranks.count; rank++)
-		keeps[rank] = train->subset.names.count == 0 ||
-			      opt_texts_contain(&training, ranks.values[rank]);
+	for (size_t rank = 0; rank < ranks.count; rank++) /* a host's first slots train */
+		keeps[rank] =
+			train->subset.names.count == 0 ||
+			count_name((const char *const *)ranks.values, rank, ranks.values[rank]) <
+				count_name((const char *const *)training.values, training.count,
+					   ranks.values[rank]);
 	faults = fault_select(&train->load->job.fault, keeps, ranks.count);
 	free(keeps);
 	release_texts(&ranks);
@@ -156,10 +199,15 @@ struct fault_params train_subset_faults(const struct train *train)
 
 void train_subset_recipe(const struct train *train, struct settings *recipe)
 {
+	const struct opt_texts *names = &train->subset.names;
+	struct setting *setting = settings_find(recipe, key);
 	struct fault_params faults;
 
-	if (train->subset.names.count == 0)
+	if (names->count == 0)
 		return;
+	setting_replace(setting, "[]");
+	for (size_t i = 0; i < names->count; i++)
+		setting_add_value(setting, names->values[i], strlen(names->values[i]));
 	faults = train_subset_faults(train);
 	fault_write(&faults, recipe);
 	fault_release(&faults);

@@ -23,9 +23,11 @@ int train_subset_open(struct train *train, struct error *err);
 void train_subset_store(struct train *train, char *const *hosts, const bool *keeps, size_t world);
 /* Makes the recipe's plan.hosts take effect in the next attempt. */
 void train_subset_apply(struct train *train);
+/* Keeps only `world` ranks, one for each name in `hosts`, without changing the recipe. */
+void train_subset_narrow(struct train *train, const char *const *hosts, size_t world);
 /* Returns the faults of the ranks that train. Release them with fault_release. */
 struct fault_params train_subset_faults(const struct train *train);
-/* Writes those faults to the recipe that the workers receive. */
+/* Writes those faults and the hosts to the recipe that the workers receive. */
 void train_subset_recipe(const struct train *train, struct settings *recipe);
 void train_subset_release(struct train *train); /* also releases the hosts of a fixed run */
 

@@ -7,6 +7,7 @@
 struct cost_codec;
 struct error;
 struct job;
+struct link_host;
 struct model;
 struct model_env;
 struct plan_env;
@@ -22,6 +23,10 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 /* Briefly times the forward and backward pass for `samples` blank samples, on one CPU core and
  * without loading any data. Returns NAN if the model needs real samples or cannot be built. */
 double calibrate_passes(const struct job *job, const struct model_env *outline, size_t samples);
+/* Measures the available memory, and times one transformer block and the embedding with the head,
+ * on a host with `ranks_here` ranks. It allocates only one of them at a time. */
+int calibrate_host(struct link_host *out, const struct job *job, const struct model_env *outline,
+		   size_t ranks_here, struct error *err);
 /* Sets the number and size of the buckets in which the job sends the model's gradients. */
 void calibrate_buckets(struct plan_env *env, const struct job *job, const struct model *model);
 /* Returns the slowdown when `ranks_here` ranks share this machine's CPUs. */

@@ -9,6 +9,7 @@
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"
 
@@ -58,6 +59,16 @@ static bool strategy_splits(const struct job *job)
 static size_t member_count(const struct job *job, size_t world)
 {
 	return strategy_splits(job) ? world : tensor_ranks(job);
+}
+
+bool job_has_layout(const struct job *job)
+{
+	return job_stages(job) != 1 || tensor_ranks(job) > 1;
+}
+
+size_t job_sync_world(const struct job *job, size_t world)
+{
+	return job_stages(job) ? world / (job_stages(job) * tensor_ranks(job)) : world;
 }
 
 bool job_divides_model(const struct job *job)
@@ -145,7 +156,12 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 
 	if (!parallel->stages)
 		return;
-	if (job_divides_model(job) && job->sync.entry && !strategy_splits(job))
+	if (job_has_layout(job) && job_chooses_scheme(job))
+		problems_add(problems, settings_find(resolved, "compress.scheme")->value_location,
+			     "compress.scheme: 'auto', which --auto sets, cannot be used with "
+			     "parallel.stages or parallel.tensor; name a scheme, and set "
+			     "parallel.stages to auto to have the layout chosen");
+	else if (job_divides_model(job) && job->sync.entry && !strategy_splits(job))
 		check_strategy(job, resolved, problems);
 	if (parallel->tensor > 1)
 		check_tensor(job, resolved, problems);

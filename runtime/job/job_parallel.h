@@ -38,6 +38,10 @@ struct position {
 };
 
 size_t job_stages(const struct job *job); /* 0: auto */
+/* Returns true if the section asks for stages or for split matrices. */
+bool job_has_layout(const struct job *job);
+/* Returns the ranks that a rank plan is for: one per replica if the job has a planned layout. */
+size_t job_sync_world(const struct job *job, size_t world);
 /* Returns true if a rank may hold only a part of the model. */
 bool job_divides_model(const struct job *job);
 const char *job_dividing_key(const struct job *job); /* the key responsible, for messages */

@@ -34,7 +34,8 @@ struct probe {
 	char **names, **groups; /* [hosts] */
 	struct survey *survey;	/* NULL except on rank 0 */
 	struct survey_report report;
-	double *compute_s; /* [hosts] of a training step; NULL: not measured */
+	double *compute_s;	    /* [hosts] of a training step; NULL: not measured */
+	struct link_host *machines; /* [hosts], instead of compute_s for stages; may be NULL */
 	double began, links_due;
 };
 
@@ -113,6 +114,8 @@ static void probe_report(struct probe *probe, const char *why)
 		links_copy(&known, survey_links(probe->survey));
 	if (links && probe->compute_s)
 		set_compute(&known, probe->compute_s);
+	if (links && probe->machines)
+		memcpy(known.machines, probe->machines, known.hosts * sizeof(*known.machines));
 	survey_report_print(report, links ? &known : NULL, survey_streams(probe->survey), &text);
 	if (links)
 		probe->links_due = now + LINKS_S + LINKS_BYTES_S * (double)text.length;
@@ -166,26 +169,60 @@ static int try_step(struct probe *probe, const size_t *slots, double *seconds, s
 	return calibrate(&env, seconds, &probe->report.outline, err);
 }
 
+/* Sums all[hosts * count], in which each host has filled in its own `count` numbers. */
+static int share_results(struct probe *probe, float *all, size_t count, struct error *err)
+{
+	int *ranks = xcalloc(probe->hosts, sizeof(*ranks));
+	struct group world = group_world(ranks, (int)probe->hosts, (int)probe->rank->rank);
+	int status =
+		coll_allreduce(probe->team.net, &world, COLL_FLAT, all, probe->hosts * count, err);
+
+	free(ranks);
+	return status;
+}
+
 /* All hosts measure at the same time, then exchange the results. */
 static int try_steps(struct probe *probe, const size_t *slots, struct error *err)
 {
-	int *ranks = xcalloc(probe->hosts, sizeof(*ranks));
 	float *all = xcalloc(probe->hosts, sizeof(*all));
-	struct group world = group_world(ranks, (int)probe->hosts, (int)probe->rank->rank);
 	double seconds;
-	int status;
+	int status = try_step(probe, slots, &seconds, err);
 
-	status = try_step(probe, slots, &seconds, err);
 	if (status == 0) {
 		all[probe->rank->rank] = (float)seconds;
-		status = coll_allreduce(probe->team.net, &world, COLL_FLAT, all, probe->hosts, err);
+		status = share_results(probe, all, 1, err);
 	}
 	if (status == 0) {
 		probe->compute_s = xcalloc(probe->hosts, sizeof(*probe->compute_s));
 		for (size_t i = 0; i < probe->hosts; i++)
 			probe->compute_s[i] = (double)all[i];
 	}
-	free(ranks);
+	free(all);
+	return status;
+}
+
+/* Like try_steps, for a model that may be too large for one host. */
+static int try_stages(struct probe *probe, const size_t *slots, struct error *err)
+{
+	const struct rank_env *env = probe->rank->env;
+	struct model_env outline = job_model_env(env->job, env->train);
+	float(*all)[4] = xcalloc(probe->hosts, sizeof(*all)), *own = all[probe->rank->rank];
+	struct link_host host;
+	int status = calibrate_host(&host, env->job, &outline, slots[probe->rank->rank], err);
+
+	if (status == 0) {
+		own[0] = (float)host.block_flops_per_s;
+		own[1] = (float)host.head_flops_per_s;
+		own[2] = (float)host.memory_bytes;
+		own[3] = (float)host.gpu_memory_bytes;
+		status = share_results(probe, (float *)all, ARRAY_SIZE(*all), err);
+	}
+	if (status == 0) {
+		probe->machines = xcalloc(probe->hosts, sizeof(*probe->machines));
+		for (size_t i = 0; i < probe->hosts; i++)
+			probe->machines[i] =
+				(struct link_host){ all[i][0], all[i][1], all[i][2], all[i][3] };
+	}
 	free(all);
 	return status;
 }
@@ -194,8 +231,11 @@ static int try_steps(struct probe *probe, const size_t *slots, struct error *err
 static int calibrate_hosts(struct probe *probe, struct error *err)
 {
 	size_t *slots = survey_slots_parse(probe->rank->env->plan->probe, probe->hosts);
-	int status = slots ? try_steps(probe, slots, err) : 0;
+	int status = 0;
 
+	if (slots)
+		status = job_has_layout(probe->rank->env->job) ? try_stages(probe, slots, err)
+							       : try_steps(probe, slots, err);
 	if (slots && status == 0 && probe->rank->rank == 0)
 		probe_report(probe, NULL);
 	free(slots);
@@ -208,6 +248,7 @@ static void probe_release(struct probe *probe)
 	probe_team_release(&probe->team);
 	survey_free(probe->survey);
 	free(probe->compute_s);
+	free(probe->machines);
 	free(probe->report.outline);
 	for (size_t i = 0; i < probe->hosts; i++) {
 		free(probe->names[i]);

@@ -127,11 +127,6 @@ static bool has_rank_plan(const struct control_plan *plan)
 	return plan->plan[0] && strcmp(plan->plan, CONTROL_PLAN_PENDING) != 0;
 }
 
-static int read_rank_plan(const struct control_plan *plan, struct rank_plan *out, struct error *err)
-{
-	return has_rank_plan(plan) ? rank_plan_parse(out, plan->plan, (int)plan->world, err) : 0;
-}
-
 static bool computes(const struct control_plan *plan)
 {
 	size_t *slots = survey_slots_parse(plan->probe, plan->world);
@@ -280,7 +275,9 @@ static void *life(void *arg)
 		priority_idle();
 	if (allow_files(&worker->plan, &err) < 0 || read_job(worker, &job, &err) < 0 ||
 	    (computes(&worker->plan) && work_copy_map(&worker->plan, &job, &err) < 0) ||
-	    read_rank_plan(&worker->plan, &rank_plan, &err) < 0 ||
+	    (env.rank_plan &&
+	     rank_plan_parse(&rank_plan, worker->plan.plan,
+			     (int)job_sync_world(&job, worker->plan.world), &err) < 0) ||
 	    listen_all(&worker->plan, worker->ranks, &job, worker->outbox, &err) < 0 ||
 	    load_data(worker, &job, &data, &err) < 0) {
 		send_failure(worker, &err);

@@ -1,0 +1,278 @@
+/* Places the replicas and stages of a run on its hosts. */
+#include "cmd/train/train_layout.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/cli/layout_text.h"
+#include "cmd/train/job_grid.h"
+#include "cmd/train/job_load.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/limit.h"
+
+enum { SEARCH_S = 2 };
+
+/* A saved layout is reused only if these keys are unchanged. */
+static const char *const deciding_keys[] = { "parallel.stages", "parallel.blocks",
+					     "parallel.order",	"parallel.tensor",
+					     "parallel.shard",	"parallel.wire",
+					     "train.batch",	"train.micro_batch" };
+
+/* Returns the deciding keys and the host of each rank, as text. The caller frees it. */
+static char *describe_request(const struct train *train)
+{
+	char **names = train_network_names(train);
+	size_t world = hosts_slots(&train->hosts);
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(deciding_keys); i++) {
+		const struct setting *setting =
+			settings_find(&train->load->resolved, deciding_keys[i]);
+
+		buf_addf(&text, "%s=", deciding_keys[i]);
+		for (size_t k = 0; setting && k < setting->count; k++)
+			buf_addf(&text, "%s%s", k ? "," : "", setting->values[k]);
+		buf_addf(&text, " ");
+	}
+	for (size_t rank = 0; rank < world; rank++)
+		buf_addf(&text, "%s%s", rank ? "," : "hosts=", names[rank]);
+	train_network_free(names, world);
+	return buf_take(&text);
+}
+
+/* Lists the hosts of the ranks, with the links of `known` if it has them all, and the resources of
+ * those that it has. Returns the host of each rank, which the caller frees. */
+static int *list_hosts(struct links *out, const struct train *train, const struct hosts *hosts,
+		       const struct links *known)
+{
+	char **of_rank = train_network_place(train, hosts, &train->subset.names);
+	size_t world = hosts_slots(hosts), count = 0;
+	const char **names = xcalloc(world, sizeof(*names));
+	int *host_of = xcalloc(world, sizeof(*host_of));
+	struct error unknown;
+
+	for (size_t rank = 0; rank < world; rank++) {
+		if (count == 0 || strcmp(names[count - 1], of_rank[rank]) != 0)
+			names[count++] = of_rank[rank];
+		host_of[rank] = (int)count - 1;
+	}
+	if (links_select(out, known, names, count, &unknown) < 0)
+		links_init(out, names, count);
+	for (size_t h = 0; h < count; h++) {
+		size_t same = links_find(known, names[h]);
+
+		if (same < known->hosts)
+			out->machines[h] = known->machines[same];
+		if (!train->load->job.params.emulate && hosts->entries[h].local &&
+		    isnan(out->machines[h].memory_bytes))
+			out->machines[h].memory_bytes = (double)limit_memory().available_bytes;
+	}
+	train_network_free(of_rank, world);
+	free(names);
+	return host_of;
+}
+
+/* The emulator fills its hosts in order, and an elastic run has no say in them. */
+static bool may_spare_any(const struct train *train, const struct links *links, size_t world)
+{
+	return !train->load->job.params.emulate || (!train->elastic && links->hosts == world);
+}
+
+static struct json *plan_for(struct train *train, const struct hosts *hosts,
+			     const struct links *known, bool decides, struct error *err)
+{
+	const struct job *job = &train->load->job;
+	struct fault_params faults = train_subset_faults(train);
+	struct links links;
+	int *host_of = list_hosts(&links, train, hosts, known);
+	struct job_grid request = { .load = train->load,
+				    .links = &links,
+				    .host_of = host_of,
+				    .world = hosts_slots(hosts),
+				    .faults = &faults,
+				    .before =
+					    train->layout.keeps_cuts ? train->layout.record : NULL,
+				    .elastic = train->elastic,
+				    .search_s = decides ? SEARCH_S : 0 };
+	struct json *layout;
+	size_t replica;
+
+	job_grid_apply(train->load, NULL);
+	replica = (job_stages(job) ? job_stages(job) : 1) * job->parallel.tensor;
+	request.uses_all = !may_spare_any(train, &links, request.world);
+	if (request.uses_all && request.world > replica)
+		request.world -= request.world % replica;
+	/* Given stages are cut without timing this machine, so that runs are reproducible. */
+	if (decides && job_stages(job) == 0 && links_slowest(&links, 0) < links.hosts)
+		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
+	layout = job_grid_plan(&request, err);
+	job_grid_apply(train->load, train->layout.record);
+	fault_release(&faults);
+	links_release(&links);
+	free(host_of);
+	return layout;
+}
+
+int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err)
+{
+	const struct train_plan *plan = &train->plan;
+	struct json *layout;
+
+	if (!job_grid_is_wanted(train->load))
+		return 0;
+	layout = plan_for(train, hosts, plan->known.hosts ? &plan->known : &plan->rank_plan.links,
+			  false, err);
+	json_free(layout);
+	return layout ? 0 : -1;
+}
+
+/* Takes ownership of `layout`. */
+static void adopt_layout(struct train *train, struct json *layout)
+{
+	const struct json *ranks = json_get(layout, "ranks");
+	const char **hosts = xcalloc(json_size(ranks), sizeof(*hosts));
+
+	json_free(train->layout.record);
+	train->layout = (struct train_layout){ .record = layout };
+	job_grid_apply(train->load, layout);
+	for (size_t i = 0; i < json_size(ranks); i++)
+		hosts[i] = json_get_text(json_at(ranks, i), "host");
+	if (json_size(ranks) < hosts_slots(&train->hosts))
+		train_subset_narrow(train, hosts, json_size(ranks));
+	free(hosts);
+}
+
+int train_layout_choose(struct train *train, struct error *err)
+{
+	struct json *layout;
+	char *request;
+
+	if (!job_grid_is_wanted(train->load))
+		return 0;
+	layout = plan_for(train, &train->hosts, &train->plan.rank_plan.links, true, err);
+	if (!layout)
+		return -1;
+	request = describe_request(train);
+	json_add_text(layout, "request", request);
+	free(request);
+	adopt_layout(train, layout);
+	return 0;
+}
+
+/* Guards against an edited plan.json; the workers check the blocks and the order. */
+static bool is_complete(const struct json *layout, size_t world)
+{
+	const struct json *ranks = json_get(layout, "ranks");
+	size_t stages = json_get_count(layout, "stages", 0), count = json_size(ranks);
+
+	for (size_t i = 0; i < count; i++)
+		if (!json_get_text(json_at(ranks, i), "host"))
+			return false;
+	return count > 0 && count <= world && json_size(json_get(layout, "order")) == count &&
+	       json_size(json_get(layout, "blocks")) == stages &&
+	       json_get_count(layout, "slowest_exchange", 0) < stages &&
+	       count == stages * json_get_count(layout, "replicas", 0) *
+				json_get_count(layout, "tensor", 0);
+}
+
+bool train_layout_restore(struct train *train, const struct json *plan)
+{
+	const struct json *layout = json_get(plan, "layout");
+	const char *saved = json_get_text(layout, "request");
+	char *request = describe_request(train);
+	bool same = saved && strcmp(saved, request) == 0 &&
+		    is_complete(layout, hosts_slots(&train->hosts));
+
+	free(request);
+	if (same)
+		adopt_layout(train, json_clone(layout));
+	return same;
+}
+
+struct json *train_layout_saved(const struct train *train)
+{
+	struct buf text = { 0 };
+	struct error ignored;
+	struct json *json = train_links_file(train, RUNDIR_PLAN, &text, &ignored) < 0
+				    ? NULL
+				    : json_parse(text.data, text.length, &ignored);
+
+	buf_release(&text);
+	if (json_get(json, "layout"))
+		return json;
+	json_free(json);
+	return NULL;
+}
+
+int train_layout_world(const struct train *train)
+{
+	return (int)json_get_count(train->layout.record, "replicas", hosts_slots(&train->hosts));
+}
+
+void train_layout_remove(const struct train *train)
+{
+	struct json *saved = train_layout_saved(train);
+	char *path = rundir_file(&train->rundir, RUNDIR_PLAN);
+
+	if (saved)
+		unlink(path);
+	json_free(saved);
+	free(path);
+}
+
+void train_layout_replicas(struct train *train)
+{
+	const struct json *layout = train->layout.record, *ranks = json_get(layout, "ranks");
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
+	size_t replicas = json_get_count(layout, "replicas", 0);
+	size_t first =
+		json_get_count(layout, "slowest_exchange", 0) * json_get_count(layout, "tensor", 1);
+
+	for (size_t i = 0; i < replicas; i++) {
+		const struct json *rank = json_at(ranks, first + i * json_size(ranks) / replicas);
+
+		rank_plan->host_of[i] =
+			(int)links_find(&rank_plan->links, json_get_text(rank, "host"));
+	}
+}
+
+static void write_counts(struct settings *recipe, const char *key, const struct opt_counts *counts)
+{
+	struct buf text = { 0 };
+
+	buf_addf(&text, "[");
+	for (size_t i = 0; i < counts->count; i++)
+		buf_addf(&text, "%s%zu", i ? "," : "", counts->values[i]);
+	buf_addf(&text, "]");
+	setting_replace(settings_find(recipe, key), buf_text(&text));
+	buf_release(&text);
+}
+
+void train_layout_recipe(const struct train *train, struct settings *recipe)
+{
+	const struct parallel_params *parallel = &train->load->job.parallel;
+
+	if (!train->layout.record)
+		return;
+	setting_replace(settings_find(recipe, "parallel.stages"), parallel->stages);
+	write_counts(recipe, "parallel.blocks", &parallel->blocks);
+	write_counts(recipe, "parallel.order", &parallel->order);
+}
+
+char *train_layout_describe(const struct train *train)
+{
+	struct buf text = { 0 };
+
+	if (!train->layout.record)
+		return NULL;
+	layout_describe(train->layout.record, &text);
+	if (train->plan.restored)
+		buf_addf(&text, " (saved plan)");
+	return buf_take(&text);
+}

@@ -1,0 +1,36 @@
+/* Places the replicas and stages of a run on its hosts; see job_grid.h. */
+#ifndef DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
+#define DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
+
+#include <stdbool.h>
+
+struct error;
+struct hosts;
+struct json;
+struct settings;
+struct train;
+
+/* Zeroed is valid and means that the recipe asks for no layout. */
+struct train_layout {
+	struct json *record; /* of the current attempt */
+	bool keeps_cuts;     /* in: the next layout keeps the blocks of this one if they fit */
+};
+
+/* Plans with the known links, applies the result to the job, and removes the spare ranks from
+ * train->hosts. Does nothing if the recipe asks for no layout. */
+int train_layout_choose(struct train *train, struct error *err);
+/* Applies the layout of a saved plan.json, if it was made for the same hosts and settings. */
+bool train_layout_restore(struct train *train, const struct json *plan);
+/* Fails unless some layout fits `hosts`, as far as their memory is known. */
+int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err);
+struct json *train_layout_saved(const struct train *train); /* plan.json; NULL: no layout in it */
+void train_layout_remove(const struct train *train); /* removes plan.json if it has a layout */
+/* Returns the number of ranks that a rank plan is for: the replicas, if the run has a layout. */
+int train_layout_world(const struct train *train);
+/* Gives the rank plan one rank per replica: those of the stage that exchanges most slowly. */
+void train_layout_replicas(struct train *train);
+/* Writes the layout to the recipe that the workers receive. */
+void train_layout_recipe(const struct train *train, struct settings *recipe);
+char *train_layout_describe(const struct train *train); /* NULL: no layout; caller frees */
+
+#endif
