@@ -24,6 +24,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_network.h"
 #include "runtime/sync/auto.h"
@@ -187,6 +188,13 @@ static void set_auto(struct job_load *load, const struct job_flags *flags)
 			     "cannot be used with --launch, which leaves synchronisation to the "
 			     "program; to let dstrain exchange a PyTorch script's gradients, use: "
 			     "dstrain run --auto -- COMMAND");
+		return;
+	}
+	job_expand(&load->given);
+	if (job_ist_is_given(&load->given)) {
+		problems_add(&load->problems, place,
+			     "cannot be used with sync.strategy 'ist', because it would put the "
+			     "whole model on each rank; remove one of them");
 		return;
 	}
 	settings_set(&load->given, "sync", "auto", place);

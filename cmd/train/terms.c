@@ -88,9 +88,9 @@ int terms_check_elastic(const struct job *job, const struct train_flags *flags, 
 		return error_set(err, "--orphans cannot be used with a command, whose workers keep "
 				      "no weights; remove it");
 	if (job_divides_state(job) && flags->orphans_s > 0)
-		return error_set(err,
-				 "--orphans cannot be used with the section 'parallel', because "
-				 "such runs resume only from checkpoints; remove it");
+		return error_set(
+			err, "--orphans cannot be used with the section 'parallel' or with 'ist', "
+			     "because such runs resume only from checkpoints; remove it");
 	if (job_launches(job))
 		return error_set(err,
 				 "--ranks cannot be used with --launch: elastic training needs "

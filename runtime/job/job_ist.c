@@ -77,13 +77,16 @@ int job_ist_memory(struct job_memory *out, const struct job *job, const struct m
 	return status;
 }
 
-void job_ist_expand(struct settings *given)
+bool job_ist_is_given(const struct settings *given)
 {
 	const struct setting *named = settings_find(given, "sync.strategy");
-	const struct setting *steps = settings_find(given, "sync.local_steps");
 
-	if (!steps || !named || named->count != 1 ||
-	    strcmp(named->values[0], sync_ist.entry.name) != 0)
+	return named && named->count == 1 && strcmp(named->values[0], sync_ist.entry.name) == 0;
+}
+
+void job_ist_expand(struct settings *given)
+{
+	if (!job_ist_is_given(given) || !settings_find(given, "sync.local_steps"))
 		return;
 	settings_remove(given, "sync.period");
 	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
@@ -103,7 +106,7 @@ void job_ist_check(const struct job *job, const struct settings *resolved,
 		{ job_stages(job) != 1 || job->parallel.tensor > 1 ||
 			  job->parallel.shard != PARALLEL_SHARD_NONE || job->parallel.order.count,
 		  "the section parallel", "remove it" },
-		{ job_chooses_scheme(job), "--auto", "remove it" },
+		{ job_chooses_scheme(job), "compress.scheme=auto", "remove it" },
 		{ job->shard.kind == SHARD_HOSTS, "data that stay on the hosts",
 		  "remove data.where" },
 		{ job->sync_params.only.count > 0, "private layers", "remove sync.only" },

@@ -1,7 +1,12 @@
-"""The part `ist` of tests/bench/parallel: time to accuracy for a wide MLP on slow links."""
+"""The part `ist` of tests/bench/parallel: time to accuracy for a wide MLP on slow links.
+
+Four ranks train on a third of Fashion-MNIST. Times exclude evaluations: they are the steps to the
+target, times the mean step time on an emulated 100 Mbit/s network.
+"""
 
 from __future__ import annotations
 
+import argparse
 import dataclasses
 import functools
 import math
@@ -43,6 +48,7 @@ def show_time(curve: Curve, target: float) -> str:
 
 
 def main() -> None:
+    argparse.ArgumentParser(description=__doc__).parse_args()
     times = (f"time to {100 * target:.0f} %" for target in TARGETS)
     head("strategy", *times, f"best accuracy after {EPOCHS} epochs")
     for strategy in ("ist", "local_sgd", "bsp"):

@@ -85,7 +85,10 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 	refuses "layer 'fc2' has fewer units (2) than there are ranks (3)" 'model.hidden=[8,2]'
 	refuses "train.batch: 2 is smaller than the number of ranks (3)" train.batch=2
 	refuses "'ist' does not support compression" compress=topk
-	refuses "'ist' does not support --auto" compress=auto
+	refuses "'ist' does not support compress.scheme=auto" compress=auto
+	run train --auto
+	assert_failure 2
+	assert_output --partial "--auto: cannot be used with sync.strategy 'ist'"
 	refuses "'ist' does not support GPUs" train.device=cuda
 	refuses "'ist' does not support the section parallel" parallel.tensor=3
 	refuses "'ist' does not support private layers" 'sync.only=fc1.*'
