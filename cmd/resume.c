@@ -143,6 +143,20 @@ static bool is_edited(const char *path, const struct manifest *manifest)
 	       strcmp(digest, manifest->recipe_digest) != 0;
 }
 
+/* With `parallel.stages: auto`, the number of replicas is not known yet. */
+static void log_replicas(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+	size_t replicas = job_stages(job) ? job_replicas(job, hosts_slots(&train->hosts)) : 0;
+
+	if (replicas && replicas != train->restore.world)
+		log_info("resuming with %zu %s instead of %u, so losses will differ in the last "
+			 "digits; compression residuals are redistributed, and other per-rank "
+			 "state is reset",
+			 replicas, job_divides_model(job) ? "replicas" : "ranks",
+			 train->restore.world);
+}
+
 /* Logs changes since the run that wrote the checkpoint. The recorded recipe is read as it is; keys
  * newer than it get the defaults of its version, as no one has changed them. */
 static void log_changes(const struct train *train)
@@ -150,7 +164,6 @@ static void log_changes(const struct train *train)
 	const struct manifest *manifest = &train->restore;
 	struct job_load before = { .trained = true, .recorded = true };
 	char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
-	size_t world = hosts_slots(&train->hosts);
 	struct job_flags none = { 0 };
 
 	if (is_edited(recipe, manifest))
@@ -159,11 +172,7 @@ static void log_changes(const struct train *train)
 		log_keys(&before.resolved, &train->load->resolved);
 		log_schedule(&before.job, &train->load->job, manifest);
 	}
-	if (world != manifest->world)
-		log_info("resuming with %zu ranks instead of %u, so losses will differ in the last "
-			 "digits; compression residuals are redistributed, and other per-rank "
-			 "state is reset",
-			 world, manifest->world);
+	log_replicas(train);
 	job_load_release(&before);
 	free(recipe);
 }

@@ -115,7 +115,7 @@ static size_t depth_of(const struct model *model)
 int member_load(struct member *member, const char *dir, const struct dataset *train,
 		struct error *err)
 {
-	struct frozen frozen = { .train = *train, .on_cpu = true };
+	struct frozen frozen = { .train = *train, .on_cpu = true, .copies = true };
 	struct finished run = { 0 };
 	int status = finished_read(&run, dir, err);
 	size_t batch = job_part_batch(&run.job, run.job.params.batch);

@@ -120,14 +120,14 @@ static int sync_parent(const char *path, struct error *err)
 	return status;
 }
 
-static int replace(const char *path, const void *bytes, size_t length, mode_t mode, bool sync,
-		   struct error *err)
+static int replace_with(const char *path, int fill(const void *arg, int fd), const void *arg,
+			mode_t mode, bool sync, struct error *err)
 {
 	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
 	int status = 0;
 
-	if (fd < 0 || file_write_all(fd, bytes, length) < 0 || (sync && fsync(fd) < 0))
+	if (fd < 0 || fill(arg, fd) < 0 || (sync && fsync(fd) < 0))
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
@@ -139,6 +139,31 @@ static int replace(const char *path, const void *bytes, size_t length, mode_t mo
 		status = sync_parent(path, err);
 	free(temporary);
 	return status;
+}
+
+struct contents {
+	const void *bytes;
+	size_t length;
+};
+
+static int write_contents(const void *arg, int fd)
+{
+	const struct contents *contents = arg;
+
+	return file_write_all(fd, contents->bytes, contents->length);
+}
+
+static int replace(const char *path, const void *bytes, size_t length, mode_t mode, bool sync,
+		   struct error *err)
+{
+	return replace_with(path, write_contents, &(struct contents){ bytes, length }, mode, sync,
+			    err);
+}
+
+int file_save_stream(const char *path, int fill(const void *arg, int fd), const void *arg,
+		     struct error *err)
+{
+	return replace_with(path, fill, arg, 0666, true, err);
 }
 
 int file_write(const char *path, const void *bytes, size_t length, struct error *err)

@@ -49,6 +49,10 @@ int frozen_build(struct frozen *frozen, const struct job *job, size_t max_batch,
 	frozen->gpu = env.gpu;
 	if (!frozen->gpu && job_model_new(&frozen->model, job, &env, err) < 0)
 		return -1;
+	if (!frozen->copies && !frozen->gpu && !job->private_file)
+		frozen->weight = weights_map(&frozen->mapped, frozen->model, path);
+	if (frozen->weight)
+		return 0;
 	frozen->weight = xaligned(model_count(frozen->model) * sizeof(float));
 	if (frozen->gpu)
 		gpu_model_keep(frozen->model, frozen->weight);
@@ -60,7 +64,10 @@ int frozen_build(struct frozen *frozen, const struct job *job, size_t max_batch,
 
 void frozen_release(struct frozen *frozen)
 {
-	free(frozen->weight);
+	if (frozen->mapped.bytes)
+		pretrained_unmap(&frozen->mapped);
+	else
+		free(frozen->weight);
 	model_free(frozen->model);
 	gpu_close(frozen->gpu);
 	thread_pool_free(frozen->pool);

@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+#include "lib/checkpoint/pretrained.h"
 #include "runtime/data/core/data.h"
 
 struct error;
@@ -17,10 +18,12 @@ struct frozen {
 	struct dataset train; /* metadata: shapes, classes, vocabulary, scale */
 	bool extends;	      /* set before frozen_build: see model_env */
 	bool on_cpu;	      /* set before frozen_build: ignore train.device */
+	bool copies; /* set before frozen_build: allocate `weight` instead of mapping the file */
 	struct thread_pool *pool;
 	struct gpu *gpu; /* NULL: use the CPU */
 	struct model *model;
 	float *weight;
+	struct pretrained_file mapped; /* holds `weight`, which is then read-only; may be empty */
 };
 
 /* Reads the job's training data with stored_load_train. Release `frozen` even if this or

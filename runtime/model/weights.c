@@ -1,6 +1,7 @@
 /* Reads a model's weights from a safetensors file, as written by dstrain or PyTorch. */
 #include "runtime/model/weights.h"
 
+#include <errno.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -178,16 +179,62 @@ int weights_read(float *weight, const struct model *model, const void *bytes, si
 	return weights_take(weight, model, &file, err);
 }
 
+static int parse_any(struct safetensors *file, const struct model *model, const void *bytes,
+		     size_t length, struct error *err)
+{
+	if (!model->preset || !model->preset->read || model->env.lora.rank)
+		return safetensors_read(file, bytes, length, err);
+	return model->preset->read(model_whole(model), bytes, length, file, err);
+}
+
 static int weights_read_any(float *weight, const struct model *model, const void *bytes,
 			    size_t length, struct error *err)
 {
 	struct safetensors file;
 
-	if (!model->preset || !model->preset->read || model->env.lora.rank)
-		return weights_read(weight, model, bytes, length, err);
-	if (model->preset->read(model_whole(model), bytes, length, &file, err) < 0)
+	if (parse_any(&file, model, bytes, length, err) < 0)
 		return -1;
 	return weights_take(weight, model, &file, err);
+}
+
+/* Returns NULL unless the file's tensors are floats, in the model's order and without gaps. */
+static float *find_block(const struct model *model, const struct safetensors *file)
+{
+	uintptr_t block = 0;
+
+	for (size_t i = 0; i < model->tensor_count; i++) {
+		const struct safetensor *found = safetensors_find(file, model->tensors[i].name);
+		uintptr_t start =
+			(uintptr_t)found->bytes - model->tensors[i].offset * sizeof(float);
+
+		if (found->transposed || strcmp(safetensor_type(found), "F32") != 0 ||
+		    start % sizeof(float) != 0 || (i > 0 && start != block))
+			return NULL;
+		block = start;
+	}
+	return (float *)block;
+}
+
+float *weights_map(struct pretrained_file *file, const struct model *model, const char *path)
+{
+	struct pretrained_file mapped;
+	struct safetensors arrays;
+	struct error ignored; /* weights_read_file reports it */
+	float *block = NULL;
+	uint64_t size;
+
+	if (file_size(&size, path, &ignored) < 0 || pretrained_map(&mapped, path, &ignored) < 0)
+		return NULL;
+	if (parse_any(&arrays, model, mapped.bytes, mapped.length, &ignored) == 0) {
+		if (weights_check(model->tensors, model->tensor_count, &arrays, &ignored) == 0)
+			block = find_block(model, &arrays);
+		safetensors_release(&arrays);
+	}
+	if (block)
+		*file = mapped;
+	else
+		pretrained_unmap(&mapped);
+	return block;
 }
 
 /* The whole file may not fit in the memory of a rank that holds a part of the model. */
@@ -278,13 +325,41 @@ static void put_transposed(struct buf *out, const float *x, size_t rows, size_t 
 	out->length += rows * columns * sizeof(*x);
 }
 
+struct output {
+	struct buf head;
+	const struct safetensor *entries;
+	size_t count;
+};
+
+static int write_output(const void *arg, int fd)
+{
+	const struct output *output = arg;
+	struct buf matrix = { 0 };
+	int status = file_write_all(fd, output->head.data, output->head.length), reason;
+
+	for (size_t i = 0; i < output->count && status == 0; i++) {
+		const struct safetensor *entry = &output->entries[i];
+
+		matrix.length = 0;
+		if (entry->transposed)
+			put_transposed(&matrix, entry->x, entry->dim[1], entry->dim[0]);
+		status =
+			file_write_all(fd, entry->transposed ? (const void *)matrix.data : entry->x,
+				       entry->count * sizeof(*entry->x));
+	}
+	reason = errno;
+	buf_release(&matrix);
+	errno = reason;
+	return status;
+}
+
 int weights_write_file(const float *weight, const struct model *model, const struct json *schema,
 		       const char *path, struct error *err)
 {
 	size_t count;
 	const struct tensor *tensors = model_tensors(model, &count);
 	struct safetensor *entries = xcalloc(count, sizeof(*entries));
-	struct buf out = { 0 };
+	struct output out = { .entries = entries, .count = count };
 	int status;
 
 	for (size_t i = 0; i < count; i++) {
@@ -304,18 +379,10 @@ int weights_write_file(const float *weight, const struct model *model, const str
 			entry->dim[1] = shape->dim[0];
 		}
 	}
-	safetensors_header(&out, entries, count, schema);
-	for (size_t i = 0; i < count; i++) {
-		const struct safetensor *entry = &entries[i];
-
-		if (entry->transposed)
-			put_transposed(&out, entry->x, entry->dim[1], entry->dim[0]);
-		else
-			buf_add(&out, entry->x, entry->count * sizeof(*entry->x));
-	}
-	status = file_save(path, out.data, out.length, err);
+	safetensors_header(&out.head, entries, count, schema);
+	status = file_save_stream(path, write_output, &out, err);
 	free(entries);
-	buf_release(&out);
+	buf_release(&out.head);
 	return status;
 }
 

@@ -9,6 +9,7 @@ struct error;
 struct json;
 struct model;
 struct part;
+struct pretrained_file;
 struct safetensor;
 struct safetensors;
 struct tensor;
@@ -37,6 +38,9 @@ int weights_place(float *weight, const struct model *model, const struct safeten
 /* Like weights_read, from a path. Also accepts other layouts that the model's preset can read. */
 int weights_read_file(float *weight, const struct model *model, const char *path,
 		      struct error *err);
+/* Maps a file that holds the model's block of weights exactly, as checkpoints do, and returns that
+ * block, which is read-only. Returns NULL, and leaves *file as it is, for any other file. */
+float *weights_map(struct pretrained_file *file, const struct model *model, const char *path);
 /* Reads the shared tensors from `path`, and the others from the checkpoint file `private_path`. */
 int weights_read_personal(float *weight, const struct model *model, const char *path,
 			  const char *private_path, struct error *err);
