@@ -150,11 +150,11 @@ static void log_replicas(const struct train *train)
 	size_t replicas = job_stages(job) ? job_replicas(job, hosts_slots(&train->hosts)) : 0;
 
 	if (replicas && replicas != train->restore.world)
-		log_info("resuming with %zu %s instead of %u, so losses will differ in the last "
+		log_info("resuming with %zu %s%s instead of %u, so losses will differ in the last "
 			 "digits; compression residuals are redistributed, and other per-rank "
 			 "state is reset",
-			 replicas, job_divides_model(job) ? "replicas" : "ranks",
-			 train->restore.world);
+			 replicas, job_divides_model(job) ? "replica" : "rank",
+			 replicas == 1 ? "" : "s", train->restore.world);
 }
 
 /* Logs changes since the run that wrote the checkpoint. The recorded recipe is read as it is; keys

@@ -71,6 +71,8 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err);
 int checkpoint_reader_inherit(struct checkpoint_reader *reader,
 			      const struct checkpoint_memory *memory,
 			      const struct view_state_source *state_source, struct error *err);
+/* Returns a static message if state was reset because the layout has changed, or NULL. */
+const char *checkpoint_reader_warning(const struct checkpoint_reader *reader);
 void checkpoint_reader_free(struct checkpoint_reader *reader); /* may be NULL */
 
 #endif

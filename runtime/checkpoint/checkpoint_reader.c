@@ -427,21 +427,18 @@ static int reader_check(struct checkpoint_reader *reader, struct error *err)
 	return -1;
 }
 
-static void report_own(const struct file *own)
+const char *checkpoint_reader_warning(const struct checkpoint_reader *reader)
 {
-	const size_t *index = own->parts->position.index;
+	const struct file *own = &reader->files[OWN];
 
-	if (own->skipped && own->relaid)
-		log_info("stage %zu: the strategy's state was saved for another layout, so all "
-			 "replicas start from the averaged weights",
-			 index[AXIS_STAGE]);
-	else if (own->relaid)
-		log_info("stage %zu: the compressor's state was saved for another layout, so it is "
-			 "reset; residuals are kept",
-			 index[AXIS_STAGE]);
-	else if (own->skipped && index[AXIS_STAGE] == 0 && index[AXIS_TENSOR] == 0)
-		log_info("the checkpoint has no per-rank state for this sync strategy and "
-			 "compressor, so all ranks start from the averaged weights");
+	if (!own->relaid || net_rank(reader->net) != 0)
+		return NULL;
+	if (own->skipped)
+		return "the strategy's state was saved for another layout, so the replicas start "
+		       "from the averaged weights";
+	return "the compressor's state was saved for another layout, so it is reset, apart from "
+	       "the "
+	       "residuals";
 }
 
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
@@ -454,8 +451,9 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))
 		return -1;
 	reader_add_own(reader);
-	if (net_rank(reader->net) == 0)
-		report_own(&reader->files[OWN]);
+	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
+		log_info("the checkpoint has no per-rank state for this sync strategy and "
+			 "compressor, so all ranks start from the averaged weights");
 	return reader_check(reader, err);
 }
 

@@ -282,6 +282,8 @@ static int take_state(struct rank *rank, struct parts *parts, struct error *err)
 			     : checkpoint_reader_end(reader, err);
 	const struct backend_private *personal = parts->backend->personal;
 
+	if (status == 0 && checkpoint_reader_warning(reader))
+		rank_warn(rank, checkpoint_reader_warning(reader));
 	checkpoint_reader_free(reader);
 	if (status == 0 && personal && !personal->restored && parts->loop.first_step > 0)
 		rank_warn(rank, "this rank has no saved private layers (sync.only), so they start "
