@@ -25,7 +25,7 @@ DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrai
 RANKS, VOCABULARY, LIMIT = 4, 50257, 1 << 30
 RECIPE = f"""\
 hosts: local:{RANKS}
-data: {{format: tokens, train: tokens.bin, context: 128, vocabulary: {VOCABULARY}}}
+data: {{format: tokens, layout: uint16, train: tokens.bin, context: 128, vocabulary: {VOCABULARY}}}
 model: {{preset: gpt, layers: 12, width: 768, heads: 12, gelu: tanh}}
 train: {{steps: 1000, batch: 2, clip: 1, threads: 1, optimizer: {{name: adamw, lr: 1e-4}}}}
 parallel: {{stages: {RANKS}}}

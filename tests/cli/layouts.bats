@@ -95,7 +95,7 @@ assert_resumes_exactly() { # REPLICAS STAGES TENSOR [FLAGS]
 @test "a stage refuses the checkpoint of another model" {
 	gpt
 	start run 2 1 2 1
-	run resume run 4 1 2 1 --set model.layers=3 --allow-changes
+	run resume run 4 1 2 1 --set model.layers=3 --set 'parallel.blocks=[1, 2]' --allow-changes
 	assert_failure
 	assert_output --partial "unexpected '"
 }

@@ -2,6 +2,7 @@
 #include "tests/support/unit.h"
 
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/safetensors_stream.h"
 #include "lib/protocol/control.h"
