@@ -1,7 +1,8 @@
 /*
  * The ranks that split the matrices of a stage. Each of them computes the gradients of the
  * replicated tensors from the same activations, so equal devices keep equal copies without any
- * exchange. Compression, timing-dependent strategies and unequal devices break that symmetry.
+ * exchange. Unequal devices, and strategies or compressors that adapt to timing or to the
+ * split tensors, break that symmetry.
  */
 #include "runtime/train/members.h"
 

@@ -21,7 +21,7 @@ write_recipe() { # MODEL
 matches() { # REFERENCE RANKS MEMBERS [FLAGS]
 	rm -rf run
 	train -q --hosts "local:$2" --set "parallel.tensor=$3" "${@:4}"
-	python3 "$REPO/tests/support/same_steps.py" "$1" run
+	assert_close 1e-4 "$1" run
 }
 
 test_loss() { # reads the output of --json
@@ -59,11 +59,18 @@ test_loss() { # reads the output of --json
 }
 
 # The checkpoint has the copies of member 0, whereas each member evaluates with its own.
-@test "compression between replicas leaves the members with the same replicated weights" {
+@test "members keep the same replicated weights if their gradients differ, on CPUs and GPUs" {
+	local played
+
+	played=$("$REPO/tests/gpu/played")
 	write_recipe "$GPT"
-	trained=$(train --hosts local:4 --set parallel.tensor=2 --set compress.scheme=topk --json | test_loss)
-	saved=$(./dstrain eval run --json | test_loss)
-	python3 -c "assert abs($trained - $saved) < 1e-6, ($trained, $saved)"
+	for device in cpu cuda; do
+		trained=$(GPU_NUMBER=4 LD_LIBRARY_PATH=$played train --run-dir "$device" --hosts local:4 --json \
+			--set parallel.tensor=2 --set compress.scheme=topk --set fault.rank=1 --set fault.kind=noise \
+			--set "train.device=$device" --set train.precision=float32 | test_loss)
+		saved=$(./dstrain eval "$device" --json | test_loss)
+		python3 -c "assert abs($trained - $saved) < 1e-6, ($trained, $saved)"
+	done
 }
 
 @test "a group that spans hosts gets a warning, and its sums count as communication" {

@@ -170,6 +170,24 @@ assert_same_training() { # DIR DIR
 	assert_equal "$(digests "$1")" "$(digests "$2")"
 }
 
+# Compares losses, gradient norms and counts, and checks that there were some.
+assert_close() { # TOLERANCE REFERENCE RUN...
+	python3 - "$@" <<-'END'
+		import json, sys
+
+		def rows(run):
+		    return [json.loads(line) for line in open(f"{run}/metrics.jsonl")]
+
+		tolerance, expected = float(sys.argv[1]), rows(sys.argv[2])
+		assert {row["kind"] for row in expected} == {"step", "eval"}
+		for run in sys.argv[3:]:
+		    assert len(rows(run)) == len(expected), run
+		    for a, b in zip(expected, rows(run)):
+		        for key in {"step", "loss", "gradient_norm", "epoch_targets", "samples"} & a.keys():
+		            assert abs(a[key] - b[key]) <= tolerance * a[key], (run, key, a, b)
+	END
+}
+
 registry() { # CATEGORY: its names
 	./dstrain list "$1" --json |
 		python3 -c 'import json, sys; [print(e["name"]) for e in json.load(sys.stdin)["'"$1"'"]]'
