@@ -49,6 +49,7 @@ struct elastic {
 	struct hosts unasked;  /* as in struct driver_facts */
 	struct json **changes; /* [change_count] */
 	size_t change_count;
+	size_t offered;	 /* ranks chosen for the attempt, of which a layout may leave some out */
 	char *why;	 /* reason of the change under way; NULL: the run starts */
 	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
 	bool restarts;	 /* a command starts anew in each attempt: workers keep no state */
@@ -92,7 +93,7 @@ static enum supervise_pause elastic_pauses(void *arg)
 	const char *owner = owners_reason(&elastic->members, &train->hosts);
 	struct error ignored;
 	struct driver_change change = {
-		.ranks = hosts_slots(&train->hosts),
+		.ranks = elastic->offered,
 		.next_ranks = members_ranks(&elastic->members, &ignored),
 		.evicted = owner,
 		.removed = members_miss(&elastic->members, &train->hosts),
@@ -278,6 +279,7 @@ const struct members *elastic_members(const struct elastic *elastic)
 static void elastic_choose(struct elastic *elastic)
 {
 	elastic->resized = 0;
+	elastic->offered = hosts_slots(&elastic->next);
 	views_keep_hosts(&elastic->views, &elastic->train->hosts);
 	members_choose(&elastic->members, &elastic->next);
 	elastic->train->hosts = elastic->next;
@@ -334,11 +336,6 @@ static void read_former_hosts(struct elastic *elastic)
 	free(pool);
 }
 
-static int recipe_fits(void *load, size_t ranks, struct error *err)
-{
-	return job_load_fits(load, ranks, err);
-}
-
 int elastic_open(struct train *train, struct error *err)
 {
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
@@ -351,8 +348,8 @@ int elastic_open(struct train *train, struct error *err)
 		.keeps = !job_adopts(&train->load->job) && !job_divides_state(&train->load->job),
 		.members = { .files = &train->files,
 			     .only = &train->subset.names,
-			     .fits = recipe_fits,
-			     .arg = train->load },
+			     .fits = train_layout_allows,
+			     .arg = train },
 		.hooks = { .pauses = elastic_pauses,
 			   .begun = elastic_begun,
 			   .add_status = add_status,
@@ -436,6 +433,8 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 	facts->kept = views_kept(&elastic->views, &run);
 	facts->unasked = elastic->unasked.count;
 	next = members_next(&elastic->members, facts->ranks);
+	if (facts->ranks && elastic->why && train_layout_fits(elastic->train, &next, shortage) < 0)
+		facts->ranks = 0;
 	facts->kept_next = survivors_step(survivors, &next) == survivors_step(survivors, NULL);
 	free(elastic->next.entries);
 	elastic->next = next;
@@ -462,7 +461,6 @@ static void choose_start(struct elastic *elastic, bool inherits)
 int elastic_prepare(struct elastic *elastic, bool inherits)
 {
 	struct train *train = elastic->train;
-	size_t ranks = hosts_slots(&elastic->next);
 
 	elastic_choose(elastic);
 	free(elastic->unasked.entries);
@@ -480,7 +478,7 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 	elastic->takes_over = false;
 	if (elastic->why && !elastic->restarts) {
 		choose_start(elastic, inherits);
-		changes_log(ranks, train->restore.step);
+		changes_log(elastic->offered, train->restore.step);
 	}
 	return train_plan_renew(train);
 }

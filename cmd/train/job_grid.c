@@ -461,23 +461,6 @@ static int check_cuts(const struct planner *planner, struct error *err)
 	return status;
 }
 
-static void search(struct grid_list *list, const struct planner *planner)
-{
-	const struct json *before = planner->request->before;
-	struct opt_counts cuts = read_counts(json_get(before, "blocks"));
-	struct grid_env env = planner->env;
-
-	env.stages = cuts.count;
-	env.cuts = cuts.values;
-	if (before)
-		grid_plan(list, &env);
-	if (!fits(list)) {
-		grid_list_release(list);
-		grid_plan(list, &planner->env);
-	}
-	free(cuts.values);
-}
-
 struct json *job_grid_plan(const struct job_grid *request, struct error *err)
 {
 	const struct job *job = &request->load->job;
@@ -504,7 +487,7 @@ struct json *job_grid_plan(const struct job_grid *request, struct error *err)
 					 .seed = job->params.seed };
 	if (describe_model(&planner, err) == 0 && check_cuts(&planner, err) == 0 &&
 	    describe_hosts(&planner, err) == 0) {
-		search(&list, &planner);
+		grid_plan(&list, &planner.env);
 		if (planner.status == 0 && fits(&list))
 			layout = layout_json(&planner, &list);
 		else if (planner.status == 0)

@@ -22,7 +22,6 @@ struct job_grid {
 	const int *host_of;	   /* [world] */
 	size_t world;
 	const struct fault_params *faults; /* of these ranks */
-	const struct json *before; /* a layout whose cuts are kept if they fit; may be NULL */
 	size_t ranks_here; /* without speeds, times this machine as one with so many ranks; 0: no */
 	bool uses_all;	   /* no rank may be spare */
 	bool elastic;

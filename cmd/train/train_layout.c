@@ -96,8 +96,6 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 				    .host_of = host_of,
 				    .world = hosts_slots(hosts),
 				    .faults = &faults,
-				    .before =
-					    train->layout.keeps_cuts ? train->layout.record : NULL,
 				    .elastic = train->elastic,
 				    .search_s = decides ? SEARCH_S : 0 };
 	struct json *layout;
@@ -117,6 +115,19 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	links_release(&links);
 	free(host_of);
 	return layout;
+}
+
+int train_layout_allows(void *arg, size_t ranks, struct error *err)
+{
+	struct train *train = arg;
+	int status;
+
+	if (train->layout.record)
+		job_grid_apply(train->load, NULL);
+	status = job_load_fits(train->load, ranks, err);
+	if (train->layout.record)
+		job_grid_apply(train->load, train->layout.record);
+	return status;
 }
 
 int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err)

@@ -3,6 +3,7 @@
 #define DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct error;
 struct hosts;
@@ -13,7 +14,6 @@ struct train;
 /* Zeroed is valid and means that the recipe asks for no layout. */
 struct train_layout {
 	struct json *record; /* of the current attempt */
-	bool keeps_cuts;     /* in: the next layout keeps the blocks of this one if they fit */
 };
 
 /* Plans with the known links, applies the result to the job, and removes the spare ranks from
@@ -21,6 +21,8 @@ struct train_layout {
 int train_layout_choose(struct train *train, struct error *err);
 /* Applies the layout of a saved plan.json, if it was made for the same hosts and settings. */
 bool train_layout_restore(struct train *train, const struct json *plan);
+/* Like job_load_fits, whatever layout the job has at present. `train` is a struct train. */
+int train_layout_allows(void *train, size_t ranks, struct error *err);
 /* Fails unless some layout fits `hosts`, as far as their memory is known. */
 int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err);
 struct json *train_layout_saved(const struct train *train); /* plan.json; NULL: no layout in it */
