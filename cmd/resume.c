@@ -432,6 +432,18 @@ static int open_hosts(struct train *train, struct error *err)
 	return status;
 }
 
+/* A new layout is shown unless it needs measurements. */
+static int show_plan(struct train *train)
+{
+	struct error err;
+
+	if (!train->plan.restored && train->plan.source != TRAIN_LINKS_PROBE && !train->elastic &&
+	    train_layout_choose(train, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	train_dry_run(train);
+	return EXIT_DONE;
+}
+
 static int resume_start(struct train *train)
 {
 	struct error err;
@@ -460,11 +472,7 @@ static int resume_start(struct train *train)
 		log_info("resuming from step %llu", (unsigned long long)train->restore.step);
 		log_changes(train);
 	}
-	if (train->flags->dry_run) {
-		train_dry_run(train);
-		return EXIT_DONE;
-	}
-	return resume_train(train);
+	return train->flags->dry_run ? show_plan(train) : resume_train(train);
 }
 
 /* An elastic run stays one. A range of ranks may not suit other hosts, so --hosts ends that, unless

@@ -8,6 +8,7 @@
 #include "cmd/report/caveats.h"
 #include "cmd/report/differences.h"
 #include "cmd/report/html.h"
+#include "cmd/report/placement.h"
 #include "cmd/report/subject.h"
 #include "cmd/report/template.h"
 #include "lib/base/buf.h"
@@ -166,6 +167,7 @@ static void print_recipes(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
 
+	placement_print(page->subjects, page->count, out);
 	differences_print(page->subjects, page->count, out);
 }
 

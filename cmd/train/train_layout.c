@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "cmd/cli/layout_text.h"
-#include "cmd/train/job_grid.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/json.h"
@@ -91,7 +91,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	struct fault_params faults = train_subset_faults(train);
 	struct links links;
 	int *host_of = list_hosts(&links, train, hosts, known);
-	struct job_grid request = { .load = train->load,
+	struct job_mesh request = { .load = train->load,
 				    .links = &links,
 				    .host_of = host_of,
 				    .world = hosts_slots(hosts),
@@ -101,7 +101,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	struct json *layout;
 	size_t replica;
 
-	job_grid_apply(train->load, NULL);
+	job_mesh_apply(train->load, NULL);
 	replica = (job_stages(job) ? job_stages(job) : 1) * job->parallel.tensor;
 	request.uses_all = !may_spare_any(train, &links, request.world);
 	if (request.uses_all && request.world > replica)
@@ -109,8 +109,8 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	/* Given stages are cut without timing this machine, so that runs are reproducible. */
 	if (decides && job_stages(job) == 0 && links_slowest(&links, 0) < links.hosts)
 		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
-	layout = job_grid_plan(&request, err);
-	job_grid_apply(train->load, train->layout.record);
+	layout = job_mesh_plan(&request, err);
+	job_mesh_apply(train->load, train->layout.record);
 	fault_release(&faults);
 	links_release(&links);
 	free(host_of);
@@ -123,10 +123,10 @@ int train_layout_allows(void *arg, size_t ranks, struct error *err)
 	int status;
 
 	if (train->layout.record)
-		job_grid_apply(train->load, NULL);
+		job_mesh_apply(train->load, NULL);
 	status = job_load_fits(train->load, ranks, err);
 	if (train->layout.record)
-		job_grid_apply(train->load, train->layout.record);
+		job_mesh_apply(train->load, train->layout.record);
 	return status;
 }
 
@@ -135,7 +135,7 @@ int train_layout_fits(struct train *train, const struct hosts *hosts, struct err
 	const struct train_plan *plan = &train->plan;
 	struct json *layout;
 
-	if (!job_grid_is_wanted(train->load))
+	if (!job_mesh_is_wanted(train->load))
 		return 0;
 	layout = plan_for(train, hosts, plan->known.hosts ? &plan->known : &plan->rank_plan.links,
 			  false, err);
@@ -151,7 +151,7 @@ static void adopt_layout(struct train *train, struct json *layout)
 
 	json_free(train->layout.record);
 	train->layout = (struct train_layout){ .record = layout };
-	job_grid_apply(train->load, layout);
+	job_mesh_apply(train->load, layout);
 	for (size_t i = 0; i < json_size(ranks); i++)
 		hosts[i] = json_get_text(json_at(ranks, i), "host");
 	if (json_size(ranks) < hosts_slots(&train->hosts))
@@ -164,7 +164,7 @@ int train_layout_choose(struct train *train, struct error *err)
 	struct json *layout;
 	char *request;
 
-	if (!job_grid_is_wanted(train->load))
+	if (!job_mesh_is_wanted(train->load))
 		return 0;
 	layout = plan_for(train, &train->hosts, &train->plan.rank_plan.links, true, err);
 	if (!layout)

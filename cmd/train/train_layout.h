@@ -1,4 +1,4 @@
-/* Places the replicas and stages of a run on its hosts; see job_grid.h. */
+/* Places the replicas and stages of a run on its hosts; see job_mesh.h. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
 

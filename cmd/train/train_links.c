@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/train/job_grid.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/error.h"
@@ -37,7 +37,7 @@ static bool plans_stages(const struct job_load *load)
 {
 	const struct setting *stages = settings_find(&load->resolved, "parallel.stages");
 
-	return job_grid_is_wanted(load) && strcmp(stages->values[0], "1") != 0;
+	return job_mesh_is_wanted(load) && strcmp(stages->values[0], "1") != 0;
 }
 
 /* Emulated links are measured only on request. */

@@ -10,8 +10,8 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/train/job_aggregation.h"
-#include "cmd/train/job_grid.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_estimate.h"
@@ -72,7 +72,7 @@ static int ask_job(struct train *train, struct plan_env *env)
 	struct error err;
 
 	if (train->layout.record
-		    ? job_grid_slowest_part(&model, train->load, train->layout.record, &err) < 0
+		    ? job_mesh_slowest_part(&model, train->load, train->layout.record, &err) < 0
 		    : job_load_build(train->load, hosts_slots(&train->hosts), &model, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!model)
@@ -379,7 +379,7 @@ int train_plan_choose(struct train *train)
 	status = choose_sync(train);
 	if (status != EXIT_DONE || !train->layout.record)
 		return status;
-	job_grid_apply(train->load, train->layout.record); /* the job may have been read again */
+	job_mesh_apply(train->load, train->layout.record); /* the job may have been read again */
 	if (!plan->record)
 		record_none(plan);
 	json_add(plan->record, "layout", json_clone(train->layout.record));
@@ -528,7 +528,7 @@ int train_plan_restore(struct train *train, struct error *err)
 	if (job_adapts(&train->load->job) || was_pending(train))
 		return train_plan_prepare(train, err);
 	json = train_layout_saved(train);
-	if (json || job_grid_is_wanted(train->load))
+	if (json || job_mesh_is_wanted(train->load))
 		return restore_layout(train, json, err);
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)

@@ -1,10 +1,10 @@
 /*
- * Places a model on a grid of ranks: replicas, each a ring of pipeline stages, each a group of
+ * Places a model on a mesh of ranks: replicas, each a ring of pipeline stages, each a group of
  * members that split its matrices. Stage 0 has the embedding and the head. Pure, except that the
  * search reads the clock.
  */
-#ifndef DSTRAIN_LIB_PLAN_GRID_H
-#define DSTRAIN_LIB_PLAN_GRID_H
+#ifndef DSTRAIN_LIB_PLAN_MESH_H
+#define DSTRAIN_LIB_PLAN_MESH_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,26 +15,26 @@
 struct links;
 
 /* Sizes of one rank's part of the model. */
-struct grid_bytes {
+struct mesh_bytes {
 	double host, gpu;
 	double exchanged; /* parameters that the replicas exchange */
 };
 
 /* The size of a stage is `fixed` plus `per_block` for each of its blocks. */
-struct grid_size {
-	struct grid_bytes fixed, per_block;
+struct mesh_size {
+	struct mesh_bytes fixed, per_block;
 };
 
 /* The work of one replica, for given numbers of replicas and stages. */
-struct grid_shape {
+struct mesh_shape {
 	size_t replicas, stages;
 	size_t micro_batches, in_flight; /* per step; in the ring at the same time */
 	double samples;			 /* mean size of a micro-batch */
-	struct grid_size *sizes;	 /* [stages] */
+	struct mesh_size *sizes;	 /* [stages] */
 };
 
 /* All pointers are borrowed. */
-struct grid_env {
+struct mesh_env {
 	/* Each host's speeds must be known. Unknown memory is unlimited, and unknown links are as
 	 * slow as the slowest. */
 	const struct links *links;
@@ -47,7 +47,7 @@ struct grid_env {
 	double message_bytes;		/* activations of a sample between two stages */
 	double sum_bytes;		/* bytes per sample and block that members allreduce */
 	/* Fills in the rest of `shape` for its replicas and stages. */
-	void (*describe)(void *arg, struct grid_shape *shape);
+	void (*describe)(void *arg, struct mesh_shape *shape);
 	void *arg;
 	double period;	/* steps between exchanges of the replicas */
 	double overlap; /* fraction of a micro-batch's time that hides the exchange */
@@ -64,17 +64,17 @@ struct grid_env {
 	uint64_t seed;
 };
 
-struct grid_rank {
+struct mesh_rank {
 	int rank;
-	struct grid_bytes bytes;
+	struct mesh_bytes bytes;
 	double compute_s, transfer_s; /* per step */
 };
 
 /* Zeroed is valid. The arrays are owned. */
-struct grid {
+struct mesh {
 	size_t replicas, stages, members, micro_batches;
 	size_t *blocks;		 /* [stages] */
-	struct grid_rank *ranks; /* [grid_count] by replica, then stage, then member */
+	struct mesh_rank *ranks; /* [mesh_count] by replica, then stage, then member */
 	double step_s;
 	double bubble_s;      /* part of step_s in which the slowest stage waits for the others */
 	double exchange_s;    /* part of step_s in which the replicas exchange their parameters */
@@ -82,19 +82,19 @@ struct grid {
 	double missing_bytes; /* summed over hosts and GPUs; 0: the model fits */
 };
 
-struct grid_list {
-	struct grid *grids;
+struct mesh_list {
+	struct mesh *meshes;
 	size_t count;
 };
 
-static inline size_t grid_count(const struct grid *grid)
+static inline size_t mesh_count(const struct mesh *mesh)
 {
-	return grid->replicas * grid->stages * grid->members;
+	return mesh->replicas * mesh->stages * mesh->members;
 }
 
-/* Lists the best grid for each number of stages. The first is the fastest that fits, or else the
+/* Lists the best mesh for each number of stages. The first is the fastest that fits, or else the
  * one that lacks the least memory. The list is empty if there are too few ranks or blocks. */
-void grid_plan(struct grid_list *out, const struct grid_env *env);
-void grid_list_release(struct grid_list *list);
+void mesh_plan(struct mesh_list *out, const struct mesh_env *env);
+void mesh_list_release(struct mesh_list *list);
 
 #endif

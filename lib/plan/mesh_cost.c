@@ -1,5 +1,5 @@
 /* Cuts a model into stages for one order of the ranks, and predicts the step time. */
-#include "lib/plan/grid_cost.h"
+#include "lib/plan/mesh_cost.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -11,34 +11,34 @@
 enum { SUMS_PER_BLOCK = 4 }; /* allreduces of the members, in both passes */
 
 /* A cell is one stage of one replica, numbered replica * stages + stage. */
-static size_t cells_of(const struct grid_trial *trial)
+static size_t cells_of(const struct mesh_trial *trial)
 {
-	return trial->grid.replicas * trial->grid.stages;
+	return trial->mesh.replicas * trial->mesh.stages;
 }
 
-static size_t place_of(const struct grid_trial *trial, size_t replica, size_t stage, size_t member)
+static size_t place_of(const struct mesh_trial *trial, size_t replica, size_t stage, size_t member)
 {
-	return (replica * trial->grid.stages + stage) * trial->grid.members + member;
+	return (replica * trial->mesh.stages + stage) * trial->mesh.members + member;
 }
 
-static size_t host_at(const struct grid_trial *trial, size_t place)
+static size_t host_at(const struct mesh_trial *trial, size_t place)
 {
 	return (size_t)trial->env->host_of[trial->order[place]];
 }
 
-static const struct link_host *machine_at(const struct grid_trial *trial, size_t place)
+static const struct link_host *machine_at(const struct mesh_trial *trial, size_t place)
 {
 	return &trial->env->links->machines[host_at(trial, place)];
 }
 
-static double send_seconds(const struct grid_trial *trial, size_t from, size_t to, double bytes)
+static double send_seconds(const struct mesh_trial *trial, size_t from, size_t to, double bytes)
 {
 	size_t hosts = trial->cost->links->hosts;
 
 	return bytes / trial->cost->rates[host_at(trial, from) * hosts + host_at(trial, to)];
 }
 
-static double delay_seconds(const struct grid_trial *trial, size_t from, size_t to)
+static double delay_seconds(const struct mesh_trial *trial, size_t from, size_t to)
 {
 	const struct link_pair *pair =
 		links_pair(trial->cost->links, host_at(trial, from), host_at(trial, to));
@@ -47,7 +47,7 @@ static double delay_seconds(const struct grid_trial *trial, size_t from, size_t 
 }
 
 /* Time of a ring allreduce among `count` places that are `stride` apart. */
-static double ring_seconds(const struct grid_trial *trial, size_t first, size_t stride,
+static double ring_seconds(const struct mesh_trial *trial, size_t first, size_t stride,
 			   size_t count, double bytes)
 {
 	double slowest_s = 0;
@@ -63,17 +63,17 @@ static double ring_seconds(const struct grid_trial *trial, size_t first, size_t 
 }
 
 /* Returns the place of the same member in the next stage, or with `back` in the previous one. */
-static size_t neighbour(const struct grid_trial *trial, size_t place, bool back)
+static size_t neighbour(const struct mesh_trial *trial, size_t place, bool back)
 {
-	size_t members = trial->grid.members, ring = trial->grid.stages * members;
+	size_t members = trial->mesh.members, ring = trial->mesh.stages * members;
 
 	return place - place % ring + (place + (back ? ring - members : members)) % ring;
 }
 
 /* Each micro-batch makes a stage send to both neighbours, usually over the same interface. */
-static void time_cell(struct grid_trial *trial, size_t cell)
+static void time_cell(struct mesh_trial *trial, size_t cell)
 {
-	const struct grid_env *env = trial->env;
+	const struct mesh_env *env = trial->env;
 	size_t members = env->members, first = cell * members;
 	double samples = trial->shape->samples, bytes = samples * env->message_bytes;
 	double block_s = 0, head_s = 0, message_s = 0, hop_s = 0;
@@ -86,7 +86,7 @@ static void time_cell(struct grid_trial *trial, size_t cell)
 
 		block_s = fmax(block_s, work * env->block_flops / machine->block_flops_per_s);
 		head_s = fmax(head_s, work * env->head_flops / machine->head_flops_per_s);
-		if (trial->grid.stages == 1)
+		if (trial->mesh.stages == 1)
 			continue;
 		message_s = fmax(message_s, on_s + send_seconds(trial, place, last, bytes));
 		hop_s = fmax(hop_s, on_s + send_seconds(trial, next, place, bytes) +
@@ -95,15 +95,15 @@ static void time_cell(struct grid_trial *trial, size_t cell)
 	trial->block_s[cell] =
 		block_s / (double)members +
 		SUMS_PER_BLOCK * ring_seconds(trial, first, 1, members, samples * env->sum_bytes);
-	trial->head_s[cell] = cell % trial->grid.stages == 0 ? head_s : 0;
+	trial->head_s[cell] = cell % trial->mesh.stages == 0 ? head_s : 0;
 	trial->message_s[cell] = message_s;
 	trial->hop_s[cell] = hop_s;
 }
 
 /* Replaces the estimates of time_cell: all ranks send to both neighbours at the same time. */
-static void share_links(struct grid_trial *trial)
+static void share_links(struct mesh_trial *trial)
 {
-	size_t count = 2 * grid_count(&trial->grid);
+	size_t count = 2 * mesh_count(&trial->mesh);
 	struct flow_hop *hops = xcalloc(count, sizeof(*hops));
 	struct flow *flows = xcalloc(count, sizeof(*flows));
 	double *finish = xcalloc(count, sizeof(*finish));
@@ -116,10 +116,10 @@ static void share_links(struct grid_trial *trial)
 					  INFINITY };
 	}
 	flow_finish(trial->cost->net, flows, count, finish);
-	for (size_t cell = 0; cell < cells_of(trial) && trial->grid.stages > 2; cell++)
+	for (size_t cell = 0; cell < cells_of(trial) && trial->mesh.stages > 2; cell++)
 		trial->message_s[cell] = 0; /* two stages share one pair of hosts */
 	for (size_t i = 0; i < count; i++) {
-		double *message_s = &trial->message_s[i / 2 / trial->grid.members];
+		double *message_s = &trial->message_s[i / 2 / trial->mesh.members];
 
 		*message_s = fmax(*message_s, finish[i]);
 	}
@@ -128,23 +128,23 @@ static void share_links(struct grid_trial *trial)
 	free(finish);
 }
 
-static struct grid_bytes stage_bytes(const struct grid_trial *trial, size_t stage, size_t blocks)
+static struct mesh_bytes stage_bytes(const struct mesh_trial *trial, size_t stage, size_t blocks)
 {
-	const struct grid_size *size = &trial->shape->sizes[stage];
+	const struct mesh_size *size = &trial->shape->sizes[stage];
 	double count = (double)blocks;
 
-	return (struct grid_bytes){ size->fixed.host + count * size->per_block.host,
+	return (struct mesh_bytes){ size->fixed.host + count * size->per_block.host,
 				    size->fixed.gpu + count * size->per_block.gpu,
 				    size->fixed.exchanged + count * size->per_block.exchanged };
 }
 
 /* Takes `bytes` from the host of each rank of a stage, and returns how much of it was missing. */
-static double take_room(struct grid_trial *trial, size_t stage, double bytes)
+static double take_room(struct mesh_trial *trial, size_t stage, double bytes)
 {
 	double missing = 0;
 
-	for (size_t replica = 0; replica < trial->grid.replicas; replica++)
-		for (size_t member = 0; member < trial->grid.members; member++) {
+	for (size_t replica = 0; replica < trial->mesh.replicas; replica++)
+		for (size_t member = 0; member < trial->mesh.members; member++) {
 			double *room = &trial->room[host_at(
 				trial, place_of(trial, replica, stage, member))];
 
@@ -154,12 +154,12 @@ static double take_room(struct grid_trial *trial, size_t stage, double bytes)
 	return missing;
 }
 
-static double missing_on_gpus(const struct grid_trial *trial, size_t stage, size_t blocks)
+static double missing_on_gpus(const struct mesh_trial *trial, size_t stage, size_t blocks)
 {
 	double bytes = stage_bytes(trial, stage, blocks).gpu, missing = 0;
 
-	for (size_t replica = 0; replica < trial->grid.replicas && bytes > 0; replica++)
-		for (size_t member = 0; member < trial->grid.members; member++) {
+	for (size_t replica = 0; replica < trial->mesh.replicas && bytes > 0; replica++)
+		for (size_t member = 0; member < trial->mesh.members; member++) {
 			size_t place = place_of(trial, replica, stage, member);
 
 			missing += fmax(bytes - machine_at(trial, place)->gpu_memory_bytes, 0);
@@ -168,9 +168,9 @@ static double missing_on_gpus(const struct grid_trial *trial, size_t stage, size
 }
 
 /* Returns the memory that one more block on a stage would lack. */
-static double missing_for_block(struct grid_trial *trial, size_t stage)
+static double missing_for_block(struct mesh_trial *trial, size_t stage)
 {
-	size_t blocks = trial->grid.blocks[stage];
+	size_t blocks = trial->mesh.blocks[stage];
 	double bytes = trial->shape->sizes[stage].per_block.host;
 	double missing = take_room(trial, stage, bytes);
 
@@ -180,24 +180,24 @@ static double missing_for_block(struct grid_trial *trial, size_t stage)
 }
 
 /* Sets the time of the slowest replica of a stage, if it had one more block. */
-static void time_next_block(struct grid_trial *trial, size_t stage)
+static void time_next_block(struct mesh_trial *trial, size_t stage)
 {
-	double blocks = (double)trial->grid.blocks[stage] + 1;
+	double blocks = (double)trial->mesh.blocks[stage] + 1;
 
 	trial->next_s[stage] = 0;
-	for (size_t cell = stage; cell < cells_of(trial); cell += trial->grid.stages)
+	for (size_t cell = stage; cell < cells_of(trial); cell += trial->mesh.stages)
 		trial->next_s[stage] = fmax(trial->next_s[stage],
 					    trial->head_s[cell] + blocks * trial->block_s[cell]);
 }
 
 /* Returns the stage that would be the fastest with one more block, among those that have the memory
  * for it. With `saves_memory`, it is the one in which a block is smallest. */
-static size_t choose_stage(struct grid_trial *trial, bool saves_memory)
+static size_t choose_stage(struct mesh_trial *trial, bool saves_memory)
 {
 	size_t best = 0;
 	double best_missing = INFINITY, best_cost = INFINITY;
 
-	for (size_t stage = trial->grid.stages; stage-- > 0;) {
+	for (size_t stage = trial->mesh.stages; stage-- > 0;) {
 		double cost = saves_memory ? trial->shape->sizes[stage].per_block.host
 					   : trial->next_s[stage];
 		double missing;
@@ -220,40 +220,40 @@ static size_t choose_stage(struct grid_trial *trial, bool saves_memory)
  * "Resource Allocation Problems", 1988). It may not be if the stages of one host compete for its
  * memory with blocks of different sizes.
  */
-static void cut(struct grid_trial *trial, bool saves_memory)
+static void cut(struct mesh_trial *trial, bool saves_memory)
 {
-	const struct grid_env *env = trial->env;
-	struct grid *grid = &trial->grid;
+	const struct mesh_env *env = trial->env;
+	struct mesh *mesh = &trial->mesh;
 	size_t placed = 0;
 
-	for (size_t place = 0; place < grid_count(grid); place++) /* unknown: unlimited */
+	for (size_t place = 0; place < mesh_count(mesh); place++) /* unknown: unlimited */
 		trial->room[host_at(trial, place)] =
 			fmin(machine_at(trial, place)->memory_bytes, INFINITY);
-	grid->missing_bytes = 0;
-	for (size_t stage = 0; stage < grid->stages; stage++) {
-		size_t blocks = grid->stages == 1 ? env->blocks : stage > 0;
+	mesh->missing_bytes = 0;
+	for (size_t stage = 0; stage < mesh->stages; stage++) {
+		size_t blocks = mesh->stages == 1 ? env->blocks : stage > 0;
 
-		placed += grid->blocks[stage] = blocks = env->cuts ? env->cuts[stage] : blocks;
-		grid->missing_bytes +=
+		placed += mesh->blocks[stage] = blocks = env->cuts ? env->cuts[stage] : blocks;
+		mesh->missing_bytes +=
 			take_room(trial, stage, stage_bytes(trial, stage, blocks).host);
 		time_next_block(trial, stage);
 	}
 	for (; placed < env->blocks; placed++) {
 		size_t stage = choose_stage(trial, saves_memory);
 
-		grid->missing_bytes +=
+		mesh->missing_bytes +=
 			take_room(trial, stage, trial->shape->sizes[stage].per_block.host);
-		grid->blocks[stage]++;
+		mesh->blocks[stage]++;
 		time_next_block(trial, stage);
 	}
-	for (size_t stage = 0; stage < grid->stages; stage++)
-		grid->missing_bytes += missing_on_gpus(trial, stage, grid->blocks[stage]);
+	for (size_t stage = 0; stage < mesh->stages; stage++)
+		mesh->missing_bytes += missing_on_gpus(trial, stage, mesh->blocks[stage]);
 }
 
-static double cell_seconds(const struct grid_trial *trial, size_t cell)
+static double cell_seconds(const struct mesh_trial *trial, size_t cell)
 {
 	return trial->head_s[cell] +
-	       (double)trial->grid.blocks[cell % trial->grid.stages] * trial->block_s[cell];
+	       (double)trial->mesh.blocks[cell % trial->mesh.stages] * trial->block_s[cell];
 }
 
 /*
@@ -261,9 +261,9 @@ static double cell_seconds(const struct grid_trial *trial, size_t cell)
  * Micro-batches pass stages 1, 2, ... and then stage 0. The first and last of them also need a
  * whole round trip, and so does each batch of those that are in flight together.
  */
-static double replica_seconds(const struct grid_trial *trial, size_t replica)
+static double replica_seconds(const struct mesh_trial *trial, size_t replica)
 {
-	size_t stages = trial->grid.stages, first = replica * stages;
+	size_t stages = trial->mesh.stages, first = replica * stages;
 	size_t count = trial->shape->micro_batches, in_flight = trial->shape->in_flight;
 	size_t rounds = (count + in_flight - 1) / in_flight;
 	double before_s = 0, longest_s = 0, message_s = 0;
@@ -281,10 +281,10 @@ static double replica_seconds(const struct grid_trial *trial, size_t replica)
 }
 
 /* Time of one exchange by the flow model, with all stages as large as the slowest. */
-static double shared_exchange_seconds(const struct grid_trial *trial)
+static double shared_exchange_seconds(const struct mesh_trial *trial)
 {
-	const struct grid *grid = &trial->grid;
-	size_t count = grid_count(grid), ring = grid->stages * grid->members;
+	const struct mesh *mesh = &trial->mesh;
+	size_t count = mesh_count(mesh), ring = mesh->stages * mesh->members;
 	struct partition lines = { .ranks = xcalloc(count, sizeof(int)),
 				   .sizes = xcalloc(ring, sizeof(int)),
 				   .groups = (int)ring };
@@ -292,10 +292,10 @@ static double shared_exchange_seconds(const struct grid_trial *trial)
 	struct cost cost;
 
 	for (size_t place = 0; place < count; place++)
-		lines.ranks[place % ring * grid->replicas + place / ring] = trial->order[place];
+		lines.ranks[place % ring * mesh->replicas + place / ring] = trial->order[place];
 	for (size_t line = 0; line < ring; line++)
-		lines.sizes[line] = (int)grid->replicas;
-	env.bytes = grid->ranks[grid->slowest].bytes.exchanged;
+		lines.sizes[line] = (int)mesh->replicas;
+	env.bytes = mesh->ranks[mesh->slowest].bytes.exchanged;
 	env.brief = true;
 	cost = env.codec.ratio > 0 ? cost_opaque(&env, &lines, env.codec.way)
 				   : cost_auto(&env, &lines);
@@ -303,80 +303,80 @@ static double shared_exchange_seconds(const struct grid_trial *trial)
 	return cost.seconds + cost.codec_s;
 }
 
-static double exchange_seconds(struct grid_trial *trial, bool shares_links)
+static double exchange_seconds(struct mesh_trial *trial, bool shares_links)
 {
-	struct grid *grid = &trial->grid;
-	size_t ring = grid->stages * grid->members;
+	struct mesh *mesh = &trial->mesh;
+	size_t ring = mesh->stages * mesh->members;
 	double ratio = trial->env->codec.ratio > 0 ? trial->env->codec.ratio : 1, slowest_s = 0;
 
-	grid->slowest = 0;
+	mesh->slowest = 0;
 	for (size_t place = 0; place < ring; place++) {
-		double bytes = grid->ranks[place].bytes.exchanged;
-		double seconds = ring_seconds(trial, place, ring, grid->replicas, ratio * bytes);
+		double bytes = mesh->ranks[place].bytes.exchanged;
+		double seconds = ring_seconds(trial, place, ring, mesh->replicas, ratio * bytes);
 
 		if (seconds > slowest_s ||
-		    (seconds == slowest_s && bytes > grid->ranks[grid->slowest].bytes.exchanged)) {
+		    (seconds == slowest_s && bytes > mesh->ranks[mesh->slowest].bytes.exchanged)) {
 			slowest_s = seconds;
-			grid->slowest = place;
+			mesh->slowest = place;
 		}
 	}
-	return shares_links && grid->replicas > 1 && grid->ranks[grid->slowest].bytes.exchanged > 0
+	return shares_links && mesh->replicas > 1 && mesh->ranks[mesh->slowest].bytes.exchanged > 0
 		       ? shared_exchange_seconds(trial)
 		       : slowest_s;
 }
 
-static void predict(struct grid_trial *trial, bool shares_links)
+static void predict(struct mesh_trial *trial, bool shares_links)
 {
-	struct grid *grid = &trial->grid;
-	double count = (double)grid->micro_batches, busiest_s = 0, passes_s = 0, hidden_s;
+	struct mesh *mesh = &trial->mesh;
+	double count = (double)mesh->micro_batches, busiest_s = 0, passes_s = 0, hidden_s;
 
-	for (size_t place = 0; place < grid_count(grid); place++) {
-		size_t cell = place / grid->members, stage = cell % grid->stages;
-		struct grid_rank *rank = &grid->ranks[place];
+	for (size_t place = 0; place < mesh_count(mesh); place++) {
+		size_t cell = place / mesh->members, stage = cell % mesh->stages;
+		struct mesh_rank *rank = &mesh->ranks[place];
 
-		*rank = (struct grid_rank){ .rank = trial->order[place],
-					    .bytes = stage_bytes(trial, stage, grid->blocks[stage]),
+		*rank = (struct mesh_rank){ .rank = trial->order[place],
+					    .bytes = stage_bytes(trial, stage, mesh->blocks[stage]),
 					    .compute_s = count * cell_seconds(trial, cell),
 					    .transfer_s = count * trial->message_s[cell] };
 		busiest_s = fmax(busiest_s, fmax(rank->compute_s, rank->transfer_s));
 	}
-	for (size_t replica = 0; replica < grid->replicas; replica++)
+	for (size_t replica = 0; replica < mesh->replicas; replica++)
 		passes_s = fmax(passes_s, replica_seconds(trial, replica));
 	hidden_s = trial->env->overlap * busiest_s / count;
-	grid->bubble_s = fmax(passes_s - busiest_s, 0);
-	grid->exchange_s =
+	mesh->bubble_s = fmax(passes_s - busiest_s, 0);
+	mesh->exchange_s =
 		fmax(exchange_seconds(trial, shares_links) - hidden_s, 0) / trial->env->period;
-	grid->step_s = passes_s + grid->exchange_s;
+	mesh->step_s = passes_s + mesh->exchange_s;
 }
 
-void grid_try(struct grid_trial *trial, const int *order, bool shares_links)
+void mesh_try(struct mesh_trial *trial, const int *order, bool shares_links)
 {
-	struct grid *grid = &trial->grid;
+	struct mesh *mesh = &trial->mesh;
 
 	trial->order = order;
-	grid->replicas = trial->shape->replicas;
-	grid->stages = trial->shape->stages;
-	grid->micro_batches = trial->shape->micro_batches;
+	mesh->replicas = trial->shape->replicas;
+	mesh->stages = trial->shape->stages;
+	mesh->micro_batches = trial->shape->micro_batches;
 	for (size_t cell = 0; cell < cells_of(trial); cell++)
 		time_cell(trial, cell);
-	if (shares_links && grid->stages > 1)
+	if (shares_links && mesh->stages > 1)
 		share_links(trial);
 	cut(trial, false);
-	if (grid->missing_bytes > 0)
+	if (mesh->missing_bytes > 0)
 		cut(trial, true);
 	predict(trial, shares_links);
 }
 
-void grid_trial_init(struct grid_trial *trial, const struct grid_env *env,
+void mesh_trial_init(struct mesh_trial *trial, const struct mesh_env *env,
 		     const struct cost_env *cost)
 {
 	size_t world = env->world;
 
-	*trial = (struct grid_trial){ .env = env,
+	*trial = (struct mesh_trial){ .env = env,
 				      .cost = cost,
-				      .grid = { .members = env->members,
+				      .mesh = { .members = env->members,
 						.blocks = xcalloc(world, sizeof(size_t)),
-						.ranks = xcalloc(world, sizeof(struct grid_rank)) },
+						.ranks = xcalloc(world, sizeof(struct mesh_rank)) },
 				      .block_s = xcalloc(world, sizeof(double)),
 				      .head_s = xcalloc(world, sizeof(double)),
 				      .message_s = xcalloc(world, sizeof(double)),
@@ -385,10 +385,10 @@ void grid_trial_init(struct grid_trial *trial, const struct grid_env *env,
 				      .room = xcalloc(env->links->hosts, sizeof(double)) };
 }
 
-void grid_trial_release(struct grid_trial *trial)
+void mesh_trial_release(struct mesh_trial *trial)
 {
-	free(trial->grid.blocks);
-	free(trial->grid.ranks);
+	free(trial->mesh.blocks);
+	free(trial->mesh.ranks);
 	free(trial->block_s);
 	free(trial->head_s);
 	free(trial->message_s);

@@ -2,8 +2,8 @@
  * Plans the section `parallel` of a recipe for given ranks. The result, a layout, is the member
  * "layout" of plan.json; see dstrain-parallel(5).
  */
-#ifndef DSTRAIN_CMD_TRAIN_JOB_GRID_H
-#define DSTRAIN_CMD_TRAIN_JOB_GRID_H
+#ifndef DSTRAIN_CMD_TRAIN_JOB_MESH_H
+#define DSTRAIN_CMD_TRAIN_JOB_MESH_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ struct links;
 struct model;
 
 /* All pointers are borrowed. */
-struct job_grid {
+struct job_mesh {
 	struct job_load *load;
 	const struct links *links; /* hosts without speeds count as equally fast */
 	const int *host_of;	   /* [world] */
@@ -29,13 +29,13 @@ struct job_grid {
 };
 
 /* Returns true if the recipe asks for stages or for split matrices. */
-bool job_grid_is_wanted(const struct job_load *load);
+bool job_mesh_is_wanted(const struct job_load *load);
 /* Returns the layout, which the caller frees. Fails if the model does not fit the hosts. */
-struct json *job_grid_plan(const struct job_grid *request, struct error *err);
+struct json *job_mesh_plan(const struct job_mesh *request, struct error *err);
 /* Writes a layout to load->job, but not to the recipe. With NULL, restores the recipe's values. */
-void job_grid_apply(struct job_load *load, const struct json *layout);
+void job_mesh_apply(struct job_load *load, const struct json *layout);
 /* Builds, without memory, the part of the model whose replicas exchange most slowly. */
-int job_grid_slowest_part(struct model **out, const struct job_load *load,
+int job_mesh_slowest_part(struct model **out, const struct job_load *load,
 			  const struct json *layout, struct error *err);
 
 #endif

@@ -1,12 +1,12 @@
 /* Searches the numbers of stages and replicas, and the order of the ranks. */
-#include "lib/plan/grid.h"
+#include "lib/plan/mesh.h"
 
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/plan/grid_cost.h"
+#include "lib/plan/mesh_cost.h"
 #include "lib/plan/plan_draft.h"
 #include "lib/plan/plan_search.h"
 #include "lib/system/clock.h"
@@ -14,51 +14,51 @@
 /* Shapes whose order is searched: all in a small world, otherwise the most promising. */
 enum { SMALL_WORLD = 12, SEARCHED = 4 };
 
-/* Exceeds any step time, so that a grid that fits beats all others. */
+/* Exceeds any step time, so that a mesh that fits beats all others. */
 static const double UNFIT_S = 1e12;
 /* Weight of the ranks' mean load, which guides the search while the slowest rank is unchanged. */
 static const double GUIDE = 1e-3;
 
 struct candidate {
-	struct grid_shape shape;
+	struct mesh_shape shape;
 	int *order; /* [world] */
 	double score;
 };
 
 struct planner {
-	const struct grid_env *env;
+	const struct mesh_env *env;
 	struct plan_draft draft;
-	struct grid_trial trial;
+	struct mesh_trial trial;
 	int *starts[4]; /* orders from which a search may start, the preferred one first */
 	size_t start_count;
 	struct candidate *candidates;
 	size_t count;
 };
 
-static double score_of(const struct grid *grid)
+static double score_of(const struct mesh *mesh)
 {
-	return grid->missing_bytes > 0 ? UNFIT_S + grid->missing_bytes * 1e3 : grid->step_s;
+	return mesh->missing_bytes > 0 ? UNFIT_S + mesh->missing_bytes * 1e3 : mesh->step_s;
 }
 
 static double score_order(void *arg, const int *order)
 {
-	struct grid_trial *trial = arg;
-	const struct grid *grid = &trial->grid;
+	struct mesh_trial *trial = arg;
+	const struct mesh *mesh = &trial->mesh;
 	double load_s = 0;
 
-	grid_try(trial, order, false);
-	for (size_t i = 0; i < grid_count(grid); i++)
-		load_s += grid->ranks[i].compute_s + grid->ranks[i].transfer_s;
-	return score_of(grid) + GUIDE * load_s / (double)grid_count(grid);
+	mesh_try(trial, order, false);
+	for (size_t i = 0; i < mesh_count(mesh); i++)
+		load_s += mesh->ranks[i].compute_s + mesh->ranks[i].transfer_s;
+	return score_of(mesh) + GUIDE * load_s / (double)mesh_count(mesh);
 }
 
-static double speed_of(const struct grid_env *env, int rank)
+static double speed_of(const struct mesh_env *env, int rank)
 {
 	return env->links->machines[env->host_of[rank]].block_flops_per_s /
 	       (env->slowdown ? env->slowdown[rank] : 1);
 }
 
-static double memory_of(const struct grid_env *env, int rank)
+static double memory_of(const struct mesh_env *env, int rank)
 {
 	const struct link_host *machine = &env->links->machines[env->host_of[rank]];
 
@@ -67,9 +67,9 @@ static double memory_of(const struct grid_env *env, int rank)
 
 /* Adds a copy of `from` as a start. With a `key`, it is sorted stably by descending keys. */
 static void add_start(struct planner *planner, const int *from,
-		      double (*key)(const struct grid_env *env, int rank))
+		      double (*key)(const struct mesh_env *env, int rank))
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	int *order = planner->starts[planner->start_count++] = xcalloc(env->world, sizeof(*order));
 
 	for (size_t i = 0; i < env->world; i++) {
@@ -83,7 +83,7 @@ static void add_start(struct planner *planner, const int *from,
 
 static void find_starts(struct planner *planner)
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	const int *ring = planner->draft.orders[ORDER_BEST].ranks;
 
 	add_start(planner, planner->draft.orders[ORDER_GIVEN].ranks, NULL);
@@ -109,7 +109,7 @@ static void consider(struct planner *planner, struct candidate *candidate, const
 
 static void add_shape(struct planner *planner, size_t stages, size_t replicas)
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	struct candidate *candidate;
 
 	if (env->uses_all && stages * replicas * env->members < env->world)
@@ -119,7 +119,7 @@ static void add_shape(struct planner *planner, size_t stages, size_t replicas)
 	*candidate =
 		(struct candidate){ .shape = { .replicas = replicas,
 					       .stages = stages,
-					       .sizes = xcalloc(stages, sizeof(struct grid_size)) },
+					       .sizes = xcalloc(stages, sizeof(struct mesh_size)) },
 				    .order = xcalloc(env->world, sizeof(int)),
 				    .score = INFINITY };
 	env->describe(env->arg, &candidate->shape);
@@ -131,7 +131,7 @@ static void add_shape(struct planner *planner, size_t stages, size_t replicas)
 /* Fewer replicas are tried in steps of a quarter. */
 static void add_shapes(struct planner *planner)
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	size_t last = env->stages ? env->stages : env->blocks + 1;
 
 	for (size_t stages = env->stages ? env->stages : 1; stages <= last; stages++) {
@@ -160,7 +160,7 @@ static int by_score(const void *left, const void *right)
 
 static void search_order(struct planner *planner, struct candidate *candidate, double deadline)
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	struct plan_search search = { .order = xcalloc(env->world, sizeof(int)),
 				      .world = (int)env->world,
 				      .ring = true,
@@ -179,7 +179,7 @@ static void search_order(struct planner *planner, struct candidate *candidate, d
 
 static void search_orders(struct planner *planner)
 {
-	const struct grid_env *env = planner->env;
+	const struct mesh_env *env = planner->env;
 	size_t count =
 		env->world > SMALL_WORLD && planner->count > SEARCHED ? SEARCHED : planner->count;
 
@@ -191,37 +191,37 @@ static void search_orders(struct planner *planner)
 	}
 }
 
-static void grid_release(struct grid *grid)
+static void mesh_release(struct mesh *mesh)
 {
-	free(grid->blocks);
-	free(grid->ranks);
+	free(mesh->blocks);
+	free(mesh->ranks);
 }
 
-/* Adds a copy of `grid`, unless the list has a better one with as many stages. */
-static void keep_best(struct grid_list *list, const struct grid *grid)
+/* Adds a copy of `mesh`, unless the list has a better one with as many stages. */
+static void keep_best(struct mesh_list *list, const struct mesh *mesh)
 {
 	size_t i = 0;
-	struct grid *to;
+	struct mesh *to;
 
-	while (i < list->count && list->grids[i].stages != grid->stages)
+	while (i < list->count && list->meshes[i].stages != mesh->stages)
 		i++;
-	if (i < list->count && score_of(&list->grids[i]) <= score_of(grid))
+	if (i < list->count && score_of(&list->meshes[i]) <= score_of(mesh))
 		return;
 	if (i < list->count)
-		grid_release(&list->grids[i]);
+		mesh_release(&list->meshes[i]);
 	else
-		list->grids = xgrow(list->grids, list->count++, sizeof(*list->grids));
-	to = &list->grids[i];
-	*to = *grid;
-	to->blocks = xcalloc(grid->stages, sizeof(*to->blocks));
-	to->ranks = xcalloc(grid_count(grid), sizeof(*to->ranks));
-	memcpy(to->blocks, grid->blocks, grid->stages * sizeof(*to->blocks));
-	memcpy(to->ranks, grid->ranks, grid_count(grid) * sizeof(*to->ranks));
+		list->meshes = xgrow(list->meshes, list->count++, sizeof(*list->meshes));
+	to = &list->meshes[i];
+	*to = *mesh;
+	to->blocks = xcalloc(mesh->stages, sizeof(*to->blocks));
+	to->ranks = xcalloc(mesh_count(mesh), sizeof(*to->ranks));
+	memcpy(to->blocks, mesh->blocks, mesh->stages * sizeof(*to->blocks));
+	memcpy(to->ranks, mesh->ranks, mesh_count(mesh) * sizeof(*to->ranks));
 }
 
 static int by_step(const void *left, const void *right)
 {
-	const struct grid *a = left, *b = right;
+	const struct mesh *a = left, *b = right;
 
 	if (score_of(a) != score_of(b))
 		return score_of(a) < score_of(b) ? -1 : 1;
@@ -230,7 +230,7 @@ static int by_step(const void *left, const void *right)
 
 /* In a large world, only the most promising shapes get the flow model, and they alone are listed.
  */
-static void list_grids(struct grid_list *out, struct planner *planner)
+static void list_meshes(struct mesh_list *out, struct planner *planner)
 {
 	size_t count = planner->env->world > SMALL_WORLD && planner->count > 4 * SEARCHED
 			       ? 4 * SEARCHED
@@ -238,13 +238,13 @@ static void list_grids(struct grid_list *out, struct planner *planner)
 
 	for (size_t i = 0; i < count; i++) {
 		planner->trial.shape = &planner->candidates[i].shape;
-		grid_try(&planner->trial, planner->candidates[i].order, true);
-		keep_best(out, &planner->trial.grid);
+		mesh_try(&planner->trial, planner->candidates[i].order, true);
+		keep_best(out, &planner->trial.mesh);
 	}
-	qsort(out->grids, out->count, sizeof(*out->grids), by_step);
+	qsort(out->meshes, out->count, sizeof(*out->meshes), by_step);
 }
 
-void grid_plan(struct grid_list *out, const struct grid_env *env)
+void mesh_plan(struct mesh_list *out, const struct mesh_env *env)
 {
 	struct plan_env ring = { .links = env->links,
 				 .host_of = env->host_of,
@@ -256,15 +256,15 @@ void grid_plan(struct grid_list *out, const struct grid_env *env)
 	struct planner planner = { .env = env };
 	struct plan_list unused;
 
-	*out = (struct grid_list){ 0 };
+	*out = (struct mesh_list){ 0 };
 	plan_draft_begin(&planner.draft, &ring, &unused);
-	grid_trial_init(&planner.trial, env, &planner.draft.cost);
+	mesh_trial_init(&planner.trial, env, &planner.draft.cost);
 	find_starts(&planner);
 	add_shapes(&planner);
 	if (planner.count > 0) {
 		qsort(planner.candidates, planner.count, sizeof(*planner.candidates), by_score);
 		search_orders(&planner);
-		list_grids(out, &planner);
+		list_meshes(out, &planner);
 	}
 	for (size_t i = 0; i < planner.count; i++) {
 		free(planner.candidates[i].shape.sizes);
@@ -273,14 +273,14 @@ void grid_plan(struct grid_list *out, const struct grid_env *env)
 	for (size_t i = 0; i < planner.start_count; i++)
 		free(planner.starts[i]);
 	free(planner.candidates);
-	grid_trial_release(&planner.trial);
+	mesh_trial_release(&planner.trial);
 	plan_draft_release(&planner.draft);
 }
 
-void grid_list_release(struct grid_list *list)
+void mesh_list_release(struct mesh_list *list)
 {
 	for (size_t i = 0; i < list->count; i++)
-		grid_release(&list->grids[i]);
-	free(list->grids);
-	*list = (struct grid_list){ 0 };
+		mesh_release(&list->meshes[i]);
+	free(list->meshes);
+	*list = (struct mesh_list){ 0 };
 }

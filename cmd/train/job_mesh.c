@@ -1,5 +1,5 @@
-/* Describes a job to the grid planner, and records its choice. */
-#include "cmd/train/job_grid.h"
+/* Describes a job to the mesh planner, and records its choice. */
+#include "cmd/train/job_mesh.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
-#include "lib/plan/grid.h"
+#include "lib/plan/mesh.h"
 #include "lib/plan/plan.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/gpu/device.h"
@@ -25,10 +25,10 @@ static const double CPU_FLOPS_PER_S = 5e10, GPU_FLOPS_PER_S = 1e13;
 enum { TEXT = 32 };
 
 struct planner {
-	const struct job_grid *request;
+	const struct job_mesh *request;
 	const struct job *job;
 	struct links links; /* with a speed for each host */
-	struct grid_env env;
+	struct mesh_env env;
 	double *slowdown;
 	bool on_gpus;
 	bool timed; /* the speeds were measured */
@@ -43,7 +43,7 @@ static bool is_one(const struct job_load *load, const char *key)
 	return !setting || setting->count != 1 || strcmp(setting->values[0], "1") == 0;
 }
 
-bool job_grid_is_wanted(const struct job_load *load)
+bool job_mesh_is_wanted(const struct job_load *load)
 {
 	return !is_one(load, "parallel.stages") || !is_one(load, "parallel.tensor");
 }
@@ -58,7 +58,7 @@ static struct opt_counts read_counts(const struct json *list)
 	return counts;
 }
 
-void job_grid_apply(struct job_load *load, const struct json *layout)
+void job_mesh_apply(struct job_load *load, const struct json *layout)
 {
 	struct parallel_params *parallel = &load->job.parallel;
 	struct settings given = settings_clone(&load->resolved), resolved = { 0 };
@@ -96,7 +96,7 @@ static int build_part(struct model **out, const struct job *job, const struct jo
 	return job_model_new(out, job, &env, err);
 }
 
-int job_grid_slowest_part(struct model **out, const struct job_load *load,
+int job_mesh_slowest_part(struct model **out, const struct job_load *load,
 			  const struct json *layout, struct error *err)
 {
 	struct position position = { .index = { [AXIS_STAGE] = json_get_count(
@@ -109,26 +109,26 @@ int job_grid_slowest_part(struct model **out, const struct job_load *load,
 }
 
 /* Frozen weights are counted for each rank, although replicas on one host share them. */
-static struct grid_bytes bytes_of(const struct planner *planner, const struct job *job,
+static struct mesh_bytes bytes_of(const struct planner *planner, const struct job *job,
 				  const struct model *model, const struct position *position)
 {
 	struct memory_env env = { *position, planner->on_gpus, planner->request->elastic };
 	struct job_memory memory = job_memory(job, model, &env);
 
-	return (struct grid_bytes){ .host = memory.host + (planner->on_gpus ? 0 : memory.frozen),
+	return (struct mesh_bytes){ .host = memory.host + (planner->on_gpus ? 0 : memory.frozen),
 				    .gpu = memory.gpu,
 				    .exchanged = (double)model_count(model) * sizeof(float) };
 }
 
 /* Returns the size of a stage with `blocks` blocks. `job` has the shape's number of stages. */
-static struct grid_bytes size_stage(struct planner *planner, struct job job,
-				    const struct grid_shape *shape, size_t stage, size_t blocks)
+static struct mesh_bytes size_stage(struct planner *planner, struct job job,
+				    const struct mesh_shape *shape, size_t stage, size_t blocks)
 {
 	struct position position = { .index = { [AXIS_STAGE] = stage },
 				     .count = { shape->replicas, shape->stages,
 						planner->env.members } };
 	size_t *cuts = xcalloc(shape->stages, sizeof(*cuts)), left = planner->env.blocks;
-	struct grid_bytes bytes = { 0 };
+	struct mesh_bytes bytes = { 0 };
 	struct model *model = NULL;
 
 	for (size_t i = 0; i < shape->stages; i++)
@@ -148,23 +148,23 @@ static struct grid_bytes size_stage(struct planner *planner, struct job job,
 }
 
 /* Returns a + factor * (b - c). */
-static struct grid_bytes extend(struct grid_bytes a, double factor, struct grid_bytes b,
-				struct grid_bytes c)
+static struct mesh_bytes extend(struct mesh_bytes a, double factor, struct mesh_bytes b,
+				struct mesh_bytes c)
 {
-	return (struct grid_bytes){ a.host + factor * (b.host - c.host),
+	return (struct mesh_bytes){ a.host + factor * (b.host - c.host),
 				    a.gpu + factor * (b.gpu - c.gpu),
 				    a.exchanged + factor * (b.exchanged - c.exchanged) };
 }
 
 /* Draws a line through the sizes of a stage with an equal share of the blocks and one more. */
-static struct grid_size fit_stage(struct planner *planner, const struct job *job,
-				  const struct grid_shape *shape, size_t stage)
+static struct mesh_size fit_stage(struct planner *planner, const struct job *job,
+				  const struct mesh_shape *shape, size_t stage)
 {
 	size_t blocks = planner->env.blocks, most = blocks - (shape->stages - 1) + (stage > 0);
 	size_t fewest = shape->stages == 1 ? blocks : stage > 0;
 	size_t high = numbers_min(blocks / shape->stages + 1, most);
-	struct grid_bytes none = { 0 }, upper, lower;
-	struct grid_size size = { 0 };
+	struct mesh_bytes none = { 0 }, upper, lower;
+	struct mesh_size size = { 0 };
 
 	high = high < fewest ? fewest : high;
 	size.fixed = upper = size_stage(planner, *job, shape, stage, high);
@@ -181,12 +181,12 @@ static struct grid_size fit_stage(struct planner *planner, const struct job *job
 }
 
 /* The stages between the second and the last differ only in their micro-batches in flight. */
-static void describe(void *arg, struct grid_shape *shape)
+static void describe(void *arg, struct mesh_shape *shape)
 {
 	struct planner *planner = arg;
 	struct job job = *planner->job;
 	size_t stages = shape->stages, samples, fewest, most;
-	struct grid_size *sizes = shape->sizes;
+	struct mesh_size *sizes = shape->sizes;
 
 	job.parallel.stages = xasprintf("%zu", stages);
 	job.parallel.order = (struct opt_counts){ 0 };
@@ -199,7 +199,7 @@ static void describe(void *arg, struct grid_shape *shape)
 		if (stage < 2 || stage == stages - 1)
 			sizes[stage] = fit_stage(planner, &job, shape, stage);
 	for (size_t stage = 2; stage + 1 < stages; stage++) {
-		const struct grid_size *first = &sizes[1], *last = &sizes[stages - 1];
+		const struct mesh_size *first = &sizes[1], *last = &sizes[stages - 1];
 		size_t fewer = most - stages_in_flight(stage, stages, shape->micro_batches);
 		double way = fewer ? (double)fewer / (double)(most - fewest) : 0;
 
@@ -227,7 +227,7 @@ static int describe_model(struct planner *planner, struct error *err)
 {
 	struct job_load *load = planner->request->load;
 	const struct job *job = planner->job;
-	struct grid_env *env = &planner->env;
+	struct mesh_env *env = &planner->env;
 	struct model *model;
 	double floats;
 
@@ -282,7 +282,7 @@ static void complete_speeds(struct planner *planner, const struct link_host *her
 
 static int describe_hosts(struct planner *planner, struct error *err)
 {
-	const struct job_grid *request = planner->request;
+	const struct job_mesh *request = planner->request;
 	const struct job *job = planner->job;
 	struct plan_env unit = { .links = request->links,
 				 .world = (int)request->world,
@@ -318,34 +318,34 @@ static void add_seconds(struct json *to, const char *key, const struct planner *
 }
 
 /* Returns the number that each rank has once the spare ones are left out; those have SIZE_MAX. */
-static size_t *number_ranks(const struct grid *grid, size_t world)
+static size_t *number_ranks(const struct mesh *mesh, size_t world)
 {
 	size_t *numbers = xcalloc(world, sizeof(*numbers)), next = 0;
 
-	for (size_t i = 0; i < grid_count(grid); i++)
-		numbers[grid->ranks[i].rank] = 1;
+	for (size_t i = 0; i < mesh_count(mesh); i++)
+		numbers[mesh->ranks[i].rank] = 1;
 	for (size_t rank = 0; rank < world; rank++)
 		numbers[rank] = numbers[rank] ? next++ : SIZE_MAX;
 	return numbers;
 }
 
-static struct json *rank_json(const struct planner *planner, const struct grid *grid, size_t place,
+static struct json *rank_json(const struct planner *planner, const struct mesh *mesh, size_t place,
 			      size_t number)
 {
-	const struct grid_rank *rank = &grid->ranks[place];
-	size_t host = (size_t)planner->env.host_of[rank->rank], cell = place / grid->members;
-	size_t stage = cell % grid->stages, first = 0;
+	const struct mesh_rank *rank = &mesh->ranks[place];
+	size_t host = (size_t)planner->env.host_of[rank->rank], cell = place / mesh->members;
+	size_t stage = cell % mesh->stages, first = 0;
 	struct json *json = json_object_new();
 
-	for (size_t i = 1; i < (stage ? stage : grid->stages); i++)
-		first += grid->blocks[i];
+	for (size_t i = 1; i < (stage ? stage : mesh->stages); i++)
+		first += mesh->blocks[i];
 	json_add_count(json, "rank", number);
 	json_add_text(json, "host", planner->links.names[host]);
-	json_add_count(json, "replica", cell / grid->stages);
+	json_add_count(json, "replica", cell / mesh->stages);
 	json_add_count(json, "stage", stage);
-	json_add_count(json, "member", place % grid->members);
+	json_add_count(json, "member", place % mesh->members);
 	json_add_count(json, "first_block", first);
-	json_add_count(json, "blocks", grid->blocks[stage]);
+	json_add_count(json, "blocks", mesh->blocks[stage]);
 	json_add_real(json, "memory_bytes", round(rank->bytes.host));
 	json_add_real(json, "host_memory_bytes", planner->links.machines[host].memory_bytes);
 	if (planner->on_gpus)
@@ -355,14 +355,14 @@ static struct json *rank_json(const struct planner *planner, const struct grid *
 	return json;
 }
 
-static void add_ranks(struct json *layout, const struct planner *planner, const struct grid *grid)
+static void add_ranks(struct json *layout, const struct planner *planner, const struct mesh *mesh)
 {
-	size_t *numbers = number_ranks(grid, planner->env.world);
+	size_t *numbers = number_ranks(mesh, planner->env.world);
 	struct json *order = json_array_new(), *ranks = json_array_new(), *spare = json_array_new();
 
-	for (size_t i = 0; i < grid_count(grid); i++) {
-		json_add_count(order, NULL, numbers[grid->ranks[i].rank]);
-		json_add(ranks, NULL, rank_json(planner, grid, i, numbers[grid->ranks[i].rank]));
+	for (size_t i = 0; i < mesh_count(mesh); i++) {
+		json_add_count(order, NULL, numbers[mesh->ranks[i].rank]);
+		json_add(ranks, NULL, rank_json(planner, mesh, i, numbers[mesh->ranks[i].rank]));
 	}
 	for (size_t rank = 0; rank < planner->env.world; rank++)
 		if (numbers[rank] == SIZE_MAX)
@@ -374,42 +374,42 @@ static void add_ranks(struct json *layout, const struct planner *planner, const 
 	free(numbers);
 }
 
-static struct json *shape_json(const struct planner *planner, const struct grid *grid)
+static struct json *shape_json(const struct planner *planner, const struct mesh *mesh)
 {
 	struct json *json = json_object_new(), *blocks = json_array_new();
 
-	for (size_t i = 0; i < grid->stages; i++)
-		json_add_count(blocks, NULL, grid->blocks[i]);
-	json_add_count(json, "stages", grid->stages);
-	json_add_count(json, "replicas", grid->replicas);
-	json_add_count(json, "tensor", grid->members);
-	json_add_count(json, "micro_batches", grid->micro_batches);
+	for (size_t i = 0; i < mesh->stages; i++)
+		json_add_count(blocks, NULL, mesh->blocks[i]);
+	json_add_count(json, "stages", mesh->stages);
+	json_add_count(json, "replicas", mesh->replicas);
+	json_add_count(json, "tensor", mesh->members);
+	json_add_count(json, "micro_batches", mesh->micro_batches);
 	json_add(json, "blocks", blocks);
-	add_seconds(json, "step_s", planner, grid->step_s);
-	add_seconds(json, "bubble_s", planner, grid->bubble_s);
-	add_seconds(json, "exchange_s", planner, grid->exchange_s);
-	json_add_real(json, "missing_bytes", ceil(grid->missing_bytes));
+	add_seconds(json, "step_s", planner, mesh->step_s);
+	add_seconds(json, "bubble_s", planner, mesh->bubble_s);
+	add_seconds(json, "exchange_s", planner, mesh->exchange_s);
+	json_add_real(json, "missing_bytes", ceil(mesh->missing_bytes));
 	return json;
 }
 
-static struct json *layout_json(const struct planner *planner, const struct grid_list *list)
+static struct json *layout_json(const struct planner *planner, const struct mesh_list *list)
 {
-	const struct grid *grid = &list->grids[0];
-	struct json *layout = shape_json(planner, grid), *others = json_array_new();
+	const struct mesh *mesh = &list->meshes[0];
+	struct json *layout = shape_json(planner, mesh), *others = json_array_new();
 
-	json_add_count(layout, "slowest_exchange", grid->slowest / grid->members);
-	add_ranks(layout, planner, grid);
+	json_add_count(layout, "slowest_exchange", mesh->slowest / mesh->members);
+	add_ranks(layout, planner, mesh);
 	for (size_t i = 0; i < list->count; i++)
-		json_add(others, NULL, shape_json(planner, &list->grids[i]));
+		json_add(others, NULL, shape_json(planner, &list->meshes[i]));
 	json_add(layout, "candidates", others);
 	return layout;
 }
 
-static int refuse(const struct planner *planner, const struct grid_list *list, struct error *err)
+static int refuse(const struct planner *planner, const struct mesh_list *list, struct error *err)
 {
-	const struct grid_env *env = &planner->env;
+	const struct mesh_env *env = &planner->env;
 	const struct job *job = planner->job;
-	const struct grid *grid = list->grids;
+	const struct mesh *mesh = list->meshes;
 	struct buf advice = { 0 };
 	char missing[TEXT];
 
@@ -423,7 +423,7 @@ static int refuse(const struct planner *planner, const struct grid_list *list, s
 				 (env->stages ? env->stages : 1) * env->members, env->world);
 	if (env->cuts || env->order)
 		buf_addf(&advice, "remove parallel.%s, ", env->cuts ? "blocks" : "order");
-	if (env->stages && grid->replicas > 1)
+	if (env->stages && mesh->replicas > 1)
 		buf_addf(&advice, "raise parallel.stages or set it to auto, ");
 	if (job->params.micro_batch > 1)
 		buf_addf(&advice, "lower train.micro_batch, ");
@@ -436,16 +436,16 @@ static int refuse(const struct planner *planner, const struct grid_list *list, s
 	error_set(err,
 		  "out of memory: the model does not fit these hosts; the best layout, with %zu "
 		  "stage%s, lacks %s; %s%sadd hosts",
-		  grid->stages, grid->stages == 1 ? "" : "s",
-		  units_show_bytes(missing, sizeof(missing), grid->missing_bytes),
+		  mesh->stages, mesh->stages == 1 ? "" : "s",
+		  units_show_bytes(missing, sizeof(missing), mesh->missing_bytes),
 		  buf_text(&advice), advice.length ? "or " : "");
 	buf_release(&advice);
 	return -1;
 }
 
-static bool fits(const struct grid_list *list)
+static bool fits(const struct mesh_list *list)
 {
-	return list->count > 0 && list->grids[0].missing_bytes == 0;
+	return list->count > 0 && list->meshes[0].missing_bytes == 0;
 }
 
 static int check_cuts(const struct planner *planner, struct error *err)
@@ -461,15 +461,15 @@ static int check_cuts(const struct planner *planner, struct error *err)
 	return status;
 }
 
-struct json *job_grid_plan(const struct job_grid *request, struct error *err)
+struct json *job_mesh_plan(const struct job_mesh *request, struct error *err)
 {
 	const struct job *job = &request->load->job;
 	const struct parallel_params *asked = &job->parallel;
 	struct planner planner = { .request = request, .job = job, .err = err };
-	struct grid_list list = { 0 };
+	struct mesh_list list = { 0 };
 	struct json *layout = NULL;
 
-	planner.env = (struct grid_env){ .links = &planner.links,
+	planner.env = (struct mesh_env){ .links = &planner.links,
 					 .host_of = request->host_of,
 					 .world = request->world,
 					 .describe = describe,
@@ -487,13 +487,13 @@ struct json *job_grid_plan(const struct job_grid *request, struct error *err)
 					 .seed = job->params.seed };
 	if (describe_model(&planner, err) == 0 && check_cuts(&planner, err) == 0 &&
 	    describe_hosts(&planner, err) == 0) {
-		grid_plan(&list, &planner.env);
+		mesh_plan(&list, &planner.env);
 		if (planner.status == 0 && fits(&list))
 			layout = layout_json(&planner, &list);
 		else if (planner.status == 0)
 			refuse(&planner, &list, err);
 	}
-	grid_list_release(&list);
+	mesh_list_release(&list);
 	links_release(&planner.links);
 	free(planner.slowdown);
 	return layout;

@@ -1,0 +1,123 @@
+"""Planned and equal cuts on four lab hosts, one of which computes at half speed. Needs root.
+
+The hosts share this machine's CPUs, so a cgroup limits each to a fixed part of one core: 40 %, and
+20 % for the slow host. Together they need 1.4 cores. dstrain is not told their speeds; it measures
+them, as it does on real hosts. Polling is turned off, because it would use up a host's quota.
+
+Equal cuts are tried with the slow host at each place in the ring, and their best result counts.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import os
+import random
+import shutil
+import statistics
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import testbed
+from markdown_table import head, row
+
+DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", Path(__file__).resolve().parents[2] / "dstrain"))
+CORE_SHARES = (0.4, 0.4, 0.2, 0.4)
+SLOW, BLOCKS, MICRO_BATCHES, PERIOD_US = 2, 28, 32, 10_000
+
+
+def processes_of(bed: testbed.Testbed, host: str) -> list[str]:
+    namespace = subprocess.check_output([*bed.on_host(host), "readlink", "/proc/self/ns/net"],
+                                        text=True).strip()
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if os.readlink(process / "ns/net") == namespace:
+                found.append(process.name)
+    return found
+
+
+@contextlib.contextmanager
+def cpu_quota(name: str, share: float) -> Iterator[Path]:
+    """Yields the file through which processes join a new cgroup, of version 1 or 2."""
+    root, quota_us = Path("/sys/fs/cgroup"), round(share * PERIOD_US)
+    is_version_1 = (root / "cpu/cpu.cfs_quota_us").exists()
+    group = (root / "cpu" if is_version_1 else root) / f"dstrain-bench-{os.getpid()}-{name}"
+    group.mkdir()
+    try:
+        if is_version_1:
+            (group / "cpu.cfs_period_us").write_text(str(PERIOD_US))
+            (group / "cpu.cfs_quota_us").write_text(str(quota_us))
+        else:
+            (group / "cpu.max").write_text(f"{quota_us} {PERIOD_US}")
+        yield group / "cgroup.procs"
+    finally:
+        group.rmdir()
+
+
+def train(bed: testbed.Testbed, *settings: str) -> tuple[str, float, float]:
+    """Returns the cuts, and the predicted and measured step times, without the first step."""
+    flags = [word for setting in settings for word in ("--set", setting)]
+    subprocess.run([*bed.on_client, DSTRAIN, "run", "recipe.yaml", "--hosts", bed.hosts_file,
+                    "--run-dir", "run", "-q", *flags], check=True, stdout=subprocess.DEVNULL)
+    layout = json.loads(Path("run/plan.json").read_text())["layout"]
+    records = map(json.loads, Path("run/metrics.jsonl").read_text().splitlines())
+    seconds = [record["step_s"] for record in records if record["kind"] == "step"]
+    shutil.rmtree("run")
+    cuts = ", ".join(f"{rank['blocks']}{' (slow)' if rank['rank'] == SLOW else ''}"
+                     for rank in layout["ranks"])
+    return cuts, layout["step_s"], statistics.median(seconds[1:])
+
+
+def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
+    cases = [("planned", train(bed)) for _ in range(rounds)]
+    for stage in stages:
+        order = [rank for rank in range(len(CORE_SHARES)) if rank != SLOW]
+        order.insert(stage, SLOW)
+        cases.append(("equal", train(bed, f"parallel.blocks={[BLOCKS // len(order)] * len(order)}",
+                                     f"parallel.order={order}")))
+    equal_s = min(step_s for name, (_, _, step_s) in cases if name == "equal")
+    head("cuts", "blocks of each stage", "step, s", "predicted, s", "error",
+         "speed-up over the best equal cuts")
+    for name, (cuts, predicted_s, step_s) in cases:
+        row(name, cuts, f"{step_s:.2f}", f"{predicted_s:.2f}",
+            f"{100 * (predicted_s / step_s - 1):+.0f} %", f"{equal_s / step_s:.2f}")
+
+
+def write_inputs(steps: int) -> None:
+    Path("text.txt").write_text("".join(random.Random(0).choices("abcdefgh ", k=100_000)))
+    Path("hosts.yaml").write_text(f"hosts: {len(CORE_SHARES)}\nnic: 1gbit\n")
+    Path("recipe.yaml").write_text(json.dumps({
+        "model": {"preset": "gpt", "layers": BLOCKS, "width": 128, "heads": 4},
+        "data": {"format": "text", "train": "text.txt", "context": 128},
+        "train": {"steps": steps, "batch": MICRO_BATCHES, "threads": 1, "device": "cpu",
+                  "optimizer": {"name": "adamw", "lr": 1e-4}},
+        "parallel": {"stages": len(CORE_SHARES)},
+        "transport": {"look": "0s"},
+        "checkpoint": {"every": 0},
+    }))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=3, help="planned runs (default: 3)")
+    parser.add_argument("--steps", type=int, default=4, help="steps of each run (default: 4)")
+    parser.add_argument("--slow-stage", type=int, action="append", choices=range(len(CORE_SHARES)),
+                        help="stage of the slow host under equal cuts (default: each in turn)")
+    args = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="parallel-") as scratch, contextlib.ExitStack() as stack:
+        os.chdir(scratch)
+        os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
+        write_inputs(args.steps)
+        groups = [stack.enter_context(cpu_quota(str(i), share))
+                  for i, share in enumerate(CORE_SHARES)]
+        bed = stack.enter_context(testbed.up(Path("hosts.yaml").resolve()))
+        os.environ["DSTRAIN_SSH_CONFIG"] = bed.ssh_config
+        for host, group in zip(bed.addresses, groups):
+            for process in processes_of(bed, host):
+                with contextlib.suppress(ProcessLookupError):
+                    group.write_text(process)
+        compare(bed, args.slow_stage or list(range(len(CORE_SHARES))), args.rounds)
