@@ -8,14 +8,19 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 
-enum { TEXT = 32, HOSTS_SHOWN = 8 };
+enum { TEXT = 32, HOSTS_SHOWN = 8, STAGES_SHOWN = 12 };
 
 static void add_cuts(const struct json *layout, struct buf *out)
 {
 	const struct json *blocks = json_get(layout, "blocks");
 
-	for (size_t i = 0; i < json_size(blocks); i++)
+	for (size_t i = 0; i < json_size(blocks); i++) {
+		if (i == STAGES_SHOWN) {
+			buf_addf(out, "+...");
+			return;
+		}
 		buf_addf(out, "%s%.0f", i ? "+" : "", json_number(json_at(blocks, i), 0));
+	}
 }
 
 static void add_spare(const struct json *spare, struct buf *out)

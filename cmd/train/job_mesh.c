@@ -448,13 +448,16 @@ static bool fits(const struct mesh_list *list)
 	return list->count > 0 && list->meshes[0].missing_bytes == 0;
 }
 
-static int check_cuts(const struct planner *planner, struct error *err)
+static int check_given(const struct planner *planner, struct error *err)
 {
 	const struct opt_counts *blocks = &planner->job->parallel.blocks;
 	struct model_env env = planner->request->load->model_env;
 	struct model *model = NULL;
 	int status;
 
+	if (planner->job->parallel.order.count &&
+	    job_parallel_check_world(planner->job, planner->env.world, err) < 0)
+		return -1;
 	env.part = (struct model_part){ .stages = blocks->count, .blocks = blocks->values };
 	status = blocks->count ? job_model_new(&model, planner->job, &env, err) : 0;
 	model_free(model);
@@ -485,7 +488,7 @@ struct json *job_mesh_plan(const struct job_mesh *request, struct error *err)
 							  : NULL,
 					 .search_s = request->search_s,
 					 .seed = job->params.seed };
-	if (describe_model(&planner, err) == 0 && check_cuts(&planner, err) == 0 &&
+	if (describe_model(&planner, err) == 0 && check_given(&planner, err) == 0 &&
 	    describe_hosts(&planner, err) == 0) {
 		mesh_plan(&list, &planner.env);
 		if (planner.status == 0 && fits(&list))

@@ -171,6 +171,9 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",
 			     MOST_PARTS, parallel->stages);
+	else if (stages == 0 && parallel->order.count)
+		problems_add(problems, settings_find(resolved, "parallel.order")->value_location,
+			     "parallel.order: requires a number in parallel.stages, not auto");
 	else if (parallel->blocks.count && parallel->blocks.count != stages)
 		problems_add(problems, settings_find(resolved, "parallel.blocks")->value_location,
 			     "parallel.blocks: has %zu numbers, but parallel.stages is %s",

@@ -1,7 +1,7 @@
 """Planned and equal cuts on four lab hosts, one of which computes at half speed. Needs root.
 
 The hosts share this machine's CPUs, so a cgroup limits each to a fixed part of one core: 40 %, and
-20 % for the slow host. Together they need 1.4 cores. dstrain is not told their speeds; it measures
+20 % for the slow host. Together they need 1.4 idle cores. dstrain is not told their speeds; it measures
 them, as it does on real hosts. Polling is turned off, because it would use up a host's quota.
 
 Equal cuts are tried with the slow host at each place in the ring, and their best result counts.
@@ -25,8 +25,8 @@ import testbed
 from markdown_table import head, row
 
 DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", Path(__file__).resolve().parents[2] / "dstrain"))
-CORE_SHARES = (0.4, 0.4, 0.2, 0.4)
-SLOW, BLOCKS, MICRO_BATCHES, PERIOD_US = 2, 28, 32, 10_000
+SPEEDS = (1, 1, 0.5, 1)
+SLOW, BLOCKS, MICRO_BATCHES, PERIOD_US = 2, 28, 32, 20_000
 
 
 def processes_of(bed: testbed.Testbed, host: str) -> list[str]:
@@ -75,7 +75,7 @@ def train(bed: testbed.Testbed, *settings: str) -> tuple[str, float, float]:
 def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
     cases = [("planned", train(bed)) for _ in range(rounds)]
     for stage in stages:
-        order = [rank for rank in range(len(CORE_SHARES)) if rank != SLOW]
+        order = [rank for rank in range(len(SPEEDS)) if rank != SLOW]
         order.insert(stage, SLOW)
         cases.append(("equal", train(bed, f"parallel.blocks={[BLOCKS // len(order)] * len(order)}",
                                      f"parallel.order={order}")))
@@ -89,13 +89,13 @@ def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
 
 def write_inputs(steps: int) -> None:
     Path("text.txt").write_text("".join(random.Random(0).choices("abcdefgh ", k=100_000)))
-    Path("hosts.yaml").write_text(f"hosts: {len(CORE_SHARES)}\nnic: 1gbit\n")
+    Path("hosts.yaml").write_text(f"hosts: {len(SPEEDS)}\nnic: 1gbit\n")
     Path("recipe.yaml").write_text(json.dumps({
         "model": {"preset": "gpt", "layers": BLOCKS, "width": 128, "heads": 4},
         "data": {"format": "text", "train": "text.txt", "context": 128},
         "train": {"steps": steps, "batch": MICRO_BATCHES, "threads": 1, "device": "cpu",
                   "optimizer": {"name": "adamw", "lr": 1e-4}},
-        "parallel": {"stages": len(CORE_SHARES)},
+        "parallel": {"stages": len(SPEEDS)},
         "transport": {"look": "0s"},
         "checkpoint": {"every": 0},
     }))
@@ -105,19 +105,21 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3, help="planned runs (default: 3)")
     parser.add_argument("--steps", type=int, default=4, help="steps of each run (default: 4)")
-    parser.add_argument("--slow-stage", type=int, action="append", choices=range(len(CORE_SHARES)),
+    parser.add_argument("--slow-stage", type=int, action="append", choices=range(len(SPEEDS)),
                         help="stage of the slow host under equal cuts (default: each in turn)")
+    parser.add_argument("--share", type=float, default=0.4,
+                        help="part of a core for each fast host (default: 0.4)")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="parallel-") as scratch, contextlib.ExitStack() as stack:
         os.chdir(scratch)
         os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
         write_inputs(args.steps)
-        groups = [stack.enter_context(cpu_quota(str(i), share))
-                  for i, share in enumerate(CORE_SHARES)]
+        groups = [stack.enter_context(cpu_quota(str(i), args.share * speed))
+                  for i, speed in enumerate(SPEEDS)]
         bed = stack.enter_context(testbed.up(Path("hosts.yaml").resolve()))
         os.environ["DSTRAIN_SSH_CONFIG"] = bed.ssh_config
         for host, group in zip(bed.addresses, groups):
             for process in processes_of(bed, host):
                 with contextlib.suppress(ProcessLookupError):
                     group.write_text(process)
-        compare(bed, args.slow_stage or list(range(len(CORE_SHARES))), args.rounds)
+        compare(bed, args.slow_stage or list(range(len(SPEEDS))), args.rounds)
