@@ -20,10 +20,6 @@
 enum { FLAT_ARRAYS = 2 * STATE_ARRAYS + 1, FLAT_NAME = 48, PART_NAME = 17 };
 enum { COMPARED_FLOATS = 4096 }; /* larger arrays count as different on each rank */
 
-/* Arrays that refer to the rank's tensors, buckets or fragments, even if they happen to be equal on
- * all ranks. */
-static const char *const positional[] = { "compress", "factors", "sync.pending" };
-
 /* What each rank tells the others before a checkpoint. */
 struct summary {
 	size_t replica, parameters;
@@ -186,12 +182,13 @@ static void list_intact(struct listing *listing, const char *name, const char *p
 	free(stored);
 }
 
-static bool is_positional(const struct checkpoint_parts *parts, const char *name)
+/* Returns true if the array refers to the rank's tensors, buckets or fragments, even if it happens
+ * to be equal on all ranks. "pending" has a flag for each fragment, and one more. */
+static bool is_positional(const struct checkpoint_parts *parts, const struct safetensor *array)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(positional) && parts->backend->layout.whole; i++)
-		if (strcmp(name, positional[i]) == 0)
-			return true;
-	return false;
+	return parts->backend->layout.whole &&
+	       (strcmp(array->name, "compress") == 0 || strcmp(array->name, "factors") == 0 ||
+		(strcmp(array->name, "sync.pending") == 0 && array->count > 2));
 }
 
 static void name_part(char name[PART_NAME], const struct checkpoint_parts *parts)
@@ -228,7 +225,7 @@ static void summarise(struct summary *summary, const struct checkpoint_parts *pa
 		snprintf(flat->name, sizeof(flat->name), "%s", array->name);
 		flat->count = array->count;
 		if ((array->count <= COMPARED_FLOATS || !parts->backend->layout.whole) &&
-		    !is_positional(parts, array->name))
+		    !is_positional(parts, array))
 			digest_bytes(flat->digest, array->x,
 				     numbers_min(array->count, COMPARED_FLOATS) * sizeof(float));
 	}
@@ -457,7 +454,7 @@ void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoin
 
 		if (blocks)
 			list_blocks(&listing, flat->name, flat->x, blocks);
-		if (!(blocks && has_all) && !is_positional(parts, flat->name))
+		if (!(blocks && has_all) && !is_positional(parts, flat))
 			list_intact(&listing, flat->name, NULL, flat->x, flat->count);
 		list_intact(&listing, flat->name, part, flat->x, flat->count);
 	}
@@ -475,7 +472,8 @@ bool checkpoint_layout_differs(const struct checkpoint_parts *parts, const struc
 		const char *stored = file->entries[i].name;
 
 		if (strncmp(stored, name, length) == 0 &&
-		    (stored[length] == '@' || (!stored[length] && is_positional(parts, name))))
+		    (stored[length] == '@' ||
+		     (!stored[length] && is_positional(parts, &file->entries[i]))))
 			return true;
 	}
 	return false;

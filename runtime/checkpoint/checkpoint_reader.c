@@ -110,7 +110,12 @@ static bool has_array(const struct checkpoint_arrays *wanted, const char *name,
 	return false;
 }
 
-/* A compressor can do without what it has learnt, but a strategy's arrays depend on each other. */
+/* A strategy's arrays depend on each other, except for the step size of compressed gossip. */
+static bool resets_alone(const char *name)
+{
+	return strncmp(name, "sync.", strlen("sync.")) != 0 || strcmp(name, "sync.gamma") == 0;
+}
+
 static void check_own(struct file *file, const struct checkpoint_arrays *wanted,
 		      const struct safetensors *read)
 {
@@ -122,7 +127,7 @@ static void check_own(struct file *file, const struct checkpoint_arrays *wanted,
 			continue;
 		relaid = checkpoint_layout_differs(file->parts, read, name);
 		file->relaid |= relaid;
-		file->skipped |= !relaid || strncmp(name, "sync.", strlen("sync.")) == 0;
+		file->skipped |= !relaid || !resets_alone(name);
 	}
 }
 
