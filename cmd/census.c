@@ -1,7 +1,8 @@
 /*
  * dstrain census: reports aggregates of a host's own data; not for users. Reads requests and writes
  * replies as lines of JSON. A request without a schema asks for the summary from which the hosts
- * agree on one, and a request with a schema asks for the sample counts.
+ * agree on one, and a request with a schema asks for the sample counts. If the hosts hold
+ * different columns, a request with a key comes first, and asks for the digests of the IDs.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -23,8 +24,10 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/table/stored.h"
+#include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_vertical.h"
 
 struct census_files {
 	struct json *list;
@@ -97,21 +100,34 @@ static int census_check_size(const struct json *split, const char *name, size_t 
 		2 * least, name);
 }
 
-static int census_summarise(struct json *reply, const struct job *job, const char *known,
-			    struct error *err)
+static void census_add_digests(struct json *reply, const struct table_join *join)
+{
+	struct json *digests = json_object_new();
+
+	json_add_text(digests, "train", join->digests[DATA_TRAIN]);
+	json_add_text(digests, "test", join->digests[DATA_TEST]);
+	json_add(reply, "digests", digests);
+}
+
+static int census_summarise(struct json *reply, const struct job *job,
+			    const struct table_join *join, const char *known, struct error *err)
 {
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 	size_t least = job->loader_params.min_count;
 	struct json *summary;
 
 	if (format->summarise(job->data.params, job->params.seed, least, &summary, err) < 0)
-		return census_redact(json_get(reply, "files"), known, err);
+		return census_redact_join(join, json_get(reply, "files"), known, err);
+	if (join->key) {
+		census_add_digests(reply, join);
+		return 0;
+	}
 	json_add(reply, "summary", summary);
 	return census_check_size(summary, "training", least, err);
 }
 
-static int census_answer(struct json *reply, struct job *job, const struct json *request,
-			 const char *known, struct error *err)
+static int census_answer(struct json *reply, struct job *job, struct table_join *join,
+			 const struct json *request, const char *known, struct error *err)
 {
 	struct census_files files = { .err = err };
 	size_t least;
@@ -132,33 +148,42 @@ static int census_answer(struct json *reply, struct job *job, const struct json 
 	census_use_files(job, files.list);
 	stored_of(&job->data)->schema = json_get(request, "schema");
 	stored_of(&job->data)->agreed = true;
+	join->key = json_get_text(request, "key");
+	if (job_is_vertical(job) && census_join(join, job, json_get(request, "matched"), err) < 0)
+		return census_redact_join(join, files.list, known, err);
 	if (!json_get(request, "schema"))
-		return census_summarise(reply, job, known, err);
+		return census_summarise(reply, job, join, known, err);
 	if (census_count(reply, job, err) < 0)
-		return census_redact(files.list, known, err);
+		return census_redact_join(join, files.list, known, err);
 	least = job->loader_params.min_count;
 	if (census_check_size(json_get(reply, "train"), "training", least, err) < 0)
 		return -1;
 	return census_check_size(json_get(reply, "test"), "test", least, err);
 }
 
-/* After an error, nothing but its text is sent. */
+/* After an error, only its text is sent, and which of the recipe's columns the host has. */
 static void census_serve(const char *line)
 {
 	struct error err;
 	struct json *request = json_parse(line, strlen(line), &err), *reply = json_object_new();
 	struct buf text = { 0 };
+	struct table_join join = { 0 };
 	struct job job = { 0 };
 
-	if (!request || census_answer(reply, &job, request, line, &err) < 0) {
+	if (!request || census_answer(reply, &job, &join, request, line, &err) < 0) {
 		json_free(reply);
 		reply = json_object_new();
 		json_add_text(reply, "error", err.text);
+	}
+	if (join.absent) {
+		json_add_bool(reply, "has_label", join.has_label);
+		json_add(reply, "absent", json_clone(join.absent));
 	}
 	json_print(reply, 0, &text);
 	puts(buf_text(&text));
 	buf_release(&text);
 	job_release(&job);
+	table_join_release(&join);
 	json_free(reply);
 	json_free(request);
 }

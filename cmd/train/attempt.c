@@ -26,6 +26,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
+#include "runtime/job/job_vertical.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
@@ -88,6 +89,8 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	};
 	struct progress *progress = NULL;
 
+	if (job_is_vertical(&train->load->job))
+		env.census = NULL; /* the hosts have no scores of their own */
 	train_network_record(train);
 	env.plan = train_plan_prediction(train);
 	train_advice_watch(train, &env);

@@ -178,6 +178,13 @@ static bool is_part(const char *hosts)
 	return queued && strcmp(hosts, queued) == 0;
 }
 
+static bool names_fedbcd(const struct settings *given)
+{
+	const struct setting *named = settings_find(given, "sync.strategy");
+
+	return named && named->count == 1 && strcmp(named->values[0], "fedbcd") == 0;
+}
+
 /* --auto: replaces the sections `sync` and `compress`. */
 static void set_auto(struct job_load *load, const struct job_flags *flags)
 {
@@ -195,6 +202,12 @@ static void set_auto(struct job_load *load, const struct job_flags *flags)
 		problems_add(&load->problems, place,
 			     "cannot be used with sync.strategy 'ist', because it would put the "
 			     "whole model on each rank; remove one of them");
+		return;
+	}
+	if (names_fedbcd(&load->given)) {
+		problems_add(&load->problems, place,
+			     "cannot replace 'fedbcd', because no other strategy trains on hosts "
+			     "with different columns; remove --auto");
 		return;
 	}
 	settings_set(&load->given, "sync", "auto", place);

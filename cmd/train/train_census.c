@@ -11,6 +11,7 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_match.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/shell.h"
@@ -18,11 +19,13 @@
 #include "lib/protocol/control.h"
 #include "lib/provision/dialogue.h"
 #include "lib/rundir/layout.h"
+#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/data/table/column.h"
 #include "runtime/job/census.h"
+#include "runtime/job/job_vertical.h"
 
 static size_t split_samples(const struct json *host, const char *split)
 {
@@ -44,8 +47,17 @@ static bool same_json(const struct json *a, const struct json *b)
 	return same;
 }
 
-/* A host keeps the directory of its first reply, as the run may be resumed from another one. */
-static void put_requests(struct dialogue *dialogue, const struct train *train)
+/* Adds a copy of a host's member of `from`, if there is one. */
+static void put_member(struct json *request, const char *key, const struct json *from,
+		       const char *host)
+{
+	if (json_get(from, host))
+		json_add(request, key, json_clone(json_get(from, host)));
+}
+
+/* A host keeps the directory of its first reply, as the run may be resumed from another one. With
+ * a `key`, the requests ask for the digests of the IDs. */
+static void put_requests(struct dialogue *dialogue, const struct train *train, const char *key)
 {
 	const struct json *census = train->load->census;
 	struct buf recipe = { 0 };
@@ -62,7 +74,13 @@ static void put_requests(struct dialogue *dialogue, const struct train *train)
 			directory = json_get_text(census_host(census, host->name), "directory");
 		json_add_text(request, "recipe", buf_text(&recipe));
 		json_add_text(request, "directory", directory);
-		json_copy_member(request, census, "schema");
+		if (key) {
+			json_add_text(request, "key", key);
+		} else {
+			json_copy_member(request, census, "schema");
+			put_member(request, "schema", json_get(census, "schemas"), host->name);
+			put_member(request, "matched", json_get(census, "matched"), host->name);
+		}
 		json_free(dialogue->messages[i]);
 		dialogue->messages[i] = request;
 	}
@@ -89,13 +107,14 @@ static int judge_reply(const struct dialogue *dialogue, size_t i, struct error *
 
 /* Asks all hosts, and logs the failures except the last, which it returns. An elastic run can
  * start without unreachable hosts. */
-static int ask_all(struct dialogue *dialogue, const struct train *train, struct error *err)
+static int ask_all(struct dialogue *dialogue, const struct train *train, const char *key,
+		   struct error *err)
 {
 	bool needed = !train->elastic || stop_signal();
 	size_t failed = 0, replied = 0;
 	struct error why;
 
-	put_requests(dialogue, train);
+	put_requests(dialogue, train, key);
 	dialogue_ask(dialogue);
 	for (size_t i = 0; i < dialogue->hosts->count; i++)
 		replied += dialogue->status[i] == 0;
@@ -128,13 +147,30 @@ static void warn_withheld(const char *host, const struct json *summary)
 	}
 }
 
+/* Neither the key nor the digests are stored. */
+static int match_rows(struct dialogue *dialogue, struct train *train, struct error *err)
+{
+	unsigned char random[32];
+	char key[DIGEST_HEX];
+	int status;
+
+	if (random_bytes(random, sizeof(random), err) < 0)
+		return -1;
+	digest_bytes(key, random, sizeof(random));
+	status = ask_all(dialogue, train, key, err);
+	/* A misspelt column name also explains invalid rows. */
+	if (train_match_names(dialogue->hosts, dialogue->messages, err) < 0 || status < 0)
+		return -1;
+	return train_match_rows(train->load->census, dialogue->hosts, dialogue->messages, err);
+}
+
 static int agree_on_schema(struct dialogue *dialogue, struct train *train, struct error *err)
 {
 	const struct part *data = &train->load->job.data;
 	struct json *summaries, *schema;
 	int status;
 
-	if (ask_all(dialogue, train, err) < 0)
+	if (ask_all(dialogue, train, NULL, err) < 0)
 		return -1;
 	summaries = json_object_new();
 	for (size_t i = 0; i < dialogue->hosts->count; i++) {
@@ -144,8 +180,10 @@ static int agree_on_schema(struct dialogue *dialogue, struct train *train, struc
 			json_add(summaries, dialogue->hosts->entries[i].name, json_clone(summary));
 		warn_withheld(dialogue->hosts->entries[i].name, summary);
 	}
-	status = PART_AS(data, struct data_format)->agree(data->params, summaries, &schema, err);
-	if (status == 0)
+	if (job_is_vertical(&train->load->job))
+		status = train_match_columns(train->load->census, data, summaries, err);
+	else if ((status = PART_AS(data, struct data_format)
+				   ->agree(data->params, summaries, &schema, err)) == 0)
 		json_add(train->load->census, "schema", schema);
 	json_free(summaries);
 	return status;
@@ -231,7 +269,7 @@ static int count_samples(struct dialogue *dialogue, struct train *train, struct 
 {
 	size_t samples = 0;
 
-	if (ask_all(dialogue, train, err) < 0)
+	if (ask_all(dialogue, train, NULL, err) < 0)
 		return -1;
 	for (size_t i = 0; i < dialogue->hosts->count; i++) {
 		const struct json *reply = dialogue->messages[i];
@@ -242,7 +280,9 @@ static int count_samples(struct dialogue *dialogue, struct train *train, struct 
 			return -1;
 		samples += split_samples(reply, "train");
 	}
-	if (!json_get(train->load->census, "samples"))
+	if (job_is_vertical(&train->load->job))
+		json_add_count(train->load->census, "samples", samples / dialogue->hosts->count);
+	else if (!json_get(train->load->census, "samples"))
 		json_add_count(train->load->census, "samples", samples);
 	return 0;
 }
@@ -264,6 +304,10 @@ static int read_census(struct train *train, struct error *err)
 				   "%s cannot be changed, because the hosts have agreed on the "
 				   "preprocessing; start a new run with model.init_from",
 				   option);
+	else if (job_is_vertical(&train->load->job) != !!json_get(train->load->census, "schemas"))
+		status =
+			error_set(err, "sync.strategy cannot be changed to or from 'fedbcd'; start "
+				       "a new run with model.init_from");
 	free(path);
 	return status;
 }
@@ -309,9 +353,13 @@ int train_census_open(struct train *train, struct error *err)
 		load->census = json_object_new();
 	else if (read_census(train, err) < 0)
 		return -1;
+	if (job_is_vertical(&load->job) && train_match_check(load->census, &train->hosts, err) < 0)
+		return -1;
 	all = train->elastic ? members_hosts(elastic_members(train->elastic)) : train->hosts;
 	dialogue = dialogue_of(train, &all);
-	status = load->recorded ? 0 : agree_on_schema(&dialogue, train, err);
+	status = job_is_vertical(&load->job) ? match_rows(&dialogue, train, err) : 0;
+	if (status == 0 && !load->recorded)
+		status = agree_on_schema(&dialogue, train, err);
 	if (status == 0)
 		status = count_samples(&dialogue, train, err);
 	dialogue_close(&dialogue);
@@ -329,7 +377,7 @@ static int admit_host(struct train *train, struct host *host)
 	struct error why;
 	int verdict;
 
-	put_requests(&dialogue, train);
+	put_requests(&dialogue, train, NULL);
 	dialogue_ask(&dialogue);
 	verdict = judge_reply(&dialogue, 0, &why);
 	if (verdict > 0)
@@ -402,6 +450,8 @@ int train_census_renew(struct train *train)
 	train->census = json_object_new();
 	json_copy_member(train->census, census, "schema");
 	json_copy_member(train->census, census, "samples");
+	json_copy_member(train->census, census, "schemas");
+	json_copy_member(train->census, census, "matched");
 	json_add(train->census, "hosts", training);
 	json_print(train->census, 0, &text);
 	free(train->files.schema);

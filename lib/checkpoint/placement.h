@@ -21,6 +21,7 @@ struct placement {
 	/* The axis consists of this many equal sections that are split separately, such as the
 	 * queries, keys and values of one matrix. 0 means 1. */
 	size_t sections;
+	size_t first, length; /* an explicit slice of the axis; length 0: that of `member` */
 };
 
 /* `count` runs of `length` elements; run i starts at first + i * stride in the whole tensor. A

@@ -3,9 +3,11 @@
 
 #include "runtime/job/job.h"
 #include "runtime/job/job_ist.h"
+#include "runtime/job/job_vertical.h"
 #include "runtime/script/script.h"
 #include "runtime/train/builtin.h"
 #include "runtime/train/subnets.h"
+#include "runtime/train/vertical.h"
 
 static bool has_script(const struct job *job)
 {
@@ -19,6 +21,7 @@ static const struct backend_kind {
 } kinds[] = {
 	{ has_script, script_new },
 	{ job_trains_subnets, subnets_new },
+	{ job_is_vertical, vertical_new },
 	{ NULL, builtin_new },
 };
 

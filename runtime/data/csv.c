@@ -26,6 +26,7 @@
 #include "runtime/data/table/schema.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/data/table/stored_table.h"
+#include "runtime/data/table/table_join.h"
 #include "runtime/data/table/table_sample.h"
 #include "runtime/data/table/table_summary.h"
 #include "runtime/data/table/targets.h"
@@ -65,6 +66,8 @@ static const struct opt table_options[] = {
 	{ "group", OPT_TEXT, ROW(frame.group), "",
 	  "column to group rows by, such as a patient ID, so that no group is split between "
 	  "training and test data; not used as a feature" },
+	{ "id", OPT_TEXT, ROW(frame.id), "",
+	  "column that identifies a row; not used as a feature; fedbcd matches rows by it" },
 	{ "header", OPT_CHOICE, ROW(frame.header), "auto",
 	  "whether the first line is a header; auto: detect it", .choices = headers },
 	{ "delimiter", OPT_CHOICE, ROW(frame.delimiter), "auto",
@@ -215,6 +218,10 @@ static int hold_out(struct tables *tables, struct error *err)
 {
 	const struct csv_params *params = tables->params;
 
+	if (params->frame.join)
+		return table_join_select(params->frame.join, DATA_TRAIN, &tables->train,
+					 params->test_share > 0 ? &tables->test : NULL,
+					 params->test_share, tables->seed, err);
 	if (params->test_share == 0)
 		return 0;
 	return targets_hold_out(&tables->targets, &tables->train, &tables->test, params->test_share,
@@ -303,19 +310,27 @@ static int finish_train(struct tables *tables, struct frame_output *output, stru
 	return targets_map_classes(&output->classes, &tables->targets, &tables->train, NULL, err);
 }
 
+static int read_test(struct tables *tables, struct error *err)
+{
+	struct table_join *join = tables->params->frame.join;
+	struct frame *test = &tables->test;
+
+	if (tables->params->paths[DATA_TEST].count == 0)
+		return 0;
+	frame_release(test);
+	if (read_files(tables, DATA_TEST, test, err) < 0 ||
+	    targets_drop_missing(&tables->targets, test, &tables->notes[DATA_TEST], err) < 0)
+		return -1;
+	return join ? table_join_select(join, DATA_TEST, test, NULL, 0, 0, err) : 0;
+}
+
 static int finish_test(struct tables *tables, struct frame_output *output, struct error *err)
 {
 	struct frame *test = &tables->test;
 	struct buf *notes = &tables->notes[DATA_TEST];
 
 	output->frame = test;
-	if (tables->params->paths[DATA_TEST].count) {
-		frame_release(test);
-		if (read_files(tables, DATA_TEST, test, err) < 0 ||
-		    targets_drop_missing(&tables->targets, test, notes, err) < 0)
-			return -1;
-	}
-	if (csv_note_unknown(test, &tables->code, notes, err) < 0)
+	if (read_test(tables, err) < 0 || csv_note_unknown(test, &tables->code, notes, err) < 0)
 		return -1;
 	return targets_map_classes(&output->classes, &tables->targets, test,
 				   tables->params->stored.agreed ? NULL : notes, err);
@@ -422,6 +437,8 @@ static int write_summary(void *arg, struct cache_writer *writer, struct error *e
 	tables->conversion.writer = writer;
 	if (read_training(tables, err) < 0)
 		return -1;
+	if (rules.frame->join && rules.frame->join->key)
+		return read_test(tables, err);
 	return table_summarise(summary->out, &tables->train, &rules, summary->least, err);
 }
 
@@ -457,6 +474,21 @@ static int csv_agree(const void *params, const struct json *summaries, struct js
 const struct frame_params *csv_frame_params(const void *params)
 {
 	return &((const struct csv_params *)params)->frame;
+}
+
+int csv_join(void *params, struct table_join *join, struct error *err)
+{
+	struct csv_params *csv = params;
+
+	if (table_join_open(join, &csv->frame, csv->paths[DATA_TRAIN].values[0], err) < 0)
+		return -1;
+	if (!join->has_label) {
+		csv->task = TASK_REGRESS;
+		csv->classes = 0;
+	}
+	if (csv->paths[DATA_TEST].count)
+		csv->test_share = 0;
+	return 0;
 }
 
 static int csv_prepare(const void *params, const char *path, struct cache_file **out,

@@ -27,8 +27,8 @@ static size_t largest_of(const float *outputs, size_t count)
 }
 
 /* One output decides between two classes by its sign. */
-static void note_predictions(struct model *model, const struct batch *batch, bool unseen,
-			     struct class_scores *classes)
+void evaluate_predictions(struct model *model, const struct batch *batch, bool unseen,
+			  struct class_scores *classes)
 {
 	size_t count;
 	const float *outputs = model_outputs(model, &count);
@@ -81,7 +81,7 @@ struct score evaluate(struct model *model, const float *weight, struct loader *l
 			model_forward(model, weight, &part, &own);
 			score_add(&score, &own);
 			if (classes && classes->classes)
-				note_predictions(model, &part, unseen, classes);
+				evaluate_predictions(model, &part, unseen, classes);
 		}
 		if (unseen)
 			wrong += batch.count;

@@ -21,6 +21,9 @@ struct model;
  * the others. */
 struct score evaluate(struct model *model, const float *weight, struct loader *loader, size_t first,
 		      size_t count, struct class_scores *classes);
+/* Adds the predictions of the last forward pass. `unseen`: the model has none of the labels. */
+void evaluate_predictions(struct model *model, const struct batch *batch, bool unseen,
+			  struct class_scores *classes);
 /* Returns the number of classes with per-class scores: 0 for regression and language models. */
 size_t evaluate_classes(const struct dataset *train);
 /* True if the model's loss is the negative log-likelihood of tokens. */

@@ -28,6 +28,7 @@
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
+#include "runtime/job/job_vertical.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
@@ -213,6 +214,7 @@ static void check_values(const struct job *job, const struct settings *resolved,
 	job_ist_check(job, resolved, problems);
 	check_fault(job, resolved, problems);
 	job_methods_check(job, resolved, problems);
+	job_vertical_check(job, resolved, problems);
 	job_parallel_check(job, resolved, problems);
 	check_patience(job, resolved, problems);
 	class_weights_check(&job->params.class_weights, resolved, problems);

@@ -21,6 +21,7 @@
 	X(scaffold)            \
 	X(fedgen)              \
 	X(fedchain)            \
+	X(fedbcd)              \
 	X(ds_sync)             \
 	X(robust)              \
 	X(asp)                 \

@@ -24,6 +24,7 @@
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"
+#include "runtime/job/job_vertical.h"
 #include "runtime/transport/fd_socket.h"
 #include "runtime/worker/cache.h"
 
@@ -219,6 +220,34 @@ static int watch_own_files(struct file_watch *watch, const struct json *files, s
 	return 0;
 }
 
+static int load_columns(struct host_data *data, struct job *job, const char *host,
+			struct error *err)
+{
+	const struct json *census = data->schema;
+
+	stored_of(&job->data)->schema = json_get(json_get(census, "schemas"), host);
+	if (census_join(&data->join, job, json_get(json_get(census, "matched"), host), err) < 0)
+		return -1;
+	return dataset_load_uncached(&job->data, job->params.seed, &data->train, &data->test, err);
+}
+
+/* A probe times each host alone. */
+static int describe_hosts(struct host_data *data, const struct control_plan *plan,
+			  const struct job *job, const char *host, struct error *err)
+{
+	const struct json *census = data->schema;
+
+	if (plan->probe[0])
+		return 0;
+	if (!job_is_vertical(job))
+		data->pooled = census_pool(census, census_host(census, host), &data->train,
+					   job->loader_params.min_count);
+	else if (census_pool_columns(&data->pooled, census, host, &data->join, err) < 0)
+		return -1;
+	data->train.pooled = data->pooled;
+	return 0;
+}
+
 int host_data_load_own(struct host_data *data, const struct control_plan *plan, struct job *job,
 		       const char *host, struct error *err)
 {
@@ -237,9 +266,11 @@ int host_data_load_own(struct host_data *data, const struct control_plan *plan, 
 	if (watch_inputs(data->inputs, plan, job, err) < 0 ||
 	    watch_own_files(data->inputs, files, err) < 0)
 		return -1;
-	status = load_shared(plan, &job->data, job->params.seed, &data->train, &data->test, err);
+	status = job_is_vertical(job) ? load_columns(data, job, host, err)
+				      : load_shared(plan, &job->data, job->params.seed,
+						    &data->train, &data->test, err);
 	if (status < 0 && err->kind != ERROR_PEER)
-		census_redact(files, plan->schema, err);
+		census_redact_join(&data->join, files, plan->schema, err);
 	if (file_watch_verify(data->inputs, NULL, err) < 0 || status < 0)
 		return -1;
 	if (data->train.count != json_get_count(json_get(entry, "train"), "samples", 0) ||
@@ -248,15 +279,13 @@ int host_data_load_own(struct host_data *data, const struct control_plan *plan, 
 				 "the number of samples has changed since the host reported it");
 	mark_mapped(data->inputs, &data->train);
 	mark_mapped(data->inputs, &data->test);
-	if (!plan->probe[0]) /* a probe times each host alone */
-		data->train.pooled = data->pooled =
-			census_pool(census, entry, &data->train, job->loader_params.min_count);
-	return 0;
+	return describe_hosts(data, plan, job, host, err);
 }
 
 void host_data_release(struct host_data *data)
 {
 	census_pool_free(data->pooled);
+	table_join_release(&data->join);
 	dataset_release(&data->train);
 	dataset_release(&data->test);
 	json_free(data->schema);

@@ -4,6 +4,7 @@
 #define DSTRAIN_RUNTIME_WORKER_HOST_DATA_H
 
 #include "runtime/data/core/data.h"
+#include "runtime/data/table/table_join.h"
 
 struct control_plan;
 struct error;
@@ -15,6 +16,7 @@ struct host_data {
 	struct dataset train, test;
 	struct json *schema; /* from the plan; the job borrows it */
 	struct pooled *pooled;
+	struct table_join join;
 	struct file_watch *inputs; /* watches original files; cached copies cannot change */
 };
 

@@ -209,7 +209,7 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 	const struct backend *backend = parts->backend;
 	const struct model *model = backend_whole(backend)->model;
 	const struct model *whole = backend->layout.whole ? backend->layout.whole : model;
-	char *loss = xstrdup(model_loss_name(model)), none[] = "";
+	char *loss = xstrdup(model_loss_name(whole)), none[] = "";
 	const struct json *names = json_get(json_get(backend->schema, "label"), "classes");
 	bool serves = backend->ops->serve; /* only the script knows its model then */
 	bool adds_up =

@@ -122,7 +122,7 @@ assert_true() { # EXPRESSION
 	local strategies=(ds_sync fedprox adpsgd ssp) strategy
 
 	[ ! "${PYTHON:-}" ] ||
-		mapfile -t strategies < <(./dstrain list sync | awk '/^[a-z]/ && $1 !~ /^(fedchain|fedgen|coded_reduce|ist)$/ && $2 != "solver:" { print $1 }')
+		mapfile -t strategies < <(./dstrain list sync | awk '/^[a-z]/ && $1 !~ /^(fedbcd|fedchain|fedgen|coded_reduce|ist)$/ && $2 != "solver:" { print $1 }')
 	for strategy in "${strategies[@]}"; do
 		adopt "$strategy" "--hosts local:3 --set sync=$strategy" --steps 48 || fail "$strategy"
 		assert_true "$(printed "$strategy" loss 1) < 1"

@@ -39,6 +39,27 @@ sites() {
 	assert_output --partial "host 'h2': data.test: cannot open '/root/site2/absent.csv'"
 }
 
+@test "SSH hosts with different columns train one model, and no value comes back" {
+	sites
+	/usr/bin/python3 "$BATS_TEST_DIRNAME/../support/vertical.py" tables
+	lab exec h1 sh -c 'cat >/root/site1/columns.csv' <a/train.csv
+	lab exec h2 sh -c 'cat >/root/site2/columns.csv' <b/train.csv
+	cat >recipe.yaml <<-'END'
+		data: {format: csv, where: hosts, train: columns.csv, test_share: 0.2, id: id,
+		  label: sick, categorical: [city], omit: [note, price]}
+		model: {preset: mlp, hidden: [8]}
+		train: {epochs: 2, batch: 40}
+		sync: fedbcd
+	END
+	run user run recipe.yaml --hosts hosts.yaml --run-dir run --verbose
+	assert_success
+	assert_output --partial "host 'h2': leaving out 7 of 159 rows"
+	refute_output --partial MARKER
+	user resume run --set train.epochs=3
+	run grep -rl MARKER run
+	assert_failure 1
+}
+
 said() { # TEXT
 	grep -q "$1" run.out
 }

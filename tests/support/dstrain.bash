@@ -193,8 +193,8 @@ registry() { # CATEGORY: its names
 		python3 -c 'import json, sys; [print(e["name"]) for e in json.load(sys.stdin)["'"$1"'"]]'
 }
 
-batch_strategies() { # the sync strategies that are not solvers
-	./dstrain list sync | awk '/^[a-z]/ && $2 != "solver:" { print $1 }'
+batch_strategies() { # the sync strategies that are not solvers, and whose ranks hold whole rows
+	./dstrain list sync | awk '/^[a-z]/ && $2 != "solver:" && $2 != "vertical" { print $1 }'
 }
 
 seconds_since() { # TIME, as of EPOCHREALTIME

@@ -4,9 +4,20 @@
 #define DSTRAIN_RUNTIME_DATA_CORE_POOLED_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 #include "lib/base/slice.h"
 #include "runtime/data/core/majority.h"
+
+struct json;
+
+/* The place of this host's columns in the joined table, if the hosts hold different columns. */
+struct pooled_columns {
+	const struct json *schema; /* of the joined table; borrowed */
+	uint32_t *inputs;	   /* ascending: the model's input for each local feature */
+	const uint32_t *order[2];  /* borrowed; see struct table_join */
+	size_t holder;		   /* the rank that has the labels */
+};
 
 struct pooled {
 	size_t samples;		       /* training samples of an epoch; fixed when the run starts */
@@ -18,6 +29,7 @@ struct pooled {
 	size_t *class_counts;	       /* [classes] training samples; NULL: regression */
 	struct majority majority;
 	double mean_loss, label_variance; /* as in struct backend */
+	struct pooled_columns columns;
 };
 
 /* Returns the start of a rank's slice of its host's test samples, and sets *count. */

@@ -160,6 +160,25 @@ static int choose_group(struct frame *frame, const char *name, bool *chosen, str
 	return 0;
 }
 
+/* In a join, the ID is read as the group, and stands in for a label that is on another host. */
+static int choose_keys(struct frame *frame, const struct frame_params *params, bool *chosen,
+		       struct error *err)
+{
+	size_t column;
+
+	if (params->join && strcmp(params->label, params->id) == 0)
+		return columns_mark_group(frame, params->id, err);
+	if (params->group && choose_group(frame, params->group, chosen, err) < 0)
+		return -1;
+	if (!params->id)
+		return 0;
+	if (find_column(frame, params->id, &column, err) < 0)
+		return -1;
+	if (frame->columns[column].kind == CELL_OMITTED)
+		return 0;
+	return mark_column(frame, column, params->id, CELL_OMITTED, chosen, err);
+}
+
 int columns_choose(struct frame *frame, const struct frame_params *params, struct error *err)
 {
 	bool *chosen = xcalloc(frame->width, sizeof(*chosen));
@@ -176,7 +195,7 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 	    mark_columns(frame, &params->categorical, CELL_CATEGORY, chosen, err) < 0 ||
 	    mark_columns(frame, &params->text, CELL_TEXT, chosen, err) < 0 ||
 	    mark_columns(frame, &params->omit, CELL_OMITTED, chosen, err) < 0 ||
-	    (params->group && choose_group(frame, params->group, chosen, err) < 0))
+	    choose_keys(frame, params, chosen, err) < 0)
 		status = -1;
 	for (size_t i = 0; i < frame->width; i++) {
 		struct column *column = &frame->columns[i];

@@ -16,17 +16,20 @@ struct table_conversion;
 struct error;
 struct frame;
 struct frame_rows;
+struct table_join;
 
 enum frame_header { HEADER_AUTO, HEADER_YES, HEADER_NO };
 enum frame_missing { MISSING_ERROR, MISSING_MEAN, MISSING_DROP };
 
 struct frame_params {
 	char *label, *group;	/* empty or NULL: the last column, and no group split */
+	char *id;		/* NULL: the rows have no identifier */
 	int header, missing;	/* enum frame_header, frame_missing */
 	int delimiter, decimal; /* index into dialect_names, and enum decimal */
 	bool quote;
 	struct opt_texts categorical, text, omit, na_values, fields;
 	const struct frame *train; /* not an option: the first training file, when reading others */
+	struct table_join *join;   /* not an option; NULL unless other hosts have more columns */
 	size_t version; /* 1: match columns by position, header on line 1, parse as float */
 };
 
@@ -36,7 +39,7 @@ const struct frame_params *csv_frame_params(const void *params);
 struct column {
 	const char *name; /* NULL: the file has no header */
 	enum cell_kind kind;
-	bool groups; /* key of the group split; not a feature */
+	bool groups; /* key of the group split, or ID of a join; not a feature */
 	size_t slot; /* index among the numeric columns, or among the word columns */
 	size_t missing, missing_line; /* count of missing values, and the line of the first */
 	bool whole;		      /* has a number without a decimal separator */

@@ -195,6 +195,10 @@ static bool parse_label(const struct parser *parser, double *out)
 	bool drops = parser->source->params->missing != MISSING_ERROR;
 	size_t known = labels->count;
 
+	if (parser->source->params->join && slice->columns[parser->label].groups) {
+		*out = 0;
+		return true;
+	}
 	if (parser->source->regress) {
 		*out = parse_target(parser);
 		missing_range_add(&slice->tally.ranges[parser->file->numbers], *out);

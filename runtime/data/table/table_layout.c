@@ -364,7 +364,8 @@ static struct separators find_separators(const struct table_layout *layout,
 		for (size_t c = 0; c < layout->width; c++) {
 			const char *cell = layout->first[i].fields[c];
 
-			if (columns && columns[c].kind > CELL_LABEL)
+			if (columns && (columns[c].kind > CELL_LABEL ||
+					(layout->params->join && columns[c].groups)))
 				continue;
 			found.shown[numeral_decimal(cell)] = true;
 			if (!strpbrk(cell, "0123456789"))
