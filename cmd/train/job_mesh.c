@@ -483,9 +483,7 @@ struct json *job_mesh_plan(const struct job_mesh *request, struct error *err)
 					 .leaves_out = job_stages(job) == 0,
 					 .uses_all = request->uses_all || asked->order.count,
 					 .cuts = asked->blocks.count ? asked->blocks.values : NULL,
-					 .order = asked->order.count == request->world
-							  ? asked->order.values
-							  : NULL,
+					 .order = asked->order.count ? asked->order.values : NULL,
 					 .search_s = request->search_s,
 					 .seed = job->params.seed };
 	if (describe_model(&planner, err) == 0 && check_given(&planner, err) == 0 &&

@@ -14,7 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/limit.h"
+#include "runtime/backend/calibrate.h"
 
 enum { SEARCH_S = 2 };
 
@@ -71,7 +71,7 @@ static int *list_hosts(struct links *out, const struct train *train, const struc
 			out->machines[h] = known->machines[same];
 		if (!train->load->job.params.emulate && hosts->entries[h].local &&
 		    isnan(out->machines[h].memory_bytes))
-			out->machines[h].memory_bytes = (double)limit_memory().available_bytes;
+			calibrate_memory(&out->machines[h]);
 	}
 	train_network_free(of_rank, world);
 	free(names);

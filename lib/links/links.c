@@ -9,6 +9,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 
+const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN };
+
 void links_init(struct links *links, const char *const *names, size_t hosts)
 {
 	*links = (struct links){ .hosts = hosts,
@@ -17,7 +19,7 @@ void links_init(struct links *links, const char *const *names, size_t hosts)
 				 .machines = xcalloc(hosts, sizeof(*links->machines)) };
 	for (size_t i = 0; i < hosts; i++) {
 		links->names[i] = xstrdup(names[i]);
-		links->machines[i] = (struct link_host){ NAN, NAN, NAN, NAN };
+		links->machines[i] = link_host_unknown;
 	}
 	for (size_t i = 0; i < hosts * hosts; i++)
 		links->pairs[i] = (struct link_pair){ NAN, NAN, NAN, NAN };

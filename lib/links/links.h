@@ -34,7 +34,9 @@ struct link_host {
 	double head_flops_per_s;  /* likewise, in the embedding and the head */
 	double memory_bytes;	  /* available to all of its ranks together */
 	double gpu_memory_bytes;  /* available to each rank */
+	double rank_memory_bytes; /* resource limit of each rank's process */
 };
+extern const struct link_host link_host_unknown;
 
 struct links {
 	size_t hosts;

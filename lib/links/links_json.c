@@ -30,6 +30,7 @@ static const struct column host_columns[] = {
 	{ "head_flops_per_s", offsetof(struct link_host, head_flops_per_s), false },
 	{ "memory_bytes", offsetof(struct link_host, memory_bytes), true },
 	{ "gpu_memory_bytes", offsetof(struct link_host, gpu_memory_bytes), true },
+	{ "rank_memory_bytes", offsetof(struct link_host, rank_memory_bytes), true },
 };
 
 static double *host_number(const struct links *links, size_t host, const struct column *column)

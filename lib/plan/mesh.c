@@ -62,7 +62,8 @@ static double memory_of(const struct mesh_env *env, int rank)
 {
 	const struct link_host *machine = &env->links->machines[env->host_of[rank]];
 
-	return fmin(machine->memory_bytes, machine->gpu_memory_bytes);
+	return fmin(fmin(machine->memory_bytes, machine->rank_memory_bytes),
+		    machine->gpu_memory_bytes);
 }
 
 /* Adds a copy of `from` as a start. With a `key`, it is sorted stably by descending keys. */

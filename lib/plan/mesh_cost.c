@@ -154,15 +154,19 @@ static double take_room(struct mesh_trial *trial, size_t stage, double bytes)
 	return missing;
 }
 
-static double missing_on_gpus(const struct mesh_trial *trial, size_t stage, size_t blocks)
+/* Returns the memory that a stage lacks within the limits of single ranks. */
+static double missing_on_ranks(const struct mesh_trial *trial, size_t stage, size_t blocks)
 {
-	double bytes = stage_bytes(trial, stage, blocks).gpu, missing = 0;
+	struct mesh_bytes bytes = stage_bytes(trial, stage, blocks);
+	double missing = 0;
 
-	for (size_t replica = 0; replica < trial->mesh.replicas && bytes > 0; replica++)
+	for (size_t replica = 0; replica < trial->mesh.replicas; replica++)
 		for (size_t member = 0; member < trial->mesh.members; member++) {
-			size_t place = place_of(trial, replica, stage, member);
+			const struct link_host *machine =
+				machine_at(trial, place_of(trial, replica, stage, member));
 
-			missing += fmax(bytes - machine_at(trial, place)->gpu_memory_bytes, 0);
+			missing += fmax(bytes.gpu - machine->gpu_memory_bytes, 0) + /* NAN loses */
+				   fmax(bytes.host - machine->rank_memory_bytes, 0);
 		}
 	return missing;
 }
@@ -175,8 +179,8 @@ static double missing_for_block(struct mesh_trial *trial, size_t stage)
 	double missing = take_room(trial, stage, bytes);
 
 	take_room(trial, stage, -bytes);
-	return missing + missing_on_gpus(trial, stage, blocks + 1) -
-	       missing_on_gpus(trial, stage, blocks);
+	return missing + missing_on_ranks(trial, stage, blocks + 1) -
+	       missing_on_ranks(trial, stage, blocks);
 }
 
 /* Sets the time of the slowest replica of a stage, if it had one more block. */
@@ -247,7 +251,7 @@ static void cut(struct mesh_trial *trial, bool saves_memory)
 		time_next_block(trial, stage);
 	}
 	for (size_t stage = 0; stage < mesh->stages; stage++)
-		mesh->missing_bytes += missing_on_gpus(trial, stage, mesh->blocks[stage]);
+		mesh->missing_bytes += missing_on_ranks(trial, stage, mesh->blocks[stage]);
 }
 
 static double cell_seconds(const struct mesh_trial *trial, size_t cell)

@@ -168,7 +168,7 @@ void links_cache_store(const struct links *links, const struct hosts *hosts)
 	free(copy.compute_s);
 	copy.compute_s = NULL;
 	for (size_t i = 0; i < copy.hosts; i++)
-		copy.machines[i] = (struct link_host){ NAN, NAN, NAN, NAN };
+		copy.machines[i] = link_host_unknown;
 	for (size_t i = 0; i < hosts->count; i++) {
 		size_t host = links_find(links, hosts->entries[i].name);
 		char *identity = host_identity(&hosts->entries[i]);

@@ -23,6 +23,7 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 /* Briefly times the forward and backward pass for `samples` blank samples, on one CPU core and
  * without loading any data. Returns NAN if the model needs real samples or cannot be built. */
 double calibrate_passes(const struct job *job, const struct model_env *outline, size_t samples);
+void calibrate_memory(struct link_host *host); /* sets this machine's available memory */
 /* Measures the available memory, and times one transformer block and the embedding with the head,
  * on a host with `ranks_here` ranks. It allocates only one of them at a time. */
 int calibrate_host(struct link_host *out, const struct job *job, const struct model_env *outline,

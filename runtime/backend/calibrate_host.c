@@ -111,7 +111,7 @@ static int time_stage(struct link_host *host, const struct job *job, struct mode
 		return -1;
 	bytes = (double)(2 * model_count(outline) * sizeof(float) + model_arena_bytes(outline));
 	model_free(outline);
-	if (bytes > host->memory_bytes)
+	if (bytes > fmin(host->memory_bytes, host->rank_memory_bytes))
 		return 0;
 	env.plan_only = false;
 	status = job_device_build(&stage.model, job, &env, rank, err);
@@ -131,6 +131,15 @@ static int time_stage(struct link_host *host, const struct job *job, struct mode
 	return status;
 }
 
+void calibrate_memory(struct link_host *host)
+{
+	struct limit_memory limit = limit_memory();
+
+	host->memory_bytes = (double)limit.available_bytes;
+	if (limit.process_bytes != UINT64_MAX)
+		host->rank_memory_bytes = (double)limit.process_bytes;
+}
+
 int calibrate_host(struct link_host *out, const struct job *job, const struct model_env *outline,
 		   size_t ranks_here, struct error *err)
 {
@@ -140,7 +149,8 @@ int calibrate_host(struct link_host *out, const struct job *job, const struct mo
 	size_t count, blocks[2];
 	int status;
 
-	*out = (struct link_host){ NAN, NAN, (double)limit_memory().available_bytes, NAN };
+	*out = link_host_unknown;
+	calibrate_memory(out);
 	env.part = (struct model_part){ 0 };
 	env.plan_only = env.in_parts = true;
 	env.max_batch = job->params.micro_batch ? job_part_batch(job, job->params.batch) : 1;

@@ -44,7 +44,7 @@ static struct mesh_env env_of(struct links *links, size_t blocks, size_t stages)
 {
 	for (size_t h = 0; h < links->hosts; h++) {
 		host_of[h] = (int)h;
-		links->machines[h] = (struct link_host){ 1, 1, NAN, NAN };
+		links->machines[h] = (struct link_host){ 1, 1, NAN, NAN, NAN };
 	}
 	return (struct mesh_env){ .links = links,
 				  .host_of = host_of,
@@ -84,7 +84,8 @@ static double search_cuts(const struct mesh_env *env, size_t stage, size_t left)
 			slowest = fmax(slowest,
 				       (stage ? 0 : env->head_flops / host->head_flops_per_s) +
 					       (double)blocks / host->block_flops_per_s);
-			if (bytes > host->memory_bytes || bytes > host->gpu_memory_bytes)
+			if (bytes > host->memory_bytes || bytes > host->gpu_memory_bytes ||
+			    bytes > host->rank_memory_bytes)
 				slowest = INFINITY;
 		}
 		best = fmin(best, slowest);
@@ -96,12 +97,13 @@ static void draw_hosts(struct links *links, const struct draw *draw)
 {
 	for (size_t h = 0; h < links->hosts; h++) {
 		double memory = 200 + (double)draw_below(draw, 10 + 4 * h, 900);
-		bool on_gpu = draw_below(draw, 11 + 4 * h, 2);
+		uint64_t limit = draw_below(draw, 11 + 4 * h, 3);
 
 		links->machines[h] =
 			(struct link_host){ 1 + (double)draw_below(draw, 12 + 4 * h, 40) / 10,
 					    1 + (double)draw_below(draw, 13 + 4 * h, 40) / 10,
-					    on_gpu ? NAN : memory, on_gpu ? memory : NAN };
+					    limit == 0 ? memory : NAN, limit == 1 ? memory : NAN,
+					    limit == 2 ? memory : NAN };
 	}
 }
 
