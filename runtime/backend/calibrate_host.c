@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/links/links.h"
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
@@ -16,6 +17,9 @@
 
 /* Long enough to span several periods of a CPU quota. */
 static const double TIMED_S = 0.4;
+
+/* Small blocks are timed together up to this size, because one alone would stay in the cache. */
+enum { TIMED_BYTES = 32 << 20 };
 
 /* One stage of two with blank samples. Zeroed is valid. */
 struct sample_stage {
@@ -96,6 +100,11 @@ static void release_stage(struct sample_stage *stage)
 	free(stage->out);
 }
 
+static size_t working_bytes(const struct model *model)
+{
+	return 2 * model_count(model) * sizeof(float) + model_arena_bytes(model);
+}
+
 /* Leaves the rate unknown if the stage does not fit the host's memory: the planner then gives the
  * stage to another host. */
 static int time_stage(struct link_host *host, const struct job *job, struct model_env env,
@@ -109,7 +118,7 @@ static int time_stage(struct link_host *host, const struct job *job, struct mode
 
 	if (job_model_new(&outline, job, &env, err) < 0)
 		return -1;
-	bytes = (double)(2 * model_count(outline) * sizeof(float) + model_arena_bytes(outline));
+	bytes = (double)working_bytes(outline);
 	model_free(outline);
 	if (bytes > fmin(host->memory_bytes, host->rank_memory_bytes))
 		return 0;
@@ -146,7 +155,7 @@ int calibrate_host(struct link_host *out, const struct job *job, const struct mo
 	struct job_device rank = { .ranks_here = ranks_here };
 	struct model_env env = *outline;
 	struct model *whole;
-	size_t count, blocks[2];
+	size_t count, timed, blocks[2];
 	int status;
 
 	*out = link_host_unknown;
@@ -157,6 +166,7 @@ int calibrate_host(struct link_host *out, const struct job *job, const struct mo
 	if (job_model_new(&whole, job, &env, err) < 0)
 		return -1;
 	count = model_blocks(whole);
+	timed = numbers_min(TIMED_BYTES * count / working_bytes(whole), count / 2);
 	model_free(whole);
 	if (count == 0)
 		return 0;
@@ -164,8 +174,8 @@ int calibrate_host(struct link_host *out, const struct job *job, const struct mo
 	env.part = (struct model_part){
 		.stage = 1, .stages = 2, .blocks = blocks, .members = job->parallel.tensor
 	};
-	blocks[0] = count - 1;
-	blocks[1] = 1;
+	blocks[1] = timed ? timed : 1;
+	blocks[0] = count - blocks[1];
 	status = time_stage(out, job, env, &rank, err);
 	env.part.stage = blocks[0] = 0;
 	blocks[1] = count;
