@@ -519,12 +519,13 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	builtin->backend.ops = &builtin_ops;
 	builtin->backend.in_passes = env->position.count[AXIS_STAGE] > 1;
 	if (rank_state_build(own, env, err) < 0 ||
-	    (builtin->backend.in_passes && stages_new(&builtin->stages, env, own, err) < 0) ||
 	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0 ||
 	    describe_layout(&builtin->backend.layout, env, err) < 0) {
 		builtin_free(&builtin->backend);
 		return -1;
 	}
+	if (builtin->backend.in_passes)
+		builtin->stages = stages_new(env, own, builtin->backend.layout.whole);
 	builtin->backend.model = own->model;
 	builtin->backend.weight = own->weight;
 	builtin->backend.grad = own->grad;

@@ -83,31 +83,24 @@ static void allocate_buffers(struct stages *stages, size_t floats, bool bf16)
 	stages->micro = xcalloc(stages->micro_batches, sizeof(*stages->micro));
 }
 
-int stages_new(struct stages **out, const struct backend_env *env, const struct rank_state *own,
-	       struct error *err)
+struct stages *stages_new(const struct backend_env *env, const struct rank_state *own,
+			  const struct model *whole)
 {
 	size_t samples = shard_most(own->shard), stage = env->position.index[AXIS_STAGE];
-	struct model_env plan = job_model_env(env->job, env->train);
-	struct stages *stages;
-	struct model *whole;
+	size_t micro_batch = job_part_batch(env->job, samples);
+	struct stages *stages = xcalloc(1, sizeof(*stages));
 
-	plan.plan_only = true;
-	job_set_batch(env->job, samples, &plan);
-	if (job_model_new(&whole, env->job, &plan, err) < 0)
-		return -1;
-	*out = stages = xcalloc(1, sizeof(*stages));
 	stages->model = own->model;
 	stages->loader = own->loader;
 	stages->activity = env->activity;
 	stages->whole_flops = model_flops(whole);
-	model_free(whole);
-	stages->micro_batches = stages_micro_batches(samples, plan.max_batch);
+	stages->micro_batches = stages_micro_batches(samples, micro_batch);
 	stages->window = stages_in_flight(stage ? stage : 1, env->position.count[AXIS_STAGE],
 					  stages->micro_batches);
-	allocate_buffers(stages, plan.max_batch * env->train->labels * stage_width(own->model),
+	allocate_buffers(stages, micro_batch * env->train->labels * stage_width(own->model),
 			 env->job->parallel.wire == PARALLEL_WIRE_BF16);
 	warn_of_bubble(env, stages->micro_batches);
-	return 0;
+	return stages;
 }
 
 void stages_join(struct stages *stages, const struct backend_peers *peers)

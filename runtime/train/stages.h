@@ -21,9 +21,9 @@ struct stages_call {
 	bool strict;		      /* fail if activations or the loss are not finite */
 };
 
-/* Borrows the model and the loader of `own`. */
-int stages_new(struct stages **out, const struct backend_env *env, const struct rank_state *own,
-	       struct error *err);
+/* Borrows the model and the loader of `own`. `whole` describes the whole model. */
+struct stages *stages_new(const struct backend_env *env, const struct rank_state *own,
+			  const struct model *whole);
 void stages_join(struct stages *stages, const struct backend_peers *peers);
 /* Adds to out->waited_s and, on stage 0, to out->score. Nothing is in flight when it returns. A
  * failure aborts the net; the text of ERROR_DIVERGED is only the name of the stage. */
