@@ -42,14 +42,12 @@ def train(*flags: str, prefix: Sequence[str] = ()) -> list[float]:
 
 
 def train_peer(bed: testbed.Testbed, args: argparse.Namespace, tied: bool) -> list[float]:
-    with tempfile.TemporaryDirectory(dir=".") as meeting:
-        settings = {"folder": args.folder, "steps": args.steps, "micro_batches": MICRO_BATCHES,
-                    "context": CONTEXT, "tied": tied, "store": os.path.abspath(f"{meeting}/store")}
-        ranks = [subprocess.Popen([*bed.on_host(host), args.python, HERE / "stages_peer.py",
-                                   str(rank), json.dumps(settings)],
-                                  stdout=subprocess.PIPE, text=True)
-                 for rank, host in enumerate(bed.addresses)]
-        outputs = [rank.communicate()[0] for rank in ranks]
+    settings = {"steps": args.steps, "micro_batches": MICRO_BATCHES, "context": CONTEXT,
+                "tied": tied, "address": next(iter(bed.addresses.values()))}
+    ranks = [subprocess.Popen([*bed.on_host(host), args.python, HERE / "stages_peer.py", str(rank),
+                               json.dumps(settings)], stdout=subprocess.PIPE, text=True)
+             for rank, host in enumerate(bed.addresses)]
+    outputs = [rank.communicate()[0] for rank in ranks]
     if any(rank.returncode for rank in ranks):
         sys.exit("parallel: PyTorch failed")
     return json.loads(outputs[0].splitlines()[-1])
@@ -71,6 +69,8 @@ def our_cases(*hosts: str, prefix: Sequence[str] = ()) -> dict[str, Case]:
         OURS: functools.partial(train, *hosts, *STAGES, prefix=prefix),
         "two stages, `wire: bf16`": functools.partial(
             train, *hosts, *STAGES, "--set", "parallel.wire=bf16", prefix=prefix),
+        "two stages, planned cut": functools.partial(
+            train, *hosts, "--set", "parallel.stages=2", prefix=prefix),
         "one rank": functools.partial(train, "--hosts", "local:1"),
         "two ranks, `bsp`": functools.partial(train, *hosts, prefix=prefix),
     }
@@ -102,17 +102,17 @@ def write_inputs(folder: str, steps: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--python", required=True, type=os.path.abspath,
-                        help="path of a Python with Transformers and peft")
+                        help="the Python that tests/bench/torch-current installs")
     parser.add_argument("--lab", action="store_true", help="use two lab hosts (needs root)")
     parser.add_argument("--rounds", type=int, default=3, help="runs of each case (default: 3)")
     parser.add_argument("--steps", type=int, default=3, help="steps of each run (default: 3)")
     args = parser.parse_args()
     found = subprocess.check_output([args.python, HERE / "finetune_peer.py", "download", MODEL])
-    args.folder = json.loads(found.splitlines()[-1])["folder"]
+    folder = json.loads(found.splitlines()[-1])["folder"]
     with tempfile.TemporaryDirectory(prefix="parallel-") as scratch:
         os.chdir(scratch)
         os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
-        write_inputs(args.folder, args.steps)
+        write_inputs(folder, args.steps)
         if args.lab:
             compare_in_lab(args)
         else:

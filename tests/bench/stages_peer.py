@@ -1,7 +1,7 @@
-"""One of two stages of GPT-2 under torch.distributed.pipelining, for parallel_stages.py.
+"""One of two stages of distilgpt2 under torch.distributed.pipelining, for parallel_stages.py.
 
 Stage 0 has the embedding and all blocks, and stage 1 the head. Tied weights exist on both, which
-then sum their gradients. Prints the seconds of each step as JSON.
+then sum their gradients. The weights and tokens are random. Prints the seconds of each step as JSON.
 
 usage: stages_peer.py RANK SETTINGS
 """
@@ -36,13 +36,13 @@ def token_loss(logits: torch.Tensor, targets: torch.Tensor) -> torch.Tensor:
 
 
 def train(rank: int, settings: dict[str, Any]) -> list[float]:
-    model = transformers.AutoModelForCausalLM.from_pretrained(
-        settings["folder"], dtype=torch.float32, attn_pdrop=0, embd_pdrop=0, resid_pdrop=0)
+    torch.manual_seed(0)
+    model = transformers.GPT2LMHeadModel(
+        transformers.GPT2Config(n_layer=6, attn_pdrop=0.0, embd_pdrop=0.0, resid_pdrop=0.0))
     part = (model.lm_head if rank else Body(model.transformer)).train()
     stage = PipelineStage(part, rank, 2, torch.device("cpu"))
     schedule = Schedule1F1B(stage, settings["micro_batches"], loss_fn=token_loss)
     optimizer = torch.optim.AdamW(part.parameters(), lr=1e-5, fused=True)
-    torch.manual_seed(0)
     shape = settings["steps"], settings["micro_batches"], settings["context"] + 1
     seconds = []
     for batch in torch.randint(model.config.vocab_size, shape):
@@ -61,9 +61,8 @@ def train(rank: int, settings: dict[str, Any]) -> list[float]:
 
 def main() -> None:
     rank, settings = int(sys.argv[1]), json.loads(sys.argv[2])
-    transformers.logging.disable_progress_bar()
     torch.set_num_threads(1)
-    dist.init_process_group("gloo", f"file://{settings['store']}", rank=rank, world_size=2)
+    dist.init_process_group("gloo", f"tcp://{settings['address']}:29500", rank=rank, world_size=2)
     print(json.dumps(train(rank, settings)))
     dist.barrier()
     dist.destroy_process_group()
