@@ -45,6 +45,17 @@ first_step() { # RUN KEY
 	assert_close 1e-2 fp32 bf16
 }
 
+@test "results do not depend on the links, and waits count as exposed communication" {
+	gpt
+	printf 'hosts: 2\ndelay: 1ms\n' >link.yaml
+	stages near 2 --set 'parallel.blocks=[2, 3]' --set 'parallel.order=[0, 1]'
+	train -q --run-dir far --emulate link.yaml --set parallel.stages=2 --set 'parallel.blocks=[2, 3]' \
+		--set 'parallel.order=[0, 1]'
+	assert_close 0 near far
+	assert_equal "$(digests near)" "$(digests far)"
+	[ "$(first_step far exposed_comm_s)" != 0.0 ]
+}
+
 @test "Llama with LoRA on chats equals one rank, even if stage 0 has no parameters" {
 	"$REPO/tests/support/hub.py" write .
 	for i in 1 22 333 4444 55555 666666 7777777; do
@@ -73,6 +84,7 @@ first_step() { # RUN KEY
 
 @test "stages on GPUs equal one CPU" {
 	gpt
+	export DSTRAIN_SELF_TEST_TIMEOUT=0
 	flags=(--set train.steps=3 --set train.micro_batch=6 --set model.layers=3 --set train.precision=float32)
 	stages one 1 "${flags[@]}"
 	GPU_NUMBER=2 LD_LIBRARY_PATH=$("$REPO/tests/gpu/played") stages two 2 "${flags[@]}" --set train.device=cuda
@@ -103,8 +115,9 @@ first_step() { # RUN KEY
 	rm -r run
 	begin 1 --hosts local:3 --set parallel.stages=3 "${endless[@]}"
 	kill -9 "$(worker_of 1)"
-	run ! wait "$orchestrator"
-	grep -q 'rank 1' said
+	wait "$orchestrator" || true
+	is_state run lost
+	grep -q 'error: rank 1 .* SIGKILL' said
 }
 
 @test "a large bubble causes a warning, and unsupported settings are refused by name" {
