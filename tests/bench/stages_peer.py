@@ -1,7 +1,7 @@
 """One of two stages of distilgpt2 under torch.distributed.pipelining, for parallel_stages.py.
 
 Stage 0 has the embedding and all blocks, and stage 1 the head. Tied weights exist on both, which
-then sum their gradients. The weights and tokens are random. Prints the seconds of each step as JSON.
+then sum their gradients. The weights and tokens are random. Prints the step times as JSON.
 
 usage: stages_peer.py RANK SETTINGS
 """
