@@ -144,16 +144,20 @@ static void apply_all(const struct hierarchy *kinds, size_t count, apply *to, vo
 	buf_release(&groups);
 }
 
-static uint64_t process_limit(void)
+/* `key` names the use of the resource in /proc/self/status. */
+static void apply_resource(struct limit_memory *memory, int resource, const char *key)
 {
-	static const int resources[] = { RLIMIT_AS, RLIMIT_DATA };
-	uint64_t least = UINT64_MAX;
 	struct rlimit limit;
+	uint64_t used, left;
 
-	for (size_t i = 0; i < ARRAY_SIZE(resources); i++)
-		if (getrlimit(resources[i], &limit) == 0 && limit.rlim_cur < least)
-			least = limit.rlim_cur;
-	return least;
+	if (getrlimit(resource, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
+		return;
+	used = file_number("/proc/self/status", key);
+	left = used < limit.rlim_cur / 1024 ? limit.rlim_cur - used * 1024 : 0;
+	if (limit.rlim_cur < memory->process_bytes)
+		memory->process_bytes = limit.rlim_cur;
+	if (left < memory->process_available_bytes)
+		memory->process_available_bytes = left;
 }
 
 struct limit_memory limit_memory(void)
@@ -161,12 +165,15 @@ struct limit_memory limit_memory(void)
 	struct limit_memory memory = {
 		.bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE),
 		.available_bytes = file_number("/proc/meminfo", "MemAvailable:"),
-		.process_bytes = process_limit(),
+		.process_bytes = UINT64_MAX,
+		.process_available_bytes = UINT64_MAX,
 	};
 
 	memory.available_bytes =
 		memory.available_bytes == UINT64_MAX ? 0 : memory.available_bytes * 1024;
 	apply_all(of_memory, ARRAY_SIZE(of_memory), apply_memory, &memory);
+	apply_resource(&memory, RLIMIT_AS, "VmSize:");
+	apply_resource(&memory, RLIMIT_DATA, "VmData:");
 	return memory;
 }
 

@@ -13,7 +13,8 @@ int limit_descriptors(size_t wanted, const char *what, struct error *err);
 /* Memory limit of all processes in our cgroup, and its unused part. */
 struct limit_memory {
 	uint64_t bytes, available_bytes;
-	uint64_t process_bytes; /* resource limit of each process; UINT64_MAX: none */
+	/* The resource limit of each process, and its unused part. UINT64_MAX: none. */
+	uint64_t process_bytes, process_available_bytes;
 };
 struct limit_memory limit_memory(void);
 /* Returns the path of the file that counts OOM kills, under LIMIT_KILLS_KEY, in our cgroup or else

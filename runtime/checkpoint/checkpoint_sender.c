@@ -19,10 +19,7 @@ enum { QUEUED_BYTES = 4 << 20 };
 
 enum { BUFFERED_BYTES = CHECKPOINT_PIECE_BYTES / 2 }; /* on the way to the orchestrator */
 
-/* Peers wait for a rank that sends a checkpoint without a copy: on a slow connection it is queued
- * in memory after PATIENT_S. MOST_PATIENT_S limits any wait. */
-#define PATIENT_S      5.0
-#define MOST_PATIENT_S 86400.0
+#define MOST_PATIENT_S 86400.0 /* limits any wait for the orchestrator */
 
 static size_t arrays_bytes(const struct checkpoint_arrays *arrays)
 {
@@ -33,7 +30,7 @@ static size_t arrays_bytes(const struct checkpoint_arrays *arrays)
 	return count * sizeof(float);
 }
 
-/* Queues the next bytes of a file, with at most QUEUED_BYTES waiting before the deadline. */
+/* Queues the next bytes of a file, with at most QUEUED_BYTES waiting. */
 static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *chunk,
 		       const void *bytes, size_t length)
 {
@@ -45,7 +42,7 @@ static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *c
 		if (chunk->length > CONTROL_CHUNK)
 			chunk->length = CONTROL_CHUNK;
 		control_put_chunk(&frame, sender->rank, chunk);
-		outbox_wait(sender->outbox, QUEUED_BYTES, sender->deadline);
+		outbox_wait(sender->outbox, QUEUED_BYTES, clock_now() + MOST_PATIENT_S);
 		outbox_send(sender->outbox, &frame);
 		chunk->offset += chunk->length;
 		if (sender->sent < BUFFERED_BYTES)
@@ -142,12 +139,14 @@ static void *send_all(void *arg)
 	return NULL;
 }
 
-/* Copies all arrays if that leaves as much memory free. */
+/* Copies all arrays if as much memory stays free after every rank of the host has done so. */
 static bool copy_arrays(struct checkpoint_sender *sender, size_t bytes)
 {
+	struct limit_memory memory = limit_memory();
 	float *next;
 
-	if (limit_memory().available_bytes / 2 < bytes)
+	if (memory.available_bytes / (sender->neighbours + 2) < bytes ||
+	    memory.process_available_bytes / 2 < bytes)
 		return false;
 	next = sender->copy = xmalloc(bytes);
 	for (size_t i = 0; i < sender->count; i++) {
@@ -210,16 +209,12 @@ void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
 
 	for (size_t i = 0; i < sender->count; i++)
 		bytes += arrays_bytes(&sender->files[i].arrays) + sender->files[i].spool.length;
-	sender->deadline = clock_now() + MOST_PATIENT_S;
 	sender->copied = continues && bytes > QUEUED_BYTES &&
 			 (sender->spools ? spool_arrays(sender) : copy_arrays(sender, bytes));
 	if (sender->copied)
 		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;
-	if (sender->threaded)
-		return;
-	if (continues || !sender->spools)
-		sender->deadline = clock_now() + PATIENT_S;
-	send_all(sender);
+	if (!sender->threaded)
+		send_all(sender);
 }
 
 void checkpoint_sender_end(struct checkpoint_sender *sender)

@@ -25,21 +25,21 @@ struct checkpoint_file {
 	size_t size, offset;
 };
 
-/* The caller sets outbox, rank, pieces and spools. */
+/* The caller sets outbox, rank, neighbours, pieces and spools. */
 struct checkpoint_sender {
 	struct outbox *outbox; /* borrowed */
 	unsigned rank;
+	size_t neighbours; /* other ranks on this host */
 	struct checkpoint_pieces pieces;
 	bool spools; /* arrays are copied to disk rather than to memory */
 
 	size_t step;
 	struct checkpoint_file *files;
 	size_t count;
-	double deadline; /* the queue is kept short until this time */
-	size_t sent;	 /* bytes */
-	double filled;	 /* time at which the network buffers filled up */
-	bool copied;	 /* training does not wait for the files */
-	float *copy;	 /* copy of all arrays in memory; may be NULL */
+	size_t sent;   /* bytes */
+	double filled; /* time at which the network buffers filled up */
+	bool copied;   /* training does not wait for the files */
+	float *copy;   /* copy of all arrays in memory; may be NULL */
 	pthread_t thread;
 	bool threaded; /* the thread is sending */
 };
@@ -49,7 +49,7 @@ void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step);
 /* Takes ownership of the contents of *file. */
 void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file);
 /* Sends all files. If `continues`, the arrays are about to change, so large ones are copied and
- * sent in the background. */
+ * sent in the background if there is room. Otherwise blocks until little is left to send. */
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues);
 /* Blocks until everything is sent. */
 void checkpoint_sender_end(struct checkpoint_sender *sender);

@@ -108,17 +108,21 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 		fork_server_release(env.forks);
 	own->tolerates = fault.wrong;
 	parts->backend = own = personal_wrap(own, &env);
-	parts->loop = (struct loop){ .backend = own,
-				     .sender = { .outbox = rank->env->outbox, .rank = rank->rank },
-				     .gate = &rank->gate,
-				     .activity = &rank->activity,
-				     .first_step = (size_t)rank->env->plan->start_step,
-				     .fault = fault,
-				     .steps = own->steps,
-				     .eval_every = job->params.eval_every * own->steps_per_epoch,
-				     .checkpoint_every = job->params.checkpoint_every.count,
-				     .eval_ranks = (enum eval_ranks)job->params.eval_ranks,
-				     .recovery = recovery_of(rank) };
+	parts->loop =
+		(struct loop){ .backend = own,
+			       .sender = { .outbox = rank->env->outbox,
+					   .rank = rank->rank,
+					   .neighbours =
+						   ranks_here(rank, rank->env->plan->world) - 1 },
+			       .gate = &rank->gate,
+			       .activity = &rank->activity,
+			       .first_step = (size_t)rank->env->plan->start_step,
+			       .fault = fault,
+			       .steps = own->steps,
+			       .eval_every = job->params.eval_every * own->steps_per_epoch,
+			       .checkpoint_every = job->params.checkpoint_every.count,
+			       .eval_ranks = (enum eval_ranks)job->params.eval_ranks,
+			       .recovery = recovery_of(rank) };
 	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best, own, err);
 }
 
