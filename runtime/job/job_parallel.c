@@ -148,6 +148,41 @@ static void check_training(const struct job *job, const struct settings *resolve
 			     "%s: cannot be used with %s", key, what);
 }
 
+const char *job_shard_obstacle(const struct job *job)
+{
+	const struct sync_strategy *strategy = job_strategy(job);
+
+	if (!job->optimizer.entry)
+		return "needs a built-in model and optimizer";
+	if (sync_targets_updates(strategy))
+		return "needs equal optimizer state on all ranks; set compress.target=gradients";
+	if (!strategy->only_sums)
+		return "needs sync.strategy: bsp";
+	if (job->sync_params.only.count)
+		return "cannot be used with sync.only";
+	if (PART_AS(&job->optimizer, struct optimizer)->update_matrix)
+		return "cannot divide the state of muon, which updates whole matrices; use adamw, "
+		       "or "
+		       "parallel.stages";
+	if (job_chooses_scheme(job))
+		return "cannot be used with compress.scheme: auto; name a scheme";
+	return NULL;
+}
+
+static void check_shard(const struct job *job, const struct settings *resolved,
+			struct problems *problems)
+{
+	const char *obstacle = job_shard_obstacle(job);
+	struct location place = settings_find(resolved, "parallel.shard")->value_location;
+
+	if (strcmp(job->sync.entry->name, "bsp") != 0)
+		problems_add(problems, place,
+			     "parallel.shard: cannot be used with sync.strategy '%s'; use bsp",
+			     job->sync.entry->name);
+	else if (obstacle)
+		problems_add(problems, place, "parallel.shard: %s", obstacle);
+}
+
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
@@ -156,6 +191,8 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 
 	if (!parallel->stages)
 		return;
+	if (parallel->shard && job->sync.entry && job->compressor.entry)
+		check_shard(job, resolved, problems);
 	if (job_has_layout(job) && job_chooses_scheme(job))
 		problems_add(problems, settings_find(resolved, "compress.scheme")->value_location,
 			     "compress.scheme: 'auto', which --auto sets, cannot be used with "

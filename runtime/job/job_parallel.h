@@ -47,6 +47,8 @@ bool job_divides_model(const struct job *job);
 const char *job_dividing_key(const struct job *job); /* the key responsible, for messages */
 /* Returns true if no single rank may hold the whole state of training. */
 bool job_divides_state(const struct job *job);
+/* Returns why parallel.shard cannot be used, or NULL. */
+const char *job_shard_obstacle(const struct job *job);
 /* Refuses what does not work with the section's settings, whatever the number of ranks. */
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems);

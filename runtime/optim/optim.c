@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/slice.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/denormal.h"
 #include "runtime/device/kernels.h"
@@ -30,7 +32,8 @@ struct optim {
 	struct optim_env env;
 	const struct optimizer *optimizer;
 	const struct lr_schedule *schedule;
-	float *slot[OPTIM_SLOTS]; /* [parameters], owned; NULL: not used */
+	size_t first, count;	  /* the parameters that it updates */
+	float *slot[OPTIM_SLOTS]; /* [count], owned; NULL: not used */
 	float *scratch;		  /* for `update_matrix` on the CPU; owned */
 	struct piece *pieces;	  /* pieces of all trainable tensors; owned */
 	size_t piece_count;
@@ -150,9 +153,10 @@ struct optim *optim_new(const struct optim_env *env)
 	optim->schedule = PART_AS(env->schedule, struct lr_schedule);
 	for (size_t i = 0; i < env->tensor_count; i++)
 		count = env->tensors[i].offset + env->tensors[i].count;
+	optim->first = slice_start(count, env->shards ? env->shards : 1, env->shard, &optim->count);
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
 		if (optim->optimizer->slot_names[i])
-			optim->slot[i] = xaligned(count * sizeof(float));
+			optim->slot[i] = xaligned(optim->count * sizeof(float));
 	if (scratch_bytes(optim) > 0)
 		optim->scratch = xaligned(scratch_bytes(optim));
 	cut_all(optim);
@@ -166,14 +170,9 @@ void optim_set_peers(struct optim *optim, const struct optim_peers *peers)
 
 int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 {
-	const struct tensor *last;
-	size_t count;
-
 	if (!gpu == !optim->resident || optim->env.tensor_count == 0)
 		return 0;
-	last = &optim->env.tensors[optim->env.tensor_count - 1];
-	count = last->offset + last->count;
-	optim_borrow(optim, 0, count, false);
+	optim_borrow(optim, optim->first, optim->count, false);
 	optim_gpu_free(optim->resident);
 	optim->resident = gpu ? optim_gpu_new(gpu) : NULL;
 	free(optim->pieces);
@@ -184,13 +183,24 @@ int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 		return 0;
 	if (optim->scratch && optim_gpu_reserve(optim->resident, scratch_bytes(optim), err) < 0)
 		return -1;
-	return optim_gpu_move(optim->resident, optim->slot, count, optim->piece_count, err);
+	return optim_gpu_move(optim->resident, optim->slot, optim->count, optim->piece_count, err);
+}
+
+/* Returns the start of a range's overlap with the shard, and reduces *count to its length. */
+static size_t clip_to_shard(const struct optim *optim, size_t offset, size_t *count)
+{
+	size_t end = optim->first + optim->count, stop = numbers_min(offset + *count, end);
+	size_t start = offset < optim->first ? optim->first : numbers_min(offset, end);
+
+	*count = stop > start ? stop - start : 0;
+	return start;
 }
 
 void optim_borrow(struct optim *optim, size_t offset, size_t count, bool writes)
 {
+	offset = clip_to_shard(optim, offset, &count);
 	if (optim->resident)
-		optim_gpu_borrow(optim->resident, offset, count, writes);
+		optim_gpu_borrow(optim->resident, offset - optim->first, count, writes);
 }
 
 void optim_scale(struct optim *optim, float scale)
@@ -210,18 +220,20 @@ double optim_lr(const struct optim *optim, size_t step)
 	       optim->schedule->factor(env->schedule->params, step - warmup, env->steps - warmup);
 }
 
-/* The update of a piece, but for its sums and, on a GPU, its slots. */
+/* Returns the update of a piece's part in the shard, without its sums and the slots on a GPU. */
 static struct optim_update update_of(const struct pass *pass, const struct piece *piece)
 {
 	struct optim_update update = pass->update;
 	float *const *slot = pass->optim->slot;
+	size_t offset;
 
 	update.decays = piece->decays;
 	update.count = piece->count;
-	update.weight += piece->offset;
-	update.grad += piece->offset;
+	offset = clip_to_shard(pass->optim, piece->offset, &update.count);
+	update.weight += offset;
+	update.grad += offset;
 	for (size_t i = 0; i < OPTIM_SLOTS; i++)
-		update.slot[i] = slot[i] ? slot[i] + piece->offset : NULL;
+		update.slot[i] = slot[i] ? slot[i] + (offset - pass->optim->first) : NULL;
 	return update;
 }
 
@@ -237,8 +249,9 @@ static void pass_piece(void *arg, size_t chunk, size_t member)
 	update.sums = pass->call == optim->optimizer->measure ? piece->sums
 							      : optim->pieces[piece->first].sums;
 	if (pass->squares)
-		piece->squares = kernels()->sum_squares(update.grad, piece->count);
-	if (pass->call && !piece->matrix)
+		piece->squares =
+			kernels()->sum_squares(pass->update.grad + piece->offset, piece->count);
+	if (pass->call && update.count && !piece->matrix)
 		pass->call(optim->env.optimizer->params, &update);
 	denormal_restore(before);
 }
@@ -252,12 +265,14 @@ static void pass_all_there(const struct pass *pass)
 	for (size_t i = 0; i < optim->piece_count; i++) {
 		struct piece *piece = &optim->pieces[i];
 		struct optim_update update = update_of(pass, piece);
+		size_t offset = (size_t)(update.grad - pass->update.grad);
 
-		optim_gpu_update(optim->resident, i, piece->offset, &update);
+		optim_gpu_update(optim->resident, i, offset - optim->first, &update);
 		update.sums = piece->sums;
 		if (pass->squares)
-			optim_gpu_squares(optim->resident, i, update.grad, update.count);
-		if (pass->call && !piece->matrix)
+			optim_gpu_squares(optim->resident, i, pass->update.grad + piece->offset,
+					  piece->count);
+		if (pass->call && update.count && !piece->matrix)
 			pass->call(optim->env.optimizer->params, &update);
 	}
 	if (!pass->squares && !measures)
@@ -297,21 +312,22 @@ static bool sum_norm(const struct optim *optim, double *norm)
 	return true;
 }
 
-/* Adds the sums of the other ranks' slices to the first piece of each split tensor. */
-static bool sum_split_tensors(struct optim *optim)
+/* Adds the sums of the other ranks' slices to the first piece of each tensor that a span splits. */
+static bool sum_split_tensors(struct optim *optim, enum optim_span span)
 {
+	bool all = span == OPTIM_SPAN_SHARDS;
 	struct piece *pieces = optim->pieces;
 	double(*sums)[OPTIM_SUMS] = xcalloc(optim->env.tensor_count, sizeof(*sums));
 	size_t count = 0;
 	bool summed;
 
 	for (size_t i = 0; i < optim->piece_count; i++)
-		if (pieces[i].split && pieces[i].first == i)
+		if ((all || pieces[i].split) && pieces[i].first == i)
 			memcpy(sums[count++], pieces[i].sums, sizeof(*sums));
-	summed = count == 0 || optim->peers.sum(optim->peers.arg, OPTIM_SPAN_TENSOR, (double *)sums,
-						count * OPTIM_SUMS);
+	summed = count == 0 ||
+		 optim->peers.sum(optim->peers.arg, span, (double *)sums, count * OPTIM_SUMS);
 	for (size_t i = 0, next = 0; i < optim->piece_count; i++)
-		if (pieces[i].split && pieces[i].first == i)
+		if ((all || pieces[i].split) && pieces[i].first == i)
 			memcpy(pieces[i].sums, sums[next++], sizeof(*sums));
 	free(sums);
 	return summed;
@@ -338,7 +354,9 @@ static bool optim_measure(struct pass *pass)
 	for (size_t i = 0; i < count; i++)
 		for (size_t j = 0; j < OPTIM_SUMS && pieces[i].first != i; j++)
 			pieces[pieces[i].first].sums[j] += pieces[i].sums[j];
-	return !pass->optim->peers.sum || sum_split_tensors(pass->optim);
+	return !pass->optim->peers.sum || ((pass->optim->env.shards <= 1 ||
+					    sum_split_tensors(pass->optim, OPTIM_SPAN_SHARDS)) &&
+					   sum_split_tensors(pass->optim, OPTIM_SPAN_TENSOR));
 }
 
 static void update_matrices(const struct pass *pass)

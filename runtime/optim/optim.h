@@ -99,11 +99,15 @@ struct optim_env {
 	size_t steps;
 	double clip;		  /* maximum 2-norm of the gradient; 0: no clipping */
 	struct thread_pool *pool; /* may be NULL; does not affect results */
+	/* With more than one shard, only that slice of the parameters (slice_start) is updated and
+	 * has slots. The gradient must be whole. Not for an optimizer with `update_matrix`. */
+	size_t shard, shards;
 };
 
 enum optim_span {
-	OPTIM_SPAN_MODEL, /* the ranks that hold one copy of the model between them */
-	OPTIM_SPAN_TENSOR /* those of them that hold slices of this rank's split tensors */
+	OPTIM_SPAN_SHARDS, /* the ranks with the other shards; see optim_env */
+	OPTIM_SPAN_MODEL,  /* the ranks that hold one copy of the model between them */
+	OPTIM_SPAN_TENSOR  /* those of them that hold slices of this rank's split tensors */
 };
 
 /* The ranks that hold the other parts of a model. */
@@ -125,7 +129,7 @@ void optim_set_peers(struct optim *optim, const struct optim_peers *peers);
 /* Moves the optimizer state to a GPU, or with NULL to the CPU. optim_step takes pointers to that
  * device's memory. */
 int optim_move(struct optim *optim, struct gpu *gpu, struct error *err);
-/* Brings a range of the arrays of optim_slot up to date; see gpu_mirror_borrow. */
+/* Brings the slots of a range of the parameters up to date; see gpu_mirror_borrow. */
 void optim_borrow(struct optim *optim, size_t offset, size_t count, bool writes);
 /* Makes the following steps multiply their gradients by `scale`, which is initially 1. */
 void optim_scale(struct optim *optim, float scale);

@@ -34,6 +34,7 @@
 #include "runtime/train/members.h"
 #include "runtime/train/part_sums.h"
 #include "runtime/train/rank_state.h"
+#include "runtime/train/shards.h"
 #include "runtime/train/stages.h"
 
 struct builtin {
@@ -52,6 +53,7 @@ struct builtin {
 	bool resident;		  /* the optimizer runs on the GPU */
 	struct part_sums sums;
 	struct members members;
+	struct shards shards;
 	struct stages *stages;	/* NULL: no pipeline */
 	bool duplicates_scores; /* another member of the stage reports them */
 };
@@ -121,6 +123,7 @@ static void join_parts(struct builtin *builtin, const struct backend_peers *peer
 					    .stages = peers->stages,
 					    .members = peers->members,
 					    .activity = builtin->gpus.activity };
+	shards_join(&builtin->shards, peers, &builtin->sums);
 	optim = part_sums_peers(&builtin->sums);
 	optim_set_peers(builtin->own.optim, &optim);
 	builtin->duplicates_scores = optim.duplicates;
@@ -134,7 +137,7 @@ static int builtin_join(struct backend *backend, const struct backend_peers *pee
 	struct builtin *builtin = builtin_of(backend);
 	struct gpu_group *gpus = &builtin->gpus;
 
-	if (job_divides_model(builtin->job))
+	if (job_divides_state(builtin->job))
 		join_parts(builtin, peers);
 	if (builtin->job->parallel.tensor > 1 &&
 	    members_join(&builtin->members, backend, builtin->job, builtin->own.gpu, err) < 0)
@@ -326,10 +329,11 @@ static int builtin_update(struct backend *backend, size_t done, struct backend_s
 {
 	struct part_sums *sums = &builtin_of(backend)->sums;
 
-	if (run_optimizer(backend, done, out, err) < 0)
+	if (run_optimizer(backend, done, out, err) < 0 || part_sums_check(sums, err) < 0 ||
+	    shards_gather(backend, sums, err) < 0)
 		return -1;
 	out->waited_s += sums->waited_s;
-	return part_sums_check(sums, err);
+	return 0;
 }
 
 static int builtin_reconcile(struct backend *backend, struct error *err)
@@ -417,6 +421,7 @@ static void builtin_free(struct backend *backend)
 	struct builtin *builtin = builtin_of(backend);
 
 	stages_free(builtin->stages);
+	shards_release(&builtin->shards);
 	objective_free(backend->objective);
 	class_weights_free(builtin->weights);
 	gpu_group_release(&builtin->gpus); /* before its GPU */
@@ -537,6 +542,7 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	if (job_solver(env->job))
 		builtin->backend.objective =
 			objective_new(own->model, env->train, own->shard, env->job->sync.params);
+	shards_init(&builtin->shards, &builtin->backend, env);
 	builtin_describe(&builtin->backend, env);
 	*out = &builtin->backend;
 	return 0;

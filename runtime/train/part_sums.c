@@ -61,6 +61,8 @@ static bool sum_span(void *arg, enum optim_span span, double *x, size_t count)
 {
 	struct part_sums *sums = arg;
 
+	if (span == OPTIM_SPAN_SHARDS)
+		return part_sums_add(sums, sums->shards, x, count);
 	return part_sums_add(sums, sums->members, x, count) &&
 	       (span == OPTIM_SPAN_TENSOR || part_sums_add(sums, sums->stages, x, count));
 }

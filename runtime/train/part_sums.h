@@ -16,9 +16,10 @@ struct net;
 struct part_sums {
 	struct net *net;
 	const struct group *stages, *members;
-	struct activity *activity; /* may be NULL */
-	double waited_s;	   /* total time in the sums */
-	bool failed;		   /* `error` is set */
+	const struct group *shards; /* NULL unless the optimizer is sharded */
+	struct activity *activity;  /* may be NULL */
+	double waited_s;	    /* total time in the sums */
+	bool failed;		    /* `error` is set */
 	struct error error;
 };
 
