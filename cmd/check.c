@@ -10,6 +10,7 @@
 #include "cmd/commands.h"
 #include "cmd/layers.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/train_memory.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -198,27 +199,23 @@ static void check_device(struct job_load *load, const struct hosts *hosts)
 				     "%s", err.text);
 }
 
-/* Checks the hosts file, if one is named, without connecting. Returns the number of ranks, and sets
- * *count to that of hosts. */
-static size_t check_hosts(struct job_load *load, size_t *count)
+/* Checks the hosts file, if one is named, without connecting. Returns the number of ranks. */
+static size_t check_hosts(struct job_load *load, struct hosts *hosts)
 {
 	const struct setting *spec = settings_find(&load->resolved, "hosts");
 	size_t before = load->problems.count, ranks = 1;
-	struct hosts hosts = { 0 };
 	struct error err;
 
 	if (!spec || spec->kind != SETTING_SCALAR)
 		return ranks;
-	if (hosts_load(&hosts, spec->values[0], &load->problems, &err) == 0) {
-		ranks = hosts_slots(&hosts);
-		*count = hosts.count;
+	if (hosts_load(hosts, spec->values[0], &load->problems, &err) == 0) {
+		ranks = hosts_slots(hosts);
 		if (job_load_fits(load, ranks, &err) < 0)
 			problems_add(&load->problems, spec->value_location, "%s", err.text);
-		check_device(load, &hosts);
+		check_device(load, hosts);
 	} else if (load->problems.count == before) {
 		problems_add(&load->problems, spec->value_location, "%s", err.text);
 	}
-	hosts_release(&hosts);
 	return ranks;
 }
 
@@ -276,13 +273,28 @@ static struct model *check_model(struct job_load *load, size_t ranks, struct cha
 	return model;
 }
 
+/* Still shows the figures of a model that does not fit. */
+static void check_memory(struct job_load *load, const struct model *model,
+			 const struct hosts *hosts, const struct check_flags *flags)
+{
+	struct error err;
+
+	if (hosts->count == 0 || train_memory_check(load, hosts, &err) == 0)
+		return;
+	problems_add(&load->problems, settings_find(&load->resolved, "hosts")->value_location, "%s",
+		     err.text);
+	if (!flags->common.json && !flags->common.quiet && !flags->print)
+		layers_print(load, model, hosts_slots(hosts));
+}
+
 static int check_main(const struct flags *common)
 {
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
 	struct job_load load = { .allocated = true };
 	struct model *model = NULL;
 	struct chats chats = { 0 };
-	size_t ranks, hosts = 1;
+	struct hosts hosts = { 0 };
+	size_t ranks;
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
@@ -292,6 +304,8 @@ static int check_main(const struct flags *common)
 		job_load_has_model(&load, ranks);
 	else if (load.problems.count == 0 && load.job.data.entry)
 		model = check_model(&load, ranks, &chats);
+	if (model && load.problems.count == 0)
+		check_memory(&load, model, &hosts, flags);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	if (status == EXIT_DONE)
 		job_load_advise(&load, ranks);
@@ -299,7 +313,8 @@ static int check_main(const struct flags *common)
 	if (flags->common.json)
 		check_print_json(&load, model, ranks, &chats);
 	else if (status == EXIT_DONE)
-		check_print_text(&load, model, ranks, hosts, &chats, flags);
+		check_print_text(&load, model, ranks, hosts.count, &chats, flags);
+	hosts_release(&hosts);
 	json_free(chats.report);
 	buf_release(&chats.text);
 	model_free(model);

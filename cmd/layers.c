@@ -6,9 +6,11 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/train/job_load.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "runtime/gpu/device.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_memory.h"
 #include "runtime/model/model.h"
@@ -16,9 +18,25 @@
 enum { TEXT = 32 };
 enum { SHORT_TABLE = 40 }; /* rows; a longer table shows repeated blocks only once */
 
-static double total(const struct job_memory *memory)
+/* Returns the memory of the rank that needs most. Stages that are not planned yet are equal. */
+static struct job_memory largest_rank(const struct job_load *load, const struct model *model,
+				      size_t ranks)
 {
-	return memory->weights + memory->gradient + memory->slots + memory->arena;
+	const struct job *job = &load->job;
+	struct memory_env env = { .gpu = PART_AS(&job->device, struct device)->needs_gpus };
+	struct job_memory most = { 0 }, memory;
+	struct error ignored;
+	bool placed = job_parallel_check_world(job, ranks, &ignored) == 0;
+
+	for (size_t rank = 0; rank < ranks && placed; rank++) {
+		env.position = job_position(job, rank, ranks);
+		if (env.position.index[AXIS_REPLICA] == 0 &&
+		    job_memory_at(&memory, job, &load->model_env, &env, &ignored) == 0 &&
+		    memory.host > most.host)
+			most = memory;
+	}
+	env.position = (struct position){ 0 };
+	return most.host > 0 ? most : job_memory(job, model, &env);
 }
 
 static void add_costs(struct table *table, size_t parameters, double flops, double bytes)
@@ -133,29 +151,50 @@ static void layers_print_table(const struct model *model)
 	table_release(&table);
 }
 
+static void print_part(const char *name, double bytes)
+{
+	char text[TEXT];
+
+	if (bytes > 0)
+		printf("%s %s, ", name, units_show_bytes(text, TEXT, bytes));
+}
+
+static void print_memory(const struct job *job, const struct job_memory *memory)
+{
+	char text[TEXT];
+
+	printf("%s (", units_show_bytes(text, TEXT, memory->host));
+	print_part("weights", memory->weights);
+	print_part("gradient", memory->gradient);
+	print_part(job->optimizer.entry->name, memory->slots);
+	print_part("activations", memory->gpu > 0 ? 0 : memory->arena);
+	print_part("synchronisation", memory->sync + memory->messages);
+	printf("process %s)", units_show_bytes(text, TEXT, memory->process));
+}
+
 void layers_print(const struct job_load *load, const struct model *model, size_t ranks)
 {
 	const struct job *job = &load->job;
-	struct job_memory memory = job_memory(job, model, &(struct memory_env){ 0 });
+	struct job_memory memory = largest_rank(load, model, ranks);
 	size_t samples = job_rank_batch(job, ranks), part = job_part_batch(job, samples);
-	char text[6][TEXT], parts[2 * TEXT] = "";
+	char text[TEXT], parts[2 * TEXT] = "";
 
 	layers_print_table(model);
 	printf("compute per step (batch size %zu): %sFLOP\n", job->params.batch,
-	       units_show_count(text[0], TEXT, model_flops(model) * (double)job->params.batch));
+	       units_show_count(text, TEXT, model_flops(model) * (double)job->params.batch));
 	if (part < samples)
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);
-	printf("memory per rank with %zu samples%s: %s (weights %s, gradient %s, %s %s, "
-	       "activations %s), plus %s of training samples, mapped once per host\n",
-	       samples, parts, units_show_bytes(text[0], TEXT, total(&memory)),
-	       units_show_bytes(text[1], TEXT, memory.weights),
-	       units_show_bytes(text[2], TEXT, memory.gradient), job->optimizer.entry->name,
-	       units_show_bytes(text[3], TEXT, memory.slots),
-	       units_show_bytes(text[4], TEXT, memory.arena),
-	       units_show_bytes(text[5], TEXT, load->sample_bytes));
+	printf("memory per rank with %zu samples%s: ", samples, parts);
+	print_memory(job, &memory);
+	printf(", plus %s of training samples, mapped once per host\n",
+	       units_show_bytes(text, TEXT, load->sample_bytes));
+	if (memory.gpu > 0)
+		printf("GPU memory per rank: %s\n", units_show_bytes(text, TEXT, memory.gpu));
 	if (job->model_params.lora_rank)
 		printf("frozen weights: %s, mapped once per host\n",
-		       units_show_bytes(text[0], TEXT, job_base_bytes(job, model)));
+		       units_show_bytes(text, TEXT, job_base_bytes(job, model)));
+	printf("checkpoints: up to %s more per rank, only if that much is free\n",
+	       units_show_bytes(text, TEXT, memory.checkpoint));
 }
 
 static struct json *row_json(const struct model_row *row)
@@ -182,7 +221,11 @@ static struct json *memory_json(const struct job_memory *memory)
 	json_add_count(json, "gradient", (uint64_t)memory->gradient);
 	json_add_count(json, "optimizer", (uint64_t)memory->slots);
 	json_add_count(json, "arena", (uint64_t)memory->arena);
-	json_add_count(json, "all", (uint64_t)total(memory));
+	json_add_count(json, "sync", (uint64_t)(memory->sync + memory->messages));
+	json_add_count(json, "process", (uint64_t)memory->process);
+	json_add_count(json, "all", (uint64_t)memory->host);
+	json_add_count(json, "gpu", (uint64_t)memory->gpu);
+	json_add_count(json, "checkpoint", (uint64_t)memory->checkpoint);
 	return json;
 }
 
@@ -190,7 +233,7 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 {
 	const struct job *job = &load->job;
 	struct json *json = json_object_new(), *rows = json_array_new();
-	struct job_memory memory = job_memory(job, model, &(struct memory_env){ 0 });
+	struct job_memory memory = largest_rank(load, model, ranks);
 	struct model_row row;
 
 	for (size_t i = 0; model_row(model, i, &row); i++)

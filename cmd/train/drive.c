@@ -15,6 +15,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_estimate.h"
+#include "cmd/train/train_memory.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
@@ -268,6 +269,8 @@ static void drive_begin(struct drive *drive)
 					 .step = train->restore.step,
 					 .restarts = job_adopts(&train->load->job),
 					 .max_restarts = train->load->job.params.max_restarts };
+	train->files.admit = train_memory_admit;
+	train->files.admit_arg = train;
 	train->outputs = open_outputs(train);
 	train->saved_step = train->restore.step;
 	train->totals = (struct progress_totals){ .step = train->restore.step,

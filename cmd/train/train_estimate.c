@@ -14,7 +14,6 @@
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/job/job_base.h"
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_private.h"
 
@@ -56,22 +55,21 @@ static void describe_data(struct train *train)
  * the run returns to its former hosts. */
 static bool has_memory(const struct train *train, size_t ranks)
 {
-	struct model *model = outline_model(train->load, ranks);
+	const struct job_load *load = train->load;
+	struct memory_env env = { .position.count = { ranks, 1, 1 },
+				  .elastic = train->elastic != NULL };
 	struct job_memory memory;
+	struct error ignored;
 	size_t slots = 1;
-	double frozen;
 
-	if (!model)
+	if (!load->model_env.plan_only ||
+	    job_memory_at(&memory, &load->job, &load->model_env, &env, &ignored) < 0)
 		return true;
-	memory = job_memory(&train->load->job, model, &(struct memory_env){ 0 });
-	frozen = job_base_bytes(&train->load->job, model);
-	model_free(model);
 	for (size_t i = 0; i < train->hosts.count; i++)
 		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
 							      : slots;
-	return (double)(slots < ranks ? slots : ranks) *
-		       (memory.weights + memory.gradient + memory.slots + memory.arena) <=
-	       (double)limit_memory().bytes / 2 - frozen;
+	return (double)(slots < ranks ? slots : ranks) * memory.host + memory.frozen <=
+	       (double)limit_memory().bytes / 2;
 }
 
 int train_estimate_fewest(const struct train *train)

@@ -106,6 +106,7 @@ static void *launch_set_up(void *arg)
 	struct setup *setup = arg;
 	const struct launch *launch = setup->start->launch;
 
+	setup->start->sessions.admits = true;
 	setup->failed = host_sessions_open(&setup->start->sessions, launch->hosts, launch->files,
 					   launch->fanout, setup->status, setup->errors);
 	if (launch->outputs && setup->failed == 0)
@@ -197,7 +198,7 @@ static int open_sessions(struct start *start, struct error *err)
 	for (size_t i = count; i-- > 0;)
 		if (status[i] < 0)
 			*err = errors[i];
-	start->lost = launch_loses(launch, status, errors);
+	start->lost = !start->sessions.refused && launch_loses(launch, status, errors);
 	if (failed > 1) {
 		report_failures(launch, status, errors, failed);
 		error_set(err, "%zu of %zu hosts cannot be used", failed, count);

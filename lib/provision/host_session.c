@@ -172,6 +172,29 @@ static void upload_to_joiner(struct upload *joiner)
 	joiner->errors[0] = errors[0];
 }
 
+static size_t count_failed(const struct upload *upload)
+{
+	size_t failed = 0;
+
+	for (size_t i = 0; i < upload->count; i++)
+		failed += upload->status[i] < 0;
+	return failed;
+}
+
+/* Reports a refusal as the failure of the first host that was reached. */
+static bool is_refused(const struct host_sessions *sessions, const struct upload *upload)
+{
+	const struct provision_files *files = upload->files;
+	size_t i = 0;
+
+	while (i < sessions->count && upload->status[i] < 0)
+		i++;
+	if (!sessions->admits || !files->admit || i == sessions->count)
+		return false;
+	upload->status[i] = files->admit(files->admit_arg, sessions, &upload->errors[i]);
+	return upload->status[i] < 0;
+}
+
 size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			  const struct provision_files *files, size_t width, int *status,
 			  struct error *errors)
@@ -182,7 +205,6 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 				 .width = width,
 				 .status = status,
 				 .errors = errors };
-	size_t failed = 0;
 
 	if (!out->entries)
 		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
@@ -196,6 +218,11 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 	if (!out->joins)
 		upload_sources_begin(files->sources);
 	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	out->refused = is_refused(out, &upload);
+	if (out->refused) {
+		upload_sources_end(files->sources);
+		return count_failed(&upload);
+	}
 	if (!out->joins) {
 		upload_program(&upload);
 		upload_data(&upload);
@@ -209,9 +236,7 @@ size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
 			upload_sources_add(files->sources, &hosts->entries[i]);
 	upload_sources_end(files->sources);
 	environment_build(&upload);
-	for (size_t i = 0; i < hosts->count; i++)
-		failed += status[i] < 0;
-	return failed;
+	return count_failed(&upload);
 }
 
 /* True if the host's own keys or its environment set a variable of its `env`. A remote shell

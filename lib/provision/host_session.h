@@ -31,6 +31,9 @@ struct host_session {
 	bool lacks_program, lacks_data, has_gzip, has_openssl,
 		has_workdir; /* see provision_query */
 	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
+	bool has_gpus;
+	/* Memory limits of a remote host and of each of its processes; 0: none is known. */
+	uint64_t memory_bytes, process_bytes;
 	/* Run marker: the value of DSTRAIN_RUN for remote processes (unset for local processes).
 	 * Borrowed; may be NULL. */
 	const char *mark;
@@ -46,8 +49,10 @@ struct host_sessions {
 	/* in: the run may have used these hosts before. On newly connected hosts, kill leftover
 	 * processes that are marked with `rundir` and the host's name. */
 	bool again;
-	bool joins; /* in: a single host is joining a run and can fetch files from the other hosts
-		     */
+	bool admits;  /* in: apply provision_files.admit */
+	bool refused; /* out: it failed, and nothing was uploaded */
+	bool joins;   /* in: a single host is joining a run and can fetch files from the other hosts
+		       */
 };
 
 /*

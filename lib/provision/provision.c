@@ -170,6 +170,19 @@ void provision_files_release(struct provision_files *files)
 /* Files that indicate an NVIDIA GPU on a PC, a Jetson and WSL 2, whose /dev/dxg may be any GPU. */
 #define GPU_FILES "/dev/nvidiactl /dev/nvhost-gpu /usr/lib/wsl/lib/libcuda.so.1"
 
+/* Prints the limits that limit_memory reads, without starting a program. */
+static const char memory_script[] =
+	"{ read -r dstrain_l </proc/meminfo && echo $dstrain_l\n"
+	"printf 'ulimit '; ulimit -v || echo; printf 'ulimit '; ulimit -d || echo\n"
+	"while IFS=: read -r dstrain_l dstrain_f dstrain_g; do case $dstrain_f in\n"
+	"'') dstrain_l= dstrain_f=memory.max ;;\n"
+	"memory) dstrain_l=/memory dstrain_f=memory.limit_in_bytes ;;\n"
+	"*) continue ;; esac\n"
+	"while :; do read -r dstrain_m <\"/sys/fs/cgroup$dstrain_l$dstrain_g/$dstrain_f\" &&\n"
+	"echo cgroup $dstrain_m\n"
+	"case $dstrain_g in */*) dstrain_g=${dstrain_g%/*} ;; *) break ;; esac; done\n"
+	"done </proc/self/cgroup; } 2>/dev/null\n";
+
 /*
  * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
  * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
@@ -197,6 +210,7 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "command -v openssl >/dev/null && echo openssl\n"
 		 "have() { [ -f \"$dstrain_c/$1\" ] && [ $(wc -c <\"$dstrain_c/$1\") -eq $2 ]; }\n"
 		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
+	buf_addf(script, "%s", memory_script);
 	if (files->workdir.id[0]) {
 		char *path = workdir_path("$dstrain_c", files->workdir.id);
 
@@ -254,6 +268,17 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 	return 0;
 }
 
+/* Lowers *limit if the line is `key` followed by a number of `unit` bytes. */
+static void read_limit(uint64_t *limit, const char *line, const char *key, uint64_t unit)
+{
+	uint64_t bytes = 0;
+
+	if (strncmp(line, key, strlen(key)) == 0)
+		bytes = strtoull(line + strlen(key), NULL, 10) * unit;
+	if (bytes && (*limit == 0 || bytes < *limit))
+		*limit = bytes;
+}
+
 static int provision_read_reply(struct host_session *session, const struct provision_files *files,
 				char *text, struct error *err)
 {
@@ -261,7 +286,7 @@ static int provision_read_reply(struct host_session *session, const struct provi
 	struct provision_reply reply = { 0 };
 	const struct provision_program *program;
 	const char *path;
-	bool whole = false, gpus = false;
+	bool whole = false;
 	char *line;
 
 	reply.machine = next_line(&text);
@@ -279,12 +304,16 @@ static int provision_read_reply(struct host_session *session, const struct provi
 		session->has_gzip |= strcmp(line, "gzip") == 0;
 		session->has_openssl |= strcmp(line, "openssl") == 0;
 		session->has_workdir |= strcmp(line, "workdir") == 0;
-		gpus |= strcmp(line, "gpu") == 0;
+		session->has_gpus |= strcmp(line, "gpu") == 0;
+		read_limit(&session->memory_bytes, line, "MemTotal: ", 1024);
+		read_limit(&session->memory_bytes, line, "cgroup ", 1);
+		read_limit(&session->process_bytes, line, "ulimit ", 1024);
 		whole = strcmp(line, "end") == 0 || strcmp(line, ready) == 0;
 	}
 	if (!whole)
 		return error_set(err, "%s: incomplete reply from the setup script", host->name);
-	if (gpus && files->uses_gpus && !provision_program_loads(files->programs, program) &&
+	if (session->has_gpus && files->uses_gpus &&
+	    !provision_program_loads(files->programs, program) &&
 	    check_gpus(host, files, &reply, err) < 0)
 		return -1;
 	session->program = program;

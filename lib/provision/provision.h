@@ -14,6 +14,7 @@ struct cache_file;
 struct code_snapshot;
 struct error;
 struct host_session;
+struct host_sessions;
 struct input_file;
 struct links;
 struct upload_sources;
@@ -49,6 +50,10 @@ struct provision_files {
 	struct environment environment;
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
+	/* Optional. Called with the queried hosts of a launch, before anything is uploaded. Fails
+	 * if they cannot run the job. */
+	int (*admit)(void *arg, const struct host_sessions *sessions, struct error *err);
+	void *admit_arg;
 };
 
 /* Collects the dstrain binary (/proc/self/exe) and the given files; a missing file is an error.

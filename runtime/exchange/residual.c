@@ -37,6 +37,11 @@ struct residual *residual_new(enum feedback kind, const struct optim_momentum *m
 	return residual;
 }
 
+unsigned residual_copies(enum feedback kind)
+{
+	return kind == FEEDBACK_MOMENTUM_CORRECTED ? 3 : kind != FEEDBACK_NONE;
+}
+
 void residual_free(struct residual *residual)
 {
 	if (!residual)

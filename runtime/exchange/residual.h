@@ -41,6 +41,7 @@ void residual_settled(struct residual *residual, size_t offset, size_t count);
 float *residual_values(struct residual *residual); /* [count]; NULL: no feedback */
 /* Fills arrays[], at most two, and returns their number. */
 size_t residual_state(struct residual *residual, struct state_array *arrays);
+unsigned residual_copies(enum feedback kind);  /* arrays of `count` floats that it allocates */
 void residual_free(struct residual *residual); /* may be NULL */
 
 #endif

@@ -107,14 +107,13 @@ static int open_tested(const struct attempt *attempt, struct error *err)
 static int check_room(const struct attempt *attempt, struct error *err)
 {
 	struct gpu *gpu = attempt->env->gpu;
+	const struct job *job = attempt->job;
+	struct memory_env env = { .position.count[AXIS_REPLICA] = attempt->rank->replicas };
 	void *room;
 
 	if (attempt->env->forward_only)
 		return 0;
-	if (gpu_alloc(gpu, &room,
-		      (size_t)job_memory(attempt->job, attempt->plan, &(struct memory_env){ 0 })
-			      .slots,
-		      err) < 0)
+	if (gpu_alloc(gpu, &room, (size_t)job_memory(job, attempt->plan, &env).slots, err) < 0)
 		return -1;
 	gpu_free(gpu, room);
 	return 0;

@@ -15,6 +15,7 @@ struct job_device {
 	/* Shows a warning to the user. NULL for a measurement, which reserves no GPU either. */
 	void (*warn)(void *arg, const char *text);
 	void *warn_arg;
+	size_t replicas; /* that may share the optimizer state; 0 means 1 */
 };
 
 /*

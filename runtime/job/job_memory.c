@@ -2,44 +2,117 @@
 #include "runtime/job/job_memory.h"
 
 #include "lib/base/slice.h"
+#include "runtime/exchange/residual.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_ist.h"
+#include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
+#include "runtime/job/share_rule.h"
 #include "runtime/model/stage.h"
 
-static const double PROCESS_BYTES = 16 << 20;
+static const double PROCESS_BYTES = 22 << 20; /* including the queue of a checkpoint */
 
 static size_t count_replicas(const struct memory_env *env)
 {
 	return env->position.count[AXIS_REPLICA] ? env->position.count[AXIS_REPLICA] : 1;
 }
 
-static size_t count_micro_batches(const struct job *job, const struct memory_env *env)
+static size_t count_slots(const struct job *job)
 {
-	size_t samples = job_rank_batch(job, count_replicas(env));
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	size_t count = 0;
 
-	return slice_pieces(samples, job_part_batch(job, samples));
+	while (count < OPTIM_SLOTS && optimizer->slot_names[count])
+		count++;
+	return count;
+}
+
+static double optimizer_bytes(const struct job *job, const struct model *model, size_t replicas)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	size_t tensor_count, count = model_count(model);
+	const struct tensor *tensors = model_tensors(model, &tensor_count);
+
+	if (job->parallel.shard == PARALLEL_SHARD_OPTIMIZER)
+		count = slice_pieces(count, replicas);
+	return (double)(count_slots(job) * count +
+			optim_scratch(optimizer, tensors, tensor_count)) *
+	       sizeof(float);
+}
+
+/* The buffers of a pipeline stage's messages. */
+static double stage_bytes(const struct job *job, const struct model *model,
+			  const struct memory_env *env)
+{
+	size_t stages = env->position.count[AXIS_STAGE];
+	size_t samples = job_rank_batch(job, count_replicas(env));
+	size_t part = job_part_batch(job, samples), buffers;
+	struct model_row embedding;
+
+	if (stages <= 1 || !model_row(model_whole(model), 0, &embedding))
+		return 0;
+	buffers = stages_buffers(env->position.index[AXIS_STAGE], stages,
+				 stages_micro_batches(samples, part));
+	if (job->parallel.wire == PARALLEL_WIRE_BF16)
+		buffers = buffers / 2 + 1;
+	return (double)(buffers * part * embedding.output.dim[0] * stage_width(model)) *
+	       sizeof(float);
+}
+
+/* A run that chooses its strategy starts with bsp, without compression. */
+static void add_strategy(struct job_memory *memory, const struct job *job,
+			 const struct model *model, const struct memory_env *env)
+{
+	const struct sync_strategy *strategy = job_strategy(job);
+	bool separate = job->shard.kind != SHARD_IID;
+	struct sync_sizes sizes = { .count = job_shared_count(job, model),
+				    .ranks = count_replicas(env),
+				    .slots = count_slots(job),
+				    .lossy = job_compresses(job),
+				    .velocity =
+					    separate && job->params.version > 1 &&
+					    PART_AS(&job->optimizer, struct optimizer)->velocity,
+				    .uneven = separate || job->params.share != SHARE_EQUAL };
+	double block = (double)sizes.count * sizeof(float);
+	struct sync_memory copies = { 0 };
+
+	if (!job_adapts(job))
+		copies = sync_memory(&job->sync, &sizes);
+	if (!sync_sends_deltas(strategy) && !job_chooses_scheme(job))
+		copies.arrays +=
+			residual_copies(exchange_feedback(&job->exchange_params, &job->compressor));
+	if (job_has_private(job, model)) { /* see personal_wrap */
+		copies.arrays += 2 + (double)sizes.slots;
+		memory->sync += memory->weights;
+	}
+	memory->sync += copies.arrays * block;
+	memory->messages = copies.messages * block;
+	if (env->elastic && sizes.ranks > 1 && !strategy->replicated)
+		memory->elastic = block;
+	/* Rank 0 saves the common state, and ranks that differ save their own as well. */
+	memory->checkpoint = (memory->weights + memory->slots) *
+				     (strategy->replicated || job_adapts(job) ? 1 : 2) +
+			     copies.arrays * block;
 }
 
 struct job_memory job_memory(const struct job *job, const struct model *model,
 			     const struct memory_env *env)
 {
-	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
-	size_t count;
-	const struct tensor *tensors = model_tensors(model, &count);
 	double block = (double)model_count(model) * sizeof(float), state;
 	struct job_memory memory = { .weights = block,
 				     .gradient = block,
+				     .slots = optimizer_bytes(job, model, count_replicas(env)),
 				     .arena = (double)model_arena_bytes(model),
+				     .sync = stage_bytes(job, model, env),
 				     .process = PROCESS_BYTES,
 				     .frozen = job_base_bytes(job, model) };
 
-	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
-		memory.slots += block;
-	memory.slots += (double)optim_scratch(optimizer, tensors, count) * sizeof(float);
+	add_strategy(&memory, job, model, env);
 	state = memory.weights + memory.gradient + memory.slots;
-	memory.host = state + memory.process + (env->gpu ? 0 : memory.arena);
+	memory.host = state + memory.sync + memory.messages + memory.elastic + memory.process +
+		      (env->gpu ? 0 : memory.arena);
 	memory.gpu = env->gpu ? state + memory.arena + memory.frozen : 0;
 	return memory;
 }
@@ -55,9 +128,6 @@ int job_memory_at(struct job_memory *out, const struct job *job, const struct mo
 	plan.plan_only = true;
 	plan.gpu = NULL;
 	plan.part = job_model_part(job, &env->position);
-	if (plan.part.stages > 1)
-		plan.part.in_flight = stages_in_flight(plan.part.stage, plan.part.stages,
-						       count_micro_batches(job, env));
 	job_set_batch(job, job_rank_batch(job, count_replicas(env)), &plan);
 	if (job_model_new(&model, job, &plan, err) < 0)
 		return -1;

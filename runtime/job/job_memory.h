@@ -16,15 +16,17 @@ struct memory_env {
 
 struct job_memory {
 	double weights, gradient;
-	double slots;	/* optimizer state */
-	double arena;	/* activations */
-	double sync;	/* strategy, compression and messages, including those between stages */
-	double elastic; /* the weights that an elastic run keeps during an average */
-	double process; /* code, stacks and small buffers */
+	double slots; /* optimizer state */
+	double arena; /* activations */
+	double sync;  /* arrays of the strategy and the compression, and buffers between stages */
+	double messages; /* in flight at the peak; depends on timing */
+	double elastic;	 /* the weights that an elastic run keeps during an average */
+	double process;	 /* code, stacks and small buffers */
 
 	double host, gpu;  /* the rank's totals */
 	double frozen;	   /* weights that the ranks of a host share; on a GPU, part of `gpu` */
-	double checkpoint; /* a copy, made only if there is room; not part of `host` */
+	double checkpoint; /* at most, for a copy that is made if there is room; not part of `host`
+			    */
 };
 
 /* `model` is the rank's part, and may be plan_only. */

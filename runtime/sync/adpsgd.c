@@ -70,7 +70,6 @@ static int adpsgd_init(void *memory, const void *params, const struct sync_env *
 	state->world = env->world->count;
 	state->active = env->world->index % 2 == 0;
 	pthread_mutex_init(&state->lock, NULL);
-	sync_follow(env);
 	state->other = xaligned(bytes);
 	if (state->active)
 		return 0;
@@ -274,6 +273,15 @@ static const struct sync_async async = { .may_step = may_step,
 					 .settle = adpsgd_settle,
 					 .needs_partners = true };
 
+/* A passive rank holds a request and its reply for each active rank that it serves. */
+static struct sync_memory adpsgd_memory(const void *params, const struct sync_sizes *sizes)
+{
+	(void)params;
+	if (sizes->ranks == 1)
+		return (struct sync_memory){ .arrays = 1 };
+	return (struct sync_memory){ .arrays = 3, .messages = sizes->ranks == 2 ? 2 : 3 };
+}
+
 const struct sync_strategy sync_adpsgd = {
 	.entry = { .name = "adpsgd",
 		   .summary = "asynchronous gossip: random pairs of ranks average their weights",
@@ -283,6 +291,8 @@ const struct sync_strategy sync_adpsgd = {
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.async = &async,
+	.follows = true,
+	.memory = adpsgd_memory,
 	.init = adpsgd_init,
 	.weights = adpsgd_weights,
 	.report = adpsgd_report,

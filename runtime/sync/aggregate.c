@@ -24,19 +24,19 @@ struct aggregate {
 const char *const aggregate_rules[] = { "median", "trimmed_mean", "majority",
 					"krum",	  "multi_krum",	  NULL };
 
-static bool chooses(enum aggregate_rule rule)
+bool aggregate_rule_chooses(enum aggregate_rule rule)
 {
 	return rule == AGGREGATE_KRUM || rule == AGGREGATE_MULTI_KRUM;
 }
 
 bool aggregate_chooses(const struct aggregate *aggregate)
 {
-	return chooses(aggregate->rule);
+	return aggregate_rule_chooses(aggregate->rule);
 }
 
 size_t aggregate_needs(enum aggregate_rule rule, size_t tolerate)
 {
-	return 2 * tolerate + (chooses(rule) ? 3 : 1);
+	return 2 * tolerate + (aggregate_rule_chooses(rule) ? 3 : 1);
 }
 
 struct aggregate *aggregate_new(enum aggregate_rule rule, size_t n, size_t tolerate,

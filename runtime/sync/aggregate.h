@@ -31,6 +31,7 @@ void aggregate_free(struct aggregate *aggregate); /* may be NULL */
 /* Returns true if the rule selects whole rows, and so needs aggregate_distances before
  * aggregate_mix. */
 bool aggregate_chooses(const struct aggregate *aggregate);
+bool aggregate_rule_chooses(enum aggregate_rule rule);
 /* Writes the pairwise squared distances of rows[n][count] to distance[n * n]. Distances of a
  * vector's slices can be summed. */
 void aggregate_distances(const struct aggregate *aggregate, const float *const *rows, size_t count,

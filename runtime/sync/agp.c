@@ -80,7 +80,6 @@ static int agp_init(void *memory, const void *params, const struct sync_env *env
 	state->message = xaligned((1 + env->count) * sizeof(float));
 	state->sum = xaligned(env->count * sizeof(float));
 	set_mass(state, 1);
-	sync_follow(env);
 	return 0;
 }
 
@@ -261,6 +260,15 @@ static void agp_advise(const void *params, const struct sync_conditions *conditi
 
 static const struct sync_async async = { .may_step = may_step, .settle = agp_settle };
 
+/* A message leaves for each out-neighbour while one arrives from each in-neighbour. */
+static struct sync_memory agp_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+
+	return (struct sync_memory){ .messages = 2.0 * topology_most_pushed(&given->graph,
+									    sizes->ranks) };
+}
+
 const struct sync_strategy sync_agp = {
 	.entry = { .name = "agp",
 		   .summary = "asynchronous gradient push on a directed graph",
@@ -269,6 +277,9 @@ const struct sync_strategy sync_agp = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
+	.follows = true,
+	.copies = 2,
+	.memory = agp_memory,
 	.planning = { .advise = agp_advise, TOPOLOGY_DIRECTED_PLANNING },
 	.async = &async,
 	.init = agp_init,

@@ -48,6 +48,7 @@ const struct sync_strategy sync_asp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.memory = server_memory,
 	.planning = { .advise = asp_advise },
 	.init = asp_init,
 	SERVER_STRATEGY,

@@ -174,6 +174,7 @@ const struct sync_strategy sync_auq_admm = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
 	.own_samples = true,
+	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS,
 	.solver = &solver,
 	.init = auq_init,
 	.state = admm_state,

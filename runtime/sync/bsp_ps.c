@@ -32,12 +32,22 @@ static void bsp_ps_fini(void *memory)
 	server_free(((struct state *)memory)->server);
 }
 
+/* A holder keeps every rank's update until the round is complete. */
+static struct sync_memory bsp_ps_memory(const void *params, const struct sync_sizes *sizes)
+{
+	struct sync_memory memory = server_memory(params, sizes);
+
+	memory.arrays += (double)sizes->ranks * server_shard(params, sizes);
+	return memory;
+}
+
 const struct sync_strategy sync_bsp_ps = {
 	.entry = { .name = "bsp_ps",
 		   .summary = "bulk synchronous parameter server",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.memory = bsp_ps_memory,
 	.init = bsp_ps_init,
 	SERVER_STRATEGY,
 	.lockstep = true,

@@ -37,7 +37,6 @@ static int updates_init(void *memory, const void *params, const struct sync_env 
 	state->env = *env;
 	state->shared = xaligned(env->count * sizeof(float));
 	state->difference = xaligned(env->count * sizeof(float));
-	sync_follow(env);
 	return 0;
 }
 
@@ -106,6 +105,8 @@ const struct sync_strategy sync_bsp_updates = {
 	.state_size = sizeof(struct state),
 	.own_samples = true,
 	.with_updates = &sync_bsp_updates,
+	.follows = true,
+	.copies = 2,
 	.init = updates_init,
 	.average = updates_begin,
 	.weights = updates_weights,

@@ -50,7 +50,6 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 		estimate_new(env, mixing_metropolis(&graph, env->world->index), given->gamma);
 	graph_release(&graph);
 	state->before = xaligned(env->count * sizeof(float));
-	sync_follow(env);
 	return 0;
 }
 
@@ -108,6 +107,8 @@ const struct sync_strategy sync_choco = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_NEIGHBOUR_DELTAS,
 	.own_samples = true,
+	.follows = true,
+	.copies = 4,
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.init = choco_init,
 	.weights = choco_weights,

@@ -389,6 +389,16 @@ static void coded_advise(const void *params, const struct sync_conditions *condi
 			 given->stragglers + 2);
 }
 
+/* A parent holds the result, and a message to or from each child. Each step that a late rank
+ * falls behind adds another result. */
+static struct sync_memory coded_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+
+	return (struct sync_memory){ .messages = 1 + (double)numbers_min(given->fanout,
+									 sizes->ranks - 1) };
+}
+
 const struct sync_strategy sync_coded_reduce = {
 	.entry = { .name = "coded_reduce",
 		   .summary = "bsp with redundant gradients, which does not wait for stragglers",
@@ -397,6 +407,8 @@ const struct sync_strategy sync_coded_reduce = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
+	.copies = 1,
+	.memory = coded_memory,
 	.planning = { .advise = coded_advise, .check = coded_check },
 	.init = coded_init,
 	.compute = coded_compute,

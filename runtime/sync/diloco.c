@@ -119,6 +119,7 @@ static void diloco_specialise(const void *params, struct sync_strategy *copy)
 	if (!streaming_is_wanted(params))
 		return;
 	streaming_specialise(params, copy);
+	copy->copies = ((const struct params *)params)->outer_momentum > 0;
 	copy->init = diloco_stream;
 }
 
@@ -131,6 +132,8 @@ const struct sync_strategy sync_diloco = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
+	.copies = 2,
+	.memory = round_memory,
 	.planning = { .advise = round_advise,
 		      .check = streaming_check,
 		      .wants_groups = streaming_wants_groups },

@@ -44,7 +44,6 @@ static int dpsgd_init(void *memory, const void *params, const struct sync_env *e
 	state->mixing = mixing_metropolis(&graph, env->world->index);
 	state->mix = xaligned(env->count * sizeof(*state->mix));
 	graph_release(&graph);
-	sync_follow(env);
 	return 0;
 }
 
@@ -88,6 +87,8 @@ const struct sync_strategy sync_dpsgd = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
+	.follows = true,
+	.copies = 1,
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.init = dpsgd_init,
 	.weights = dpsgd_weights,

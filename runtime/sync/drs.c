@@ -189,6 +189,7 @@ const struct sync_strategy sync_drs = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.replicated = true,
+	.copies = OBJECTIVE_COPIES + 6,
 	.solver = &(const struct solver){ .iterations = 400,
 					  .needs_convex = true,
 					  .iterate = drs_iterate },

@@ -263,6 +263,12 @@ static void ds_lsr1_fini(void *memory)
 	free(state->step);
 }
 
+static struct sync_memory ds_lsr1_memory(const void *params, const struct sync_sizes *sizes)
+{
+	(void)sizes;
+	return (struct sync_memory){ .arrays = 2 * (double)((const struct params *)params)->pairs };
+}
+
 const struct sync_strategy sync_ds_lsr1 = {
 	.entry = { .name = "ds_lsr1",
 		   .summary = "solver: sampled quasi-Newton steps, for smooth models",
@@ -272,6 +278,8 @@ const struct sync_strategy sync_ds_lsr1 = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.replicated = true,
+	.copies = OBJECTIVE_COPIES + 5,
+	.memory = ds_lsr1_memory,
 	.solver = &(const struct solver){ .iterations = 100,
 					  .needs_smooth = true,
 					  .iterate = ds_lsr1_iterate },

@@ -89,6 +89,7 @@ static void configure_plan(const void *params, struct plan_env *env)
 static void ds_sync_specialise(const void *params, struct sync_strategy *copy)
 {
 	copy->changes_slots = ((const struct params *)params)->momentum;
+	copy->follows = !copy->changes_slots;
 }
 
 /* Adapting needs links whose shared segments are known. */
@@ -134,8 +135,6 @@ static int ds_sync_init(void *memory, const void *params, const struct sync_env 
 		return -1;
 	if (exchange_is_lossy(env->exchange) && prepare_references(state, given, err) < 0)
 		return -1;
-	if (state->blocks == 1)
-		sync_follow(env);
 	if (state->blocks > 1 || state->variant == OVERLAP)
 		state->fused = xaligned(state->blocks * env->count * sizeof(float));
 	return start_adapting(state, given, err);
@@ -286,6 +285,22 @@ static void ds_sync_advise(const void *params, const struct sync_conditions *con
 			      "accuracy by 1 to 2 percentage points; set sync.strategy=bsp");
 }
 
+/* Compression adds a reference for each phase, and the difference of exchange_average. A plan
+ * has two phases, unless the ranks form one group. */
+static struct sync_memory ds_sync_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+	size_t phases = given->schedule.radix.count, arrays = given->variant == OVERLAP;
+
+	if (phases == 0)
+		phases = sizes->ranks > 2 ? 2 : 1;
+	if (given->momentum && sizes->slots)
+		arrays = 1 + sizes->slots;
+	if (sizes->lossy)
+		arrays += phases + (sizes->ranks > 1);
+	return (struct sync_memory){ .arrays = (double)arrays };
+}
+
 const struct sync_strategy sync_ds_sync = {
 	.entry = { .name = "ds_sync",
 		   .summary = "divide and shuffle: averages weights in changing groups",
@@ -294,6 +309,7 @@ const struct sync_strategy sync_ds_sync = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
+	.memory = ds_sync_memory,
 	.planning = { .advise = ds_sync_advise,
 		      .wants_plan = wants_plan,
 		      .configure = configure_plan },

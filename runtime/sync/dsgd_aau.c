@@ -90,7 +90,6 @@ static int dsgd_aau_init(void *memory, const void *params, const struct sync_env
 	state->search =
 		pathsearch_new(&state->graph, (enum pathsearch_rule)given->edges, given->repeats);
 	state->average = group_average_new(env, &rule, &state->search, most);
-	sync_follow(env);
 	return 0;
 }
 
@@ -103,6 +102,13 @@ static void dsgd_aau_fini(void *memory)
 	graph_release(&state->graph);
 }
 
+static struct sync_memory dsgd_aau_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+
+	return group_average_memory((size_t)topology_most_neighbours(&given->graph, sizes->ranks));
+}
+
 const struct sync_strategy sync_dsgd_aau = {
 	.entry = { .name = "dsgd_aau",
 		   .summary = "straggler-tolerant gossip: ranks average with whichever neighbours "
@@ -112,6 +118,8 @@ const struct sync_strategy sync_dsgd_aau = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
+	.follows = true,
+	.memory = dsgd_aau_memory,
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.async = &group_average_async,
 	.init = dsgd_aau_init,

@@ -32,6 +32,7 @@ const struct sync_strategy sync_fedavg = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
+	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = fedavg_init,

@@ -194,6 +194,8 @@ const struct sync_strategy sync_fedchain = {
 	.weighs = true,
 	.evaluates = true,
 	.changes_slots = true,
+	.copies = 1,
+	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = fedchain_init,

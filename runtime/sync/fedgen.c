@@ -170,6 +170,7 @@ const struct sync_strategy sync_fedgen = {
 	.own_samples = true,
 	.weighs = true,
 	.uses_head = true,
+	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = fedgen_init,

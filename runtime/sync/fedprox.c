@@ -80,6 +80,7 @@ const struct sync_strategy sync_fedprox = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
+	.memory = round_memory,
 	.planning = { .advise = fedprox_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = fedprox_init,

@@ -359,6 +359,7 @@ const struct sync_strategy sync_gadmm = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.weighs = true,
+	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS + 4,
 	.planning = { .advise = gadmm_advise,
 		      .check = gadmm_check,
 		      .wants_links = gadmm_wants_links },

@@ -208,12 +208,23 @@ static void kardam_advise(const void *params, const struct sync_conditions *cond
 			      "sync.strategy=robust");
 }
 
+/* For every rank, a holder keeps an update and the weights that it gave out. */
+static struct sync_memory kardam_memory(const void *params, const struct sync_sizes *sizes)
+{
+	struct sync_memory memory = server_memory(params, sizes);
+
+	memory.arrays += (2 * (double)sizes->ranks + 1) * server_shard(params, sizes);
+	return memory;
+}
+
 const struct sync_strategy sync_kardam = {
 	.entry = { .name = "kardam",
 		   .summary = "asp with a filter that rejects Byzantine updates",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.copies = 2,
+	.memory = kardam_memory,
 	.planning = { .advise = kardam_advise },
 	.init = kardam_init,
 	SERVER_STRATEGY,

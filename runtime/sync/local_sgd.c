@@ -241,6 +241,15 @@ static int local_sgd_check(const void *params, struct error *err)
 	return streaming_check(params, err);
 }
 
+/* Compression adds a reference, and the difference of exchange_average. */
+static struct sync_memory local_sgd_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+
+	return (struct sync_memory){ .arrays = (given->divergence > 0) + sizes->velocity +
+					       sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
+}
+
 const struct sync_strategy sync_local_sgd = {
 	.entry = { .name = "local_sgd",
 		   .summary = "local SGD: weights are averaged every `period` steps",
@@ -250,6 +259,7 @@ const struct sync_strategy sync_local_sgd = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
+	.memory = local_sgd_memory,
 	.planning = { .advise = round_advise,
 		      .check = local_sgd_check,
 		      .wants_groups = streaming_wants_groups },

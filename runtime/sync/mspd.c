@@ -244,6 +244,7 @@ const struct sync_strategy sync_mspd = {
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.weighs = true,
+	.copies = OBJECTIVE_COPIES + 9,
 	.planning = { .wants_links = mspd_wants_links, .describe = mspd_describe },
 	.solver = &(const struct solver){ .iterations = 200,
 					  .needs_convex = true,

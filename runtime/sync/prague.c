@@ -11,6 +11,7 @@
  */
 #include "runtime/sync/core/sync.h"
 
+#include "lib/base/numbers.h"
 #include "runtime/sync/gossip/group_average.h"
 #include "runtime/sync/gossip/prague_groups.h"
 
@@ -43,7 +44,6 @@ static int prague_init(void *memory, const void *params, const struct sync_env *
 	state->groups = prague_groups_new(env->world->count, given->group, given->lag, env->seed);
 	state->average = group_average_new(env, &prague_rule, state->groups,
 					   (int)(given->group < world ? given->group : world) - 1);
-	sync_follow(env);
 	return 0;
 }
 
@@ -55,6 +55,13 @@ static void prague_fini(void *memory)
 	prague_groups_free(state->groups);
 }
 
+static struct sync_memory prague_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+
+	return group_average_memory(numbers_min(given->group, sizes->ranks) - 1);
+}
+
 const struct sync_strategy sync_prague = {
 	.entry = { .name = "prague",
 		   .summary = "partial allreduce: averages in small random groups",
@@ -64,6 +71,8 @@ const struct sync_strategy sync_prague = {
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.async = &group_average_async,
+	.follows = true,
+	.memory = prague_memory,
 	.init = prague_init,
 	.report = group_average_report,
 	.serve = group_average_serve,

@@ -56,7 +56,6 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 	graph_release(graph);
 	free(graph);
 	state->pushing = pushing_new(env->count);
-	sync_follow(env);
 	return 0;
 }
 
@@ -130,6 +129,8 @@ const struct sync_strategy sync_push_sum_compressed = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_NEIGHBOUR_DELTAS,
 	.own_samples = true,
+	.follows = true,
+	.copies = 5,
 	.planning = { TOPOLOGY_DIRECTED_PLANNING },
 	.init = push_sum_compressed_init,
 	.weights = push_sum_compressed_weights,

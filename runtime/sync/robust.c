@@ -203,6 +203,17 @@ static void robust_advise(const void *params, const struct sync_conditions *cond
 			"set sync.tolerate=0 with sync.rule=trimmed_mean, or data.shard=iid");
 }
 
+/* Rules that choose send and receive the other ranks' slices of the whole gradient at once. */
+static struct sync_memory robust_memory(const void *params, const struct sync_sizes *sizes)
+{
+	const struct params *given = params;
+	double others = 1 - 1 / (double)sizes->ranks;
+
+	return (struct sync_memory){
+		.arrays = aggregate_rule_chooses((enum aggregate_rule)given->rule) ? 2 * others : 0
+	};
+}
+
 const struct sync_strategy sync_robust = {
 	.entry = { .name = "robust",
 		   .summary = "bsp with Byzantine-robust aggregation",
@@ -212,6 +223,7 @@ const struct sync_strategy sync_robust = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
 	.own_samples = true,
+	.memory = robust_memory,
 	.planning = { .advise = robust_advise },
 	.init = robust_init,
 	.gradients = robust_gradients,

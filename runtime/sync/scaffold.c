@@ -156,6 +156,14 @@ static void scaffold_advise(const void *params, const struct sync_conditions *co
 			      "adaptive optimizer; set sync.strategy=fedavg");
 }
 
+static struct sync_memory scaffold_memory(const void *params, const struct sync_sizes *sizes)
+{
+	struct sync_memory memory = round_memory(params, sizes);
+
+	memory.arrays += sizes->lossy;
+	return memory;
+}
+
 const struct sync_strategy sync_scaffold = {
 	.entry = { .name = "scaffold",
 		   .summary = "fedavg with control variates that correct client drift",
@@ -165,6 +173,8 @@ const struct sync_strategy sync_scaffold = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
+	.copies = 3,
+	.memory = scaffold_memory,
 	.planning = { .advise = scaffold_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = scaffold_init,

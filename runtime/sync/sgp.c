@@ -53,7 +53,6 @@ static int sgp_init(void *memory, const void *params, const struct sync_env *env
 		graph_release(&graphs[i]);
 	}
 	free(graphs);
-	sync_follow(env);
 	return 0;
 }
 
@@ -123,6 +122,8 @@ const struct sync_strategy sync_sgp = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
+	.follows = true,
+	.copies = 2,
 	.planning = { TOPOLOGY_DIRECTED_PLANNING },
 	.init = sgp_init,
 	.weights = sgp_weights,

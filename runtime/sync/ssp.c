@@ -54,6 +54,7 @@ const struct sync_strategy sync_ssp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.memory = server_memory,
 	.init = ssp_init,
 	SERVER_STRATEGY,
 	.fini = ssp_fini,

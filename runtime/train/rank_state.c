@@ -6,7 +6,6 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
 #include "lib/system/file.h"
 #include "lib/system/file_watch.h"
 #include "lib/system/limit.h"
@@ -21,7 +20,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_device.h"
-#include "runtime/job/job_memory.h"
+#include "runtime/job/job_fit.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
 #include "runtime/job/share_rule.h"
@@ -44,29 +43,31 @@ static struct thread_pool *build_threads(const struct backend_env *env)
 }
 
 /* Reports a lack of memory before the system kills a process for it. */
-static int check_memory(const struct job *job, const struct model_env *env, struct error *err)
+static int check_memory(const struct backend_env *env, const struct model_env *model,
+			struct error *err)
 {
-	struct model_env plan = *env;
-	struct job_memory memory;
-	struct model *model;
-	double bytes, most = (double)limit_memory().bytes;
-	char wanted[32], limit[32];
+	const struct position *position = &env->position;
+	struct limit_memory limit = limit_memory();
+	struct fit_host host = { .count = env->ranks_here,
+				 .world = env->world,
+				 .bytes = (double)limit.bytes,
+				 .process_bytes = (double)limit.process_bytes,
+				 .gpu = model->gpu != NULL };
+	int status;
 
-	plan.plan_only = true;
-	plan.gpu = NULL;
-	if (job_model_new(&model, job, &plan, err) < 0)
-		return -1;
-	memory = job_memory(job, model, &(struct memory_env){ 0 });
-	bytes = memory.weights + memory.gradient + memory.slots +
-		(env->gpu ? 0 : memory.arena + job_base_bytes(job, model));
-	model_free(model);
-	if (bytes <= most)
-		return 0;
-	return error_set(err,
-			 "out of memory: weights, gradients, optimizer state and activations need "
-			 "%s, but this host's memory limit is %s",
-			 units_show_bytes(wanted, sizeof(wanted), bytes),
-			 units_show_bytes(limit, sizeof(limit), most));
+	if (job_divides_model(env->job) && position->count[AXIS_REPLICA] == 0)
+		return 0; /* a calibration */
+	if (job_divides_model(env->job)) {
+		int *line = job_line(env->job, position, AXIS_REPLICA);
+
+		host.first = (size_t)line[env->rank] - env->index_here;
+		host.world *= position->count[AXIS_STAGE] * position->count[AXIS_TENSOR];
+		free(line);
+	}
+	status = job_fit(env->job, model, &host, err);
+	if (status > 0 && env->index_here == 0 && env->warn)
+		env->warn(env->warn_arg, err->text);
+	return status < 0 ? -1 : 0;
 }
 
 /* Zeroed, one for each parameter. Copies to and from a GPU are several times faster if the memory
@@ -137,13 +138,13 @@ static int watch_base(const struct backend_env *env, struct error *err)
 static int place_model(struct rank_state *out, const struct backend_env *env,
 		       struct model_env *model, struct error *err)
 {
-	struct job_device rank = { env->index_here, env->ranks_here, env->host, env->warn,
-				   env->warn_arg };
+	struct job_device rank = { env->index_here, env->ranks_here, env->host,
+				   env->warn,	    env->warn_arg,   env->world };
 
 	if (job_device_build(&out->model, env->job, model, &rank, err) < 0)
 		return -1;
 	out->gpu = model->gpu;
-	if (check_memory(env->job, model, err) < 0)
+	if (check_memory(env, model, err) < 0)
 		return -1;
 	return out->gpu ? 0 : job_model_new(&out->model, env->job, model, err);
 }
@@ -212,6 +213,10 @@ static void build_optim(struct rank_state *out, const struct backend_env *env)
 		job->params.steps ? job->params.steps : job->params.epochs * out->steps_per_epoch;
 	optim.tensors = model_tensors(out->model, &optim.tensor_count);
 	optim.steps = out->steps;
+	if (job->parallel.shard == PARALLEL_SHARD_OPTIMIZER) {
+		optim.shard = env->rank;
+		optim.shards = env->world;
+	}
 	out->optim = optim_new(&optim);
 }
 

@@ -25,7 +25,7 @@ load ../support/cgroup
 	run timeout 60 ./dstrain run recipe.yaml --run-dir run --hosts local:1 --set 'model.hidden=[60000, 65000, 65000, 65000, 65000, 65000, 65000, 65000, 65000]'
 	assert_failure 1
 	# 65000 x 65000 seven times and a few small tensors, three times, of four bytes each.
-	assert_output --regexp "error: rank 0 on 'local': out of memory: weights, gradients, optimizer state and activations need 374\\.3 GiB, but this host's memory limit is [0-9.]+ [MG]iB$"
+	assert_output --regexp "error: local: out of memory: a rank needs 374\\.3 GiB, but the host's memory limit is [0-9.]+ [MG]iB; use a smaller model"
 	[[ $output =~ limit\ is\ ([0-9.]+)\ ([MG])iB ]]
 	awk -v limit="${BASH_REMATCH[1]}" -v unit="${BASH_REMATCH[2]}" '/^MemTotal:/ {
 		exit !(limit > 0 && limit * (unit == "G" ? 1024 : 1) <= $2 / 1024 * 1.01) }' /proc/meminfo

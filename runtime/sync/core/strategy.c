@@ -29,6 +29,26 @@ struct sync_strategy sync_specialised(const struct part *strategy)
 	return copy;
 }
 
+struct sync_memory sync_memory(const struct part *strategy, const struct sync_sizes *sizes)
+{
+	struct sync_strategy own = sync_specialised(strategy);
+	struct sync_memory memory = { 0 };
+
+	if (own.memory)
+		memory = own.memory(strategy->params, sizes);
+	memory.arrays += own.copies;
+	if (sizes->ranks == 1)
+		return (struct sync_memory){ .arrays = memory.arrays };
+	if (own.replicated || own.chosen_by_plan)
+		return memory;
+	memory.arrays += 1; /* sync_mean */
+	if (own.follows && sizes->velocity)
+		memory.arrays += 2;
+	else if (!own.weighs && sizes->uneven)
+		memory.arrays += 1; /* the weights before a step */
+	return memory;
+}
+
 bool sync_wants_groups(const struct part *strategy)
 {
 	const struct sync_planning *planning = &PART_AS(strategy, struct sync_strategy)->planning;

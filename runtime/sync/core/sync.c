@@ -96,11 +96,6 @@ static void *communicate(void *arg)
 	return NULL;
 }
 
-void sync_follow(const struct sync_env *env)
-{
-	env->sync->velocity = velocity_new(env, !env->sync->pace);
-}
-
 void sync_overlapped(struct sync *sync, double seconds)
 {
 	pthread_mutex_lock(&sync->lock);
@@ -180,6 +175,8 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 		sync->pace = pace_new(env->net, env->world, &env->budget, sync->strategy->lockstep);
 	if (sync->strategy->init(sync->state, strategy->params, &own, err) < 0)
 		return -1;
+	if (sync->strategy->follows)
+		sync->velocity = velocity_new(&own, !sync->pace);
 	sync_weigh_steps(sync, &own);
 	if (start_thread(sync, err) < 0)
 		return -1;

@@ -139,6 +139,7 @@ struct sync_sizes {
 	size_t count, ranks, slots; /* parameters, ranks, and arrays of optimizer state */
 	bool lossy;		    /* some tensor is compressed */
 	bool velocity;		    /* sync_env.velocity is set */
+	bool uneven;		    /* the ranks have different numbers of samples */
 };
 
 /* Memory of the rank that needs most, in copies of the weights. */
@@ -204,6 +205,7 @@ struct sync_strategy {
 	bool changes_slots; /* it accesses sync_env.slots */
 	bool uses_head;	    /* it requires sync_env.head */
 	bool splits_model;  /* all ranks are members of one replica; a backend implements it */
+	bool follows;	    /* separate shards use quasi-global momentum; see velocity.h */
 	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
 	/* Arrays of the size of the weights that it always allocates, and optionally what depends
 	 * on the options and the run. */
@@ -261,6 +263,8 @@ struct sync_strategy {
 
 /* Returns the strategy with the hooks that its options call for. */
 struct sync_strategy sync_specialised(const struct part *strategy);
+/* Includes what `sync` allocates for the strategy, but not the residuals of the exchange. */
+struct sync_memory sync_memory(const struct part *strategy, const struct sync_sizes *sizes);
 bool sync_wants_groups(const struct part *strategy); /* see struct sync_planning */
 
 static inline bool sync_targets_updates(const struct sync_strategy *strategy)
@@ -304,9 +308,6 @@ void sync_wake(struct sync *sync);
 void sync_wake_at(struct sync *sync, double time);
 /* Adds the time of background communication to the step's comm_s. Call it from weights(). */
 void sync_overlapped(struct sync *sync, double seconds);
-/* Enables quasi-global momentum for ranks with separate shards (runtime/sync/core/velocity.h).
- * Strategies that average every step call it from init. */
-void sync_follow(const struct sync_env *env);
 /* Declares that gradients() does nothing on this rank. Call it from init. */
 void sync_skip_gradients(const struct sync_env *env);
 /* Makes a range of the state accessible until the next call or step. Call it on the training

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/links/links.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/gossip/overlay.h"
@@ -180,4 +181,39 @@ struct graph *topology_directed(const struct topology_params *params, const stru
 	for (size_t i = 0; i < *count; i++)
 		graphs[i] = varies ? graph_one_peer(env->world->count, i) : pushed(params, env);
 	return graphs;
+}
+
+static int most_ends(struct graph *graph)
+{
+	int most = 0, degree;
+
+	for (int v = 0; v < graph->count; v++) {
+		graph_ends(graph, v, &degree);
+		most = degree > most ? degree : most;
+	}
+	graph_release(graph);
+	return most;
+}
+
+int topology_most_neighbours(const struct topology_params *params, size_t ranks)
+{
+	struct sync_env env = { .world = &(struct group){ .count = (int)ranks } };
+	struct error ignored;
+	struct graph graph;
+
+	if (topology_undirected_wants_links(params) ||
+	    topology_undirected(&graph, params, &env, &ignored) < 0)
+		return (int)numbers_min(params->degree, ranks - 1);
+	return most_ends(&graph);
+}
+
+int topology_most_pushed(const struct topology_params *params, size_t ranks)
+{
+	struct sync_env env = { .world = &(struct group){ .count = (int)ranks } };
+	struct graph graph;
+
+	if (topology_directed_wants_links(params))
+		return (int)numbers_min(2, ranks - 1);
+	graph = pushed(params, &env);
+	return most_ends(&graph);
 }

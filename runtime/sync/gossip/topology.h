@@ -60,4 +60,9 @@ int topology_undirected(struct graph *graph, const struct topology_params *param
 struct graph *topology_directed(const struct topology_params *params, const struct sync_env *env,
 				size_t *count);
 
+/* Return the largest degree of a graph for TOPOLOGY_UNDIRECTED and TOPOLOGY_PUSHED, before
+ * training. It is an estimate if the graph depends on the links or the seed. */
+int topology_most_neighbours(const struct topology_params *params, size_t ranks);
+int topology_most_pushed(const struct topology_params *params, size_t ranks);
+
 #endif

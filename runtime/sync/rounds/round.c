@@ -87,6 +87,15 @@ void round_specialise(const void *params, struct sync_strategy *copy)
 	copy->report = service_report;
 }
 
+/* Compression adds a residual, and the difference of exchange_average. An aggregator's shard is at
+ * most the whole model. */
+struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes)
+{
+	if (round_aggregates(params))
+		return (struct sync_memory){ .arrays = 2, .messages = 1 };
+	return (struct sync_memory){ .arrays = 1 + sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
+}
+
 int round_init(struct round *round, const struct round_params *params, const struct sync_env *env,
 	       struct error *err)
 {

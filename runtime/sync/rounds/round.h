@@ -97,6 +97,7 @@ void round_advise(const void *params, const struct sync_conditions *conditions, 
 int round_check(const void *params, struct error *err);
 void round_aggregation(const void *params, struct aggregation_env *env);
 void round_specialise(const void *params, struct sync_strategy *copy);
+struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes);
 void round_report(void *state, struct drift *drift);
 size_t round_state(void *state, struct state_array *arrays);
 void round_release(void *state); /* fini */

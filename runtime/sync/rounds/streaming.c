@@ -381,12 +381,19 @@ bool streaming_is_wanted(const struct streaming_params *params)
 	return params->fragments > 1 || params->delay > 0 || params->islands != ISLANDS_NONE;
 }
 
+static struct sync_memory streaming_memory(const void *params, const struct sync_sizes *sizes)
+{
+	(void)params;
+	return (struct sync_memory){ .arrays = 3 + sizes->lossy };
+}
+
 void streaming_specialise(const void *params, struct sync_strategy *strategy)
 {
 	if (((const struct streaming_params *)params)->islands != ISLANDS_NONE)
 		strategy->gradients = streaming_gradients;
 	strategy->state_size = sizeof(struct stream);
 	strategy->borrows = true;
+	strategy->memory = streaming_memory;
 	strategy->average = streaming_begin;
 	strategy->weights = streaming_weights;
 	strategy->skips = streaming_skips;

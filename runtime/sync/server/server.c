@@ -129,6 +129,15 @@ struct server *server_new(const struct server_params *params, const struct serve
 	return server;
 }
 
+/* A holder has its shard, an update, a received update, and buffers for a push and a reply. */
+struct sync_memory server_memory(const void *params, const struct sync_sizes *sizes)
+{
+	double shard = server_shard(params, sizes), peers = (double)sizes->ranks - 1;
+
+	return (struct sync_memory){ .arrays = 3 + (3 + !sizes->lossy + (peers > 0)) * shard,
+				     .messages = (sizes->lossy ? 2 : 3) * peers * shard };
+}
+
 size_t server_holds(const struct server *server)
 {
 	return server->shard.count;

@@ -63,6 +63,16 @@ extern const struct sync_async server_async;
 
 struct server *server_new(const struct server_params *params, const struct server_rule *rule,
 			  const struct sync_env *env, struct error *err);
+/* These two require params that begin with a struct server_params. */
+struct sync_memory server_memory(const void *params, const struct sync_sizes *sizes);
+/* Returns a holder's fraction of the parameters. */
+static inline double server_shard(const void *params, const struct sync_sizes *sizes)
+{
+	size_t servers = ((const struct server_params *)params)->servers.count;
+
+	return 1 / (double)(servers ? servers : sizes->ranks);
+}
+
 size_t server_holds(const struct server *server); /* parameters in this rank's shard */
 void server_free(struct server *server);	  /* may be NULL */
 

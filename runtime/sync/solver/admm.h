@@ -55,6 +55,7 @@ void admm_release(void *admm);
 
 /* The two forms of admm_solve: L-BFGS, and dual coordinate ascent for the hinge loss. */
 enum { ADMM_PAIRS = 8, ADMM_WORK = 2 * ADMM_PAIRS + 4 }; /* L-BFGS history; vectors in `work` */
+enum { ADMM_COPIES = ADMM_WORK + 4 }; /* see sync_strategy.copies; without `vectors` */
 void admm_solve_smooth(struct admm *admm, float *x);
 void admm_solve_hinge(struct admm *admm, size_t step, float *x);
 
