@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
 #include "lib/provision/provision_program.h"
@@ -271,12 +272,16 @@ static int check_gpus(const struct host *host, const struct provision_files *fil
 /* Lowers *limit if the line is `key` followed by a number of `unit` bytes. */
 static void read_limit(uint64_t *limit, const char *line, const char *key, uint64_t unit)
 {
-	uint64_t bytes = 0;
+	struct error ignored; /* "max", "unlimited" */
+	uint64_t units;
+	char *number;
 
-	if (strncmp(line, key, strlen(key)) == 0)
-		bytes = strtoull(line + strlen(key), NULL, 10) * unit;
-	if (bytes && (*limit == 0 || bytes < *limit))
-		*limit = bytes;
+	if (strncmp(line, key, strlen(key)) != 0)
+		return;
+	number = xstrndup(line + strlen(key), strcspn(line + strlen(key), " "));
+	if (units_count(&units, number, &ignored) == 0 && (*limit == 0 || units < *limit / unit))
+		*limit = units * unit;
+	free(number);
 }
 
 static int provision_read_reply(struct host_session *session, const struct provision_files *files,

@@ -12,7 +12,7 @@
 #include "runtime/job/share_rule.h"
 #include "runtime/model/stage.h"
 
-static const double PROCESS_BYTES = 22 << 20; /* including the queue of a checkpoint */
+static const double PROCESS_BYTES = 26 << 20; /* including the queue of a checkpoint */
 
 static size_t count_replicas(const struct memory_env *env)
 {

@@ -260,12 +260,12 @@ static void agp_advise(const void *params, const struct sync_conditions *conditi
 
 static const struct sync_async async = { .may_step = may_step, .settle = agp_settle };
 
-/* A message leaves for each out-neighbour while one arrives from each in-neighbour. */
+/* Messages of two steps leave for each out-neighbour while one arrives from each in-neighbour. */
 static struct sync_memory agp_memory(const void *params, const struct sync_sizes *sizes)
 {
 	const struct params *given = params;
 
-	return (struct sync_memory){ .messages = 2.0 * topology_most_pushed(&given->graph,
+	return (struct sync_memory){ .messages = 3.0 * topology_most_pushed(&given->graph,
 									    sizes->ranks) };
 }
 

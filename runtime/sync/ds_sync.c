@@ -293,7 +293,7 @@ static struct sync_memory ds_sync_memory(const void *params, const struct sync_s
 	size_t phases = given->schedule.radix.count, arrays = given->variant == OVERLAP;
 
 	if (phases == 0)
-		phases = sizes->ranks > 2 ? 2 : 1;
+		phases = sizes->ranks > 3 ? 2 : 1;
 	if (given->momentum && sizes->slots)
 		arrays = 1 + sizes->slots;
 	if (sizes->lossy)

@@ -105,8 +105,10 @@ static void dsgd_aau_fini(void *memory)
 static struct sync_memory dsgd_aau_memory(const void *params, const struct sync_sizes *sizes)
 {
 	const struct params *given = params;
+	int degree = topology_most_neighbours(&given->graph, sizes->ranks);
 
-	return group_average_memory((size_t)topology_most_neighbours(&given->graph, sizes->ranks));
+	/* Most averages are between two ranks. */
+	return (struct sync_memory){ .arrays = 1 + degree, .messages = 1 + 0.75 * degree };
 }
 
 const struct sync_strategy sync_dsgd_aau = {

@@ -58,8 +58,9 @@ static void prague_fini(void *memory)
 static struct sync_memory prague_memory(const void *params, const struct sync_sizes *sizes)
 {
 	const struct params *given = params;
+	double partners = (double)numbers_min(given->group, sizes->ranks) - 1;
 
-	return group_average_memory(numbers_min(given->group, sizes->ranks) - 1);
+	return (struct sync_memory){ .arrays = 1 + partners, .messages = 2 * partners };
 }
 
 const struct sync_strategy sync_prague = {

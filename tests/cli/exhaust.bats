@@ -162,3 +162,23 @@ load ../support/cgroup
 	assert_failure 3
 	assert_output --regexp "error: rank [01] on 'local' was killed by SIGKILL \(9\); probably out of memory: .* limit is 60\.0 MiB"
 }
+
+@test "a refusal names only the settings that make the model fit" {
+	seq 1000 >text.txt
+	cat >gpt.yaml <<-END
+		data: {format: text, train: text.txt, context: 4}
+		model: {preset: gpt, layers: 8, width: 512, heads: 8}
+		train: {steps: 1, batch: 4, optimizer: adamw}
+	END
+	limited() { bash -c 'ulimit -d 350000 && exec ./dstrain "$@" gpt.yaml --hosts local:4' - "$@"; }
+	run limited check -q
+	assert_failure 2
+	assert_output --regexp "a rank needs 41[0-9.]+ MiB, but .*ulimit.* is 341.8 MiB; it would fit with parallel.shard=optimizer, or parallel.stages=2$"
+	limited check -q --set parallel.shard=optimizer
+	run limited check -q --set model.width=64 --set data.context=256 --set data.stride=1 --set train.batch=1024
+	assert_output --regexp "it would fit with train.micro_batch=[0-9]+"
+	refute_output --partial parallel.shard
+	run limited run --run-dir run
+	assert_failure 1
+	assert_output --partial "out of memory: a rank needs"
+}

@@ -388,12 +388,6 @@ void group_average_report(void *state, struct drift *drift)
 	pthread_mutex_unlock(&average->lock);
 }
 
-struct sync_memory group_average_memory(size_t partners)
-{
-	return (struct sync_memory){ .arrays = 1 + (double)partners,
-				     .messages = 2 * (double)partners };
-}
-
 struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
 					void *search, int partners)
 {

@@ -51,7 +51,6 @@ struct group_rule {
 /* Borrows all arguments. No rank mixes with more than `partners` others at once. */
 struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
 					void *search, int partners);
-struct sync_memory group_average_memory(size_t partners);
 void group_average_free(struct group_average *average); /* may be NULL */
 
 /* Callbacks for strategies whose state begins with a pointer to their group_average. */
