@@ -1,8 +1,8 @@
 """Planned and equal cuts on four lab hosts, one of which computes at half speed. Needs root.
 
 The hosts share this machine's CPUs, so a cgroup limits each to a fixed part of one core: 40 %, and
-20 % for the slow host. Together they need 1.4 idle cores. dstrain is not told their speeds; it measures
-them, as it does on real hosts. Polling is turned off, because it would use up a host's quota.
+20 % for the slow host. Together they need 1.4 idle cores. dstrain is not told their speeds; it
+measures them, as on real hosts. Polling is turned off, because it would use up a host's quota.
 
 Equal cuts are tried with the slow host at each place in the ring, and their best result counts.
 """
@@ -24,7 +24,8 @@ from pathlib import Path
 import testbed
 from markdown_table import head, row
 
-DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", Path(__file__).resolve().parents[2] / "dstrain"))
+ROOT = Path(__file__).resolve().parents[2]
+DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", ROOT / "dstrain"))
 SPEEDS = (1, 1, 0.5, 1)
 SLOW, BLOCKS, MICRO_BATCHES, PERIOD_US = 2, 28, 32, 20_000
 
@@ -110,7 +111,8 @@ def main() -> None:
     parser.add_argument("--share", type=float, default=0.4,
                         help="part of a core for each fast host (default: 0.4)")
     args = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="parallel-") as scratch, contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack:
+        scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="parallel-"))
         os.chdir(scratch)
         os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
         write_inputs(args.steps)
