@@ -26,13 +26,14 @@ void job_subnet_init(struct job_subnet *out, const struct job *job, struct subne
 	out->job.layers = (struct layer_list){ 0 };
 }
 
-/* Adds the shard with its optimizer state, and the messages in which one array moves. */
+/* Adds the shard with its optimizer state, and the messages of one array: those that are sent,
+ * those that are received, and the next ones, which may arrive early. */
 static void add_shard(struct job_memory *memory, const struct job *job, const struct model *shard,
 		      size_t members)
 {
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 	double block = (double)model_count(shard) * sizeof(float), slots = 0;
-	double messages = 2 * memory->weights * (double)(members - 1) / (double)members;
+	double messages = 3 * memory->weights * (double)(members - 1) / (double)members;
 	double arena = (double)model_arena_bytes(shard);
 
 	for (size_t i = 0; i < OPTIM_SLOTS && optimizer->slot_names[i]; i++)
