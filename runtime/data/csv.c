@@ -486,8 +486,6 @@ int csv_join(void *params, struct table_join *join, struct error *err)
 		csv->task = TASK_REGRESS;
 		csv->classes = 0;
 	}
-	if (csv->paths[DATA_TEST].count)
-		csv->test_share = 0;
 	return 0;
 }
 

@@ -165,7 +165,29 @@ int census_join(struct table_join *join, struct job *job, const struct json *mat
 int census_redact_join(const struct table_join *join, const struct json *files, const char *known,
 		       struct error *err)
 {
-	return join->discreet ? -1 : census_redact(files, known, err);
+	const char *named = strstr(err->text, ": column '"), *details;
+	char column[128];
+	struct error redacted;
+	size_t line;
+	/* The header is confirmed, and its names are disclosed anyway. */
+	bool has_column =
+		join->absent && named &&
+		sscanf(strchr(err->text, ':'), ":%zu: column '%127[^']", &line, column) == 2;
+
+	if (join->discreet)
+		return -1;
+	census_redact(files, known, err);
+	redacted = *err;
+	details = strstr(redacted.text, DETAILS);
+	if (!details || !(join->key || join->absent))
+		return -1;
+	if (has_column)
+		return error_set(err,
+				 "%.*scolumn '%s' has an invalid value; correct it, or add the "
+				 "column to data.categorical or data.omit",
+				 (int)(details - redacted.text), redacted.text, column);
+	return error_set(err, "%.*s" CENSUS_OWN_COLUMNS, (int)(details - redacted.text),
+			 redacted.text);
 }
 
 static struct json *census_split(const struct dataset *data, size_t least, size_t least_of_class)

@@ -96,6 +96,8 @@ static struct sparse_row features(const struct vertical *v, size_t i)
 	const struct sparse_rows *rows = &data->sparse;
 	size_t sample = v->samples[i];
 
+	if (v->split.local == 0)
+		return (struct sparse_row){ 0 };
 	if (!rows->start)
 		return (struct sparse_row){ v->dense, dataset_floats(data, sample),
 					    v->split.local };

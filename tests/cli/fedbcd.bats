@@ -34,10 +34,10 @@ sites() { # [DATA KEYS]
 
 regression='label: price, task: regress, omit: [note, sick, city, plan]'
 
-assert_centralised() { # [FLAGS]
-	train -q --set sync.local_steps=1 "$@"
+assert_centralised() {
+	train -q --set sync.local_steps=1
 	(cd all && ../dstrain run ../recipe.yaml -q --run-dir ../joined --hosts local:1 \
-		--set data.where=here --set sync=bsp "$@")
+		--set data.where=here --set sync=bsp)
 	vertical same run joined
 	rm -r run joined
 }
@@ -53,7 +53,8 @@ refused() { # MESSAGE [FLAGS]
 @test "one local step equals training on the joined table" {
 	sites
 	assert_centralised
-	sites "test_share: 0.2, $regression"
+	# Host b contributes only the labels.
+	sites "test_share: 0.2, ${regression/note/note, dose}"
 	sed -i 's/^model:.*/model: {layers: [linear]}/' recipe.yaml
 	assert_centralised
 }
@@ -118,6 +119,7 @@ refused() { # MESSAGE [FLAGS]
 	sites
 	refused "no host has the column of data.label" --set data.label=health
 	refused "no host has a column named 'town'" --set 'data.categorical=[city,plan,town]'
+	refused "column 'note' has an invalid value" --set 'data.omit=[price]'
 	refused "has no column 'key'; check data.id" --set data.id=key
 	sed -i '1s/x2/sick/' c/*.csv
 	refused "hosts 'b' and 'c' both have the column of data.label"

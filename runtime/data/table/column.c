@@ -206,7 +206,8 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 			column->slot = frame->words++;
 	}
 	free(chosen);
-	if (status == 0 && frame->numbers + frame->words == 0)
+	if (status == 0 && frame->numbers + frame->words == 0 &&
+	    (!params->join || frame->columns[label].groups))
 		return error_set(err,
 				 "'%s' has no features: every column except the label is omitted",
 				 frame->path);

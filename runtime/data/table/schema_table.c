@@ -134,13 +134,14 @@ static void add_texts(struct schema_table *table, const struct json *schema,
 }
 
 /* Two columns of one name and with a common word would be one. */
-static int check_words(const struct schema_table *table, struct error *err)
+/* In a join, a table may contribute only the labels. */
+static int check_words(const struct schema_table *table, bool joins, struct error *err)
 {
 	size_t inputs = table->numbers + table->code.texts.count;
 
 	for (size_t i = 0; i < table->words; i++)
 		inputs += table->code.categories[i].count;
-	if (inputs != table->code.columns || inputs == 0)
+	if (inputs != table->code.columns || (inputs == 0 && !joins))
 		return error_set(err, "the model file's description of the input data is corrupt "
 				      "or has duplicate column names");
 	return 0;
@@ -207,7 +208,7 @@ int schema_table_read(struct schema_table *out, const struct json *schema,
 	out->rules.legacy = params->version < 4;
 	if (numeral_set_na(&out->rules, out->na_values.values, out->na_values.count, err) < 0)
 		return -1;
-	return check_words(out, err);
+	return check_words(out, params->join, err);
 }
 
 void schema_table_release(struct schema_table *table)

@@ -7,9 +7,13 @@ from claims.experiment import Outcome, Runs, claim, dataset
 
 ROWS, FEATURES, HOSTS = 6000, 123, 3
 ROUNDS = 80
-BATCH = 1200  # an epoch of training rows is four rounds
+BATCH = 1200  # an epoch of training rows is four rounds, and is followed by an evaluation
 TARGET = 0.35  # test loss
-RATES = {1: (1, 1.4, 2, 2.8), 5: (0.5, 0.7, 1, 1.4)}
+RATES = {
+    "sync.local_steps=1": (1.4, 2, 2.8),
+    "sync.local_steps=5": (0.7, 1, 1.4),
+    "sync.local_steps=5 sync.stale_gradient=fixed": (0.28, 0.4, 0.56),
+}
 
 
 def split_columns(scratch: Path) -> dict[str, dict[str, object]]:
@@ -46,15 +50,15 @@ def fedbcd(runs: Runs) -> Outcome:
         "sync": {"strategy": "fedbcd"},
     }
 
-    def rounds(steps: int, rate: float) -> float:
-        settings = f"sync.local_steps={steps} train.optimizer.lr={rate}"
+    def rounds(method: str, rate: float) -> float:
+        settings = f"{method} train.optimizer.lr={rate}"
         run = runs.train(recipe, f"data.id=id data.label=label data.standardise=no {settings}")
         reached = [row["step"] for row in run.records("eval") if row["loss"] <= TARGET]
         return min(reached, default=math.inf)
 
-    one, five = (min((rounds(steps, rate), rate) for rate in RATES[steps]) for steps in RATES)
+    one, five, fixed = (min(rounds(method, rate) for rate in RATES[method]) for method in RATES)
     text = (
-        f"a9a, logistic regression on 3 hosts, best of 4 learning rates: test loss {TARGET} after "
-        f"{five[0]} rounds (rate {five[1]}), compared with {one[0]} (rate {one[1]})"
+        f"a9a on 3 hosts, best of 3 learning rates each: test loss {TARGET} after {five} rounds "
+        f"({fixed} with `stale_gradient: fixed`), compared with {one}"
     )
-    return text, five[0] <= one[0] / 2 < math.inf
+    return text, five <= one / 2 < math.inf
