@@ -16,6 +16,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -26,19 +27,30 @@ HERE = Path(__file__).resolve().parent
 DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
 MODEL, MICRO_BATCHES, CONTEXT = "distilbert/distilgpt2", 16, 128
 WORDS = "the a river hill town road runs crosses reaches leaves old wide slowly and then , ."
-# The head costs about as much as the six blocks.
-STAGES = ("--set", "parallel.stages=2", "--set", "parallel.blocks=[0, 6]")
+STAGES = ("--set", "parallel.stages=2")
 OURS = "two stages"
 
 Case = Callable[[], list[float]]  # returns the seconds of each step
 
 
-def train(*flags: str, prefix: Sequence[str] = ()) -> list[float]:
-    subprocess.run([*prefix, DSTRAIN, "run", "recipe.yaml", "--run-dir", "run", "-q", *flags],
-                   check=True, stdout=subprocess.DEVNULL)
-    records = map(json.loads, Path("run/metrics.jsonl").read_text().splitlines())
+def step_seconds() -> list[float]:
+    path = Path("run/metrics.jsonl")
+    lines = path.read_text().split("\n")[:-1] if path.exists() else []
+    return [record["step_s"] for record in map(json.loads, lines) if record["kind"] == "step"]
+
+
+def train(steps: int, *flags: str, prefix: Sequence[str] = ()) -> list[float]:
+    """Ends the run before its checkpoint, which would occupy the link for minutes."""
+    with subprocess.Popen([*prefix, DSTRAIN, "run", "recipe.yaml", "--run-dir", "run", "-q",
+                           *flags], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+        while len(seconds := step_seconds()) < steps and process.poll() is None:
+            time.sleep(0.2)
+        subprocess.run([*prefix, DSTRAIN, "stop", "run", "--now"], capture_output=True)
+        errors = process.communicate()[1]
+    if len(seconds) < steps:
+        sys.exit(errors.decode())
     shutil.rmtree("run")
-    return [record["step_s"] for record in records if record["kind"] == "step"]
+    return seconds[:steps]
 
 
 def train_peer(bed: testbed.Testbed, args: argparse.Namespace, tied: bool) -> list[float]:
@@ -64,15 +76,14 @@ def compare(cases: dict[str, Case], rounds: int) -> None:
             f"{statistics.median(ratios):.2f}", f"{min(ratios):.2f} to {max(ratios):.2f}")
 
 
-def our_cases(*hosts: str, prefix: Sequence[str] = ()) -> dict[str, Case]:
+def our_cases(steps: int, *hosts: str, prefix: Sequence[str] = ()) -> dict[str, Case]:
+    on_hosts = functools.partial(train, steps, *hosts, prefix=prefix)
     return {
-        OURS: functools.partial(train, *hosts, *STAGES, prefix=prefix),
+        OURS: functools.partial(on_hosts, *STAGES),
         "two stages, `wire: bf16`": functools.partial(
-            train, *hosts, *STAGES, "--set", "parallel.wire=bf16", prefix=prefix),
-        "two stages, planned cut": functools.partial(
-            train, *hosts, "--set", "parallel.stages=2", prefix=prefix),
-        "one rank": functools.partial(train, "--hosts", "local:1"),
-        "two ranks, `bsp`": functools.partial(train, *hosts, prefix=prefix),
+            on_hosts, *STAGES, "--set", "parallel.wire=bf16"),
+        "one rank": functools.partial(train, steps, "--hosts", "local:1"),
+        "two ranks, `bsp`": on_hosts,
     }
 
 
@@ -80,7 +91,7 @@ def compare_in_lab(args: argparse.Namespace) -> None:
     with testbed.up(Path("link.yaml").resolve()) as bed:
         os.environ["DSTRAIN_SSH_CONFIG"] = bed.ssh_config
         compare({
-            **our_cases("--hosts", bed.hosts_file, prefix=bed.on_client),
+            **our_cases(args.steps, "--hosts", bed.hosts_file, prefix=bed.on_client),
             "PyTorch, two stages": functools.partial(train_peer, bed, args, True),
             "PyTorch, two stages, untied head": functools.partial(train_peer, bed, args, False),
         }, args.rounds)
@@ -93,7 +104,7 @@ def write_inputs(folder: str, steps: int) -> None:
     Path("recipe.yaml").write_text(json.dumps({
         "model": {"pretrained": folder},
         "data": {"format": "text", "train": "text.txt", "context": CONTEXT},
-        "train": {"steps": steps, "batch": MICRO_BATCHES, "micro_batch": 1, "threads": 1,
+        "train": {"epochs": 100, "batch": MICRO_BATCHES, "micro_batch": 1, "threads": 1,
                   "device": "cpu", "optimizer": {"name": "adamw", "lr": 1e-5}},
         "checkpoint": {"every": 0},
     }))
@@ -116,4 +127,4 @@ def main() -> None:
         if args.lab:
             compare_in_lab(args)
         else:
-            compare(our_cases("--emulate", "link.yaml"), args.rounds)
+            compare(our_cases(args.steps, "--emulate", "link.yaml"), args.rounds)
