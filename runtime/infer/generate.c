@@ -10,6 +10,8 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "runtime/data/chat.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/text/chat_template.h"
@@ -59,6 +61,18 @@ static int generate_load(struct writer *w, const struct job *job, struct error *
 	return 0;
 }
 
+/* With fewer position embeddings than the file has, the weights cannot be mapped. Copying them
+ * takes twice their size for a moment. */
+static bool has_room_for_copy(const char *path)
+{
+	struct limit_memory memory = limit_memory();
+	struct error ignored;
+	uint64_t bytes;
+
+	return file_size(&bytes, path, &ignored) < 0 ||
+	       (bytes < memory.available_bytes / 4 && bytes < memory.process_available_bytes / 4);
+}
+
 /* `tokens`: number of tokens to generate. */
 static int generate_build(struct writer *w, const struct job *job, const char *path, size_t tokens,
 			  struct error *err)
@@ -66,7 +80,9 @@ static int generate_build(struct writer *w, const struct job *job, const char *p
 	struct dataset *data = &w->frozen.train;
 	size_t needed = w->prompt_count + tokens;
 
-	if ((job->model_params.pretrained || weights_shorten(&job->model)) && needed < data->labels)
+	if ((job->model_params.pretrained ||
+	     (weights_shorten(&job->model) && has_room_for_copy(path))) &&
+	    needed < data->labels)
 		data->labels = data->shape.dim[0] = needed; /* less to compute for each token */
 	w->seen = data->labels;
 	w->x = xcalloc(w->seen, sizeof(float));
