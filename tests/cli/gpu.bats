@@ -55,7 +55,7 @@ each_trains() { # KEY [ENTRY...]: those whose result depends on the speed of ran
 	local key=$1 entry flags number=0 own got
 
 	while read -r entry; do
-		[ "$entry" != ist ] || continue # for CPUs only
+		[[ $entry != @(fedbcd|ist) ]] || continue # for CPUs only
 		number=$((number + 1))
 		flags=(--hosts "local:$((number % 2 * 2 + 2))" --set train.steps=12 --set train.optimizer.lr=0.02
 			--set data.test_samples=200 --set "$key=$entry")
