@@ -175,6 +175,7 @@ const struct sync_strategy sync_auq_admm = {
 	.replicated = true,
 	.own_samples = true,
 	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS,
+	.memory = admm_memory,
 	.solver = &solver,
 	.init = auq_init,
 	.state = admm_state,

@@ -360,6 +360,7 @@ const struct sync_strategy sync_gadmm = {
 	.own_samples = true,
 	.weighs = true,
 	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS + 4,
+	.memory = admm_memory,
 	.planning = { .advise = gadmm_advise,
 		      .check = gadmm_check,
 		      .wants_links = gadmm_wants_links },

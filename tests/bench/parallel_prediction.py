@@ -76,7 +76,8 @@ def worker_peak(parent: int) -> int:
     peaks = [0]
     try:
         for child in Path(f"/proc/{parent}/task/{parent}/children").read_text().split():
-            peaks += map(int, re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{child}/status").read_text()))
+            status = Path(f"/proc/{child}/status").read_text()
+            peaks += map(int, re.findall(r"VmHWM:\s*(\d+)", status))
     except OSError:
         pass
     return max(peaks) * 1024

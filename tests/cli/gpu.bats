@@ -185,3 +185,11 @@ for entry in json.load(sys.stdin)[sys.argv[1]]:
 	assert_equal "$status" 3
 	grep -q "rank 1 on 'local' was killed by SIGKILL" said
 }
+
+@test "a sharded optimizer on GPUs gives the weights and the state of bsp" {
+	for shard in none optimizer; do
+		with 3 train -q --run-dir "$shard" --hosts local:3 --set train.steps=4 --set train.device=cuda \
+			--set train.clip=0.1 --set "parallel.shard=$shard"
+	done
+	assert_equal "$(digests optimizer)" "$(digests none)"
+}

@@ -145,7 +145,7 @@ struct sync_sizes {
 /* Memory of the rank that needs most, in copies of the weights. */
 struct sync_memory {
 	double arrays;	 /* allocated until fini */
-	double messages; /* in flight at the peak */
+	double messages; /* in flight at the peak, and anything else that a run may not need */
 };
 
 /* Callbacks that run before training, on the strategy's options alone. All are optional. */

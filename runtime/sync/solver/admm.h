@@ -55,7 +55,15 @@ void admm_release(void *admm);
 
 /* The two forms of admm_solve: L-BFGS, and dual coordinate ascent for the hinge loss. */
 enum { ADMM_PAIRS = 8, ADMM_WORK = 2 * ADMM_PAIRS + 4 }; /* L-BFGS history; vectors in `work` */
-enum { ADMM_COPIES = ADMM_WORK + 4 }; /* see sync_strategy.copies; without `vectors` */
+enum { ADMM_COPIES = ADMM_WORK - 2 * ADMM_PAIRS + 4 };	 /* without `vectors` and the history */
+
+/* The history becomes resident only as far as the local solver needs it. */
+static inline struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes)
+{
+	(void)params;
+	(void)sizes;
+	return (struct sync_memory){ .messages = 2 * ADMM_PAIRS };
+}
 void admm_solve_smooth(struct admm *admm, float *x);
 void admm_solve_hinge(struct admm *admm, size_t step, float *x);
 

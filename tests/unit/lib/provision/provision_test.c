@@ -6,6 +6,7 @@
 #include "lib/base/json.h"
 #include "lib/provision/upload_agent.h"
 #include "lib/provision/upload_feed.h"
+#include "lib/system/limit.h"
 #include "lib/system/stop.h"
 
 /* The shell takes none of the command's input, and leaves its environment as it was. */
@@ -291,6 +292,39 @@ static void a_signal_ends_an_upload(void **state)
 	host_release(&host);
 }
 
+static int refuse(void *arg, const struct host_sessions *sessions, struct error *err)
+{
+	*(uint64_t *)arg = sessions->entries[0].memory_bytes;
+	return error_set(err, "too small");
+}
+
+static void a_refused_host_tells_its_memory_and_receives_nothing(void **state)
+{
+	struct host host = make_host("h", server_port);
+	struct host_sessions got = { .admits = true };
+	struct provision_files files = { 0 };
+	struct error err;
+	uint64_t bytes = 0;
+	int status = 0;
+	char name[] = "refused", *paths[] = { name };
+
+	(void)state;
+	shell("echo never sent >refused");
+	assert_int_equal(provision_collect(&files, paths, 1, true, &err), 0);
+	files.admit = refuse;
+	files.admit_arg = &bytes;
+	assert_int_equal(host_sessions_open(&got, &(struct hosts){ .entries = &host, .count = 1 },
+					    &files, 1, &status, &err),
+			 1);
+	assert_string_equal(err.text, "too small");
+	assert_int_equal(bytes, limit_memory().bytes);
+	assert_true(got.refused && got.entries[0].lacks_data);
+	assert_int_equal(got.entries[0].sent, 0);
+	host_sessions_release(&got);
+	provision_files_release(&files);
+	host_release(&host);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -300,6 +334,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_file_that_changes_before_its_upload_is_refused),
 		cmocka_unit_test(a_file_arrives_in_order_over_several_channels),
 		cmocka_unit_test(a_signal_ends_an_upload),
+		cmocka_unit_test(a_refused_host_tells_its_memory_and_receives_nothing),
 	};
 
 	play_agent(argc, argv);
