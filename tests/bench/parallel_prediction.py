@@ -63,8 +63,8 @@ def cases() -> list[Case]:
     ]
     return [
         *((recipe, ranks, settings) for recipe, settings in methods for ranks in (2, 3)),
-        (GPT, 2, "train.checkpoint_every=2"),
-        (GPT, 2, "sync.strategy=diloco sync.period=2 train.checkpoint_every=2"),
+        (GPT, 2, "checkpoint.every=2"),
+        (GPT, 2, "sync.strategy=diloco sync.period=2 checkpoint.every=2"),
         (GPT, 4, "parallel.stages=4"),
         (GPT, 4, "parallel.shard=optimizer"),
         (GPT, 2, "parallel.tensor=2"),
@@ -103,7 +103,7 @@ def compare(recipe: str, ranks: int, settings: str) -> None:
              *(word for setting in settings.split() for word in ("--set", setting))]
     model = json.loads(subprocess.check_output([DSTRAIN, "check", *flags, "--json"]))["model"]
     predicted = model["memory"]["all"]
-    if "checkpoint_every" in settings:
+    if "checkpoint.every" in settings:
         predicted += model["memory"]["checkpoint"]
     measured = measure(flags)
     row(f"`{settings}`", str(ranks), f"{predicted / model['parameters']:.1f}",

@@ -333,8 +333,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_host_that_cannot_be_provisioned_says_why),
 		cmocka_unit_test(a_file_that_changes_before_its_upload_is_refused),
 		cmocka_unit_test(a_file_arrives_in_order_over_several_channels),
-		cmocka_unit_test(a_signal_ends_an_upload),
 		cmocka_unit_test(a_refused_host_tells_its_memory_and_receives_nothing),
+		cmocka_unit_test(a_signal_ends_an_upload),
 	};
 
 	play_agent(argc, argv);
