@@ -92,9 +92,9 @@ static void add_strategy(struct job_memory *memory, const struct job *job,
 	if (env->elastic && sizes.ranks > 1 && !strategy->replicated)
 		memory->elastic = block;
 	/* Rank 0 saves the common state, and ranks that differ save their own as well. */
-	memory->checkpoint = (memory->weights + memory->slots) *
-				     (strategy->replicated || job_adapts(job) ? 1 : 2) +
-			     copies.arrays * block;
+	memory->checkpoint = memory->weights + memory->slots + copies.arrays * block;
+	if (!strategy->replicated && !job_adapts(job)) /* the arrays include the mean */
+		memory->checkpoint += memory->slots + (sizes.ranks == 1 ? block : 0);
 }
 
 struct job_memory job_memory(const struct job *job, const struct model *model,
