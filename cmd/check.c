@@ -7,9 +7,12 @@
 #include "cmd/chat_preview.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/layers.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/job_mesh.h"
+#include "cmd/train/train.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -159,10 +162,23 @@ static void print_gpus(const struct job *job)
 		       reason.text);
 }
 
-static void check_print_text(const struct job_load *load, const struct model *model, size_t ranks,
+static void check_print_layout(const struct train *train)
+{
+	char *layout = train_layout_describe(train);
+
+	if (layout)
+		printf("layout: %s%s\n", layout,
+		       train->plan.source == TRAIN_LINKS_PROBE
+			       ? "; a run measures the hosts, and may choose another"
+			       : "");
+	free(layout);
+}
+
+static void check_print_text(const struct train *train, const struct model *model, size_t ranks,
 			     size_t hosts, const struct chats *chats,
 			     const struct check_flags *flags)
 {
+	const struct job_load *load = train->load;
 	struct buf out = { 0 };
 
 	if (flags->print) {
@@ -172,6 +188,7 @@ static void check_print_text(const struct job_load *load, const struct model *mo
 	} else if (!flags->common.quiet) {
 		if (model)
 			layers_print(load, model, ranks);
+		check_print_layout(train);
 		print_gpus(&load->job);
 		if (job_data_on_hosts(&load->job))
 			printf("data.where: hosts: the files and the model's shapes are checked "
@@ -273,24 +290,40 @@ static struct model *check_model(struct job_load *load, size_t ranks, struct cha
 	return model;
 }
 
-/* Still shows the figures of a model that does not fit. */
-static void check_memory(struct job_load *load, const struct model *model,
-			 const struct hosts *hosts, const struct check_flags *flags)
+/* Plans as `run --dry-run` does. Hosts that have not been measured count as equal. */
+static int check_layout(struct train *train, struct error *err)
 {
-	struct error err;
+	if (train_hosts(train, train->load->job.params.hosts, err) < 0 ||
+	    train_plan_prepare(train, err) < 0)
+		return -1;
+	return train_layout_choose(train, err);
+}
 
-	if (hosts->count == 0 || train_memory_check(load, hosts, &err) == 0)
-		return;
+/* Still shows the figures of a model that does not fit. Returns the number of ranks in use. */
+static size_t check_memory(struct train *train, const struct model *model,
+			   const struct hosts *hosts, const struct check_flags *flags)
+{
+	struct job_load *load = train->load;
+	struct error err;
+	int status = job_mesh_is_wanted(load) ? check_layout(train, &err) : 0;
+
+	if (train->layout.record)
+		hosts = &train->hosts;
+	if (status == 0 && train_memory_check(load, hosts, &err) == 0)
+		return hosts_slots(hosts);
 	problems_add(&load->problems, settings_find(&load->resolved, "hosts")->value_location, "%s",
 		     err.text);
 	if (!flags->common.json && !flags->common.quiet && !flags->print)
 		layers_print(load, model, hosts_slots(hosts));
+	return hosts_slots(hosts);
 }
 
 static int check_main(const struct flags *common)
 {
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
 	struct job_load load = { .allocated = true };
+	struct train_flags train_flags = { .common = *common, .job = flags->job, .dry_run = true };
+	struct train train = { .flags = &train_flags, .load = &load };
 	struct model *model = NULL;
 	struct chats chats = { 0 };
 	struct hosts hosts = { 0 };
@@ -304,8 +337,8 @@ static int check_main(const struct flags *common)
 		job_load_has_model(&load, ranks);
 	else if (load.problems.count == 0 && load.job.data.entry)
 		model = check_model(&load, ranks, &chats);
-	if (model && load.problems.count == 0)
-		check_memory(&load, model, &hosts, flags);
+	if (model && load.problems.count == 0 && hosts.count > 0)
+		ranks = check_memory(&train, model, &hosts, flags);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	if (status == EXIT_DONE)
 		job_load_advise(&load, ranks);
@@ -313,7 +346,8 @@ static int check_main(const struct flags *common)
 	if (flags->common.json)
 		check_print_json(&load, model, ranks, &chats);
 	else if (status == EXIT_DONE)
-		check_print_text(&load, model, ranks, hosts.count, &chats, flags);
+		check_print_text(&train, model, ranks, hosts.count, &chats, flags);
+	train_release(&train);
 	hosts_release(&hosts);
 	json_free(chats.report);
 	buf_release(&chats.text);

@@ -18,7 +18,7 @@
 enum { TEXT = 32 };
 enum { SHORT_TABLE = 40 }; /* rows; a longer table shows repeated blocks only once */
 
-/* Returns the memory of the rank that needs most. Stages that are not planned yet are equal. */
+/* Returns the memory of the rank that needs most. */
 static struct job_memory largest_rank(const struct job_load *load, const struct model *model,
 				      size_t ranks)
 {
@@ -176,7 +176,8 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 {
 	const struct job *job = &load->job;
 	struct job_memory memory = largest_rank(load, model, ranks);
-	size_t samples = job_rank_batch(job, ranks), part = job_part_batch(job, samples);
+	size_t samples = job_rank_batch(job, job_sync_world(job, ranks)),
+	       part = job_part_batch(job, samples);
 	char text[TEXT], parts[2 * TEXT] = "";
 
 	layers_print_table(model);
@@ -243,8 +244,9 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 	json_add_count(json, "parameters", model_count(model));
 	json_add_count(json, "step_flops",
 		       (uint64_t)(model_flops(model) * (double)job->params.batch));
-	json_add_count(json, "rank_batch", job_rank_batch(job, ranks));
-	json_add_count(json, "micro_batch", job_part_batch(job, job_rank_batch(job, ranks)));
+	json_add_count(json, "rank_batch", job_rank_batch(job, job_sync_world(job, ranks)));
+	json_add_count(json, "micro_batch",
+		       job_part_batch(job, job_rank_batch(job, job_sync_world(job, ranks))));
 	json_add(json, "memory", memory_json(&memory));
 	json_add_count(json, "sample_bytes", (uint64_t)load->sample_bytes);
 	if (job->model_params.lora_rank)

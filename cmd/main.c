@@ -8,6 +8,7 @@
 #include "cmd/commands.h"
 #include "cmd/help.h"
 #include "lib/base/json.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
@@ -126,6 +127,7 @@ int main(int argc, char **argv)
 {
 	int status;
 
+	limit_reservations();
 	hold_streams();
 	terminal_protect();
 	json_start();

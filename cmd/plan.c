@@ -14,6 +14,7 @@
 #include "cmd/plan_stages.h"
 #include "cmd/train/job_aggregation.h"
 #include "cmd/train/job_load.h"
+#include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -30,6 +31,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
+#include "runtime/model/stage.h"
 
 #define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
 
@@ -86,6 +88,23 @@ static void find_overlay(struct planning *planning, const struct job *job)
 	job_network_describe_sync(&job->sync, &network, &planning->overlay);
 }
 
+/* Frees the model if a host cannot hold it. */
+static int require_memory(const struct planning *planning, struct model *model, struct error *err)
+{
+	struct error why;
+
+	if (planning->flags->bytes ||
+	    train_memory_check_links(&planning->load, &planning->links, planning->slots,
+				     (size_t)planning->env.world, &why) == 0)
+		return 0;
+	error_set(err, "%s%s", why.text,
+		  model_blocks(model) > 0 && planning->env.world > 1
+			  ? "; to divide the model among the hosts, set parallel.stages=auto"
+			  : "");
+	model_free(model);
+	return -1;
+}
+
 static int judge_recipe(struct planning *planning, struct job_load *load, struct error *err)
 {
 	const struct job *job = &load->job;
@@ -96,6 +115,8 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return -1;
 	if (!model)
 		return 0; /* reported with the recipe's other problems */
+	if (require_memory(planning, model, err) < 0)
+		return -1;
 	model = job_shared_part(job, model);
 	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
 	find_overlay(planning, job);

@@ -15,6 +15,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_inputs.h"
+#include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -440,6 +441,8 @@ static int show_plan(struct train *train)
 	if (!train->plan.restored && train->plan.source != TRAIN_LINKS_PROBE && !train->elastic &&
 	    train_layout_choose(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
+	if (train_memory_admit(train, NULL, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	train_dry_run(train);
 	return EXIT_DONE;
 }

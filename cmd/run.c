@@ -5,6 +5,7 @@
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
+#include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
@@ -16,7 +17,10 @@ static int dry_run(struct train *train)
 	bool known =
 		train->plan.source != TRAIN_LINKS_PROBE && !job_data_on_hosts(&train->load->job);
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
+	struct error err;
 
+	if (status == EXIT_DONE && train_memory_admit(train, NULL, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	if (status == EXIT_DONE)
 		train_dry_run(train);
 	return status;

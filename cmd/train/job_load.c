@@ -12,6 +12,7 @@
 #include "cmd/cli/data_file.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/train/command.h"
+#include "cmd/train/job_mesh.h"
 #include "cmd/train/job_paths.h"
 #include "cmd/train/job_pretrained.h"
 #include "cmd/train/recipe_path.h"
@@ -427,6 +428,8 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	if (load->recorded)
 		keep_earlier_defaults(&load->given);
 	read_flags(load, flags);
+	if (load->recorded)
+		job_mesh_drop_stale(&load->given);
 	keep_share(&load->given, recorded);
 	free(recorded);
 	command_name_run(&load->given);

@@ -13,8 +13,10 @@
 #include "lib/links/links.h"
 #include "lib/plan/mesh.h"
 #include "lib/plan/plan.h"
+#include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/gpu/device.h"
+#include "runtime/job/job_fit.h"
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/model/stage.h"
@@ -46,6 +48,32 @@ static bool is_one(const struct job_load *load, const char *key)
 bool job_mesh_is_wanted(const struct job_load *load)
 {
 	return !is_one(load, "parallel.stages") || !is_one(load, "parallel.tensor");
+}
+
+static void drop_stored(struct settings *given, const char *key, size_t keeps_count)
+{
+	const struct setting *list = settings_find(given, key);
+
+	if (!list || list->count == 0 || list->count == keeps_count ||
+	    strcmp(list->value_location.file, "--set") == 0)
+		return;
+	log_info("the run's %s does not suit the new parallel.stages, and is planned again", key);
+	settings_remove(given, key);
+}
+
+void job_mesh_drop_stale(struct settings *given)
+{
+	const struct setting *setting = settings_find(given, "parallel.stages");
+	struct error ignored;
+	uint64_t stages;
+
+	if (!setting || setting->count != 1 || strcmp(setting->value_location.file, "--set") != 0)
+		return;
+	if (units_count(&stages, setting->values[0], &ignored) < 0) {
+		stages = 0;
+		drop_stored(given, "parallel.order", 0);
+	}
+	drop_stored(given, "parallel.blocks", (size_t)stages);
 }
 
 static struct opt_counts read_counts(const struct json *list)
@@ -280,6 +308,21 @@ static void complete_speeds(struct planner *planner, const struct link_host *her
 	}
 }
 
+/* Reduces the limit of each process by the address space that it reserves. */
+static void reserve_memory(struct planner *planner)
+{
+	const struct job_mesh *request = planner->request;
+
+	for (size_t h = 0; h < planner->links.hosts; h++) {
+		size_t ranks = 0;
+
+		for (size_t rank = 0; rank < request->world; rank++)
+			ranks += (size_t)request->host_of[rank] == h;
+		planner->links.machines[h].rank_memory_bytes -=
+			job_fit_reserved(planner->job, ranks) + request->load->sample_bytes;
+	}
+}
+
 static int describe_hosts(struct planner *planner, struct error *err)
 {
 	const struct job_mesh *request = planner->request;
@@ -302,6 +345,7 @@ static int describe_hosts(struct planner *planner, struct error *err)
 	    calibrate_host(&here, job, &request->load->model_env, request->ranks_here, err) < 0)
 		return -1;
 	complete_speeds(planner, measures ? &here : NULL);
+	reserve_memory(planner);
 	faulty.fault = *request->faults;
 	faulty.fault.compute_s = 0;
 	planner->env.slowdown = planner->slowdown = calibrate_ranks(&unit, &faulty);
@@ -405,12 +449,38 @@ static struct json *layout_json(const struct planner *planner, const struct mesh
 	return layout;
 }
 
+/* Returns the activations and the frozen weights of all ranks of a mesh. */
+static struct job_memory reducible_memory(const struct planner *planner, const struct mesh *mesh)
+{
+	struct memory_env env = { .position.count = { mesh->replicas, mesh->stages,
+						      mesh->members } };
+	double copies = (double)(mesh->replicas * mesh->members);
+	struct job_memory sum = { 0 }, memory;
+	struct job job = *planner->job;
+	struct error ignored;
+
+	job.parallel.stages = xasprintf("%zu", mesh->stages);
+	job.parallel.blocks = (struct opt_counts){ .values = mesh->blocks,
+						   .count = mesh->stages > 1 ? mesh->stages : 0 };
+	for (size_t stage = 0; stage < mesh->stages; stage++) {
+		env.position.index[AXIS_STAGE] = stage;
+		if (job_memory_at(&memory, &job, &planner->request->load->model_env, &env,
+				  &ignored) < 0)
+			break;
+		sum.arena += copies * memory.arena;
+		sum.frozen += copies * memory.frozen;
+	}
+	free(job.parallel.stages);
+	return sum;
+}
+
 static int refuse(const struct planner *planner, const struct mesh_list *list, struct error *err)
 {
 	const struct mesh_env *env = &planner->env;
 	const struct job *job = planner->job;
 	const struct mesh *mesh = list->meshes;
 	struct buf advice = { 0 };
+	struct job_memory reducible;
 	char missing[TEXT];
 
 	if (list->count == 0 && env->stages > env->blocks + 1)
@@ -421,17 +491,19 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 	if (list->count == 0)
 		return error_set(err, "one replica of the model needs %zu ranks, but there are %zu",
 				 (env->stages ? env->stages : 1) * env->members, env->world);
+	reducible = reducible_memory(planner, mesh);
 	if (env->cuts || env->order)
-		buf_addf(&advice, "remove parallel.%s, ", env->cuts ? "blocks" : "order");
+		buf_addf(&advice, "set parallel.%s to [], ", env->cuts ? "blocks" : "order");
 	if (env->stages && mesh->replicas > 1)
 		buf_addf(&advice, "raise parallel.stages or set it to auto, ");
-	if (job->params.micro_batch > 1)
+	if (job->params.micro_batch > 1 && reducible.arena > mesh->missing_bytes)
 		buf_addf(&advice, "lower train.micro_batch, ");
-	if (job->params.recompute == MODEL_RECOMPUTE_NO)
+	if (job->params.recompute == MODEL_RECOMPUTE_NO && reducible.arena > mesh->missing_bytes)
 		buf_addf(&advice, "set train.recompute, ");
 	if (job->base && !job->model_params.lora_rank)
 		buf_addf(&advice, "train adapters with model.lora, ");
-	else if (job->base && job->model_params.base != MODEL_BASE_INT8)
+	else if (job->base && job->model_params.base != MODEL_BASE_INT8 &&
+		 reducible.frozen > mesh->missing_bytes)
 		buf_addf(&advice, "set model.base to int8, ");
 	error_set(err,
 		  "out of memory: the model does not fit these hosts; the best layout, with %zu "

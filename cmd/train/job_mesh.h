@@ -14,6 +14,7 @@ struct job_load;
 struct json;
 struct links;
 struct model;
+struct settings;
 
 /* All pointers are borrowed. */
 struct job_mesh {
@@ -30,6 +31,8 @@ struct job_mesh {
 
 /* Returns true if the recipe asks for stages or for split matrices. */
 bool job_mesh_is_wanted(const struct job_load *load);
+/* Removes the blocks and order of a stored recipe if --set parallel.stages contradicts them. */
+void job_mesh_drop_stale(struct settings *given);
 /* Returns the layout, which the caller frees. Fails if the model does not fit the hosts. */
 struct json *job_mesh_plan(const struct job_mesh *request, struct error *err);
 /* Writes a layout to load->job, but not to the recipe. With NULL, restores the recipe's values. */

@@ -6,6 +6,7 @@
 
 #include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "lib/links/links.h"
 #include "lib/provision/host_session.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
@@ -21,6 +22,7 @@ struct fitting {
 	const struct hosts *hosts;
 	const struct host_sessions *sessions; /* NULL: remote hosts have not been queried */
 	bool elastic;
+	double sample_bytes;
 };
 
 static const struct host_session *session_of(const struct fitting *fitting, const struct host *host)
@@ -60,7 +62,9 @@ static int fit_hosts(const struct fitting *fitting, bool warns, struct error *er
 {
 	const struct hosts *hosts = fitting->hosts;
 	const struct job *job = fitting->job;
-	struct fit_host fit = { .world = hosts_slots(hosts), .elastic = fitting->elastic };
+	struct fit_host fit = { .world = hosts_slots(hosts),
+				.mapped_bytes = fitting->sample_bytes,
+				.elastic = fitting->elastic };
 	double total = 0;
 
 	if (job_stages(job) && job_parallel_check_world(job, fit.world, err) < 0)
@@ -84,7 +88,35 @@ static int fit_hosts(const struct fitting *fitting, bool warns, struct error *er
 
 int train_memory_check(const struct job_load *load, const struct hosts *hosts, struct error *err)
 {
-	return fit_hosts(&(struct fitting){ &load->job, load->model_env, hosts }, true, err);
+	struct fitting fitting = { &load->job, load->model_env, hosts,
+				   .sample_bytes = load->sample_bytes };
+
+	return fit_hosts(&fitting, true, err);
+}
+
+int train_memory_check_links(const struct job_load *load, const struct links *links,
+			     const size_t *slots, size_t world, struct error *err)
+{
+	const struct device *device = PART_AS(&load->job.device, struct device);
+	struct fit_host fit = { .world = world, .mapped_bytes = load->sample_bytes };
+
+	for (size_t h = 0; h < links->hosts && load->model_env.plan_only;
+	     h++, fit.first += fit.count) {
+		const struct link_host *machine = &links->machines[h];
+		int status;
+
+		fit.count = slots[h];
+		fit.bytes = fmin(machine->memory_bytes, INFINITY); /* NAN loses */
+		fit.process_bytes = fmin(machine->rank_memory_bytes, INFINITY);
+		fit.gpu = device->needs_gpus ||
+			  (device->has_gpus && !isnan(machine->gpu_memory_bytes));
+		status = job_fit(&load->job, &load->model_env, &fit, err);
+		if (status < 0)
+			return error_prefix(err, "%s", links->names[h]);
+		if (status > 0)
+			log_warn("%s: %s", links->names[h], err->text);
+	}
+	return 0;
 }
 
 /* Reads the shape of the samples if that may save an upload. Large tables are not parsed for it. */
@@ -115,14 +147,15 @@ static bool describe_data(struct model_env *out, const struct train *train)
 int train_memory_admit(void *arg, const struct host_sessions *sessions, struct error *err)
 {
 	const struct train *train = arg;
-	struct fitting fitting = { &train->load->job, train->load->model_env, &train->hosts,
-				   sessions, train->elastic != NULL };
-	bool uploads = false;
+	struct fitting fitting = { &train->load->job,	   train->load->model_env,
+				   &train->hosts,	   sessions,
+				   train->elastic != NULL, train->load->sample_bytes };
+	bool uploads = !sessions;
 
-	for (size_t i = 0; i < sessions->count; i++)
+	for (size_t i = 0; sessions && i < sessions->count; i++)
 		uploads |= sessions->entries[i].lacks_program || sessions->entries[i].lacks_data;
 	if (!fitting.job->data.entry ||
 	    !(fitting.model.plan_only || (uploads && describe_data(&fitting.model, train))))
 		return 0;
-	return fit_hosts(&fitting, false, err);
+	return fit_hosts(&fitting, !sessions, err);
 }

@@ -13,6 +13,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/rundir/control_server.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 
 #define READ_S 0.05 /* interval of reading the workers' output */
 
@@ -86,7 +87,7 @@ struct heartbeat *heartbeat_new(struct channel *channels, const size_t *count,
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (problem == 0)
 		return heartbeat;
-	error_set(err, "cannot start a thread: %s", strerror(problem));
+	error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
 	pthread_mutex_unlock(&heartbeat->lock);
 	free(heartbeat);
 	return NULL;

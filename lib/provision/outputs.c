@@ -22,6 +22,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
@@ -250,7 +251,7 @@ static int start_thread(struct outputs *outputs, struct error *err)
 	outputs->runs = pthread_create(&outputs->thread, NULL, outputs_main, outputs) == 0;
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	outputs->begun |= outputs->runs;
-	return outputs->runs ? 0 : error_set(err, "cannot start a thread");
+	return outputs->runs ? 0 : error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 }
 
 size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,

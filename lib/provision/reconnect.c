@@ -14,6 +14,7 @@
 #include "lib/provision/host_session.h"
 #include "lib/provision/owner_wait.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 
 #define AGAIN_S 3.0 /* seconds between two attempts */
 
@@ -111,7 +112,7 @@ struct reconnect *reconnect_new(const struct host *host, const struct provision_
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (problem == 0)
 		return reconnect;
-	error_set(err, "cannot start a thread: %s", strerror(problem));
+	error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
 	pthread_cond_destroy(&reconnect->ending);
 	pthread_mutex_destroy(&reconnect->lock);
 	free(reconnect);

@@ -21,6 +21,7 @@
 #include "lib/provision/host_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/pump.h"
@@ -156,7 +157,9 @@ static int relay_start(struct relay *relay, struct error *err)
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	status = pthread_create(&relay->thread, NULL, relay_main, relay);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return status ? error_set(err, "cannot start a thread: %s", strerror(status)) : 0;
+	return status ? error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				  strerror(status))
+		      : 0;
 }
 
 /* session->relayed has each name between two newlines. */

@@ -21,6 +21,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/file_watch.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 
 enum { WINDOW_BYTES = 2 << 20 }; /* of a channel of OpenSSH's server */
@@ -213,7 +214,7 @@ struct upload_feed *upload_feed_start(struct upload_agent *agent,
 		feed->bytes += file_at(feed, i)->bytes - json_count(json_at(feed->offsets, i), 0);
 	pthread_mutex_init(&feed->lock, NULL);
 	if (!lane_start(feed, false)) {
-		error_set(&feed->error, "cannot start a thread");
+		error_set(&feed->error, "cannot start a thread" LIMIT_THREAD_ADVICE);
 		feed->failed = true;
 	}
 	return feed;

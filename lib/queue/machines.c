@@ -27,6 +27,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/process_run.h"
 
 #define ANSWER_S 20.0
@@ -241,7 +242,7 @@ static void machine_ask(struct machine *machine, const struct job_queue *queue, 
 		pthread_sigmask(SIG_SETMASK, &before, NULL);
 		if (query->threaded)
 			return;
-		query->status = error_set(&query->err, "cannot start a thread");
+		query->status = error_set(&query->err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 	}
 	atomic_store(&query->done, true);
 	file_write_all(wake, "", 1);

@@ -12,6 +12,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/limit.h"
 #include "lib/system/process.h"
 
 /* A program for the thread to start. */
@@ -73,7 +74,8 @@ int ssh_launcher_open(struct ssh_launcher **out, struct error *err)
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (failure) {
 		launcher_free(launcher);
-		return error_set(err, "cannot start a thread: %s", strerror(failure));
+		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				 strerror(failure));
 	}
 	*out = launcher;
 	return 0;

@@ -20,6 +20,7 @@
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 
 static void wake_pump(int fd)
 {
@@ -231,7 +232,7 @@ int ssh_pump_start(struct ssh *ssh, struct error *err)
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	ssh->pumping = pthread_create(&ssh->thread, NULL, pump, ssh) == 0;
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return ssh->pumping ? 0 : error_set(err, "cannot start a thread");
+	return ssh->pumping ? 0 : error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 }
 
 void ssh_pump_join(struct ssh *ssh)

@@ -1,7 +1,9 @@
 /* Limits of this process: open files, and memory and processors, also those of its cgroup. */
-#define _GNU_SOURCE /* sysconf(_SC_PHYS_PAGES), sched_getaffinity */
+#define _GNU_SOURCE /* sysconf(_SC_PHYS_PAGES), sched_getaffinity, pthread_setattr_default_np */
 #include "lib/system/limit.h"
 
+#include <malloc.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -175,6 +177,27 @@ struct limit_memory limit_memory(void)
 	apply_resource(&memory, RLIMIT_AS, "VmSize:");
 	apply_resource(&memory, RLIMIT_DATA, "VmData:");
 	return memory;
+}
+
+static bool is_limited(int resource)
+{
+	struct rlimit limit;
+
+	return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+}
+
+/* By default, glibc reserves a 64 MiB arena and an 8 MiB stack for each thread. */
+void limit_reservations(void)
+{
+	pthread_attr_t attributes;
+
+	if (!is_limited(RLIMIT_AS) && !is_limited(RLIMIT_DATA))
+		return;
+	mallopt(M_ARENA_MAX, 1);
+	pthread_attr_init(&attributes);
+	pthread_attr_setstacksize(&attributes, LIMIT_STACK_BYTES);
+	pthread_setattr_default_np(&attributes);
+	pthread_attr_destroy(&attributes);
 }
 
 static const struct hierarchy of_kills[] = {

@@ -17,6 +17,11 @@ struct limit_memory {
 	uint64_t process_bytes, process_available_bytes;
 };
 struct limit_memory limit_memory(void);
+/* Under a resource limit on memory, makes threads share one malloc arena and gives them stacks of
+ * LIMIT_STACK_BYTES. Call it before starting a thread. */
+enum { LIMIT_STACK_BYTES = 2 << 20 };
+void limit_reservations(void);
+#define LIMIT_THREAD_ADVICE "; check the limits on memory and processes (ulimit -v, ulimit -u)"
 /* Returns the path of the file that counts OOM kills, under LIMIT_KILLS_KEY, in our cgroup or else
  * on the whole machine. Caller frees. */
 #define LIMIT_KILLS_KEY "oom_kill "

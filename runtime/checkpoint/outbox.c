@@ -14,6 +14,7 @@
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 
 struct outbox {
 	int fd;
@@ -69,7 +70,7 @@ struct outbox *outbox_new(int fd, struct error *err)
 	clock_cond_init(&outbox->changed);
 	problem = pthread_create(&writer, NULL, write_out, outbox);
 	if (problem) {
-		error_set(err, "cannot start a thread: %s", strerror(problem));
+		error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
 		free(outbox);
 		return NULL;
 	}

@@ -18,6 +18,7 @@
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/library.h"
+#include "lib/system/limit.h"
 #include "runtime/gpu/foreign.h"
 #include "runtime/gpu/gpu_library.h"
 #include "runtime/gpu/gpu_watch.h"
@@ -352,7 +353,7 @@ static int prepare(struct gpu_ring *ring, struct error *err)
 		return -1;
 	setenv("NCCL_COMM_BLOCKING", "0", 1); /* it would override ncclConfig_t */
 	ring->watched = pthread_create(&ring->watchdog, NULL, watch, ring) == 0;
-	return ring->watched ? 0 : error_set(err, "cannot start a thread");
+	return ring->watched ? 0 : error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 }
 
 static bool initialise(struct gpu_ring *ring, const unsigned char id[GPU_RING_ID])

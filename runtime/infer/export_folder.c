@@ -179,9 +179,8 @@ static int check_request(const struct export_folder *folder, const struct job *j
 			 struct error *err)
 {
 	if (!job->model_params.pretrained)
-		return error_set(err,
-				 "this format needs a run with model.pretrained; omit --format "
-				 "to export an ONNX or safetensors file");
+		return error_set(err, "this format needs a run with model.pretrained; to export "
+				      "the weights, omit --format and pass -o model.safetensors");
 	if (folder->adapters && !has_lora)
 		return error_set(err, "this run has no adapters, because it was trained without "
 				      "model.lora; use --format transformers");

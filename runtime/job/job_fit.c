@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/system/limit.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
@@ -15,8 +16,9 @@
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_private.h"
 #include "runtime/sync/registry.h"
+#include "runtime/transport/transport.h"
 
-enum { TEXT = 80, LORA_RANK = 16, MOST_STAGES = 128 };
+enum { TEXT = 80, LORA_RANK = 16, MOST_STAGES = 128, RANK_THREADS = 6 };
 
 #define SAFE_SHARE 0.9 /* of a limit; the prediction may be wrong by the rest */
 
@@ -33,6 +35,20 @@ struct trial {
 	const struct part *bsp, *uncompressed;
 	char stages[TEXT];
 };
+
+static bool shares_process(const struct job *job)
+{
+	return PART_AS(&job->transport, struct transport)->threads;
+}
+
+double job_fit_reserved(const struct job *job, size_t ranks_here)
+{
+	size_t stacks =
+		(RANK_THREADS + job->params.threads) * (shares_process(job) ? ranks_here : 1);
+
+	return (double)(stacks * LIMIT_STACK_BYTES +
+			(ranks_here > 1) * ranks_here * NET_REGION_BYTES);
+}
 
 /* Returns false if the model cannot be built. */
 static bool add_up(struct need *need, const struct trial *trial)
@@ -56,9 +72,14 @@ static bool add_up(struct need *need, const struct trial *trial)
 		least = memory.host - memory.messages - memory.process;
 		need->bytes += memory.host + frozen;
 		need->least += least + frozen;
-		need->process_bytes = fmax(need->process_bytes, memory.host);
+		need->process_bytes = fmax(need->process_bytes, memory.host + memory.frozen);
 		need->process_least = fmax(need->process_least, least);
 	}
+	if (shares_process(job)) {
+		need->process_bytes = need->bytes;
+		need->process_least = need->least;
+	}
+	need->process_bytes += job_fit_reserved(job, host->count) + host->mapped_bytes;
 	return true;
 }
 
@@ -250,8 +271,9 @@ int job_fit(const struct job *job, const struct model_env *whole, const struct f
 		return 0;
 	fails = need.least > host->bytes || need.process_least > host->process_bytes;
 	each = need.process_bytes / host->process_bytes > need.bytes / host->bytes;
-	if (!each && host->count > 1)
-		snprintf(ranks, sizeof(ranks), "%zu ranks need", host->count);
+	if ((!each || shares_process(job)) && host->count > 1)
+		snprintf(ranks, sizeof(ranks), "%zu ranks%s need", host->count,
+			 each ? " in one process" : "");
 	advise(&advice, &trial);
 	error_set(err, "%s: %s %s, %s %s is %s%s", fails ? "out of memory" : "memory may run out",
 		  ranks, units_show_bytes(wanted, TEXT, each ? need.process_bytes : need.bytes),

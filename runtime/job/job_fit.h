@@ -13,8 +13,13 @@ struct fit_host {
 	size_t first, count, world; /* its ranks are consecutive */
 	double bytes;		    /* limit of all its ranks */
 	double process_bytes;	    /* limit of each */
+	double mapped_bytes;	    /* data that each process maps */
 	bool gpu, elastic;
 };
+
+/* Returns the address space that a worker reserves for stacks and shared memory. It counts against
+ * the limit of a process, but not against that of the host. */
+double job_fit_reserved(const struct job *job, size_t ranks_here);
 
 /*
  * Fails if a host's ranks cannot fit, with the settings that would make them fit. Returns 1, with a

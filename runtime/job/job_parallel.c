@@ -213,7 +213,8 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 			     "parallel.order: requires a number in parallel.stages, not auto");
 	else if (parallel->blocks.count && parallel->blocks.count != stages)
 		problems_add(problems, settings_find(resolved, "parallel.blocks")->value_location,
-			     "parallel.blocks: has %zu numbers, but parallel.stages is %s",
+			     "parallel.blocks: has %zu numbers, but parallel.stages is %s; to have "
+			     "them planned, use --set 'parallel.blocks=[]'",
 			     parallel->blocks.count, parallel->stages);
 }
 
@@ -243,7 +244,9 @@ int job_parallel_check_world(const struct job *job, size_t world, struct error *
 			"number of ranks (%zu)",
 			stages, tensor_ranks(job), world);
 	if (job->parallel.order.count && !is_permutation(&job->parallel.order, world))
-		return error_set(err, "parallel.order must list each rank from 0 to %zu once",
+		return error_set(err,
+				 "parallel.order must list each rank from 0 to %zu once; to have "
+				 "it planned, use --set 'parallel.order=[]'",
 				 world - 1);
 	return 0;
 }

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
 enum { FINISH_TAG = 255 << 8 | 255 }; /* no collective has this kind */
@@ -104,7 +105,8 @@ int finish_new(struct finish **out, struct net *net, struct error *err)
 	problem = pthread_create(&finish->thread, NULL, receive_reports, finish);
 	if (problem != 0) {
 		free(finish);
-		return error_set(err, "cannot start a thread: %s", strerror(problem));
+		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				 strerror(problem));
 	}
 	*out = finish;
 	return 0;

@@ -24,6 +24,7 @@
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 #include "runtime/transport/paths.h"
 #include "runtime/transport/transport.h"
 
@@ -248,7 +249,8 @@ static int start_pacer(struct emulator *emulator, struct error *err)
 	int problem = pthread_create(&emulator->pacer, NULL, pace, emulator);
 
 	if (problem)
-		return error_set(err, "cannot start a thread: %s", strerror(problem));
+		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				 strerror(problem));
 	emulator->paces = true;
 	return 0;
 }

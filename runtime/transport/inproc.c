@@ -1,5 +1,6 @@
 /* Ranks as threads of one process: a send copies directly into the peer's mailbox. */
 #define _DEFAULT_SOURCE /* MAP_ANONYMOUS */
+#include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
 #include <errno.h>
@@ -138,7 +139,7 @@ static int inproc_open(void *state, const void *params, const struct net_env *en
 	self->box = mailbox_new(env, NULL, deliver, arg);
 	status = pthread_create(&self->progress, NULL, progress, self->box);
 	if (status)
-		error_set(err, "cannot start a thread: %s", strerror(status));
+		error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(status));
 	self->progresses = status == 0;
 	/* Joins after a failure, too, so that the others can close and the hub owns the mailbox. */
 	return join_hub(self, env, err) || status ? -1 : 0;

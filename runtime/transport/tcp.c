@@ -1,5 +1,6 @@
 /* TCP connections between all pairs of ranks. A thread connects to the peers; a progress thread
  * moves bytes while no other one waits, and calls the handler. */
+#include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
 #include <errno.h>
@@ -141,7 +142,8 @@ static int start_progress(struct tcp *self, struct error *err)
 	int status = pthread_create(&self->progress, NULL, progress, self);
 
 	if (status)
-		return error_set(err, "cannot start a thread: %s", strerror(status));
+		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				 strerror(status));
 	self->running = true;
 	return 0;
 }

@@ -16,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "runtime/script/ddp.h"
 #include "runtime/script/door.h"
 #include "runtime/script/finish.h"
@@ -205,7 +206,8 @@ static int supervise(struct adopted *adopted, struct error *err)
 	int status = pthread_create(&thread, NULL, follow, adopted);
 
 	if (status != 0)
-		return error_set(err, "cannot start a thread: %s", strerror(status));
+		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+				 strerror(status));
 	status = launch_run(adopted->rank, &adopted->launch, err);
 	if (status < 0 && !adopted->launch.failed)
 		net_abort(net, err->text);

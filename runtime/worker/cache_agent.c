@@ -17,6 +17,7 @@
 #include "lib/protocol/block.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/worker/cache_lease.h"
 #include "runtime/worker/cache_link.h"
@@ -384,7 +385,7 @@ _Noreturn void cache_agent_main(void)
 	cache_lease_take("upload");
 	pthread_mutex_init(&agent.output, NULL);
 	if (pthread_create(&beats, NULL, beat_main, &agent) != 0) {
-		log_error("cannot start a thread");
+		log_error("cannot start a thread" LIMIT_THREAD_ADVICE);
 		_exit(1);
 	}
 	while ((request = await_request(&agent, &err))) {

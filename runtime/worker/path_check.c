@@ -17,6 +17,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/sock.h"
 #include "runtime/transport/handshake.h"
 #include "runtime/transport/tcp_path.h"
@@ -81,7 +82,7 @@ int path_check_listen(const char *address, struct json *facts, struct error *err
 	if (pthread_create(&thread, NULL, path_serve, server) != 0) {
 		file_close(&listener);
 		free(server);
-		return error_set(err, "cannot start a thread");
+		return error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 	}
 	pthread_detach(thread);
 	json_add_text(facts, "address", address);

@@ -18,6 +18,7 @@
 #include "lib/protocol/view.h"
 #include "lib/system/clock.h"
 #include "lib/system/divert.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
@@ -90,7 +91,7 @@ static void reexec_spawn(void *(*function)(void *), struct reexec *reexec)
 	pthread_t thread;
 
 	if (pthread_create(&thread, NULL, function, reexec) != 0) {
-		log_error("cannot start a thread");
+		log_error("cannot start a thread" LIMIT_THREAD_ADVICE);
 		_exit(1);
 	}
 	pthread_detach(thread);

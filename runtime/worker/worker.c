@@ -218,7 +218,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 		started += problem == 0;
 	}
 	if (problem) {
-		error_set(&err, "cannot start the rank threads");
+		error_set(&err, "cannot start the rank threads" LIMIT_THREAD_ADVICE);
 		send_failure(worker, &err);
 	}
 	while (started > 0)
@@ -351,7 +351,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 						  worker->plan.outlives },
 			  worker->plan.patience_s);
 	if (pthread_create(&thread, NULL, life, worker) != 0)
-		return error_set(err, "cannot start a thread");
+		return error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 	pthread_detach(thread); /* it reports its end itself */
 	return 0;
 }

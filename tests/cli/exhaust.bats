@@ -182,3 +182,19 @@ load ../support/cgroup
 	assert_failure 1
 	assert_output --partial "out of memory: a rank needs"
 }
+
+@test "stages that check accepts under ulimit -v run, and ranks in one process share the limit" {
+	seq 300 >text.txt
+	cat >big.yaml <<-'END'
+		hosts: local:4
+		data: {format: text, train: text.txt, context: 4, test_share: 0.02}
+		model: {preset: llama, layers: 8, width: 256, heads: 4}
+		train: {steps: 1, batch: 1, threads: 1, optimizer: {name: adamw, lr: 1e-3}}
+		parallel: {stages: 4}
+	END
+	run bash -c 'ulimit -v 105000 && ./dstrain check big.yaml && exec timeout 60 ./dstrain run big.yaml --run-dir run'
+	assert_success
+	run bash -c 'ulimit -v 105000 && exec ./dstrain check big.yaml --set transport=inproc --set model.width=288'
+	assert_failure 2
+	assert_output --partial "4 ranks in one process need"
+}

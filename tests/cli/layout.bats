@@ -92,3 +92,32 @@ losses() { # DIRECTORY
 		--set parallel.stages=2 --set plan.links=probe --set plan.probe_seconds=0.2s
 	jq -e '[.block_flops_per_s, .head_flops_per_s, .memory_bytes | .[0, 1] > 0] | all' run/links.json
 }
+
+@test "plan refuses an undivided model that the hosts cannot hold" {
+	links '[1e8, 1e8, 1e8, 1e8]' '[2e8, 2e8, 2e8, 2e8]'
+	run -2 "$DSTRAIN" plan recipe.yaml --links links.json --set parallel.stages=1 --set model.width=512
+	[[ $output == *"h1: out of memory: "*"set parallel.stages=auto" ]]
+}
+
+@test "a dry run refuses a model that does not fit, and names only settings that help" {
+	run -1 "$DSTRAIN" run recipe.yaml --dry-run --set parallel.stages=1 --set model.width=131072
+	[[ $output == *"out of memory: "* ]]
+	run -2 "$DSTRAIN" run recipe.yaml --dry-run --set model.width=131072
+	[[ $output == *" lacks "* && $output != *recompute* ]]
+}
+
+@test "check shows the planned layout" {
+	run -0 "$DSTRAIN" check recipe.yaml
+	[[ $output == *"memory per rank with 12 samples"*"layout: 1 replica of 4 stages with "* ]]
+	run -2 "$DSTRAIN" check recipe.yaml --set parallel.stages=auto --set model.width=131072
+	[[ $output == *" lacks "* ]]
+}
+
+@test "resume plans the blocks again for another number of stages" {
+	train run --quiet --set 'parallel.blocks=[1,2,2,2]'
+	run -0 "$DSTRAIN" resume run --set parallel.stages=2 --set train.steps=3
+	[[ $output == *"parallel.blocks does not suit the new parallel.stages"* ]]
+	assert_equal "$(jq .layout.stages run/plan.json)" 2
+	run -2 "$DSTRAIN" resume run --set parallel.stages=4 --set 'parallel.blocks=[3,4]'
+	[[ $output == *"--set 'parallel.blocks=[]'"* ]]
+}
