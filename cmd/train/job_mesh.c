@@ -20,6 +20,7 @@
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/model/stage.h"
+#include "runtime/transport/transport.h"
 
 /* Speeds of a rank that was not measured. They only weigh computation against transfers. */
 static const double CPU_FLOPS_PER_S = 5e10, GPU_FLOPS_PER_S = 1e13;
@@ -318,6 +319,8 @@ static void reserve_memory(struct planner *planner)
 
 		for (size_t rank = 0; rank < request->world; rank++)
 			ranks += (size_t)request->host_of[rank] == h;
+		if (PART_AS(&planner->job->transport, struct transport)->threads)
+			ranks = 1; /* job_fit checks the sum */
 		planner->links.machines[h].rank_memory_bytes -=
 			job_fit_reserved(planner->job, ranks) + request->load->sample_bytes;
 	}

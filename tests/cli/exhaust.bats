@@ -194,7 +194,7 @@ load ../support/cgroup
 	END
 	run bash -c 'ulimit -v 105000 && ./dstrain check big.yaml && exec timeout 60 ./dstrain run big.yaml --run-dir run'
 	assert_success
-	run bash -c 'ulimit -v 105000 && exec ./dstrain check big.yaml --set transport=inproc --set model.width=288'
+	run bash -c 'ulimit -v 105000 && exec ./dstrain check big.yaml --set transport=inproc --set model.width=320'
 	assert_failure 2
 	assert_output --partial "4 ranks in one process need"
 }

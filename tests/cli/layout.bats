@@ -100,16 +100,16 @@ losses() { # DIRECTORY
 }
 
 @test "a dry run refuses a model that does not fit, and names only settings that help" {
-	run -1 "$DSTRAIN" run recipe.yaml --dry-run --set parallel.stages=1 --set model.width=131072
+	run -1 "$DSTRAIN" run recipe.yaml --dry-run --set parallel.stages=1 --set model.width=16384 --set model.layers=128
 	[[ $output == *"out of memory: "* ]]
-	run -2 "$DSTRAIN" run recipe.yaml --dry-run --set model.width=131072
+	run -2 "$DSTRAIN" run recipe.yaml --dry-run --set model.width=16384 --set model.layers=128
 	[[ $output == *" lacks "* && $output != *recompute* ]]
 }
 
 @test "check shows the planned layout" {
 	run -0 "$DSTRAIN" check recipe.yaml
 	[[ $output == *"memory per rank with 12 samples"*"layout: 1 replica of 4 stages with "* ]]
-	run -2 "$DSTRAIN" check recipe.yaml --set parallel.stages=auto --set model.width=131072
+	run -2 "$DSTRAIN" check recipe.yaml --set parallel.stages=auto --set model.width=16384 --set model.layers=128
 	[[ $output == *" lacks "* ]]
 }
 
