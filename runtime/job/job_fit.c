@@ -200,7 +200,7 @@ static bool use_stages(struct trial *trial, char *text)
 		trial->host = host;
 		if (host.world % stages == 0 && load_of(trial) <= SAFE_SHARE)
 			return snprintf(text, TEXT, "parallel.stages=%zu", stages);
-		if (stages > host.world && spread_stages(trial, stages))
+		if (stages > host.world && !shares_process(job) && spread_stages(trial, stages))
 			return snprintf(text, TEXT, "parallel.stages=%zu on %zu such hosts", stages,
 					stages);
 	}
