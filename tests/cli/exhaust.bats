@@ -173,7 +173,7 @@ load ../support/cgroup
 	limited() { bash -c 'ulimit -d 350000 && exec ./dstrain "$@" gpt.yaml --hosts local:4' - "$@"; }
 	run limited check -q
 	assert_failure 2
-	assert_output --regexp "a rank needs 41[0-9.]+ MiB, but .*ulimit.* is 341.8 MiB; it would fit with parallel.shard=optimizer, or parallel.stages=2$"
+	assert_output --regexp "a rank needs 44[0-9.]+ MiB, but .*ulimit.* is 341.8 MiB; it would fit with parallel.shard=optimizer, or parallel.stages=2$"
 	limited check -q --set parallel.shard=optimizer
 	run limited check -q --set model.width=64 --set data.context=256 --set data.stride=1 --set train.batch=1024
 	assert_output --regexp "it would fit with train.micro_batch=[0-9]+"
