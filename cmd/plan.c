@@ -29,6 +29,7 @@
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_ist.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
@@ -136,6 +137,9 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 	planning->rounds = job_aggregation(job);
 	planning->compute_s = calibrate_ranks(&planning->env, job);
 	job_choice_steps(job, load->steps, load->epoch_steps, &planning->choice_env);
+	if (job_trains_subnets(job))
+		log_warn("the plans below exchange the whole model, so they do not predict 'ist'; "
+			 "to measure it on this network, use `dstrain run --emulate`");
 	if (job->plan.hosts.count)
 		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");
 	calibrate_faults(&planning->env, job);

@@ -97,8 +97,16 @@ static void resume_add_value(const struct setting *setting, struct buf *out)
 			 i + 1 == setting->count ? "]" : "");
 }
 
+/* An empty list may be written as [] or as "". */
+static bool is_blank(const struct setting *setting)
+{
+	return setting && (setting->count == 0 || (setting->count == 1 && !setting->values[0][0]));
+}
+
 static bool same_value(const struct setting *one, const struct setting *two)
 {
+	if (is_blank(one) && is_blank(two))
+		return true;
 	if (!one || !two || one->kind != two->kind || one->count != two->count)
 		return false;
 	for (size_t i = 0; i < one->count; i++)

@@ -54,7 +54,8 @@ int calibrate(const struct backend_env *env, double *step_s, char **outline, str
 	if (status < 0)
 		return -1;
 	backend->tolerates = true; /* only its speed matters */
-	shard_drop_last(backend->shard);
+	if (backend->shard)
+		shard_drop_last(backend->shard);
 	begun = clock_now();
 	for (size_t i = 0; i < WARM && status == 0; i++)
 		status = calibrate_step(backend, i, &seconds[0], err);

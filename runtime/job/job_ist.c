@@ -131,7 +131,7 @@ void job_ist_check(const struct job *job, const struct settings *resolved,
 int job_ist_check_model(const struct job *job, const struct model *whole, size_t ranks,
 			struct error *err)
 {
-	struct error why;
+	struct error why, other;
 
 	if (!job_trains_subnets(job))
 		return 0;
@@ -140,6 +140,11 @@ int job_ist_check_model(const struct job *job, const struct model *whole, size_t
 				 job->params.batch, ranks);
 	if (subnet_check(whole, ranks, &why) == 0)
 		return 0;
+	if (subnet_check(whole, 1, &other) == 0)
+		return error_set(err,
+				 "sync.strategy: 'ist' divides each hidden layer among the ranks, "
+				 "but %s; widen the layer, or use fewer ranks",
+				 why.text);
 	return error_set(err,
 			 "sync.strategy: 'ist' needs a multilayer perceptron, but %s; use a wide "
 			 "model.preset=mlp, or set sync.strategy=local_sgd",

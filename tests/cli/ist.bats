@@ -72,7 +72,9 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 	train --quiet
 	assert_evaluates_alike run
 	./dstrain export run --output model.onnx
-	./dstrain resume run --quiet --hosts local:2 --set train.steps=30
+	run ./dstrain resume run --hosts local:2 --set train.steps=30
+	assert_success
+	refute_output --partial plan.hosts
 	assert_evaluates_alike run
 	./dstrain resume run --quiet --hosts local:2 --set train.steps=36 --set sync=bsp
 	./dstrain resume run --quiet --hosts local:4 --set train.steps=42 --set sync=ist
@@ -82,7 +84,7 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 
 @test "check refuses what ist does not support" {
 	ist_recipe
-	refuses "layer 'fc2' has fewer units (2) than there are ranks (3)" 'model.hidden=[8,2]'
+	refuses "among the ranks, but layer 'fc2' has fewer units (2) than there are ranks (3)" 'model.hidden=[8,2]'
 	refuses "train.batch: 2 is smaller than the number of ranks (3)" train.batch=2
 	refuses "'ist' does not support compression" compress=topk
 	refuses "'ist' does not support compress.scheme=auto" compress=auto
@@ -106,4 +108,19 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 	run ./dstrain check recipe.yaml --hosts local:8
 	# The model has 256.5 MiB of weights: a shard has 32.1 MiB, and a subnet 4.1 MiB.
 	assert_output --partial "(weights 36.1 MiB, gradient 4.1 MiB, adamw 72.2 MiB,"
+}
+
+@test "commands that plan accept every way of dividing a model" {
+	local network=$REPO/recipes/networks/thin-uplink.yaml job
+
+	ist_recipe
+	sed 's/local:3/local:4/; s/steps: 24, batch: 50/steps: 2, batch: 8/; /^sync/d' recipe.yaml >mlp.yaml
+	sed 's/^data.*/data: {format: text, train: recipe.yaml, context: 8}/
+		s/^model.*/model: {preset: gpt, width: 8, heads: 2, layers: 1}/' mlp.yaml >gpt.yaml
+	for job in mlp:sync=ist gpt:parallel.tensor=2 mlp:parallel.shard=optimizer; do
+		set -- "${job%:*}.yaml" --set "${job#*:}"
+		./dstrain plan "$@" --links "$network" --json >/dev/null
+		./dstrain run "$@" --emulate "$network" --links "$network" --dry-run
+		./dstrain run "$@" --quiet --set plan.links=probe --run-dir "${job#*=}"
+	done
 }
