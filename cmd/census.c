@@ -4,6 +4,8 @@
  * agree on one, and a request with a schema asks for the sample counts. If the hosts hold
  * different columns, a request with a key comes first, and asks for the digests of the IDs.
  */
+#include "cmd/census.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +25,7 @@
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
@@ -102,11 +105,14 @@ static int census_check_size(const struct json *split, const char *name, size_t 
 
 static void census_add_digests(struct json *reply, const struct table_join *join)
 {
-	struct json *digests = json_object_new();
+	struct json *digests = json_object_new(), *dropped = json_object_new();
 
 	json_add_text(digests, "train", join->digests[DATA_TRAIN]);
 	json_add_text(digests, "test", join->digests[DATA_TEST]);
 	json_add(reply, "digests", digests);
+	json_add_count(dropped, "train", join->dropped[DATA_TRAIN]);
+	json_add_count(dropped, "test", join->dropped[DATA_TEST]);
+	json_add(reply, "dropped", dropped);
 }
 
 static int census_summarise(struct json *reply, const struct job *job,
@@ -126,11 +132,71 @@ static int census_summarise(struct json *reply, const struct job *job,
 	return census_check_size(summary, "training", least, err);
 }
 
+/* Makes the job read the files that its patterns match here. Sets *out even after a failure. */
+static int census_find_files(struct json **out, struct job *job, struct error *err)
+{
+	struct census_files files = { .list = json_array_new(),
+				      .rules = file_pattern_rules(job),
+				      .err = err };
+
+	job_rows(job, census_find_row, &files);
+	*out = files.list;
+	if (files.status == 0)
+		census_use_files(job, files.list);
+	return files.status;
+}
+
+/* Derives the schema from this table alone, without its rare categories. */
+static int census_own_schema(struct json **out, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	struct json *summary, *summaries;
+	int status;
+
+	if (format->summarise(job->data.params, job->params.seed, job->loader_params.min_count,
+			      &summary, err) < 0)
+		return -1;
+	summaries = json_object_new();
+	json_add(summaries, "local", summary);
+	status = format->agree(job->data.params, summaries, out, err);
+	json_free(summaries);
+	return status;
+}
+
+int census_check_table(struct job *job, struct error *err)
+{
+	struct table_join join = { .alone = true };
+	struct dataset train = { 0 }, test = { 0 };
+	struct json *files, *schema = NULL;
+	int status = -1;
+
+	stored_of(&job->data)->agreed = true;
+	if (census_find_files(&files, job, err) == 0 && census_join(&join, job, NULL, err) == 0 &&
+	    census_own_schema(&schema, job, err) == 0) {
+		stored_of(&job->data)->schema = schema;
+		status = dataset_load_uncached(&job->data, job->params.seed, &train, &test, err);
+		stored_of(&job->data)->schema = NULL;
+	}
+	if (status == 0) {
+		log_warn_lines(train.notes);
+		log_warn_lines(test.notes);
+		log_info("checked only this host's table, which has %zu rows and %s label column",
+			 train.count + test.count, join.has_label ? "the" : "no");
+		dataset_release(&train);
+		dataset_release(&test);
+	}
+	table_join_release(&join);
+	json_free(schema);
+	json_free(files);
+	return status;
+}
+
 static int census_answer(struct json *reply, struct job *job, struct table_join *join,
 			 const struct json *request, const char *known, struct error *err)
 {
-	struct census_files files = { .err = err };
+	struct json *files;
 	size_t least;
+	int status;
 
 	if (!json_get_text(request, "recipe"))
 		return error_set(err, "invalid request (protocol error)");
@@ -139,22 +205,19 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 		return -1;
 	if (!job_data_on_hosts(job))
 		return error_set(err, "invalid request (protocol error)");
-	files.list = json_array_new();
-	files.rules = file_pattern_rules(job);
-	job_rows(job, census_find_row, &files);
-	json_add(reply, "files", files.list);
-	if (files.status < 0)
+	status = census_find_files(&files, job, err);
+	json_add(reply, "files", files);
+	if (status < 0)
 		return -1;
-	census_use_files(job, files.list);
 	stored_of(&job->data)->schema = json_get(request, "schema");
 	stored_of(&job->data)->agreed = true;
 	join->key = json_get_text(request, "key");
 	if (job_is_vertical(job) && census_join(join, job, json_get(request, "matched"), err) < 0)
-		return census_redact_join(join, files.list, known, err);
+		return census_redact_join(join, files, known, err);
 	if (!json_get(request, "schema"))
 		return census_summarise(reply, job, join, known, err);
 	if (census_count(reply, job, err) < 0)
-		return census_redact_join(join, files.list, known, err);
+		return census_redact_join(join, files, known, err);
 	least = job->loader_params.min_count;
 	if (census_check_size(json_get(reply, "train"), "training", least, err) < 0)
 		return -1;

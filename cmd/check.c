@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/census.h"
 #include "cmd/chat_preview.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
@@ -29,6 +30,7 @@
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_vertical.h"
 
 struct check_flags {
 	struct flags common;
@@ -318,6 +320,43 @@ static size_t check_memory(struct train *train, const struct model *model,
 	return hosts_slots(hosts);
 }
 
+/* With fedbcd, `--set data.where=here` asks for one host's table, which has only some of the
+ * recipe's columns. */
+static bool asks_for_own_table(const struct job *job, const struct flag_list *set)
+{
+	for (size_t i = 0; i < set->count; i++)
+		if (strcmp(set->values[i], "data.where=here") == 0)
+			return job_is_vertical(job);
+	return false;
+}
+
+/* The recipe itself is checked as a run would read it. */
+static int check_own_table(const struct check_flags *flags)
+{
+	struct job_flags changed = flags->job;
+	struct job_load load = { 0 };
+	struct error err;
+	int status;
+
+	changed.set.values = xcalloc(changed.set.count + 1, sizeof(char *));
+	memcpy(changed.set.values, flags->job.set.values, changed.set.count * sizeof(char *));
+	changed.set.values[changed.set.count++] = "data.where=hosts";
+	if (job_load_operands(&load, &flags->common, &changed) == 0 &&
+	    census_check_table(&load.job, &err) < 0)
+		problems_add(&load.problems,
+			     settings_find(&load.resolved, "data.format")->value_location, "%s",
+			     err.text);
+	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
+	job_load_report(&load);
+	if (flags->common.json)
+		check_print_json(&load, NULL, 0, &(struct chats){ 0 });
+	else if (status == EXIT_DONE && !flags->common.quiet)
+		printf("%s: ok\n", flags->common.operands[0]);
+	job_load_release(&load);
+	free(changed.set.values);
+	return status;
+}
+
 static int check_main(const struct flags *common)
 {
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
@@ -331,6 +370,10 @@ static int check_main(const struct flags *common)
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
+	if (asks_for_own_table(&load.job, &flags->job.set)) {
+		job_load_release(&load);
+		return check_own_table(flags);
+	}
 	ranks = check_hosts(&load, &hosts);
 	/* A script knows its own model, and data on the hosts is read when the run starts. */
 	if (load.problems.count == 0 && job_data_on_hosts(&load.job))

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cmd/report/subject.h"
+#include "cmd/train/left_out.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -59,8 +60,18 @@ static int by_path(const void *a, const void *b)
 	return strcmp(((const struct input_file *)a)->path, ((const struct input_file *)b)->path);
 }
 
+static void add_left_out(struct caveats *out, const struct subject *run, const struct json *counts,
+			 const char *reason)
+{
+	char *rows = left_out_describe(counts);
+
+	if (rows)
+		add_caveat(out, xasprintf("%s left out rows %s: %s", run->label, reason, rows));
+	free(rows);
+}
+
 /* With data.where: hosts, the inputs are the files of the hosts that trained last. */
-static void read_host_files(struct recorded_run *run)
+static void read_host_files(struct caveats *out, struct recorded_run *run)
 {
 	const struct setting *share = settings_find(&run->subject->recipe, "data.test_share");
 	char *path = path_join(run->subject->run.dir, RUNDIR_CENSUS);
@@ -78,6 +89,9 @@ static void read_host_files(struct recorded_run *run)
 			inputs->holdout = xasprintf("data.test_share=%s", share->values[0]);
 		run->inputs = inputs;
 	}
+	add_left_out(out, run->subject, json_get(census, "unmatched"),
+		     "whose IDs are not on all hosts");
+	add_left_out(out, run->subject, json_get(census, "dropped"), "that lack a value or label");
 	json_free(census);
 	free(path);
 }
@@ -91,7 +105,7 @@ static void read_record(struct caveats *out, struct recorded_run *run)
 	run->inputs = input_history_last(&run->history);
 	if (run->inputs && input_history_overlaps(&run->history, run->inputs, &why))
 		add_caveat(out, xasprintf("%s: %s", run->subject->label, why.text));
-	read_host_files(run);
+	read_host_files(out, run);
 }
 
 static void compare_records(struct caveats *out, const struct recorded_run *first,

@@ -10,6 +10,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/cli/scores.h"
+#include "cmd/train/left_out.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -210,6 +211,18 @@ static void print_privacy(struct table *table, const struct json *result)
 	}
 }
 
+static void print_left_out(struct table *table, const struct json *result, const char *key,
+			   const char *reason)
+{
+	char *rows = left_out_describe(json_get(result, key));
+
+	if (!rows)
+		return;
+	table_add(table, "%s", key);
+	table_add(table, "%s (%s)", rows, reason);
+	free(rows);
+}
+
 static void print_model_file(struct table *table, const struct json *result,
 			     unsigned long long step)
 {
@@ -351,6 +364,8 @@ void summary_print(const struct json *result)
 	table_add(&table, "%llu parameters, %llu rank%s on %llu host%s",
 		  json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
 		  hosts == 1 ? "" : "s");
+	print_left_out(&table, result, "unmatched", "ID not on all hosts");
+	print_left_out(&table, result, "dropped", "missing value or label");
 	print_trained(&table, result);
 	print_plan(&table, result);
 	print_decision(&table, result);

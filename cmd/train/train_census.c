@@ -253,10 +253,7 @@ static int enter_host(struct train *train, const char *name, const struct json *
 	if (!before || changed)
 		log_info("host '%s' has %zu training and %zu test samples", name,
 			 split_samples(reply, "train"), split_samples(reply, "test"));
-	if (warnings && (!before || changed) && job_is_vertical(&train->load->job))
-		log_warn("host '%s' has %llu warning%s about its data; " CENSUS_OWN_COLUMNS, name,
-			 warnings, warnings == 1 ? "" : "s");
-	else if (warnings && (!before || changed))
+	if (warnings && (!before || changed))
 		log_warn("host '%s' has %llu warning%s about its data, which may quote rows; to "
 			 "read them, run `dstrain check RECIPE --set data.where=here` there",
 			 name, warnings, warnings == 1 ? "" : "s");

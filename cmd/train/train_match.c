@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/suggest.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
@@ -51,7 +52,10 @@ static int check_labels(const struct hosts *hosts, struct json *const *replies, 
 					 holder, hosts->entries[i].name);
 		holder = hosts->entries[i].name;
 	}
-	return holder ? 0 : error_set(err, "no host has the column of data.label; check its name");
+	if (!holder)
+		return error_set(err, "no host has the column of data.label; check its name, as "
+				      "'fedbcd' does not accept a column number");
+	return 0;
 }
 
 static int check_listed(const struct hosts *hosts, struct json *const *replies, struct error *err)
@@ -66,7 +70,8 @@ static int check_listed(const struct hosts *hosts, struct json *const *replies, 
 		if (lacking == hosts->count)
 			return error_set(err,
 					 "no host has a column named '%s'; check data.categorical "
-					 "and data.omit",
+					 "and data.omit, in which 'fedbcd' accepts only names, not "
+					 "column numbers or ranges",
 					 name);
 	}
 	return 0;
@@ -84,6 +89,7 @@ int train_match_names(const struct hosts *hosts, struct json *const *replies, st
 struct id_count {
 	struct vocabulary ids;
 	size_t offset, digits; /* within the digests of a row */
+	bool complete;	       /* ignore the rows that were dropped for missing values */
 	size_t common;	       /* IDs that all hosts have */
 };
 
@@ -95,6 +101,12 @@ static const char *digests_of(const struct json *reply, const char *split, size_
 	return digests;
 }
 
+/* These are the last rows of the digests. */
+static size_t count_dropped(const struct json *reply, const char *split, size_t rows)
+{
+	return numbers_min(json_get_count(json_get(reply, "dropped"), split, 0), rows);
+}
+
 /* An ID is counted for a host only if all earlier hosts have it. */
 static void count_ids(struct id_count *count, size_t hosts, struct json *const *replies,
 		      const char *split)
@@ -103,6 +115,8 @@ static void count_ids(struct id_count *count, size_t hosts, struct json *const *
 		size_t rows;
 		const char *digests = digests_of(replies[host], split, &rows);
 
+		if (count->complete)
+			rows -= count_dropped(replies[host], split, rows);
 		for (size_t i = 0; i < rows; i++) {
 			const char *digest = digests + i * JOIN_DIGITS + count->offset;
 			uint32_t id = vocabulary_find(&count->ids, digest, count->digits);
@@ -115,47 +129,61 @@ static void count_ids(struct id_count *count, size_t hosts, struct json *const *
 	}
 }
 
-/* Returns the set of a host's rows that all hosts have. */
-static char *matched_rows(const struct id_count *exact, size_t hosts, const char *digests,
-			  size_t rows)
+static bool is_common(const struct id_count *exact, size_t hosts, const char *digests, size_t row)
 {
-	char *set = table_join_no_rows(rows);
+	uint32_t id = vocabulary_find(&exact->ids, digests + row * JOIN_DIGITS, JOIN_EXACT);
 
-	for (size_t i = 0; i < rows; i++) {
-		uint32_t id = vocabulary_find(&exact->ids, digests + i * JOIN_DIGITS, JOIN_EXACT);
-
-		if (id != VOCABULARY_NONE && exact->ids.words[id].times == hosts)
-			table_join_mark(set, i);
-	}
-	return set;
+	return id != VOCABULARY_NONE && exact->ids.words[id].times == hosts;
 }
 
-/* One host's members of "matched" and "unmatched". */
+/* One host's members of "matched", "unmatched" and "dropped". */
 struct host_rows {
-	struct json *matched, *unmatched;
+	const char *host;
+	struct json *matched, *unmatched, *dropped;
 };
+
+/* A row whose ID is not on all hosts counts as unmatched, even if it also lacks a value. */
+static void match_host(struct host_rows *out, const struct json *reply, const char *split,
+		       const struct id_count *exact, const struct id_count *usable, size_t hosts)
+{
+	size_t rows, dropped = 0;
+	const char *digests = digests_of(reply, split, &rows);
+	size_t complete = rows - count_dropped(reply, split, rows);
+	char *set = table_join_no_rows(complete);
+
+	for (size_t i = 0; i < complete; i++)
+		if (is_common(usable, hosts, digests, i))
+			table_join_mark(set, i);
+	for (size_t i = complete; i < rows; i++)
+		dropped += is_common(exact, hosts, digests, i);
+	json_add_text(out->matched, split, set);
+	json_add_count(out->unmatched, split, rows - exact->common);
+	json_add_count(out->dropped, split, dropped);
+	free(set);
+	if (rows > exact->common && exact->common)
+		log_warn("host '%s': leaving out %zu of %zu rows of data.%s, whose IDs are not on "
+			 "all hosts",
+			 out->host, rows - exact->common, rows, split);
+	if (dropped)
+		log_warn("host '%s': %zu of the %zu matched rows of data.%s lack%s a value or "
+			 "label; "
+			 "leaving %s out on all hosts",
+			 out->host, dropped, exact->common, split, dropped == 1 ? "s" : "",
+			 dropped == 1 ? "it" : "them");
+}
 
 static int match_split(struct host_rows *out, const struct hosts *hosts,
 		       struct json *const *replies, const char *split, struct error *err)
 {
 	struct id_count exact = { .digits = JOIN_EXACT };
+	struct id_count usable = { .digits = JOIN_EXACT, .complete = true };
 	struct id_count loose = { .offset = JOIN_EXACT, .digits = JOIN_LOOSE };
 
 	count_ids(&exact, hosts->count, replies, split);
+	count_ids(&usable, hosts->count, replies, split);
 	count_ids(&loose, hosts->count, replies, split);
-	for (size_t i = 0; i < hosts->count; i++) {
-		size_t rows;
-		const char *digests = digests_of(replies[i], split, &rows);
-		char *set = matched_rows(&exact, hosts->count, digests, rows);
-
-		json_add_text(out[i].matched, split, set);
-		json_add_count(out[i].unmatched, split, rows - exact.common);
-		free(set);
-		if (rows > exact.common && exact.common)
-			log_warn("host '%s': leaving out %zu of %zu rows of data.%s, whose IDs are "
-				 "not on all hosts",
-				 hosts->entries[i].name, rows - exact.common, rows, split);
-	}
+	for (size_t i = 0; i < hosts->count; i++)
+		match_host(&out[i], replies[i], split, &exact, &usable, hosts->count);
 	if (loose.common > exact.common)
 		log_warn("data.%s: %zu more ID%s would match without differences in leading zeros, "
 			 "a final '.0', blanks or case; IDs are compared as text, so write them in "
@@ -163,25 +191,34 @@ static int match_split(struct host_rows *out, const struct hosts *hosts,
 			 split, loose.common - exact.common,
 			 loose.common - exact.common == 1 ? "" : "s");
 	vocabulary_release(&exact.ids);
+	vocabulary_release(&usable.ids);
 	vocabulary_release(&loose.ids);
 	if (exact.common == 0)
 		return error_set(err, "data.%s: no ID occurs on all hosts; check data.id", split);
+	if (usable.common == 0)
+		return error_set(err,
+				 "data.%s: every matched row lacks a value or label on some host; "
+				 "check data.missing",
+				 split);
 	return 0;
 }
 
 int train_match_rows(struct json *census, const struct hosts *hosts, struct json *const *replies,
 		     struct error *err)
 {
-	struct json *matched, *unmatched;
+	struct json *matched, *unmatched, *dropped;
 	struct host_rows *rows;
 	int status;
 
 	json_add(census, "matched", matched = json_object_new());
 	json_add(census, "unmatched", unmatched = json_object_new());
+	json_add(census, "dropped", dropped = json_object_new());
 	rows = xcalloc(hosts->count, sizeof(*rows));
 	for (size_t i = 0; i < hosts->count; i++) {
 		json_add(matched, hosts->entries[i].name, rows[i].matched = json_object_new());
 		json_add(unmatched, hosts->entries[i].name, rows[i].unmatched = json_object_new());
+		json_add(dropped, hosts->entries[i].name, rows[i].dropped = json_object_new());
+		rows[i].host = hosts->entries[i].name;
 	}
 	status = match_split(rows, hosts, replies, "train", err);
 	if (status == 0 && json_get_text(json_get(replies[0], "digests"), "test"))
@@ -215,7 +252,8 @@ static int add_columns(struct json *joined, const struct json *summary, const ch
 			if (suggest_same(json_get_text(json_at(joined, k), "name"), name))
 				return error_set(err,
 						 "column '%s' is on host '%s' and again on host "
-						 "'%s'; rename one, or add it to data.omit",
+						 "'%s'; rename it in one table, or delete it there "
+						 "(data.omit would ignore it on both hosts)",
 						 name, json_get_text(json_at(joined, k), "host"),
 						 host);
 		copy = json_clone(json_at(columns, i));

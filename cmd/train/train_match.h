@@ -12,7 +12,7 @@ struct part;
 int train_match_check(const struct json *census, const struct hosts *hosts, struct error *err);
 /* Checks the recipe's column names, if all hosts have read their headers. Keeps `err` otherwise. */
 int train_match_names(const struct hosts *hosts, struct json *const *replies, struct error *err);
-/* Adds "matched" and "unmatched" to the census, given the digests of the hosts' IDs. */
+/* Adds "matched", "unmatched" and "dropped" to the census, given the digests of the IDs. */
 int train_match_rows(struct json *census, const struct hosts *hosts, struct json *const *replies,
 		     struct error *err);
 /* Adds "schemas" and the "schema" of the joined table, given an object of the hosts' summaries. */

@@ -86,6 +86,7 @@ struct json *train_result(const struct train *train, struct summary *summary)
 	if (input_history_overlaps(&train->history, &train->inputs, &why))
 		json_add_bool(json, "test_may_overlap_train", true);
 	json_copy_member(json, train->load->census, "unmatched");
+	json_copy_member(json, train->load->census, "dropped");
 	if (train->adaptive.decisions.count)
 		json_add(json, "decisions", decisions_json(&train->adaptive.decisions, false));
 	if (train->elastic)

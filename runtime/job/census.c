@@ -179,15 +179,12 @@ int census_redact_join(const struct table_join *join, const struct json *files, 
 	census_redact(files, known, err);
 	redacted = *err;
 	details = strstr(redacted.text, DETAILS);
-	if (!details || !(join->key || join->absent))
+	if (!details || !has_column)
 		return -1;
-	if (has_column)
-		return error_set(err,
-				 "%.*scolumn '%s' has an invalid value; correct it, or add the "
-				 "column to data.categorical or data.omit",
-				 (int)(details - redacted.text), redacted.text, column);
-	return error_set(err, "%.*s" CENSUS_OWN_COLUMNS, (int)(details - redacted.text),
-			 redacted.text);
+	return error_set(err,
+			 "%.*scolumn '%s' has an invalid value; correct it, or add the column to "
+			 "data.categorical or data.omit; " DETAILS,
+			 (int)(details - redacted.text), redacted.text, column);
 }
 
 static struct json *census_split(const struct dataset *data, size_t least, size_t least_of_class)

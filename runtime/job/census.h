@@ -18,9 +18,6 @@ struct problems;
 struct settings;
 struct table_join;
 
-/* The recipe of hosts with different columns cannot be checked on one of them. */
-#define CENSUS_OWN_COLUMNS "for details, run `dstrain check` there on a recipe for that table alone"
-
 bool job_data_on_hosts(const struct job *job);
 /* Reports settings that cannot be used with data.where: hosts, and selects its sharding. */
 void census_read_job(struct job *job, const struct settings *resolved, struct problems *problems);

@@ -88,6 +88,27 @@ refused() { # MESSAGE [FLAGS]
 	./dstrain export run --output model.onnx
 }
 
+@test "rows with missing values are not counted as unmatched, and each host can check its table" {
+	sites 'label: y, missing: drop, omit: [w], categorical: [kind]'
+	# IDs 1 to 60 are on all hosts. Host a lacks values for 1 to 3 and 61, and b lacks two labels.
+	seq 64 | awk 'BEGIN { print "id,u" } { print $1 "," ($1 < 4 || $1 == 61 ? "" : $1 % 7) }' >a/train.csv
+	seq 60 | awk 'BEGIN { print "id,y" } { print $1 "," ($1 == 3 || $1 == 9 ? "" : $1 % 2) }' >b/train.csv
+	seq 62 | awk 'BEGIN { print "w,kind,id" } { print "x," ($1 == 20 ? "MARKER" : "k" $1 % 2) "," $1 }' >c/train.csv
+	run -0 train
+	assert_output --partial "host 'c' has 56 training"
+	assert_line --regexp '^unmatched +4 rows on a, 2 on c '
+	assert_line --regexp '^dropped +3 rows on a, 2 on b '
+	refute_output --partial MARKER
+	./dstrain report run --output run.html
+	grep -q 'not on all hosts: 4 rows on a, 2 on c' run.html
+	for host in a:'dropped 4 of 64' b:'dropped 2 of 60' c:MARKER; do
+		run -0 env -C "${host%:*}" ../dstrain check ../recipe.yaml --set data.where=here
+		assert_output --partial "${host#*:}"
+	done
+	run -2 env -C c ../dstrain check ../recipe.yaml --set data.where=here --set 'data.omit=[]'
+	assert_output --partial "column 'w': 'x' is not a finite number"
+}
+
 @test "the bytes of a round do not depend on the number of columns" {
 	sites
 	for omit in note,price note,price,x0,x1,x2; do
@@ -119,6 +140,9 @@ refused() { # MESSAGE [FLAGS]
 	sites
 	refused "no host has the column of data.label" --set data.label=health
 	refused "no host has a column named 'town'" --set 'data.categorical=[city,plan,town]'
+	refused "accepts only names, not column numbers" --set 'data.omit=[note,price,2]'
+	refused "has neither features nor labels" --set "data.omit=[note,price,$(head -n 1 c/train.csv | tr -d '\r')]" \
+		--set 'data.categorical=[]'
 	refused "column 'note' has an invalid value" --set 'data.omit=[price]'
 	refused "has no column 'key'; check data.id" --set data.id=key
 	sed -i '1s/x2/sick/' c/*.csv
@@ -141,13 +165,13 @@ refused() { # MESSAGE [FLAGS]
 		run -2 ./dstrain check recipe.yaml --set "$setting"
 		assert_output --partial "$message"
 	done <<-'END'
-		data.where=here|needs a table on each host
 		data.id=sick|two different columns
 		compress=int8|fedbcd
 		parallel.tensor=3|does not support the section parallel
 		train.device=cuda|does not support GPUs
 		train.clip=1|does not support gradient clipping
 	END
+	refused "needs a table on each host" --set data.where=here
 	refused "cannot replace 'fedbcd'" --auto
 	refused "cannot be elastic" --ranks 2..3
 	refused "runs one rank per host" --hosts local:2

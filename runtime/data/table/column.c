@@ -13,6 +13,7 @@
 #include "lib/base/units.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/table/frame.h"
+#include "runtime/data/table/table_join.h"
 
 enum { LISTED = 5, SHOWN_BYTES = 80 };
 
@@ -206,12 +207,12 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 			column->slot = frame->words++;
 	}
 	free(chosen);
-	if (status == 0 && frame->numbers + frame->words == 0 &&
-	    (!params->join || frame->columns[label].groups))
-		return error_set(err,
-				 "'%s' has no features: every column except the label is omitted",
-				 frame->path);
-	return status;
+	if (status < 0 || frame->numbers + frame->words > 0)
+		return status;
+	if (params->join)
+		return table_join_check_empty(params->join, frame->path, err);
+	return error_set(err, "'%s' has no features: every column except the label is omitted",
+			 frame->path);
 }
 
 static void take_column(struct column *column, const struct column *from)

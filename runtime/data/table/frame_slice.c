@@ -256,6 +256,17 @@ static void add_row(const struct parser *parser, double label)
 	x[(slice->string_count - 1) * stride] = (double)(block->word_count - words);
 }
 
+/* A join tells dropped rows from absent ones by the IDs that belong to no row. */
+static void keep_id(const struct parser *parser)
+{
+	for (size_t i = 0; i < parser->file->width; i++) {
+		const char *text = parser->fields[i];
+
+		if (parser->slice->columns[i].groups && !numeral_missing(text))
+			intern(&parser->slice->strings[FIELD_GROUP], text, strlen(text));
+	}
+}
+
 static void release_strings(struct frame_slice *slice)
 {
 	for (size_t i = 0; i < slice->string_count; i++)
@@ -290,10 +301,11 @@ int frame_slice_parse(struct frame_slice *slice, const struct frame *file,
 			return -1;
 		tally->last_dropped = (lacks && source->params->missing == MISSING_DROP) ||
 				      !parse_label(&parser, &label);
-		if (tally->last_dropped)
-			tally->dropped++;
-		else
+		tally->dropped += tally->last_dropped;
+		if (!tally->last_dropped)
 			add_row(&parser, label);
+		else if (source->params->join)
+			keep_id(&parser);
 	}
 	if (slice->broken) {
 		*err = slice->why;

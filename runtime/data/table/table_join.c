@@ -106,6 +106,17 @@ int table_join_open(struct table_join *join, struct frame_params *params, const 
 	return status;
 }
 
+int table_join_check_empty(struct table_join *join, const char *path, struct error *err)
+{
+	if (join->has_label)
+		return 0;
+	join->discreet = true;
+	return error_set(err,
+			 "'%s' has neither features nor labels; remove one of its columns from "
+			 "data.omit, or train without this host",
+			 path);
+}
+
 struct row_id {
 	const char *text;
 	uint32_t row; /* index among the rows of the frame */
@@ -139,16 +150,20 @@ static int list_id(void *arg, double string, struct error *err)
 	return 0;
 }
 
-/* The caller frees *out, even after a failure. */
-static int list_ids(struct row_id **out, struct table_join *join, const struct frame *frame,
-		    struct error *err)
+/* Lists the IDs of the frame's rows, followed by those of *dropped rows with missing values. The
+ * caller frees *out, even after a failure. */
+static int list_ids(struct row_id **out, size_t *dropped, struct table_join *join,
+		    const struct frame *frame, struct error *err)
 {
 	struct id_list ids = { .strings = &frame->rows->strings[FIELD_GROUP] };
 	int status;
 
-	*out = ids.rows = xcalloc(frame->count, sizeof(*ids.rows));
+	*out = ids.rows = xcalloc(frame->count + ids.strings->count, sizeof(*ids.rows));
 	ids.seen = xcalloc(ids.strings->count, sizeof(*ids.seen));
 	status = frame_each(frame, frame->numbers + FIELD_GROUP, list_id, &ids, err);
+	for (size_t i = 0; i < ids.strings->count; i++)
+		if (!ids.seen[i])
+			ids.rows[frame->count + (*dropped)++].text = ids.strings->words[i].text;
 	free(ids.seen);
 	if (status < 0 || !ids.first)
 		return status;
@@ -198,7 +213,7 @@ static int compare_ids(const void *a, const void *b)
 	return strcmp(((const struct row_id *)a)->text, ((const struct row_id *)b)->text);
 }
 
-/* Keeps the matched rows in the frame and in `ids`, which it sorts. */
+/* Keeps the matched rows in the frame and in `ids`, which it sorts. NULL matches all rows. */
 static void keep_matched(struct frame *frame, struct row_id *ids, const char *matched)
 {
 	bool *unmatched = xcalloc(frame->count, sizeof(*unmatched));
@@ -206,7 +221,7 @@ static void keep_matched(struct frame *frame, struct row_id *ids, const char *ma
 	uint32_t kept = 0;
 
 	for (size_t i = 0; i < frame->count; i++) {
-		unmatched[i] = !is_marked(matched, i);
+		unmatched[i] = matched && !is_marked(matched, i);
 		if (unmatched[i])
 			continue;
 		ids[kept] = (struct row_id){ ids[i].text, kept };
@@ -249,11 +264,13 @@ int table_join_select(struct table_join *join, size_t part, struct frame *frame,
 {
 	const char *matched = join->matched[part];
 	struct row_id *ids;
-	int status = list_ids(&ids, join, frame, err);
+	size_t dropped = 0;
+	int status = list_ids(&ids, &dropped, join, frame, err);
 
 	if (status == 0 && join->key) {
-		join->digests[part] = digest_ids(join->key, ids, frame->count);
-	} else if (status == 0 &&
+		join->digests[part] = digest_ids(join->key, ids, frame->count + dropped);
+		join->dropped[part] = dropped;
+	} else if (status == 0 && !join->alone &&
 		   (!matched || strlen(matched) != (frame->count + SET_BITS - 1) / SET_BITS)) {
 		join->discreet = true;
 		status =

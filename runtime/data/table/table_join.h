@@ -18,11 +18,13 @@ struct json;
 /* Hexadecimal digits per row: the digest of its ID, then that of the ID's normalised form. */
 enum { JOIN_EXACT = 32, JOIN_LOOSE = 16, JOIN_DIGITS = JOIN_EXACT + JOIN_LOOSE };
 
-/* The arrays are indexed by enum data_part. The caller sets either `key` or `matched`. */
+/* The arrays are indexed by enum data_part. The caller sets `key`, `matched` or `alone`. */
 struct table_join {
 	const char *key;	/* borrowed; requests `digests` in place of a summary */
 	const char *matched[2]; /* borrowed; the rows of the files to use, see table_join_mark */
+	bool alone;		/* use all rows, to check this table without the others */
 	char *digests[2];	/* JOIN_DIGITS for each row of the files; NULL: no files */
+	size_t dropped[2];	/* rows with missing values, which come last in `digests` */
 	uint32_t *order[2];	/* the samples of each split in the order of their IDs */
 	bool has_label;
 	struct json *absent; /* the columns of data.categorical and data.omit that are not here */
@@ -36,6 +38,8 @@ int csv_join(void *params, struct table_join *join, struct error *err);
 /* For csv_join: looks at the header of `path`. */
 int table_join_open(struct table_join *join, struct frame_params *params, const char *path,
 		    struct error *err);
+/* For a table without features: fails unless it has the labels. */
+int table_join_check_empty(struct table_join *join, const char *path, struct error *err);
 /* Drops the unmatched rows of the frame of a split, or computes their digests. Unless `test` is
  * NULL, moves `share` of the remaining rows there. */
 int table_join_select(struct table_join *join, size_t part, struct frame *frame, struct frame *test,
