@@ -149,6 +149,8 @@ refused() { # MESSAGE [FLAGS]
 	refused "hosts 'b' and 'c' both have the column of data.label"
 	sed -i '1s/sick/age/' c/*.csv
 	refused "column 'age' is on host 'a' and again on host 'c'"
+	printf 'id\n1\n2\n' >c/train.csv
+	refused "has neither features nor labels" --set data.categorical=city --set data.omit=note
 	sites
 	sed -i '3p; 5s/MARKER.*//' c/train.csv
 	refused "has 1 row without an ID and 1 with the ID of an earlier row (first in data row 3)"

@@ -84,7 +84,7 @@ static int adapt_params(struct table_join *join, struct frame_params *params,
 	free(params->group);
 	params->group = xstrdup(params->id);
 	params->join = join;
-	return 0;
+	return layout->width == 1 ? table_join_check_empty(join, layout->name, err) : 0;
 }
 
 int table_join_open(struct table_join *join, struct frame_params *params, const char *path,
@@ -112,7 +112,7 @@ int table_join_check_empty(struct table_join *join, const char *path, struct err
 		return 0;
 	join->discreet = true;
 	return error_set(err,
-			 "'%s' has neither features nor labels; remove one of its columns from "
+			 "'%s' has neither features nor labels; give it a column that is not in "
 			 "data.omit, or train without this host",
 			 path);
 }
