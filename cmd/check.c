@@ -313,6 +313,10 @@ static size_t check_memory(struct train *train, const struct model *model,
 		hosts = &train->hosts;
 	if (status == 0 && train_memory_check(load, hosts, &err) == 0)
 		return hosts_slots(hosts);
+	if (status == 0 && !settings_has(&load->given, "hosts")) { /* `run` may name larger ones */
+		log_warn("%s", err.text);
+		return hosts_slots(hosts);
+	}
 	problems_add(&load->problems, settings_find(&load->resolved, "hosts")->value_location, "%s",
 		     err.text);
 	if (!flags->common.json && !flags->common.quiet && !flags->print)

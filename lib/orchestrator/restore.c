@@ -213,9 +213,10 @@ static int advance(const struct restore *restore, struct channel *channel, struc
 	if (sent != 0)
 		return sent < 0 ? -1 : 0;
 	excerpt_free(course->excerpt);
-	*course = course->kind == SUMS
-			  ? (struct course){ .rank = course->rank + 1 }
-			  : (struct course){ .rank = course->rank, .kind = course->kind + 1 };
+	if (course->kind == SUMS)
+		*course = (struct course){ .rank = course->rank + 1 };
+	else
+		*course = (struct course){ .rank = course->rank, .kind = course->kind + 1 };
 	return 0;
 }
 

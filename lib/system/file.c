@@ -120,7 +120,7 @@ static int sync_parent(const char *path, struct error *err)
 	return status;
 }
 
-static int replace_with(const char *path, int fill(const void *arg, int fd), const void *arg,
+static int replace_with(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 			mode_t mode, bool sync, struct error *err)
 {
 	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
@@ -160,7 +160,7 @@ static int replace(const char *path, const void *bytes, size_t length, mode_t mo
 			    err);
 }
 
-int file_save_stream(const char *path, int fill(const void *arg, int fd), const void *arg,
+int file_save_stream(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 		     struct error *err)
 {
 	return replace_with(path, fill, arg, 0666, true, err);

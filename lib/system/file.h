@@ -22,7 +22,7 @@ int file_write(const char *path, const void *bytes, size_t length, struct error 
 /* Like file_write, for an output that the user requested: its mode follows the umask. */
 int file_save(const char *path, const void *bytes, size_t length, struct error *err);
 /* Like file_save, for contents that `fill` writes. It returns -1 with errno set on failure. */
-int file_save_stream(const char *path, int fill(const void *arg, int fd), const void *arg,
+int file_save_stream(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 		     struct error *err);
 /* Like file_write, without fsync: a power failure soon afterwards may leave an empty file. */
 int file_write_unsynced(const char *path, const void *bytes, size_t length, struct error *err);

@@ -207,7 +207,7 @@ static struct json *census_split(const struct dataset *data, size_t least, size_
 int census_count(struct json *host, const struct job *job, struct error *err)
 {
 	size_t least = job->loader_params.min_count;
-	struct dataset train, test;
+	struct dataset train = { 0 }, test = { 0 };
 
 	if ((job_is_vertical(job) ? dataset_load_uncached : dataset_load)(
 		    &job->data, job->params.seed, &train, &test, err) < 0)

@@ -198,3 +198,14 @@ load ../support/cgroup
 	assert_failure 2
 	assert_output --partial "4 ranks in one process need"
 }
+
+@test "check warns of a model that is too large for this machine, and refuses it for named hosts" {
+	sed -i /^hosts:/d recipe.yaml
+	huge='model.hidden=[65000, 65000, 65000, 65000, 65000, 65000, 65000, 65000, 65000, 65000]'
+	run ./dstrain check recipe.yaml --set "$huge"
+	assert_success
+	assert_output --regexp "warning: .*out of memory"
+	run ./dstrain check recipe.yaml --set "$huge" --hosts local:8
+	assert_failure 2
+	assert_output --partial "out of memory"
+}

@@ -191,7 +191,7 @@ static inline void compare_stages(struct trial trial, double tolerance)
 		bench_perturbed(&c.stage[s], trial);
 		c.left[s] = c.stage[s].count;
 	}
-	for (int training = 0; training <= !trial.forward_only; training++) {
+	for (int training = 0; training < (trial.forward_only ? 1 : 2); training++) {
 		struct batch batch = make_batch(trial.masked, training);
 		struct score wanted = whole_run(&whole, &batch);
 
