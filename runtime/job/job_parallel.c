@@ -73,7 +73,7 @@ size_t job_sync_world(const struct job *job, size_t world)
 
 bool job_divides_model(const struct job *job)
 {
-	return job_stages(job) != 1 || tensor_ranks(job) > 1 || strategy_splits(job);
+	return job_has_layout(job) || strategy_splits(job);
 }
 
 const char *job_dividing_key(const struct job *job)
@@ -162,8 +162,7 @@ const char *job_shard_obstacle(const struct job *job)
 		return "cannot be used with sync.only";
 	if (PART_AS(&job->optimizer, struct optimizer)->update_matrix)
 		return "cannot divide the state of muon, which updates whole matrices; use adamw, "
-		       "or "
-		       "parallel.stages";
+		       "or parallel.stages";
 	if (job_chooses_scheme(job))
 		return "cannot be used with compress.scheme: auto; name a scheme";
 	return NULL;
@@ -202,7 +201,7 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 		check_strategy(job, resolved, problems);
 	if (parallel->tensor > 1)
 		check_tensor(job, resolved, problems);
-	if (stages != 1 || tensor_ranks(job) > 1)
+	if (job_has_layout(job))
 		check_training(job, resolved, problems);
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
