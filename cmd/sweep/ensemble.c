@@ -156,7 +156,7 @@ static int add_member(struct settings *to, const char *dir, size_t i, struct err
 	for (const struct job_section *s = job_sections; s->prefix; s++)
 		for (const struct opt *row = s->options; s->registry == &models && row->key;
 		     row++) {
-			char *key = xasprintf("model.%s", row->key);
+			char *key = xasprintf("model.%.*s", (int)strcspn(row->key, "."), row->key);
 
 			settings_remove(&own, key);
 			free(key);

@@ -251,7 +251,7 @@ benchmark_page() { # COMMAND...
 				script=$REPO/$word
 				[ -x "$script" ]
 				;;
-			--*) grep -qF -- "\"$word\"" "$script" ;;
+			--*) grep -qsF -- "\"$word\"" "$script" "$script"_*.py ;;
 			esac
 		done
 	done <commands

@@ -175,7 +175,7 @@ tensors() { # FILE: names and shapes
 	print([(row["name"], row["output"], row["parameters"]) for row in model["layers"]][-2:])
 	print(model["parameters"] == sum(row["parameters"] for row in model["layers"]))
 	print(model["memory"]["all"] == sum(model["memory"][key] for key in
-	    ("weights", "gradient", "optimizer", "arena")))
+	    ("weights", "gradient", "optimizer", "arena", "sync", "process")))
 	END
 	assert_output "5 32 False
 [('2', [8], 0), ('4', [4], 36)]
