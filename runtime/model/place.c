@@ -16,6 +16,7 @@
 #include "runtime/model/gpu_layer.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/model/node.h"
+#include "runtime/model/stage.h"
 
 enum array {
 	OUT,
@@ -219,13 +220,23 @@ static size_t batch_bytes(const struct model *model, const struct node *node, bo
 	return model->env.max_batch * node_stored(node) * gpu_element_bytes(bf16);
 }
 
+/* Adding within the layer saves a pass over its gradients, but rounds differently. Like the fused
+ * head, it therefore does not apply to the models of earlier releases. */
+static bool accumulates(const struct model *model, const struct node *node)
+{
+	if (node->layer->accumulates)
+		return true;
+	if (node->on_gpu)
+		return node->on_gpu->accumulates;
+	return node->layer->adds_grad && model_has_head(model_whole(model));
+}
+
 /* Size of the gradients of a later part of a batch, by all tensors that the node reads. */
 static size_t part_grad_bytes(const struct model *model, const struct node *node)
 {
 	size_t count = 0;
 
-	if (!model->env.in_parts || node->layer->accumulates ||
-	    (node->on_gpu && node->on_gpu->accumulates))
+	if (!model->env.in_parts || accumulates(model, node))
 		return 0;
 	for (size_t i = 0; i < node->plan.tensors; i++)
 		if (!node->plan.tensor[i].frozen)

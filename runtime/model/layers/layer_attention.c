@@ -168,6 +168,7 @@ const struct layer layer_attention = {
 		   .options = options,
 		   .params_size = sizeof(struct attention_params) },
 	.reads_in = true,
+	.adds_grad = true,
 	.plan = plan_attention,
 	.forward = attention_forward,
 	.backward = layer_attention_backward,

@@ -116,6 +116,7 @@ const struct layer layer_gated_mlp = {
 		   .options = options,
 		   .params_size = sizeof(struct gated_mlp_params) },
 	.reads_in = true,
+	.adds_grad = true,
 	.plan = plan_gated_mlp,
 	.forward = gated_mlp_forward,
 	.backward = gated_mlp_backward,

@@ -141,6 +141,7 @@ const struct layer layer_linear = {
 		   .options = options,
 		   .params_size = sizeof(struct linear_params) },
 	.reads_in = true,
+	.adds_grad = true,
 	.takes_sparse = true,
 	.takes_relu = true,
 	.plan = plan_linear,

@@ -4,6 +4,7 @@
 
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
+#include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/layers/rms_norm.h"
@@ -52,11 +53,13 @@ void rms_norm_forward(struct thread_pool *pool, const struct rms_rows *rows)
 	thread_pool_run(pool, RMS_NORM_PARTS, rms_part, &task);
 }
 
-void rms_norm_backward(struct thread_pool *pool, const struct rms_rows *rows, float *sums)
+void rms_norm_backward(const struct layer_call *call, const struct rms_rows *rows, float *sums)
 {
 	struct rms_task task = { rows, kernels()->rms_rows_backward, rows->dweight ? sums : NULL };
 
-	thread_pool_run(pool, RMS_NORM_PARTS, rms_part, &task);
+	thread_pool_run(call->pool, RMS_NORM_PARTS, rms_part, &task);
+	if (rows->dweight && call->accumulate)
+		cpu_add(sums, rows->dweight, rows->count);
 	if (rows->dweight)
 		kernels()->sum_rows(rows->dweight, sums, RMS_NORM_PARTS, rows->count, rows->count);
 }
@@ -106,7 +109,7 @@ static void layer_rms_norm_backward(const struct layer_call *call, const float *
 	rows.dy = dout;
 	rows.dx = din;
 	rows.dweight = call->grad[0];
-	rms_norm_backward(call->pool, &rows, call->temp);
+	rms_norm_backward(call, &rows, call->temp);
 }
 
 const struct layer layer_rms_norm = {

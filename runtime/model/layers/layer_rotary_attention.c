@@ -332,7 +332,7 @@ static void rotary_backward(const struct layer_call *call, const float *in, cons
 	for (size_t i = QUERY; r.params->qk_norm && i <= KEY; i++) {
 		struct rms_rows rows = head_norm(&r, i);
 
-		rms_norm_backward(call->pool, &rows, r.sums);
+		rms_norm_backward(call, &rows, r.sums);
 	}
 	for (size_t i = QUERY; i <= VALUE; i++) {
 		struct projection projection = rotary_projection(call, i);
@@ -348,6 +348,7 @@ const struct layer layer_rotary_attention = {
 		   .options = options,
 		   .params_size = sizeof(struct rotary_attention_params) },
 	.reads_in = true,
+	.adds_grad = true,
 	.plan = plan_rotary,
 	.forward = rotary_forward,
 	.backward = rotary_backward,

@@ -12,7 +12,8 @@ enum { RMS_NORM_PARTS = 16 };
 
 struct layer_tensor rms_norm_weight(const char *suffix, size_t width);
 void rms_norm_forward(struct thread_pool *pool, const struct rms_rows *rows);
-/* Overwrites rows->dweight, unless it is NULL. `sums` is temporary: [RMS_NORM_PARTS][count]. */
-void rms_norm_backward(struct thread_pool *pool, const struct rms_rows *rows, float *sums);
+/* Sets rows->dweight, unless it is NULL, as call->accumulate says. `sums` is temporary:
+ * [RMS_NORM_PARTS][count]. */
+void rms_norm_backward(const struct layer_call *call, const struct rms_rows *rows, float *sums);
 
 #endif
