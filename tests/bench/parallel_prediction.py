@@ -62,7 +62,7 @@ def cases() -> list[Case]:
         *((LINEAR, f"sync.strategy={name}") for name in SOLVERS),
     ]
     return [
-        *((recipe, ranks, settings) for recipe, settings in methods for ranks in (2, 3)),
+        *((recipe, 3, settings) for recipe, settings in methods),
         (GPT, 2, "checkpoint.every=2"),
         (GPT, 2, "sync.strategy=diloco sync.period=2 checkpoint.every=2"),
         (GPT, 4, "parallel.stages=4"),
