@@ -57,7 +57,7 @@ local_sgd push_sum_compressed robust scaffold sgp sparseloco"
 
 @test "replicas compress their gradients" {
 	gpt
-	compare 1e-4 3 compress=topk
+	compare 1e-4 3 compress=topk train.optimizer.name=sgd # AdamW would let rounding change the selection
 	compare 2e-2 3 compress=powersgd
 	compare 2e-2 3 compress=qsgd
 }
