@@ -59,7 +59,8 @@ void model_choose_formats(struct model *model)
 	bool bf16 = gpu_precision(model->env.gpu) == GPU_BF16;
 
 	for (size_t i = 0; i < model->node_count && bf16; i++)
-		choose_input(model, &model->nodes[i]);
+		if (model->nodes[i].fed_by > 0) /* not the input of a pipeline stage */
+			choose_input(model, &model->nodes[i]);
 	for (size_t i = 1; i < model->node_count; i++)
 		fuse_sum(model, i);
 	choose_logits(model, &model->nodes[model->node_count - 1], bf16);
