@@ -8,11 +8,12 @@
 #include <stddef.h>
 
 #include "lib/base/numbers.h"
+#include "lib/base/slice.h"
 
 /* A batch without samples has one empty micro-batch. */
 static inline size_t stages_micro_batches(size_t samples, size_t micro_batch)
 {
-	return samples ? (samples - 1) / micro_batch + 1 : 1;
+	return samples ? slice_pieces(samples, micro_batch) : 1;
 }
 
 /*
