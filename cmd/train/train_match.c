@@ -227,7 +227,7 @@ int train_match_rows(struct json *census, const struct hosts *hosts, struct json
 	return status;
 }
 
-/* The ID column stands in for the label on the hosts that have none. */
+/* On hosts without labels, the ID column is read as the label. */
 static bool is_used(const struct json *column, const char *id)
 {
 	return json_get_count(column, "kind", 0) != CELL_OMITTED &&

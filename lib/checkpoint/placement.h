@@ -1,5 +1,5 @@
 /*
- * How the ranks of a group hold one tensor: Yuan et al., "OneFlow: redesign the distributed deep
+ * Placement of a tensor on a group of ranks: Yuan et al., "OneFlow: redesign the distributed deep
  * learning framework from scratch", 2021, section 3.1. For changes of placement, see coll_convert.
  */
 #ifndef DSTRAIN_LIB_CHECKPOINT_PLACEMENT_H

@@ -10,7 +10,7 @@ struct json;
 struct safetensor;
 struct safetensors;
 
-/* Of the elements in `ranges`, the `count` that follow the first `skip`. */
+/* A slice of `ranges`: `count` elements after the first `skip`. */
 struct selection_item {
 	char *name;   /* of the array; owned */
 	size_t whole; /* elements of the array */

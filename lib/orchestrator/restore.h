@@ -12,7 +12,7 @@ struct json;
 struct manifest;
 struct restore;
 
-/* What a rank has reported in struct control_ready. */
+/* A rank's report from struct control_ready. */
 struct restore_rank {
 	uint32_t replica;
 	struct json *selection; /* NULL: the rank needs whole files */

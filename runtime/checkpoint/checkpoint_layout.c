@@ -20,7 +20,7 @@
 enum { FLAT_ARRAYS = 2 * STATE_ARRAYS + 1, FLAT_NAME = 48, PART_NAME = 17 };
 enum { COMPARED_FLOATS = 4096 }; /* larger arrays count as different on each rank */
 
-/* What each rank tells the others before a checkpoint. */
+/* The summary that each rank sends to the others before a checkpoint. */
 struct summary {
 	size_t replica, parameters;
 	bool leads;	   /* it sends the headers of its replica's files */

@@ -142,7 +142,7 @@ size_t gpu_heads_most_temp_bytes(const struct gpu_heads *h)
 	struct gpu_heads shorter = *h;
 	size_t most = gpu_heads_temp_bytes(h);
 
-	/* Of the lengths with the same padded length, those that are padded need the most. */
+	/* For a given padded length, the lengths that require padding need the most. */
 	for (size_t end = ATTENTION_ALIGN; end <= padded(h->positions); end += ATTENTION_ALIGN) {
 		size_t bytes;
 

@@ -144,7 +144,7 @@ struct backend_private {
 	bool restored;	       /* from a checkpoint or a previous view */
 };
 
-/* What a rank holds of its replica's state, for checkpoints. Zeroed, it holds everything. */
+/* A rank's part of its replica's state, for checkpoints. Zeroed, it is the whole state. */
 struct backend_layout {
 	/* An owned outline of the whole model, or NULL if backend.model is whole. Each tensor of
 	 * backend.model is the part of the whole tensor of that name that its placement selects. */

@@ -161,7 +161,7 @@ static int choose_group(struct frame *frame, const char *name, bool *chosen, str
 	return 0;
 }
 
-/* In a join, the ID is read as the group, and stands in for a label that is on another host. */
+/* In a join, the ID is read as the group, and as the label if that is on another host. */
 static int choose_keys(struct frame *frame, const struct frame_params *params, bool *chosen,
 		       struct error *err)
 {
