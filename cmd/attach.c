@@ -175,16 +175,12 @@ static int attach(const struct flags *flags)
 	int status;
 
 	stop_install(false);
-	if (run_find(&run, flags->operands[0], &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_USAGE;
-	}
+	if (run_find(&run, flags->operands[0], &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
 	revive(&run);
 	status = attach_follow(&run, flags, &err);
-	if (status < 0) {
-		log_error("%s", err.text);
-		status = EXIT_FAILED;
-	}
+	if (status < 0)
+		status = output_failure(EXIT_FAILED, &err);
 	run_release(&run);
 	return status;
 }

@@ -6,12 +6,11 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/protocol/control.h"
 #include "lib/system/log.h"
@@ -225,14 +224,12 @@ static uint64_t count_wrong(const struct bench *bench)
 
 static int refuse_unknown(const char *name, struct error *err)
 {
-	const char *near;
 	size_t count = 0;
 
 	while (bench_kind_names[count])
 		count++;
-	near = suggest(name, bench_kind_names, count);
-	return near ? error_set(err, "unknown collective '%s'; did you mean '%s'?", name, near)
-		    : error_set(err, "unknown collective '%s'; see `dstrain bench --help`", name);
+	return output_unknown("collective", name, bench_kind_names, count, "dstrain bench --help",
+			      err);
 }
 
 static int bench_prepare(struct bench *bench, struct error *err)
@@ -254,7 +251,7 @@ static int bench_prepare(struct bench *bench, struct error *err)
 	return check_world(bench, err);
 }
 
-static int measure_and_tell(struct bench *bench)
+static int measure_and_report(struct bench *bench)
 {
 	struct error err = { "" };
 	int status = EXIT_FAILED;
@@ -266,8 +263,7 @@ static int measure_and_tell(struct bench *bench)
 	if (status == EXIT_DONE && count_wrong(bench) > 0) {
 		error_set(&err, "verification failed: %llu elements have incorrect values",
 			  (unsigned long long)count_wrong(bench));
-		log_error("%s", err.text);
-		status = EXIT_FAILED;
+		status = output_failure(EXIT_FAILED, &err);
 	}
 	if (bench->flags->train.common.json)
 		bench_print_json(bench, status, &err);
@@ -284,7 +280,7 @@ static int bench_main(const struct flags *common)
 	bench.train.load = &bench.load;
 	stop_install(false);
 	if (bench_prepare(&bench, &err) == 0)
-		status = measure_and_tell(&bench);
+		status = measure_and_report(&bench);
 	else
 		log_error("%s", err.text);
 	free(bench.rows);

@@ -4,15 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/census.h"
-#include "cmd/chat_preview.h"
+#include "cmd/check/chat_preview.h"
+#include "cmd/check/layers.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/layers.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_mesh.h"
+#include "cmd/internal/census.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/buf.h"
@@ -20,6 +20,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/config/opt.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
 #include "runtime/data/chat.h"
@@ -113,21 +114,6 @@ static struct json *nested(const struct settings *settings, const char *prefix)
 	return json;
 }
 
-static void add_problems(struct json *result, const char *text)
-{
-	struct json *list = json_array_new();
-
-	while (*text) {
-		size_t length = strcspn(text, "\n");
-		char *line = xstrndup(text, length);
-
-		json_add_text(list, NULL, line);
-		free(line);
-		text += length + 1;
-	}
-	json_add(result, "problems", list);
-}
-
 static void check_print_json(const struct job_load *load, const struct model *model, size_t ranks,
 			     const struct chats *chats)
 {
@@ -135,7 +121,7 @@ static void check_print_json(const struct job_load *load, const struct model *mo
 
 	json_add_bool(result, "valid", load->problems.count == 0);
 	if (load->problems.count) {
-		add_problems(result, buf_text(&load->problems.text));
+		json_add(result, "problems", output_lines_json(buf_text(&load->problems.text)));
 	} else {
 		json_add(result, "recipe", nested(&load->resolved, ""));
 		if (model)
@@ -213,9 +199,7 @@ static void check_device(struct job_load *load, const struct hosts *hosts)
 
 	for (size_t i = 0; i < hosts->count && device && device->needs_gpus; i++)
 		if (hosts->entries[i].local && device_require(hosts->entries[i].slots, &err) < 0)
-			problems_add(&load->problems,
-				     settings_find(&load->resolved, "train.device")->value_location,
-				     "%s", err.text);
+			job_load_problem(load, "train.device", "%s", err.text);
 }
 
 /* Checks the hosts file, if one is named, without connecting. Returns the number of ranks. */
@@ -256,9 +240,7 @@ static void check_classes(struct job_load *load, const struct dataset *data)
 
 	if ((data->targets || data->classes == 0) &&
 	    class_weights_new(&weights, &load->job, data, true, &err) < 0)
-		problems_add(&load->problems,
-			     settings_find(&load->resolved, "train.class_weights")->value_location,
-			     "%s", err.text);
+		job_load_problem(load, "train.class_weights", "%s", err.text);
 	class_weights_free(weights);
 }
 
@@ -275,9 +257,7 @@ static struct model *check_model(struct job_load *load, size_t ranks, struct cha
 	    (data.masked && !(chats->report = chat_report(&job->data, job->params.seed, &err)))) {
 		dataset_release(&test);
 		dataset_release(&data);
-		problems_add(&load->problems,
-			     settings_find(&load->resolved, "data.format")->value_location, "%s",
-			     err.text);
+		job_load_problem(load, "data.format", "%s", err.text);
 		return NULL;
 	}
 	if (chats->report)
@@ -301,7 +281,7 @@ static int check_layout(struct train *train, struct error *err)
 	return train_layout_choose(train, err);
 }
 
-/* Still shows the figures of a model that does not fit. Returns the number of ranks in use. */
+/* Still prints the sizes of a model that does not fit. Returns the number of ranks in use. */
 static size_t check_memory(struct train *train, const struct model *model,
 			   const struct hosts *hosts, const struct check_flags *flags)
 {
@@ -317,24 +297,14 @@ static size_t check_memory(struct train *train, const struct model *model,
 		log_warn("%s", err.text);
 		return hosts_slots(hosts);
 	}
-	problems_add(&load->problems, settings_find(&load->resolved, "hosts")->value_location, "%s",
-		     err.text);
+	job_load_problem(load, "hosts", "%s", err.text);
 	if (!flags->common.json && !flags->common.quiet && !flags->print)
 		layers_print(load, model, hosts_slots(hosts));
 	return hosts_slots(hosts);
 }
 
 /* With fedbcd, `--set data.where=here` asks for one host's table, which has only some of the
- * recipe's columns. */
-static bool asks_for_own_table(const struct job *job, const struct flag_list *set)
-{
-	for (size_t i = 0; i < set->count; i++)
-		if (strcmp(set->values[i], "data.where=here") == 0)
-			return job_is_vertical(job);
-	return false;
-}
-
-/* The recipe itself is checked as a run would read it. */
+ * recipe's columns. The recipe itself is checked as a run would read it. */
 static int check_own_table(const struct check_flags *flags)
 {
 	struct job_flags changed = flags->job;
@@ -342,14 +312,10 @@ static int check_own_table(const struct check_flags *flags)
 	struct error err;
 	int status;
 
-	changed.set.values = xcalloc(changed.set.count + 1, sizeof(char *));
-	memcpy(changed.set.values, flags->job.set.values, changed.set.count * sizeof(char *));
-	changed.set.values[changed.set.count++] = "data.where=hosts";
+	changed.set = job_flags_set_with(&flags->job, "data.where=hosts");
 	if (job_load_operands(&load, &flags->common, &changed) == 0 &&
 	    census_check_table(&load.job, &err) < 0)
-		problems_add(&load.problems,
-			     settings_find(&load.resolved, "data.format")->value_location, "%s",
-			     err.text);
+		job_load_problem(&load, "data.format", "%s", err.text);
 	status = load.problems.count ? EXIT_USAGE : EXIT_DONE;
 	job_load_report(&load);
 	if (flags->common.json)
@@ -357,7 +323,7 @@ static int check_own_table(const struct check_flags *flags)
 	else if (status == EXIT_DONE && !flags->common.quiet)
 		printf("%s: ok\n", flags->common.operands[0]);
 	job_load_release(&load);
-	free(changed.set.values);
+	opt_texts_release(&changed.set);
 	return status;
 }
 
@@ -374,12 +340,12 @@ static int check_main(const struct flags *common)
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
-	if (asks_for_own_table(&load.job, &flags->job.set)) {
+	if (opt_texts_contain(&flags->job.set, "data.where=here") && job_is_vertical(&load.job)) {
 		job_load_release(&load);
 		return check_own_table(flags);
 	}
 	ranks = check_hosts(&load, &hosts);
-	/* A script knows its own model, and data on the hosts is read when the run starts. */
+	/* A script builds its own model, and data on the hosts is read when the run starts. */
 	if (load.problems.count == 0 && job_data_on_hosts(&load.job))
 		job_load_has_model(&load, ranks);
 	else if (load.problems.count == 0 && load.job.data.entry)

@@ -13,11 +13,13 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -34,7 +36,7 @@ struct checkpoint {
 	size_t problem_count;
 };
 
-struct survey {
+struct listing {
 	struct collect_found *found;
 	size_t found_count;
 	struct checkpoint *entries; /* [count] */
@@ -72,20 +74,18 @@ static void examine(struct checkpoint *checkpoint, bool quick)
 			add_problem(checkpoint, err.text);
 }
 
-/* Takes `path` for the directory of a single checkpoint. Returns 1, or 0 if it is none. */
+/* Returns 1 if `path` is the directory of a single checkpoint, otherwise 0. */
 static size_t find_single(const char *path, struct collect_found **found)
 {
-	const char *name = strrchr(path, '/');
-	char *manifest = path_join(path, "manifest.json");
+	const char *name = path_base(path);
 	unsigned long long step;
 	struct manifest about = { 0 };
 	struct error ignored;
 	size_t count = 0;
 
-	name = name ? name + 1 : path;
 	if (sscanf(name, "step-%llu", &step) == 1 || sscanf(name, ".step-%llu", &step) == 1) {
 		count = 1;
-	} else if (file_exists(manifest)) { /* a copy under another name */
+	} else if (run_file_exists(path, "manifest.json")) { /* a copy under another name */
 		step = manifest_parse(&about, path, &ignored) == 0 ? about.step : 0;
 		count = 1;
 	}
@@ -96,19 +96,18 @@ static size_t find_single(const char *path, struct collect_found **found)
 						  .unfinished = name[0] == '.' };
 	}
 	manifest_release(&about);
-	free(manifest);
 	return count;
 }
 
-static int ckpt_find(struct survey *survey, const char *path, struct error *err)
+static int ckpt_find(struct listing *listing, const char *path, struct error *err)
 {
 	char *dir = path_join(path, RUNDIR_CHECKPOINTS);
 
-	survey->found_count = find_single(path, &survey->found);
-	if (!survey->found_count)
-		survey->found = collect_list(dir, &survey->found_count);
+	listing->found_count = find_single(path, &listing->found);
+	if (!listing->found_count)
+		listing->found = collect_list(dir, &listing->found_count);
 	free(dir);
-	return survey->found_count
+	return listing->found_count
 		       ? 0
 		       : error_set(err, "no checkpoints found in '%s/checkpoints'", path);
 }
@@ -120,71 +119,64 @@ static void checkpoint_release(struct checkpoint *checkpoint)
 }
 
 /* A live run removes old checkpoints meanwhile; those that are gone are skipped. */
-static void examine_all(struct survey *survey, bool quick)
+static void examine_all(struct listing *listing, bool quick)
 {
-	survey->entries = xcalloc(survey->found_count, sizeof(*survey->entries));
-	for (size_t i = 0; i < survey->found_count; i++) {
-		struct checkpoint *entry = &survey->entries[survey->count];
+	listing->entries = xcalloc(listing->found_count, sizeof(*listing->entries));
+	for (size_t i = 0; i < listing->found_count; i++) {
+		struct checkpoint *entry = &listing->entries[listing->count];
 
-		*entry = (struct checkpoint){ .found = survey->found[i] };
+		*entry = (struct checkpoint){ .found = listing->found[i] };
 		examine(entry, quick);
 		if (entry->problem_count && !file_exists(entry->found.path))
 			checkpoint_release(entry);
 		else
-			survey->count++;
+			listing->count++;
 	}
 }
 
-static void survey_release(struct survey *survey)
+static void listing_release(struct listing *listing)
 {
-	for (size_t i = 0; i < survey->count; i++)
-		checkpoint_release(&survey->entries[i]);
-	free(survey->entries);
-	collect_found_free(survey->found, survey->found_count);
-	*survey = (struct survey){ 0 };
+	for (size_t i = 0; i < listing->count; i++)
+		checkpoint_release(&listing->entries[i]);
+	free(listing->entries);
+	collect_found_free(listing->found, listing->found_count);
+	*listing = (struct listing){ 0 };
 }
 
 /* The checkpoint that resume loads; NULL: none. */
-static const struct checkpoint *newest_valid(const struct survey *survey)
+static const struct checkpoint *newest_valid(const struct listing *listing)
 {
 	const struct checkpoint *newest = NULL;
 
-	for (size_t i = 0; i < survey->count; i++)
-		if (!survey->entries[i].problem_count)
-			newest = &survey->entries[i];
+	for (size_t i = 0; i < listing->count; i++)
+		if (!listing->entries[i].problem_count)
+			newest = &listing->entries[i];
 	return newest;
 }
 
-/* The best one, as the newest knows; NULL: the run did not compare its evaluations, or it is not
- * valid. */
-static const struct checkpoint *best_valid(const struct survey *survey)
+/* Returns the best checkpoint according to the newest one; NULL: none was selected, or it is
+ * invalid. */
+static const struct checkpoint *best_valid(const struct listing *listing)
 {
-	const struct checkpoint *newest = newest_valid(survey);
+	const struct checkpoint *newest = newest_valid(listing);
 
-	for (size_t i = 0; newest && newest->manifest.best.step && i < survey->count; i++)
-		if (!survey->entries[i].problem_count &&
-		    survey->entries[i].found.step == newest->manifest.best.step)
-			return &survey->entries[i];
+	for (size_t i = 0; newest && newest->manifest.best.step && i < listing->count; i++)
+		if (!listing->entries[i].problem_count &&
+		    listing->entries[i].found.step == newest->manifest.best.step)
+			return &listing->entries[i];
 	return NULL;
 }
 
-static const char *ckpt_name_of(const struct checkpoint *checkpoint)
-{
-	const char *slash = strrchr(checkpoint->found.path, '/');
-
-	return slash ? slash + 1 : checkpoint->found.path;
-}
-
-static void print_list(const struct survey *survey)
+static void print_list(const struct listing *listing)
 {
 	struct table table = { .align = "rlrrl" };
-	const struct checkpoint *best = best_valid(survey);
+	const struct checkpoint *best = best_valid(listing);
 	char text[MOMENT_TEXT], figure[BEST_TEXT];
 
 	table_head(&table,
 		   (const char *const[]){ "step", "written", "size", "ranks", "valid", NULL });
-	for (size_t i = 0; i < survey->count; i++) {
-		const struct checkpoint *entry = &survey->entries[i];
+	for (size_t i = 0; i < listing->count; i++) {
+		const struct checkpoint *entry = &listing->entries[i];
 
 		table_add(&table, "%llu", (unsigned long long)entry->found.step);
 		table_add(&table, "%s", moment_show(text, (double)entry->written));
@@ -201,21 +193,20 @@ static void print_list(const struct survey *survey)
 				  buf_text(&entry->problems));
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
-static void print_verdicts(const struct survey *survey, const struct flags *flags)
+static void print_verdicts(const struct listing *listing, const struct flags *flags)
 {
 	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)flags->color);
 	char text[32];
 
-	for (size_t i = 0; i < survey->count; i++) {
-		const struct checkpoint *entry = &survey->entries[i];
+	for (size_t i = 0; i < listing->count; i++) {
+		const struct checkpoint *entry = &listing->entries[i];
 		const char *problem = buf_text(&entry->problems);
 
 		if (!entry->problem_count && !flags->quiet) {
 			terminal_print_styled(style.green, "ok");
-			printf("      %s: %zu files, %s\n", ckpt_name_of(entry),
+			printf("      %s: %zu files, %s\n", path_base(entry->found.path),
 			       entry->manifest.file_count,
 			       units_show_bytes(text, sizeof(text),
 						(double)manifest_bytes(&entry->manifest)));
@@ -225,7 +216,7 @@ static void print_verdicts(const struct survey *survey, const struct flags *flag
 
 			terminal_print_styled(entry->found.unfinished ? style.yellow : style.red,
 					      entry->found.unfinished ? "warning" : "problem");
-			printf(" %s: %.*s\n", ckpt_name_of(entry), length, problem);
+			printf(" %s: %.*s\n", path_base(entry->found.path), length, problem);
 			problem += length;
 		}
 	}
@@ -233,8 +224,7 @@ static void print_verdicts(const struct survey *survey, const struct flags *flag
 
 static struct json *checkpoint_json(const struct checkpoint *entry)
 {
-	struct json *json = json_object_new(), *problems = json_array_new();
-	const char *problem = buf_text(&entry->problems);
+	struct json *json = json_object_new();
 	char text[64];
 	struct tm utc;
 
@@ -247,25 +237,17 @@ static struct json *checkpoint_json(const struct checkpoint *entry)
 	json_add_count(json, "world", entry->manifest.world);
 	json_add_bool(json, "finished", !entry->found.unfinished);
 	json_add_bool(json, "valid", !entry->problem_count);
-	for (; *problem; problem += strspn(problem, "\n")) {
-		size_t length = strcspn(problem, "\n");
-		char *line = xstrndup(problem, length);
-
-		json_add_text(problems, NULL, line);
-		problem += length;
-		free(line);
-	}
-	json_add(json, "problems", problems);
+	json_add(json, "problems", output_lines_json(buf_text(&entry->problems)));
 	return json;
 }
 
-static void ckpt_print_json(const struct survey *survey)
+static void ckpt_print_json(const struct listing *listing)
 {
-	const struct checkpoint *newest = newest_valid(survey), *best = best_valid(survey);
+	const struct checkpoint *newest = newest_valid(listing), *best = best_valid(listing);
 	struct json *json = json_object_new(), *list = json_array_new();
 
-	for (size_t i = 0; i < survey->count; i++)
-		json_add(list, NULL, checkpoint_json(&survey->entries[i]));
+	for (size_t i = 0; i < listing->count; i++)
+		json_add(list, NULL, checkpoint_json(&listing->entries[i]));
 	json_add(json, "checkpoints", list);
 	json_add_text(json, "newest_valid", newest ? newest->found.path : NULL);
 	if (best)
@@ -274,17 +256,17 @@ static void ckpt_print_json(const struct survey *survey)
 	json_free(json);
 }
 
-/* Returns the exit status. An unfinished checkpoint is no failure: no run relies on it yet. */
-static int report_validity(const struct survey *survey, const char *path)
+/* Returns the exit status. An unfinished checkpoint is not a failure: no run relies on it yet. */
+static int report_validity(const struct listing *listing, const char *path)
 {
-	const struct checkpoint *newest = newest_valid(survey);
-	char *starts = path_join(path, RUNDIR_STARTS);
-	bool of_command = file_exists(starts); /* its script loads its own checkpoints */
+	const struct checkpoint *newest = newest_valid(listing);
+	/* The script of a command loads its own checkpoints. */
+	bool of_command = run_file_exists(path, RUNDIR_STARTS);
 	size_t invalid = 0;
 
-	free(starts);
-	for (size_t i = 0; i < survey->count; i++)
-		invalid += survey->entries[i].problem_count && !survey->entries[i].found.unfinished;
+	for (size_t i = 0; i < listing->count; i++)
+		invalid +=
+			listing->entries[i].problem_count && !listing->entries[i].found.unfinished;
 	if (!newest)
 		log_error("no valid checkpoint in '%s'", path);
 	else if (invalid && of_command)
@@ -294,21 +276,21 @@ static int report_validity(const struct survey *survey, const char *path)
 		log_error("%zu checkpoint%s invalid; `dstrain resume` will load the latest valid "
 			  "one: %s",
 			  invalid, invalid == 1 ? " is" : "s are", newest->found.path);
-	else if (survey->count > 1 && !of_command)
+	else if (listing->count > 1 && !of_command)
 		log_info("`dstrain resume` will load the latest checkpoint: %s",
 			 newest->found.path);
 	return invalid || !newest ? EXIT_FAILED : EXIT_DONE;
 }
 
 /* Repeats the search if a live run has meanwhile removed all checkpoints that it found. */
-static int find_and_examine(struct survey *survey, const char *dir, bool quick, struct error *err)
+static int find_and_examine(struct listing *listing, const char *dir, bool quick, struct error *err)
 {
 	for (int i = 0; i < LOOKS; i++) {
-		survey_release(survey);
-		if (ckpt_find(survey, dir, err) < 0)
+		listing_release(listing);
+		if (ckpt_find(listing, dir, err) < 0)
 			return -1;
-		examine_all(survey, quick);
-		if (survey->count == survey->found_count || newest_valid(survey))
+		examine_all(listing, quick);
+		if (listing->count == listing->found_count || newest_valid(listing))
 			break;
 	}
 	return 0;
@@ -329,24 +311,24 @@ static char *dir_of(const char *word, struct error *err)
 
 static int ckpt_show(const char *dir, const struct flags *flags, bool verify)
 {
-	struct survey survey = { 0 };
+	struct listing listing = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (find_and_examine(&survey, dir, !verify, &err) < 0) {
+	if (find_and_examine(&listing, dir, !verify, &err) < 0) {
 		log_error("%s", err.text);
-		survey_release(&survey);
+		listing_release(&listing);
 		return EXIT_FAILED;
 	}
 	if (flags->json)
-		ckpt_print_json(&survey);
+		ckpt_print_json(&listing);
 	else if (verify)
-		print_verdicts(&survey, flags);
+		print_verdicts(&listing, flags);
 	else
-		print_list(&survey);
+		print_list(&listing);
 	if (verify)
-		status = report_validity(&survey, dir);
-	survey_release(&survey);
+		status = report_validity(&listing, dir);
+	listing_release(&listing);
 	return status;
 }
 

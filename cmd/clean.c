@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
@@ -12,7 +13,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
-#include "lib/config/setting.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/clean.h"
@@ -128,7 +128,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	buf_release(&list);
 }
 
-static void say_busy(const struct cleaning *cleaning, size_t i)
+static void log_busy(const struct cleaning *cleaning, size_t i)
 {
 	const struct clean_result *result = &cleaning->results[i];
 	const char *name = cleaning->hosts->entries[i].name;
@@ -214,7 +214,7 @@ static int clean_report(const struct cleaning *cleaning, bool json)
 			log_error("%s", cleaning->errors[i].text);
 			status = EXIT_LOST;
 		} else if (cleaning->results[i].busy) {
-			say_busy(cleaning, i);
+			log_busy(cleaning, i);
 			status = status == EXIT_DONE ? EXIT_FAILED : status;
 		} else if (!json) {
 			print_host(cleaning, i);
@@ -278,7 +278,6 @@ static int act(struct cleaning *cleaning, const struct clean_flags *flags)
 static int clean(const struct flags *common)
 {
 	const struct clean_flags *flags = FLAGS_AS(common, struct clean_flags);
-	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
 	struct cleaning cleaning = { .hosts = &hosts, .order = { .force = flags->force } };
 	char *allocated = flags->hosts ? NULL : allocation_hosts(NULL, false);
@@ -290,7 +289,7 @@ static int clean(const struct flags *common)
 	if (!spec) {
 		log_error("no hosts given; use --hosts local for this machine, --hosts FILE or "
 			  "--hosts a:4,b:4");
-	} else if (hosts_load(&hosts, spec, &problems, &err) < 0) {
+	} else if (network_flags_hosts(&hosts, spec, &err) < 0) {
 		log_error("%s", err.text);
 	} else {
 		cleaning.results = xcalloc(hosts.count, sizeof(*cleaning.results));
@@ -302,8 +301,6 @@ static int clean(const struct flags *common)
 		free(cleaning.status);
 		free(cleaning.errors);
 	}
-	fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
 	hosts_release(&hosts);
 	free(allocated);
 	return status;

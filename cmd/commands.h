@@ -1,17 +1,14 @@
-/* All commands. Each has its own file and a row in cmd/main.c. */
+/* The commands for users. Each has its own file and a row in cmd/main.c. */
 #ifndef DSTRAIN_CMD_COMMANDS_H
 #define DSTRAIN_CMD_COMMANDS_H
 
 #include "cmd/cli/cmd.h"
 
-extern const struct command adopt_command, attach_command, bench_command, cache_command,
-	census_command, check_command, ckpt_command, clean_command, compare_command,
-	completion_command, eval_command, export_command, hosts_command, init_command, list_command,
-	logs_command, nccl_check_command, orphan_command, outputs_command, owner_command,
-	plan_command, predict_command, probe_command, ps_command, queue_command, reach_command,
-	relay_command, report_command, resize_command, resume_command, run_command, sample_command,
-	selftest_command, simulate_command, status_command, stop_command, sweep_command,
-	worker_command;
+extern const struct command attach_command, bench_command, check_command, ckpt_command,
+	clean_command, compare_command, completion_command, eval_command, export_command,
+	hosts_command, init_command, list_command, logs_command, plan_command, predict_command,
+	probe_command, ps_command, queue_command, report_command, resize_command, resume_command,
+	run_command, sample_command, simulate_command, status_command, stop_command, sweep_command;
 
 extern const struct command *const commands[]; /* NULL-terminated */
 

@@ -1,7 +1,8 @@
 /* dstrain compare: a table of runs, with the best one marked. */
 #include "cmd/commands.h"
-#include "cmd/report/run_words.h"
+#include "cmd/report/subject.h"
 #include "cmd/sweep/comparison.h"
+#include "lib/config/opt.h"
 #include "lib/system/log.h"
 
 struct compare_flags {
@@ -13,8 +14,8 @@ struct compare_flags {
 static int compare(const struct flags *common)
 {
 	const struct compare_flags *flags = FLAGS_AS(common, struct compare_flags);
-	struct run_words runs =
-		run_words_expand(flags->common.operands, flags->common.operand_count);
+	struct opt_texts runs =
+		subjects_expand(flags->common.operands, flags->common.operand_count);
 	const struct comparison_format format = { flags->sort, flags->markdown, common->json };
 	int status = EXIT_USAGE;
 
@@ -22,8 +23,8 @@ static int compare(const struct flags *common)
 		log_error("too many runs to compare: %zu; the limit is %d", runs.count,
 			  COMPARISON_RUNS);
 	else
-		status = comparison_print((const char *const *)runs.words, runs.count, &format);
-	run_words_release(&runs);
+		status = comparison_print((const char *const *)runs.values, runs.count, &format);
+	opt_texts_release(&runs);
 	return status;
 }
 

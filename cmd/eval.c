@@ -6,8 +6,8 @@
 #include "cmd/cli/scores.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/train/split.h"
-#include "cmd/trained.h"
+#include "cmd/trained/split.h"
+#include "cmd/trained/trained.h"
 #include "lib/base/json.h"
 #include "lib/base/table.h"
 #include "lib/system/divert.h"
@@ -19,14 +19,11 @@ static void eval_print_text(const struct json *json)
 {
 	struct table table = { .align = "ll" };
 
-	table_add(&table, "model");
-	table_add(&table, "%s, %llu parameters", json_get_text(json, "model"),
-		  json_get_count(json, "parameters", 0));
-	table_add(&table, "samples");
-	table_add(&table, "%llu", json_get_count(json, "samples", 0));
+	table_add_pair(&table, "model", "%s, %llu parameters", json_get_text(json, "model"),
+		       json_get_count(json, "parameters", 0));
+	table_add_pair(&table, "samples", "%llu", json_get_count(json, "samples", 0));
 	scores_add_rows(&table, json, "loss");
 	output_table(&table);
-	table_release(&table);
 	class_table_print(json_get(json, "classes"), json_get(json, "class_means"));
 }
 
@@ -41,7 +38,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 	divert_end();
 	if (status == 0) {
 		const char *split =
-			split_name(trained->recipe, trained->run, trained->step, &flags->job);
+			split_name(trained->recipe, trained->run, trained->step, &trained->flags);
 		bool validation = strcmp(split, "validation") == 0;
 		struct json *json = json_object_new();
 

@@ -3,7 +3,7 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/commands.h"
-#include "cmd/trained.h"
+#include "cmd/trained/trained.h"
 #include "lib/base/error.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"

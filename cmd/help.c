@@ -8,8 +8,8 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/system/build.h"
 #include "lib/system/log.h"
@@ -76,7 +76,6 @@ static void help_subcommands(const struct help_item *items)
 		table_add(&table, "%s", items->text);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Length of the first line of `words`: all of it if that fits into `width`, otherwise up to the
@@ -151,7 +150,6 @@ static void help_flags(const struct command *command)
 			table_add(&table, "%s", f->opt.summary);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 void help_command(const struct command *command)
@@ -184,7 +182,7 @@ void help_version(void)
 void help_unknown(const char *word)
 {
 	const char **names = NULL;
-	const char *near;
+	struct error err;
 	size_t count = 0;
 
 	for (size_t i = 0; commands[i]; i++) {
@@ -193,10 +191,7 @@ void help_unknown(const char *word)
 		names = xrealloc(names, count + 1, sizeof(*names));
 		names[count++] = commands[i]->name;
 	}
-	near = suggest(word, names, count);
-	if (near)
-		log_error("unknown command '%s'; did you mean '%s'?", word, near);
-	else
-		log_error("unknown command '%s'; see `dstrain --help`", word);
+	output_unknown("command", word, names, count, "dstrain --help", &err);
+	log_error("%s", err.text);
 	free(names);
 }

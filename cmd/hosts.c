@@ -4,16 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/check/hosts_check.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/hosts_check.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
@@ -155,7 +155,6 @@ static int hosts(const struct flags *common)
 {
 	const struct hosts_flags *flags = FLAGS_AS(common, struct hosts_flags);
 	const char *word = flags->common.operands[0], *spec = flags->job.hosts;
-	struct problems problems = { 0 };
 	struct job_load load = { .allocated = true };
 	struct hosts loaded = { 0 };
 	struct error err;
@@ -173,12 +172,10 @@ static int hosts(const struct flags *common)
 		log_error("unknown hosts subcommand '%s'; use check or show", word);
 	else if (!spec)
 		log_error("no hosts given; use --hosts FILE or --hosts a:4,b:4");
-	else if (valid && hosts_load(&loaded, spec, &problems, &err) < 0)
+	else if (valid && network_flags_hosts(&loaded, spec, &err) < 0)
 		log_error("%s", err.text);
 	else if (valid)
 		status = act_on(&loaded, &load, flags);
-	fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
 	hosts_release(&loaded);
 	job_load_release(&load);
 	free(allocated);

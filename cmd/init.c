@@ -10,11 +10,12 @@
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/init/draft.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/shell.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -23,7 +24,7 @@
 struct init_flags {
 	struct flags common;
 	char *label, *model, *output;
-	struct flag_list set;
+	struct opt_texts set;
 	bool force;
 };
 
@@ -44,11 +45,9 @@ static bool looks_like_data(const char *name)
 					       ".npz",	   ".svm",     ".libsvm",  ".csv.gz",
 					       ".tsv.gz",  ".data.gz", ".csv.zst", ".tsv.zst",
 					       ".parquet", ".feather", ".arrow" };
-	size_t length = strlen(name);
 
 	for (size_t i = 0; name[0] != '.' && i < ARRAY_SIZE(endings); i++)
-		if (length > strlen(endings[i]) &&
-		    strcmp(name + length - strlen(endings[i]), endings[i]) == 0)
+		if (path_has_suffix(name, endings[i]))
 			return !strstr(name, "test");
 	return false;
 }
@@ -79,7 +78,7 @@ static int find_only(char **data, struct error *err)
 /* "dir/my data (1).csv.gz" gives "my-data-1", which is safe in shells. */
 static char *name_run(const char *path)
 {
-	const char *slash = strrchr(path, '/'), *file = slash ? slash + 1 : path;
+	const char *file = path_base(path);
 	char *name = xstrndup(file, draft_stem(file));
 	size_t length = 0;
 

@@ -6,9 +6,9 @@
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
@@ -91,7 +91,6 @@ static void print_entries(const struct registry *registry)
 	for (size_t i = 0; listed(registry, i); i++)
 		add_entry(&table, registry, listed(registry, i));
 	output_table(&table);
-	table_release(&table);
 }
 
 static void print_overview(const struct style *style)
@@ -133,7 +132,6 @@ static void print_options(const struct opt *options)
 		add_values(&table, row);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Prints the name in bold, followed by the wrapped summary. */
@@ -251,7 +249,7 @@ static void list_print_json(const struct registry *only)
 static const struct registry *find_category(const char *word)
 {
 	const char *names[32];
-	const char *near;
+	struct error err;
 	size_t count = 0;
 
 	for (; job_registries[count] && count < ARRAY_SIZE(names); count++) {
@@ -266,11 +264,8 @@ static const struct registry *find_category(const char *word)
 			return NULL;
 		}
 	}
-	near = suggest(word, names, count);
-	if (near)
-		log_error("unknown category '%s'; did you mean '%s'?", word, near);
-	else
-		log_error("unknown category '%s'; see `dstrain list`", word);
+	output_unknown("category", word, names, count, "dstrain list", &err);
+	log_error("%s", err.text);
 	return NULL;
 }
 

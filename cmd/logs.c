@@ -8,6 +8,7 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -15,9 +16,9 @@
 #include "lib/base/plain_line.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
-#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
@@ -74,15 +75,12 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 /* Ranks are numbered over the hosts in plan.hosts, unless those are emulated ones. */
 static void skip_unused_hosts(struct hosts *hosts, const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_RECIPE);
-	struct problems problems = { 0 };
 	struct settings recipe = { 0 };
 	struct opt_texts names = { 0 };
 	const struct setting *setting;
-	struct error ignored;
 	bool found = false;
 
-	recipe_load(&recipe, path, &problems, &ignored);
+	run_file_recipe(&recipe, dir);
 	setting = settings_find(&recipe, "plan.hosts");
 	if (setting)
 		names = (struct opt_texts){ setting->values, setting->count };
@@ -92,17 +90,13 @@ static void skip_unused_hosts(struct hosts *hosts, const char *dir)
 		if (!opt_texts_contain(&names, hosts->entries[i].name))
 			hosts->entries[i].slots = 0;
 	settings_release(&recipe);
-	problems_release(&problems);
-	free(path);
 }
 
 static int find_sources(struct sources *sources, const char *dir, const char *only,
 			struct error *err)
 {
-	char *path = path_join(dir, RUNDIR_HOSTS);
-	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
-	int status = hosts_load(&hosts, path, &problems, err);
+	int status = run_file_hosts(&hosts, dir, RUNDIR_HOSTS, err);
 
 	if (status == 0) {
 		if (!only)
@@ -113,9 +107,7 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 			status = error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu",
 					   only, hosts_slots(&hosts) - 1);
 	}
-	problems_release(&problems);
 	hosts_release(&hosts);
-	free(path);
 	return status;
 }
 
@@ -225,10 +217,8 @@ static int logs(const struct flags *common)
 
 	if (flags->follow)
 		stop_install(false);
-	if (run_find(&run, flags->common.operands[0], &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_USAGE;
-	}
+	if (run_find(&run, flags->common.operands[0], &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
 	status = print_logs(&run, flags);
 	if (status == EXIT_DONE && stop_signal())
 		status = 128 + stop_signal();

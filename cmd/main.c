@@ -7,6 +7,7 @@
 
 #include "cmd/commands.h"
 #include "cmd/help.h"
+#include "cmd/internal/commands.h"
 #include "lib/base/json.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"

@@ -9,11 +9,11 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
-#include "cmd/plan_auto.h"
-#include "cmd/plan_links.h"
-#include "cmd/plan_stages.h"
-#include "cmd/train/job_aggregation.h"
-#include "cmd/train/job_load.h"
+#include "cmd/plan/plan_auto.h"
+#include "cmd/plan/plan_links.h"
+#include "cmd/plan/plan_stages.h"
+#include "cmd/recipe/job_aggregation.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -33,10 +33,12 @@
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
+#include "runtime/sync/core/sync.h"
 
 #define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
 
 enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
+enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */
 
 struct plan_flags {
 	struct flags common;
@@ -69,7 +71,7 @@ struct planning {
 };
 
 /* True if the links file has the compute time of a host. */
-static bool links_tell_compute(const struct links *links)
+static bool links_have_compute(const struct links *links)
 {
 	for (size_t h = 0; links->compute_s && h < links->hosts; h++)
 		if (!isnan(links->compute_s[h]))
@@ -77,8 +79,9 @@ static bool links_tell_compute(const struct links *links)
 	return false;
 }
 
-static void find_overlay(struct planning *planning, const struct job *job)
+static int find_overlay(struct planning *planning, const struct job *job, struct error *err)
 {
+	const struct sync_planning *sync = &job_strategy(job)->planning;
 	double bytes =
 		planning->flags->bytes ? (double)planning->flags->bytes : planning->env.bytes;
 	struct compress_network network = { .links = &planning->links,
@@ -86,7 +89,12 @@ static void find_overlay(struct planning *planning, const struct job *job)
 					    .world = planning->env.world,
 					    .count = (size_t)bytes / sizeof(float) };
 
+	if (network.world > OVERLAY_RANKS && sync->describe && sync->wants_links(job->sync.params))
+		return error_set(err,
+				 "too many ranks to plan an overlay graph: %d; the limit is %d",
+				 network.world, OVERLAY_RANKS);
 	job_network_describe_sync(&job->sync, &network, &planning->overlay);
+	return 0;
 }
 
 /* Frees the model if a host cannot hold it. */
@@ -120,7 +128,10 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 		return -1;
 	model = job_shared_part(job, model);
 	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
-	find_overlay(planning, job);
+	if (find_overlay(planning, job, err) < 0) {
+		model_free(model);
+		return -1;
+	}
 	calibrate_buckets(&planning->env, job, model);
 	planning->choice_env.world = planning->env.world;
 	job_choice_model(job, model, &planning->choice_env);
@@ -129,7 +140,7 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 				job->params.emulate ? world : planning->slots[0]);
 	model_free(model);
 	planning->measured =
-		isnan(planning->env.compute_s) && !links_tell_compute(&planning->links);
+		isnan(planning->env.compute_s) && !links_have_compute(&planning->links);
 	if (planning->measured &&
 	    calibrate_job(job, world, planning->slots[0], &planning->env.compute_s, err) < 0)
 		return -1;
@@ -335,15 +346,15 @@ static void plan_print_text(const struct planning *planning)
 {
 	double compute_s = planning->list.plans[0].compute_s;
 	const char *source = compute_s > 0 ? "" : " (set it with --compute)";
-	char bytes[TEXT];
+	char bytes[TEXT], compute[TEXT];
 
 	if (planning->measured)
 		source = " (measured on this machine)";
-	printf("%d rank%s on %zu host%s, %s of parameters, %.3g ms of compute per step%s\n\n",
+	printf("%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s\n\n",
 	       planning->env.world, planning->env.world == 1 ? "" : "s", planning->links.hosts,
 	       planning->links.hosts == 1 ? "" : "s",
-	       units_show_bytes(bytes, sizeof(bytes), planning->env.bytes), compute_s * 1e3,
-	       source);
+	       units_show_bytes(bytes, sizeof(bytes), planning->env.bytes),
+	       units_show_step(compute, sizeof(compute), compute_s), source);
 	if (planning->aggregation.world) {
 		char *why = aggregation_explain(&planning->aggregation, &planning->rounds);
 
@@ -447,6 +458,10 @@ static int make_plan(struct planning *planning)
 		return status;
 	planning->host_of =
 		rank_plan_spread(planning->slots, planning->links.hosts, &planning->env.world);
+	if (planning->env.world > UINT16_MAX) {
+		log_error("too many ranks: %d; the limit is %d", planning->env.world, UINT16_MAX);
+		return EXIT_USAGE;
+	}
 	planning->env.host_of = planning->host_of;
 	planning->env.bytes = DEFAULT_BYTES;
 	planning->env.compute_s = flags->compute_s > 0 ? flags->compute_s : NAN;

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "cmd/commands.h"
-#include "cmd/train/file_pattern.h"
-#include "cmd/trained.h"
+#include "cmd/recipe/file_pattern.h"
+#include "cmd/trained/trained.h"
 #include "lib/base/error.h"
 #include "lib/system/divert.h"
 #include "lib/system/file.h"

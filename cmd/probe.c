@@ -1,29 +1,29 @@
 /* dstrain probe: measures the links between hosts, and the segments that flows share. */
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/check/hosts_check.h"
 #include "cmd/cli/heat_map.h"
 #include "cmd/cli/links_table.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/hosts_check.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/probe_launch.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_network.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
-#include "lib/links/links_file.h"
+#include "lib/config/opt.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
-#include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
 
 struct probe_flags {
@@ -53,9 +53,8 @@ struct probe {
 	struct train train;
 	struct job_load load;
 	struct probe_launch launched;
-	struct links before; /* earlier links, with --against */
-	char **names;	     /* [ranks] */
-	size_t ranks;
+	struct links before;	/* earlier links, with --against */
+	struct opt_texts names; /* of the ranks */
 };
 
 static int refuse_with(const char *flag, bool given, const char *why, struct error *err)
@@ -84,34 +83,23 @@ static int check_flags(const struct probe_flags *flags, struct error *err)
 	return 0;
 }
 
-/* Names of the ranks; those of one emulated host are numbered. */
-static char **emulated_names(const struct probe *probe, struct error *err)
+/* Names each rank after its host, with a number if the host has several. Caller releases. */
+static struct opt_texts name_ranks(const struct train *train)
 {
-	const struct job_params *params = &probe->load.job.params;
-	char **names;
-	struct links links;
-	size_t *before, *here;
-	int *host_of;
+	struct opt_texts ranks = train_network_names(train),
+			 names = { .values = xcalloc(ranks.count, sizeof(char *)),
+				   .count = ranks.count };
 
-	if (emulator_network(&links, &host_of, (int)probe->ranks, params->emulate,
-			     params->emulate_rtt, NULL, err) < 0)
-		return NULL;
-	names = xcalloc(probe->ranks, sizeof(*names));
-	before = xcalloc(links.hosts, sizeof(*before));
-	here = xcalloc(links.hosts, sizeof(*here));
-	for (size_t rank = 0; rank < probe->ranks; rank++)
-		here[host_of[rank]]++;
-	for (size_t rank = 0; rank < probe->ranks; rank++) {
-		size_t host = (size_t)host_of[rank];
+	for (size_t first = 0, end = 0; first < ranks.count; first = end) {
+		const char *host = ranks.values[first];
 
-		names[rank] = here[host] > 1
-				      ? xasprintf("%s/%zu", links.names[host], before[host]++)
-				      : xstrdup(links.names[host]);
+		while (end < ranks.count && strcmp(ranks.values[end], host) == 0)
+			end++;
+		for (size_t i = first; i < end; i++)
+			names.values[i] = end - first > 1 ? xasprintf("%s/%zu", host, i - first)
+							  : xstrdup(host);
 	}
-	links_release(&links);
-	free(host_of);
-	free(before);
-	free(here);
+	opt_texts_release(&ranks);
 	return names;
 }
 
@@ -122,30 +110,24 @@ static int count_ranks(struct probe *probe, struct error *err)
 
 	for (size_t i = 0; i < hosts->count && hosts->count > 1; i++)
 		hosts->entries[i].slots = 1;
-	probe->ranks = hosts_slots(hosts);
-	if (probe->ranks < 2)
+	probe->names = name_ranks(&probe->train);
+	if (probe->names.count < 2)
 		return error_set(err, "a probe needs at least 2 hosts or slots; add hosts, or use "
 				      "--hosts local:2");
-	probe->names =
-		probe->flags->train.job.emulate ? emulated_names(probe, err) : probe_names(hosts);
-	return probe->names ? 0 : -1;
+	return 0;
 }
 
 static int load_before(struct probe *probe, struct error *err)
 {
-	struct problems problems = { 0 };
 	struct links all;
 	int status;
 
 	if (!probe->flags->against)
 		return 0;
-	status = links_load(&all, NULL, probe->flags->against, NULL, &problems, err);
-	fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
-	if (status < 0)
+	if (network_flags_links(&all, NULL, probe->flags->against, NULL, err) < 0)
 		return -1;
-	status = links_select(&probe->before, &all, (const char *const *)probe->names, probe->ranks,
-			      err);
+	status = links_select(&probe->before, &all, (const char *const *)probe->names.values,
+			      probe->names.count, err);
 	links_release(&all);
 	return status < 0 ? error_prefix(err, "%s", probe->flags->against) : 0;
 }
@@ -170,8 +152,9 @@ static int probe_prepare(struct probe *probe, struct error *err)
 		.files = &probe->train.files,
 		.threads = PART_AS(&probe->load.job.transport, struct transport)->threads,
 		.fanout = flags->train.fanout,
-		.params = { .seconds = flags->seconds > 0 ? flags->seconds
-							  : FEW_S + HOST_S * (double)probe->ranks,
+		.params = { .seconds = flags->seconds > 0
+					       ? flags->seconds
+					       : FEW_S + HOST_S * (double)probe->names.count,
 			    .adaptive = flags->seconds == 0,
 			    .bytes = (double)flags->bytes,
 			    .precision = LINKS_PRECISION,
@@ -186,15 +169,15 @@ static int probe_prepare(struct probe *probe, struct error *err)
 
 static int dry_run(const struct probe *probe)
 {
-	struct survey *survey = survey_new((const char *const *)probe->names, probe->ranks,
-					   &probe->launched.params);
+	struct survey *survey = survey_new((const char *const *)probe->names.values,
+					   probe->names.count, &probe->launched.params);
 	struct survey_cost cost = survey_cost(survey, USUAL_BYTES_S, USUAL_RTT_S);
 	struct json *json = json_object_new();
 	char seconds[32], bytes[32];
 
 	units_show_seconds(seconds, sizeof(seconds), cost.seconds);
 	units_show_bytes(bytes, sizeof(bytes), cost.bytes);
-	json_add_count(json, "hosts", probe->ranks);
+	json_add_count(json, "hosts", probe->names.count);
 	json_add_count(json, "steps", cost.steps);
 	json_add_count(json, "flows", cost.flows);
 	json_add_real(json, "seconds", cost.seconds);
@@ -204,7 +187,7 @@ static int dry_run(const struct probe *probe)
 	else
 		printf("%zu hosts: would measure %zu flows in %zu steps, take about %s and send %s "
 		       "on 1 Gbit/s links\n",
-		       probe->ranks, cost.flows, cost.steps, seconds, bytes);
+		       probe->names.count, cost.flows, cost.steps, seconds, bytes);
 	json_free(json);
 	survey_free(survey);
 	return EXIT_DONE;
@@ -323,8 +306,7 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 			  "increase or omit --seconds and --bytes");
 		status = EXIT_FAILED;
 	} else if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {
-		log_error("%s", err.text);
-		status = EXIT_FAILED;
+		status = output_failure(EXIT_FAILED, &err);
 	}
 	if (probe->flags->train.common.json)
 		probe_print_json(probe, status, end == SUPERVISE_DONE ? NULL : why->text);
@@ -339,10 +321,8 @@ static int probe_measure(struct probe *probe)
 	struct error err;
 	enum supervise_end end;
 
-	if (train_files(&probe->train, &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_FAILED;
-	}
+	if (train_files(&probe->train, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	settings_print(&probe->load.resolved, &text);
 	probe->launched.recipe = buf_text(&text);
 	end = probe_launch(&probe->launched, &err);
@@ -352,11 +332,8 @@ static int probe_measure(struct probe *probe)
 
 static void release(struct probe *probe)
 {
-	for (size_t i = 0; i < probe->ranks && probe->names; i++)
-		free(probe->names[i]);
-	free(probe->names);
-	if (probe->before.hosts)
-		links_release(&probe->before);
+	opt_texts_release(&probe->names);
+	links_release(&probe->before);
 	probe_launch_release(&probe->launched);
 	train_release(&probe->train);
 	job_load_release(&probe->load);

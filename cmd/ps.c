@@ -42,7 +42,6 @@ static void ps_print_table(const struct run *runs, size_t count)
 	for (size_t i = 0; i < count; i++)
 		ps_add_row(&table, &runs[i]);
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Takes ownership of the facts. */
@@ -65,10 +64,8 @@ static int ps(const struct flags *flags)
 	struct error err;
 	size_t count;
 
-	if (runs_list(&runs, &count, &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_FAILED;
-	}
+	if (runs_list(&runs, &count, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	if (flags->json)
 		ps_print_json(runs, count);
 	else

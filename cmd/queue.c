@@ -12,8 +12,8 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/shell.h"
-#include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_ids.h"
 #include "lib/queue/job_process.h"
@@ -158,16 +158,12 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 
 static int refuse_word(const char *word, struct error *err)
 {
-	const char *near = suggest(word, (const char **)(uintptr_t)words, ARRAY_SIZE(words) - 1);
-
 	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
 		if (strcmp(word, synonyms[i].theirs) == 0)
 			return error_set(err, "unknown queue subcommand '%s'; use `%s`", word,
 					 synonyms[i].ours);
-	return near ? error_set(err, "unknown queue subcommand '%s'; did you mean '%s'?", word,
-				near)
-		    : error_set(err, "unknown queue subcommand '%s'; see `dstrain queue --help`",
-				word);
+	return output_unknown("queue subcommand", word, words, ARRAY_SIZE(words) - 1,
+			      "dstrain queue --help", err);
 }
 
 static int check_words(const struct queue_flags *flags, struct error *err)
@@ -200,16 +196,16 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	return 0;
 }
 
-/* Tells how to add a file that is a program, not a recipe. */
+/* Explains how to add a file that is a program, not a recipe. */
 static void suggest_command(const char *file)
 {
-	const char *end = strrchr(file, '.'), *before = NULL;
+	const char *before = NULL;
 
 	if (access(file, X_OK) == 0)
 		before = strchr(file, '/') ? "" : "./";
-	else if (end && strcmp(end, ".py") == 0)
+	else if (path_has_suffix(file, ".py"))
 		before = "python3 ";
-	else if (end && strcmp(end, ".sh") == 0)
+	else if (path_has_suffix(file, ".sh"))
 		before = "sh ";
 	if (before)
 		log_info("to queue a program instead of a recipe, run: dstrain queue add -- %s%s",

@@ -7,12 +7,12 @@
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/report/page.h"
-#include "cmd/report/run_words.h"
 #include "cmd/report/serve.h"
 #include "cmd/report/subject.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/config/opt.h"
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
 
@@ -25,7 +25,7 @@ struct report_flags {
 	size_t port; /* 0: any */
 };
 
-/* True if there is a file that is no report. */
+/* True if there is a file that is not a report. */
 static bool is_foreign(const char *path)
 {
 	char start[MARK_WITHIN + 1] = "";
@@ -107,11 +107,11 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 static int report(const struct flags *common)
 {
 	const struct report_flags *flags = FLAGS_AS(common, struct report_flags);
-	struct run_words runs =
-		run_words_expand(flags->common.operands, flags->common.operand_count);
-	int status = report_runs(flags, (const char *const *)runs.words, runs.count);
+	struct opt_texts runs =
+		subjects_expand(flags->common.operands, flags->common.operand_count);
+	int status = report_runs(flags, (const char *const *)runs.values, runs.count);
 
-	run_words_release(&runs);
+	opt_texts_release(&runs);
 	return status;
 }
 

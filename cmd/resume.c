@@ -2,14 +2,13 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
@@ -24,12 +23,14 @@
 #include "lib/elastic/orphans.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_solver.h"
 #include "runtime/optim/optim.h"
@@ -241,7 +242,7 @@ static void log_complete(const struct train *train)
 /* True if flags ask for a new plan; otherwise the run's plan stays. */
 static bool replans(const struct train *train)
 {
-	const struct sync_strategy *sync = PART_AS(&train->load->job.sync, struct sync_strategy);
+	const struct sync_strategy *sync = job_strategy(&train->load->job);
 	const struct train_flags *flags = train->flags;
 
 	if (sync && sync->chosen_by_plan)
@@ -300,22 +301,25 @@ static bool recipe_changed(const struct train *train, const struct buf *before)
 	return changed;
 }
 
-static void roll_back(const struct train *train, const struct before *before)
+/* A finished run also keeps its `result`, except with --detach, where only the new result shows the
+ * failure. */
+static void roll_back(const struct train *train, const struct before *before,
+		      const struct json *result)
 {
 	struct error err;
 
-	if (recipe_changed(train, &before[0].text))
+	if (recipe_changed(train, &before[0].text)) {
 		log_warn("no new checkpoint was saved, so the run keeps its previous hosts and "
 			 "settings; to change them, repeat --hosts or --set when you resume");
+		if (summary_is_done(result) && !train->flags->detach)
+			train_store_result(train, result);
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++) {
-		char *path = rundir_file(&train->rundir, records[i]);
-
 		if (!before[i].there)
-			unlink(path);
+			run_file_remove(train->rundir.path, records[i]);
 		else if (rundir_write(&train->rundir, records[i], before[i].text.data,
 				      before[i].text.length, &err) < 0)
 			log_warn("%s", err.text);
-		free(path);
 	}
 }
 
@@ -323,6 +327,7 @@ static void roll_back(const struct train *train, const struct before *before)
 static int resume_train(struct train *train)
 {
 	struct before before[ARRAY_SIZE(records)] = { 0 };
+	struct json *result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	uint64_t step = train->restore.step;
 	int status = EXIT_FAILED;
 	struct error err;
@@ -332,8 +337,9 @@ static int resume_train(struct train *train)
 	} else {
 		status = train_launch(train);
 		if (status != EXIT_DONE && train->saved_step <= step)
-			roll_back(train, before);
+			roll_back(train, before, result);
 	}
+	json_free(result);
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++)
 		buf_release(&before[i].text);
 	return status;
@@ -359,12 +365,10 @@ static size_t first_rank_on(const struct hosts *hosts, const char *name)
 /* A program finds the files that it wrote for a rank only on that rank's former host. */
 static void warn_moved_ranks(const struct train *train)
 {
-	char *path = rundir_file(&train->rundir, RUNDIR_HOSTS);
-	struct problems problems = { 0 };
 	struct hosts before = { 0 };
 	struct error ignored;
 
-	hosts_load(&before, path, &problems, &ignored);
+	run_file_hosts(&before, train->rundir.path, RUNDIR_HOSTS, &ignored);
 	for (size_t i = 0; i < before.count && hosts_remote(&before); i++) {
 		const char *name = before.entries[i].name;
 		size_t was = first_rank_on(&before, name), is = first_rank_on(&train->hosts, name);
@@ -377,8 +381,6 @@ static void warn_moved_ranks(const struct train *train)
 		break;
 	}
 	hosts_release(&before);
-	problems_release(&problems);
-	free(path);
 }
 
 /* Commands have their own checkpoints, if any. */
@@ -397,39 +399,31 @@ static int launch_again(struct train *train)
 	return EXIT_DONE;
 }
 
-/* Hosts file of the run; or the hosts of the batch job that we run in, if the run had those of
+/* Returns the run's hosts file, or the hosts of the current batch job if the run had those of
  * another one. Caller frees. */
 static char *resume_hosts(const struct train *train)
 {
-	char *recorded = rundir_file(&train->rundir, RUNDIR_HOSTS), *allocated = NULL;
-	char *pool = rundir_file(&train->rundir, RUNDIR_POOL);
-	struct problems ignored = { 0 }; /* train_hosts reports them */
+	const char *dir = train->rundir.path;
+	bool pooled = train->flags->job.ranks && run_file_exists(dir, RUNDIR_POOL);
+	const char *name = pooled ? RUNDIR_POOL : RUNDIR_HOSTS;
+	struct error ignored; /* train_hosts reports it */
+	char *allocated = NULL;
 	struct hosts before;
-	struct error err;
 
-	if (train->flags->job.ranks && file_exists(pool)) {
-		free(recorded);
-		recorded = xstrdup(pool);
-	}
-	free(pool);
-	if (!train->flags->job.hosts && hosts_load(&before, recorded, &ignored, &err) == 0) {
+	if (!train->flags->job.hosts && run_file_hosts(&before, dir, name, &ignored) == 0) {
 		allocated = allocation_hosts(&before, false);
 		hosts_release(&before);
 	}
-	problems_release(&ignored);
-	if (!allocated)
-		return recorded;
-	free(recorded);
-	return allocated;
+	return allocated ? allocated : path_join(dir, name);
 }
 
 /* An ensemble that a sweep has assembled from other runs has never had hosts. */
 static int open_hosts(struct train *train, struct error *err)
 {
-	char *recorded = rundir_file(&train->rundir, RUNDIR_HOSTS), *hosts = resume_hosts(train);
+	char *hosts = resume_hosts(train);
 	int status;
 
-	if (train->load->job.layers.ensemble && !file_exists(recorded))
+	if (train->load->job.layers.ensemble && !run_file_exists(train->rundir.path, RUNDIR_HOSTS))
 		status = error_set(err,
 				   "'%s' is an ensemble of finished runs, and cannot be resumed; "
 				   "to add members, repeat the sweep with a larger --adanet",
@@ -437,7 +431,6 @@ static int open_hosts(struct train *train, struct error *err)
 	else
 		status = train_hosts(train, hosts, err);
 	free(hosts);
-	free(recorded);
 	return status;
 }
 
@@ -460,19 +453,19 @@ static int resume_start(struct train *train)
 	struct error err;
 
 	if (job_record_check_adapters(train->load, train->rundir.path, &err) < 0 ||
-	    open_hosts(train, &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_USAGE;
-	}
+	    open_hosts(train, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	if (train->flags->job.hosts && train->load->job.params.emulate &&
+	    !job_record_is_set(train->load, "transport"))
+		log_warn("the run keeps its emulated network, so --hosts only sets the number of "
+			 "ranks; to train on real hosts, add --set transport=tcp");
 	if (job_has_command(&train->load->job))
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
 	    prepare_plan(train, &err) < 0 || train_files(train, &err) < 0 ||
-	    train_inputs_resume(train, &err) < 0 || train_census_open(train, &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_FAILED;
-	}
+	    train_inputs_resume(train, &err) < 0 || train_census_open(train, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	if (train->restore_dir &&
 	    (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||
 	     has_ended_early(train))) {
@@ -490,14 +483,13 @@ static int resume_start(struct train *train)
  * workers may be waiting for this orchestrator. */
 static void take_terms(struct train_flags *flags, struct terms *terms, const char *dir)
 {
-	char *pool = path_join(dir, RUNDIR_POOL);
 	bool recorded = terms_read(terms, dir);
 	bool applies = recorded && (flags->job.ranks || !flags->job.hosts ||
 				    (terms->orphans_s > 0 && orphans_may_wait(dir)));
 
 	if (applies && !flags->job.ranks)
 		log_info("resuming with --ranks %s, as before", terms->ranks);
-	else if (!flags->job.ranks && file_exists(pool))
+	else if (!flags->job.ranks && run_file_exists(dir, RUNDIR_POOL))
 		log_warn("the run was elastic, but will now fail if a host is lost; to keep it "
 			 "elastic, add --ranks %s",
 			 recorded ? terms->ranks : "MIN..MAX");
@@ -505,7 +497,6 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 		log_warn("workers of the interrupted run may still be running with newer weights "
 			 "than the checkpoint; to recover those weights, resume as an elastic run "
 			 "with --ranks MIN..MAX");
-	free(pool);
 	if (!applies)
 		return;
 	flags->job.ranks = flags->job.ranks ? flags->job.ranks : terms->ranks;

@@ -2,9 +2,10 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
+#include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
@@ -40,7 +41,9 @@ static int run_start(struct train *train)
 		return EXIT_USAGE;
 	if (train_files(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	if (prepared && !job_load_has_model(train->load, hosts_slots(&train->hosts)))
+	train->load->small_data = flags->dry_run && train_inputs_are_small(train);
+	if ((prepared || train->load->small_data) &&
+	    !job_load_has_model(train->load, hosts_slots(&train->hosts)))
 		return EXIT_USAGE;
 	if (flags->dry_run)
 		return dry_run(train);

@@ -13,7 +13,6 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/system/file.h"
 
@@ -27,14 +26,11 @@ struct policies {
 static int refuse_policy(const char *name, struct error *err)
 {
 	const char *names[POLICIES];
-	const char *near;
 	size_t count = 0;
 
 	for (; schedule_policies.entries[count]; count++)
 		names[count] = schedule_policies.entries[count]->name;
-	near = suggest(name, names, count);
-	return near ? error_set(err, "unknown policy '%s'; did you mean '%s'?", name, near)
-		    : error_set(err, "unknown policy '%s'; see `dstrain list policy`", name);
+	return output_unknown("policy", name, names, count, "dstrain list policy", err);
 }
 
 /* "fifo,least" */
@@ -76,29 +72,20 @@ static void print_text(const struct scenario *scenario, const struct outcome *ou
 		"wait is the time in the queue, and JCT (job completion time) the time from "
 		"submission to finish. speedup compares the mean JCT with the first policy's.");
 	printf("\nassumptions:\n%s", notes);
-	table_release(&table);
 	free(title);
 }
 
 static void print_json(const struct scenario *scenario, const struct outcome *outcomes,
 		       size_t count, const char *notes)
 {
-	struct json *json = json_object_new(), *assumed = json_array_new();
+	struct json *json = json_object_new();
 
-	json_add_count(json, "hosts", scenario->hosts);
+	json_add_count(json, "hosts", scenario->hosts.count);
 	json_add_count(json, "slots", scenario->env.slots);
 	json_add_count(json, "jobs", scenario->env.job_count);
 	json_add_count(json, "jobs_too_large", scenario->too_large);
 	json_add(json, "policies", outcome_json(outcomes, count));
-	while (*notes) {
-		size_t length = strcspn(notes, "\n");
-		char *note = xstrndup(notes, length);
-
-		json_add_text(assumed, NULL, note);
-		free(note);
-		notes += length + 1;
-	}
-	json_add(json, "assumed", assumed);
+	json_add(json, "assumed", output_lines_json(notes));
 	output_json(json);
 	json_free(json);
 }

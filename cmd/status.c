@@ -29,8 +29,7 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 
 	if (isnan(seconds))
 		return;
-	table_add(table, "%s", label);
-	table_add(table, "%s", units_show_seconds(text, sizeof(text), seconds));
+	table_add_pair(table, label, "%s", units_show_seconds(text, sizeof(text), seconds));
 }
 
 static void add_text(struct table *table, const struct json *facts, const char *key,
@@ -38,8 +37,7 @@ static void add_text(struct table *table, const struct json *facts, const char *
 {
 	if (!json_get_text(facts, key))
 		return;
-	table_add(table, "%s", label);
-	table_add(table, "%s", json_get_text(facts, key));
+	table_add_pair(table, label, "%s", json_get_text(facts, key));
 }
 
 /* Shows the recent speed of an active run, and the mean speed of a run that has ended. */
@@ -54,8 +52,7 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 	progress_add_speed(&text, speed, tokens > 0 ? tokens * speed / mean : 0);
 	if (!live && start)
 		buf_addf(&text, " since step %llu", start);
-	table_add(table, "speed");
-	table_add(table, "%s", buf_text(&text));
+	table_add_pair(table, "speed", "%s", buf_text(&text));
 	buf_release(&text);
 	add_text(table, facts, "slow", "warning");
 }
@@ -67,8 +64,7 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 	char text[32];
 
 	if (json_get(facts, "command")) {
-		table_add(table, "command");
-		table_add(table, "%s", json_get_text(facts, "command"));
+		table_add_pair(table, "command", "%s", json_get_text(facts, "command"));
 		add_seconds(table, facts, "elapsed_s", "elapsed");
 		add_text(table, facts, "software", "software");
 		summary_add_steps(table, facts);
@@ -77,28 +73,23 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 	}
 	if (!json_get_count(facts, "steps", 0))
 		return;
-	table_add(table, "step");
-	table_add(table, "%llu of %llu", json_get_count(facts, "step", 0),
-		  json_get_count(facts, "steps", 0));
-	table_add(table, "epoch");
-	table_add(table, "%llu of %llu", json_get_count(facts, "epoch", 0),
-		  json_get_count(facts, "epochs", 0));
-	if (!isnan(loss)) {
-		table_add(table, "loss");
-		table_add(table, "%s", units_show_loss(text, sizeof(text), loss));
-	}
+	table_add_pair(table, "step", "%llu of %llu", json_get_count(facts, "step", 0),
+		       json_get_count(facts, "steps", 0));
+	table_add_pair(table, "epoch", "%llu of %llu", json_get_count(facts, "epoch", 0),
+		       json_get_count(facts, "epochs", 0));
+	if (!isnan(loss))
+		table_add_pair(table, "loss", "%s", units_show_loss(text, sizeof(text), loss));
 	if (model) {
-		table_add(table, "evaluation");
-		table_add(table, "%s, at step %llu", json_get_text(model, "checkpoint"),
-			  json_get_count(model, "step", 0));
+		table_add_pair(table, "evaluation", "%s, at step %llu",
+			       json_get_text(model, "checkpoint"),
+			       json_get_count(model, "step", 0));
 		scores_add_rows(table, model, "test loss");
 	}
 	add_speed(table, facts, live);
 	add_seconds(table, facts, "elapsed_s", "training time");
-	if (json_get_count(facts, "checkpoint_step", 0)) {
-		table_add(table, "last checkpoint");
-		table_add(table, "step %llu", json_get_count(facts, "checkpoint_step", 0));
-	}
+	if (json_get_count(facts, "checkpoint_step", 0))
+		table_add_pair(table, "last checkpoint", "step %llu",
+			       json_get_count(facts, "checkpoint_step", 0));
 }
 
 static void print_run(const struct run *run)
@@ -107,27 +98,20 @@ static void print_run(const struct run *run)
 	const char *error = json_get_text(run->facts, "error");
 	char started[MOMENT_TEXT];
 
-	table_add(&table, "run");
-	table_add(&table, "%s", run->dir);
-	table_add(&table, "state");
-	table_add(&table, "%s", run_state(run));
-	if (run_remote_host(run)) {
-		table_add(&table, "host");
-		table_add(&table, "%s (run `dstrain status` there for details)",
-			  run_remote_host(run));
-	}
-	if (error) {
-		table_add(&table, "error");
-		table_add(&table, "%s", error);
-	}
-	table_add(&table, "started");
-	table_add(&table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
+	table_add_pair(&table, "run", "%s", run->dir);
+	table_add_pair(&table, "state", "%s", run_state(run));
+	if (run_remote_host(run))
+		table_add_pair(&table, "host", "%s (run `dstrain status` there for details)",
+			       run_remote_host(run));
+	if (error)
+		table_add_pair(&table, "error", "%s", error);
+	table_add_pair(&table, "started", "%s",
+		       moment_show(started, json_get_real(run->facts, "started", 0)));
 	add_training(&table, run->facts, run->live);
 	add_text(&table, run->facts, "advice", "note");
 	if (run->live && strcmp(run_state(run), "waiting") != 0)
 		add_seconds(&table, run->facts, "left_s", "time left");
 	output_table(&table);
-	table_release(&table);
 }
 
 static void log_remedy(const struct run *run)
@@ -169,7 +153,6 @@ static void print_ranks(const struct json *ranks)
 		status_add_row(&table, json_at(ranks, i));
 	printf("\n");
 	output_table(&table);
-	table_release(&table);
 }
 
 static void print_lost(const struct json *lost)
@@ -219,10 +202,8 @@ static int status(const struct flags *flags)
 	struct run run;
 	struct error err;
 
-	if (run_find(&run, flags->operands[0], &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_USAGE;
-	}
+	if (run_find(&run, flags->operands[0], &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
 	warn_overlap(&run);
 	if (flags->json) {
 		output_json(run.facts);

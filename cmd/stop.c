@@ -28,8 +28,8 @@ static bool is_state(const struct run *run, const char *state)
 	return strcmp(run_state(run), state) == 0;
 }
 
-/* The same for launched programs, which have neither steps nor checkpoints. */
-static int say_launched(const struct run *run, const struct stop_flags *flags, bool asked)
+/* Reports the end of a command, which has neither steps nor checkpoints. */
+static int report_command_end(const struct run *run, const struct stop_flags *flags, bool asked)
 {
 	double ran = json_get_real(run->facts, "elapsed_s", 0);
 	bool as_asked = is_state(run, "stopped") || is_state(run, "done") ||
@@ -49,7 +49,7 @@ static int say_launched(const struct run *run, const struct stop_flags *flags, b
 }
 
 /* Reports how the run ended. `asked`: it was active until now. */
-static int say_end(const struct run *run, const struct stop_flags *flags, bool asked)
+static int report_end(const struct run *run, const struct stop_flags *flags, bool asked)
 {
 	unsigned long long step = json_get_count(run->facts, "step", 0);
 	unsigned long long saved = json_get_count(run->facts, "checkpoint_step", 0);
@@ -66,7 +66,7 @@ static int say_end(const struct run *run, const struct stop_flags *flags, bool a
 		return EXIT_FAILED;
 	}
 	if (json_get(run->facts, "command"))
-		return say_launched(run, flags, asked);
+		return report_command_end(run, flags, asked);
 	if (!asked) {
 		log_info("'%s' has already ended: %s after step %llu", run->dir, run_state(run),
 			 step);
@@ -141,15 +141,13 @@ static int stop(const struct flags *common)
 	struct error err;
 	bool asked;
 
-	if (run_find(&run, flags->common.operands[0], &err) < 0) {
-		log_error("%s", err.text);
-		return EXIT_USAGE;
-	}
+	if (run_find(&run, flags->common.operands[0], &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
 	asked = run.live;
 	if (asked && ask_to_stop(&run, flags, &err) < 0)
 		log_error("cannot stop '%s': %s", run.dir, err.text);
 	else
-		status = say_end(&run, flags, asked);
+		status = report_end(&run, flags, asked);
 	run_release(&run);
 	return status;
 }

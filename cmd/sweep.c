@@ -15,8 +15,9 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/grid.h"
+#include "lib/config/recipe.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/job/job.h"
@@ -25,16 +26,16 @@
 #define LAMBDA 0.001
 #define BETA   0.0001
 
-/* Finds out if a table has the key, and if its values may have commas. */
+/* Notes whether a table has the key, and whether its values may contain commas. */
 static void look_for(const struct opt *options, const char *key, bool *found, bool *commas)
 {
-	for (const struct opt *row = options; row && row->key; row++)
-		if (strcmp(row->key, key) == 0) {
-			*found = true;
-			*commas |= row->type == OPT_TEXT || row->type == OPT_PATH ||
-				   row->type == OPT_TEXTS || row->type == OPT_PATHS ||
-				   row->type == OPT_COUNTS;
-		}
+	const struct opt *row = recipe_option(options, key);
+
+	if (!row)
+		return;
+	*found = true;
+	*commas |= row->type == OPT_TEXT || row->type == OPT_PATH || row->type == OPT_TEXTS ||
+		   row->type == OPT_PATHS || row->type == OPT_COUNTS;
 }
 
 /* True for an item of a list of mappings, such as a layer, whose options no section has. */
@@ -100,14 +101,11 @@ static int print_results(const struct sweep *sweep, const struct sweep_flags *fl
 	struct error err;
 
 	for (size_t i = 0; i < sweep->count && status == EXIT_DONE; i++) {
-		char *recipe = path_join(sweep->runs[i].dir, RUNDIR_RECIPE);
-
 		if (!flags->train.allow_changes &&
 		    sweep_run_check_recorded(&sweep->runs[i], &err) < 0)
 			status = output_failure(EXIT_FAILED, &err);
-		if (file_exists(recipe))
+		if (run_file_exists(sweep->runs[i].dir, RUNDIR_RECIPE))
 			dirs[count++] = sweep->runs[i].dir;
-		free(recipe);
 	}
 	if (count && status == EXIT_DONE)
 		status = comparison_print(dirs, count, &format);

@@ -56,12 +56,15 @@ static bool any_mistakes(const struct json *classes)
 void class_table_print(const struct json *classes, const struct json *means)
 {
 	size_t count = json_size(classes), shown = count > MANY ? WORST : count;
-	const struct json **order = xcalloc(count, sizeof(*order));
+	const struct json **order;
 	bool mistakes = any_mistakes(classes);
 	struct table table = { .align = mistakes ? "lrrrrl" : "lrrrr" };
 	static const char *const head[] = { "class", "samples",	     "precision", "recall",
 					    "F1",    "mistaken for", NULL };
 
+	if (count == 0)
+		return;
+	order = xcalloc(count, sizeof(*order));
 	for (size_t i = 0; i < count; i++)
 		order[i] = json_at(classes, i);
 	if (shown < count)
@@ -75,13 +78,10 @@ void class_table_print(const struct json *classes, const struct json *means)
 	add_ratios(&table, means);
 	if (mistakes)
 		table_add(&table, "-");
-	if (count) {
-		printf("\n");
-		output_table(&table);
-	}
+	printf("\n");
+	output_table(&table);
 	if (shown < count)
 		printf("showing the %zu lowest-F1 classes of %zu; use --json for all\n", shown,
 		       count);
-	table_release(&table);
 	free(order);
 }

@@ -7,8 +7,10 @@
 
 #include "cmd/cli/cmd.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/shell.h"
 #include "lib/base/suggest.h"
+#include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/system/terminal.h"
 
@@ -93,10 +95,7 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 		return;
 	}
 	if (flag->repeat == FLAG_LIST) {
-		struct flag_list *list = flags_field(r->flags, flag);
-
-		list->values = xgrow(list->values, list->count, sizeof(*list->values));
-		list->values[list->count++] = value;
+		opt_texts_add(flags_field(r->flags, flag), value);
 		return;
 	}
 	key = flags_name_of(flag);
@@ -189,12 +188,10 @@ static bool lacks_separator(const struct reading *r)
 	for (size_t i = 0; i < ARRAY_SIZE(programs); i++)
 		if (strncmp(flags->operands[0], programs[i], strlen(programs[i])) == 0)
 			return true;
-	for (size_t i = 0; i < flags->operand_count; i++) {
-		const char *suffix = strrchr(flags->operands[i], '.');
-
-		if (suffix && (strcmp(suffix, ".py") == 0 || strcmp(suffix, ".sh") == 0))
+	for (size_t i = 0; i < flags->operand_count; i++)
+		if (path_has_suffix(flags->operands[i], ".py") ||
+		    path_has_suffix(flags->operands[i], ".sh"))
 			return true;
-	}
 	return false;
 }
 
@@ -282,7 +279,7 @@ void flags_free(struct flags *flags, const struct command *command)
 		struct opt rows[] = { f->opt, { 0 } };
 
 		if (f->repeat == FLAG_LIST)
-			free(((struct flag_list *)flags_field(flags, f))->values);
+			opt_texts_release(flags_field(flags, f));
 		else
 			opt_release(rows, flags);
 	}

@@ -23,17 +23,11 @@ struct flags {
 /* Converts a pointer to the first member into a pointer to the command's struct. */
 #define FLAGS_AS(first, type) ((const type *)(const void *)(first))
 
-/* Values in command-line order, borrowed from argv. */
-struct flag_list {
-	const char **values;
-	size_t count;
-};
-
 /* Effect of repeating a flag. */
 enum flag_repeat {
 	FLAG_LAST,   /* the last value wins */
 	FLAG_JOINED, /* the values are joined with commas */
-	FLAG_LIST,   /* the field is a struct flag_list */
+	FLAG_LIST,   /* the field is a struct opt_texts */
 };
 
 /* Shell completion of an operand or a flag's value. */

@@ -8,10 +8,22 @@
 struct job_flags {
 	char *hosts, *ranks, *emulate, *links, *data;
 	char *recipe;	      /* replaces the recipe of a run directory */
-	struct flag_list set; /* KEY=VALUE */
+	struct opt_texts set; /* KEY=VALUE */
 	bool launch;
 	bool adapts; /* --auto */
 };
+
+/* Returns the values of --set and one more. The caller releases the result. */
+static inline struct opt_texts job_flags_set_with(const struct job_flags *flags,
+						  const char *assignment)
+{
+	struct opt_texts set = { 0 };
+
+	for (size_t i = 0; i < flags->set.count; i++)
+		opt_texts_add(&set, flags->set.values[i]);
+	opt_texts_add(&set, assignment);
+	return set;
+}
 
 /* Rows of flag tables; `at` is the offset of the field. */
 #define FLAG_HOSTS(at)                                                                \

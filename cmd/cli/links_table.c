@@ -92,7 +92,6 @@ void links_table_pairs(const struct links *links, const int *streams, bool all)
 		add_extremes(&table, links, streams);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 /* "h1 h2 and 14 more". */
@@ -134,7 +133,6 @@ static void print_segments(const struct links *links)
 		free(to);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 void links_table_segments(const struct links *links, bool complete)
@@ -142,8 +140,8 @@ void links_table_segments(const struct links *links, bool complete)
 	if (links->segment_count > 0)
 		print_segments(links);
 	if (!complete)
-		printf("the search for shared bottlenecks is incomplete; allow more time with "
-		       "--seconds\n");
+		printf("the search for shared bottlenecks is incomplete; increase --seconds or "
+		       "--bytes\n");
 	else if (links->segment_count == 0)
 		printf("no shared bottlenecks found\n");
 }
@@ -230,7 +228,7 @@ void links_table_unsure(const struct links *links, const int *streams)
 	struct buf names = name_pairs(links, streams, DOUBT_IMPRECISE);
 	size_t segments = 0;
 
-	print_names("not measured (allow more time with --seconds)",
+	print_names("not measured (increase --seconds or --bytes)",
 		    name_pairs(links, streams, DOUBT_UNKNOWN));
 	print_names("not measured, estimated from similar pairs",
 		    name_pairs(links, streams, DOUBT_ESTIMATED));

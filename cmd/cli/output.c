@@ -4,12 +4,14 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
@@ -23,13 +25,14 @@ void output_json(const struct json *json)
 	buf_release(&out);
 }
 
-void output_table(const struct table *table)
+void output_table(struct table *table)
 {
 	struct buf out = { 0 };
 
 	table_print(table, &out);
 	fputs(buf_text(&out), stdout);
 	buf_release(&out);
+	table_release(table);
 }
 
 void output_definition(size_t indent, int term_width, const char *term, const char *text)
@@ -41,7 +44,6 @@ void output_definition(size_t indent, int term_width, const char *term, const ch
 	table_add(&table, "%-*s", term_width, term);
 	table_add(&table, "%s", text);
 	output_table(&table);
-	table_release(&table);
 }
 
 void output_paragraph(const char *format, ...)
@@ -55,8 +57,31 @@ void output_paragraph(const char *format, ...)
 	va_end(args);
 	table_add(&table, "%s", text);
 	output_table(&table);
-	table_release(&table);
 	free(text);
+}
+
+struct json *output_lines_json(const char *text)
+{
+	struct json *list = json_array_new();
+
+	while (*text) {
+		size_t length = strcspn(text, "\n");
+		char *line = xstrndup(text, length);
+
+		json_add_text(list, NULL, line);
+		free(line);
+		text += length + (text[length] != '\0');
+	}
+	return list;
+}
+
+int output_unknown(const char *kind, const char *word, const char *const *names, size_t count,
+		   const char *see, struct error *err)
+{
+	const char *near = suggest(word, names, count);
+
+	return near ? error_set(err, "unknown %s '%s'; did you mean '%s'?", kind, word, near)
+		    : error_set(err, "unknown %s '%s'; see `%s`", kind, word, see);
 }
 
 int output_failure(int status, const struct error *why)

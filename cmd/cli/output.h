@@ -9,11 +9,16 @@ struct json;
 struct table;
 
 void output_json(const struct json *json);
-void output_table(const struct table *table);
+void output_table(struct table *table); /* also releases it */
 /* Prints `term` and `text` side by side, wrapping `text` at the terminal's width. */
 void output_definition(size_t indent, int term_width, const char *term, const char *text);
 /* Prints a paragraph, wrapped at the terminal's width. */
 void output_paragraph(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Returns the lines of `text` as a JSON array of strings. Caller frees. */
+struct json *output_lines_json(const char *text);
+/* Fails with "unknown KIND 'WORD'", and suggests one of `names` or else the command `see`. */
+int output_unknown(const char *kind, const char *word, const char *const *names, size_t count,
+		   const char *see, struct error *err);
 /* Logs the error; returns the exit status. */
 int output_failure(int status, const struct error *why);
 

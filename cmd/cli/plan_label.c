@@ -112,21 +112,22 @@ void plan_label_legend(const struct plan_list *list)
 	plan_label_section("Plans", terms, list);
 }
 
-static bool is_same(const struct partition *a, const struct partition *b, int world)
+bool plan_label_same_groups(const struct schedule *schedule, int p, int q)
 {
+	const struct partition *a = &schedule->phase[p], *b = &schedule->phase[q];
+
 	return a->groups == b->groups &&
 	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(int)) == 0 &&
-	       memcmp(a->ranks, b->ranks, (size_t)world * sizeof(int)) == 0;
+	       memcmp(a->ranks, b->ranks, (size_t)schedule->world * sizeof(int)) == 0;
 }
 
 bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out)
 {
-	const struct partition *phase = schedule->phase;
 	struct buf steps = { 0 };
 	int count = 0;
 
 	for (int i = 0; i < schedule->phases; i++) {
-		if (!is_same(&phase[i], &phase[p], schedule->world))
+		if (!plan_label_same_groups(schedule, i, p))
 			continue;
 		if (i < p)
 			return false;

@@ -13,6 +13,7 @@ char *plan_label(const char *name);
 void plan_label_add(struct buf *out, const char *name);
 /* Explains the table's columns, and the terms that occur in the labels of these plans. */
 void plan_label_legend(const struct plan_list *list);
+bool plan_label_same_groups(const struct schedule *schedule, int p, int q); /* of two phases */
 /* Adds "steps 1 2 3 5", the steps of a period with the groups of phase p; false: an earlier phase
  * has the same groups. */
 bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out);

@@ -39,15 +39,12 @@ static void add_baseline(struct table *table, const struct json *scores)
 	double rmse = json_get_real(scores, "baseline_rmse", NAN);
 	char text[CLASS_TEXT];
 
-	if (majority) {
-		table_add(table, "baseline");
-		table_add(table, "accuracy %.2f %% (majority class '%s')",
-			  100 * json_get_real(scores, "majority_accuracy", NAN),
-			  class_show(text, majority));
-	} else if (!isnan(rmse)) {
-		table_add(table, "baseline");
-		table_add(table, "RMSE %.6g (mean of the training labels)", rmse);
-	}
+	if (majority)
+		table_add_pair(table, "baseline", "accuracy %.2f %% (majority class '%s')",
+			       100 * json_get_real(scores, "majority_accuracy", NAN),
+			       class_show(text, majority));
+	else if (!isnan(rmse))
+		table_add_pair(table, "baseline", "RMSE %.6g (mean of the training labels)", rmse);
 }
 
 void scores_add_rows(struct table *table, const struct json *scores, const char *test_loss)

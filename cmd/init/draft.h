@@ -12,7 +12,6 @@
 
 struct dataset;
 struct error;
-struct flag_list;
 struct job_load;
 struct json;
 struct profile;
@@ -32,7 +31,7 @@ struct draft {
 	size_t operand_count;
 	const char *label;	     /* value of --label, borrowed; NULL: detect the label */
 	const char *recipe;	     /* file to write; borrowed */
-	const struct flag_list *set; /* values of --set; borrowed */
+	const struct opt_texts *set; /* values of --set; borrowed */
 	struct settings given;	     /* the same, by key */
 	bool absolute; /* write absolute paths, because the recipe is in another directory */
 	bool alone;    /* ignore test files next to the data file */
@@ -40,6 +39,7 @@ struct draft {
 	const char *format;	 /* name of the data format */
 	char *test;		 /* test file; NULL: none found */
 	const char *test_reason; /* NULL: it was found next to the training file */
+	bool untested;		 /* there are no test samples, and none are held out */
 	struct buf classes;	 /* the first class names, if they are those of folders */
 	/* The files of a folder, a pattern or several operands. `path` is then the first. */
 	struct opt_texts shards, test_shards;
@@ -95,7 +95,7 @@ char *draft_text(const struct draft *draft, const char *name, const char *about)
 void draft_release(struct draft *draft);
 
 /* Must be called first. Fails if an assignment is malformed. */
-int draft_read_flags(struct draft *draft, const struct flag_list *set, struct error *err);
+int draft_read_flags(struct draft *draft, const struct opt_texts *set, struct error *err);
 /* Returns the (first) value that --set gives a key, or NULL. */
 const char *draft_given(const struct draft *draft, const char *key);
 /* Tells draft_override to skip a key, because the draft already includes its value. */

@@ -3,11 +3,11 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/system/decompress.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/profile.h"
@@ -115,19 +115,6 @@ static int write_libsvm(struct draft *draft, struct error *err)
 	return 0;
 }
 
-static bool ends_as_table(const char *name)
-{
-	static const char *const endings[] = { ".csv",	  ".tsv",     ".csv.gz",
-					       ".tsv.gz", ".csv.zst", ".tsv.zst" };
-	size_t length = strlen(name);
-
-	for (size_t i = 0; i < ARRAY_SIZE(endings); i++)
-		if (length > strlen(endings[i]) &&
-		    strcasecmp(name + length - strlen(endings[i]), endings[i]) == 0)
-			return true;
-	return false;
-}
-
 /* Lines of a log may split evenly too: at their blanks, or at the comma before milliseconds. So do
  * those of an ARFF file, below declarations that are not a header. */
 static bool splits_by_chance(const struct head *head, const struct profile *profile)
@@ -145,6 +132,8 @@ static bool splits_by_chance(const struct head *head, const struct profile *prof
 /* Nearly all records of a table have the same number of fields. */
 static bool is_csv(const struct head *head)
 {
+	static const char *const extensions[] = { ".csv",     ".tsv",	  ".csv.gz", ".tsv.gz",
+						  ".csv.zst", ".tsv.zst", NULL };
 	static const struct frame_params params = { .quote = true, .version = TABLE_VERSION };
 	struct profile profile = { 0 };
 	struct error ignored;
@@ -152,7 +141,7 @@ static bool is_csv(const struct head *head)
 
 	if (head->signature->kind != FILE_TEXT && head->signature->kind != FILE_BINARY)
 		return arrow_file_is(head->path);
-	if (ends_as_table(head->path))
+	if (path_has_extension(head->path, extensions))
 		return true;
 	fits = profile_read(&profile, head->path, &params, 4 * HEAD_BYTES, &ignored) == 0 &&
 	       profile.width > 1 && profile.count > 1 && 10 * profile.uneven <= profile.count &&
@@ -222,6 +211,18 @@ static int refuse_format(const struct head *head, struct error *err)
 	return -1;
 }
 
+static void note_test_file(struct draft *draft)
+{
+	char *test = draft_find_sibling(draft->path, &(struct swap){ "train", "test" }, 1);
+
+	if (test && draft->test && !draft->shards.count && strcmp(test, draft->test) != 0)
+		buf_addf(&draft->notes,
+			 "not using '%s': other data is used for evaluation during training; for "
+			 "the test score, pass it to `dstrain eval RUN --data`\n",
+			 test);
+	free(test);
+}
+
 static int draft_file(struct draft *draft, struct error *err)
 {
 	const char *wanted = draft_given(draft, "data.format");
@@ -250,7 +251,10 @@ static int draft_file(struct draft *draft, struct error *err)
 		return -1;
 	draft->format = formats[i].format;
 	draft_add(&draft->data, NULL, "  format: %s", draft->format);
-	return formats[i].write(draft, err);
+	status = formats[i].write(draft, err);
+	if (status == 0)
+		note_test_file(draft);
+	return status;
 }
 
 int draft_data(struct draft *draft, struct error *err)

@@ -5,6 +5,8 @@
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/config/recipe.h"
 #include "lib/config/registry.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
@@ -21,7 +23,7 @@ static const char *find_last(const char *name, const char *part)
 
 char *draft_find_sibling(const char *path, const struct swap *swaps, size_t count)
 {
-	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+	const char *name = path_base(path);
 	size_t stem = draft_stem(name);
 
 	for (size_t i = 0; i < count; i++) {
@@ -39,49 +41,44 @@ char *draft_find_sibling(const char *path, const struct swap *swaps, size_t coun
 	return NULL;
 }
 
+/* Training selects a checkpoint on data.test, so a validation file is preferred. */
 char *draft_find_test(const struct draft *draft, const char *path)
 {
-	static const struct swap swaps[] = {
-		{ "train", "test" }, { "train", "t10k" },
-		{ "Train", "Test" }, { "TRAIN", "TEST" },
-		{ "", "-test" },     { "", "_test" },
-		{ "", ".test" },     { ".data", ".test" },
-		{ ".trn", ".tst" },  { "data_batch_1", "test_batch" }
-	};
-	static const struct swap validation[] = { { "train", "val" },
-						  { "train", "valid" },
-						  { "train", "validation" } };
-	char *found = NULL;
+	static const struct swap swaps[] = { { "train", "val" },
+					     { "train", "valid" },
+					     { "train", "validation" },
+					     { "train", "test" },
+					     { "train", "t10k" },
+					     { "Train", "Test" },
+					     { "TRAIN", "TEST" },
+					     { "", "-test" },
+					     { "", "_test" },
+					     { "", ".test" },
+					     { ".data", ".test" },
+					     { ".trn", ".tst" },
+					     { "data_batch_1", "test_batch" } };
+	char *found;
 
 	if (draft->shards.count)
 		return draft_shards_test(draft);
-	if (!draft->alone && strcmp(draft->format, "npy") == 0)
-		found = draft_find_sibling(path, validation, ARRAY_SIZE(validation));
-	if (!found && !draft->alone)
-		found = draft_find_sibling(path, swaps, ARRAY_SIZE(swaps));
-	if (!found && !draft->alone) { /* as LIBSVM's collection names them */
-		found = xasprintf("%s.t", path);
-		if (!file_exists(found)) {
-			free(found);
-			found = NULL;
-		}
-	}
-	return found;
-}
-
-static bool format_has(const char *format, const char *key)
-{
-	const struct entry *entry = registry_find(&data_formats, format);
-
-	for (const struct opt *row = entry->options; row && row->key; row++)
-		if (strcmp(row->key, key) == 0)
-			return true;
-	return false;
+	if (draft->alone)
+		return NULL;
+	found = draft_find_sibling(path, swaps, ARRAY_SIZE(swaps));
+	if (found)
+		return found;
+	found = xasprintf("%s.t", path); /* as LIBSVM's collection names them */
+	if (file_exists(found))
+		return found;
+	free(found);
+	return NULL;
 }
 
 void draft_add_test_share(struct draft *draft, const char *share)
 {
-	if (format_has(draft->format, "test_share") && !settings_has(&draft->given, "data.test"))
+	const struct entry *format = registry_find(&data_formats, draft->format);
+
+	if (recipe_option(format->options, "test_share") &&
+	    !settings_has(&draft->given, "data.test"))
 		draft_add(&draft->data, "fraction held out for evaluation", "  test_share: %s",
 			  share);
 }

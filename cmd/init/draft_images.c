@@ -4,18 +4,19 @@
 #include <string.h>
 
 #include "cmd/init/draft.h"
-#include "cmd/train/split_names.h"
+#include "cmd/recipe/shard_files.h"
+#include "cmd/recipe/split_names.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
-#include "lib/base/units.h"
 #include "lib/base/utf8.h"
+#include "lib/config/recipe.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/image/image_folder.h"
 #include "runtime/data/image/picture.h"
 #include "runtime/data/image/tally.h"
 
-enum { SAMPLED = 500, LARGEST_SIZE = 64, SHOWN_CLASSES = 5, MOST_WRAPPERS = 8 };
+enum { SAMPLED = 500, LARGEST_SIZE = 64, SHOWN_CLASSES = 5 };
 
 struct image_sample {
 	size_t files;	       /* number that were examined */
@@ -50,34 +51,6 @@ static void sample_images(struct image_sample *out, const struct image_folder *f
 	}
 }
 
-static size_t count_subfolders(const char *path)
-{
-	struct folder inner = folder_subfolders(path);
-	size_t count = inner.count;
-
-	folder_release(&inner);
-	return count;
-}
-
-/* Descends through folders that only wrap another one, as unpacked archives do. Caller frees. */
-static char *unwrap(const char *path)
-{
-	char *found = xstrdup(path);
-	bool wraps = true;
-
-	for (size_t i = 0; wraps && i < MOST_WRAPPERS; i++) {
-		struct folder inner = folder_subfolders(found);
-
-		wraps = inner.count == 1 && count_subfolders(inner.paths[0]) > 0;
-		if (wraps) {
-			free(found);
-			found = xstrdup(inner.paths[0]);
-		}
-		folder_release(&inner);
-	}
-	return found;
-}
-
 /* The folders among which one has the training images. Zeroed: there are no splits. */
 struct split_folders {
 	struct folder folders;
@@ -108,7 +81,8 @@ static bool find_splits_in(struct split_folders *out, const char *parent, const 
 		const char *path = all.paths[out->train];
 
 		if (out->splits[out->train] == SPLIT_TRAIN &&
-		    (wanted ? strcmp(path, wanted) == 0 : others || count_subfolders(path) > 0))
+		    (wanted ? strcmp(path, wanted) == 0
+			    : others || shard_files_subfolders(path) > 0))
 			return true;
 	}
 	split_folders_release(out);
@@ -118,18 +92,18 @@ static bool find_splits_in(struct split_folders *out, const char *parent, const 
 /* Returns the folder that has the classes of the training images. Caller frees. */
 static char *find_root(struct split_folders *splits, const char *given)
 {
-	char *root = unwrap(given), *path = xstrdup(given);
+	char *root = shard_files_unwrap(given, NULL), *path = xstrdup(given);
 
 	if (find_splits_in(splits, root, NULL)) {
 		free(root);
-		root = unwrap(splits->folders.paths[splits->train]);
+		root = shard_files_unwrap(splits->folders.paths[splits->train], NULL);
 	}
 	/* The user may have named the training folder, or the folder that it wraps. */
 	while (!splits->splits && path[0]) {
 		char *slash = strrchr(path, '/');
 		char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
 
-		if (!find_splits_in(splits, parent, path) && count_subfolders(parent) != 1)
+		if (!find_splits_in(splits, parent, path) && shard_files_subfolders(parent) != 1)
 			parent[0] = '\0';
 		if (splits->folders.count == 1)
 			split_folders_release(splits);
@@ -182,7 +156,7 @@ static void choose_test_folder(struct draft *draft, const struct split_folders *
 			if (found->splits[i] != order[k] || i == found->train ||
 			    (!held && !found->inside))
 				continue;
-			path = unwrap(found->folders.paths[i]);
+			path = shard_files_unwrap(found->folders.paths[i], NULL);
 			if (order[k] == SPLIT_NONE)
 				why = DRAFT_NO_SPLIT;
 			else if (order[k] == SPLIT_TEST && draft->test &&
@@ -248,13 +222,9 @@ static int check_sample(struct draft *draft, const char *root, const struct imag
 static double given_or(const struct draft *draft, const char *key, double detected, double least,
 		       double most)
 {
-	const char *text = draft_given(draft, key);
-	struct error ignored;
-	double value;
+	double value = recipe_real(&draft->given, key, detected);
 
-	return text && units_real(&value, text, &ignored) == 0 && value >= least && value <= most
-		       ? value
-		       : detected;
+	return value >= least && value <= most ? value : detected;
 }
 
 static void write_images(struct draft *draft, const char *root, const struct image_folder *folder,
@@ -272,6 +242,7 @@ static void write_images(struct draft *draft, const char *root, const struct ima
 				fmin(sample->sides[sample->usable / 2], LARGEST_SIZE), 1,
 				PICTURE_MOST_SIZE);
 	draft->format = "images";
+	draft->untested = !tested && holdout_count(count, share) == 0;
 	draft_add(out, NULL, "  format: images");
 	draft_add_path(draft, "train", root, "one subfolder per class");
 	if (draft->test)

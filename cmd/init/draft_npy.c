@@ -216,18 +216,6 @@ static void find_label_array(const struct draft *draft, const struct npy_file *x
 		y->path = xstrdup(x->path);
 }
 
-static void note_test_file(struct draft *draft)
-{
-	char *test = draft_find_sibling(draft->path, &(struct swap){ "train", "test" }, 1);
-
-	if (test && draft->test && !draft->shards.count && strcmp(test, draft->test) != 0)
-		buf_addf(&draft->notes,
-			 "not using '%s': other data is used for evaluation during training; for "
-			 "the test score, pass it to `dstrain eval RUN --data`\n",
-			 test);
-	free(test);
-}
-
 static int add_files(struct draft *draft, const struct array *x, const struct array *y,
 		     const struct npy_file *samples, struct error *err)
 {
@@ -246,7 +234,6 @@ static int add_files(struct draft *draft, const struct array *x, const struct ar
 		add_array(draft, 'y', labels.array);
 		add_archive_test(draft, x, y);
 	}
-	note_test_file(draft);
 	add_task(draft, &labels);
 	npy_file_release(&labels);
 	return 0;

@@ -5,11 +5,12 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/init/draft.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/path.h"
 #include "lib/base/units.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -35,7 +36,7 @@ static enum content detect_structure(const char *path, const char *text)
 {
 	static const char blanks[] = " \t\r\n";
 	static const char header[] = "abcdefghijklmnopqrstuvwxyz0123456789_\",;\t";
-	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+	const char *name = path_base(path);
 	const char *ending = name + draft_stem(name), *start = text + strspn(text, blanks);
 	const char *second = *start ? start + 1 + strspn(start + 1, blanks) : start;
 	size_t length = strcspn(start, "\r\n"), separator = strcspn(start, ",;\t");

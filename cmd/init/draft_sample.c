@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "cmd/init/draft.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/file.h"
 #include "lib/system/input.h"
@@ -22,6 +22,7 @@
 enum {
 	LARGE_BYTES = 8 << 20, /* less data is read in full */
 	MAX_FILES = 3,	       /* read from a large list of files */
+	FEW_SAMPLES = 100,     /* fewer may leave none to hold out */
 	PIECES = 32,
 	PIECE_BYTES = 96 << 10, /* their total is too small to be cached */
 };
@@ -183,10 +184,8 @@ static void keep_few_files(struct opt_texts *paths)
 /* Returns the files of the key `train` or `test`. */
 static struct opt_texts *find_paths(const struct part *format, const char *key)
 {
-	const struct opt *row = format->entry->options;
+	const struct opt *row = recipe_option(format->entry->options, key);
 
-	while (strcmp(row->key, key) != 0)
-		row++;
 	return (struct opt_texts *)(void *)((char *)format->params + row->offset);
 }
 
@@ -206,19 +205,6 @@ static int reduce_files(struct opt_texts *paths, struct excerpts *excerpts, doub
 	}
 	*scale = kept < whole ? whole / kept : 0;
 	return 0;
-}
-
-/* Extrapolates the number of training samples from the estimated number of rows. */
-static void estimate_rows(struct draft *draft, const struct job_load *load, size_t previewed)
-{
-	const struct setting *setting = settings_find(&load->resolved, "data.test_share");
-	double share = 0;
-	struct error ignored;
-
-	if (draft->scale == 0)
-		return;
-	units_real(&share, setting->values[0], &ignored);
-	draft->scale = draft->rows * (1 - share) / (double)previewed;
 }
 
 /* Replaces the paths of excerpts in a message with those of the user's files. Caller frees. */
@@ -264,6 +250,13 @@ static int read_splits(struct draft *draft, const struct job *job, struct datase
 	if (status == 0 && draft->test) {
 		status = preview(job, DATA_TEST, &test, err);
 		draft->alone = status < 0;
+	} else if (status == 0 &&
+		   (train->count < FEW_SAMPLES || draft_given(draft, "data.test_share"))) {
+		struct dataset held = { 0 };
+		struct error ignored; /* `run` reports it */
+
+		draft->untested = preview(job, DATA_TEST, &held, &ignored) == 0 && held.count == 0;
+		dataset_release(&held);
 	}
 	if (status == 0)
 		notes_add(notes, train, &test, &job->data);
@@ -288,8 +281,10 @@ int draft_read_samples(struct draft *draft, struct dataset *train, struct error 
 		status = -1;
 	if (status == 0)
 		status = read_splits(draft, &load.job, train, &notes, err);
-	if (status == 0 && draft->rows > 0)
-		estimate_rows(draft, &load, train->count);
+	if (status == 0 && draft->rows > 0 && draft->scale > 0) /* extrapolates from the rows */
+		draft->scale = draft->rows *
+			       (1 - recipe_real(&load.resolved, "data.test_share", 0)) /
+			       (double)train->count;
 	text = name_sources(&excerpts, status < 0 ? err->text : buf_text(&notes));
 	if (status < 0)
 		error_set(err, "%s", text);

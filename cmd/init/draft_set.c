@@ -4,14 +4,15 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/init/draft.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_pretrained.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_pretrained.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/config/yaml.h"
 
-int draft_read_flags(struct draft *draft, const struct flag_list *set, struct error *err)
+int draft_read_flags(struct draft *draft, const struct opt_texts *set, struct error *err)
 {
 	draft->set = set;
 	for (size_t i = 0; i < set->count; i++)
@@ -54,7 +55,7 @@ int draft_problem(const struct job_load *load, struct error *err)
 int draft_load(const struct draft *draft, struct job_load *load, struct error *err)
 {
 	char *text = xasprintf("data:\n%smodel: mlp\n", buf_text(&draft->data));
-	struct job_flags flags = { .set.values = xcalloc(draft->set->count, sizeof(char *)) };
+	struct job_flags flags = { 0 };
 	int status;
 
 	for (size_t i = 0; i < draft->set->count; i++) {
@@ -63,11 +64,11 @@ int draft_load(const struct draft *draft, struct job_load *load, struct error *e
 		if ((strncmp(assignment, "data.", 5) == 0 ||
 		     strncmp(assignment, "seed=", 5) == 0) &&
 		    !is_taken(draft, assignment))
-			flags.set.values[flags.set.count++] = assignment;
+			opt_texts_add(&flags.set, assignment);
 	}
 	status =
 		job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
-	free(flags.set.values);
+	opt_texts_release(&flags.set);
 	free(text);
 	return status;
 }
@@ -141,14 +142,14 @@ static void print_commented(struct buf *out, const struct settings *changed, con
 
 int draft_override(const struct draft *draft, char **text, struct error *err)
 {
-	struct job_flags flags = { .set.values = xcalloc(draft->set->count, sizeof(char *)) };
+	struct job_flags flags = { 0 };
 	struct job_load load = { 0 };
 	struct buf out = { 0 };
 	int status = 0;
 
 	for (size_t i = 0; i < draft->set->count; i++)
 		if (!is_taken(draft, draft->set->values[i]))
-			flags.set.values[flags.set.count++] = draft->set->values[i];
+			opt_texts_add(&flags.set, draft->set->values[i]);
 	if (flags.set.count && job_load_text(&load, *text, draft->recipe, &flags) < 0) {
 		status = draft_problem(&load, err);
 	} else if (flags.set.count) {
@@ -158,6 +159,6 @@ int draft_override(const struct draft *draft, char **text, struct error *err)
 		*text = buf_take(&out);
 	}
 	job_load_release(&load);
-	free(flags.set.values);
+	opt_texts_release(&flags.set);
 	return status;
 }

@@ -4,11 +4,12 @@
 #include <string.h>
 
 #include "cmd/init/draft.h"
-#include "cmd/train/file_pattern.h"
-#include "cmd/train/shard_files.h"
-#include "cmd/train/split_names.h"
+#include "cmd/recipe/file_pattern.h"
+#include "cmd/recipe/shard_files.h"
+#include "cmd/recipe/split_names.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -38,8 +39,7 @@ static size_t common_folder(const struct opt_texts *files)
 /* Returns a pattern such as "data/part-*.csv". Caller frees. */
 static char *common_pattern(const struct opt_texts *files)
 {
-	const char *first = files->values[0], *slash = strrchr(first, '/');
-	const char *name = slash ? slash + 1 : first;
+	const char *first = files->values[0], *name = path_base(first);
 	size_t length = common_prefix((const char *const *)files->values, files->count);
 
 	while (length && strchr("0123456789", first[length - 1]))

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cmd/init/draft.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
@@ -39,7 +39,7 @@ static void add_column(struct buf *out, const struct profile *profile, size_t i)
 		buf_addf(out, "%zu", i + 1);
 }
 
-/* The column of data.group: samples of one patient are alike, and would tell a model its test. */
+/* Returns the column of data.group. Similar samples of one patient would leak into the test set. */
 static size_t find_group(const struct profile *profile)
 {
 	size_t i = 0;

@@ -1,6 +1,5 @@
 /* Token files: those of llm.c, which have a header, and those of nanoGPT, which have none. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
@@ -42,13 +41,7 @@ static void write_raw(struct draft *draft, const struct head *head)
 	bool gpt2 = largest < GPT2_VOCABULARY && largest >= GPT2_VOCABULARY * 9 / 10;
 	const char *layout = wide ? "uint32" : "uint16";
 
-	draft_add_path(draft, "train", draft->path, NULL);
-	if (!draft->alone)
-		draft->test = draft_find_sibling(draft->path, validation, ARRAY_SIZE(validation));
-	if (draft->test)
-		draft_add_path(draft, "test", draft->test, "evaluation data");
-	else
-		draft_add_test(draft, "0.1");
+	draft_add_files(draft, "0.1");
 	if (draft_given(draft, "data.layout"))
 		return;
 	draft_add(&draft->data, "assumed, because the file has no header", "  layout: %s", layout);

@@ -73,8 +73,9 @@ static void train_table(struct draft *draft, const struct dataset *train)
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 0.005, weight_decay: 0.1}");
 	draft_add(out, NULL, "  schedule: {name: cosine}");
-	draft_add(out, "keep the model with the best validation score", "checkpoint: {best: %s}",
-		  train->classes ? "accuracy" : "r2");
+	if (!draft->untested)
+		draft_add(out, "keep the model with the best validation score",
+			  "checkpoint: {best: %s}", train->classes ? "accuracy" : "r2");
 }
 
 void draft_training(struct draft *draft, const struct dataset *train)

@@ -8,11 +8,13 @@
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/queue/server_lock.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_links.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -168,14 +170,9 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 {
 	const char *spec =
 		adding->flags->train.job.hosts ? adding->flags->train.job.hosts : fallback;
-	struct problems problems = { 0 };
-	int status = hosts_load(hosts, spec, &problems, err);
 	size_t slots;
 
-	if (problems.count)
-		fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
-	if (status < 0)
+	if (network_flags_hosts(hosts, spec, err) < 0)
 		return -1;
 	slots = hosts_slots(hosts);
 	adding->range.least = adding->range.most = slots;
@@ -206,7 +203,7 @@ static void add_links(struct json *facts, const char *links)
 {
 	char *path = path_absolute(links);
 
-	if (strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0 && strcmp(links, "none") != 0)
+	if (train_links_is_file(links))
 		json_add_text(facts, "links", path);
 	free(path);
 }
@@ -311,7 +308,7 @@ static bool adds_run(const struct queue_flags *flags)
 	       train->patience_s > 0 || train->orphans_s > 0;
 }
 
-/* Its job would fail at once, maybe in the night. */
+/* Refuses a program that would fail when its job starts. */
 static int check_program(const char *program, struct error *err)
 {
 	char *path = strchr(program, '/') ? xstrdup(program)
@@ -377,8 +374,8 @@ static void add_escaped(struct buf *line, const char *word)
 			 *word);
 }
 
-/* After a reboot, cron goes on with the queue. */
-static void tell_reboot(const struct job_queue *queue)
+/* Explains how cron can restart the queue after a reboot. */
+static void log_reboot_advice(const struct job_queue *queue)
 {
 	const char *state = getenv("XDG_STATE_HOME");
 	struct buf line = { 0 };
@@ -462,7 +459,7 @@ int queue_add_job(struct job_queue *queue, const struct queue_flags *flags)
 
 	if (status == EXIT_DONE) {
 		print_added(queue, flags, id);
-		tell_reboot(queue);
+		log_reboot_advice(queue);
 	}
 	return status;
 }

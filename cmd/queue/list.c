@@ -37,7 +37,12 @@ static const char *state_of(const struct queue_job *job, const struct json *view
 	}
 	if (queue_job_command(job))
 		return "running";
-	return job->stops ? "stopping" : json_get(view, "step") ? "training" : "starting";
+	if (job->stops)
+		return "stopping";
+	/* The step may be that of an earlier attempt. */
+	if (json_get_count(view, "trains_in", job->starts) != job->starts)
+		return "starting";
+	return json_get(view, "step") ? "training" : "starting";
 }
 
 static bool is_listed(const struct queue_job *job)
@@ -187,7 +192,6 @@ static void print_table(const struct job_queue *queue, const struct json *views)
 			add_row(&table, queue, &queue->jobs[i], view_of(views, &queue->jobs[i]),
 				chained);
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Adds the times of a step for all ranks that the job can have, once one is measured. */

@@ -35,7 +35,7 @@
 #include "lib/system/stop.h"
 
 #define VIEW	 "view.json"
-#define LOOK_S	 5.0 /* longest time between two looks at the runs */
+#define LOOK_S	 5.0 /* longest interval between two polls of the runs */
 #define SOON_S	 0.2 /* while some are starting, stopping, or changing their hosts */
 #define WAIT_S	 1.0 /* while a job waits for other users, a back-off or old workers */
 #define ANSWER_S 2.0 /* a job starts without machines that have not answered by then */
@@ -87,7 +87,7 @@ static void find_interrupted(struct server *server)
 }
 
 /* Stops jobs that their users paused or removed. */
-static void obey(struct server *server)
+static void stop_paused(struct server *server)
 {
 	struct error err;
 
@@ -102,7 +102,7 @@ static void obey(struct server *server)
 	job_queue_read(server->queue, &err);
 }
 
-/* True while machines of a job that waits may still answer, so that it starts on all of them. */
+/* True while the machines of a waiting job may still reply, so that it starts on all of them. */
 static bool is_asking(const struct server *server, const struct queue_job *job)
 {
 	for (size_t i = 0; i < job->host_count; i++) {
@@ -139,7 +139,7 @@ static double idle_s(struct server *server)
 	return wait_s;
 }
 
-/* True if a new server has not heard yet from a machine on which the job runs. */
+/* True if a new server has had no reply yet from a machine on which the job runs. */
 static bool runs_on_unknown(const struct server *server, const struct queue_job *job)
 {
 	for (size_t i = 0; i < job->host_count; i++) {
@@ -235,6 +235,8 @@ static struct json *view_job(struct server *server, const struct decision *decis
 	struct buf why = { 0 };
 
 	live_put(live, json);
+	if (live->step)
+		json_add_count(json, "trains_in", live->trains ? job->starts : 0);
 	add_times(json, job, &decision->jobs[i], decision->now);
 	if (live->lost && queue_job_slots(job))
 		json_add_text(json, "why", live->lost);
@@ -248,7 +250,7 @@ static struct json *view_job(struct server *server, const struct decision *decis
 	return json;
 }
 
-/* Writes what `dstrain queue` shows, if it has changed. */
+/* Writes the state that `dstrain queue` shows, if it has changed. */
 static void show(struct server *server, const struct decision *decision)
 {
 	struct json *view = json_object_new(), *jobs = json_object_new();
@@ -286,14 +288,14 @@ static void show(struct server *server, const struct decision *decision)
 	json_free(view);
 }
 
-/* Everything that can be done now. */
+/* Performs one iteration of the server. */
 static void serve_turn(struct server *server)
 {
 	const struct dispatch_env env = { server->queue, &server->lives };
 	struct decision decision;
 
 	find_interrupted(server);
-	obey(server);
+	stop_paused(server);
 	dispatch_stop(&env);
 	machines_update(&server->machines, server->queue);
 	machines_take(&server->machines);
@@ -308,7 +310,7 @@ static void serve_turn(struct server *server)
 	free(decision.jobs);
 }
 
-/* Waits for an event in the journal, for answers of machines, or a moment. */
+/* Waits for a journal event, a reply from a machine or a timeout. */
 static void await_change(struct server *server)
 {
 	double wait_s = idle_s(server);
@@ -325,7 +327,7 @@ static void await_change(struct server *server)
 }
 
 /* True once nothing is left to do. `dstrain queue add` adds a job under the same lock, and then
- * looks whether this process still has its own. */
+ * checks whether this process still holds the server lock. */
 static bool leave(struct server *server)
 {
 	bool leaves = false;
@@ -348,7 +350,7 @@ static bool leave(struct server *server)
 	return leaves;
 }
 
-/* Takes over what an earlier process has measured. */
+/* Restores the measurements of an earlier server. */
 static void remember(struct server *server)
 {
 	struct json *view = queue_serve_view(server->queue);

@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/left_out.h"
 #include "cmd/report/subject.h"
-#include "cmd/train/left_out.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/rundir/inputs.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 
 struct recorded_run {
 	const struct subject *subject;
@@ -30,12 +30,7 @@ static void add_caveat(struct caveats *caveats, char *text)
 
 static bool holds_out(const struct subject *run)
 {
-	const struct setting *share = settings_find(&run->recipe, "data.test_share");
-	struct error ignored;
-	double value;
-
-	return share && share->count == 1 && units_real(&value, share->values[0], &ignored) == 0 &&
-	       value > 0;
+	return recipe_real(&run->recipe, "data.test_share", 0) > 0;
 }
 
 static void add_host_files(struct inputs *inputs, const char *host, const struct json *files)
@@ -73,9 +68,8 @@ static void add_left_out(struct caveats *out, const struct subject *run, const s
 /* With data.where: hosts, the inputs are the files of the hosts that trained last. */
 static void read_host_files(struct caveats *out, struct recorded_run *run)
 {
-	const struct setting *share = settings_find(&run->subject->recipe, "data.test_share");
-	char *path = path_join(run->subject->run.dir, RUNDIR_CENSUS);
-	struct json *census = file_read_json(path, SIZE_MAX / 2);
+	const char *share = recipe_value(&run->subject->recipe, "data.test_share", "");
+	struct json *census = run_file_json(run->subject->run.dir, RUNDIR_CENSUS);
 	const struct json *hosts = json_get(census, "hosts");
 	struct inputs *inputs = &run->on_hosts;
 
@@ -86,14 +80,13 @@ static void read_host_files(struct caveats *out, struct recorded_run *run)
 	if (inputs->count) {
 		qsort(inputs->files, inputs->count, sizeof(*inputs->files), by_path);
 		if (holds_out(run->subject))
-			inputs->holdout = xasprintf("data.test_share=%s", share->values[0]);
+			inputs->holdout = xasprintf("data.test_share=%s", share);
 		run->inputs = inputs;
 	}
 	add_left_out(out, run->subject, json_get(census, "unmatched"),
 		     "whose IDs are not on all hosts");
 	add_left_out(out, run->subject, json_get(census, "dropped"), "that lack a value or label");
 	json_free(census);
-	free(path);
 }
 
 static void read_record(struct caveats *out, struct recorded_run *run)
@@ -124,7 +117,7 @@ static void compare_records(struct caveats *out, const struct recorded_run *firs
 					  why.text));
 }
 
-/* A key that only one recipe has is no difference: earlier versions had fewer keys. */
+/* A key that only one recipe has is not a difference: earlier versions had fewer keys. */
 static bool recipes_differ(const struct subject *a, const struct subject *b, const char *key)
 {
 	const struct setting *one = settings_find(&a->recipe, key);
@@ -166,9 +159,7 @@ static bool classifies(const struct subject *run)
 
 static const char *loss_name(const struct subject *run)
 {
-	const struct setting *name = settings_find(&run->recipe, "model.loss.name");
-
-	return name && name->count == 1 ? name->values[0] : "auto";
+	return recipe_value(&run->recipe, "model.loss.name", "auto");
 }
 
 static const char *loss_difference(const struct subject *a, const struct subject *b)

@@ -4,10 +4,8 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/output.h"
-#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
@@ -15,7 +13,7 @@
 #include "lib/config/recipe.h"
 #include "lib/plan/choice.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 
 enum { IN_REPORT = 200, IN_TABLE = 20 };
 
@@ -44,26 +42,18 @@ static bool same_steps(const struct json *one, const struct json *two)
 /* A run that was resumed with a named strategy may still have the plan.json of `--auto`. */
 static bool still_adapts(const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_RECIPE);
-	struct problems problems = { 0 };
 	struct settings recipe = { 0 };
-	const struct setting *strategy;
-	struct error ignored;
 	bool adapts;
 
-	recipe_load(&recipe, path, &problems, &ignored);
-	strategy = settings_find(&recipe, "sync.strategy");
-	adapts = strategy && strategy->count == 1 && strcmp(strategy->values[0], "auto") == 0;
+	run_file_recipe(&recipe, dir);
+	adapts = recipe_is(&recipe, "sync.strategy", "auto");
 	settings_release(&recipe);
-	problems_release(&problems);
-	free(path);
 	return adapts;
 }
 
 bool decision_log_read(struct decision_log *log, const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_PLAN);
-	struct json *plan = file_read_json(path, SIZE_MAX);
+	struct json *plan = run_file_json(dir, RUNDIR_PLAN);
 	const struct json *list = json_get(plan, "decisions");
 	bool changed;
 
@@ -77,7 +67,6 @@ bool decision_log_read(struct decision_log *log, const char *dir)
 		log->steps = xcalloc(json_size(list), sizeof(*log->steps));
 	}
 	json_free(plan);
-	free(path);
 	return changed;
 }
 
@@ -164,7 +153,6 @@ void decision_log_print(const struct decision_log *log)
 	output_table(&table);
 	if (first)
 		printf("showing the last %d of %zu decisions\n", IN_TABLE, count);
-	table_release(&table);
 }
 
 void decision_log_release(struct decision_log *log)

@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/protocol/eval_metrics.h"
 
 static double fact(const struct subject *subject, const char *key)
@@ -148,8 +149,7 @@ static void add_cost(struct figure **at, const struct subject *subject)
 
 static void add_strategy(struct figure **at, const struct subject *subject)
 {
-	const struct setting *strategy = settings_find(&subject->recipe, "sync.strategy");
-	const char *name = strategy && strategy->count == 1 ? strategy->values[0] : "";
+	const char *name = recipe_value(&subject->recipe, "sync.strategy", "");
 	char chosen[DECISION_NAME] = "bsp"; /* on one host */
 
 	if (strcmp(name, "auto") == 0 &&

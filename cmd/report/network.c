@@ -9,26 +9,15 @@
 #include "cmd/cli/plan_label.h"
 #include "cmd/report/racks.h"
 #include "cmd/report/series.h"
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
-#include "lib/plan/plan_layout.h"
+#include "lib/links/segment_index.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 
 enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
-
-static bool read_text(struct buf *out, const char *dir, const char *name)
-{
-	char *path = path_join(dir, name);
-	struct error ignored;
-	bool ok = file_read(out, path, SIZE_MAX / 2, &ignored) == 0;
-
-	free(path);
-	return ok;
-}
 
 /* Lowest known rate from `width` hosts, in the order of the file, to as many others; NAN: none is
  * known. */
@@ -50,7 +39,7 @@ static struct json *bandwidth_json(const struct links *links)
 	double *rates;
 	size_t width;
 
-	rates = plan_rates(links);
+	rates = links_rates(links);
 	width = (links->hosts + HOSTS_SHOWN - 1) / HOSTS_SHOWN;
 	names = json_array_new();
 	rows = json_array_new();
@@ -72,29 +61,16 @@ static struct json *bandwidth_json(const struct links *links)
 
 void network_add_links(struct json *to, const char *dir)
 {
-	struct buf text = { 0 };
+	struct json *json = run_file_json(dir, RUNDIR_LINKS);
 	struct links links;
 	struct error ignored;
 
-	if (read_text(&text, dir, RUNDIR_LINKS) &&
-	    links_parse(&links, text.data, text.length, &ignored) == 0) {
+	if (json && links_from_json(&links, json, &ignored) == 0) {
 		json_add(to, "network", bandwidth_json(&links));
 		json_add(to, "topology", racks_json(&links));
 		links_release(&links);
 	}
-	buf_release(&text);
-}
-
-struct json *network_read_plan(const char *dir)
-{
-	struct json *plan = NULL;
-	struct buf text = { 0 };
-	struct error ignored;
-
-	if (read_text(&text, dir, RUNDIR_PLAN))
-		plan = json_parse(text.data, text.length, &ignored);
-	buf_release(&text);
-	return plan;
+	json_free(json);
 }
 
 /* Adds the name of a plan as `dstrain plan` shows it. */

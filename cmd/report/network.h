@@ -8,7 +8,6 @@ struct json;
  * members hosts, together (the number of hosts per row and column) and bytes_per_s, a matrix whose
  * rows send; null is unknown. */
 void network_add_links(struct json *to, const char *dir);
-struct json *network_read_plan(const char *dir); /* plan.json or NULL; caller frees */
 /* Returns the name, bottleneck and candidates (name, step_s) of a plan.json, or NULL if `plan` is
  * NULL or records no plan. Caller frees. */
 struct json *network_plan_json(const struct json *plan);

@@ -3,12 +3,13 @@
 
 #include <stddef.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "cmd/cli/plan_label.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/plan/groups.h"
 #include "lib/plan/plan.h"
@@ -17,13 +18,6 @@
 #include "runtime/sync/regroup/ds_schedule.h"
 
 enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };
-
-static bool is_same_phase(const struct partition *a, const struct partition *b, int world)
-{
-	return a->groups == b->groups &&
-	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(*a->sizes)) == 0 &&
-	       memcmp(a->ranks, b->ranks, (size_t)world * sizeof(*a->ranks)) == 0;
-}
 
 static struct json *groups_json(const struct partition *partition)
 {
@@ -46,7 +40,7 @@ static void add_phase(struct json *phases, const struct schedule *schedule, int 
 	struct json *steps = json_array_new(), *json;
 
 	for (int i = 0; i < schedule->phases; i++)
-		if (is_same_phase(&schedule->phase[i], &schedule->phase[phase], schedule->world))
+		if (plan_label_same_groups(schedule, i, phase))
 			json_add_count(steps, NULL, (uint64_t)i + 1);
 	if (json_count(json_at(steps, 0), 0) <= (uint64_t)phase) {
 		json_free(steps);
@@ -72,13 +66,6 @@ static struct json *cycle_json(const struct schedule *schedule, bool hierarchica
 	return json;
 }
 
-static bool is_set_to(const struct settings *recipe, const char *key, const char *value)
-{
-	const struct setting *setting = settings_find(recipe, key);
-
-	return setting && setting->count == 1 && strcmp(setting->values[0], value) == 0;
-}
-
 /* Rebuilds the schedule of ds_sync as the ranks did, because only a planned one is stored. */
 static struct json *ds_sync_json(const struct settings *recipe, const struct plan *plan, int world)
 {
@@ -96,19 +83,18 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	const struct sync_env env = { .world = &group, .plan = plan };
 	struct ds_schedule_params params = { 0 };
 	struct ds_schedule schedule = { 0 };
-	struct settings given = { 0 }, resolved = { 0 };
+	/* opt_read marks the keys that it uses. */
+	struct settings given = settings_clone(recipe), resolved = { 0 };
 	struct problems problems = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
 
-	for (size_t i = 0; i < recipe->count; i++) /* opt_read marks the keys that it uses */
-		settings_copy(&given, recipe->entries[i].key, &recipe->entries[i]);
 	opt_read(options, &given, "sync", &params, &resolved, &problems);
 	if (!problems.count && ds_schedule_init(&schedule, &params, &env, &ignored) == 0 &&
 	    schedule.fixed.phases &&
-	    (schedule.planned || !is_set_to(recipe, "sync.order", "planned")))
+	    (schedule.planned || !recipe_is(recipe, "sync.order", "planned")))
 		json = cycle_json(&schedule.fixed, false,
-				  schedule.planned && !is_set_to(recipe, "sync.replan", "0"));
+				  schedule.planned && !recipe_is(recipe, "sync.replan", "0"));
 	ds_schedule_release(&schedule);
 	free(params.radix.values);
 	settings_release(&given);
@@ -128,7 +114,7 @@ struct json *phases_json(const struct settings *recipe, const struct json *store
 	if (world < 2 || world > RANKS_SHOWN)
 		return NULL;
 	planned = stored && plan_from_json(&plan, stored, &ignored) == 0;
-	if (is_set_to(recipe, "sync.strategy", "ds_sync"))
+	if (recipe_is(recipe, "sync.strategy", "ds_sync"))
 		json = ds_sync_json(recipe, planned ? &plan : NULL, world);
 	else if (planned && plan.kind == PLAN_HIERARCHICAL)
 		json = cycle_json(&plan.schedule, true, false);

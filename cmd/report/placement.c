@@ -9,6 +9,8 @@
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
 #include "lib/base/table.h"
+#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 
 static void print_ranks(const struct json *layout, struct buf *out)
 {
@@ -47,7 +49,7 @@ static void print_placement(const struct json *layout, const char *label, struct
 void placement_print(const struct subject *subjects, size_t count, struct buf *out)
 {
 	for (size_t i = 0; i < count; i++) {
-		struct json *plan = network_read_plan(subjects[i].run.dir);
+		struct json *plan = run_file_json(subjects[i].run.dir, RUNDIR_PLAN);
 
 		if (json_get(plan, "layout"))
 			print_placement(json_get(plan, "layout"),

@@ -277,7 +277,7 @@ static void add_value(struct json *array, double value, enum series_kind kind)
 		series_add_number(array, value);
 }
 
-/* Adds the array, unless it has nothing to say. */
+/* Adds the array, if it is useful, and otherwise frees it. */
 static void add_array(struct json *to, const char *key, const char *end, struct json *array,
 		      bool useful)
 {

@@ -137,7 +137,7 @@ static uint16_t port_of(struct evhttp_bound_socket *bound)
 	return ntohs(address.sin_port);
 }
 
-static void say_address(const struct server *server, unsigned port)
+static void print_address(const struct server *server, unsigned port)
 {
 	char machine[HOST_NAME_MAX + 1] = "";
 
@@ -167,7 +167,7 @@ static int serve_until_signal(struct server *server, struct evhttp *http, uint16
 	stop = event_new(server->base, stop_fd(), EV_READ, stop_serving, server);
 	if (!stop || event_add(stop, NULL) < 0)
 		return error_set(err, "cannot set up signal handling for the HTTP server");
-	say_address(server, port_of(bound));
+	print_address(server, port_of(bound));
 	event_base_dispatch(server->base);
 	event_free(stop);
 	return 0;

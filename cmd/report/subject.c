@@ -1,6 +1,8 @@
-/* A run that is reported, with all that its directory tells. */
+/* A run in a report or comparison, with the data from its directory. */
+#define _DEFAULT_SOURCE /* alphasort, scandir */
 #include "cmd/report/subject.h"
 
+#include <dirent.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +13,11 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/config/recipe.h"
+#include "lib/base/path.h"
+#include "lib/config/opt.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 
 /* Facts that the page draws. Paths and process ids of this machine stay out of it. */
@@ -22,18 +26,11 @@ static const char *const facts[] = { "started",	    "payload_sent", "payload_fp3
 
 static void read_recipe(struct subject *subject)
 {
-	struct problems problems = { 0 };
 	struct error ignored;
 
 	subject->recipe_path = path_join(subject->run.dir, RUNDIR_RECIPE);
-	recipe_load(&subject->recipe, subject->recipe_path, &problems, &ignored);
+	run_file_recipe(&subject->recipe, subject->run.dir);
 	file_read(&subject->recipe_text, subject->recipe_path, SIZE_MAX / 2, &ignored);
-	problems_release(&problems);
-}
-
-static bool ends_with(const char *text, const char *end)
-{
-	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
 }
 
 /* Returns the shortest end of the run's path that no other run shares, such as "b/runs/telco". */
@@ -42,7 +39,7 @@ static char *subject_label(const struct subject *subjects, size_t count, size_t 
 	const char *dir = subjects[i].run.dir, *slash = strrchr(dir, '/');
 
 	for (size_t k = 0; k < count; k++)
-		while (k != i && slash > dir && ends_with(subjects[k].run.dir, slash))
+		while (k != i && slash > dir && path_has_suffix(subjects[k].run.dir, slash))
 			for (slash--; *slash != '/';)
 				slash--;
 	return xstrdup(slash > dir || count == 1 ? slash + 1 : dir);
@@ -73,6 +70,39 @@ static void read_metrics(struct subject *subject)
 	complete_fact(to, "r2", metrics->last_eval, "r2");
 	if (!json_get(to, "model") && metrics->model)
 		json_add(to, "model", json_clone(metrics->model));
+}
+
+/* Adds the runs in a directory that is not a run, such as that of a sweep. */
+static void add_within(struct opt_texts *runs, const char *dir)
+{
+	struct dirent **entries;
+	int count =
+		run_file_exists(dir, RUNDIR_RECIPE) ? 0 : scandir(dir, &entries, NULL, alphasort);
+
+	for (int i = 0; i < count; i++) {
+		char *path = path_join(dir, entries[i]->d_name);
+
+		if (entries[i]->d_name[0] != '.' && run_file_exists(path, RUNDIR_RECIPE))
+			opt_texts_add(runs, path);
+		free(path);
+		free(entries[i]);
+	}
+	if (count > 0)
+		free(entries);
+}
+
+struct opt_texts subjects_expand(const char *const *operands, size_t count)
+{
+	struct opt_texts runs = { 0 };
+
+	for (size_t i = 0; i < count; i++) {
+		size_t before = runs.count;
+
+		add_within(&runs, operands[i]);
+		if (runs.count == before)
+			opt_texts_add(&runs, operands[i]);
+	}
+	return runs;
 }
 
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,
@@ -137,7 +167,7 @@ static struct json *figures_json(const struct subject *subject)
 static void add_cluster(struct json *to, const struct subject *subject)
 {
 	const struct json *result = json_get(subject->run.facts, "plan");
-	struct json *stored = network_read_plan(subject->run.dir),
+	struct json *stored = run_file_json(subject->run.dir, RUNDIR_PLAN),
 		    *plan = network_plan_json(stored);
 	struct json *ranks = ranks_json(subject->run.dir);
 	uint64_t world =

@@ -6,6 +6,7 @@
 
 #include "cmd/report/series.h"
 #include "lib/base/buf.h"
+#include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/rundir/runs.h"
 
@@ -17,10 +18,13 @@ struct subject {
 	char *label; /* the name, with as many parent directories as make it unique */
 	struct metrics_reader metrics;
 	struct settings recipe;
-	char *recipe_path; /* borrowed by the settings in `recipe` */
+	char *recipe_path;
 	struct buf recipe_text;
 };
 
+/* Replaces each operand that is a directory of runs, such as that of a sweep, with its runs, sorted
+ * by name. Caller releases. */
+struct opt_texts subjects_expand(const char *const *operands, size_t count);
 /* Opens the runs that `words` name. Caller frees with subjects_free, even after a failure. */
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,
 		  struct error *err);

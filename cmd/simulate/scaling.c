@@ -5,13 +5,14 @@
 #include <stdlib.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/simulate/scenario.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
+#include "lib/base/numbers.h"
 #include "lib/hosts/hosts.h"
-#include "lib/links/links_file.h"
 #include "lib/plan/plan_scaling.h"
+#include "lib/protocol/rank_plan.h"
 
 /* Median speed-ups of doubling the GPUs, from 1 to 2 up to 8 to 16, of the applications that were
  * measured for "Pollux" (Qiao et al., OSDI 2021); beyond that, a guess. */
@@ -34,58 +35,24 @@ double *scaling_usual(size_t most)
 	return step_s;
 }
 
-/* The network of the hosts, and the host of each rank. */
-struct network {
-	struct links links;
-	int *host_of;
-	size_t ranks;
-};
-
-static int read_network(struct network *network, const struct simulate_flags *flags, size_t most,
+double *scaling_planned(size_t most, const struct hosts *hosts, const struct simulate_flags *flags,
 			struct error *err)
 {
-	struct problems problems = { 0 };
-	struct hosts hosts = { 0 };
-	struct links all = { 0 };
-	const char **names = NULL;
-	int status = hosts_load(&hosts, flags->hosts, &problems, err);
+	struct links all = { 0 }, links = { 0 };
+	int *host_of = rank_plan_host_of(hosts);
+	const struct plan_scaling scaling = { .links = &links,
+					      .host_of = host_of,
+					      .ranks = numbers_min(hosts_slots(hosts), most),
+					      .bytes = (double)flags->job_bytes,
+					      .compute_s = flags->job_s };
+	int status = network_flags_links(&all, NULL, flags->links, flags->rtt, err);
+	double *step_s;
 
-	if (status == 0)
-		status = links_load(&all, NULL, flags->links, flags->rtt, &problems, err);
-	if (status == 0) {
-		names = xcalloc(hosts.count, sizeof(*names));
-		network->host_of = xcalloc(most, sizeof(*network->host_of));
-		for (size_t h = 0; h < hosts.count; h++) {
-			names[h] = hosts.entries[h].name;
-			for (size_t s = 0; s < hosts.entries[h].slots && network->ranks < most; s++)
-				network->host_of[network->ranks++] = (int)h;
-		}
-		status = links_select(&network->links, &all, names, hosts.count, err);
-		if (status < 0)
-			error_prefix(err, "%s", flags->links);
-	}
-	problems_release(&problems);
-	free(names);
+	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
+		status = error_prefix(err, "%s", flags->links);
+	step_s = status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
+	links_release(&links);
 	links_release(&all);
-	hosts_release(&hosts);
-	return status;
-}
-
-double *scaling_planned(size_t most, const struct simulate_flags *flags, struct error *err)
-{
-	struct network network = { 0 };
-	double *step_s = NULL;
-
-	if (read_network(&network, flags, most, err) == 0) {
-		const struct plan_scaling scaling = { .links = &network.links,
-						      .host_of = network.host_of,
-						      .ranks = network.ranks,
-						      .bytes = (double)flags->job_bytes,
-						      .compute_s = flags->job_s };
-
-		step_s = plan_scaling_build(&scaling, most, err);
-	}
-	free(network.host_of);
-	links_release(&network.links);
+	free(host_of);
 	return step_s;
 }

@@ -5,11 +5,13 @@
 #include <stddef.h>
 
 struct error;
+struct hosts;
 struct simulate_flags;
 
 /* Both return [most + 1] numbers, of which [0] is not used; caller frees. */
 double *scaling_usual(size_t most);
 /* Uses the planner's predictions for --links, filling the hosts in order. Returns NULL on error. */
-double *scaling_planned(size_t most, const struct simulate_flags *flags, struct error *err);
+double *scaling_planned(size_t most, const struct hosts *hosts, const struct simulate_flags *flags,
+			struct error *err);
 
 #endif

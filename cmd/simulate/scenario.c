@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/simulate/scaling.h"
 #include "lib/base/buf.h"
 #include "lib/base/draw.h"
@@ -14,7 +15,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/units.h"
-#include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
 
 enum { TEXT = 32, SPEEDS = 16, CROWD = 100, STREAM_ELASTIC = 1, STREAM_ROAMING };
@@ -39,31 +39,27 @@ static void add_owned(struct scenario *scenario, const struct host *host)
 }
 
 /* Slots of the hosts, and the median of them, which hosts on loan have. */
-static int read_hosts(struct scenario *scenario, struct problems *problems, struct error *err)
+static int read_hosts(struct scenario *scenario, struct error *err)
 {
-	struct hosts hosts = { 0 };
+	const struct hosts *hosts = &scenario->hosts;
 	double *slots;
 
 	if (!scenario->flags->hosts)
 		return error_set(err, "no hosts given: use --hosts with a hosts file, or --hosts "
 				      "local:8 for 8 slots");
-	if (hosts_load(&hosts, scenario->flags->hosts, problems, err) < 0) {
-		hosts_release(&hosts);
+	if (network_flags_hosts(&scenario->hosts, scenario->flags->hosts, err) < 0)
 		return -1;
-	}
-	scenario->hosts = hosts.count;
-	scenario->env.slots = hosts_slots(&hosts);
-	slots = xcalloc(hosts.count, sizeof(*slots));
-	for (size_t i = 0; i < hosts.count; i++) {
-		slots[i] = (double)hosts.entries[i].slots;
-		add_owned(scenario, &hosts.entries[i]);
+	scenario->env.slots = hosts_slots(hosts);
+	slots = xcalloc(hosts->count, sizeof(*slots));
+	for (size_t i = 0; i < hosts->count; i++) {
+		slots[i] = (double)hosts->entries[i].slots;
+		add_owned(scenario, &hosts->entries[i]);
 	}
 	scenario->most_slots = scenario->env.slots -
 			       capacity_least_away(scenario->owned, scenario->env.owned_count,
 						   OWNED_S + scenario->flags->pause_s);
-	scenario->env.loans.each = (size_t)numbers_median(slots, hosts.count);
+	scenario->env.loans.each = (size_t)numbers_median(slots, hosts->count);
 	free(slots);
-	hosts_release(&hosts);
 	return 0;
 }
 
@@ -124,7 +120,8 @@ static bool is_drawn(const struct scenario *scenario, uint64_t stream, size_t jo
 	return (double)(draw_u64(&draw, job) >> 11) * 0x1p-53 < part;
 }
 
-/* Leaves out jobs that need more slots than there are, and says which can stretch and roam. */
+/* Leaves out jobs that need more slots than there are, and chooses those that are elastic or may
+ * use borrowed hosts. */
 static void prepare_jobs(struct scenario *scenario)
 {
 	struct trace *trace = &scenario->trace;
@@ -165,7 +162,8 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	if (flags->links && !(flags->job_s > 0))
 		return error_set(err, "--links needs --compute, the compute time per step on one "
 				      "slot, such as 400ms");
-	scenario->step_s = flags->links ? scaling_planned(most, flags, err) : scaling_usual(most);
+	scenario->step_s = flags->links ? scaling_planned(most, &scenario->hosts, flags, err)
+					: scaling_usual(most);
 	if (!scenario->step_s)
 		return -1;
 	for (size_t i = 0; i < trace->count && trace->by_application; i++)
@@ -178,14 +176,9 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 
 int scenario_open(struct scenario *scenario, const struct simulate_flags *flags, struct error *err)
 {
-	struct problems problems = { 0 };
-	int status;
-
 	*scenario = (struct scenario){ .flags = flags };
-	status = read_hosts(scenario, &problems, err);
-	fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
-	if (status < 0 || read_loans(&scenario->env.loans, flags->lent, err) < 0 ||
+	if (read_hosts(scenario, err) < 0 ||
+	    read_loans(&scenario->env.loans, flags->lent, err) < 0 ||
 	    read_stretch(scenario, flags->stretch, err) < 0 ||
 	    trace_read(&scenario->trace, flags->common.operands[0], err) < 0)
 		return -1;
@@ -207,7 +200,7 @@ char *scenario_title(const struct scenario *scenario)
 	size_t jobs = scenario->env.job_count, slots = scenario->env.slots;
 
 	return xasprintf("%zu job%s on %zu host%s with %zu slot%s", jobs, jobs == 1 ? "" : "s",
-			 scenario->hosts, scenario->hosts == 1 ? "" : "s", slots,
+			 scenario->hosts.count, scenario->hosts.count == 1 ? "" : "s", slots,
 			 slots == 1 ? "" : "s");
 }
 
@@ -296,7 +289,7 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 			 "based on the median speedup of the applications in the Pollux paper\n");
 }
 
-/* Slot time that all jobs need, to that until the last one came. */
+/* Returns the slot time that all jobs need, divided by that available until the last submission. */
 static double load_of(const struct replay_env *env)
 {
 	double needed_s = 0,
@@ -328,6 +321,7 @@ void scenario_explain(const struct scenario *scenario, struct buf *out)
 void scenario_release(struct scenario *scenario)
 {
 	trace_release(&scenario->trace);
+	hosts_release(&scenario->hosts);
 	free(scenario->owned);
 	free(scenario->step_s);
 	*scenario = (struct scenario){ 0 };

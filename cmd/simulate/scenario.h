@@ -4,6 +4,7 @@
 
 #include "cmd/cli/flags.h"
 #include "cmd/simulate/trace.h"
+#include "lib/hosts/hosts.h"
 #include "lib/schedule/replay.h"
 
 struct buf;
@@ -21,11 +22,12 @@ struct scenario {
 	struct trace trace;
 	struct replay_env env; /* without a policy */
 	struct capacity_owned *owned;
-	size_t watched;		 /* hosts whose owners also care about load or input */
-	size_t most_slots;	 /* maximum available to one job */
-	double *step_s;		 /* [most + 1] */
-	size_t most;		 /* slots that a job can use */
-	size_t hosts, too_large; /* too_large: number of skipped jobs */
+	size_t watched;	   /* hosts whose owners also care about load or input */
+	size_t most_slots; /* maximum available to one job */
+	double *step_s;	   /* [most + 1] */
+	size_t most;	   /* slots that a job can use */
+	struct hosts hosts;
+	size_t too_large;	 /* number of skipped jobs */
 	size_t elastic, roaming; /* job counts */
 	double low, high;	 /* range of --stretch */
 	const struct simulate_flags *flags;

@@ -16,7 +16,7 @@
 #include "lib/system/log.h"
 #include "runtime/data/table/dialect.h"
 #include "runtime/data/table/record.h"
-#include "runtime/data/text/text_file.h"
+#include "runtime/data/text/text_stream.h"
 
 #define ABSENT SIZE_MAX
 
@@ -197,7 +197,7 @@ static int read_resources(size_t *out, char *text, struct error *err)
 struct reading {
 	struct trace *trace;
 	struct record_reader records;
-	size_t at[COLUMNS]; /* place in a record; ABSENT: there is none */
+	size_t at[COLUMNS]; /* index in a record; ABSENT: there is none */
 	size_t width;
 };
 
@@ -297,7 +297,7 @@ static int compare_jobs(const void *left, const void *right)
 	return order ? order : (a > b) - (a < b);
 }
 
-/* Jobs that came together keep their order. */
+/* Jobs with equal submission times keep their order. */
 static void sort_jobs(struct trace *trace)
 {
 	const struct replay_job **order = xcalloc(trace->count, sizeof(*order));
@@ -322,7 +322,7 @@ static int read_text(struct trace *trace, struct buf *text, const char *path, st
 
 	records->next = text->data;
 	records->end = text->data + text->length;
-	if (dialect_told(records->next, &next, &records->delimiter)) {
+	if (dialect_declared(records->next, &next, &records->delimiter)) {
 		records->next += next - records->next;
 		records->next_line = 1;
 	} else {
@@ -367,7 +367,7 @@ int trace_read(struct trace *trace, const char *path, struct error *err)
 	int status;
 
 	*trace = (struct trace){ 0 };
-	status = text_file_read(&text, path, err);
+	status = text_stream_read_all(&text, path, err);
 	if (status == 0)
 		status = read_text(trace, &text, path, err);
 	if (status == 0 && trace->unordered)

@@ -13,11 +13,11 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/sweep/ensemble.h"
 #include "cmd/sweep/mixture.h"
 #include "cmd/sweep/sweep_grid.h"
 #include "cmd/sweep/sweep_run.h"
-#include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -25,6 +25,7 @@
 #include "lib/checkpoint/best.h"
 #include "lib/config/grid.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -125,7 +126,6 @@ static int load_combination(struct job_load *load, const struct search *search, 
 	job_load_report(load);
 	if (status == EXIT_DONE && check_job(&load->job, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
-	free(own.job.set.values);
 	sweep_run_release(&run);
 	return status;
 }
@@ -192,14 +192,12 @@ static int prepare(struct search *search)
 	const char *dir = search->flags->train.run_dir;
 	struct error err;
 	int status = load_combination(&search->load, search, 0);
-	char *recipe;
 
 	if (status != EXIT_DONE)
 		return status;
 	search->dir =
 		dir ? xstrdup(dir) : xasprintf("runs/%s-adanet", search->load.job.params.name);
-	recipe = path_join(search->dir, RUNDIR_RECIPE);
-	if (file_exists(recipe)) {
+	if (run_file_exists(search->dir, RUNDIR_RECIPE)) {
 		log_error("'%s' is already a run directory; choose another --run-dir", search->dir);
 		status = EXIT_USAGE;
 	} else if (check_grid(search->grid, &err) < 0 || read_data(search, &err) < 0 ||
@@ -208,7 +206,6 @@ static int prepare(struct search *search)
 	}
 	for (size_t i = 0; i < grid_count(search->grid) && status == EXIT_DONE; i++)
 		status = check_combination(search, i);
-	free(recipe);
 	return status;
 }
 
@@ -242,12 +239,10 @@ static int open_iteration(struct sweep *sweep, const struct search *search)
 
 static bool has_diverged(const struct sweep_run *run)
 {
-	char *path = path_join(run->dir, RUNDIR_RESULT);
-	struct json *result = file_read_json(path, SIZE_MAX / 2);
+	struct json *result = run_file_json(run->dir, RUNDIR_RESULT);
 	bool diverged = json_get_bool(result, "diverged", false);
 
 	json_free(result);
-	free(path);
 	return diverged;
 }
 
@@ -415,8 +410,6 @@ static void print_search(const struct search *search, const struct json *ensembl
 	table_add(&summary, "%zu", search->mixture.count);
 	scores_add_rows(&summary, ensemble, "test loss");
 	output_table(&summary);
-	table_release(&summary);
-	table_release(&table);
 }
 
 static int finish(const struct search *search)

@@ -9,10 +9,10 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/report/caveats.h"
 #include "cmd/report/subject.h"
 #include "cmd/sweep/outcome.h"
-#include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -133,7 +133,7 @@ static void find_best(struct comparison *c)
 	c->best = best.step ? best.step - 1 : c->count;
 }
 
-static void say_best(const struct comparison *c)
+static void log_best(const struct comparison *c)
 {
 	struct best best = { .by = c->by, .step = 1 };
 	char text[BEST_TEXT];
@@ -454,7 +454,7 @@ int comparison_print(const char *const *runs, size_t count, const struct compari
 		else
 			print_table(&c, format->markdown);
 		if (status == EXIT_DONE)
-			say_best(&c);
+			log_best(&c);
 	}
 	comparison_release(&c);
 	return status;

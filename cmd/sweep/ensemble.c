@@ -13,6 +13,7 @@
 #include "lib/checkpoint/manifest.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/result.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -226,6 +227,13 @@ static struct model *plan_model(const struct job *job, struct error *err)
 	return model;
 }
 
+static int move_file(const char *from, const char *to, struct error *err)
+{
+	if (rename(from, to) < 0)
+		return error_set(err, "cannot rename '%s': %s", from, strerror(errno));
+	return 0;
+}
+
 /* Renames the ensemble of an earlier search, unless its model equals the file `model`. */
 static int keep_earlier(const char *dir, const char *model, struct error *err)
 {
@@ -240,9 +248,8 @@ static int keep_earlier(const char *dir, const char *model, struct error *err)
 			free(name);
 			name = xasprintf("%s-%zu", dir, n);
 		}
-		if (rename(dir, name) < 0)
-			status = error_set(err, "cannot rename '%s': %s", dir, strerror(errno));
-		else
+		status = move_file(dir, name, err);
+		if (status == 0)
 			log_info("the previous ensemble is now %s", name);
 	}
 	free(name);
@@ -268,7 +275,7 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 	if (predict_schema(&schema, first->model, err) == 0 &&
 	    weights_write_file(weight, model, schema, fresh, err) == 0 &&
 	    keep_earlier(dir, fresh, err) == 0 && dir_make(checkpoint, err) == 0 &&
-	    weights_write_file(weight, model, schema, path, err) == 0 &&
+	    move_file(fresh, path, err) == 0 &&
 	    manifest_add(&manifest, checkpoint, MODEL, err) == 0)
 		status = manifest_write(&manifest, checkpoint, err);
 	json_free(schema);
@@ -332,8 +339,6 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 static int write_result(const char *dir, const struct json *scores, struct error *err)
 {
 	struct json *result = json_object_new();
-	char *path = path_join(dir, RUNDIR_RESULT);
-	struct buf text = { 0 };
 	int status;
 
 	json_add_text(result, "kind", "result");
@@ -343,11 +348,8 @@ static int write_result(const char *dir, const struct json *scores, struct error
 	json_add_text(result, "run_dir", dir);
 	if (json_get(scores, "loss"))
 		json_add(result, "model", result_model(scores, false));
-	json_print(result, 2, &text);
-	status = file_write(path, text.data, text.length, err);
-	buf_release(&text);
+	status = run_file_write_json(dir, RUNDIR_RESULT, result, err);
 	json_free(result);
-	free(path);
 	return status;
 }
 

@@ -9,8 +9,8 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/queue/add.h"
 #include "cmd/queue/serve.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/sweep/sweep_run.h"
-#include "cmd/train/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/queue/job_queue.h"
@@ -40,7 +40,7 @@ static bool needs_all_slots(const char *recipe, const struct job_flags *flags)
 	return needs;
 }
 
-/* Adds a run to the queue; as many ranks as there are slots, unless --ranks says otherwise. */
+/* Adds a run to the queue. Without --ranks, it may use any number of slots. */
 static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 {
 	const struct sweep_run *run = &all->runs[i];
@@ -60,11 +60,10 @@ static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 		status = output_failure(EXIT_FAILED, &err);
 	else
 		status = queue_add_run(&all->queue, &own, run->name, &all->jobs[i]);
-	free(own.train.job.set.values);
 	return status;
 }
 
-/* Waits until all jobs are over, and tells of each that ends. */
+/* Waits for all jobs, and logs the end of each. */
 static int await_all(struct parallel *all)
 {
 	bool *told = xcalloc(all->count, sizeof(*told));

@@ -71,7 +71,6 @@ static void print_runs(const struct sweep *sweep)
 		table_add(&table, "%s", sweep->runs[i].dir);
 	}
 	output_table(&table);
-	table_release(&table);
 }
 
 void sweep_print_runs(const struct sweep *sweep, bool json)

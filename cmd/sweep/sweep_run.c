@@ -7,16 +7,19 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/config/difference.h"
 #include "lib/config/grid.h"
+#include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/collect.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
@@ -27,7 +30,7 @@
 
 #define LOOK_S 0.1 /* for signals */
 
-/* Checks the model and that the hosts have room for it. */
+/* Checks the model and that the hosts have enough memory. */
 static int check_fit(struct job_load *load, const struct train_flags *flags)
 {
 	struct train train = { .flags = flags, .load = load };
@@ -71,32 +74,26 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 
 static int find_state(struct sweep_run *run, const struct settings *wanted, struct error *err)
 {
-	char *recipe = path_join(run->dir, RUNDIR_RECIPE);
 	struct run found = { 0 };
+	struct error ignored;
 	int status = 0;
 
-	if (file_exists(recipe)) {
-		if (!file_exists(run->record))
-			status = error_set(
-				err,
-				"'%s' contains a run that is not part of a sweep; choose another "
-				"--run-dir",
-				run->dir);
-		else
-			status = check_record(run, wanted, err);
-		if (status == 0)
-			status = run_find(&found, run->dir, err);
-		if (status == 0 && found.live)
-			status = error_set(err, "'%s' is in use by another dstrain process",
-					   run->dir);
-		else if (status == 0 && strcmp(run_state(&found), "done") == 0)
-			run->state = SWEEP_DONE;
-		else if (status == 0 &&
-			 rundir_check_resumable(run->dir, &(struct error){ "" }) == 0)
-			run->state = SWEEP_BEGUN;
-	}
+	if (!run_file_exists(run->dir, RUNDIR_RECIPE))
+		return 0;
+	if (!file_exists(run->record))
+		return error_set(
+			err,
+			"'%s' contains a run that is not part of a sweep; choose another --run-dir",
+			run->dir);
+	if (check_record(run, wanted, err) < 0 || run_find(&found, run->dir, err) < 0)
+		status = -1;
+	else if (found.live)
+		status = error_set(err, "'%s' is in use by another dstrain process", run->dir);
+	else if (strcmp(run_state(&found), "done") == 0)
+		run->state = SWEEP_DONE;
+	else if (rundir_check_resumable(run->dir, &ignored) == 0)
+		run->state = SWEEP_BEGUN;
 	run_release(&found);
-	free(recipe);
 	return status;
 }
 
@@ -134,10 +131,7 @@ struct train_flags sweep_run_flags(const struct sweep_run *run, const struct tra
 {
 	struct train_flags own = *flags;
 
-	own.job.set.values = xcalloc(run->set_count, sizeof(*own.job.set.values));
-	for (size_t k = 0; k < run->set_count; k++)
-		own.job.set.values[k] = run->set[k];
-	own.job.set.count = run->set_count;
+	own.job.set = run->set;
 	return own;
 }
 
@@ -156,19 +150,16 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 		status = check_same(&run->inputs, &now, NULL, err);
 	inputs_release(&now);
 	job_load_release(&load);
-	free(own.job.set.values);
 	return status;
 }
 
 static int check_earlier(const struct sweep_run *run, const struct train_flags *flags,
 			 struct error *err)
 {
-	char *record = path_join(run->dir, RUNDIR_INPUTS);
-
-	if (run->state == SWEEP_DONE && run->inputs.count && !file_exists(record))
+	if (run->state == SWEEP_DONE && run->inputs.count &&
+	    !run_file_exists(run->dir, RUNDIR_INPUTS))
 		log_info("%s has no record of its input files, so changes cannot be detected",
 			 run->name);
-	free(record);
 	return run->state == SWEEP_NEW || flags->allow_changes ? 0
 							       : sweep_run_check_recorded(run, err);
 }
@@ -178,14 +169,13 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 {
 	char *base = flags->run_dir ? xstrdup(flags->run_dir)
 				    : xasprintf("runs/%s-sweep", load->job.params.name);
-	char *recipe = path_join(base, RUNDIR_RECIPE);
 	int status = 0;
 
 	run->dir = path_join(base, run->name);
 	run->record = xasprintf("%s/.recipes/%s.yaml", base, run->name);
 	settings_print(&load->resolved, &run->recipe);
 	run->source = train_snapshot_source(&load->job);
-	if (file_exists(recipe))
+	if (run_file_exists(base, RUNDIR_RECIPE))
 		status = error_set(err, "'%s' is already a run directory; choose another --run-dir",
 				   base);
 	else
@@ -194,7 +184,6 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 		status = job_record_collect(&run->inputs, load, err);
 	if (status == 0)
 		status = check_earlier(run, flags, err);
-	free(recipe);
 	free(base);
 	return status;
 }
@@ -202,10 +191,12 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t i)
 {
 	run->name = grid_name(grid, i);
-	run->set = xcalloc(grid->count, sizeof(*run->set));
-	for (size_t k = 0; k < grid->count; k++)
-		run->set[run->set_count++] =
-			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
+	for (size_t k = 0; k < grid->count; k++) {
+		char *assignment = xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
+
+		opt_texts_add(&run->set, assignment);
+		free(assignment);
+	}
 }
 
 bool sweep_run_is_done(const struct sweep_run *run)
@@ -234,7 +225,6 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	if (status == EXIT_DONE && settle(run, &load, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	job_load_release(&load);
-	free(own.job.set.values);
 	return status;
 }
 
@@ -243,21 +233,14 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 static int clear_failed(const struct sweep_run *run, struct error *err)
 {
 	char *checkpoints = path_join(run->dir, RUNDIR_CHECKPOINTS);
-	char *recipe = path_join(run->dir, RUNDIR_RECIPE);
-	struct rundir rundir = { 0 };
 	size_t count = 0;
-	int status = 0;
+	struct collect_found *found = collect_list(checkpoints, &count);
+	bool failed = run->state == SWEEP_NEW && count == 0 &&
+		      run_file_exists(run->dir, RUNDIR_RECIPE) && file_exists(run->record);
 
-	if (run->state == SWEEP_NEW && file_exists(recipe) && file_exists(run->record)) {
-		status = rundir_open(&rundir, run->dir, err); /* fails if it is in use */
-		collect_found_free(collect_list(checkpoints, &count), count);
-		if (status == 0 && !count)
-			status = rundir_reset(&rundir, err);
-		rundir_release(&rundir);
-	}
-	free(recipe);
+	collect_found_free(found, count);
 	free(checkpoints);
-	return status;
+	return failed ? rundir_reset(run->dir, err) : 0;
 }
 
 /* Waits for the end of the process, and passes signals on to it. */
@@ -274,7 +257,7 @@ static int await_end(struct process *process)
 
 int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 {
-	char *records = xstrndup(run->record, (size_t)(strrchr(run->record, '/') - run->record));
+	char *records = path_parent(run->record);
 	int status = clear_failed(run, err);
 
 	if (status == 0)
@@ -287,68 +270,65 @@ int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 	return status;
 }
 
-static int start(const struct sweep_run *run, char **arguments, struct error *err)
+/* Adds a flag with a value, unless that is NULL. */
+static void add_flag(struct opt_texts *words, const char *flag, const char *value)
 {
-	struct process_joining program = { .argv = arguments, .passed = -1 };
-	struct process process = { 0 };
-	int status = sweep_run_prepare(run, err);
+	if (!value)
+		return;
+	opt_texts_add(words, flag);
+	opt_texts_add(words, value);
+}
 
-	if (status == 0)
-		status = process_start_joining(&process, &program, err);
-	if (status < 0)
-		return -1;
-	status = await_end(&process);
-	process_release(&process);
-	return status;
+/* Returns the command line that starts or resumes the run. */
+static struct opt_texts command_line(const struct sweep_run *run, const struct train_flags *flags)
+{
+	bool resumes = run->state == SWEEP_BEGUN;
+	struct opt_texts words = { 0 };
+
+	opt_texts_add(&words, "/proc/self/exe");
+	opt_texts_add(&words, resumes ? "resume" : "run");
+	add_flag(&words, "--hosts", flags->job.hosts);
+	if (!resumes) {
+		add_flag(&words, "--emulate", flags->job.emulate);
+		add_flag(&words, "--links", flags->job.links);
+		for (size_t i = 0; i < run->set.count; i++)
+			add_flag(&words, "--set", run->set.values[i]);
+		add_flag(&words, "--run-dir", run->dir);
+	}
+	if (!resumes && flags->job.adapts)
+		opt_texts_add(&words, "--auto");
+	if (resumes && flags->allow_changes)
+		opt_texts_add(&words, "--allow-changes");
+	if (flags->common.quiet)
+		opt_texts_add(&words, "--quiet");
+	add_flag(&words, "--", resumes ? run->dir : flags->common.operands[0]);
+	words.values = xrealloc(words.values, words.count + 1, sizeof(*words.values));
+	words.values[words.count] = NULL;
+	return words;
 }
 
 int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags)
 {
-	const char *const values[] = { "--hosts",	   flags->job.hosts, "--emulate",
-				       flags->job.emulate, "--links",	     flags->job.links };
-	bool resumes = run->state == SWEEP_BEGUN;
-	char **arguments = xcalloc(2 * run->set_count + 16, sizeof(*arguments));
-	size_t count = 0;
+	struct opt_texts words = command_line(run, flags);
+	struct process_joining program = { .argv = words.values, .passed = -1 };
+	struct process process = { 0 };
 	struct error err;
 	int status;
 
-	arguments[count++] = xstrdup("/proc/self/exe");
-	arguments[count++] = xstrdup(resumes ? "resume" : "run");
-	for (size_t i = 0; i < (resumes ? 2 : ARRAY_SIZE(values)); i += 2)
-		if (values[i + 1]) {
-			arguments[count++] = xstrdup(values[i]);
-			arguments[count++] = xstrdup(values[i + 1]);
-		}
-	for (size_t i = 0; !resumes && i < run->set_count; i++) {
-		arguments[count++] = xstrdup("--set");
-		arguments[count++] = xstrdup(run->set[i]);
-	}
-	if (!resumes) {
-		arguments[count++] = xstrdup("--run-dir");
-		arguments[count++] = xstrdup(run->dir);
-	}
-	if (!resumes && flags->job.adapts)
-		arguments[count++] = xstrdup("--auto");
-	if (resumes && flags->allow_changes)
-		arguments[count++] = xstrdup("--allow-changes");
-	if (flags->common.quiet)
-		arguments[count++] = xstrdup("--quiet");
-	arguments[count++] = xstrdup("--");
-	arguments[count++] = xstrdup(resumes ? run->dir : flags->common.operands[0]);
-	status = start(run, arguments, &err);
-	if (status < 0)
+	if (sweep_run_prepare(run, &err) < 0 ||
+	    process_start_joining(&process, &program, &err) < 0) {
 		status = output_failure(EXIT_FAILED, &err);
-	while (count)
-		free(arguments[--count]);
-	free(arguments);
+	} else {
+		status = await_end(&process);
+		process_release(&process);
+	}
+	opt_texts_release(&words);
 	return status;
 }
 
 void sweep_run_release(struct sweep_run *run)
 {
-	for (size_t i = 0; i < run->set_count; i++)
-		free(run->set[i]);
-	free(run->set);
+	opt_texts_release(&run->set);
 	free(run->name);
 	free(run->dir);
 	free(run->snapshot);

@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/config/opt.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/rundir/inputs.h"
 
@@ -18,8 +19,7 @@ enum sweep_state { SWEEP_NEW, SWEEP_BEGUN, SWEEP_DONE };
 /* Zeroed is valid. */
 struct sweep_run {
 	char *name, *dir;
-	char **set; /* KEY=VALUE, for --set */
-	size_t set_count;
+	struct opt_texts set; /* KEY=VALUE, for --set */
 	struct code_source source;
 	char *snapshot;	      /* file with the packed snapshot of `source`; NULL: none */
 	struct buf recipe;    /* with every default */
@@ -38,7 +38,7 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct train_flags *flags);
 /* Fails if the run was trained on inputs that differ from those at the start of the sweep. */
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
-/* Returns the flags of `dstrain run` for this combination. Caller frees job.set.values. */
+/* Returns the flags of `dstrain run` for this combination. They borrow run->set. */
 struct train_flags sweep_run_flags(const struct sweep_run *run, const struct train_flags *flags);
 /* Fails if the inputs have changed since the start of the sweep. */
 int sweep_run_check_current(const struct sweep_run *run, const struct train_flags *flags,

@@ -7,21 +7,17 @@
 #include "cmd/sweep/sweep_run.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-
-static char *records_of(const struct sweep_run *run)
-{
-	return xstrndup(run->record, (size_t)(strrchr(run->record, '/') - run->record));
-}
 
 /* Runs with the same program have the same file. Caller frees. */
 static char *packed_path(const struct sweep_run *run)
 {
 	const struct code_source *source = &run->source;
 	char *program = path_join(source->directory, source->program ? source->program : "");
-	char *records = records_of(run), *absolute = path_absolute(records), *path;
+	char *records = path_parent(run->record), *absolute = path_absolute(records), *path;
 	char digest[DIGEST_HEX];
 
 	digest_bytes(digest, program, strlen(program));
@@ -34,7 +30,7 @@ static char *packed_path(const struct sweep_run *run)
 
 static int write_packed(const struct sweep_run *run, struct error *err)
 {
-	char *records = records_of(run);
+	char *records = path_parent(run->record);
 	struct buf packed = { 0 };
 	int status = dir_make(records, err);
 

@@ -6,16 +6,17 @@
 #include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_aggregation.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_aggregation.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/restart.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
+#include "lib/config/opt.h"
 #include "lib/elastic/members.h"
 #include "lib/metrics/metrics.h"
 #include "lib/protocol/control.h"
@@ -68,7 +69,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
 	bool of_command = job_adopts(&train->load->job); /* struct programs shows its progress */
-	char **names = train_network_names(train);
+	struct opt_texts names = train_network_names(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
@@ -78,7 +79,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.world = (uint32_t)hosts_slots(&train->hosts),
 		.most = train->elastic ? (uint32_t)members_most(elastic_members(train->elastic))
 				       : 0,
-		.hosts = (const char *const *)names,
+		.hosts = (const char *const *)names.values,
 		.census =
 			job_selects_tensors(&train->load->job) ? list_owners(train) : train->census,
 		.live = shows_live(flags) && !of_command,
@@ -102,7 +103,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		train_auto_write_rows(train);
 		progress = progress_open(&env);
 	}
-	train_network_free(names, env.world);
+	opt_texts_release(&names);
 	return progress;
 }
 
@@ -137,7 +138,7 @@ struct collect attempt_collect(const struct train *train)
 }
 
 /* Logs the choice that the ranks have made from the same inputs. */
-static void say_aggregation(const struct train *train, const struct progress *progress)
+static void log_aggregation(const struct train *train, const struct progress *progress)
 {
 	const struct rank_plan *rank_plan = &train->plan.rank_plan;
 	struct aggregation_env env = job_aggregation(&train->load->job);
@@ -171,7 +172,7 @@ static void begun(void *arg)
 	char *log = rundir_file(&train->rundir, RUNDIR_LOG);
 	struct error err;
 
-	say_aggregation(train, attempt->launched.supervise.progress);
+	log_aggregation(train, attempt->launched.supervise.progress);
 	if (rundir_sync(&train->rundir, &err) < 0)
 		log_warn("%s", err.text);
 	if (train->flags->detach && !train->begun) {
@@ -184,7 +185,7 @@ static void begun(void *arg)
 }
 
 /* Keeps results of fault injection from being taken for those of the real network and hosts. */
-static void say_faults(const struct train *train)
+static void log_faults(const struct train *train)
 {
 	struct buf what = { 0 };
 
@@ -194,7 +195,7 @@ static void say_faults(const struct train *train)
 	buf_release(&what);
 }
 
-static void say_compression(const struct train_plan *plan)
+static void log_compression(const struct train_plan *plan)
 {
 	if (plan->compression && plan->warns)
 		log_warn("%s", plan->compression);
@@ -203,7 +204,7 @@ static void say_compression(const struct train_plan *plan)
 }
 
 /* Logs the options that the ranks will derive from the links. */
-static void say_derived(const struct train *train)
+static void log_derived(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 	struct compress_network network = job_network(job, &train->plan.rank_plan,
@@ -223,7 +224,7 @@ static void say_derived(const struct train *train)
 	buf_release(&text);
 }
 
-static void say_choices(const struct train *train)
+static void log_choices(const struct train *train)
 {
 	char *layout = train_layout_describe(train);
 
@@ -232,11 +233,11 @@ static void say_choices(const struct train *train)
 	free(layout);
 	if (train->plan.why)
 		log_info("plan: %s", train->plan.why);
-	say_derived(train);
+	log_derived(train);
 	if (train->begun) /* it continues with other hosts */
 		return;
-	say_compression(&train->plan);
-	say_faults(train);
+	log_compression(&train->plan);
+	log_faults(train);
 	job_load_advise(train->load, hosts_slots(&train->hosts));
 }
 
@@ -275,8 +276,8 @@ static int complete_plan(struct attempt *attempt, struct buf *answer, struct err
 		return -1;
 	if (train->plan.why)
 		log_info("plan: %s", train->plan.why);
-	say_derived(train);
-	say_compression(&train->plan);
+	log_derived(train);
+	log_compression(&train->plan);
 	digest_recipe(&attempt->collect, train);
 	progress_plan(attempt->launched.supervise.progress, train_plan_prediction(train));
 	put_settled(train, answer);
@@ -391,16 +392,14 @@ int attempt_run(struct attempt *attempt, struct train *train)
 		supervise->steps_before = job_adopts(&train->load->job) ? train->totals.step : 0;
 		supervise->progress = open_progress(
 			train, train->restore.step + supervise->steps_before, &attempt->err);
-		if (!supervise->progress) {
-			log_error("%s", attempt->err.text);
+		if (!supervise->progress)
 			return -1;
-		}
 	}
 	if (job_adopts(&train->load->job))
 		watch_command(attempt, train);
 	supervise->server = train->server;
 	restart_log(train);
-	say_choices(train);
+	log_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);
 	return 0;
 }

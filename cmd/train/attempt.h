@@ -22,8 +22,8 @@ struct attempt {
 	struct error err; /* set unless `end` is DONE or STOPPED */
 };
 
-/* Trains with the hosts, plan and checkpoint of `train`. Logs the reason and returns -1 if no
- * worker was launched. */
+/* Trains with the hosts, plan and checkpoint of `train`. Returns -1 with attempt->err if no worker
+ * was launched. */
 int attempt_run(struct attempt *attempt, struct train *train);
 /* Returns a checkpoint collector for the current recipe and hosts. The caller releases it. */
 struct collect attempt_collect(const struct train *train);

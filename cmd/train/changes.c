@@ -1,4 +1,4 @@
-/* The record of who trained from which step on. */
+/* Membership history of an elastic run. */
 #include "cmd/train/changes.h"
 
 #include <math.h>
@@ -85,11 +85,10 @@ void changes_print(const struct json *facts)
 			table_add(&table, "-");
 		else
 			table_add(&table, "%llu", json_get_count(change, "repeated_steps", 0));
-		/* Without the figures that may follow. */
+		/* Omits the details that may follow. */
 		table_add(&table, "%.*s", why ? (int)strcspn(why, ",;") : 5, why ? why : "start");
 		buf_release(&hosts);
 	}
 	printf("\n");
 	output_table(&table);
-	table_release(&table);
 }

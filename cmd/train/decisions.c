@@ -100,7 +100,7 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		json_add_bool(json, "diverged", true);
 	describe(decision, &text);
 	json_add_text(json, "text", buf_text(&text));
-	if (!choice.keeps) /* the ranks that remain decide on their own strategy */
+	if (!choice.keeps || decision->predicted) /* in a run, the remaining ranks choose again */
 		choice_flags(&choice, &flags);
 	if (subset || choice.keeps) {
 		buf_addf(&flags, "%s--set 'plan.hosts=", flags.length ? " " : "");

@@ -10,6 +10,7 @@ struct decision {
 	bool diverged;	/* training diverged, and only choice.most applies */
 	bool restarted; /* the workers were restarted for it, after `restart_step` steps */
 	uint64_t restart_step;
+	bool predicted; /* by `dstrain plan`, so no decision for the remaining hosts follows */
 };
 
 /* In ascending order of steps. Zeroed is valid. */

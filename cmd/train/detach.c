@@ -23,10 +23,10 @@ enum { READ_BYTES = 4096 };
 #define LOGIND_S 2.0
 
 static volatile pid_t child;
-static int word_to_parent = -1;
+static int parent_pipe = -1;
 
 /* Forwards the terminal's signals to the child, which has a session of its own. */
-static void hand_on(int signal)
+static void forward_signal(int signal)
 {
 	int saved = errno;
 
@@ -34,10 +34,10 @@ static void hand_on(int signal)
 	errno = saved;
 }
 
-static void hand_on_signals(void)
+static void forward_signals(void)
 {
 	static const int signals[] = { SIGINT, SIGTERM, SIGUSR1, SIGQUIT };
-	struct sigaction action = { .sa_handler = hand_on, .sa_flags = SA_RESTART };
+	struct sigaction action = { .sa_handler = forward_signal, .sa_flags = SA_RESTART };
 
 	sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++)
@@ -46,7 +46,7 @@ static void hand_on_signals(void)
 }
 
 /* Reads the run directory, which the child sends when training begins; empty if it ended before. */
-static void await_word(int fd, struct buf *word)
+static void await_run_dir(int fd, struct buf *word)
 {
 	ssize_t got;
 
@@ -67,15 +67,15 @@ static int exit_status_of(pid_t pid)
 	return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-static void become_alone(int word)
+static void start_session(int word)
 {
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
 	setsid();
 	dup2(null, STDIN_FILENO);
 	/* Closes inherited descriptors: their other ends must not wait for the run. */
-	word_to_parent = dup2(word, STDERR_FILENO + 1);
-	fcntl(word_to_parent, F_SETFD, FD_CLOEXEC);
+	parent_pipe = dup2(word, STDERR_FILENO + 1);
+	fcntl(parent_pipe, F_SETFD, FD_CLOEXEC);
 	closefrom(STDERR_FILENO + 2); /* also where Linux has no close_range */
 }
 
@@ -152,14 +152,14 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 		return error_set(err, "cannot start a process: %s", strerror(errno));
 	}
 	if (child == 0) {
-		become_alone(ends[1]);
+		start_session(ends[1]);
 		sigprocmask(SIG_SETMASK, &before, NULL);
 		return 0;
 	}
 	close(ends[1]);
-	hand_on_signals();
+	forward_signals();
 	sigprocmask(SIG_SETMASK, &before, NULL);
-	await_word(ends[0], &word);
+	await_run_dir(ends[0], &word);
 	close(ends[0]);
 	*status = EXIT_DONE;
 	if (word.length)
@@ -179,6 +179,6 @@ void detach_begun(const char *run_dir, const char *log_path)
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
 	close(log);
-	file_write_all(word_to_parent, run_dir, strlen(run_dir));
-	file_close(&word_to_parent);
+	file_write_all(parent_pipe, run_dir, strlen(run_dir));
+	file_close(&parent_pipe);
 }

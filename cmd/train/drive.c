@@ -5,10 +5,10 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/restart.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
@@ -140,9 +140,7 @@ static int drive_prepare(struct drive *drive)
 		changes_log(hosts_slots(&train->hosts), train->restore.step);
 	if (status != EXIT_DONE || train_record(train, &err) == 0)
 		return status;
-	log_error("%s", err.text);
-	train_give_up(train, SUPERVISE_FAILED, &err);
-	return EXIT_FAILED;
+	return train_give_up(train, EXIT_FAILED, &err);
 }
 
 static void drive_report(struct drive *drive)
@@ -198,8 +196,7 @@ static void drive_train(struct drive *drive)
 			drive_report(drive);
 			return;
 		}
-		train_give_up(train, SUPERVISE_FAILED, &attempt->err);
-		status = EXIT_FAILED;
+		status = train_give_up(train, EXIT_FAILED, &attempt->err);
 	}
 	drive->status = status;
 	driver_abandon(&drive->driver, train->gave_up);

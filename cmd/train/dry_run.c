@@ -6,7 +6,7 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_environment.h"
 #include "lib/base/json.h"

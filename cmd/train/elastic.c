@@ -8,9 +8,9 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/changes.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
@@ -25,6 +25,7 @@
 #include "lib/orchestrator/adoption.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -32,7 +33,7 @@
 #include "runtime/job/feedback.h"
 
 #define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
-#define PREPARE_S 10.0 /* a change by hand waits so long for its new hosts */
+#define PREPARE_S 10.0 /* longest wait of a resize for its new hosts */
 
 enum { CHANGES_SHOWN = 100 };
 
@@ -44,20 +45,19 @@ struct elastic {
 	/* Step and best score at the resume; changed test data reset the score. */
 	uint64_t first_step;
 	struct best first_best;
-	struct hosts former;   /* of the last orchestrator */
-	struct hosts next;     /* of the next attempt, as last observed */
-	struct hosts unasked;  /* as in struct driver_facts */
-	struct json **changes; /* [change_count] */
-	size_t change_count;
+	struct hosts former;  /* of the last orchestrator */
+	struct hosts next;    /* of the next attempt, as last observed */
+	struct hosts unasked; /* as in struct driver_facts */
+	struct json *changes; /* array of the membership changes */
 	size_t offered;	 /* ranks chosen for the attempt, of which a layout may leave some out */
 	char *why;	 /* reason of the change under way; NULL: the run starts */
 	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
-	bool restarts;	 /* a command starts anew in each attempt: workers keep no state */
+	bool restarts;	 /* a command restarts in each attempt: workers keep no state */
 	bool keeps;	 /* workers keep the whole state of training between views */
 	bool alone;	 /* a script trains by itself, without checkpoints */
 	double began;	 /* clock_now when training last began */
-	double stepped;	 /* and of the last step; 0: none yet */
-	double resized;	 /* and of a change by hand since the hosts were chosen; 0: none */
+	double stepped;	 /* time of the last step; 0: none yet */
+	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
 };
 
 static struct views_run run_state_of(const struct train *train)
@@ -216,18 +216,11 @@ static void elastic_yield(void *arg, const struct host *host, const char *why)
 
 void elastic_add_status(const struct elastic *elastic, struct json *to)
 {
-	size_t first =
-		elastic->change_count > CHANGES_SHOWN ? elastic->change_count - CHANGES_SHOWN : 0;
+	size_t count = json_size(elastic->changes);
 	struct json *members = json_array_new();
 
-	for (size_t i = first; i < elastic->change_count; i++) {
-		struct buf text = { 0 };
-		struct error ignored;
-
-		json_print(elastic->changes[i], 0, &text);
-		json_add(members, NULL, json_parse(text.data, text.length, &ignored));
-		buf_release(&text);
-	}
+	for (size_t i = count > CHANGES_SHOWN ? count - CHANGES_SHOWN : 0; i < count; i++)
+		json_add(members, NULL, json_clone(json_at(elastic->changes, i)));
 	json_add(to, "members", members);
 	members_add_lost(&elastic->members, to);
 }
@@ -311,9 +304,7 @@ static void elastic_begun(void *arg, bool alone)
 	line = change_json(&change);
 	if (metrics_write(train->metrics, line, &err) < 0)
 		log_warn("%s", err.text);
-	elastic->changes =
-		xrealloc(elastic->changes, elastic->change_count + 1, sizeof(struct json *));
-	elastic->changes[elastic->change_count++] = line;
+	json_add(elastic->changes, NULL, line);
 	elastic->began = now;
 	elastic->alone = alone && !elastic->restarts;
 	if (elastic->alone)
@@ -322,28 +313,16 @@ static void elastic_begun(void *arg, bool alone)
 			 "lost");
 }
 
-/* A resume may have replaced the hosts on which workers are waiting. */
-static void read_former_hosts(struct elastic *elastic)
-{
-	const struct rundir *rundir = &elastic->train->rundir;
-	struct error ignored;
-	char *pool;
-
-	if (!rundir->path || !orphans_may_wait(rundir->path))
-		return;
-	pool = rundir_file(rundir, RUNDIR_POOL);
-	read_hosts(&elastic->former, pool, &ignored);
-	free(pool);
-}
-
 int elastic_open(struct train *train, struct error *err)
 {
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
 	struct members *members = &elastic->members;
+	struct error ignored;
 	size_t ranks;
 
 	*elastic = (struct elastic){
 		.train = train,
+		.changes = json_array_new(),
 		.restarts = job_adopts(&train->load->job),
 		.keeps = !job_adopts(&train->load->job) && !job_divides_state(&train->load->job),
 		.members = { .files = &train->files,
@@ -361,7 +340,9 @@ int elastic_open(struct train *train, struct error *err)
 	elastic->hooks.arg = elastic;
 	members_take(members, &train->hosts);
 	train->elastic = elastic;
-	read_former_hosts(elastic);
+	/* A resume may have replaced the hosts on which workers are waiting. */
+	if (train->rundir.path && orphans_may_wait(train->rundir.path))
+		run_file_hosts(&elastic->former, train->rundir.path, RUNDIR_POOL, &ignored);
 	if (terms_check_elastic(&train->load->job, train->flags, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
@@ -576,9 +557,7 @@ void elastic_free(struct elastic *elastic)
 	views_keep_hosts(&elastic->views, &elastic->train->hosts);
 	views_release(&elastic->views);
 	members_release(&elastic->members);
-	for (size_t i = 0; i < elastic->change_count; i++)
-		json_free(elastic->changes[i]);
-	free(elastic->changes);
+	json_free(elastic->changes);
 	hosts_release(&elastic->former);
 	free(elastic->next.entries);
 	free(elastic->unasked.entries);

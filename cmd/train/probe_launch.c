@@ -64,21 +64,6 @@ static int take_report(void *arg, const struct control_frame *frame, struct erro
 	return 0;
 }
 
-char **probe_names(const struct hosts *hosts)
-{
-	char **names = xcalloc(hosts_slots(hosts), sizeof(*names));
-	size_t rank = 0;
-
-	for (size_t i = 0; i < hosts->count; i++) {
-		const struct host *host = &hosts->entries[i];
-
-		for (size_t slot = 0; slot < host->slots; slot++)
-			names[rank++] = host->slots > 1 ? xasprintf("%s/%zu", host->name, slot)
-							: xstrdup(host->name);
-	}
-	return names;
-}
-
 static void print_params(const struct probe_launch *probe, struct buf *out)
 {
 	struct survey_params params = probe->params;

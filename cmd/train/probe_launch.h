@@ -37,8 +37,4 @@ struct probe_launch {
 enum supervise_end probe_launch(struct probe_launch *probe, struct error *err);
 void probe_launch_release(struct probe_launch *probe);
 
-/* Returns a name for each rank of the survey: its host's name, numbered if the host has several
- * slots. Caller frees the names and the array. */
-char **probe_names(const struct hosts *hosts);
-
 #endif

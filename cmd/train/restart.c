@@ -6,11 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -72,11 +73,9 @@ void restart_read_totals(struct train *train)
 
 	if (!restart_count(train))
 		return;
-	path = rundir_file(&train->rundir, RUNDIR_RESULT);
-	result = file_read_json(path, SIZE_MAX);
+	result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	train->totals.elapsed_s = json_get_real(result, "elapsed_s", 0);
 	train->totals.parameters = json_get_count(result, "parameters", 0);
-	free(path);
 	path = rundir_file(&train->rundir, RUNDIR_METRICS);
 	add_steps(&train->totals, path);
 	if (json_get(result, "bytes_sent")) /* includes the traffic after the last step */

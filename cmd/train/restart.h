@@ -13,6 +13,6 @@ void restart_record(const struct train *train); /* the command has started */
 void restart_read_totals(struct train *train);
 /* Returns `step` if an earlier start has saved the model of that step, otherwise 0. */
 uint64_t restart_saved_step(const struct train *train, uint64_t step);
-void restart_log(const struct train *train); /* tells the user that the command starts again */
+void restart_log(const struct train *train); /* logs that the command starts again */
 
 #endif

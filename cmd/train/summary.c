@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/cli/left_out.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/cli/scores.h"
-#include "cmd/train/left_out.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -25,9 +25,9 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/result.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 
 enum { MOST_ROWS = 100 };
@@ -100,7 +100,6 @@ static void print_evals(const struct json *result)
 		printf("showing %zu of %zu evaluations; see %s/" RUNDIR_METRICS " for all\n",
 		       (count + every - 1) / every, count, json_get_text(result, "run_dir"));
 	printf("\n");
-	table_release(&table);
 }
 
 /* Prints the model's scores on each host's own test data. */
@@ -131,7 +130,6 @@ static void print_per_host(const struct json *result)
 	}
 	output_table(&table);
 	printf("\n");
-	table_release(&table);
 }
 
 /* Prints the last decision of `--auto`. */
@@ -143,10 +141,9 @@ static void print_decision(struct table *table, const struct json *result)
 
 	if (!summary || !flags)
 		return;
-	table_add(table, "auto");
-	table_add(table, "from step %llu: %s", json_get_count(last, "step", 0), summary);
-	table_add(table, "same as");
-	table_add(table, "%s", flags);
+	table_add_pair(table, "auto", "from step %llu: %s", json_get_count(last, "step", 0),
+		       summary);
+	table_add_pair(table, "same as", "%s", flags);
 }
 
 static void print_plan(struct table *table, const struct json *result)
@@ -189,26 +186,24 @@ static void print_traffic(struct table *table, const struct json *result)
 
 	if (start)
 		snprintf(since, sizeof(since), " since step %llu", start);
-	table_add(table, "sent");
-	table_add(table, "%s%s: payload %s, headers %s, control %s",
-		  show_bytes(sent, sizeof(sent), result, "bytes_sent"), since,
-		  show_bytes(payload, sizeof(payload), result, "payload_sent"),
-		  show_bytes(header, sizeof(header), result, "header_sent"),
-		  show_bytes(control, sizeof(control), result, "control_sent"));
+	table_add_pair(table, "sent", "%s%s: payload %s, headers %s, control %s",
+		       show_bytes(sent, sizeof(sent), result, "bytes_sent"), since,
+		       show_bytes(payload, sizeof(payload), result, "payload_sent"),
+		       show_bytes(header, sizeof(header), result, "header_sent"),
+		       show_bytes(control, sizeof(control), result, "control_sent"));
 	if (isnan(ratio) || bits == 8 * sizeof(float)) /* nothing was compressed */
 		return;
-	table_add(table, "compression");
-	table_add(table, "ratio %.2f overall, %.2f bits per compressed value", ratio, bits);
+	table_add_pair(table, "compression", "ratio %.2f overall, %.2f bits per compressed value",
+		       ratio, bits);
 }
 
 static void print_privacy(struct table *table, const struct json *result)
 {
 	double epsilon = json_get_real(result, "epsilon_spent", 0);
 
-	if (epsilon > 0) {
-		table_add(table, "privacy");
-		table_add(table, "epsilon %.3g spent, for the delta set in the recipe", epsilon);
-	}
+	if (epsilon > 0)
+		table_add_pair(table, "privacy",
+			       "epsilon %.3g spent, for the delta set in the recipe", epsilon);
 }
 
 static void print_left_out(struct table *table, const struct json *result, const char *key,
@@ -218,17 +213,15 @@ static void print_left_out(struct table *table, const struct json *result, const
 
 	if (!rows)
 		return;
-	table_add(table, "%s", key);
-	table_add(table, "%s (%s)", rows, reason);
+	table_add_pair(table, key, "%s (%s)", rows, reason);
 	free(rows);
 }
 
 static void print_model_file(struct table *table, const struct json *result,
 			     unsigned long long step)
 {
-	table_add(table, "model file");
-	table_add(table, "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
-		  json_get_text(result, "run_dir"), step);
+	table_add_pair(table, "model file", "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
+		       json_get_text(result, "run_dir"), step);
 }
 
 void summary_add_steps(struct table *table, const struct json *facts)
@@ -239,11 +232,10 @@ void summary_add_steps(struct table *table, const struct json *facts)
 	const char *device = json_get_text(facts, "device");
 	char text[32];
 
-	if (json_get_count(facts, "parameters", 0)) {
-		table_add(table, "model");
-		table_add(table, "%llu parameters%s%s", json_get_count(facts, "parameters", 0),
-			  device ? ", on " : "", device ? device : "");
-	}
+	if (json_get_count(facts, "parameters", 0))
+		table_add_pair(table, "model", "%llu parameters%s%s",
+			       json_get_count(facts, "parameters", 0), device ? ", on " : "",
+			       device ? device : "");
 	if (step) {
 		table_add(table, "steps");
 		if (steps > step)
@@ -251,16 +243,13 @@ void summary_add_steps(struct table *table, const struct json *facts)
 		else
 			table_add(table, "%llu", step);
 	}
-	if (!isnan(loss)) {
-		table_add(table, "last loss");
-		table_add(table, "%s", units_show_loss(text, sizeof(text), loss));
-	}
-	if (json_get_real(facts, "step_s", 0) > 0) {
-		table_add(table, "step time");
-		table_add(table, "%.3g s, including %.3g s of waiting for communication",
-			  json_get_real(facts, "step_s", 0),
-			  json_get_real(facts, "exposed_comm_s", 0));
-	}
+	if (!isnan(loss))
+		table_add_pair(table, "last loss", "%s", units_show_loss(text, sizeof(text), loss));
+	if (json_get_real(facts, "step_s", 0) > 0)
+		table_add_pair(table, "step time",
+			       "%.3g s, including %.3g s of waiting for communication",
+			       json_get_real(facts, "step_s", 0),
+			       json_get_real(facts, "exposed_comm_s", 0));
 	if (json_get_count(facts, "bytes_sent", 0))
 		print_traffic(table, facts);
 }
@@ -272,22 +261,19 @@ static void print_command(const struct json *result)
 	struct table table = { .align = "ll" };
 	char time[32];
 
-	table_add(&table, "command");
-	table_add(&table, "%s", json_get_text(result, "command"));
-	table_add(&table, "ran");
-	table_add(&table, "%llu process%s on %llu host%s for %s", world, world == 1 ? "" : "es",
-		  hosts, hosts == 1 ? "" : "s",
-		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
+	table_add_pair(&table, "command", "%s", json_get_text(result, "command"));
+	table_add_pair(
+		&table, "ran", "%llu process%s on %llu host%s for %s", world,
+		world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
+		units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
 	summary_add_steps(&table, result);
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_privacy(&table, result);
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
-	table_add(&table, "output");
-	table_add(&table, "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
+	table_add_pair(&table, "output", "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Steps and time cover the whole run; the speed covers the steps since it was resumed. */
@@ -300,18 +286,16 @@ static void print_trained(struct table *table, const struct json *result)
 
 	progress_add_speed(&speed, json_get_real(result, "samples_per_s", 0),
 			   json_get_real(result, "tokens_per_s", 0));
-	table_add(table, "trained");
-	table_add(table, "%llu steps in %s%s%s", step,
-		  units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),
-		  start ? " in total" : ", ", start ? "" : buf_text(&speed));
-	if (start) {
-		table_add(table, "resumed");
-		table_add(table, "from step %llu: %llu steps in %s, %s", start,
-			  step > start ? step - start : 0,
-			  units_show_seconds(time, sizeof(time),
-					     json_get_real(result, "since_start_s", 0)),
-			  buf_text(&speed));
-	}
+	table_add_pair(
+		table, "trained", "%llu step%s in %s%s%s", step, step == 1 ? "" : "s",
+		units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),
+		start ? " in total" : ", ", start ? "" : buf_text(&speed));
+	if (start)
+		table_add_pair(table, "resumed", "from step %llu: %llu step%s in %s, %s", start,
+			       step > start ? step - start : 0, step == start + 1 ? "" : "s",
+			       units_show_seconds(time, sizeof(time),
+						  json_get_real(result, "since_start_s", 0)),
+			       buf_text(&speed));
 	buf_release(&speed);
 }
 
@@ -321,17 +305,15 @@ static void print_model(struct table *table, const struct json *result)
 	struct best best = best_get_json(result);
 	const char *by = best.by == BEST_R2 ? "R2" : best_names[best.by];
 
-	if (json_get_bool(result, "early_stop", false)) {
-		table_add(table, "early stopping");
-		table_add(table, "%llu evaluations without improvement in %s (train.patience)",
-			  (unsigned long long)best.since, by);
-	}
-	if (best.step) {
-		table_add(table, "best");
-		table_add(table,
-			  "step %llu, selected by validation %s; scores below are for this model",
-			  (unsigned long long)best.step, by);
-	}
+	if (json_get_bool(result, "early_stop", false))
+		table_add_pair(table, "early stopping",
+			       "%llu evaluations without improvement in %s (train.patience)",
+			       (unsigned long long)best.since, by);
+	if (best.step)
+		table_add_pair(
+			table, "best",
+			"step %llu, selected by validation %s; scores below are for this model",
+			(unsigned long long)best.step, by);
 	scores_add_rows(table, json_get(result, "model"), "test loss");
 	print_model_file(table, result,
 			 best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
@@ -351,19 +333,16 @@ void summary_print(const struct json *result)
 	print_evals(result);
 	print_per_host(result);
 	if (json_get_count(result, "parameters", 0) == 0) { /* a process group */
-		table_add(&table, "trained");
-		table_add(&table, "by the script's own loop, in %s, on %llu rank%s",
-			  units_show_seconds(time, sizeof(time),
-					     json_get_real(result, "elapsed_s", 0)),
-			  world, world == 1 ? "" : "s");
+		table_add_pair(&table, "trained", "by the script's own loop, in %s, on %llu rank%s",
+			       units_show_seconds(time, sizeof(time),
+						  json_get_real(result, "elapsed_s", 0)),
+			       world, world == 1 ? "" : "s");
 		output_table(&table);
-		table_release(&table);
 		return;
 	}
-	table_add(&table, "model");
-	table_add(&table, "%llu parameters, %llu rank%s on %llu host%s",
-		  json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
-		  hosts == 1 ? "" : "s");
+	table_add_pair(&table, "model", "%llu parameters, %llu rank%s on %llu host%s",
+		       json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
+		       hosts == 1 ? "" : "s");
 	print_left_out(&table, result, "unmatched", "ID not on all hosts");
 	print_left_out(&table, result, "dropped", "missing value or label");
 	print_trained(&table, result);
@@ -373,7 +352,6 @@ void summary_print(const struct json *result)
 	print_privacy(&table, result);
 	print_model(&table, result);
 	output_table(&table);
-	table_release(&table);
 }
 
 /* Median of the means over whole periods of the plan, as its phases differ; NAN if there is
@@ -504,7 +482,7 @@ struct json *summary_json(const struct summary *summary)
 	return json;
 }
 
-static bool is_done(const struct json *result)
+bool summary_is_done(const struct json *result)
 {
 	const char *state = json_get_text(result, "state");
 
@@ -513,11 +491,10 @@ static bool is_done(const struct json *result)
 
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 {
-	char *path = path_join(summary->rundir, RUNDIR_RESULT);
-	struct json *stored = file_read_json(path, SIZE_MAX);
+	struct json *stored = run_file_json(summary->rundir, RUNDIR_RESULT);
 
-	free(path);
-	*is_stored = is_done(stored) && json_get_count(stored, "step", 0) == summary->totals.step;
+	*is_stored = summary_is_done(stored) &&
+		     json_get_count(stored, "step", 0) == summary->totals.step;
 	if (!*is_stored) {
 		json_free(stored);
 		return summary_json(summary);
@@ -549,7 +526,7 @@ void summary_log(const struct json *result)
 		   *report = json_get_text(result, "report");
 	unsigned long long saved = json_get_count(result, "checkpoint_step", 0);
 
-	if (is_done(result)) {
+	if (summary_is_done(result)) {
 		scores_warn(json_get(result, "model"));
 		return;
 	}

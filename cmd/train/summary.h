@@ -31,6 +31,7 @@ struct summary {
 };
 
 struct json *summary_json(const struct summary *summary); /* caller frees */
+bool summary_is_done(const struct json *result);	  /* `result` may be NULL */
 /* For a run with no steps left: returns its stored result if that is complete, otherwise
  * summary_json. Sets *is_stored accordingly. Caller frees. */
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored);

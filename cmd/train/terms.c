@@ -2,27 +2,22 @@
 #include "cmd/train/terms.h"
 
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/elastic.h"
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/elastic/members.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
-
-enum { TERMS_BYTES = 1 << 20 };
 
 void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)
 {
 	struct json *json = json_object_new();
-	struct buf text = { 0 };
 	struct error err;
 
 	json_add_text(json, "ranks", ranks);
@@ -30,29 +25,21 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 	json_add_real(json, "orphans_s", flags->orphans_s);
 	if (flags->notify)
 		json_add_text(json, "notify", flags->notify);
-	json_print(json, 2, &text);
-	if (rundir_write(rundir, RUNDIR_ELASTIC, text.data, text.length, &err) < 0)
+	if (run_file_write_json(rundir->path, RUNDIR_ELASTIC, json, &err) < 0)
 		log_warn("%s", err.text);
-	buf_release(&text);
 	json_free(json);
 }
 
 void terms_remove(const struct rundir *rundir)
 {
-	static const char *const names[] = { RUNDIR_ELASTIC, RUNDIR_POOL, RUNDIR_ORPHANS };
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		char *path = rundir_file(rundir, names[i]);
-
-		unlink(path);
-		free(path);
-	}
+	run_file_remove(rundir->path, RUNDIR_ELASTIC);
+	run_file_remove(rundir->path, RUNDIR_POOL);
+	run_file_remove(rundir->path, RUNDIR_ORPHANS);
 }
 
 static bool terms_parse(struct terms *out, const char *run_dir, const char *name)
 {
-	char *path = path_join(run_dir, name);
-	struct json *json = file_read_json(path, TERMS_BYTES);
+	struct json *json = run_file_json(run_dir, name);
 
 	*out = (struct terms){ 0 };
 	if (json && json_get_text(json, "ranks")) {
@@ -64,7 +51,6 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 		out->orphans_s = json_get_real(json, "orphans_s", 0);
 	}
 	json_free(json);
-	free(path);
 	return out->ranks;
 }
 

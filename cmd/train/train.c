@@ -7,13 +7,14 @@
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_environment.h"
@@ -26,8 +27,10 @@
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_server.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/notify.h"
 #include "lib/rundir/progress.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -36,7 +39,7 @@
 #include "runtime/gpu/device.h"
 #include "runtime/job/job_vertical.h"
 
-static void say_detached(const struct train_flags *flags, const char *run_dir)
+static void print_detached(const struct train_flags *flags, const char *run_dir)
 {
 	struct json *json = json_object_new();
 
@@ -64,7 +67,7 @@ bool train_detach(const struct train_flags *flags, int *status)
 		log_error("%s", err.text);
 		*status = EXIT_FAILED;
 	} else if (left > 0 && run_dir) {
-		say_detached(flags, run_dir);
+		print_detached(flags, run_dir);
 	}
 	free(run_dir);
 	return left != 0;
@@ -73,13 +76,8 @@ bool train_detach(const struct train_flags *flags, int *status)
 int train_hosts(struct train *train, const char *fallback, struct error *err)
 {
 	const char *spec = train->flags->job.hosts ? train->flags->job.hosts : fallback;
-	struct problems problems = { 0 };
-	int status = hosts_load(&train->hosts, spec, &problems, err);
 
-	if (problems.count)
-		fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
-	if (status < 0)
+	if (network_flags_hosts(&train->hosts, spec, err) < 0)
 		return -1;
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
@@ -95,7 +93,7 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 }
 
 /* True if files have to be sent. */
-static bool travels(const struct train *train)
+static bool needs_upload(const struct train *train)
 {
 	return train->elastic ? elastic_remote(train->elastic) : hosts_remote(&train->hosts);
 }
@@ -107,7 +105,7 @@ static int add_directory(struct train *train, struct error *err)
 
 	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
 		return -1;
-	if (!source->directory || !travels(train))
+	if (!source->directory || !needs_upload(train))
 		return 0;
 	return provision_add_directory(&train->files, source->directory,
 				       source->is_script ? source->program : NULL,
@@ -120,7 +118,7 @@ static int add_input(struct train *train, const struct input_file *input, struct
 	const struct data_format *format = PART_AS(data, struct data_format);
 	struct cache_file *prepared = NULL;
 
-	if (format && format->prepare && (travels(train) || format->store) &&
+	if (format && format->prepare && (needs_upload(train) || format->store) &&
 	    strncmp(input->key, "data.", strlen("data.")) == 0 &&
 	    format->prepare(data->params, input->path, &prepared, err) < 0)
 		return -1;
@@ -136,12 +134,13 @@ int train_files(struct train *train, struct error *err)
 	int status = job_record_collect(&train->inputs, train->load, err);
 
 	if (status == 0)
-		status = provision_collect(&train->files, NULL, 0, travels(train), err);
+		status = provision_collect(&train->files, NULL, 0, needs_upload(train), err);
 	for (size_t i = 0; i < train->inputs.count && status == 0; i++)
 		status = add_input(train, &train->inputs.files[i], err);
 	for (size_t i = 0; i < count && status == 0; i++)
 		if (fields[i] != &job->script.file) /* it is in the directory */
-			status = provision_add_file(&train->files, *fields[i], travels(train), err);
+			status = provision_add_file(&train->files, *fields[i], needs_upload(train),
+						    err);
 	train->files.links = &train->plan.rank_plan.links;
 	if (train->rundir.path && !train->files.store) /* the run is being resumed */
 		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
@@ -226,8 +225,9 @@ int train_record(struct train *train, struct error *err)
 		status = environment_save(&train->files.environment, train->rundir.path, err);
 	if (status == 0)
 		status = train_inputs_record(train, err);
-	if (status == 0)
-		status = train_census_record(train, err);
+	if (status == 0 && train->load->census)
+		status = run_file_write_json(train->rundir.path, RUNDIR_CENSUS, train->load->census,
+					     err);
 	buf_release(&recipe);
 	buf_release(&hosts);
 	return status;

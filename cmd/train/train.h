@@ -56,8 +56,8 @@ struct train {
 	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
-	enum supervise_end gave_up;    /* set by train_give_up, like `reason` */
-	struct error reason;
+	enum supervise_end gave_up;    /* how the run ends if no attempt can be launched */
+	struct error reason;	       /* see train_give_up */
 	struct train_advice advice;
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
@@ -82,8 +82,8 @@ void train_continue(struct train *train);
 int train_record(struct train *train, struct error *err);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */
 void train_open(struct train *train);
-/* Records why no attempt can be launched, for the run's result. Does not log. */
-void train_give_up(struct train *train, enum supervise_end end, const struct error *why);
+/* Logs why no attempt can be launched, and records it for the run's result. Returns `status`. */
+int train_give_up(struct train *train, int status, const struct error *why);
 /* Returns the maximum time in seconds to wait for unreachable hosts. */
 double train_patience(const struct train *train);
 /* Serves control clients briefly, between attempts. */

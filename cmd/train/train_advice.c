@@ -4,23 +4,16 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/plan/choice_search.h"
 #include "lib/rundir/waiting.h"
 #include "lib/system/log.h"
+#include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
-
-static bool has_rates(const struct links *links)
-{
-	for (size_t h = 0; h < links->hosts; h++)
-		if (links_slowest(links, h) < links->hosts)
-			return true;
-	return false;
-}
 
 static char *advice_of(const struct train *train, const struct waiting *waiting,
 		       struct choice_env env)
@@ -33,7 +26,7 @@ static char *advice_of(const struct train *train, const struct waiting *waiting,
 
 	if (!train->load->job.params.emulate) {
 		host_of = rank_plan_host_of(&train->hosts);
-		env.links = has_rates(planned) ? planned : NULL;
+		env.links = links_have_any_rate(planned) ? planned : NULL;
 	} else if (train_network_load(train, &emulated, &host_of, &ignored) == 0) {
 		env.links = &emulated;
 	} else {
@@ -106,7 +99,7 @@ void train_advice_watch(struct train *train, struct progress_env *env)
 		return;
 	}
 	if (job_adapts(job) || job_selects_tensors(job) || job_divides_model(job) ||
-	    PART_AS(&job->sync, struct sync_strategy)->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
+	    job_strategy(job)->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
 		return;
 	waiting_free(train->advice.waiting);
 	train->advice.waiting = waiting_new(env->world);

@@ -1,5 +1,5 @@
-/* Tells a run that mostly waits what `--auto`, or a single host, would gain. Warns if a solver
- * has not converged. */
+/* Logs the gain from `--auto`, or from a single host, for a run that mostly waits. Warns if a
+ * solver has not converged. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_ADVICE_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_ADVICE_H
 

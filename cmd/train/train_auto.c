@@ -5,44 +5,37 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/attempt.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_estimate.h"
+#include "cmd/train/train_links.h"
 #include "cmd/train/train_network.h"
 #include "cmd/train/train_replay.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/config/opt.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/choice_search.h"
 #include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/job/job_auto.h"
 
 #define ROUNDING 1e-6 /* relative error of a rate that has passed through JSON */
 
-static struct json *read_record(const struct train *train, const char *name)
-{
-	char *path = rundir_file(&train->rundir, name);
-	struct json *json = file_read_json(path, SIZE_MAX);
-
-	free(path);
-	return json;
-}
-
 /* A checkpoint has the decisions that led to it. Later ones matter to commands, and to workers that
  * have outlived their orchestrator. */
 int train_auto_restore(struct train *train, struct error *err)
 {
 	struct train_auto *state = &train->adaptive;
-	struct json *plan = read_record(train, RUNDIR_PLAN);
-	struct json *links = read_record(train, RUNDIR_LINKS);
+	struct json *plan = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	struct json *links = run_file_json(train->rundir.path, RUNDIR_LINKS);
 	struct error ignored; /* the ranks measure the links again */
 	int status = decisions_read(&state->decisions, train->restore.decisions, 0, err);
 
@@ -102,47 +95,30 @@ static int find_rates(const struct train *train, struct links *links, struct err
 
 int train_auto_network(const struct train *train, struct rank_plan *rank_plan, struct error *err)
 {
-	size_t world = hosts_slots(&train->hosts), count = 0;
-	char **names = train_network_names(train);
-	const char **hosts = xcalloc(world, sizeof(*hosts));
+	struct opt_texts ranks = train_network_names(train), hosts;
 
-	rank_plan->host_of = xcalloc(world, sizeof(*rank_plan->host_of));
-	for (size_t rank = 0; rank < world; rank++) {
-		if (count == 0 || strcmp(hosts[count - 1], names[rank]) != 0)
-			hosts[count++] = names[rank];
-		rank_plan->host_of[rank] = (int)count - 1;
+	rank_plan->host_of = train_network_group(&hosts, &ranks);
+	if (hosts.count >= 2) {
+		rank_plan->world = (int)ranks.count;
+		links_init(&rank_plan->links, (const char *const *)hosts.values, hosts.count);
 	}
-	if (count >= 2) {
-		rank_plan->world = (int)world;
-		links_init(&rank_plan->links, hosts, count);
-	}
-	free(hosts);
-	train_network_free(names, world);
-	return count < 2 ? 0 : find_rates(train, &rank_plan->links, err);
-}
-
-static int write_json(const struct train *train, const char *name, struct json *json,
-		      struct error *err)
-{
-	struct buf text = { 0 };
-	int status;
-
-	json_print(json, 2, &text);
-	status = rundir_write(&train->rundir, name, text.data, text.length, err);
-	buf_release(&text);
-	json_free(json);
-	return status;
+	opt_texts_release(&hosts);
+	opt_texts_release(&ranks);
+	return rank_plan->world ? find_rates(train, &rank_plan->links, err) : 0;
 }
 
 static int write_plan(const struct train *train, struct error *err)
 {
 	struct json *json = json_object_new();
+	int status;
 
 	json_add_text(json, "kind", TRAIN_PLAN_AUTO);
 	if (!job_adopts(&train->load->job))
 		json_add_count(json, "batch", train->load->job.params.batch);
 	json_add(json, "decisions", decisions_json(&train->adaptive.decisions, true));
-	return write_json(train, RUNDIR_PLAN, json, err);
+	status = run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
+	json_free(json);
+	return status;
 }
 
 /* Exact sums, without predictions. Its texts are borrowed. */
@@ -220,10 +196,10 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 /* Adds a decision for the hosts that train. */
 static struct decision *add_decision(struct train *train, const struct choice *choice)
 {
-	char **hosts = train_network_names(train);
-	struct decision *added = decisions_add(&train->adaptive.decisions, choice, hosts);
+	struct opt_texts hosts = train_network_names(train);
+	struct decision *added = decisions_add(&train->adaptive.decisions, choice, hosts.values);
 
-	train_network_free(hosts, hosts_slots(&train->hosts));
+	opt_texts_release(&hosts);
 	return added;
 }
 
@@ -271,20 +247,20 @@ static void fill_plan(struct train *train, uint64_t step)
 {
 	struct train_auto *state = &train->adaptive;
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	char **hosts = train_network_names(train);
+	struct opt_texts hosts = train_network_names(train);
 
 	state->plain = rank_plan->world == 0;
 	rank_plan->fewest = train_estimate_fewest(train);
 	rank_plan->trained_s = train->totals.here_s;
-	note_restart(train, step, hosts);
+	note_restart(train, step, hosts.values);
 	if (state->replay.count)
 		state->until = train_replay_pass(train);
 	else if (state->plain)
-		note_plain(train, step, hosts);
+		note_plain(train, step, hosts.values);
 	else
-		pass_decisions(train, hosts);
+		pass_decisions(train, hosts.values);
 	state->replans = false;
-	train_network_free(hosts, hosts_slots(&train->hosts));
+	opt_texts_release(&hosts);
 }
 
 int train_auto_prepare(struct train *train, struct error *err)
@@ -300,8 +276,7 @@ int train_auto_prepare(struct train *train, struct error *err)
 	if (train_replay_check(train, err) < 0 || train_auto_network(train, rank_plan, err) < 0)
 		return -1;
 	fill_plan(train, step);
-	if (!state->plain &&
-	    write_json(train, RUNDIR_LINKS, links_json(&rank_plan->links), err) < 0)
+	if (!state->plain && train_links_write(train, &rank_plan->links, err) < 0)
 		return -1;
 	return train_auto_is_idle(train) ? 0 : write_plan(train, err);
 }
@@ -420,7 +395,7 @@ static int take_reported(struct train *train, const struct json *json, struct er
 		return -1;
 	links_release(&train->adaptive.known);
 	links_copy(&train->adaptive.known, links);
-	if (write_json(train, RUNDIR_LINKS, links_json(links), &failure) < 0)
+	if (train_links_write(train, links, &failure) < 0)
 		log_warn("%s", failure.text);
 	return 0;
 }

@@ -5,11 +5,10 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
-#include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_match.h"
 #include "lib/base/json.h"
@@ -19,8 +18,8 @@
 #include "lib/protocol/control.h"
 #include "lib/provision/dialogue.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/digest.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/data/table/column.h"
@@ -290,26 +289,22 @@ static int count_samples(struct dialogue *dialogue, struct train *train, struct 
 static int read_census(struct train *train, struct error *err)
 {
 	const char *option = job_record_encoding_option(train->load);
-	char *path = rundir_file(&train->rundir, RUNDIR_CENSUS);
-	int status = 0;
+	const struct json *census = train->load->census =
+		run_file_json(train->rundir.path, RUNDIR_CENSUS);
 
-	train->load->census = file_read_json(path, SIZE_MAX / 2);
-	if (!json_get(train->load->census, "schema"))
-		status = error_set(err,
-				   "'%s' is missing or invalid; start a new run with "
-				   "model.init_from",
-				   path);
-	else if (option)
-		status = error_set(err,
-				   "%s cannot be changed, because the hosts have agreed on the "
-				   "preprocessing; start a new run with model.init_from",
-				   option);
-	else if (job_is_vertical(&train->load->job) != !!json_get(train->load->census, "schemas"))
-		status =
-			error_set(err, "sync.strategy cannot be changed to or from 'fedbcd'; start "
-				       "a new run with model.init_from");
-	free(path);
-	return status;
+	if (!json_get(census, "schema"))
+		return error_set(
+			err, "'%s/%s' is missing or invalid; start a new run with model.init_from",
+			train->rundir.path, RUNDIR_CENSUS);
+	if (option)
+		return error_set(err,
+				 "%s cannot be changed, because the hosts have agreed on the "
+				 "preprocessing; start a new run with model.init_from",
+				 option);
+	if (job_is_vertical(&train->load->job) != !!json_get(census, "schemas"))
+		return error_set(err, "sync.strategy cannot be changed to or from 'fedbcd'; start "
+				      "a new run with model.init_from");
+	return 0;
 }
 
 static struct dialogue dialogue_of(const struct train *train, const struct hosts *hosts)
@@ -385,12 +380,10 @@ static int admit_host(struct train *train, struct host *host)
 	dialogue_close(&dialogue);
 	if (verdict > 0)
 		return EXIT_DONE;
-	if (verdict == 0) {
+	if (verdict == 0)
 		hooks->lost(hooks->arg, host, false, why.text);
-	} else if (!hooks->rejected(hooks->arg, host, why.text)) {
-		train_give_up(train, SUPERVISE_FAILED, &why);
-		return output_failure(EXIT_FAILED, &why);
-	}
+	else if (!hooks->rejected(hooks->arg, host, why.text))
+		return train_give_up(train, EXIT_FAILED, &why);
 	log_warn("%s", why.text);
 	return EXIT_LOST;
 }
@@ -457,17 +450,4 @@ int train_census_renew(struct train *train)
 	free(train->files.schema);
 	train->files.schema = buf_take(&text);
 	return EXIT_DONE;
-}
-
-int train_census_record(const struct train *train, struct error *err)
-{
-	struct buf text = { 0 };
-	int status;
-
-	if (!train->load->census)
-		return 0;
-	json_print(train->load->census, 2, &text);
-	status = rundir_write(&train->rundir, RUNDIR_CENSUS, text.data, text.length, err);
-	buf_release(&text);
-	return status;
 }

@@ -14,6 +14,5 @@ int train_census_open(struct train *train, struct error *err);
 /* Prepares the census for the hosts of the next attempt, and asks those that are new. Returns an
  * exit status: EXIT_LOST if a host cannot join an elastic run. */
 int train_census_renew(struct train *train);
-int train_census_record(const struct train *train, struct error *err);
 
 #endif

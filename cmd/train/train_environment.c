@@ -6,11 +6,12 @@
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/provision/host_session.h"
 #include "lib/provision/upload.h"
 #include "lib/system/file.h"
@@ -38,12 +39,9 @@ static const char *own_interpreter(const struct job *job)
 static char *find_file(const struct job_load *load, const char *directory)
 {
 	const struct setting *setting = settings_find(&load->resolved, "environment");
-	const char *recipe = setting->value_location.file, *slash = strrchr(recipe, '/');
 	char *name = path_expand(load->job.params.environment), *path = NULL;
-	char *places[] = {
-		name[0] == '/' ? xstrdup(name) : path_join(directory, name), xstrdup(name),
-		xasprintf("%.*s%s", slash ? (int)(slash + 1 - recipe) : 0, recipe, name)
-	};
+	char *places[] = { name[0] == '/' ? xstrdup(name) : path_join(directory, name),
+			   xstrdup(name), path_sibling(setting->value_location.file, name) };
 
 	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
 		if (!path && file_exists(places[i]))

@@ -4,9 +4,10 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_inputs.h"
 #include "lib/base/memory.h"
 #include "lib/elastic/members.h"
 #include "lib/plan/choice_search.h"
@@ -20,7 +21,6 @@
 #define FAST_FLOPS    200e9 /* of a CPU, for a lower bound of the compute time */
 #define MOST_FLOPS    2e9   /* of a step that can be timed within a second */
 #define MOST_BYTES    64e6  /* likewise, of its parameters */
-#define SMALL_DATA    4e6   /* bytes of input files that can be parsed in a moment */
 #define REMOTE_FACTOR 2.0   /* other hosts may be this much slower than this machine */
 #define SEARCH_S      0.2
 
@@ -42,11 +42,9 @@ static void describe_data(struct train *train)
 {
 	struct model *model = NULL;
 	struct error ignored; /* training reports it */
-	double bytes = 0;
 
-	for (size_t i = 0; i < train->inputs.count; i++)
-		bytes += (double)train->inputs.files[i].bytes;
-	if (!train->load->model_env.plan_only && train->load->job.data.entry && bytes < SMALL_DATA)
+	if (!train->load->model_env.plan_only && train->load->job.data.entry &&
+	    train_inputs_are_small(train))
 		job_load_build(train->load, hosts_slots(&train->hosts), &model, &ignored);
 	model_free(model);
 }
@@ -86,15 +84,6 @@ int train_estimate_fewest(const struct train *train)
 	while (fewest < world && !has_memory(train, fewest))
 		fewest++;
 	return fewest < world ? (int)fewest : 0;
-}
-
-static bool has_rates(const struct links *links)
-{
-	for (size_t from = 0; from < links->hosts; from++)
-		for (size_t to = 0; to < links->hosts; to++)
-			if (from != to && isnan(links_rate(links, from, to)))
-				return false;
-	return links->hosts > 1;
 }
 
 static bool has_times(const struct links *links)
@@ -143,7 +132,7 @@ bool train_estimate_hosts(struct train *train, struct choice *out)
 	struct model *model;
 	double flops, step_s;
 
-	if (!has_rates(env.links) || train_estimate_fewest(train) == 0)
+	if (!links_have_all_rates(env.links) || train_estimate_fewest(train) == 0)
 		return false;
 	describe_data(train);
 	model = outline_model(load, (size_t)env.world);
@@ -194,7 +183,7 @@ static char *compare(struct train *train, const struct job *quantised,
 	struct error ignored;
 	char *verdict = NULL;
 
-	if (!has_rates(env.links))
+	if (!links_have_all_rates(env.links))
 		return NULL;
 	describe_data(train);
 	model = outline_model(train->load, (size_t)env.world);

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
@@ -18,6 +18,8 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/job/census.h"
+
+#define SMALL_BYTES 4e6
 
 static int refuse_change(const struct train *train, const struct error *change, struct error *err)
 {
@@ -107,7 +109,7 @@ static int compare_without_record(struct train *train, struct error *err)
 static int try_data(struct train *train, const struct json *schema, struct error *err)
 {
 	const struct job *job = &train->load->job;
-	struct stored *stored = stored_of(&job->data);
+	struct stored_schema *stored = stored_of(&job->data);
 	struct dataset data, test;
 	int status;
 
@@ -228,4 +230,13 @@ void train_inputs_warn(struct train *train, bool failed)
 	    inputs_edited(&train->inputs, &now, "data", &why))
 		log_warn("%s since the run started", why.text);
 	inputs_release(&now);
+}
+
+bool train_inputs_are_small(const struct train *train)
+{
+	double bytes = 0;
+
+	for (size_t i = 0; i < train->inputs.count; i++)
+		bytes += (double)train->inputs.files[i].bytes;
+	return bytes < SMALL_BYTES;
 }

@@ -13,6 +13,8 @@ struct train;
  * stored schema. Resets the best score if the test data differ. Writes nothing.
  */
 int train_inputs_resume(struct train *train, struct error *err);
+/* True if the input files can be parsed without delaying the start. */
+bool train_inputs_are_small(const struct train *train);
 /* Adds train->inputs to the history in the run directory. */
 int train_inputs_record(struct train *train, struct error *err);
 /* Warns about test samples that may have been trained on. For a failed run, also reports changed

@@ -4,16 +4,17 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cmd/cli/layout_text.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_mesh.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "runtime/backend/calibrate.h"
 
 enum { SEARCH_S = 2 };
@@ -27,8 +28,7 @@ static const char *const deciding_keys[] = { "parallel.stages", "parallel.blocks
 /* Returns the deciding keys and the host of each rank, as text. The caller frees it. */
 static char *describe_request(const struct train *train)
 {
-	char **names = train_network_names(train);
-	size_t world = hosts_slots(&train->hosts);
+	struct opt_texts ranks = train_network_names(train);
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(deciding_keys); i++) {
@@ -40,9 +40,9 @@ static char *describe_request(const struct train *train)
 			buf_addf(&text, "%s%s", k ? "," : "", setting->values[k]);
 		buf_addf(&text, " ");
 	}
-	for (size_t rank = 0; rank < world; rank++)
-		buf_addf(&text, "%s%s", rank ? "," : "hosts=", names[rank]);
-	train_network_free(names, world);
+	for (size_t rank = 0; rank < ranks.count; rank++)
+		buf_addf(&text, "%s%s", rank ? "," : "hosts=", ranks.values[rank]);
+	opt_texts_release(&ranks);
 	return buf_take(&text);
 }
 
@@ -51,17 +51,12 @@ static char *describe_request(const struct train *train)
 static int *list_hosts(struct links *out, const struct train *train, const struct hosts *hosts,
 		       const struct links *known)
 {
-	char **of_rank = train_network_place(train, hosts, &train->subset.names);
-	size_t world = hosts_slots(hosts), count = 0;
-	const char **names = xcalloc(world, sizeof(*names));
-	int *host_of = xcalloc(world, sizeof(*host_of));
+	struct opt_texts ranks = train_network_place(train, hosts, &train->subset.names), used;
+	int *host_of = train_network_group(&used, &ranks);
+	const char *const *names = (const char *const *)used.values;
+	size_t count = used.count;
 	struct error unknown;
 
-	for (size_t rank = 0; rank < world; rank++) {
-		if (count == 0 || strcmp(names[count - 1], of_rank[rank]) != 0)
-			names[count++] = of_rank[rank];
-		host_of[rank] = (int)count - 1;
-	}
 	if (links_select(out, known, names, count, &unknown) < 0)
 		links_init(out, names, count);
 	for (size_t h = 0; h < count; h++) {
@@ -73,12 +68,12 @@ static int *list_hosts(struct links *out, const struct train *train, const struc
 		    isnan(out->machines[h].memory_bytes))
 			calibrate_memory(&out->machines[h]);
 	}
-	train_network_free(of_rank, world);
-	free(names);
+	opt_texts_release(&used);
+	opt_texts_release(&ranks);
 	return host_of;
 }
 
-/* The emulator fills its hosts in order, and an elastic run has no say in them. */
+/* The emulator fills its hosts in order, and an elastic run cannot choose among them. */
 static bool may_spare_any(const struct train *train, const struct links *links, size_t world)
 {
 	return !train->load->job.params.emulate || (!train->elastic && links->hosts == world);
@@ -107,7 +102,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	if (request.uses_all && request.world > replica)
 		request.world -= request.world % replica;
 	/* Given stages are cut without timing this machine, so that runs are reproducible. */
-	if (decides && job_stages(job) == 0 && links_slowest(&links, 0) < links.hosts)
+	if (decides && job_stages(job) == 0 && links_have_any_rate(&links))
 		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
 	layout = job_mesh_plan(&request, err);
 	job_mesh_apply(train->load, train->layout.record);
@@ -208,13 +203,8 @@ bool train_layout_restore(struct train *train, const struct json *plan)
 
 struct json *train_layout_saved(const struct train *train)
 {
-	struct buf text = { 0 };
-	struct error ignored;
-	struct json *json = train_links_file(train, RUNDIR_PLAN, &text, &ignored) < 0
-				    ? NULL
-				    : json_parse(text.data, text.length, &ignored);
+	struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
 
-	buf_release(&text);
 	if (json_get(json, "layout"))
 		return json;
 	json_free(json);
@@ -229,12 +219,10 @@ int train_layout_world(const struct train *train)
 void train_layout_remove(const struct train *train)
 {
 	struct json *saved = train_layout_saved(train);
-	char *path = rundir_file(&train->rundir, RUNDIR_PLAN);
 
 	if (saved)
-		unlink(path);
+		run_file_remove(train->rundir.path, RUNDIR_PLAN);
 	json_free(saved);
-	free(path);
 }
 
 void train_layout_replicas(struct train *train)

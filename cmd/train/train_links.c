@@ -3,17 +3,21 @@
 
 #include <math.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_mesh.h"
+#include "cmd/cli/network_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/links/links_file.h"
+#include "lib/config/recipe.h"
+#include "lib/links/links.h"
+#include "lib/rundir/layout.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 
 static const struct job *job_of(const struct train *train)
@@ -26,7 +30,7 @@ static bool is_emulated(const struct train *train)
 	return job_of(train)->params.emulate;
 }
 
-static bool is_file(const char *links)
+bool train_links_is_file(const char *links)
 {
 	return strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0 &&
 	       strcmp(links, "none") != 0;
@@ -35,9 +39,7 @@ static bool is_file(const char *links)
 /* Split matrices alone need no measurements: their ranks stay together in the given order. */
 static bool plans_stages(const struct job_load *load)
 {
-	const struct setting *stages = settings_find(&load->resolved, "parallel.stages");
-
-	return job_mesh_is_wanted(load) && strcmp(stages->values[0], "1") != 0;
+	return job_mesh_is_wanted(load) && !recipe_is(&load->resolved, "parallel.stages", "1");
 }
 
 /* Emulated links are measured only on request. */
@@ -52,21 +54,8 @@ enum train_links train_links_source(const struct train *train)
 		return TRAIN_LINKS_NONE;
 	if (strcmp(links, "probe") == 0 && hosts_slots(&train->hosts) > 1)
 		return TRAIN_LINKS_PROBE;
-	return is_file(links) || is_emulated(train) ? TRAIN_LINKS_FILE : TRAIN_LINKS_PROBE;
-}
-
-/* Selects the hosts of this run, in their order, from all in `all`. */
-static int select_hosts(struct train *train, const struct links *all, struct error *err)
-{
-	const struct hosts *hosts = &train->hosts;
-	const char **names = xcalloc(hosts->count, sizeof(*names));
-	int status;
-
-	for (size_t i = 0; i < hosts->count; i++)
-		names[i] = hosts->entries[i].name;
-	status = links_select(&train->plan.rank_plan.links, all, names, hosts->count, err);
-	free(names);
-	return status;
+	return train_links_is_file(links) || is_emulated(train) ? TRAIN_LINKS_FILE
+								: TRAIN_LINKS_PROBE;
 }
 
 /* `known`: links from another file; NULL: those of the emulated network itself. */
@@ -89,21 +78,18 @@ static int store_links(struct train *train, const struct links *known, struct er
 	if (is_emulated(train))
 		return read_emulated(train, known, err);
 	train->plan.rank_plan.host_of = rank_plan_host_of(&train->hosts);
-	return select_hosts(train, known, err);
+	return network_flags_select(&train->plan.rank_plan.links, known, &train->hosts, err);
 }
 
 int train_links_given(const struct train *train, struct links *out, struct error *err)
 {
 	const char *path = job_of(train)->plan.links;
-	struct problems problems = { 0 };
 	int *host_of = NULL, status = 0;
 
-	if (is_file(path))
-		status = links_load(out, NULL, path, NULL, &problems, err);
+	if (train_links_is_file(path))
+		status = network_flags_links(out, NULL, path, NULL, err);
 	else if (is_emulated(train) && strcmp(path, "auto") == 0)
 		status = train_network_load(train, out, &host_of, err);
-	fputs(buf_text(&problems.text), stderr);
-	problems_release(&problems);
 	free(host_of);
 	return status;
 }
@@ -114,7 +100,7 @@ int train_links_read(struct train *train, struct error *err)
 	struct links all = { 0 };
 	int status;
 
-	if (!is_file(path))
+	if (!train_links_is_file(path))
 		return read_emulated(train, NULL, err);
 	status = train_links_given(train, &all, err);
 	if (status == 0 && store_links(train, &all, err) < 0)
@@ -196,29 +182,42 @@ bool train_links_known(struct train *train)
 	return train->plan.known.hosts > 0 && store_links(train, &train->plan.known, &ignored) == 0;
 }
 
-int train_links_file(const struct train *train, const char *name, struct buf *out,
-		     struct error *err)
+struct json *train_links_saved(const struct train *train, const char *name, struct error *err)
 {
 	char *path = rundir_file(&train->rundir, name);
-	int status = file_read(out, path, SIZE_MAX / 2, err);
-	struct error why = *err;
+	struct json *json = NULL;
+	struct buf text = { 0 };
+	struct error why;
 
+	if (file_read(&text, path, SIZE_MAX / 2, &why) < 0)
+		error_set(err, "%s; to make a new plan, use --set plan.links=probe", why.text);
+	else if (!(json = json_parse(text.data, text.length, err)))
+		error_prefix(err, "%s/%s", train->rundir.path, name);
+	buf_release(&text);
 	free(path);
-	return status < 0 ? error_set(err, "%s; to make a new plan, use --set plan.links=probe",
-				      why.text)
-			  : 0;
+	return json;
 }
 
-int train_links_restore(struct train *train, const char *name, struct error *err)
+int train_links_restore(struct train *train, struct error *err)
+{
+	struct json *json = train_links_saved(train, RUNDIR_LINKS, err);
+	struct links all = { 0 };
+	int status = json ? 0 : -1;
+
+	if (json && (links_from_json(&all, json, err) < 0 || store_links(train, &all, err) < 0))
+		status = error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_LINKS);
+	links_release(&all);
+	json_free(json);
+	return status;
+}
+
+int train_links_write(const struct train *train, const struct links *links, struct error *err)
 {
 	struct buf text = { 0 };
-	struct links all = { 0 };
-	int status = train_links_file(train, name, &text, err);
+	int status;
 
-	if (status == 0 && (links_parse(&all, text.data, text.length, err) < 0 ||
-			    store_links(train, &all, err) < 0))
-		status = error_prefix(err, "%s/%s", train->rundir.path, name);
-	links_release(&all);
+	links_print(links, &text);
+	status = rundir_write(&train->rundir, RUNDIR_LINKS, text.data, text.length, err);
 	buf_release(&text);
 	return status;
 }

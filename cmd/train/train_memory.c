@@ -4,8 +4,9 @@
 #include <math.h>
 #include <string.h>
 
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_inputs.h"
 #include "lib/links/links.h"
 #include "lib/provision/host_session.h"
 #include "lib/system/limit.h"
@@ -13,8 +14,6 @@
 #include "runtime/gpu/device.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_fit.h"
-
-#define SMALL_DATA 4e6 /* bytes of input files that can be parsed in a moment */
 
 struct fitting {
 	const struct job *job;
@@ -126,16 +125,13 @@ static bool describe_data(struct model_env *out, const struct train *train)
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 	struct dataset data = { 0 };
 	struct error ignored; /* training reports it */
-	double bytes = 0;
 	int status = -1;
 
-	for (size_t i = 0; i < train->inputs.count; i++)
-		bytes += (double)train->inputs.files[i].bytes;
 	if (job_data_on_hosts(job))
 		return false;
 	if (format->describe_stored && job->model_params.pretrained && !format->store)
 		status = format->describe_stored(job->data.params, &data, &ignored);
-	else if (format->describe || format->describe_stored || bytes < SMALL_DATA)
+	else if (format->describe || format->describe_stored || train_inputs_are_small(train))
 		status = dataset_describe(&job->data, job->params.seed, &data, &ignored);
 	if (status == 0)
 		*out = job_model_env(job, &data);

@@ -2,14 +2,16 @@
 #include "cmd/train/train_network.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_links.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/config/opt.h"
 #include "lib/links/links.h"
-#include "lib/rundir/layout.h"
+#include "lib/protocol/rank_plan.h"
 #include "lib/system/log.h"
 #include "runtime/transport/emulate.h"
 
@@ -24,7 +26,6 @@ int train_network_load(const struct train *train, struct links *links, int **hos
 
 void train_network_record(const struct train *train)
 {
-	struct buf text = { 0 };
 	struct links links;
 	struct error err;
 	int *host_of;
@@ -33,54 +34,49 @@ void train_network_record(const struct train *train)
 	    train_links_source(train) != TRAIN_LINKS_NONE ||
 	    train_network_load(train, &links, &host_of, &err) < 0)
 		return;
-	links_print(&links, &text);
-	if (rundir_write(&train->rundir, RUNDIR_LINKS, text.data, text.length, &err) < 0)
+	if (train_links_write(train, &links, &err) < 0)
 		log_warn("%s", err.text);
-	buf_release(&text);
 	links_release(&links);
 	free(host_of);
 }
 
-/* Returns false if there is no such network, or its file cannot be read any more. */
-static bool name_emulated(const struct job_params *params, const struct opt_texts *only,
-			  char **names, size_t world)
+struct opt_texts train_network_place(const struct train *train, const struct hosts *hosts,
+				     const struct opt_texts *only)
 {
-	struct links links;
-	struct error ignored;
+	const struct job_params *params = &train->load->job.params;
+	size_t world = hosts_slots(hosts);
+	struct opt_texts ranks = { .values = xcalloc(world, sizeof(char *)), .count = world };
+	struct links links = { 0 };
+	struct error ignored; /* the file can no longer be read */
 	int *host_of;
+	bool emulated =
+		params->emulate && emulator_network(&links, &host_of, (int)world, params->emulate,
+						    params->emulate_rtt, only, &ignored) == 0;
 
-	if (!params->emulate || emulator_network(&links, &host_of, (int)world, params->emulate,
-						 params->emulate_rtt, only, &ignored) < 0)
-		return false;
+	if (!emulated)
+		host_of = rank_plan_host_of(hosts);
 	for (size_t i = 0; i < world; i++)
-		names[i] = xstrdup(links.names[host_of[i]]);
+		ranks.values[i] = xstrdup(emulated ? links.names[host_of[i]]
+						   : hosts->entries[host_of[i]].name);
 	links_release(&links);
 	free(host_of);
-	return true;
+	return ranks;
 }
 
-char **train_network_place(const struct train *train, const struct hosts *hosts,
-			   const struct opt_texts *only)
-{
-	size_t world = hosts_slots(hosts), rank = 0;
-	char **names = xcalloc(world, sizeof(*names));
-
-	if (name_emulated(&train->load->job.params, only, names, world))
-		return names;
-	for (size_t i = 0; i < hosts->count; i++)
-		for (size_t slot = 0; slot < hosts->entries[i].slots; slot++)
-			names[rank++] = xstrdup(hosts->entries[i].name);
-	return names;
-}
-
-char **train_network_names(const struct train *train)
+struct opt_texts train_network_names(const struct train *train)
 {
 	return train_network_place(train, &train->hosts, &train->subset.names);
 }
 
-void train_network_free(char **names, size_t world)
+int *train_network_group(struct opt_texts *hosts, const struct opt_texts *ranks)
 {
-	for (size_t rank = 0; rank < world; rank++)
-		free(names[rank]);
-	free(names);
+	int *host_of = xcalloc(ranks->count, sizeof(*host_of));
+
+	*hosts = (struct opt_texts){ 0 };
+	for (size_t rank = 0; rank < ranks->count; rank++) {
+		if (rank == 0 || strcmp(ranks->values[rank - 1], ranks->values[rank]) != 0)
+			opt_texts_add(hosts, ranks->values[rank]);
+		host_of[rank] = (int)hosts->count - 1;
+	}
+	return host_of;
 }

@@ -9,9 +9,9 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
-#include "cmd/train/job_aggregation.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_mesh.h"
+#include "cmd/recipe/job_aggregation.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_estimate.h"
@@ -22,9 +22,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_private.h"
 #include "runtime/sync/auto.h"
@@ -35,7 +36,7 @@ enum { CANDIDATES_KEPT = 20, SEARCH_S = 2 };
 
 static bool is_chosen_by_plan(const struct job *job)
 {
-	return PART_AS(&job->sync, struct sync_strategy)->chosen_by_plan;
+	return job_strategy(job)->chosen_by_plan;
 }
 
 int train_plan_prepare(struct train *train, struct error *err)
@@ -48,7 +49,7 @@ int train_plan_prepare(struct train *train, struct error *err)
 	return train->plan.source == TRAIN_LINKS_FILE ? train_links_read(train, err) : 0;
 }
 
-/* Number of ranks that share this machine's processors; those of other hosts are unknown. */
+/* Number of ranks that share this machine's CPUs; those of other hosts are unknown. */
 static size_t ranks_here(const struct train *train)
 {
 	size_t most = 1;
@@ -106,6 +107,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 	struct error ignored; /* training reports it */
 
 	if (env->links->compute_s || !job->data.entry || train->layout.record ||
+	    calibrate_blocks_gpu(job) ||
 	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
 		return;
 	measured.compute_s *= calibrate_crowding(world);
@@ -115,7 +117,7 @@ static void add_emulated_compute(const struct train *train, const struct plan_en
 		plan_set_compute(&list->plans[i], &measured);
 }
 
-/* plan.json: the chosen plan in full, and the key figures of the other candidates. */
+/* plan.json: the chosen plan in full, and the key metrics of the other candidates. */
 static struct json *record_of(const struct plan_list *list, const struct plan *chosen,
 			      const char *why)
 {
@@ -147,7 +149,7 @@ static const struct plan *rival_of(const struct plan_list *list, const struct pl
 /* Other strategies take only the links or the order of ranks from a plan. */
 static bool predicts(const struct plan *plan, const struct job *job)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 
 	if (plan->kind == PLAN_DS_SYNC)
 		return strategy->planning.wants_plan || strategy->chosen_by_plan;
@@ -181,7 +183,7 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 }
 
 /* Continues without a plan: ranks keep their order, and strategy auto becomes its default. */
-static int go_without(struct train *train, const char *why)
+static int continue_unplanned(struct train *train, const char *why)
 {
 	struct job *job = &train->load->job;
 
@@ -207,7 +209,7 @@ static void record_none(struct train_plan *plan)
 
 static int give_up_plan(struct train *train, const char *why)
 {
-	int status = go_without(train, why);
+	int status = continue_unplanned(train, why);
 
 	record_none(&train->plan);
 	return status;
@@ -240,7 +242,7 @@ static int find_none(struct train *train)
 static void judge_compression(struct train_plan *plan, const struct job *job,
 			      const struct plan_list *list, const struct plan *chosen)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	struct sync_wish wish = { &job->sync, &job->sync_params, false };
 	const char *scheme = job_scheme(job);
 	const struct plan *dense = sync_choose(list, &wish);
@@ -333,11 +335,11 @@ static int choose_sync(struct train *train)
 		return EXIT_DONE;
 	train_estimate_scheme(train);
 	if (train->plan.source == TRAIN_LINKS_NONE)
-		return go_without(train, strcmp(job->plan.links, "none") == 0
-						 ? "plan.links is none"
-						 : "there is only one host");
+		return continue_unplanned(train, strcmp(job->plan.links, "none") == 0
+							 ? "plan.links is none"
+							 : "there is only one host");
 	if (train->layout.record && (env.world == 1 || !job_wants_plan(job)))
-		return go_without(train, "there is only one replica");
+		return continue_unplanned(train, "there is only one replica");
 	train_layout_replicas(train);
 	train->plan.pending = job_adopts(job) && !train->load->outline;
 	if (train->plan.pending)
@@ -372,10 +374,8 @@ int train_plan_choose(struct train *train)
 	struct error err;
 	int status;
 
-	if (train_layout_choose(train, &err) < 0) {
-		train_give_up(train, SUPERVISE_FAILED, &err);
-		return output_failure(EXIT_USAGE, &err);
-	}
+	if (train_layout_choose(train, &err) < 0)
+		return train_give_up(train, EXIT_USAGE, &err);
 	status = choose_sync(train);
 	if (status != EXIT_DONE || !train->layout.record)
 		return status;
@@ -389,22 +389,14 @@ int train_plan_choose(struct train *train)
 static int write_files(const struct train *train, struct error *err)
 {
 	const struct train_plan *plan = &train->plan;
-	struct buf links = { 0 }, chosen = { 0 };
-	int status = 0;
 
-	if (plan->source != TRAIN_LINKS_NONE) {
-		links_print(&plan->rank_plan.links, &links);
-		status = rundir_write(&train->rundir, RUNDIR_LINKS, links.data, links.length, err);
-	}
-	if (status == 0 && !plan->record)
-		train_layout_remove(train);
-	if (status == 0 && plan->record) {
-		json_print(plan->record, 2, &chosen);
-		status = rundir_write(&train->rundir, RUNDIR_PLAN, chosen.data, chosen.length, err);
-	}
-	buf_release(&links);
-	buf_release(&chosen);
-	return status;
+	if (plan->source != TRAIN_LINKS_NONE &&
+	    train_links_write(train, &plan->rank_plan.links, err) < 0)
+		return -1;
+	if (plan->record)
+		return run_file_write_json(train->rundir.path, RUNDIR_PLAN, plan->record, err);
+	train_layout_remove(train);
+	return 0;
 }
 
 int train_plan_make(struct train *train)
@@ -412,10 +404,8 @@ int train_plan_make(struct train *train)
 	struct error err;
 	int status = train->plan.source == TRAIN_LINKS_PROBE ? train_probe(train) : EXIT_DONE;
 
-	if (job_adapts(&train->load->job) && train_auto_prepare(train, &err) < 0) {
-		train_give_up(train, SUPERVISE_FAILED, &err);
-		return output_failure(EXIT_FAILED, &err);
-	}
+	if (job_adapts(&train->load->job) && train_auto_prepare(train, &err) < 0)
+		return train_give_up(train, EXIT_FAILED, &err);
 	if (status == EXIT_DONE)
 		status = train_plan_choose(train);
 	if (status == EXIT_DONE && write_files(train, &err) < 0)
@@ -443,10 +433,8 @@ int train_plan_renew(struct train *train)
 	plan->known = (struct links){ 0 };
 	train_plan_release(plan);
 	plan->known = known;
-	if (train_plan_prepare(train, &err) < 0) {
-		train_give_up(train, SUPERVISE_FAILED, &err);
-		return output_failure(EXIT_FAILED, &err);
-	}
+	if (train_plan_prepare(train, &err) < 0)
+		return train_give_up(train, EXIT_FAILED, &err);
 	if (plan->source == TRAIN_LINKS_PROBE && train_links_known(train))
 		plan->source = TRAIN_LINKS_FILE;
 	status = train_plan_make(train);
@@ -479,7 +467,7 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 				 "to make a new plan, use --set plan.links=probe",
 				 train->rundir.path, RUNDIR_PLAN, rank_plan->plan.schedule.world,
 				 world);
-	if (train_links_restore(train, RUNDIR_LINKS, err) < 0)
+	if (train_links_restore(train, err) < 0)
 		return -1;
 	train_layout_replicas(train);
 	rank_plan->world = (int)world;
@@ -496,11 +484,7 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 /* True if a command ended before it had built its model. */
 static bool was_pending(const struct train *train)
 {
-	char *path = rundir_file(&train->rundir, RUNDIR_PLAN);
-	bool pending = job_adopts(&train->load->job) && !file_exists(path);
-
-	free(path);
-	return pending;
+	return job_adopts(&train->load->job) && !run_file_exists(train->rundir.path, RUNDIR_PLAN);
 }
 
 /* Reuses a saved layout with its plan, or else prepares new ones. */
@@ -520,10 +504,9 @@ static int restore_layout(struct train *train, struct json *json, struct error *
 
 int train_plan_restore(struct train *train, struct error *err)
 {
-	struct buf text = { 0 };
-	struct json *json = NULL;
+	struct json *json;
 	const char *kind;
-	int status;
+	int status = 0;
 
 	if (job_adapts(&train->load->job) || was_pending(train))
 		return train_plan_prepare(train, err);
@@ -533,22 +516,19 @@ int train_plan_restore(struct train *train, struct error *err)
 	train->plan.restored = true;
 	if (train_links_source(train) == TRAIN_LINKS_NONE)
 		return 0;
-	status = train_links_file(train, RUNDIR_PLAN, &text, err);
-	if (status == 0) {
-		json = json_parse(text.data, text.length, err);
-		status = json ? 0 : error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
-	}
-	kind = status == 0 ? json_get_text(json, "kind") : NULL;
+	json = train_links_saved(train, RUNDIR_PLAN, err);
+	if (!json)
+		return -1;
+	kind = json_get_text(json, "kind");
 	if (kind && strcmp(kind, TRAIN_PLAN_AUTO) == 0) { /* the strategy is now a named one */
 		train->plan.restored = false;
 		status = train_plan_prepare(train, err);
 	} else if (kind && strcmp(kind, no_plan) == 0) {
 		train->plan.why = xstrdup("none (saved plan)");
-	} else if (status == 0) {
+	} else {
 		status = take_plan(train, json, err);
 	}
 	json_free(json);
-	buf_release(&text);
 	return status;
 }
 

@@ -8,8 +8,8 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
 #include "cmd/train/probe_launch.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
@@ -57,10 +57,11 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
 		return EXIT_LOST;
 	}
 	if (!allows_training(report, end)) {
-		log_error("%s", why->text);
+		int status = train_give_up(train, train_exit_status(end), why);
+
 		fputs(buf_text(&probe->failures), stderr);
-		train_give_up(train, end, why);
-		return train_exit_status(end);
+		train->gave_up = end;
+		return status;
 	}
 	if (train_links_measured(train, report->has_links ? &report->links : NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
@@ -75,7 +76,7 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
 	return EXIT_DONE;
 }
 
-/* Prints the run's recipe with polling turned off: polling ranks would take processor time from
+/* Prints the run's recipe with polling turned off: polling ranks would take CPU time from
  * those that measure. */
 static void print_recipe(const struct settings *resolved, struct buf *out)
 {

@@ -7,11 +7,12 @@
 #include <sys/stat.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "runtime/job/job_auto.h"
@@ -102,15 +103,14 @@ static int read_replay(struct train *train, const char *path, struct error *err)
 static void start_alike(struct train *train)
 {
 	const struct decision *first = &train->adaptive.replay.entries[0];
-	struct opt_texts ranks = { .values = train_network_names(train),
-				   .count = hosts_slots(&train->hosts) };
+	struct opt_texts ranks = train_network_names(train);
 	size_t world = (size_t)first->choice.world, found = 0;
 
 	for (size_t rank = 0; rank < world; rank++)
 		found += opt_texts_contain(&ranks, first->hosts[rank]);
 	if (found == world)
 		train_subset_store(train, first->hosts, NULL, world < ranks.count ? world : 0);
-	train_network_free(ranks.values, ranks.count);
+	opt_texts_release(&ranks);
 }
 
 int train_replay_open(struct train *train, struct error *err)
@@ -175,7 +175,7 @@ int train_replay_check(const struct train *train, struct error *err)
 	const struct train_auto *state = &train->adaptive;
 	size_t world = hosts_slots(&train->hosts), at = part_start(state), other;
 	const struct decision *first;
-	char **hosts;
+	struct opt_texts hosts;
 	bool alike;
 
 	if (at == state->replay.count)
@@ -185,15 +185,15 @@ int train_replay_check(const struct train *train, struct error *err)
 	hosts = train_network_names(train);
 	alike = other == world;
 	for (size_t rank = 1; alike && rank < world; rank++)
-		alike = (strcmp(hosts[rank], hosts[rank - 1]) == 0) ==
+		alike = (strcmp(hosts.values[rank], hosts.values[rank - 1]) == 0) ==
 			(strcmp(first->hosts[rank], first->hosts[rank - 1]) == 0);
 	if (!alike)
 		error_set(err,
 			  "plan.replay: the decisions are for %zu ranks on %zu hosts, but this run "
 			  "has %zu on %zu; use hosts with the same slots, or --emulate",
 			  other, count_hosts(first->hosts, other), world,
-			  count_hosts(hosts, world));
-	train_network_free(hosts, world);
+			  count_hosts(hosts.values, world));
+	opt_texts_release(&hosts);
 	return alike ? 0 : -1;
 }
 
@@ -201,13 +201,13 @@ int train_replay_check(const struct train *train, struct error *err)
 static void add_initial(struct train *train, const struct decision *next, uint64_t step)
 {
 	struct train_auto *state = &train->adaptive;
-	char **hosts = train_network_names(train);
+	struct opt_texts hosts = train_network_names(train);
 	size_t world = hosts_slots(&train->hosts);
 
 	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
 	    !decision_restarts(next) && (size_t)next->choice.world == world)
-		decision_log(decisions_add(&state->decisions, &next->choice, hosts));
-	train_network_free(hosts, world);
+		decision_log(decisions_add(&state->decisions, &next->choice, hosts.values));
+	opt_texts_release(&hosts);
 }
 
 void train_replay_advance(struct train *train, uint64_t step)
@@ -220,22 +220,23 @@ void train_replay_advance(struct train *train, uint64_t step)
 		bool applies =
 			world == (size_t)due->choice.world; /* else it was, before a resume */
 		const struct decision *last = decisions_last(&state->decisions);
-		char **hosts = train_network_names(train);
+		struct opt_texts hosts = train_network_names(train);
 		struct choice choice = due->choice;
 		struct decision *added;
 
 		if (last && last->choice.step > choice.step)
 			choice.step = last->choice.step;
-		added = decisions_add(&state->decisions, &choice, applies ? hosts : due->hosts);
+		added = decisions_add(&state->decisions, &choice,
+				      applies ? hosts.values : due->hosts);
 		added->diverged = due->diverged;
 		added->restarted = true;
 		added->restart_step = step;
 		decision_log(added);
 		if (applies && choice.keeps) {
-			train_subset_store(train, hosts, choice.keeps, world);
+			train_subset_store(train, hosts.values, choice.keeps, world);
 			train_subset_apply(train);
 		}
-		train_network_free(hosts, world);
+		opt_texts_release(&hosts);
 		add_initial(train, due + 1, step);
 	}
 }

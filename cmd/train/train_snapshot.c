@@ -6,8 +6,9 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_paths.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -44,15 +45,6 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 	return 0;
 }
 
-const char *train_snapshot_packed(void)
-{
-	const char *path = getenv(RUNDIR_SNAPSHOT);
-	struct error ignored;
-	uint64_t bytes;
-
-	return path && file_size(&bytes, path, &ignored) == 0 && bytes > 0 ? path : NULL;
-}
-
 static bool lacks_script(const struct code_source *source)
 {
 	char *path = source->is_script ? path_join(source->directory, source->program) : NULL;
@@ -65,7 +57,7 @@ static bool lacks_script(const struct code_source *source)
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err)
 {
 	struct code_snapshot code = { 0 };
-	const char *packed = train_snapshot_packed();
+	const char *packed = job_paths_packed_snapshot();
 	int status = 0;
 
 	if (source->directory && packed)
@@ -167,7 +159,7 @@ static int select_stored(struct train *train, struct error *err)
 int train_snapshot_select(struct train *train, struct error *err)
 {
 	struct train_snapshot *snapshot = &train->snapshot;
-	const char *packed = train_snapshot_packed();
+	const char *packed = job_paths_packed_snapshot();
 	int status = 0;
 
 	snapshot->source = train_snapshot_source(&train->load->job);

@@ -17,8 +17,6 @@ struct train_snapshot {
 };
 
 struct code_source train_snapshot_source(const struct job *job); /* caller releases */
-/* Returns the value of RUNDIR_SNAPSHOT if that file holds a snapshot, else NULL. */
-const char *train_snapshot_packed(void);
 /* Packs a snapshot for a run that starts later, from RUNDIR_SNAPSHOT or from the current files.
  * Adds nothing for a built-in model, or for a script that does not exist yet. */
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err);

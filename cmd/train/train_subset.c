@@ -5,13 +5,14 @@
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/train/elastic.h"
-#include "cmd/train/job_load.h"
-#include "cmd/train/job_record.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/config/opt.h"
 #include "lib/elastic/members.h"
 #include "lib/system/log.h"
 
@@ -25,17 +26,10 @@ static struct opt_texts all_ranks(const struct train *train)
 	const struct hosts *all = train->elastic	    ? &pool
 				  : train->subset.all.count ? &train->subset.all
 							    : &train->hosts;
-	struct opt_texts ranks = { .values = train_network_place(train, all, NULL),
-				   .count = hosts_slots(all) };
+	struct opt_texts ranks = train_network_place(train, all, NULL);
 
 	free(pool.entries);
 	return ranks;
-}
-
-static void release_texts(struct opt_texts *texts)
-{
-	train_network_free(texts->values, texts->count);
-	*texts = (struct opt_texts){ 0 };
 }
 
 void train_subset_store(struct train *train, char *const *hosts, const bool *keeps, size_t world)
@@ -74,7 +68,7 @@ static void select_hosts(struct train *train)
 		if (host.slots)
 			hosts->entries[hosts->count++] = host;
 	}
-	release_texts(&ranks);
+	opt_texts_release(&ranks);
 }
 
 void train_subset_apply(struct train *train)
@@ -82,11 +76,10 @@ void train_subset_apply(struct train *train)
 	const struct setting *setting = settings_find(&train->load->resolved, key);
 	struct train_subset *subset = &train->subset;
 
-	release_texts(&subset->names);
-	subset->names.values = xcalloc(setting->count, sizeof(char *));
+	opt_texts_release(&subset->names);
 	for (size_t i = 0; i < setting->count; i++)
 		if (setting->values[i][0])
-			subset->names.values[subset->names.count++] = xstrdup(setting->values[i]);
+			opt_texts_add(&subset->names, setting->values[i]);
 	if (train->flags->job.ranks) /* the members follow the names */
 		return;
 	if (subset->all.count == 0) {
@@ -109,7 +102,7 @@ static size_t count_name(const char *const *names, size_t count, const char *nam
 void train_subset_narrow(struct train *train, const char *const *hosts, size_t world)
 {
 	struct train_subset *subset = &train->subset;
-	struct opt_texts kept = { .values = xcalloc(world, sizeof(char *)) };
+	struct opt_texts kept = { 0 };
 	bool emulated = train->load->job.params.emulate;
 	size_t count = 0, left = world;
 
@@ -125,15 +118,13 @@ void train_subset_narrow(struct train *train, const char *const *hosts, size_t w
 			train->hosts.entries[count++] = host;
 	}
 	train->hosts.count = count;
-	for (size_t i = 0; i < world && !train->elastic; i++)
+	if (train->elastic) /* its members follow the names, and the spare ones must return */
+		return;
+	for (size_t i = 0; i < world; i++)
 		if (!opt_texts_contain(&kept, hosts[i]))
-			kept.values[kept.count++] = xstrdup(hosts[i]);
-	if (!train->elastic) { /* its members follow the names, and the spare ones must return */
-		release_texts(&subset->names);
-		subset->names = kept;
-	} else {
-		release_texts(&kept);
-	}
+			opt_texts_add(&kept, hosts[i]);
+	opt_texts_release(&subset->names);
+	subset->names = kept;
 }
 
 /* Returns the first name in plan.hosts that is not a host of the run, or NULL. */
@@ -149,7 +140,7 @@ static const char *find_unknown(const struct train *train, struct buf *known)
 	for (size_t i = 0; i < ranks.count; i++)
 		if (i == 0 || strcmp(ranks.values[i], ranks.values[i - 1]) != 0)
 			buf_addf(known, "%s%s", i ? ", " : "", ranks.values[i]);
-	release_texts(&ranks);
+	opt_texts_release(&ranks);
 	return unknown;
 }
 
@@ -178,9 +169,7 @@ int train_subset_open(struct train *train, struct error *err)
 
 struct fault_params train_subset_faults(const struct train *train)
 {
-	struct opt_texts ranks = all_ranks(train),
-			 training = { .values = train_network_names(train),
-				      .count = hosts_slots(&train->hosts) };
+	struct opt_texts ranks = all_ranks(train), training = train_network_names(train);
 	bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
 	struct fault_params faults;
 
@@ -192,8 +181,8 @@ struct fault_params train_subset_faults(const struct train *train)
 					   ranks.values[rank]);
 	faults = fault_select(&train->load->job.fault, keeps, ranks.count);
 	free(keeps);
-	release_texts(&ranks);
-	release_texts(&training);
+	opt_texts_release(&ranks);
+	opt_texts_release(&training);
 	return faults;
 }
 
@@ -215,7 +204,7 @@ void train_subset_recipe(const struct train *train, struct settings *recipe)
 
 void train_subset_release(struct train *train)
 {
-	release_texts(&train->subset.names);
+	opt_texts_release(&train->subset.names);
 	if (train->subset.all.count) {
 		free(train->hosts.entries);
 		train->hosts = train->subset.all;

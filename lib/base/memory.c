@@ -1,4 +1,5 @@
 /* Allocation that never returns NULL: out of memory on the host ends the program. */
+#define _DEFAULT_SOURCE /* madvise */
 #include "lib/base/memory.h"
 
 #include <limits.h>
@@ -6,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 static _Thread_local char last_file[PATH_MAX];
 
@@ -47,6 +49,17 @@ void *xgrow(void *old, size_t count, size_t bytes)
 	return count & (count - 1) ? old : xrealloc(old, count ? 2 * count : 1, bytes);
 }
 
+/* Matrix products walk across many pages, so huge pages save a large part of their TLB misses. They
+ * cost no memory, since all of the block is touched. */
+static void prefer_huge_pages(char *block, size_t bytes)
+{
+	enum { HUGE_PAGE = 2 << 20 };
+	size_t head = -(uintptr_t)block % HUGE_PAGE;
+
+	if (bytes >= head + HUGE_PAGE)
+		madvise(block + head, (bytes - head) / HUGE_PAGE * HUGE_PAGE, MADV_HUGEPAGE);
+}
+
 void *xaligned(size_t bytes)
 {
 	size_t rounded = (bytes + 63) / 64 * 64 + (bytes == 0 ? 64 : 0);
@@ -54,6 +67,7 @@ void *xaligned(size_t bytes)
 
 	if (rounded < bytes || posix_memalign(&pointer, 64, rounded) != 0)
 		checked(NULL, bytes);
+	prefer_huge_pages(pointer, rounded);
 	return memset(pointer, 0, rounded);
 }
 

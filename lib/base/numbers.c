@@ -1,4 +1,4 @@
-/* Order, median and mean of numbers. */
+/* Sorting and median of doubles. */
 #include "lib/base/numbers.h"
 
 #include <math.h>
@@ -21,16 +21,4 @@ double numbers_median(double *x, size_t count)
 {
 	numbers_sort(x, count);
 	return count > 0 ? (x[(count - 1) / 2] + x[count / 2]) / 2 : NAN;
-}
-
-double numbers_mean(const double *x, size_t count, double *deviation)
-{
-	double mean = 0, squares = 0;
-
-	for (size_t i = 0; i < count; i++)
-		mean += x[i] / (double)count;
-	for (size_t i = 0; i < count; i++)
-		squares += pow(x[i] - mean, 2) / (double)count;
-	*deviation = sqrt(squares) > 1e-12 * fabs(mean) ? sqrt(squares) : 1;
-	return mean;
 }

@@ -1,4 +1,4 @@
-/* Sorting, median and mean of doubles. */
+/* Sorting and median of doubles. */
 #ifndef DSTRAIN_LIB_BASE_NUMBERS_H
 #define DSTRAIN_LIB_BASE_NUMBERS_H
 
@@ -9,8 +9,6 @@ int numbers_compare(const void *a, const void *b);
 void numbers_sort(double *x, size_t count);
 /* Sorts x and returns its median, or NAN if it is empty. */
 double numbers_median(double *x, size_t count);
-/* Returns the mean. Sets *deviation to the standard deviation, or to 1 if all values are equal. */
-double numbers_mean(const double *x, size_t count, double *deviation);
 
 static inline size_t numbers_min(size_t a, size_t b)
 {

@@ -54,13 +54,15 @@ const char *suggest(const char *word, const char *const *names, size_t count)
 	return found;
 }
 
+char suggest_fold(char c)
+{
+	return c && strchr("_-.", c) ? ' ' : (char)tolower((unsigned char)c);
+}
+
 bool suggest_same(const char *a, const char *b)
 {
-	static const char between[] = " _-.";
-
 	for (; *a && *b; a++, b++)
-		if (tolower((unsigned char)*a) != tolower((unsigned char)*b) &&
-		    !(strchr(between, *a) && strchr(between, *b)))
+		if (suggest_fold(*a) != suggest_fold(*b))
 			return false;
 	return *a == *b;
 }

@@ -10,5 +10,7 @@ const char *suggest(const char *word, const char *const *names, size_t count);
 
 /* True if the names differ only in case and in word separators, as "Region A" and region_a. */
 bool suggest_same(const char *a, const char *b);
+/* Maps all characters that suggest_same treats as equal to the same one. */
+char suggest_fold(char c);
 
 #endif

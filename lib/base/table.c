@@ -12,14 +12,29 @@
 
 enum { GAP = 2, NARROWEST = 24 }; /* least width of a wrapped last column */
 
+static void add_cell(struct table *table, char *text)
+{
+	utf8_mask_controls(text);
+	table->cells = xgrow(table->cells, table->count, sizeof(*table->cells));
+	table->cells[table->count++] = text;
+}
+
 void table_add(struct table *table, const char *format, ...)
 {
 	va_list args;
 
-	table->cells = xgrow(table->cells, table->count, sizeof(*table->cells));
 	va_start(args, format);
-	table->cells[table->count] = xvasprintf(format, args);
-	utf8_mask_controls(table->cells[table->count++]);
+	add_cell(table, xvasprintf(format, args));
+	va_end(args);
+}
+
+void table_add_pair(struct table *table, const char *label, const char *format, ...)
+{
+	va_list args;
+
+	add_cell(table, xstrdup(label));
+	va_start(args, format);
+	add_cell(table, xvasprintf(format, args));
 	va_end(args);
 }
 
@@ -39,15 +54,15 @@ static size_t shown(const char *text, size_t length)
 	return count;
 }
 
-/* Length of the part of `text` that fits into `room` characters: whole words, at least one. */
-static size_t fitting(const char *text, size_t room)
+/* Length of the part of `text` that fits into `columns` characters: whole words, at least one. */
+static size_t fitting(const char *text, size_t columns)
 {
 	size_t fits = 0;
 
 	for (size_t end = 0;; end++) {
 		if (text[end] && text[end] != ' ')
 			continue;
-		if (fits && shown(text, end) > room)
+		if (fits && shown(text, end) > columns)
 			return fits;
 		fits = end;
 		if (!text[end])
@@ -58,10 +73,10 @@ static size_t fitting(const char *text, size_t room)
 /* Prints the last column, wrapped to lines that start at column `from`. */
 static void print_last(const struct table *table, const char *text, size_t from, struct buf *out)
 {
-	size_t room = table->width > from + NARROWEST ? table->width - from : NARROWEST;
+	size_t columns = table->width > from + NARROWEST ? table->width - from : NARROWEST;
 	size_t length;
 
-	while (table->width && (length = fitting(text, room)) < strlen(text)) {
+	while (table->width && (length = fitting(text, columns)) < strlen(text)) {
 		buf_add(out, text, length);
 		buf_addf(out, "\n%*s", (int)from, "");
 		text += length + 1;

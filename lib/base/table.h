@@ -17,6 +17,9 @@ struct table {
 
 /* Control characters of a cell show as blanks or '?'. */
 void table_add(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds a row to a table of two columns. */
+void table_add_pair(struct table *table, const char *label, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 void table_head(struct table *table, const char *const *texts); /* NULL-terminated */
 void table_print(const struct table *table, struct buf *out);	/* two blanks between columns */
 void table_print_markdown(const struct table *table, struct buf *out); /* first row: headings */

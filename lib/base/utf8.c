@@ -1,7 +1,6 @@
 /* Decodes and encodes UTF-8. */
 #include "lib/base/utf8.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 static const uint32_t least[] = { 0, 0, 0x80, 0x800, 0x10000 }; /* by length */
@@ -44,6 +43,16 @@ size_t utf8_put(unsigned char out[4], uint32_t code)
 		out[i] = (unsigned char)(0x80 | (code & 0x3f));
 	out[0] = (unsigned char)(0xf00U >> bytes | code);
 	return bytes;
+}
+
+bool utf8_is_valid(const char *text, size_t length)
+{
+	uint32_t code;
+
+	for (size_t at = 0, bytes; at < length; at += bytes)
+		if (!(bytes = utf8_next((const unsigned char *)text + at, length - at, &code)))
+			return false;
+	return true;
 }
 
 size_t utf8_printable(const char *text, size_t length)

@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_BASE_UTF8_H
 #define DSTRAIN_LIB_BASE_UTF8_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -11,6 +12,7 @@ enum { UTF8_MOST = 0x10ffff }; /* the largest code point */
  * it is invalid. */
 size_t utf8_next(const unsigned char *text, size_t length, uint32_t *code);
 size_t utf8_put(unsigned char out[4], uint32_t code); /* its length */
+bool utf8_is_valid(const char *text, size_t length);
 /* Length of the longest prefix that is valid UTF-8 without control characters (C0, DEL, C1). */
 size_t utf8_printable(const char *text, size_t length);
 /* Replaces white space by ' ', and each byte of other control characters and of invalid UTF-8 by

@@ -11,7 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
-#include "lib/checkpoint/residuals.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/checkpoint/selection.h"
 #include "lib/system/file.h"

@@ -14,7 +14,7 @@ struct json;
 
 /* `selection` is from selection_to_json; NULL selects everything. */
 struct excerpt *excerpt_open(const char *path, const struct json *selection, struct error *err);
-/* Like excerpt_open, for a file that has the sums of the residuals (residuals.h) of these files. */
+/* Like excerpt_open, for a file that has the sums of the residuals (names.h) of these files. */
 struct excerpt *excerpt_open_sums(char *const *paths, size_t count, const struct json *selection,
 				  struct error *err);
 size_t excerpt_file_size(const struct excerpt *excerpt); /* 0: there are no residuals */

@@ -9,11 +9,12 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/checkpoint/names.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 
-static const char name[] = "manifest.json";
+static const char name[] = CHECKPOINT_MANIFEST;
 static const char format[] = "dstrain-checkpoint";
 
 enum { VERSION = 1, LARGEST = 1 << 24 };
@@ -131,7 +132,7 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 					      .bytes = json_get_count(from, "bytes", 0) };
 		copy_digest(to->digest, json_get_text(from, "sha256"));
 	}
-	if (!manifest_find(out, "model.safetensors"))
+	if (!manifest_find(out, CHECKPOINT_MODEL))
 		return error_set(err, "'model.safetensors' is missing from the list of files");
 	return 0;
 }

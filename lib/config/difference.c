@@ -68,7 +68,7 @@ static bool ends_with(const char *key, const char *end)
 	       (length == skip || key[length - skip - 1] == '.');
 }
 
-/* True if `end` says too little by itself: "name", the number of a layer, or the end of another
+/* True if `end` is ambiguous by itself: "name", the number of a layer, or the end of another
  * key. */
 static bool is_vague(const struct settings *keys, const char *key, const char *end)
 {

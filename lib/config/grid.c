@@ -10,7 +10,7 @@
 #include "lib/base/shell.h"
 #include "lib/config/difference.h"
 
-enum { VALUE_BYTES = 40 }; /* in names, where the end of a path says most */
+enum { VALUE_BYTES = 40 }; /* a name keeps this much of the end of a long value */
 
 /* Length up to the next comma that is not within brackets or quotes. */
 static size_t item_length(const char *text)

@@ -1,4 +1,4 @@
-/* The terms on which the owner of a machine lets others compute there. */
+/* The conditions under which others may use a machine. */
 #include "lib/config/owner.h"
 
 #include <math.h>

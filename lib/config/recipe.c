@@ -7,6 +7,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/config/opt.h"
+#include "lib/config/setting.h"
 #include "lib/config/yaml.h"
 #include "lib/system/decode.h"
 
@@ -45,4 +48,34 @@ int recipe_set(struct settings *recipe, const char *assignment, struct error *er
 	settings_set(recipe, key, equals + 1, place);
 	free(key);
 	return 0;
+}
+
+const char *recipe_value(const struct settings *recipe, const char *key, const char *fallback)
+{
+	const struct setting *setting = settings_find(recipe, key);
+
+	return setting && setting->count == 1 ? setting->values[0] : fallback;
+}
+
+bool recipe_is(const struct settings *recipe, const char *key, const char *value)
+{
+	const char *own = recipe_value(recipe, key, NULL);
+
+	return own && strcmp(own, value) == 0;
+}
+
+double recipe_real(const struct settings *recipe, const char *key, double fallback)
+{
+	struct error ignored;
+	double value;
+
+	return units_real(&value, recipe_value(recipe, key, ""), &ignored) == 0 ? value : fallback;
+}
+
+const struct opt *recipe_option(const struct opt *table, const char *key)
+{
+	for (const struct opt *row = table; row && row->key; row++)
+		if (strcmp(row->key, key) == 0)
+			return row;
+	return NULL;
 }

@@ -7,6 +7,7 @@
 #include "lib/config/setting.h"
 
 struct error;
+struct opt;
 
 /* Reads `path`. Returns -1 if it cannot be read or has syntax errors, which are added to `problems`
  * and counted in `err`. Locations borrow `path`. */
@@ -17,5 +18,13 @@ int recipe_parse(struct settings *out, const char *text, size_t length, const ch
 		 struct problems *problems, struct error *err);
 /* Sets a key from "train.epochs=2", the form of --set. */
 int recipe_set(struct settings *recipe, const char *assignment, struct error *err);
+
+/* Returns the value of a key that has exactly one, otherwise `fallback`. Borrowed. */
+const char *recipe_value(const struct settings *recipe, const char *key, const char *fallback);
+bool recipe_is(const struct settings *recipe, const char *key, const char *value);
+/* Like recipe_value, for a number. */
+double recipe_real(const struct settings *recipe, const char *key, double fallback);
+/* Returns the row of an option table (may be NULL) that reads `key`, or NULL. */
+const struct opt *recipe_option(const struct opt *table, const char *key);
 
 #endif

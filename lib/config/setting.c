@@ -134,7 +134,7 @@ void settings_remove(struct settings *settings, const char *key)
 	rebuild_index(settings);
 }
 
-/* Adds an item in quotes; a backslash is for the next byte. Returns the end of the item. */
+/* Adds a quoted item, in which a backslash escapes the next byte. Returns the end of the item. */
 static const char *add_quoted(struct setting *setting, const char *text, const char *end)
 {
 	char quote = *text++, *item = xmalloc((size_t)(end - text) + 1);
@@ -175,7 +175,7 @@ static void add_items(struct setting *setting, const char *text, size_t length)
 
 /* Removes a scalar that is a prefix of `key`: --set data.shard.dirichlet=1 replaces "shard:
  * iid". */
-static void clear_way(struct settings *settings, const char *key)
+static void remove_scalar_parents(struct settings *settings, const char *key)
 {
 	char *prefix = xstrdup(key);
 	char *dot;
@@ -211,11 +211,11 @@ void settings_set(struct settings *settings, const char *key, const char *text,
 		  struct location place)
 {
 	settings_remove(settings, key);
-	clear_way(settings, key);
+	remove_scalar_parents(settings, key);
 	setting_replace(settings_add(settings, key, SETTING_SCALAR, place), text);
 }
 
-/* The rule of libyaml, which has to read the text again. */
+/* Follows libyaml's rule, because libyaml must be able to read the text back. */
 static bool is_printable(uint32_t code)
 {
 	if (code < 0x80)
@@ -349,34 +349,35 @@ void settings_print(const struct settings *settings, struct buf *out)
 	print_level(settings, "", 0, out);
 }
 
-/* Nearest known name on the level of the last component of `key`. */
-static const char *nearest_key(const struct settings *known, const char *key, char **owned)
+/* Returns the nearest known name on the level of the last component of `key`, or else the same
+ * name in a nested section, or NULL. Caller frees. */
+static char *nearest_key(const struct settings *known, const char *key)
 {
-	const char *dot = strrchr(key, '.');
-	size_t skip = dot ? (size_t)(dot - key) + 1 : 0;
-	const char **names = xcalloc(known->count, sizeof(*names));
-	size_t count = 0;
-	const char *found;
+	const char *dot = strrchr(key, '.'), *own = dot ? dot + 1 : key, *found;
+	char **names = xcalloc(known->count, sizeof(*names)), *copy;
+	size_t skip = (size_t)(own - key), count = 0;
 
 	for (size_t i = 0; i < known->count; i++) {
-		char *name = xstrdup(known->entries[i].key);
+		const char *other = known->entries[i].key;
 
-		if (strncmp(name, key, skip) == 0 && name[skip]) {
-			name[skip + strcspn(name + skip, ".")] = '\0';
-			names[count++] = xstrdup(name + skip);
-		}
-		free(name);
+		if (strncmp(other, key, skip) == 0 && other[skip])
+			names[count++] = xstrndup(other + skip, strcspn(other + skip, "."));
 	}
-	found = suggest(key + skip, names, count);
+	found = suggest(own, (const char *const *)names, count);
 	for (size_t i = 0; i < count && !found; i++) /* "batch" for "batch_size" */
-		if (strncmp(key + skip, names[i], strlen(names[i])) == 0 &&
-		    key[skip + strlen(names[i])] == '_')
+		if (strncmp(own, names[i], strlen(names[i])) == 0 && own[strlen(names[i])] == '_')
 			found = names[i];
-	*owned = found ? xstrdup(found) : NULL;
+	for (size_t i = 0; i < known->count && !found; i++) { /* "optimizer.lr" for "lr" */
+		const char *other = known->entries[i].key, *last = strrchr(other, '.');
+
+		if (last && strncmp(other, key, skip) == 0 && strcmp(last + 1, own) == 0)
+			found = other + skip;
+	}
+	copy = found ? xstrdup(found) : NULL;
 	for (size_t i = 0; i < count; i++)
-		free((void *)(size_t)names[i]);
+		free(names[i]);
 	free(names);
-	return *owned;
+	return copy;
 }
 
 void settings_report_unused(const struct settings *settings, const struct settings *known,
@@ -397,7 +398,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 			problems_add(problems, entry->value_location,
 				     "'%s' must be a mapping of keys, not a %s", entry->key,
 				     entry->kind == SETTING_LIST ? "list" : "value");
-		else if (nearest_key(known, entry->key, &near))
+		else if ((near = nearest_key(known, entry->key)))
 			problems_add(problems, entry->place, "unknown key '%s'; did you mean '%s'?",
 				     entry->key, near);
 		else

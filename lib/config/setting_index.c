@@ -5,51 +5,43 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/hash.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 
-enum { ROOM = 16 };
-
-/* FNV-1a, continued from the hash of a key's prefix. */
-static const uint64_t basis = 0xcbf29ce484222325, prime = 0x100000001b3;
-
-static uint64_t hash_on(uint64_t hash, const char *text, size_t length)
-{
-	for (size_t i = 0; i < length; i++)
-		hash = (hash ^ (unsigned char)text[i]) * prime;
-	return hash;
-}
+enum { FIRST_CAPACITY = 16 };
 
 /* Slot of a key, or the empty one that it would take. */
 static struct setting_extent *seek(const struct setting_index *index, const struct setting *entries,
 				   const char *key, size_t length, uint64_t hash)
 {
-	size_t at = hash & (index->room - 1);
+	size_t at = hash & (index->capacity - 1);
 	struct setting_extent *slot = &index->slots[at];
 
 	while (slot->count &&
 	       (slot->length != length || memcmp(entries[slot->first].key, key, length) != 0)) {
-		at = (at + 1) & (index->room - 1);
+		at = (at + 1) & (index->capacity - 1);
 		slot = &index->slots[at];
 	}
 	return slot;
 }
 
-static void setting_index_make_room(struct setting_index *index, const struct setting *entries)
+static void setting_index_grow(struct setting_index *index, const struct setting *entries)
 {
-	struct setting_index larger = { .room = index->room ? 2 * index->room : ROOM,
+	struct setting_index larger = { .capacity = index->capacity ? 2 * index->capacity
+								    : FIRST_CAPACITY,
 					.used = index->used };
 
-	if (index->used < index->room / 2)
+	if (index->used < index->capacity / 2)
 		return;
-	larger.slots = xcalloc(larger.room, sizeof(*larger.slots));
-	for (size_t i = 0; i < index->room; i++) {
+	larger.slots = xcalloc(larger.capacity, sizeof(*larger.slots));
+	for (size_t i = 0; i < index->capacity; i++) {
 		const struct setting_extent *slot = &index->slots[i];
 		const char *key = slot->count ? entries[slot->first].key : "";
 
 		if (slot->count)
 			*seek(&larger, entries, key, slot->length,
-			      hash_on(basis, key, slot->length)) = *slot;
+			      hash_add(HASH_EMPTY, key, slot->length)) = *slot;
 	}
 	free(index->slots);
 	*index = larger;
@@ -60,14 +52,14 @@ void setting_index_add(struct setting_index *index, const struct setting *entrie
 {
 	const char *key = entries[i].key;
 	size_t from = 0, length = strcspn(key, ".");
-	uint64_t hash = basis;
+	uint64_t hash = HASH_EMPTY;
 
 	for (;; length = from + 1 + strcspn(key + from + 1, ".")) {
 		struct setting_extent *slot;
 
-		hash = hash_on(hash, key + from, length - from);
+		hash = hash_add(hash, key + from, length - from);
 		from = length;
-		setting_index_make_room(index, entries);
+		setting_index_grow(index, entries);
 		slot = seek(index, entries, key, length, hash);
 		if (length > known) {
 			if (slot->count++ == 0) {
@@ -89,7 +81,9 @@ const struct setting_extent *setting_index_find(const struct setting_index *inde
 {
 	size_t length = strlen(key);
 	const struct setting_extent *slot =
-		index->room ? seek(index, entries, key, length, hash_on(basis, key, length)) : NULL;
+		index->capacity
+			? seek(index, entries, key, length, hash_add(HASH_EMPTY, key, length))
+			: NULL;
 
 	return slot && slot->count ? slot : NULL;
 }

@@ -15,8 +15,8 @@ struct setting_extent {
 
 /* Zeroed is valid, and empty. */
 struct setting_index {
-	struct setting_extent *slots; /* [room] */
-	size_t room, used;
+	struct setting_extent *slots; /* [capacity] */
+	size_t capacity, used;
 };
 
 /* Indexes entry `i`. The first `known` bytes of its key are already indexed. */

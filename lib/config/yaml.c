@@ -42,7 +42,7 @@ static bool yaml_is_empty(const yaml_node_t *node)
 	return false;
 }
 
-/* Other text is a mistake, and would reach the user's terminal. */
+/* Control characters are a mistake, and would reach the user's terminal. */
 static bool is_clean(const yaml_node_t *node)
 {
 	return strlen(scalar_text(node)) == node->data.scalar.length &&

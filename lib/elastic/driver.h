@@ -27,11 +27,11 @@ enum driver_action {
 /* The caller sets the members of the first block, and zeroes the others. Times are in seconds. */
 struct driver {
 	bool elastic;
-	double patience_s; /* maximum time without enough hosts, or without a new step */
-	double link_s;	   /* maximum wait for the hosts that hold the weights */
-	uint64_t step;	   /* last completed step */
-	bool unsaved;	   /* workers may hold steps that no checkpoint has */
-	bool restarts;	   /* every attempt starts a command anew, which has its own checkpoints */
+	double patience_s;   /* maximum time without enough hosts, or without a new step */
+	double link_s;	     /* maximum wait for the hosts that hold the weights */
+	uint64_t step;	     /* last completed step */
+	bool unsaved;	     /* workers may hold steps that no checkpoint has */
+	bool restarts;	     /* every attempt restarts a command, which has its own checkpoints */
 	size_t max_restarts; /* after failures of that command */
 
 	bool inherits;		/* with DRIVER_TRAIN: start from the workers' weights */

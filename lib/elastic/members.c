@@ -1,4 +1,4 @@
-/* Hosts of a run that outlives some of them. */
+/* Membership of an elastic run. */
 #include "lib/elastic/members.h"
 
 #include <math.h>
@@ -60,7 +60,7 @@ static void member_release(struct member *member)
 	*member = (struct member){ 0 };
 }
 
-/* Keeps the hosts for those that borrow their texts. */
+/* Takes ownership of the hosts, because sessions borrow their strings. */
 static void keep_list(struct members *members, struct hosts *hosts, bool only_names)
 {
 	members->lists = xrealloc(members->lists, members->list_count + 1, sizeof(*members->lists));
@@ -103,7 +103,7 @@ static const struct host *known_host(const struct members *members, const char *
 	return NULL;
 }
 
-/* Names keep the settings that they had; a number of slots counts. */
+/* A host that is given only by name keeps its settings, except an explicit slot count. */
 static void keep_settings(struct host *host, const struct host *known)
 {
 	size_t slots = host->one_slot ? known->slots : host->slots;

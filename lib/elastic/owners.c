@@ -1,4 +1,4 @@
-/* Hosts of a run that are somebody's own machines. */
+/* Hosts that a run may use only while their owners do not need them. */
 #include "lib/elastic/owners.h"
 
 #include <stddef.h>

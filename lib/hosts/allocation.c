@@ -20,7 +20,7 @@
 
 enum { NODE_FILE_BYTES = 1 << 24 };
 
-/* Hosts in their order, those that follow themselves as one. */
+/* Hosts in order; consecutive entries for one host are merged. */
 struct allocation {
 	struct host_names names;
 	uint64_t *slots; /* [names.count] */
@@ -46,13 +46,13 @@ static void allocation_release(struct allocation *all)
 	free(all->slots);
 }
 
-/* Tasks of one host after the other from "2(x3),1"; 0 at the end. */
+/* Iterates over the task counts per host in "2(x3),1"; 0 at the end. */
 struct tasks {
 	const char *next;
 	uint64_t count, left;
 };
 
-/* Reads the digits at *text and moves behind them; 0 if there are none. */
+/* Reads the digits at *text and advances past them; 0 if there are none. */
 static uint64_t take_count(const char **text)
 {
 	size_t digits = strspn(*text, "0123456789");
@@ -142,7 +142,7 @@ static int read_pairs(struct allocation *out, const char *text, struct error *er
 	return status;
 }
 
-/* A host a line, for each slot. With `counted`, its second word is the number of slots. */
+/* Reads one line per slot or, with `counted`, lines whose second word is the number of slots. */
 static int read_node_file(struct allocation *out, const char *path, bool counted, struct error *err)
 {
 	struct buf text = { 0 };
@@ -186,7 +186,7 @@ static const struct batch_system {
 	{ "PE_HOSTFILE", read_counted_lines, "Grid Engine", "JOB_ID" },
 };
 
-/* Names of the same machine may have its domain or not. */
+/* Compares host names without their domains. */
 static bool is_here(const char *name)
 {
 	char here[256] = "";

@@ -110,7 +110,7 @@ static int read_spec(struct hosts *hosts, const char *spec, const struct buf *fi
 static void ask_for_all(struct ssh_resolver *resolver, const char *spec, const struct buf *file)
 {
 	struct hosts names = { .resolver = resolver, .only_names = true };
-	struct problems ignored = { 0 }; /* they come again */
+	struct problems ignored = { 0 }; /* reported again later */
 	struct error err;
 
 	if (!ssh_resolver_batches(resolver))
@@ -231,7 +231,7 @@ static void print_ssh(const struct host *host, struct buf *out)
 					      [HOST_KEY_ACCEPT_NEW] = "accept-new",
 					      [HOST_KEY_NO_CHECK] = "no" };
 
-	buf_addf(out, "    ssh_config: no\n"); /* it has counted already */
+	buf_addf(out, "    ssh_config: no\n"); /* its settings are already applied */
 	hosts_print_text(out, "address", host->address);
 	buf_addf(out, "    port: %u\n", (unsigned)host->port);
 	hosts_print_text(out, "user", host->user);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/hash.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
@@ -68,16 +69,12 @@ static void merge_problems(struct problems *all, const struct problems *found)
 	}
 }
 
-/* Slot of the name in the index, or the empty one that it would take; FNV-1a. */
+/* Slot of the name in the index, or the empty one that it would take. */
 static size_t *find_name(const struct hosts *hosts, const char *name)
 {
-	uint64_t hash = 14695981039346656037u;
-	size_t *slot;
+	for (uint64_t hash = hash_add(HASH_EMPTY, name, strlen(name));; hash++) {
+		size_t *slot = &hosts->index[hash & (hosts->index_size - 1)];
 
-	for (const char *at = name; *at; at++)
-		hash = (hash ^ (unsigned char)*at) * 1099511628211u;
-	for (;; hash++) {
-		slot = &hosts->index[hash & (hosts->index_size - 1)];
 		if (*slot == 0 || strcmp(hosts->entries[*slot - 1].name, name) == 0)
 			return slot;
 	}

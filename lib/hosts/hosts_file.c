@@ -5,6 +5,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/config/yaml.h"
@@ -288,14 +289,9 @@ static void read_mpi(struct hosts *hosts, char *text, const char *path, struct p
 	struct location place = { .file = path, .column = 1 };
 
 	hosts->adds_up = true;
-	while (*text) {
-		char *end = text + strcspn(text, "\n");
-		char *next = *end ? end + 1 : end;
-
-		*end = '\0';
+	for (char *line; (line = line_cut(&text));) {
 		place.line++;
-		read_mpi_line(hosts, text, place, problems);
-		text = next;
+		read_mpi_line(hosts, line, place, problems);
 	}
 }
 

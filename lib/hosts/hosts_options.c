@@ -205,8 +205,8 @@ static void check_gpus(const struct opt_counts *gpus, const struct settings *giv
 					     "gpus: GPU %zu is listed twice", gpus->values[i]);
 }
 
-/* Its working directory is that of the script: a path from there would be another one on each
- * host. */
+/* Relative paths are refused, because they would start at the script's directory, which differs
+ * between hosts. */
 static bool is_program(const char *text)
 {
 	return is_plain(text) && (text[0] == '/' || strncmp(text, "~/", 2) == 0 ||

@@ -23,6 +23,7 @@
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static struct buf details; /* the output of scontrol; constant after `once` */
+static unsigned release;   /* Slurm's major version; 0: unknown */
 
 static uint64_t number_of(const char *variable)
 {
@@ -33,6 +34,18 @@ static uint64_t number_of(const char *variable)
 	if (!text || units_count(&number, colon ? colon + 1 : text, &ignored) < 0) /* "a100:4" */
 		return 0;
 	return number;
+}
+
+static void ask_release(char *program)
+{
+	char flag[] = "--version";
+	char *argv[] = { program, flag, NULL };
+	struct buf text = { 0 };
+	struct error ignored;
+
+	if (process_run(argv, REPLY_S, &text, &ignored) == 0)
+		sscanf(buf_text(&text), "%*s %4u", &release);
+	buf_release(&text);
 }
 
 static void ask_scontrol(void)
@@ -48,6 +61,8 @@ static void ask_scontrol(void)
 			"cannot run scontrol: %s; some GPUs of this Slurm job will be idle, unless "
 			"it requests them with --gpus-per-node",
 			why.text);
+	if (program && strstr(buf_text(&details), "gpu"))
+		ask_release(program);
 	free(program);
 }
 
@@ -137,4 +152,11 @@ uint64_t slurm_gpus_request(const char *host)
 	bool per_node = gpu && gpu < request + 1 + strcspn(request + 1, " \n");
 
 	return per_node && !getenv("SLURM_GPUS") && !getenv("SLURM_GPUS_PER_TASK") ? 0 : count;
+}
+
+/* If a job's GPUs are divided unevenly, Slurm 22 refuses a request per node above their mean, and
+ * Slurm 24 never starts a step with a total request on the smaller node. */
+const char *slurm_gpus_option(void)
+{
+	return release >= 24 ? "--gpus-per-node" : "--gpus";
 }

@@ -30,6 +30,15 @@ char *ssh_client_path(void)
 	return path_find_program("ssh", getenv("PATH"));
 }
 
+bool ssh_client_exists(void)
+{
+	char *program = ssh_client_path();
+	bool found = program != NULL;
+
+	free(program);
+	return found;
+}
+
 /* As the value of an option, where "%" begins a token. */
 static char *host_name_option(const char *address)
 {
@@ -82,7 +91,7 @@ static void parse_output(struct settings *settings, char *text, struct location 
 	free(line.words);
 }
 
-/* The list that ssh tries where the user names no key file has one of each kind. */
+/* True for ssh's default list of key files, which has one of each type. */
 static bool is_usual(const struct setting *identities)
 {
 	static const char usual[] = "~/.ssh/id_";
@@ -96,7 +105,7 @@ static bool is_usual(const struct setting *identities)
 	return hardware && identities->count >= 5;
 }
 
-/* ssh prints its own lists of algorithms, too. */
+/* Removes the default key files and algorithms, which `ssh -G` also prints. */
 static void drop_defaults(struct settings *settings, const struct ssh_lines *lines,
 			  const char *name)
 {
@@ -122,7 +131,7 @@ static void drop_defaults(struct settings *settings, const struct ssh_lines *lin
 		settings_remove(settings, "public_key_algorithms");
 }
 
-/* Leaves out that ssh ends because of the messages before. */
+/* Removes ssh's final "terminating" message, which adds nothing. */
 static void shorten(char *text)
 {
 	char *last = strrchr(text, ';');

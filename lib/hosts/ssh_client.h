@@ -2,6 +2,8 @@
 #ifndef DSTRAIN_LIB_HOSTS_SSH_CLIENT_H
 #define DSTRAIN_LIB_HOSTS_SSH_CLIENT_H
 
+#include <stdbool.h>
+
 struct error;
 struct settings;
 struct ssh_given;
@@ -10,6 +12,7 @@ struct ssh_lines;
 /* Returns the path of ssh in PATH; the caller frees. NULL if ssh is not installed, or if the user
  * has no passwd entry (common in containers), in which case ssh refuses to run. */
 char *ssh_client_path(void);
+bool ssh_client_exists(void);
 
 /*
  * Adds the settings that `ssh -G` prints, for ssh_config_finish. `ssh` is the path of the program.

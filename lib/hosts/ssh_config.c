@@ -112,7 +112,7 @@ static void replace(struct setting *entry, size_t i, char *owned)
 	entry->values[i] = owned;
 }
 
-/* Words of ssh and ours. Case does not count in them. */
+/* Translates the values of ssh_config, in any case, to those of a hosts file. */
 static void translate_words(struct settings *settings)
 {
 	static const char *const words[][3] = {
@@ -406,7 +406,7 @@ static void settle_jumps(struct settings *settings)
 	replace(entry, 0, buf_take(&out));
 }
 
-/* Changes to ssh's own list, which we do not know. */
+/* Drops a value that modifies ssh's default list, which we do not know. */
 static void settle_algorithms(struct settings *settings, const char *key)
 {
 	const char *value = value_or(settings, key, "");

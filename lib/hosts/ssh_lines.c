@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/system/file.h"
 
@@ -175,20 +176,15 @@ static int read_file(struct ssh_lines *lines, const char *path, const char *dire
 	char *next = keep(lines, buf_take(&text));
 
 	add_line(lines, depth, place);
-	while (status == 0 && *next) {
-		char *end = next + strcspn(next, "\n");
-		char *following = *end ? end + 1 : end;
-
-		*end = '\0';
+	for (char *line; status == 0 && (line = line_cut(&next));) {
 		place.line++;
-		status = read_line(lines, next, directory, depth, place, err);
-		next = following;
+		status = read_line(lines, line, directory, depth, place, err);
 	}
 	return status;
 }
 
-/* The home directory is that of the user database, as for ssh. Where it has no configuration, that
- * of $HOME counts, which containers set otherwise. */
+/* As in ssh, the home directory comes from the user database. If it has no configuration, $HOME is
+ * used, which may differ in containers. */
 static void find_files(struct ssh_lines *lines)
 {
 	const char *only = getenv("DSTRAIN_SSH_CONFIG");

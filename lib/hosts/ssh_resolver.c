@@ -42,8 +42,8 @@ bool ssh_resolver_batches(const struct ssh_resolver *resolver)
 	return resolver->ssh && (resolver->lines.count > 0 || resolver->lines.unclear);
 }
 
-/* True if the setting is another one for each host: ssh replaces tokens in all but those that we
- * replace. */
+/* True if the setting differs between hosts. ssh expands the tokens of all keywords except those in
+ * `ours`. */
 static bool is_personal(const struct ssh_lines *lines, const struct ssh_line *line)
 {
 	static const char *const ours[] = { "IdentityFile", "CertificateFile", "ProxyCommand",
@@ -181,8 +181,8 @@ static void ssh_resolver_finish(struct settings *settings, const struct ssh_give
 	ssh_config_finish(settings, given, home);
 }
 
-/* Puts a text with tokens in the place of a value in which ssh has replaced them for one host, if
- * we would replace them by the same. */
+/* Replaces a value that ssh has expanded for one host with its unexpanded `text`, if our own
+ * expansion gives the same value. */
 static bool share_value(struct ssh_lookup *lookup, const char *key, const char *text,
 			const char *home)
 {
@@ -209,7 +209,7 @@ static bool share_value(struct ssh_lookup *lookup, const char *key, const char *
 	return same;
 }
 
-/* Makes the answer for one host that of all with its key. */
+/* Generalises the settings of one host to all hosts with the same key. */
 static void share(const struct ssh_lines *lines, struct ssh_lookup *lookup)
 {
 	const char *address = first_value(lines, lookup->given.name, "HostName");
@@ -271,7 +271,7 @@ void ssh_resolver_run(struct ssh_resolver *resolver)
 			 &ignored);
 }
 
-/* Copies what was found, or keeps a message that is new. */
+/* Copies the settings, or reports a failure unless it repeats the previous one. */
 static int take(struct ssh_resolver *resolver, const struct ssh_lookup *lookup, const char *name,
 		struct settings *out, struct error *err)
 {

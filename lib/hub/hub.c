@@ -138,22 +138,13 @@ static int read_token(char **token, struct error *err)
 	return status;
 }
 
-static bool has_file(const char *folder, const char *name)
-{
-	char *path = path_join(folder, name);
-	bool exists = file_exists(path);
-
-	free(path);
-	return exists;
-}
-
 /* Hugging Face's libraries fetch only the files that a program has used. */
 static bool is_complete(const char *folder, bool needs_tokenizer)
 {
 	struct opt_texts weights = { 0 };
 	struct error ignored;
-	bool complete = has_file(folder, MODEL_FOLDER_CONFIG) &&
-			(!needs_tokenizer || has_file(folder, MODEL_FOLDER_TOKENIZER)) &&
+	bool complete = model_folder_has(folder, MODEL_FOLDER_CONFIG) &&
+			(!needs_tokenizer || model_folder_has(folder, MODEL_FOLDER_TOKENIZER)) &&
 			model_folder_weights(&weights, folder, &ignored) == 0;
 
 	opt_texts_release(&weights);

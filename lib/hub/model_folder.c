@@ -12,16 +12,23 @@
 
 enum { JSON_BYTES = 64 << 20 };
 
+bool model_folder_has(const char *folder, const char *name)
+{
+	char *path = path_join(folder, name);
+	bool exists = file_exists(path);
+
+	free(path);
+	return exists;
+}
+
 int model_folder_read(struct buf *out, const char *path, size_t limit, struct error *err)
 {
 	static const char mark[] = "\xef\xbb\xbf";
 
 	if (file_read(out, path, limit, err) < 0)
 		return -1;
-	if (strncmp(buf_text(out), mark, strlen(mark)) == 0) {
-		out->length -= strlen(mark);
-		memmove(out->data, out->data + strlen(mark), out->length + 1);
-	}
+	if (strncmp(buf_text(out), mark, strlen(mark)) == 0)
+		buf_consume(out, strlen(mark));
 	return 0;
 }
 
@@ -90,15 +97,13 @@ int model_folder_shards(struct opt_texts *names, const char *folder, struct erro
 
 int model_folder_weights(struct opt_texts *paths, const char *folder, struct error *err)
 {
-	char *single = path_join(folder, MODEL_FOLDER_WEIGHTS);
-	char *index = path_join(folder, MODEL_FOLDER_INDEX);
 	struct opt_texts names = { 0 };
 	int status = 0;
 
 	*paths = (struct opt_texts){ 0 };
-	if (file_exists(single))
+	if (model_folder_has(folder, MODEL_FOLDER_WEIGHTS))
 		opt_texts_add(&names, MODEL_FOLDER_WEIGHTS);
-	else if (file_exists(index))
+	else if (model_folder_has(folder, MODEL_FOLDER_INDEX))
 		status = model_folder_shards(&names, folder, err);
 	else
 		status = error_set(err, "'%s' has neither %s nor %s; %s", folder,
@@ -114,7 +119,5 @@ int model_folder_weights(struct opt_texts *paths, const char *folder, struct err
 	if (status < 0)
 		opt_texts_release(paths);
 	opt_texts_release(&names);
-	free(index);
-	free(single);
 	return status;
 }

@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_HUB_MODEL_FOLDER_H
 #define DSTRAIN_LIB_HUB_MODEL_FOLDER_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;
@@ -17,6 +18,7 @@ struct opt_texts;
 #define MODEL_FOLDER_CONVERT \
 	"other weight formats must first be converted with save_pretrained in Transformers"
 
+bool model_folder_has(const char *folder, const char *name);
 /* Reads a file into the empty `out`, without the byte order mark that some editors add. */
 int model_folder_read(struct buf *out, const char *path, size_t limit, struct error *err);
 /* Reads a JSON file of the folder. Returns NULL on failure. Caller frees. */

@@ -11,6 +11,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 
 /* Times and rates this near are the same: sums of rates are not exact. */
 static const double near = 1e-9;
@@ -23,11 +24,6 @@ struct event {
 struct queue {
 	struct event *events;
 	size_t count, room;
-};
-
-/* Segments by a host of their smaller side: of host h list[start[h]] to list[start[h + 1]]. */
-struct side {
-	int *start, *list;
 };
 
 /* A flow's hops over a segment. */
@@ -45,7 +41,7 @@ struct runner {
 
 struct flow_net {
 	const struct links *links;
-	struct side from, to;
+	struct segment_index index;
 
 	/* Arrays of one call, reused by the next. */
 	struct runner *runners;
@@ -61,6 +57,7 @@ struct flow_net {
 	int *growing;			  /* hops of flows that grow */
 	int *member_begin, *member_count; /* in `members`; ended flows are removed */
 	int *seen, *last;		  /* the stamp of the last visit; the crossing then */
+	int *path;			  /* segments of one hop */
 	int stamp;
 	int *near_by, near_count; /* segments seen in this round */
 };
@@ -108,58 +105,14 @@ static struct event queue_pop(struct queue *queue)
 	return first;
 }
 
-static size_t member_total(const bool *side, size_t hosts)
-{
-	size_t total = 0;
-
-	for (size_t i = 0; i < hosts; i++)
-		total += side[i];
-	return total;
-}
-
-/* Members of a segment's side if it is indexed by that side; NULL if by the other. */
-static const bool *indexed(const struct links *links, size_t segment, bool by_to)
-{
-	const struct link_segment *s = &links->segments[segment];
-	bool to_is_smaller =
-		member_total(s->to, links->hosts) < member_total(s->from, links->hosts);
-
-	if (to_is_smaller != by_to)
-		return NULL;
-	return by_to ? s->to : s->from;
-}
-
-static struct side index_side(const struct links *links, bool by_to)
-{
-	struct side side = { .start = xcalloc(links->hosts + 2, sizeof(int)) };
-
-	for (size_t s = 0; s < links->segment_count; s++) {
-		const bool *members = indexed(links, s, by_to);
-
-		for (size_t h = 0; members && h < links->hosts; h++)
-			side.start[h + 2] += members[h];
-	}
-	for (size_t h = 2; h < links->hosts + 2; h++)
-		side.start[h] += side.start[h - 1];
-	side.list = xcalloc(side.start[links->hosts + 1], sizeof(int));
-	for (size_t s = 0; s < links->segment_count; s++) {
-		const bool *members = indexed(links, s, by_to);
-
-		for (size_t h = 0; members && h < links->hosts; h++)
-			if (members[h])
-				side.list[side.start[h + 1]++] = (int)s;
-	}
-	return side;
-}
-
 struct flow_net *flow_net_new(const struct links *links)
 {
 	struct flow_net *net = xcalloc(1, sizeof(*net));
 	size_t segments = links->segment_count;
 
 	net->links = links;
-	net->from = index_side(links, false);
-	net->to = index_side(links, true);
+	net->index = segment_index_new(links);
+	net->path = xcalloc(segments, sizeof(int));
 	net->used = xcalloc(segments, sizeof(*net->used));
 	net->growing = xcalloc(segments, sizeof(int));
 	net->member_begin = xcalloc(segments + 1, sizeof(int));
@@ -174,10 +127,8 @@ void flow_net_free(struct flow_net *net)
 {
 	if (!net)
 		return;
-	free(net->from.start);
-	free(net->from.list);
-	free(net->to.start);
-	free(net->to.list);
+	segment_index_release(&net->index);
+	free(net->path);
 	free(net->runners);
 	free(net->begin);
 	free(net->crossings);
@@ -193,6 +144,11 @@ void flow_net_free(struct flow_net *net)
 	free(net->last);
 	free(net->near_by);
 	free(net);
+}
+
+const struct segment_index *flow_net_index(const struct flow_net *net)
+{
+	return &net->index;
 }
 
 /* Adds a hop of the flow over the segment. The stamp is the flow's. */
@@ -215,21 +171,6 @@ static void cross(struct flow_net *net, int flow, int segment)
 	net->begin[flow + 1]++;
 }
 
-/* Adds the segments that a hop crosses. Few are listed per host, although each may have many
- * hosts. */
-static void cross_all(struct flow_net *net, int flow, struct flow_hop hop)
-{
-	const struct link_segment *segments = net->links->segments;
-	const struct side *from = &net->from, *to = &net->to;
-
-	for (int i = from->start[hop.from]; i < from->start[hop.from + 1]; i++)
-		if (link_crosses(&segments[from->list[i]], hop.from, hop.to))
-			cross(net, flow, from->list[i]);
-	for (int i = to->start[hop.to]; i < to->start[hop.to + 1]; i++)
-		if (link_crosses(&segments[to->list[i]], hop.from, hop.to))
-			cross(net, flow, to->list[i]);
-}
-
 static void load_flow(struct flow_net *net, int number, const struct flow *flow)
 {
 	struct runner *runner = &net->runners[number];
@@ -242,12 +183,14 @@ static void load_flow(struct flow_net *net, int number, const struct flow *flow)
 	for (size_t i = 0; i < flow->count; i++) {
 		struct flow_hop hop = flow->hops[i];
 		double own = links_pair(net->links, hop.from, hop.to)->bytes_per_s;
+		int crossed = segment_index_path(&net->index, hop.from, hop.to, net->path);
 
 		if (own < runner->cap) { /* false if unknown */
 			runner->cap = own;
 			runner->cap_limit = FLOW_BY_PAIR;
 		}
-		cross_all(net, number, hop);
+		for (int k = 0; k < crossed; k++)
+			cross(net, number, net->path[k]);
 	}
 }
 

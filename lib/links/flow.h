@@ -7,6 +7,7 @@
 
 struct flow_net;
 struct links;
+struct segment_index;
 
 /* A flow is a set of hops that share one rate, such as all hops of a ring. A hop within a host is
  * free unless the links have a rate for it. */
@@ -20,9 +21,10 @@ struct flow {
 	double most;  /* maximum bytes per second; INFINITY: no limit */
 };
 
-/* Index of the segments that a hop crosses. Borrows `links`; capacities are read at each call. */
+/* Borrows `links`; capacities are read at each call. */
 struct flow_net *flow_net_new(const struct links *links);
 void flow_net_free(struct flow_net *net); /* may be NULL */
+const struct segment_index *flow_net_index(const struct flow_net *net);
 
 /* Limits of a flow other than a segment: the pair's own rate, or the flow's `most`. */
 enum { FLOW_BY_PAIR = -1, FLOW_BY_MOST = -2 };

@@ -1,34 +1,56 @@
 /* Links of a network: rates of host pairs, and the segments that flows share. */
 #include "lib/links/links.h"
 
-#include <assert.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/links/segment_index.h"
 
 const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN };
 
-void links_init(struct links *links, const char *const *names, size_t hosts)
+void links_init_classes(struct links *links, const char *const *names, size_t hosts,
+			const size_t *class_of)
 {
 	*links = (struct links){ .hosts = hosts,
 				 .names = xcalloc(hosts, sizeof(*links->names)),
-				 .pairs = xcalloc(hosts * hosts, sizeof(*links->pairs)),
+				 .classes = class_of ? 0 : hosts,
+				 .class_of = class_of ? xcalloc(hosts, sizeof(*class_of)) : NULL,
 				 .machines = xcalloc(hosts, sizeof(*links->machines)) };
 	for (size_t i = 0; i < hosts; i++) {
 		links->names[i] = xstrdup(names[i]);
 		links->machines[i] = link_host_unknown;
 	}
-	for (size_t i = 0; i < hosts * hosts; i++)
+	for (size_t i = 0; class_of && i < hosts; i++) {
+		links->class_of[i] = class_of[i];
+		if (class_of[i] >= links->classes)
+			links->classes = class_of[i] + 1;
+	}
+	links->pairs = xcalloc(links_cells(links), sizeof(*links->pairs));
+	for (size_t i = 0; i < links_cells(links); i++)
 		links->pairs[i] = (struct link_pair){ NAN, NAN, NAN, NAN };
+}
+
+void links_init(struct links *links, const char *const *names, size_t hosts)
+{
+	links_init_classes(links, names, hosts, NULL);
+}
+
+static void links_copy_segment(struct links *to, const struct link_segment *from)
+{
+	struct link_segment *segment = links_add_segment(to, from->name, from->bytes_per_s);
+
+	segment->spread = from->spread;
+	memcpy(segment->from, from->from, to->hosts * sizeof(*from->from));
+	memcpy(segment->to, from->to, to->hosts * sizeof(*from->to));
 }
 
 void links_copy(struct links *to, const struct links *from)
 {
-	links_init(to, (const char *const *)from->names, from->hosts);
-	memcpy(to->pairs, from->pairs, from->hosts * from->hosts * sizeof(*from->pairs));
+	links_init_classes(to, (const char *const *)from->names, from->hosts, from->class_of);
+	memcpy(to->pairs, from->pairs, links_cells(from) * sizeof(*from->pairs));
 	for (size_t i = 0; i < from->hosts; i++)
 		to->machines[i] = from->machines[i];
 	for (size_t i = 0; i < from->segment_count; i++)
@@ -46,17 +68,12 @@ void links_release(struct links *links)
 	while (links->segment_count)
 		links_drop_segment(links, links->segment_count - 1);
 	free(links->names);
+	free(links->class_of);
 	free(links->pairs);
 	free(links->segments);
 	free(links->compute_s);
 	free(links->machines);
 	*links = (struct links){ 0 };
-}
-
-struct link_pair *links_pair(const struct links *links, size_t from, size_t to)
-{
-	assert(from < links->hosts && to < links->hosts);
-	return &links->pairs[from * links->hosts + to];
 }
 
 struct link_segment *links_add_segment(struct links *links, const char *name, double bytes_per_s)
@@ -73,15 +90,6 @@ struct link_segment *links_add_segment(struct links *links, const char *name, do
 	return segment;
 }
 
-void links_copy_segment(struct links *to, const struct link_segment *from)
-{
-	struct link_segment *segment = links_add_segment(to, from->name, from->bytes_per_s);
-
-	segment->spread = from->spread;
-	memcpy(segment->from, from->from, to->hosts * sizeof(*from->from));
-	memcpy(segment->to, from->to, to->hosts * sizeof(*from->to));
-}
-
 void links_drop_segment(struct links *links, size_t number)
 {
 	struct link_segment *segment = &links->segments[number];
@@ -90,11 +98,6 @@ void links_drop_segment(struct links *links, size_t number)
 	free(segment->from);
 	free(segment->to);
 	memmove(segment, segment + 1, (--links->segment_count - number) * sizeof(*segment));
-}
-
-bool link_crosses(const struct link_segment *segment, size_t from, size_t to)
-{
-	return from != to && segment->from[from] && segment->to[to];
 }
 
 double links_rate(const struct links *links, size_t from, size_t to)
@@ -110,14 +113,43 @@ double links_rate(const struct links *links, size_t from, size_t to)
 size_t links_slowest(const struct links *links, size_t from)
 {
 	size_t slowest = links->hosts;
+	bool *seen = xcalloc(links->classes, sizeof(*seen));
 	double least = INFINITY;
 
-	for (size_t to = 0; to < links->hosts; to++)
-		if (to != from && links_rate(links, from, to) < least) {
-			least = links_rate(links, from, to);
+	for (size_t to = 0; to < links->hosts; to++) {
+		double rate;
+
+		if (to == from || seen[links_class(links, to)])
+			continue;
+		seen[links_class(links, to)] = true;
+		rate = links_rate(links, from, to);
+		if (rate < least) {
+			least = rate;
 			slowest = to;
 		}
+	}
+	free(seen);
 	return slowest;
+}
+
+bool links_have_any_rate(const struct links *links)
+{
+	for (size_t from = 0; from < links->hosts; from++)
+		if (links_slowest(links, from) < links->hosts)
+			return true;
+	return false;
+}
+
+bool links_have_all_rates(const struct links *links)
+{
+	double *rates = links_rates(links);
+	bool all = links->hosts > 1;
+
+	for (size_t from = 0; from < links->hosts; from++)
+		for (size_t to = 0; to < links->hosts; to++)
+			all &= from == to || rates[links_cell(links, from, to)] > 0;
+	free(rates);
+	return all;
 }
 
 size_t links_find(const struct links *links, const char *name)
@@ -152,6 +184,20 @@ static void select_segment(struct links *out, const struct link_segment *old, co
 		links_drop_segment(out, out->segment_count - 1);
 }
 
+static void select_pairs(struct links *out, const struct links *links, const char *const *names,
+			 const size_t *chosen, size_t hosts)
+{
+	size_t *class_of = links->class_of ? xcalloc(hosts, sizeof(*class_of)) : NULL;
+
+	for (size_t i = 0; class_of && i < hosts; i++)
+		class_of[i] = links->class_of[chosen[i]];
+	links_init_classes(out, names, hosts, class_of);
+	for (size_t i = 0; i < hosts; i++)
+		for (size_t j = 0; j < hosts; j++)
+			*links_pair(out, i, j) = *links_pair(links, chosen[i], chosen[j]);
+	free(class_of);
+}
+
 int links_select(struct links *out, const struct links *links, const char *const *names,
 		 size_t hosts, struct error *err)
 {
@@ -167,10 +213,7 @@ int links_select(struct links *out, const struct links *links, const char *const
 					 names[i]);
 		}
 	}
-	links_init(out, names, hosts);
-	for (size_t i = 0; i < hosts; i++)
-		for (size_t j = 0; j < hosts; j++)
-			*links_pair(out, i, j) = *links_pair(links, chosen[i], chosen[j]);
+	select_pairs(out, links, names, chosen, hosts);
 	for (size_t i = 0; i < links->segment_count; i++)
 		select_segment(out, &links->segments[i], chosen);
 	for (size_t i = 0; i < hosts; i++)

@@ -3,6 +3,8 @@
 #ifndef DSTRAIN_LIB_LINKS_LINKS_H
 #define DSTRAIN_LIB_LINKS_LINKS_H
 
+#include <assert.h>
+#include <math.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -10,7 +12,10 @@ struct buf;
 struct error;
 struct json;
 
-enum { LINKS_HOSTS = 4096 }; /* maximum number of hosts: pairs grow with the square */
+enum {
+	LINKS_HOSTS = 4096,	    /* maximum hosts, or classes; each pair takes 32 bytes */
+	LINKS_CLASSED_HOSTS = 16384 /* maximum hosts with classes; each pair takes 4 bytes */
+};
 
 /* One direction of a pair of hosts, measured without other traffic. */
 struct link_pair {
@@ -38,11 +43,18 @@ struct link_host {
 };
 extern const struct link_host link_host_unknown;
 
+/*
+ * Links may divide their hosts into classes, such as the equal hosts of a rack. All pairs of
+ * different hosts from the same two classes then share one struct link_pair and have the same
+ * links_rate. Only planning uses classes, and their rates must not be changed pair by pair.
+ */
 struct links {
 	size_t hosts;
 	char **names;		 /* [hosts] */
-	struct link_pair *pairs; /* [hosts * hosts], from * hosts + to; the diagonal is within a
-				    host, and unknown unless it has several ranks */
+	size_t classes;		 /* `hosts` if there are none */
+	size_t *class_of;	 /* [hosts]; NULL: no classes */
+	struct link_pair *pairs; /* indexed by links_cell; the pair within a host is unknown unless
+				    the host has several ranks */
 	struct link_segment *segments;
 	size_t segment_count;
 	double *compute_s;	    /* [hosts] compute time of a job's step; NULL or NAN: unknown */
@@ -51,22 +63,61 @@ struct links {
 
 /* Initialises all rates as unknown, without segments; `names` [hosts] are copied. */
 void links_init(struct links *links, const char *const *names, size_t hosts);
+/* Like links_init, with classes numbered from 0. `class_of` [hosts] is copied; NULL: no classes. */
+void links_init_classes(struct links *links, const char *const *names, size_t hosts,
+			const size_t *class_of);
 void links_copy(struct links *to, const struct links *from);
 void links_release(struct links *links);
 
+static inline size_t links_class(const struct links *links, size_t host)
+{
+	return links->class_of ? links->class_of[host] : host;
+}
+
+/* Length of `pairs`. With classes, the last cell is the pair within any host. */
+static inline size_t links_cells(const struct links *links)
+{
+	return links->classes * links->classes + (links->class_of != NULL);
+}
+
+/* Index of a pair in `pairs`; from * hosts + to if there are no classes. */
+static inline size_t links_cell(const struct links *links, size_t from, size_t to)
+{
+	assert(from < links->hosts && to < links->hosts);
+	if (links->class_of && from == to)
+		return links_cells(links) - 1;
+	return links_class(links, from) * links->classes + links_class(links, to);
+}
+
+static inline struct link_pair *links_pair(const struct links *links, size_t from, size_t to)
+{
+	return &links->pairs[links_cell(links, from, to)];
+}
+
+/* One-way delay of a pair; 0 if unknown. */
+static inline double link_delay(const struct link_pair *pair)
+{
+	double rtt_s = isnan(pair->rtt_s) ? pair->rtt_min_s : pair->rtt_s;
+
+	return isnan(rtt_s) ? 0 : rtt_s / 2;
+}
+
+static inline bool link_crosses(const struct link_segment *segment, size_t from, size_t to)
+{
+	return from != to && segment->from[from] && segment->to[to];
+}
+
 /* Returns the index of a host, or links->hosts if there is no such name. */
 size_t links_find(const struct links *links, const char *name);
-struct link_pair *links_pair(const struct links *links, size_t from, size_t to);
 /* A new segment without members; valid until the next one is added. `name` is copied. */
 struct link_segment *links_add_segment(struct links *links, const char *name, double bytes_per_s);
-/* Copies a segment of links with the same number of hosts. */
-void links_copy_segment(struct links *to, const struct link_segment *from);
 void links_drop_segment(struct links *links, size_t number);
-bool link_crosses(const struct link_segment *segment, size_t from, size_t to);
 /* Minimum of the pair's own rate and of the segments on its path; NAN: unknown. */
 double links_rate(const struct links *links, size_t from, size_t to);
 /* Host with the lowest known rate from this one; links->hosts if none is known. */
 size_t links_slowest(const struct links *links, size_t from);
+bool links_have_any_rate(const struct links *links);  /* between two different hosts */
+bool links_have_all_rates(const struct links *links); /* likewise; false for a single host */
 /* Selects the hosts `names` [hosts], in that order; all must exist. */
 int links_select(struct links *out, const struct links *links, const char *const *names,
 		 size_t hosts, struct error *err);

@@ -14,6 +14,8 @@
 struct error;
 struct problems;
 
+enum { LINKS_FILE_BYTES = 256 << 20 }; /* maximum size of a file */
+
 /* A change during a run: the new capacity of a segment. */
 struct links_event {
 	double at_s;
@@ -36,6 +38,9 @@ struct links_script {
  */
 int links_load(struct links *out, struct links_script *script, const char *path,
 	       const char *rtt_path, struct problems *problems, struct error *err);
+/* Like links_load, but the hosts of a topology are divided into classes; see struct links. */
+int links_load_classes(struct links *out, struct links_script *script, const char *path,
+		       const char *rtt_path, struct problems *problems, struct error *err);
 void links_script_release(struct links_script *script);
 /* Fails if no rate to a host, or none from it, is known. Accepts a triangular matrix. */
 int links_check_rated(const struct links *links, struct error *err);

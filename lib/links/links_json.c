@@ -64,7 +64,7 @@ static void print_matrix(const struct links *links, const struct column *column,
 	size_t hosts = links->hosts, known = 0;
 	struct json *rows;
 
-	for (size_t i = 0; i < hosts * hosts; i++)
+	for (size_t i = 0; i < links_cells(links); i++)
 		known += !isnan(*pair_number(&links->pairs[i], column->offset));
 	if (known == 0)
 		return;

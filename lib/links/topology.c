@@ -4,9 +4,12 @@
 #include <math.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/links/host_classes.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
 #include "lib/system/log.h"
@@ -30,16 +33,23 @@ static double climb(const struct topology *t, int node, int other)
 
 static void set_delays(const struct topology *t, struct links *out, const int *nodes)
 {
-	for (size_t i = 0; t->has_delay && i < out->hosts; i++)
-		for (size_t j = 0; j < out->hosts; j++) {
-			struct link_pair *pair = links_pair(out, i, j);
+	struct host_classes all = host_classes_new(out);
 
-			if (i == j)
+	for (size_t h = 0; t->has_delay && h < out->hosts; h++)
+		host_classes_add(&all, h);
+	for (size_t a = 0; a < all.count; a++)
+		for (size_t b = 0; b < all.count; b++) {
+			size_t i = all.entries[a].first, j;
+			struct link_pair *pair;
+
+			if (host_classes_pairs(&all, a, b, &j) == 0)
 				continue;
+			pair = links_pair(out, i, j);
 			pair->rtt_s =
 				2 * (climb(t, nodes[i], nodes[j]) + climb(t, nodes[j], nodes[i]));
 			pair->rtt_min_s = pair->rtt_s;
 		}
+	host_classes_release(&all);
 }
 
 static void add_segment(const struct topology *t, struct links *out, const int *hosts, int node,
@@ -48,13 +58,15 @@ static void add_segment(const struct topology *t, struct links *out, const int *
 	const struct topology_node *n = &t->nodes[node];
 	char *name = xasprintf("%s.%s", n->name, topology_direction_names[way]);
 	struct link_segment *segment = links_add_segment(out, name, n->bytes_per_s[way]);
+	bool *inside = way == TOPOLOGY_UP ? segment->from : segment->to;
+	bool *outside = way == TOPOLOGY_UP ? segment->to : segment->from;
 
-	for (size_t i = 0; i < out->hosts; i++) {
-		bool inside = is_in(t, hosts[i], node);
-
-		segment->from[i] = inside == (way == TOPOLOGY_UP);
-		segment->to[i] = inside == (way == TOPOLOGY_DOWN);
-	}
+	memset(outside, true, out->hosts);
+	for (size_t i = 0; i < out->hosts; i++)
+		if (n->is_rack ? is_in(t, hosts[i], node) : hosts[i] == node) {
+			inside[i] = true;
+			outside[i] = false;
+		}
 	free(name);
 }
 
@@ -115,19 +127,58 @@ static void warn_extras(const struct topology *t)
 	buf_release(&list);
 }
 
+static bool is_same_rate(double a, double b)
+{
+	return a == b || (isnan(a) && isnan(b));
+}
+
+static bool is_same_class(const struct topology_node *a, const struct topology_node *b)
+{
+	return a->parent == b->parent && a->delay_s == b->delay_s &&
+	       is_same_rate(a->bytes_per_s[TOPOLOGY_UP], b->bytes_per_s[TOPOLOGY_UP]) &&
+	       is_same_rate(a->bytes_per_s[TOPOLOGY_DOWN], b->bytes_per_s[TOPOLOGY_DOWN]);
+}
+
+int topology_classify(struct topology *topology, struct error *err)
+{
+	size_t *first = xcalloc(topology->hosts, sizeof(*first)),
+	       count = 0; /* node of each class */
+
+	for (size_t i = 0; i < topology->count; i++) {
+		struct topology_node *node = &topology->nodes[i];
+
+		if (node->is_rack)
+			continue;
+		while (node->host_class < count &&
+		       !is_same_class(node, &topology->nodes[first[node->host_class]]))
+			node->host_class++;
+		if (node->host_class == count)
+			first[count++] = i;
+	}
+	free(first);
+	topology->has_classes = true;
+	if (count <= LINKS_HOSTS)
+		return 0;
+	return error_set(err,
+			 "the hosts have %zu different combinations of rack, rates and delay; "
+			 "the limit is %d",
+			 count, LINKS_HOSTS);
+}
+
 void topology_links(const struct topology *topology, struct links *out, struct links_script *script)
 {
 	size_t(*numbers)[2] = xcalloc(topology->count, sizeof(*numbers));
 	const char **names = xcalloc(topology->hosts, sizeof(*names));
 	int *hosts = xcalloc(topology->hosts, sizeof(*hosts));
-	size_t count = 0;
+	size_t *class_of = xcalloc(topology->hosts, sizeof(*class_of)), count = 0;
 
 	for (size_t i = 0; i < topology->count; i++)
 		if (!topology->nodes[i].is_rack) {
 			names[count] = topology->nodes[i].name;
+			class_of[count] = topology->nodes[i].host_class;
 			hosts[count++] = (int)i;
 		}
-	links_init(out, names, count);
+	links_init_classes(out, names, count, topology->has_classes ? class_of : NULL);
 	add_segments(topology, out, hosts, numbers);
 	set_delays(topology, out, hosts);
 	warn_extras(topology);
@@ -136,4 +187,5 @@ void topology_links(const struct topology *topology, struct links *out, struct l
 	free(numbers);
 	free(names);
 	free(hosts);
+	free(class_of);
 }

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct buf;
 struct error;
 struct links;
 struct links_script;
@@ -28,6 +29,7 @@ struct topology_node {
 	bool changes[2];       /* by direction: the rate changes over time */
 	double delay_s;	       /* one-way */
 	size_t slots;
+	size_t host_class; /* of a host; equal for hosts with the same rack, rates and delay */
 };
 
 struct topology_change {
@@ -39,6 +41,7 @@ struct topology_change {
 struct topology {
 	struct topology_node *nodes; /* racks before their members; owned */
 	size_t count, hosts;
+	bool has_classes;
 	bool has_delay, has_slots;
 	bool has_extra[TOPOLOGY_EXTRAS];
 	struct topology_change *changes; /* in order of time; owned */
@@ -46,9 +49,12 @@ struct topology {
 	double repeat_s;
 };
 
-/* Parses YAML text; `name` is used in messages. Reports problems as hosts_load does. */
-int topology_read(struct topology *out, const char *text, size_t length, const char *name,
+/* Parses YAML text; `name` is used in messages. Reports problems as hosts_load does. With
+ * `classes`, also divides the hosts into classes (see struct links), which allows more hosts. */
+int topology_read(struct topology *out, const struct buf *text, const char *name, bool classes,
 		  struct problems *problems, struct error *err);
+/* Sets the class of each host; fails if there are more than LINKS_HOSTS classes. */
+int topology_classify(struct topology *topology, struct error *err);
 /* Builds links with hosts in node order, and a segment for each direction that ever has a rate
  * limit. `script` may be NULL. Warns once per process about properties that it ignores. */
 void topology_links(const struct topology *topology, struct links *out,

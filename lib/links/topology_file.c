@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
@@ -27,6 +28,8 @@ struct reading {
 	const char *file;
 	struct topology *out;
 	struct problems problems;
+	size_t most_hosts;
+	bool is_full; /* that limit was reported */
 };
 
 static int find_node(const struct reading *r, const char *name)
@@ -45,6 +48,13 @@ static bool topology_file_is_name(const char *name)
 	       strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == length;
 }
 
+static void report_full(struct reading *r, struct location place)
+{
+	if (!r->is_full)
+		problems_add(&r->problems, place, "more than %zu hosts", r->most_hosts);
+	r->is_full = true;
+}
+
 /* Returns its number, or -1 after reporting. */
 static int add_node(struct reading *r, const char *name, bool is_rack, int parent,
 		    struct location place)
@@ -60,8 +70,8 @@ static int add_node(struct reading *r, const char *name, bool is_rack, int paren
 			     name, NAME_MAX_LENGTH);
 	else if (is_taken)
 		problems_add(&r->problems, place, "the name '%s' is already in use", name);
-	else if (!is_rack && r->out->hosts == LINKS_HOSTS)
-		problems_add(&r->problems, place, "more than %d hosts", LINKS_HOSTS);
+	else if (!is_rack && r->out->hosts == r->most_hosts)
+		report_full(r, place);
 	else {
 		r->out->nodes = xgrow(r->out->nodes, r->out->count, sizeof(*r->out->nodes));
 		r->out->nodes[r->out->count] = (struct topology_node){ .name = xstrdup(name),
@@ -119,7 +129,7 @@ static void add_member(struct reading *r, const char *text, int rack, struct loc
 
 	if (units_count(&last, text, &ignored) == 0)
 		add_numbered(r, "h", 1, r->out->hosts + 1,
-			     last > LINKS_HOSTS ? LINKS_HOSTS + 1 : r->out->hosts + last, rack,
+			     last > r->most_hosts ? r->most_hosts + 1 : r->out->hosts + last, rack,
 			     place);
 	else if (read_range(text, &prefix, &first, &last))
 		add_numbered(r, text, prefix, first, last, rack, place);
@@ -556,18 +566,23 @@ void topology_release(struct topology *topology)
 	*topology = (struct topology){ 0 };
 }
 
-int topology_read(struct topology *out, const char *text, size_t length, const char *name,
+int topology_read(struct topology *out, const struct buf *text, const char *name, bool classes,
 		  struct problems *problems, struct error *err)
 {
 	struct topology topology = { 0 };
 	struct settings all = { 0 };
-	struct reading r = { .all = &all, .file = name, .out = &topology };
-	int status = yaml_read_names(&all, text, length, name, problems, err);
+	struct reading r = { .all = &all,
+			     .file = name,
+			     .out = &topology,
+			     .most_hosts = classes ? LINKS_CLASSED_HOSTS : LINKS_HOSTS };
+	int status = yaml_read_names(&all, text->data, text->length, name, problems, err);
 
 	if (status == 0) {
 		read_tree(&r);
 		status = problems_move(problems, &r.problems, name, err);
 	}
+	if (status == 0 && classes && topology_classify(&topology, err) < 0)
+		status = error_prefix(err, "%s", name);
 	settings_release(&all);
 	if (status == 0)
 		*out = topology;

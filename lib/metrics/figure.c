@@ -1,4 +1,4 @@
-/* Names of the figures in metrics.jsonl elsewhere. */
+/* The TensorBoard and Prometheus names of the metrics in metrics.jsonl. */
 #include "lib/metrics/figure.h"
 
 #include <stddef.h>

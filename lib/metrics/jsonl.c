@@ -1,4 +1,4 @@
-/* metrics.jsonl: a JSON object a line, for each step and evaluation. */
+/* metrics.jsonl: one JSON object per line, for each step and evaluation. */
 #include "lib/metrics/jsonl.h"
 
 #include <errno.h>
@@ -34,8 +34,8 @@ static bool stays(const char *line, size_t length, uint64_t last)
 		   : strncmp(line, launch, strlen(launch)) == 0);
 }
 
-/* Copies the lines that stay to `out` (NULL: nowhere). *end becomes the end of the last of them;
- * returns true if others are in front of it. */
+/* Copies the kept lines to `out`, which may be NULL. Sets *end to the end of the last kept line,
+ * and returns true if a dropped line precedes it. */
 static bool scan(FILE *in, FILE *out, uint64_t last, off_t *end)
 {
 	bool dropped = false, between = false;
@@ -82,7 +82,8 @@ static int rewrite(FILE *in, const char *path, uint64_t last)
 	return status ? -1 : 0;
 }
 
-int jsonl_trim(const char *path, uint64_t last, struct error *err)
+/* Removes the lines of steps after `last`, and damaged lines. Keeps only one line in memory. */
+static int jsonl_trim(const char *path, uint64_t last, struct error *err)
 {
 	FILE *in = fopen(path, "r+e");
 	int status = 0;
@@ -102,35 +103,33 @@ int jsonl_trim(const char *path, uint64_t last, struct error *err)
 	return status;
 }
 
-static void jsonl_close(void *state, const struct json *result)
+void jsonl_close(struct jsonl *jsonl)
 {
-	struct jsonl *jsonl = state;
-
-	(void)result;
+	if (!jsonl)
+		return;
 	if (jsonl->file)
 		fclose(jsonl->file);
 	free(jsonl->path);
 	free(jsonl);
 }
 
-static void *jsonl_open(const struct metrics_env *env, struct error *err)
+struct jsonl *jsonl_open(const char *dir, const char *name, uint64_t last, struct error *err)
 {
 	struct jsonl *jsonl = xcalloc(1, sizeof(*jsonl));
 
-	jsonl->path = path_join(env->dir, METRICS_FILE);
-	if (jsonl_trim(jsonl->path, env->start_step, err) == 0) {
+	jsonl->path = path_join(dir, name);
+	if (jsonl_trim(jsonl->path, last, err) == 0) {
 		jsonl->file = fopen(jsonl->path, "ae");
 		if (jsonl->file)
 			return jsonl;
 		error_set(err, "cannot write '%s': %s", jsonl->path, strerror(errno));
 	}
-	jsonl_close(jsonl, NULL);
+	jsonl_close(jsonl);
 	return NULL;
 }
 
-static int jsonl_write(void *state, const struct json *row, struct error *err)
+int jsonl_write(struct jsonl *jsonl, const struct json *row, struct error *err)
 {
-	struct jsonl *jsonl = state;
 	struct buf line = { 0 };
 	int status = 0;
 
@@ -143,10 +142,26 @@ static int jsonl_write(void *state, const struct json *row, struct error *err)
 	return status;
 }
 
+static void *sink_open(const struct metrics_env *env, struct error *err)
+{
+	return jsonl_open(env->dir, METRICS_FILE, env->start_step, err);
+}
+
+static int sink_write(void *jsonl, const struct json *row, struct error *err)
+{
+	return jsonl_write(jsonl, row, err);
+}
+
+static void sink_close(void *jsonl, const struct json *result)
+{
+	(void)result;
+	jsonl_close(jsonl);
+}
+
 const struct metrics_sink metrics_jsonl = {
 	.entry = { .name = "jsonl",
 		   .summary = "metrics.jsonl: one JSON object per line; always written" },
-	.open = jsonl_open,
-	.write = jsonl_write,
-	.close = jsonl_close,
+	.open = sink_open,
+	.write = sink_write,
+	.close = sink_close,
 };

@@ -63,7 +63,7 @@ static void add_figures(const struct prometheus *p, struct buf *to)
 	}
 }
 
-/* An ended run keeps its figures, and says how it ended. */
+/* A finished run keeps its metrics, and reports its final state. */
 static void add_end(const struct prometheus *p, const struct json *result, struct buf *to)
 {
 	add_metric(to, "active", "gauge", "1 while the run is active, 0 after it has ended.");

@@ -82,7 +82,8 @@ static int write_summary(struct tensorboard *to, uint64_t step, Value **values, 
 	return write_event(to, &event, err);
 }
 
-/* The version comes first; then what the file replaces, which readers drop of earlier files. */
+/* Writes the version, then the first step, from which readers discard the events of earlier
+ * files. */
 static int write_head(struct tensorboard *to, uint64_t start_step, struct error *err)
 {
 	Tensorboard__SessionLog start;
@@ -103,7 +104,8 @@ static int write_head(struct tensorboard *to, uint64_t start_step, struct error 
 	return write_event(to, &event, err);
 }
 
-/* The recipe as a text, which TensorBoard shows as Markdown: indented, it stays as it is. */
+/* Writes the recipe as text. It is indented, so that TensorBoard shows it as a Markdown code
+ * block. */
 static int write_recipe(struct tensorboard *to, const struct metrics_env *env, struct error *err)
 {
 	Tensorboard__Metadata__PluginData plugin;

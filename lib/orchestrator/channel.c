@@ -29,12 +29,12 @@ enum { READ_BYTES = 1 << 18, LINE_BYTES = 4096 };
  * in small pieces, as a sign of life. */
 enum { WAITING_BYTES = 1 << 16, MOST_BYTES = 1 << 20 };
 
-#define TASTE_S 0.5
+#define SAMPLE_S 0.5
 
 #define RETURN_S 5.0 /* after an outage TCP waits about as long again before it resends */
 
 #define READ_S	  1.0  /* time to read output that has arrived */
-#define STARVED_S 15.0 /* longest wait for a processor on a busy machine */
+#define STARVED_S 15.0 /* longest wait for a CPU on a busy machine */
 
 #define KILL_S	   0.75 /* time for hosts to kill workers that do not react */
 #define KILL_WIDTH 64	/* hosts at once */
@@ -69,7 +69,7 @@ double channel_patience(const struct channel *channel)
 	       (channel->hello.digest || start_s < CONTROL_SILENT_S ? CONTROL_SILENT_S : start_s);
 }
 
-/* True if a thread of this local process could run, and waits for a processor. */
+/* True if a thread of this local process could run, and waits for a CPU. */
 static bool is_runnable(uint32_t pid)
 {
 	char *path = xasprintf("/proc/%u/task", (unsigned)pid), state = 0;
@@ -298,7 +298,7 @@ void channel_read_ahead(struct channel *channel)
 
 		if (waiting >= MOST_BYTES)
 			channel->last_received = clock_now();
-		if (waiting >= WAITING_BYTES && clock_now() < channel->last_received + TASTE_S)
+		if (waiting >= WAITING_BYTES && clock_now() < channel->last_received + SAMPLE_S)
 			break;
 		read_frames(channel);
 	}
@@ -374,7 +374,7 @@ int channel_starved(const struct channel *channel)
 /* A host on which workers are to be killed. */
 struct killing {
 	const struct channel *channel; /* one of them */
-	char *spared;		       /* pids of those that go on there, with a space after each */
+	char *spared; /* pids of the workers that continue there, with a space after each */
 };
 
 /* Kills every worker of the run on one host, in any state, also before its hello. */
@@ -433,15 +433,15 @@ void channels_kill(struct channel *channels, size_t count)
 {
 	struct killing *there = xcalloc(count, sizeof(*there)); /* one per host */
 	size_t hosts = 0;
-	bool goes_on = false; /* others wait: what is cut off ends by itself */
+	bool continues = false; /* others wait: what is cut off ends by itself */
 
 	for (size_t i = 0; i < count; i++)
-		goes_on |= waits(&channels[i]);
+		continues |= waits(&channels[i]);
 	for (size_t i = 0; i < count; i++) {
 		struct channel *channel = &channels[i];
 
 		if (channel->gone || channel->detached || waits(channel) || !channel->process.ops ||
-		    !channel->ssh || (goes_on && is_cut(channels, count, channel->ssh)) ||
+		    !channel->ssh || (continues && is_cut(channels, count, channel->ssh)) ||
 		    (hosts > 0 && there[hosts - 1].channel->ssh == channel->ssh))
 			continue;
 		there[hosts++] =

@@ -3,17 +3,15 @@
 #include "lib/orchestrator/heartbeat.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/rundir/control_server.h"
 #include "lib/system/clock.h"
-#include "lib/system/limit.h"
+#include "lib/system/thread.h"
 
 #define READ_S 0.05 /* interval of reading the workers' output */
 
@@ -72,8 +70,6 @@ struct heartbeat *heartbeat_new(struct channel *channels, const size_t *count,
 				struct control_server *server, struct error *err)
 {
 	struct heartbeat *heartbeat = xcalloc(1, sizeof(*heartbeat));
-	sigset_t all, before;
-	int problem;
 
 	heartbeat->channels = channels;
 	heartbeat->count = count;
@@ -81,13 +77,8 @@ struct heartbeat *heartbeat_new(struct channel *channels, const size_t *count,
 	pthread_mutex_init(&heartbeat->lock, NULL);
 	clock_cond_init(&heartbeat->over);
 	pthread_mutex_lock(&heartbeat->lock);
-	sigfillset(&all); /* signals are for the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	problem = pthread_create(&heartbeat->thread, NULL, stand_in, heartbeat);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (problem == 0)
+	if (thread_start(&heartbeat->thread, stand_in, heartbeat, err) == 0)
 		return heartbeat;
-	error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
 	pthread_mutex_unlock(&heartbeat->lock);
 	free(heartbeat);
 	return NULL;

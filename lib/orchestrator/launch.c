@@ -39,6 +39,7 @@
 #include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
+#include "lib/system/thread.h"
 
 enum { FAILURES_SHOWN = 20, SERVE_MS = 500 };
 
@@ -52,12 +53,12 @@ struct start {
 	size_t channel_count;
 	struct heartbeat *heartbeat; /* serves `channels` */
 	char mark[17];		     /* marks the workers of the run; see struct host_session */
-	char *rundir;		     /* as of struct host_session */
+	char *rundir;		     /* see struct host_session */
 	struct control_plan plan;    /* common to all workers; texts borrowed */
 	size_t told;
 	struct relays *relays; /* NULL: all ranks reach each other */
 	char *relayed;	       /* of the last plan that was filled in */
-	bool lost;	       /* hosts failed, and the run can go on without them */
+	bool lost;	       /* hosts failed, and the run can continue without them */
 	bool fresh;	       /* workers have to be started */
 };
 
@@ -135,21 +136,15 @@ static void serve_until_done(struct control_server *server, int done)
 /* Returns the number of failed hosts. */
 static size_t set_up_serving(struct setup *setup)
 {
-	sigset_t all, before;
+	struct error ignored;
 	pthread_t thread;
-	int status;
 
 	if (pipe2(setup->done, O_CLOEXEC) < 0) {
 		setup->done[0] = setup->done[1] = -1;
 		launch_set_up(setup);
 		return setup->failed;
 	}
-	/* The main thread handles all signals. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	status = pthread_create(&thread, NULL, launch_set_up, setup);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (status == 0) {
+	if (thread_start(&thread, launch_set_up, setup, &ignored) == 0) {
 		serve_until_done(setup->start->launch->supervise.server, setup->done[0]);
 		pthread_join(thread, NULL);
 	} else {
@@ -159,7 +154,7 @@ static size_t set_up_serving(struct setup *setup)
 	return setup->failed;
 }
 
-/* Names the failed hosts of a run that can go on without them. */
+/* Names the failed hosts of a run that can continue without them. */
 static bool launch_loses(const struct launch *launch, const int *status, const struct error *errors)
 {
 	const struct supervise_elastic *elastic = launch->supervise.elastic;

@@ -38,7 +38,7 @@ static void add_costs(struct json *to, const struct progress_totals *t)
 	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
 		if (!t->command)
 			json_add_real(to, "recent_samples_per_s", t->recent_samples_per_s);
-		json_add_real(to, "left_s", (double)(t->steps - t->step) / t->recent_steps_per_s);
+		json_add_real(to, "left_s", t->left_s);
 	}
 	if (t->slow)
 		json_add_text(to, "slow", t->slow);

@@ -38,9 +38,12 @@
 #define LEAVE_S 2.0  /* time for workers to exit by themselves */
 #define ABORT_S 1.0  /* the same after an abort */
 
+#define PAUSE_S 50e-6 /* least time between polls, per worker */
+
 #define SENDING 5 /* checkpoints are under way for at most a fifth of the time */
 
 enum { POLL_MS = 20 }; /* poll timeout while workers exit */
+enum { FEW_WORKERS = 8, BULK_BYTES = 4096 };
 
 /* Handles the received frames of a worker, until SLICE_S after the last poll. */
 static void take_all(struct watch *w, struct channel *channel)
@@ -193,6 +196,16 @@ static void report_status(void *arg, struct json *out)
 		w->s->elastic->add_status(w->s->elastic->arg, out);
 }
 
+/* A poll visits every worker, so one poll per message would take quadratic time. Lets short
+ * messages accumulate, unless data is being transferred or a failure awaits its cause. */
+static void limit_poll_rate(const struct watch *w)
+{
+	double left_s = w->polled + PAUSE_S * (double)w->s->count - clock_now();
+
+	if (w->s->count > FEW_WORKERS && !w->transfers && w->failed == 0 && left_s > 0)
+		clock_sleep(left_s);
+}
+
 static void poll_once(struct watch *w)
 {
 	size_t count = w->s->count * CHANNEL_POLLS;
@@ -201,23 +214,29 @@ static void poll_once(struct watch *w)
 
 	for (size_t i = 0; i < w->s->count; i++) {
 		channel_polls(&w->s->channels[i], &w->polls[i * CHANNEL_POLLS]);
+		w->transfers |= w->s->channels[i].behind || w->s->channels[i].out.length > 0;
 		if (w->s->channels[i].behind)
 			until = 0;
 	}
+	limit_poll_rate(w);
 	w->polls[count] = (struct pollfd){ .fd = stop_fd(), .events = POLLIN };
 	control_server_polls(w->s->server, &w->polls[count + 1]);
 	if (w->failed != 0 && w->failed + FAILURE_BLAME_S < until)
 		until = w->failed + FAILURE_BLAME_S;
 	polled = poll(w->polls, count + 1 + CONTROL_SERVER_POLLS, clock_poll_ms(until));
 	w->polled = clock_now(); /* taken first, as writing a checkpoint to disk may take long */
-	w->moved = false;
+	w->moved = w->transfers = false;
 	if (polled < 0)
 		return;
 	for (size_t i = 0; i < count; i++)
 		w->moved |= w->polls[i].revents != 0;
 	for (size_t i = 0; i < w->s->count; i++) {
-		channel_move(&w->s->channels[i], &w->polls[i * CHANNEL_POLLS]);
-		take_all(w, &w->s->channels[i]);
+		struct channel *channel = &w->s->channels[i];
+		size_t before = channel->reader.in.length;
+
+		channel_move(channel, &w->polls[i * CHANNEL_POLLS]);
+		w->transfers |= channel->reader.in.length >= before + BULK_BYTES;
+		take_all(w, channel);
 	}
 	if (w->started && w->s->programs)
 		watch_show_programs(w);

@@ -222,7 +222,7 @@ static int take_suspended(const struct channel *channel, struct rank_state *stat
 	return 0;
 }
 
-/* Two ranks cannot reach each other: others can go on without one of them. */
+/* Two ranks cannot reach each other: others can continue without one of them. */
 static void fail_between(struct watch *w, struct channel *channel, const struct error *why)
 {
 	if (!w->own_failure && !w->peer_failure) {
@@ -383,7 +383,7 @@ static int watch_take_out(struct watch *w, struct channel *channel,
 	return 0;
 }
 
-/* A run that can go on without the host leaves it. */
+/* A run that can continue without the host leaves it. */
 static int take_owner(const struct watch *w, const struct channel *channel,
 		      const struct control_frame *frame)
 {

@@ -42,6 +42,7 @@ struct watch {
 	uint64_t complete; /* latest checkpoint step when pending changes were last applied */
 	double polled;	   /* time of the last poll */
 	bool moved;	   /* the last poll found worker messages or exits */
+	bool transfers;	   /* much has just been read, or there is something to send */
 	struct halt halt;
 	struct straggler straggler;
 	double converting; /* until this time, a worker counts as converting data */

@@ -202,7 +202,8 @@ static void consider_allreduce(struct search *search)
 static void consider_racks(struct search *search)
 {
 	const struct aggregation_env *env = search->env;
-	struct plan_layout layout = plan_layout_new(env->links, env->host_of, env->world);
+	struct plan_layout layout =
+		plan_layout_new(flow_net_index(search->net), env->host_of, env->world);
 	const int *order = search->trial.order;
 
 	for (int i = 0; i < env->world && layout.racks > 0; i++) {

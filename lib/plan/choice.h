@@ -32,7 +32,7 @@ struct choice {
 	enum choice_level most; /* highest level that later decisions may have */
 	char *settings;		/* keys of `sync` and `compress`: "sync=ds_sync compress=qsgd" */
 	struct plan plan;	/* the groups; its schedule has no phases if there are none */
-	size_t *shares;		/* [world] samples per batch; NULL: equal */
+	size_t *shares;		/* [world] samples per batch, 0 if not kept; NULL: equal */
 	/* [world] the ranks that continue, which are whole hosts; NULL: all. If set, the run should
 	 * restart on those, and only the members below apply. */
 	bool *keeps;

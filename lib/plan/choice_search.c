@@ -8,7 +8,9 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
+#include "lib/links/host_classes.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/choice_methods.h"
 #include "lib/plan/shares.h"
 
@@ -103,6 +105,18 @@ static void name_hosts(struct choice *choice, const struct choice_env *env, size
 	choice->summary = summary;
 }
 
+/* Converts the shares of the kept ranks into shares of all ranks. */
+static void spread_shares(struct choice *choice)
+{
+	size_t *kept = choice->shares, next = 0;
+
+	choice->shares = xcalloc((size_t)choice->world, sizeof(*choice->shares));
+	for (int rank = 0; rank < choice->world; rank++)
+		if (choice->keeps[rank])
+			choice->shares[rank] = kept[next++];
+	free(kept);
+}
+
 /* Finds the best choice on the hosts that are `kept` [hosts]. Returns the number of their ranks. */
 static int search_hosts(struct choice *out, const struct choice_env *env, const bool *kept)
 {
@@ -135,11 +149,11 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	choice_copy(out, &found.entries[safest(&found, &fewer)]);
 	name_hosts(out, env, hosts, host_of[0]);
 	plan_release(&out->plan);
-	free(out->shares);
-	out->shares = NULL;
 	out->keeps = keeps;
 	out->world = env->world;
 	out->most = env->most;
+	if (out->shares)
+		spread_shares(out);
 	choices_release(&found);
 	free(compute_s);
 	free(host_of);
@@ -154,30 +168,76 @@ static void host_speeds(double *speed, const struct choice_env *env)
 		speed[env->host_of[rank]] += 1 / fmax(env->world * env->compute_s[rank], 1e-9);
 }
 
-/* The kept host that contributes least for the time that its messages to the others take. */
-static size_t costliest(const struct choice_env *env, const bool *kept, const double *speed)
+/* Time that the messages between two different hosts take. */
+static double pair_seconds(const struct choice_env *env, const double *rates, size_t host,
+			   size_t other)
 {
 	const struct links *links = env->links;
-	double most = -1;
-	size_t worst = 0;
+	double rate =
+		fmin(rates[links_cell(links, host, other)], rates[links_cell(links, other, host)]);
 
-	for (size_t host = 0; host < links->hosts; host++) {
-		double seconds = 0;
+	return fmax(links_pair(links, host, other)->rtt_s, 0) + fmax(env->bytes / 8 / rate, 0);
+}
 
-		for (size_t other = 0; other < links->hosts && kept[host]; other++) {
-			double rate = fmin(links_rate(links, host, other),
-					   links_rate(links, other, host));
+/* Adds `times` the messages with `other` to seconds[classes]. For the members of its own class,
+ * that is the time of a pair of different hosts, too. */
+static void add_messages(double *seconds, const struct choice_env *env, const double *rates,
+			 const struct host_classes *classes, size_t other, double times)
+{
+	for (size_t i = 0; i < classes->count; i++) {
+		const struct host_class *entry = &classes->entries[i];
+		size_t host = entry->first == other ? entry->second : entry->first;
 
-			if (kept[other] && other != host)
-				seconds += fmax(links_pair(links, host, other)->rtt_s, 0) +
-					   fmax(env->bytes / 8 / rate, 0);
-		}
-		if (kept[host] && seconds / speed[host] >= most) {
-			most = seconds / speed[host];
-			worst = host;
-		}
+		if (host != other)
+			seconds[links_class(env->links, host)] +=
+				times * pair_seconds(env, rates, host, other);
 	}
-	return worst;
+}
+
+/* Lists the hosts with ranks in the order in which to drop them: each is the host that contributes
+ * least for the time that its messages to the remaining hosts take. Caller frees. */
+static size_t *drop_order(const struct choice_env *env, const double *speed, size_t count)
+{
+	const struct links *links = env->links;
+	double *rates = links_rates(links), *seconds = xcalloc(links->classes, sizeof(*seconds));
+	struct host_classes classes = host_classes_new(links);
+	size_t *order = xcalloc(count, sizeof(*order)), filled = 0;
+
+	for (size_t host = 0; host < links->hosts; host++)
+		if (speed[host] > 0) {
+			host_classes_add(&classes, host);
+			order[filled++] = host;
+		}
+	for (size_t i = 0; i < count; i++)
+		add_messages(seconds, env, rates, &classes, order[i], 1);
+	for (size_t i = 0; i < classes.count; i++) { /* a host sends nothing to itself */
+		const struct host_class *entry = &classes.entries[i];
+
+		if (entry->count > 1)
+			seconds[links_class(links, entry->first)] -=
+				pair_seconds(env, rates, entry->first, entry->second);
+	}
+	for (size_t i = 0; i < count; i++) {
+		size_t worst = i, host;
+		double most = -1;
+
+		for (size_t k = i; k < count; k++) {
+			double cost = seconds[links_class(links, order[k])] / speed[order[k]];
+
+			if (cost >= most * (1 - 1e-9)) { /* ties go to the last host */
+				most = cost;
+				worst = k;
+			}
+		}
+		host = order[worst];
+		memmove(order + i + 1, order + i, (worst - i) * sizeof(*order));
+		order[i] = host;
+		add_messages(seconds, env, rates, &classes, host, -1);
+	}
+	host_classes_release(&classes);
+	free(seconds);
+	free(rates);
+	return order;
 }
 
 static void keep_faster(struct choice *best, struct choice *other, const struct choice_env *env)
@@ -195,7 +255,7 @@ static void keep_faster(struct choice *best, struct choice *other, const struct 
 static void drop_hosts(struct choice *several, const struct choice_env *env, const double *speed,
 		       double to_beat_s)
 {
-	size_t hosts = 0, priced;
+	size_t hosts = 0, priced, *order, dropped = 0;
 	bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
 	double total = 0;
 
@@ -203,8 +263,9 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 		hosts += kept[host] = speed[host] > 0;
 		total += speed[host];
 	}
+	order = drop_order(env, speed, hosts);
 	for (priced = hosts; --hosts > 1;) {
-		size_t host = costliest(env, kept, speed);
+		size_t host = order[dropped++];
 		struct choice choice;
 
 		kept[host] = false;
@@ -219,6 +280,7 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 		else
 			choice_release(&choice);
 	}
+	free(order);
 	free(kept);
 }
 

@@ -7,6 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/plan/cost_stage.h"
+#include "lib/plan/cost_work.h"
 
 /* Runs an allreduce of `bytes` in each group. Returns the bytes that a rank sends. */
 static double run_allreduce(struct cost_total *total, const struct partition *groups,
@@ -71,16 +72,6 @@ void cost_ring_bytes(const struct cost_env *env, const struct partition *partiti
 	cost_total_end(&total, 0);
 }
 
-/* Largest power of two up to n. */
-static int power_below(int n)
-{
-	int power = 1;
-
-	while (power <= n / 2)
-		power *= 2;
-	return power;
-}
-
 /* Adds the messages of a round in one group. */
 typedef void add_round(struct cost_total *total, int group, const int *ranks, int size,
 		       int distance);
@@ -98,7 +89,7 @@ static void run_round(struct cost_total *total, const struct partition *partitio
 /* Ranks beyond the largest power of two send their vector to a partner. */
 static void fold(struct cost_total *total, int group, const int *ranks, int size, int distance)
 {
-	int power = power_below(size);
+	int power = cost_doubling_members(size);
 
 	(void)distance;
 	for (int i = power; i < size; i++)
@@ -108,7 +99,7 @@ static void fold(struct cost_total *total, int group, const int *ranks, int size
 /* These ranks receive the sum from their partner. */
 static void unfold(struct cost_total *total, int group, const int *ranks, int size, int distance)
 {
-	int power = power_below(size);
+	int power = cost_doubling_members(size);
 
 	(void)distance;
 	for (int i = power; i < size; i++)
@@ -117,7 +108,7 @@ static void unfold(struct cost_total *total, int group, const int *ranks, int si
 
 static void exchange(struct cost_total *total, int group, const int *ranks, int size, int distance)
 {
-	int power = power_below(size);
+	int power = cost_doubling_members(size);
 
 	for (int i = 0; i < power && distance < power; i++)
 		cost_add_message(total, group, ranks[i], ranks[i ^ distance],
@@ -127,7 +118,7 @@ static void exchange(struct cost_total *total, int group, const int *ranks, int 
 struct cost cost_halving_doubling(const struct cost_env *env, const struct partition *partition)
 {
 	struct cost_total total = cost_total_new(env, partition->groups, env->world);
-	int size = cost_largest_group(partition), power = power_below(size);
+	int size = cost_largest_group(partition), power = cost_doubling_members(size);
 	double folded = size > power ? env->bytes : 0;
 
 	run_round(&total, partition, fold, 0);

@@ -50,7 +50,7 @@ struct cost_measured {
 struct cost_env {
 	const struct links *links;
 	struct flow_net *net; /* flow model of `links` */
-	const double *rates;  /* plan_rates of `links`, for speed; may be NULL */
+	const double *rates;  /* segment_index_rates of `links`, for speed; may be NULL */
 	const int *host_of;   /* [world] */
 	int world;
 	double bytes; /* size of the vector */

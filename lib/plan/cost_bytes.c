@@ -1,5 +1,5 @@
 /* Predicts the time of sums of compressed vectors: transfer time plus codec time. Segments are
- * encoded while others are sent, but that overlap needs a free processor, and is ignored. */
+ * encoded while others are sent, but that overlap needs a free core, and is ignored. */
 #include "lib/plan/cost.h"
 
 #include <math.h>

@@ -7,8 +7,6 @@
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
 
-static const double FAR_S = 4e-3; /* latency from which segments are sized for a fast path */
-static const double RECORD = 16 << 10, LONGEST_SEGMENT = 128 << 10;
 static const double LONG_BUCKET = 8; /* round trips; such a bucket is sent alone */
 static const double CODING_S = 1e-9; /* typical codec time per byte of float32 */
 
@@ -60,12 +58,12 @@ enum cost_algorithm cost_choose(const struct cost_measured *measured, int n, dou
 
 double cost_segment(const struct cost_measured *measured)
 {
-	double least = measured->alpha_s >= FAR_S ? 125e6 : 0;
+	double least = measured->alpha_s >= COST_FAR_S ? COST_FAR_BYTES_PER_S : 0;
 	double window =
 		fmin(4 * measured->alpha_s * fmax(1 / measured->beta_s, least), COST_WINDOW_MAX);
-	double bytes = fmax(10 * COST_MESSAGE_S / measured->beta_s, window / 1024);
+	double bytes = fmax(10 * COST_MESSAGE_S / measured->beta_s, window / COST_DEPTH_MAX);
 
-	return fmin((floor(bytes / RECORD) + 1) * RECORD, LONGEST_SEGMENT);
+	return fmin((floor(bytes / COST_SEGMENT_MIN) + 1) * COST_SEGMENT_MIN, COST_SEGMENT_MAX);
 }
 
 int cost_batches(const struct cost_env *env, bool compressed, int buckets, double bucket_bytes)

@@ -8,15 +8,6 @@
 #include "lib/base/memory.h"
 #include "lib/plan/cost_work.h"
 
-static int power_below(int n)
-{
-	int power = 1;
-
-	while (power <= n / 2)
-		power *= 2;
-	return power;
-}
-
 /* Expected fraction of the coordinates in a sum of n vectors, at independent places. */
 static double cost_sparse_fill(const struct cost_codec *codec, int n)
 {
@@ -37,7 +28,7 @@ static double cost_sparse_pairs(const struct cost_codec *codec, int n, double by
 /* Codec time of the rank with the most pairs. */
 static double doubling_work(const struct cost_codec *codec, int n, double bytes)
 {
-	int power = power_below(n);
+	int power = cost_doubling_members(n);
 	double work = 0;
 
 	for (int bit = 1; bit < power; bit *= 2)
@@ -57,7 +48,7 @@ static double split_work(const struct cost_codec *codec, int n, double bytes)
 static double doubling_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
 			       double bytes)
 {
-	int n = pace->n, power = power_below(n);
+	int n = pace->n, power = cost_doubling_members(n);
 	double seconds = doubling_work(codec, n, bytes);
 
 	for (int bit = 1; bit < power; bit *= 2)
@@ -93,7 +84,7 @@ static void run_exchange(struct cost_total *total, const struct partition *group
 	const int *ranks = groups->ranks;
 
 	PARTITION_GROUPS (groups, g, ranks) {
-		int size = groups->sizes[g], power = power_below(size);
+		int size = groups->sizes[g], power = cost_doubling_members(size);
 
 		for (int i = 0; i < power && bit > 0 && bit < power; i++)
 			cost_add_message(total, g % total->groups, ranks[i], ranks[i ^ bit], bytes);
@@ -108,7 +99,7 @@ static double run_doubling(struct cost_total *total, const struct cost_env *env,
 			   const struct partition *groups, int n)
 {
 	const struct cost_codec *codec = &env->codec;
-	int power = power_below(n);
+	int power = cost_doubling_members(n);
 	double sent = 0;
 
 	run_exchange(total, groups, 0, packed(codec, 1, env->bytes));

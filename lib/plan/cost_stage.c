@@ -9,14 +9,6 @@
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
 
-/*
- * A rank's own work for a message: wake-up, system calls, encryption. Measured: 16 us per round
- * where each of two ranks has a processor (`dstrain bench allreduce --hosts local:2 -b 4096 -e 4096
- * --set transport.shared_memory=no --set sync.allreduce=ring`), several times as much where they
- * share one.
- */
-static const double MESSAGE_S = 30e-6;
-
 struct cost_total cost_total_new(const struct cost_env *env, int groups, int hops)
 {
 	size_t count = (size_t)groups, most = (size_t)hops;
@@ -39,10 +31,14 @@ struct cost_total cost_total_new(const struct cost_env *env, int groups, int hop
 
 double cost_latency(const struct cost_env *env, int from, int to)
 {
-	const struct link_pair *pair = links_pair(env->links, from, to);
-	double rtt = isnan(pair->rtt_s) ? pair->rtt_min_s : pair->rtt_s;
+	return COST_ROUND_S + link_delay(links_pair(env->links, from, to));
+}
 
-	return MESSAGE_S + (isnan(rtt) ? 0 : rtt / 2);
+/* Rate of a hop without other traffic; NAN or INFINITY: no limit. */
+static double rate_of(const struct cost_env *env, struct flow_hop hop)
+{
+	return env->rates ? env->rates[links_cell(env->links, hop.from, hop.to)]
+			  : links_rate(env->links, hop.from, hop.to);
 }
 
 static double hop_latency(const struct cost_env *env, struct flow_hop hop)
@@ -88,7 +84,7 @@ static void explain(struct cost_total *total, const struct flow *slow, int limit
 		cost->crossing += link_crosses(&links->segments[limit], stage->hops[i].from,
 					       stage->hops[i].to);
 	for (size_t i = 0; i < slow->count; i++) {
-		double rate = links_rate(links, slow->hops[i].from, slow->hops[i].to);
+		double rate = rate_of(total->env, slow->hops[i]);
 
 		if (i > 0 && !(rate < slowest))
 			continue;
@@ -167,13 +163,6 @@ void cost_wait_for(struct cost_total *total, int group, double latency)
 	total->stage_latency[group] = fmax(total->stage_latency[group], latency);
 }
 
-/* Rate of a hop without other traffic; NAN: no limit. */
-static double rate_of(const struct cost_env *env, struct flow_hop hop)
-{
-	return env->rates ? env->rates[(size_t)hop.from * env->links->hosts + (size_t)hop.to]
-			  : links_rate(env->links, hop.from, hop.to);
-}
-
 /*
  * Adds the latency of a ring with `passes` times s - 1 rounds. Segments are pipelined, so the links
  * are busy while others travel, and only one delay and the ranks' own work add to the transfer
@@ -196,7 +185,7 @@ static void add_ring_latency(struct cost_total *total, int group, const struct f
 		byte_s += own_s / size;
 		slowest_s = fmax(slowest_s, own_s);
 	}
-	cost_wait_for(total, group, delay_s + (rounds - 1) * MESSAGE_S);
+	cost_wait_for(total, group, delay_s + (rounds - 1) * COST_ROUND_S);
 	total->stage_least[group] =
 		fmax(total->stage_least[group],
 		     rounds * (delay_s + segment * byte_s) + (slice - segment) * slowest_s);

@@ -5,6 +5,14 @@
 #include "lib/links/flow.h"
 #include "lib/plan/cost.h"
 
+/*
+ * A rank's own work for a message: wake-up, system calls, encryption. Measured: 16 us per round
+ * where each of two ranks has a core (`dstrain bench allreduce --hosts local:2 -b 4096 -e 4096
+ * --set transport.shared_memory=no --set sync.allreduce=ring`), several times as much where they
+ * share one.
+ */
+#define COST_ROUND_S 30e-6
+
 /* Concurrent flows of a stage. */
 struct cost_stage {
 	struct flow_hop *hops;

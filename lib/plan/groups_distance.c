@@ -1,15 +1,16 @@
 /* Consensus distance of a schedule: drift of the ranks between exact averages. */
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/draw.h"
 #include "lib/base/memory.h"
 #include "lib/plan/groups.h"
 
 enum {
-	PROBES = 64,
-	SETTLED = 32
-}; /* walks in parallel, a bit each; steps until they are stationary */
+	PROBES = 64, /* random walks in parallel, one for each bit of a draw */
+	SETTLED = 32 /* steps until they are stationary */
+};
 
 struct walks {
 	double (*x)[PROBES]; /* [world] */
@@ -23,7 +24,7 @@ static void groups_distance_move(struct walks *walks, uint64_t step)
 		uint64_t signs = draw_u64(&(struct draw){ .stream = step }, (uint64_t)rank);
 
 		for (int k = 0; k < PROBES; k++)
-			walks->x[rank][k] += signs >> k & 1 ? 1 : -1;
+			walks->x[rank][k] += 2 * (int)(signs >> k & 1) - 1;
 	}
 }
 
@@ -31,30 +32,30 @@ static void groups_distance_average(struct walks *walks, const struct partition 
 {
 	const int *group = partition->ranks;
 
-	PARTITION_GROUPS (partition, g, group)
-		for (int k = 0; k < PROBES; k++) {
-			double sum = 0;
+	PARTITION_GROUPS (partition, g, group) {
+		double mean[PROBES] = { 0 };
 
-			for (int i = 0; i < partition->sizes[g]; i++)
-				sum += walks->x[group[i]][k];
-			for (int i = 0; i < partition->sizes[g]; i++)
-				walks->x[group[i]][k] = sum / partition->sizes[g];
-		}
+		for (int i = 0; i < partition->sizes[g]; i++)
+			for (int k = 0; k < PROBES; k++)
+				mean[k] += walks->x[group[i]][k];
+		for (int k = 0; k < PROBES; k++)
+			mean[k] /= partition->sizes[g];
+		for (int i = 0; i < partition->sizes[g]; i++)
+			memcpy(walks->x[group[i]], mean, sizeof(mean));
+	}
 }
 
 static double variance(const struct walks *walks)
 {
-	double all = 0;
+	double all = 0, sum[PROBES] = { 0 }, squares[PROBES] = { 0 };
 
-	for (int k = 0; k < PROBES; k++) {
-		double sum = 0, squares = 0;
-
-		for (int rank = 0; rank < walks->world; rank++) {
-			sum += walks->x[rank][k];
-			squares += walks->x[rank][k] * walks->x[rank][k];
+	for (int rank = 0; rank < walks->world; rank++)
+		for (int k = 0; k < PROBES; k++) {
+			sum[k] += walks->x[rank][k];
+			squares[k] += walks->x[rank][k] * walks->x[rank][k];
 		}
-		all += squares / walks->world - sum / walks->world * sum / walks->world;
-	}
+	for (int k = 0; k < PROBES; k++)
+		all += squares[k] / walks->world - sum[k] / walks->world * sum[k] / walks->world;
 	return fmax(all / PROBES, 0);
 }
 

@@ -33,9 +33,10 @@ static const struct link_host *machine_at(const struct mesh_trial *trial, size_t
 
 static double send_seconds(const struct mesh_trial *trial, size_t from, size_t to, double bytes)
 {
-	size_t hosts = trial->cost->links->hosts;
+	const struct cost_env *cost = trial->cost;
 
-	return bytes / trial->cost->rates[host_at(trial, from) * hosts + host_at(trial, to)];
+	return bytes /
+	       cost->rates[links_cell(cost->links, host_at(trial, from), host_at(trial, to))];
 }
 
 static double delay_seconds(const struct mesh_trial *trial, size_t from, size_t to)

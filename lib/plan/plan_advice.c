@@ -6,9 +6,10 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/units.h"
+#include "lib/links/host_classes.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/plan.h"
-#include "lib/plan/plan_layout.h"
 
 /* A host is slow if its rate is below this fraction of the median. */
 static const double SLOW = 0.6;
@@ -62,18 +63,27 @@ static double median(const struct sample *sample)
 }
 
 /* Best rate of each host in one direction, to or from any other: that of its port. */
-static void fill_ports(struct sample *sample, const double *rates, size_t hosts, bool sends)
+static void fill_ports(struct sample *sample, const struct links *links, const double *rates,
+		       bool sends)
 {
-	for (size_t i = 0; i < sample->count; i++) {
-		sample->value[i] = NAN;
-		for (size_t j = 0; j < sample->count; j++) {
-			size_t from = sample->host[sends ? i : j];
-			size_t to = sample->host[sends ? j : i];
+	struct host_classes classes = host_classes_new(links);
 
-			if (i != j)
-				sample->value[i] = fmax(sample->value[i], rates[from * hosts + to]);
+	for (size_t i = 0; i < sample->count; i++)
+		host_classes_add(&classes, sample->host[i]);
+	for (size_t i = 0; i < sample->count; i++) {
+		size_t host = sample->host[i];
+
+		sample->value[i] = NAN;
+		for (size_t k = 0; k < classes.count; k++) {
+			const struct host_class *entry = &classes.entries[k];
+			size_t peer = entry->first == host ? entry->second : entry->first;
+			size_t cell = links_cell(links, sends ? host : peer, sends ? peer : host);
+
+			if (peer != host)
+				sample->value[i] = fmax(sample->value[i], rates[cell]);
 		}
 	}
+	host_classes_release(&classes);
 }
 
 static size_t least_of(const struct sample *sample)
@@ -94,7 +104,7 @@ static char *slow_port(struct sample *sample, const struct links *links, const d
 	double middle;
 	size_t least;
 
-	fill_ports(sample, rates, links->hosts, sends);
+	fill_ports(sample, links, rates, sends);
 	middle = median(sample);
 	least = least_of(sample);
 	if (!(sample->value[least] < SLOW * middle) ||
@@ -135,7 +145,7 @@ char *plan_advice(const struct plan_env *env, const struct plan *chosen)
 	if (sample.count > 1)
 		advice = slow_computer(&sample, env->links, chosen);
 	if (sample.count > 2 && !advice) {
-		double *rates = plan_rates(env->links);
+		double *rates = links_rates(env->links);
 
 		advice = slow_port(&sample, env->links, rates, true, chosen);
 		if (!advice)

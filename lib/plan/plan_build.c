@@ -8,7 +8,9 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/flow.h"
+#include "lib/links/host_classes.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/cost_work.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/plan_draft.h"
@@ -172,36 +174,56 @@ static bool *hosts_here(const struct plan_env *env)
 	return here;
 }
 
-/* Copies the links, with the lowest known rate and the longest known round trip for pairs that lack
- * them. Counts the pairs without a rate. */
-static void complete(struct links *links, struct plan_draft *draft)
+/* Counts the pairs of hosts with ranks, and those without a rate. Returns the lowest known rate and
+ * the longest known round trip. */
+static struct link_pair worst_pair(const struct plan_draft *draft)
 {
-	const struct plan_env *env = draft->env;
-	size_t n = env->links->hosts;
-	double slowest = INFINITY, longest = NAN, *rates = draft->rates;
-	bool *here = hosts_here(env);
+	const struct links *links = &draft->links;
+	struct link_pair worst = { .bytes_per_s = INFINITY, .rtt_s = NAN };
+	struct host_classes classes = host_classes_new(links);
+	bool *here = hosts_here(draft->env);
 
-	links_copy(links, env->links);
-	for (size_t i = 0; i < n * n; i++) {
-		if (!here[i / n] || !here[i % n] || i / n == i % n)
-			continue;
-		draft->out->pairs++;
-		draft->out->unmeasured += isnan(rates[i]);
-		slowest = fmin(slowest, rates[i]);
-		longest = fmax(longest, links->pairs[i].rtt_s);
-	}
-	if (draft->out->unmeasured == draft->out->pairs)
-		slowest = ASSUMED_BYTES_PER_S;
-	for (size_t i = 0; i < n * n; i++) {
-		struct link_pair *pair = &links->pairs[i];
+	for (size_t h = 0; h < links->hosts; h++)
+		if (here[h])
+			host_classes_add(&classes, h);
+	for (size_t a = 0; a < classes.count; a++)
+		for (size_t b = 0; b < classes.count; b++) {
+			size_t to, pairs = host_classes_pairs(&classes, a, b, &to);
+			size_t cell = links_cell(links, classes.entries[a].first, to);
 
-		if (!isnan(rates[i]))
-			continue;
-		pair->bytes_per_s = rates[i] = slowest;
-		if (isnan(pair->rtt_s) && isnan(pair->rtt_min_s))
-			pair->rtt_s = longest;
-	}
+			if (pairs == 0)
+				continue;
+			draft->out->pairs += pairs;
+			draft->out->unmeasured += isnan(draft->rates[cell]) ? pairs : 0;
+			worst.bytes_per_s = fmin(worst.bytes_per_s, draft->rates[cell]);
+			worst.rtt_s = fmax(worst.rtt_s, links->pairs[cell].rtt_s);
+		}
+	host_classes_release(&classes);
 	free(here);
+	return worst;
+}
+
+/* Assumes the worst known values for pairs without a rate, in a copy of the pairs. */
+static void assume_unknown(struct plan_draft *draft)
+{
+	struct link_pair worst = worst_pair(draft);
+	size_t cells = links_cells(&draft->links);
+
+	if (draft->out->unmeasured == 0)
+		return;
+	if (draft->out->unmeasured == draft->out->pairs)
+		worst.bytes_per_s = ASSUMED_BYTES_PER_S;
+	draft->links.pairs = xcalloc(cells, sizeof(worst));
+	for (size_t i = 0; i < cells; i++) {
+		struct link_pair *pair = &draft->links.pairs[i];
+
+		*pair = draft->env->links->pairs[i];
+		if (!isnan(draft->rates[i]))
+			continue;
+		pair->bytes_per_s = draft->rates[i] = worst.bytes_per_s;
+		if (isnan(pair->rtt_s) && isnan(pair->rtt_min_s))
+			pair->rtt_s = worst.rtt_s;
+	}
 }
 
 /* Compute time of the slowest host, relative to the median. */
@@ -256,19 +278,19 @@ void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, stru
 	assert(env->world > 0);
 	*out = (struct plan_list){ 0 };
 	*draft = (struct plan_draft){ .env = env,
+				      .links = *env->links,
 				      .cost = { .links = &draft->links,
 						.host_of = env->host_of,
 						.world = env->world,
 						.bytes = env->bytes,
 						.codec = codec_of(env) },
-				      .rates = plan_rates(env->links),
 				      .compute_s = compute_of(env),
 				      .deadline = clock_now() + env->search_s,
 				      .out = out };
-	complete(&draft->links, draft);
-	draft->cost.rates = draft->rates;
 	draft->cost.net = flow_net_new(&draft->links);
-	draft->layout = plan_layout_new(&draft->links, env->host_of, env->world);
+	draft->cost.rates = draft->rates = segment_index_rates(flow_net_index(draft->cost.net));
+	assume_unknown(draft);
+	draft->layout = plan_layout_new(flow_net_index(draft->cost.net), env->host_of, env->world);
 	find_orders(draft);
 }
 
@@ -279,7 +301,8 @@ void plan_draft_release(struct plan_draft *draft)
 	free(draft->rates);
 	plan_layout_release(&draft->layout);
 	flow_net_free(draft->cost.net);
-	links_release(&draft->links);
+	if (draft->links.pairs != draft->env->links->pairs)
+		free(draft->links.pairs);
 }
 
 int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err)

@@ -19,9 +19,9 @@ enum plan_order_name { ORDER_GIVEN, ORDER_MAJOR, ORDER_INTERLEAVED, ORDER_BEST, 
 
 struct plan_draft {
 	const struct plan_env *env;
-	struct links links;   /* those of `env`, with assumed values for unknown ones */
+	struct links links;   /* borrowed from `env`, except for pairs with assumed values */
 	struct cost_env cost; /* cost model of the parameters, with the codec of the slowest host */
-	double *rates;	      /* result of plan_rates */
+	double *rates;	      /* result of segment_index_rates */
 	struct plan_layout layout;
 	struct plan_order orders[ORDERS];
 	double compute_s, deadline;

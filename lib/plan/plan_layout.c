@@ -7,63 +7,59 @@
 
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 
 /* Rates within this factor count as equal for a ring. */
 static const double SAME = 0.9;
 
-/* Ranks behind the same segment. */
+/* Ranks behind the same segment, or on the same host. */
 struct set {
+	int *ranks; /* [count], ascending */
 	int count;
-	bool *has; /* [world] */
 };
 struct sets {
 	struct set *sets;
 	size_t count;
-	int world;
 };
 
 static void sets_release(struct sets *sets)
 {
 	for (size_t i = 0; i < sets->count; i++)
-		free(sets->sets[i].has);
+		free(sets->sets[i].ranks);
 	free(sets->sets);
 }
 
-/* Takes ownership of `has`. */
-static void add_set(struct sets *sets, bool *has)
+static void set_add(struct set *set, int rank)
 {
-	int count = 0;
+	set->ranks = xgrow(set->ranks, (size_t)set->count, sizeof(*set->ranks));
+	set->ranks[set->count++] = rank;
+}
 
-	for (int i = 0; i < sets->world; i++)
-		count += has[i];
-	if (count > sets->world / 2)
-		count = 0;
-	for (size_t i = 0; i < sets->count && count >= 2; i++)
-		if (memcmp(sets->sets[i].has, has, (size_t)sets->world) == 0)
-			count = 0;
-	if (count < 2) {
-		free(has);
+/* A single rank, or more than half of all, do not form a rack. */
+static bool may_be_rack(const struct set *set, int world)
+{
+	return set->count >= 2 && set->count <= world / 2;
+}
+
+/* Takes ownership of the set. */
+static void sets_add(struct sets *sets, struct set set, int world)
+{
+	if (!may_be_rack(&set, world)) {
+		free(set.ranks);
 		return;
 	}
 	sets->sets = xgrow(sets->sets, sets->count, sizeof(*sets->sets));
-	sets->sets[sets->count++] = (struct set){ count, has };
+	sets->sets[sets->count++] = set;
 }
 
-static void add_side(struct sets *sets, const bool *hosts, const int *host_of)
+static struct set set_of_side(const bool *hosts, const int *host_of, int world)
 {
-	bool *has = xcalloc((size_t)sets->world, sizeof(*has));
+	struct set set = { 0 };
 
-	for (int i = 0; i < sets->world; i++)
-		has[i] = hosts[host_of[i]];
-	add_set(sets, has);
-}
-
-static bool sides_meet(const struct link_segment *segment, size_t hosts)
-{
-	for (size_t h = 0; h < hosts; h++)
-		if (segment->from[h] && segment->to[h])
-			return true;
-	return false;
+	for (int rank = 0; rank < world; rank++)
+		if (hosts[host_of[rank]])
+			set_add(&set, rank);
+	return set;
 }
 
 static int by_count(const void *left, const void *right)
@@ -71,89 +67,123 @@ static int by_count(const void *left, const void *right)
 	const struct set *a = left, *b = right;
 
 	if (a->count != b->count)
-		return a->count < b->count ? -1 : 1;
-	for (int i = 0;; i++) /* they differ */
-		if (a->has[i] != b->has[i])
-			return a->has[i] ? -1 : 1;
+		return a->count - b->count;
+	for (int i = 0; i < a->count; i++)
+		if (a->ranks[i] != b->ranks[i])
+			return a->ranks[i] - b->ranks[i];
+	return 0;
 }
 
-/* Sets of ranks behind an uplink: all of one side, and none of the other. */
-static struct sets sets_of_segments(const struct links *links, const int *host_of, int world)
+/* Returns one set for each host. */
+static struct sets sets_of_hosts(size_t count, const int *host_of, int world)
 {
-	struct sets sets = { .world = world };
+	struct sets hosts = { xcalloc(count, sizeof(*hosts.sets)), count };
 
-	for (size_t s = 0; s < links->segment_count; s++) {
-		const struct link_segment *segment = &links->segments[s];
+	for (int rank = 0; rank < world; rank++)
+		set_add(&hosts.sets[host_of[rank]], rank);
+	return hosts;
+}
 
-		if (sides_meet(segment, links->hosts))
+static struct set set_copy(const struct set *set)
+{
+	struct set copy = { 0 };
+
+	for (int i = 0; i < set->count; i++)
+		set_add(&copy, set->ranks[i]);
+	return copy;
+}
+
+/* Sets of ranks behind an uplink, smallest first: all of one side, and none of the other. */
+static struct sets sets_of_segments(const struct segment_index *index, const struct sets *hosts,
+				    const int *host_of, int world)
+{
+	struct sets sets = { 0 };
+
+	for (size_t s = 0; s < index->count; s++) {
+		const struct link_segment *segment = &index->links->segments[s];
+		const struct segment_side *side = &index->sides[s];
+		const bool *inner = side->receives ? segment->to : segment->from;
+		const bool *outer = side->receives ? segment->from : segment->to;
+		struct set set;
+
+		if (side->overlaps)
 			continue;
-		add_side(&sets, segment->from, host_of);
-		add_side(&sets, segment->to, host_of);
+		set = side->count == 1 ? set_copy(&hosts->sets[side->hosts[0]])
+				       : set_of_side(inner, host_of, world);
+		if (!side->is_cut || world - set.count <= world / 2)
+			sets_add(&sets, set_of_side(outer, host_of, world), world);
+		sets_add(&sets, set, world);
 	}
 	if (sets.count > 0)
 		qsort(sets.sets, sets.count, sizeof(*sets.sets), by_count);
 	return sets;
 }
 
-/* A set for each host, if all have several ranks. */
-static struct sets sets_of_hosts(const struct links *links, const int *host_of, int world)
+/* Moves the members of a set to the position of the first; earlier sets stay together unless they
+ * overlap it partly. `position` [world] is the inverse of `order`. */
+static void bring_together(int *order, int *position, const struct set *set, int world)
 {
-	struct sets sets = { .world = world };
-	bool *host = xcalloc(links->hosts, sizeof(*host));
+	int first = world, last = 0, members = 0, *moved;
+	bool *is_member;
 
-	for (size_t h = 0; h < links->hosts; h++) {
-		host[h] = true;
-		add_side(&sets, host, host_of);
-		host[h] = false;
+	for (int i = 0; i < set->count; i++) {
+		first = position[set->ranks[i]] < first ? position[set->ranks[i]] : first;
+		last = position[set->ranks[i]] > last ? position[set->ranks[i]] : last;
 	}
-	free(host);
-	return sets;
+	if (last - first < set->count)
+		return;
+	is_member = xcalloc((size_t)world, sizeof(*is_member));
+	moved = xcalloc((size_t)world, sizeof(*moved));
+	for (int i = 0; i < set->count; i++)
+		is_member[set->ranks[i]] = true;
+	for (int i = first; i <= last; i++)
+		moved[is_member[order[i]] ? first + members++ : i + set->count - members] =
+			order[i];
+	for (int i = first; i <= last; i++) {
+		order[i] = moved[i];
+		position[order[i]] = i;
+	}
+	free(is_member);
+	free(moved);
 }
 
-/* Moves the members of a set to the place of the first; former sets stay together unless they
- * overlap it partly. */
-static void bring_together(int *order, const struct set *set, int world)
+static void bring_all_together(struct plan_layout *layout, int *position, const struct sets *sets)
 {
-	int *next = xcalloc((size_t)world, sizeof(*next));
-	int filled = 0;
-	bool met = false;
+	for (size_t s = 0; s < sets->count; s++)
+		if (may_be_rack(&sets->sets[s], layout->world))
+			bring_together(layout->major, position, &sets->sets[s], layout->world);
+}
 
-	for (int i = 0; i < world; i++) {
-		if (!set->has[order[i]]) {
-			next[filled++] = order[i];
-			continue;
-		}
-		for (int j = i; j < world && !met; j++)
-			if (set->has[order[j]])
-				next[filled++] = order[j];
-		met = true;
-	}
-	memcpy(order, next, (size_t)world * sizeof(*order));
-	free(next);
+/* Makes a rack of the set, unless one of its ranks is in a rack already. */
+static void add_rack(struct plan_layout *layout, int *position, const struct set *set)
+{
+	for (int i = 0; i < set->count; i++)
+		if (layout->rack_of[set->ranks[i]] >= 0)
+			return;
+	for (int i = 0; i < set->count; i++)
+		layout->rack_of[set->ranks[i]] = layout->racks;
+	layout->racks++;
+	bring_together(layout->major, position, set, layout->world);
 }
 
 /* Racks are the smallest disjoint sets; the remaining ranks form one more. */
-static void find_racks(struct plan_layout *layout, const struct sets *sets)
+static void find_racks(struct plan_layout *layout, int *position, const struct sets *sets)
 {
-	int left = layout->world, racks = 0;
+	struct set rest = { 0 };
 
 	for (int i = 0; i < layout->world; i++)
 		layout->rack_of[i] = -1;
-	for (size_t s = 0; s < sets->count; s++) {
-		bool overlaps = false;
-
-		for (int i = 0; i < layout->world; i++)
-			overlaps |= sets->sets[s].has[i] && layout->rack_of[i] >= 0;
-		for (int i = 0; i < layout->world && !overlaps; i++)
-			if (sets->sets[s].has[i])
-				layout->rack_of[i] = racks;
-		racks += !overlaps;
-		left -= overlaps ? 0 : sets->sets[s].count;
-	}
+	for (size_t s = 0; s < sets->count; s++)
+		if (may_be_rack(&sets->sets[s], layout->world))
+			add_rack(layout, position, &sets->sets[s]);
 	for (int i = 0; i < layout->world; i++)
 		if (layout->rack_of[i] < 0)
-			layout->rack_of[i] = racks;
-	layout->racks = racks == 0 ? 0 : racks + (left > 0);
+			set_add(&rest, i);
+	if (rest.count > 0)
+		add_rack(layout, position, &rest);
+	if (rest.count == layout->world)
+		layout->racks = 0;
+	free(rest.ranks);
 }
 
 /* The racks as groups, in the order of `major`. */
@@ -188,33 +218,26 @@ static void interleave(struct plan_layout *layout)
 	}
 }
 
-struct plan_layout plan_layout_new(const struct links *links, const int *host_of, int world)
+struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of, int world)
 {
 	struct plan_layout layout = { .world = world,
 				      .rack_of = xcalloc((size_t)world, sizeof(int)),
 				      .major = xcalloc((size_t)world, sizeof(int)),
 				      .interleaved = xcalloc((size_t)world, sizeof(int)) };
-	struct sets hosts = sets_of_hosts(links, host_of, world);
-	struct sets segments = sets_of_segments(links, host_of, world);
-	struct set rack = { .has = xcalloc((size_t)world, sizeof(bool)) };
+	struct sets hosts = sets_of_hosts(index->links->hosts, host_of, world);
+	struct sets segments = sets_of_segments(index, &hosts, host_of, world);
+	int *position = xcalloc((size_t)world, sizeof(*position));
 
 	for (int i = 0; i < world; i++)
-		layout.major[i] = i;
-	for (size_t s = 0; s < hosts.count; s++)
-		bring_together(layout.major, &hosts.sets[s], world);
-	for (size_t s = 0; s < segments.count; s++)
-		bring_together(layout.major, &segments.sets[s], world);
-	find_racks(&layout, segments.count > 0 ? &segments : &hosts);
-	for (int r = 0; r < layout.racks; r++) {
-		for (int i = 0; i < world; i++)
-			rack.has[i] = layout.rack_of[i] == r;
-		bring_together(layout.major, &rack, world);
-	}
+		layout.major[i] = position[i] = i;
+	bring_all_together(&layout, position, &hosts);
+	bring_all_together(&layout, position, &segments);
+	find_racks(&layout, position, segments.count > 0 ? &segments : &hosts);
 	if (layout.racks > 0) {
 		layout.rack = rack_groups(&layout);
 		interleave(&layout);
 	}
-	free(rack.has);
+	free(position);
 	sets_release(&hosts);
 	sets_release(&segments);
 	return layout;
@@ -229,52 +252,12 @@ void plan_layout_release(struct plan_layout *layout)
 	*layout = (struct plan_layout){ 0 };
 }
 
-/* Visits only the members of both sides, of which one is often a single host. */
-static void limit_rates(double *rates, const struct link_segment *segment, size_t hosts, size_t *to)
+/* Compares two cells of the links. */
+static bool is_better_hop(const struct links *links, const double *rates, size_t cell, size_t best)
 {
-	size_t count = 0;
-
-	for (size_t h = 0; h < hosts; h++)
-		if (segment->to[h])
-			to[count++] = h;
-	for (size_t from = 0; from < hosts; from++)
-		for (size_t i = 0; segment->from[from] && i < count; i++) {
-			double *rate = &rates[from * hosts + to[i]];
-
-			if (from != to[i])
-				*rate = fmin(*rate, segment->bytes_per_s);
-		}
-}
-
-double *plan_rates(const struct links *links)
-{
-	size_t n = links->hosts, *to = xcalloc(n, sizeof(*to));
-	double *rates = xcalloc(n * n, sizeof(*rates));
-
-	for (size_t i = 0; i < n * n; i++)
-		rates[i] = links->pairs[i].bytes_per_s;
-	for (size_t s = 0; s < links->segment_count; s++)
-		limit_rates(rates, &links->segments[s], n, to);
-	for (size_t h = 0; h < n; h++)
-		if (isnan(rates[h * n + h]))
-			rates[h * n + h] = INFINITY; /* no limit within a host */
-	free(to);
-	return rates;
-}
-
-static bool is_better_hop(const struct links *links, const double *rates, int from, int to,
-			  int best)
-{
-	size_t n = links->hosts;
-	double rate = rates[(size_t)from * n + to], most = rates[(size_t)from * n + best];
-	double rtt = links_pair(links, from, to)->rtt_s;
-	double least = links_pair(links, from, best)->rtt_s;
-
-	if (to == best)
-		return false;
-	if (rate < most * SAME || most < rate * SAME)
-		return rate > most;
-	return rtt < least;
+	if (rates[cell] < rates[best] * SAME || rates[best] < rates[cell] * SAME)
+		return rates[cell] > rates[best];
+	return links->pairs[cell].rtt_s < links->pairs[best].rtt_s;
 }
 
 void plan_greedy_order(int *order, const struct links *links, const double *rates,
@@ -283,12 +266,17 @@ void plan_greedy_order(int *order, const struct links *links, const double *rate
 	for (int i = 0; i < world; i++)
 		order[i] = i;
 	for (int i = 0; i + 2 < world; i++) {
-		int best = i + 1, kept = order[i + 1];
+		int from = host_of[order[i]], best = i + 1, kept = order[i + 1];
+		size_t best_cell = links_cell(links, from, host_of[kept]);
 
-		for (int j = i + 2; j < world; j++)
-			if (is_better_hop(links, rates, host_of[order[i]], host_of[order[j]],
-					  host_of[order[best]]))
+		for (int j = i + 2; j < world; j++) {
+			size_t cell = links_cell(links, from, host_of[order[j]]);
+
+			if (is_better_hop(links, rates, cell, best_cell)) {
 				best = j;
+				best_cell = cell;
+			}
+		}
 		order[i + 1] = order[best];
 		order[best] = kept;
 	}

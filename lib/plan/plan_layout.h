@@ -8,6 +8,7 @@
 #include "lib/plan/groups.h"
 
 struct links;
+struct segment_index;
 
 struct plan_layout {
 	int world;
@@ -18,15 +19,12 @@ struct plan_layout {
 	struct partition rack; /* the racks as groups; unless racks is 0 */
 };
 
-struct plan_layout plan_layout_new(const struct links *links, const int *host_of, int world);
+struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of,
+				   int world);
 void plan_layout_release(struct plan_layout *layout);
 
-/* links_rate of all pairs [hosts * hosts], computed much faster; up to INFINITY within a host.
- * Caller frees. */
-double *plan_rates(const struct links *links);
-
 /* Builds a ring greedily from rank 0. The next rank is the one with the fastest link; near ties go
- * to the lowest latency. */
+ * to the lowest latency. `rates` are those of segment_index_rates. */
 void plan_greedy_order(int *order, const struct links *links, const double *rates,
 		       const int *host_of, int world);
 

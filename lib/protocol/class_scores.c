@@ -37,17 +37,6 @@ void class_scores_new(struct class_scores *out, size_t classes, bool confusion)
 		out->confusion = xcalloc(classes * classes, sizeof(*out->confusion));
 }
 
-void class_scores_clear(struct class_scores *scores)
-{
-	size_t classes = scores->classes;
-
-	scores->margin_count = 0;
-	if (classes)
-		memset(scores->actual, 0, ARRAYS * classes * sizeof(*scores->actual));
-	if (scores->confusion)
-		memset(scores->confusion, 0, classes * classes * sizeof(*scores->confusion));
-}
-
 void class_scores_note(struct class_scores *scores, size_t actual, size_t predicted)
 {
 	assert(actual < scores->classes && predicted < scores->classes);

@@ -32,7 +32,6 @@ struct class_scores {
 /* Allocates no scores for more than CLASS_SCORES_MOST classes. `confusion` also enables the
  * confusion matrix, unless it would be too large. */
 void class_scores_new(struct class_scores *out, size_t classes, bool confusion);
-void class_scores_clear(struct class_scores *scores);
 void class_scores_note(struct class_scores *scores, size_t actual, size_t predicted);
 void class_scores_note_margin(struct class_scores *scores, struct class_margin margin);
 /* Adds the counts in `part` to `sum`, which may be zeroed. Fails if the class counts differ. */

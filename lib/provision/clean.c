@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
@@ -177,23 +178,19 @@ static int clean_read_reply(const struct host *host, char *text, struct clean_re
 {
 	bool whole = false;
 
-	while (*text) {
-		size_t length = strcspn(text, "\n");
+	for (char *line; (line = line_cut(&text));) {
 		unsigned long long kib;
 		char word[16];
 		int skip = 0;
 
-		if (text[length])
-			text[length++] = '\0';
-		if (sscanf(text, "%15s %llu %n", word, &kib, &skip) == 2 && skip > 0) {
+		if (sscanf(line, "%15s %llu %n", word, &kib, &skip) == 2 && skip > 0) {
 			if (strcmp(word, "failed") == 0)
 				return error_set(err,
 						 "%s: cannot remove '%s'; check its permissions",
-						 host->name, text + skip);
-			add_item(out, word, kib, text + skip);
+						 host->name, line + skip);
+			add_item(out, word, kib, line + skip);
 			whole = strcmp(word, "end") == 0;
 		}
-		text += length;
 	}
 	return whole ? 0
 		     : error_set(err, "%s: incomplete reply from the cleanup script", host->name);

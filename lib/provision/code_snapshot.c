@@ -10,6 +10,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
@@ -208,7 +209,7 @@ static unsigned newest_number(const char *run_dir)
 static int save_file(const struct code_file *file, const char *directory, struct error *err)
 {
 	char *path = path_join(directory, file->name);
-	char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	char *parent = path_parent(path);
 	int status = file_exists(parent) ? 0 : dir_make(parent, err);
 
 	if (status == 0)

@@ -17,22 +17,12 @@
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/process_run.h"
 #include "lib/system/stop.h"
 
 #define END_S 2.0 /* for the command to exit at the end of its input */
 
-enum { PIECE_BYTES = 1 << 16, GLANCE_MS = 200 };
-
-static void dialogue_read(int *fd, struct buf *into)
-{
-	char bytes[PIECE_BYTES];
-	ssize_t got = read(*fd, bytes, sizeof(bytes));
-
-	if (got > 0)
-		buf_add(into, bytes, (size_t)got);
-	else if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
-		file_close(fd);
-}
+enum { GLANCE_MS = 200 };
 
 /* Consumes the complete lines of the command's stderr. */
 static void dialogue_relay(const char *host, struct buf *text)
@@ -71,9 +61,9 @@ static int dialogue_exchange(struct dialogue *dialogue, size_t i, const struct b
 			return error_set(err, "dstrain exited or the connection was lost");
 		poll(polls, ARRAY_SIZE(polls), GLANCE_MS);
 		if (polls[0].revents)
-			dialogue_read(&process->out, reply);
+			process_read(&process->out, reply, PROCESS_READ_BYTES);
 		if (polls[1].revents) {
-			dialogue_read(&process->err, &dialogue->logs[i]);
+			process_read(&process->err, &dialogue->logs[i], PROCESS_READ_BYTES);
 			dialogue_relay(dialogue->hosts->entries[i].name, &dialogue->logs[i]);
 		}
 		if (polls[2].revents)

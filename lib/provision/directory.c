@@ -50,8 +50,8 @@ static bool is_directory(const char *root, const char *name)
 	return is;
 }
 
-/* True for an environment of Python, which is of no use elsewhere, and for a run of dstrain, which
- * is another one each time. `length`: of the directory's name. */
+/* True for a Python environment, which is not portable, and for a run directory, which changes with
+ * every run. `length` is that of the directory's name. */
 static bool is_foreign(const char *root, const char *name, size_t length)
 {
 	static const char *const signs[][3] = { { "pyvenv.cfg" },
@@ -172,7 +172,7 @@ static int take_git_names(struct search *search, const struct buf *listed, struc
 	return status;
 }
 
-/* Variables of a git that runs dstrain would name its repository. */
+/* If git started dstrain, its variables would select the wrong repository. */
 static int ask_git(struct buf *out, const char *path)
 {
 	char shell[] = "/bin/sh", flag[] = "-c", *root = xstrdup(path);
@@ -207,8 +207,8 @@ static bool has_name(const struct directory *directory, const char *name)
 	       bsearch(&name, directory->names, directory->count, sizeof(name), compare_names);
 }
 
-/* Length of the first directory in the path `name` that is foreign, with its slash; 0: none is.
- * Those that the name before is in, too, are not. */
+/* Returns the length of the first foreign directory in the path `name`, with its slash, or 0.
+ * Directories that also contain `before` are known not to be foreign. */
 static size_t foreign_part(const char *root, const char *name, const char *before)
 {
 	for (const char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {

@@ -17,7 +17,7 @@ struct finding {
 	const char *host; /* borrowed from the hosts */
 	char *text;
 	char *fix;    /* a command or a setting to change; may be NULL */
-	bool is_note; /* it is fine, and not in the table of scripts */
+	bool is_note; /* not a problem; omitted from the table of scripts */
 };
 
 struct findings {

@@ -15,8 +15,8 @@
 #include "lib/base/shell.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/process_run.h"
 
 #define EMBED(name) ".incbin \"lib/provision/environment/" name "\"\n.byte 0\n"
 
@@ -39,7 +39,7 @@ __asm__(".section .rodata\n.globl environment_files\nenvironment_files:\n"
 static const char *const names[] = { "tools",  "pylock",   "sources", "host",
 				     "wheels", "variants", "home" };
 
-enum { HOST_MODULES = 4, READ_BYTES = 1 << 16, POLL_MS = 100, ERROR_TAIL = 400 };
+enum { HOST_MODULES = 4, POLL_MS = 100, ERROR_TAIL = 400 };
 
 static const char loader[] = "import json, sys, types\n"
 			     "call = json.load(open(3, encoding=\"utf-8\"))\n"
@@ -91,17 +91,6 @@ static void write_script(struct json *request, size_t count, struct buf *script)
 	json_free(call);
 }
 
-static void read_stream(int *fd, struct buf *into)
-{
-	char block[READ_BYTES];
-	ssize_t length = read(*fd, block, sizeof(block));
-
-	if (length > 0)
-		buf_add(into, block, (size_t)length);
-	else if (length == 0 || (errno != EAGAIN && errno != EINTR))
-		file_close(fd);
-}
-
 /* Skips lines that are not JSON, such as a login banner. */
 static void handle_line(struct call *call, size_t length)
 {
@@ -140,9 +129,9 @@ static void exchange(struct call *call)
 			buf_release(&call->script);
 	}
 	if (polls[1].revents)
-		read_stream(&process->out, &call->output);
+		process_read(&process->out, &call->output, PROCESS_READ_BYTES);
 	if (polls[2].revents)
-		read_stream(&process->err, &call->errors);
+		process_read(&process->err, &call->errors, PROCESS_READ_BYTES);
 	while ((end = memchr(buf_text(&call->output), '\n', call->output.length)))
 		handle_line(call, (size_t)(end - call->output.data));
 }

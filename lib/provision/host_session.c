@@ -85,8 +85,8 @@ int host_kill(struct ssh *ssh, const char *variable, const char *spared, double 
 	return status;
 }
 
-/* Tells the workers of a run on this host from all others, also after a resume. The name is for
- * machines that have several. */
+/* Identifies the workers of a run on this host, also after a resume. It includes the host name,
+ * because one machine may be listed under several names. */
 static char *rundir_variable(const struct host_session *session)
 {
 	return xasprintf("DSTRAIN_RUNDIR=%s:%s", session->rundir, session->host->name);
@@ -261,7 +261,7 @@ static char *owner_variable(const struct owner *owner)
 	return buf_take(&text);
 }
 
-/* Variables of programs there, as "NAME=value", NULL-terminated; `home` is its home directory. */
+/* Returns the host's variables as "NAME=value", NULL-terminated; `home` is its home directory. */
 static char **variables_new(const struct host_session *session, const char *home)
 {
 	const struct host *host = session->host;
@@ -345,7 +345,7 @@ static char *remote_command(const struct host_session *session, const char *comm
 	return buf_take(&text);
 }
 
-/* Hands the command to the shell that waits there. False: there is none, or it has ended. */
+/* Passes the command to the waiting remote shell. False if there is none, or it has exited. */
 static bool use_shell(struct process *shell, const char *remote, struct process *out)
 {
 	char *line = xasprintf("%s\n", remote);

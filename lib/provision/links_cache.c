@@ -78,14 +78,10 @@ static void rename_host(struct links *links, size_t host, const char *name)
 /* False if two hosts have the same identity, or if the rate of a pair is unknown. */
 static bool is_usable(const struct links *links)
 {
-	for (size_t from = 0; from < links->hosts; from++) {
-		if (links_find(links, links->names[from]) != from)
+	for (size_t host = 0; host < links->hosts; host++)
+		if (links_find(links, links->names[host]) != host)
 			return false;
-		for (size_t to = 0; to < links->hosts; to++)
-			if (from != to && !(links_rate(links, from, to) > 0))
-				return false;
-	}
-	return links->hosts > 1;
+	return links_have_all_rates(links);
 }
 
 static int by_age(const void *left, const void *right)

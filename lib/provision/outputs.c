@@ -22,9 +22,9 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "lib/system/thread.h"
 
 #define LOOK_S 0.02
 #define SLOW_S 2.0 /* duration of the last collection after which it is announced */
@@ -240,18 +240,13 @@ static size_t take_failures(const struct output_round *round, const char *verb, 
 
 static int start_thread(struct outputs *outputs, struct error *err)
 {
-	sigset_t all, before;
-
 	for (size_t i = 0; i < outputs->round.count; i++)
 		outputs->round.hosts[i].stop = &outputs->cancelled;
 	outputs->moment = OUTPUT_RUNNING;
 	outputs->ended = false;
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	outputs->runs = pthread_create(&outputs->thread, NULL, outputs_main, outputs) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	outputs->runs = thread_start(&outputs->thread, outputs_main, outputs, err) == 0;
 	outputs->begun |= outputs->runs;
-	return outputs->runs ? 0 : error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
+	return outputs->runs ? 0 : -1;
 }
 
 size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,

@@ -1,48 +1,33 @@
-/* Waits until the owner of a host does not need it: `dstrain owner` watches there. */
+/* Waits until a host's owner has released the host, as reported by `dstrain owner` there. */
 #include "lib/provision/owner_wait.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
-#include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "lib/system/process_run.h"
 
 enum { LOOK_MS = 200, PIECE_BYTES = 4096, MOST_BYTES = 1 << 16 };
 
 static const char reply[] = "owner ", is_free[] = "free";
 
-/* Reads what there is. False: the stream has ended. */
-static bool owner_wait_read(int *fd, struct buf *into)
-{
-	ssize_t got = read(*fd, buf_reserve(into, PIECE_BYTES), PIECE_BYTES);
-
-	if (got > 0)
-		into->length += (size_t)got;
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
-		file_close(fd);
-	return *fd >= 0 && into->length < MOST_BYTES;
-}
-
-/* Cuts the next answer off: login shells may print other lines. NULL: none is complete yet. */
+/* Returns the next complete reply, or NULL. Skips other lines, which a login shell may print. */
 static char *next_reply(struct buf *said)
 {
 	const char *end;
 
-	while ((end = memchr(said->data ? said->data : "", '\n', said->length))) {
+	while ((end = memchr(buf_text(said), '\n', said->length))) {
 		size_t length = (size_t)(end - said->data);
 		char *line = xstrndup(said->data, length);
 
-		said->length -= length + 1;
-		memmove(said->data, end + 1, said->length);
+		buf_consume(said, length + 1);
 		if (strncmp(line, reply, strlen(reply)) == 0)
 			return line;
 		free(line);
@@ -67,9 +52,10 @@ int owner_wait(struct host_session *session, const volatile int *stop,
 		if (poll(ready, ARRAY_SIZE(ready), LOOK_MS) <= 0)
 			continue;
 		if (ready[1].revents)
-			owner_wait_read(&process.err, &errors);
+			process_read(&process.err, &errors, PIECE_BYTES);
 		if (ready[0].revents)
-			open = owner_wait_read(&process.out, &said);
+			process_read(&process.out, &said, PIECE_BYTES);
+		open = process.out >= 0 && said.length < MOST_BYTES;
 		while (!found && (line = next_reply(&said))) {
 			found = strcmp(line + strlen(reply), is_free) == 0;
 			if (!found)

@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
@@ -187,7 +188,7 @@ static const char memory_script[] =
 /*
  * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
  * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
- * processors they are a good part of a start. Then it waits for a command, which gets its
+ * CPUs they are a good part of a start. Then it waits for a command, which gets its
  * environment as it was, hence the names of variables. The shell reads the braces as a whole before
  * it runs them, so that it takes no input of the command.
  */
@@ -229,19 +230,6 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "exit\n"
 		 "}\n",
 		 ready);
-}
-
-/* Cuts the next line off *text, in place; NULL at the end. */
-static char *next_line(char **text)
-{
-	char *line = *text;
-	size_t length = strcspn(line, "\n");
-
-	if (!*line)
-		return NULL;
-	*text = line[length] ? line + length + 1 : line + length;
-	line[length] = '\0';
-	return line;
 }
 
 static int check_directory(const struct host *host, const char *path, struct error *err)
@@ -294,16 +282,16 @@ static int provision_read_reply(struct host_session *session, const struct provi
 	bool whole = false;
 	char *line;
 
-	reply.machine = next_line(&text);
-	reply.glibc = next_line(&text);
-	path = next_line(&text);
-	reply.digest = next_line(&text);
+	reply.machine = line_cut(&text);
+	reply.glibc = line_cut(&text);
+	path = line_cut(&text);
+	reply.digest = line_cut(&text);
 	if (!reply.digest)
 		return error_set(err, "%s: incomplete reply from the setup script", host->name);
 	program = provision_programs_chosen(files->programs, host, &reply, err);
 	if (!program || check_directory(host, path, err) < 0)
 		return -1;
-	while ((line = next_line(&text))) {
+	while ((line = line_cut(&text))) {
 		session->lacks_program |= strcmp(line, "lacks program") == 0;
 		session->lacks_data |= strcmp(line, "lacks data") == 0;
 		session->has_gzip |= strcmp(line, "gzip") == 0;

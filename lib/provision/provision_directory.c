@@ -35,7 +35,7 @@ struct package {
 	size_t part_count; /* a power of two */
 };
 
-/* Files that git has may be gone, and a link may lead nowhere. */
+/* Files that git tracks may have been deleted, and links may be broken. */
 static void measure(struct package *package)
 {
 	package->about = xcalloc(package->directory.count, sizeof(*package->about));
@@ -61,7 +61,7 @@ static void measure(struct package *package)
 	package->small_bytes += package->code->bytes;
 }
 
-/* Name of the file or directory directly in it that has most bytes, or most files. Caller frees. */
+/* Returns the top-level file or directory with the most bytes, or the most files. Caller frees. */
 static char *largest(const struct package *package, bool by_files)
 {
 	const char *name = "", *found = "";
@@ -131,7 +131,7 @@ static int put_link(struct package *package, struct buf *part, const char *name,
 	return leads ? 0 : -1;
 }
 
-/* The part of a name is always the same, so that a change is in one part. */
+/* A name always maps to the same part, so that a changed file affects only one part. */
 static struct buf *part_of(struct package *package, const char *name)
 {
 	char digest[DIGEST_HEX];

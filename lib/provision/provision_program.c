@@ -20,7 +20,7 @@
 enum { MOST_BYTES = 1 << 30 };
 enum { OLDEST_GLIBC = 34 }; /* the sources need glibc 2.34 */
 
-/* With builds of dstrain. */
+/* Architectures for which dstrain can be built. */
 static const char *const machines[] = { "x86_64", "aarch64" };
 
 static struct provision_program *push(struct provision_programs *programs, const char *machine)
@@ -95,8 +95,8 @@ void provision_programs_find(struct provision_programs *out, const struct provis
 	*out = programs;
 }
 
-/* This program, which can open libraries, where it runs. Where getconf is missing, that is known
- * too late; a static one, if there is any, is safe. */
+/* Prefers the running binary, which can load libraries, if the host can run it. Without getconf
+ * that cannot be checked in advance, so a static binary is chosen if there is one. */
 void provision_programs_ask(const struct provision_programs *programs, struct buf *script)
 {
 	const struct provision_program *own = &programs->entries[0];

@@ -3,10 +3,8 @@
 #include "lib/provision/reconnect.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -14,7 +12,7 @@
 #include "lib/provision/host_session.h"
 #include "lib/provision/owner_wait.h"
 #include "lib/system/clock.h"
-#include "lib/system/limit.h"
+#include "lib/system/thread.h"
 
 #define AGAIN_S 3.0 /* seconds between two attempts */
 
@@ -30,7 +28,7 @@ struct reconnect {
 	pthread_cond_t ending;
 };
 
-/* False: it has to end. */
+/* Returns false if the attempt is cancelled. */
 static bool reconnect_sleep(struct reconnect *reconnect, double seconds)
 {
 	struct timespec until = clock_timespec(clock_now() + seconds);
@@ -98,21 +96,14 @@ struct reconnect *reconnect_new(const struct host *host, const struct provision_
 				double wait_s, struct error *err)
 {
 	struct reconnect *reconnect = xcalloc(1, sizeof(*reconnect));
-	sigset_t all, before;
-	int problem;
 
 	reconnect->host = *host;
 	reconnect->files = files;
 	reconnect->wait_s = wait_s;
 	pthread_mutex_init(&reconnect->lock, NULL);
 	clock_cond_init(&reconnect->ending);
-	sigfillset(&all); /* signals are for the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	problem = pthread_create(&reconnect->thread, NULL, reconnect_main, reconnect);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (problem == 0)
+	if (thread_start(&reconnect->thread, reconnect_main, reconnect, err) == 0)
 		return reconnect;
-	error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
 	pthread_cond_destroy(&reconnect->ending);
 	pthread_mutex_destroy(&reconnect->lock);
 	free(reconnect);

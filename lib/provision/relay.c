@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,11 +20,11 @@
 #include "lib/provision/host_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/pump.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 
 enum { LINE_BYTES = 128 };
 
@@ -111,7 +110,7 @@ static int relay_read_line(struct process *end, char line[LINE_BYTES], double de
 	return error_set(err, "invalid reply from the process that relays traffic over SSH");
 }
 
-/* Starts the program, and sends it the request; *seconds: until the answer. */
+/* Starts the program and sends it the request. Sets *seconds to the time until its reply. */
 static int relay_begin(struct process *end, struct host_session *session, const char *request,
 		       char reply[LINE_BYTES], double *seconds, struct error *err)
 {
@@ -148,20 +147,6 @@ static void *relay_main(void *arg)
 	return NULL;
 }
 
-static int relay_start(struct relay *relay, struct error *err)
-{
-	sigset_t all, before;
-	int status;
-
-	sigfillset(&all); /* the main thread handles signals */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	status = pthread_create(&relay->thread, NULL, relay_main, relay);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return status ? error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-				  strerror(status))
-		      : 0;
-}
-
 /* session->relayed has each name between two newlines. */
 static bool has_relayed(const struct host_session *from, const struct host_session *to)
 {
@@ -192,7 +177,6 @@ static void relay_remember(struct host_session *from, const struct host_session 
 char *relays_used(const struct host_sessions *sessions, size_t i)
 {
 	struct buf flags = { 0 };
-	char *text;
 
 	for (size_t k = 0; k < sessions->count; k++) {
 		bool used = is_relayed(&sessions->entries[i], &sessions->entries[k]);
@@ -200,9 +184,7 @@ char *relays_used(const struct host_sessions *sessions, size_t i)
 		for (size_t slot = 0; slot < sessions->entries[k].host->slots; slot++)
 			buf_add(&flags, used ? "1" : "0", 1);
 	}
-	text = xstrdup(buf_text(&flags));
-	buf_release(&flags);
-	return text;
+	return buf_take(&flags);
 }
 
 /* The reason for which the hosts have no direct connection. */
@@ -249,7 +231,7 @@ int relays_add(struct relays *relays, const struct relay_request *request, uint1
 	if (relay_begin(&relay->ends[1], request->to, connect, reply, &there, err) == 0 &&
 	    relay_begin(&relay->ends[0], request->from, "listen\n", reply, &here, err) == 0 &&
 	    units_count(&opened, reply, err) == 0)
-		status = relay_start(relay, err);
+		status = thread_start(&relay->thread, relay_main, relay, err);
 	free(connect);
 	if (status < 0) {
 		struct error why = relay_reason(request);

@@ -17,6 +17,7 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/process_run.h"
 #include "lib/system/sock.h"
 
 enum { POLL_MS = 100, ERRORS_BYTES = 400 };
@@ -66,13 +67,8 @@ void upload_agent_send(struct upload_agent *agent, struct json *request)
 static void read_errors(struct upload_agent *agent)
 {
 	struct buf *errors = &agent->errors;
-	char text[ERRORS_BYTES];
-	ssize_t got = read(agent->process.err, text, sizeof(text));
 
-	if (got > 0)
-		buf_add(errors, text, (size_t)got);
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
-		file_close(&agent->process.err);
+	process_read(&agent->process.err, errors, ERRORS_BYTES);
 	if (errors->length > ERRORS_BYTES)
 		buf_consume(errors, errors->length - ERRORS_BYTES);
 }

@@ -8,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/provision/host_session.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/upload.h"
@@ -41,20 +42,23 @@ void upload_tree_init(struct upload_tree *tree, const struct upload *upload)
 	const struct links *links = upload->joins ? NULL : upload->files->links;
 	const struct host_session *sessions = upload->sessions;
 	size_t count = upload->count, *positions = find_all(links, sessions, count);
+	double *rates = positions ? links_rates(links) : NULL;
 
 	*tree = (struct upload_tree){ .nodes = xcalloc(count, sizeof(*tree->nodes)),
 				      .count = count,
 				      .rates = xcalloc(count * count, sizeof(*tree->rates)) };
 	for (size_t from = 0; from < count; from++)
 		for (size_t to = 0; to < count; to++) {
-			double rate = positions && from != to
-					      ? links_rate(links, positions[from], positions[to])
-					      : NAN;
+			double rate =
+				positions && from != to
+					? rates[links_cell(links, positions[from], positions[to])]
+					: NAN;
 
 			tree->rates[from * count + to] =
 				rate > 0 ? (float)rate
 					 : guess_rate(sessions[from].host, sessions[to].host);
 		}
+	free(rates);
 	free(positions);
 }
 

@@ -51,7 +51,7 @@ void upload_versions_pin(struct provision_files *files, const char *digest)
 	fcntl(files->pins, F_OFD_SETLK, &pin);
 }
 
-/* In doubt it is. */
+/* Also returns true if the lock cannot be queried. */
 static bool is_pinned(const char *digest)
 {
 	struct flock pin = pin_of(digest, F_WRLCK);

@@ -44,7 +44,7 @@ static size_t room(const struct pool *pool, const struct queue_host *host)
 	return free < host->slots ? free : host->slots;
 }
 
-/* Labels machines by pool: the least number of a machine in it. */
+/* Labels each machine with the lowest machine index in its pool. */
 static size_t *label_machines(const struct decision *decision)
 {
 	size_t count = decision->machines->count, *labels = xcalloc(count + 1, sizeof(*labels));
@@ -214,7 +214,7 @@ static void clear_slots(struct pool *pool, size_t i)
 	}
 }
 
-/* Those who have slots keep them first, so that few change hosts. */
+/* Running jobs keep their slots first, so that few jobs change hosts. */
 static void place(struct pool *pool)
 {
 	size_t *got = xcalloc(pool->count, sizeof(*got));
@@ -230,7 +230,7 @@ static void place(struct pool *pool)
 	free(got);
 }
 
-/* True if the job could have free slots, but would not end sooner by them. */
+/* True if the job could have free slots, but would not finish sooner with them. */
 static bool is_content(const struct pool *pool, const struct schedule_env *env, size_t i)
 {
 	size_t used = 0;

@@ -1,4 +1,4 @@
-/* Carries out the decisions of a queue: an event first, then what it says. */
+/* Executes the decisions of a queue, each after writing it to the journal. */
 #include "lib/queue/dispatch.h"
 
 #include <signal.h>
@@ -25,7 +25,7 @@
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
 
-#define FRESH_S 1.0 /* a start relies on no answer from longer before its decision */
+#define FRESH_S 1.0 /* maximum age of a machine's reply when a job is chosen to start */
 
 enum { NAMES = 10000 };
 

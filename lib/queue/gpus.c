@@ -1,4 +1,4 @@
-/* Deals the GPUs of a machine to jobs. */
+/* Assigns the GPUs of a machine to jobs. */
 #include "lib/queue/gpus.h"
 
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
 
-/* Calls for each number in "2,3,0": returns the text behind it; NULL: there is none. */
+/* Parses the next number of a list such as "2,3,0". Returns the rest, or NULL at the end. */
 static const char *next(const char *list, unsigned *number)
 {
 	int length = 0;

@@ -33,7 +33,7 @@
 
 #define LOOK_S	 0.1
 #define LOCK_S	 2.0	    /* the previous attempt may still hold the lock for an instant */
-#define CLOSED_S 10.0	    /* a command has so long to end after SIGTERM */
+#define CLOSED_S 10.0	    /* grace period of a command after SIGTERM */
 #define END_FILE "end.json" /* copy of the last "end" event */
 
 enum { TAIL = 2048, STOPPED = 128 + SIGTERM };
@@ -155,8 +155,8 @@ static struct json *result_of(const struct queue_job *job)
 	return result;
 }
 
-/* Runs the command of --notify if the job is over for good. */
-static void tell_end(struct job_queue *queue, unsigned id)
+/* Runs the command of --notify if the job will not be retried. */
+static void notify_end(struct job_queue *queue, unsigned id)
 {
 	const struct queue_job *job;
 	struct json *result;
@@ -262,7 +262,7 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 	if (job && job->state == QUEUE_RUNNING && job->starts == start) {
 		event = make_attempt(queue, job);
 		record_end(queue, id, event);
-		tell_end(queue, id);
+		notify_end(queue, id);
 	}
 	lock_release(lock);
 	status = (int)json_get_count(event, "status", EXIT_DONE);

@@ -1,4 +1,4 @@
-/* The jobs of a queue, as its journal tells them. */
+/* The jobs of a queue, reconstructed from its journal. */
 #include "lib/queue/job_queue.h"
 
 #include <math.h>
@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/protocol/exit_status.h"
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
 #include "lib/system/clock.h"
@@ -22,8 +23,7 @@
 
 enum {
 	CRASHES = 5, /* in a row, until a job has failed */
-	/* Exit statuses: a run lost a host; stopped by SIGINT or SIGTERM, as by `dstrain stop`. */
-	LOST = 3,
+	/* Exit statuses after SIGINT, and after SIGTERM or `dstrain stop`. */
 	INTERRUPTED = 130,
 	STOPPED = 143,
 };
@@ -129,7 +129,7 @@ static void queue_end(struct queue_job *job, const struct json *event, double at
 		return;
 	job->status = (int)json_get_count(event, "status", 1);
 	job->aborted = job->status != 0 && job->status != STOPPED && job->status != INTERRUPTED;
-	lost = (job->status == LOST && !queue_job_command(job)) ||
+	lost = (job->status == EXIT_LOST && !queue_job_command(job)) ||
 	       json_get_bool(event, "orphans", false);
 	if (!asked || job->status == 0)
 		take_reason(job, event);

@@ -1,17 +1,16 @@
 /* The run of a job, and the command line that starts or resumes it. */
 #include "lib/queue/job_run.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/elastic/orphans.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
-#include "lib/system/file.h"
 
 struct words {
 	char **list; /* NULL-terminated */
@@ -32,21 +31,6 @@ static void add_flag(struct words *words, const char *flag, const char *value)
 		return;
 	add_word(words, flag);
 	add_word(words, value);
-}
-
-/* Removes the results of a start that saved no checkpoint, so that `dstrain run` accepts the
- * directory again. Any other file may be the user's, and stays. */
-static void clear_results(const char *dir)
-{
-	static const char *const names[] = { RUNDIR_METRICS, RUNDIR_RANK_TIMES, RUNDIR_RESULT,
-					     RUNDIR_CHECKPOINTS, RUNDIR_LOGS };
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-		char *path = path_join(dir, names[i]);
-
-		remove(path); /* a directory only if it is empty */
-		free(path);
-	}
 }
 
 static bool has_mark(const struct queue_job *job)
@@ -97,9 +81,10 @@ static void make_run(struct words *words, const struct job_queue *queue,
 	char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
 	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	bool resumes = can_resume(queue, job);
+	struct error ignored; /* `dstrain run` then refuses the directory */
 
-	if (!resumes && has_mark(job) && !rundir_in_use(job->run_dir))
-		clear_results(job->run_dir);
+	if (!resumes && has_mark(job))
+		rundir_reset(job->run_dir, &ignored);
 	add_word(words, "/proc/self/exe");
 	add_word(words, resumes ? "resume" : "run");
 	add_word(words, resumes ? job->run_dir : recipe);

@@ -15,19 +15,17 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 
 static char *find_dir(struct error *err)
 {
-	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+	char *dir = cache_state_path("queue");
 
-	if (state && state[0] == '/')
-		return path_join(state, "dstrain/queue");
-	if (home && home[0] == '/')
-		return path_join(home, ".local/state/dstrain/queue");
-	error_set(err, "cannot locate the queue directory; set XDG_STATE_HOME or HOME");
-	return NULL;
+	if (!dir)
+		error_set(err, "cannot locate the queue directory; set XDG_STATE_HOME or HOME");
+	return dir;
 }
 
 int journal_open(struct journal *out, struct error *err)
@@ -73,7 +71,7 @@ struct json *journal_event(const char *event, unsigned job)
 	return json;
 }
 
-/* Begins a line of its own after one that was cut off. */
+/* Starts a new line after a truncated line. */
 static void end_cut_line(int fd, struct buf *line)
 {
 	off_t length = lseek(fd, 0, SEEK_END);

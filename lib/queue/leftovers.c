@@ -88,7 +88,7 @@ void leftovers_kill(const char *variable)
 	}
 }
 
-/* Time left until workers that hear nothing from their orchestrator have ended by themselves. */
+/* Returns the time until workers without an orchestrator have exited by themselves. */
 static double lease_left_s(const struct queue_job *job)
 {
 	const char *given = json_get_text(job->facts, "patience");

@@ -1,4 +1,4 @@
-/* The running jobs of a queue, as their orchestrators tell. */
+/* The running jobs of a queue, as reported by their orchestrators. */
 #include "lib/queue/live.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@
 
 enum {
 	STEPS = 3,
-	AGAIN = 4 /* a plan is renewed after as many times the steps that it is based on */
+	AGAIN = 4 /* a plan is recomputed once the measured steps have grown by this factor */
 };
 
 /* Index of the first entry whose ID is at least `id`. */
@@ -118,20 +118,16 @@ void live_take(struct live *live, const struct json *from)
 	live->steps = json_get_count(from, "steps", 0);
 }
 
-/* Returns the first answer of the job's run, or NULL. Caller frees. */
-static struct json *ask(const struct queue_job *job, struct json *question, double answer_s)
+/* Returns the first reply of the job's run, or NULL. Frees the request. */
+static struct json *ask(const struct queue_job *job, struct json *request, double seconds)
 {
-	struct control_client client;
-	struct json *answer = NULL;
-	struct error ignored;
+	struct json *reply = NULL;
 
-	if (job->run_dir && job_run_is_own(job) &&
-	    control_client_open(&client, job->run_dir, question, &ignored) == 0) {
-		control_client_next(&client, clock_now() + answer_s, &answer, &ignored);
-		control_client_close(&client);
-	}
-	json_free(question);
-	return answer;
+	if (job_run_is_own(job))
+		control_client_ask(job->run_dir, request, seconds, &reply);
+	else
+		json_free(request);
+	return reply;
 }
 
 /* True if the ranks that train now have at most the job's slots on each host. */
@@ -208,7 +204,7 @@ static void take_status(struct live *live, const struct queue_job *job, const st
 {
 	live->step = json_get_count(status, "step", live->step);
 	live->steps = json_get_count(status, "steps", live->steps);
-	live->trains |= live->step > 0 || json_get(status, "command");
+	live->trains |= json_get_count(status, "step", 0) > 0 || json_get(status, "command");
 	if (!live_changes(live) || has_changed(job, status))
 		live->resized = 0;
 	if (live->resized > 0 || !live->trains)

@@ -6,7 +6,6 @@
 #include <limits.h>
 #include <math.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,8 +26,8 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/process_run.h"
+#include "lib/system/thread.h"
 
 #define ANSWER_S 20.0
 #define MARKER	 "dstrain-slots"
@@ -183,7 +182,7 @@ static void *query_run(void *arg)
 	return NULL;
 }
 
-/* Takes the machine's host out of those of its job. */
+/* Reads the machine's SSH settings from its job's hosts file. */
 static int find_host(struct machine_query *query, const struct job_queue *queue,
 		     const struct machine *machine)
 {
@@ -223,7 +222,6 @@ static void machine_ask(struct machine *machine, const struct job_queue *queue, 
 {
 	struct machine_query *query = xcalloc(1, sizeof(*query));
 	bool local = strcmp(machine->name, "local") == 0;
-	sigset_t all, before;
 
 	machine->began = machine->began > 0 ? machine->began : clock_now();
 	machine->sent = machine->claim;
@@ -236,13 +234,10 @@ static void machine_ask(struct machine *machine, const struct job_queue *queue, 
 		query->status = query_here(query);
 	machine->query = query;
 	if (!local && query->status == 0) {
-		sigfillset(&all);
-		pthread_sigmask(SIG_SETMASK, &all, &before); /* the main thread handles them */
-		query->threaded = pthread_create(&query->thread, NULL, query_run, query) == 0;
-		pthread_sigmask(SIG_SETMASK, &before, NULL);
+		query->threaded = thread_start(&query->thread, query_run, query, &query->err) == 0;
 		if (query->threaded)
 			return;
-		query->status = error_set(&query->err, "cannot start a thread" LIMIT_THREAD_ADVICE);
+		query->status = -1;
 	}
 	atomic_store(&query->done, true);
 	file_write_all(wake, "", 1);

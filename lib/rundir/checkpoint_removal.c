@@ -12,19 +12,19 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/checkpoint/manifest.h"
+#include "lib/checkpoint/names.h"
 #include "lib/system/file.h"
 #include "lib/system/owned.h"
 
-#define MANIFEST "manifest.json"
-#define PRUNED	 ".dstrain-pruned"
+#define PRUNED ".dstrain-pruned"
 
 /* The files of a checkpoint whose manifest is missing or damaged. */
 static const char *const usual_names[] = {
-	MANIFEST,
-	MANIFEST FILE_TEMPORARY,
-	MANIFEST ".tmp",
+	CHECKPOINT_MANIFEST,
+	CHECKPOINT_MANIFEST FILE_TEMPORARY,
+	CHECKPOINT_MANIFEST ".tmp",
 	"@(model|optimizer).safetensors",
-	"script.pt",
+	CHECKPOINT_SCRIPT,
 	"rank-" OWNED_NUMBER ".@(safetensors|pt)",
 	"private-*-" OWNED_NUMBER ".safetensors",
 };
@@ -50,7 +50,7 @@ static char **names_new(const char *dir)
 	for (size_t i = 0; i < count; i++)
 		names[i] =
 			listed ? literal_pattern(manifest.files[i].name) : xstrdup(usual_names[i]);
-	names[count] = xstrdup(MANIFEST);
+	names[count] = xstrdup(CHECKPOINT_MANIFEST);
 	manifest_release(&manifest);
 	return names;
 }
@@ -143,7 +143,7 @@ static int merge(const struct manifest *manifest, const char *temporary, const c
 	for (size_t i = 0; i < manifest->file_count && status == 0; i++)
 		status = move_file(temporary, dir, manifest->files[i].name, err);
 	if (status == 0)
-		status = move_file(temporary, dir, MANIFEST, err);
+		status = move_file(temporary, dir, CHECKPOINT_MANIFEST, err);
 	if (status == 0) {
 		unlink(note);
 		status = file_sync(dir, err);

@@ -141,7 +141,7 @@ static int write_chunk(const char *path, const struct control_chunk *chunk, bool
 	return reason;
 }
 
-/* Puts a chunk in its place. */
+/* Writes a chunk at its offset in the file. */
 static int collect_put(const struct collect *collect, struct collect_pending *pending,
 		       const struct control_chunk *chunk, struct error *err)
 {
@@ -380,12 +380,12 @@ void collect_found_free(struct collect_found *found, size_t count)
 
 static int check_step(struct manifest *manifest, uint64_t step, struct error *err)
 {
-	uint64_t said = manifest->step;
+	uint64_t listed_step = manifest->step;
 
-	if (said == step)
+	if (listed_step == step)
 		return 0;
 	manifest_release(manifest);
-	return error_set(err, "its manifest is for step %llu", (unsigned long long)said);
+	return error_set(err, "its manifest is for step %llu", (unsigned long long)listed_step);
 }
 
 int collect_parse(struct manifest *out, const struct collect_found *found, struct error *err)

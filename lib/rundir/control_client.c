@@ -90,3 +90,17 @@ void control_client_close(struct control_client *client)
 	file_close(&client->fd);
 	buf_release(&client->in);
 }
+
+bool control_client_ask(const char *dir, struct json *request, double seconds, struct json **reply)
+{
+	struct control_client client;
+	struct error ignored;
+	bool reached = control_client_open(&client, dir, request, &ignored) == 0;
+
+	*reply = NULL;
+	if (reached)
+		control_client_next(&client, clock_now() + seconds, reply, &ignored);
+	control_client_close(&client);
+	json_free(request);
+	return reached;
+}

@@ -4,6 +4,8 @@
 
 #include "lib/base/buf.h"
 
+#include <stdbool.h>
+
 struct error;
 struct json;
 
@@ -20,6 +22,9 @@ int control_client_open(struct control_client *client, const char *dir, const st
 int control_client_next(struct control_client *client, double deadline, struct json **out,
 			struct error *err);
 void control_client_close(struct control_client *client);
+/* Sends a request, which it frees, and waits for the first reply. *reply is NULL if there is none
+ * within `seconds`. Returns false if the orchestrator cannot be reached. */
+bool control_client_ask(const char *dir, struct json *request, double seconds, struct json **reply);
 
 struct json *control_client_request(const char *client); /* caller frees */
 

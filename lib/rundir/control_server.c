@@ -25,8 +25,8 @@
 enum { QUESTION = 4096, UNREAD = 1 << 18, HISTORY = 1 << 16 };
 
 #define SILENT_S   5.0 /* time limit for a request */
-#define PICTURE_S  0.2 /* seconds between two progress lines */
-#define FAREWELL_S 0.5
+#define PROGRESS_S 0.2 /* seconds between two progress lines */
+#define RESULT_S   0.5
 
 struct client {
 	int fd;
@@ -44,10 +44,10 @@ struct control_server {
 	control_resizer *resize; /* NULL: refused */
 	void *resize_arg;
 	double opened; /* since 1970 */
-	double pictured;
+	double progress_sent;
 	char *picture; /* the last progress line, as JSON; NULL: none yet */
 	pthread_mutex_t lock;
-	struct buf said;    /* lock: unsent messages, as lines of JSON */
+	struct buf unsent;  /* lock: unsent messages, as lines of JSON */
 	struct buf history; /* the last ones that were sent */
 };
 
@@ -69,13 +69,13 @@ static struct json *new_message(const char *kind)
 }
 
 /* Called by the log, from any thread. */
-static void overhear(const char *text)
+static void forward_log(const char *text)
 {
 	struct json *json = new_message("message");
 
 	json_add_text(json, "text", text);
 	pthread_mutex_lock(&listening->lock);
-	add_line(&listening->said, json);
+	add_line(&listening->unsent, json);
 	if (listening->log >= 0 && (file_write_all(listening->log, text, strlen(text)) < 0 ||
 				    file_write_all(listening->log, "\n", 1) < 0))
 		file_close(&listening->log); /* a full disk, which others report */
@@ -97,9 +97,10 @@ static void pass_on(struct control_server *server)
 	pthread_mutex_lock(&server->lock);
 	for (size_t i = 0; i < server->count; i++)
 		if (server->clients[i].attached)
-			buf_add(&server->clients[i].out, server->said.data, server->said.length);
-	buf_add(&server->history, server->said.data, server->said.length);
-	buf_release(&server->said);
+			buf_add(&server->clients[i].out, server->unsent.data,
+				server->unsent.length);
+	buf_add(&server->history, server->unsent.data, server->unsent.length);
+	buf_release(&server->unsent);
 	pthread_mutex_unlock(&server->lock);
 	while (server->history.length > HISTORY) {
 		const char *end = memchr(server->history.data, '\n', server->history.length);
@@ -216,7 +217,7 @@ static void control_server_serve(struct control_server *server, size_t i, bool r
 		drop(server, i);
 }
 
-static void let_in(struct control_server *server)
+static void accept_clients(struct control_server *server)
 {
 	int fd = -1;
 
@@ -247,7 +248,7 @@ struct control_server *control_server_open(const char *dir, const char *log_path
 		log_path ? open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;
 	pthread_mutex_init(&server->lock, NULL);
 	listening = server;
-	log_also(overhear);
+	log_also(forward_log);
 	return server;
 }
 
@@ -287,7 +288,7 @@ void control_server_move(struct control_server *server, const struct pollfd *pol
 	for (size_t i = server->count; i-- > 0;)
 		control_server_serve(server, i, polls[i].revents & (POLLIN | POLLHUP | POLLERR));
 	if (polls[CONTROL_SERVER_CLIENTS].revents)
-		let_in(server);
+		accept_clients(server);
 }
 
 void control_server_poll(struct control_server *server)
@@ -310,7 +311,7 @@ void control_server_end_log(struct control_server *server)
 
 bool control_server_wants_progress(const struct control_server *server)
 {
-	if (!server || clock_now() < server->pictured + PICTURE_S)
+	if (!server || clock_now() < server->progress_sent + PROGRESS_S)
 		return false;
 	for (size_t i = 0; i < server->count; i++)
 		if (server->clients[i].attached)
@@ -329,15 +330,15 @@ void control_server_progress(struct control_server *server, const char *full, co
 	json_free(json);
 	free(server->picture);
 	server->picture = buf_take(&line);
-	server->pictured = clock_now();
+	server->progress_sent = clock_now();
 	for (size_t i = 0; i < server->count; i++)
 		if (server->clients[i].attached)
 			buf_add(&server->clients[i].out, server->picture, strlen(server->picture));
 }
 
-static void say_farewell(struct control_server *server, const struct json *result)
+static void send_result(struct control_server *server, const struct json *result)
 {
-	double deadline = clock_now() + FAREWELL_S;
+	double deadline = clock_now() + RESULT_S;
 	struct pollfd polls[CONTROL_SERVER_POLLS];
 
 	pass_on(server);
@@ -367,7 +368,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	if (!server)
 		return;
 	log_also(NULL);
-	say_farewell(server, result);
+	send_result(server, result);
 	while (server->count)
 		drop(server, 0);
 	path = path_join(server->dir, RUNDIR_SOCKET);
@@ -375,7 +376,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	close(server->listener);
 	file_close(&server->log);
 	pthread_mutex_destroy(&server->lock);
-	buf_release(&server->said);
+	buf_release(&server->unsent);
 	buf_release(&server->history);
 	free(server->picture);
 	free(server->dir);

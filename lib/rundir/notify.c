@@ -20,7 +20,7 @@
 #include "lib/system/stop.h"
 
 #define LIMIT_S 60.0
-#define LOOK_S	0.1 /* between two looks for Ctrl-C */
+#define LOOK_S	0.1 /* interval between checks for Ctrl-C */
 
 static char *text_fact(const char *name, const struct json *result, const char *key)
 {
@@ -29,7 +29,7 @@ static char *text_fact(const char *name, const struct json *result, const char *
 	return xasprintf("%s=%s", name, text ? text : "");
 }
 
-/* Empty where the result has no such figure. */
+/* The value is empty if the result has no such metric. */
 static char *number_fact(const char *name, const struct json *result, const char *key)
 {
 	double value = json_get_real(result, key, NAN);

@@ -62,16 +62,16 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 	return status;
 }
 
-static void hear(struct programs *programs, const char *said)
+static void keep_output(struct programs *programs, const char *output)
 {
-	char *line = said ? plain_line(said, strlen(said)) : NULL;
+	char *line = output ? plain_line(output, strlen(output)) : NULL;
 
 	if (!line || !setting_is_text(line)) {
 		free(line);
 		return;
 	}
-	free(programs->said);
-	programs->said = line;
+	free(programs->output);
+	programs->output = line;
 }
 
 /* Adds the fields of the progress line, the least important last. */
@@ -88,9 +88,7 @@ static void add_steps(const struct progress_totals *t, const char *gap, struct b
 	if (step_s > 0)
 		buf_addf(line, "%s%.3g s/step", gap, step_s);
 	if (step_s > 0 && t->steps >= t->step)
-		buf_addf(line, "%sleft %s", gap,
-			 units_show_seconds(text, sizeof(text),
-					    (double)(t->steps - t->step) * step_s));
+		buf_addf(line, "%sleft %s", gap, units_show_seconds(text, sizeof(text), t->left_s));
 	if (t->times.step_s > 0)
 		buf_addf(line, "%swaiting %.0f %%", gap,
 			 100 * t->times.exposed_comm_s / t->times.step_s);
@@ -110,8 +108,8 @@ static char *draw(const struct programs *programs, const char *gap)
 	else
 		buf_addf(&line, "running for %s",
 			 units_show_seconds(ran, sizeof(ran), programs_elapsed(programs)));
-	if (programs->said && programs->said[0])
-		buf_addf(&line, "%s%s", totals.step_count ? gap : "  ", programs->said);
+	if (programs->output && programs->output[0])
+		buf_addf(&line, "%s%s", totals.step_count ? gap : "  ", programs->output);
 	return buf_take(&line);
 }
 
@@ -119,9 +117,9 @@ static void show_line(struct programs *programs, struct control_server *server)
 {
 	double now = clock_now(), ran = programs_elapsed(programs);
 	bool live = programs->live && now >= programs->shown + LIVE_S;
-	/* Without steps, plain lines become rarer, as they say little. */
-	double due = programs_totals(programs).step_count ? programs->told + PLAIN_S
-							  : fmax(PLAIN_S, 2 * programs->told);
+	/* Without steps, plain lines become rarer, as they have little information. */
+	double due = programs_totals(programs).step_count ? programs->logged + PLAIN_S
+							  : fmax(PLAIN_S, 2 * programs->logged);
 	bool plain = !programs->live && !programs->quiet && ran >= due;
 	char *full, *narrow;
 
@@ -135,7 +133,7 @@ static void show_line(struct programs *programs, struct control_server *server)
 	}
 	if (plain) {
 		log_progress("%s", full);
-		programs->told = ran;
+		programs->logged = ran;
 	}
 	if (control_server_wants_progress(server))
 		control_server_progress(server, full, narrow);
@@ -143,10 +141,10 @@ static void show_line(struct programs *programs, struct control_server *server)
 	free(narrow);
 }
 
-int programs_show(struct programs *programs, const char *said, struct control_server *server,
+int programs_show(struct programs *programs, const char *output, struct control_server *server,
 		  struct error *err)
 {
-	hear(programs, said);
+	keep_output(programs, output);
 	show_line(programs, server);
 	if (clock_now() < programs->checked + CHECK_S)
 		return 0;
@@ -197,6 +195,6 @@ void programs_release(struct programs *programs)
 		progress_hide();
 		log_before_line(NULL);
 	}
-	free(programs->said);
-	programs->said = NULL;
+	free(programs->output);
+	programs->output = NULL;
 }

@@ -31,15 +31,15 @@ struct programs {
 		uint64_t parameters;
 	} before; /* totals of earlier starts, which this one continues; only with `progress` */
 
-	double began, shown, told, checked; /* began 0: not yet */
-	char *said;			    /* last line of their output; NULL: none */
+	double began, shown, logged, checked; /* began 0: not yet */
+	char *output;			      /* last line of their output; NULL: none */
 };
 
 /* Starts the clock, and marks the run directory as containing results. */
 int programs_begin(struct programs *programs, uint32_t count, struct error *err);
 /* Periodically shows the progress and a line of output (may be NULL), on the terminal
  * and to attached clients. Fails if the run directory has been removed. */
-int programs_show(struct programs *programs, const char *said, struct control_server *server,
+int programs_show(struct programs *programs, const char *output, struct control_server *server,
 		  struct error *err);
 /* Prints lines of output above the live line. May block. */
 void programs_echo(struct programs *programs, const char *lines, size_t length);

@@ -49,7 +49,7 @@ struct progress {
 	struct progress_totals totals;
 	struct progress_eval *evals;
 	double *step_s;
-	double began, shown, told, rated, checked;
+	double began, shown, logged, rated, checked;
 	uint64_t loss_epoch; /* epoch that totals.epoch_loss belongs to */
 	uint64_t rated_bytes;
 	double rate_bytes_per_s;
@@ -272,17 +272,23 @@ static void measure_rate(struct progress *progress)
 	progress->rated_bytes = all;
 }
 
+static double time_left(const struct progress *progress)
+{
+	const struct progress_totals *t = &progress->totals;
+
+	return speed_left_s(progress->speed, t->steps > t->step ? t->steps - t->step : 0,
+			    clock_now());
+}
+
 static void progress_draw(const struct progress *progress, struct buf *full, struct buf *narrow)
 {
 	const struct progress_totals *t = &progress->totals;
-	double steps_per_s = speed_steps_per_s(progress->speed);
-	double left = steps_per_s > 0 ? (double)(t->steps - t->step) / steps_per_s : 0;
 	char rate_text[32], left_text[32], ratio_text[32], drift_text[112], speed[PROGRESS_SPEED];
 
 	progress_show_speed(speed, t, speed_samples_per_s(progress->speed));
 	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
 	units_show_rate(rate_text, sizeof(rate_text), progress->rate_bytes_per_s);
-	units_show_seconds(left_text, sizeof(left_text), left);
+	units_show_seconds(left_text, sizeof(left_text), time_left(progress));
 	add_common(progress, "  ", full);
 	add_common(progress, "\t", narrow); /* the least important fields come last */
 	buf_addf(narrow, "\tleft %s\t%s", left_text, speed);
@@ -348,12 +354,12 @@ static void show_epoch(struct progress *progress, const struct progress_eval *ev
 	bool live = progress->env.live; /* the live line has the speed, and is redrawn at once */
 
 	if (progress->env.quiet || (number > FIRST_EVALS && eval->step < progress->totals.steps &&
-				    clock_now() < progress->told + PLAIN_S))
+				    clock_now() < progress->logged + PLAIN_S))
 		return;
 	progress_log_epoch(&progress->totals, eval,
 			   live ? NAN : speed_samples_per_s(progress->speed));
-	progress->told = clock_now();
-	progress->shown = live ? 0 : progress->told;
+	progress->logged = clock_now();
+	progress->shown = live ? 0 : progress->logged;
 }
 
 /* A run without test data has no evaluations to show its epochs. */
@@ -563,6 +569,7 @@ struct progress_totals progress_totals(const struct progress *progress)
 	totals.elapsed_s = progress->env.elapsed_s + totals.here_s;
 	totals.recent_steps_per_s = speed_steps_per_s(progress->speed);
 	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
+	totals.left_s = time_left(progress);
 	totals.slow = speed_warning(progress->speed);
 	totals.software = progress->software;
 	totals.device = progress->gpu;

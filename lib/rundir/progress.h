@@ -61,6 +61,7 @@ struct progress_totals {
 	double elapsed_s;				 /* over all resumes */
 	double here_s;					 /* since the start of this attempt */
 	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
+	double left_s;	    /* predicted time to the last step; 0: unknown or none */
 	const char *slow;   /* warning while steps are slow, else NULL; valid until the next step */
 	const char *advice; /* from progress_env.advise; NULL: none */
 	uint64_t tokens_per_sample; /* with padding; 0: the samples are not token sequences */

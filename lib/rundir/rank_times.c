@@ -1,14 +1,11 @@
 /* Times of each rank: ranks.jsonl in the run directory. */
 #include "lib/rundir/rank_times.h"
 
-#include <errno.h>
 #include <math.h>
 #include <stddef.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -30,8 +27,7 @@ struct rank_sums {
 };
 
 struct rank_times {
-	FILE *file; /* NULL after a failure */
-	char *path;
+	struct jsonl *file; /* NULL after a failure */
 	uint32_t world;
 	struct rank_sums *sums; /* [world] */
 	uint64_t step, written; /* last complete step, and that of the last line */
@@ -52,25 +48,17 @@ static const struct {
 static void rank_times_fail(struct rank_times *times, const char *why)
 {
 	log_warn("cannot record per-rank timings: %s", why);
-	if (times->file)
-		fclose(times->file);
+	jsonl_close(times->file);
 	times->file = NULL;
 }
 
 /* Frees `line`. */
 static void rank_times_write(struct rank_times *times, struct json *line)
 {
-	struct buf text = { 0 };
-	struct error why;
+	struct error err;
 
-	json_print(line, 0, &text);
-	buf_add(&text, "\n", 1);
-	if (times->file && (fwrite(text.data, 1, text.length, times->file) != text.length ||
-			    fflush(times->file) != 0)) {
-		error_set(&why, "cannot write '%s': %s", times->path, strerror(errno));
-		rank_times_fail(times, why.text);
-	}
-	buf_release(&text);
+	if (times->file && jsonl_write(times->file, line, &err) < 0)
+		rank_times_fail(times, err.text);
 	json_free(line);
 }
 
@@ -100,20 +88,12 @@ struct rank_times *rank_times_open(const struct rundir *rundir, const char *cons
 	struct rank_times *times = xcalloc(1, sizeof(*times));
 	struct error err;
 
-	times->path = rundir_file(rundir, RUNDIR_RANK_TIMES);
 	times->world = world;
 	times->sums = xcalloc(world, sizeof(*times->sums));
 	times->step = times->written = start_step;
-	if (jsonl_trim(times->path, start_step, &err) < 0) {
+	times->file = jsonl_open(rundir->path, RUNDIR_RANK_TIMES, start_step, &err);
+	if (!times->file)
 		rank_times_fail(times, err.text);
-		return times;
-	}
-	times->file = fopen(times->path, "ae");
-	if (!times->file) {
-		error_set(&err, "cannot write '%s': %s", times->path, strerror(errno));
-		rank_times_fail(times, err.text);
-		return times;
-	}
 	write_hosts(times, hosts, start_step);
 	return times;
 }
@@ -176,9 +156,7 @@ void rank_times_close(struct rank_times *times)
 		return;
 	if (times->file && times->step > times->written)
 		write_sums(times);
-	if (times->file)
-		fclose(times->file);
+	jsonl_close(times->file);
 	free(times->sums);
-	free(times->path);
 	free(times);
 }

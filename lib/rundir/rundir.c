@@ -318,17 +318,27 @@ int rundir_open(struct rundir *out, const char *path, struct error *err)
 	return status == 0 ? 0 : -1;
 }
 
-int rundir_reset(const struct rundir *rundir, struct error *err)
+int rundir_reset(const char *path, struct error *err)
 {
 	static const char *const results[] = { RUNDIR_METRICS, RUNDIR_RANK_TIMES,
 					       "metrics.prom", RUNDIR_RESULT,
 					       RUNDIR_LINKS,   RUNDIR_PLAN,
 					       RUNDIR_POOL,    NULL };
-	char *inside = rundir_file(rundir, ".");
-	int status = owned_remove(inside, NULL, results, err);
+	static const char *const folders[] = { RUNDIR_CHECKPOINTS, RUNDIR_LOGS };
+	struct rundir rundir = { .path = xstrdup(path) };
+	char *inside = path_join(path, ".");
+	bool locked = lock(&rundir, err) == 0;
+	int status = locked && owned_remove(inside, NULL, results, err) >= 0 ? 0 : -1;
 
+	for (size_t i = 0; locked && i < ARRAY_SIZE(folders); i++) {
+		char *folder = path_join(path, folders[i]);
+
+		rmdir(folder); /* only if it is empty */
+		free(folder);
+	}
+	rundir_release(&rundir);
 	free(inside);
-	return status < 0 ? -1 : 0;
+	return status;
 }
 
 bool rundir_holder(const char *path, struct lock_holder *holder)

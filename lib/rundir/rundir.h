@@ -34,8 +34,8 @@ bool rundir_created_by(const char *path, const char *creator);
 /* Opens the directory of an earlier run. */
 int rundir_open(struct rundir *out, const char *path, struct error *err);
 /* Removes the results of a run without checkpoints, so that rundir_create accepts the directory
- * again. All other files stay. */
-int rundir_reset(const struct rundir *rundir, struct error *err);
+ * again. All other files stay. Fails if the directory is in use. */
+int rundir_reset(const char *path, struct error *err);
 /* True if another dstrain process on any host has the directory open. */
 bool rundir_in_use(const char *path);
 bool rundir_holder(const char *path, struct lock_holder *holder); /* also identifies the process */

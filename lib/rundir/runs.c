@@ -17,12 +17,14 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/shell.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/rundir.h"
+#include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -37,18 +39,16 @@ enum { NAME_BYTES = 24 };
 #define LISTEN_S      10.0 /* time limit for an orchestrator to listen */
 #define LISTEN_LOOK_S 0.2
 
-/* Returns NULL with err if there is no place for it. */
+/* Returns NULL with err if neither variable names a directory. */
 static char *registry_dir(struct error *err)
 {
-	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+	char *dir = cache_state_path("runs");
 
-	if (state && state[0] == '/')
-		return path_join(state, "dstrain/runs");
-	if (home && home[0] == '/')
-		return path_join(home, ".local/state/dstrain/runs");
-	error_set(err, "cannot locate the list of runs; set XDG_STATE_HOME or HOME, or give the "
-		       "path of the run directory");
-	return NULL;
+	if (!dir)
+		error_set(err,
+			  "cannot locate the list of runs; set XDG_STATE_HOME or HOME, or give the "
+			  "path of the run directory");
+	return dir;
 }
 
 static char *host_name(void)
@@ -135,17 +135,9 @@ static struct json *remote_status(const char *dir, const struct lock_holder *hol
 /* Status from the orchestrator, or only the state if it does not answer. */
 static struct json *ask_status(const char *dir, const struct lock_holder *holder)
 {
-	struct json *question = control_client_request("status"), *answer = NULL;
-	struct error ignored;
-	bool open;
-	struct control_client client;
+	struct json *answer;
+	bool open = control_client_ask(dir, control_client_request("status"), ANSWER_S, &answer);
 
-	open = control_client_open(&client, dir, question, &ignored) == 0;
-	if (open) {
-		control_client_next(&client, clock_now() + ANSWER_S, &answer, &ignored);
-		control_client_close(&client);
-	}
-	json_free(question);
 	if (!open && holder->foreign)
 		return remote_status(dir, holder);
 	if (!answer) {
@@ -184,7 +176,7 @@ static double file_time(const char *dir, const char *name)
 	return (double)about.st_mtim.tv_sec + (double)about.st_mtim.tv_nsec * 1e-9;
 }
 
-/* A killed orchestrator died within one interval after the last reexec of its lock. */
+/* A killed orchestrator died within one interval after the last renewal of its lock. */
 static bool has_orphans(const char *dir)
 {
 	char *path = path_join(dir, RUNDIR_ORPHANS);
@@ -258,7 +250,7 @@ bool run_await_end(struct run *run, double seconds)
 	return !run->live;
 }
 
-/* Returns false if `dir` is no run directory. */
+/* Returns false if `dir` is not a run directory. */
 static bool look_at(struct run *run, const char *dir)
 {
 	char *real = realpath(dir, NULL);
@@ -268,7 +260,7 @@ static bool look_at(struct run *run, const char *dir)
 	*run = (struct run){ 0 };
 	if (is_run) {
 		run->dir = xstrdup(real);
-		run->name = xstrdup(strrchr(real, '/') + 1);
+		run->name = xstrdup(path_base(real));
 		run_refresh(run);
 	}
 	free(recipe);
@@ -399,7 +391,7 @@ static unsigned find_newer(const char *parent, const char *name, double since)
 /* `dir` is the directory that the run name `word` has resolved to. */
 static void warn_if_older(const char *dir, const char *word)
 {
-	char *parent = xstrndup(dir, (size_t)(strrchr(dir, '/') - dir));
+	char *parent = path_parent(dir);
 	unsigned newer = find_newer(parent, word, file_time(dir, RUNDIR_LOCK));
 
 	if (newer)

@@ -282,6 +282,18 @@ double speed_samples_per_s(const struct speed *speed)
 	return seconds > 0 ? (double)(speed->now.samples - from->samples) / seconds : 0;
 }
 
+double speed_left_s(const struct speed *speed, uint64_t steps, double now)
+{
+	const struct mark *from = recent_mark(speed);
+	double done = (double)(speed->now.steps - from->steps);
+	double seconds = speed->now.time - from->time;
+
+	if (seconds <= 0)
+		return 0;
+	seconds += fmax(now - speed->now.time - seconds / done, 0);
+	return (double)steps * seconds / done;
+}
+
 const char *speed_warning(const struct speed *speed)
 {
 	return speed->warning;

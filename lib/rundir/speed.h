@@ -26,6 +26,9 @@ void speed_exempt(struct speed *speed);
 /* Rates over about the last 30 seconds, evaluations and checkpoints included; 0: no step yet. */
 double speed_steps_per_s(const struct speed *speed);
 double speed_samples_per_s(const struct speed *speed);
+/* Predicts the duration of `steps` further steps. The time by which the next step is overdue at
+ * `now` lowers the rate, so that the prediction grows during a stall. 0: no step yet. */
+double speed_left_s(const struct speed *speed, uint64_t steps, double now);
 /* The warning while steps are slow, else NULL. Borrowed until the next speed_step. */
 const char *speed_warning(const struct speed *speed);
 

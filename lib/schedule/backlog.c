@@ -1,4 +1,5 @@
-/* A sorted array, whose shorter part moves, and the begins of all waits. */
+/* The waiting jobs of a simulation: a sorted array, and a list of the start times of their
+ * waits. */
 #include "lib/schedule/backlog.h"
 
 #include <stdlib.h>
@@ -7,7 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/schedule/order.h"
 
-/* Jobs behind that many in line do not fill gaps, as in other schedulers. */
+/* As in other schedulers, only this many waiting jobs are considered for backfilling. */
 enum { LOOK = 100 };
 
 /* Place of the first job that does not go before `job`. */
@@ -28,7 +29,7 @@ static size_t find(const struct backlog *backlog, const struct backlog_job *job)
 	return low;
 }
 
-/* Makes room at the end, by moving the line to its begin if half of that is free. */
+/* Makes room at the end: moves the jobs to the start if half of the array is free, or grows it. */
 static void make_room(struct backlog *backlog)
 {
 	size_t count = backlog->end - backlog->head;
@@ -88,7 +89,7 @@ void backlog_remove(struct backlog *backlog, struct backlog_job *job)
 	backlog->needs -= job->job.least;
 }
 
-/* Writes the jobs that have waited longest, as far as they can have their turn. Forgets waits that
+/* Lists the jobs that have waited longest, as many as can be promoted. Drops waits that have
  * ended. */
 static size_t view_aged(struct backlog *backlog, struct backlog_job **out, size_t slots, double now)
 {

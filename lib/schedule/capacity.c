@@ -1,4 +1,4 @@
-/* Hosts by the time of day. */
+/* Simulated hosts that are available only at certain times of day. */
 #include "lib/schedule/capacity.h"
 
 #include <math.h>

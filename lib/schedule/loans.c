@@ -6,7 +6,7 @@
 
 #include "lib/base/memory.h"
 
-/* As `free` of a host that is not on loan. */
+/* The value of `free` for a host that is not on loan. */
 #define HOME SIZE_MAX
 
 static void loans_unlink(struct loans *loans, size_t host)

@@ -1,4 +1,4 @@
-/* Reasons for decisions, told from the decisions themselves. */
+/* Explains scheduling decisions. */
 #include "lib/base/buf.h"
 #include "lib/base/units.h"
 #include "lib/schedule/order.h"

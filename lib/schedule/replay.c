@@ -1,5 +1,5 @@
-/* Event by event: jobs come and end, hosts on loan come and go, and each time the scheduler
- * decides. */
+/* A discrete-event simulation: the scheduler runs whenever a job arrives or ends, and whenever a
+ * host is lent or returned. */
 #include "lib/schedule/replay.h"
 
 #include <assert.h>
@@ -109,8 +109,8 @@ static void drop_slots(struct state *state, struct run *run, size_t slots)
 	run->base.job.now -= slots;
 }
 
-/* Jobs that roam make way for those that do not, and for owners: where jobs are not paused, first
- * with slots that they do not need, else by moving. */
+/* Jobs that roam make way for other jobs and for owners. Without preemption, they first give up
+ * slots above their minimum; then they move to loaned hosts. */
 static void free_own(struct state *state, size_t slots)
 {
 	for (int moves = state->env->policy->pauses; moves < 2; moves++) {
@@ -277,8 +277,8 @@ static bool is_before(const struct running *running, double rank, const struct r
 	return running->rank < rank || (running->rank == rank && running->run < run);
 }
 
-/* Keeps those that run, as of now, in the policy's order, which changes little: the scheduler sorts
- * them faster. */
+/* Updates the running jobs and keeps them in the policy's order, which changes little. This speeds
+ * up the scheduler's sort. */
 static void sort_running(struct state *state)
 {
 	for (size_t i = 0; i < state->running_count; i++) {
@@ -381,7 +381,7 @@ static void resize_run(struct state *state, struct run *run, size_t slots)
 	cost_pause(state, run);
 }
 
-/* Slots become free before others are taken, and our own go to those first that have no choice. */
+/* Frees slots before allocating any, and serves jobs that cannot roam first. */
 static void apply(struct state *state, size_t count)
 {
 	for (size_t i = state->listed; i-- > 0;) {
@@ -435,7 +435,7 @@ static size_t decide(struct state *state)
 	return count;
 }
 
-/* Adds what holds from now until `until` to the points of the curves. */
+/* Adds the interval from now to `until` to the utilisation and the curves. */
 static void draw(struct state *state, double until)
 {
 	double first = state->env->jobs[0].submitted, each = state->out->points_s;

@@ -8,7 +8,7 @@
 #include "lib/schedule/order.h"
 #include "lib/schedule/room.h"
 
-/* Jobs that shall have slots. */
+/* Jobs that compete for slots. */
 struct line {
 	struct order_place *places;
 	size_t count;
@@ -54,8 +54,8 @@ static void join(struct line *line, const struct schedule_job *job)
 	line->needs += job->least;
 }
 
-/* Jobs that stay where they are also occupy slots of our own that they would not need there.
- * Returns the slots of those in their turn. */
+/* Accounts for our own slots that running jobs hold although they could roam. Returns the slots of
+ * promoted jobs. */
 static size_t occupy(struct schedule_room *room, const struct schedule_env *env,
 		     const size_t *slots, const struct line *staying)
 {

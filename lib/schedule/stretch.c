@@ -124,8 +124,8 @@ static bool take_least(size_t *slots, const struct schedule_env *env, bool own)
 	return best < env->job_count;
 }
 
-/* Jobs keep the slots that they have, except for the few that others need now. False, and nothing
- * is done: not so few. */
+/* Jobs keep their slots, except for the few that others need now. Returns false, and changes
+ * nothing, if more than a few are needed. */
 static bool keep_most(size_t *slots, const struct schedule_env *env,
 		      const struct schedule_room *room)
 {

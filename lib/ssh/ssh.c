@@ -29,7 +29,7 @@
 
 enum { KEY_BYTES = 1 << 20 };
 
-/* Pauses before another try, where a server drops connections. */
+/* Backoff between attempts if a server drops connections. */
 #define FIRST_PAUSE_S	0.1
 #define LONGEST_PAUSE_S 2.0
 
@@ -94,7 +94,7 @@ static ssize_t ssh_get(libssh2_socket_t fd, void *bytes, size_t length, int flag
 	return got == 0 ? 0 : -ECONNRESET;
 }
 
-/* The server's last words, such as "Too many authentication failures". */
+/* Records the server's disconnect message, such as "Too many authentication failures". */
 static LIBSSH2_DISCONNECT_FUNC(ssh_hung_up)
 {
 	struct ssh *ssh = *abstract;
@@ -193,7 +193,7 @@ static void ssh_end_session(struct ssh *ssh)
 	buf_release(&ssh->outgoing);
 }
 
-/* True if the server has hung up before it said that it speaks SSH. */
+/* True if the server disconnected before sending its SSH banner. */
 static bool is_dropped(const struct ssh *ssh)
 {
 	const char *banner = ssh->session ? libssh2_session_banner_get(ssh->session) : NULL;
@@ -215,7 +215,7 @@ bool ssh_pause(int tries, struct ssh_wait until)
 	return !ssh_is_stopped(until);
 }
 
-/* Connects and shakes hands, again if the server drops the connection. */
+/* Connects and performs the handshake; retries if the server drops the connection. */
 static int ssh_reach(struct ssh *ssh, struct error *err)
 {
 	for (int tries = 0;; tries++) {
@@ -308,20 +308,12 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 	return 0;
 }
 
-static bool has_openssh(void)
-{
-	char *program = ssh_client_path();
-
-	free(program);
-	return program != NULL;
-}
-
 static int connect_openssh(struct ssh **out, const struct host *host, struct ssh_wait until,
 			   const char *reason, struct error *err)
 {
 	struct ssh *ssh;
 
-	if (!has_openssh())
+	if (!ssh_client_exists())
 		return error_set(
 			err,
 			"%s: %s; this requires the OpenSSH client (ssh), which is not installed",
@@ -359,7 +351,7 @@ static void report_gpus(void)
 	log_info("starting workers with srun, which restricts them to the GPUs of this Slurm job");
 }
 
-/* True if the host is of our Slurm job, where srun does what SSH, which has failed, would do. */
+/* Falls back to srun after SSH has failed. True if that succeeds for a host of our Slurm job. */
 static bool use_srun(struct ssh **out, const struct host *host, struct ssh_wait until,
 		     const struct error *failure)
 {
@@ -413,7 +405,7 @@ static const char *openssh_reason(const struct host *host)
 	return host->proxy_command ? "a proxy command is configured" : NULL;
 }
 
-/* The reason to try it only where there is no ssh program; NULL: there is none. */
+/* The reason to prefer the OpenSSH client if it is installed; NULL: there is none. */
 static const char *openssh_advantage(const struct host *host)
 {
 	if (host->client != HOST_CLIENT_AUTO)
@@ -428,13 +420,13 @@ static const char *openssh_advantage(const struct host *host)
 	return NULL;
 }
 
-/* After a failure of libssh2, in *err, which stays if it says more. */
+/* Retries with OpenSSH after libssh2 has failed with *err. Keeps the more useful error. */
 static int connect_again(struct ssh **out, const struct host *host,
 			 const struct ssh_opening *opening, struct error *err)
 {
 	struct error other = *err;
 
-	if (!has_openssh())
+	if (!ssh_client_exists())
 		return error_set(err, "%s; installing the OpenSSH client (ssh) may help",
 				 other.text);
 	if (connect_openssh(out, host, opening->until, opening->fallback_reason, &other) == 0)
@@ -452,7 +444,7 @@ static int connect_ssh(struct ssh **out, const struct host *host, struct ssh_wai
 	struct ssh_opening opening = { .until = until };
 	const char *reason = openssh_reason(host), *advantage = openssh_advantage(host);
 
-	if (!reason && advantage && has_openssh())
+	if (!reason && advantage && ssh_client_exists())
 		reason = advantage;
 	if (reason)
 		return connect_openssh(out, host, until, reason, err);

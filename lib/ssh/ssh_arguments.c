@@ -50,7 +50,7 @@ static void add_escaped(struct buf *out, const char *text, const char *special)
 	}
 }
 
-/* One word of an option: quotes keep blanks, and tokens mean themselves. */
+/* Quotes one word of an option. With `tokens`, also escapes "%". */
 static void add_word(struct buf *out, const char *text, bool tokens)
 {
 	buf_addf(out, "\"");
@@ -178,7 +178,7 @@ static void set_route(struct ssh_arguments *arguments, const struct host *host)
 	ssh_arguments_add(arguments, "-p%u", (unsigned)host->port);
 	ssh_arguments_add(arguments, "-l%s", host->user);
 	if (host->address_family != AF_UNSPEC)
-		set(arguments, "AddressFamily", host->address_family == AF_INET ? "inet" : "inet6");
+		set(arguments, "AddressFamily", host_family_word(host));
 	set_plain(arguments, "BindAddress", host->bind_address);
 	if (host->proxy_command) {
 		add_escaped(&text, host->proxy_command, "%");
@@ -192,7 +192,7 @@ static void set_route(struct ssh_arguments *arguments, const struct host *host)
 int ssh_arguments_host(struct ssh_arguments *arguments, const struct host *host,
 		       const char *directory, struct error *err)
 {
-	/* Nobody answers questions, and what else the user wants of a login is not for commands. */
+	/* Disable prompts, and the user's settings for interactive logins. */
 	static const char *const always[][2] = {
 		{ "BatchMode", "yes" },		  { "LogLevel", "ERROR" },
 		{ "RemoteCommand", "none" },	  { "RequestTTY", "no" },

@@ -17,7 +17,7 @@ struct login {
 	struct ssh *ssh;
 	struct ssh_key *keys; /* files that the user named, or the usual ones */
 	size_t count;
-	bool rsa;	  /* it is the turn of RSA keys, which come last if they may not work */
+	bool rsa;	  /* RSA keys are being tried; they come last if they may not work */
 	struct buf tried; /* text for the error: "agent: 2 keys refused, ~/.ssh/id_rsa: refused" */
 	bool rsa_refused;
 	const char *encrypted; /* the first key file that only the agent could use */

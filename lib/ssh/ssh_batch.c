@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
@@ -21,6 +22,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "lib/system/process_run.h"
 
 extern char **environ;
 
@@ -45,7 +47,7 @@ struct step {
 	int in;			/* its end of stdin, to end that */
 };
 
-/* Caller frees; NULL: other hosts cannot use the one that the name has here, such as 127.0.1.1. */
+/* Resolves a name. Returns NULL if that fails or gives a loopback address. Caller frees. */
 static char *address_of(const char *name)
 {
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
@@ -62,6 +64,26 @@ static char *address_of(const char *name)
 	return text[0] ? xstrdup(text) : NULL;
 }
 
+/* Open MPI 5.0 repeats parts of the input whenever the program reads it too slowly. */
+static int check_mpirun(char *program, double timeout_s, struct error *err)
+{
+	char flag[] = "--version";
+	char *argv[] = { program, flag, NULL };
+	struct buf version = { 0 };
+	struct error ignored;
+	int status = 0;
+
+	if (process_run(argv, timeout_s, &version, &ignored) == 0 &&
+	    strstr(buf_text(&version), "(Open MPI) 5.0."))
+		status = error_set(
+			err,
+			"'%s' is from Open MPI 5.0, which corrupts the input that it forwards; "
+			"put the mpirun of Open MPI 4 first in PATH, or use SSH or srun",
+			program);
+	buf_release(&version);
+	return status;
+}
+
 int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_client client,
 		   struct error *err)
 {
@@ -74,7 +96,9 @@ int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_cl
 	batch.program = path_find_program(name, getenv("PATH"));
 	if (!batch.program)
 		return error_set(err, "%s is not in PATH", name);
-	if (ssh_launcher_open(&batch.launcher, err) < 0) {
+	if ((client == HOST_CLIENT_MPIRUN &&
+	     check_mpirun(batch.program, host->connect_timeout_s, err) < 0) ||
+	    ssh_launcher_open(&batch.launcher, err) < 0) {
 		free(batch.program);
 		return -1;
 	}
@@ -106,7 +130,7 @@ static int step_wait(void *state, double deadline, struct process_status *status
 	return 1;
 }
 
-/* Both end their step on SIGTERM; if they were killed, it would go on. */
+/* Both end their step on SIGTERM; if they were killed, it would continue. */
 static void step_kill(void *state, int signal)
 {
 	struct step *step = state;
@@ -137,8 +161,8 @@ static const struct process_ops step_ops = {
 	.release = step_release,
 };
 
-/* Options of the job are in variables, which srun takes for its own: a step would get the GPU of
- * one task, or be refused. */
+/* Unsets the job's variables, which srun would take as its own options: a step would then get only
+ * one task's GPU, or be refused. */
 static void add_unset(struct ssh_arguments *arguments)
 {
 	static const char *const kept[] = { "SLURM_JOB_ID=", "SLURM_CONF=",
@@ -155,8 +179,8 @@ static void add_unset(struct ssh_arguments *arguments)
 	}
 }
 
-/* Each step may use all that the job has on the host, shared with the others. Its output comes by
- * lines unless it is unbuffered. */
+/* All steps share the job's resources on the host. Without --unbuffered, srun would forward output
+ * line by line. */
 static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *batch)
 {
 	static const char *const options[] = { "--quiet",    "--overlap",	  "--nodes=1",
@@ -169,8 +193,9 @@ static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *ba
 	ssh_arguments_add(arguments, "%s", batch->program);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
 		ssh_arguments_add(arguments, "%s", options[i]);
-	if (gpus) /* Slurm refuses --gres beyond the job's GPUs per task, or its mean per node */
-		ssh_arguments_add(arguments, "--gpus=%llu", (unsigned long long)gpus);
+	if (gpus)
+		ssh_arguments_add(arguments, "%s=%llu", slurm_gpus_option(),
+				  (unsigned long long)gpus);
 	ssh_arguments_add(arguments, "--nodelist=%s", batch->host->name);
 }
 
@@ -207,8 +232,8 @@ static int add_mpirun(struct ssh_arguments *arguments, struct ssh_batch *batch, 
 	return 0;
 }
 
-/* As with SSH, the shell begins in the home directory, and SSH_CONNECTION has the address of its
- * host: srun tells that in another way. */
+/* As with SSH, the shell starts in the home directory, and SSH_CONNECTION has the host's address.
+ * srun provides the address in another way. */
 static void add_command(struct ssh_arguments *arguments, const struct ssh_batch *batch,
 			const char *command)
 {

@@ -91,6 +91,7 @@ static int ssh_channel_refuse(struct ssh_channel *channel, const char *what)
 		 ssh_reason(channel->ssh));
 	pthread_mutex_lock(&channel->lock);
 	channel->refused = channel->kind == SSH_CHANNEL_COMMAND && has_neighbours(channel);
+	channel->ssh->served |= channel->refused;
 	pthread_mutex_unlock(&channel->lock);
 	ssh_channel_end(channel, &status);
 	return 0;

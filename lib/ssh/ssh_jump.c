@@ -31,7 +31,7 @@ struct ssh_jump {
 	bool unclear;
 };
 
-/* Hosts are connected to by threads that know nothing of each other. */
+/* The list is global because independent threads connect to the hosts. */
 static pthread_mutex_t jumps_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t jumps_changed;
 static struct ssh_jump *jumps;
@@ -64,7 +64,7 @@ static bool is_lost(struct ssh *ssh)
 	return lost;
 }
 
-/* One that leads the same way, unless it is lost, or waits for this one itself. */
+/* Finds a session with the same path, unless it is lost or is itself waiting for this one. */
 static struct ssh_jump *find_jump(const char *path, const struct ssh_jump *outer)
 {
 	struct ssh_jump *jump = jumps;

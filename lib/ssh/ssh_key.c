@@ -39,7 +39,7 @@ static void decode(struct buf *out, const char *text)
 	}
 }
 
-/* Takes a text with its length before it off the front; NULL if there is none. */
+/* Consumes a length-prefixed string; NULL if there is none. */
 static const char *next_part(const char **at, const char *end, size_t *length)
 {
 	const unsigned char *from = (const unsigned char *)*at;
@@ -92,7 +92,7 @@ static bool read_public(struct ssh_key *key, const char *text)
 	return true;
 }
 
-static void read_beside(struct ssh_key *key)
+static void read_public_file(struct ssh_key *key)
 {
 	char *path = xasprintf("%s.pub", key->path);
 	struct buf text = { 0 };
@@ -123,7 +123,7 @@ void ssh_key_read(struct ssh_key *out, const char *path)
 	else if (strstr(buf_text(&text), "ENCRYPTED"))
 		out->state = SSH_KEY_ENCRYPTED;
 	if (!out->public)
-		read_beside(out);
+		read_public_file(out);
 	out->rsa = strstr(buf_text(&text), "BEGIN RSA") ||
 		   (out->public && strncmp(out->public, rsa_start, strlen(rsa_start)) == 0);
 	buf_release(&text);

@@ -10,6 +10,7 @@
 #include <libssh2.h>
 
 #include "lib/base/error.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/base/shell.h"
 #include "lib/hosts/ssh_client.h"
@@ -154,18 +155,12 @@ static void read_known_file(struct ssh *ssh, const char *path, const char *name,
 	struct known_key place = { .file = full };
 	struct buf text = { 0 };
 	struct error err;
-	char *next;
 
 	if (file_exists(full) && file_read(&text, full, KNOWN_BYTES, &err) < 0)
 		log_warn("%s", err.text);
-	for (next = text.data; next && *next;) {
-		char *end = next + strcspn(next, "\n");
-		char *following = *end ? end + 1 : end;
-
-		*end = '\0';
+	for (char *next = text.data, *line; next && (line = line_cut(&next));) {
 		place.line++;
-		read_known_line(ssh, next, name, place, out);
-		next = following;
+		read_known_line(ssh, line, name, place, out);
 	}
 	buf_release(&text);
 	free(full);
@@ -414,21 +409,13 @@ static enum verdict match_key(const struct known_keys *keys, const struct shown_
 	return verdict;
 }
 
-static bool has_ssh(void)
-{
-	char *program = ssh_client_path();
-
-	free(program);
-	return program != NULL;
-}
-
 /* After a refusal. ssh also knows hosts by their certificates, from a command (KnownHostsCommand)
  * and from DNS. */
 static void note_gap(struct ssh *ssh, bool authority)
 {
 	if (authority)
 		ssh->fallback_reason = "known_hosts lists a certificate authority for this host";
-	else if (has_ssh())
+	else if (ssh_client_exists())
 		ssh->fallback_reason = "OpenSSH may find the host key in another file";
 	ssh->unclear = authority;
 }

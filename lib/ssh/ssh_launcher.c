@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,8 +11,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/system/limit.h"
 #include "lib/system/process.h"
+#include "lib/system/thread.h"
 
 /* A program for the thread to start. */
 struct launch {
@@ -63,19 +62,12 @@ static void launcher_free(struct ssh_launcher *launcher)
 int ssh_launcher_open(struct ssh_launcher **out, struct error *err)
 {
 	struct ssh_launcher *launcher = xcalloc(1, sizeof(*launcher));
-	sigset_t all, before;
-	int failure;
 
 	pthread_mutex_init(&launcher->lock, NULL);
 	pthread_cond_init(&launcher->changed, NULL);
-	sigfillset(&all); /* signals are for the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	failure = pthread_create(&launcher->thread, NULL, start_programs, launcher);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (failure) {
+	if (thread_start(&launcher->thread, start_programs, launcher, err) < 0) {
 		launcher_free(launcher);
-		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-				 strerror(failure));
+		return -1;
 	}
 	*out = launcher;
 	return 0;

@@ -29,7 +29,7 @@
 #include "lib/system/process.h"
 
 enum {
-	COMMANDS = 10,	  /* of one connection, as sshd has it by default (MaxSessions) */
+	COMMANDS = 10,	  /* per connection; the default of sshd's MaxSessions */
 	SSH_FAILED = 255, /* its exit status if not that of the command */
 	SIGNALLED = 128,  /* a shell's exit status for a signal, less its number */
 	SIGNALS = 64,
@@ -47,7 +47,7 @@ struct ssh_master {
 	char *socket; /* there, or the user's own */
 	struct ssh_arguments arguments;
 	struct process process;	  /* ssh itself; none if the connection is the user's */
-	int said;		  /* its stderr */
+	int said;		  /* stderr of the master */
 	char words[STDERR_BYTES]; /* under lock until they are set: the first that came from there
 				   */
 
@@ -138,7 +138,7 @@ static void quote_line(char *out, size_t size, const char *line)
 		snprintf(out + used, size - used, "%s%.*s", used ? "; " : "", (int)length, line);
 }
 
-/* The first lines that ssh has printed, as one; "" if it has not said a word. */
+/* Returns the first lines of ssh's stderr as one line; "" if there are none. */
 static const char *quote_ssh(struct ssh_master *master)
 {
 	char text[4 * STDERR_BYTES], *rest = NULL;
@@ -195,7 +195,7 @@ void ssh_master_close(struct ssh_master *master)
 	master_drop(master);
 }
 
-/* A connection of the user's own, logged in already, perhaps with a password. */
+/* Uses the user's existing master connection, which may have needed a password. */
 static bool use_shared(struct ssh_master *master, const struct host *host)
 {
 	if (!host->control_path || !file_exists(host->control_path))
@@ -205,7 +205,7 @@ static bool use_shared(struct ssh_master *master, const struct host *host)
 	return ssh_master_lives(master);
 }
 
-/* Waits until ssh has logged in: then it makes its socket. */
+/* Waits for the control socket, which ssh creates once it has logged in. */
 static int await_login(struct ssh_master *master, const struct host *host, struct ssh_wait until,
 		       struct error *err)
 {
@@ -251,7 +251,7 @@ static bool master_is_dropped(const struct ssh_master *master, const struct erro
 	return strncmp(master->words, words, strlen(words)) == 0 || strcmp(err->text, DROPPED) == 0;
 }
 
-/* As long as the server drops connections, it is tried again; see ssh_pause. */
+/* Retries while the server drops connections; see ssh_pause. */
 static int log_in(struct ssh_master *master, const struct host *host, struct ssh_wait until,
 		  struct error *err)
 {
@@ -295,7 +295,7 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 	return 0;
 }
 
-/* True if the connection is gone, or goes right now, as it may end after its commands. */
+/* True if the connection is lost. Waits briefly, because the master may exit after its commands. */
 static bool is_lost(const struct ssh_master *master)
 {
 	double deadline = clock_now() + END_S;
@@ -330,7 +330,7 @@ static void note_end(struct remote *remote, bool lost)
 	remote->running = false;
 }
 
-/* Tells apart how the command ended, and how ssh did. */
+/* Distinguishes the command's exit status from a failure of ssh. */
 static int remote_wait(void *state, double deadline, struct process_status *status)
 {
 	struct remote *remote = state;
@@ -387,8 +387,8 @@ static const struct process_ops remote_ops = {
 	.release = remote_release,
 };
 
-/* ssh does not tell that a signal has ended a command, but a shell does, with its exit status. What
- * the shell prints of it is dropped, and a signal to its whole group does not end it. */
+/* ssh does not report that a signal killed a command, but a shell's exit status does. The shell's
+ * own message is discarded, and it survives SIGTERM to its process group. */
 static char *wrap(const char *command)
 {
 	static const char shell[] = "exec /bin/sh -c 'trap : TERM; exec 3>&2 2>/dev/null; "
@@ -401,8 +401,8 @@ static char *wrap(const char *command)
 int ssh_master_start(struct ssh_master *master, const char *command, struct process *out,
 		     bool *refused, struct error *err)
 {
-	/* It tells of connections other than the shared one, which the command's stderr must not
-	 * have, unless there is no other place for the reason why such a one fails. */
+	/* Keep ssh's messages about extra connections out of the command's stderr, unless the
+	 * command has its own connection, whose failure can be reported nowhere else. */
 	static const char *const options[] = { "-oLogLevel=FATAL", "-T", "-oControlMaster=no",
 					       NULL };
 	struct remote *remote = xcalloc(1, sizeof(*remote));

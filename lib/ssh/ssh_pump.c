@@ -20,7 +20,7 @@
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
+#include "lib/system/thread.h"
 
 static void wake_pump(int fd)
 {
@@ -219,8 +219,6 @@ static void *pump(void *arg)
 
 int ssh_pump_start(struct ssh *ssh, struct error *err)
 {
-	sigset_t all, before;
-
 	if (ssh->wake < 0)
 		ssh->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (ssh->wake < 0)
@@ -228,11 +226,8 @@ int ssh_pump_start(struct ssh *ssh, struct error *err)
 	pthread_mutex_lock(&ssh->lock);
 	ssh->stopped = ssh->spent = false;
 	pthread_mutex_unlock(&ssh->lock);
-	sigfillset(&all); /* signals are for the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	ssh->pumping = pthread_create(&ssh->thread, NULL, pump, ssh) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return ssh->pumping ? 0 : error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
+	ssh->pumping = thread_start(&ssh->thread, pump, ssh, err) == 0;
+	return ssh->pumping ? 0 : -1;
 }
 
 void ssh_pump_join(struct ssh *ssh)
@@ -378,8 +373,8 @@ static int start_here(struct ssh *ssh, const char *command, struct ssh_wait unti
 }
 
 /* A server opens a limited number of channels per connection (MaxSessions, usually 10). */
-static int start_beside(struct ssh *ssh, const char *command, struct ssh_wait until,
-			struct process *out, struct error *err)
+static int start_on_sibling(struct ssh *ssh, const char *command, struct ssh_wait until,
+			    struct process *out, struct error *err)
 {
 	struct ssh *sibling, *surplus = NULL;
 
@@ -404,7 +399,7 @@ static int start_beside(struct ssh *ssh, const char *command, struct ssh_wait un
 	return ssh_start_by(sibling, command, until, out, err);
 }
 
-/* Login shells leave it as it is within quotes ('); csh does so with ! only before a blank. */
+/* True if all login shells preserve it in single quotes; csh preserves ! only before a space. */
 static bool is_quotable(const char *command)
 {
 	const char *mark = command;
@@ -436,7 +431,7 @@ int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, st
 		error_prefix(err, "%s", ssh->host->name);
 	free(wrapped);
 	if (status < 0 && refused)
-		return start_beside(ssh, command, until, out, err);
+		return start_on_sibling(ssh, command, until, out, err);
 	return status;
 }
 

@@ -20,6 +20,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "lib/system/process_run.h"
 
 enum {
 	PIECE_BYTES = 65536,
@@ -106,13 +107,7 @@ static int send_some(struct exchange *exchange, struct error *err)
 
 static int ssh_run_receive(int *fd, struct buf *out, struct error *err)
 {
-	ssize_t got = read(*fd, buf_reserve(out, PIECE_BYTES), PIECE_BYTES);
-
-	if (got > 0)
-		out->length += (size_t)got;
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
-		file_close(fd);
-	out->data[out->length] = '\0';
+	process_read(fd, out, PIECE_BYTES);
 	if (out->length > OUTPUT_BYTES)
 		return error_set(err, "the remote command printed more than %d MiB",
 				 OUTPUT_BYTES >> 20);

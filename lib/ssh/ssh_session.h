@@ -58,7 +58,7 @@ struct ssh {
 	struct pollfd *polls;
 	size_t poll_capacity;
 	bool progress, waits; /* bytes moved in this round; libssh2 waits for the server */
-	bool served;	      /* a command has finished on this connection */
+	bool served;	      /* a command has finished here, or was passed to the sibling */
 
 	pthread_mutex_t reconnect_lock; /* held while reconnecting */
 	pthread_mutex_t lock;

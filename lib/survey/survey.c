@@ -111,8 +111,6 @@ static void suspect_groups(struct survey *survey)
 
 static void add_nics(struct survey *survey)
 {
-	bool *members = xcalloc(survey->hosts, sizeof(*members));
-
 	for (size_t host = 0; host < survey->hosts; host++)
 		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 			const char *name = survey->links.names[host];
@@ -126,7 +124,6 @@ static void add_nics(struct survey *survey)
 			}
 			free(full);
 		}
-	free(members);
 }
 
 struct survey *survey_new(const char *const *names, size_t hosts,

@@ -1,4 +1,4 @@
-/* The user's cache directory, with the same layout as on provisioned hosts. */
+/* The user's cache directory, with the same layout as on provisioned hosts, and state directory. */
 #ifndef DSTRAIN_LIB_SYSTEM_CACHE_H
 #define DSTRAIN_LIB_SYSTEM_CACHE_H
 
@@ -14,5 +14,7 @@ struct error;
 /* Returns the path of `name` in the cache's subdirectory `kind`; neither has to exist. Returns NULL
  * if there is no cache directory. Caller frees. */
 char *cache_path(const char *kind, const char *name, struct error *err);
+/* Returns the path of `name` in the state directory, or NULL if there is none. Caller frees. */
+char *cache_state_path(const char *name);
 
 #endif

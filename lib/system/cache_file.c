@@ -32,6 +32,7 @@
 #include "lib/system/stop.h"
 
 enum { END_BYTES = 1 << 16, SEAL_BYTES = 192, TEXT = 32 };
+enum { UNCHECKED_BYTES = 1 << 20 }; /* measuring the free memory costs more than writing these */
 enum { FORECAST_BYTES = 16 << 20 }; /* input between two extrapolations of the final size */
 
 #define WRITING ": writing the result" /* replaces the figures once the sources are read */
@@ -106,9 +107,7 @@ struct spool *cache_output(struct cache_writer *writer)
 static int check_space(struct cache_writer *writer, uint64_t bytes, struct error *err)
 {
 	uint64_t written = cache_written(writer), more = bytes > written ? bytes - written : 0;
-	struct cache_space space =
-		cache_space_claim(spool_fd(cache_output(writer)),
-				  writer->dir == writer->cache ? writer->cache : NULL, more);
+	struct cache_space space;
 	char needed[TEXT], available[TEXT];
 	struct rlimit limit;
 
@@ -119,6 +118,10 @@ static int check_space(struct cache_writer *writer, uint64_t bytes, struct error
 				 "raise it with ulimit -f",
 				 writer->name, needed,
 				 units_show_bytes(available, TEXT, (double)limit.rlim_cur));
+	if (!writer->dir && bytes < UNCHECKED_BYTES)
+		return 0;
+	space = cache_space_claim(spool_fd(cache_output(writer)),
+				  writer->dir == writer->cache ? writer->cache : NULL, more);
 	if (space.available >= more)
 		return 0;
 	return error_set(err,

@@ -15,43 +15,14 @@
 
 enum { SHA256_BYTES = (DIGEST_HEX - 1) / 2, CHUNK = 1 << 16 };
 
-static EVP_MD_CTX *digest_start(void)
+struct digest *digest_begin(void)
 {
 	EVP_MD_CTX *sum = EVP_MD_CTX_new();
 	int ready = sum && EVP_DigestInit_ex(sum, EVP_sha256(), NULL);
 
 	assert(ready);
 	(void)ready;
-	return sum;
-}
-
-static void spell_bytes(char *hex, const unsigned char *bytes, size_t count)
-{
-	hex[0] = '\0';
-	for (size_t i = 0; i < count; i++)
-		snprintf(hex + 2 * i, 3, "%02x", (unsigned)bytes[i]);
-}
-
-static void digest_finish(EVP_MD_CTX *sum, char hex[DIGEST_HEX])
-{
-	unsigned char bytes[SHA256_BYTES];
-
-	EVP_DigestFinal_ex(sum, bytes, NULL);
-	EVP_MD_CTX_free(sum);
-	spell_bytes(hex, bytes, SHA256_BYTES);
-}
-
-void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length)
-{
-	EVP_MD_CTX *sum = digest_start();
-
-	EVP_DigestUpdate(sum, bytes, length);
-	digest_finish(sum, hex);
-}
-
-struct digest *digest_begin(void)
-{
-	return (struct digest *)digest_start();
+	return (struct digest *)sum;
 }
 
 void digest_add(struct digest *digest, const void *bytes, size_t length)
@@ -59,19 +30,42 @@ void digest_add(struct digest *digest, const void *bytes, size_t length)
 	EVP_DigestUpdate((EVP_MD_CTX *)digest, bytes, length);
 }
 
+static void write_hex(char *hex, const unsigned char *bytes, size_t count)
+{
+	hex[0] = '\0';
+	for (size_t i = 0; i < count; i++)
+		snprintf(hex + 2 * i, 3, "%02x", (unsigned)bytes[i]);
+}
+
+static void digest_finish(struct digest *digest, unsigned char hash[SHA256_BYTES])
+{
+	EVP_DigestFinal_ex((EVP_MD_CTX *)digest, hash, NULL);
+	EVP_MD_CTX_free((EVP_MD_CTX *)digest);
+}
+
 void digest_end(struct digest *digest, char hex[DIGEST_HEX])
 {
-	digest_finish((EVP_MD_CTX *)digest, hex);
+	unsigned char hash[SHA256_BYTES];
+
+	digest_finish(digest, hash);
+	write_hex(hex, hash, SHA256_BYTES);
+}
+
+void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length)
+{
+	struct digest *digest = digest_begin();
+
+	digest_add(digest, bytes, length);
+	digest_end(digest, hex);
 }
 
 void digest_base64(char text[DIGEST_BASE64], const void *bytes, size_t length)
 {
-	EVP_MD_CTX *sum = digest_start();
+	struct digest *digest = digest_begin();
 	unsigned char hash[SHA256_BYTES];
 
-	EVP_DigestUpdate(sum, bytes, length);
-	EVP_DigestFinal_ex(sum, hash, NULL);
-	EVP_MD_CTX_free(sum);
+	digest_add(digest, bytes, length);
+	digest_finish(digest, hash);
 	EVP_EncodeBlock((unsigned char *)text, hash, SHA256_BYTES);
 }
 
@@ -82,7 +76,7 @@ void digest_sha1(char hex[DIGEST_HEX], const void *bytes, size_t length)
 
 	if (EVP_Digest(bytes, length, sum, &count, EVP_sha1(), NULL) != 1)
 		count = 0;
-	spell_bytes(hex, sum, count);
+	write_hex(hex, sum, count);
 }
 
 int digest_hmac(unsigned char out[DIGEST_HMAC], const void *key, size_t key_length,
@@ -99,22 +93,22 @@ int digest_hmac(unsigned char out[DIGEST_HMAC], const void *key, size_t key_leng
 int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struct error *err)
 {
 	FILE *file = fopen(path, "rbe");
-	EVP_MD_CTX *sum;
+	struct digest *digest;
 	char *chunk;
 	size_t got;
 	int status = 0;
 
 	if (!file)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	sum = digest_start();
+	digest = digest_begin();
 	chunk = xmalloc(CHUNK);
 	for (; (got = fread(chunk, 1, length < CHUNK ? length : CHUNK, file)) > 0; length -= got)
-		EVP_DigestUpdate(sum, chunk, got);
+		digest_add(digest, chunk, got);
 	if (ferror(file)) {
 		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
-		EVP_MD_CTX_free(sum);
+		EVP_MD_CTX_free((EVP_MD_CTX *)digest);
 	} else {
-		digest_finish(sum, hex);
+		digest_end(digest, hex);
 	}
 	free(chunk);
 	fclose(file);

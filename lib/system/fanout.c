@@ -2,11 +2,11 @@
 #include "lib/system/fanout.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/thread.h"
 
 struct fan {
 	fanout_action *action;
@@ -63,15 +63,11 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 			   .count = count };
 	size_t wanted = width < count ? width : count, started = 0;
 	pthread_t *threads = xcalloc(wanted, sizeof(*threads));
-	sigset_t all, before;
+	struct error ignored;
 
 	pthread_mutex_init(&fan.lock, NULL);
-	/* Signals are for the thread that waits here. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	while (started < wanted && pthread_create(&threads[started], NULL, take_items, &fan) == 0)
+	while (started < wanted && thread_start(&threads[started], take_items, &fan, &ignored) == 0)
 		started++;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (started == 0)
 		take_items(&fan);
 	for (size_t i = 0; i < started; i++)

@@ -245,12 +245,12 @@ char *path_expand(const char *path)
 {
 	struct passwd entry, *found = NULL;
 	const char *home = getenv("HOME");
-	char room[4096];
+	char buffer[4096];
 
 	if (path[0] != '~' || (path[1] && path[1] != '/'))
 		return xstrdup(path);
 	if (!home || home[0] != '/')
-		home = getpwuid_r(geteuid(), &entry, room, sizeof(room), &found) == 0 && found
+		home = getpwuid_r(geteuid(), &entry, buffer, sizeof(buffer), &found) == 0 && found
 			       ? found->pw_dir
 			       : "/";
 	return xasprintf("%s%s", home, path + 1);

@@ -1,4 +1,4 @@
-/* Reads a file, a pipe or standard input as its bytes come. */
+/* Reads a file, a pipe or standard input incrementally. */
 #define _GNU_SOURCE /* memfd_create */
 #include "lib/system/input.h"
 
@@ -61,7 +61,7 @@ const char *input_name(const struct input *input)
 }
 
 /* True if there are bytes, or the end, before `until`. */
-static bool comes(const struct input *input, double until)
+static bool wait_readable(const struct input *input, double until)
 {
 	struct pollfd there = { .fd = input->fd, .events = POLLIN };
 	double left = until - clock_now();
@@ -71,11 +71,11 @@ static bool comes(const struct input *input, double until)
 
 static ssize_t read_some(const struct input *input, struct buf *to, size_t most)
 {
-	char *room = buf_reserve(to, most);
+	char *end = buf_reserve(to, most);
 	ssize_t got;
 
 	do
-		got = read(input->fd, room, most);
+		got = read(input->fd, end, most);
 	while (got < 0 && errno == EINTR);
 	if (got > 0) {
 		to->length += (size_t)got;
@@ -94,7 +94,7 @@ static int read_pipe(struct input *input, struct buf *to, size_t most, struct er
 	do {
 		got = read_some(input, to, most - (to->length - start));
 		until = until > 0 ? until : clock_now() + WAIT_S;
-	} while (got > 0 && to->length - start < most && comes(input, until));
+	} while (got > 0 && to->length - start < most && wait_readable(input, until));
 	if (got < 0)
 		return error_set(err, "cannot read %s: %s", input->name, strerror(errno));
 	packed = input->piped ? NULL : decompress_format(to->data + start, to->length - start);

@@ -1,4 +1,4 @@
-/* Limits of this process: open files, and memory and processors, also those of its cgroup. */
+/* This process's limits on open files, memory and CPUs, including those of its cgroup. */
 #define _GNU_SOURCE /* sysconf(_SC_PHYS_PAGES), sched_getaffinity, pthread_setattr_default_np */
 #include "lib/system/limit.h"
 
@@ -41,13 +41,13 @@ struct hierarchy {
 	const char *mount, *first, *second;
 };
 
-static const struct hierarchy of_memory[] = {
+static const struct hierarchy memory_hierarchies[] = {
 	{ "0::", "/sys/fs/cgroup", "memory.max", "memory.current" },
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.usage_in_bytes" },
 };
 
 /* One file of version 2 has both: "200000 100000". */
-static const struct hierarchy of_processors[] = {
+static const struct hierarchy cpu_hierarchies[] = {
 	{ "0::", "/sys/fs/cgroup", "cpu.max", "cpu.max" },
 	{ ":cpu,cpuacct:", "/sys/fs/cgroup/cpu,cpuacct", "cpu.cfs_quota_us", "cpu.cfs_period_us" },
 	{ ":cpu:", "/sys/fs/cgroup/cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us" },
@@ -92,9 +92,9 @@ static void apply_memory(void *limit, const char *first, const char *second)
 }
 
 /* Applies a CPU quota: the time that all threads may run in a period. */
-static void apply_processors(void *limit, const char *first, const char *second)
+static void apply_cpu_quota(void *limit, const char *first, const char *second)
 {
-	size_t *processors = limit;
+	size_t *cpus = limit;
 	uint64_t quota = file_number(first, ""), period;
 	char before[32] = "";
 
@@ -103,8 +103,8 @@ static void apply_processors(void *limit, const char *first, const char *second)
 	if (strcmp(first, second) == 0)
 		snprintf(before, sizeof(before), "%llu ", (unsigned long long)quota);
 	period = file_number(second, before);
-	if (period > 0 && quota / period < *processors)
-		*processors = (size_t)(quota / period);
+	if (period > 0 && quota / period < *cpus)
+		*cpus = (size_t)(quota / period);
 }
 
 static void apply_group(const struct hierarchy *kind, const char *group, apply *to, void *limit)
@@ -173,7 +173,7 @@ struct limit_memory limit_memory(void)
 
 	memory.available_bytes =
 		memory.available_bytes == UINT64_MAX ? 0 : memory.available_bytes * 1024;
-	apply_all(of_memory, ARRAY_SIZE(of_memory), apply_memory, &memory);
+	apply_all(memory_hierarchies, ARRAY_SIZE(memory_hierarchies), apply_memory, &memory);
 	apply_resource(&memory, RLIMIT_AS, "VmSize:");
 	apply_resource(&memory, RLIMIT_DATA, "VmData:");
 	return memory;
@@ -200,7 +200,7 @@ void limit_reservations(void)
 	pthread_attr_destroy(&attributes);
 }
 
-static const struct hierarchy of_kills[] = {
+static const struct hierarchy kill_hierarchies[] = {
 	{ "0::", "/sys/fs/cgroup", "memory.events", "" },
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.oom_control", "" },
 };
@@ -219,17 +219,17 @@ char *limit_kills_file(void)
 {
 	char *path = NULL;
 
-	apply_all(of_kills, ARRAY_SIZE(of_kills), limit_take_file, &path);
+	apply_all(kill_hierarchies, ARRAY_SIZE(kill_hierarchies), limit_take_file, &path);
 	return path ? path : xstrdup("/proc/vmstat");
 }
 
 size_t limit_cpus(void)
 {
-	size_t processors = (size_t)sysconf(_SC_NPROCESSORS_ONLN);
+	size_t cpus = (size_t)sysconf(_SC_NPROCESSORS_ONLN);
 	cpu_set_t ours;
 
 	if (sched_getaffinity(0, sizeof(ours), &ours) == 0)
-		processors = (size_t)CPU_COUNT(&ours);
-	apply_all(of_processors, ARRAY_SIZE(of_processors), apply_processors, &processors);
-	return processors > 0 ? processors : 1;
+		cpus = (size_t)CPU_COUNT(&ours);
+	apply_all(cpu_hierarchies, ARRAY_SIZE(cpu_hierarchies), apply_cpu_quota, &cpus);
+	return cpus > 0 ? cpus : 1;
 }

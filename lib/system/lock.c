@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +19,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "lib/system/thread.h"
 
 enum { ATTEMPTS = 6, WORD = 40, LINE = 1024, START_FIELD = 22 };
 
@@ -165,7 +165,7 @@ static enum flock_state try_flock(int fd, int operation)
 	return errno == EWOULDBLOCK ? FLOCK_HELD : FLOCK_UNSUPPORTED;
 }
 
-/* A current lease may be that of a crashed machine, or a copy. Only a reexec proves a holder. */
+/* A current lease may be that of a crashed machine, or a copy. Only a renewal proves a holder. */
 static bool await_holder(struct lock_holder *out, enum flock_state state, const char *path)
 {
 	double deadline = clock_now() + LOCK_LEASE_S;
@@ -204,17 +204,13 @@ static void *renew_lease(void *arg)
 	return NULL;
 }
 
-/* The thread blocks all signals, which are the caller's to handle. */
 static void start_renewing(struct lock *lock)
 {
-	sigset_t all, before;
+	struct error ignored;
 
 	pthread_mutex_init(&lock->mutex, NULL);
 	clock_cond_init(&lock->wake);
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	lock->renewing = pthread_create(&lock->thread, NULL, renew_lease, lock) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	lock->renewing = thread_start(&lock->thread, renew_lease, lock, &ignored) == 0;
 }
 
 /* Returns 0, or an errno value: EEXIST if another process was faster. */

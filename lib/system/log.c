@@ -99,14 +99,14 @@ void log_status_redirect(void (*send)(void *arg, const char *report), void *arg)
 static void draw_bar(double fraction, const char *text)
 {
 	const char *colon = strrchr(text, ':'), *figures = colon ? colon : "";
-	int room = (int)terminal_width(STDERR_FILENO) - 4, tail = (int)strlen(figures);
-	int head = (int)strlen(text) - tail, width = room - head - tail;
+	int columns = (int)terminal_width(STDERR_FILENO) - 4, tail = (int)strlen(figures);
+	int head = (int)strlen(text) - tail, width = columns - head - tail;
 	char bar[BAR_MOST + 1] = "";
 
 	width = width < BAR_LEAST ? BAR_LEAST : width > BAR_MOST ? BAR_MOST : width;
-	room = room > width ? room - width : 0;
-	tail = tail < room ? tail : room;
-	head = head < room - tail ? head : room - tail;
+	columns = columns > width ? columns - width : 0;
+	tail = tail < columns ? tail : columns;
+	head = head < columns - tail ? head : columns - tail;
 	while (head > 0 && (text[head] & 0xc0) == 0x80) /* inside a UTF-8 character */
 		head--;
 	for (int i = 0; i < width; i++)

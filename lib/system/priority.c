@@ -25,7 +25,7 @@ void priority_keep(void)
 
 	if (getpriority(PRIO_PROCESS, 0) != PRIORITY_LOWEST)
 		return;
-	/* Sessions share processors evenly, whatever the priorities within them are (sched(7)). */
+	/* Sessions share the CPUs evenly, whatever the priorities within them are (sched(7)). */
 	fd = open("/proc/self/autogroup", O_RDWR | O_CLOEXEC);
 	if (fd >= 0 && read(fd, now, sizeof(now) - 1) > 0 && strstr(now, " nice 19"))
 		written = 0;

@@ -30,7 +30,7 @@ struct child {
 	int pidfd;   /* -1: not supported by the kernel, so wait polls every few milliseconds */
 	pid_t guard; /* kills its group once `life` is closed; 0: none */
 	int life;
-	bool leaves; /* the rest of its process group goes on after its end */
+	bool spares_group; /* the rest of its process group survives its exit */
 	bool reaped;
 	struct process_status status;
 };
@@ -113,12 +113,12 @@ struct program {
 	const char *directory;	  /* NULL: ours */
 	int streams[3], passed;	  /* passed: becomes number 3; -1: none */
 	int failure;		  /* gets errno if it cannot start */
-	int guarded;		  /* says by a byte that it has a guard; -1: it gets none */
+	int guarded;		  /* delivers a byte once the guard runs; -1: no guard */
 };
 
 /* Runs in the child, so only async-signal-safe calls. Descriptors are first copied above 3, as a
  * pipe may have the number of a missing stdin. */
-static void become(const struct program *program, pid_t parent)
+static void exec_program(const struct program *program, pid_t parent)
 {
 	int streams[] = { fcntl(program->streams[0], F_DUPFD_CLOEXEC, PASSED + 1),
 			  fcntl(program->streams[1], F_DUPFD_CLOEXEC, PASSED + 1),
@@ -186,7 +186,7 @@ static void guard_end(struct child *child)
 	file_close(&child->life);
 }
 
-/* Records the exit status and kills the rest of its process group, unless that goes on. Only then
+/* Records the exit status and kills the rest of its process group, unless it is spared. Only then
  * is the child reaped, so that the signal cannot reach a recycled pid. */
 static bool child_ended(struct child *child)
 {
@@ -195,7 +195,7 @@ static bool child_ended(struct child *child)
 	if (waitid(P_PID, (id_t)child->pid, &end, WEXITED | WNOHANG | WNOWAIT) < 0 ||
 	    end.si_pid == 0)
 		return false;
-	if (!child->leaves)
+	if (!child->spares_group)
 		kill(-child->pid, SIGKILL);
 	guard_end(child);
 	waitid(P_PID, (id_t)child->pid, &end, WEXITED);
@@ -290,7 +290,7 @@ static int spawn(struct pipes *pipes, const struct program *program, struct chil
 
 	child->pid = fork();
 	if (child->pid == 0)
-		become(program, parent);
+		exec_program(program, parent);
 	if (child->pid < 0)
 		return error_set(err, "cannot start '%s': %s", program->argv[0], strerror(errno));
 	if (program->guarded >= 0) {
@@ -386,7 +386,7 @@ int process_start_shell(struct process *out, const char *command, char *const en
 	int status = start_child(out, argv, environment, streams, err);
 
 	if (status == 0)
-		((struct child *)out->state)->leaves = true;
+		((struct child *)out->state)->spares_group = true;
 	free(line);
 	return status;
 }

@@ -1,4 +1,4 @@
-/* Runs a program on this machine to its end, and keeps its output. */
+/* Runs a local program to completion and captures its output. */
 #include "lib/system/process_run.h"
 
 #include <errno.h>
@@ -16,14 +16,12 @@
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
 
-enum { PIECE_BYTES = 1 << 16 };
+#define KILL_S 5.0 /* for a killed process to end; one that is stuck in a driver may never */
+#define POLL_S 0.2 /* interval of checks for a stop signal */
 
-#define KILL_S	 5.0 /* for a killed process to end; one that is stuck in a driver may never */
-#define GLANCE_S 0.2 /* interval of looking for a signal */
-
-static void process_run_take(int *fd, struct buf *into)
+void process_read(int *fd, struct buf *into, size_t most)
 {
-	ssize_t got = read(*fd, buf_reserve(into, PIECE_BYTES), PIECE_BYTES);
+	ssize_t got = read(*fd, buf_reserve(into, most), most);
 
 	if (got > 0)
 		into->length += (size_t)got;
@@ -33,8 +31,8 @@ static void process_run_take(int *fd, struct buf *into)
 }
 
 /* Returns once both streams have ended. */
-static int listen_to(struct process *process, double deadline, struct buf *output, struct buf *said,
-		     struct error *err)
+static int read_streams(struct process *process, double deadline, struct buf *output,
+			struct buf *errors, struct error *err)
 {
 	while (process->out >= 0 || process->err >= 0) {
 		struct pollfd ready[] = { { .fd = process->out, .events = POLLIN },
@@ -45,29 +43,31 @@ static int listen_to(struct process *process, double deadline, struct buf *outpu
 		if (clock_now() >= deadline)
 			return error_set(err, "timed out");
 		if (poll(ready, ARRAY_SIZE(ready),
-			 clock_poll_ms(fmin(deadline, clock_now() + GLANCE_S))) <= 0)
+			 clock_poll_ms(fmin(deadline, clock_now() + POLL_S))) <= 0)
 			continue;
 		if (ready[0].revents)
-			process_run_take(&process->out, output);
+			process_read(&process->out, output, PROCESS_READ_BYTES);
 		if (ready[1].revents)
-			process_run_take(&process->err, said);
+			process_read(&process->err, errors, PROCESS_READ_BYTES);
 	}
 	return 0;
 }
 
-/* Its messages, on one line; the end of many. */
-static int say_why(struct buf *said, const struct process_status *status, struct error *err)
+/* Reports the end of the program's stderr on one line, or else its exit status. */
+static int explain_failure(struct buf *errors, const struct process_status *status,
+			   struct error *err)
 {
 	const size_t most = sizeof(err->text) / 2;
 
-	while (said->length && strchr(" \r\n", said->data[said->length - 1]))
-		said->data[--said->length] = '\0';
-	for (size_t i = 0; i < said->length; i++)
-		if ((unsigned char)said->data[i] < ' ')
-			said->data[i] = said->data[i] == '\n' ? ';' : ' ';
-	if (said->length)
+	while (errors->length && strchr(" \r\n", errors->data[errors->length - 1]))
+		errors->data[--errors->length] = '\0';
+	for (size_t i = 0; i < errors->length; i++)
+		if ((unsigned char)errors->data[i] < ' ')
+			errors->data[i] = errors->data[i] == '\n' ? ';' : ' ';
+	if (errors->length)
 		return error_set(err, "%s",
-				 said->data + (said->length > most ? said->length - most : 0));
+				 errors->data +
+					 (errors->length > most ? errors->length - most : 0));
 	if (status->exited)
 		return error_set(err, "exit status %d", status->code);
 	return error_set(err, "killed by signal %d", status->signal);
@@ -78,13 +78,13 @@ int process_run(char *const argv[], double timeout_s, struct buf *output, struct
 	double deadline = clock_now() + timeout_s;
 	struct process_status status = { 0 };
 	struct process process = { 0 };
-	struct buf said = { 0 };
+	struct buf errors = { 0 };
 	int outcome;
 
 	if (process_start(&process, argv, NULL, err) < 0)
 		return -1;
 	file_close(&process.in);
-	outcome = listen_to(&process, deadline, output, &said, err);
+	outcome = read_streams(&process, deadline, output, &errors, err);
 	if (outcome == 0 && !process_wait(&process, deadline, &status))
 		outcome = error_set(err, "timed out");
 	if (outcome < 0)
@@ -95,8 +95,8 @@ int process_run(char *const argv[], double timeout_s, struct buf *output, struct
 		process.ops = NULL; /* process_release would wait for ever */
 	}
 	if (outcome == 0 && (!status.exited || status.code != 0))
-		outcome = say_why(&said, &status, err);
+		outcome = explain_failure(&errors, &status, err);
 	process_release(&process);
-	buf_release(&said);
+	buf_release(&errors);
 	return outcome;
 }

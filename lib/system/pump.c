@@ -22,7 +22,7 @@ struct flow {
 	unsigned char bytes[PUMP_BYTES];
 };
 
-static bool is_patient(void)
+static bool is_temporary_error(void)
 {
 	return errno == EAGAIN || errno == EINTR;
 }
@@ -36,8 +36,8 @@ static void pass_end(struct flow *flow)
 		file_close(&flow->to->out);
 }
 
-/* Moves what is possible without waiting; false: reading has failed. Who closes may leave bytes to
- * read when writing fails. */
+/* Copies bytes without blocking. Returns false if reading fails. A failed write ends only this
+ * direction, because an end that has closed may have left bytes to read. */
 static bool flow_move(struct flow *flow)
 {
 	ssize_t moved;
@@ -49,14 +49,14 @@ static bool flow_move(struct flow *flow)
 		if (moved == 0)
 			pass_end(flow);
 		if (moved <= 0)
-			return moved == 0 || is_patient();
+			return moved == 0 || is_temporary_error();
 		flow->at = 0;
 		flow->end = (size_t)moved;
 	}
 	moved = write(flow->to->out, flow->bytes + flow->at, flow->end - flow->at);
 	if (moved > 0)
 		flow->at += (size_t)moved;
-	flow->ended = moved < 0 && !is_patient();
+	flow->ended = moved < 0 && !is_temporary_error();
 	return true;
 }
 

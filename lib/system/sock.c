@@ -56,13 +56,17 @@ static void sock_prepare(int fd)
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
 }
 
-static int new_socket(const struct endpoint *end, struct error *err)
+/* Loopback has no congestion, and pacing only costs timer interrupts. Reno does not pace and is
+ * always permitted. It must be selected before connecting, since BBR turns pacing on for good. */
+static int new_socket(const struct endpoint *end, const char *address, struct error *err)
 {
 	int fd = socket(end->at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
 	if (fd < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	sock_prepare(fd);
+	if (sock_is_loopback(address))
+		setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
 	return fd;
 }
 
@@ -81,7 +85,7 @@ int sock_listen(int *out, const char *address, uint16_t *port, struct error *err
 
 	if (resolve(&end, address, *port, err) < 0)
 		return -1;
-	fd = new_socket(&end, err);
+	fd = new_socket(&end, address, err);
 	if (fd < 0)
 		return -1;
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
@@ -113,7 +117,7 @@ int sock_dial(int *out, const char *address, uint16_t port, struct error *err)
 
 	if (resolve(&end, address, port, err) < 0)
 		return -1;
-	fd = new_socket(&end, err);
+	fd = new_socket(&end, address, err);
 	if (fd < 0)
 		return -1;
 	if (connect(fd, (struct sockaddr *)&end.at, end.length) < 0 && errno != EINPROGRESS) {

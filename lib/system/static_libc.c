@@ -44,12 +44,12 @@ int dladdr(const void *address, Dl_info *info)
 }
 
 /* Knows local users only. */
-int getpwuid_r(uid_t uid, struct passwd *entry, char *room, size_t size, struct passwd **found)
+int getpwuid_r(uid_t uid, struct passwd *entry, char *buffer, size_t size, struct passwd **found)
 {
 	FILE *file = fopen("/etc/passwd", "re");
 
 	*found = NULL;
-	while (file && fgetpwent_r(file, entry, room, size, found) == 0 && entry->pw_uid != uid)
+	while (file && fgetpwent_r(file, entry, buffer, size, found) == 0 && entry->pw_uid != uid)
 		*found = NULL;
 	if (file)
 		fclose(file);

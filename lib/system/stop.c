@@ -35,14 +35,14 @@ void stop_install(bool alone)
 {
 	static const int signals[] = { SIGINT, SIGTERM, SIGUSR1, SIGHUP };
 	struct sigaction action = { .sa_handler = note_signal, .sa_flags = SA_RESTART };
-	bool deaf = alone || is_ignored(SIGHUP);
+	bool ignores_hangup = alone || is_ignored(SIGHUP);
 
 	if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0)
 		return;
 	sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
 		sigaction(signals[i], &action, NULL);
-	if (deaf)
+	if (ignores_hangup)
 		signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
 }

@@ -14,6 +14,8 @@
 #include "runtime/backend/registry.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
+#include "runtime/gpu/device.h"
+#include "runtime/gpu/gpu_probe.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/model/model.h"
@@ -23,13 +25,6 @@ enum { WARM = 2, MOST = 64 };
 
 static const double MOMENT_S = 0.3, GLANCE_S = 0.02;
 
-static void ignore(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 static int calibrate_step(struct backend *backend, size_t number, double *seconds,
 			  struct error *err)
 {
@@ -37,7 +32,7 @@ static int calibrate_step(struct backend *backend, size_t number, double *second
 	struct backend_step result = { 0 };
 
 	if (backend->ops->load(backend, number, &part, err) < 0 ||
-	    backend->ops->gradients(backend, ignore, NULL, &result, err) < 0 ||
+	    backend->ops->gradients(backend, backend_ignore_ready, NULL, &result, err) < 0 ||
 	    backend->ops->update(backend, number, &result, err) < 0)
 		return -1;
 	*seconds = clock_now() - begun;
@@ -92,6 +87,14 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 	return status;
 }
 
+bool calibrate_blocks_gpu(const struct job *job)
+{
+	const struct device *device = PART_AS(&job->device, struct device);
+	struct error none;
+
+	return device && device->has_gpus && gpu_probe_list(&none)->exclusive;
+}
+
 /* Takes the shortest time, as other processes can only add to it. */
 static double time_passes(struct model *model, const struct batch *batch)
 {
@@ -105,7 +108,7 @@ static double time_passes(struct model *model, const struct batch *batch)
 		double begun = clock_now();
 
 		model_forward_training(model, weight, batch, grad, &score);
-		model_backward(model, weight, batch, grad, ignore, NULL);
+		model_backward(model, weight, batch, grad, backend_ignore_ready, NULL);
 		shortest_s = fmin(shortest_s, clock_now() - begun);
 	}
 	free(weight);

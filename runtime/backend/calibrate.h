@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
 #define DSTRAIN_RUNTIME_BACKEND_CALIBRATE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct cost_codec;
@@ -20,6 +21,9 @@ int calibrate(const struct backend_env *env, double *step_s, char **outline, str
 /* Loads the training data and calibrates one of the job's `world` ranks on this machine. */
 int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double *step_s,
 		  struct error *err);
+/* Returns true if calibrate_job would keep the job's workers from a GPU in exclusive mode: a
+ * process holds a GPU on which it has used cuBLAS until it exits. */
+bool calibrate_blocks_gpu(const struct job *job);
 /* Briefly times the forward and backward pass for `samples` blank samples, on one CPU core and
  * without loading any data. Returns NAN if the model needs real samples or cannot be built. */
 double calibrate_passes(const struct job *job, const struct model_env *outline, size_t samples);

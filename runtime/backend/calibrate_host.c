@@ -11,6 +11,7 @@
 #include "runtime/device/rng.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_device.h"
 #include "runtime/model/stage.h"
@@ -28,13 +29,6 @@ struct sample_stage {
 	struct stage_call call;
 	float *weight, *in, *out;
 };
-
-static void ignore_gradient(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
 
 static void fill_stage(struct sample_stage *stage, const struct model_env *env)
 {
@@ -55,7 +49,7 @@ static void fill_stage(struct sample_stage *stage, const struct model_env *env)
 	stage->call = (struct stage_call){ .weight = stage->weight,
 					   .batch = &stage->batch,
 					   .grad = xaligned(bytes),
-					   .ready = ignore_gradient };
+					   .ready = backend_ignore_ready };
 	model_init(stage->model, stage->weight);
 	for (size_t i = 0; i < floats; i++)
 		stage->in[i] = (float)rng_normal(&rng, i);

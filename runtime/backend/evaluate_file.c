@@ -4,10 +4,11 @@
 #include <fcntl.h>
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/state_spool.h"
 #include "lib/system/file.h"
 #include "runtime/backend/registry.h"
@@ -18,8 +19,7 @@
 /* Restores script.pt, if it is next to the model file. It has the tensors that are not trained. */
 static int restore_script(struct backend *backend, const char *model, struct error *err)
 {
-	const char *slash = strrchr(model, '/');
-	char *path = xasprintf("%.*sscript.pt", slash ? (int)(slash + 1 - model) : 0, model);
+	char *path = path_sibling(model, CHECKPOINT_SCRIPT);
 	struct state_spool state = { .fd = open(path, O_RDONLY | O_CLOEXEC) };
 	int status = state.fd < 0 ? 0 : backend->ops->restore(backend, &state, err);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "lib/base/memory.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
 #include "runtime/checkpoint/checkpoint_layout.h"
@@ -46,7 +47,7 @@ static int add_states(struct checkpoint_sender *sender, const struct checkpoint_
 	if (!parts->backend->ops->save)
 		return 0;
 	if (sender->rank == 0 &&
-	    add_state(sender, "script.pt", parts->backend, BACKEND_COMMON, err) < 0)
+	    add_state(sender, CHECKPOINT_SCRIPT, parts->backend, BACKEND_COMMON, err) < 0)
 		return -1;
 	snprintf(name, sizeof(name), "rank-%u.pt", sender->rank);
 	return add_state(sender, name, parts->backend,
@@ -64,9 +65,9 @@ static int add_whole(const struct checkpoint_parts *parts, const float *mean,
 
 	if (replica == 0 || in_pieces) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
-		add_arrays(sender, "model.safetensors", parts->backend->schema, &arrays);
+		add_arrays(sender, CHECKPOINT_MODEL, parts->backend->schema, &arrays);
 		checkpoint_arrays_slots(&arrays, parts);
-		add_arrays(sender, "optimizer.safetensors", NULL, &arrays);
+		add_arrays(sender, CHECKPOINT_OPTIMIZER, NULL, &arrays);
 	}
 	if (in_pieces &&
 	    checkpoint_pieces_cut(&sender->pieces, sender->files, sender->count, err) < 0)
@@ -105,7 +106,7 @@ void checkpoint_save_model(const struct backend *backend, const float *weight, s
 	checkpoint_sender_begin(sender, step);
 	if (sender->rank == 0) {
 		checkpoint_arrays_add(&arrays, "", backend->model, weight);
-		add_arrays(sender, "model.safetensors", backend->schema, &arrays);
+		add_arrays(sender, CHECKPOINT_MODEL, backend->schema, &arrays);
 	}
 	checkpoint_sender_send(sender, false);
 	checkpoint_sender_end(sender);

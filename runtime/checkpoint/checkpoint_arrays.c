@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/checkpoint/residuals.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/exchange/exchange.h"

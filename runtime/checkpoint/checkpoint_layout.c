@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/digest.h"
 #include "runtime/checkpoint/checkpoint.h"
@@ -45,13 +46,6 @@ struct listing {
 bool checkpoint_is_divided(const struct checkpoint_parts *parts)
 {
 	return parts->backend->layout.whole || parts->backend->layout.sharded;
-}
-
-static const struct model *whole_model(const struct checkpoint_parts *parts)
-{
-	const struct backend *backend = parts->backend;
-
-	return backend->layout.whole ? backend->layout.whole : backend->model;
 }
 
 static struct listing listing_of(const struct checkpoint_parts *parts, bool saves, bool sliced)
@@ -101,7 +95,8 @@ static void list_tensors(struct listing *listing, const char *prefix, const floa
 	const struct tensor *tensors = model_tensors(listing->parts->backend->model, &count);
 	struct selection_item item;
 
-	checkpoint_arrays_add(&listing->whole, prefix, whole_model(listing->parts), NULL);
+	checkpoint_arrays_add(&listing->whole, prefix, backend_undivided(listing->parts->backend),
+			      NULL);
 	for (size_t i = 0; i < count; i++) {
 		char *name = xasprintf("%s%s", prefix, tensors[i].name);
 
@@ -138,7 +133,7 @@ static void list_replica(struct listing *listing)
 static size_t whole_offset(const struct checkpoint_parts *parts, const struct tensor *tensor)
 {
 	size_t count, offset = 0;
-	const struct tensor *tensors = model_tensors(whole_model(parts), &count);
+	const struct tensor *tensors = model_tensors(backend_undivided(parts->backend), &count);
 
 	for (size_t i = 0; i < count && strcmp(tensors[i].name, tensor->name) != 0; i++)
 		offset += tensors[i].count;
@@ -149,7 +144,7 @@ static size_t whole_offset(const struct checkpoint_parts *parts, const struct te
 static void list_blocks(struct listing *listing, const char *name, const float *x, size_t blocks)
 {
 	const struct model *model = listing->parts->backend->model;
-	size_t count, whole = model_count(whole_model(listing->parts));
+	size_t count, whole = model_count(backend_undivided(listing->parts->backend));
 	const struct tensor *tensors = model_tensors(model, &count);
 	struct selection_item item;
 
@@ -368,10 +363,10 @@ static void add_shared(const struct checkpoint_parts *parts, const float *mean,
 	while (leader->replica != 0 || !leader->leads)
 		leader++;
 	list_tensors(&model, "", mean + model.begin);
-	add_file(sender, "model.safetensors", &model, parts->backend->schema, leader->model_head,
+	add_file(sender, CHECKPOINT_MODEL, &model, parts->backend->schema, leader->model_head,
 		 own == leader);
 	list_slots(&slots);
-	add_file(sender, "optimizer.safetensors", &slots, NULL, 0, own == leader);
+	add_file(sender, CHECKPOINT_OPTIMIZER, &slots, NULL, 0, own == leader);
 }
 
 static size_t measure_model_head(const struct checkpoint_parts *parts)
@@ -380,7 +375,7 @@ static size_t measure_model_head(const struct checkpoint_parts *parts)
 	struct buf head = { 0 };
 	size_t length;
 
-	checkpoint_arrays_add(&model.whole, "", whole_model(parts), NULL);
+	checkpoint_arrays_add(&model.whole, "", backend_undivided(parts->backend), NULL);
 	add_head(&head, &model, parts->backend->schema);
 	length = head.length;
 	buf_release(&head);
@@ -440,7 +435,7 @@ void checkpoint_layout_slots(struct checkpoint_arrays *out, const struct checkpo
 void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
 {
 	size_t parameters = model_count(parts->backend->model);
-	bool has_all = parameters == model_count(whole_model(parts));
+	bool has_all = parameters == model_count(backend_undivided(parts->backend));
 	struct listing listing = listing_of(parts, false, false);
 	struct checkpoint_arrays flats = { 0 };
 	char part[PART_NAME];

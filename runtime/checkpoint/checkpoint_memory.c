@@ -19,6 +19,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/checkpoint/state_spool.h"
@@ -27,33 +28,19 @@
 #include "lib/system/limit.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
+#include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/job/backend.h"
 
 #define NAME "dstrain-rank-state"
 
 enum { MODEL, OPTIMIZER, RESIDUALS, SCRIPT, PRIVATE, FILES };
 
-/* A file, as its header and the arrays that follow, or as a script's state. */
-struct kept_file {
-	struct buf head;
-	struct checkpoint_arrays arrays;
-	struct state_spool spool;
-};
+static const char *const names[FILES] = { CHECKPOINT_MODEL, CHECKPOINT_OPTIMIZER,
+					  CHECKPOINT_RESIDUAL_FILE, CHECKPOINT_SCRIPT,
+					  PRIVATE_KEPT };
 
-static const char *const names[FILES] = { "model.safetensors", "optimizer.safetensors",
-					  "residuals.safetensors", "script.pt", PRIVATE_KEPT };
-
-static size_t kept_bytes(const struct kept_file *file)
-{
-	size_t bytes = file->head.length + file->spool.length;
-
-	for (size_t i = 0; i < file->arrays.count; i++)
-		bytes += file->arrays.entries[i].count * sizeof(float);
-	return bytes;
-}
-
-static int collect_parts(struct kept_file *files, const struct checkpoint_parts *parts, bool common,
-			 const float *weight, struct error *err)
+static int collect_parts(struct checkpoint_file *files, const struct checkpoint_parts *parts,
+			 bool common, const float *weight, struct error *err)
 {
 	struct backend *backend = parts->backend;
 
@@ -67,7 +54,7 @@ static int collect_parts(struct kept_file *files, const struct checkpoint_parts 
 					   files[i].arrays.count,
 					   i == MODEL ? backend->schema : NULL);
 	if (backend->personal) {
-		struct kept_file *file = &files[PRIVATE];
+		struct checkpoint_file *file = &files[PRIVATE];
 		struct json *about = json_object_new();
 
 		json_add_text(about, "file", backend->personal->file);
@@ -81,14 +68,14 @@ static int collect_parts(struct kept_file *files, const struct checkpoint_parts 
 }
 
 static int write_parts(int fd, const struct checkpoint_memory *memory,
-		       const struct kept_file *files)
+		       const struct checkpoint_file *files)
 {
 	struct buf about = { 0 }, head = { 0 };
 	int status;
 
 	view_put_kept(&about, &memory->about);
 	for (size_t i = 0; i < FILES; i++)
-		wire_put_u64(&about, kept_bytes(&files[i]));
+		wire_put_u64(&about, checkpoint_file_bytes(&files[i]));
 	wire_put_bytes(&head, about.data, about.length);
 	status = file_write_all(fd, head.data, head.length);
 	for (size_t i = 0; i < FILES && status == 0; i++) {
@@ -109,13 +96,13 @@ static int write_parts(int fd, const struct checkpoint_memory *memory,
 int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,
 			    const float *weight, struct error *err)
 {
-	struct kept_file files[FILES] = { 0 };
+	struct checkpoint_file files[FILES] = { 0 };
 	int status = collect_parts(files, parts, memory->about.common, weight, err), fd = -1;
 	size_t bytes = 0;
 	char size[32];
 
 	for (size_t i = 0; i < FILES; i++)
-		bytes += kept_bytes(&files[i]);
+		bytes += checkpoint_file_bytes(&files[i]);
 	units_show_bytes(size, sizeof(size), (double)bytes);
 	if (status == 0) {
 		fd = limit_memory().available_bytes >= bytes ? memfd_create(NAME, MFD_CLOEXEC)
@@ -126,11 +113,8 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 					   "failure recovery: %s",
 					   size, strerror(errno));
 	}
-	for (size_t i = 0; i < FILES; i++) {
-		buf_release(&files[i].head);
-		checkpoint_arrays_release(&files[i].arrays);
-		state_spool_release(&files[i].spool);
-	}
+	for (size_t i = 0; i < FILES; i++)
+		checkpoint_file_release(&files[i]);
 	if (status < 0)
 		file_close(&fd);
 	else

@@ -103,7 +103,7 @@ void checkpoint_pieces_share(const float *rates, size_t world, uint64_t count, u
 	free(left);
 }
 
-/* Cuts the arrays down to their numbers from `first` to `end`. */
+/* Trims the arrays to their elements from `first` to `end`. */
 static void cut_arrays(struct checkpoint_arrays *arrays, uint64_t first, uint64_t end)
 {
 	uint64_t at = 0;

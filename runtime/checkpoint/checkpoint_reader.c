@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors_stream.h"
 #include "lib/checkpoint/state_spool.h"
@@ -58,10 +59,10 @@ enum { BROADCAST_BYTES = 16 * STATE_SPOOL_PIECE };
 static const double DIGEST_S = 4e-9; /* per byte, on a slow CPU */
 
 static const char *const names[ARRAY_FILES] = {
-	[MODEL] = "model.safetensors",
-	[OPTIMIZER] = "optimizer.safetensors",
+	[MODEL] = CHECKPOINT_MODEL,
+	[OPTIMIZER] = CHECKPOINT_OPTIMIZER,
 	[OWN] = "rank-N.safetensors",
-	[RESIDUALS] = "residuals.safetensors",
+	[RESIDUALS] = CHECKPOINT_RESIDUAL_FILE,
 	[PRIVATE] = "private-HOST-SLOT.safetensors",
 };
 
@@ -150,8 +151,7 @@ static int check_model(const struct backend *backend, const struct safetensors *
 		       struct error *err)
 {
 	size_t count;
-	const struct tensor *tensors = model_tensors(
-		backend->layout.whole ? backend->layout.whole : backend->model, &count);
+	const struct tensor *tensors = model_tensors(backend_undivided(backend), &count);
 
 	return weights_check(tensors, count, read, err);
 }
@@ -284,7 +284,7 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 		reader_add(reader, PRIVATE, chunk->size, chunk->bytes, chunk->length);
 		return;
 	}
-	if (strcmp(chunk->name, "script.pt") == 0) {
+	if (strcmp(chunk->name, CHECKPOINT_SCRIPT) == 0) {
 		reader_spool(reader, &reader->common, chunk);
 		return;
 	}
@@ -390,13 +390,11 @@ static int share_arrays(const struct checkpoint_reader *reader, int from, bool w
 	size_t bytes = model_count(backend->model) * sizeof(float);
 	size_t slots = backend->layout.sharded ? 0 : backend_slots(backend);
 	int root = group_index(reader->world, from);
-	const char *name;
 
 	if (weights && share_array(reader, root, backend->weight, bytes, err) < 0)
 		return -1;
 	for (size_t i = 0; i < slots; i++)
-		if (share_array(reader, root, backend->ops->slot(backend, i, &name), bytes, err) <
-		    0)
+		if (share_array(reader, root, backend_slot(backend, i), bytes, err) < 0)
 			return -1;
 	return 0;
 }

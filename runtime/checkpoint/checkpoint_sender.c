@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -13,37 +14,35 @@
 #include "lib/system/log.h"
 #include "runtime/checkpoint/outbox.h"
 
-/* As much may wait to be written. Less than that needs no thread, and is in front of the reports of
- * later steps. */
-enum { QUEUED_BYTES = 4 << 20 };
-
 enum { BUFFERED_BYTES = CHECKPOINT_PIECE_BYTES / 2 }; /* on the way to the orchestrator */
 
-#define MOST_PATIENT_S 86400.0 /* limits any wait for the orchestrator */
+#define LONGEST_WAIT_S 86400.0 /* limits any wait for the orchestrator */
 
-static size_t arrays_bytes(const struct checkpoint_arrays *arrays)
+size_t checkpoint_file_bytes(const struct checkpoint_file *file)
 {
-	size_t count = 0;
+	size_t bytes = file->head.length + file->spool.length;
 
-	for (size_t i = 0; i < arrays->count; i++)
-		count += arrays->entries[i].count;
-	return count * sizeof(float);
+	for (size_t i = 0; i < file->arrays.count; i++)
+		bytes += file->arrays.entries[i].count * sizeof(float);
+	return bytes;
 }
 
-/* Queues the next bytes of a file, with at most QUEUED_BYTES waiting. */
+void checkpoint_file_release(struct checkpoint_file *file)
+{
+	free(file->name);
+	buf_release(&file->head);
+	checkpoint_arrays_release(&file->arrays);
+	state_spool_release(&file->spool);
+}
+
+/* Queues the next bytes of a file, in chunks. */
 static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *chunk,
 		       const void *bytes, size_t length)
 {
 	for (size_t done = 0; done < length; done += chunk->length) {
-		struct buf frame = { 0 };
-
 		chunk->bytes = (const char *)bytes + done;
-		chunk->length = length - done;
-		if (chunk->length > CONTROL_CHUNK)
-			chunk->length = CONTROL_CHUNK;
-		control_put_chunk(&frame, sender->rank, chunk);
-		outbox_wait(sender->outbox, QUEUED_BYTES, clock_now() + MOST_PATIENT_S);
-		outbox_send(sender->outbox, &frame);
+		chunk->length = numbers_min(length - done, CONTROL_CHUNK);
+		outbox_send_chunk(sender->outbox, sender->rank, chunk);
 		chunk->offset += chunk->length;
 		if (sender->sent < BUFFERED_BYTES)
 			sender->filled = clock_now();
@@ -55,7 +54,7 @@ static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *c
 static void send_spool(struct checkpoint_sender *sender, struct control_chunk *chunk,
 		       const struct state_spool *spool)
 {
-	struct buf piece = { 0 }, frame = { 0 };
+	struct buf piece = { 0 };
 	struct error err;
 	size_t at = 0;
 
@@ -68,8 +67,7 @@ static void send_spool(struct checkpoint_sender *sender, struct control_chunk *c
 	log_warn("%s", err.text);
 	chunk->bytes = "";
 	chunk->length = 0;
-	control_put_chunk(&frame, sender->rank, chunk);
-	outbox_send(sender->outbox, &frame);
+	outbox_send_chunk(sender->outbox, sender->rank, chunk);
 }
 
 /* A frame carries as many runs as fit. */
@@ -108,12 +106,8 @@ static void send_file(struct checkpoint_sender *sender, const struct checkpoint_
 
 static void drop_files(struct checkpoint_sender *sender)
 {
-	for (size_t i = 0; i < sender->count; i++) {
-		free(sender->files[i].name);
-		buf_release(&sender->files[i].head);
-		checkpoint_arrays_release(&sender->files[i].arrays);
-		state_spool_release(&sender->files[i].spool);
-	}
+	for (size_t i = 0; i < sender->count; i++)
+		checkpoint_file_release(&sender->files[i]);
 	free(sender->files);
 	free(sender->copy);
 	sender->files = NULL;
@@ -121,11 +115,10 @@ static void drop_files(struct checkpoint_sender *sender)
 	sender->count = 0;
 }
 
-/* Thread function, which may also be called. */
+/* Runs on a thread of its own, or on the caller's. */
 static void *send_all(void *arg)
 {
 	struct checkpoint_sender *sender = arg;
-	struct buf end = { 0 };
 
 	sender->sent = 0;
 	for (size_t i = 0; i < sender->count; i++)
@@ -134,8 +127,7 @@ static void *send_all(void *arg)
 		sender->pieces.bytes_per_s =
 			(double)(sender->sent - BUFFERED_BYTES) / (clock_now() - sender->filled);
 	drop_files(sender);
-	control_put_number(&end, CONTROL_FILES_END, sender->rank, sender->step);
-	outbox_send(sender->outbox, &end);
+	outbox_send_number(sender->outbox, CONTROL_FILES_END, sender->rank, sender->step);
 	return NULL;
 }
 
@@ -188,7 +180,7 @@ static bool spool_arrays(struct checkpoint_sender *sender)
 void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step)
 {
 	checkpoint_sender_end(sender);
-	outbox_wait(sender->outbox, CONTROL_CHUNK, clock_now() + MOST_PATIENT_S);
+	outbox_wait(sender->outbox, CONTROL_CHUNK, clock_now() + LONGEST_WAIT_S);
 	sender->step = step;
 }
 
@@ -200,7 +192,7 @@ void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkp
 	added = &sender->files[sender->count++];
 	*added = *file;
 	if (!added->size)
-		added->size = file->head.length + arrays_bytes(&file->arrays) + file->spool.length;
+		added->size = checkpoint_file_bytes(file);
 }
 
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
@@ -208,8 +200,9 @@ void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
 	size_t bytes = 0;
 
 	for (size_t i = 0; i < sender->count; i++)
-		bytes += arrays_bytes(&sender->files[i].arrays) + sender->files[i].spool.length;
-	sender->copied = continues && bytes > QUEUED_BYTES &&
+		bytes += checkpoint_file_bytes(&sender->files[i]) - sender->files[i].head.length;
+	/* A small checkpoint needs no thread, and arrives before the reports of later steps. */
+	sender->copied = continues && bytes > OUTBOX_FILE_BYTES &&
 			 (sender->spools ? spool_arrays(sender) : copy_arrays(sender, bytes));
 	if (sender->copied)
 		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;

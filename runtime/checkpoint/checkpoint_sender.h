@@ -25,6 +25,9 @@ struct checkpoint_file {
 	size_t size, offset;
 };
 
+size_t checkpoint_file_bytes(const struct checkpoint_file *file); /* of this piece */
+void checkpoint_file_release(struct checkpoint_file *file);
+
 /* The caller sets outbox, rank, neighbours, pieces and spools. */
 struct checkpoint_sender {
 	struct outbox *outbox; /* borrowed */

@@ -87,6 +87,34 @@ void outbox_send(struct outbox *outbox, struct buf *frames)
 	buf_release(frames);
 }
 
+void outbox_send_text(struct outbox *outbox, enum control_type type, unsigned rank,
+		      const char *text)
+{
+	struct buf frame = { 0 };
+
+	control_put(&frame, type, rank, text, strlen(text));
+	outbox_send(outbox, &frame);
+}
+
+void outbox_send_number(struct outbox *outbox, enum control_type type, unsigned rank,
+			uint64_t number)
+{
+	struct buf frame = { 0 };
+
+	control_put_number(&frame, type, rank, number);
+	outbox_send(outbox, &frame);
+}
+
+void outbox_send_chunk(struct outbox *outbox, unsigned rank, const struct control_chunk *chunk)
+{
+	const double longest_wait_s = 86400;
+	struct buf frame = { 0 };
+
+	control_put_chunk(&frame, rank, chunk);
+	outbox_wait(outbox, OUTBOX_FILE_BYTES, clock_now() + longest_wait_s);
+	outbox_send(outbox, &frame);
+}
+
 void outbox_wait(struct outbox *outbox, size_t bytes, double deadline)
 {
 	struct timespec until = clock_timespec(deadline);

@@ -24,7 +24,9 @@
 const char *const coll_algorithm_names[] = { "auto",   "ring", "halving_doubling", "tree",
 					     "direct", "flat", "hierarchical",	   NULL };
 
-enum { MEETING = 4 }; /* latencies that a slice must take to be worth a barrier before it */
+enum {
+	BARRIER_LATENCIES = 4
+}; /* latencies that a slice must take to be worth a barrier before it */
 
 struct group group_world(int *ranks, int world, int rank)
 {
@@ -57,16 +59,9 @@ int coll_barrier(struct net *net, const struct group *group, struct error *err)
 		return coll_shared_barrier(net, group, err);
 	if (coll_is_far(group)) /* one latency instead of log2(n) */
 		return coll_flat(&call, &(float){ 0 }, 0, err);
-	for (int distance = 1; distance < group->count; distance *= 2) {
-		struct net_request requests[2];
-
-		net_post_recv(net, group_neighbour(group, -distance), coll_tag(&call), NULL, 0,
-			      &requests[0]);
-		net_post_send(net, group_neighbour(group, distance), coll_tag(&call), NULL, 0,
-			      &requests[1]);
-		if (coll_wait(net, requests, 2, err) < 0)
+	for (int distance = 1; distance < group->count; distance *= 2)
+		if (coll_shift(&call, distance, NULL, NULL, 0, err) < 0)
 			return -1;
-	}
 	return 0;
 }
 
@@ -76,7 +71,7 @@ static bool is_long(const struct group *group, size_t count)
 	const struct coll_cost *cost = coll_cost_of(group);
 	double slice = (double)(count * sizeof(float)) / group->count;
 
-	return slice * cost->beta_s >= MEETING * cost->alpha_s;
+	return slice * cost->beta_s >= BARRIER_LATENCIES * cost->alpha_s;
 }
 
 /*
@@ -84,7 +79,8 @@ static bool is_long(const struct group *group, size_t count)
  * would send to one that still receives from another, and take half of that rank's link from the
  * transfer that it waits for; late ranks then delay others, and so on from step to step.
  */
-static int coll_meet(struct net *net, const struct group *group, size_t count, struct error *err)
+static int barrier_if_long(struct net *net, const struct group *group, size_t count,
+			   struct error *err)
 {
 	return is_long(group, count) ? coll_barrier(net, group, err) : 0;
 }
@@ -132,12 +128,13 @@ static int halve_and_double(const struct coll_call *call, int distance, float *x
 		return 0;
 	start = slice_start(count, 2, half, &length);
 	flow.to = flow.from = both[1 - half];
-	if (coll_meet(call->net, &pair, count, err) < 0 || coll_flow_run(call, &flow, err) < 0 ||
+	if (barrier_if_long(call->net, &pair, count, err) < 0 ||
+	    coll_flow_run(call, &flow, err) < 0 ||
 	    halve_and_double(call, distance / 2, x + start, length, err) < 0)
 		return -1;
 	flow.first = half;
 	flow.adds = 0;
-	if (coll_meet(call->net, &pair, count, err) < 0)
+	if (barrier_if_long(call->net, &pair, count, err) < 0)
 		return -1;
 	return coll_flow_run(call, &flow, err);
 }
@@ -146,11 +143,9 @@ static int halve_and_double(const struct coll_call *call, int distance, float *x
 static int halving_doubling(const struct coll_call *call, float *x, size_t count, struct error *err)
 {
 	const struct group *group = call->group;
-	int power = 1, folded, partner = COLL_NOBODY;
+	int power = cost_doubling_members(group->count), folded = group->count - power,
+	    partner = COLL_NOBODY;
 
-	while (power <= group->count / 2)
-		power *= 2;
-	folded = group->count - power;
 	if (group->index >= power) {
 		partner = group->ranks[group->index - power];
 		if (coll_flow_pass(call, partner, COLL_NOBODY, 0, x, count, err) < 0)
@@ -184,7 +179,7 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 		return coll_shared_allreduce(net, group, x, count, err);
 	if (algorithm == COLL_AUTO)
 		algorithm = coll_cost_best(cost, group->count, count * sizeof(*x));
-	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
+	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
 		return -1;
 	return run[algorithm](&call, x, count, err);
 }
@@ -198,7 +193,7 @@ int coll_reduce_scatter(struct net *net, const struct group *group, float *x, si
 		return 0;
 	if (coll_channel_serves(net, group))
 		return coll_shared_reduce_scatter(net, group, x, count, err);
-	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
+	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
 		return -1;
 	if (coll_goes_direct(group, count * sizeof(*x)))
 		return coll_direct_phases(&call, COLL_SCATTERS, x, count, err);
@@ -215,7 +210,7 @@ int coll_allgather(struct net *net, const struct group *group, float *x, size_t 
 		return 0;
 	if (coll_channel_serves(net, group))
 		return coll_shared_allgather(net, group, x, count, err);
-	if (group->count < net_world(net) && coll_meet(net, group, count, err) < 0)
+	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
 		return -1;
 	if (coll_goes_direct(group, count * sizeof(*x)))
 		return coll_direct_phases(&call, COLL_GATHERS, x, count, err);

@@ -73,7 +73,7 @@ struct coll_span {
 	size_t count;
 };
 /* Sums several vectors with the latency of one allreduce, bit-identically to separate
- * coll_allreduce calls. Copies up to COLL_WINDOW_MAX bytes, and pads each vector with fewer than
+ * coll_allreduce calls. Copies up to COST_WINDOW_MAX bytes, and pads each vector with fewer than
  * group->count floats. */
 int coll_allreduce_many(struct net *net, const struct group *group, enum coll_algorithm algorithm,
 			const struct coll_span *spans, size_t count, struct error *err);

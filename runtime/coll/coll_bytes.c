@@ -16,34 +16,34 @@
 enum { LENGTH = sizeof(uint64_t) };
 
 /* Exchanges lengths with each member: direct small messages in one round. */
-static int swap_lengths(struct net *net, const struct group *group, size_t mine, size_t *theirs,
-			struct error *err)
+static int exchange_lengths(struct net *net, const struct group *group, size_t mine, size_t *theirs,
+			    struct error *err)
 {
 	struct coll_call call = { .group = group, .kind = COLL_LENGTHS };
-	unsigned char *come = xcalloc((size_t)group->count, LENGTH);
+	unsigned char *received = xcalloc((size_t)group->count, LENGTH);
 	struct net_request *requests = xcalloc(2 * (size_t)group->count, sizeof(*requests));
-	struct buf gone = { 0 };
+	struct buf sent = { 0 };
 	size_t posted = 0;
 	struct wire wire;
 	int status;
 
-	wire_put_u64(&gone, mine);
+	wire_put_u64(&sent, mine);
 	for (int i = 0; i < group->count; i++)
 		if (i != group->index)
 			net_post_recv(net, group->ranks[i], coll_tag(&call),
-				      come + (size_t)i * LENGTH, LENGTH, &requests[posted++]);
+				      received + (size_t)i * LENGTH, LENGTH, &requests[posted++]);
 	for (int i = 0; i < group->count; i++)
 		if (i != group->index)
-			net_post_send(net, group->ranks[i], coll_tag(&call), gone.data, LENGTH,
+			net_post_send(net, group->ranks[i], coll_tag(&call), sent.data, LENGTH,
 				      &requests[posted++]);
 	status = coll_wait(net, requests, posted, err);
-	wire = wire_reader(come, (size_t)group->count * LENGTH);
+	wire = wire_reader(received, (size_t)group->count * LENGTH);
 	for (int i = 0; i < group->count; i++)
 		theirs[i] = (size_t)wire_get_u64(&wire);
 	theirs[group->index] = mine;
-	buf_release(&gone);
+	buf_release(&sent);
 	free(requests);
-	free(come);
+	free(received);
 	return status;
 }
 
@@ -69,7 +69,7 @@ static unsigned char *coll_bytes_lay_out(const struct group *group, size_t *star
 /* A block goes directly to every member, without waiting for the lengths, or else round a ring. */
 static bool is_direct(const struct group *group, size_t length)
 {
-	return length <= COLL_WINDOW_MAX && coll_goes_direct(group, (size_t)group->count * length);
+	return length <= COST_WINDOW_MAX && coll_goes_direct(group, (size_t)group->count * length);
 }
 
 enum { RECEIVES, SENDS, LANES };
@@ -114,7 +114,7 @@ int coll_allgather_bytes(struct net *net, const struct group *group, const void 
 	for (int i = 1; i < group->count && is_direct(group, length); i++)
 		net_post_send(net, group_neighbour(group, i), coll_tag(&call), mine, length,
 			      coll_lane_next(&lanes[SENDS]));
-	status = swap_lengths(net, group, length, lengths, err);
+	status = exchange_lengths(net, group, length, lengths, err);
 	if (status == 0) {
 		blocks = coll_bytes_lay_out(group, starts, lengths, err);
 		status = blocks ? 0 : -1;

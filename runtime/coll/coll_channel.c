@@ -3,7 +3,7 @@
  * each for the other, so that a channel may serve one group after another: two ranks agree on their
  * common steps, whatever each did with others in between.
  */
-#define _GNU_SOURCE /* syscall */
+#define _GNU_SOURCE /* sched_getcpu, syscall */
 #include "runtime/coll/coll_channel.h"
 
 #include <errno.h>
@@ -21,13 +21,11 @@
 #include "lib/system/clock.h"
 #include "runtime/coll/coll.h"
 
-/*
- * Yields before sleeping: a wake-up costs about as much. A rank does not busy-wait on a processor
- * that others need, and one that has yielded for longer has a claim to the processor when it
- * wakes.
- */
-enum { SPINS = 20 };
-static const double YIELD_S = 40e-6, NAP_S = 2e-3;
+/* A waiting rank spins for a few microseconds, unless that keeps an awaited rank from its CPU. It
+ * then yields for about the cost of a wake-up, and finally sleeps. */
+enum { SPINS = 150 };
+static const double YIELD_S = 40e-6, SLEEP_S = 2e-3;
+static const double MOVE_S = 1e-3; /* interval between attempts to leave a shared CPU */
 
 /* Bytes of each group in a rank's place. */
 enum {
@@ -35,7 +33,7 @@ enum {
 	OTHERS = (NET_REGION_BYTES - FIRST) / (COLL_CHANNELS - 1) & ~4095
 };
 
-enum { LINE = 128 }; /* bytes that processors fetch together, against false sharing */
+enum { LINE = 128 }; /* bytes that CPUs fetch together, against false sharing */
 
 /* Progress of a rank, visible to the others of a channel. Only its owner writes it, except
  * `sleepers`. */
@@ -43,22 +41,24 @@ struct board {
 	/* For each place: twice the number of common steps, plus the half written last. */
 	alignas(LINE) _Atomic uint32_t steps[COLL_CHANNEL_RANKS];
 	alignas(LINE) _Atomic uint32_t closed[COLL_CHANNEL_RANKS]; /* twice the steps, too */
-	alignas(LINE) _Atomic uint32_t
-		bell; /* changes with every advance: the futex of waiting ranks */
+	alignas(LINE) _Atomic int cpu;		   /* on which the owner last opened or waited */
+	alignas(LINE) _Atomic uint32_t generation; /* futex that changes with every advance */
 	_Atomic uint32_t sleepers;
 	alignas(LINE) uint32_t half; /* from here on, private to the owner */
+	bool crowded;		     /* the host has more ranks than CPUs */
+	double move_at;		     /* time of the next attempt to leave a shared CPU */
 	int count;		     /* length of `ranks`, the last group served */
 	int ranks[COLL_CHANNEL_RANKS];
 };
 
 _Static_assert(sizeof(struct board) <= COLL_CHANNEL_BOARD, "the board must fit its reserved space");
 
-static int coll_channel_place_of(const struct coll_channel *channel, int member)
+static int member_place(const struct coll_channel *channel, int member)
 {
 	return channel->shared->places[channel->group->ranks[member]];
 }
 
-static unsigned char *room(const struct coll_channel *channel, int place)
+static unsigned char *region_at(const struct coll_channel *channel, int place)
 {
 	unsigned char *bytes = channel->shared->bytes + (size_t)place * NET_REGION_BYTES;
 	size_t id = channel->group->id;
@@ -68,12 +68,18 @@ static unsigned char *room(const struct coll_channel *channel, int place)
 
 static struct board *board_at(const struct coll_channel *channel, int place)
 {
-	return (struct board *)(void *)room(channel, place);
+	return (struct board *)(void *)region_at(channel, place);
 }
 
-static int my_place(const struct coll_channel *channel)
+/* Publishes and returns this rank's CPU. An unchanged value stays in the others' caches. */
+static int publish_cpu(const struct coll_channel *channel)
 {
-	return coll_channel_place_of(channel, channel->group->index);
+	struct board *board = board_at(channel, channel->place);
+	int cpu = sched_getcpu();
+
+	if (atomic_load_explicit(&board->cpu, memory_order_relaxed) != cpu)
+		atomic_store_explicit(&board->cpu, cpu, memory_order_relaxed);
+	return cpu;
 }
 
 static long futex(_Atomic uint32_t *word, int operation, uint32_t value,
@@ -91,17 +97,21 @@ struct awaited {
 	uint32_t steps;
 };
 
-static int coll_channel_rank_of(const struct awaited *awaited, int i)
+static int awaited_rank(const struct awaited *awaited, int i)
 {
 	return awaited->ranks[(awaited->first + i) % awaited->modulus];
+}
+
+static int awaited_place(const struct awaited *awaited, int i)
+{
+	return awaited->channel->shared->places[awaited_rank(awaited, i)];
 }
 
 /* Number of missing steps; 0 or less: none. */
 static int32_t missing(const struct awaited *awaited, int i)
 {
 	const struct coll_channel *channel = awaited->channel;
-	int mine = my_place(channel),
-	    place = channel->shared->places[coll_channel_rank_of(awaited, i)];
+	int mine = channel->place, place = awaited_place(awaited, i);
 	struct board *board = board_at(channel, place);
 	uint32_t word;
 
@@ -112,7 +122,7 @@ static int32_t missing(const struct awaited *awaited, int i)
 }
 
 /* Index of the first member that is late, or -1. */
-static int absent(const struct awaited *awaited)
+static int first_late(const struct awaited *awaited)
 {
 	for (int i = 0; i < awaited->count; i++)
 		if (missing(awaited, i) > 0)
@@ -120,7 +130,7 @@ static int absent(const struct awaited *awaited)
 	return -1;
 }
 
-static int is_late(const struct awaited *awaited, double waited, struct error *err)
+static int report_timeout(const struct awaited *awaited, double waited, struct error *err)
 {
 	struct net *net = awaited->channel->net;
 	int last = 0;
@@ -131,32 +141,30 @@ static int is_late(const struct awaited *awaited, double waited, struct error *e
 			last = i;
 	units_show_seconds(seconds, sizeof(seconds), waited);
 	return error_peer(err, "rank %d (%s) made no progress within %s",
-			  coll_channel_rank_of(awaited, last),
-			  net_host(net, coll_channel_rank_of(awaited, last)), seconds);
+			  awaited_rank(awaited, last), net_host(net, awaited_rank(awaited, last)),
+			  seconds);
 }
 
 /* -1 once a late member is lost. */
-static int coll_channel_check(const struct awaited *awaited, struct error *err)
+static int check_late(const struct awaited *awaited, struct error *err)
 {
 	for (int i = 0; i < awaited->count; i++)
 		if (missing(awaited, i) > 0 &&
-		    net_check(awaited->channel->net, coll_channel_rank_of(awaited, i), err) < 0)
+		    net_check(awaited->channel->net, awaited_rank(awaited, i), err) < 0)
 			return missing(awaited, i) > 0 ? -1 : 0;
 	return 0;
 }
 
-static void nap(const struct awaited *awaited, int i)
+static void sleep_briefly(const struct awaited *awaited, int i)
 {
-	const struct timespec time = { .tv_nsec = (long)(NAP_S * 1e9) };
-	const struct coll_channel *channel = awaited->channel;
-	struct board *board =
-		board_at(channel, channel->shared->places[coll_channel_rank_of(awaited, i)]);
-	uint32_t bell;
+	const struct timespec time = { .tv_nsec = (long)(SLEEP_S * 1e9) };
+	struct board *board = board_at(awaited->channel, awaited_place(awaited, i));
+	uint32_t generation;
 
 	atomic_fetch_add(&board->sleepers, 1);
-	bell = atomic_load(&board->bell);
+	generation = atomic_load(&board->generation);
 	if (missing(awaited, i) > 0)
-		futex(&board->bell, FUTEX_WAIT, bell, &time);
+		futex(&board->generation, FUTEX_WAIT, generation, &time);
 	atomic_fetch_sub(&board->sleepers, 1);
 }
 
@@ -165,12 +173,12 @@ static int sleep_until(const struct awaited *awaited, double begin, struct error
 	double timeout = net_timeout(awaited->channel->net);
 	int i;
 
-	while ((i = absent(awaited)) >= 0) {
-		nap(awaited, i);
-		if (coll_channel_check(awaited, err) < 0)
+	while ((i = first_late(awaited)) >= 0) {
+		sleep_briefly(awaited, i);
+		if (check_late(awaited, err) < 0)
 			return -1;
-		if (clock_now() - begin > timeout && absent(awaited) >= 0)
-			return is_late(awaited, timeout, err);
+		if (clock_now() - begin > timeout && first_late(awaited) >= 0)
+			return report_timeout(awaited, timeout, err);
 	}
 	return 0;
 }
@@ -182,22 +190,57 @@ static void pause_briefly(void)
 #endif
 }
 
-static int wait_until(const struct awaited *awaited, struct error *err)
+/* True if a late member last ran on `cpu`. */
+static bool shares_cpu(const struct awaited *awaited, int cpu)
 {
-	bool crowded = awaited->channel->crowded;
-	double begin;
+	for (int i = 0; i < awaited->count; i++) {
+		struct board *board = board_at(awaited->channel, awaited_place(awaited, i));
 
-	if (crowded && awaited->count > 1)
-		sched_yield();
-	for (int i = 0; i < (crowded ? 1 : SPINS); i++) {
-		if (absent(awaited) < 0)
-			return 0;
+		if (atomic_load_explicit(&board->cpu, memory_order_relaxed) == cpu &&
+		    missing(awaited, i) > 0)
+			return true;
+	}
+	return false;
+}
+
+/* True if all members have arrived. */
+static bool spin(const struct awaited *awaited)
+{
+	for (int i = 0; i < SPINS; i += awaited->count) {
+		if (first_late(awaited) < 0)
+			return true;
 		pause_briefly();
 	}
+	return false;
+}
+
+/*
+ * Two ranks that yield to each other stay on one CPU for many milliseconds, but the kernel moves a
+ * thread to an idle CPU when it wakes. So a rank that shares a CPU sleeps now and then instead.
+ */
+static bool should_move(const struct coll_channel *channel, double now)
+{
+	struct board *board = board_at(channel, channel->place);
+
+	if (board->crowded || now < board->move_at)
+		return false;
+	board->move_at = now + MOVE_S;
+	return true;
+}
+
+static int wait_until(const struct awaited *awaited, struct error *err)
+{
+	bool shared_cpu = shares_cpu(awaited, publish_cpu(awaited->channel));
+	double begin;
+
+	if (!shared_cpu && spin(awaited))
+		return 0;
 	begin = clock_now();
+	if (shared_cpu && should_move(awaited->channel, begin))
+		return sleep_until(awaited, begin, err);
 	while (clock_now() - begin < YIELD_S) {
 		sched_yield();
-		if (absent(awaited) < 0)
+		if (first_late(awaited) < 0)
 			return 0;
 	}
 	return sleep_until(awaited, begin, err);
@@ -224,6 +267,13 @@ bool coll_channel_serves(const struct net *net, const struct group *group)
 	return true;
 }
 
+static bool is_crowded(int ranks)
+{
+	cpu_set_t cpus;
+
+	return sched_getaffinity(0, sizeof(cpus), &cpus) == 0 && CPU_COUNT(&cpus) < ranks;
+}
+
 /* Waits until members of the previous group have read what would be overwritten. */
 static int change_group(struct coll_channel *channel, struct board *board, struct error *err)
 {
@@ -236,17 +286,10 @@ static int change_group(struct coll_channel *channel, struct board *board, struc
 
 	if (board->count && wait_until(&before, err) < 0)
 		return -1;
+	board->crowded = is_crowded(channel->shared->count);
 	board->count = group->count;
 	memcpy(board->ranks, group->ranks, (size_t)group->count * sizeof(board->ranks[0]));
 	return 0;
-}
-
-static bool is_crowded(int ranks)
-{
-	cpu_set_t processors;
-
-	return sched_getaffinity(0, sizeof(processors), &processors) == 0 &&
-	       CPU_COUNT(&processors) < ranks;
 }
 
 int coll_channel_open(struct coll_channel *channel, struct net *net, const struct group *group,
@@ -257,8 +300,9 @@ int coll_channel_open(struct coll_channel *channel, struct net *net, const struc
 	channel->net = net;
 	channel->group = group;
 	channel->shared = net_shared(net);
-	channel->crowded = is_crowded(channel->shared->count);
-	board = board_at(channel, my_place(channel));
+	channel->place = member_place(channel, group->index);
+	publish_cpu(channel);
+	board = board_at(channel, channel->place);
 	for (int place = 0; place < channel->shared->count; place++)
 		channel->start[place] =
 			atomic_load_explicit(&board->steps[place], memory_order_relaxed) / 2;
@@ -269,48 +313,48 @@ int coll_channel_open(struct coll_channel *channel, struct net *net, const struc
 	return change_group(channel, board, err);
 }
 
-/* A rank sees the words if it reads the bell's new value, or registers as a sleeper too late to be
+/* A rank sees the words if it reads the new generation, or registers as a sleeper too late to be
  * woken. */
-static void coll_channel_ring(struct board *board)
+static void wake_sleepers(struct board *board)
 {
-	atomic_fetch_add(&board->bell, 1);
+	atomic_fetch_add(&board->generation, 1);
 	if (atomic_load(&board->sleepers))
-		futex(&board->bell, FUTEX_WAKE, INT32_MAX, NULL);
+		futex(&board->generation, FUTEX_WAKE, INT32_MAX, NULL);
 }
 
 void coll_channel_advance(struct coll_channel *channel, uint32_t steps)
 {
-	int mine = my_place(channel);
+	int mine = channel->place;
 	struct board *board = board_at(channel, mine);
 
 	for (int i = 0; i < channel->group->count; i++) {
-		int place = coll_channel_place_of(channel, i);
+		int place = member_place(channel, i);
 		uint32_t word = 2 * (channel->start[place] + steps) | channel->half;
 
 		if (place != mine)
 			atomic_store_explicit(&board->steps[place], word, memory_order_release);
 	}
-	coll_channel_ring(board);
+	wake_sleepers(board);
 }
 
 void coll_channel_close(struct coll_channel *channel, uint32_t steps)
 {
-	int mine = my_place(channel);
+	int mine = channel->place;
 	struct board *board = board_at(channel, mine);
 
 	for (int i = 0; i < channel->group->count; i++) {
-		int place = coll_channel_place_of(channel, i);
+		int place = member_place(channel, i);
 		uint32_t word = 2 * (channel->start[place] + steps);
 
 		if (place != mine)
 			atomic_store_explicit(&board->closed[place], word, memory_order_release);
 	}
-	coll_channel_ring(board);
+	wake_sleepers(board);
 }
 
 unsigned char *coll_channel_bytes(const struct coll_channel *channel, int member)
 {
-	return room(channel, coll_channel_place_of(channel, member)) + COLL_CHANNEL_BOARD;
+	return region_at(channel, member_place(channel, member)) + COLL_CHANNEL_BOARD;
 }
 
 size_t coll_channel_capacity(const struct coll_channel *channel)
@@ -343,8 +387,8 @@ unsigned coll_channel_half(const struct coll_channel *channel)
 /* A member may already be in the next collective, which uses the other half, but not beyond it. */
 unsigned coll_channel_half_of(const struct coll_channel *channel, int member)
 {
-	int place = coll_channel_place_of(channel, member);
-	uint32_t word = atomic_load(&board_at(channel, place)->steps[my_place(channel)]);
+	int place = member_place(channel, member);
+	uint32_t word = atomic_load(&board_at(channel, place)->steps[channel->place]);
 
 	return (word & 1) ^ (word / 2 != (channel->start[place] + 1) % (UINT32_MAX / 2 + 1));
 }

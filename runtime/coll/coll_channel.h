@@ -27,8 +27,8 @@ struct coll_channel {
 	const struct group *group;
 	const struct net_shared *shared;
 	uint32_t start[COLL_CHANNEL_RANKS]; /* previous steps with each member */
+	int place;			    /* this rank's index on the host */
 	unsigned half;
-	bool crowded; /* more ranks than CPUs on this host */
 };
 
 /* True if all members share memory with this rank. */

@@ -6,16 +6,7 @@
 
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
-#include "lib/plan/cost_work.h"
 
-enum {
-	RECORD = 16 << 10, /* size of a TLS record, and of the shortest segment */
-	LONGEST = 8 * RECORD,
-	DEPTH_MAX = 1024
-};
-/* TCP's slow start makes the measured rate of a long path a lower bound. Too deep a pipeline costs
- * only memory, so it is sized for this rate at least. */
-static const double FAR_BYTES_PER_S = 125e6;
 static const double WAKE_S = 1.5e-3; /* a rank may wait this long for a CPU */
 
 const struct coll_cost coll_cost_default = { .alpha_s = 50e-6,
@@ -29,7 +20,7 @@ const struct coll_cost *coll_cost_of(const struct group *group)
 
 bool coll_is_far(const struct group *group)
 {
-	return !coll_cost_of(group)->one_host && coll_cost_of(group)->alpha_s >= COLL_FAR_S;
+	return !coll_cost_of(group)->one_host && coll_cost_of(group)->alpha_s >= COST_FAR_S;
 }
 
 bool coll_goes_direct(const struct group *group, size_t bytes)
@@ -42,33 +33,35 @@ static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
 {
 	double latency_s = fmax(cost->alpha_s, WAKE_S);
 
-	return cost->one_host ? 0 : (size_t)fmin(4 * latency_s * bytes_per_s, COLL_WINDOW_MAX);
+	return cost->one_host ? 0 : (size_t)fmin(4 * latency_s * bytes_per_s, COST_WINDOW_MAX);
 }
 
 static size_t in_flight(const struct coll_cost *cost)
 {
-	double least = cost->alpha_s >= COLL_FAR_S ? FAR_BYTES_PER_S : 0;
+	double least = cost->alpha_s >= COST_FAR_S ? COST_FAR_BYTES_PER_S : 0;
 
 	return window_at(cost, fmax(1 / cost->beta_s, least));
 }
 
 /* Short enough to overlap additions with transfers. Long enough to keep the overhead of a message
- * below a tenth of its transfer time, and to fill the window with DEPTH_MAX messages. */
+ * below a tenth of its transfer time, and to fill the window with COST_DEPTH_MAX messages. */
 size_t coll_segment(const struct group *group)
 {
 	const struct coll_cost *cost = coll_cost_of(group);
 	double bytes =
-		fmax(10 * cost->message_s / cost->beta_s, (double)in_flight(cost) / DEPTH_MAX);
+		fmax(10 * cost->message_s / cost->beta_s, (double)in_flight(cost) / COST_DEPTH_MAX);
 
-	return bytes >= LONGEST ? LONGEST : (size_t)(bytes / RECORD + 1) * RECORD;
+	return bytes >= COST_SEGMENT_MAX
+		       ? COST_SEGMENT_MAX
+		       : (size_t)(bytes / COST_SEGMENT_MIN + 1) * COST_SEGMENT_MIN;
 }
 
 size_t coll_depth(const struct group *group, size_t bytes, size_t all)
 {
 	size_t depth = slice_pieces(in_flight(coll_cost_of(group)), bytes ? bytes : 1);
-	size_t least = bytes <= LONGEST ? 4 : 2;
+	size_t least = bytes <= COST_SEGMENT_MAX ? 4 : 2;
 
-	return numbers_min(depth < least ? least : numbers_min(depth, DEPTH_MAX), all);
+	return numbers_min(depth < least ? least : numbers_min(depth, COST_DEPTH_MAX), all);
 }
 
 size_t coll_streams(const struct group *group, size_t bytes, int peers)
@@ -145,7 +138,7 @@ enum coll_algorithm coll_cost_best(const struct coll_cost *cost, int n, size_t b
 	double ring = coll_cost_ring(cost, n, bytes), direct = coll_cost_direct(cost, n, bytes);
 	double flat = coll_cost_flat(cost, n, bytes);
 
-	if (flat < direct && (cost->one_host || flat < ring) && (n - 1) * bytes <= COLL_WINDOW_MAX)
+	if (flat < direct && (cost->one_host || flat < ring) && (n - 1) * bytes <= COST_WINDOW_MAX)
 		return COLL_FLAT;
 	return cost->one_host || direct < COST_WORTH * ring ? COLL_DIRECT : COLL_RING;
 }

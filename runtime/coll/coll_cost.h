@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/plan/cost_work.h"
 #include "runtime/coll/coll.h"
 
 struct coll_cost {
@@ -23,9 +24,6 @@ struct coll_cost {
 	double ring_beta_s;
 	double stream_bytes; /* minimum net_stream_bytes of the members; 0: use all connections */
 };
-
-#define COLL_FAR_S 4e-3 /* one-way latency from which a path counts as long */
-enum { COLL_WINDOW_MAX = 64 << 20 };
 
 /* Defaults for a local network, before any measurement. */
 extern const struct coll_cost coll_cost_default;

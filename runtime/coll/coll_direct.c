@@ -21,9 +21,9 @@
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
 
-enum { NEAR_SEGMENT = 256 << 10 }; /* bytes added at a time where latency is short */
+enum { NEAR_SEGMENT = 256 << 10 }; /* bytes added at a time if latency is short */
 
-enum lane_number { GIVEN, ADDENDS, SUMS, RESULTS, LANES };
+enum lane_number { ADDENDS_OUT, ADDENDS_IN, SUMS_OUT, SUMS_IN, LANES };
 
 /* Messages in flight, and buffers: vectors of `width` floats. */
 struct traffic {
@@ -72,13 +72,12 @@ static float *arrival(const struct traffic *traffic, int k, int i)
 	       ((size_t)k % traffic->depth * others + (size_t)(i - 1)) * traffic->width;
 }
 
-/* Results have their own tag: a sum may be sent before the next summand. */
-static uint64_t coll_direct_tag_of(const struct traffic *traffic, enum lane_number number, int peer,
-				   int k)
+/* Sums have their own tag: a sum may be sent before the next summand. */
+static uint64_t lane_tag(const struct traffic *traffic, enum lane_number number, int peer, int k)
 {
 	struct coll_call call = *traffic->call;
 
-	if (number == SUMS || number == RESULTS)
+	if (number == SUMS_OUT || number == SUMS_IN)
 		call.kind = COLL_ALLGATHER;
 	return coll_segment_tag(&call, peer, (size_t)k, traffic->streams);
 }
@@ -89,16 +88,16 @@ static void post(struct traffic *traffic, enum lane_number number, int k, int i,
 {
 	struct net_request *request = coll_lane_next(&traffic->lanes[number]);
 	int peer = traffic->call->group->ranks[member(traffic, i)];
-	uint64_t tag = coll_direct_tag_of(traffic, number, peer, k);
+	uint64_t tag = lane_tag(traffic, number, peer, k);
 
-	if (number == GIVEN || number == SUMS)
+	if (number == ADDENDS_OUT || number == SUMS_OUT)
 		net_post_send(traffic->call->net, peer, tag, x, count * sizeof(*x), request);
 	else
 		net_post_recv(traffic->call->net, peer, tag, x, count * sizeof(*x), request);
 }
 
 /* Completes the oldest n - 1 messages. */
-static int coll_direct_finish(struct traffic *traffic, enum lane_number number, struct error *err)
+static int wait_lane(struct traffic *traffic, enum lane_number number, struct error *err)
 {
 	return coll_lane_wait(traffic->call->net, &traffic->lanes[number],
 			      (size_t)traffic->call->group->count - 1, err);
@@ -129,8 +128,8 @@ struct vector {
 };
 
 /* Segment k of the slice of the member i places after this one, or of this one's (i = 0). */
-static float *coll_direct_segment_of(const struct traffic *traffic, const struct vector *vector,
-				     int k, int i, size_t *length)
+static float *segment_of(const struct traffic *traffic, const struct vector *vector, int k, int i,
+			 size_t *length)
 {
 	size_t whole, start, n = (size_t)traffic->call->group->count;
 
@@ -147,12 +146,12 @@ static void coll_direct_scatter(struct traffic *traffic, const struct vector *ve
 
 	if (k >= vector->segments || !(vector->phases & COLL_SCATTERS))
 		return;
-	coll_direct_segment_of(traffic, vector, k, 0, &length);
+	segment_of(traffic, vector, k, 0, &length);
 	for (int i = 1; i < n; i++)
-		post(traffic, ADDENDS, k, i, arrival(traffic, k, i), length);
+		post(traffic, ADDENDS_IN, k, i, arrival(traffic, k, i), length);
 	for (int i = 1; i < n; i++) {
-		x = coll_direct_segment_of(traffic, vector, k, i, &length);
-		post(traffic, GIVEN, k, i, x, length);
+		x = segment_of(traffic, vector, k, i, &length);
+		post(traffic, ADDENDS_OUT, k, i, x, length);
 	}
 }
 
@@ -163,28 +162,28 @@ static int add_and_gather(struct traffic *traffic, const struct vector *vector, 
 	int n = traffic->call->group->count, mine = traffic->call->group->index;
 	bool gathers = vector->phases & COLL_GATHERS;
 	size_t length, theirs;
-	float *own = coll_direct_segment_of(traffic, vector, k, 0, &length), *x;
+	float *own = segment_of(traffic, vector, k, 0, &length), *x;
 
-	if (coll_direct_finish(traffic, GIVEN, err) < 0)
+	if (wait_lane(traffic, ADDENDS_OUT, err) < 0)
 		return -1;
 	for (int i = 1; i < n && gathers; i++) {
-		x = coll_direct_segment_of(traffic, vector, k, i, &theirs);
-		post(traffic, RESULTS, k, i, x, theirs);
+		x = segment_of(traffic, vector, k, i, &theirs);
+		post(traffic, SUMS_IN, k, i, x, theirs);
 	}
-	if (coll_direct_finish(traffic, ADDENDS, err) < 0)
+	if (wait_lane(traffic, ADDENDS_IN, err) < 0)
 		return -1;
 	if (vector->phases & COLL_SCATTERS)
 		sum(traffic, mine, k, 0, own, length);
 	for (int i = 1; i < n && gathers; i++)
-		post(traffic, SUMS, k, i, own, length);
+		post(traffic, SUMS_OUT, k, i, own, length);
 	return 0;
 }
 
-static int gathered(struct traffic *traffic, struct error *err)
+static int wait_sums(struct traffic *traffic, struct error *err)
 {
-	if (coll_direct_finish(traffic, RESULTS, err) < 0)
+	if (wait_lane(traffic, SUMS_IN, err) < 0)
 		return -1;
-	return coll_direct_finish(traffic, SUMS, err);
+	return wait_lane(traffic, SUMS_OUT, err);
 }
 
 /* All members have the same number of segments: that of the longest slice, the first one. */
@@ -202,13 +201,15 @@ int coll_direct_phases(const struct coll_call *call, int phases, float *x, size_
 	slice_start(longest, (size_t)vector.segments, 0, &width);
 	depth = (int)coll_depth(group, ((size_t)group->count - 1) * segment,
 				(size_t)vector.segments);
+	if (coll_cost_of(group)->one_host && depth > 2)
+		depth = 2; /* enough to keep the ranks busy; more would overflow the cache */
 	traffic = coll_direct_begin(call, width, (size_t)depth);
 	traffic.streams = coll_streams(group, longest * sizeof(*x), group->count - 1);
 	for (int k = 0; k < depth; k++)
 		coll_direct_scatter(&traffic, &vector, k);
 	for (int k = 0; k < vector.segments && status == 0; k++) {
 		if (k >= depth)
-			status = gathered(&traffic, err);
+			status = wait_sums(&traffic, err);
 		if (status == 0)
 			status = add_and_gather(&traffic, &vector, k, err);
 		if (status == 0)
@@ -228,12 +229,12 @@ static int coll_direct_exchange(struct traffic *traffic, float *x, size_t count,
 	int n = traffic->call->group->count;
 
 	for (int i = 1; i < n; i++)
-		post(traffic, ADDENDS, 0, i, arrival(traffic, 0, i), count);
+		post(traffic, ADDENDS_IN, 0, i, arrival(traffic, 0, i), count);
 	for (int i = 1; i < n; i++)
-		post(traffic, GIVEN, 0, i, x, count);
-	if (coll_direct_finish(traffic, ADDENDS, err) < 0)
+		post(traffic, ADDENDS_OUT, 0, i, x, count);
+	if (wait_lane(traffic, ADDENDS_IN, err) < 0)
 		return -1;
-	return coll_direct_finish(traffic, GIVEN, err);
+	return wait_lane(traffic, ADDENDS_OUT, err);
 }
 
 /*
@@ -250,14 +251,9 @@ static int coll_direct_double(struct traffic *traffic, const float *x, size_t co
 	memcpy(traffic->own, x, count * sizeof(*x));
 	for (int distance = 1; distance < n; distance *= 2) {
 		size_t vectors = (size_t)(distance < n - distance ? distance : n - distance);
-		size_t length = vectors * count * sizeof(*x);
-		struct net_request requests[2];
 
-		net_post_recv(call->net, group_neighbour(call->group, distance), coll_tag(call),
-			      arrival(traffic, 0, distance), length, &requests[0]);
-		net_post_send(call->net, group_neighbour(call->group, -distance), coll_tag(call),
-			      traffic->own, length, &requests[1]);
-		if (coll_wait(call->net, requests, 2, err) < 0)
+		if (coll_shift(call, -distance, traffic->own, arrival(traffic, 0, distance),
+			       vectors * count * sizeof(*x), err) < 0)
 			return -1;
 	}
 	return 0;

@@ -57,6 +57,18 @@ int coll_wait(struct net *net, struct net_request *requests, size_t count, struc
 	return status;
 }
 
+int coll_shift(const struct coll_call *call, int distance, const void *out, void *in, size_t length,
+	       struct error *err)
+{
+	struct net_request requests[2];
+
+	net_post_recv(call->net, group_neighbour(call->group, -distance), coll_tag(call), in,
+		      length, &requests[0]);
+	net_post_send(call->net, group_neighbour(call->group, distance), coll_tag(call), out,
+		      length, &requests[1]);
+	return coll_wait(call->net, requests, 2, err);
+}
+
 struct coll_lane coll_lane_new(size_t capacity)
 {
 	return (struct coll_lane){ xmalloc(capacity * sizeof(struct net_request)), capacity };
@@ -114,7 +126,7 @@ static bool is_added(const struct work *work, int item)
 	return work->flow->from != COLL_NOBODY && item / work->segments < work->flow->adds;
 }
 
-static float *landing(const struct work *work, int item)
+static float *receive_buffer(const struct work *work, int item)
 {
 	if (is_added(work, item))
 		return work->scratch + (size_t)item % work->lanes[RECEIVES].capacity * work->width;
@@ -140,7 +152,7 @@ static void post_receive(struct work *work, int item)
 		net_post_recv(
 			work->call->net, work->flow->from,
 			coll_segment_tag(work->call, work->flow->from, (size_t)item, work->streams),
-			landing(work, item), piece.count * sizeof(float),
+			receive_buffer(work, item), piece.count * sizeof(float),
 			coll_lane_next(&work->lanes[RECEIVES]));
 }
 
@@ -152,7 +164,7 @@ static int coll_flow_finish(struct work *work, int item, struct error *err)
 	if (coll_lane_wait(work->call->net, &work->lanes[RECEIVES], 1, err) < 0)
 		return -1;
 	if (is_added(work, item))
-		cpu_add(piece.x, landing(work, item), piece.count);
+		cpu_add(piece.x, receive_buffer(work, item), piece.count);
 	return coll_lane_wait(work->call->net, &work->lanes[SENDS], 1, err);
 }
 

@@ -33,12 +33,12 @@ struct pieces {
 struct coll_parts {
 	const struct partition *partition;
 	int world;
-	int *owners;	     /* [parts] owners of the current piece */
-	struct pieces *kept; /* [count] */
+	int *owners;	       /* [parts] owners of the current piece */
+	struct pieces *cached; /* [count] */
 	size_t count;
 };
 
-static int coll_hierarchy_compare(const void *a, const void *b)
+static int compare_sizes(const void *a, const void *b)
 {
 	size_t x = *(const size_t *)a, y = *(const size_t *)b;
 
@@ -54,7 +54,7 @@ static void find_borders(struct pieces *pieces, const struct partition *parts, s
 		for (int i = 0; i < parts->sizes[p]; i++)
 			starts[borders++] =
 				slice_start(count, (size_t)parts->sizes[p], (size_t)i, &length);
-	qsort(starts, (size_t)borders, sizeof(*starts), coll_hierarchy_compare);
+	qsort(starts, (size_t)borders, sizeof(*starts), compare_sizes);
 	for (int i = 0; i < borders; i++)
 		if (starts[i] < count && (i == 0 || starts[i] != starts[i - 1]))
 			starts[pieces->count++] = starts[i];
@@ -63,8 +63,8 @@ static void find_borders(struct pieces *pieces, const struct partition *parts, s
 
 /* Start of the longest slice that includes the piece: all pieces from there on have a common owner
  * with it. */
-static size_t coll_hierarchy_reach(const struct pieces *pieces, const struct partition *parts,
-				   size_t count, int piece)
+static size_t overlap_start(const struct pieces *pieces, const struct partition *parts,
+			    size_t count, int piece)
 {
 	size_t first = pieces->starts[piece];
 
@@ -96,7 +96,7 @@ static int first_free_round(const struct pieces *pieces, int piece, size_t first
 	return round;
 }
 
-static struct pieces coll_hierarchy_cut(const struct partition *parts, int world, size_t count)
+static struct pieces cut_pieces(const struct partition *parts, int world, size_t count)
 {
 	struct pieces pieces = { .elements = count,
 				 .starts = xcalloc((size_t)world + 1, sizeof(*pieces.starts)),
@@ -104,8 +104,8 @@ static struct pieces coll_hierarchy_cut(const struct partition *parts, int world
 
 	find_borders(&pieces, parts, count);
 	for (int i = 0; i < pieces.count; i++) {
-		pieces.rounds[i] = first_free_round(&pieces, i,
-						    coll_hierarchy_reach(&pieces, parts, count, i));
+		pieces.rounds[i] =
+			first_free_round(&pieces, i, overlap_start(&pieces, parts, count, i));
 		if (pieces.rounds[i] >= pieces.round_count)
 			pieces.round_count = pieces.rounds[i] + 1;
 	}
@@ -116,16 +116,16 @@ static struct pieces coll_hierarchy_cut(const struct partition *parts, int world
 static const struct pieces *pieces_of(struct coll_parts *parts, size_t count)
 {
 	for (size_t i = 0; i < parts->count; i++)
-		if (parts->kept[i].elements == count)
-			return &parts->kept[i];
-	parts->kept = xgrow(parts->kept, parts->count, sizeof(*parts->kept));
-	parts->kept[parts->count] = coll_hierarchy_cut(parts->partition, parts->world, count);
-	return &parts->kept[parts->count++];
+		if (parts->cached[i].elements == count)
+			return &parts->cached[i];
+	parts->cached = xgrow(parts->cached, parts->count, sizeof(*parts->cached));
+	parts->cached[parts->count] = cut_pieces(parts->partition, parts->world, count);
+	return &parts->cached[parts->count++];
 }
 
 /* This rank's part, as a group. Every two ranks call the same collectives in the same order, so
  * that all groups may share an id. */
-static struct group coll_hierarchy_part_of(const struct group *whole, const struct partition *parts)
+static struct group own_part(const struct group *whole, const struct partition *parts)
 {
 	struct group part = { .id = whole->id, .cost = whole->cost };
 
@@ -188,10 +188,10 @@ void coll_parts_free(struct coll_parts *parts)
 	if (!parts)
 		return;
 	for (size_t i = 0; i < parts->count; i++) {
-		free(parts->kept[i].starts);
-		free(parts->kept[i].rounds);
+		free(parts->cached[i].starts);
+		free(parts->cached[i].rounds);
 	}
-	free(parts->kept);
+	free(parts->cached);
 	free(parts->owners);
 	free(parts);
 }
@@ -209,7 +209,7 @@ int coll_parts_count(const struct coll_parts *parts)
 int coll_across_begin(struct net *net, const struct group *group, const struct coll_span *spans,
 		      size_t count, coll_across *across, void *arg, struct error *err)
 {
-	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
+	struct group part = own_part(group, group->parts->partition);
 
 	if (coll_reduce_scatter_many(net, &part, spans, count, err) < 0)
 		return -1;
@@ -222,7 +222,7 @@ int coll_across_begin(struct net *net, const struct group *group, const struct c
 int coll_across_end(struct net *net, const struct group *group, const struct coll_span *spans,
 		    size_t count, struct error *err)
 {
-	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
+	struct group part = own_part(group, group->parts->partition);
 
 	return coll_allgather_many(net, &part, spans, count, err);
 }
@@ -297,7 +297,7 @@ int coll_hierarchical(const struct coll_call *call, float *x, size_t count, stru
 uint64_t coll_hierarchical_volume(const struct net *net, const struct group *group, size_t count)
 {
 	const struct pieces *pieces = pieces_of(group->parts, count);
-	struct group part = coll_hierarchy_part_of(group, group->parts->partition);
+	struct group part = own_part(group, group->parts->partition);
 	uint64_t sent =
 		coll_reduce_scatter_volume(&part, count) + coll_allgather_volume(net, &part, count);
 

@@ -25,7 +25,7 @@ struct peer {
 	unsigned char stamp[NUMBER];
 	unsigned char *received; /* [in] */
 	size_t in, out;
-	double start; /* of the peer's sends, by its clock */
+	double start; /* time of the peer's sends, by its clock */
 	double delay; /* lowest delay of its timestamps, as in struct timings */
 };
 
@@ -35,7 +35,7 @@ struct measurement {
 	int *ranks, *hosts; /* [count] the first member on each host, and that host */
 	size_t count, self;
 	struct peer *peers; /* [count] */
-	double delay_sum;   /* of the timestamps that all peers sent in each exchange */
+	double delay_sum;   /* delays of the timestamps that all peers sent in each exchange */
 	size_t exchanges;
 	struct timings timings;
 };

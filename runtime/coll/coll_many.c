@@ -69,7 +69,7 @@ static int run_joined(struct net *net, const struct group *group, enum coll_kind
 	return status;
 }
 
-/* Joins at most COLL_WINDOW_MAX bytes at a time, which limits the memory for the copy. */
+/* Joins at most COST_WINDOW_MAX bytes at a time, which limits the memory for the copy. */
 static int run_many(struct net *net, const struct group *group, enum coll_kind kind,
 		    enum coll_algorithm algorithm, const struct coll_span *spans, size_t count,
 		    struct error *err)
@@ -77,7 +77,7 @@ static int run_many(struct net *net, const struct group *group, enum coll_kind k
 	for (size_t first = 0, end = 0; first < count; first = end) {
 		size_t floats = spans[end++].count;
 
-		while (end < count && floats + spans[end].count <= COLL_WINDOW_MAX / sizeof(float))
+		while (end < count && floats + spans[end].count <= COST_WINDOW_MAX / sizeof(float))
 			floats += spans[end++].count;
 		if (run_joined(net, group, kind, algorithm, spans + first, end - first, err) < 0)
 			return -1;

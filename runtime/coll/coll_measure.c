@@ -1,6 +1,6 @@
 /*
  * Measures the cost of messages on the paths of a group. All members send to the next one at the
- * same time, as in a ring: so shared resources, such as the processors of a host, are measured
+ * same time, as in a ring: so shared resources, such as the CPUs of a host, are measured
  * under the load of a collective. On long paths they send to all others, which also takes every
  * connection through TCP's slow start before the first step.
  */
@@ -30,7 +30,7 @@ enum {
 	LARGEST = 1 << 18, /* and of the last one */
 	GROWTH = 8,
 	FAR_FIRST = 16 << 10, /* bytes that a member sends in the first round on long paths */
-	FAR_LARGEST = COLL_WINDOW_MAX / 4
+	FAR_LARGEST = COST_WINDOW_MAX / 4
 };
 static const double ENOUGH_S = 10e-3; /* duration of a message that shows the bandwidth */
 static const double QUICK_S = 1e-3;   /* latency above which chains are shorter */
@@ -39,19 +39,17 @@ struct measurement {
 	struct net *net;
 	const struct group *group;
 	unsigned char *sent, *received; /* LARGEST */
-	double own_s;			/* this member's result in the last call of best() */
+	double own_s;			/* this member's result in the last call of time_chains */
 	size_t most;			/* bytes of the longest vector */
 };
 
 /* Seconds for `count` messages of `bytes` from each member to the next. */
-static int shift(struct measurement *m, size_t count, size_t bytes, double *seconds,
-		 struct error *err)
+static int time_burst(struct measurement *m, size_t count, size_t bytes, double *seconds,
+		      struct error *err)
 {
 	struct coll_call call = { .group = m->group, .kind = COLL_MEASURE };
 	struct net_request requests[2 * BURST];
-	const struct group *group = m->group;
-	int right = group->ranks[(group->index + 1) % group->count];
-	int left = group->ranks[(group->index + group->count - 1) % group->count];
+	int right = group_neighbour(m->group, 1), left = group_neighbour(m->group, -1);
 	double begin = clock_now();
 
 	for (size_t i = 0; i < count; i++)
@@ -67,19 +65,14 @@ static int shift(struct measurement *m, size_t count, size_t bytes, double *seco
 
 /* The maximum over all members, by dissemination as in coll_barrier: a number that arrives twice
  * changes no maximum. With 64 ranks that is a tenth of the messages of a flat allreduce. */
-static int greatest(struct measurement *m, double *number, struct error *err)
+static int group_max(struct measurement *m, double *number, struct error *err)
 {
-	struct coll_call call = { .group = m->group, .kind = COLL_MEASURE };
+	struct coll_call call = { .net = m->net, .group = m->group, .kind = COLL_MEASURE };
 
 	for (int distance = 1; distance < m->group->count; distance *= 2) {
-		struct net_request requests[2];
 		double theirs = 0;
 
-		net_post_recv(m->net, group_neighbour(m->group, -distance), coll_tag(&call),
-			      &theirs, sizeof(theirs), &requests[0]);
-		net_post_send(m->net, group_neighbour(m->group, distance), coll_tag(&call), number,
-			      sizeof(*number), &requests[1]);
-		if (coll_wait(m->net, requests, 2, err) < 0)
+		if (coll_shift(&call, distance, number, &theirs, sizeof(theirs), err) < 0)
 			return -1;
 		*number = fmax(*number, theirs);
 	}
@@ -88,8 +81,8 @@ static int greatest(struct measurement *m, double *number, struct error *err)
 
 /* The minimum over some tries of the mean over a chain, on the slowest member. A member that starts
  * late finds its message waiting, so the minimum of single short messages would be too small. */
-static int best(struct measurement *m, size_t count, size_t bytes, int tries, int chain,
-		double *seconds, struct error *err)
+static int time_chains(struct measurement *m, size_t count, size_t bytes, int tries, int chain,
+		       double *seconds, struct error *err)
 {
 	double took, sum;
 
@@ -97,22 +90,22 @@ static int best(struct measurement *m, size_t count, size_t bytes, int tries, in
 	for (int i = 0; i < tries; i++) {
 		sum = 0;
 		for (int k = 0; k < chain; k++) {
-			if (shift(m, count, bytes, &took, err) < 0)
+			if (time_burst(m, count, bytes, &took, err) < 0)
 				return -1;
 			sum += took;
 		}
 		*seconds = fmin(*seconds, sum / chain);
 	}
 	m->own_s = *seconds;
-	return greatest(m, seconds, err);
+	return group_max(m, seconds, err);
 }
 
 /*
  * Seconds in which every member sends `bytes` to each of the next `peers` members. They start up to
  * a latency apart, which cancels out of the mean; the slowest member counts if it lags by more.
  */
-static int spread(struct measurement *m, int peers, size_t bytes, double alpha_s, double *seconds,
-		  struct error *err)
+static int time_fanout(struct measurement *m, int peers, size_t bytes, double alpha_s,
+		       double *seconds, struct error *err)
 {
 	const struct group *group = m->group;
 	struct coll_call call = { .net = m->net, .group = group, .kind = COLL_MEASURE };
@@ -154,17 +147,17 @@ static int measure_far(struct measurement *m, struct coll_cost *cost, struct err
 	size_t most = numbers_min(m->most, FAR_LARGEST / (size_t)peers);
 	double took, busy, per_byte = 1 / (double)net_stream_bytes(m->net);
 
-	if (greatest(m, &per_byte, err) < 0)
+	if (group_max(m, &per_byte, err) < 0)
 		return -1;
 	cost->stream_bytes = 1 / per_byte;
 	/* The first exchange aligns the members for the second. */
-	if (spread(m, peers, 0, INFINITY, &took, err) < 0 ||
-	    spread(m, peers, 0, INFINITY, &cost->alpha_s, err) < 0)
+	if (time_fanout(m, peers, 0, INFINITY, &took, err) < 0 ||
+	    time_fanout(m, peers, 0, INFINITY, &cost->alpha_s, err) < 0)
 		return -1;
 	cost->alpha_s = fmin(cost->alpha_s, took);
 	cost->beta_s = INFINITY;
 	for (;; bytes = numbers_min(bytes * (busy < cost->alpha_s ? 4 : 2), most)) {
-		if (spread(m, peers, bytes, cost->alpha_s, &took, err) < 0)
+		if (time_fanout(m, peers, bytes, cost->alpha_s, &took, err) < 0)
 			return -1;
 		busy = fmax(took - cost->alpha_s, cost->alpha_s / 4);
 		cost->beta_s = fmin(cost->beta_s, busy / ((double)bytes * peers));
@@ -173,7 +166,7 @@ static int measure_far(struct measurement *m, struct coll_cost *cost, struct err
 	}
 	if (peers == 1 || bytes >= m->most)
 		return 0;
-	if (spread(m, 1, bytes * (size_t)peers, cost->alpha_s, &took, err) < 0)
+	if (time_fanout(m, 1, bytes * (size_t)peers, cost->alpha_s, &took, err) < 0)
 		return -1;
 	cost->ring_beta_s = fmax(took - cost->alpha_s, cost->alpha_s / 4) / ((double)bytes * peers);
 	return 0;
@@ -188,7 +181,7 @@ static int limit_incast(struct measurement *m, const struct coll_cost *cost, siz
 
 	if (!coll_incast_limit(cost->alpha_s, 1 / cost->beta_s, m->group->count))
 		return 0;
-	if (greatest(m, &fastest, err) < 0)
+	if (group_max(m, &fastest, err) < 0)
 		return -1;
 	net_limit_incoming(m->net, coll_incast_limit(cost->alpha_s, fastest, m->group->count));
 	return 0;
@@ -201,23 +194,23 @@ static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, stru
 	int chain;
 
 	/* The first message has cold caches and a sleeping peer. */
-	if (best(m, 1, sizeof(float), 1, 1, &one, err) < 0 ||
-	    best(m, 1, sizeof(float), 1, 1, &one, err) < 0)
+	if (time_chains(m, 1, sizeof(float), 1, 1, &one, err) < 0 ||
+	    time_chains(m, 1, sizeof(float), 1, 1, &one, err) < 0)
 		return -1;
-	if (one >= COLL_FAR_S && !cost->one_host) { /* unless that was a busy CPU */
-		if (best(m, 1, sizeof(float), 1, 2, &many, err) < 0)
+	if (one >= COST_FAR_S && !cost->one_host) { /* unless that was a busy CPU */
+		if (time_chains(m, 1, sizeof(float), 1, 2, &many, err) < 0)
 			return -1;
-		if (many >= COLL_FAR_S)
+		if (many >= COST_FAR_S)
 			return measure_far(m, cost, err);
 	}
 	chain = one < QUICK_S ? CHAIN : CHAIN / 2;
-	if (best(m, 1, sizeof(float), TRIES, chain, &one, err) < 0 ||
-	    best(m, BURST, sizeof(float), TRIES, chain, &many, err) < 0 ||
-	    best(m, 1, bytes, 2, 1, &large, err) < 0)
+	if (time_chains(m, 1, sizeof(float), TRIES, chain, &one, err) < 0 ||
+	    time_chains(m, BURST, sizeof(float), TRIES, chain, &many, err) < 0 ||
+	    time_chains(m, 1, bytes, 2, 1, &large, err) < 0)
 		return -1;
 	while (large < ENOUGH_S + one && bytes * GROWTH <= LARGEST) {
 		bytes *= GROWTH;
-		if (best(m, 1, bytes, 2, 1, &large, err) < 0)
+		if (time_chains(m, 1, bytes, 2, 1, &large, err) < 0)
 			return -1;
 	}
 	cost->alpha_s = one;

@@ -16,18 +16,18 @@
 struct message {
 	struct net_request request;
 	size_t start, most, length;
-	bool under_way;
+	bool posted;
 };
 
 struct coll_round {
 	struct net *net;
 	const struct group *group; /* NULL: no round is in progress */
-	enum coll_pattern way;
+	enum coll_pattern pattern;
 	size_t number;
 	struct message *in, *out; /* [world] */
 	int hops;		  /* received messages of a ring */
 	unsigned char *bytes;	  /* received and sent messages */
-	size_t room;
+	size_t capacity;
 };
 
 struct coll_round *coll_round_new(int world)
@@ -54,10 +54,11 @@ void coll_round_free(struct coll_round *round)
 static uint64_t tag_to(const struct coll_round *round, int peer)
 {
 	struct coll_call call = { .group = round->group,
-				  .kind = round->way == COLL_EACH_ITS_OWN ? COLL_SLICES
-									  : COLL_SUMS };
-	size_t wanted = coll_streams(round->group, SIZE_MAX,
-				     round->way == COLL_SAME_RING ? 1 : round->group->count - 1);
+				  .kind = round->pattern == COLL_EACH_ITS_OWN ? COLL_SLICES
+									      : COLL_SUMS };
+	size_t wanted =
+		coll_streams(round->group, SIZE_MAX,
+			     round->pattern == COLL_SAME_RING ? 1 : round->group->count - 1);
 	size_t streams = numbers_min(wanted, (size_t)net_streams(round->net, peer));
 
 	return NET_TAG_STREAM(coll_tag(&call) | (uint64_t)(uint16_t)round->number << 32,
@@ -68,7 +69,7 @@ static uint64_t tag_to(const struct coll_round *round, int peer)
 static void coll_round_lay_out(struct coll_round *round, const size_t *in, const size_t *out)
 {
 	const struct group *group = round->group;
-	bool same = round->way != COLL_EACH_ITS_OWN;
+	bool same = round->pattern != COLL_EACH_ITS_OWN;
 	size_t end = 0;
 
 	for (int i = 0; i < group->count; i++) {
@@ -79,11 +80,11 @@ static void coll_round_lay_out(struct coll_round *round, const size_t *in, const
 		round->out[i] = (struct message){ .start = end, .most = mine == same ? out[i] : 0 };
 		end += round->out[i].most;
 	}
-	if (end <= round->room)
+	if (end <= round->capacity)
 		return;
 	free(round->bytes);
 	round->bytes = xmalloc(end);
-	round->room = end;
+	round->capacity = end;
 }
 
 static void post_receive(struct coll_round *round, int i, int peer)
@@ -92,19 +93,19 @@ static void post_receive(struct coll_round *round, int i, int peer)
 
 	if (message->most == 0)
 		return;
-	message->under_way = true;
+	message->posted = true;
 	net_post_recv_up_to(round->net, peer, tag_to(round, peer), round->bytes + message->start,
 			    message->most, &message->request);
 }
 
 void coll_round_begin(struct coll_round *round, struct net *net, const struct group *group,
-		      enum coll_pattern way, size_t number, const size_t *in, const size_t *out)
+		      enum coll_pattern pattern, size_t number, const size_t *in, const size_t *out)
 {
 	int n = group->count;
 
 	round->net = net;
 	round->group = group;
-	round->way = way;
+	round->pattern = pattern;
 	round->number = number;
 	round->hops = 0;
 	coll_round_lay_out(round, in, out);
@@ -112,7 +113,8 @@ void coll_round_begin(struct coll_round *round, struct net *net, const struct gr
 		int i = (group->index + n - k) % n;
 
 		post_receive(round, i,
-			     way == COLL_SAME_RING ? group_neighbour(group, -1) : group->ranks[i]);
+			     pattern == COLL_SAME_RING ? group_neighbour(group, -1)
+						       : group->ranks[i]);
 	}
 }
 
@@ -125,7 +127,7 @@ unsigned char *coll_round_buffer(struct coll_round *round, int i)
 static void post_send(struct coll_round *round, struct message *send, int peer, size_t start,
 		      size_t length)
 {
-	send->under_way = true;
+	send->posted = true;
 	net_post_send(round->net, peer, tag_to(round, peer), round->bytes + start, length,
 		      &send->request);
 }
@@ -137,7 +139,7 @@ void coll_round_send(struct coll_round *round, int i, size_t length)
 	int n = group->count;
 
 	round->out[i].length = length;
-	switch (round->way) {
+	switch (round->pattern) {
 	case COLL_EACH_ITS_OWN:
 		post_send(round, &round->out[i], group->ranks[i], start, length);
 		break;
@@ -158,9 +160,9 @@ static int coll_round_receive(struct coll_round *round, int i, struct error *err
 {
 	struct message *message = &round->in[i];
 
-	if (!message->under_way)
+	if (!message->posted)
 		return 0;
-	message->under_way = false;
+	message->posted = false;
 	if (net_wait(round->net, &message->request, err) < 0)
 		return -1;
 	message->length = net_received(&message->request);
@@ -192,9 +194,9 @@ const unsigned char *coll_round_take(struct coll_round *round, int i, size_t *le
 		*length = round->out[i].length;
 		return round->bytes + round->out[i].start;
 	}
-	while (round->way == COLL_SAME_RING && round->hops < hops && status == 0)
+	while (round->pattern == COLL_SAME_RING && round->hops < hops && status == 0)
 		status = hop(round, err);
-	if (round->way != COLL_SAME_RING)
+	if (round->pattern != COLL_SAME_RING)
 		status = coll_round_receive(round, i, err);
 	if (status < 0)
 		return NULL;
@@ -206,9 +208,9 @@ static int coll_round_finish(struct coll_round *round, int i, struct error *err)
 {
 	struct message *message = &round->out[i];
 
-	if (!message->under_way)
+	if (!message->posted)
 		return 0;
-	message->under_way = false;
+	message->posted = false;
 	return net_wait(round->net, &message->request, err);
 }
 

@@ -29,7 +29,8 @@ void coll_round_free(struct coll_round *round); /* may be NULL */
  * `in`, except for their own entry. Borrows the net and the group until coll_round_end.
  */
 void coll_round_begin(struct coll_round *round, struct net *net, const struct group *group,
-		      enum coll_pattern way, size_t number, const size_t *in, const size_t *out);
+		      enum coll_pattern pattern, size_t number, const size_t *in,
+		      const size_t *out);
 /* Returns the buffer for the message to member i (for a common message, pass this member), to be
  * sent with coll_round_send. A common message must be sent before any message is taken. */
 unsigned char *coll_round_buffer(struct coll_round *round, int i);

@@ -31,7 +31,7 @@ struct sharing {
 	float *x;
 	size_t count;
 	size_t room, piece; /* floats: of a buffer for a slice; of a slice in a round */
-	bool adds, takes;
+	bool adds, gathers;
 };
 
 /* Bytes of a round's buffer, of which there are two. */
@@ -52,8 +52,8 @@ static unsigned char *small_bytes(const struct sharing *s, int member, unsigned 
 }
 
 /* The summand of a member for slice `slice` in a round; for its own slice: the sum. The place
- * depends on the group alone: see go_round. */
-static float *given(const struct sharing *s, int member, size_t round, int slice)
+ * depends on the group alone: see run_rounds. */
+static float *summand_at(const struct sharing *s, int member, size_t round, int slice)
 {
 	return (float *)(void *)buffer_of(s, member, round) + (size_t)slice * s->room;
 }
@@ -74,7 +74,7 @@ static int addend(const struct sharing *s, int slice, int i)
 	return (slice + 1 + i) % s->group->count;
 }
 
-static void give(struct sharing *s, size_t round)
+static void publish_summands(struct sharing *s, size_t round)
 {
 	int n = s->group->count, mine = s->group->index;
 
@@ -83,7 +83,7 @@ static void give(struct sharing *s, size_t round)
 		size_t length;
 		const float *x = piece_of(s, round, slice, &length);
 
-		memcpy(given(s, mine, round, slice), x, length * sizeof(*x));
+		memcpy(summand_at(s, mine, round, slice), x, length * sizeof(*x));
 	}
 }
 
@@ -95,15 +95,15 @@ static void sum_own(struct sharing *s, size_t round)
 	float *x = piece_of(s, round, mine, &length);
 
 	for (int i = 0; i < n; i++)
-		addends[i] = given(s, addend(s, mine, i), round, mine);
+		addends[i] = summand_at(s, addend(s, mine, i), round, mine);
 	addends[n - 1] = x;
 	if (s->adds)
 		cpu_sum(x, addends, (size_t)n, length);
-	if (s->takes)
-		memcpy(given(s, mine, round, mine), x, length * sizeof(*x));
+	if (s->gathers)
+		memcpy(summand_at(s, mine, round, mine), x, length * sizeof(*x));
 }
 
-static int coll_shared_take(struct sharing *s, size_t round, struct error *err)
+static int read_sums(struct sharing *s, size_t round, struct error *err)
 {
 	int n = s->group->count;
 
@@ -114,8 +114,8 @@ static int coll_shared_take(struct sharing *s, size_t round, struct error *err)
 
 		if (coll_channel_wait(&s->channel, slice, 1, (uint32_t)(2 * round + 4), err) < 0)
 			return -1;
-		if (s->takes)
-			memcpy(x, given(s, slice, round, slice), length * sizeof(*x));
+		if (s->gathers)
+			memcpy(x, summand_at(s, slice, round, slice), length * sizeof(*x));
 	}
 	return 0;
 }
@@ -137,7 +137,7 @@ static size_t piece_limit(const struct sharing *s, size_t longest)
  * that up, since their sums are published. The buffer for the sum of t - 1 held that of t - 3: the
  * others have read that, since they have published t - 1, their step 2 (t - 1) + 1.
  */
-static int go_round(struct sharing *s, struct error *err)
+static int run_rounds(struct sharing *s, struct error *err)
 {
 	size_t longest, limit, rounds;
 
@@ -147,10 +147,10 @@ static int go_round(struct sharing *s, struct error *err)
 	rounds = (longest + limit - 1) / limit;
 	s->piece = (longest + rounds - 1) / rounds;
 	for (size_t t = 0; t < rounds + 2; t++) {
-		if (t >= 2 && coll_shared_take(s, t - 2, err) < 0)
+		if (t >= 2 && read_sums(s, t - 2, err) < 0)
 			return -1;
 		if (t < rounds) {
-			give(s, t);
+			publish_summands(s, t);
 			coll_channel_advance(&s->channel, (uint32_t)(2 * t + 1));
 		}
 		if (t == 0 || t > rounds)
@@ -192,7 +192,7 @@ static int sum_small(struct sharing *s, struct error *err)
 		return -1;
 	for (int i = 0; i < n; i++)
 		all[i] = i == mine ? s->x : small_of(s, i);
-	for (int slice = s->takes ? 0 : mine; slice < (s->takes ? n : mine + 1); slice++) {
+	for (int slice = s->gathers ? 0 : mine; slice < (s->gathers ? n : mine + 1); slice++) {
 		size_t length, start = slice_start(s->count, (size_t)n, (size_t)slice, &length);
 
 		for (int i = 0; i < n; i++)
@@ -230,12 +230,12 @@ static int coll_shared_begin(struct sharing *s, struct net *net, const struct gr
 	return coll_channel_open(&s->channel, net, group, err);
 }
 
-static int next_to(const struct group *group)
+static int next_member(const struct group *group)
 {
 	return (group->index + 1) % group->count;
 }
 
-static int end(struct net *net, int status, struct error *err)
+static int abort_on_failure(struct net *net, int status, struct error *err)
 {
 	if (status < 0)
 		net_abort(net, err->text);
@@ -246,31 +246,31 @@ static int end(struct net *net, int status, struct error *err)
 static int count_bytes(struct net *net, const struct sharing *s, struct error *err)
 {
 	size_t own, all = s->count * sizeof(float), others = (size_t)s->group->count - 1;
-	size_t given, taken;
+	size_t sent, received;
 
 	slice_start(s->count, (size_t)s->group->count, (size_t)s->group->index, &own);
 	own *= sizeof(float);
-	given = s->adds ? all - own : 0;
-	taken = s->takes ? all - own : 0;
-	if (s->adds && s->takes && coll_shared_is_flat(s->count))
+	sent = s->adds ? all - own : 0;
+	received = s->gathers ? all - own : 0;
+	if (s->adds && s->gathers && coll_shared_is_flat(s->count))
 		return net_shared_use(net, others * all, others * all, err);
-	return net_shared_use(net, given + (s->takes ? others * own : 0),
-			      taken + (s->adds ? others * own : 0), err);
+	return net_shared_use(net, sent + (s->gathers ? others * own : 0),
+			      received + (s->adds ? others * own : 0), err);
 }
 
-static int on_floats(struct net *net, struct sharing *s, struct error *err)
+static int run_on_floats(struct net *net, struct sharing *s, struct error *err)
 {
 	size_t slice = s->count / (size_t)s->group->count + 1;
 	bool small = s->adds ? coll_shared_is_flat(s->count) : slice * sizeof(float) <= SMALL;
 	int status = count_bytes(net, s, err);
 
 	if (status == 0)
-		status = coll_shared_begin(s, net, s->group, next_to(s->group), err);
+		status = coll_shared_begin(s, net, s->group, next_member(s->group), err);
 	if (status == 0)
-		status = !small	   ? go_round(s, err)
+		status = !small	   ? run_rounds(s, err)
 			 : s->adds ? sum_small(s, err)
 				   : gather_small(s, err);
-	return end(net, status, err);
+	return abort_on_failure(net, status, err);
 }
 
 bool coll_shared_is_flat(size_t count)
@@ -282,10 +282,10 @@ int coll_shared_allreduce(struct net *net, const struct group *group, float *x, 
 			  struct error *err)
 {
 	struct sharing sharing = {
-		.group = group, .x = x, .count = count, .adds = true, .takes = true
+		.group = group, .x = x, .count = count, .adds = true, .gathers = true
 	};
 
-	return on_floats(net, &sharing, err);
+	return run_on_floats(net, &sharing, err);
 }
 
 int coll_shared_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
@@ -293,19 +293,20 @@ int coll_shared_reduce_scatter(struct net *net, const struct group *group, float
 {
 	struct sharing sharing = { .group = group, .x = x, .count = count, .adds = true };
 
-	return on_floats(net, &sharing, err);
+	return run_on_floats(net, &sharing, err);
 }
 
 int coll_shared_allgather(struct net *net, const struct group *group, float *x, size_t count,
 			  struct error *err)
 {
-	struct sharing sharing = { .group = group, .x = x, .count = count, .takes = true };
+	struct sharing sharing = { .group = group, .x = x, .count = count, .gathers = true };
 
-	return on_floats(net, &sharing, err);
+	return run_on_floats(net, &sharing, err);
 }
 
 /* Alternates between buffers: the root writes one after all have read its previous contents. */
-static int pour(struct sharing *s, int root, unsigned char *bytes, size_t length, struct error *err)
+static int broadcast_rounds(struct sharing *s, int root, unsigned char *bytes, size_t length,
+			    struct error *err)
 {
 	struct coll_channel *channel = &s->channel;
 	bool roots = s->group->index == root;
@@ -336,14 +337,15 @@ int coll_shared_broadcast(struct net *net, const struct group *group, int root_i
 			  size_t length, struct error *err)
 {
 	bool roots = group->index == root_index;
-	int peer = roots ? next_to(group) : root_index;
+	int peer = roots ? next_member(group) : root_index;
 	size_t others = (size_t)group->count - 1;
 	struct sharing sharing;
 
 	if (net_shared_use(net, roots ? others * length : 0, roots ? 0 : length, err) < 0 ||
 	    coll_shared_begin(&sharing, net, group, peer, err) < 0)
-		return end(net, -1, err);
-	return end(net, pour(&sharing, root_index, bytes, length, err), err);
+		return abort_on_failure(net, -1, err);
+	return abort_on_failure(net, broadcast_rounds(&sharing, root_index, bytes, length, err),
+				err);
 }
 
 int coll_shared_barrier(struct net *net, const struct group *group, struct error *err)
@@ -351,9 +353,9 @@ int coll_shared_barrier(struct net *net, const struct group *group, struct error
 	struct sharing sharing;
 
 	if (net_shared_use(net, 0, 0, err) < 0 ||
-	    coll_shared_begin(&sharing, net, group, next_to(group), err) < 0 ||
+	    coll_shared_begin(&sharing, net, group, next_member(group), err) < 0 ||
 	    coll_shared_step(&sharing, NULL, 0, err) < 0)
-		return end(net, -1, err);
+		return abort_on_failure(net, -1, err);
 	coll_channel_close(&sharing.channel, 1);
 	return 0;
 }

@@ -281,21 +281,12 @@ static void coll_sparse_add(struct coll_sparse *sparse, struct sparse_vector *x,
 	sparse->sum = old;
 }
 
-static int largest_power(int count)
-{
-	int power = 1;
-
-	while (power <= count / 2)
-		power *= 2;
-	return power;
-}
-
 /* Members beyond the largest power of two send their vector to a partner and receive the sum. */
 static int double_recursively(struct traffic *traffic, struct error *err)
 {
 	const struct group *group = traffic->call.group;
 	struct sparse_vector *got = traffic->sparse->addends;
-	int power = largest_power(group->count), index = group->index;
+	int power = cost_doubling_members(group->count), index = group->index;
 	bool has_guest = index + power < group->count;
 
 	if (index >= power) {
@@ -366,7 +357,7 @@ static int coll_sparse_scatter(struct traffic *traffic, struct error *err)
 /* Adds the summands in the order of recursive doubling; the sum is the first of them. */
 static void coll_sparse_add_up(struct coll_sparse *sparse, int n)
 {
-	int power = largest_power(n);
+	int power = cost_doubling_members(n);
 
 	for (int i = 0; i + power < n; i++)
 		coll_sparse_add(sparse, &sparse->addends[i], &sparse->addends[i + power], false);

@@ -51,11 +51,8 @@ static struct coll_sparse_cost recursive_doubling(const struct coll_cost *cost, 
 {
 	struct coll_sparse_cost total = { .algorithm = COLL_SPARSE_RECURSIVE_DOUBLING };
 	double all = (double)space, sum = coll_sparse_fill(space, count, n), bytes;
-	int power = 1, folded;
+	int power = cost_doubling_members(n), folded = n - power;
 
-	while (power <= n / 2)
-		power *= 2;
-	folded = n - power;
 	if (folded > 0) {
 		total.seconds =
 			coll_sparse_cost_step(cost, 1, packed(all, count), count, 2 * count) +

@@ -48,12 +48,9 @@ static uint64_t flat(const struct group *group, size_t count)
 /* Each step sends one half, and keeps the other one for the next step; then they are sent back. */
 static uint64_t halving_doubling(const struct group *group, size_t count)
 {
-	int power = 1, folded;
+	int power = cost_doubling_members(group->count), folded = group->count - power;
 	size_t held = count, sent = 0;
 
-	while (power <= group->count / 2)
-		power *= 2;
-	folded = group->count - power;
 	if (group->index >= power)
 		return bytes_of(count);
 	if (group->index < folded)

@@ -139,14 +139,6 @@ void sparse_vector_densify(struct sparse_vector *vector)
 	}
 }
 
-void sparse_vector_add_to(const struct sparse_vector *vector, float *x)
-{
-	if (sparse_vector_is_dense(vector))
-		cpu_add(x, vector->values, vector->space);
-	else
-		sparse_vector_scatter(x, vector, false);
-}
-
 void sparse_vector_cut(struct sparse_vector *cut, const struct sparse_vector *vector,
 		       const struct sparse_part *part)
 {

@@ -45,8 +45,6 @@ void sparse_vector_sum(struct sparse_vector *sum, const struct sparse_vector *x,
 /* Makes the vector dense if that is smaller on the wire. Missing coordinates become -0, the
  * additive identity. */
 void sparse_vector_densify(struct sparse_vector *vector);
-/* x[space] += vector */
-void sparse_vector_add_to(const struct sparse_vector *vector, float *x);
 
 /* The coordinates [start, start + space) on the wire: values, then indices. */
 struct sparse_part {

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
+#include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/cutoff.h"
 #include "runtime/compress/core/indices.h"
@@ -132,7 +133,7 @@ static struct cutoff_rule rule_of(const struct cat_params *cat, const struct com
 static size_t cat_bound(const void *params, size_t count)
 {
 	(void)params;
-	return SPARSE_HEADER + sizeof(float) + sparse_bound_any(count);
+	return sizeof(float) + sparse_bound_upto(count, count);
 }
 
 static struct cutoff cat_choose(const struct cat_params *cat, const struct compress_input *input,
@@ -144,11 +145,6 @@ static struct cutoff cat_choose(const struct cat_params *cat, const struct compr
 	return cutoff_choose(&rule, input->x, input->count, scratch);
 }
 
-static size_t signs_bytes(size_t chosen)
-{
-	return (chosen + 7) / 8;
-}
-
 /* One magnitude, the mean, which gives the step its proper length; signs; indices. */
 static size_t encode_signs(const struct compress_input *input, const struct cutoff *cutoff,
 			   unsigned char *out)
@@ -156,12 +152,12 @@ static size_t encode_signs(const struct compress_input *input, const struct cuto
 	size_t chosen = cutoff->chosen, at = 0;
 	unsigned char *signs = out + sizeof(float);
 	struct index_writer writer =
-		indices_write(signs + signs_bytes(chosen), chosen, input->count);
+		indices_write(signs + bits_size(chosen, 1), chosen, input->count);
 	struct selection selection = cutoff->selection;
 	float size = (float)(cutoff->sum / (double)chosen);
 
 	memcpy(out, &size, sizeof(size));
-	memset(signs, 0, signs_bytes(chosen));
+	memset(signs, 0, bits_size(chosen, 1));
 	for (size_t k = 0; k < chosen; k++, at++) {
 		at = select_next(&selection, input->x, input->count, at);
 		signs[k / 8] |= (unsigned char)((input->x[at] < 0) << k % 8);
@@ -273,7 +269,7 @@ static int decode_signs(const unsigned char *bytes, size_t length, size_t chosen
 			const struct target *target, struct error *err)
 {
 	const unsigned char *signs = bytes + sizeof(float);
-	size_t start = sizeof(float) + signs_bytes(chosen), at;
+	size_t start = sizeof(float) + bits_size(chosen, 1), at;
 	struct index_reader reader;
 	float size;
 
@@ -333,12 +329,6 @@ static int cat_pairs(const void *params, const unsigned char *bytes, size_t leng
 	return cat_decode(params, bytes, length, count, &target, err);
 }
 
-static size_t any(const void *params, size_t count)
-{
-	(void)params;
-	return count;
-}
-
 /* Root of the summed squares of each coordinate's larger error: sent, or not sent. */
 static double drawn_error(const struct cat_params *cat, const struct compress_input *input)
 {
@@ -392,7 +382,7 @@ static void cat_advise(const void *params, const struct compress_conditions *con
 			 conditions->steps);
 }
 
-static const struct compress_sparse sparse = { .chosen = any, .pairs = cat_pairs };
+static const struct compress_sparse sparse = { .chosen = sparse_all, .pairs = cat_pairs };
 
 const struct compressor compress_cat = {
 	.entry = { .name = "cat",

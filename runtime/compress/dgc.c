@@ -73,10 +73,7 @@ static size_t dgc_chosen_of(const void *params, const struct compress_input *inp
 
 static size_t dgc_bound(const void *params, size_t count)
 {
-	size_t chosen = most(params, count);
-
-	return SPARSE_HEADER +
-	       (chosen < count ? sparse_bound(chosen, count) : sparse_bound_any(count));
+	return sparse_bound_upto(most(params, count), count);
 }
 
 static size_t dgc_encode(const void *params, const struct compress_input *input, unsigned char *out)
@@ -84,9 +81,7 @@ static size_t dgc_encode(const void *params, const struct compress_input *input,
 	size_t chosen = dgc_chosen_of(params, input);
 	struct selection selection = select_largest(input->x, input->count, chosen);
 
-	sparse_put_header(out, chosen);
-	return SPARSE_HEADER +
-	       sparse_encode(input->x, input->count, selection, chosen, out + SPARSE_HEADER);
+	return sparse_encode_any(input->x, input->count, selection, chosen, out);
 }
 
 static int dgc_decode_add(const void *params, const unsigned char *bytes, size_t length,

@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/error.h"
 #include "lib/config/opt.h"
+#include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/sparse.h"
 
 struct randk_params {
@@ -95,12 +95,10 @@ struct reader {
 static int open_payload(struct reader *reader, const void *params, const unsigned char *bytes,
 			size_t length, size_t count, struct error *err)
 {
-	size_t wanted = randk_bound(params, count);
 	uint64_t seed;
 
-	if (length != wanted)
-		return error_set(err, "invalid compressed payload: got %zu bytes, expected %zu",
-				 length, wanted);
+	if (codes_check_length(length, randk_bound(params, count), err) < 0)
+		return -1;
 	memcpy(&seed, bytes, HEADER);
 	*reader = (struct reader){ .values = bytes + HEADER,
 				   .rng = rng_of(seed),

@@ -60,11 +60,8 @@ static enum vote vote(const void *params)
 static float clipped(const void *params, const float *x, size_t count)
 {
 	const struct sto_sign_params *sto_sign = params;
-	float largest = codes_largest(x, count);
-	double mean = kernels()->sum_squares(x, count) / (double)count;
 
-	return sto_sign->clip > 0 ? (float)fmin(sto_sign->clip * sqrt(mean), (double)largest)
-				  : largest;
+	return codes_clipped(x, count, sto_sign->clip);
 }
 
 static float sto_sign_size_of(const struct sto_sign_params *params,

@@ -34,10 +34,7 @@ static const struct opt options[] = {
 static float terngrad_norm_of(const struct terngrad_params *params,
 			      const struct compress_input *input)
 {
-	float largest = codes_largest(input->x, input->count);
-	double mean = kernels()->sum_squares(input->x, input->count) / (double)input->count;
-
-	return params->clip > 0 ? (float)fmin(params->clip * sqrt(mean), (double)largest) : largest;
+	return codes_clipped(input->x, input->count, params->clip);
 }
 
 static size_t bytes_of(size_t count)

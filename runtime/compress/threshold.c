@@ -38,7 +38,7 @@ static struct selection reaching(const void *params, const struct compress_input
 static size_t threshold_bound(const void *params, size_t count)
 {
 	(void)params;
-	return SPARSE_HEADER + sparse_bound_any(count);
+	return sparse_bound_upto(count, count);
 }
 
 static size_t threshold_encode(const void *params, const struct compress_input *input,
@@ -49,9 +49,7 @@ static size_t threshold_encode(const void *params, const struct compress_input *
 
 	for (size_t i = 0; i < input->count; i++)
 		chosen += select_size(input->x[i]) >= selection.size;
-	sparse_put_header(out, chosen);
-	return SPARSE_HEADER +
-	       sparse_encode(input->x, input->count, selection, chosen, out + SPARSE_HEADER);
+	return sparse_encode_any(input->x, input->count, selection, chosen, out);
 }
 
 static int threshold_decode_add(const void *params, const unsigned char *bytes, size_t length,
@@ -59,12 +57,6 @@ static int threshold_decode_add(const void *params, const unsigned char *bytes, 
 {
 	(void)params;
 	return sparse_decode_any(bytes, length, count, scale, y, count, err);
-}
-
-static size_t any(const void *params, size_t count)
-{
-	(void)params;
-	return count;
 }
 
 static int threshold_pairs(const void *params, const unsigned char *bytes, size_t length,
@@ -80,7 +72,7 @@ static double threshold_left_out(const void *params, const struct compress_input
 	return sparse_error(input->x, input->count, reaching(params, input));
 }
 
-static const struct compress_sparse sparse = { .chosen = any, .pairs = threshold_pairs };
+static const struct compress_sparse sparse = { .chosen = sparse_all, .pairs = threshold_pairs };
 
 const struct compressor compress_threshold = {
 	.entry = { .name = "threshold",

@@ -33,7 +33,7 @@ struct chat_params {
 	char *tokenizer, *template;
 	size_t vocabulary;
 	struct sequence_params sequence;
-	struct stored stored;
+	struct stored_schema stored;
 	char store[PATH_MAX]; /* see data_format.use_store; "": none */
 };
 

@@ -19,7 +19,7 @@ struct cifar_params {
 	double test_share;
 	struct channel_params channels;
 	int label; /* enum label; cifar100 only */
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 enum label { LABEL_FINE, LABEL_COARSE };
@@ -110,7 +110,7 @@ static int cifar_add_file(const char *path, const struct layout *layout, struct 
 	return 0;
 }
 
-static struct dataset no_pictures(const struct layout *layout)
+static struct dataset empty_dataset(const struct layout *layout)
 {
 	return (struct dataset){ .shape = { .dim = { PLANES, SIDE, SIDE }, .rank = 3 },
 				 .stride = layout->labels + PIXELS,
@@ -121,7 +121,7 @@ static struct dataset no_pictures(const struct layout *layout)
 static int add_files(const struct opt_texts *paths, const struct layout *layout,
 		     struct dataset *out, struct error *err)
 {
-	*out = no_pictures(layout);
+	*out = empty_dataset(layout);
 	for (size_t i = 0; i < paths->count; i++)
 		if (cifar_add_file(paths->values[i], layout, out, err) < 0)
 			return -1;
@@ -173,7 +173,7 @@ static int cifar_describe(const struct cifar_params *params, const struct layout
 {
 	const struct opt_texts *paths = &params->paths[DATA_TRAIN];
 
-	*out = no_pictures(layout);
+	*out = empty_dataset(layout);
 	for (size_t i = 0; i < paths->count; i++) {
 		struct mapped file;
 
@@ -238,7 +238,7 @@ static int load_new(const char *path, struct layout layout, struct dataset *out,
 	*labelled = open_file(&file, path, &layout, err) == 0;
 	if (!*labelled && open_file(&file, path, &bare, &ignored) < 0)
 		return -1;
-	*out = no_pictures(*labelled ? &layout : &bare);
+	*out = empty_dataset(*labelled ? &layout : &bare);
 	out->count = file.length / out->stride;
 	dataset_add_file(out, &file, file.bytes + out->stride - PIXELS, 0);
 	return 0;
@@ -257,8 +257,8 @@ static int load_new_100(const void *params, const char *path, struct dataset *ou
 	return load_new(path, layout_100(params), out, labelled, err);
 }
 
-static const struct rows_source rows_10 = ROWS_OF_FILES(load_new_10),
-				rows_100 = ROWS_OF_FILES(load_new_100);
+static const struct rows_source rows_10 = { .load = load_new_10 },
+				rows_100 = { .load = load_new_100 };
 
 const struct data_format format_cifar10 = {
 	.entry = { .name = "cifar10",

@@ -22,7 +22,6 @@
 #include "runtime/data/table/frame_encode.h"
 #include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/label.h"
-#include "runtime/data/table/row_number.h"
 #include "runtime/data/table/schema.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/data/table/stored_table.h"
@@ -32,10 +31,7 @@
 #include "runtime/data/table/targets.h"
 #include "runtime/data/text/arrow_file.h"
 
-enum task { TASK_CLASSIFY, TASK_REGRESS };
-
 static const char *const headers[] = { "auto", "yes", "no", NULL };
-static const char *const tasks[] = { "classify", "regress", NULL };
 static const char *const decimals[] = { "auto", "point", "comma", NULL };
 static const char *const missing[] = { "error", "mean", "drop", NULL };
 
@@ -47,7 +43,7 @@ struct csv_params {
 	size_t classes;
 	bool standardise;
 	size_t vocabulary;
-	struct stored stored;
+	struct stored_schema stored;
 	bool samples; /* set by csv_preview: read only a sample of large files */
 };
 
@@ -82,8 +78,7 @@ static const struct opt table_options[] = {
 	  .choices = missing },
 	{ "na_values", OPT_TEXTS, ROW(frame.na_values), "",
 	  "further values that mark a missing number or label, such as -9999" },
-	{ "task", OPT_CHOICE, ROW(task), "classify", "classification or regression",
-	  .choices = tasks },
+	TASK_OPTION(csv_params, task),
 	{ "classes", OPT_COUNT, ROW(classes), "0",
 	  "number of classes, for labels numbered from 0; 0: use the distinct training labels, "
 	  "sorted",
@@ -167,7 +162,7 @@ static void expect_files(struct tables *tables, enum data_part part)
 			tables->conversion.total += (double)bytes;
 }
 
-/* Adds the lines of `more`, notes on the file at `path`, that were not said of another file. */
+/* Adds the notes on the file at `path`, except those that another file has already. */
 static void add_notes(struct buf *notes, const struct buf *more, const char *path)
 {
 	size_t length = strlen(path);
@@ -231,17 +226,13 @@ static int hold_out(struct tables *tables, struct error *err)
 static int learn_words(struct tables *tables, struct error *err)
 {
 	const struct frame *train = &tables->train;
-	struct cells cells = { .numbers = train->numbers,
-			       .words = train->words,
-			       .kinds = train->rows->kinds,
-			       .next_word = train->rows->next_word };
 
 	if (train->words == 0)
 		return 0;
 	if (frame_count_words(train, err) < 0)
 		return -1;
-	tables->code = cells_learn(&cells, train->rows->strings + FIELD_CATEGORY,
-				   tables->params->vocabulary);
+	tables->code = cells_learn(train->rows->strings + FIELD_CATEGORY, train->numbers,
+				   train->words, tables->params->vocabulary);
 	if (tables->code.columns == 0)
 		return error_set(err,
 				 "'%s' has no features: its categorical and text columns are empty",
@@ -304,8 +295,8 @@ static int restore_tables(struct tables *tables, bool reads_training, struct err
 static int finish_train(struct tables *tables, struct frame_output *output, struct error *err)
 {
 	output->frame = &tables->train;
-	if (row_number_note(&tables->train, tables->reference->mean, &tables->notes[DATA_TRAIN],
-			    err) < 0)
+	if (csv_note_row_numbers(&tables->train, tables->reference->mean,
+				 &tables->notes[DATA_TRAIN], err) < 0)
 		return -1;
 	return targets_map_classes(&output->classes, &tables->targets, &tables->train, NULL, err);
 }
@@ -497,45 +488,29 @@ static int csv_prepare(const void *params, const char *path, struct cache_file *
 	return arrow_file_prepare(out, path, csv->paths, ARROW_TABLE, err);
 }
 
-static int open_rows(const struct rows_source *source, const void *params,
-		     const struct rows_env *env, struct rows_reader **out, struct error *err)
+static int open_rows(const void *params, const struct rows_env *env, struct rows_reader **out,
+		     struct error *err)
 {
-	(void)source;
 	return csv_rows_open(csv_frame_params(params), env, out, err);
 }
 
-static const struct rows_source csv_rows = {
-	.tables = true, .open = open_rows, .next = csv_rows_next, .close = csv_rows_close
-};
+static const struct rows_source csv_rows = { .tables = true, .open = open_rows };
 
-const struct data_format format_csv = {
-	.entry = { .name = "csv",
-		   .summary = "table of numeric, categorical or text columns with a label column",
-		   .options = table_options + 1,
-		   .params_size = sizeof(struct csv_params) },
-	.convert = csv_convert,
-	.preview = csv_preview,
-	.prepare = csv_prepare,
-	.summarise = csv_summarise,
-	.agree = csv_agree,
-	.stored_offset = offsetof(struct csv_params, stored),
-	.rows = &csv_rows,
-	.parsed = true,
-	.standardises = true,
-};
+/* The reader detects the syntax of each file, so the table formats differ only in their options. */
+#define TABLE_FORMAT(format, description, keys)                                          \
+	{                                                                                \
+		.entry = { .name = (format),                                             \
+			   .summary = (description),                                     \
+			   .options = (keys),                                            \
+			   .params_size = sizeof(struct csv_params) },                   \
+		.convert = csv_convert, .preview = csv_preview, .prepare = csv_prepare,  \
+		.summarise = csv_summarise, .agree = csv_agree,                          \
+		.stored_offset = offsetof(struct csv_params, stored), .rows = &csv_rows, \
+		.parsed = true, .standardises = true,                                    \
+	}
 
-const struct data_format format_jsonl = {
-	.entry = { .name = "jsonl",
-		   .summary = "table in JSON Lines, with one object per row",
-		   .options = table_options,
-		   .params_size = sizeof(struct csv_params) },
-	.convert = csv_convert,
-	.preview = csv_preview,
-	.prepare = csv_prepare,
-	.summarise = csv_summarise,
-	.agree = csv_agree,
-	.stored_offset = offsetof(struct csv_params, stored),
-	.rows = &csv_rows,
-	.parsed = true,
-	.standardises = true,
-};
+const struct data_format format_csv =
+	TABLE_FORMAT("csv", "table of numeric, categorical or text columns with a label column",
+		     table_options + 1);
+const struct data_format format_jsonl =
+	TABLE_FORMAT("jsonl", "table in JSON Lines, with one object per row", table_options);

@@ -21,7 +21,7 @@ struct idx_params {
 	double test_share;
 	size_t classes;
 	struct channel_params channels;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 static const struct opt idx_options[] = {
@@ -257,7 +257,7 @@ static int load_new(const void *params, const char *path, struct dataset *out, b
 	return load_images(path, out, err);
 }
 
-static const struct rows_source idx_rows = ROWS_OF_FILES(load_new);
+static const struct rows_source idx_rows = { .load = load_new };
 
 const struct data_format format_idx = {
 	.entry = { .name = "idx",

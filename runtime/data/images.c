@@ -25,7 +25,7 @@ struct images_params {
 	int channel_choice, background;
 	bool skip_bad;
 	struct channel_params channels;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 static const char *const channel_choices[] = { "1", "3", NULL };
@@ -284,19 +284,13 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 	return finish_images(out, classes, status);
 }
 
-static int open_images(const struct rows_source *source, const void *params,
-		       const struct rows_env *env, struct rows_reader **out, struct error *err)
+static int open_images(const void *params, const struct rows_env *env, struct rows_reader **out,
+		       struct error *err)
 {
-	(void)source;
 	return image_rows_open(((const struct images_params *)params)->background, env, out, err);
 }
 
-static const struct rows_source images_rows = {
-	.named = true,
-	.open = open_images,
-	.next = image_rows_next,
-	.close = image_rows_close,
-};
+static const struct rows_source images_rows = { .named = true, .open = open_images };
 
 const struct data_format format_images = {
 	.entry = { .name = "images",

@@ -25,18 +25,14 @@
 #include "runtime/data/text/text_stream.h"
 #include "runtime/data/text/vocabulary.h"
 
-/* label_classes_find decides between numbers and words from the first labels. */
-enum { FIRST_LABELS = 100, FORGET_ROWS = 1 << 12 };
-enum task { TASK_CLASSIFY, TASK_REGRESS };
-
-static const char *const tasks[] = { "classify", "regress", NULL };
+enum { FORGET_ROWS = 1 << 12 };
 
 struct libsvm_params {
 	struct opt_texts paths[2]; /* indexed by enum data_part */
 	double test_share;
 	size_t features, first, classes;
 	int task;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 static const struct opt libsvm_options[] = {
@@ -50,8 +46,7 @@ static const struct opt libsvm_options[] = {
 	  .max = LIBSVM_FEATURES },
 	{ "first_index", OPT_COUNT, offsetof(struct libsvm_params, first), "1",
 	  "index of the first feature", .min = 0, .max = 1 },
-	{ "task", OPT_CHOICE, offsetof(struct libsvm_params, task), "classify",
-	  "classification or regression", .choices = tasks },
+	TASK_OPTION(libsvm_params, task),
 	{ "classes", OPT_COUNT, offsetof(struct libsvm_params, classes), "0",
 	  "number of classes, for labels numbered from 0; 0: use the distinct training labels, "
 	  "sorted",
@@ -80,7 +75,7 @@ struct libsvm {
 	struct samples samples;
 	struct vocabulary labels;     /* distinct, in order of appearance */
 	struct origin *origins;	      /* [labels.count] */
-	uint32_t first[FIRST_LABELS]; /* IDs */
+	uint32_t first[LABEL_LOOKED]; /* IDs */
 	size_t columns;		      /* one more than the largest index from 0 */
 	struct origin widest;
 };
@@ -150,15 +145,14 @@ static int label_value(const char *label, double *out, struct error *err)
 
 static uint32_t label_id(struct libsvm *file, const char *label, struct origin origin)
 {
-	uint32_t id = vocabulary_find(&file->labels, label, strlen(label));
+	size_t known = file->labels.count;
+	uint32_t id = vocabulary_add(&file->labels, label, strlen(label));
 
-	if (id == VOCABULARY_NONE) {
-		id = (uint32_t)file->labels.count;
+	if (id == known) {
 		file->origins = xgrow(file->origins, id, sizeof(*file->origins));
 		file->origins[id] = origin;
-		vocabulary_add(&file->labels, label, strlen(label));
 	}
-	if (file->samples.count < FIRST_LABELS)
+	if (file->samples.count < LABEL_LOOKED)
 		file->first[file->samples.count] = id;
 	return id;
 }
@@ -271,7 +265,7 @@ static struct label_rules libsvm_label_rules(const struct libsvm_params *params,
 static int libsvm_learn_classes(const struct libsvm *train, struct label_classes *classes,
 				struct error *err)
 {
-	size_t first = train->samples.count < FIRST_LABELS ? train->samples.count : FIRST_LABELS;
+	size_t first = train->samples.count < LABEL_LOOKED ? train->samples.count : LABEL_LOOKED;
 	size_t count = first + (train->samples.count > first ? train->labels.count : 0), at;
 	char **labels = xcalloc(count, sizeof(*labels));
 	int status;
@@ -410,11 +404,11 @@ static int take_training(struct libsvm_splits *s, uint64_t seed, struct dataset 
 			*out[k] = all;
 	if (train && !params->classes &&
 	    label_classes_many(s->classes.count, s->train.samples.count))
-		train->notes =
-			xasprintf("'%s': %zu distinct labels in %zu samples, each treated as "
-				  "a class; for regression set data.task: regress\n",
-				  params->paths[DATA_TRAIN].values[0], s->classes.count,
-				  s->train.samples.count);
+		dataset_note(train,
+			     "'%s': %zu distinct labels in %zu samples, each treated as "
+			     "a class; for regression set data.task: regress",
+			     params->paths[DATA_TRAIN].values[0], s->classes.count,
+			     s->train.samples.count);
 	if (params->test_share == 0)
 		return samples_map(&s->train.samples, train, err);
 	if (samples_map(&s->train.samples, &all, err) < 0)
@@ -474,30 +468,14 @@ struct libsvm_rows {
 	char *label; /* the first one: if all are alike, they stand for none */
 };
 
-static int open_rows(const struct rows_source *source, const void *params,
-		     const struct rows_env *env, struct rows_reader **out, struct error *err)
-{
-	struct libsvm_rows *r = xcalloc(1, sizeof(*r));
-
-	(void)source;
-	*out = &r->base;
-	r->env = *env;
-	r->line.first = ((const struct libsvm_params *)params)->first;
-	r->line.unlabelled = true;
-	return text_stream_open(&r->stream, env->path, err);
-}
-
 static void close_rows(struct rows_reader *reader)
 {
 	struct libsvm_rows *r = (struct libsvm_rows *)reader;
 
-	if (!r)
-		return;
 	text_stream_release(&r->stream);
 	libsvm_line_release(&r->line);
 	rows_release(&r->rows);
 	free(r->label);
-	free(r);
 }
 
 /* Like libsvm_line_next, but also checks the sample against the model. */
@@ -524,30 +502,23 @@ static int read_new(struct libsvm_rows *r, char **at, struct error *err)
 static void read_part(struct libsvm_rows *r, char *at)
 {
 	const struct libsvm_line *line = &r->line;
-	struct buf start = { 0 }, index = { 0 }, value = { 0 };
+	struct sparse_builder sparse = { 0 };
 	struct rows *rows = &r->rows;
-	size_t values = 0;
 	int got;
 
-	buf_add(&start, &values, sizeof(values));
 	while (!rows->failed && (got = read_new(r, &at, &rows->err)) != 0) {
 		rows->failed = got < 0 && !r->env.skips;
 		if (got < 0 && !rows->failed)
 			rows_add_bad(rows, rows->data.count);
 		if (got < 0)
 			continue;
-		if (line->count) {
-			buf_add(&index, line->index, line->count * sizeof(*line->index));
-			buf_add(&value, line->value, line->count * sizeof(*line->value));
-		}
-		values += line->count;
-		buf_add(&start, &values, sizeof(values));
+		sparse_builder_begin_row(&sparse);
+		for (size_t i = 0; i < line->count; i++)
+			sparse_builder_add(&sparse, line->index[i], line->value[i]);
 		rows->data.count++;
 	}
 	rows->data.shape = r->env.about->shape;
-	rows->data.sparse =
-		(struct sparse_rows){ (void *)buf_take(&start), (void *)buf_take(&index),
-				      (void *)buf_take(&value) };
+	rows->data.sparse = sparse_builder_take(&sparse);
 }
 
 static int next_rows(struct rows_reader *reader, struct rows **rows, size_t *count,
@@ -568,9 +539,20 @@ static int next_rows(struct rows_reader *reader, struct rows **rows, size_t *cou
 	return got;
 }
 
-static const struct rows_source libsvm_rows = { .open = open_rows,
-						.next = next_rows,
-						.close = close_rows };
+static int open_rows(const void *params, const struct rows_env *env, struct rows_reader **out,
+		     struct error *err)
+{
+	struct libsvm_rows *r = xcalloc(1, sizeof(*r));
+
+	r->base = (struct rows_reader){ .next = next_rows, .close = close_rows };
+	*out = &r->base;
+	r->env = *env;
+	r->line.first = ((const struct libsvm_params *)params)->first;
+	r->line.unlabelled = true;
+	return text_stream_open(&r->stream, env->path, err);
+}
+
+static const struct rows_source libsvm_rows = { .open = open_rows };
 
 const struct data_format format_libsvm = {
 	.entry = { .name = "libsvm",

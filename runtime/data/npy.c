@@ -23,10 +23,8 @@
 #include "runtime/data/table/schema.h"
 #include "runtime/data/table/stored.h"
 
-enum task { TASK_CLASSIFY, TASK_REGRESS };
 enum channel_axis { CHANNELS_FIRST, CHANNELS_LAST };
 
-static const char *const tasks[] = { "classify", "regress", NULL };
 static const char *const channel_axes[] = { "first", "last", NULL };
 
 struct npy_params {
@@ -36,7 +34,7 @@ struct npy_params {
 	size_t classes;
 	int task, channel_axis;
 	struct channel_params channels;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 #define ROW(field) offsetof(struct npy_params, field)
@@ -57,8 +55,7 @@ static const struct opt npy_options[] = {
 	{ "test.y_array", OPT_TEXT, ROW(y_array[DATA_TEST]), "",
 	  "name of the test labels in a .npz file" },
 	HOLDOUT_OPTION(npy_params, test_share),
-	{ "task", OPT_CHOICE, ROW(task), "classify", "classification or regression",
-	  .choices = tasks },
+	TASK_OPTION(npy_params, task),
 	{ "classes", OPT_COUNT, ROW(classes), "0",
 	  "number of classes; 0: infer it from the training labels", .min = 0,
 	  .max = NPY_MOST_CLASSES },
@@ -99,16 +96,6 @@ static bool has_test(const struct npy_params *params)
 	       params->x_array[DATA_TEST] || params->y_array[DATA_TEST];
 }
 
-/* Takes ownership of `line`. */
-static void add_note(struct dataset *out, char *line)
-{
-	char *notes = xasprintf("%s%s\n", out->notes ? out->notes : "", line);
-
-	free(out->notes);
-	free(line);
-	out->notes = notes;
-}
-
 static void note_rounding(const struct npy_file *array, bool labels, struct dataset *out)
 {
 	size_t first, count = npy_samples_rounded(array, &first);
@@ -122,11 +109,12 @@ static void note_rounding(const struct npy_file *array, bool labels, struct data
 		buf_addf(&what, "feature %zu", first + 1);
 	if (count > 1)
 		buf_addf(&what, " (and %zu more)", count - 1);
-	add_note(out, xasprintf("%s: the values of %s are so close together for their size that "
-				"rounding to float32 loses their differences; subtract a constant, "
-				"such as the mean, from them in all files, or use a Parquet or CSV "
-				"file",
-				array->name, what.data));
+	dataset_note(out,
+		     "%s: the values of %s are so close together for their size that "
+		     "rounding to float32 loses their differences; subtract a constant, "
+		     "such as the mean, from them in all files, or use a Parquet or CSV "
+		     "file",
+		     array->name, what.data);
 	buf_release(&what);
 }
 
@@ -231,7 +219,8 @@ static int load_labels(const struct npy_params *params, enum data_part part,
 		status = npy_labels_encode(labels, &y, out->targets + count,
 					   lenient ? &unseen : NULL, err);
 		if (unseen.length)
-			add_note(out, buf_take(&unseen));
+			dataset_note(out, "%s", unseen.data);
+		buf_release(&unseen);
 		if (part == DATA_TRAIN && params->task == TASK_REGRESS && i == 0)
 			note_rounding(&y, true, out);
 		count += y.dim[0];
@@ -330,8 +319,8 @@ static void note_negative(const struct npy_labels *labels, struct dataset *out)
 
 	if (labels->negative && classes->count > 1 && classes->entries[0].value == -1 &&
 	    (classes->count > 2 || classes->entries[1].value != 1))
-		add_note(out, xstrdup("label -1 is treated as a class; if it marks unlabelled "
-				      "samples, remove them"));
+		dataset_note(out, "label -1 is treated as a class; if it marks unlabelled "
+				  "samples, remove them");
 }
 
 static int npy_load(const void *params_of_format, enum data_part part, uint64_t seed,
@@ -527,7 +516,7 @@ static int load_new(const void *params, const char *path, struct dataset *out, b
 	return load_file(params, path, &query, true, out, err);
 }
 
-static const struct rows_source npy_rows = ROWS_OF_FILES(load_new);
+static const struct rows_source npy_rows = { .load = load_new };
 
 const struct data_format format_npy = {
 	.entry = { .name = "npy",

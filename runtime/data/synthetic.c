@@ -16,10 +16,6 @@ enum {
 	CHUNK_VALUES = 1 << 15, /* a millisecond's work of a thread */
 };
 
-enum task { TASK_CLASSIFY, TASK_REGRESS };
-
-static const char *const tasks[] = { "classify", "regress", NULL };
-
 struct synthetic_params {
 	size_t count[2]; /* indexed by enum data_part */
 	double test_share;
@@ -47,8 +43,7 @@ static const struct opt synthetic_options[] = {
 	{ "noise", OPT_REAL, offsetof(struct synthetic_params, noise), "1",
 	  "standard deviation of the noise around a class centre, or on the regression target",
 	  .min = 0, .max = 1e6 },
-	{ "task", OPT_CHOICE, offsetof(struct synthetic_params, task), "classify",
-	  "classification or regression", .choices = tasks },
+	TASK_OPTION(synthetic_params, task),
 	{ 0 }
 };
 
@@ -86,8 +81,8 @@ static float *make_teacher(const struct synthetic_params *params, size_t feature
 	return teacher;
 }
 
-static float make_cloud_sample(const struct synthetic_params *params, const float *teacher,
-			       size_t features, const struct rng *rng, float *x)
+static float make_cluster_sample(const struct synthetic_params *params, const float *teacher,
+				 size_t features, const struct rng *rng, float *x)
 {
 	size_t class = rng_below(rng, 0, params->classes);
 
@@ -109,8 +104,8 @@ static float make_linear_sample(const struct synthetic_params *params, const flo
 	return (float)(value + params->noise * rng_normal(rng, 0));
 }
 
-/* A part in the making, by several threads. */
-struct making {
+/* A split that several threads generate. */
+struct generator {
 	const struct synthetic_params *params;
 	const float *teacher;
 	uint64_t seed;
@@ -122,36 +117,36 @@ struct making {
 
 static void make_chunk(void *arg, size_t chunk, size_t member)
 {
-	const struct making *making = arg;
-	size_t first = chunk * making->chunk, end = first + making->chunk;
+	const struct generator *generator = arg;
+	size_t first = chunk * generator->chunk, end = first + generator->chunk;
 
 	(void)member;
-	for (size_t i = first; i < end && i < making->out->count; i++) {
-		struct rng rng =
-			rng_make(making->seed, RNG_DATA, 1 + making->part, making->first + i);
-		float *x = making->out->floats + i * making->features;
+	for (size_t i = first; i < end && i < generator->out->count; i++) {
+		struct rng rng = rng_make(generator->seed, RNG_DATA, 1 + generator->part,
+					  generator->first + i);
+		float *x = generator->out->floats + i * generator->features;
 
-		making->out->targets[i] =
-			(making->params->task == TASK_CLASSIFY ? make_cloud_sample
-							       : make_linear_sample)(
-				making->params, making->teacher, making->features, &rng, x);
+		generator->out->targets[i] = (generator->params->task == TASK_CLASSIFY
+						      ? make_cluster_sample
+						      : make_linear_sample)(
+			generator->params, generator->teacher, generator->features, &rng, x);
 	}
 }
 
-/* Uses all processors, as nothing else can run before there are data. */
-static void make_samples(struct making *making)
+/* Uses all CPUs, as nothing else can run before there are data. */
+static void make_samples(struct generator *generator)
 {
 	size_t chunks, threads = thread_pool_size(0, 1);
 	struct thread_pool *pool;
 
-	making->chunk = CHUNK_VALUES / making->features + 1;
-	chunks = (making->out->count + making->chunk - 1) / making->chunk;
+	generator->chunk = CHUNK_VALUES / generator->features + 1;
+	chunks = (generator->out->count + generator->chunk - 1) / generator->chunk;
 	pool = thread_pool_new(threads < chunks ? threads : chunks);
-	thread_pool_run(pool, chunks, make_chunk, making);
+	thread_pool_run(pool, chunks, make_chunk, generator);
 	thread_pool_free(pool);
 }
 
-/* Number of samples of a part. */
+/* Number of samples of a split. */
 static size_t count_of(const struct synthetic_params *params, enum data_part part)
 {
 	size_t samples = params->count[DATA_TRAIN];
@@ -195,13 +190,13 @@ static int synthetic_load(const void *params_of_format, enum data_part part, uin
 	out->labels = 1;
 	out->targets = xcalloc(out->count, sizeof(*out->targets));
 	teacher = make_teacher(params, features, seed);
-	make_samples(&(struct making){ .params = params,
-				       .teacher = teacher,
-				       .seed = seed,
-				       .part = inside ? DATA_TRAIN : part,
-				       .first = inside ? count_of(params, DATA_TRAIN) : 0,
-				       .out = out,
-				       .features = features });
+	make_samples(&(struct generator){ .params = params,
+					  .teacher = teacher,
+					  .seed = seed,
+					  .part = inside ? DATA_TRAIN : part,
+					  .first = inside ? count_of(params, DATA_TRAIN) : 0,
+					  .out = out,
+					  .features = features });
 	free(teacher);
 	return 0;
 }

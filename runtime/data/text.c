@@ -38,7 +38,7 @@ struct text_params {
 	char *tokenizer;
 	size_t vocabulary;
 	struct sequence_params sequence;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 static const struct opt text_options[] = {

@@ -24,7 +24,7 @@ struct tokens_params {
 	size_t vocabulary;
 	char *tokenizer;
 	int layout;
-	struct stored stored;
+	struct stored_schema stored;
 };
 
 static const struct opt tokens_options[] = {

@@ -1,4 +1,4 @@
-/* Single-threaded arithmetic on vectors, by the kernels for this processor. */
+/* Single-threaded arithmetic on vectors, with the kernels for this CPU. */
 #include "runtime/device/cpu.h"
 
 #include "runtime/device/kernels.h"

@@ -14,10 +14,13 @@
 #include "runtime/device/stored.h"
 #include "runtime/device/thread_pool.h"
 
-/* Cost of transposing a vector's worth of floats within a tile, in multiplications. */
-enum { LANES = 16, TURN = 10 };
+/* Costs in multiplications: of transposing an element, and of reading it from the L3 cache. */
+enum { LANES = 16, TURN = 10, READ = 8 };
 enum { FEW = 4 };		  /* rows or columns below which transposing never pays */
 enum { SMALLEST_PART = 1 << 18 }; /* multiplications that outweigh waking a thread */
+/* Large products have several parts per thread, so that the others take over from a thread whose
+ * core is busy. Each part reads and packs its operands again, which parts of this size outweigh. */
+enum { LARGE_PART = 1 << 25, PARTS_PER_THREAD = 4 };
 
 /* Approximate cost in multiplications: tiles are whole vectors wide, transposing has a cost per
  * element. */
@@ -110,19 +113,29 @@ static void run_part(void *arg, size_t chunk, size_t member)
 		shared->kernel(&part);
 }
 
-/* One part per thread, with the longest part as short as possible. */
+static size_t count_parts(const struct gemm_part *whole, size_t threads)
+{
+	size_t most = 1 + cost(whole) / SMALLEST_PART, each = cost(whole) / threads / LARGE_PART;
+
+	if (threads == 1 || each < 2)
+		return threads < most ? threads : most;
+	return threads * (each < PARTS_PER_THREAD ? each : PARTS_PER_THREAD);
+}
+
+/* Chooses the division with the cheapest parts. */
 static void gemm_share(struct shared *shared, size_t threads)
 {
-	size_t best = SIZE_MAX;
+	size_t best = SIZE_MAX, parts = count_parts(shared->whole, threads);
 
-	for (size_t across = 1; across <= threads; across++) {
-		size_t down = slice_pieces(threads, across);
+	for (size_t across = 1; across <= parts; across++) {
+		size_t down = slice_pieces(parts, across);
 		struct gemm_part part = *shared->whole;
 		size_t most;
 
 		part.y = slice_pieces(part.y, down);
 		part.x = slice_round_up(slice_pieces(part.x, across), GEMM_COLUMNS);
-		most = cost(&part) * slice_pieces(down * across, threads);
+		most = cost(&part) + READ * (part.y + part.x) * part.k;
+		most *= slice_pieces(down * across, parts);
 		if (most < best) {
 			best = most;
 			shared->down = down;
@@ -164,14 +177,13 @@ void cpu_gemm(const struct cpu_gemm *gemm)
 		.whole = &part, .down = 1, .across = 1, .kernel = kernels()->gemm
 	};
 	size_t threads = thread_pool_threads(gemm->pool);
-	size_t most = 1 + cost(&part) / SMALLEST_PART;
 
 	if (gemm->m == 0 || gemm->n == 0)
 		return;
 	if (!gemm->alike && !part.stored && openblas_takes(gemm->m, gemm->n, gemm->k)) {
 		shared.kernel = openblas_gemm;
 		if (openblas_split_is_exact())
-			gemm_share(&shared, threads < most ? threads : most);
+			gemm_share(&shared, threads);
 		else
 			share_alike(&shared);
 		thread_pool_run(gemm->pool, shared.down * shared.across, run_part, &shared);
@@ -181,6 +193,6 @@ void cpu_gemm(const struct cpu_gemm *gemm)
 		shared.kernel = kernels()->dots;
 	else if (!part.stored && gemm->n > 1 && cost(&turned) < cost(&part))
 		part = turned; /* with n > 1, only one stride of C is 1 */
-	gemm_share(&shared, threads < most ? threads : most);
+	gemm_share(&shared, threads);
 	thread_pool_run(gemm->pool, shared.down * shared.across, run_part, &shared);
 }

@@ -1,4 +1,4 @@
-/* Selects the kernels for this processor. */
+/* Selects the kernels for this CPU. */
 #include "runtime/device/kernels.h"
 
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 
 extern const struct kernels kernels_plain;
 #if defined(__aarch64__)
-extern const struct kernels kernels_neon; /* every such processor has it */
+extern const struct kernels kernels_neon; /* all of these CPUs have it */
 #elif defined(__x86_64__)
 extern const struct kernels kernels_avx2, kernels_avx512;
 

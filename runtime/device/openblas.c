@@ -26,7 +26,7 @@ enum { SHORTEST = 16, SMALLEST = 1 << 20 };
 enum { FEWEST_STEPS = 8, SMALLEST_LINKED = 1 << 15 };
 /* Every build has memory for 50 calls at a time; some end the program if there are more. */
 enum { MOST_CALLS = 32 };
-/* Older releases with kernels for several processors crash or return wrong products on some. */
+/* Older releases with kernels for several CPUs crash or return wrong products on some. */
 enum { OLDEST = 12 }; /* of 0.3 */
 enum { ROW_MAJOR = 101, AS_STORED = 111, TRANSPOSED = 112 };
 enum { THREADS_OF_POSIX = 1 };
@@ -233,8 +233,8 @@ static int check_build(const struct openblas *library, struct error *err)
 	return 0;
 }
 
-/* Opens the library on one processor: it starts a thread for each that it may use, which would
- * spin for a while. */
+/* Opens the library while restricted to one CPU. Otherwise it would start a busy-waiting thread on
+ * each of them. */
 static void *open_quietly(const char *path)
 {
 	const char *const names[] = { path, NULL };

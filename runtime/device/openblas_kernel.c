@@ -12,7 +12,7 @@
 enum { STEPS = 512, ROWS = 128, COLUMNS = 128 };
 enum { AS_STORED = 111 };
 
-/* Column-major. Missing where the archive was, and on other processors. */
+/* Column-major. NULL if the static library was not found, and on other CPUs. */
 typedef int pack_function(long steps, long width, const float *from, long step, float *to);
 extern __attribute__((weak)) pack_function sgemm_itcopy_ARMV8, sgemm_incopy_ARMV8,
 	sgemm_otcopy_ARMV8, sgemm_oncopy_ARMV8;
@@ -29,7 +29,7 @@ static void scale(float *c, size_t rows, size_t columns, size_t ldc, float beta)
 			c[i * ldc + j] *= beta;
 }
 
-/* As cblas_sgemm, row-major. Seen by columns C is transposed, and so the matrices change places. */
+/* Like a row-major cblas_sgemm. In column-major order C is transposed, so A and B are swapped. */
 static void multiply_linked(int order, int ta, int tb, int m, int n, int k, float alpha,
 			    const float *a, int lda, const float *b, int ldb, float beta, float *c,
 			    int ldc)

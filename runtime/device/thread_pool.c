@@ -1,7 +1,7 @@
 /*
  * The threads of one rank. They busy-wait for work for a while, then sleep. A thread that wakes
- * late finds the round closed: the caller waits only for threads that have started, so that no
- * round is delayed by a thread that the system does not run just now.
+ * late finds the round closed: the caller waits only for threads that have started, so that a
+ * descheduled thread does not delay a round.
  */
 #include "runtime/device/thread_pool.h"
 
@@ -16,9 +16,9 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 
-#define LOOK_S 50e-6 /* busy-wait time, after which sleeping costs less */
+#define SPIN_S 50e-6 /* busy-wait time, after which sleeping costs less */
 
-enum { OPEN = 1 << 30, LOOKS = 16, LINE = 64 };
+enum { OPEN = 1 << 30, SPINS = 16, LINE = 64 };
 
 struct member {
 	struct thread_pool *pool;
@@ -30,7 +30,7 @@ struct member {
 struct thread_pool {
 	struct member *members;
 	size_t threads, workspace_bytes;
-	bool crowded;		/* fewer processors than threads: no busy-waiting */
+	bool crowded;		/* fewer CPUs than threads: no busy-waiting */
 	thread_pool_work *work; /* these three are written only between rounds */
 	void *arg;
 	size_t chunks;
@@ -54,15 +54,14 @@ static void pause_briefly(void)
 #endif
 }
 
-/* Busy-waits until `done`, or until that does not pay any more; yields the processor to other
- * threads. */
-static bool thread_pool_look(const struct thread_pool *pool,
+/* Busy-waits until `done`, for at most SPIN_S. Yields the CPU to other threads. */
+static bool thread_pool_spin(const struct thread_pool *pool,
 			     bool (*done)(const struct thread_pool *, unsigned), unsigned arg)
 {
-	double until = pool->crowded ? 0 : clock_now() + LOOK_S;
+	double until = pool->crowded ? 0 : clock_now() + SPIN_S;
 
 	do {
-		for (int i = 0; i < LOOKS; i++) {
+		for (int i = 0; i < SPINS; i++) {
 			if (done(pool, arg))
 				return true;
 			pause_briefly();
@@ -85,7 +84,7 @@ static bool has_ended(const struct thread_pool *pool, unsigned unused)
 
 static void wait_begin(struct thread_pool *pool, unsigned seen)
 {
-	if (thread_pool_look(pool, has_begun, seen))
+	if (thread_pool_spin(pool, has_begun, seen))
 		return;
 	pthread_mutex_lock(&pool->lock);
 	atomic_fetch_add(&pool->asleep, 1);
@@ -107,7 +106,7 @@ static void wake_members(struct thread_pool *pool)
 
 static void wait_end(struct thread_pool *pool)
 {
-	if (thread_pool_look(pool, has_ended, 0))
+	if (thread_pool_spin(pool, has_ended, 0))
 		return;
 	pthread_mutex_lock(&pool->lock);
 	atomic_store(&pool->caller_waits, true);

@@ -19,7 +19,7 @@
 #include "runtime/exchange/payloads.h"
 #include "runtime/exchange/scheme.h"
 
-enum { OF_ALL, EXACT, FIRST_RULE }; /* indices of the schemes of a coder */
+enum { DEFAULT, EXACT, FIRST_RULE }; /* indices of the schemes of a coder */
 
 /* A piece whose encoding depends on all of its values. */
 struct measure {
@@ -56,7 +56,7 @@ static void make_schemes(struct coder *coder)
 	coder->scheme_count = FIRST_RULE + (rules ? rules->count : 0);
 	coder->schemes = xcalloc(coder->scheme_count, sizeof(*coder->schemes));
 	coder->exact = part_default(&compressors, "none");
-	coder->schemes[OF_ALL] = scheme_open(coder->env.compressor, steps);
+	coder->schemes[DEFAULT] = scheme_open(coder->env.compressor, steps);
 	coder->schemes[EXACT] = scheme_open(&coder->exact, steps);
 	for (size_t i = FIRST_RULE; i < coder->scheme_count; i++)
 		coder->schemes[i] = scheme_open(&rules->items[i - FIRST_RULE].scheme, steps);
@@ -93,7 +93,7 @@ static struct scheme *scheme_for(struct coder *coder, const struct coder_span *s
 		return &coder->schemes[EXACT];
 	if (rules)
 		rule = compress_rules_find(rules, span->name);
-	return &coder->schemes[rule ? FIRST_RULE + (size_t)(rule - rules->items) : OF_ALL];
+	return &coder->schemes[rule ? FIRST_RULE + (size_t)(rule - rules->items) : DEFAULT];
 }
 
 static void add_span(struct coder *coder, const struct coder_span *span)
@@ -180,7 +180,7 @@ bool coder_is_lossy(const struct coder *coder, size_t offset, size_t count)
 	size_t span = 0;
 
 	if (coder->scheme_count == FIRST_RULE && /* the vector may then lie outside the block */
-	    coder->schemes[OF_ALL].compressor->payload == PAYLOAD_SUMS)
+	    coder->schemes[DEFAULT].compressor->payload == PAYLOAD_SUMS)
 		return false;
 	while (coder_next(coder, offset, count, &span, &piece))
 		if (piece.compressor->payload != PAYLOAD_SUMS)
@@ -359,7 +359,7 @@ static struct compress_input input_of(const struct coder *coder, size_t span,
 	return input;
 }
 
-/* Encodes a piece of a sum; returns whether it has another encoding than messages. */
+/* Encodes a piece of a sum; returns true if its encoding differs from that of messages. */
 static bool encode_sum(const struct coder_piece *piece, const struct compress_input *input,
 		       unsigned char *out, size_t *length)
 {

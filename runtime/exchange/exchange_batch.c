@@ -43,9 +43,9 @@ static void add_transfer(struct batch *batch, const struct vector *vector)
 	if (collective == EXCHANGE_AUTO)
 		collective = exchange_choose(exchange, vector);
 	if (collective == EXCHANGE_GATHER)
-		exchange_gather(exchange, &transfer);
+		exchange_gather(exchange, &exchange_plain_codec, &transfer);
 	if (collective == EXCHANGE_OWNERS)
-		exchange_owners(exchange, &transfer);
+		exchange_owners(exchange, &exchange_plain_codec, &transfer);
 	while (at > 0 && batch->transfers[at - 1].sum.group != vector->group)
 		at--;
 	at = at ? at : batch->count;

@@ -67,18 +67,11 @@ int exchange_decode_difference(const struct exchange *exchange, const struct vec
 	return 0;
 }
 
-static float *segment_buffer(struct exchange *exchange)
-{
-	if (!exchange->sent)
-		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
-	return exchange->sent;
-}
-
 /* Encodes the difference, and subtracts the payload from the weights. */
 static size_t send_off(struct exchange *exchange, const struct vector *difference, void *weights,
 		       unsigned char *message, struct error *err)
 {
-	float *sent = segment_buffer(exchange);
+	float *sent = exchange_scratch(exchange);
 	float *x = (float *)weights + difference->offset;
 	size_t length = exchange_encode_difference(exchange, difference, true, sent, message, err);
 
@@ -101,7 +94,7 @@ static int keep_own(struct exchange *exchange, const struct vector *own, void *w
 static size_t send_sum(struct exchange *exchange, const struct vector *sum, void *weights,
 		       unsigned char *message, struct error *err)
 {
-	float *sent = segment_buffer(exchange), *x = (float *)weights + sum->offset;
+	float *sent = exchange_scratch(exchange), *x = (float *)weights + sum->offset;
 	size_t length = coder_encode_sum(exchange->coder, sum->offset, sum->x, sum->count,
 					 message + EXCHANGE_FACTOR, err);
 
@@ -135,8 +128,7 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 	for (size_t span = 0; exchange_next_opaque(exchange, difference, &span, &run); count++) {
 		transfers = xgrow(transfers, count, sizeof(*transfers));
 		transfers[count] = (struct transfer){ .sum = run, .due = run };
-		(owners ? exchange_owners_by : exchange_gather_by)(exchange, &codec,
-								   &transfers[count]);
+		(owners ? exchange_owners : exchange_gather)(exchange, &codec, &transfers[count]);
 	}
 	if (pipeline_start(exchange->pipeline, transfers, count, false, err) < 0 ||
 	    exchange_factors(exchange, difference, 1, x, err) < 0 ||

@@ -5,7 +5,7 @@
  * vectors takes two allreduces, of all its P and of all its Q. Uncompressed tensors, vectors and
  * small matrices are part of the first one.
  *
- * All decisions follow from sums alone, by arithmetic that is the same on all processors, so that
+ * All decisions follow from sums alone, by arithmetic that is the same on all CPUs, so that
  * all ranks have the same bits.
  */
 #include <stdlib.h>

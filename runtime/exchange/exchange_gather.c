@@ -47,8 +47,8 @@ static int exchange_gather_finish(struct exchange *exchange, const struct segmen
 	return coll_round_end(segment->begun, err);
 }
 
-void exchange_gather_by(const struct exchange *exchange, const struct exchange_codec *codec,
-			struct transfer *transfer)
+void exchange_gather(const struct exchange *exchange, const struct exchange_codec *codec,
+		     struct transfer *transfer)
 {
 	const struct vector *due = &transfer->due;
 
@@ -58,9 +58,4 @@ void exchange_gather_by(const struct exchange *exchange, const struct exchange_c
 	transfer->stages[0] = exchange_gather_begin;
 	transfer->stages[1] = exchange_gather_finish;
 	transfer->arg = codec;
-}
-
-void exchange_gather(const struct exchange *exchange, struct transfer *transfer)
-{
-	exchange_gather_by(exchange, &exchange_plain_codec, transfer);
 }

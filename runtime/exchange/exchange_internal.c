@@ -54,15 +54,6 @@ enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
 		       : COLL_SAME_DIRECT;
 }
 
-int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
-		    size_t length, size_t offset, float *y, size_t count, struct error *err)
-{
-	if (coder_decode(exchange->coder, message, length, 1, offset, y, count, err) == 0)
-		return 0;
-	pipeline_flush(exchange->pipeline);
-	return error_prefix(err, "rank %d", rank);
-}
-
 int exchange_abort(struct exchange *exchange, const struct error *err)
 {
 	net_abort(exchange->env.net, err->text);
@@ -80,7 +71,14 @@ void exchange_reserve(struct exchange *exchange, size_t bytes)
 	exchange->capacity = bytes;
 }
 
-/* Passes on the length of a message for `due`, or 0, after taking it off the residual. */
+float *exchange_scratch(struct exchange *exchange)
+{
+	if (!exchange->sent)
+		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
+	return exchange->sent;
+}
+
+/* Subtracts a message for `due` from the residual. Returns its length, or 0 on error. */
 static size_t settled(struct exchange *exchange, const struct vector *due,
 		      const unsigned char *message, size_t length, struct error *err)
 {
@@ -102,8 +100,11 @@ static size_t plain_encode(struct exchange *exchange, const struct vector *due, 
 static int plain_decode(struct exchange *exchange, const struct vector *sum, int rank,
 			const unsigned char *message, size_t length, struct error *err)
 {
-	return exchange_decode(exchange, rank, message, length, sum->offset, sum->x, sum->count,
-			       err);
+	if (coder_decode(exchange->coder, message, length, 1, sum->offset, sum->x, sum->count,
+			 err) == 0)
+		return 0;
+	pipeline_flush(exchange->pipeline);
+	return error_prefix(err, "rank %d", rank);
 }
 
 static int plain_keep(struct exchange *exchange, const struct vector *own, void *arg,

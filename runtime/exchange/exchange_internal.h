@@ -50,6 +50,8 @@ void exchange_publish(struct exchange *exchange);
 
 /* Grows exchange->message to at least `bytes`. */
 void exchange_reserve(struct exchange *exchange, size_t bytes);
+/* Returns exchange->sent, which it allocates on first use. */
+float *exchange_scratch(struct exchange *exchange);
 /* Returns `count` elements of the vector, starting at `start`. */
 struct vector exchange_part(const struct vector *of, size_t start, size_t count);
 /* Returns the segment's part of the vector. */
@@ -58,9 +60,6 @@ struct vector exchange_segment(const struct vector *vector, const struct segment
  * slower, because a ring crosses shared links least often. */
 enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
 					    const struct segment *segment, size_t bytes);
-/* Adds a peer's message to y. */
-int exchange_decode(struct exchange *exchange, int rank, const unsigned char *message,
-		    size_t length, size_t offset, float *y, size_t count, struct error *err);
 /* Aborts the network after a failure, so that nothing remains in flight. */
 int exchange_abort(struct exchange *exchange, const struct error *err);
 
@@ -86,11 +85,11 @@ extern const struct exchange_codec exchange_plain_codec;
 
 /* Sets up the transfer as an allgather whose messages are written and read by the codec, which is
  * borrowed until the pipeline has finished. */
-void exchange_gather_by(const struct exchange *exchange, const struct exchange_codec *codec,
-			struct transfer *transfer);
+void exchange_gather(const struct exchange *exchange, const struct exchange_codec *codec,
+		     struct transfer *transfer);
 /* The same for a reduce-scatter to slice owners, followed by an allgather of the sums. */
-void exchange_owners_by(const struct exchange *exchange, const struct exchange_codec *codec,
-			struct transfer *transfer);
+void exchange_owners(const struct exchange *exchange, const struct exchange_codec *codec,
+		     struct transfer *transfer);
 
 /*
  * Encodes a difference as a scale factor followed by a payload. The factor minimises the error
@@ -128,10 +127,6 @@ void exchange_factors_free(struct factors *factors); /* may be NULL */
 int exchange_factors(struct exchange *exchange, const struct vector *vectors, size_t count,
 		     float *weights, struct error *err);
 
-/* Set up a pipeline transfer as an allgather of whole vectors, or as a reduce-scatter to slice
- * owners followed by an allgather of the sums. */
-void exchange_gather(const struct exchange *exchange, struct transfer *transfer);
-void exchange_owners(const struct exchange *exchange, struct transfer *transfer);
 /* Sums the transfers that have no segments as index-value pairs. All share one group. */
 int exchange_sparse(struct exchange *exchange, const struct transfer *transfers, size_t count,
 		    struct error *err);

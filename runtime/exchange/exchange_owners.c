@@ -148,8 +148,8 @@ static int exchange_owners_collect(struct exchange *exchange, const struct segme
 	return coll_round_end(segment->begun, err);
 }
 
-void exchange_owners_by(const struct exchange *exchange, const struct exchange_codec *codec,
-			struct transfer *transfer)
+void exchange_owners(const struct exchange *exchange, const struct exchange_codec *codec,
+		     struct transfer *transfer)
 {
 	const struct vector *due = &transfer->due;
 	size_t longest;
@@ -161,9 +161,4 @@ void exchange_owners_by(const struct exchange *exchange, const struct exchange_c
 	transfer->stages[1] = exchange_owners_add;
 	transfer->stages[2] = exchange_owners_collect;
 	transfer->arg = codec;
-}
-
-void exchange_owners(const struct exchange *exchange, struct transfer *transfer)
-{
-	exchange_owners_by(exchange, &exchange_plain_codec, transfer);
 }

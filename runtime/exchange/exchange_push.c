@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/slice.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
@@ -47,7 +46,7 @@ size_t exchange_push_bound(const struct exchange *exchange, size_t offset, size_
 	return bytes;
 }
 
-/* Encodes the part at x. Returns its length; 0 and err. */
+/* Encodes the part at x. Returns its length, or 0 on error. */
 static size_t write_part(struct exchange *exchange, const struct coder_piece *part, size_t step,
 			 float *x, unsigned char *out, struct error *err)
 {
@@ -57,8 +56,8 @@ static size_t write_part(struct exchange *exchange, const struct coder_piece *pa
 	uint32_t bytes;
 
 	due.x = residual_due(exchange->residual, due.offset, x, due.count);
-	length = exchange_encode_difference(exchange, &due, part->vote != VOTE_NO, exchange->sent,
-					    message, err);
+	length = exchange_encode_difference(exchange, &due, part->vote != VOTE_NO,
+					    exchange_scratch(exchange), message, err);
 	if (length == 0 ||
 	    residual_settle(exchange->residual, exchange->coder, message + EXCHANGE_FACTOR,
 			    length - EXCHANGE_FACTOR, due.offset, due.count, err) < 0)
@@ -81,8 +80,6 @@ size_t exchange_push(struct exchange *exchange, const struct exchange_update *up
 		memcpy(message, update->x, floats);
 		return floats;
 	}
-	if (!exchange->sent)
-		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
 	coder_begin(exchange->coder, update->step, 1, update->offset, update->x, update->count);
 	while (next_part(&rest, &part)) {
 		size_t bytes = write_part(exchange, &part, update->step,
@@ -98,7 +95,7 @@ size_t exchange_push(struct exchange *exchange, const struct exchange_update *up
 	return length;
 }
 
-/* Returns the rest of the message after the part; NULL and err. */
+/* Returns the rest of the message after the part, or NULL on error. */
 static const unsigned char *read_part(const struct exchange *exchange, const struct vector *part,
 				      int from, const unsigned char *message,
 				      const unsigned char *end, struct error *err)

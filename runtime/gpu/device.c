@@ -127,8 +127,6 @@ char *device_describe(const struct gpu *gpu, const char *precision, size_t ranks
 	struct buf text = { 0 };
 	size_t count, idle;
 
-	if (!gpu)
-		return xstrdup("");
 	count = device_count_usable();
 	idle = count > ranks_here ? count - ranks_here : 0;
 	buf_addf(&text, "%s, ", gpu_name(gpu));

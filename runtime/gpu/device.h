@@ -23,7 +23,8 @@ struct device {
 int device_require(size_t ranks_here, struct error *err);
 /* True if this host has NVIDIA devices but the driver finds no usable GPU. */
 bool device_fails(struct error *why);
-/* After device_require has failed, says why the host's GPUs stay unused. False if it has none. */
+/* After device_require has failed, explains why the host's GPUs stay unused. False if it has none.
+ */
 bool device_explain_cpu(size_t ranks_here, struct error *why);
 
 /*
@@ -40,8 +41,8 @@ size_t device_count_usable(void); /* GPUs that this run has not rejected */
 bool device_choose_free(size_t *out, size_t index, size_t ranks_here, bool reserves);
 
 /*
- * Describes a rank's GPU, as in "NVIDIA H200, tf32 matmul", followed by any performance warnings;
- * "" for the CPU. Caller frees.
+ * Describes a rank's GPU, as in "NVIDIA H200, tf32 matmul", followed by any performance warnings.
+ * Caller frees.
  */
 char *device_describe(const struct gpu *gpu, const char *precision, size_t ranks_here);
 

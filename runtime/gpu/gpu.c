@@ -105,10 +105,13 @@ int gpu_list(struct gpu_list *out, struct error *err)
 	for (; out->count < (size_t)count && out->count < GPU_MOST; out->count++) {
 		unsigned char bytes[16] = { (unsigned char)out->count };
 		char *id = out->ids[out->count];
+		int mode = 0;
 
 		if (gpu_instances_name(id, GPU_NAME, out->count))
 			continue;
 		find_device(&gpu, (int)out->count);
+		gpu.cuDeviceGetAttribute(&mode, FOREIGN_COMPUTE_MODE, gpu.device);
+		out->exclusive |= mode == FOREIGN_EXCLUSIVE;
 		gpu.cuDeviceGetUuid((struct CUuuid_st *)bytes, gpu.device);
 		for (size_t i = 0; i < sizeof(bytes); i++)
 			snprintf(id + 2 * i, 3, "%02x", bytes[i]);
@@ -136,7 +139,7 @@ int gpu_swap_failure(struct gpu *gpu, int failure)
 	return previous;
 }
 
-/* Libraries count their failures otherwise than the driver. */
+/* Offsets cuBLAS status codes, which overlap with the driver's. */
 enum { BLAS_FAILURES = 1 << 20 };
 
 void gpu_note_blas(struct gpu *gpu, int status)

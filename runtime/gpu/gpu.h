@@ -32,6 +32,7 @@ enum { GPU_NAME = 64, GPU_MOST = 128 };
 struct gpu_list {
 	size_t count;
 	char name[GPU_NAME];	      /* of the first */
+	bool exclusive;		      /* some GPU admits only one process */
 	char ids[GPU_MOST][GPU_NAME]; /* UUIDs, which are the same in every process */
 };
 /* Lists the visible GPUs that can run the kernels; fails if there are none. See gpu_probe.h. */

@@ -123,7 +123,7 @@ static void matmul_release(const struct gpu_blas *blas, const struct matmul *mm)
 {
 	void *layouts[] = { mm->a, mm->b, mm->c };
 
-	for (size_t i = 0; i < sizeof(layouts) / sizeof(layouts[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(layouts); i++)
 		if (layouts[i])
 			blas->cublasLtMatrixLayoutDestroy(layouts[i]);
 	if (mm->operation)

@@ -7,7 +7,7 @@
 #include "lib/base/memory.h"
 #include "runtime/gpu/gpu.h"
 
-/* Memory of a copy. Smaller ones stay, as recorded graphs may use them. */
+/* Memory for a rounded copy. Outgrown buffers are kept, as captured graphs may use them. */
 struct room {
 	struct room *smaller;
 	void *at;
@@ -40,7 +40,7 @@ void gpu_factors_free(struct gpu_factors *factors)
 	free(factors);
 }
 
-/* At least twice as large as before, so that all that stay are no more than the largest. */
+/* Grows at least twofold, so that the outgrown buffers together are smaller than the largest. */
 static void *room_for(struct gpu_factors *factors, enum gpu_factor which, size_t bytes)
 {
 	struct room *last = factors->room[which], *room;

@@ -34,7 +34,7 @@ static const struct library_call calls[] = { GRAPH_CALLS(CALL){ 0 } };
 
 struct gpu_graph *gpu_graph_new(struct gpu *gpu)
 {
-	static const char *const names[] = { "libcuda.so.1", NULL };
+	static const char *const names[] = { GPU_DRIVER, NULL };
 	struct gpu_graph *graph = xcalloc(1, sizeof(*graph));
 	const char *missing;
 

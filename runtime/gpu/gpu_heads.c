@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <math.h>
 
+#include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_batch.h"
@@ -50,11 +51,6 @@ struct pass {
 	struct gpu_matrices view[VIEWS];
 };
 
-static size_t least(size_t a, size_t b)
-{
-	return a < b ? a : b;
-}
-
 static size_t padded(size_t count)
 {
 	return slice_round_up(count, ATTENTION_ALIGN);
@@ -84,8 +80,8 @@ void gpu_heads_plan(struct gpu_heads *h, bool forward_only)
 
 	h->keeps = affordable && whole && !forward_only;
 	h->band = whole ? positions : LONG_BAND;
-	h->strip = whole && h->causal ? least(STRIP, positions) : h->band;
-	group = least(GROUP_BYTES / (h->band * row_bytes(h)), GPU_BATCH_MOST);
+	h->strip = whole && h->causal ? numbers_min(STRIP, positions) : h->band;
+	group = numbers_min(GROUP_BYTES / (h->band * row_bytes(h)), GPU_BATCH_MOST);
 	h->group = group > 0 ? group : 1;
 }
 
@@ -110,8 +106,9 @@ static struct pass pass_of(struct gpu *gpu, const struct gpu_heads *h, void *y)
 			     .score_type = h->bf16 ? GPU_TYPE_FLOAT16 : GPU_TYPE_FLOAT32 };
 	bool pads = pass.positions != h->positions || pass.width != h->width;
 	size_t count = h->samples * pass.positions * h->heads * pass.width;
-	size_t bytes = count * bytes_of(pass.type), group = least(h->group, h->samples * h->heads);
-	size_t strips = (h->band + h->strip - 1) / h->strip;
+	size_t bytes = count * bytes_of(pass.type),
+	       group = numbers_min(h->group, h->samples * h->heads);
+	size_t strips = slice_pieces(h->band, h->strip);
 
 	/* The gradients of keys and values accumulate over bands. */
 	pass.gradient_type = h->band < pass.positions ? GPU_TYPE_FLOAT32 : pass.type;
@@ -264,7 +261,7 @@ static struct gpu_batch strip_of(const struct pass *pass, size_t strip, enum vie
 				 enum view c)
 {
 	size_t first = strip * pass->h->strip,
-	       queries = least(pass->h->strip, pass->queries - first);
+	       queries = numbers_min(pass->h->strip, pass->queries - first);
 
 	return (struct gpu_batch){ .count = pass->heads,
 				   .m = queries,
@@ -366,17 +363,17 @@ static void backward_band(const struct pass *pass)
 static void each_band(struct pass *pass, void (*run)(const struct pass *pass))
 {
 	const struct gpu_heads *h = pass->h;
-	size_t heads = h->samples * h->heads, bands = (pass->positions + h->band - 1) / h->band;
+	size_t heads = h->samples * h->heads, bands = slice_pieces(pass->positions, h->band);
 
 	for (pass->head = 0; pass->head < heads; pass->head += pass->heads) {
-		pass->heads = least(h->group, heads - pass->head);
+		pass->heads = numbers_min(h->group, heads - pass->head);
 		if (h->keeps)
 			pass->p = (char *)h->kept + pass->head * h->band * row_bytes(h);
 		for (size_t band = bands; band-- > 0;) {
 			pass->query = band * h->band;
-			pass->queries = least(h->band, pass->positions - pass->query);
+			pass->queries = numbers_min(h->band, pass->positions - pass->query);
 			pass->keys = h->causal ? pass->query + pass->queries : pass->positions;
-			pass->strips = (pass->queries + h->strip - 1) / h->strip;
+			pass->strips = slice_pieces(pass->queries, h->strip);
 			fill_table(pass);
 			run(pass);
 		}

@@ -90,6 +90,7 @@ static void list_once(void)
 	if (!reply)
 		return;
 	snprintf(listed.name, sizeof(listed.name), "%s", json_get_text(reply, "name"));
+	listed.exclusive = json_get_bool(reply, "exclusive", false);
 	for (const struct json *ids = json_get(reply, "ids"); listed.count < json_size(ids);
 	     listed.count++)
 		snprintf(listed.ids[listed.count], GPU_NAME, "%s",

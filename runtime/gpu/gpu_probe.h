@@ -30,7 +30,7 @@ struct gpu_verdict {
 
 /*
  * Runs the self-test with each cuBLAS in turn, and then without one, until it passes. `request` is
- * described in cmd/selftest.c. Fails if the GPU does not even work without cuBLAS.
+ * described in cmd/internal/selftest.c. Fails if the GPU does not even work without cuBLAS.
  */
 int gpu_probe_test(struct gpu_verdict *out, const struct json *request, struct error *err);
 void gpu_verdict_release(struct gpu_verdict *verdict);

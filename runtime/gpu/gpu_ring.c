@@ -343,7 +343,7 @@ struct gpu_ring *gpu_ring_new(struct gpu *gpu, const struct gpu_ring_members *me
 
 static int prepare(struct gpu_ring *ring, struct error *err)
 {
-	static const char *const names[] = { "libcuda.so.1", NULL };
+	static const char *const names[] = { GPU_DRIVER, NULL };
 	const char *missing;
 
 	if (!open_nccl(ring) || !library_find(ring, library_open(names), driver_calls, &missing))

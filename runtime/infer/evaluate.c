@@ -153,22 +153,6 @@ static void parts_release(struct parts *parts)
 	frozen_release(&parts->frozen);
 }
 
-/* Copies the names of the classes from the training data. */
-static struct json *names_of(const struct dataset *train)
-{
-	const struct json *names = json_get(json_get(train->schema, "label"), "classes");
-	struct json *copy = NULL;
-	struct buf text = { 0 };
-	struct error ignored;
-
-	if (names) {
-		json_print(names, 0, &text);
-		copy = json_parse(text.data, text.length, &ignored);
-	}
-	buf_release(&text);
-	return copy;
-}
-
 int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
 		     struct error *err)
 {
@@ -177,14 +161,16 @@ int evaluate_builtin(struct evaluation *out, const struct job *job, const char *
 	int status = -1;
 
 	if (evaluate_load(&parts, job, err) == 0 && evaluate_build(&parts, job, path, err) == 0) {
-		/* The training part may consist of metadata alone. */
+		/* The training split may consist of metadata alone. */
 		bool labelled = parts.test.targets, single = labelled && parts.test.labels == 1;
+		const struct json *names =
+			json_get(json_get(frozen->train.schema, "label"), "classes");
 
 		*out = (struct evaluation){ .samples = parts.test.count,
 					    .parameters = model_count(frozen->model),
 					    .accuracy = frozen->train.classes > 0,
 					    .regression = labelled && frozen->train.classes == 0,
-					    .names = names_of(&frozen->train),
+					    .names = names ? json_clone(names) : NULL,
 					    .majority = majority_of(&frozen->train, &parts.test) };
 		out->perplexity = evaluate_has_perplexity(frozen->model, &frozen->train);
 		class_scores_new(&out->classes, single ? frozen->train.classes : 0, true);

@@ -1,4 +1,4 @@
-/* A trained model as a file of ONNX, which other programs run, or of safetensors. */
+/* Exports a trained model to ONNX or safetensors. */
 #include "runtime/infer/export.h"
 
 #include <string.h>
@@ -88,16 +88,6 @@ static void add_property(struct graph *graph, const char *key, const struct json
 	buf_release(&text);
 }
 
-static bool is_utf8(const char *text)
-{
-	size_t left = strlen(text), step = 1;
-	uint32_t code;
-
-	for (; left > 0 && step > 0; text += step, left -= step)
-		step = utf8_next((const unsigned char *)text, left, &code);
-	return step > 0;
-}
-
 /* The texts of a language model's tokens, by their numbers; none if some are single bytes of longer
  * characters, which JSON cannot have. */
 static void add_vocabulary(struct graph *graph, const struct dataset *about)
@@ -106,7 +96,7 @@ static void add_vocabulary(struct graph *graph, const struct dataset *about)
 	bool complete = about->words != NULL;
 
 	for (size_t i = 0; complete && i < about->vocabulary; i++) {
-		complete = is_utf8(about->words[i]);
+		complete = utf8_is_valid(about->words[i], strlen(about->words[i]));
 		json_add_text(words, NULL, about->words[i]);
 	}
 	if (complete)

@@ -27,11 +27,11 @@
 struct writer {
 	struct frozen frozen;
 	const struct dataset *data; /* training data of `frozen` */
-	size_t seen;		    /* context length */
-	float *x;		    /* [seen] the last tokens */
-	float *targets;		    /* [seen] required by the loss, without effect */
+	size_t context;		    /* context length */
+	float *x;		    /* [context] the last tokens */
+	float *targets;		    /* [context] required by the loss, without effect */
 	uint32_t *order;	    /* [vocabulary] */
-	double *share;		    /* [vocabulary] probabilities */
+	double *probabilities;	    /* [vocabulary] */
 	size_t count;		    /* tokens in x */
 	size_t done;		    /* the first of them, which the model has computed */
 	uint32_t *prompt;	    /* [prompt_count] tokens */
@@ -63,7 +63,7 @@ static int generate_load(struct writer *w, const struct job *job, struct error *
 
 /* With fewer position embeddings than the file has, the weights cannot be mapped. Copying them
  * takes twice their size for a moment. */
-static bool has_room_for_copy(const char *path)
+static bool has_memory_for_copy(const char *path)
 {
 	struct limit_memory memory = limit_memory();
 	struct error ignored;
@@ -81,14 +81,14 @@ static int generate_build(struct writer *w, const struct job *job, const char *p
 	size_t needed = w->prompt_count + tokens;
 
 	if ((job->model_params.pretrained ||
-	     (weights_shorten(&job->model) && has_room_for_copy(path))) &&
+	     (weights_shorten(&job->model) && has_memory_for_copy(path))) &&
 	    needed < data->labels)
 		data->labels = data->shape.dim[0] = needed; /* less to compute for each token */
-	w->seen = data->labels;
-	w->x = xcalloc(w->seen, sizeof(float));
-	w->targets = xcalloc(w->seen, sizeof(float));
+	w->context = data->labels;
+	w->x = xcalloc(w->context, sizeof(float));
+	w->targets = xcalloc(w->context, sizeof(float));
 	w->order = xcalloc(w->data->vocabulary, sizeof(*w->order));
-	w->share = xcalloc(w->data->vocabulary, sizeof(*w->share));
+	w->probabilities = xcalloc(w->data->vocabulary, sizeof(*w->probabilities));
 	w->frozen.extends = true;
 	return frozen_build(&w->frozen, job, 1, path, err);
 }
@@ -98,7 +98,7 @@ static void writer_release(struct writer *w)
 	json_free(w->config);
 	free(w->prompt);
 	free(w->order);
-	free(w->share);
+	free(w->probabilities);
 	free(w->x);
 	free(w->targets);
 	frozen_release(&w->frozen);
@@ -216,8 +216,8 @@ static int encode_chat(struct writer *w, const struct generate *g, const struct 
 
 static void append(struct writer *w, uint32_t word)
 {
-	if (w->count == w->seen) {
-		memmove(w->x, w->x + 1, (w->seen - 1) * sizeof(*w->x));
+	if (w->count == w->context) {
+		memmove(w->x, w->x + 1, (w->context - 1) * sizeof(*w->x));
 		w->count--;
 		w->done = 0; /* all positions have changed */
 	}
@@ -244,7 +244,7 @@ static const float *scores(struct writer *w)
 
 	model_forward(w->frozen.model, w->frozen.weight, &batch, &score);
 	all = model_outputs(w->frozen.model, &outputs);
-	return all + (w->count - 1) * (outputs / w->seen);
+	return all + (w->count - 1) * (outputs / w->context);
 }
 
 /* Partially sorts w->order: the k tokens with the highest scores first, in descending order. */
@@ -275,12 +275,12 @@ static uint32_t generate_draw(struct writer *w, const struct generate *g, const 
 	for (size_t i = 0; i < k; i++) {
 		double distance = (double)score[w->order[i]] - score[w->order[0]];
 
-		w->share[i] = exp(distance / g->temperature);
-		sum += w->share[i];
+		w->probabilities[i] = exp(distance / g->temperature);
+		sum += w->probabilities[i];
 	}
 	at = rng_uniform(&rng, number) * sum;
 	for (size_t i = 0; i < k; i++)
-		if ((at -= w->share[i]) < 0)
+		if ((at -= w->probabilities[i]) < 0)
 			return w->order[i];
 	return w->order[0];
 }

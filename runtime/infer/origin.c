@@ -25,22 +25,14 @@ const char *origin_tokenizer(const struct job *job)
 	return NULL;
 }
 
-static bool has_file(const char *folder, const char *name)
-{
-	char *path = path_join(folder, name);
-	bool exists = file_exists(path);
-
-	free(path);
-	return exists;
-}
-
 char *origin_tokenizer_folder(const struct job *job)
 {
 	const char *tokenizer = origin_tokenizer(job), *base = job->model_params.pretrained_folder;
 	const char *slash = tokenizer ? strrchr(tokenizer, '/') : NULL;
 	char *own = slash ? xstrndup(tokenizer, (size_t)(slash - tokenizer)) : xstrdup(".");
 
-	if (tokenizer && (has_file(own, "tokenizer_config.json") || has_file(own, ORIGIN_TEMPLATE)))
+	if (tokenizer && (model_folder_has(own, "tokenizer_config.json") ||
+			  model_folder_has(own, ORIGIN_TEMPLATE)))
 		return own;
 	free(own);
 	return base ? xstrdup(base) : NULL;
@@ -73,7 +65,7 @@ void origin_metadata(const struct job *job, struct opt_texts *paths)
 
 int origin_describe(const struct job *job, struct dataset *out, struct error *err)
 {
-	const struct stored *stored = stored_of(&job->data);
+	const struct stored_schema *stored = stored_of(&job->data);
 	struct json *config =
 		model_folder_json(job->model_params.pretrained_folder, MODEL_FOLDER_CONFIG, err);
 	struct sequence_params sequence = { 0 };
@@ -97,7 +89,7 @@ static struct json *read_generation(const char *folder, struct error *err)
 	static const char *const keys[] = { "bos_token_id", "eos_token_id", "pad_token_id" };
 	struct json *config, *generation;
 
-	if (has_file(folder, ORIGIN_GENERATION))
+	if (model_folder_has(folder, ORIGIN_GENERATION))
 		return model_folder_json(folder, ORIGIN_GENERATION, err);
 	config = model_folder_json(folder, MODEL_FOLDER_CONFIG, err);
 	generation = config ? json_object_new() : NULL;
@@ -123,7 +115,7 @@ static bool add_token(struct json *list, const struct json *token)
 
 struct json *origin_generation(const struct job *job, size_t *added, struct error *err)
 {
-	const struct stored *stored = stored_of(&job->data);
+	const struct stored_schema *stored = stored_of(&job->data);
 	const struct json *trained = json_get(stored ? stored->schema : NULL, CHAT_END_TOKENS);
 	struct json *config = read_generation(job->model_params.pretrained_folder, err), *list;
 	const struct json *given = json_get(config, "eos_token_id");

@@ -35,7 +35,7 @@ struct predictor {
 	struct prediction_format output_format;
 	struct csv_writer writer;
 	bool escape_reported;
-	struct batch batch; /* with room for `most` samples */
+	struct batch batch; /* with capacity for `most` samples */
 	uint32_t *index;
 	size_t most;
 	struct buf *lines; /* [threads] */
@@ -63,7 +63,8 @@ int predict_schema(struct json **out, const char *model, struct error *err)
 	return got < 0 ? -1 : 0;
 }
 
-/* Models of earlier versions, and of other programs, lack a schema: the training data tell it. */
+/* Models of earlier versions, and of other programs, lack a schema: derive it from the training
+ * data. */
 static int learn_schema(struct predictor *p, const struct job *job, struct error *err)
 {
 	struct dataset train;
@@ -174,7 +175,7 @@ struct writing {
 	bool *failed; /* [threads] */
 };
 
-/* The text that a record keeps of its own. */
+/* Returns the input columns of a record that are copied to the output. */
 static const char *kept_text(const struct rows *rows, size_t record, size_t *length)
 {
 	size_t start = rows->ends && record ? rows->ends[record - 1] : 0;
@@ -216,7 +217,7 @@ static void write_part(void *arg, size_t part, size_t member)
 	}
 }
 
-/* 1: the reader of the answers is gone. */
+/* Returns 1 if the output has been closed. */
 static int emit(const struct predictor *p, const struct buf *lines)
 {
 	return lines->length > 0 && !p->predict->emit(p->predict->arg, lines->data, lines->length);
@@ -333,7 +334,7 @@ static int predict_all(struct predictor *p, size_t file, struct error *err)
 	int got, status = 0;
 
 	do {
-		got = p->source->next(p->reader, &rows, &count, err);
+		got = p->reader->next(p->reader, &rows, &count, err);
 		if (got < 0)
 			return -1;
 		if (!begun)
@@ -355,11 +356,10 @@ int predict_file(struct predict *predict, const struct job *job, const char *mod
 
 	for (size_t i = 0; status == 0 && i < predict->path_count; i++) {
 		p.env.path = predict->paths[i];
-		status = p.source->open(p.source, job->data.params, &p.env, &p.reader, err);
+		status = rows_open(p.source, job->data.params, &p.env, &p.reader, err);
 		if (status == 0)
 			status = predict_all(&p, i, err);
-		p.source->close(p.reader);
-		p.reader = NULL;
+		rows_close(p.reader);
 	}
 	predictor_release(&p);
 	return status < 0 ? -1 : 0;

@@ -45,3 +45,23 @@ size_t backend_slots(const struct backend *backend)
 		count++;
 	return count;
 }
+
+float *backend_slot(const struct backend *backend, size_t i)
+{
+	const char *name;
+
+	/* cppcheck-suppress returnDanglingLifetime ; the result points into the backend */
+	return backend->ops->slot(backend, i, &name);
+}
+
+const struct model *backend_undivided(const struct backend *backend)
+{
+	return backend->layout.whole ? backend->layout.whole : backend->model;
+}
+
+void backend_ignore_ready(void *arg, size_t offset, size_t count)
+{
+	(void)arg;
+	(void)offset;
+	(void)count;
+}

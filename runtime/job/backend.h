@@ -197,7 +197,7 @@ struct backend {
 	double label_variance;	   /* see dataset_label_variance */
 	double loss_scale;	   /* converts the training loss to the reported loss */
 	const struct json *schema; /* the model's inputs and outputs; NULL: unknown */
-	char *device;		   /* owned; "": the CPU */
+	char *device;		   /* owned; "": the CPU; final after join */
 	char *software;		   /* owned; the script's library versions; NULL: no script */
 	char *notes;		   /* owned; warnings about the data, one per line */
 };
@@ -208,6 +208,11 @@ int backend_fetch(struct backend *backend, struct error *err);
 int backend_lend(struct backend *backend, const struct sync_range *range, struct error *err);
 /* Returns the backend that has the private tensors as well. */
 const struct backend *backend_whole(const struct backend *backend);
+/* Returns the model of which backend->model is a part, or backend->model itself. */
+const struct model *backend_undivided(const struct backend *backend);
 size_t backend_slots(const struct backend *backend);
+float *backend_slot(const struct backend *backend, size_t i); /* requires i < backend_slots */
+/* A model_ready that does nothing, for passes whose gradient is not sent. */
+void backend_ignore_ready(void *arg, size_t offset, size_t count);
 
 #endif

@@ -74,7 +74,7 @@ static bool is_word(const struct opt_texts *texts, const char *word)
 	return texts->count == 1 && strcmp(texts->values[0], word) == 0;
 }
 
-static bool class_weights_none(const struct opt_texts *texts)
+bool class_weights_none(const struct opt_texts *texts)
 {
 	return texts->count == 0 || is_word(texts, "none") || is_word(texts, "");
 }

@@ -21,6 +21,7 @@ struct settings;
 
 /* Rewrites "class_weights: {no: 1, yes: 20}" as the list "no=1", "yes=20". */
 void class_weights_expand(struct settings *given);
+bool class_weights_none(const struct opt_texts *texts); /* the key sets no weights */
 /* Checks the syntax, which needs no data. */
 void class_weights_check(const struct opt_texts *texts, const struct settings *resolved,
 			 struct problems *problems);

@@ -16,11 +16,6 @@
 
 enum { MANY_RANKS = 8 }; /* from which compressed updates trail bsp noticeably */
 
-static bool is_lossy(const struct part *scheme)
-{
-	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
-}
-
 static bool votes(const struct part *part)
 {
 	const struct compressor *scheme = PART_AS(part, struct compressor);
@@ -36,18 +31,15 @@ static bool has_momentum(enum feedback feedback)
 /* Compressed differences of weights have error feedback by construction. */
 static bool has_feedback(const struct job *job)
 {
-	return job->compressor.entry && job->sync.entry &&
-	       !sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy));
+	return job->compressor.entry && job->sync.entry && !sync_sends_deltas(job_strategy(job));
 }
 
-/* The scheme of all tensors, or that of the first rule if others are uncompressed. */
+/* Returns the first lossy scheme, or the default scheme if there is none. */
 static const struct part *scheme_of(const struct job *job)
 {
-	const struct compress_rules *rules = &job->compress_rules;
-
-	for (size_t i = 0; i < rules->count && !is_lossy(&job->compressor); i++)
-		if (is_lossy(&rules->items[i].scheme))
-			return &rules->items[i].scheme;
+	for (size_t i = 0; job_scheme_at(job, i); i++)
+		if (job_scheme_is_lossy(job_scheme_at(job, i)))
+			return job_scheme_at(job, i);
 	return &job->compressor;
 }
 
@@ -110,7 +102,7 @@ static void move_clip(struct job *job)
 bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
 {
 	struct exchange_params *params = &job->exchange_params;
-	bool moves = PART_AS(&job->sync, struct sync_strategy)->replicated, leaves = false;
+	bool moves = job_strategy(job)->replicated, leaves = false;
 
 	if (!params->feedback) {
 		params->feedback = 1 + (int)suiting(job, moves, momentum->keep > 0);
@@ -128,8 +120,8 @@ bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
 
 static bool can_send_updates(const struct job *job)
 {
-	return has_feedback(job) && PART_AS(&job->sync, struct sync_strategy)->with_updates &&
-	       is_lossy(scheme_of(job));
+	return has_feedback(job) && job_strategy(job)->with_updates &&
+	       job_scheme_is_lossy(scheme_of(job));
 }
 
 /* Votes have no magnitude, and momentum belongs in front of the optimizer. */
@@ -176,13 +168,12 @@ static void choose_target(struct job *job, bool adaptive)
 		return;
 	feedback = exchange_feedback(params, scheme_of(job));
 	params->feedback = 1 + (int)(feedback == FEEDBACK_NONE ? FEEDBACK_NONE : FEEDBACK_CLASSIC);
-	job->sync.entry = &PART_AS(&job->sync, struct sync_strategy)->with_updates->entry;
+	job->sync.entry = &job_strategy(job)->with_updates->entry;
 }
 
 bool feedback_is_replicated(const struct job *job)
 {
-	return PART_AS(&job->sync, struct sync_strategy)->replicated &&
-	       (job->optimizer.entry || !sends_updates(job, true));
+	return job_strategy(job)->replicated && (job->optimizer.entry || !sends_updates(job, true));
 }
 
 void feedback_settle(struct job *job)
@@ -218,7 +209,7 @@ int feedback_of_script(struct job *job, const struct optim_momentum *momentum, b
 /* A scheme with an absolute threshold sends more of larger vectors, so rounds do not starve it. */
 static void advise_on_adaptive(const struct job *job, double ranks, struct buf *out)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	const struct compressor *scheme = PART_AS(scheme_of(job), struct compressor);
 
 	if (sync_targets_updates(strategy) && ranks >= MANY_RANKS)
@@ -244,7 +235,7 @@ static void advise_on_adaptive(const struct job *job, double ranks, struct buf *
 void feedback_advise(const struct job *job, const struct compress_conditions *conditions,
 		     struct buf *out)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
 
 	if (scheme->planning.advise && (sync_adds_up(strategy) || sync_targets_updates(strategy)))

@@ -1,18 +1,15 @@
 /* Job: a recipe whose names are resolved to implementations and whose values are valid. */
 #include "runtime/job/job.h"
-#include "runtime/gpu/device.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
-#include "lib/checkpoint/best.h"
+#include "lib/base/path.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
-#include "lib/metrics/metrics.h"
+#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/output_files.h"
 #include "runtime/compress/core/compress.h"
@@ -21,151 +18,16 @@
 #include "runtime/job/feedback.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
+#include "runtime/job/job_check.h"
 #include "runtime/job/job_command.h"
 #include "runtime/job/job_ist.h"
 #include "runtime/job/job_lora.h"
-#include "runtime/job/job_methods.h"
 #include "runtime/job/job_network.h"
-#include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
-#include "runtime/transport/transport.h"
-
-enum { NAME_BYTES = 200 }; /* file systems allow 255, and "-2" may be appended */
-
-/* Parses "40000-40100"; one number is a range of one. */
-static int check_port_range(const char *text)
-{
-	unsigned low, high;
-	char rest;
-	int fields = sscanf(text, "%5u-%5u%c", &low, &high, &rest);
-
-	if (fields == 1 && strspn(text, "0123456789") == strlen(text))
-		return low <= 65535 ? 0 : -1;
-	return fields == 2 && low > 0 && low <= high && high <= 65535 ? 0 : -1;
-}
-
-static bool names_a_directory(const char *name)
-{
-	if (!name || name[0] == '.' || strlen(name) > NAME_BYTES)
-		return false;
-	for (; *name; name++)
-		if (*name == '/' || (unsigned char)*name < ' ')
-			return false;
-	return true;
-}
-
-static void check_emulation(const struct job *job, const struct settings *resolved,
-			    struct problems *problems)
-{
-	const struct setting *where = settings_find(resolved, "transport.emulate");
-	const struct transport *transport = PART_AS(&job->transport, struct transport);
-
-	if (job->params.emulate && job->transport.entry && !transport->threads)
-		problems_add(problems, where->value_location,
-			     "transport.emulate: network emulation works only when all ranks run "
-			     "in one process; set transport.name to inproc");
-	where = settings_find(resolved, "transport.emulate_rtt");
-	if (job->params.emulate_rtt && !job->params.emulate)
-		problems_add(problems, where->value_location,
-			     "transport.emulate_rtt: requires transport.emulate");
-}
-
-/* Error if the strategy cannot send payloads of the scheme; NULL: it can. */
-static const char *objection(const struct sync_strategy *strategy, const struct part *scheme)
-{
-	const struct compressor *compressor = PART_AS(scheme, struct compressor);
-	enum payload payload = compressor ? compressor->payload : PAYLOAD_SUMS;
-
-	if (payload == PAYLOAD_SUMS)
-		return NULL;
-	switch (strategy->payload) {
-	case SYNC_PAYLOAD_RAW_WEIGHTS:
-		return "does not support compression; remove the compress section, or use 'choco' "
-		       "or 'push_sum_compressed'";
-	case SYNC_PAYLOAD_RAW_UPDATES:
-		return "does not support compression with aggregators, a quorum or a deadline; "
-		       "remove the compress section, or use sync.aggregation=allreduce alone";
-	case SYNC_PAYLOAD_RAW_GRADIENTS:
-		return "does not support compression; remove the compress section";
-	case SYNC_PAYLOAD_UPDATES:
-	case SYNC_PAYLOAD_NEIGHBOUR_DELTAS:
-		if (payload != PAYLOAD_FACTORS)
-			return NULL;
-		return "does not support low-rank compression, which requires an allreduce; choose "
-		       "another scheme";
-	default: return NULL;
-	}
-}
-
-static void check_schemes(const struct job *job, const struct settings *resolved,
-			  struct problems *problems)
-{
-	const struct compress_rules *rules = &job->compress_rules;
-	struct sync_strategy strategy;
-	const char *text;
-
-	if (!job->compressor.entry || !job->sync.entry)
-		return;
-	strategy = sync_specialised(&job->sync);
-	text = objection(&strategy, &job->compressor);
-	if (text)
-		problems_add(problems, settings_find(resolved, "compress.scheme")->value_location,
-			     "compress.scheme: sync.strategy '%s' %s", strategy.entry.name, text);
-	for (size_t i = 0; i < rules->count; i++) {
-		text = objection(&strategy, &rules->items[i].scheme);
-		if (text)
-			problems_add(problems, rules->items[i].place,
-				     "compress.rules: sync.strategy '%s' %s", strategy.entry.name,
-				     text);
-	}
-}
-
-static void check_fault(const struct job *job, const struct settings *resolved,
-			struct problems *problems)
-{
-	const struct fault_params *fault = &job->fault;
-
-	if (fault->ranks.count && fault->kind == FAULT_NONE)
-		problems_add(problems, settings_find(resolved, "fault.rank")->value_location,
-			     "fault.rank: requires fault.kind, which sets how the gradients are "
-			     "corrupted");
-	if (fault->kind != FAULT_NONE && fault->ranks.count == 0)
-		problems_add(problems, settings_find(resolved, "fault.kind")->value_location,
-			     "fault.kind: requires fault.rank, which lists the ranks that send "
-			     "corrupted gradients");
-}
-
-static void check_patience(const struct job *job, const struct settings *resolved,
-			   struct problems *problems)
-{
-	const struct setting *where = settings_find(resolved, "train.patience");
-
-	if (job->params.patience == 0)
-		return;
-	if (job->params.best == BEST_NONE)
-		problems_add(problems, where->value_location,
-			     "train.patience needs a metric to monitor; set checkpoint.best to "
-			     "accuracy, loss or r2");
-	if (job->params.eval_every == 0)
-		problems_add(problems, where->value_location,
-			     "train.patience: early stopping needs periodic evaluations; set "
-			     "train.eval_every to 1 or more");
-}
-
-static void check_metrics(const struct job *job, const struct settings *resolved,
-			  struct problems *problems)
-{
-	const struct opt_texts *names = &job->params.metrics;
-
-	for (size_t i = 0; i < names->count; i++)
-		if (!registry_find(&metrics_sinks, names->values[i]))
-			registry_report_unknown(&metrics_sinks, settings_find(resolved, "metrics"),
-						names->values[i], problems);
-}
 
 static void settle_outputs(const struct opt_texts *outputs, const struct settings *resolved,
 			   struct problems *problems)
@@ -176,48 +38,6 @@ static void settle_outputs(const struct opt_texts *outputs, const struct setting
 		if (output_pattern_settle(outputs->values[i], &err) < 0)
 			problems_add(problems, settings_find(resolved, "outputs")->value_location,
 				     "outputs: %s", err.text);
-}
-
-static void check_values(const struct job *job, const struct settings *resolved,
-			 struct problems *problems)
-{
-	const char *name = job->params.name;
-	const struct setting *where =
-		settings_find(resolved, job->launch.adopted ? "model.command" : "launch.command");
-
-	if (where && !job_has_command(job))
-		problems_add(problems, where->value_location, "%s: the program name is empty",
-			     where->key);
-	where = settings_find(resolved, "name");
-	if (!names_a_directory(name))
-		problems_add(problems, where->value_location,
-			     "name: '%s' is not a valid directory name", name ? name : "");
-	where = settings_find(resolved, "plan.links");
-	if (!job->plan.links && !where->values[0][0])
-		problems_add(problems, where->value_location,
-			     "plan.links: must be auto, probe, none or a file name");
-	where = settings_find(resolved, "transport.port");
-	if (job->params.port && check_port_range(job->params.port) < 0)
-		problems_add(problems, where->value_location,
-			     "transport.port: invalid port '%s'; expected a port or a range such "
-			     "as 40000-40100",
-			     job->params.port);
-	check_metrics(job, resolved, problems);
-	check_emulation(job, resolved, problems);
-	feedback_check(job, resolved, problems);
-	check_schemes(job, resolved, problems);
-	sync_report_conflicts(&job->sync, resolved, problems);
-	if (job_adopts(job))
-		job_command_check(job, resolved, problems);
-	job_private_check(job, resolved, problems);
-	job_solver_check(job, resolved, problems);
-	job_ist_check(job, resolved, problems);
-	check_fault(job, resolved, problems);
-	job_methods_check(job, resolved, problems);
-	job_vertical_check(job, resolved, problems);
-	job_parallel_check(job, resolved, problems);
-	check_patience(job, resolved, problems);
-	class_weights_check(&job->params.class_weights, resolved, problems);
 }
 
 /* "batch: {global: 512, share: measured}" sets train.batch and train.share. */
@@ -242,6 +62,11 @@ static void expand_batch(struct settings *given)
 bool job_has_command(const struct job *job)
 {
 	return job->launch.command.count && job->launch.command.values[0][0];
+}
+
+bool job_has_program(const struct job *job)
+{
+	return job->script.file || job_has_command(job);
 }
 
 bool job_launches(const struct job *job)
@@ -402,7 +227,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	job_auto_read(job, resolved, problems);
 	feedback_settle(job);
 	settle_outputs(&job->params.outputs, resolved, problems);
-	check_values(job, resolved, problems);
+	job_check(job, resolved, problems);
 }
 
 int job_parse(struct job *job, const char *recipe, struct error *err)
@@ -445,6 +270,16 @@ int job_model_new(struct model **out, const struct job *job, const struct model_
 				 : model_new(out, &job->model, env, err);
 }
 
+int job_model_outline(struct model **out, const struct job *job, const struct dataset *dataset,
+		      struct error *err)
+{
+	struct model_env env = job_model_env(job, dataset);
+
+	env.plan_only = true;
+	env.max_batch = 1;
+	return job_model_new(out, job, &env, err);
+}
+
 struct coder_span *job_spans(const struct model *model, size_t *count)
 {
 	const struct tensor *tensors = model_tensors(model, count);
@@ -465,7 +300,7 @@ struct coder_span *job_spans(const struct model *model, size_t *count)
 
 bool job_wants_plan(const struct job *job)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 
 	return sync_wants_groups(&job->sync) || strategy->chosen_by_plan ||
 	       job->sync_params.order == SYNC_ORDER_PLANNED ||
@@ -476,28 +311,55 @@ bool job_wants_plan(const struct job *job)
 	       job_network_is_wanted(job);
 }
 
-static bool is_opaque(const struct part *scheme)
+const struct part *job_scheme_at(const struct job *job, size_t i)
+{
+	if (i > job->compress_rules.count)
+		return NULL;
+	return i == 0 ? &job->compressor : &job->compress_rules.items[i - 1].scheme;
+}
+
+const char *job_scheme_key(const struct job *job, size_t i, const struct settings *resolved,
+			   struct location *place)
+{
+	const struct setting *given = settings_find(resolved, "compress.scheme");
+
+	*place = (struct location){ 0 }; /* a launched program has no such key */
+	if (i > 0)
+		*place = job->compress_rules.items[i - 1].place;
+	else if (given)
+		*place = given->value_location;
+	return i == 0 ? "compress.scheme" : "compress.rules";
+}
+
+bool job_scheme_is_lossy(const struct part *scheme)
 {
 	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
 }
 
 bool job_compresses(const struct job *job)
 {
-	for (size_t i = 0; i < job->compress_rules.count; i++)
-		if (is_opaque(&job->compress_rules.items[i].scheme))
+	for (size_t i = 0; job_scheme_at(job, i); i++)
+		if (job_scheme_is_lossy(job_scheme_at(job, i)))
 			return true;
-	return is_opaque(&job->compressor) || job_adapts(job);
+	return job_adapts(job);
+}
+
+bool job_only_sums(const struct job *job)
+{
+	return job_strategy(job)->only_sums && !job_compresses(job) &&
+	       job->fault.kind == FAULT_NONE;
 }
 
 const char *job_scheme(const struct job *job)
 {
-	return is_opaque(&job->compressor) || job_adapts(job) ? job->compressor.entry->name
-							      : "compress.rules";
+	return job_scheme_is_lossy(&job->compressor) || job_adapts(job)
+		       ? job->compressor.entry->name
+		       : "compress.rules";
 }
 
 void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 
 	env->bytes = bytes;
 	env->seed = job->params.seed;
@@ -513,6 +375,32 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 	struct sync_wish wish = { &job->sync, &job->sync_params, job_compresses(job) };
 
 	return sync_choose(list, &wish);
+}
+
+size_t job_rank_batch(const struct job *job, size_t ranks)
+{
+	if (job_adapts(job) && job_changes_shares(job))
+		return choice_most_share(job->params.batch, ranks);
+	return share_most((enum share_rule)job->params.share, job->params.batch, ranks);
+}
+
+size_t job_part_batch(const struct job *job, size_t samples)
+{
+	size_t most = job->params.micro_batch;
+
+	if (most == 0 && job_stages(job) != 1)
+		most = 1;
+	return most && most < samples ? most : samples;
+}
+
+void job_set_batch(const struct job *job, size_t samples, struct model_env *env)
+{
+	env->max_batch = job_part_batch(job, samples);
+	env->in_parts = env->max_batch < samples;
+	if (env->part.stages > 1)
+		env->part.in_flight =
+			stages_in_flight(env->part.stage, env->part.stages,
+					 stages_micro_batches(samples, env->max_batch));
 }
 
 void job_begun(struct job *job)
@@ -567,13 +455,9 @@ char ***job_files(struct job *job, size_t *count)
 
 char *job_directory(const struct job *job)
 {
-	const char *file = job->script.file, *slash = file ? strrchr(file, '/') : NULL;
-
 	if (job_has_command(job))
 		return xstrdup(job->launch.directory ? job->launch.directory : ".");
-	if (!file)
-		return NULL;
-	return slash ? xstrndup(file, (size_t)(slash - file)) : xstrdup(".");
+	return job->script.file ? path_parent(job->script.file) : NULL;
 }
 
 void job_release(struct job *job)

@@ -20,6 +20,7 @@
 
 struct gpu;
 struct job_base;
+struct location;
 struct plan;
 struct plan_env;
 struct plan_list;
@@ -175,6 +176,8 @@ static inline const struct sync_strategy *job_strategy(const struct job *job)
 
 /* Returns true if the ranks run a command, job->launch. */
 bool job_has_command(const struct job *job);
+/* Returns true if the ranks run a script or a command instead of a built-in model. */
+bool job_has_program(const struct job *job);
 /* Returns true for launch.command, which communicates by itself. */
 bool job_launches(const struct job *job);
 /* Returns true for model.command: an unchanged PyTorch script that communicates through dstrain. */
@@ -190,13 +193,25 @@ struct model_env job_model_env(const struct job *job, const struct dataset *data
 int job_model_new(struct model **out, const struct job *job, const struct model_env *env,
 		  struct error *err);
 
+/* Builds the undivided model without memory, for its tensors and sizes. */
+int job_model_outline(struct model **out, const struct job *job, const struct dataset *dataset,
+		      struct error *err);
+
 /* Returns one span per tensor. The caller frees the array. */
 struct coder_span *job_spans(const struct model *model, size_t *count);
 
 /* Returns true if the job's strategy or compression needs a plan. */
 bool job_wants_plan(const struct job *job);
+/* Returns the default scheme for i = 0, then the schemes of the rules, and NULL after the last. */
+const struct part *job_scheme_at(const struct job *job, size_t i);
+/* Returns the recipe key of job_scheme_at(job, i), and its location in *place. */
+const char *job_scheme_key(const struct job *job, size_t i, const struct settings *resolved,
+			   struct location *place);
+bool job_scheme_is_lossy(const struct part *scheme);
 /* Returns true if any tensor is compressed. */
 bool job_compresses(const struct job *job);
+/* Returns true if the ranks only add up their gradients, without compression or corruption. */
+bool job_only_sums(const struct job *job);
 /* Returns the name of the compression scheme, for messages. */
 const char *job_scheme(const struct job *job);
 /* Fills in the planner inputs that come from the job, for `bytes` of parameters. The caller adds

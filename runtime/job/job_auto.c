@@ -36,8 +36,7 @@ static void conflict(const struct settings *resolved, const char *key, struct pr
 
 void job_auto_read(struct job *job, const struct settings *resolved, struct problems *problems)
 {
-	if (!job_chooses_scheme(job) || !job->sync.entry ||
-	    !PART_AS(&job->sync, struct sync_strategy)->chosen_by_plan)
+	if (!job_chooses_scheme(job) || !job->sync.entry || !job_strategy(job)->chosen_by_plan)
 		return;
 	job->sync.entry = &sync_adaptive.entry;
 	if (job->compress_rules.count)
@@ -129,7 +128,7 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 		opt_read(sync_options, &given, "sync", &out->sync_params, &resolved, &problems);
 	out->sync_params.bucket_bytes = job->sync_params.bucket_bytes;
 	settings_report_unused(&given, &resolved, &problems);
-	strategy = PART_AS(&out->sync, struct sync_strategy);
+	strategy = job_strategy(out);
 	if (problems.count)
 		status = error_set(err, "%s", buf_text(&problems.text));
 	else if (sync_specialised(&out->sync).async || strategy->evaluates ||

@@ -40,23 +40,10 @@ const char *job_command_refusal(const char *key)
 	return NOT_FOR_COMMAND "which has its own data, optimizer and device; set it in the script";
 }
 
-static void check_length(const struct part *part, const char *key, struct location place,
-			 struct problems *problems)
-{
-	const struct compressor *scheme = PART_AS(part, struct compressor);
-
-	if (scheme && scheme->planning.needs_steps && scheme->planning.needs_steps(part->params))
-		problems_add(problems, place,
-			     "%s: '%s' adapts to the length of the run, which only the script "
-			     "knows; set train.steps to its number of optimizer steps",
-			     key, scheme->entry.name);
-}
-
 void job_command_check(const struct job *job, const struct settings *resolved,
 		       struct problems *problems)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
-	const struct compress_rules *rules = &job->compress_rules;
+	const struct sync_strategy *strategy = job_strategy(job);
 
 	if (strategy && strategy->evaluates)
 		problems_add(
@@ -67,9 +54,18 @@ void job_command_check(const struct job *job, const struct settings *resolved,
 			strategy->entry.name);
 	if (job->params.steps || !job->compressor.entry)
 		return;
-	check_length(&job->compressor, "compress.scheme",
-		     settings_find(resolved, "compress.scheme")->value_location, problems);
-	for (size_t i = 0; i < rules->count; i++)
-		check_length(&rules->items[i].scheme, "compress.rules", rules->items[i].place,
-			     problems);
+	for (size_t i = 0; job_scheme_at(job, i); i++) {
+		const struct part *part = job_scheme_at(job, i);
+		const struct compressor *scheme = PART_AS(part, struct compressor);
+		struct location place;
+		const char *key = job_scheme_key(job, i, resolved, &place);
+
+		if (scheme && scheme->planning.needs_steps &&
+		    scheme->planning.needs_steps(part->params))
+			problems_add(
+				problems, place,
+				"%s: '%s' adapts to the length of the run, which only the script "
+				"knows; set train.steps to its number of optimizer steps",
+				key, scheme->entry.name);
+	}
 }

@@ -27,7 +27,7 @@ struct attempt {
 	size_t number;	       /* of the GPU */
 };
 
-static void tell(const struct job_device *rank, struct error *message)
+static void warn_user(const struct job_device *rank, struct error *message)
 {
 	if (rank->host)
 		error_prefix(message, "host '%s'", rank->host);
@@ -43,7 +43,7 @@ static void add_type(struct json *types, const char *type)
 	json_add_text(types, NULL, type);
 }
 
-/* See cmd/selftest.c. */
+/* See cmd/internal/selftest.c. */
 static struct json *test_request(const struct attempt *attempt)
 {
 	const struct job *job = attempt->job;
@@ -85,7 +85,7 @@ static int open_passed(const struct attempt *attempt, const struct gpu_verdict *
 		error_set(&warning, "using %s because %s",
 			  verdict->blas ? verdict->path : "slower built-in kernels",
 			  verdict->rejected.text);
-		tell(attempt->rank, &warning);
+		warn_user(attempt->rank, &warning);
 	}
 	return 0;
 }
@@ -147,7 +147,7 @@ static int build_on_gpu(struct model **out, struct attempt *attempt, struct erro
 		error_set(&warning,
 			  "sharing GPU %zu with another run, because no visible GPU is free",
 			  attempt->number);
-		tell(rank, &warning);
+		warn_user(rank, &warning);
 	}
 	return 0;
 }
@@ -171,7 +171,7 @@ static bool try_next(struct model **out, struct attempt *attempt, const struct e
 		return false;
 	attempt->shared = false;
 	error_prefix(&reason, "trying GPU %zu instead", attempt->number);
-	tell(rank, &reason);
+	warn_user(rank, &reason);
 	return true;
 }
 
@@ -191,7 +191,7 @@ static int fall_back(const struct attempt *attempt, struct error *err)
 					      "CUDA_VISIBLE_DEVICES"
 					    : "");
 	error_prefix(&reason, "using the CPU");
-	tell(attempt->rank, &reason);
+	warn_user(attempt->rank, &reason);
 	return 0;
 }
 
@@ -215,7 +215,7 @@ int job_device_build(struct model **out, const struct job *job, struct model_env
 		if (!attempt.falls_back)
 			return error_set(err, "%s", reason.text);
 		if (device_explain_cpu(rank->ranks_here, &reason))
-			tell(rank, &reason);
+			warn_user(rank, &reason);
 		return 0;
 	}
 	outline.plan_only = true;
@@ -227,7 +227,7 @@ int job_device_build(struct model **out, const struct job *job, struct model_env
 		if (!attempt.falls_back)
 			return error_set(err, "%s; set train.device to auto or cpu", reason.text);
 		error_prefix(&reason, "using the CPU");
-		tell(rank, &reason);
+		warn_user(rank, &reason);
 		return 0;
 	}
 	attempt.plan = plan;

@@ -14,7 +14,6 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_memory.h"
-#include "runtime/job/job_private.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/transport.h"
 
@@ -187,11 +186,9 @@ static bool spread_stages(struct trial *trial, size_t world)
 static bool use_stages(struct trial *trial, char *text)
 {
 	struct job *job = &trial->job;
-	struct sync_strategy strategy = sync_specialised(&job->sync);
 	struct fit_host host = trial->host;
 
-	if (strategy.async || strategy.compute || strategy.uses_head || job_adapts(job) ||
-	    job_selects_tensors(job) || job->parallel.tensor > 1)
+	if (!job_allows_layout(job) || job->parallel.tensor > 1)
 		return false;
 	job->parallel.blocks.count = job->parallel.order.count = 0;
 	job->parallel.blocks.values = NULL;
@@ -207,7 +204,7 @@ static bool use_stages(struct trial *trial, char *text)
 	return false;
 }
 
-/* Those that leave the results unchanged come first. */
+/* Remedies that leave the results unchanged come first. */
 static remedy *const remedies[] = { use_micro_batches, use_recomputation, use_shards,
 				    use_fewer_slots,   use_bsp,		  use_lora,
 				    use_int8,	       use_stages };

@@ -93,41 +93,6 @@ void job_ist_expand(struct settings *given)
 	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
 }
 
-void job_ist_check(const struct job *job, const struct settings *resolved,
-		   struct problems *problems)
-{
-	const struct {
-		bool applies;
-		const char *what, *remedy;
-	} conflicts[] = {
-		{ job->script.file || job_adopts(job), "scripts", "set model.preset=mlp" },
-		{ job->base != NULL, "pretrained models", "set model.preset=mlp" },
-		{ job->device.entry && strcmp(job->device.entry->name, "cpu") != 0, "GPUs",
-		  "set train.device=cpu" },
-		{ job_stages(job) != 1 || job->parallel.tensor > 1 ||
-			  job->parallel.shard != PARALLEL_SHARD_NONE || job->parallel.order.count,
-		  "the section parallel", "remove it" },
-		{ job_chooses_scheme(job), "compress.scheme=auto", "remove it" },
-		{ job->shard.kind == SHARD_HOSTS, "data that stay on the hosts",
-		  "remove data.where" },
-		{ job->sync_params.only.count > 0, "private layers", "remove sync.only" },
-		{ job->sync_params.order == SYNC_ORDER_PLANNED, "a planned order",
-		  "remove sync.order" },
-		{ job->sync_params.allreduce != COLL_AUTO, "a choice of allreduce",
-		  "remove sync.allreduce" },
-		{ job->params.share != SHARE_EQUAL, "measured batch shares", "remove train.share" },
-		{ job->fault.kind != FAULT_NONE, "corrupted gradients", "remove fault.kind" },
-	};
-
-	for (size_t i = 0; job_trains_subnets(job) && i < ARRAY_SIZE(conflicts); i++)
-		if (conflicts[i].applies)
-			problems_add(problems,
-				     settings_find(resolved, "sync.strategy")->value_location,
-				     "sync.strategy: 'ist' does not support %s; %s, or set "
-				     "sync.strategy=local_sgd",
-				     conflicts[i].what, conflicts[i].remedy);
-}
-
 int job_ist_check_model(const struct job *job, const struct model *whole, size_t ranks,
 			struct error *err)
 {

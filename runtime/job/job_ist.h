@@ -29,9 +29,7 @@ int job_ist_memory(struct job_memory *out, const struct job *job, const struct m
 bool job_ist_is_given(const struct settings *given);
 /* Renames sync.local_steps to sync.period. */
 void job_ist_expand(struct settings *given);
-/* The checks below pass if the job has another strategy. */
-void job_ist_check(const struct job *job, const struct settings *resolved,
-		   struct problems *problems);
+/* Fails if the model cannot be divided among the ranks. Passes for other strategies. */
 int job_ist_check_model(const struct job *job, const struct model *whole, size_t ranks,
 			struct error *err);
 

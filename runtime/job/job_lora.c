@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/config/setting.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
@@ -74,7 +75,7 @@ static int compare_config(const struct json *config, const struct model_lora *lo
 
 int job_lora_check_adapter(const struct job *job, struct error *err)
 {
-	const char *file = job->model_params.init_from, *slash = file ? strrchr(file, '/') : NULL;
+	const char *file = job->model_params.init_from;
 	struct model_lora lora = job_lora(job);
 	struct json *config = NULL;
 	char *folder, *path;
@@ -82,7 +83,7 @@ int job_lora_check_adapter(const struct job *job, struct error *err)
 
 	if (!file || !lora.rank)
 		return 0;
-	folder = slash ? xstrndup(file, (size_t)(slash - file)) : xstrdup(".");
+	folder = path_parent(file);
 	path = path_join(folder, ADAPTER_CONFIG);
 	if (file_exists(path) && !(config = model_folder_json(folder, ADAPTER_CONFIG, err)))
 		status = error_prefix(err, "model.init_from");

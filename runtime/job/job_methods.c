@@ -34,12 +34,12 @@ static const char *noise_objection(const struct job *job, bool builtin)
 static void check_sample_access(const struct job *job, const struct settings *resolved,
 				struct problems *problems)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	const char *text = NULL;
 
 	if (!strategy->compute)
 		return;
-	if (job->script.file || job_has_command(job))
+	if (job_has_program(job))
 		text = "cannot choose the samples of a script; use a built-in model";
 	else if (job->shard.kind == SHARD_HOSTS)
 		text = "needs all samples on every rank; remove data.where";
@@ -56,8 +56,8 @@ static void check_sample_access(const struct job *job, const struct settings *re
 void job_methods_check(const struct job *job, const struct settings *resolved,
 		       struct problems *problems)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
-	bool builtin = !job->script.file && !job_adopts(job);
+	const struct sync_strategy *strategy = job_strategy(job);
+	bool builtin = !job_has_program(job);
 	const char *objection;
 
 	if (!strategy)
@@ -81,7 +81,7 @@ void job_methods_check(const struct job *job, const struct settings *resolved,
 int job_head(const struct job *job, const struct model *model, struct sync_head *head,
 	     struct error *err)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	const char *loss = model_loss_name(model), *problem = NULL;
 	struct model_row last = { .layer = "" };
 	size_t count;

@@ -7,19 +7,11 @@
 #include "runtime/exchange/scheme.h"
 #include "runtime/job/job.h"
 
-/* The default scheme, then those of the rules; NULL after the last. */
-static const struct part *part_at(const struct job *job, size_t i)
-{
-	if (i > job->compress_rules.count)
-		return NULL;
-	return i == 0 ? &job->compressor : &job->compress_rules.items[i - 1].scheme;
-}
-
 bool job_network_is_wanted(const struct job *job)
 {
 	const struct part *part;
 
-	for (size_t i = 0; (part = part_at(job, i)); i++) {
+	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
 		const struct compressor *scheme = PART_AS(part, struct compressor);
 
 		if (scheme && scheme->linking.wants_links &&
@@ -33,7 +25,7 @@ int job_network_check(const struct job *job, size_t ranks, struct error *err)
 {
 	const struct part *part;
 
-	for (size_t i = 0; (part = part_at(job, i)); i++) {
+	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
 		const struct compressor *scheme = PART_AS(part, struct compressor);
 
 		if (scheme && scheme->planning.check &&
@@ -48,7 +40,7 @@ static bool uses_owners(const struct job *job, int world)
 {
 	int collective = job->exchange_params.collective;
 
-	if (sync_sends_deltas(PART_AS(&job->sync, struct sync_strategy)))
+	if (sync_sends_deltas(job_strategy(job)))
 		return false;
 	return collective == EXCHANGE_OWNERS || (collective == EXCHANGE_AUTO && world > 2);
 }
@@ -70,7 +62,7 @@ void job_network_describe(const struct job *job, const struct compress_network *
 {
 	const struct part *part;
 
-	for (size_t i = 0; (part = part_at(job, i)); i++) {
+	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
 		struct scheme scheme = scheme_open(part, 0);
 		struct buf note = { 0 };
 

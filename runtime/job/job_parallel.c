@@ -88,26 +88,49 @@ bool job_divides_state(const struct job *job)
 	return job_divides_model(job) || job->parallel.shard != PARALLEL_SHARD_NONE;
 }
 
-/* All parts of a replica must take the same steps, on the same samples. */
+/* All parts of a replica must take the same steps, on the same samples. Returns why the strategy
+ * prevents that, or NULL. */
+static const char *strategy_obstacle(const struct job *job)
+{
+	struct sync_strategy strategy = sync_specialised(&job->sync);
+
+	if (strategy.async && !job_strategy(job)->async)
+		return "with a quorum or a deadline is asynchronous";
+	if (strategy.async)
+		return strategy.lockstep ? "uses parameter servers" : "is asynchronous";
+	if (strategy.solver || strategy.uses_head)
+		return "needs the whole model on each rank";
+	return strategy.compute ? "chooses the samples of each rank" : NULL;
+}
+
+/* Returns another setting that cannot be used with stages or split matrices, or NULL. */
+static const char *training_obstacle(const struct job *job)
+{
+	if (job_has_program(job))
+		return "a script; use a built-in model, or divide the model in the script";
+	if (job->params.share == SHARE_MEASURED)
+		return "train.share: measured; use equal shares";
+	if (job->loader_params.where == DATA_ON_HOSTS)
+		return "data.where: hosts, because all parts of the model need the same samples";
+	if (fault_is_noisy(&job->fault))
+		return "fault.aggregate, which needs the whole model on each rank";
+	return NULL;
+}
+
+bool job_allows_layout(const struct job *job)
+{
+	return !strategy_splits(job) && !strategy_obstacle(job) && !training_obstacle(job) &&
+	       !job_chooses_scheme(job) && !job->sync_params.only.count;
+}
+
 static void check_strategy(const struct job *job, const struct settings *resolved,
 			   struct problems *problems)
 {
-	struct sync_strategy strategy = sync_specialised(&job->sync);
-	const char *reason = NULL;
-
-	if (strategy.async && !job_strategy(job)->async)
-		reason = "with a quorum or a deadline is asynchronous";
-	else if (strategy.async)
-		reason = strategy.lockstep ? "uses parameter servers" : "is asynchronous";
-	else if (strategy.solver || strategy.uses_head)
-		reason = "needs the whole model on each rank";
-	else if (strategy.compute)
-		reason = "chooses the samples of each rank";
-	if (reason)
+	if (strategy_obstacle(job))
 		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
 			     "sync.strategy: '%s' %s, so it cannot be used with %s; use bsp, or "
 			     "diloco on slow links",
-			     strategy.entry.name, reason, job_dividing_key(job));
+			     job->sync.entry->name, strategy_obstacle(job), job_dividing_key(job));
 	if (job->sync_params.only.count)
 		problems_add(problems, settings_find(resolved, "sync.only")->value_location,
 			     "sync.only: cannot be used with %s", job_dividing_key(job));
@@ -128,24 +151,6 @@ static void check_tensor(const struct job *job, const struct settings *resolved,
 			     "parallel.tensor: the optimizer '%s' needs whole matrices; use adamw, "
 			     "or parallel.stages",
 			     job->optimizer.entry->name);
-}
-
-static void check_training(const struct job *job, const struct settings *resolved,
-			   struct problems *problems)
-{
-	const char *key = job_dividing_key(job), *what = NULL;
-
-	if (job->script.file || job_has_command(job))
-		what = "a script; use a built-in model, or divide the model in the script";
-	else if (job->params.share == SHARE_MEASURED)
-		what = "train.share: measured; use equal shares";
-	else if (job->loader_params.where == DATA_ON_HOSTS)
-		what = "data.where: hosts, because all parts of the model need the same samples";
-	else if (fault_is_noisy(&job->fault))
-		what = "fault.aggregate, which needs the whole model on each rank";
-	if (what)
-		problems_add(problems, settings_find(resolved, key)->value_location,
-			     "%s: cannot be used with %s", key, what);
 }
 
 const char *job_shard_obstacle(const struct job *job)
@@ -201,8 +206,11 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 		check_strategy(job, resolved, problems);
 	if (parallel->tensor > 1)
 		check_tensor(job, resolved, problems);
-	if (job_has_layout(job))
-		check_training(job, resolved, problems);
+	if (job_has_layout(job) && training_obstacle(job))
+		problems_add(problems,
+			     settings_find(resolved, job_dividing_key(job))->value_location,
+			     "%s: cannot be used with %s", job_dividing_key(job),
+			     training_obstacle(job));
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",

@@ -40,7 +40,10 @@ struct position {
 size_t job_stages(const struct job *job); /* 0: auto */
 /* Returns true if the section asks for stages or for split matrices. */
 bool job_has_layout(const struct job *job);
-/* Returns the ranks that a rank plan is for: one per replica if the job has a planned layout. */
+/* Returns true if the other settings of a valid job can be combined with such a layout. */
+bool job_allows_layout(const struct job *job);
+/* Returns the ranks among which the batch is divided, and which a rank plan is for. Unlike
+ * job_replicas, it counts all ranks if the strategy splits the model or the stages are `auto`. */
 size_t job_sync_world(const struct job *job, size_t world);
 /* Returns true if a rank may hold only a part of the model. */
 bool job_divides_model(const struct job *job);

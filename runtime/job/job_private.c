@@ -65,25 +65,32 @@ size_t job_shared_count(const struct job *job, const struct model *model)
 	return parameters;
 }
 
-struct model *job_shared_part(const struct job *job, struct model *model)
+struct model *job_outline_tensors(const struct job *job, const struct model *model, bool shared)
 {
 	size_t count, kept = 0, offset = 0;
 	const struct tensor *tensors = model_tensors(model, &count);
-	struct tensor *shared;
+	struct tensor *selected = xcalloc(count, sizeof(*selected));
+	struct model *part;
+
+	for (size_t i = 0; i < count; i++) {
+		if (job_shares(job, tensors[i].name) != shared)
+			continue;
+		selected[kept] = tensors[i];
+		selected[kept++].offset = shared ? offset : tensors[i].offset;
+		offset += tensors[i].count;
+	}
+	part = model_outline(selected, kept);
+	free(selected);
+	return part;
+}
+
+struct model *job_shared_part(const struct job *job, struct model *model)
+{
 	struct model *part;
 
 	if (!job_has_private(job, model))
 		return model;
-	shared = xcalloc(count, sizeof(*shared));
-	for (size_t i = 0; i < count; i++) {
-		if (!job_shares(job, tensors[i].name))
-			continue;
-		shared[kept] = tensors[i];
-		shared[kept++].offset = offset;
-		offset += tensors[i].count;
-	}
-	part = model_outline(shared, kept);
-	free(shared);
+	part = job_outline_tensors(job, model, true);
 	model_free(model);
 	return part;
 }
@@ -96,7 +103,7 @@ void job_private_check(const struct job *job, const struct settings *resolved,
 	if (!job_selects_tensors(job) || !job->sync.entry)
 		return;
 	place = settings_find(resolved, "sync.only")->value_location;
-	if (job->script.file || job_has_command(job))
+	if (job_has_program(job))
 		problems_add(problems, place,
 			     "sync.only: applies only to built-in models, because a script's "
 			     "optimizer state cannot be divided; describe the model with "

@@ -36,34 +36,6 @@ void job_solver_defaults(struct settings *given)
 		settings_set(given, "train.eval_every", "10", place);
 }
 
-void job_solver_check(const struct job *job, const struct settings *resolved,
-		      struct problems *problems)
-{
-	const struct opt_texts *weights = &job->params.class_weights;
-	const struct augment_params *augment = &job->loader_params.augment;
-	const struct {
-		bool applies;
-		const char *what, *remedy;
-	} conflicts[] = {
-		{ job->script.file || job_adopts(job), "scripts", "use a built-in model" },
-		{ job->device.entry && strcmp(job->device.entry->name, "cpu") != 0, "GPUs",
-		  "set train.device=cpu" },
-		{ augment->crop || augment->flip, "augmentation", "remove data.augment" },
-		{ weights->count && strcmp(weights->values[0], "none") != 0, "class weights",
-		  "remove train.class_weights" },
-		{ job->params.share != 0, "measured batch shares", "remove train.share" },
-		{ job->fault.kind != FAULT_NONE, "corrupted gradients", "remove fault.kind" },
-	};
-
-	for (size_t i = 0; job_solver(job) && i < ARRAY_SIZE(conflicts); i++)
-		if (conflicts[i].applies)
-			problems_add(problems,
-				     settings_find(resolved, "sync.strategy")->value_location,
-				     "sync.strategy: the solver '%s' does not support %s; %s, or "
-				     "set sync.strategy=bsp",
-				     job->sync.entry->name, conflicts[i].what, conflicts[i].remedy);
-}
-
 /* Fails with the strategies that suit the model. */
 static int refuse_model(const struct job *job, const struct model_traits *traits, const char *need,
 			struct error *err)

@@ -7,16 +7,12 @@ struct buf;
 struct error;
 struct job;
 struct model;
-struct problems;
 struct settings;
 struct solver;
 
 const struct solver *job_solver(const struct job *job); /* NULL: none */
 /* Adds the solver's number of iterations and evaluation interval, unless they are given. */
 void job_solver_defaults(struct settings *given);
-/* Refuses scripts and the settings that a solver cannot honour. */
-void job_solver_check(const struct job *job, const struct settings *resolved,
-		      struct problems *problems);
 /* Fails if the solver does not suit the model or its loss. */
 int job_solver_check_model(const struct job *job, const struct model *model, struct error *err);
 /* Lists the keys that differ from their defaults, but have no effect on a solver. */

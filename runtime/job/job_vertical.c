@@ -22,8 +22,7 @@ static bool is_named(const struct part *part, const char *name)
 	return part->entry && strcmp(part->entry->name, name) == 0;
 }
 
-/* True if only one linear layer reads the features, and only that layer uses its weight. */
-static bool starts_linear(const struct job *job)
+bool job_starts_linear(const struct job *job)
 {
 	const struct layer_list *list = &job->layers;
 
@@ -45,7 +44,7 @@ static const char *data_objection(const struct job *job)
 {
 	const struct frame_params *table;
 
-	if (job->script.file || job_has_command(job))
+	if (job_has_program(job))
 		return "does not support scripts; use a built-in model";
 	if (!job->data.entry)
 		return NULL;
@@ -65,39 +64,7 @@ static const char *data_objection(const struct job *job)
 void job_vertical_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
-	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
-	const struct opt_texts *weights = &job->params.class_weights;
-	const struct {
-		bool applies;
-		const char *what, *remedy;
-	} conflicts[] = {
-		{ !starts_linear(job), "this model",
-		  "use logistic, softmax, svm, mlp, or untied layers in sequence that start with "
-		  "linear" },
-		{ job->device.entry && !is_named(&job->device, "cpu"), "GPUs",
-		  "set train.device=cpu" },
-		{ job_stages(job) != 1 || job->parallel.tensor > 1 || job->parallel.shard,
-		  "the section parallel", "remove it" },
-		{ optimizer && optimizer->update_matrix, "optimizers of whole matrices",
-		  "use sgd or adamw" },
-		{ job->params.clip > 0, "gradient clipping", "remove train.clip" },
-		{ job->params.micro_batch > 0, "micro-batches", "remove train.micro_batch" },
-		{ weights->count && strcmp(weights->values[0], "none") != 0, "class weights",
-		  "remove train.class_weights" },
-		{ job->params.share != 0, "measured batch shares", "remove train.share" },
-		{ job->sync_params.only.count > 0, "private layers", "remove sync.only" },
-		{ job->fault.kind != FAULT_NONE, "corrupted gradients", "remove fault.kind" },
-	};
-	struct location place;
-
-	if (!job_is_vertical(job))
-		return;
-	place = settings_find(resolved, "sync.strategy")->value_location;
-	if (data_objection(job))
-		problems_add(problems, place, "sync.strategy: 'fedbcd' %s", data_objection(job));
-	for (size_t i = 0; i < ARRAY_SIZE(conflicts); i++)
-		if (conflicts[i].applies)
-			problems_add(problems, place,
-				     "sync.strategy: 'fedbcd' does not support %s; %s",
-				     conflicts[i].what, conflicts[i].remedy);
+	if (job_is_vertical(job) && data_objection(job))
+		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
+			     "sync.strategy: 'fedbcd' %s", data_objection(job));
 }

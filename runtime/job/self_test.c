@@ -19,6 +19,7 @@
 #include "runtime/device/kernels.h"
 #include "runtime/device/rng.h"
 #include "runtime/gpu/gpu.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/base.h"
 #include "runtime/model/gpu_base.h"
 #include "runtime/model/head.h"
@@ -205,13 +206,6 @@ static int attach_base(struct model *on_cpu, struct model *on_gpu,
 	return status;
 }
 
-static void ignore_ready(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 /* Returns the gradient, followed by the loss. Caller frees. */
 static float *run_passes(struct model *model, const struct model_env *data, const float *weight,
 			 size_t passes)
@@ -234,7 +228,7 @@ static float *run_passes(struct model *model, const struct model_env *data, cons
 		rows[i] = (struct sparse_row){ columns + i, x + i * ROW_VALUES, ROW_VALUES };
 	for (; passes > 0; passes--) {
 		model_forward(model, weight, &batch, &score);
-		model_backward(model, weight, &batch, grad, ignore_ready, NULL);
+		model_backward(model, weight, &batch, grad, backend_ignore_ready, NULL);
 	}
 	grad[model_count(model)] = (float)score.loss_sum;
 	free(batch.targets);

@@ -19,11 +19,6 @@ static const struct node *sent_node(const struct model *model)
 				     : received_node(model) - 1;
 }
 
-size_t stage_slot_bytes(const struct model *model)
-{
-	return model->slot_bytes;
-}
-
 bool stage_receives_gradient(const struct model *model)
 {
 	return !sent_node(model)->constant;

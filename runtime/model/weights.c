@@ -145,16 +145,6 @@ int weights_copy(float *weight, const struct model *model, const struct safetens
 	return 0;
 }
 
-/* Releases *file. */
-static int weights_take(float *weight, const struct model *model, struct safetensors *file,
-			struct error *err)
-{
-	int status = weights_copy(weight, model, file, err);
-
-	safetensors_release(file);
-	return status;
-}
-
 int weights_place(float *weight, const struct model *model, const struct safetensors *file,
 		  float **to, struct error *err)
 {
@@ -169,16 +159,6 @@ int weights_place(float *weight, const struct model *model, const struct safeten
 	return 0;
 }
 
-int weights_read(float *weight, const struct model *model, const void *bytes, size_t length,
-		 struct error *err)
-{
-	struct safetensors file;
-
-	if (safetensors_read(&file, bytes, length, err) < 0)
-		return -1;
-	return weights_take(weight, model, &file, err);
-}
-
 static int parse_any(struct safetensors *file, const struct model *model, const void *bytes,
 		     size_t length, struct error *err)
 {
@@ -191,10 +171,13 @@ static int weights_read_any(float *weight, const struct model *model, const void
 			    size_t length, struct error *err)
 {
 	struct safetensors file;
+	int status;
 
 	if (parse_any(&file, model, bytes, length, err) < 0)
 		return -1;
-	return weights_take(weight, model, &file, err);
+	status = weights_copy(weight, model, &file, err);
+	safetensors_release(&file);
+	return status;
 }
 
 /* Returns NULL unless the file's tensors are floats, in the model's order and without gaps. */

@@ -23,19 +23,16 @@ void *weights_slice(struct safetensor *slice, const struct tensor *tensor,
 		    const struct safetensors *file);
 
 /*
- * Reads weights from the bytes of a file, whose tensor names and shapes must match the model
+ * Copies weights from a parsed file, whose tensor names and shapes must match the model
  * exactly. The error lists all missing, unexpected and misshapen tensors. Converts other dtypes to
  * float32. Changes `weight` only on success. A part of a model reads from the file of the whole.
  */
-int weights_read(float *weight, const struct model *model, const void *bytes, size_t length,
-		 struct error *err);
-/* Like weights_read, from a file that has been parsed. */
 int weights_copy(float *weight, const struct model *model, const struct safetensors *file,
 		 struct error *err);
 /* Checks only a file's header, and sets to[i] to the destination of its array i within `weight`. */
 int weights_place(float *weight, const struct model *model, const struct safetensors *file,
 		  float **to, struct error *err);
-/* Like weights_read, from a path. Also accepts other layouts that the model's preset can read. */
+/* Like weights_copy, from a path. Also accepts other layouts that the model's preset can read. */
 int weights_read_file(float *weight, const struct model *model, const char *path,
 		      struct error *err);
 /* Maps a file that holds the model's block of weights exactly, as checkpoints do, and returns that

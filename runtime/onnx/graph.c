@@ -1,7 +1,6 @@
 /* A graph of ONNX operators, to be written as a file. */
 #include "runtime/onnx/graph.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -286,26 +285,21 @@ static void sink_append(ProtobufCBuffer *buffer, size_t length, const uint8_t *b
 	fwrite(bytes, 1, length, sink->file); /* a failure shows in ferror */
 }
 
+static int write_model(const void *model, int fd)
+{
+	struct sink sink = { .base = { .append = sink_append }, .file = fdopen(dup(fd), "w") };
+	bool failed;
+
+	if (!sink.file)
+		return -1;
+	onnx__model__pack_to_buffer(model, &sink.base);
+	failed = ferror(sink.file);
+	return fclose(sink.file) != 0 || failed ? -1 : 0;
+}
+
 int graph_write(const struct graph *graph, const char *path, struct error *err)
 {
-	struct sink sink = { .base = { .append = sink_append } };
-	char *temporary;
-	int status;
-
 	if ((double)onnx__model__get_packed_size(&graph->model) > LARGEST_BYTES)
 		return error_set(err, "the model exceeds ONNX's file size limit of 2 GB");
-	temporary = xasprintf("%s" FILE_TEMPORARY, path);
-	sink.file = fopen(temporary, "we");
-	status = sink.file ? 0 : -1;
-	if (sink.file) {
-		onnx__model__pack_to_buffer(&graph->model, &sink.base);
-		status = ferror(sink.file) ? -1 : 0;
-		status |= fclose(sink.file);
-	}
-	if (status != 0 || rename(temporary, path) < 0) {
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-		unlink(temporary);
-	}
-	free(temporary);
-	return status;
+	return file_save_stream(path, write_model, &graph->model, err);
 }

@@ -1,4 +1,4 @@
-/* Applies an optimizer's step to a piece of the parameters, on the processor or a GPU. */
+/* Applies an optimizer's step to a piece of the parameters, on the CPU or a GPU. */
 #include "runtime/optim/apply.h"
 
 #include <string.h>

@@ -256,8 +256,8 @@ static void pass_piece(void *arg, size_t chunk, size_t member)
 	denormal_restore(before);
 }
 
-/* The same on a GPU, where a piece is as long as it can be. */
-static void pass_all_there(const struct pass *pass)
+/* Runs all pieces on a GPU, where they are not split for threads. */
+static void pass_all_gpu(const struct pass *pass)
 {
 	struct optim *optim = pass->optim;
 	bool measures = pass->call && pass->call == optim->optimizer->measure;
@@ -292,7 +292,7 @@ static void pass_all(struct pass *pass, optim_pass *call)
 {
 	pass->call = call;
 	if (pass->optim->resident)
-		pass_all_there(pass);
+		pass_all_gpu(pass);
 	else
 		thread_pool_run(pass->optim->env.pool, pass->optim->piece_count, pass_piece, pass);
 	pass->squares = false;

@@ -1,4 +1,4 @@
-/* The course of an unchanged script's training: initial weights, steps, and the final average. */
+/* The phases of an unchanged script's training: initial weights, steps, and the final average. */
 #include "runtime/script/ddp.h"
 
 #include <math.h>
@@ -10,6 +10,7 @@
 #include "runtime/device/cpu.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/controller.h"
@@ -132,7 +133,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	return strategy.async ? await_last_cut(ddp, err) : 0;
 }
 
-/* What the script has saved holds one rank's weights. `own` is overwritten. */
+/* Files that the script saved hold one rank's weights. `own` is overwritten. */
 static void report_distance(const struct ddp *ddp, float *own, const float *mean)
 {
 	size_t count = model_count(ddp->backend.model);
@@ -140,7 +141,7 @@ static void report_distance(const struct ddp *ddp, float *own, const float *mean
 	char *text;
 
 	cpu_axpy(own, -1, mean, count);
-	distance = sqrt(cpu_sum_squares(own, count) / cpu_sum_squares(mean, count));
+	distance = norms_ratio(own, mean, count);
 	if (!(distance > ROUNDING))
 		return;
 	text = xasprintf("the script ended with weights on rank 0 that differ from the average of "

@@ -1,5 +1,5 @@
 /* The sockets through which an unchanged script reaches its rank. */
-#define _GNU_SOURCE /* accept4, pipe2, struct ucred */
+#define _GNU_SOURCE /* accept4, pipe2 */
 #include "runtime/script/door.h"
 
 #include <errno.h>
@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
+#include "lib/system/local.h"
 #include "lib/system/sock.h"
 
 int door_open(struct door *door, struct error *err)
@@ -40,11 +41,8 @@ int door_open(struct door *door, struct error *err)
 static int accept_own_user(int listener)
 {
 	int socket = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-	struct ucred peer;
-	socklen_t size = sizeof(peer);
 
-	if (socket >= 0 && (getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &size) < 0 ||
-			    peer.uid != geteuid()))
+	if (socket >= 0 && !local_peer_is_ours(socket))
 		file_close(&socket);
 	return socket;
 }

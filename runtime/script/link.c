@@ -11,19 +11,21 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "lib/base/slice.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "runtime/script/fork_server.h"
+#include "runtime/transport/fd_socket.h"
 
-/* A script that is suspended for SUSPENDED_S counts as lost; LOOK_S is the time between looks. */
+/* A script that is suspended for SUSPENDED_S counts as lost; LOOK_S is the polling interval. */
 enum { SUSPENDED_S = 4, LOOK_S = 1 };
 enum { PAGE_FLOATS = 1024 };
 
-/* From the end of its connection to that of its process, which first gives its memory back: on a
- * busy machine, that takes a while. */
+/* Time limit for the process to exit after its connection has closed. Releasing its memory can be
+ * slow on a busy machine. */
 static const double END_S = 60;
 
-/* Records why the script is of no use any more. */
+/* Records why the script has failed. */
 static int link_fail(struct link *link, const char *text, struct error *err)
 {
 	error_set(&link->problem, "%s", text);
@@ -75,7 +77,7 @@ void link_pass_stop(struct link *link)
 	kill(process_pid(&link->process), SIGTERM);
 }
 
-/* Finds out why nothing comes; 0: the script takes its time. */
+/* Checks why no message has arrived. Returns 0 if the script is merely busy. */
 static int link_look(struct link *link, double *suspended, struct error *err)
 {
 	struct process_status status;
@@ -144,24 +146,9 @@ int link_send(struct link *link, const struct note *note, const void *text, stru
 
 int link_send_memory(struct link *link, const struct note *note, int memory, struct error *err)
 {
-	struct iovec bytes = { (void *)(uintptr_t)note, sizeof(*note) };
-	union {
-		char room[CMSG_SPACE(sizeof(int))];
-		struct cmsghdr align;
-	} control = { { 0 } };
-	struct msghdr message = { .msg_iov = &bytes,
-				  .msg_iovlen = 1,
-				  .msg_control = control.room,
-				  .msg_controllen = sizeof(control.room) };
-	struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-
-	header->cmsg_level = SOL_SOCKET;
-	header->cmsg_type = SCM_RIGHTS;
-	header->cmsg_len = CMSG_LEN(sizeof(int));
-	memcpy(CMSG_DATA(header), &memory, sizeof(int));
-	return sendmsg(link->socket, &message, MSG_NOSIGNAL) == (ssize_t)sizeof(*note)
-		       ? 0
-		       : link_lost(link, err);
+	if (fd_socket_pass(link->socket, note, sizeof(*note), &memory, 1, err) < 0)
+		return link_lost(link, err);
+	return 0;
 }
 
 static int link_map(struct link *link, int memory, struct error *err)
@@ -181,7 +168,7 @@ int link_share(struct link *link, size_t count, struct note *note, struct error 
 {
 	int memory = memfd_create("dstrain", MFD_CLOEXEC), status;
 
-	link->block = (count + PAGE_FLOATS - 1) / PAGE_FLOATS * PAGE_FLOATS;
+	link->block = slice_round_up(count, PAGE_FLOATS);
 	link->shared_bytes = (SCRIPT_BLOCKS * link->block + (size_t)note->b) * sizeof(float);
 	note->type = NOTE_MEMORY;
 	note->a = link->block;
@@ -195,7 +182,7 @@ float *link_block(const struct link *link, enum script_block block)
 	return link->shared + (size_t)block * link->block;
 }
 
-/* Starts a program that then leaves a new process behind for the next starts. */
+/* Starts the program, which creates the fork server for later starts. */
 static int link_open_first(struct link *link, const struct process_joining *program,
 			   struct fork_server *forks, struct error *err)
 {

@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -73,7 +74,7 @@ static int write_module(const char *dir, const char *name, const char *text, uns
 	int status = 0;
 
 	if (file_size(&bytes, path, &ignored) < 0 || bytes != strlen(text)) {
-		char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+		char *parent = path_parent(path);
 
 		status = dir_make(parent, err) < 0 ? -1 : file_write(own, text, strlen(text), err);
 		free(parent);

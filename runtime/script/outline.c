@@ -64,7 +64,7 @@ static char *take_text(const struct json *json, const char *key)
 /* Adds the warning that an adaptive optimizer causes. The orchestrator has given the others. */
 static void advise_on_strategy(const struct job *job, unsigned world, struct buf *note)
 {
-	const struct sync_strategy *strategy = PART_AS(&job->sync, struct sync_strategy);
+	const struct sync_strategy *strategy = job_strategy(job);
 	struct sync_conditions conditions = { .ranks = world, .momentum = true };
 	struct buf given = { 0 }, advice = { 0 };
 

@@ -2,15 +2,13 @@
  * Asynchronous decentralised parallel SGD: after each step, a rank averages its weights with those
  * of a random peer. Lian, Zhang, Zhang and Liu, "Asynchronous decentralized parallel stochastic
  * gradient descent", ICML 2018. Ranks at even places are active: they send requests. Ranks at odd
- * places are passive: while they compute, their progress threads answer with the weights published
+ * places are passive: while they compute, their progress threads reply with the weights published
  * last and move these; the rank applies that movement at its next step. So no two ranks wait for
- * each other. A passive rank without a request in `alone` steps waits for one, lest it drifts away
- * where averages take longer than steps.
+ * each other. A passive rank without a request in `alone` steps waits for one, so that it does not
+ * drift away if averages take longer than steps.
  */
 #include "runtime/sync/core/sync.h"
 
-#include <math.h>
-#include <pthread.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +17,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
+#include "runtime/sync/core/norms.h"
 
 struct params {
 	size_t alone;
@@ -31,31 +30,28 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-/* Message tags. An answer is empty while no weights are published. */
+/* Message tags. A reply is empty while no weights are published. */
 enum { REQUEST, REPLY };
 
-/* States of an active rank: computing, waiting for an answer, averaged. */
+/* States of an active rank: computing, waiting for a reply, averaged. */
 enum stage { COMPUTING, WAITING, AVERAGED };
 
 struct state {
 	struct sync_env env;
 	bool active;
-	int world;
 	size_t most_alone; /* steps */
 
-	pthread_mutex_t lock; /* guards all below */
+	/* Guarded by sync_lock. */
 	enum stage stage;
 	bool replied, alone;
 	uint64_t requests; /* varies the partner if a script's rank repeats a step's average */
-	float *other;	   /* [count] the peer's weights: from an answer, or from a request */
+	float *other;	   /* [count] the peer's weights: from a reply, or from a request */
 	float *published; /* [count] published weights of a passive rank, moved by averages since */
 	float *moved;	  /* [count] movement by averages */
 	bool is_published;
 	size_t steps_alone;
 	size_t averages, last_averages; /* averages since the last step, and in the one before */
 	double consensus;
-	bool failed;
-	struct error problem;
 };
 
 static int adpsgd_init(void *memory, const void *params, const struct sync_env *env,
@@ -67,30 +63,13 @@ static int adpsgd_init(void *memory, const void *params, const struct sync_env *
 	(void)err;
 	state->most_alone = ((const struct params *)params)->alone;
 	state->env = *env;
-	state->world = env->world->count;
 	state->active = env->world->index % 2 == 0;
-	pthread_mutex_init(&state->lock, NULL);
 	state->other = xaligned(bytes);
 	if (state->active)
 		return 0;
 	state->published = xaligned(bytes);
 	state->moved = xaligned(bytes);
 	return 0;
-}
-
-static void adpsgd_fail(struct state *state, const struct error *err)
-{
-	if (!state->failed)
-		state->problem = *err;
-	state->failed = true;
-	sync_wake(state->env.sync);
-}
-
-static int adpsgd_check(const struct state *state, struct error *err)
-{
-	if (state->failed)
-		*err = state->problem;
-	return state->failed ? -1 : 0;
 }
 
 /* Half of other - weight, by which `weight` moves to the mean. Replaces `other`. */
@@ -107,7 +86,7 @@ static void adpsgd_reply(struct state *state, int peer, const void *bytes)
 	struct error err;
 
 	if (sync_send_payload(state->env.sync, peer, REPLY, state->published, length, &err) < 0)
-		adpsgd_fail(state, &err);
+		sync_fail(state->env.sync, &err);
 	if (!state->is_published)
 		return;
 	memcpy(state->other, bytes, length);
@@ -115,31 +94,22 @@ static void adpsgd_reply(struct state *state, int peer, const void *bytes)
 	cpu_add(state->published, state->other, count);
 	cpu_add(state->moved, state->other, count);
 	state->averages++;
-	sync_wake(state->env.sync);
 }
 
 static void adpsgd_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length)
 {
 	struct state *state = memory;
 	size_t whole = state->env.count * sizeof(float);
-	struct error err;
 
-	pthread_mutex_lock(&state->lock);
 	if (tag == REQUEST && length == whole && !state->active) {
 		adpsgd_reply(state, peer, bytes);
 	} else if (tag == REPLY && (length == whole || length == 0) && state->stage == WAITING) {
 		memcpy(state->other, bytes, length);
 		state->replied = true;
 		state->alone = length == 0;
-		sync_wake(state->env.sync);
 	} else {
-		error_set(&err,
-			  "invalid message from rank %d while averaging weights; check that all "
-			  "hosts run the same dstrain version (protocol error)",
-			  peer);
-		adpsgd_fail(state, &err);
+		sync_reject(state->env.sync, peer, "averaging weights");
 	}
-	pthread_mutex_unlock(&state->lock);
 }
 
 /* Applies to a passive rank's weights what averages did to the published ones, and publishes. */
@@ -148,8 +118,7 @@ static void publish(struct state *state, float *weight)
 	size_t count = state->env.count;
 
 	if (state->averages > 0)
-		state->consensus =
-			sqrt(cpu_sum_squares(state->moved, count) / cpu_sum_squares(weight, count));
+		state->consensus = norms_ratio(state->moved, weight, count);
 	cpu_add(weight, state->moved, count);
 	memset(state->moved, 0, count * sizeof(*weight));
 	memcpy(state->published, weight, count * sizeof(*weight));
@@ -162,15 +131,14 @@ static void publish(struct state *state, float *weight)
 static int adpsgd_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	int status;
 
 	(void)step;
-	pthread_mutex_lock(&state->lock);
+	(void)err;
+	sync_lock(state->env.sync);
 	if (!state->active)
 		publish(state, weight);
-	status = adpsgd_check(state, err);
-	pthread_mutex_unlock(&state->lock);
-	return status;
+	sync_unlock(state->env.sync);
+	return 0;
 }
 
 /* Sends a request to a random passive rank. */
@@ -196,12 +164,17 @@ static void take_reply(struct state *state, float *weight)
 		return;
 	halve(state->other, weight, count);
 	cpu_add(weight, state->other, count);
-	state->consensus =
-		sqrt(cpu_sum_squares(state->other, count) / cpu_sum_squares(weight, count));
+	state->consensus = norms_ratio(state->other, weight, count);
 }
 
-static int active_may_step(struct state *state, size_t step, float *weight, struct error *err)
+static int may_step(void *memory, size_t step, float *weight, struct error *err)
 {
+	struct state *state = memory;
+
+	if (state->env.world->count == 1)
+		return 1;
+	if (!state->active)
+		return state->averages > 0 || state->steps_alone < state->most_alone;
 	if (state->stage == COMPUTING && adpsgd_request(state, step, weight, err) < 0)
 		return -1;
 	if (state->stage == WAITING && state->replied)
@@ -212,58 +185,35 @@ static int active_may_step(struct state *state, size_t step, float *weight, stru
 	return 1;
 }
 
-static int may_step(void *memory, size_t step, float *weight, struct error *err)
-{
-	struct state *state = memory;
-	int status;
-
-	if (state->world == 1)
-		return 1;
-	pthread_mutex_lock(&state->lock);
-	status = adpsgd_check(state, err);
-	if (status == 0 && state->active)
-		status = active_may_step(state, step, weight, err);
-	else if (status == 0)
-		status = state->averages > 0 || state->steps_alone < state->most_alone;
-	pthread_mutex_unlock(&state->lock);
-	return status;
-}
-
-/* At a cut, each active rank that sent a request has the answer. */
+/* At a cut, each active rank that sent a request has the reply. */
 static int adpsgd_settle(void *memory, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	int status;
 
-	pthread_mutex_lock(&state->lock);
+	(void)err;
 	if (!state->active)
 		publish(state, weight);
 	else if (state->stage == WAITING && state->replied)
 		take_reply(state, weight);
-	status = adpsgd_check(state, err);
-	pthread_mutex_unlock(&state->lock);
-	return status;
+	return 0;
 }
 
 static void adpsgd_report(void *memory, struct drift *drift)
 {
 	struct state *state = memory;
 
-	pthread_mutex_lock(&state->lock);
 	if (state->last_averages > 0) {
 		drift->participants = 2;
 		drift->consensus = state->consensus;
 	}
 	drift->staleness = state->active ? 0 : (double)state->last_averages;
 	drift->staleness_most = drift->staleness;
-	pthread_mutex_unlock(&state->lock);
 }
 
 static void adpsgd_fini(void *memory)
 {
 	struct state *state = memory;
 
-	pthread_mutex_destroy(&state->lock);
 	free(state->other);
 	free(state->published);
 	free(state->moved);

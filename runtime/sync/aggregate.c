@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "runtime/sync/core/norms.h"
 
 struct aggregate {
 	enum aggregate_rule rule;
@@ -71,15 +72,6 @@ void aggregate_free(struct aggregate *aggregate)
 	free(aggregate);
 }
 
-static double squared_distance(const float *a, const float *b, size_t count)
-{
-	double sum = 0;
-
-	for (size_t i = 0; i < count; i++)
-		sum += ((double)a[i] - b[i]) * ((double)a[i] - b[i]);
-	return sum;
-}
-
 void aggregate_distances(const struct aggregate *aggregate, const float *const *rows, size_t count,
 			 float *distance)
 {
@@ -88,7 +80,7 @@ void aggregate_distances(const struct aggregate *aggregate, const float *const *
 	for (size_t i = 0; i < n; i++)
 		for (size_t j = 0; j <= i; j++)
 			distance[i * n + j] = distance[j * n + i] =
-				(float)squared_distance(rows[i], rows[j], count);
+				(float)norms_squared_distance(rows[i], rows[j], count);
 }
 
 /* Krum score of row i: the sum of its n - tolerate - 2 smallest distances to others. A row with

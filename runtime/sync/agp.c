@@ -11,13 +11,11 @@
  * most was given away; then the step's update is added, so that it counts as much as the rank's
  * mass at that time: about 1, and less while the rank is faster than its in-neighbours.
  *
- * So that no queue grows, the next step begins once the messages of the previous one have arrived.
- * So that no mass becomes too small to divide by, a rank with little mass left sends nothing.
+ * A step begins once the messages of the previous one have arrived, so that no queue grows. A rank
+ * with little mass sends nothing, so that no mass becomes too small to divide by.
  */
 #include "runtime/sync/core/sync.h"
 
-#include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,6 +23,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/gossip/topology.h"
 
 struct params {
@@ -35,26 +34,23 @@ static const struct opt options[] = { TOPOLOGY_PUSHED(params, graph), { 0 } };
 
 #define LEAST (1.0 / 64) /* minimum mass to divide further */
 
-/* Message tags: a mass with weights behind it; its acknowledgement. */
+/* Message tags: a mass followed by weights, and its acknowledgement. */
 enum { PUSH, ACK };
 
 struct state {
 	struct sync_env env;
-	struct graph *graph; /* one */
-	size_t graphs;
+	struct graph graph;
 	float *message; /* [1 + count] last message: mass, weights */
 	bool begun; /* a message was sent, and the weights have changed by at most one step since */
 	float mass[2]; /* this rank's; two floats, as repeated division needs precision */
 
-	pthread_mutex_t lock; /* guards all below */
-	size_t in_flight;     /* messages in flight */
-	float *sum;	      /* [count] received since the last step: sum of mass times weights */
+	/* Guarded by sync_lock. */
+	size_t in_flight; /* messages in flight */
+	float *sum;	  /* [count] received since the last step: sum of mass times weights */
 	double sum_mass;
 	size_t received,
 		last_received; /* messages received since the last step, and in the one before */
 	double consensus;
-	bool failed;
-	struct error problem;
 };
 
 static double mass_of(const struct state *state)
@@ -75,19 +71,11 @@ static int agp_init(void *memory, const void *params, const struct sync_env *env
 
 	(void)err;
 	state->env = *env;
-	pthread_mutex_init(&state->lock, NULL);
-	state->graph = topology_directed(&given->graph, env, &state->graphs);
+	state->graph = topology_directed(&given->graph, env, 0);
 	state->message = xaligned((1 + env->count) * sizeof(float));
 	state->sum = xaligned(env->count * sizeof(float));
 	set_mass(state, 1);
 	return 0;
-}
-
-static void agp_fail(struct state *state, const struct error *err)
-{
-	if (!state->failed)
-		state->problem = *err;
-	state->failed = true;
 }
 
 static void agp_take(struct state *state, int peer, const float *message)
@@ -98,28 +86,20 @@ static void agp_take(struct state *state, int peer, const float *message)
 	cpu_axpy(state->sum, message[0], message + 1, state->env.count);
 	state->received++;
 	if (sync_send(state->env.sync, peer, ACK, NULL, 0, &err) < 0)
-		agp_fail(state, &err);
+		sync_fail(state->env.sync, &err);
 }
 
 static void agp_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length)
 {
 	struct state *state = memory;
-	struct error err;
 
-	pthread_mutex_lock(&state->lock);
 	if (tag == ACK && state->in_flight > 0) {
 		state->in_flight--;
-		sync_wake(state->env.sync);
 	} else if (tag == PUSH && length == (1 + state->env.count) * sizeof(float)) {
 		agp_take(state, peer, bytes);
 	} else {
-		error_peer(&err,
-			   "invalid weights from rank %d; check that all hosts run the same "
-			   "dstrain version (protocol error)",
-			   peer);
-		agp_fail(state, &err);
+		sync_reject(state->env.sync, peer, "averaging weights");
 	}
-	pthread_mutex_unlock(&state->lock);
 }
 
 /* Adds the difference from the weights that the step began with. */
@@ -135,8 +115,7 @@ static void absorb(struct state *state, float *weight)
 	cpu_axpy(state->sum, (float)-state->sum_mass, base, count);
 	cpu_scale(state->sum, (float)(1 / mass), count);
 	cpu_add(weight, state->sum, count);
-	state->consensus =
-		sqrt(cpu_sum_squares(state->sum, count) / cpu_sum_squares(weight, count));
+	state->consensus = norms_ratio(state->sum, weight, count);
 	memset(state->sum, 0, count * sizeof(*weight));
 	state->sum_mass = 0;
 	state->received = 0;
@@ -147,7 +126,7 @@ static int agp_push(struct state *state, const float *weight, struct error *err)
 {
 	const struct group *world = state->env.world;
 	int degree;
-	const int *ends = graph_ends(state->graph, world->index, &degree);
+	const int *ends = graph_ends(&state->graph, world->index, &degree);
 	double mass = mass_of(state);
 	float part = (float)(mass / (degree + 1));
 
@@ -167,67 +146,50 @@ static int agp_push(struct state *state, const float *weight, struct error *err)
 	return 0;
 }
 
-static int agp_check(const struct state *state, struct error *err)
-{
-	if (state->failed)
-		*err = state->problem;
-	return state->failed ? -1 : 0;
-}
-
 static int agp_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
 	int status;
 
 	(void)step;
-	pthread_mutex_lock(&state->lock);
+	sync_lock(state->env.sync);
 	absorb(state, weight);
 	status = agp_push(state, weight, err);
-	pthread_mutex_unlock(&state->lock);
+	sync_unlock(state->env.sync);
 	return status;
 }
 
 static int may_step(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	int degree, status;
 
 	(void)step;
 	(void)weight;
-	graph_ends(state->graph, state->env.world->index, &degree);
-	pthread_mutex_lock(&state->lock);
-	status = agp_check(state, err) < 0 ? -1 : state->in_flight <= (size_t)degree;
-	pthread_mutex_unlock(&state->lock);
-	return status;
+	(void)err;
+	return state->in_flight <= (size_t)graph_degree(&state->graph, state->env.world->index);
 }
 
 static int agp_settle(void *memory, float *weight, struct error *err)
 {
 	struct state *state = memory;
 
-	int status;
-
-	pthread_mutex_lock(&state->lock);
+	(void)err;
 	absorb(state, weight);
 	state->begun = false;
-	status = agp_check(state, err);
-	pthread_mutex_unlock(&state->lock);
-	return status;
+	return 0;
 }
 
 static void agp_report(void *memory, struct drift *drift)
 {
 	struct state *state = memory;
 
-	pthread_mutex_lock(&state->lock);
 	drift->participants = (double)state->last_received + 1;
 	drift->staleness = drift->staleness_most = (double)state->last_received;
 	if (state->last_received > 0)
 		drift->consensus = state->consensus;
-	pthread_mutex_unlock(&state->lock);
 }
 
-static size_t agp_arrays_of(void *memory, struct state_array *arrays)
+static size_t agp_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 
@@ -239,10 +201,7 @@ static void agp_fini(void *memory)
 {
 	struct state *state = memory;
 
-	for (size_t i = 0; i < state->graphs; i++)
-		graph_release(&state->graph[i]);
-	pthread_mutex_destroy(&state->lock);
-	free(state->graph);
+	graph_release(&state->graph);
 	free(state->message);
 	free(state->sum);
 }
@@ -286,6 +245,6 @@ const struct sync_strategy sync_agp = {
 	.weights = agp_weights,
 	.report = agp_report,
 	.serve = agp_serve,
-	.state = agp_arrays_of,
+	.state = agp_state,
 	.fini = agp_fini,
 };

@@ -10,27 +10,16 @@ struct params {
 };
 
 static const struct opt options[] = { SERVER_OPTIONS(struct params, server),
-				      SERVER_OVERLAP(struct params, overlap, "yes"),
+				      SERVER_OVERLAP(struct params, overlap),
 				      DAMPENING_OPTIONS(struct params, dampening, "constant"),
 				      { 0 } };
 
-struct state {
-	struct server *server;
-};
-
 static int asp_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
-	struct state *state = memory;
 	const struct params *given = params;
 	struct server_rule rule = { .dampening = given->dampening, .overlap = given->overlap };
 
-	state->server = server_new(&given->server, &rule, env, err);
-	return state->server ? 0 : -1;
-}
-
-static void asp_fini(void *memory)
-{
-	server_free(((struct state *)memory)->server);
+	return server_init(memory, &given->server, &rule, env, err);
 }
 
 static void asp_advise(const void *params, const struct sync_conditions *conditions,
@@ -47,10 +36,10 @@ const struct sync_strategy sync_asp = {
 		   .summary = "asynchronous parameter server, sharded across the ranks",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
-	.state_size = sizeof(struct state),
+	.state_size = sizeof(struct server *),
 	.memory = server_memory,
 	.planning = { .advise = asp_advise },
 	.init = asp_init,
 	SERVER_STRATEGY,
-	.fini = asp_fini,
+	.fini = server_fini,
 };

@@ -12,6 +12,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/solver/admm.h"
 
 struct params {
@@ -58,40 +59,32 @@ static int auq_init(void *memory, const void *params, const struct sync_env *env
 	return 0;
 }
 
-static double norm_of(const float *x, size_t count)
-{
-	double sum = 0;
-
-	for (size_t k = 0; k < count; k++)
-		sum += (double)x[k] * x[k];
-	return sqrt(sum);
-}
-
 /* Writes the diagonal of Q T Q^T, the Lanczos approximation of the scaled Hessian. */
 static void estimate_certainty(const struct state *state, float *certainty)
 {
 	const struct admm *admm = &state->admm;
 	size_t count = admm->env.count;
 	float *q = admm->work, *before = q + count, *rest = before + count, *scaled = rest + count;
-	double beta, least = 0;
+	double least = 0;
 
 	for (size_t k = 0; k < count; k++) {
 		rest[k] = (float)sin((double)k + 1); /* any vector without structure */
 		q[k] = certainty[k] = 0;
 	}
-	for (size_t i = 0; i < state->params.rank && (beta = norm_of(rest, count)) > least; i++) {
-		double alpha = 0;
+	for (size_t i = 0; i < state->params.rank; i++) {
+		double alpha, beta = sqrt(norms_dot(rest, rest, count));
 
+		if (!(beta > least))
+			break;
 		for (size_t k = 0; k < count; k++) {
 			before[k] = q[k];
 			q[k] = (float)(rest[k] / beta);
 			scaled[k] = q[k] / sqrtf(admm->scale[k]);
 		}
 		objective_hessian(admm->env.objective, vector(state, LOCAL), scaled, rest);
-		for (size_t k = 0; k < count; k++) {
+		for (size_t k = 0; k < count; k++)
 			rest[k] /= sqrtf(admm->scale[k]);
-			alpha += (double)q[k] * rest[k];
-		}
+		alpha = norms_dot(q, rest, count);
 		least = fmax(least, 1e-3 * alpha); /* a smaller remainder is rounding error */
 		for (size_t k = 0; k < count; k++) {
 			rest[k] = (float)(rest[k] - alpha * q[k] - beta * before[k]);

@@ -12,24 +12,13 @@ struct params {
 
 static const struct opt options[] = { SERVER_OPTIONS(struct params, server), { 0 } };
 
-struct state {
-	struct server *server;
-};
-
 static int bsp_ps_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
-	struct state *state = memory;
 	const struct params *given = params;
 	struct server_rule rule = { .bound = 1, .rounds = true };
 
-	state->server = server_new(&given->server, &rule, env, err);
-	return state->server ? 0 : -1;
-}
-
-static void bsp_ps_fini(void *memory)
-{
-	server_free(((struct state *)memory)->server);
+	return server_init(memory, &given->server, &rule, env, err);
 }
 
 /* A holder keeps every rank's update until the round is complete. */
@@ -46,10 +35,10 @@ const struct sync_strategy sync_bsp_ps = {
 		   .summary = "bulk synchronous parameter server",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
-	.state_size = sizeof(struct state),
+	.state_size = sizeof(struct server *),
 	.memory = bsp_ps_memory,
 	.init = bsp_ps_init,
 	SERVER_STRATEGY,
 	.lockstep = true,
-	.fini = bsp_ps_fini,
+	.fini = server_fini,
 };

@@ -83,7 +83,7 @@ static int updates_weights(void *memory, size_t step, float *weight, struct erro
 	return 0;
 }
 
-static size_t updates_arrays_of(void *memory, struct state_array *arrays)
+static size_t updates_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 
@@ -110,6 +110,6 @@ const struct sync_strategy sync_bsp_updates = {
 	.init = updates_init,
 	.average = updates_begin,
 	.weights = updates_weights,
-	.state = updates_arrays_of,
+	.state = updates_state,
 	.fini = updates_fini,
 };

@@ -80,7 +80,7 @@ static void choco_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t choco_arrays_of(void *memory, struct state_array *arrays)
+static size_t choco_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = estimate_state(&state->estimate, arrays);
@@ -113,6 +113,6 @@ const struct sync_strategy sync_choco = {
 	.init = choco_init,
 	.weights = choco_weights,
 	.report = choco_report,
-	.state = choco_arrays_of,
+	.state = choco_state,
 	.fini = choco_fini,
 };

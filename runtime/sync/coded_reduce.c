@@ -10,7 +10,6 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,15 +17,12 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
-#include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/model/batch.h"
 #include "runtime/sync/coded_tree.h"
 #include "runtime/transport/transport.h"
 
 enum { TAG_SUM, TAG_RESULT, TAG_TAKEN };
-
-static const double POLL_S = 0.1; /* between checks for lost peers */
 
 struct params {
 	size_t fanout, stragglers, backlog;
@@ -63,8 +59,7 @@ struct state {
 	bool *absent;	   /* [children] */
 	bool begun;
 
-	pthread_mutex_t lock; /* guards all below */
-	pthread_cond_t changed;
+	/* Guarded by sync_lock. */
 	struct sum **results; /* [backlog] by step, from `taken` to `known` */
 	size_t taken, known;
 	struct sum **sums; /* [children] of step `known`; NULL: not received */
@@ -92,21 +87,17 @@ static int send_down(struct state *state, const void *result, struct error *err)
 	return 0;
 }
 
-/* Tells the parent if the slowest rank of this subtree has advanced. */
+/* Under sync_lock. Tells the parent if the slowest rank of this subtree has advanced. */
 static int report_taken(struct state *state, struct error *err)
 {
-	uint64_t least;
-	bool advanced;
+	uint64_t least = state->taken;
 
-	pthread_mutex_lock(&state->lock);
-	least = state->taken;
 	for (size_t i = 0; i < state->node->children; i++)
 		least = numbers_min(least, state->taken_below[i]);
-	advanced = least > state->taken_by_all;
+	if (least == state->taken_by_all)
+		return 0;
 	state->taken_by_all = least;
-	pthread_cond_broadcast(&state->changed);
-	pthread_mutex_unlock(&state->lock);
-	if (!advanced || is_root(state))
+	if (is_root(state))
 		return 0;
 	return sync_send(state->env.sync, (int)state->node->parent, TAG_TAKEN, &least,
 			 sizeof(least), err);
@@ -117,20 +108,15 @@ static struct sum *copy_sum(const struct state *state, const void *bytes)
 	return memcpy(xaligned(state->bytes), bytes, state->bytes);
 }
 
-/* Queues the result of step `known`, and passes it on. */
+/* Under sync_lock. Queues the result of step `known`, and passes it on. */
 static int add_result(struct state *state, const void *bytes, struct error *err)
 {
-	struct sum *result = copy_sum(state, bytes);
-
-	pthread_mutex_lock(&state->lock);
-	state->results[state->known++ % state->params.backlog] = result;
+	state->results[state->known++ % state->params.backlog] = copy_sum(state, bytes);
 	for (size_t i = 0; i < state->node->children; i++) {
 		free(state->sums[i]);
 		state->sums[i] = NULL;
 	}
 	state->received = 0;
-	pthread_cond_broadcast(&state->changed);
-	pthread_mutex_unlock(&state->lock);
 	return send_down(state, bytes, err);
 }
 
@@ -142,70 +128,58 @@ static void coded_serve(void *memory, int peer, uint64_t tag, const void *bytes,
 	struct error ignored;
 	uint64_t step;
 
-	tag &= ~NET_TAG_UNSOLICITED;
 	if (length != (tag == TAG_TAKEN ? sizeof(step) : state->bytes) ||
 	    (tag != TAG_RESULT && child >= state->node->children)) {
-		net_abort(state->env.net, "coded_reduce received an invalid message");
-		return;
-	}
-	if (tag == TAG_RESULT) {
-		add_result(state, bytes, &ignored);
+		sync_reject(state->env.sync, peer, "summing coded gradients");
 		return;
 	}
 	memcpy(&step, bytes, sizeof(step));
-	pthread_mutex_lock(&state->lock);
-	if (tag == TAG_TAKEN) {
-		if (step > state->taken_below[child]) /* two threads of the child report */
-			state->taken_below[child] = step;
-	} else if (step == state->known && state->received < needed(state)) {
+	if (tag == TAG_RESULT) {
+		add_result(state, bytes, &ignored);
+	} else if (tag == TAG_TAKEN && step > state->taken_below[child]) {
+		state->taken_below[child] = step;
+		report_taken(state, &ignored);
+	} else if (tag == TAG_SUM && step == state->known && state->received < needed(state)) {
 		state->sums[child] = copy_sum(state, bytes);
 		state->received++;
-		pthread_cond_broadcast(&state->changed);
 	}
-	pthread_mutex_unlock(&state->lock);
-	if (tag == TAG_TAKEN)
-		report_taken(state, &ignored);
+	sync_wake(state->env.sync);
 }
 
-static bool has_result(const struct state *state)
+static bool has_result(const void *memory)
 {
+	const struct state *state = memory;
+
 	return state->known > state->taken;
 }
 
-static bool has_sums_or_result(const struct state *state)
+static bool has_sums_or_result(const void *memory)
 {
+	const struct state *state = memory;
+
 	return state->received == needed(state) || has_result(state);
 }
 
-static bool queues_have_room(const struct state *state)
+static bool queues_have_room(const void *memory)
 {
+	const struct state *state = memory;
+
 	return state->known - state->taken_by_all < state->params.backlog;
 }
 
-/* Waits for a condition. Returns with the lock held, unless it fails. */
-static int lock_when(struct state *state, bool (*holds)(const struct state *), struct error *err)
+/* Under sync_lock. */
+static int wait_until(struct state *state, bool (*holds)(const void *state), struct error *err)
 {
-	pthread_mutex_lock(&state->lock);
-	while (!holds(state)) {
-		struct timespec until = clock_timespec(clock_now() + POLL_S);
-
-		if (pthread_cond_timedwait(&state->changed, &state->lock, &until) == 0)
-			continue;
-		pthread_mutex_unlock(&state->lock);
-		if (net_check_all(state->env.net, err) < 0)
-			return -1;
-		pthread_mutex_lock(&state->lock);
-	}
-	return 0;
+	return sync_wait(state->env.sync, holds, state, INFINITY, err) < 0 ? -1 : 0;
 }
 
 static bool is_late(struct state *state)
 {
 	bool late;
 
-	pthread_mutex_lock(&state->lock);
+	sync_lock(state->env.sync);
 	late = has_result(state);
-	pthread_mutex_unlock(&state->lock);
+	sync_unlock(state->env.sync);
 	return late;
 }
 
@@ -244,47 +218,53 @@ static int add_own(struct state *state, size_t step, const float *grad, struct e
 static int add_children(struct state *state, struct error *err)
 {
 	size_t children = state->node->children;
+	int complete;
 
-	if (lock_when(state, has_sums_or_result, err) < 0)
-		return -1;
-	if (has_result(state)) {
-		pthread_mutex_unlock(&state->lock);
-		return 0;
-	}
-	for (size_t i = 0; i < children; i++) {
+	sync_lock(state->env.sync);
+	complete = wait_until(state, has_sums_or_result, err) < 0 ? -1 : !has_result(state);
+	for (size_t i = 0; i < children && complete > 0; i++) {
 		state->used[i] = state->sums[i];
 		state->absent[i] = !state->sums[i];
 		state->sums[i] = NULL;
 	}
-	pthread_mutex_unlock(&state->lock);
-	for (size_t i = 0; i < children; i++) {
+	sync_unlock(state->env.sync);
+	for (size_t i = 0; i < children && complete > 0; i++) {
 		if (state->used[i])
 			accumulate(state, coded_factor(state->tree, state->node, state->absent, i),
 				   state->used[i], state->used[i]->grad);
 		free(state->used[i]);
 	}
-	return 1;
+	return complete;
 }
 
 static int send_sum(struct state *state, struct error *err)
 {
+	int status;
+
 	if (!is_root(state))
 		return sync_send_payload(state->env.sync, (int)state->node->parent, TAG_SUM,
 					 state->sum, state->bytes, err);
-	if (lock_when(state, queues_have_room, err) < 0)
-		return -1;
-	pthread_mutex_unlock(&state->lock);
-	return add_result(state, state->sum, err);
+	sync_lock(state->env.sync);
+	status = wait_until(state, queues_have_room, err);
+	if (status == 0)
+		status = add_result(state, state->sum, err);
+	sync_unlock(state->env.sync);
+	return status;
 }
 
 static int take_result(struct state *state, float *grad, struct score *score, struct error *err)
 {
-	struct sum *result;
+	struct sum *result = NULL;
+	int status = -1;
 
-	if (lock_when(state, has_result, err) < 0)
+	sync_lock(state->env.sync);
+	if (wait_until(state, has_result, err) == 0) {
+		result = state->results[state->taken++ % state->params.backlog];
+		status = report_taken(state, err);
+	}
+	sync_unlock(state->env.sync);
+	if (!result)
 		return -1;
-	result = state->results[state->taken++ % state->params.backlog];
-	pthread_mutex_unlock(&state->lock);
 	memcpy(grad, result->grad, state->env.count * sizeof(*grad));
 	if (is_root(state))
 		*score = (struct score){ .loss_sum = result->loss,
@@ -293,7 +273,7 @@ static int take_result(struct state *state, float *grad, struct score *score, st
 					 .ignored = (size_t)llround(result->ignored),
 					 .padding = (size_t)llround(result->padding) };
 	free(result);
-	return report_taken(state, err);
+	return status;
 }
 
 static int coded_compute(void *memory, size_t step, float *grad, struct score *score,
@@ -335,8 +315,6 @@ static int coded_init(void *memory, const void *params, const struct sync_env *e
 	state->sum = xaligned(state->bytes);
 	state->used = xcalloc(children, sizeof(*state->used));
 	state->absent = xcalloc(children, sizeof(*state->absent));
-	pthread_mutex_init(&state->lock, NULL);
-	clock_cond_init(&state->changed);
 	state->results = xcalloc(state->params.backlog, sizeof(*state->results));
 	state->taken = state->known = state->taken_by_all = env->budget.first;
 	state->sums = xcalloc(children, sizeof(*state->sums));
@@ -354,8 +332,6 @@ static void coded_fini(void *memory)
 		free(state->results[step % state->params.backlog]);
 	for (size_t i = 0; i < state->node->children; i++)
 		free(state->sums[i]);
-	pthread_cond_destroy(&state->changed);
-	pthread_mutex_destroy(&state->lock);
 	free(state->taken_below);
 	free(state->sums);
 	free(state->results);

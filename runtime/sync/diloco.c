@@ -53,7 +53,6 @@ static int diloco_init(void *memory, const void *params, const struct sync_env *
 	state->momentum = (float)given->outer_momentum;
 	state->velocity = xaligned(env->count * sizeof(*state->velocity));
 	state->before = xaligned(env->count * sizeof(*state->before));
-	memset(state->velocity, 0, env->count * sizeof(*state->velocity));
 	return round_init(&state->round, &given->stream.round, env, err);
 }
 
@@ -84,7 +83,7 @@ static int diloco_weights(void *memory, size_t step, float *weight, struct error
 	return 0;
 }
 
-static size_t diloco_arrays_of(void *memory, struct state_array *arrays)
+static size_t diloco_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = round_state(&state->round, arrays);
@@ -143,6 +142,6 @@ const struct sync_strategy sync_diloco = {
 	.weights = diloco_weights,
 	.skips = round_skips,
 	.report = round_report,
-	.state = diloco_arrays_of,
+	.state = diloco_state,
 	.fini = diloco_fini,
 };

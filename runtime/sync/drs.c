@@ -23,7 +23,6 @@
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
-#include "runtime/sync/solver/unit.h"
 
 enum { RADIUS_UNITS = 100 }; /* the default R, in multiples of solver_unit */
 

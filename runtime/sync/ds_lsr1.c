@@ -19,6 +19,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
+#include "runtime/sync/core/norms.h"
 
 #define PIVOT_MIN    1e-3 /* relative to the largest s'y; smaller pivots are mostly rounding */
 #define RESIDUAL_MAX 1e-3 /* of conjugate gradients, relative to the gradient */
@@ -84,11 +85,7 @@ static int ds_lsr1_init(void *memory, const void *given, const struct sync_env *
 
 static double inner(const struct state *state, const float *a, const float *b)
 {
-	double sum = 0;
-
-	for (size_t i = 0; i < state->env.count; i++)
-		sum += (double)a[i] * b[i];
-	return sum;
+	return norms_dot(a, b, state->env.count);
 }
 
 static int sum_over_ranks(struct state *state, float *x, size_t count, struct error *err)

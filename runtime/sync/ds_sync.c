@@ -27,6 +27,7 @@
 #include "runtime/sync/regroup/ds_adapt.h"
 #include "runtime/sync/regroup/ds_schedule.h"
 #include "runtime/sync/rounds/reference.h"
+#include "runtime/transport/transport.h"
 
 enum variant { STEP_THEN_AVERAGE, AVERAGE_THEN_STEP, OVERLAP };
 enum {
@@ -253,10 +254,10 @@ static void ds_sync_serve(void *memory, int peer, uint64_t tag, const void *byte
 	struct state *state = memory;
 
 	if (state->adapt)
-		ds_adapt_serve(state->adapt, peer, tag, bytes, length);
+		ds_adapt_serve(state->adapt, peer, NET_TAG_UNSOLICITED | tag, bytes, length);
 }
 
-static size_t ds_sync_arrays_of(void *memory, struct state_array *arrays)
+static size_t ds_sync_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 
@@ -318,6 +319,6 @@ const struct sync_strategy sync_ds_sync = {
 	.average = ds_sync_average,
 	.weights = ds_sync_weights,
 	.serve = ds_sync_serve,
-	.state = ds_sync_arrays_of,
+	.state = ds_sync_state,
 	.fini = ds_sync_fini,
 };

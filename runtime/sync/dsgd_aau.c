@@ -79,17 +79,13 @@ static int dsgd_aau_init(void *memory, const void *params, const struct sync_env
 {
 	const struct params *given = params;
 	struct state *state = memory;
-	int most = 0, degree;
 
 	if (topology_undirected(&state->graph, &given->graph, env, err) < 0)
 		return -1;
-	for (int v = 0; v < state->graph.count; v++) {
-		graph_ends(&state->graph, v, &degree);
-		most = degree > most ? degree : most;
-	}
 	state->search =
 		pathsearch_new(&state->graph, (enum pathsearch_rule)given->edges, given->repeats);
-	state->average = group_average_new(env, &rule, &state->search, most);
+	state->average =
+		group_average_new(env, &rule, &state->search, graph_max_degree(&state->graph));
 	return 0;
 }
 

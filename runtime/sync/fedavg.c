@@ -18,11 +18,6 @@ static int fedavg_init(void *memory, const void *params, const struct sync_env *
 	return round_init(memory, params, env, err);
 }
 
-static int fedavg_weights(void *memory, size_t step, float *weight, struct error *err)
-{
-	return round_ends(memory, step) ? round_average(memory, step, weight, err) : 0;
-}
-
 const struct sync_strategy sync_fedavg = {
 	.entry = { .name = "fedavg",
 		   .summary = "federated averaging: local training, averaged over sampled ranks",
@@ -37,7 +32,7 @@ const struct sync_strategy sync_fedavg = {
 	.specialise = round_specialise,
 	.init = fedavg_init,
 	.average = round_begin,
-	.weights = fedavg_weights,
+	.weights = round_weights,
 	.skips = round_skips,
 	.report = round_report,
 	.aggregate = round_aggregate,

@@ -17,16 +17,6 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-static int fedbcd_init(void *state, const void *params, const struct sync_env *env,
-		       struct error *err)
-{
-	(void)state;
-	(void)params;
-	(void)env;
-	(void)err;
-	return 0;
-}
-
 const struct sync_strategy sync_fedbcd = {
 	.entry = { .name = "fedbcd",
 		   .summary = "vertical federated learning: hosts hold different columns",
@@ -35,5 +25,4 @@ const struct sync_strategy sync_fedbcd = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
 	.splits_model = true,
-	.init = fedbcd_init,
 };

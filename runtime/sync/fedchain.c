@@ -165,7 +165,7 @@ static int fedchain_weights(void *memory, size_t step, float *weight, struct err
 	return 0;
 }
 
-static size_t fedchain_arrays_of(void *memory, struct state_array *arrays)
+static size_t fedchain_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = round_state(&state->round, arrays);
@@ -203,6 +203,6 @@ const struct sync_strategy sync_fedchain = {
 	.gradients = fedchain_gradients,
 	.weights = fedchain_weights,
 	.report = round_report,
-	.state = fedchain_arrays_of,
+	.state = fedchain_state,
 	.fini = fedchain_fini,
 };

@@ -140,7 +140,7 @@ static int fedgen_weights(void *memory, size_t step, float *weight, struct error
 	return round_average(memory, step, weight, err);
 }
 
-static size_t fedgen_arrays_of(void *memory, struct state_array *arrays)
+static size_t fedgen_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = round_state(&state->round, arrays);
@@ -179,6 +179,6 @@ const struct sync_strategy sync_fedgen = {
 	.weights = fedgen_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = fedgen_arrays_of,
+	.state = fedgen_state,
 	.fini = fedgen_fini,
 };

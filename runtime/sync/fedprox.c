@@ -52,11 +52,6 @@ static int fedprox_gradients(void *memory, size_t step, const struct buckets *ba
 	return 0;
 }
 
-static int fedprox_weights(void *memory, size_t step, float *weight, struct error *err)
-{
-	return round_ends(memory, step) ? round_average(memory, step, weight, err) : 0;
-}
-
 static void fedprox_advise(const void *params, const struct sync_conditions *conditions,
 			   struct buf *out)
 {
@@ -86,7 +81,7 @@ const struct sync_strategy sync_fedprox = {
 	.init = fedprox_init,
 	.average = round_begin,
 	.gradients = fedprox_gradients,
-	.weights = fedprox_weights,
+	.weights = round_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
 	.state = round_state,

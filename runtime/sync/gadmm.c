@@ -16,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
 #include "runtime/coll/coll_flow.h"
+#include "runtime/compress/core/bits.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/solver/admm.h"
@@ -76,7 +77,7 @@ static int gadmm_init(void *memory, const void *params, const struct sync_env *e
 
 static size_t message_bytes(size_t count, size_t bits)
 {
-	return bits ? sizeof(float) + (count * bits + 7) / 8 : count * sizeof(float);
+	return bits ? sizeof(float) + bits_size(count, (unsigned)bits) : count * sizeof(float);
 }
 
 /* The time of a message between two members of the world, in the slower direction. */
@@ -177,7 +178,8 @@ static void encode_weights(const struct state *state, size_t step, const float *
 	const struct sync_env *env = &state->admm.env;
 	struct rng rng = rng_make(env->seed, RNG_COMPRESS, (uint64_t)env->world->index, step);
 	size_t bits = state->params.bits;
-	unsigned char *message = state->messages[SIDES], *levels = message + sizeof(float);
+	unsigned char *message = state->messages[SIDES];
+	uint16_t *levels;
 	double top = (double)((1u << bits) - 1);
 	float radius = 0;
 
@@ -187,23 +189,23 @@ static void encode_weights(const struct state *state, size_t step, const float *
 	}
 	for (size_t k = 0; k < env->count; k++)
 		radius = fmaxf(radius, (float)(fabsf(weight[k] - sent[k]) / unit_of(state, k)));
-	memset(message, 0, message_bytes(env->count, bits));
+	levels = xcalloc(env->count, sizeof(*levels));
 	memcpy(message, &radius, sizeof(radius));
 	for (size_t k = 0; k < env->count && radius > 0; k++) {
 		double exact =
 			fmax(0, (weight[k] - sent[k]) / unit_of(state, k) / radius + 1) / 2 * top;
-		uint32_t level = (uint32_t)fmin(top, floor(exact + rng_uniform(&rng, k)));
 
-		for (size_t bit = 0, at = k * bits; bit < bits; bit++, at++)
-			levels[at / 8] |= (unsigned char)((level >> bit & 1) << at % 8);
+		levels[k] = (uint16_t)fmin(top, floor(exact + rng_uniform(&rng, k)));
 	}
+	bits_pack(message + sizeof(radius), levels, env->count, (unsigned)bits);
+	free(levels);
 }
 
 static void decode_weights(const struct state *state, const unsigned char *message, size_t bits,
 			   float *known)
 {
 	size_t count = state->admm.env.count;
-	const unsigned char *levels = message + sizeof(float);
+	uint16_t *levels;
 	double top = (double)((1u << bits) - 1);
 	float radius;
 
@@ -212,18 +214,16 @@ static void decode_weights(const struct state *state, const unsigned char *messa
 		return;
 	}
 	memcpy(&radius, message, sizeof(radius));
-	for (size_t k = 0; k < count; k++) {
-		uint32_t level = 0;
-
-		for (size_t bit = 0, at = k * bits; bit < bits; bit++, at++)
-			level |= (uint32_t)(levels[at / 8] >> at % 8 & 1) << bit;
-		known[k] += (float)((2 * level - top) / top * radius * unit_of(state, k));
-	}
+	levels = xcalloc(count, sizeof(*levels));
+	bits_unpack(levels, message + sizeof(radius), count, (unsigned)bits);
+	for (size_t k = 0; k < count; k++)
+		known[k] += (float)((2 * levels[k] - top) / top * radius * unit_of(state, k));
+	free(levels);
 }
 
 /* Sends a message to the neighbours unless it is NULL, and receives theirs if `receives` is set. */
-static int talk(struct state *state, const void *message, bool receives, size_t bits,
-		struct error *err)
+static int exchange_weights(struct state *state, const void *message, bool receives, size_t bits,
+			    struct error *err)
 {
 	const struct sync_env *env = &state->admm.env;
 	uint64_t tag = coll_tag(&(struct coll_call){ env->net, env->world, COLL_PAIRS });
@@ -283,13 +283,13 @@ static int gadmm_iterate(void *memory, size_t step, float *weight, struct error 
 		memcpy(sent, weight, count * sizeof(*weight));
 	if (joins)
 		join_chain(state, step);
-	if ((joins && talk(state, sent, true, 0, err) < 0) ||
-	    (!state->head && talk(state, NULL, true, bits, err) < 0))
+	if ((joins && exchange_weights(state, sent, true, 0, err) < 0) ||
+	    (!state->head && exchange_weights(state, NULL, true, bits, err) < 0))
 		return -1;
 	solve_locally(state, step, weight);
 	encode_weights(state, step, weight, sent);
 	decode_weights(state, state->messages[SIDES], bits, sent);
-	if (talk(state, state->messages[SIDES], state->head, bits, err) < 0)
+	if (exchange_weights(state, state->messages[SIDES], state->head, bits, err) < 0)
 		return -1;
 	for (int side = 0; side < state->degree; side++)
 		for (size_t k = 0; k < count; k++)
@@ -359,7 +359,7 @@ const struct sync_strategy sync_gadmm = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.weighs = true,
-	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS + 4,
+	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS + 2 * SIDES + 1,
 	.memory = admm_memory,
 	.planning = { .advise = gadmm_advise,
 		      .check = gadmm_check,

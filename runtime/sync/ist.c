@@ -13,15 +13,6 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-static int ist_init(void *state, const void *params, const struct sync_env *env, struct error *err)
-{
-	(void)state;
-	(void)params;
-	(void)env;
-	(void)err;
-	return 0;
-}
-
 const struct sync_strategy sync_ist = {
 	.entry = { .name = "ist",
 		   .summary = "independent subnet training: each rank trains a part of an MLP",
@@ -30,5 +21,4 @@ const struct sync_strategy sync_ist = {
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
 	.splits_model = true,
-	.init = ist_init,
 };

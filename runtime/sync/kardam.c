@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/server/kardam_filter.h"
 #include "runtime/sync/server/server.h"
 
@@ -49,7 +50,7 @@ struct state {
 	struct param_shard_judge judge;
 	struct server_witness witness;
 
-	/* State of the holder, guarded by the server's lock. */
+	/* State of the holder, guarded by sync_lock. */
 	size_t count, ranks;
 	float *given;	  /* [ranks * count] values last sent to each rank */
 	double *distance; /* [ranks] their distance from the previous ones */
@@ -64,11 +65,7 @@ struct state {
 
 static double kardam_distance(const float *a, const float *b, size_t count)
 {
-	double sum = 0;
-
-	for (size_t i = 0; i < count; i++)
-		sum += ((double)a[i] - b[i]) * ((double)a[i] - b[i]);
-	return sqrt(sum);
+	return sqrt(norms_squared_distance(a, b, count));
 }
 
 static void kardam_take(struct state *state, const float *update)
@@ -169,10 +166,8 @@ static int kardam_init(void *memory, const void *params, const struct sync_env *
 	state->total = env->count;
 	state->judge = (struct param_shard_judge){ state, kardam_judge, takes, replied };
 	state->witness = (struct server_witness){ state, kardam_report, done };
-	if (open_filter(state, given, err) < 0)
-		return -1;
-	state->server = server_new(&given->server, &rule, env, err);
-	if (!state->server)
+	if (open_filter(state, given, err) < 0 ||
+	    server_init(state, &given->server, &rule, env, err) < 0)
 		return -1;
 	state->count = server_holds(state->server);
 	state->given = xaligned(state->ranks * state->count * sizeof(float));
@@ -187,7 +182,7 @@ static void kardam_fini(void *memory)
 {
 	struct state *state = memory;
 
-	server_free(state->server);
+	server_fini(state);
 	kardam_filter_free(state->filter);
 	free(state->given);
 	free(state->distance);

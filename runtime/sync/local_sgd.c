@@ -126,19 +126,16 @@ static bool local_sgd_skips(const void *memory, size_t step)
 			     : (step + 1) % state->params.stream.round.period != 0;
 }
 
-/* The number of steps since the last average if one is due, else 0. */
+/* Counts a step. Returns the number of steps since the last average if one is due, else 0. */
 static size_t due(struct state *state, size_t step)
 {
-	size_t period = state->params.stream.round.period;
+	bool skips = local_sgd_skips(state, step);
+	size_t steps = (size_t)state->pace[SINCE] + 1;
 
 	if (!state->before)
-		return (step + 1) % period == 0 ? period : 0;
-	state->pace[SINCE]++;
-	if (state->pace[SINCE] < state->pace[PERIOD])
-		return 0;
-	period = (size_t)state->pace[SINCE];
-	state->pace[SINCE] = 0;
-	return period;
+		return skips ? 0 : state->params.stream.round.period;
+	state->pace[SINCE] = skips ? (float)steps : 0;
+	return skips ? 0 : steps;
 }
 
 /* Scales the movement since the last average, so that the plain mean of the ranks is the mean
@@ -191,7 +188,7 @@ static void local_sgd_report(void *memory, struct drift *drift)
 	drift->consensus = state->distance;
 }
 
-static size_t local_sgd_arrays_of(void *memory, struct state_array *arrays)
+static size_t local_sgd_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = references_state(&state->references, arrays);
@@ -268,6 +265,6 @@ const struct sync_strategy sync_local_sgd = {
 	.weights = local_sgd_weights,
 	.skips = local_sgd_skips,
 	.report = local_sgd_report,
-	.state = local_sgd_arrays_of,
+	.state = local_sgd_state,
 	.fini = local_sgd_fini,
 };

@@ -26,7 +26,6 @@
 #include "runtime/device/rng.h"
 #include "runtime/sync/gossip/chebyshev.h"
 #include "runtime/sync/gossip/topology.h"
-#include "runtime/sync/solver/unit.h"
 
 enum { PROBES = 16 }; /* power iterations that measure beta */
 

@@ -46,15 +46,12 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 {
 	const struct params *given = params;
 	struct state *state = memory;
-	size_t one;
-	struct graph *graph = topology_directed(&given->topology, env, &one);
+	struct graph graph = topology_directed(&given->topology, env, 0);
 
 	(void)err;
-	assert(one == 1);
 	state->consensus = NAN;
-	state->estimate = estimate_new(env, mixing_push(graph, env->world->index), given->gamma);
-	graph_release(graph);
-	free(graph);
+	state->estimate = estimate_new(env, mixing_push(&graph, env->world->index), given->gamma);
+	graph_release(&graph);
 	state->pushing = pushing_new(env->count);
 	return 0;
 }
@@ -105,7 +102,7 @@ static void push_sum_compressed_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t push_sum_compressed_arrays_of(void *memory, struct state_array *arrays)
+static size_t push_sum_compressed_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = pushing_state(&state->pushing, arrays);
@@ -135,6 +132,6 @@ const struct sync_strategy sync_push_sum_compressed = {
 	.init = push_sum_compressed_init,
 	.weights = push_sum_compressed_weights,
 	.report = push_sum_compressed_report,
-	.state = push_sum_compressed_arrays_of,
+	.state = push_sum_compressed_state,
 	.fini = push_sum_compressed_fini,
 };

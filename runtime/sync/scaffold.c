@@ -31,22 +31,14 @@ struct state {
 	float *sent;	  /* [count] mean as sent; NULL: uncompressed */
 };
 
-static float *zeroed(size_t count)
-{
-	float *x = xaligned(count * sizeof(*x));
-
-	memset(x, 0, count * sizeof(*x));
-	return x;
-}
-
 static int scaffold_init(void *memory, const void *params, const struct sync_env *env,
 			 struct error *err)
 {
 	struct state *state = memory;
 
-	state->own = zeroed(env->count);
-	state->all = zeroed(env->count);
-	state->sum = zeroed(env->count);
+	state->own = xaligned(env->count * sizeof(float));
+	state->all = xaligned(env->count * sizeof(float));
+	state->sum = xaligned(env->count * sizeof(float));
 	if (exchange_is_lossy(env->exchange))
 		state->sent = xaligned(env->count * sizeof(*state->sent));
 	if (round_init(&state->round, params, env, err) < 0)
@@ -125,7 +117,7 @@ static int scaffold_weights(void *memory, size_t step, float *weight, struct err
 	return move_variates(state, step, err);
 }
 
-static size_t scaffold_arrays_of(void *memory, struct state_array *arrays)
+static size_t scaffold_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 	size_t count = round_state(&state->round, arrays), each = state->round.env.count;
@@ -183,6 +175,6 @@ const struct sync_strategy sync_scaffold = {
 	.weights = scaffold_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = scaffold_arrays_of,
+	.state = scaffold_state,
 	.fini = scaffold_fini,
 };

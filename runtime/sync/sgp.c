@@ -41,18 +41,19 @@ static int sgp_init(void *memory, const void *params, const struct sync_env *env
 {
 	const struct topology_params *topology = &((const struct params *)params)->topology;
 	struct state *state = memory;
-	struct graph *graphs = topology_directed(topology, env, &state->mixing_count);
 
 	(void)err;
 	state->env = *env;
 	state->consensus = NAN;
 	state->pushing = pushing_new(env->count);
+	state->mixing_count = topology_period(topology, env->world->count);
 	state->mixings = xcalloc(state->mixing_count, sizeof(*state->mixings));
 	for (size_t i = 0; i < state->mixing_count; i++) {
-		state->mixings[i] = mixing_push(&graphs[i], env->world->index);
-		graph_release(&graphs[i]);
+		struct graph graph = topology_directed(topology, env, i);
+
+		state->mixings[i] = mixing_push(&graph, env->world->index);
+		graph_release(&graph);
 	}
-	free(graphs);
 	return 0;
 }
 
@@ -97,7 +98,7 @@ static void sgp_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t sgp_arrays_of(void *memory, struct state_array *arrays)
+static size_t sgp_state(void *memory, struct state_array *arrays)
 {
 	struct state *state = memory;
 
@@ -128,6 +129,6 @@ const struct sync_strategy sync_sgp = {
 	.init = sgp_init,
 	.weights = sgp_weights,
 	.report = sgp_report,
-	.state = sgp_arrays_of,
+	.state = sgp_state,
 	.fini = sgp_fini,
 };

@@ -16,7 +16,7 @@ struct params {
 
 static const struct opt options[] = {
 	SERVER_OPTIONS(struct params, server),
-	SERVER_OVERLAP(struct params, overlap, "yes"),
+	SERVER_OVERLAP(struct params, overlap),
 	{ "bound", OPT_COUNT, offsetof(struct params, bound), "4",
 	  "staleness bound: maximum steps that a rank may be ahead of another", .min = 1,
 	  .max = 1e6 },
@@ -24,13 +24,8 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-struct state {
-	struct server *server;
-};
-
 static int ssp_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
-	struct state *state = memory;
 	const struct params *given = params;
 	struct server_rule rule = { .dampening = given->dampening,
 				    .bound = given->bound,
@@ -39,13 +34,7 @@ static int ssp_init(void *memory, const void *params, const struct sync_env *env
 	if (given->overlap && given->bound < 2)
 		return error_set(err, "sync.bound: must be at least 2 with sync.overlap; increase "
 				      "it, or set sync.overlap: no");
-	state->server = server_new(&given->server, &rule, env, err);
-	return state->server ? 0 : -1;
-}
-
-static void ssp_fini(void *memory)
-{
-	server_free(((struct state *)memory)->server);
+	return server_init(memory, &given->server, &rule, env, err);
 }
 
 const struct sync_strategy sync_ssp = {
@@ -53,9 +42,9 @@ const struct sync_strategy sync_ssp = {
 		   .summary = "stale synchronous parameter server, with a staleness bound",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
-	.state_size = sizeof(struct state),
+	.state_size = sizeof(struct server *),
 	.memory = server_memory,
 	.init = ssp_init,
 	SERVER_STRATEGY,
-	.fini = ssp_fini,
+	.fini = server_fini,
 };

@@ -31,10 +31,8 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/solver/objective.h"
 #include "runtime/train/gpu_group.h"
-#include "runtime/train/members.h"
-#include "runtime/train/part_sums.h"
+#include "runtime/train/parallel.h"
 #include "runtime/train/rank_state.h"
-#include "runtime/train/shards.h"
 #include "runtime/train/stages.h"
 
 struct builtin {
@@ -51,9 +49,7 @@ struct builtin {
 	struct model_peers peers; /* of layers that sum over ranks */
 	bool same_updates;	  /* the GPUs of all ranks compute bit-identical updates */
 	bool resident;		  /* the optimizer runs on the GPU */
-	struct part_sums sums;
-	struct members members;
-	struct shards shards;
+	struct parallel parallel;
 	struct stages *stages;	/* NULL: no pipeline */
 	bool duplicates_scores; /* another member of the stage reports them */
 };
@@ -75,20 +71,17 @@ static bool builtin_add_up(void *arg, float *x, size_t count, bool derivatives)
 	return sync_sum(builtin->sync, x, count, derivatives);
 }
 
-static void describe_device(struct builtin *builtin)
+/* Call it after joining, as other ranks may have rejected GPUs. */
+static void describe_gpu(struct builtin *builtin)
 {
-	free(builtin->backend.device);
-	builtin->backend.device =
+	const char *note = builtin->gpus.note;
+	char *gpu =
 		device_describe(builtin->own.gpu, job_precisions[builtin->job->params.precision],
 				builtin->ranks_here);
-}
 
-static void note_sums(struct backend *backend, const char *note)
-{
-	char *device = xasprintf("%s; %s", backend->device, note);
-
-	free(backend->device);
-	backend->device = device;
+	free(builtin->backend.device);
+	builtin->backend.device = xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
+	free(gpu);
 }
 
 /* Elementwise updates give the same bits on all GPUs. Matrix multiplications do so only with the
@@ -108,10 +101,7 @@ static int compare_gpus(struct builtin *builtin, const struct backend_peers *pee
 	if (coll_equal(peers->net, peers->world, name, sizeof(name), &alike, err) < 0)
 		return -1;
 	builtin->same_updates = alike || !PART_AS(&job->optimizer, struct optimizer)->update_matrix;
-	builtin->backend.compares = alike && peers->world->count > 1 &&
-				    PART_AS(&job->sync, struct sync_strategy)->only_sums &&
-				    !job_compresses(job) && !job_adapts(job) &&
-				    job->fault.kind == FAULT_NONE;
+	builtin->backend.compares = alike && peers->world->count > 1 && job_only_sums(job);
 	return 0;
 }
 
@@ -119,12 +109,8 @@ static void join_parts(struct builtin *builtin, const struct backend_peers *peer
 {
 	struct optim_peers optim;
 
-	builtin->sums = (struct part_sums){ .net = peers->all,
-					    .stages = peers->stages,
-					    .members = peers->members,
-					    .activity = builtin->gpus.activity };
-	shards_join(&builtin->shards, peers, &builtin->sums);
-	optim = part_sums_peers(&builtin->sums);
+	parallel_join(&builtin->parallel, peers);
+	optim = parallel_optim_peers(&builtin->parallel);
 	optim_set_peers(builtin->own.optim, &optim);
 	builtin->duplicates_scores = optim.duplicates;
 	if (builtin->stages)
@@ -140,23 +126,23 @@ static int builtin_join(struct backend *backend, const struct backend_peers *pee
 	if (job_divides_state(builtin->job))
 		join_parts(builtin, peers);
 	if (builtin->job->parallel.tensor > 1 &&
-	    members_join(&builtin->members, backend, builtin->job, builtin->own.gpu, err) < 0)
+	    parallel_join_members(&builtin->parallel, backend, builtin->job, builtin->own.gpu,
+				  err) < 0)
 		return -1;
 	if (builtin->weights &&
 	    class_weights_share(builtin->weights, peers->net, peers->world, err) < 0)
 		return -1;
 	if (gpu_group_join(gpus, builtin->job, &builtin->own, peers, err) < 0)
 		return -1;
-	describe_device(builtin); /* again, as other ranks may have rejected GPUs */
+	if (builtin->own.gpu)
+		describe_gpu(builtin);
 	if (gpus->joined)
 		*summing = &gpus->rest;
 	if (gpus->ring)
 		gpu_model_join(backend->model, gpus->ring, gpus->apart, gpus->leads);
-	if (gpus->note && builtin->own.gpu)
-		note_sums(backend, gpus->note);
 	builtin->peers = (struct model_peers){ builtin_add_up, builtin };
 	if (peers->world->count > 1 && !builtin->own.personal &&
-	    sync_adds_up(PART_AS(&builtin->job->sync, struct sync_strategy)))
+	    sync_adds_up(job_strategy(builtin->job)))
 		model_set_peers(backend->model, &builtin->peers);
 	return compare_gpus(builtin, peers, err);
 }
@@ -231,7 +217,8 @@ static int builtin_diverged(struct backend *backend, const struct batch *part,
 {
 	const char *where;
 
-	if (part_sums_check(&builtin_of(backend)->sums, err) < 0 || backend_fetch(backend, err) < 0)
+	if (parallel_check(&builtin_of(backend)->parallel, err) < 0 ||
+	    backend_fetch(backend, err) < 0)
 		return -1;
 	where = model_nonfinite(backend->model, backend->weight, part);
 	return error_diverged(
@@ -287,10 +274,10 @@ static int builtin_gradients(struct backend *backend, model_ready *ready, void *
 {
 	struct builtin *builtin = builtin_of(backend);
 
-	builtin->sums.waited_s = 0;
+	builtin->parallel.waited_s = 0;
 	if (place_state(builtin, err) < 0 ||
 	    (builtin->stages ? run_stages : run_whole)(backend, ready, arg, out, err) < 0 ||
-	    part_sums_check(&builtin->sums, err) < 0)
+	    parallel_check(&builtin->parallel, err) < 0)
 		return -1;
 	if (builtin->duplicates_scores)
 		out->score = (struct score){ 0 };
@@ -327,18 +314,18 @@ static int run_optimizer(struct backend *backend, size_t done, struct backend_st
 static int builtin_update(struct backend *backend, size_t done, struct backend_step *out,
 			  struct error *err)
 {
-	struct part_sums *sums = &builtin_of(backend)->sums;
+	struct parallel *parallel = &builtin_of(backend)->parallel;
 
-	if (run_optimizer(backend, done, out, err) < 0 || part_sums_check(sums, err) < 0 ||
-	    shards_gather(backend, sums, err) < 0)
+	if (run_optimizer(backend, done, out, err) < 0 || parallel_check(parallel, err) < 0 ||
+	    parallel_gather_shards(parallel, backend, err) < 0)
 		return -1;
-	out->waited_s += sums->waited_s;
+	out->waited_s += parallel->waited_s;
 	return 0;
 }
 
 static int builtin_reconcile(struct backend *backend, struct error *err)
 {
-	return members_reconcile(&builtin_of(backend)->members, backend, err);
+	return parallel_reconcile(&builtin_of(backend)->parallel, backend, err);
 }
 
 /* Gives every stage the score that stage 0 computes. Returns false on failure. */
@@ -347,14 +334,15 @@ static bool score_on_stages(struct builtin *builtin, const float *weight, const 
 {
 	struct stages_call call = { .weight = weight, .batch = batch };
 	struct backend_step result = { 0 };
-	struct part_sums *sums = &builtin->sums;
+	struct parallel *parallel = &builtin->parallel;
 	double x[2];
 
-	if (!sums->failed)
-		sums->failed = stages_run(builtin->stages, &call, &result, &sums->error) < 0;
+	if (!parallel->failed)
+		parallel->failed =
+			stages_run(builtin->stages, &call, &result, &parallel->error) < 0;
 	x[0] = result.score.loss_sum;
 	x[1] = (double)result.score.count;
-	if (!part_sums_add(sums, sums->stages, x, 2))
+	if (!parallel_sum(parallel, parallel->stages, x, 2))
 		return false;
 	*score = (struct score){ .loss_sum = x[0], .count = (size_t)x[1] };
 	return true;
@@ -405,7 +393,7 @@ static int builtin_evaluate(struct backend *backend, const float *weight, struct
 		test->score = (struct score){ 0 };
 	if (builtin->own.gpu)
 		gpu_model_keep(backend->model, backend->weight);
-	if (status < 0 || part_sums_check(&builtin->sums, err) < 0 ||
+	if (status < 0 || parallel_check(&builtin->parallel, err) < 0 ||
 	    file_watch_check_mapped(builtin->inputs, err) < 0)
 		return -1;
 	return model_check(backend->model, err);
@@ -421,7 +409,7 @@ static void builtin_free(struct backend *backend)
 	struct builtin *builtin = builtin_of(backend);
 
 	stages_free(builtin->stages);
-	shards_release(&builtin->shards);
+	parallel_release(&builtin->parallel);
 	objective_free(backend->objective);
 	class_weights_free(builtin->weights);
 	gpu_group_release(&builtin->gpus); /* before its GPU */
@@ -480,7 +468,7 @@ static void builtin_describe(struct backend *backend, const struct backend_env *
 		notes_add(&notes, env->train, env->test, &env->job->data);
 	note_initial_weights(env, &notes);
 	backend->notes = buf_take(&notes);
-	describe_device(builtin_of(backend));
+	backend->device = xstrdup("");
 	backend->samples = env->train->count;
 	backend->test_samples = env->test->count;
 	backend->labels = env->train->labels;
@@ -496,53 +484,46 @@ static void builtin_describe(struct backend *backend, const struct backend_env *
 		describe_pooled(backend, env->train->pooled);
 }
 
-static int describe_layout(struct backend_layout *layout, const struct backend_env *env,
-			   struct error *err)
+/* Makes the rank's state available through struct backend. */
+static int expose_state(struct builtin *builtin, const struct backend_env *env, struct error *err)
 {
-	struct model_env whole = job_model_env(env->job, env->train);
+	const struct optimizer *optimizer = PART_AS(&env->job->optimizer, struct optimizer);
+	struct backend *backend = &builtin->backend;
+	struct rank_state *own = &builtin->own;
 
-	if (env->position.count[AXIS_STAGE] <= 1 && env->position.count[AXIS_TENSOR] <= 1)
-		return 0;
-	whole.plan_only = true;
-	whole.max_batch = 1;
-	layout->member = env->position.index[AXIS_TENSOR];
-	return job_model_new(&layout->whole, env->job, &whole, err);
+	backend->model = own->model;
+	backend->weight = own->weight;
+	backend->grad = own->grad;
+	backend->velocity = optimizer->velocity ? backend_slot(backend, 0) : NULL;
+	backend->shard = own->shard;
+	backend->own_tests = own->test_rows ? &own->test_count : NULL;
+	backend->steps = own->steps;
+	backend->steps_per_epoch = own->steps_per_epoch;
+	return parallel_init(&builtin->parallel, backend, env, err);
 }
 
 int builtin_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	struct builtin *builtin = xcalloc(1, sizeof(*builtin));
 	struct rank_state *own = &builtin->own;
-	const struct optimizer *optimizer = PART_AS(&env->job->optimizer, struct optimizer);
-	const char *name;
 
 	builtin->job = env->job;
 	builtin->inputs = env->inputs;
 	builtin->ranks_here = env->ranks_here;
 	builtin->gpus.activity = env->activity;
-	builtin->members = (struct members){ env->warn, env->warn_arg, .sums = &builtin->sums };
 	builtin->backend.ops = &builtin_ops;
 	builtin->backend.in_passes = env->position.count[AXIS_STAGE] > 1;
 	if (rank_state_build(own, env, err) < 0 ||
 	    class_weights_new(&builtin->weights, env->job, env->train, env->rank == 0, err) < 0 ||
-	    describe_layout(&builtin->backend.layout, env, err) < 0) {
+	    expose_state(builtin, env, err) < 0) {
 		builtin_free(&builtin->backend);
 		return -1;
 	}
 	if (builtin->backend.in_passes)
 		builtin->stages = stages_new(env, own, builtin->backend.layout.whole);
-	builtin->backend.model = own->model;
-	builtin->backend.weight = own->weight;
-	builtin->backend.grad = own->grad;
-	builtin->backend.velocity = optimizer->velocity ? optim_slot(own->optim, 0, &name) : NULL;
-	builtin->backend.shard = own->shard;
-	builtin->backend.own_tests = own->test_rows ? &own->test_count : NULL;
-	builtin->backend.steps = own->steps;
-	builtin->backend.steps_per_epoch = own->steps_per_epoch;
 	if (job_solver(env->job))
 		builtin->backend.objective =
 			objective_new(own->model, env->train, own->shard, env->job->sync.params);
-	shards_init(&builtin->shards, &builtin->backend, env);
 	builtin_describe(&builtin->backend, env);
 	*out = &builtin->backend;
 	return 0;

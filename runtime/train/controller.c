@@ -201,7 +201,7 @@ static void announce(const struct controller *controller, const struct choice *c
 	const double *compute_s =
 		controller->watch ? choice_watch_compute(controller->watch) : NULL;
 	struct json *json = json_object_new();
-	struct buf text = { 0 }, frame = { 0 };
+	struct buf text = { 0 };
 	struct links links;
 
 	links_copy(&links, controller->env.links);
@@ -214,8 +214,7 @@ static void announce(const struct controller *controller, const struct choice *c
 	json_add(json, "decision", choice_json(choice));
 	json_add(json, "links", links_json(&links));
 	json_print(json, 0, &text);
-	control_put(&frame, CONTROL_DECISION, metrics->rank, text.data, text.length);
-	outbox_send(metrics->outbox, &frame);
+	outbox_send_text(metrics->outbox, CONTROL_DECISION, metrics->rank, buf_text(&text));
 	links_release(&links);
 	json_free(json);
 	buf_release(&text);
@@ -228,11 +227,10 @@ static int average_optimizer(struct loop *loop, struct error *err)
 	struct backend *backend = loop->backend;
 	size_t count = model_count(backend->model);
 	float *mean = xaligned(count * sizeof(*mean));
-	const char *name;
 	int status = 0;
 
 	for (size_t i = 0; i < backend_slots(backend) && status == 0; i++) {
-		float *slot = backend->ops->slot(backend, i, &name);
+		float *slot = backend_slot(backend, i);
 
 		memcpy(mean, slot, count * sizeof(*mean));
 		status = coll_allreduce(loop->net, &loop->world, COLL_AUTO, mean, count, err);

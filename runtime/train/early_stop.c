@@ -3,17 +3,14 @@
 
 #include <math.h>
 #include <stdint.h>
-#include <stdlib.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
-#include "lib/base/wire.h"
 #include "lib/protocol/eval_metrics.h"
 #include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/model/batch.h"
+#include "runtime/train/parallel.h"
 
 static int check_metric(enum best_by by, const struct backend *backend, struct error *err)
 {
@@ -51,61 +48,29 @@ int early_stop_new(struct early_stop *out, const struct job_params *params,
 	return check_metric((enum best_by)params->best, backend, err);
 }
 
-/* Adds in the order of the ranks, and takes scale and variance from rank 0, so that all ranks
- * compute the same number. */
-static double metric_of(enum best_by by, const unsigned char *all, const size_t *starts,
-			const size_t *lengths, int count)
-{
-	double loss = 0, correct = 0, samples = 0, scale = 1, variance = NAN;
-
-	for (int i = 0; i < count; i++) {
-		struct wire wire = wire_reader(all + starts[i], lengths[i]);
-		double own_scale, own_variance;
-
-		loss += wire_get_f64(&wire);
-		correct += (double)wire_get_u64(&wire);
-		samples += (double)wire_get_u64(&wire);
-		own_scale = wire_get_f64(&wire);
-		own_variance = wire_get_f64(&wire);
-		scale = i ? scale : own_scale;
-		variance = i ? variance : own_variance;
-	}
-	if (by == BEST_ACCURACY)
-		return correct / samples;
-	loss = loss * scale / samples;
-	return by == BEST_LOSS ? loss : eval_r2(loss, variance);
-}
-
+/* Only rank 0 contributes the scale and the variance, so that all ranks compute the same number. */
 int early_stop_judge(struct early_stop *stop, struct net *net, const struct group *world,
 		     const struct score *own, size_t step, struct error *err)
 {
-	size_t *starts, *lengths;
-	struct buf mine = { 0 };
-	unsigned char *all;
-	int status;
+	enum { LOSS, CORRECT, SAMPLES, SCALE, VARIANCE, TERMS };
+	struct parallel ranks = { .net = net };
+	double sum[TERMS] = { own->loss_sum, (double)own->correct, (double)own->count }, metric;
 
 	stop->better = stop->ends = false;
 	if (stop->best.by == BEST_NONE)
 		return 0;
-	starts = xcalloc(2 * (size_t)world->count, sizeof(*starts));
-	lengths = starts + world->count;
-	wire_put_f64(&mine, own->loss_sum);
-	wire_put_u64(&mine, own->correct);
-	wire_put_u64(&mine, own->count);
-	wire_put_f64(&mine, stop->loss_scale);
-	wire_put_f64(&mine, stop->label_variance);
-	status = coll_allgather_bytes(net, world, mine.data, mine.length, &all, starts, lengths,
-				      err);
-	if (status == 0) {
-		double metric =
-			metric_of((enum best_by)stop->best.by, all, starts, lengths, world->count);
-
-		stop->better = best_take(&stop->best, step, metric);
-		stop->ends = best_ends(&stop->best, stop->patience);
-		stop->fresh = true;
-		free(all);
+	if (world->index == 0) {
+		sum[SCALE] = stop->loss_scale;
+		sum[VARIANCE] = stop->label_variance;
 	}
-	buf_release(&mine);
-	free(starts);
-	return status;
+	if (!parallel_sum(&ranks, world, sum, TERMS))
+		return parallel_check(&ranks, err);
+	metric = (stop->best.by == BEST_ACCURACY ? sum[CORRECT] : sum[LOSS] * sum[SCALE]) /
+		 sum[SAMPLES];
+	if (stop->best.by == BEST_R2)
+		metric = eval_r2(metric, sum[VARIANCE]);
+	stop->better = best_take(&stop->best, step, metric);
+	stop->ends = best_ends(&stop->best, stop->patience);
+	stop->fresh = true;
+	return 0;
 }

@@ -115,6 +115,11 @@ bool gate_sleep(struct gate *gate, double until)
 	return !held;
 }
 
+bool gate_is_interrupted(struct gate *gate)
+{
+	return !gate_sleep(gate, 0);
+}
+
 bool gate_closes(struct gate *gate)
 {
 	bool closes;

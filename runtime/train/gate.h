@@ -38,6 +38,7 @@ size_t gate_hold(struct gate *gate);		 /* returns the step that the rank pauses 
 void gate_until(struct gate *gate, size_t step); /* ends the hold */
 /* Sleeps until `until` (clock_now). Returns false if a hold or a stop interrupts it. */
 bool gate_sleep(struct gate *gate, double until);
+bool gate_is_interrupted(struct gate *gate);	 /* a hold or a stop has been requested */
 bool gate_closes(struct gate *gate);		 /* gate_until was called */
 void gate_end(struct gate *gate, size_t step);	 /* like gate_until; training is complete */
 bool gate_ends(struct gate *gate);		 /* gate_end was called */

@@ -14,7 +14,6 @@
 #include "runtime/gpu/gpu_ring.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/rank_state.h"
 #include "runtime/transport/transport.h"
@@ -47,8 +46,7 @@ struct joining {
 /* True if gradients are only added up, by ranks that are processes. The same on all ranks. */
 static bool suits(const struct job *job, const struct rank_state *own)
 {
-	return PART_AS(&job->sync, struct sync_strategy)->only_sums && !job_compresses(job) &&
-	       job->fault.kind == FAULT_NONE && !own->personal && !fault_is_noisy(&job->fault) &&
+	return job_only_sums(job) && !own->personal && !fault_is_noisy(&job->fault) &&
 	       !shard_sizes(own->shard) && /* the host would weight the ranks */
 	       !PART_AS(&job->transport, struct transport)->threads;
 }
@@ -134,7 +132,7 @@ static int join_ring(struct joining *j, struct gpu *gpu, struct error *err)
 	return 0;
 }
 
-/* Tells all ranks the earliest failure of NCCL, which probably caused the others. */
+/* Sends all ranks the earliest failure of NCCL, which probably caused the others. */
 static int share_failure(struct joining *j, struct error *err)
 {
 	float *times = xcalloc((size_t)j->world->count, sizeof(*times));

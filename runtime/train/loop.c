@@ -71,12 +71,9 @@ static void pass_done(void *arg, double start, double fraction)
 /* Asks the orchestrator to end the run, and waits until the ranks have agreed on a last step. */
 static void request_end(struct loop *loop)
 {
-	struct buf frame = { 0 };
-
 	if (gate_closes(loop->gate))
 		return;
-	control_put_number(&frame, CONTROL_FINISH, loop->metrics.rank, 0);
-	outbox_send(loop->metrics.outbox, &frame);
+	outbox_send_number(loop->metrics.outbox, CONTROL_FINISH, loop->metrics.rank, 0);
 	while (!gate_leaves(loop->gate) && !gate_closes(loop->gate))
 		gate_sleep(loop->gate, clock_now() + 1);
 }

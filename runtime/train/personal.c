@@ -67,7 +67,6 @@ static int personal_lend(struct backend *backend, const struct sync_range *range
 	struct personal *personal = personal_of(backend);
 	struct backend *whole = personal->own.whole;
 	struct sync_range all = { .count = model_count(whole->model), .slots = range->slots };
-	const char *name;
 
 	if (backend_lend(whole, &all, err) < 0)
 		return -1;
@@ -77,7 +76,7 @@ static int personal_lend(struct backend *backend, const struct sync_range *range
 	}
 	if (personal->stale[SLOTS] && range->slots) {
 		for (size_t i = 0; i < personal->slot_count; i++)
-			gather(personal, personal->slot[i], whole->ops->slot(whole, i, &name));
+			gather(personal, personal->slot[i], backend_slot(whole, i));
 		personal->stale[SLOTS] = false;
 	}
 	if (range->writes) {
@@ -94,7 +93,6 @@ static int write_back(struct personal *personal, struct error *err)
 	struct sync_range all = { .count = model_count(whole->model),
 				  .slots = personal->changed[SLOTS],
 				  .writes = true };
-	const char *name;
 
 	if (!personal->changed[WEIGHTS])
 		return 0;
@@ -102,7 +100,7 @@ static int write_back(struct personal *personal, struct error *err)
 		return -1;
 	scatter(personal, whole->weight, personal->backend.weight);
 	for (size_t i = 0; i < personal->slot_count && all.slots; i++)
-		scatter(personal, whole->ops->slot(whole, i, &name), personal->slot[i]);
+		scatter(personal, backend_slot(whole, i), personal->slot[i]);
 	personal->changed[WEIGHTS] = personal->changed[SLOTS] = false;
 	return 0;
 }
@@ -329,24 +327,16 @@ static const struct backend_ops personal_ops = {
 
 static void divide_model(struct personal *personal)
 {
-	size_t count, shared_count = 0, own_count = 0, offset = 0;
-	const struct tensor *tensors = model_tensors(personal->own.whole->model, &count);
-	struct tensor *shared = xcalloc(2 * count, sizeof(*shared)), *own = shared + count;
+	const struct model *whole = personal->own.whole->model;
+	size_t count, shared = 0;
+	const struct tensor *tensors = model_tensors(whole, &count);
 
+	personal->backend.model = job_outline_tensors(personal->job, whole, true);
+	personal->own.model = job_outline_tensors(personal->job, whole, false);
 	personal->origin = xcalloc(count, sizeof(*personal->origin));
-	for (size_t i = 0; i < count; i++) {
-		if (!job_shares(personal->job, tensors[i].name)) {
-			own[own_count++] = tensors[i];
-			continue;
-		}
-		personal->origin[shared_count] = tensors[i].offset;
-		shared[shared_count] = tensors[i];
-		shared[shared_count++].offset = offset;
-		offset += tensors[i].count;
-	}
-	personal->backend.model = model_outline(shared, shared_count);
-	personal->own.model = model_outline(own, own_count);
-	free(shared);
+	for (size_t i = 0; i < count; i++)
+		if (job_shares(personal->job, tensors[i].name))
+			personal->origin[shared++] = tensors[i].offset;
 }
 
 static bool feedback_has_momentum(const struct job *job)

@@ -8,13 +8,6 @@
 #include "runtime/train/loop.h"
 #include "runtime/train/straggler.h"
 
-static void ignore_ready(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 static int range_gradient(void *arg, size_t step, size_t first, size_t count, struct score *score,
 			  struct error *err)
 {
@@ -30,7 +23,7 @@ static int range_gradient(void *arg, size_t step, size_t first, size_t count, st
 		return -1;
 	metrics_data(&loop->metrics);
 	start = clock_now();
-	if (backend->ops->gradients(backend, ignore_ready, NULL, &result, err) < 0)
+	if (backend->ops->gradients(backend, backend_ignore_ready, NULL, &result, err) < 0)
 		return -1;
 	*score = result.score;
 	loop->fault.load = loop->fault.share * loop->world.count;

@@ -28,17 +28,16 @@
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"
 
-/* Uses more threads than processors only if the recipe asks for it, and then logs a warning. */
+/* Uses more threads than cores only if the recipe asks for it, and then logs a warning. */
 static struct thread_pool *build_threads(const struct backend_env *env)
 {
 	size_t ranks = env->ranks_here, threads = thread_pool_size(env->job->params.threads, ranks);
-	size_t processors = limit_cpus();
+	size_t cores = limit_cpus();
 
-	if (threads > 1 && threads * ranks > processors)
+	if (threads > 1 && threads * ranks > cores)
 		log_warn("train.threads: %zu rank%s with %zu threads each will oversubscribe %zu "
 			 "CPU core%s; set it to 0 to match the available cores",
-			 ranks, ranks == 1 ? "" : "s", threads, processors,
-			 processors == 1 ? "" : "s");
+			 ranks, ranks == 1 ? "" : "s", threads, cores, cores == 1 ? "" : "s");
 	return thread_pool_new(threads);
 }
 
@@ -71,7 +70,7 @@ static int check_memory(const struct backend_env *env, const struct model_env *m
 }
 
 /* Zeroed, one for each parameter. Copies to and from a GPU are several times faster if the memory
- * is page-locked, and the host goes on meanwhile. */
+ * is page-locked, and the host continues meanwhile. */
 static float *floats_new(const struct rank_state *rank_state)
 {
 	size_t bytes = model_count(rank_state->model) * sizeof(float);
@@ -150,7 +149,7 @@ static int place_model(struct rank_state *out, const struct backend_env *env,
 }
 
 /* A personalised model is tested on labels like those that it was trained on. */
-static void deal_tests(struct rank_state *out, const struct backend_env *env)
+static void assign_tests(struct rank_state *out, const struct backend_env *env)
 {
 	const struct job *job = env->job;
 	int kind = job->shard.kind;
@@ -189,7 +188,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 	    job_solver_check_model(job, out->model, err) < 0)
 		return -1;
 	out->personal = job_has_private(job, out->model);
-	deal_tests(out, env);
+	assign_tests(out, env);
 	loader.test_rows = out->test_rows;
 	if (loader_new(&out->loader, &loader, err) < 0)
 		return -1;

@@ -29,6 +29,7 @@
 #include "runtime/sync/ist.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/builtin.h"
+#include "runtime/train/parallel.h"
 #include "runtime/train/subnet_blocks.h"
 
 struct subnets {
@@ -43,17 +44,13 @@ struct subnets {
 	size_t period, step;
 	bool collected; /* the trainer has the subnet of the current round */
 	bool changed;	/* the subnet is newer than the shards */
-	struct net *net;
-	const struct group *members;
-	struct activity *activity;
+	struct parallel parallel;
 
 	/* For evaluations, in which all ranks read the same samples. */
 	struct loader_params test_params;
 	struct shard *test_shard;
 	struct loader *tests;
 	struct file_watch *inputs;
-	bool failed; /* a collective of the forward pass */
-	struct error problem;
 };
 
 static struct subnets *subnets_of(struct backend *backend)
@@ -72,8 +69,9 @@ static int subnets_join(struct backend *backend, const struct backend_peers *pee
 	struct subnets *subnets = subnets_of(backend);
 	struct backend_peers trainers = *peers;
 
-	subnets->net = trainers.net = peers->all;
-	subnets->members = trainers.world = peers->members;
+	parallel_join(&subnets->parallel, peers);
+	trainers.net = peers->all;
+	trainers.world = peers->members;
 	trainers.members = peers->stages; /* only this rank, as a subnet is not split */
 	return subnets->trainer->ops->join(subnets->trainer, &trainers, summing, err);
 }
@@ -81,17 +79,16 @@ static int subnets_join(struct backend *backend, const struct backend_peers *pee
 static int move_state(struct subnets *subnets, enum subnet_direction direction, struct error *err)
 {
 	struct backend *trainer = subnets->trainer;
-	const char *name;
 
 	for (size_t i = 0; i <= subnets->moving_slots; i++) {
 		struct subnet_arrays arrays = { subnets->backend.weight, trainer->weight };
 
 		if (i > 0) {
 			arrays.shard = subnets->slots[i - 1];
-			arrays.subnet = trainer->ops->slot(trainer, i - 1, &name);
+			arrays.subnet = backend_slot(trainer, i - 1);
 		}
-		if (subnet_blocks_move(subnets->blocks, subnets->net, subnets->members, direction,
-				       arrays, err) < 0)
+		if (subnet_blocks_move(subnets->blocks, subnets->parallel.net,
+				       subnets->parallel.members, direction, arrays, err) < 0)
 			return -1;
 	}
 	return 0;
@@ -115,13 +112,6 @@ static int subnets_load(struct backend *backend, size_t step, double *part, stru
 	return subnets->trainer->ops->load(subnets->trainer, step, part, err);
 }
 
-static void ignore_ready(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 /* Runs both passes. The output bias is scaled up in the subnet that has it, and 0 in the others. */
 static int run_subnet(struct subnets *subnets, struct backend_step *out, struct error *err)
 {
@@ -137,7 +127,7 @@ static int run_subnet(struct subnets *subnets, struct backend_step *out, struct 
 		subnets->bias[i] = trainer->weight[first + i];
 		trainer->weight[first + i] *= gain;
 	}
-	status = trainer->ops->gradients(trainer, ignore_ready, NULL, out, err);
+	status = trainer->ops->gradients(trainer, backend_ignore_ready, NULL, out, err);
 	for (size_t i = 0; i < length; i++) {
 		trainer->weight[first + i] = subnets->bias[i];
 		trainer->grad[first + i] *= gain;
@@ -151,7 +141,7 @@ static int subnets_gradients(struct backend *backend, model_ready *ready, void *
 	struct subnets *subnets = subnets_of(backend);
 
 	if (!subnets->collected) {
-		struct activity_pause pause = activity_pause(subnets->activity);
+		struct activity_pause pause = activity_pause(subnets->parallel.activity);
 
 		subnet_blocks_draw(subnets->blocks, subnets->step / subnets->period);
 		if (move_state(subnets, SUBNET_TO_TRAINERS, err) < 0)
@@ -177,7 +167,7 @@ static int subnets_update(struct backend *backend, size_t done, struct backend_s
 	if ((subnets->step + 1) % subnets->period != 0)
 		return 0;
 	subnets->collected = false;
-	pause = activity_pause(subnets->activity);
+	pause = activity_pause(subnets->parallel.activity);
 	if (subnets_fetch(backend, err) < 0)
 		return -1;
 	out->waited_s += activity_resume(&pause);
@@ -193,13 +183,9 @@ static double subnets_rate(const struct backend *backend, size_t step)
 
 static void subnets_convert(void *arg, enum placement_kind to, float *x, size_t count)
 {
-	struct subnets *subnets = arg;
-	struct activity_pause pause = activity_pause(subnets->activity);
+	struct parallel *parallel = arg;
 
-	subnets->failed =
-		subnets->failed || coll_convert(subnets->net, subnets->members, PLACEMENT_PARTIAL,
-						to, x, count, &subnets->problem) < 0;
-	activity_resume(&pause);
+	parallel_convert(parallel, parallel->members, PLACEMENT_PARTIAL, to, x, count);
 }
 
 /* Collective. All ranks compute the same scores, and the first reports them. */
@@ -212,10 +198,9 @@ static int subnets_evaluate(struct backend *backend, const float *weight, struct
 				      test->count, reports ? test->classes : NULL);
 
 	test->score = reports ? score : (struct score){ 0 };
-	if (!subnets->failed)
-		return file_watch_check_mapped(subnets->inputs, err);
-	*err = subnets->problem;
-	return -1;
+	if (parallel_check(&subnets->parallel, err) < 0)
+		return -1;
+	return file_watch_check_mapped(subnets->inputs, err);
 }
 
 static float *subnets_slot(const struct backend *backend, size_t i, const char **name)
@@ -338,22 +323,19 @@ int subnets_new(struct backend **out, const struct backend_env *env, struct erro
 	size_t members = at->count[AXIS_TENSOR];
 	struct subnets *subnets = xcalloc(1, sizeof(*subnets));
 	struct backend *backend = &subnets->backend;
-	struct model_env plan = job_model_env(job, env->train);
 	int status;
 
-	plan.plan_only = true;
-	plan.max_batch = 1;
 	backend->ops = &subnets_ops;
 	backend->layout.member = at->index[AXIS_TENSOR];
-	status = job_model_new(&backend->layout.whole, job, &plan, err);
+	status = job_model_outline(&backend->layout.whole, job, env->train, err);
 	subnets->subnet = (struct subnet){ .whole = backend->layout.whole,
 					   .member = members ? at->index[AXIS_TENSOR] : env->rank,
 					   .members = members ? members : env->world,
 					   .convert = subnets_convert,
-					   .arg = subnets };
+					   .arg = &subnets->parallel };
 	subnets->period = ((const struct ist_params *)job->sync.params)->period;
 	subnets->inputs = env->inputs;
-	subnets->activity = env->activity;
+	subnets->parallel.activity = env->activity;
 	if (status < 0 ||
 	    job_ist_check_model(job, subnets->subnet.whole, subnets->subnet.members, err) < 0 ||
 	    build_trainer(subnets, env, err) < 0 || build_shard(subnets, env, err) < 0 ||

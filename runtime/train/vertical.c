@@ -205,18 +205,11 @@ static void top_forward(struct vertical *v, struct score *score)
 	model_forward(top->model, top->weight, &v->batch, score);
 }
 
-static void ignore_range(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 static void top_backward(struct vertical *v)
 {
 	struct top *top = &v->top;
 
-	model_backward(top->model, top->weight, &v->batch, top->grad, ignore_range, NULL);
+	model_backward(top->model, top->weight, &v->batch, top->grad, backend_ignore_ready, NULL);
 	for (size_t i = 0; i < v->batch.count; i++)
 		for (size_t o = 0; o < v->split.width; o++)
 			v->returned[i * v->split.width + o] = top->grad[o * v->most + i];
@@ -237,7 +230,8 @@ static float probe_curvature(struct vertical *v)
 	for (size_t i = 0; i < count; i++)
 		v->partial[i] -= (float)(length * v->returned[i]);
 	top_forward(v, &ignored);
-	model_backward(v->top.model, v->top.weight, &v->batch, v->top.grad, ignore_range, NULL);
+	model_backward(v->top.model, v->top.weight, &v->batch, v->top.grad, backend_ignore_ready,
+		       NULL);
 	for (size_t i = 0; i < v->batch.count; i++)
 		for (size_t o = 0; o < v->split.width; o++) {
 			double before = v->returned[i * v->split.width + o];
@@ -450,12 +444,9 @@ static int build_top(struct vertical *v, struct error *err)
 
 static int build_part(struct vertical *v, bool resumes, struct error *err)
 {
-	struct model_env env = job_model_env(v->job, &v->joined);
 	struct backend *backend = &v->backend;
 
-	env.max_batch = v->most;
-	env.plan_only = true;
-	if (job_model_new(&backend->layout.whole, v->job, &env, err) < 0)
+	if (job_model_outline(&backend->layout.whole, v->job, &v->joined, err) < 0)
 		return -1;
 	v->split.whole = backend->layout.whole;
 	backend->layout.member = !v->split.holds;

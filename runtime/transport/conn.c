@@ -41,11 +41,11 @@ struct conn {
 	struct net_overhead overhead; /* control: bytes of the handshakes */
 
 	/* State of a connection that can be resumed. */
-	bool keeps, suspended;
+	bool resumable, suspended;
 	bool exhausted;	      /* the stream has failed, and everything before that was read */
 	bool final;	      /* the peer has ended the connection, or sent invalid data */
-	bool heard_end;	      /* the former */
-	bool said_end;	      /* the last header is in `resend` */
+	bool end_received;    /* the peer has ended the connection */
+	bool end_sent;	      /* the last header is in `resend` */
 	uint64_t received;    /* bytes read */
 	uint64_t completed;   /* bytes of the messages sent, without the present one */
 	uint64_t wire_before; /* bytes sent on earlier streams */
@@ -53,9 +53,8 @@ struct conn {
 	struct resend resend; /* the end of `completed` */
 	size_t lacking;	      /* while suspended: an upper limit of what the peer lacks of it */
 	size_t again;	      /* bytes at its end to send again, before the present message */
-	/* If the stream is relayed: bytes that the peer has, and that it knows this side to have.
-	 */
-	uint64_t confirmed, told;
+	/* On a relayed stream: bytes acknowledged by the peer, and by this side. */
+	uint64_t confirmed, acknowledged;
 	uint64_t stuck_at;  /* bytes that the peer had at the last resumption */
 	double stuck_since; /* time since which it has lacked the next one; 0: it lacked none */
 	double stall_s;
@@ -138,7 +137,7 @@ static long write_some(struct conn *conn, const struct net_request *request, boo
 
 /* An upper limit of the bytes at the end of `completed` that the peer may lack. A relay confirms
  * bytes that then may be lost. */
-static size_t conn_unconfirmed(const struct conn *conn)
+static size_t unconfirmed_bytes(const struct conn *conn)
 {
 	uint64_t sent = conn->completed + conn->sent;
 
@@ -156,7 +155,7 @@ static void keep_copy(struct conn *conn, const struct iovec parts[2], size_t len
 	struct resend *resend = &conn->resend;
 
 	if (resend->borrowed.first || resend_is_full(resend, length)) {
-		size_t unconfirmed = conn_unconfirmed(conn);
+		size_t unconfirmed = unconfirmed_bytes(conn);
 
 		length = numbers_min(length, unconfirmed);
 		resend_return(resend, unconfirmed - length, resend->borrowed.last);
@@ -180,15 +179,15 @@ static void conn_complete(struct conn *conn, struct net_request *request)
 	const struct iovec parts[] = { { conn->header_out.data, FRAME_BYTES },
 				       { request->bytes, request->length } };
 	size_t length = request->length;
-	bool lent = conn->keeps && is_lent(conn, request);
+	bool lent = conn->resumable && is_lent(conn, request);
 
-	if (conn->keeps && !lent)
+	if (conn->resumable && !lent)
 		keep_copy(conn, parts, FRAME_BYTES + length);
 	mailbox_sent(conn->box, conn->peer, conn->number, true);
 	if (lent)
 		resend_borrow(&conn->resend, request);
 	if (lent && length > SHORT_BYTES)
-		resend_return(&conn->resend, conn_unconfirmed(conn), NULL);
+		resend_return(&conn->resend, unconfirmed_bytes(conn), NULL);
 	conn->completed += FRAME_BYTES + length;
 	conn->payload_sent += length;
 	conn->sending = false;
@@ -218,7 +217,7 @@ static void conn_add_header(struct conn *conn)
 {
 	const struct iovec parts[] = { { NULL, 0 }, { conn->header_out.data, FRAME_BYTES } };
 
-	resend_return(&conn->resend, conn_unconfirmed(conn), conn->resend.borrowed.last);
+	resend_return(&conn->resend, unconfirmed_bytes(conn), conn->resend.borrowed.last);
 	resend_copy(&conn->resend, parts, FRAME_BYTES);
 	conn->completed += FRAME_BYTES;
 	conn->again += FRAME_BYTES;
@@ -227,15 +226,15 @@ static void conn_add_header(struct conn *conn)
 /* True if the peer keeps many bytes in case that a relay loses them. */
 static bool owes_confirmation(const struct conn *conn)
 {
-	return conn->keeps && conn->stream.relayed && !conn->said_end &&
-	       conn->received >= conn->told + CONFIRM_BYTES;
+	return conn->resumable && conn->stream.relayed && !conn->end_sent &&
+	       conn->received >= conn->acknowledged + CONFIRM_BYTES;
 }
 
 static void conn_confirm(struct conn *conn)
 {
 	if (conn->sending || !owes_confirmation(conn))
 		return;
-	conn->told = conn->received;
+	conn->acknowledged = conn->received;
 	frame_put_received(&conn->header_out, conn->received);
 	conn_add_header(conn);
 }
@@ -299,7 +298,7 @@ static int conn_begin_message(struct conn *conn, struct error *err)
 	if (kind < 0)
 		return -1;
 	if (kind == FRAME_END) {
-		conn->heard_end = true;
+		conn->end_received = true;
 		return error_set(err, "connection closed");
 	}
 	if (kind == FRAME_RECEIVED) {
@@ -326,7 +325,7 @@ static size_t take_input(struct conn *conn, unsigned char *to, size_t wanted)
 }
 
 /* Parses the buffer into headers and messages. */
-static int sort_input(struct conn *conn, struct error *err)
+static int parse_input(struct conn *conn, struct error *err)
 {
 	while (conn->in_at < conn->in_end) {
 		if (conn->arriving) {
@@ -371,7 +370,7 @@ static long read_some(struct conn *conn, struct error *err)
 		got = read_stream(conn, conn->in, INPUT_BYTES, err);
 		conn->in_at = 0;
 		conn->in_end = got > 0 ? (size_t)got : 0;
-		if (got > 0 && sort_input(conn, err) < 0)
+		if (got > 0 && parse_input(conn, err) < 0)
 			return -1;
 	} else {
 		bytes = mailbox_pin(conn->box, &conn->arrival, conn->got, &room);
@@ -444,13 +443,13 @@ static void conn_write_end(struct conn *conn)
 
 	frame_put_end(&conn->header_out);
 	conn_add_header(conn);
-	conn->said_end = true;
+	conn->end_sent = true;
 	conn_write(conn, &ignored);
 }
 
 void conn_end(struct conn *conn)
 {
-	if (conn->keeps && !conn->said_end)
+	if (conn->resumable && !conn->end_sent)
 		conn_write_end(conn);
 	if (conn->ended || conn->blocked)
 		return;
@@ -467,7 +466,7 @@ bool conn_delivered(const struct conn *conn)
 void conn_keep(struct conn *conn, double stall_s)
 {
 	conn->stall_s = stall_s;
-	conn->keeps = true;
+	conn->resumable = true;
 	conn->resend.box = conn->box;
 	conn->resend.view = conn->view;
 }
@@ -483,14 +482,14 @@ bool conn_suspend(struct conn *conn)
 {
 	struct error ignored;
 
-	if (!conn->keeps)
+	if (!conn->resumable)
 		return false;
 	while (!conn->exhausted && conn_read(conn, &ignored) > 0)
 		;
 	if (conn->final || conn_is_over(conn))
 		return false;
 	conn->wire_before += stream_wire_sent(&conn->stream);
-	conn->lacking = conn_unconfirmed(conn);
+	conn->lacking = unconfirmed_bytes(conn);
 	end_stream(conn);
 	conn->suspended = true;
 	return true;
@@ -498,7 +497,7 @@ bool conn_suspend(struct conn *conn)
 
 bool conn_has_ended(const struct conn *conn)
 {
-	return conn->heard_end || conn_is_over(conn);
+	return conn->end_received || conn_is_over(conn);
 }
 
 bool conn_is_suspended(const struct conn *conn)
@@ -531,7 +530,7 @@ int conn_resume(struct conn *conn, const struct stream *stream, uint64_t receive
 	tcp_path_tune(stream->fd);
 	conn_limit(conn, conn->window);
 	conn->confirmed = received;
-	conn->told = conn->received;
+	conn->acknowledged = conn->received;
 	conn->suspended = conn->exhausted = conn->ended = false;
 	conn->more = conn->blocked = true;
 	conn->overhead.control += stream_wire_sent(stream);
@@ -566,7 +565,7 @@ void conn_trim(struct conn *conn)
 
 	if (resend_length(&conn->resend) == 0 || conn->stream.fd < 0)
 		return;
-	unconfirmed = conn_unconfirmed(conn);
+	unconfirmed = unconfirmed_bytes(conn);
 	resend_return(&conn->resend, unconfirmed, NULL);
 	resend_trim(&conn->resend, unconfirmed);
 	resend_shrink(&conn->resend);
@@ -575,5 +574,5 @@ void conn_trim(struct conn *conn)
 void conn_settle(struct conn *conn, const struct net_request *request)
 {
 	if (conn->resend.borrowed.first) /* else it was returned meanwhile */
-		resend_return(&conn->resend, conn_unconfirmed(conn), request);
+		resend_return(&conn->resend, unconfirmed_bytes(conn), request);
 }

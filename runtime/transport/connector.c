@@ -1,8 +1,7 @@
-/* A thread that connects a rank to its peers. It sleeps unless somebody connects or a connection
+/* A thread that connects a rank to its peers. It sleeps unless a peer connects or a connection
  * breaks, and ends early if no other host is among the peers. */
 #include "runtime/transport/connector.h"
 
-#include <errno.h>
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
@@ -11,8 +10,6 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -21,6 +18,7 @@
 #include "runtime/transport/engine.h"
 #include "runtime/transport/rendezvous.h"
 #include "runtime/transport/tls.h"
+#include "runtime/transport/wakeup.h"
 
 static const double trim_s = 5; /* interval at which idle connections return memory */
 
@@ -43,13 +41,11 @@ struct connector {
 };
 
 /* Called by the engine, from any thread. */
-static void connector_ring(void *arg)
+static void wake_connector(void *arg)
 {
 	const struct connector *self = arg;
-	const uint64_t one = 1;
 
-	while (write(self->wake_fd, &one, sizeof(one)) < 0 && errno == EINTR)
-		;
+	wakeup_fd_signal(self->wake_fd);
 }
 
 static void enter(struct connector *self, enum stage stage, const struct error *why)
@@ -66,13 +62,14 @@ static void enter(struct connector *self, enum stage stage, const struct error *
 static int connector_turn(struct connector *self, double until, struct error *err)
 {
 	size_t count = rendezvous_poll(self->rendezvous, self->polls + 1, &until);
-	uint64_t wakeups;
 
 	self->polls[0] = (struct pollfd){ .fd = self->wake_fd, .events = POLLIN };
 	if (poll(self->polls, count + 1, clock_poll_ms(until)) < 0)
 		return 0;
-	if (self->polls[0].revents && read(self->wake_fd, &wakeups, sizeof(wakeups)) > 0)
+	if (self->polls[0].revents) {
+		wakeup_fd_clear(self->wake_fd);
 		rendezvous_resume(self->rendezvous);
+	}
 	return rendezvous_step(self->rendezvous, self->polls + 1, err);
 }
 
@@ -110,11 +107,13 @@ struct connector *connector_new(struct rendezvous *rendezvous, struct engine *en
 	self->setup = setup;
 	self->rendezvous = rendezvous;
 	self->polls = xcalloc(rendezvous_poll_max(self->rendezvous) + 1, sizeof(struct pollfd));
-	self->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (wakeup_fd_open(&self->wake_fd, err) < 0) {
+		connector_free(self);
+		return NULL;
+	}
 	if (rendezvous_stays(self->rendezvous))
-		engine_on_break(engine, connector_ring, self);
-	status = self->wake_fd < 0 ? errno
-				   : pthread_create(&self->thread, NULL, connector_main, self);
+		engine_on_break(engine, wake_connector, self);
+	status = pthread_create(&self->thread, NULL, connector_main, self);
 	self->running = status == 0;
 	if (self->running)
 		return self;
@@ -142,7 +141,7 @@ void connector_free(struct connector *self)
 		return;
 	if (self->running) {
 		self->closing = true;
-		connector_ring(self);
+		wake_connector(self);
 		pthread_join(self->thread, NULL);
 	}
 	rendezvous_free(self->rendezvous);

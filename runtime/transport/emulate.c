@@ -255,13 +255,8 @@ static int start_pacer(struct emulator *emulator, struct error *err)
 	return 0;
 }
 
-struct emulator *emulator_new(const char *path, const char *rtt_path, int world, struct error *err)
-{
-	return emulator_resume(path, rtt_path, world, NULL, 0, err);
-}
-
-struct emulator *emulator_resume(const char *path, const char *rtt_path, int world,
-				 const struct opt_texts *only, double past_s, struct error *err)
+struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
+			      const struct opt_texts *only, double past_s, struct error *err)
 {
 	struct emulator *emulator;
 	struct links_script script;

@@ -25,11 +25,10 @@ int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct
 int emulator_network(struct links *links, int **host_of, int world, const char *path,
 		     const char *rtt_path, const struct opt_texts *only, struct error *err);
 
-/* Assigns ranks to the file's hosts in order. Scheduled changes of the links start now. */
-struct emulator *emulator_new(const char *path, const char *rtt_path, int world, struct error *err);
-/* Like emulator_new, on the hosts in `only`, and as if the schedule had started `past_s` ago. */
-struct emulator *emulator_resume(const char *path, const char *rtt_path, int world,
-				 const struct opt_texts *only, double past_s, struct error *err);
+/* Assigns ranks to the file's hosts in order; `only` is as above. Scheduled changes of the links
+ * started `past_s` seconds ago. */
+struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
+			      const struct opt_texts *only, double past_s, struct error *err);
 void emulator_free(struct emulator *emulator); /* after all ranks have left; may be NULL */
 const char *emulator_host(const struct emulator *emulator, int rank);
 

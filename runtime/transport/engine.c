@@ -20,14 +20,14 @@
 #include "runtime/transport/wakeup.h"
 
 enum {
-	FAVOUR_BYTES = 256 << 10, /* from the awaited peer, before a check of the others */
-	FAVOUR_TURN = 16 << 10,	  /* minimum charge for a turn */
+	PRIORITY_BYTES = 256 << 10, /* from the awaited peer, before a check of the others */
+	PRIORITY_TURN = 16 << 10,   /* minimum charge for a turn */
 };
 
 struct peer {
 	pthread_mutex_t lock;		     /* conns; taken before the mailbox's own */
 	struct conn *conns[NET_STREAMS_MAX]; /* NULL before the handshake */
-	atomic_uint asked;		     /* bits: connections with a pending request to write */
+	atomic_uint pending;		     /* bits: connections with a pending request to write */
 	struct error broke;		     /* lock: reason for which a connection was suspended */
 	bool lost;			     /* lock */
 };
@@ -36,7 +36,7 @@ struct engine {
 	struct mailbox *box;
 	const struct net_env *env;
 	const int *streams; /* [world] */
-	double look_s;
+	double busy_poll_s;
 	struct peer *peers; /* [world] */
 	struct wakeup leader, progress;
 	_Atomic(struct pipe_sleeper *) sleeper; /* NULL if this rank shares no memory */
@@ -44,7 +44,8 @@ struct engine {
 	struct pollfd *polls;			/* used by the leader alone, if it waits */
 	void (*broken)(void *arg);		/* NULL: connections are not resumed */
 	void *arg;
-	size_t favoured; /* used by the leader alone: bytes since the last check of all peers */
+	size_t priority_bytes; /* used by the leader alone: bytes since the last check of all peers
+				*/
 };
 
 /* Caller holds the peer's lock. */
@@ -90,7 +91,7 @@ static bool has_others(const struct engine *engine, int rank, int than)
 /* Caller holds the peer's lock. A connection that can be resumed is suspended. One that was ended
  * leaves the others open, as their last messages may still be on the way. Otherwise the peer is
  * lost. */
-static void engine_break(struct engine *engine, int rank, int number, const struct error *why)
+static void handle_break(struct engine *engine, int rank, int number, const struct error *why)
 {
 	struct peer *peer = &engine->peers[rank];
 	struct conn *conn = peer->conns[number];
@@ -112,22 +113,22 @@ static void engine_break(struct engine *engine, int rank, int number, const stru
 }
 
 /* Writes pending messages, unless another thread does: that one will see the request. */
-static void engine_settle(struct engine *engine, int rank)
+static void write_pending(struct engine *engine, int rank)
 {
 	struct peer *peer = &engine->peers[rank];
 
-	while (atomic_load(&peer->asked) && pthread_mutex_trylock(&peer->lock) == 0) {
-		unsigned asked = atomic_exchange(&peer->asked, 0);
+	while (atomic_load(&peer->pending) && pthread_mutex_trylock(&peer->lock) == 0) {
+		unsigned pending = atomic_exchange(&peer->pending, 0);
 		bool blocked = false;
 		struct error why;
 
 		for (int number = 0; number < engine->streams[rank]; number++) {
 			struct conn *conn = peer->conns[number];
 
-			if (!(asked & 1U << number) || conn_poll(conn).fd < 0)
+			if (!(pending & 1U << number) || conn_poll(conn).fd < 0)
 				continue;
 			if (!conn_wants_write(conn) && conn_write(conn, &why) < 0)
-				engine_break(engine, rank, number, &why);
+				handle_break(engine, rank, number, &why);
 			blocked = blocked || conn_wants_write(conn);
 		}
 		pthread_mutex_unlock(&peer->lock);
@@ -139,7 +140,7 @@ static void engine_settle(struct engine *engine, int rank)
 }
 
 /* Processes one connection after poll. For the leader. False: no byte was moved. */
-static bool engine_move_bytes(struct engine *engine, int rank, int number, short events)
+static bool serve_connection(struct engine *engine, int rank, int number, short events)
 {
 	struct peer *peer = &engine->peers[rank];
 	int wrote = 0, got = 0;
@@ -156,20 +157,19 @@ static bool engine_move_bytes(struct engine *engine, int rank, int number, short
 		if (wrote >= 0 && ((events & ~POLLOUT) || conn_has_input(conn)))
 			got = conn_read(conn, &why);
 		if (wrote < 0 || got < 0)
-			engine_break(engine, rank, number, &why);
+			handle_break(engine, rank, number, &why);
 		left = conn_has_input(conn);
 	}
 	pthread_mutex_unlock(&peer->lock);
 	if (left)
-		wakeup_signal(&engine->progress); /* the progress thread may depend on this one's
-						 wake-up */
-	engine_settle(engine, rank);
+		wakeup_signal(&engine->progress); /* poll does not report buffered input */
+	write_pending(engine, rank);
 	return wrote || got;
 }
 
 /* Fills a pollfd for the ranks of this host, and one for every connection. Returns whether there is
  * work without polling. */
-static bool engine_prepare(struct engine *engine, struct pollfd *polls)
+static bool prepare_polls(struct engine *engine, struct pollfd *polls)
 {
 	bool ready = false;
 
@@ -187,7 +187,7 @@ static bool engine_prepare(struct engine *engine, struct pollfd *polls)
 				ready |= conn_before_sleep(conn);
 		}
 		pthread_mutex_unlock(&peer->lock);
-		engine_settle(engine, rank); /* takes over requests made meanwhile */
+		write_pending(engine, rank); /* takes over requests made meanwhile */
 	}
 	return ready;
 }
@@ -199,7 +199,7 @@ static bool prepare_sleep(struct engine *engine, enum pipe_thread thread, struct
 
 	if (sleeper)
 		pipe_sleeps(sleeper, thread);
-	return engine_prepare(engine, polls);
+	return prepare_polls(engine, polls);
 }
 
 static void awake(struct engine *engine, enum pipe_thread thread)
@@ -220,17 +220,17 @@ static bool move_all(struct engine *engine, const struct pollfd *polls)
 	for (int rank = 0; rank < engine->env->world; rank++)
 		for (int number = 0; number < engine->streams[rank]; number++, polls++)
 			if (polls->fd >= 0)
-				moved |= engine_move_bytes(engine, rank, number, polls->revents);
+				moved |= serve_connection(engine, rank, number, polls->revents);
 	return moved;
 }
 
 /* Checks all peers without sleeping. */
-static bool engine_look(struct engine *engine)
+static bool check_peers(struct engine *engine)
 {
-	bool ready = engine_prepare(engine, engine->polls + 1);
+	bool ready = prepare_polls(engine, engine->polls + 1);
 
 	engine->polls[0].fd = -1;
-	engine->favoured = 0;
+	engine->priority_bytes = 0;
 	if (poll(engine->polls, engine_polls(engine), 0) <= 0 && !ready)
 		return false;
 	return move_all(engine, engine->polls + 1);
@@ -258,13 +258,13 @@ static void drive(void *arg, const struct net_request *awaited, double until)
 	bool moved;
 
 	do {
-		moved = engine_move_bytes(engine, rank, number, POLLIN | POLLOUT);
-		engine->favoured += FAVOUR_TURN;
-		if (!moved || engine->favoured >= FAVOUR_BYTES)
-			moved |= engine_look(engine);
-		if (!moved && engine->look_s > 0)
+		moved = serve_connection(engine, rank, number, POLLIN | POLLOUT);
+		engine->priority_bytes += PRIORITY_TURN;
+		if (!moved || engine->priority_bytes >= PRIORITY_BYTES)
+			moved |= check_peers(engine);
+		if (!moved && engine->busy_poll_s > 0)
 			sched_yield();
-	} while (!moved && clock_now() - start < engine->look_s);
+	} while (!moved && clock_now() - start < engine->busy_poll_s);
 	if (!moved)
 		sleep_and_move(engine, until);
 	if (mailbox_has_unsolicited(engine->box))
@@ -272,7 +272,7 @@ static void drive(void *arg, const struct net_request *awaited, double until)
 	atomic_store(&engine->leader.state, WAKEUP_AWAKE); /* waiting threads check for work now */
 }
 
-static void ring_leader(void *arg)
+static void wake_leader(void *arg)
 {
 	struct engine *engine = arg;
 
@@ -280,21 +280,22 @@ static void ring_leader(void *arg)
 }
 
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
-			  double look_s, struct error *err)
+			  double busy_poll_s, struct error *err)
 {
 	struct engine *engine = xcalloc(1, sizeof(*engine));
-	const struct mailbox_engine ours = { drive, ring_leader, engine };
+	const struct mailbox_engine ours = { drive, wake_leader, engine };
 
 	engine->box = box;
 	engine->env = env;
 	engine->streams = streams;
-	engine->look_s = look_s;
+	engine->busy_poll_s = busy_poll_s;
 	engine->leader.fd = engine->progress.fd = -1;
 	engine->peers = xcalloc((size_t)env->world, sizeof(*engine->peers));
 	for (int rank = 0; rank < env->world; rank++)
 		pthread_mutex_init(&engine->peers[rank].lock, NULL);
 	engine->polls = xcalloc(2 + (size_t)env->world * NET_STREAMS_MAX, sizeof(struct pollfd));
-	if (wakeup_init(&engine->leader, err) < 0 || wakeup_init(&engine->progress, err) < 0) {
+	if (wakeup_fd_open(&engine->leader.fd, err) < 0 ||
+	    wakeup_fd_open(&engine->progress.fd, err) < 0) {
 		engine_free(engine);
 		return NULL;
 	}
@@ -350,7 +351,7 @@ bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *recei
 	pthread_mutex_lock(&peer->lock);
 	conn = peer->conns[number];
 	if (conn && conn_poll(conn).fd >= 0)
-		engine_break(engine, rank, number, &why);
+		handle_break(engine, rank, number, &why);
 	if (conn) {
 		suspended = conn_is_suspended(conn);
 		*received = conn_received(conn);
@@ -483,8 +484,8 @@ void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in
 
 void engine_push(struct engine *engine, int rank, int number)
 {
-	atomic_fetch_or(&engine->peers[rank].asked, 1U << number % engine->streams[rank]);
-	engine_settle(engine, rank);
+	atomic_fetch_or(&engine->peers[rank].pending, 1U << number % engine->streams[rank]);
+	write_pending(engine, rank);
 }
 
 size_t engine_polls(const struct engine *engine)

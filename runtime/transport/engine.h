@@ -23,9 +23,9 @@ struct stream;
 
 /* Borrows all three pointers, and attaches the engine to the mailbox, which must be new.
  * streams[rank] is the number of connections to a rank, and must be final before the first poll. A
- * waiting thread busy-polls for look_s before it sleeps. */
+ * waiting thread busy-polls for busy_poll_s before it sleeps. */
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
-			  double look_s, struct error *err);
+			  double busy_poll_s, struct error *err);
 void engine_free(struct engine *engine); /* may be NULL */
 
 /* Adds connection `number` to a rank, and takes ownership of the stream. If `resumes` is set, the

@@ -14,12 +14,10 @@
 #include "runtime/transport/host.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <openssl/hmac.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
@@ -31,6 +29,7 @@
 #include "runtime/transport/pipe.h"
 #include "runtime/transport/segment.h"
 #include "runtime/transport/transport.h"
+#include "runtime/transport/wakeup.h"
 
 enum { NONCE_BYTES = 32, PROOF_BYTES = 32, VOTE_BYTES = 200, RANKS_MAX = FD_SOCKET_FDS - 1 };
 
@@ -47,7 +46,7 @@ struct offer {
 };
 
 /* Message sent with file descriptors. */
-struct card {
+struct credential {
 	unsigned char number; /* index of the rank on this host */
 	unsigned char proof[PROOF_BYTES];
 };
@@ -61,7 +60,7 @@ struct host_memory {
 };
 
 /* State during the set-up. The leader has index 0. */
-struct meeting {
+struct setup {
 	const struct net_env *env;
 	const struct host_link *link;
 	struct host_memory *memory;
@@ -74,7 +73,7 @@ struct meeting {
 };
 
 /* The MAC by which rank `number` of the host proves to rank `to` that it has the key. */
-static void prove(const struct meeting *m, int number, int to, unsigned char proof[PROOF_BYTES])
+static void prove(const struct setup *m, int number, int to, unsigned char proof[PROOF_BYTES])
 {
 	unsigned char message[NONCE_BYTES + 2];
 	unsigned length = 0;
@@ -86,36 +85,28 @@ static void prove(const struct meeting *m, int number, int to, unsigned char pro
 	assert(length == PROOF_BYTES);
 }
 
-static bool is_proven(const struct meeting *m, const struct card *card, int to)
+static bool is_proven(const struct setup *m, const struct credential *credential, int to)
 {
 	unsigned char expected[PROOF_BYTES];
 
-	prove(m, card->number, to, expected);
-	return CRYPTO_memcmp(card->proof, expected, PROOF_BYTES) == 0;
+	prove(m, credential->number, to, expected);
+	return CRYPTO_memcmp(credential->proof, expected, PROOF_BYTES) == 0;
 }
 
 /* Sends a message with descriptors to rank `to` of the host. */
-static int pass(struct meeting *m, int to, const int *fds, int count, struct error *err)
+static int pass(struct setup *m, int to, const int *fds, int count, struct error *err)
 {
-	struct card card = { .number = (unsigned char)m->memory->me };
+	struct credential credential = { .number = (unsigned char)m->memory->me };
 
-	prove(m, card.number, to, card.proof);
-	return fd_socket_pass(m->sockets[to], &card, sizeof(card), fds, count, err);
+	prove(m, credential.number, to, credential.proof);
+	return fd_socket_pass(m->sockets[to], &credential, sizeof(credential), fds, count, err);
 }
 
-static int make_wake_fd(struct host_memory *memory, struct error *err)
-{
-	int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-
-	memory->wake_fds[memory->me] = fd;
-	return fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
-}
-
-static int open_fd_socket(struct meeting *m, struct error *err)
+static int open_fd_socket(struct setup *m, struct error *err)
 {
 	const struct net_env *env = m->env;
 
-	if (make_wake_fd(m->memory, err) < 0 ||
+	if (wakeup_fd_open(&m->memory->wake_fds[0], err) < 0 ||
 	    segment_make(&m->memory_fd, m->memory->count, err) < 0 ||
 	    random_bytes(m->offer.nonce, NONCE_BYTES, err) < 0 ||
 	    fd_socket_open(&m->fd_socket, env->job, env->view, env->rank, err) < 0)
@@ -124,36 +115,38 @@ static int open_fd_socket(struct meeting *m, struct error *err)
 	return 0;
 }
 
-static int connect_leader(struct meeting *m, struct error *err)
+static int connect_leader(struct setup *m, struct error *err)
 {
-	if (make_wake_fd(m->memory, err) < 0)
+	int *wake_fd = &m->memory->wake_fds[m->memory->me];
+
+	if (wakeup_fd_open(wake_fd, err) < 0)
 		return -1;
 	m->offer.path[FD_SOCKET_PATH - 1] = '\0';
 	m->sockets[0] = fd_socket_connect(m->offer.path, err);
-	return m->sockets[0] < 0 ? -1 : pass(m, 0, &m->memory->wake_fds[m->memory->me], 1, err);
+	return m->sockets[0] < 0 ? -1 : pass(m, 0, wake_fd, 1, err);
 }
 
-/* Authenticates a connection that has sent its card. Drops strangers. */
-static void admit(struct meeting *m, int fd)
+/* Authenticates a connection that has sent its credential, or drops it. */
+static void admit(struct setup *m, int fd)
 {
 	struct host_memory *memory = m->memory;
-	struct card card;
+	struct credential credential;
 	struct error err;
 	int wake_fd;
 
-	if (fd_socket_take(fd, &card, sizeof(card), &wake_fd, 1, 0, &err) < 0) {
+	if (fd_socket_take(fd, &credential, sizeof(credential), &wake_fd, 1, 0, &err) < 0) {
 		close(fd);
-	} else if (card.number == 0 || card.number >= memory->count ||
-		   m->sockets[card.number] >= 0 || !is_proven(m, &card, 0)) {
+	} else if (credential.number == 0 || credential.number >= memory->count ||
+		   m->sockets[credential.number] >= 0 || !is_proven(m, &credential, 0)) {
 		close(fd);
 		close(wake_fd);
 	} else {
-		m->sockets[card.number] = fd;
-		memory->wake_fds[card.number] = wake_fd;
+		m->sockets[credential.number] = fd;
+		memory->wake_fds[credential.number] = wake_fd;
 	}
 }
 
-static int give_memory(struct meeting *m, struct error *err)
+static int give_memory(struct setup *m, struct error *err)
 {
 	struct host_memory *memory = m->memory;
 	int fds[1 + RANKS_MAX], fd;
@@ -175,13 +168,13 @@ static int give_memory(struct meeting *m, struct error *err)
 	return segment_map(&memory->segment, m->memory_fd, memory->count, err);
 }
 
-static int take_memory(struct meeting *m, struct error *err)
+static int take_memory(struct setup *m, struct error *err)
 {
 	struct host_memory *memory = m->memory;
 	int fds[1 + RANKS_MAX];
-	struct card card;
+	struct credential credential;
 
-	if (fd_socket_take(m->sockets[0], &card, sizeof(card), fds, 1 + memory->count,
+	if (fd_socket_take(m->sockets[0], &credential, sizeof(credential), fds, 1 + memory->count,
 			   m->env->timeout_s, err) < 0)
 		return -1;
 	m->memory_fd = fds[0];
@@ -189,7 +182,7 @@ static int take_memory(struct meeting *m, struct error *err)
 		file_close(&memory->wake_fds[i]);
 		memory->wake_fds[i] = fds[1 + i];
 	}
-	if (card.number != 0 || !is_proven(m, &card, memory->me))
+	if (credential.number != 0 || !is_proven(m, &credential, memory->me))
 		return error_set(
 			err,
 			"the process on the shared memory setup socket failed to authenticate");
@@ -215,7 +208,7 @@ static void end_text(struct vote *vote)
 	vote->text[VOTE_BYTES - 1] = '\0';
 }
 
-static int host_broadcast(const struct meeting *m, const void *bytes, size_t length,
+static int host_broadcast(const struct setup *m, const void *bytes, size_t length,
 			  struct error *err)
 {
 	for (int i = 1; i < m->memory->count; i++)
@@ -225,7 +218,7 @@ static int host_broadcast(const struct meeting *m, const void *bytes, size_t len
 }
 
 /* All ranks vote, and get the same result. */
-static int host_agree(const struct meeting *m, struct vote *vote, struct error *err)
+static int host_agree(const struct setup *m, struct vote *vote, struct error *err)
 {
 	const struct host_link *link = m->link;
 	struct vote other;
@@ -249,7 +242,7 @@ static int host_agree(const struct meeting *m, struct vote *vote, struct error *
 }
 
 /* -1: the link failed. Otherwise the result is the same on all ranks. */
-static int host_meet_others(struct meeting *m, struct vote *vote, struct error *err)
+static int run_setup(struct setup *m, struct vote *vote, struct error *err)
 {
 	bool leads = m->memory->me == 0;
 	int rank = m->env->rank, status;
@@ -280,7 +273,7 @@ static int host_meet_others(struct meeting *m, struct vote *vote, struct error *
 }
 
 /* The leader logs the result, once for each host. */
-static void log_outcome(const struct meeting *m, const struct vote *vote)
+static void log_outcome(const struct setup *m, const struct vote *vote)
 {
 	const char *host = m->env->peers[m->env->rank].host;
 
@@ -321,20 +314,20 @@ int host_share_memory(struct host_memory **out, const struct net_env *env,
 {
 	int *ranks = xcalloc((size_t)env->world, sizeof(int));
 	struct host_memory *memory = new_memory(env, ranks);
-	struct meeting m = { .env = env,
-			     .link = link,
-			     .memory = memory,
-			     .ranks = ranks,
-			     .fd_socket = { .fd = -1 },
-			     .memory_fd = -1 };
-	struct vote vote = { "too many ranks" }; /* overwritten by meet */
+	struct setup m = { .env = env,
+			   .link = link,
+			   .memory = memory,
+			   .ranks = ranks,
+			   .fd_socket = { .fd = -1 },
+			   .memory_fd = -1 };
+	struct vote vote = { "too many ranks" }; /* overwritten by run_setup */
 	int status = 0;
 
 	m.sockets = xcalloc((size_t)memory->count, sizeof(int));
 	for (int i = 0; i < memory->count; i++)
 		m.sockets[i] = -1;
 	if (memory->count > 1 && memory->count <= RANKS_MAX)
-		status = host_meet_others(&m, &vote, err);
+		status = run_setup(&m, &vote, err);
 	if (memory->count > 1 && status == 0)
 		log_outcome(&m, &vote);
 	fd_socket_close(&m.fd_socket);

@@ -4,7 +4,6 @@
 
 #include <pthread.h>
 
-#include "runtime/transport/leader.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/queue.h"
 
@@ -18,6 +17,16 @@ struct send_queue {
 	struct queue sends;
 	bool begun;  /* the first send is partly sent */
 	bool pinned; /* the transport is reading the first send's bytes */
+};
+
+/* Leader/followers pattern: one thread at a time does the I/O, and waiting threads take priority
+ * over the progress thread. */
+struct leader {
+	bool taken;
+	const struct net_request *awaited; /* request awaited by the leader, or NULL */
+	uint64_t terms;			   /* number of leaders that waited for a request */
+	uint64_t terms_seen;		   /* value at the progress thread's last check */
+	bool resting; /* the progress thread needs a signal when the leader leaves */
 };
 
 /* The lock guards all members below, and the requests and arrivals in this mailbox. */

@@ -74,12 +74,21 @@ static int wait_problem(const struct mailbox *box, const struct net_request *req
 
 static bool take_lead(struct mailbox *box, const struct net_request *awaited)
 {
-	return box->engine.drive && leader_take(&box->leader, awaited);
+	if (!box->engine.drive || box->leader.taken)
+		return false;
+	box->leader.taken = true;
+	box->leader.awaited = awaited;
+	if (awaited)
+		box->leader.terms++;
+	return true;
 }
 
 static void drop_lead(struct mailbox *box)
 {
-	leader_drop(&box->leader, &box->pending);
+	box->leader.taken = false;
+	box->leader.awaited = NULL;
+	if (box->leader.resting)
+		pthread_cond_broadcast(&box->pending);
 	if (box->waiting)
 		pthread_cond_broadcast(&box->change); /* one of them leads next */
 }
@@ -155,9 +164,24 @@ void mailbox_leave(struct mailbox *box)
 
 void mailbox_rest(struct mailbox *box, double quiet_s)
 {
+	struct leader *leader = &box->leader;
+
 	pthread_mutex_lock(&box->lock);
-	while (!box->unsolicited.first && !box->roused && !leader_is_idle(&box->leader))
-		leader_rest(&box->leader, &box->pending, &box->lock, quiet_s);
+	while (!box->unsolicited.first && !box->roused) {
+		if (leader->terms != leader->terms_seen) { /* a wait began recently */
+			struct timespec until = clock_timespec(clock_now() + quiet_s);
+
+			leader->terms_seen = leader->terms;
+			pthread_cond_timedwait(&box->pending, &box->lock, &until);
+		} else if (leader->taken) { /* a long wait needs no periodic checks */
+			leader->resting = true;
+			pthread_cond_wait(&box->pending, &box->lock);
+			leader->resting = false;
+			leader->terms_seen = leader->terms - 1; /* further waits may follow */
+		} else {
+			break;
+		}
+	}
 	pthread_mutex_unlock(&box->lock);
 }
 

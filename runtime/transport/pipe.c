@@ -2,18 +2,16 @@
  * count; values written by the other end are validated before use. */
 #include "runtime/transport/pipe.h"
 
-#include <errno.h>
 #include <string.h>
 #include <sys/uio.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/numbers.h"
-#include "lib/system/log.h"
+#include "runtime/transport/wakeup.h"
 
 enum {
-	PIECE = PIPE_BYTES / 8,	     /* made visible at once, so that both sides copy in parallel */
-	ROOM_WORTH = PIPE_BYTES / 2, /* free room that wakes a waiting writer */
+	PIECE = PIPE_BYTES / 8,	    /* made visible at once, so that both sides copy in parallel */
+	WAKE_ROOM = PIPE_BYTES / 2, /* free room that wakes a waiting writer */
 };
 
 _Static_assert((PIPE_BYTES & (PIPE_BYTES - 1)) == 0, "PIPE_BYTES must be a power of two");
@@ -29,16 +27,13 @@ static bool sleeps(struct pipe_sleeper *sleeper)
 }
 
 /* Wakes the other side if it sleeps and has not been woken yet. */
-static void pipe_ring(const struct pipe_end *end)
+static void wake_peer(const struct pipe_end *end)
 {
-	const uint64_t one = 1;
-
-	if (sleeps(end->other) && !atomic_exchange(&end->other->signalled, 1) &&
-	    write(end->wake_fd, &one, sizeof(one)) < 0)
-		log_debug("cannot wake a local rank: %s", strerror(errno));
+	if (sleeps(end->other) && !atomic_exchange(&end->other->signalled, 1))
+		wakeup_fd_signal(end->wake_fd);
 }
 
-static int pipe_judge(uint64_t there, struct error *err)
+static int check_fill(uint64_t there, struct error *err)
 {
 	if (there <= PIPE_BYTES)
 		return 0;
@@ -51,7 +46,7 @@ static long readable(struct pipe_end *end, size_t wanted, struct error *err)
 {
 	if (end->seen - end->at < wanted)
 		end->seen = atomic_load(&end->memory->written);
-	if (pipe_judge(end->seen - end->at, err) < 0)
+	if (check_fill(end->seen - end->at, err) < 0)
 		return -1;
 	return (long)(end->seen - end->at);
 }
@@ -60,13 +55,13 @@ static long writable(struct pipe_end *end, size_t wanted, struct error *err)
 {
 	if (PIPE_BYTES - (end->at - end->seen) < wanted)
 		end->seen = atomic_load(&end->memory->read);
-	if (pipe_judge(end->at - end->seen, err) < 0)
+	if (check_fill(end->at - end->seen, err) < 0)
 		return -1;
 	return (long)(PIPE_BYTES - (end->at - end->seen));
 }
 
 /* Length of the longest contiguous piece from `at` on. */
-static size_t in_a_row(uint64_t at, size_t length)
+static size_t contiguous(uint64_t at, size_t length)
 {
 	return numbers_min(numbers_min(length, PIECE),
 			   PIPE_BYTES - (size_t)(at & (PIPE_BYTES - 1)));
@@ -80,26 +75,26 @@ long pipe_read(struct pipe_end *end, void *bytes, size_t length, struct error *e
 	long there = 0;
 
 	while (done < length && (there = readable(end, length - done, err)) > 0) {
-		size_t piece = in_a_row(end->at, numbers_min((size_t)there, length - done));
+		size_t piece = contiguous(end->at, numbers_min((size_t)there, length - done));
 
 		memcpy(to + done, memory->bytes + (end->at & (PIPE_BYTES - 1)), piece);
 		done += piece;
 		end->at += piece;
 		atomic_store(&memory->read, end->at);
 		if (atomic_load(&memory->full) &&
-		    atomic_load(&memory->written) - end->at <= ROOM_WORTH &&
+		    atomic_load(&memory->written) - end->at <= WAKE_ROOM &&
 		    atomic_exchange(&memory->full, 0))
-			pipe_ring(end);
+			wake_peer(end);
 	}
 	return there < 0 ? -1 : (long)done;
 }
 
 /* Makes the written bytes visible to the other side. */
-static void pipe_show(struct pipe_end *end)
+static void publish(struct pipe_end *end)
 {
 	end->shown = end->at;
 	atomic_store(&end->memory->written, end->at);
-	pipe_ring(end);
+	wake_peer(end);
 }
 
 /* As pipe_write, for one part; the last bytes may not be visible yet. */
@@ -111,13 +106,13 @@ static long write_part(struct pipe_end *end, const struct iovec *part, struct er
 
 	while (done < length &&
 	       (room = writable(end, numbers_min(length - done, PIECE), err)) > 0) {
-		size_t piece = in_a_row(end->at, numbers_min((size_t)room, length - done));
+		size_t piece = contiguous(end->at, numbers_min((size_t)room, length - done));
 
 		memcpy(end->memory->bytes + (end->at & (PIPE_BYTES - 1)), from + done, piece);
 		done += piece;
 		end->at += piece;
 		if (end->at - end->shown >= PIECE)
-			pipe_show(end);
+			publish(end);
 	}
 	return room < 0 ? -1 : (long)done;
 }
@@ -133,15 +128,15 @@ long pipe_write(struct pipe_end *end, const struct iovec *parts, int count, stru
 			break;
 	}
 	if (end->at != end->shown)
-		pipe_show(end);
+		publish(end);
 	return put < 0 ? -1 : (long)(end->at - start);
 }
 
 void pipe_sleeps(struct pipe_sleeper *self, enum pipe_thread thread)
 {
 	atomic_store(&self->asleep[thread], 1);
-	atomic_store(&self->signalled,
-		     0); /* a peer may have ended between setting the flag and ringing */
+	/* A peer may have exited between setting the flag and signalling. */
+	atomic_store(&self->signalled, 0);
 }
 
 void pipe_awake(struct pipe_sleeper *self, enum pipe_thread thread)
@@ -151,10 +146,7 @@ void pipe_awake(struct pipe_sleeper *self, enum pipe_thread thread)
 
 void pipe_clear_wakeup(struct pipe_sleeper *self, int wake_fd)
 {
-	uint64_t wakeups;
-
-	if (read(wake_fd, &wakeups, sizeof(wakeups)) < 0 && errno != EAGAIN)
-		log_debug("cannot read an eventfd: %s", strerror(errno));
+	wakeup_fd_clear(wake_fd);
 	atomic_store(&self->signalled, 0);
 }
 
@@ -166,5 +158,5 @@ bool pipe_has_input(const struct pipe_end *end)
 bool pipe_is_writable(struct pipe_end *end)
 {
 	atomic_store(&end->memory->full, 1);
-	return end->at - atomic_load(&end->memory->read) <= ROOM_WORTH;
+	return end->at - atomic_load(&end->memory->read) <= WAKE_ROOM;
 }

@@ -50,7 +50,7 @@ struct rendezvous *rendezvous_new(const struct route_env *shared)
 	r->shared = *shared;
 	r->env = env;
 	r->listener = env->listener;
-	r->deadline = clock_now() + env->timeout_s;
+	r->deadline = clock_now() + env->timeout_s + route_allowance(env->world);
 	r->missing = (size_t)env->world - 1;
 	r->max = r->missing * PEER_HANDSHAKES + STRANGERS_MAX;
 	r->handshakes = xcalloc(r->max, sizeof(struct handshake *));
@@ -205,7 +205,7 @@ static enum handshake_result rendezvous_advance(struct rendezvous *r, struct han
 	if (route && events)
 		route_observe(route, h);
 	if (!h->dials && h->secure && !was_secure)
-		h->deadline = clock_now() + greeting_s;
+		h->deadline = clock_now() + greeting_s + route_allowance(r->env->world);
 	if (result == HANDSHAKE_PENDING && h->ready)
 		result = rendezvous_judge(route, h, why);
 	if (result != HANDSHAKE_PENDING || clock_now() < h->deadline)
@@ -213,7 +213,8 @@ static enum handshake_result rendezvous_advance(struct rendezvous *r, struct han
 	if (h->dials)
 		error_set(why, "no response");
 	else
-		error_set(why, "no valid handshake within %g s", patience_s);
+		error_set(why, "no valid handshake within %g s",
+			  patience_s + route_allowance(r->env->world));
 	return HANDSHAKE_BROKEN;
 }
 
@@ -286,7 +287,7 @@ static void accept_some(struct rendezvous *r)
 		}
 		h->resume = accept_resume;
 		h->arg = r;
-		h->deadline = clock_now() + patience_s;
+		h->deadline = clock_now() + patience_s + route_allowance(r->env->world);
 		rendezvous_add(r, h);
 	}
 }

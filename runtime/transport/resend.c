@@ -142,7 +142,7 @@ const void *resend_bytes(struct resend *resend, size_t again, size_t *length)
 		message = message->next;
 	}
 	message_parts(resend, message, parts);
-	left -= again; /* what the peer has of the message */
+	left -= again; /* bytes of the message that the peer has */
 	if (left < FRAME_BYTES) {
 		*length = FRAME_BYTES - left;
 		return (unsigned char *)parts[0].iov_base + left;

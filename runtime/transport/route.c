@@ -18,9 +18,13 @@ static const double reverse_s = 0.25;	/* delay before the lower rank dials */
 static const double prefer_s = 0.2;	/* head start of the address that the peer listens on */
 static const double redial_s = 0.05;	/* delay before a retry; grows with each failure */
 static const double redial_max_s = 0.5; /* and its limit */
-static const double attempt_s = 2;	/* time for an attempt to resume, besides round trips */
+static const double attempt_s = 2;	/* time for an attempt to resume, without round trips */
 static const double relay_retry_s = 5;	/* delay before a failed relay is dialled again */
 static const double abandoned_s = 60;	/* time for a superseded handshake to end by itself */
+
+/* All ranks start their handshakes at once, so larger runs need more time for each. */
+enum { FEW_RANKS = 16 };
+static const double per_rank_s = 0.25;
 
 /* Index of the first connection's attempts at the peer's public address. */
 enum { PUBLIC = NET_STREAMS_MAX };
@@ -52,13 +56,18 @@ struct route {
 	bool reported;	      /* this rank has reported that its direct attempts failed */
 	bool waiting;	      /* a handshake got ROUTE_WAIT */
 	unsigned lost_mtu;    /* size of packets that did not arrive; 0: none */
-	struct error problem; /* of the last attempt */
+	struct error problem; /* error of the last attempt */
 
 	/* Set by the first connection. */
 	bool dials, public, relayed;
-	uint64_t secret; /* of the peer */
+	uint64_t secret; /* the peer's token */
 	double round_trip_s;
 };
+
+double route_allowance(int world)
+{
+	return world > FEW_RANKS ? (world - FEW_RANKS) * per_rank_s : 0;
+}
 
 struct route *route_new(const struct route_env *env, int rank)
 {
@@ -77,7 +86,9 @@ struct route *route_new(const struct route_env *env, int rank)
 	for (size_t i = 0; i < ARRAY_SIZE(route->connections); i++)
 		route->connections[i].next_dial = route->connections[i].give_up = INFINITY;
 	if (route->selects || route->two_way)
-		route->connections[0].next_dial = route->started + (route->selects ? 0 : reverse_s);
+		route->connections[0].next_dial =
+			route->started +
+			(route->selects ? 0 : reverse_s + route_allowance(net->world) / 4);
 	if (route->remote && route->peer->public_address)
 		route->connections[PUBLIC].next_dial = route->connections[0].next_dial;
 	return route;
@@ -110,7 +121,9 @@ static bool is_searching(const struct route *route)
 
 static double direct_time(const struct route *route)
 {
-	return route->peer->was_relayed ? recheck_s : direct_s;
+	if (route->peer->was_relayed)
+		return recheck_s;
+	return direct_s + route_allowance(route->env->net->world);
 }
 
 /* Time at which direct attempts count as failed. Ranks start to connect at different times, so the
@@ -269,7 +282,7 @@ static int describe_unreachable(const struct route *route, struct error *err)
 int route_timed_out(const struct route *route, struct error *err)
 {
 	const struct net_peer *peer = route->peer;
-	double timeout_s = route->env->net->timeout_s;
+	double timeout_s = route->env->net->timeout_s + route_allowance(route->env->net->world);
 
 	if (!route->selects)
 		return error_set(err, "rank %d (%s) did not connect within %g s", route->rank,

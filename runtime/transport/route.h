@@ -35,6 +35,9 @@ enum route_verdict {
 	ROUTE_REFUSE,
 };
 
+/* Seconds that are added to the time limits of connecting in a run of `world` ranks. */
+double route_allowance(int world);
+
 struct route *route_new(const struct route_env *env, int rank); /* borrows env; free() it */
 bool route_is_open(const struct route *route);	    /* all connections were established */
 bool route_is_resumable(const struct route *route); /* false within a host */

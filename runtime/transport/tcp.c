@@ -36,13 +36,13 @@ static const double quiet_s =
 	0.001; /* time without a waiting thread, then the progress thread leads */
 
 /* Reserved for the set-up of shared memory, so that no other tag equals it. */
-static const uint64_t meeting_tag = UINT64_C(1) << 62;
+static const uint64_t setup_tag = UINT64_C(1) << 62;
 
 struct tcp_params {
 	bool encrypt, shared_memory;
 	int relay;
 	int streams; /* 0: auto */
-	double look_s;
+	double busy_poll_s;
 };
 
 enum relay { RELAY_NO, RELAY_AUTO };
@@ -62,7 +62,7 @@ static const struct opt options[] = {
 	{ "streams", OPT_CHOICE, offsetof(struct tcp_params, streams), "auto",
 	  "TCP connections per pair of ranks; auto uses more on high-latency links",
 	  .choices = stream_words },
-	{ "look", OPT_SECONDS, offsetof(struct tcp_params, look_s), "0.1ms",
+	{ "look", OPT_SECONDS, offsetof(struct tcp_params, busy_poll_s), "0.1ms",
 	  "time that a receiver busy-waits before sleeping", 0, 1 },
 	{ 0 }
 };
@@ -77,7 +77,7 @@ struct tcp {
 	size_t stream_bytes;
 	struct engine *engine;
 	struct host_memory *host; /* memory shared with ranks of this host, or NULL */
-	uint64_t meeting_sent;	  /* bytes of the set-up of shared memory */
+	uint64_t setup_sent;	  /* bytes of the set-up of shared memory */
 	struct pollfd *polls;
 	pthread_t progress;
 	bool running;
@@ -188,7 +188,7 @@ static int tcp_wait(void *state, struct net_request *request, double deadline, s
 /* Sends or receives one message of the set-up of shared memory. */
 static int transfer(struct tcp *self, struct net_request *request, struct error *err)
 {
-	request->tag = meeting_tag;
+	request->tag = setup_tag;
 	if (request->receive)
 		tcp_post_recv(self, request);
 	else
@@ -203,7 +203,7 @@ static int tcp_send_to(void *arg, int peer, const void *bytes, size_t length, st
 				       .length = length };
 	struct tcp *self = arg;
 
-	self->meeting_sent += length;
+	self->setup_sent += length;
 	return transfer(self, &request, err);
 }
 
@@ -219,7 +219,7 @@ static int receive_from(void *arg, int peer, void *bytes, size_t length, struct 
 /* Barrier of the ranks of this host after the set-up: if a rank closed before another one reads its
  * pipes, its messages would stay unread in shared memory, as its connection has ended. The first
  * rank collects a message from each of the others, then answers. */
-static int await_sharers(struct tcp *self, struct error *err)
+static int host_barrier(struct tcp *self, struct error *err)
 {
 	struct pipe_end in, out;
 	unsigned char word = 0;
@@ -254,7 +254,7 @@ static int share_memory(struct tcp *self, struct error *err)
 	for (int rank = 0; rank < self->env->world; rank++)
 		if (host_pipes(self->host, rank, &in, &out))
 			engine_use_pipes(self->engine, rank, &in, &out);
-	return await_sharers(self, err);
+	return host_barrier(self, err);
 }
 
 static int tcp_open(void *state, const void *params, const struct net_env *env,
@@ -278,7 +278,7 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 		self->streams[rank] = 1;
 	self->box = mailbox_new(env, self->streams, deliver, arg);
 	self->setup = tls_setup_new(env->key, err);
-	self->engine = engine_new(self->box, env, self->streams, tcp_params->look_s, err);
+	self->engine = engine_new(self->box, env, self->streams, tcp_params->busy_poll_s, err);
 	if (!self->setup || !self->engine ||
 	    random_bytes(&self->mine.secret, sizeof(self->mine.secret), err) < 0) {
 		file_close(&listener);
@@ -338,7 +338,7 @@ static struct net_overhead tcp_overhead(void *state)
 	struct tcp *self = state;
 	struct net_overhead overhead = engine_overhead(self->engine);
 
-	overhead.control += self->meeting_sent;
+	overhead.control += self->setup_sent;
 	return overhead;
 }
 

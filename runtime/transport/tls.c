@@ -24,9 +24,9 @@ static const unsigned char cipher[] = { 0x13, 0x01 }; /* TLS_AES_128_GCM_SHA256 
 
 enum {
 	READ_AHEAD = 128 << 10,
-	DIRECT = 1 << 10,	/* minimum length for reading past the buffer */
-	GATHERED = 64 << 10,	/* minimum length for a write to the socket: several records */
-	GATHER_MAX = 128 << 10, /* limit while the socket is full */
+	DIRECT = 1 << 10,	  /* minimum length for reading past the buffer */
+	WRITE_BYTES = 256 << 10,  /* minimum length for a write to the socket: several records */
+	BUFFERED_MAX = 320 << 10, /* limit while the socket is full */
 };
 
 struct tls_setup {
@@ -36,7 +36,7 @@ struct tls_setup {
 };
 
 /* Buffer of records between OpenSSL and the socket, to save system calls. */
-struct side {
+struct record_buffer {
 	size_t at, end;
 	unsigned char *bytes;
 };
@@ -45,15 +45,15 @@ struct tls {
 	SSL *ssl;
 	int fd;
 	bool wants_write, refused;
-	uint64_t sent;	 /* payload since the last key update */
-	struct side in;	 /* [READ_AHEAD] */
-	struct side out; /* [GATHER_MAX] */
+	uint64_t sent;		  /* payload since the last key update */
+	struct record_buffer in;  /* [READ_AHEAD] */
+	struct record_buffer out; /* [BUFFERED_MAX] */
 };
 
 /* OpenSSL's own socket BIO may raise SIGPIPE, on threads whose signal masks belong to the user. */
-static ssize_t tls_push(struct tls *tls)
+static ssize_t send_buffered(struct tls *tls)
 {
-	struct side *out = &tls->out;
+	struct record_buffer *out = &tls->out;
 
 	while (out->at < out->end) {
 		ssize_t put = send(tls->fd, out->bytes + out->at, out->end - out->at, MSG_NOSIGNAL);
@@ -69,9 +69,9 @@ static ssize_t tls_push(struct tls *tls)
 static int wire_write(BIO *bio, const char *bytes, int length)
 {
 	struct tls *tls = BIO_get_data(bio);
-	struct side *out = &tls->out;
-	ssize_t pushed = out->end >= GATHERED ? tls_push(tls) : 1;
-	size_t put = numbers_min((size_t)length, GATHER_MAX - out->end);
+	struct record_buffer *out = &tls->out;
+	ssize_t pushed = out->end >= WRITE_BYTES ? send_buffered(tls) : 1;
+	size_t put = numbers_min((size_t)length, BUFFERED_MAX - out->end);
 
 	BIO_clear_retry_flags(bio);
 	if (pushed < 0 && !BIO_sock_should_retry((int)pushed))
@@ -89,7 +89,7 @@ static int wire_write(BIO *bio, const char *bytes, int length)
 static int wire_read(BIO *bio, char *bytes, int length)
 {
 	struct tls *tls = BIO_get_data(bio);
-	struct side *in = &tls->in;
+	struct record_buffer *in = &tls->in;
 	bool ahead = in->at == in->end && length < DIRECT;
 	size_t there;
 	ssize_t got = 0;
@@ -113,7 +113,7 @@ static int wire_read(BIO *bio, char *bytes, int length)
 	return (int)got;
 }
 
-/* Flushing is left to tls_push; there are no other controls. */
+/* Flushing is left to send_buffered; there are no other controls. */
 static long wire_control(BIO *bio, int command, long number, void *pointer)
 {
 	(void)bio;
@@ -231,7 +231,7 @@ struct tls *tls_new(struct tls_setup *setup, int fd, bool dials, struct error *e
 	BIO *wire = BIO_new(setup->wire);
 
 	tls->in.bytes = xmalloc(READ_AHEAD);
-	tls->out.bytes = xmalloc(GATHER_MAX);
+	tls->out.bytes = xmalloc(BUFFERED_MAX);
 	tls->ssl = SSL_new(setup->ctx);
 	if (!tls->ssl || !wire) {
 		error_set(err, "cannot set up TLS: %s", reason());
@@ -261,7 +261,7 @@ void tls_close(struct tls *tls)
 }
 
 /* Handles an OpenSSL result <= 0: 0 to retry later, or -1. */
-static int tls_judge(struct tls *tls, int result, struct error *err)
+static int handle_result(struct tls *tls, int result, struct error *err)
 {
 	int kind = SSL_get_error(tls->ssl, result);
 
@@ -274,13 +274,14 @@ static int tls_judge(struct tls *tls, int result, struct error *err)
 	    ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING)
 		return error_set(err, "connection closed");
 	tls->refused = true;
-	tls_push(tls); /* sends the alert, which the peer may log */
+	send_buffered(tls); /* sends the alert, which the peer may log */
 	return error_set(err, "TLS failed: %s", reason());
 }
 
 static void before_call(struct tls *tls)
 {
-	ERR_clear_error();
+	if (ERR_peek_error()) /* clearing even an empty queue is slow */
+		ERR_clear_error();
 	errno = 0;
 	tls->wants_write = false;
 }
@@ -298,7 +299,7 @@ int tls_flush(struct tls *tls, struct error *err)
 	bool blocked;
 
 	errno = 0;
-	if (tls_push(tls) > 0)
+	if (send_buffered(tls) > 0)
 		return 1;
 	blocked = BIO_sock_non_fatal_error(errno);
 	tls->wants_write = blocked;
@@ -311,7 +312,7 @@ int tls_handshake(struct tls *tls, struct error *err)
 
 	before_call(tls);
 	result = SSL_do_handshake(tls->ssl);
-	if (result != 1 && tls_judge(tls, result, err) < 0)
+	if (result != 1 && handle_result(tls, result, err) < 0)
 		return -1;
 	if (result == 1) {
 		forget_key(tls);
@@ -328,7 +329,7 @@ long tls_read(struct tls *tls, void *bytes, size_t length, struct error *err)
 
 	before_call(tls);
 	result = SSL_read_ex(tls->ssl, bytes, length, &got);
-	return result == 1 ? (long)got : tls_judge(tls, result, err);
+	return result == 1 ? (long)got : handle_result(tls, result, err);
 }
 
 long tls_write(struct tls *tls, const void *bytes, size_t length, struct error *err)
@@ -339,7 +340,7 @@ long tls_write(struct tls *tls, const void *bytes, size_t length, struct error *
 	before_call(tls);
 	result = SSL_write_ex(tls->ssl, bytes, length, &put);
 	if (result != 1)
-		return tls_judge(tls, result, err);
+		return handle_result(tls, result, err);
 	tls->sent += put;
 	if (tls->sent >= REKEY_BYTES) {
 		SSL_key_update(tls->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
@@ -356,7 +357,7 @@ void tls_end(struct tls *tls)
 	setsockopt(tls->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof(on));
 	before_call(tls);
 	SSL_shutdown(tls->ssl);
-	tls_push(tls);
+	send_buffered(tls);
 }
 
 bool tls_wants_write(const struct tls *tls)

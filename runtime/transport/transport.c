@@ -41,7 +41,7 @@ struct net {
 	pthread_mutex_t abort_lock; /* guards why */
 	char *why;
 
-	atomic_uint_fast64_t payload_sent, payload_received, told, messages;
+	atomic_uint_fast64_t payload_sent, payload_received, control_sent, messages;
 	struct net_fault fault; /* set before the first message */
 };
 
@@ -196,7 +196,7 @@ static void check_message(const struct net *net, int peer, const void *bytes, si
 }
 
 /* Delays the next message as the injected fault demands; true: it fails. */
-static bool fault_strikes(struct net *net)
+static bool apply_fault(struct net *net)
 {
 	uint64_t number = atomic_fetch_add(&net->messages, 1) + 1;
 
@@ -205,7 +205,6 @@ static bool fault_strikes(struct net *net)
 	return net->fault.fail_after && number >= net->fault.fail_after;
 }
 
-/* A send to a lost peer skips the emulator, so that the transport reports it at once. */
 static void count_sent(struct net *net, size_t length)
 {
 	atomic_fetch_add(&net->payload_sent, length);
@@ -213,6 +212,7 @@ static void count_sent(struct net *net, size_t length)
 		atomic_store_explicit(net->env.sent, true, memory_order_relaxed);
 }
 
+/* A send to a lost peer skips the emulator, so that the transport reports it at once. */
 static void send_message(struct net *net, struct net_request *request)
 {
 	struct error ignored;
@@ -233,7 +233,7 @@ static void send_timestamp(struct net *net, int peer, int stream)
 	struct buf now = { 0 };
 
 	wire_put_f64(&now, clock_now());
-	atomic_fetch_add(&net->told, now.length);
+	atomic_fetch_add(&net->control_sent, now.length);
 	send_message(net, queue_detach(peer, NET_TAG_STREAM(TIMESTAMP_TAG, stream), now.data,
 				       now.length));
 	buf_release(&now);
@@ -270,7 +270,7 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 	*request = (struct net_request){
 		.bytes = (void *)(uintptr_t)bytes, .length = length, .tag = tag, .peer = peer
 	};
-	if (fault_strikes(net)) {
+	if (apply_fault(net)) {
 		request->problem = "injected fault";
 		request->done = true;
 		return;
@@ -357,7 +357,7 @@ static int send_detached(struct net *net, int peer, uint64_t tag, const void *by
 {
 	check_message(net, peer, bytes, length);
 	assert(tag >= NET_TAG_UNSOLICITED);
-	if (fault_strikes(net))
+	if (apply_fault(net))
 		return error_peer(err, "injected fault");
 	send_message(net, queue_detach(peer, tag, bytes, length));
 	sample_queue(net, peer, tag);
@@ -368,7 +368,7 @@ int net_notify(struct net *net, int peer, uint64_t tag, const void *bytes, size_
 	       struct error *err)
 {
 	net = resolve(net, &peer);
-	atomic_fetch_add(&net->told, length);
+	atomic_fetch_add(&net->control_sent, length);
 	return send_detached(net, peer, tag, bytes, length, err);
 }
 
@@ -414,7 +414,7 @@ const struct net_shared *net_shared(const struct net *net)
 
 int net_shared_use(struct net *net, size_t sent, size_t received, struct error *err)
 {
-	if (fault_strikes(net))
+	if (apply_fault(net))
 		return error_peer(err, "injected fault");
 	count_sent(net, sent);
 	atomic_fetch_add(&net->payload_received, received);
@@ -458,7 +458,7 @@ struct net_bytes net_bytes(const struct net *net)
 		.payload_sent = atomic_load(&net->payload_sent),
 		.payload_received = atomic_load(&net->payload_received),
 		.header_sent = overhead.header,
-		.control_sent = overhead.control + atomic_load(&net->told),
+		.control_sent = overhead.control + atomic_load(&net->control_sent),
 	};
 }
 

@@ -3,27 +3,36 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdint.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/system/log.h"
 
-int wakeup_init(struct wakeup *wakeup, struct error *err)
+int wakeup_fd_open(int *fd, struct error *err)
 {
-	wakeup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	return wakeup->fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
+	*fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	return *fd < 0 ? error_set(err, "cannot create an eventfd: %s", strerror(errno)) : 0;
+}
+
+void wakeup_fd_signal(int fd)
+{
+	if (eventfd_write(fd, 1) < 0)
+		log_debug("cannot wake a thread: %s", strerror(errno));
+}
+
+void wakeup_fd_clear(int fd)
+{
+	eventfd_t count;
+
+	if (eventfd_read(fd, &count) < 0 && errno != EAGAIN)
+		log_debug("cannot read an eventfd: %s", strerror(errno));
 }
 
 void wakeup_signal(struct wakeup *wakeup)
 {
-	const uint64_t one = 1;
-
-	if (atomic_exchange(&wakeup->state, WAKEUP_PENDING) == WAKEUP_ASLEEP &&
-	    write(wakeup->fd, &one, sizeof(one)) < 0)
-		log_debug("cannot wake a thread: %s", strerror(errno));
+	if (atomic_exchange(&wakeup->state, WAKEUP_PENDING) == WAKEUP_ASLEEP)
+		wakeup_fd_signal(wakeup->fd);
 }
 
 bool wakeup_before_poll(struct wakeup *wakeup, struct pollfd *poll)
@@ -36,9 +45,7 @@ bool wakeup_before_poll(struct wakeup *wakeup, struct pollfd *poll)
 
 void wakeup_after_poll(struct wakeup *wakeup, const struct pollfd *poll)
 {
-	uint64_t count;
-
-	if (poll->revents && read(wakeup->fd, &count, sizeof(count)) < 0)
-		log_debug("cannot read an eventfd: %s", strerror(errno));
+	if (poll->revents)
+		wakeup_fd_clear(wakeup->fd);
 	atomic_store(&wakeup->state, WAKEUP_AWAKE);
 }

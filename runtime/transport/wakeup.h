@@ -11,11 +11,15 @@ struct pollfd;
 enum { WAKEUP_AWAKE, WAKEUP_ASLEEP, WAKEUP_PENDING };
 
 struct wakeup {
-	int fd; /* an eventfd */
+	int fd; /* from wakeup_fd_open */
 	atomic_int state;
 };
 
-int wakeup_init(struct wakeup *wakeup, struct error *err);
+/* Operations on a plain eventfd, which another process may share. */
+int wakeup_fd_open(int *fd, struct error *err);
+void wakeup_fd_signal(int fd);
+void wakeup_fd_clear(int fd);
+
 void wakeup_signal(struct wakeup *wakeup);
 /* Call before poll. Returns false if a wakeup is already pending. */
 bool wakeup_before_poll(struct wakeup *wakeup, struct pollfd *poll);

@@ -251,7 +251,8 @@ const char *address_public(const struct address_hints *hints, const char *picked
 	return public;
 }
 
-/* SSH_CONNECTION is "client-address port server-address port". srun only tells its own address. */
+/* SSH_CONNECTION is "client-address port server-address port". srun provides only its own address.
+ */
 char *address_reached_by(void)
 {
 	const char *connection = getenv("SSH_CONNECTION");
@@ -281,4 +282,11 @@ char *address_interface(const char *address)
 	}
 	freeifaddrs(all);
 	return name;
+}
+
+void address_ports(const char *range, unsigned *low, unsigned *high)
+{
+	*low = 0;
+	if (sscanf(range, "%5u-%5u", low, high) < 2)
+		*high = *low;
 }

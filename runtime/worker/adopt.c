@@ -146,7 +146,7 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 
 	if (all->weights && all->steps)
 		return ddp_save_mean(ddp, &adopted->parts.loop, all->steps, err);
-	if (rank->rank != 0 || !gate_sleep(&rank->gate, 0))
+	if (rank->rank != 0 || gate_is_interrupted(&rank->gate))
 		return 0;
 	/* After a restart, the script may have had nothing left to do. */
 	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
@@ -183,7 +183,7 @@ static void *follow(void *arg)
 		return NULL;
 	/* If the script has disconnected, its exit status is the better explanation. */
 	adopted->launch.failed = !adopted->ddp.link.closed;
-	if (!gate_sleep(&adopted->rank->gate, 0) && adopted->ddp.link.socket >= 0)
+	if (gate_is_interrupted(&adopted->rank->gate) && adopted->ddp.link.socket >= 0)
 		shutdown(adopted->ddp.link.socket, SHUT_RDWR); /* it may be waiting for a reply */
 	return NULL;
 }

@@ -54,10 +54,8 @@ int rank_announce(struct rank *rank, const char *outline, const struct job **job
 {
 	const struct rank_env *env = rank->env;
 	const struct announcement *announcement = env->announcement;
-	struct buf frame = { 0 };
 
-	control_put(&frame, CONTROL_OUTLINE, rank->rank, outline, strlen(outline));
-	outbox_send(env->outbox, &frame);
+	outbox_send_text(env->outbox, CONTROL_OUTLINE, rank->rank, outline);
 	if (strcmp(env->plan->plan, CONTROL_PLAN_PENDING) != 0) {
 		*job = env->job;
 		*plan = env->rank_plan;

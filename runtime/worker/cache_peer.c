@@ -62,7 +62,7 @@ struct connection {
 static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint64_t round,
 		       const struct cache_file *file, uint64_t end)
 {
-	double began = clock_now(), told = began;
+	double began = clock_now(), signalled = began;
 	struct error ignored;
 
 	for (;;) {
@@ -73,8 +73,8 @@ static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint6
 			return 0;
 		if (over)
 			return -1;
-		if (clock_now() > told + 1) {
-			told = clock_now();
+		if (clock_now() > signalled + 1) {
+			signalled = clock_now();
 			if (cache_link_send(link, json_object_new(), &ignored) < 0)
 				return -1;
 		}
@@ -295,11 +295,10 @@ static void try_to_listen(struct cache_peers *peers, const struct json *request,
 				       .reached_by = reached };
 	struct error ignored;
 	char *address = address_pick(&hints, &ignored);
-	unsigned low = 0, high = 0;
+	unsigned low, high;
 	uint16_t port = 0;
 
-	if (sscanf(json_get_text(request, "ports"), "%5u-%5u", &low, &high) < 2)
-		high = low;
+	address_ports(json_get_text(request, "ports"), &low, &high);
 	for (unsigned at = low; address && at <= high && peers->listener < 0; at++) {
 		port = (uint16_t)at;
 		sock_listen(&peers->listener, address, &port, &ignored);

@@ -60,16 +60,16 @@ static int move_to_image(struct dataset *train, struct dataset *test, struct err
 	return 0;
 }
 
-/* Answers each of the `others` as soon as it has come. */
-static int reply_all(struct fd_socket *door, uint32_t others, uint8_t reply, int image,
+/* Replies to each of the `others` as soon as it connects. */
+static int reply_all(struct fd_socket *listener, uint32_t others, uint8_t reply, int image,
 		     struct error *err)
 {
 	while (others > 0) {
-		struct pollfd there = { .fd = door->fd, .events = POLLIN };
+		struct pollfd there = { .fd = listener->fd, .events = POLLIN };
 		int fd, status;
 
 		poll(&there, 1, -1);
-		fd = fd_socket_accept(door);
+		fd = fd_socket_accept(listener);
 		if (fd < 0)
 			continue;
 		status = fd_socket_pass(fd, &reply, sizeof(reply), &image, 1, err);
@@ -81,28 +81,29 @@ static int reply_all(struct fd_socket *door, uint32_t others, uint8_t reply, int
 	return 0;
 }
 
-static int serve(struct fd_socket *door, uint32_t others, struct dataset *train,
+static int serve(struct fd_socket *listener, uint32_t others, struct dataset *train,
 		 struct dataset *test, struct error *err)
 {
 	if (train->image || move_to_image(train, test, err) == 0)
-		return reply_all(door, others, SHARED, train->files[0].cached->fd, err);
+		return reply_all(listener, others, SHARED, train->files[0].cached->fd, err);
 	log_info("cannot share the dataset between ranks, so each rank loads its own copy: %s",
 		 err->text);
-	return reply_all(door, others, ALONE, door->fd, err); /* a message needs a descriptor */
+	return reply_all(listener, others, ALONE, listener->fd,
+			 err); /* a message needs a descriptor */
 }
 
 static int load_first(const struct control_plan *plan, const struct part *format, uint64_t seed,
 		      struct dataset *train, struct dataset *test, struct error *err)
 {
-	struct fd_socket door;
+	struct fd_socket listener;
 	int status;
 
-	if (fd_socket_open_named(&door, plan->job, plan->host_first, err) < 0)
+	if (fd_socket_open_named(&listener, plan->job, plan->host_first, err) < 0)
 		return -1;
 	status = dataset_load(format, seed, train, test, err);
 	if (status == 0)
-		status = serve(&door, plan->host_ranks - plan->ranks, train, test, err);
-	fd_socket_close(&door);
+		status = serve(&listener, plan->host_ranks - plan->ranks, train, test, err);
+	fd_socket_close(&listener);
 	return status;
 }
 
@@ -189,7 +190,7 @@ static void name_sources(const struct control_plan *plan, struct host_data *data
 int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
 		   struct error *err)
 {
-	struct stored *stored = stored_of(&job->data);
+	struct stored_schema *stored = stored_of(&job->data);
 	int status;
 
 	if (stored && plan->schema[0]) {

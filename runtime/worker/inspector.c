@@ -32,15 +32,14 @@ struct logged {
 static void answer(const struct inspector *inspector, unsigned rank, struct logged *logged)
 {
 	char *stack = python_stack_take(rank), *place = python_stack_place(stack);
-	struct buf text = { 0 }, frame = { 0 };
+	struct buf text = { 0 };
 
 	if (stack[0] && (logged->at < inspector->progressed || !logged->stack ||
 			 strcmp(logged->stack, stack) != 0)) {
 		buf_addf(&text, "dstrain: Python stack of rank %u:\n%s", rank, stack);
 		file_write_all(STDERR_FILENO, text.data, text.length);
 	}
-	control_put(&frame, CONTROL_PLACE, rank, place, strlen(place));
-	outbox_send(inspector->outbox, &frame);
+	outbox_send_text(inspector->outbox, CONTROL_PLACE, rank, place);
 	free(logged->stack);
 	*logged = (struct logged){ stack, clock_now() };
 	buf_release(&text);

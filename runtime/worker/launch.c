@@ -35,8 +35,8 @@
 
 #define LOOK_S 0.2 /* interval of looking for a request to stop, and whether it is suspended */
 
-/* Where the kernel gives no ports to connections: nobody gets the reserved one by chance between
- * its release and the start of the program. */
+/* Below the kernel's ephemeral ports, so that no connection takes the reserved port between its
+ * release and the start of the program. */
 enum { FIRST_PORT = 20000, LAST_PORT = 29999 };
 
 struct launched {
@@ -47,7 +47,7 @@ struct launched {
 	struct stand_ins stand_ins;
 	char *kills_file;
 	uint64_t kills; /* before it started */
-	bool told;	/* to end */
+	bool stopping;	/* it has been asked to exit */
 	bool suspended;
 };
 
@@ -59,16 +59,15 @@ static int listen_anywhere(int *listener, uint16_t port, struct error *err)
 		       : sock_listen(listener, "0.0.0.0", &port, err); /* without IPv6 */
 }
 
-/* Begins at a random one, as several runs may start at once. */
+/* Starts at a random port, as several runs may start at once. */
 int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct error *err)
 {
-	unsigned low = 0, high = 0, drawn;
+	unsigned low, high, drawn;
 	struct error why;
 
 	if (rank->rank != 0)
 		return 0;
-	if (sscanf(range, "%5u-%5u", &low, &high) < 2)
-		high = low;
+	address_ports(range, &low, &high);
 	if (low == 0) {
 		low = FIRST_PORT;
 		high = LAST_PORT;
@@ -112,25 +111,21 @@ static void add_unless_set(struct environment *environment, const char *name, co
 }
 
 /* Numbers of ranks and hosts. Ranks are numbered host by host. */
-static void add_places(struct environment *environment, const struct rank *rank)
+static void add_ranks(struct environment *environment, const struct rank *rank)
 {
 	const struct net_peer *peers = rank->env->peers;
 	uint32_t world = rank->env->plan->world;
-	size_t host = 0, hosts = 0, here = 0, before = 0;
+	size_t host = 0, hosts = 0, here = rank_count_local(rank, world);
 	char threads[32];
 
 	for (uint32_t i = 0; i < world; i++) {
-		bool same = strcmp(peers[i].host, peers[rank->rank].host) == 0;
-
 		hosts += i == 0 || strcmp(peers[i].host, peers[i - 1].host) != 0;
-		here += same;
-		before += same && i < rank->rank;
 		if (i == rank->rank)
 			host = hosts - 1;
 	}
 	add_count(environment, "RANK", rank->rank);
 	add_count(environment, "WORLD_SIZE", world);
-	add_count(environment, "LOCAL_RANK", before);
+	add_count(environment, "LOCAL_RANK", rank_count_local(rank, rank->rank));
 	add_count(environment, "LOCAL_WORLD_SIZE", here);
 	add_count(environment, "GROUP_RANK", host);
 	add_count(environment, "GROUP_WORLD_SIZE", hosts);
@@ -219,7 +214,7 @@ static struct environment environment_of(const struct launched *launched)
 	const struct rank *rank = launched->rank;
 	struct environment environment = { 0 };
 
-	add_places(&environment, rank);
+	add_ranks(&environment, rank);
 	add_interface(&environment, rank);
 	add_rendezvous(&environment, launched);
 	add(&environment, xstrdup("ROLE_NAME=default"));
@@ -229,7 +224,7 @@ static struct environment environment_of(const struct launched *launched)
 		  rank->env->plan->restartable ? rank->env->job->params.max_restarts : 0);
 	add_unless_set(&environment, "TORCH_NCCL_ASYNC_ERROR_HANDLING", "1");
 	add_unless_set(&environment, "PYTHONUNBUFFERED", "1"); /* for the log */
-	if (!has_accelerator()) /* Accelerate ignores the other ranks, unless told so */
+	if (!has_accelerator()) /* Accelerate ignores the other ranks, unless this is set */
 		add_unless_set(&environment, "ACCELERATE_USE_CPU", "true");
 	return environment;
 }
@@ -275,9 +270,9 @@ static void request_exit(struct launched *launched)
 {
 	int pid = process_pid(&launched->process);
 
-	if (launched->told || pid == 0)
+	if (launched->stopping || pid == 0)
 		return;
-	launched->told = true;
+	launched->stopping = true;
 	kill(pid, SIGTERM);
 	kill(pid, SIGCONT); /* it may be suspended */
 }
@@ -286,14 +281,12 @@ static void report_suspension(struct launched *launched)
 {
 	const struct rank *rank = launched->rank;
 	bool suspended = process_is_stopped(&launched->process);
-	struct buf frame = { 0 };
 
 	if (suspended == launched->suspended)
 		return;
 	launched->suspended = suspended;
-	control_put_number(&frame, CONTROL_SUSPENDED, rank->rank,
+	outbox_send_number(rank->env->outbox, CONTROL_SUSPENDED, rank->rank,
 			   suspended ? (uint64_t)process_pid(&launched->process) : 0);
-	outbox_send(rank->env->outbox, &frame);
 }
 
 static void note_collective(struct activity *activity, struct group_service *service)
@@ -310,7 +303,7 @@ static int judge_end(const struct launched *launched, const struct process_statu
 	const char *signal = sigabbrev_np(status->signal);
 	uint64_t kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
 
-	if (launched->told || (status->exited && status->code == 0))
+	if (launched->stopping || (status->exited && status->code == 0))
 		return 0;
 	if (status->exited)
 		return error_set(err, "'%s' exited with status %d", launched->name, status->code);
@@ -331,13 +324,13 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 		report_suspension(launched);
 		if (launched->adoption)
 			note_collective(&rank->activity, launched->adoption->service);
-		if (!gate_sleep(gate, 0))
+		if (gate_is_interrupted(gate))
 			request_exit(launched);
 		else if (launched->adoption && launched->adoption->failed)
 			return 0; /* the caller has the reason */
 	}
 	if (launched->adoption) /* it may have lost a peer that was stopped first */
-		launched->told |= !gate_sleep(gate, 0);
+		launched->stopping |= gate_is_interrupted(gate);
 	return judge_end(launched, &status, err);
 }
 
@@ -349,7 +342,7 @@ int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error
 	if (status == 0)
 		status = attend(&launched, rank, err);
 	if (adoption)
-		adoption->stopped = launched.told;
+		adoption->stopped = launched.stopping;
 	stand_ins_release(&launched.stand_ins);
 	process_release(&launched.process);
 	free(launched.kills_file);
@@ -364,7 +357,7 @@ void *launch_main(void *arg)
 	memory_wipe(rank->key, sizeof(rank->key));
 	file_close(&rank->listener); /* before any program starts, which may connect to it */
 	rank_await_start(rank);
-	activity_waits(&rank->activity); /* or it would be said to get ready */
+	activity_waits(&rank->activity); /* otherwise it would be reported as still starting */
 	if (launch_run(rank, NULL, &err) == 0)
 		rank_done(rank, 0);
 	else

@@ -14,7 +14,7 @@ struct rank;
  * *port to 0 on other ranks. */
 int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct error *err);
 
-/* How dstrain is connected to a program that trains through it (model.command). */
+/* The connection to a program that trains through it (model.command). */
 struct launch_adoption {
 	const char *socket; /* see struct door */
 	uint16_t master_port;

@@ -22,11 +22,10 @@ static int listen_in_range(const struct job *job, const char *address, uint16_t 
 			   int *listener, struct error *err)
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
-	unsigned low = 0, high = 0;
+	unsigned low, high;
 	struct error why;
 
-	if (sscanf(job->params.port, "%5u-%5u", &low, &high) < 2)
-		high = low;
+	address_ports(job->params.port, &low, &high);
 	for (unsigned at = low; at <= high; at++) {
 		*port = (uint16_t)at;
 		if (transport->listen(job->transport.params, address, port, listener, err) == 0)

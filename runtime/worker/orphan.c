@@ -63,8 +63,8 @@ int orphan_accept(struct fd_socket *fd_socket, struct error *err)
 	return status;
 }
 
-/* The last orchestrator was only suspended, or cut off. */
-static bool speaks_again(void)
+/* True if the last orchestrator was only suspended or disconnected, and sends again. */
+static bool has_input(void)
 {
 	int bytes = 0;
 
@@ -84,7 +84,7 @@ int orphan_wait(const struct orphan_terms *terms, struct error *err)
 
 		if (poll(polls, 2, clock_poll_ms(deadline)) <= 0)
 			continue;
-		if (polls[1].revents && speaks_again())
+		if (polls[1].revents && has_input())
 			status = 0;
 		else if (polls[0].revents)
 			status = orphan_accept(&fd_socket, err);

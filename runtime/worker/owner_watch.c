@@ -24,7 +24,7 @@ static double ticks(unsigned long long count)
 	return (double)count / (double)sysconf(_SC_CLK_TCK);
 }
 
-/* Processor time in the kernel of programs at the lowest priority, such as ours. */
+/* Kernel CPU time of programs at the lowest priority, such as ours. */
 static double polite_system_s(void)
 {
 	DIR *processes = opendir("/proc");
@@ -58,7 +58,7 @@ static double polite_system_s(void)
 	return ticks(sum);
 }
 
-/* Processor time of programs that are not at low priority, in all since the start of the machine.
+/* Total CPU time since boot of programs that are not at low priority.
  */
 static double used_s(void)
 {
@@ -138,10 +138,7 @@ bool owner_watch_look(struct owner_watch *watch)
 void owner_watch_report(struct owner_watch *watch, const struct control_plan *plan,
 			struct outbox *outbox)
 {
-	struct buf frame = { 0 };
-
 	if (plan->first_rank != plan->host_first || !owner_watch_look(watch) || !watch->why.length)
 		return;
-	control_put(&frame, CONTROL_OWNER, plan->first_rank, watch->why.data, watch->why.length);
-	outbox_send(outbox, &frame);
+	outbox_send_text(outbox, CONTROL_OWNER, plan->first_rank, buf_text(&watch->why));
 }

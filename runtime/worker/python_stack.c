@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/process_tree.h"
@@ -23,7 +24,7 @@
 
 enum { STACK_BYTES = 4 << 20 };
 
-/* What a process has announced in the name of its memory file. */
+/* The fields that a process publishes in the name of its memory file. */
 struct offer {
 	int pid, pipe, signal;
 	char dump[64]; /* path of the file */
@@ -114,15 +115,12 @@ char *python_stack_place(const char *stack)
 	for (const char *gap; (gap = strstr(stack, "\n\n"));)
 		stack = gap + 2;
 	for (; (stack = strstr(stack, "\n  File ")); stack++) {
-		const char *base;
-
 		if (sscanf(stack, " File \"%511[^\"]\", line %9u in %127[^\n]", path, &line,
 			   function) != 3 ||
 		    (place && is_library(path)))
 			continue;
-		base = strrchr(path, '/');
 		free(place);
-		place = xasprintf("%s:%u in %s", base ? base + 1 : path, line, function);
+		place = xasprintf("%s:%u in %s", path_base(path), line, function);
 		if (!is_library(path))
 			break;
 	}

@@ -33,8 +33,7 @@
 #include "runtime/worker/cache_lease.h"
 #include "runtime/worker/rank_parts.h"
 
-/* Ranks of this rank's host, of the first `limit` ranks. */
-static size_t ranks_here(const struct rank *rank, uint32_t limit)
+size_t rank_count_local(const struct rank *rank, uint32_t limit)
 {
 	const struct rank_env *env = rank->env;
 	size_t count = 0;
@@ -69,10 +68,8 @@ static struct fork_server *forks_of(const struct rank_env *env)
 void rank_warn(void *arg, const char *text)
 {
 	const struct rank *rank = arg;
-	struct buf frame = { 0 };
 
-	control_put(&frame, CONTROL_WARNING, rank->rank, text, strlen(text));
-	outbox_send(rank->env->outbox, &frame);
+	outbox_send_text(rank->env->outbox, CONTROL_WARNING, rank->rank, text);
 }
 
 /* Builds the parts that need no other rank. */
@@ -89,8 +86,8 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 				   .world = (unsigned)position.count[AXIS_REPLICA],
 				   .position = position,
 				   .host = rank->env->peers[rank->rank].host,
-				   .index_here = ranks_here(rank, rank->rank),
-				   .ranks_here = ranks_here(rank, world),
+				   .index_here = rank_count_local(rank, rank->rank),
+				   .ranks_here = rank_count_local(rank, world),
 				   .resumes = rank->env->plan->start_step > 0,
 				   .forks = forks_of(rank->env),
 				   .activity = &rank->activity,
@@ -108,21 +105,21 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 		fork_server_release(env.forks);
 	own->tolerates = fault.wrong;
 	parts->backend = own = personal_wrap(own, &env);
-	parts->loop =
-		(struct loop){ .backend = own,
-			       .sender = { .outbox = rank->env->outbox,
-					   .rank = rank->rank,
-					   .neighbours =
-						   ranks_here(rank, rank->env->plan->world) - 1 },
-			       .gate = &rank->gate,
-			       .activity = &rank->activity,
-			       .first_step = (size_t)rank->env->plan->start_step,
-			       .fault = fault,
-			       .steps = own->steps,
-			       .eval_every = job->params.eval_every * own->steps_per_epoch,
-			       .checkpoint_every = job->params.checkpoint_every.count,
-			       .eval_ranks = (enum eval_ranks)job->params.eval_ranks,
-			       .recovery = recovery_of(rank) };
+	parts->loop = (struct loop){
+		.backend = own,
+		.sender = { .outbox = rank->env->outbox,
+			    .rank = rank->rank,
+			    .neighbours = rank_count_local(rank, rank->env->plan->world) - 1 },
+		.gate = &rank->gate,
+		.activity = &rank->activity,
+		.first_step = (size_t)rank->env->plan->start_step,
+		.fault = fault,
+		.steps = own->steps,
+		.eval_every = job->params.eval_every * own->steps_per_epoch,
+		.checkpoint_every = job->params.checkpoint_every.count,
+		.eval_ranks = (enum eval_ranks)job->params.eval_ranks,
+		.recovery = recovery_of(rank)
+	};
 	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best, own, err);
 }
 
@@ -169,7 +166,7 @@ static size_t backend_bytes(const struct backend *backend)
 	return backend->ops->serve ? SIZE_MAX : model_count(backend->model) * sizeof(float);
 }
 
-static bool is_paced(const struct rank *rank)
+static bool is_asynchronous(const struct rank *rank)
 {
 	return sync_specialised(&rank->env->job->sync).async;
 }
@@ -211,8 +208,7 @@ static uint64_t saved_bytes(const struct loop *loop)
 static void report_ready(const struct rank *rank, const struct parts *parts)
 {
 	const struct backend *backend = parts->backend;
-	const struct model *model = backend_whole(backend)->model;
-	const struct model *whole = backend->layout.whole ? backend->layout.whole : model;
+	const struct model *whole = backend_undivided(backend_whole(backend));
 	char *loss = xstrdup(model_loss_name(whole)), none[] = "";
 	const struct json *names = json_get(json_get(backend->schema, "label"), "classes");
 	bool serves = backend->ops->serve; /* only the script knows its model then */
@@ -227,7 +223,7 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 				       .device = backend->device,
 				       .software = backend->software ? backend->software : none,
 				       .notes = backend->notes,
-				       .asynchronous = is_paced(rank),
+				       .asynchronous = is_asynchronous(rank),
 				       .accuracy = backend->accuracy,
 				       .perplexity = backend->perplexity,
 				       .labels = backend->labels,
@@ -275,8 +271,7 @@ static int take_share(const struct rank *rank, struct parts *parts, struct error
 	return 0;
 }
 
-/* Gets the state to begin with: what was kept of the last view, that of a checkpoint, or the
- * initial one. */
+/* Loads the first state: from the last view, from a checkpoint, or the initial weights. */
 static int take_state(struct rank *rank, struct parts *parts, struct error *err)
 {
 	struct checkpoint_reader *reader = atomic_exchange(&rank->reader, NULL);
@@ -308,7 +303,7 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 		recovery_init(loop);
 		rank->parts = parts;
 	}
-	status = (is_paced(rank) ? loop_run_async : loop_run)(loop, completed, err);
+	status = (is_asynchronous(rank) ? loop_run_async : loop_run)(loop, completed, err);
 	if (status == 0) /* the orchestrator expects no files after the end */
 		checkpoint_sender_end(&loop->sender);
 	return status;
@@ -316,7 +311,7 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 
 static bool rank_stops(void *gate)
 {
-	return !gate_sleep(gate, 0);
+	return gate_is_interrupted(gate);
 }
 
 /* A script with its own loop reports no steps, so an evaluation without samples carries its
@@ -385,7 +380,8 @@ static void check_gpu(struct rank *rank)
 		return;
 	if (rank->gpu_watch.nccl_s == 0) {
 		device_reject((size_t)rank->gpu_watch.gpu);
-		failure.lost_gpu = device_count_usable() < ranks_here(rank, rank->env->plan->world);
+		failure.lost_gpu =
+			device_count_usable() < rank_count_local(rank, rank->env->plan->world);
 	}
 	log_error("%s", err.text);
 	control_put_failure(&frame, rank->rank, &failure);
@@ -423,7 +419,7 @@ void rank_await_start(const struct rank *rank)
 	if (job_adopts(job)) {
 		ready.steps = job->params.steps;
 		ready.labels = 1;
-		ready.asynchronous = is_paced(rank);
+		ready.asynchronous = is_asynchronous(rank);
 		ready.mean_loss = ready.label_variance = ready.majority_accuracy = NAN;
 	}
 	control_put_ready(&frame, rank->rank, &ready);
@@ -433,10 +429,7 @@ void rank_await_start(const struct rank *rank)
 
 void rank_done(const struct rank *rank, size_t completed)
 {
-	struct buf frame = { 0 };
-
-	control_put_number(&frame, CONTROL_DONE, rank->rank, completed);
-	outbox_send(rank->env->outbox, &frame);
+	outbox_send_number(rank->env->outbox, CONTROL_DONE, rank->rank, completed);
 }
 
 void rank_abort(struct rank *rank)

@@ -79,6 +79,9 @@ void rank_abort(struct rank *rank);
  * thread; the rank may stay blocked afterwards. */
 void rank_keep(struct rank *rank, double deadline);
 
+/* Counts the ranks below `limit` that are on this rank's host. */
+size_t rank_count_local(const struct rank *rank, uint32_t limit);
+
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */
 struct net *rank_connect(struct rank *rank, struct error *err);
 /* Reports READY, and blocks until START. For ranks that do not train. */

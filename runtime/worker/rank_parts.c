@@ -94,8 +94,7 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 				    .params = job->exchange_params,
 				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
 				    .count = model_count(loop->backend->model),
-				    .differences = sync_sends_deltas(
-					    PART_AS(&job->sync, struct sync_strategy)),
+				    .differences = sync_sends_deltas(job_strategy(job)),
 				    .coder = { .compressor = &job->compressor,
 					       .updates = sync_targets_updates(job_strategy(job)),
 					       .ties_up = job->params.version == 1,
@@ -115,14 +114,13 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 static void add_slots(struct parts *parts, const struct job *job, struct sync_env *env)
 {
 	const struct backend *backend = parts->backend;
-	const char *name;
 
 	if (job->params.version == 1 && !version1_weighs_ranks(&job->sync))
 		env->samples = NULL;
 	env->slot_count = backend_slots(backend);
 	env->slots = parts->slots = xcalloc(env->slot_count, sizeof(*parts->slots));
 	for (size_t i = 0; i < env->slot_count; i++)
-		parts->slots[i] = backend->ops->slot(backend, i, &name);
+		parts->slots[i] = backend_slot(backend, i);
 	if (job->params.version > 1 && env->samples)
 		env->velocity = backend->velocity;
 }

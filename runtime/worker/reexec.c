@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/view.h"
@@ -27,11 +28,9 @@
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/rank.h"
 
-#define LEAVE_S 20.0 /* for a step of a script or a GPU to end; what hangs keeps nothing */
+#define LEAVE_S 20.0 /* limit for a script's or GPU's step; a hung rank keeps no state */
 #define SEND_S	1e7  /* no limit: a frame that is cut short would corrupt the stream */
 #define LOOK_S	0.005
-
-enum { QUEUED_BYTES = 4 * CONTROL_CHUNK };
 
 void reexec_report(const struct reexec *reexec)
 {
@@ -119,17 +118,13 @@ static void reexec_send_file(void *arg, const struct control_chunk *file)
 	const struct reexec *reexec = arg;
 	struct control_chunk chunk = *file;
 
-	if (reexec->fetched & CONTROL_FETCH_WEIGHTS &&
-	    strcmp(file->name, "model.safetensors") != 0 && !private_is_file(file->name))
+	if (reexec->fetched & CONTROL_FETCH_WEIGHTS && strcmp(file->name, CHECKPOINT_MODEL) != 0 &&
+	    !private_is_file(file->name))
 		return;
 	for (; chunk.offset < file->size; chunk.offset += chunk.length) {
-		struct buf frame = { 0 };
-
 		chunk.bytes = (const char *)file->bytes + chunk.offset;
 		chunk.length = numbers_min(file->size - chunk.offset, CONTROL_CHUNK);
-		control_put_chunk(&frame, 0, &chunk);
-		outbox_wait(reexec->outbox, QUEUED_BYTES, clock_now() + SEND_S);
-		outbox_send(reexec->outbox, &frame);
+		outbox_send_chunk(reexec->outbox, 0, &chunk);
 	}
 }
 
@@ -137,7 +132,6 @@ static void reexec_send_file(void *arg, const struct control_chunk *file)
 static void *reexec_send_state(void *arg)
 {
 	struct reexec *reexec = arg;
-	struct buf frame = { 0 };
 	struct error err;
 
 	for (size_t i = 0; i < reexec->memory_count; i++) {
@@ -149,8 +143,7 @@ static void *reexec_send_state(void *arg)
 			_exit(1);
 		}
 	}
-	control_put_number(&frame, CONTROL_FILES_END, 0, 0);
-	outbox_send(reexec->outbox, &frame);
+	outbox_send_number(reexec->outbox, CONTROL_FILES_END, 0, 0);
 	return NULL;
 }
 

@@ -10,11 +10,9 @@
 static void relay_client_request(void *arg, int peer, int number, unsigned lost_mtu)
 {
 	const struct rank *rank = arg;
-	struct buf frame = { 0 };
 
-	control_put_number(&frame, CONTROL_RELAY, rank->rank,
+	outbox_send_number(rank->env->outbox, CONTROL_RELAY, rank->rank,
 			   (uint64_t)peer << 32 | (uint64_t)number << 16 | (uint16_t)lost_mtu);
-	outbox_send(rank->env->outbox, &frame);
 }
 
 static void relay_client_report(void *arg, int peer)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -38,7 +39,7 @@ static bool has_content(const char *path, const struct buf *content)
 static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 			  const struct buf *content, struct error *err)
 {
-	const char *base = strrchr(original, '/') + 1;
+	const char *base = path_base(original);
 	uint32_t token;
 	char *path;
 	int fd, status = 0;

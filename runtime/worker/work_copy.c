@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/output_files.h"
@@ -45,7 +46,7 @@ static char *temporary_path(const struct update *update)
 
 static int move_into_place(const char *temporary, const char *path, struct error *err)
 {
-	char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	char *parent = path_parent(path);
 	int status = file_exists(parent) ? 0 : dir_make(parent, err);
 
 	if (status == 0 && rename(temporary, path) < 0)
@@ -308,7 +309,7 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 
 int work_copy_create(const char *copy, struct error *err)
 {
-	char *work = xstrndup(copy, (size_t)(strrchr(copy, '/') - copy));
+	char *work = path_parent(copy);
 	char *mark = path_join(copy, RESTORED);
 	int status = 0;
 
@@ -367,7 +368,7 @@ int work_copy_map(const struct control_plan *plan, struct job *job, struct error
 		free(job->launch.directory);
 		job->launch.directory = copy;
 	} else {
-		char *file = path_join(copy, strrchr(job->script.file, '/') + 1);
+		char *file = path_join(copy, path_base(job->script.file));
 
 		free(job->script.file);
 		job->script.file = file;

@@ -53,7 +53,7 @@
 #include "runtime/worker/relay_client.h"
 #include "runtime/worker/work_copy.h"
 
-#define RENEW_S 0.005 /* interval between checks whether the program can re-execute */
+#define REEXEC_S 0.005 /* interval between checks whether the program can re-execute */
 
 struct worker {
 	struct outbox *outbox;
@@ -75,15 +75,14 @@ struct worker {
 	bool ended;		       /* lock: the ranks have ended, with any result */
 };
 
-static void send_failure(struct worker *worker, const struct error *err)
+static void send_failure(struct worker *worker, struct error *err)
 {
-	char *copy = xstrdup(err->text);
-	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER, .text = copy };
+	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER,
+					   .text = err->text };
 	struct buf frame = { 0 };
 
 	control_put_failure(&frame, worker->plan.first_rank, &failure);
 	outbox_send(worker->outbox, &frame);
-	free(copy);
 }
 
 static void send_beat(struct worker *worker)
@@ -158,10 +157,8 @@ static struct net_peer *wait_peers(struct worker *worker)
 static void send_status(void *arg, const char *report)
 {
 	const struct worker *worker = arg;
-	struct buf frame = { 0 };
 
-	control_put(&frame, CONTROL_STATUS, worker->plan.first_rank, report, strlen(report));
-	outbox_send(worker->outbox, &frame);
+	outbox_send_text(worker->outbox, CONTROL_STATUS, worker->plan.first_rank, report);
 }
 
 /* Workers that only measure load no data, unless they measure training steps. */
@@ -188,9 +185,8 @@ static int make_hub(struct rank_env *env, struct emulator **emulator, struct err
 	if (!PART_AS(&env->job->transport, struct transport)->threads)
 		return 0;
 	if (params->emulate)
-		*emulator =
-			emulator_resume(params->emulate, params->emulate_rtt, (int)env->plan->world,
-					&env->job->plan.hosts, past_s, err);
+		*emulator = emulator_new(params->emulate, params->emulate_rtt,
+					 (int)env->plan->world, &env->job->plan.hosts, past_s, err);
 	if (params->emulate && !*emulator)
 		return error_prefix(err, "transport.emulate");
 	env->hub = net_hub_new((int)env->plan->world);
@@ -201,11 +197,11 @@ static int make_hub(struct rank_env *env, struct emulator **emulator, struct err
 /* Returns after all ranks have ended. */
 static void run_threads(struct worker *worker, struct rank_env *env)
 {
-	void *(*rank_life)(void *) = worker->plan.bench.collective[0] ? bench_main
-				     : worker->plan.probe[0]	      ? probe_main
-				     : job_adopts(env->job)	      ? adopt_main
-				     : job_launches(env->job)	      ? launch_main
-								      : rank_main;
+	void *(*rank_thread)(void *) = worker->plan.bench.collective[0] ? bench_main
+				       : worker->plan.probe[0]		? probe_main
+				       : job_adopts(env->job)		? adopt_main
+				       : job_launches(env->job)		? launch_main
+									: rank_main;
 	uint32_t started = 0;
 	struct error err;
 	int problem = 0;
@@ -214,7 +210,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 		struct rank *rank = &worker->ranks[started];
 
 		rank->env = env;
-		problem = pthread_create(&rank->thread, NULL, rank_life, rank);
+		problem = pthread_create(&rank->thread, NULL, rank_thread, rank);
 		started += problem == 0;
 	}
 	if (problem) {
@@ -225,7 +221,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 		pthread_join(worker->ranks[--started].thread, NULL);
 }
 
-static void end_life(struct worker *worker)
+static void mark_ended(struct worker *worker)
 {
 	pthread_mutex_lock(&worker->lock);
 	worker->ended = true;
@@ -242,7 +238,7 @@ static void run_ranks(struct worker *worker, struct rank_env *env)
 	else
 		run_threads(worker, env);
 	if (worker->plan.elastic) {
-		end_life(worker);
+		mark_ended(worker);
 		for (;;) /* ranks have left their state for the next view, which borrows all this */
 			pause();
 	}
@@ -252,7 +248,7 @@ static void run_ranks(struct worker *worker, struct rank_env *env)
 }
 
 /* Thread function: from the plan to the end of all ranks. */
-static void *life(void *arg)
+static void *run_plan(void *arg)
 {
 	struct worker *worker = arg;
 	struct job job = { 0 };
@@ -282,7 +278,7 @@ static void *life(void *arg)
 	    load_data(worker, &job, &data, &err) < 0) {
 		send_failure(worker, &err);
 	} else {
-		if (job.script.file || job_has_command(&job))
+		if (job_has_program(&job))
 			inspector_start(&worker->inspector, worker->ranks, worker->plan.ranks,
 					worker->outbox);
 		env.inputs = data.inputs;
@@ -294,7 +290,7 @@ static void *life(void *arg)
 	host_data_release(&data);
 	rank_plan_release(&rank_plan);
 	job_release(&job);
-	end_life(worker);
+	mark_ended(worker);
 	return NULL;
 }
 
@@ -312,11 +308,9 @@ static void lock_slots(struct worker *worker)
 {
 	const struct control_plan *plan = &worker->plan;
 	char *users = slot_lock_take(plan);
-	struct buf frame = { 0 };
 
 	if (users[0] && plan->first_rank == plan->host_first) {
-		control_put(&frame, CONTROL_IN_USE, plan->first_rank, users, strlen(users));
-		outbox_send(worker->outbox, &frame);
+		outbox_send_text(worker->outbox, CONTROL_IN_USE, plan->first_rank, users);
 	}
 	free(users);
 }
@@ -350,7 +344,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 			  &(struct orphan_terms){ worker->plan.run, worker->plan.orphans_s,
 						  worker->plan.outlives },
 			  worker->plan.patience_s);
-	if (pthread_create(&thread, NULL, life, worker) != 0)
+	if (pthread_create(&thread, NULL, run_plan, worker) != 0)
 		return error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
 	pthread_detach(thread); /* it reports its end itself */
 	return 0;
@@ -378,21 +372,6 @@ static struct rank *find_rank(struct worker *worker, unsigned rank)
 	unsigned i = rank - worker->plan.first_rank;
 
 	return i < worker->plan.ranks ? &worker->ranks[i] : NULL;
-}
-
-static int worker_take_relay(struct worker *worker, const struct control_frame *frame,
-			     struct error *err)
-{
-	struct rank *rank = find_rank(worker, frame->rank);
-	uint64_t reply;
-
-	if (!rank || control_get_number(&reply, frame, err) < 0)
-		return rank ? -1
-			    : error_set(err,
-					"unexpected relay message for rank %u (protocol error)",
-					frame->rank);
-	relay_client_take(rank, worker->plan.world, reply);
-	return 0;
 }
 
 static int worker_take_file(struct worker *worker, const struct control_frame *frame,
@@ -430,36 +409,31 @@ static void take_hold(struct worker *worker)
 	outbox_send(worker->outbox, &frames);
 }
 
-static int take_until(struct worker *worker, const struct control_frame *frame, struct error *err)
+/* Handles a message whose payload is a number. */
+static int take_number(struct worker *worker, const struct control_frame *frame, struct error *err)
 {
-	uint64_t step;
+	void (*release)(struct gate * gate, size_t step) = gate_until;
+	struct rank *rank = find_rank(worker, frame->rank);
+	uint64_t number;
 
-	if (control_get_number(&step, frame, err) < 0)
+	if (control_get_number(&number, frame, err) < 0)
 		return -1;
+	switch (frame->type) {
+	case CONTROL_RELAY:
+		if (!rank)
+			return error_set(err,
+					 "unexpected relay message for rank %u (protocol error)",
+					 frame->rank);
+		relay_client_take(rank, worker->plan.world, number);
+		return 0;
+	case CONTROL_BREAK: reexec_begin(&worker->reexec, number); return 0;
+	case CONTROL_FETCH: reexec_fetch(&worker->reexec, number); return 0;
+	case CONTROL_LAST: release = gate_end; break;
+	case CONTROL_SAVE: release = gate_save; break;
+	default: break;
+	}
 	for (uint32_t i = 0; i < worker->plan.ranks; i++)
-		(frame->type == CONTROL_LAST   ? gate_end
-		 : frame->type == CONTROL_SAVE ? gate_save
-					       : gate_until)(&worker->ranks[i].gate, (size_t)step);
-	return 0;
-}
-
-static int take_break(struct worker *worker, const struct control_frame *frame, struct error *err)
-{
-	uint64_t step;
-
-	if (control_get_number(&step, frame, err) < 0)
-		return -1;
-	reexec_begin(&worker->reexec, step);
-	return 0;
-}
-
-static int take_fetch(struct worker *worker, const struct control_frame *frame, struct error *err)
-{
-	uint64_t request;
-
-	if (control_get_number(&request, frame, err) < 0)
-		return -1;
-	reexec_fetch(&worker->reexec, request);
+		release(&worker->ranks[i].gate, (size_t)number);
 	return 0;
 }
 
@@ -469,7 +443,6 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	switch (frame->type) {
 	case CONTROL_PEERS: return take_peers(worker, frame, err);
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
-	case CONTROL_RELAY: return worker_take_relay(worker, frame, err);
 	case CONTROL_STACK: inspector_request(&worker->inspector, frame->rank); return 0;
 	case CONTROL_START: take_start(worker); return 0;
 	case CONTROL_SETTLED:
@@ -477,8 +450,9 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_HOLD: take_hold(worker); return 0;
 	case CONTROL_UNTIL:
 	case CONTROL_SAVE:
-	case CONTROL_LAST: return take_until(worker, frame, err);
-	case CONTROL_BREAK: return take_break(worker, frame, err);
+	case CONTROL_LAST:
+	case CONTROL_RELAY:
+	case CONTROL_BREAK: return take_number(worker, frame, err);
 	default:
 		return error_set(err, "unexpected control message of type %d (protocol error)",
 				 (int)frame->type);
@@ -497,7 +471,7 @@ static int worker_take(struct worker *worker, const struct control_frame *frame,
 	if (worker->planned || (frame->type < CONTROL_PLAN && frame->type != CONTROL_FILE))
 		return take_in_view(worker, frame, err);
 	/* Other messages were meant for the view that this worker has left. */
-	return frame->type == CONTROL_FETCH ? take_fetch(worker, frame, err) : 0;
+	return frame->type == CONTROL_FETCH ? take_number(worker, frame, err) : 0;
 }
 
 static bool has_finished(const struct worker *worker)
@@ -582,7 +556,7 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 		reexec_report(&worker.reexec);
 	worker.kills_file = hello_send(worker.outbox);
 	for (;;) {
-		double wait_s = worker.reexec.begun ? RENEW_S : CONTROL_BEAT_S;
+		double wait_s = worker.reexec.begun ? REEXEC_S : CONTROL_BEAT_S;
 
 		if (reexec_is_due(&worker.reexec))
 			reexec_execute(&worker.reexec, &worker.contact.terms, worker.contact.lost);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # dstrain sweep --adanet, and the ensembles that it writes.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
 
 bats_require_minimum_version 1.5.0
 load ../support/dstrain

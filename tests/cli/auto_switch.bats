@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The ranks' part of --auto: switching strategies, schemes and batch shares between steps.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
+# bats file_tags=long
 
 load ../support/dstrain
 load ../support/auto
@@ -11,7 +12,7 @@ ISLANDS='"plan": {"kind": "hierarchical", "schedule": [[[0, 2], [1]]]}'
 STREAM=sync=local_sgd,sync.period=4,sync.fragments=2,sync.delay=2,$QSGD
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 	printf 'hosts: 3\nnic: 10gbit\n' >"$BATS_FILE_TMPDIR/fast.yaml"
 }
 
@@ -89,7 +90,6 @@ every_level() { # [SHARES]
 }
 
 @test "an attached script switches through every level, and resumes exactly" {
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
 	cp "$REPO"/tests/script/*.py .
 	cat >recipe.yaml <<-END
 		hosts: local:3
@@ -111,7 +111,6 @@ every_level() { # [SHARES]
 	local command=(-- "${PYTHON:-/usr/bin/python3}" unchanged.py --steps 56)
 	local network=(--emulate "$BATS_FILE_TMPDIR/fast.yaml")
 
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache OMP_NUM_THREADS=1
 	cp "$REPO"/tests/torch/unchanged*.py .
 	losses_agree() { # DIR DIR FIRST LAST TOLERANCE
 		python3 - "$@" <<-'END'

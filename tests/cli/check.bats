@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # dstrain check: every mistake in a recipe has its place and plain words, all in one go.
-# bats file_tags=long
 
 load ../support/assertions
 load ../support/recipes
@@ -31,7 +30,7 @@ refused() {
 	assert_equal "$stderr" "$(printf '%s\n' "${expected[@]}")"
 }
 
-@test "of a good recipe, the layers of its model and what it costs" {
+@test "check prints the layers and the cost of a valid recipe's model" {
 	recipe <<<$'hosts: local:3\ntrain: {optimizer: adam, batch: 32}'
 	run --separate-stderr "$DSTRAIN" check r.yaml
 	assert_success
@@ -250,7 +249,7 @@ r.yaml: ok"
 	refused "r.yaml:3:16: train.batch: 10001 exceeds the number of training samples (10000)"
 }
 
-@test "labels that count from 1 are one class too many for those who count them, and that is said" {
+@test "check warns that labels starting at 1 add an unused class" {
 	printf '0,1\n1,2\n0,3\n1,4\n' >data.csv
 	printf 'data: {format: csv, train: data.csv, header: no, classes: 5}\nmodel: softmax\ntrain: {batch: 2}\n' >r.yaml
 	run --separate-stderr "$DSTRAIN" check r.yaml

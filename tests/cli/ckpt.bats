@@ -19,7 +19,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	python3 -c 'import json, sys; c = json.loads(sys.argv[1]); assert '"$1"', c' "$output"
 }
 
-@test "list shows step, date, size, ranks and whether it is whole" {
+@test "list shows the step, date, size, ranks and integrity of each checkpoint" {
 	setup_run
 	run ./dstrain ckpt list run
 	assert_success
@@ -34,7 +34,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 		-eq "$(cat run/checkpoints/step-20/*.safetensors | wc -c)" ]
 }
 
-@test "verify finds whole checkpoints whole" {
+@test "verify accepts intact checkpoints" {
 	setup_run
 	run ./dstrain ckpt verify run/
 	assert_success
@@ -49,7 +49,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_output ''
 }
 
-@test "verify names every damaged file with the reason, and what resume takes, as resume does" {
+@test "verify names every damaged file, the reason, and the checkpoint that resume would use" {
 	setup_run
 	damage run/checkpoints/step-60/model.safetensors
 	truncate -s -1 run/checkpoints/step-60/optimizer.safetensors
@@ -67,7 +67,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_failure 1
 }
 
-@test "list sees what sizes tell; what only a digest tells it leaves to verify" {
+@test "list detects wrong sizes, but only verify checks digests" {
 	setup_run
 	damage run/checkpoints/step-40/model.safetensors
 	truncate -s 100 run/checkpoints/step-60/model.safetensors
@@ -77,7 +77,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_line --regexp "^  60 .* no: 'model.safetensors' has 100 bytes instead of "
 }
 
-@test "missing files, missing and foreign manifests, and another step's are told apart" {
+@test "missing files and missing, foreign or mismatched manifests have distinct messages" {
 	setup_run
 	rm run/checkpoints/step-20/optimizer.safetensors
 	rm run/checkpoints/step-40/manifest.json
@@ -93,7 +93,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_line "problem step-40: manifest.json is not a checkpoint manifest"
 }
 
-@test "what was begun and left is named, and is no failure" {
+@test "an unfinished checkpoint is reported, but is not a failure" {
 	setup_run
 	cp -r run/checkpoints/step-60 run/checkpoints/.step-80.tmp
 	run ./dstrain ckpt verify run
@@ -112,7 +112,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	wait "$orchestrator" || true
 }
 
-@test "what is no run and no checkpoint is said" {
+@test "a path that is neither a run nor a checkpoint is an error" {
 	run ./dstrain ckpt list nowhere
 	assert_failure 2
 	assert_output "dstrain: error: no run or run directory named 'nowhere'; see \`dstrain ps\`"

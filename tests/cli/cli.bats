@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The command line: help, flags, colour, what goes to which stream, completion.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 
@@ -187,7 +188,7 @@ for it with \`dstrain init 'my data.csv'\`"
 	assert_equal "$stderr" "dstrain: error: unknown command 'xyzzy'; see \`dstrain --help\`"
 }
 
-@test "unknown flags are usage errors of every command, all at once, with the nearest ones" {
+@test "every command reports all unknown flags as a usage error, with suggestions" {
 	for command in $(commands); do
 		run --separate-stderr "$DSTRAIN" "$command" --colour=never -Z --xyzzy
 		assert_equal "$status" 2

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # coded_reduce trains as bsp does, although ranks are late.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 bats_require_minimum_version 1.5.0
 

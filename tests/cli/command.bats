@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # `dstrain run -- COMMAND`: the command line, refusals, plans, output, status and the queue.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
-# bats file_tags=long
 
 load ../support/queue
 load ../support/lean
@@ -113,8 +112,8 @@ print(eval(sys.argv[2]))' "$@"
 	./dstrain run -H local:2 --run-dir run --detach -- sh -c \
 		'trap "touch saved-$RANK; exit" TERM; touch up-$RANK; while :; do sleep 0.1; done' 3>&-
 	wait_for 60 test -e up-0 -a -e up-1
+	wait_for 60 status_shows run '^state +running$'
 	run ./dstrain status run
-	assert_line --regexp '^state +running$'
 	assert_line --regexp '^command +sh -c '
 	./dstrain stop run
 	assert [ -e saved-0 -a -e saved-1 ]

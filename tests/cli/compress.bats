@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Cost of compression in accuracy: sums of many ranks, made by the owners of slices.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
 
 bats_require_minimum_version 1.5.0
 
@@ -20,7 +20,7 @@ advised() { # SCHEME
 }
 
 # Two points are promised for longer trainings; what diverges ends near 10 here.
-@test "every scheme trains a model on eight ranks nearly as well as none, or says beforehand what to set" {
+@test "on eight ranks, every scheme is nearly as accurate as no compression, or warns and suggests settings" {
 	local scheme none got own
 
 	cat >recipe.yaml <<-'END'
@@ -120,4 +120,20 @@ unequal() { # FLAGS
 	assert_success
 	[ -e b/plan.json ]
 	[ ! -e c/plan.json ]
+}
+
+@test "run warns once about a rule that matches no tensor, and notes that --set overrides --auto" {
+	printf 'a,y\n1,x\n2,z\n3,x\n4,z\n' >table.csv
+	cat >table.yaml <<-END
+		data: {format: csv, train: table.csv, label: y}
+		model: softmax
+		train: {steps: 2, batch: 2}
+		compress: {scheme: none, rules: [{match: nothing, scheme: topk}]}
+	END
+	run -0 ./dstrain run table.yaml --hosts local:2
+	assert_line --regexp "^dstrain: warning: .*'nothing' matches no tensors"
+	assert_equal "$(grep -c 'matches no tensors' <<<"$output")" 1
+	run -2 ./dstrain check table.yaml
+	run -0 ./dstrain run table.yaml --hosts local:2 --auto --set compress=topk
+	assert_output --partial "the run will not adapt"
 }

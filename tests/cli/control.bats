@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # Another terminal can watch and stop a run: ps, status, logs, attach, stop.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
-# bats file_tags=long
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 
@@ -50,7 +49,7 @@ killed() { # DIR
 	assert_equal "$status" 143
 }
 
-@test "two runs at once: stopping one leaves the other" {
+@test "stopping one of two concurrent runs leaves the other running" {
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
 	run ./dstrain ps
@@ -103,14 +102,13 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	assert_output --partial "$PWD/run"
 }
 
-@test "every command on a run that goes on" {
+@test "every command works on a running run" {
 	detached run --hosts local:3
-	wait_for 60 has_checkpoint run
+	wait_for 60 status_shows run '^last checkpoint +step [0-9]+$'
 	run ./dstrain status run
 	assert_success
 	assert_line --regexp '^state +training$'
 	assert_line --regexp '^step +[0-9]+ of 1000000$'
-	assert_line --regexp '^last checkpoint +step [0-9]+$'
 	assert_line --regexp '^   2 +local +training +[0-9.]+s ago'
 	run ./dstrain logs run
 	assert_success
@@ -170,7 +168,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	is_state run 'done'
 }
 
-@test "a killed run that left no checkpoint is not said to go on" {
+@test "a killed run without a checkpoint gets no advice to resume" {
 	detached run --set checkpoint.every=1000000
 	wait_for 60 has_steps run 1
 	kill -9 "$orchestrator"
@@ -182,7 +180,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	done
 }
 
-@test "every command on a run that nobody knows" {
+@test "every command refuses an unknown run" {
 	mkdir empty
 	for command in status logs stop attach; do
 		for name in nobody empty ./nowhere; do
@@ -200,7 +198,7 @@ all_suspended() { # PID
 	! grep -h '^State:' /proc/"$1"/task/*/status | grep -qv stopped
 }
 
-@test "an orchestrator that is suspended is said to be, and not waited for without end" {
+@test "a suspended orchestrator is reported, and commands time out" {
 	detached run
 	kill -STOP "$orchestrator"
 	wait_for 60 all_suspended "$orchestrator"
@@ -232,7 +230,7 @@ all_suspended() { # PID
 	grep -q "^orchestrator: dstrain: stopped after step" followed
 }
 
-@test "two terminals are attached at once, and both see the end and its status" {
+@test "two attached terminals both see the end of the run and its status" {
 	python3 - <<-'END'
 		import os, pty, signal, subprocess, time
 		signal.alarm(120)

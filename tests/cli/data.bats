@@ -77,7 +77,7 @@ print(len(csv) == len(svm) == 100 and all(abs(a - b) < 1e-5 for a, b in zip(csv,
 	assert_output True
 }
 
-@test "a run says what it made of a table, and what its inputs and outputs mean" {
+@test "a run reports how it interpreted a table, and the meaning of its inputs and outputs" {
 	printf ',town,area,sold\n0,A,20,no\n1,B,90,yes\n2,A,30,no\n3,B,80,yes\n' >rows.csv
 	printf '\357\273\277SOLD;Area;town\r\nyes;85;B\r\nno;25;A\r\n' >test.csv
 	data 'format: csv, train: rows.csv, test: test.csv, categorical: town, standardise: yes' logistic
@@ -96,7 +96,7 @@ print(schema["label"]["classes"], [i["column"] for i in schema["inputs"]], schem
 }
 
 # A line through the values, which lie around 1000: always predicting their mean gives R2 0.
-@test "values to regress are learned at any size, and the loss is told in their unit" {
+@test "regression targets of any scale are learned, and the loss is reported in their unit" {
 	awk 'BEGIN { srand(5); print "a,b,price"
 		for (i = 0; i < 400; i++) { a = rand(); b = 100 * rand(); print a "," b "," 1000 + 30 * a - b } }' >rows.csv
 	data 'format: csv, train: rows.csv, test: rows.csv, task: regress, standardise: yes' '{preset: mlp, hidden: [8]}'
@@ -110,7 +110,7 @@ print(evals[-1]["r2"] > 0.98, 800 < evals[-1]["test_loss"] / (1 - evals[-1]["r2"
 	assert_output --partial "R2"
 }
 
-@test "what remains of an epoch is trained, on any number of ranks" {
+@test "the last partial batch of an epoch is trained, on any number of ranks" {
 	for world in 1 2 5 8 16; do # 3 steps each, the last one of 3 samples
 		train --quiet --hosts local:$world --run-dir $world --set data.samples=131 \
 			--set train.epochs=3 --set transport=inproc
@@ -230,7 +230,7 @@ sharers() {
 	true
 }
 
-@test "what one rank of a host has parsed, all of them use" {
+@test "the ranks of a host share the data that one of them parsed" {
 	awk 'BEGIN { srand(7); for (i = 0; i < 200; i++) printf "%.3f,%.3f,%d\n", rand() + i % 2, rand(), i % 2 }' >table.csv
 	awk -F , '{ print $3, "1:" $1, "2:" $2 }' table.csv >table.svm
 	head -c 9000 /usr/share/common-licenses/GPL-3 >text
@@ -258,7 +258,7 @@ sharers() {
 	grep -q 'each rank loads its own copy: .* the file size limit' apart/logs/rank-0.log
 }
 
-@test "a table that cannot be read is told once, whatever the number of ranks" {
+@test "an unreadable table is reported once, for any number of ranks" {
 	printf '1,2,0\n1,x,1\n' >table.csv
 	data 'format: csv, train: table.csv, header: no' softmax
 	run ./dstrain run recipe.yaml --run-dir run --hosts local:4

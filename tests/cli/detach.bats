@@ -1,10 +1,10 @@
 #!/usr/bin/env bats
 # A run outlives its terminal, and ends in time when it is told to: --detach, --grace, signals.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 
-@test "a detached run says where it is, goes on, and can be stopped by its name" {
+@test "a detached run prints its directory, keeps running, and can be stopped by name" {
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >out 2>said
 	assert_equal "$(cat out)" runs/small
 	run cat said
@@ -21,7 +21,7 @@ load ../support/dstrain
 	assert_output --partial "stopped after step"
 }
 
-@test "detached, what the user got wrong is said at once, with its exit status" {
+@test "with --detach, usage errors are reported immediately, with their exit status" {
 	run ./dstrain run recipe.yaml --detach --set train.batch=none
 	assert_failure 2
 	assert_output --partial "'none'"
@@ -40,6 +40,7 @@ load ../support/dstrain
 	./dstrain run recipe.yaml --detach --run-dir run --json 3>&- >out
 	assert_equal "$(python3 -c 'import json; print(json.load(open("out"))["run_dir"])')" run
 	wait_for 60 is_state run 'done'
+	wait_for 60 nothing_runs
 	python3 -c 'import json; r = json.load(open("run/result.json"))
 assert r["result"] == "done" and r["exit_status"] == 0 and r["step"] == r["steps"], r
 assert len(r["evaluations"]) == 2, r'
@@ -117,7 +118,7 @@ assert len(r["evaluations"]) == 2, r'
 	done
 }
 
-@test "nohup: a run that was told to ignore hangups does" {
+@test "a run under nohup ignores SIGHUP" {
 	(trap '' HUP; exec ./dstrain run recipe.yaml --run-dir run "${endless[@]}" >out 2>said 3>&-) &
 	orchestrator=$!
 	wait_for 60 has_steps run 5
@@ -155,7 +156,7 @@ assert len(r["evaluations"]) == 2, r'
 	assert_output --partial "out of range"
 }
 
-@test "stop --now ends a run at once" {
+@test "stop --now ends a run immediately" {
 	detached run
 	wait_for 60 has_checkpoint run
 	run ./dstrain stop run --now --json

@@ -32,7 +32,7 @@ assert_evaluated_the_mean() {
 	done
 }
 
-@test "a run that was stopped within a period and resumed is the same as one that was not" {
+@test "a run that is stopped within a period resumes exactly" {
 	for flags in "variant=average_then_step schedule=random" "variant=overlap momentum=yes"; do
 		set --
 		for flag in $flags; do
@@ -46,7 +46,7 @@ assert_evaluated_the_mean() {
 	done
 }
 
-@test "averages that are compressed train as well, send less, and go on bit for bit" {
+@test "compressed averages train as well, send less, and resume exactly" {
 	sent() {
 		python3 -c 'import json, sys; print(sum(line["payload_sent"] for line in map(json.loads, open(sys.argv[1] + "/metrics.jsonl")) if line["kind"] == "step"))' "$1"
 	}
@@ -59,7 +59,7 @@ assert_evaluated_the_mean() {
 	assert_same_training half run
 }
 
-@test "stopped at any step it goes on bit for bit" {
+@test "a run that is stopped at any step resumes exactly" {
 	local end
 
 	begin 20 --hosts local:4 --set sync.strategy=ds_sync --set sync.variant=overlap --set train.steps=1000000
@@ -82,7 +82,7 @@ assert_evaluated_the_mean() {
 	done
 }
 
-@test "other ranks go on from the mean of those that were stopped within a period" {
+@test "a different number of ranks resumes from the mean of those stopped within a period" {
 	loss() {
 		./dstrain eval run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["loss"])'
 	}
@@ -94,7 +94,7 @@ assert_evaluated_the_mean() {
 	python3 -c 'import sys; a, b = map(float, sys.argv[1:]); assert abs(a - b) < 1e-5, (a, b)' "$before" "$(loss)"
 }
 
-@test "what is refused" {
+@test "invalid settings are refused" {
 	run divide --set compress=fp16 --set sync.momentum=yes
 	assert_failure 1
 	assert_output --partial "sync.momentum: optimizer state cannot be averaged with compression; remove this key, or set compress.scheme: none"

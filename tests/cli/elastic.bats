@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Runs with --ranks outlive their workers and hosts. Faults of real hosts: storm.bats and tests/storm/outlive
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 
@@ -21,15 +21,11 @@ for line in map(json.loads, sys.stdin):
     print(line["step"], line["ranks"], line.get("repeated_steps", "-"))'
 }
 
-has_changes() { # DIR COUNT
-	[ "$(changes "$1" | wc -l)" = "$2" ]
-}
-
 @test "a run that lost a worker ends with the result of an undisturbed one" {
 	begin 30 --ranks 1..2 "${slow[@]}"
 	kill -9 "$(worker_of 1)"
-	wait_for 60 has_changes run 2
-	./dstrain status run | grep -q "after step"
+	wait_for 60 has_views run 2
+	wait_for 60 status_shows run "after step"
 	victim=$(worker_of 1)
 	kill -STOP "$orchestrator" # it hears of another loss and of the signal at once
 	kill -9 "$victim"
@@ -44,16 +40,12 @@ has_changes() { # DIR COUNT
 	assert_equal "$(digests run)" "$(digests whole)"
 }
 
-waits() {
-	./dstrain status run | grep -q "^state *waiting"
-}
-
-@test "below the minimum the others wait, and what they have is saved when the run is stopped" {
+@test "below the minimum, the remaining ranks wait, and a stop saves their state" {
 	begin 20 --hosts local:3 --ranks 3..3 "${slow[@]}"
 	kill -9 "$(worker_of 1)"
-	wait_for 60 has_changes run 2
+	wait_for 60 has_views run 2
 	kill -9 "$(worker_of 1)" # and so its host is left out for a while
-	wait_for 60 waits
+	wait_for 60 status_shows run '^state +waiting'
 	./dstrain stop run
 	ends 143
 	last=$(basename "$(newest run)" | cut -d - -f 2)
@@ -64,9 +56,9 @@ waits() {
 @test "a resized run repeats no step, and equals the chain of resumes at the recorded steps" {
 	begin 20 --hosts local:3 --ranks 1..3 "${slow[@]}"
 	./dstrain resize run --hosts local:2
-	wait_for 60 has_changes run 2
+	wait_for 60 has_views run 2
 	./dstrain resize run --ranks 1..1
-	wait_for 60 has_changes run 3
+	wait_for 60 has_views run 3
 	run ./dstrain resize run --ranks 5..6
 	assert_failure 1
 	assert_output --partial "the run requires at least 5 ranks, but the hosts have only 2"
@@ -97,7 +89,7 @@ waits() {
 	assert_output --partial "only 2 ranks can train, but --ranks requires at least 3"
 }
 
-@test "what cannot outlive its hosts is refused, and so is a range that no host fills" {
+@test "settings that cannot survive the loss of a host are refused, as is a range that the hosts cannot fill" {
 	run train --ranks 2-8
 	assert_failure 2
 	assert_output --partial "--ranks: invalid range '2-8'; expected MIN..MAX, such as 2..8"
@@ -203,7 +195,7 @@ in_full_cgroup() { # CACHE_BYTES COMMAND...
 		orchestrator=$!
 		wait_for 60 has_steps "run-$cache" 20
 		kill -9 "$(worker_of 1 "run-$cache")"
-		wait_for 60 has_changes "run-$cache" 2
+		wait_for 60 has_views "run-$cache" 2
 		./dstrain stop "run-$cache"
 		ends 143
 		assert_equal "$(changes "run-$cache" | cut -d " " -f 3)" $'-\n0'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Networks that are acted out on this machine: --emulate and transport.emulate.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 
@@ -37,7 +37,7 @@ is() { # EXPRESSION, of awk
 	assert_equal "$(digests a)" "$(digests b)"
 }
 
-@test "links change while a run goes on" {
+@test "links change during a run" {
 	printf '%s\n' 'nic: 100mbit' 'hosts: 2' 'repeat: 60s' \
 		'changes: [{at: 0, link: h1, rate: 1mbit}]' >slow.yaml
 	printf 'nic: 100mbit\nhosts: 2\n' >fast.yaml
@@ -79,7 +79,7 @@ is() { # EXPRESSION, of awk
 	done
 }
 
-@test "what is wrong is said before anything starts" {
+@test "errors are reported before anything starts" {
 	printf 'hosts: 2\nnic: fast\n' >bad.yaml
 	run ./dstrain check recipe.yaml --emulate bad.yaml
 	assert_failure 2
@@ -114,7 +114,7 @@ is() { # EXPRESSION, of awk
 	assert_equal "$status" 3
 }
 
-@test "a plan is made for it, and a probe finds what it is made of" {
+@test "an emulated network can be planned for and probed" {
 	printf 'nic: 50mbit\ndelay: 0.1ms\nhosts: 4\noverrides: {h2: {nic: {up: 10mbit}}}\n' >net.yaml
 	train --emulate net.yaml --set train.steps=5 --set train.eval_every=0 --set sync.strategy=auto
 	grep -q '"h2.up"' run/links.json
@@ -175,4 +175,13 @@ is() { # EXPRESSION, of awk
 	run ./dstrain plan recipe.yaml --links net.yaml
 	assert_success
 	refute_output --partial "$warning"
+}
+
+@test "resume --hosts warns that the run keeps its emulated network" {
+	printf 'nic: 100mbit\nhosts: 2\n' >net.yaml
+	train --run-dir a --emulate net.yaml --set train.steps=2
+	run -0 ./dstrain resume a --hosts local:1 --set train.steps=3
+	assert_output --partial "the run keeps its emulated network"
+	run -0 ./dstrain resume a --hosts local:1 --set train.steps=4 --set transport=tcp
+	refute_output --partial "the run keeps its emulated network"
 }

@@ -1,11 +1,9 @@
 #!/usr/bin/env bats
 # Python environments on this machine; tests/cluster/environment_hosts.bats covers other hosts.
-# bats file_tags=long
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # the ranks expand single quotes; names of dstrain.bash
 
 load ../support/dstrain
 load ../support/environment
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
 	index_up 127.0.0.1

@@ -27,7 +27,7 @@ samples() { # COUNT SEED
 		} }'
 }
 
-@test "a run, its newest checkpoint and the file in it give what training saw last" {
+@test "a run, its newest checkpoint and its model file all reproduce the last evaluation" {
 	train --quiet
 	for what in run run/ "$PWD/run" run/checkpoints/step-64 run/checkpoints/step-64/model.safetensors; do
 		run --separate-stderr ./dstrain eval "$what" --json
@@ -201,7 +201,7 @@ samples() { # COUNT SEED
 	assert_output --partial "not a safetensors file"
 }
 
-@test "what does not exist is a usage error" {
+@test "a missing run or file is a usage error" {
 	run ./dstrain eval nowhere
 	assert_failure 2
 	assert_output --partial "or run directory named 'nowhere'"

@@ -4,7 +4,7 @@
 load ../support/dstrain
 load ../support/cgroup
 
-@test "too few open files for so many workers is said before anything starts" {
+@test "an open-file limit that is too low for the workers is reported before anything starts" {
 	run bash -c 'ulimit -n 40 && exec ./dstrain run recipe.yaml --hosts local:8 --run-dir run'
 	assert_failure 1
 	assert_output --regexp "8 workers on 1 host need up to [0-9]+ open files, but the limit is 40; raise it with: ulimit -n [0-9]+"
@@ -46,14 +46,14 @@ load ../support/cgroup
 	assert_success
 }
 
-@test "too few open files for many hosts is said before one is connected to" {
+@test "an open-file limit that is too low for the hosts is reported before connecting" {
 	run bash -c 'ulimit -n 100 && exec timeout 60 ./dstrain run recipe.yaml --hosts "host[001-100].invalid" --run-dir run --set train.batch=200'
 	assert_failure 1
 	assert_output --regexp "error: 100 workers on 100 hosts need up to 2124 open files, but the limit is 100; raise it with: ulimit -n 2124"
 	refute_output --partial invalid
 }
 
-@test "as many open files as are said to be needed are enough for 32 ranks, and one less is refused" {
+@test "the reported number of open files suffices for 32 ranks, and one fewer is refused" {
 	needs() { # FLAGS
 		./dstrain run recipe.yaml --hosts local:32 --set train.steps=3 "$@"
 	}
@@ -128,7 +128,7 @@ load ../support/cgroup
 	diff <(losses whole | grep '"step",') <(losses after | grep '"step",')
 }
 
-@test "what a killed dstrain had begun to collect is removed before the run goes on" {
+@test "a killed dstrain's partial checkpoint is removed before the run resumes" {
 	./dstrain run recipe.yaml --run-dir run --set train.steps=40 --quiet
 	mkdir run/checkpoints/.step-60.tmp
 	head -c 100000 /dev/zero >run/checkpoints/.step-60.tmp/model.safetensors
@@ -155,7 +155,7 @@ load ../support/cgroup
 	grep -q "rank [01] on 'local' did not respond for 3 seconds" said
 }
 
-@test "a worker that the kernel killed for lack of memory is said to be, whatever it used before" {
+@test "an out-of-memory kill is reported, regardless of the worker's earlier memory use" {
 	limit_memory 60M
 	run bash -c "echo \$\$ >${group:?}/cgroup.procs; exec ./dstrain run recipe.yaml --run-dir run --set data.samples=200000 --set data.features=400"
 	wait_for 20 rmdir "$group"
@@ -175,12 +175,21 @@ load ../support/cgroup
 	assert_failure 2
 	assert_output --regexp "a rank needs 44[0-9.]+ MiB, but .*ulimit.* is 341.8 MiB; it would fit with parallel.shard=optimizer, or parallel.stages=2$"
 	limited check -q --set parallel.shard=optimizer
+	run limited check -q --set train.share=measured
+	assert_output --regexp "it would fit with parallel.shard=optimizer$"
 	run limited check -q --set model.width=64 --set data.context=256 --set data.stride=1 --set train.batch=1024
 	assert_output --regexp "it would fit with train.micro_batch=[0-9]+"
 	refute_output --partial parallel.shard
 	run limited run --run-dir run
 	assert_failure 1
 	assert_output --partial "out of memory: a rank needs"
+}
+
+@test "a subnet that does not fit is refused without advice on stages" {
+	run bash -c 'ulimit -d 350000 && exec ./dstrain check -q recipe.yaml --hosts local:2 --set sync=ist --set "model.hidden=[12000, 12000]"'
+	assert_failure 2
+	assert_output --partial "out of memory: a rank needs"
+	refute_output --partial parallel.stages
 }
 
 @test "stages that check accepts under ulimit -v run, and ranks in one process share the limit" {

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # Processes that die, hang or are told to stop: the run ends quickly, says why, and leaves nothing.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
-# bats file_tags=long
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 
@@ -28,7 +27,7 @@ assert_said() {
 	assert_output "$@"
 }
 
-@test "a worker that is killed ends the run: who, by what, and how to go on" {
+@test "a killed worker ends the run, which reports the rank, the signal and how to resume" {
 	begin_endless --hosts local:3
 	kill -9 "$(worker_of 1)"
 	assert_ends 3
@@ -38,7 +37,7 @@ assert_said() {
 	[ -e "$(newest run)/manifest.json" ]
 }
 
-@test "every rank's death is told from the complaints of the others" {
+@test "the rank that died is reported, not the errors of the others" {
 	for rank in 0 2; do
 		rm -rf run
 		begin_endless --hosts local:3
@@ -59,7 +58,7 @@ assert_said() {
 	done
 }
 
-@test "all workers at once" {
+@test "killing all workers ends the run" {
 	begin_endless --hosts local:3
 	# shellcheck disable=SC2046 # a list of numbers
 	kill -9 $(workers)
@@ -89,7 +88,7 @@ assert_said() {
 }
 
 # For longer than the 3 s after which a worker counts as lost, and not for the 10 s that they wait.
-@test "an orchestrator that was suspended goes on" {
+@test "a run continues after its orchestrator was suspended" {
 	begin_endless
 	kill -STOP "$orchestrator"
 	sleep 4
@@ -98,10 +97,6 @@ assert_said() {
 	wait_for 60 has_steps run $((seen + 20))
 	kill -INT "$orchestrator"
 	assert_ends 130
-}
-
-no_worker() {
-	[ -z "$(workers)" ]
 }
 
 @test "workers whose orchestrator says nothing any more end by themselves" {
@@ -188,7 +183,7 @@ finishes_twice() {
 	assert_said --partial "stopped after step"
 }
 
-@test "Ctrl-C before training begins ends at once" {
+@test "Ctrl-C before training begins aborts immediately" {
 	LD_PRELOAD=$(held) ./dstrain run recipe.yaml --run-dir run >out 2>said 3>&- &
 	orchestrator=$!
 	wait_for 60 test -e run/logs/rank-1.log
@@ -198,7 +193,7 @@ finishes_twice() {
 }
 
 # In a mount namespace of our own, so that no other disk fills up.
-@test "a full disk ends the run with the file named, and keeps what was saved" {
+@test "a full disk ends the run, names the file, and keeps the saved checkpoints" {
 	unshare -m true || skip "no such hardware: not allowed to mount"
 	cat >recipe.yaml <<-'END'
 		name: small
@@ -247,7 +242,7 @@ finishes_twice() {
 	assert_output --partial "invalid data on the control connection"
 }
 
-@test "a worker whose stdout nobody reads ends" {
+@test "a worker exits if its stdout is closed" {
 	mkfifo silence
 	exec 9<>silence
 	run timeout 9 bash -c 'exec ./dstrain worker <silence >&-'

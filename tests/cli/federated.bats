@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Data that stays on its hosts (data.where: hosts). Over SSH: tests/cluster/federated_hosts.bats
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 load ../support/queue
 
@@ -238,7 +238,7 @@ refused() { # MESSAGE [FLAGS]
 	assert_output --partial "host 'b' also trains on the contents of the test file"
 }
 
-@test "check refuses what cannot stay on the hosts" {
+@test "check refuses settings that would move data off the hosts" {
 	sites
 	run ./dstrain check recipe.yaml --set data.text=note --set data.shard=by_label
 	assert_failure 2

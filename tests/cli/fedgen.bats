@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # fedgen, overlays that are chosen by cycle time, and noise on the aggregate.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 bats_require_minimum_version 1.5.0

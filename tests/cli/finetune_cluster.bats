@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Fine-tuning on chats with every strategy and compression scheme, and through every kind of run.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 load ../support/queue
 
@@ -68,16 +68,12 @@ assert_resumes_exactly() { # FLAGS
 	assert_learned run
 }
 
-has_changes() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" = "$1" ]
-}
-
 @test "an elastic run loses and regains a rank, and ends as an undisturbed one" {
 	prepare
 	flags=(--hosts local:3 "${endless[@]}" --set model.base=int8)
 	begin 10 --ranks 2..3 "${flags[@]}"
 	kill -9 "$(worker_of 0)"
-	wait_for 60 has_changes 2
+	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(steps_of run) + 5))
 	./dstrain stop run
 	wait "$orchestrator" || [ $? = 143 ]

@@ -1,9 +1,8 @@
 #!/usr/bin/env bats
 # Later starts of a script are forked from a process that has its imports, and see what the first one saw.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
-eval "dstrain_$(declare -f setup)"
 
 # `einops` stands in for a package that takes long to import. A run with train.share=measured starts a script twice.
 setup() {
@@ -40,7 +39,7 @@ count() { # FILE: of imports or starts
 	stat -c %s "$1"
 }
 
-@test "a second start imports nothing again, and sees what the first one saw" {
+@test "a restarted script repeats no imports, and sees the same environment" {
 	cat >facts.py <<-'END'
 		import json, multiprocessing, signal, subprocess, threading
 		def answer(queue):
@@ -107,17 +106,13 @@ count() { # FILE: of imports or starts
 	grep -q "will have to repeat its imports: the imported modules started threads (1 running)" threads/logs/rank-0.log
 }
 
-views() {
-	[ "$(grep -c '"members"' run/metrics.jsonl)" = "$1" ]
-}
-
 @test "survivors import nothing again, and no process outlives its worker" {
 	begin 5 --ranks 1..2 --hosts local:2 --set train.share=equal --set train.steps=1000000
 	kill -9 "$(pgrep -o -f "dstrain/__main__.py $PWD/script.py")"
-	wait_for 60 views 2
+	wait_for 60 has_views run 2
 	assert_equal "$(count imports) $(count starts)" "2 4"
 	kill -9 "$(pgrep -o -f "dstrain/__main__.py $PWD/script.py")"
-	wait_for 60 views 3
+	wait_for 60 has_views run 3
 	assert_equal "$(count imports) $(count starts)" "2 6"
 	kill -9 "$orchestrator" "$(worker_of 0)" "$(worker_of 1)"
 	wait_for 20 no_script

@@ -44,7 +44,7 @@ tables=(.csv .tsv .csv.gz .csv.zst .jsonl .parquet .feather .arrow -csv -parquet
 	assert_same_model "format: npy, train: {x: $data/numbers.npz}" "$data/numbers.npz"
 }
 
-@test "so does a table with categories, codes, booleans and missing values" {
+@test "a table with categories, codes, booleans and missing values trains the same model in every format" {
 	for file in "${tables[@]/#/$data/mixed}"; do
 		assert_same_model "format: csv, train: $file, categorical: [colour, code], missing: mean" "$file"
 	done

@@ -45,7 +45,7 @@ refused() { # ERROR FILE [FLAGS]
 	rm -rf refused
 }
 
-@test "a file for another model says what to set" {
+@test "a file for another model is refused with the settings that would match" {
 	refused "the weights are for a different model configuration; set model.layers: 2, model.width: 32, data.vocabulary: 50" \
 		hub.safetensors --set model.layers=3 --set model.width=64 --set data.vocabulary=41
 	refused "the weights are for a different model configuration; set model.heads: 4, model.gelu: tanh" \

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Training on the GPU test double: see tests/gpu/double.cc. It needs no GPU and no NVIDIA software.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
+# bats file_tags=long
 
 load ../support/dstrain
 bats_require_minimum_version 1.5.0
@@ -10,7 +11,12 @@ setup_file() {
 	export PLAYED
 }
 
-# A command on a machine that has GPUs.
+setup() {
+	dstrain_setup
+	sed -i 's/samples: 2000/&, test_samples: 200/' recipe.yaml # the test double is slow
+}
+
+# Runs a command on a machine that has GPUs.
 with() { # GPUS COMMAND...
 	GPU_NUMBER=$1 LD_LIBRARY_PATH=$PLAYED "${@:2}"
 }
@@ -24,7 +30,7 @@ like() { # A B: within 1 %
 	[ $((100 * ($1 - $2))) -le "$2" ] && [ $((100 * ($2 - $1))) -le "$2" ]
 }
 
-@test "GPUs train what CPUs do, and the run says that they compute" {
+@test "GPUs train the same model as CPUs, and the run reports them" {
 	own=$(loss_of train --set train.steps=30)
 	got=$(loss_of with 2 train --run-dir there --set train.steps=30 --set train.device=cuda)
 	like "$got" "$own" || fail "$got instead of $own"
@@ -54,11 +60,12 @@ like() { # A B: within 1 %
 each_trains() { # KEY [ENTRY...]: those whose result depends on the speed of ranks
 	local key=$1 entry flags number=0 own got
 
+	export DSTRAIN_SELF_TEST_TIMEOUT=0
 	while read -r entry; do
 		[[ $entry != @(fedbcd|ist) ]] || continue # for CPUs only
 		number=$((number + 1))
 		flags=(--hosts "local:$((number % 2 * 2 + 2))" --set train.steps=12 --set train.optimizer.lr=0.02
-			--set data.test_samples=200 --set "$key=$entry")
+			--set "$key=$entry")
 		[[ " ${*:2} " != *" $entry "* ]] || flags+=(--set fault.compute=2ms) # no rank does most steps alone
 		got=$(GRID_ORDER=$number GPU_ORDER=$number loss_of with 4 train --run-dir "$entry" "${flags[@]}" \
 			--set train.device=cuda) || fail "$entry: $(cat said)"
@@ -101,7 +108,7 @@ for entry in json.load(sys.stdin)[sys.argv[1]]:
 	assert_output --partial "float32 matmul because this GPU does not support bf16"
 }
 
-@test "a run of a GPU is evaluated and goes on without one, and the reverse" {
+@test "a GPU run can be evaluated and resumed on a CPU, and the reverse" {
 	with 2 train --set train.steps=20 --set train.device=cuda
 	run -0 ./dstrain eval run
 	assert_output --partial "accuracy"

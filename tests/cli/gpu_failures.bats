@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Each call of the GPU libraries fails in turn: see tests/gpu/sweep. SWEEP=--all makes the tests exhaustive.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
+# bats file_tags=long
 
 load ../support/dstrain
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The self-test, fallbacks, the search for libraries and the choice of a GPU, on the double in tests/gpu.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
 
 load ../support/queue
 bats_require_minimum_version 1.5.0
@@ -182,4 +182,11 @@ install_blas() { # DIRECTORY
 @test "a rank that measures its speed first can reopen a GPU in exclusive mode" {
 	GPU_EXCLUSIVE=$PWD run -0 on_gpu '' short cuda run --set train.share=measured
 	assert_output --partial "1 of 1 ranks compute on GPUs"
+}
+
+@test "planning for an emulated network leaves GPUs in exclusive mode to the ranks" {
+	printf 'hosts: 2\nnic: 10gbit\n' >net.yaml
+	GPU_NUMBER=2 GPU_EXCLUSIVE=$PWD run -0 on_gpu '' ./dstrain run recipe.yaml --emulate net.yaml --run-dir run \
+		--set train.steps=3 --set train.device=cuda --set sync=auto
+	assert_output --partial "2 of 2 ranks compute on GPUs"
 }

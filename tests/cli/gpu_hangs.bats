@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # GPUs and NCCL that hang or compute wrong results after start-up, on the double in tests/gpu.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 bats_require_minimum_version 1.5.0

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Weights and optimizer state stay on the GPU, and strategies borrow only what they exchange.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 
 load ../support/dstrain
 load ../support/auto
@@ -12,6 +12,7 @@ STREAM='sync.period=4 sync.fragments=3 sync.delay=2'
 setup_file() {
 	LD_LIBRARY_PATH=$("$REPO/tests/gpu/played")
 	export LD_LIBRARY_PATH GPU_NUMBER=3
+	export DSTRAIN_SELF_TEST_TIMEOUT=0 # gpu_first_contact.bats covers the self-test
 }
 
 # Three ranks with uneven shares of a batch. Evaluations and checkpoints fall inside of rounds, and

@@ -3,6 +3,7 @@
 # To refresh the output that they show, and the screenshot, run on an idle machine and review the diff:
 #     UPDATE=1 bats tests/cli/guides.bats tests/cluster/guides_hosts.bats && tests/guides/screenshot
 # shellcheck disable=SC2016 # backquotes are Markdown
+# bats file_tags=long
 
 load ../support/dstrain
 load ../support/guides

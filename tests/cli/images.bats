@@ -105,6 +105,12 @@ other/red/2.jpg,red"
 	assert_line --partial 'evaluation data: zip/seg/seg_val (held out'
 	assert_line --partial "not using 'zip/seg/seg_test/seg_test': the validation data is used"
 	assert_line --partial "not using 'zip/seg/seg_pred'"
+	./dstrain run zip.yaml --quiet --run-dir run --set train.epochs=1
+	run -0 ./dstrain eval run --data zip/seg/seg_test
+	assert_line --regexp '^samples +4$'
+	mkdir -p one/red && cp -r made/red one/red/summer
+	run -0 ./dstrain eval run --data one
+	assert_line --regexp '^samples +2$'
 	mv made/red made/train
 	run -0 ./dstrain init made
 	assert_line 'classes: green, train'
@@ -168,6 +174,7 @@ other/red/2.jpg,red"
 		cut.jpg the JPEG file is truncated
 		cut-progressive.jpg the JPEG file is truncated
 		cut.png the PNG file is truncated
+		long-exif.png the PNG file is truncated
 		hole.jpg invalid JPEG file
 		flipped.png invalid PNG file
 		empty.jpg the file is not a JPEG or PNG image
@@ -178,7 +185,7 @@ other/red/2.jpg,red"
 	cp broken/* pets/red
 	run ./dstrain run pets.yaml --set data.skip_bad=yes
 	assert_success
-	assert_line --partial "9 files skipped as corrupt or too large"
+	assert_line --partial "10 files skipped as corrupt or too large"
 	ln -s .. pets/red/loop
 	run ./dstrain check pets.yaml
 	assert_failure

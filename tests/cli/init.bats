@@ -142,6 +142,27 @@ print(last["r2"] > 0.8)')" True
 	assert_output --partial "test_share: 0.2"
 }
 
+@test "a validation file next to the training file is preferred to a test file" {
+	houses | tee train.csv >val.csv
+	run -0 ./dstrain init train.csv -o -
+	assert_line --partial "  test: val.csv"
+	cp val.csv test.csv
+	run -0 ./dstrain init train.csv -o -
+	assert_line --partial "  test: val.csv"
+	assert_line --partial "not using 'test.csv'"
+}
+
+@test "a recipe without test samples selects no best checkpoint, and trains" {
+	printf 'a,b,y\n1,2,x\n3,5,z\n' >two.csv
+	./dstrain init two.csv
+	./dstrain run two.yaml --quiet
+	houses >houses.csv
+	run -0 ./dstrain init houses.csv --set data.test_share=0 -o -
+	refute_output --partial "best:"
+	run -0 ./dstrain init houses.csv -o -
+	assert_output --partial "best:"
+}
+
 @test "no recipe is replaced unasked; without a file it is for the only data, or made-up samples" {
 	run ./dstrain init
 	assert_success
@@ -351,7 +372,7 @@ code|2|nearly all values unique|?[2J1"
 	assert_output --partial " 909 features"
 }
 
-@test "large files are sampled, and the recipe survives what the sample did not show" {
+@test "large files are sampled, and the recipe tolerates values that the sample lacked" {
 	local file
 
 	export XDG_CACHE_HOME=$PWD/cache

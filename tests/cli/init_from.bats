@@ -4,12 +4,14 @@
 bats_require_minimum_version 1.5.0
 
 load ../support/dstrain
+load ../support/lean
 
 # In $made: models as in recipe.yaml as PyTorch would write them, NAME.safetensors, and what should
 # become of those by type, NAME.bin: their numbers as float32.
 setup_file() {
 	export made=$BATS_FILE_TMPDIR
-	OMP_NUM_THREADS=1 /usr/bin/python3 - "$made" <<'END'
+	lean_torch
+	/usr/bin/python3 - "$made" <<'END'
 import json, struct, sys
 import torch
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Faults that a recipe wants: ranks that straggle, and gradients that are wrong.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 
@@ -17,7 +17,7 @@ lines = [json.loads(line) for line in open(sys.argv[1])]
 print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] or [0])[-1]))' "$1/metrics.jsonl"
 }
 
-@test "a straggler is slow, the run says so, and what is learned is the same" {
+@test "a straggler is reported, and does not change the result" {
 	train --run-dir plain "${few[@]}"
 	run train --run-dir slow "${few[@]}" --set fault.compute=20ms --set fault.straggle.permanent=1 \
 		--set fault.straggle.factor=3
@@ -28,7 +28,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	assert_output True
 }
 
-@test "whoever stops a run does not wait for a rank that sleeps" {
+@test "a stop does not wait for a sleeping rank" {
 	local status=0
 
 	./dstrain run recipe.yaml --run-dir run --set transport=inproc --set fault.compute=1h \
@@ -40,7 +40,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	assert_equal "$status" 130
 }
 
-@test "a wrong gradient does harm where nobody looks at it" {
+@test "a wrong gradient harms a strategy that is not robust" {
 	train --run-dir plain "${few[@]}"
 	for kind in sign_flip noise scale constant; do
 		run train --run-dir "$kind" "${few[@]}" --set fault.rank=1 --set "fault.kind=$kind"
@@ -65,7 +65,7 @@ print(*(int(x) for x in struct.unpack("<%df" % ((end - begin) // 4), data[8 + le
 		"$(find "$1/checkpoints" -name rank-0.safetensors | sort -V | tail -n 1)"
 }
 
-@test "who is slow gets a smaller share of the batch, and all learn the same" {
+@test "a slow rank gets a smaller share of the batch, and the result is unchanged" {
 	local with=(--hosts local:4 --set transport=inproc --set train.steps=16 --set checkpoint.every=10)
 	local slow=(--set train.share=measured --set fault.compute=20ms
 		--set fault.straggle.permanent=2 --set fault.straggle.factor=4)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Ranks as threads of one process: transport inproc.
-# shellcheck disable=SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 

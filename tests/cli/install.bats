@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # make install and make uninstall.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # `dstrain run --launch` runs a program of the user's once per slot, as torchrun does.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
-# bats file_tags=long
 
 load ../support/dstrain
 load ../support/lean
@@ -169,7 +168,7 @@ socket.socket().bind(("", port))'
 	assert_output --partial "to start the command again: dstrain resume run"
 }
 
-@test "a second interrupt and the end of the grace time kill what does not end" {
+@test "a second interrupt or the end of the grace period kills the remaining processes" {
 	stubborn
 	begin_launched 2 --grace 1h -- sh stubborn
 	kill -INT "$orchestrator"
@@ -187,7 +186,7 @@ socket.socket().bind(("", port))'
 	wait_for 60 no_nap
 }
 
-@test "a suspended process is said to be, and can still be stopped" {
+@test "a suspended process is reported, and can still be stopped" {
 	begin_launched 2 -- sh -c 'echo $$ >pid-$RANK; echo ready; while :; do sleep 0.1; done'
 	pid=$(cat pid-1)
 	kill -STOP "$pid"
@@ -248,7 +247,7 @@ assert not {"step", "loss", "checkpoint_step"} & set(r), r'
 	assert_failure
 }
 
-@test "what a launched command does itself cannot be set, and it stands after --" {
+@test "a launched command follows --, and training settings are refused for it" {
 	for set in sync=ds_sync compress=topk data.format=csv model=mlp train.epochs=3 seed=1 transport=inproc; do
 		run launch --set "$set" -- true
 		assert_failure 2

@@ -96,7 +96,7 @@ tensors() { # FILE: names and shapes
 		"recipe.yaml:9:5: model.layers.1.residual.layers: the list is empty"
 }
 
-@test "what does not fit the data or the layer before has the place of the layer" {
+@test "a layer that does not fit the data or the previous layer is reported with its position" {
 	block
 	flags=(--set model.layers.2.residual.shortcut.0.outputs=9)
 	refused "recipe.yaml:10:5: layer '2': cannot add [8] and [9]; the shortcut needs the same output shape as the block"
@@ -212,7 +212,7 @@ stem.weight [32, 16]"
 	diff <(losses preset) <(losses listed)
 }
 
-@test "a stopped run goes on with the same layers and the same losses" {
+@test "a stopped run resumes with the same layers and the same losses" {
 	block
 	train --run-dir whole
 	train --run-dir parts --set train.steps=30
@@ -235,7 +235,7 @@ stem.weight [32, 16]"
 	assert_output --partial "did you mean 'kaiming'?"
 }
 
-@test "what only the data show is said with the place in the run's recipe" {
+@test "errors that depend on the data are reported with their position in the run's recipe" {
 	printf 'data: {format: text, train: text, context: 4}\nmodel: {layers: [linear]}\ntrain: {batch: 1}\n' >recipe.yaml
 	echo 'to be or not to be' >text
 	run ./dstrain check recipe.yaml --set model.layers.0.outputs=7

@@ -36,7 +36,7 @@ finds() { # CHECK MESSAGE-LINE
 	assert_output "lint: 13 checks, 0 problems"
 }
 
-@test "format: what clang-format would change" {
+@test "format: differences from clang-format are reported" {
 	write lib/links/links.c "int  links;"
 	finds format "lib/links/links.c:1:"
 }
@@ -57,7 +57,7 @@ finds() { # CHECK MESSAGE-LINE
 	finds layers "runtime/newcomer/newcomer.c:1: 'runtime/newcomer' has no layer in tests/lint/layers.awk"
 }
 
-@test "layers: nobody includes cmd or tests" {
+@test "layers: including cmd or tests is forbidden" {
 	write lib/links/links.c '#include "cmd/cli/cmd.h"' '#include "tests/support/unit.h"'
 	finds layers "lib/links/links.c:1: 'cmd/cli/cmd.h' is not below lib/links; see tests/lint/layers.awk"
 	assert_line "lib/links/links.c:2: only tests include 'tests/support/unit.h'"
@@ -157,13 +157,13 @@ finds() { # CHECK MESSAGE-LINE
 	assert_success
 }
 
-@test "scripts: what shellcheck finds" {
+@test "scripts: shellcheck's findings are reported" {
 	# shellcheck disable=SC2016 # for the planted script
 	write tests/go '#!/bin/sh' 'rm $1'
 	finds scripts "tests/go:2:4: note: Double quote to prevent globbing"
 }
 
-@test "python: what ruff and mypy find" {
+@test "python: the findings of ruff and mypy are reported" {
 	mkdir -p runtime/script "$REPO/build"
 	ln -s "$REPO/build" build # ruff is installed there once
 	tests/lint/ruff || skip "PyPI's ruff could not be installed"
@@ -181,12 +181,12 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line --regexp "^lint: Python is not checked by ruff: PyPI's ruff [0-9.]+ could not be installed$"
 }
 
-@test "analysis: what cppcheck finds" {
+@test "analysis: cppcheck's findings are reported" {
 	write lib/links/links.c "int f(void)" "{" $'\tint a[2];' "" $'\ta[2] = 0;' $'\treturn a[2];' "}"
 	finds analysis "lib/links/links.c:5: Array 'a[2]' accessed at index 2, which is out of bounds. [arrayIndexOutOfBounds]"
 }
 
-@test "manual: what mandoc warns of" {
+@test "manual: mandoc's warnings are reported" {
 	write man/dstrain.1 ".Dd November 1, 2026" ".Dt DSTRAIN 1" ".Os" ".Sh NAME" ".Nm dstrain" \
 		".Nd train" ".Sh DESCRIPTION" ".Bogus"
 	finds manual "man/dstrain.1:8:2: ERROR: skipping unknown macro"
@@ -198,14 +198,14 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line --partial "lib/links/links.c:2:/* TO""DO: more */"
 }
 
-@test "text: what a merge left" {
+@test "text: merge conflict markers are reported" {
 	write man/page "one" "<<<<<<""< HEAD" "two" "=======" ">>>>>>""> main"
 	finds text "man/page:2:<<<<<<""< HEAD (a merge was not finished)"
 	assert_line "man/page:5:>>>>>>""> main (a merge was not finished)"
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
 }
 
-@test "paths: documents name what is here" {
+@test "paths: documents may name only existing files" {
 	write README.md "See lib/links/links.c, lib/, lib/*.c and runs/NAME; not lib/gone.c or ../elsewhere."
 	finds paths "README.md:1: lib/gone.c does not exist"
 	assert_line "README.md:1: path is outside the repository"
@@ -236,10 +236,10 @@ finds() { # CHECK MESSAGE-LINE
 	lint kernels
 	assert_success
 	write runtime/gpu/kernels.cu "$kernel gpu_one(float *x) { *x = 2; }"
-	finds kernels "runtime/gpu/kernels.ptx:1: is not what its sources compile to; run runtime/gpu/compile"
 	# shellcheck disable=SC2016 # expanded by the other shell
-	write other '#!/bin/sh' '[ "$1" = -dumpversion ] && echo 99.0 || exec clang++ "$@"'
+	write other '#!/bin/sh' '[ "$1" = -dumpversion ] && echo "${RELEASE:-99}.0" || exec clang++ "$@"'
 	chmod +x other
+	RELEASE=14 CLANG=$PWD/other finds kernels "runtime/gpu/kernels.ptx:1: is not what its sources compile to"
 	CLANG=$PWD/other lint kernels
 	assert_success
 	write runtime/gpu/kernels.cu "$kernel gpu_one(float *x, int) { *x = 2; }"

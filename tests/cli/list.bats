@@ -86,7 +86,7 @@ for category, entries in json.load(sys.stdin).items():
 	assert_output --partial "\`dstrain list sync\`"
 }
 
-@test "the JSON of a category is that part of the whole" {
+@test "the JSON of a category equals that part of the full list" {
 	for category in "${categories[@]}"; do
 		"$DSTRAIN" list --json >"$BATS_TEST_TMPDIR/all.json"
 		"$DSTRAIN" list "$category" --json >"$BATS_TEST_TMPDIR/one.json"

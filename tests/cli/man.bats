@@ -304,7 +304,7 @@ print(*(o["key"] for e in json.load(sys.stdin)["layer"] for o in e["options"]))'
 	done
 }
 
-@test "the page on scripts has one that comes with dstrain" {
+@test "the page on scripts shows a script that ships with dstrain" {
 	for file in recipes/scripts/fashion-mnist.{py,yaml}; do
 		sed '/^#/d' "$file" >"$BATS_TEST_TMPDIR/file"
 		run python3 -c 'import sys

@@ -1,11 +1,17 @@
 #!/usr/bin/env bats
 # Only completions are trained and scored, and their loss is the mean over the targets of the global
 # batch, as with PyTorch's ignore_index.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 load ../support/dstrain
+load ../support/lean
 
 helper=$REPO/tests/support/masked_loss.py
+
+setup_file() {
+	lean_torch
+}
 
 # Seven samples give batches of five and two, so that some ranks have no targets.
 recipe() { # MODEL

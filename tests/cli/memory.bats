@@ -16,7 +16,7 @@ near() { # A B: within rounding, which steps amplify
 	[ "${miss#-}" -le "$2" ] || fail "$1 instead of $2"
 }
 
-@test "any number of ranks trains in parts of any size what it trains at once" {
+@test "micro-batches of any size give the result of whole batches, on any number of ranks" {
 	cat >recipe.yaml <<-'END'
 		name: small
 		data: {format: synthetic, samples: 1000, features: 16, classes: 4, noise: 2}
@@ -88,9 +88,9 @@ arena() { # FLAGS...: bytes of activations
 # Uses the GPU test double: see tests/gpu/double.cc.
 @test "GPUs train in parts, and compute activations again, with the same result" {
 	LD_LIBRARY_PATH=$("$REPO/tests/gpu/played")
-	export LD_LIBRARY_PATH GPU_NUMBER=2
+	export LD_LIBRARY_PATH GPU_NUMBER=2 DSTRAIN_SELF_TEST_TIMEOUT=0
 	cat >recipe.yaml <<-'END'
-		data: {format: text, train: /usr/share/common-licenses/GPL-3, test_share: 0.1, context: 12, stride: 99}
+		data: {format: text, train: /usr/share/common-licenses/GPL-3, test_share: 0.02, context: 12, stride: 99}
 		model: {preset: gpt, layers: 2, width: 16, heads: 2, dropout: 0.1}
 		train: {steps: 4, batch: 8, device: cuda, precision: float32, optimizer: {name: adamw, lr: 1e-3}}
 	END

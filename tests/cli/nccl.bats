@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # NCCL that prints, fails and hangs, with the test double in tests/gpu/nccl.cc.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 bats_require_minimum_version 1.5.0

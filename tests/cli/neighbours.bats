@@ -33,7 +33,7 @@ assert_trained() {
 	done
 }
 
-@test "a run that was stopped and resumed is the same as one that was not" {
+@test "a stopped run resumes exactly" {
 	for flags in dpsgd sgp "choco --set compress=topk --set compress.share=0.2" "push_sum_compressed --set compress=qsgd"; do
 		# shellcheck disable=SC2086 # words
 		set -- $flags

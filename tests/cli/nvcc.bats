@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The GPU's kernels and calls, judged by NVIDIA's compiler, assembler and headers. No GPU is needed.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 
@@ -16,14 +17,14 @@ assert_no_spills() {
 	refute_output --regexp '[1-9][0-9]* bytes spill'
 }
 
-# For GPUs from Turing to Blackwell.
 @test "nvcc compiles the kernels, and no register spills" {
-	run -0 nvcc -std=c++17 -I. -Xptxas -v -gencode "arch=compute_75,code=[sm_75,sm_80,sm_90,sm_120]" -fatbin \
+	run -0 nvcc -std=c++17 -I. -Xptxas -v -gencode "arch=compute_75,code=sm_90" -fatbin \
 		-o "$BATS_TEST_TMPDIR/kernels" runtime/gpu/kernels.cu
 	assert_no_spills
 	refute_output --partial warning
 }
 
+# These are the kernels that ship, for GPUs from Turing to Blackwell.
 @test "NVIDIA's assembler takes the kernels that clang compiled, and no register spills" {
 	for arch in 75 80 90 120; do
 		run -0 ptxas -v -arch=sm_$arch -o "$BATS_TEST_TMPDIR/kernels" runtime/gpu/kernels.ptx

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Runs with --orphans outlive their orchestrator.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 load ../support/dstrain
 
@@ -12,17 +12,13 @@ all_wait() {
 	[ "$(orphans | wc -l)" = 2 ]
 }
 
-began_again() {
-	[ "$(grep -c '"members"' run/metrics.jsonl)" = 2 ]
-}
-
-@test "workers wait for another orchestrator, which goes on from their last step" {
+@test "workers wait for a new orchestrator, which continues from their last step" {
 	begin 30 --ranks 1..2 --orphans 5m --notify "touch notified" "${endless[@]}" --set checkpoint.every=10000000 \
 		--set fault.compute=100ms # else reports fill the pipe, and delay the step to `orphan`
 	kill -STOP "$orchestrator"
 	wait_for 60 all_wait
 	kill -CONT "$orchestrator"
-	wait_for 60 began_again
+	wait_for 60 has_views run 2
 	grep -q "timed out waiting for a heartbeat from this machine" said
 	kill -9 "$orchestrator"
 	wait_for 60 all_wait
@@ -63,7 +59,7 @@ began_again() {
 	EOF
 }
 
-@test "workers end if no orchestrator comes, and resume goes on from the checkpoint" {
+@test "workers exit if no orchestrator returns, and resume continues from the checkpoint" {
 	begin 110 --ranks 1..2 --orphans 1s "${endless[@]}"
 	wait_for 60 has_checkpoint run
 	kill -9 "$orchestrator"

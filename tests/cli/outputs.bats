@@ -12,7 +12,7 @@ files_in() { # DIR
 	(cd "$1" && find . ! -type d | cut -c 3- | LC_ALL=C sort | paste -sd ' ')
 }
 
-@test "what the program writes to its outputs is copied, but no links, older files or other files" {
+@test "the program's outputs are copied, except links, older files and unlisted files" {
 	mkdir out private
 	echo mine | tee out/older >private/key
 	run launch '[./out/, "*.pt", missing]' 'mkdir out/a; echo 1 >out/a/b; echo 2 >model.pt; echo 3 >other

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Hosts that are somebody's own machines.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; variables of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; variables of dstrain.bash
 
 load ../support/dstrain
 
@@ -12,6 +12,7 @@ trains_again() {
 	grep -q '"members".*"ranks":2.*"why"' run/metrics.jsonl
 }
 
+# Workers on an owned machine have the lowest priority, so they need long limits on a busy one.
 @test "a run leaves a machine that its owner needs, says so, and comes back" {
 	mkdir home
 	export HOME=$PWD/home
@@ -20,17 +21,17 @@ trains_again() {
 	./dstrain run recipe.yaml --run-dir run --hosts hosts.yaml --ranks 1..2 "${endless[@]}" \
 		--set fault.compute=20ms >out 2>said 3>&- &
 	orchestrator=$!
-	wait_for 60 grep -q "'mine' is reserved for its local user: found the file ~/.dstrain-busy; waiting until the host is free" said
+	wait_for 300 grep -q "'mine' is reserved for its local user: found the file ~/.dstrain-busy; waiting until the host is free" said
 	rm home/.dstrain-busy
-	wait_for 60 has_steps run 5
+	wait_for 300 has_steps run 5
 	# All threads that compute leave the processor to others.
 	ps -L -o cls= -p "$(worker_of 1)" | grep -q IDL
 	touch home/.dstrain-busy
-	wait_for 60 waits_for_owner
-	[ -z "$(workers)" ]
+	wait_for 300 waits_for_owner
+	wait_for 300 no_worker
 	rm home/.dstrain-busy
-	wait_for 60 trains_again
-	./dstrain status run | grep -q "'mine' is reserved for its local user: found the file"
+	wait_for 300 trains_again
+	wait_for 60 status_shows run "'mine' is reserved for its local user: found the file"
 	grep '"members"' run/metrics.jsonl | tail -n 1 | grep -q '"repeated_steps":0'
 	./dstrain stop run
 	wait "$orchestrator" || [ $? = 143 ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Commands act only on their own files, on the run that the user means, and on its own machine.
-# shellcheck disable=SC2154,SC2016 # names of dstrain.bash; scripts for other shells
+# shellcheck disable=SC2154,SC2016 # set by dstrain.bash; scripts for other shells
 
 bats_require_minimum_version 1.5.0
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Shared and private layers: sync.only.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 bats_require_minimum_version 1.5.0
@@ -114,10 +114,6 @@ part, whole = (json.load(open(name))["payload_sent"] for name in ("result", "all
 assert part * 676 == whole * 544, (part, whole)'
 }
 
-has_changes() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" = "$1" ]
-}
-
 # The learning rate is too small to change a weight, so the last checkpoint has the values to look for.
 @test "a new rank receives no private values" {
 	"${traced[@]}" ./dstrain run recipe.yaml --run-dir run "${head[@]}" "${plain[@]}" "${endless[@]}" \
@@ -125,7 +121,7 @@ has_changes() { # COUNT
 	tracer=$!
 	wait_for 60 has_steps run 2
 	./dstrain resize run --hosts local:3
-	wait_for 60 has_changes 2
+	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(steps_of run) + 2))
 	./dstrain stop run
 	wait "$tracer" || true
@@ -137,7 +133,7 @@ has_changes() { # COUNT
 @test "a resized run equals the chain of resumes" {
 	begin 10 --hosts local:3 --ranks 1..3 "${head[@]}" "${endless[@]}" --set checkpoint.every=0
 	./dstrain resize run --hosts local:2
-	wait_for 60 has_changes 2
+	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(steps_of run) + 2))
 	./dstrain stop run
 	wait "$orchestrator" || true
@@ -147,20 +143,16 @@ has_changes() { # COUNT
 	assert_equal "$(digests run)" "$(digests chain)"
 }
 
-waits() {
-	./dstrain status run | grep -q "^state *waiting"
-}
-
 # Each rank has one class, which a private output layer of another slot would never predict.
 @test "after failures each slot has its own private layers, also in a checkpoint of waiting ranks" {
 	begin 30 --hosts local:4 --ranks 4..4 "${head[@]}" "${endless[@]}" --set checkpoint.every=20 \
 		--set checkpoint.keep=999 --set sync.strategy=fedavg
 	wait_for 60 has_checkpoint run
 	kill -9 "$(worker_of 0)"
-	wait_for 60 has_changes 2
+	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(steps_of run) + 2))
 	kill -9 "$(worker_of 3)"
-	wait_for 60 waits
+	wait_for 60 status_shows run '^state +waiting'
 	./dstrain stop run
 	wait "$orchestrator" || true
 	refute grep -q "no saved private layers" said

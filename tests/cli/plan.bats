@@ -36,7 +36,7 @@ refused() { # TEXT FLAGS...
 	[[ $stderr == *"$text"* ]] || fail "'$stderr' lacks '$text'"
 }
 
-@test "the table shows the choice first, its groups by name, and what holds each back" {
+@test "the table shows the chosen plan first, its groups by name, and each plan's bottleneck" {
 	run plan --links racks.yaml --bytes 1MiB --compute 2ms
 	assert_success
 	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per step"
@@ -74,7 +74,7 @@ refused() { # TEXT FLAGS...
 	assert_output "('ds_sync', True)"
 }
 
-@test "an order that crosses the uplink twice is mended" {
+@test "an order that crosses the uplink twice is corrected" {
 	plan --links racks.yaml -H h1,h3,h2,h4 --bytes 16MiB --period 1 --json >out
 	run json '{c["exact_after"] for c in it["candidates"]}' <out
 	assert_output "{1}"
@@ -111,7 +111,7 @@ refused() { # TEXT FLAGS...
 	run json '[it["bytes"], 0 < it["compute_s"] < 1]' < <(plan recipe.yaml --links racks.yaml --json)
 	assert_output "400.0 True"
 	run plan recipe.yaml --links racks.yaml
-	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ ms of compute per step \(measured on this machine\)$"
+	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ m?s of compute per step \(measured on this machine\)$"
 	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us)
 	assert_output 400.0
 	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us --set sync.momentum=yes)
@@ -151,7 +151,7 @@ compressing() { # LINKS [FLAGS]
 	assert_output "{False, True}"
 }
 
-@test "a compressor is chosen where the wire is slow, and says what it saves" {
+@test "a compressor is chosen for a slow link, and its saving is reported" {
 	printf 'nic: 1mbit\nhosts: 4\n' >slow.yaml
 	run compressing slow.yaml
 	assert_success
@@ -164,7 +164,7 @@ compressing() { # LINKS [FLAGS]
 	refute_output --partial codec
 }
 
-@test "only what crosses a thin uplink is compressed" {
+@test "only traffic that crosses a slow uplink is compressed" {
 	printf 'nic: 100gbit\nuplink: 10mbit\nracks: {a: "h[1-4]", b: "h[5-8]"}\n' >thin.yaml
 	run compressing thin.yaml --period 1
 	assert_success
@@ -201,7 +201,7 @@ compressing() { # LINKS [FLAGS]
 	refute_output --partial $'\e'
 }
 
-@test "what is wrong is said with its place and status 2" {
+@test "errors are reported with their position and exit status 2" {
 	refused "\`dstrain probe --save links.json\`"
 	refused "cannot open 'none.json'" --links none.json
 	echo 'nic: fast' >bad.yaml
@@ -237,12 +237,21 @@ compressing() { # LINKS [FLAGS]
 	assert_output "10 True"
 }
 
-@test "round trips that a table lacks are told, as rates are" {
+@test "missing round-trip times are reported, like missing rates" {
 	printf 'x,a,b\na,,1\nb,1,\n' >rates.csv
 	printf 'x,A.,b\nA.,,20\nb,20,\n' >rtt.csv
 	run "$DSTRAIN" plan --links rates.csv --rtt rtt.csv --bytes 1MiB --compute 2ms
 	assert_success
 	assert_output --partial "warning: rtt.csv: missing round-trip time from 'a' to 'b' (2 of 2 values are missing)"
+}
+
+@test "a topology may use YAML's flow style, and long compute times are shown in seconds" {
+	printf '# three hosts\n{\n  hosts: 3, nic: 10mbit}\n' >flow.yaml
+	printf '{hosts: 3, nic: 10mbit}\n' >line.yaml
+	for file in flow.yaml line.yaml; do
+		run plan --links $file --bytes 1MiB --compute 2s
+		assert_line --index 0 "3 ranks on 3 hosts, 1.0 MiB of parameters, 2 s of compute per step"
+	done
 }
 
 @test "--auto shows its decision, the alternatives and the flags; without it, a note gives the gain" {
@@ -258,6 +267,9 @@ compressing() { # LINKS [FLAGS]
 	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"
 	run "$DSTRAIN" check r.yaml "${flags[@]}" --print
 	assert_line "  variant: overlap"
+	printf 'hosts: 4\nnic: 100mbit\noverrides: {h4: {nic: 100kbit}}\n' >one.yaml
+	run plan r.yaml --links one.yaml --bytes 1MiB --compute 300ms --auto
+	assert_line --regexp "^to repeat this choice: --set sync=.* --set 'plan.hosts=\[h1, h2, h3\]'$"
 	plan "$@" --compute 1ms --auto --json | python3 -c 'import json, sys
 it = json.load(sys.stdin)
 assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 1000), it
@@ -270,4 +282,14 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 	run plan "$@" --compute 60s
 	refute_output --partial 'would be about'
 	refused "--auto needs a RECIPE" --links slow.yaml --auto
+}
+
+@test "plan accepts a topology with more hosts than a matrix, and refuses sizes beyond its limits" {
+	printf 'nic: 1gbit\nracks: {a: 2100, b: 2100}\n' >large.yaml
+	run -0 plan --links large.yaml --hosts h1,h2,h4199,h4200
+	refused "too many ranks to plan an overlay graph: 4200; the limit is 4096" \
+		"$root/recipes/overlay.yaml" --links large.yaml --set train.batch=4200
+	echo 'hosts: 16385' >larger.yaml
+	refused "more than 16384 hosts" --links larger.yaml
+	refused "too many ranks: 65536; the limit is 65535" --links large.yaml --hosts 'h[1-16]:4096'
 }

@@ -102,7 +102,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	[[ $stderr == *"has no column 'review'"*"use --set data.header=no"* ]]
 }
 
-@test "records that span the parts of a large input are whole" {
+@test "records that span the chunks of a large input stay intact" {
 	towns_model
 	python3 - <<-'END' >large.csv
 	print("said,town,area")

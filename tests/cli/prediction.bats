@@ -52,7 +52,7 @@ emulated() { # [FLAGS]
 
 @test "an emulated run measures its links on request, also with several ranks on a host" {
 	printf 'nic: 20mbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
-	run emulated --set sync=auto --set plan.links=probe --set plan.probe_seconds=2s
+	run emulated --set sync=auto --set plan.links=probe --set plan.probe_seconds=600s
 	assert_success
 	assert_line --partial "measured the links between 2 hosts"
 	assert_equal "$(json run/links.json 'it["hosts"], all(s > 0 for s in it["compute_s"])')" "(['h1', 'h2'], True)"

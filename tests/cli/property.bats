@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=long
 # Random user actions next to planted files. The long run: tests/property/property --rounds 100
 
 load ../support/assertions

@@ -47,7 +47,7 @@ add_once() { # NAME
 	done
 }
 
-@test "jobs that stretch make room, pause, go on, and are removed with a checkpoint" {
+@test "elastic jobs make room, pause, resume, and are removed with a checkpoint" {
 	queue add recipe.yaml --hosts local:2 --ranks 1..2 --quiet "${endless[@]}"
 	wait_for 60 are training
 	queue add recipe.yaml --hosts local:2 --ranks 1..2 --quiet "${endless[@]}"
@@ -164,7 +164,7 @@ add_once() { # NAME
 	mv moved out
 	queue resume 1
 	wait_for 60 are training
-	assert grep -q "resuming from step" state/dstrain/queue/jobs/1/log
+	wait_for 60 grep -q "resuming from step" state/dstrain/queue/jobs/1/log
 	queue rm 1
 	wait_for 60 are
 }
@@ -199,7 +199,7 @@ add_once() { # NAME
 	(
 		ulimit -n 200
 		umask 077
-		renice -n 3 "$BASHPID"
+		renice -n $(($(nice) + 3)) "$BASHPID"
 		add_gate
 		queue add --quiet -- sh -c "$report" restricted
 		echo "$(nice) 200 0077 $PWD/dstrain" >expected

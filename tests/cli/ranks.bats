@@ -50,7 +50,7 @@ batch_norm() {
 	done
 }
 
-@test "batch norm over few samples is warned of, with what to set" {
+@test "batch norm over few samples gets a warning with a remedy" {
 	batch_norm
 	few="warning: batch norm statistics are computed from only 2 samples per rank;"
 	run ./dstrain check recipe.yaml --hosts local:8

@@ -62,8 +62,8 @@ local_sgd push_sum_compressed robust scaffold sgp sparseloco"
 	compare 2e-2 3 compress=qsgd
 }
 
-has_changes() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" -ge "$1" ]
+has_replicas() { # COUNT
+	[ "$(json 'it["layout"]["replicas"]' <run/plan.json)" = "$1" ]
 }
 
 # Waits for some steps, stops the run, and compares it with an undisturbed rank.
@@ -80,11 +80,11 @@ finish() {
 	gpt
 	flags=("${endless[@]}" --set checkpoint.every=5 --set train.optimizer.name=sgd)
 	begin 6 --hosts local:5 --ranks 2..5 --set parallel.stages=2 "${flags[@]}"
-	assert_equal "$(json 'it["layout"]["replicas"]' <run/plan.json)" 2
+	wait_for 60 has_replicas 2
 	kill -9 "$(worker_of 1)"
-	wait_for 60 has_changes 2
+	wait_for 60 has_views run 2
 	./dstrain resize run --ranks 2..3
-	wait_for 60 has_changes 3
-	assert_equal "$(json 'it["layout"]["replicas"]' <run/plan.json)" 1
+	wait_for 60 has_views run 3
+	wait_for 60 has_replicas 1
 	finish
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The page that `dstrain report` makes of runs.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 
@@ -44,7 +44,7 @@ read_page() { # FILE
 	END
 }
 
-@test "a page has what was measured, of each rank and link, and what users wrote stays text" {
+@test "the page shows the measurements of each rank and link, and escapes user text" {
 	printf 'nic: 100mbit\nhosts: 3\n' >net.yaml
 	evil='</script><script>alert(1)</script><img src=x onerror="alert(2)">&amp;'
 	train --run-dir "<b>a'\"&" --emulate net.yaml

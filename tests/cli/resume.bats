@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # bats file_tags=long
-# dstrain resume: a run that was stopped anywhere, in any way, ends as one that never was.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# dstrain resume: an interrupted run ends with the result of an uninterrupted one.
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 
 load ../support/dstrain
 
@@ -18,7 +18,7 @@ slowly() {
 	END
 }
 
-# Start without an end, end it by a command once so many steps are done, and give its exit status.
+# Starts an endless run, runs COMMAND after STEPS steps, and checks the exit status of the run.
 interrupted() { # STEPS STATUS COMMAND...
 	local steps=$1 wanted=$2 status=0
 
@@ -30,8 +30,8 @@ interrupted() { # STEPS STATUS COMMAND...
 	wait_for 8 nothing_runs
 }
 
-# It goes on to an end, and another comes to the same end without an interruption.
-assert_ends_as_one_that_never_was() {
+# Resumes the run for 60 more steps, and compares it with an uninterrupted one.
+assert_resumes_exactly() {
 	local end
 
 	end=$(($(steps_of run) + 60))
@@ -47,11 +47,11 @@ end = json.loads(sys.stdin.read())
 assert end["step"] == 40 and end["accuracy"] > 0.5, end'
 }
 
-assert_goes_on_bit_for_bit() { # FLAGS
+assert_stop_changes_nothing() { # FLAGS
 	flags=("$@")
 	rm -rf whole run
 	interrupted 20 130 signal INT
-	assert_ends_as_one_that_never_was
+	assert_resumes_exactly
 }
 
 signal() { # NAME
@@ -71,7 +71,13 @@ kill_a_worker() {
 	kill -9 "$(workers | tail -n 1)"
 }
 
-@test "stopped by Ctrl-C or SIGTERM, at several steps: the same in the end" {
+# Checkpoints are written in the background, so they can be several steps late.
+after_checkpoint() { # COMMAND...
+	wait_for 60 status_shows run '^last checkpoint +step ([6-9][0-9]|[0-9]{3,})$'
+	"$@"
+}
+
+@test "a run that is stopped repeatedly by Ctrl-C or SIGTERM resumes exactly" {
 	slowly
 	interrupted 2 130 signal INT
 	assert_equal "$(cat out)" ""
@@ -79,7 +85,7 @@ kill_a_worker() {
 	assert_output --regexp 'stopped after step [0-9]+; continue with: dstrain resume run'
 	interrupted_again 143 TERM
 	interrupted_again 130 INT
-	assert_ends_as_one_that_never_was
+	assert_resumes_exactly
 }
 
 # As interrupted, of a resumed run.
@@ -97,25 +103,25 @@ interrupted_again() { # STATUS SIGNAL
 	assert_output --partial "resuming from step"
 }
 
-@test "killed without a chance to save: the same in the end" {
+@test "a run whose orchestrator was killed resumes exactly" {
 	slowly
-	interrupted 75 137 signal KILL
-	assert_ends_as_one_that_never_was
+	interrupted 75 137 after_checkpoint signal KILL
+	assert_resumes_exactly
 	run cat out
 	[[ $output =~ "resuming from step "([0-9]+) ]]
 	[ "${BASH_REMATCH[1]}" -ge 60 ] && [ $((BASH_REMATCH[1] % 30)) = 0 ]
 }
 
-@test "a worker was killed: the same in the end" {
+@test "a run whose worker was killed resumes exactly" {
 	slowly
-	interrupted 75 3 kill_a_worker
+	interrupted 75 3 after_checkpoint kill_a_worker
 	run cat said
 	assert_output --regexp "the checkpoint of step [0-9]+0 is kept; continue with: dstrain resume run"
-	assert_ends_as_one_that_never_was
+	assert_resumes_exactly
 }
 
 # A strategy may depend on the number of steps: both runs are asked for as many.
-@test "every sync strategy goes on, bit for bit where ranks wait for each other" {
+@test "every strategy resumes, and synchronous ones resume exactly" {
 	local strategy
 
 	slowly
@@ -137,7 +143,7 @@ interrupted_again() { # STATUS SIGNAL
 }
 
 # A scheme may depend on the number of steps: both runs are asked for as many.
-@test "every optimizer and compression scheme goes on bit for bit" {
+@test "every optimizer and compression scheme resumes exactly" {
 	local choice flags=(--quiet --set train.steps=40 --set checkpoint.every=23 --set fault.compute=0s)
 
 	slowly
@@ -154,22 +160,22 @@ interrupted_again() { # STATUS SIGNAL
 	done
 }
 
-@test "dropout, schedule and shards by label go on bit for bit" {
+@test "dropout, schedules and shards by label resume exactly" {
 	slowly
-	# The wave needs an end that is known from the beginning: far enough to be met before it.
+	# The schedule needs a fixed number of steps. Slow steps leave time to interrupt the run.
 	flags=(--set model.dropout=0.2 --set data.shard=by_label --set train.clip=1
 		--set train.schedule.name=cosine --set train.schedule.warmup=10
-		--set train.steps=300 --hosts local:3)
-	train --quiet --run-dir whole "${flags[@]}"
+		--set train.steps=300 --hosts local:3 --set fault.compute=100ms)
+	train --quiet --run-dir whole "${flags[@]}" --set fault.compute=0s
 	interrupted 20 130 signal INT
-	./dstrain resume run --quiet
+	./dstrain resume run --quiet --set fault.compute=0s
 	assert_same_training whole run
 }
 
-@test "every transport goes on bit for bit" {
+@test "every transport resumes exactly" {
 	slowly
 	for transport in $(registry transport); do
-		assert_goes_on_bit_for_bit --set transport.name="$transport"
+		assert_stop_changes_nothing --set transport.name="$transport"
 	done
 }
 
@@ -184,7 +190,7 @@ interrupted_again() { # STATUS SIGNAL
 	assert_same_training whole run
 }
 
-@test "a run of an earlier version goes on with the defaults of then" {
+@test "a run of an earlier version resumes with that version's defaults" {
 	train --quiet --set train.steps=40
 	sed -i '/^version:/d' run/recipe.yaml
 	rm -r run/logs # as copies by git leave it
@@ -209,7 +215,7 @@ interrupted_again() { # STATUS SIGNAL
 	assert_output --partial "62 steps"
 }
 
-@test "another number of ranks is allowed and said" {
+@test "a different number of ranks is allowed and reported" {
 	train --quiet --set train.steps=40
 	run ./dstrain resume run --hosts local:3 --set train.steps=80
 	assert_success
@@ -222,7 +228,7 @@ interrupted_again() { # STATUS SIGNAL
 }
 
 # Prints a digest of the sum of the residuals in a checkpoint.
-debts_at() { # STEP
+residuals_at() { # STEP
 	python3 - "run/checkpoints/step-$1" <<-'END'
 	import glob, hashlib, json, struct, sys
 	total = None
@@ -242,12 +248,12 @@ debts_at() { # STEP
 	run ./dstrain resume run --hosts local:1 --set train.steps=41
 	assert_success
 	assert_output --partial "compression residuals"
-	# One rank sends nothing: with momentum it would, and go on owing.
-	residuals=$(debts_at 41)
-	assert_equal "$residuals" "$(debts_at 40)"
+	# A single rank sends nothing, so its residuals stay unchanged.
+	residuals=$(residuals_at 41)
+	assert_equal "$residuals" "$(residuals_at 40)"
 }
 
-@test "ranks that differ go on from their mean with another number of ranks" {
+@test "ranks with different weights resume from their mean on a different number of ranks" {
 	train --quiet --set sync.strategy=local_sgd --set train.steps=40
 	run ./dstrain resume run --hosts local:1 --set train.steps=80
 	assert_success
@@ -297,7 +303,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	assert_line --regexp '^state +done$'
 }
 
-@test "what is no run directory, or has no checkpoint, cannot be resumed" {
+@test "a missing run, or one without a checkpoint, cannot be resumed" {
 	run ./dstrain resume nowhere
 	assert_failure 2
 	assert_output --partial "no run or run directory named 'nowhere'"
@@ -326,7 +332,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	assert_output "dstrain: error: 'run' is not empty; to resume its run: dstrain resume run"
 }
 
-@test "stopped before the first step, there is nothing to resume, and that is said" {
+@test "a run that is stopped before its first step does not suggest resuming" {
 	LD_PRELOAD=$(held) ./dstrain run recipe.yaml --run-dir run >out 2>said 3>&- &
 	orchestrator=$!
 	wait_for 60 test -e run/logs/rank-0.log
@@ -364,17 +370,19 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 
 @test "an optimizer or model that the checkpoint is not of is an error" {
 	train --quiet --set train.steps=20
+	result=$(jq -S . run/result.json)
 	run ./dstrain resume run --set train.steps=30 --set train.optimizer.momentum=0 --set train.optimizer.name=adam
 	assert_failure
 	run ./dstrain resume run --set train.steps=30 --set 'model.hidden=[33]'
 	assert_failure 1
 	assert_output --partial "check that the recipe matches the checkpoint"
 	assert_output --partial "no new checkpoint was saved, so the run keeps its previous hosts and settings"
+	assert_equal "$(jq -S . run/result.json)" "$result"
 	run ./dstrain resume run --set train.steps=30
 	assert_success
 }
 
-@test "what was changed for a resume is said by name, and nothing where nobody changed anything" {
+@test "resume lists the changed settings, and only those" {
 	train --quiet --set train.steps=20
 	run ./dstrain resume run --dry-run --set train.steps=40 --set train.batch=50 --set model.hidden='[32, 16]'
 	assert_success
@@ -392,7 +400,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	refute_output --partial changed:
 }
 
-@test "a schedule that more steps stretch is said, with the learning rate before and after" {
+@test "resume reports a stretched schedule, with the old and new learning rates" {
 	train --quiet --set train.steps=40 --set train.schedule=cosine
 	run ./dstrain resume run --set train.steps=80
 	assert_success

@@ -23,7 +23,7 @@ images=/usr/share/datasets/fashion-mnist
 	assert_success
 }
 
-@test "the manifest says what is in a checkpoint, and where in the data it was" {
+@test "the manifest records a checkpoint's contents and its position in the data" {
 	train
 	python3 - run <<-'END'
 		import hashlib, json, os, sys
@@ -219,7 +219,7 @@ long_training() {
 	done
 }
 
-@test "--dry-run says what it would do and touches nothing" {
+@test "--dry-run describes the run and changes nothing" {
 	run train --dry-run
 	assert_success
 	assert_output "local: ranks 0 to 1 on this machine"
@@ -230,6 +230,30 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 		"3 [0, 2] a $PWD/dstrain"
 	[ ! -e run ]
 	[ ! -e runs ]
+}
+
+@test "--dry-run refuses an invalid model for a small text file, as check does" {
+	seq 2000 >text.txt
+	printf '%s\n' 'data: {format: text, train: text.txt, context: 8}' \
+		'model: {preset: gpt, width: 48, heads: 5}' >gpt.yaml
+	run ./dstrain run gpt.yaml --dry-run
+	assert_failure 2
+	assert_output --partial heads
+	./dstrain run gpt.yaml --dry-run --set model.heads=4
+}
+
+@test "--set warns if repeating a section's name resets its options, and suggests nested keys" {
+	printf '%s\n' 'data: synthetic' 'model: mlp' \
+		'train: {optimizer: {name: adamw, lr: 0.005, weight_decay: 0.1}}' >adamw.yaml
+	run ./dstrain check adamw.yaml --set train.optimizer=adamw --set train.optimizer.lr=0.1
+	assert_success
+	assert_line --regexp 'train.optimizer=adamw replaces .* ignored: train.optimizer.weight_decay$'
+	for set in train.optimizer=sgd train.optimizer.name=adamw model=mlp; do
+		run ./dstrain check adamw.yaml --set "$set"
+		refute_output --partial 'replaces the whole section'
+	done
+	run ./dstrain check adamw.yaml --set train.lr=0.1
+	assert_output --partial "unknown key 'train.lr'; did you mean 'optimizer.lr'?"
 }
 
 @test "a run without --run-dir finds a name of its own" {
@@ -257,7 +281,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	assert_success
 }
 
-@test "it is said in which layer the first number is not finite, and what was kept can be resumed" {
+@test "the first layer with a non-finite value is named, and the last checkpoint can be resumed" {
 	train --quiet --set train.steps=20
 	run ./dstrain resume run --set train.steps=100 --set train.optimizer.lr=1e30
 	assert_failure 1
@@ -344,7 +368,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	assert_output --regexp "port 40123: Address already in use; the transport.port range must include a free port for each rank"
 }
 
-@test "of very many hosts that fail, the first are told" {
+@test "if very many hosts fail, only the first are listed" {
 	run train --hosts '127.0.0.[1-30]'
 	assert_failure 1
 	assert_line "dstrain: error: 30 of 30 hosts cannot be used"
@@ -362,7 +386,7 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	[ ! -s run/lock ]
 }
 
-@test "stdout and stderr that nobody reads do not stop a run" {
+@test "a closed stdout or stderr does not stop a run" {
 	run bash -c './dstrain run recipe.yaml --run-dir run 2>/dev/null | head -n 0; exit ${PIPESTATUS[0]}'
 	assert_failure 1
 	[ -e run/checkpoints/step-64/manifest.json ]

@@ -111,7 +111,7 @@ file() { # NAME TAG COMMAND
 # shellcheck disable=SC2016 # for the planted files
 both='touch "$BATS_TEST_DESCRIPTION"; until [ -e one ] && [ -e two ]; do sleep 0.02; done'
 
-@test "files run side by side, and each is counted and reported whole" {
+@test "files run concurrently, and each is counted and reported in one piece" {
 	side_by_side
 	file one short "$both; false"
 	file two short "$both; echo words of two; false"

@@ -18,7 +18,7 @@ trained() {
 }
 
 # shellcheck disable=SC2154 # stderr is set by run
-@test "a trained model goes on as its text did" {
+@test "a trained model continues its training text" {
 	trained
 	run --separate-stderr ./dstrain sample run --prompt 'hello wor' --tokens 40 --temperature 0
 	assert_success
@@ -34,7 +34,7 @@ hello"
 	assert_output you
 }
 
-@test "the seed decides what is drawn" {
+@test "the seed determines the sample" {
 	trained
 	first=$(./dstrain sample run --tokens 100 --temperature 3 --seed 1)
 	assert_equal "$(./dstrain sample run --tokens 100 --temperature 3 --seed 1)" "$first"
@@ -42,7 +42,7 @@ hello"
 	assert_equal "$(./dstrain sample run --tokens 100 --temperature 3 --seed 1 --set train.threads=2)" "$first"
 }
 
-@test "what cannot be sampled is said" {
+@test "models that cannot be sampled are refused" {
 	trained
 	run ./dstrain sample run --prompt 'hello, #1'
 	assert_failure 1

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Metrics have their standard values and the same value wherever they are shown.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 load ../support/dstrain

@@ -1,12 +1,10 @@
 #!/usr/bin/env bats
 # Scripts of the user's: trained with every strategy and scheme, as by others; their failures; their checkpoints.
 # bats file_tags=long
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
-eval "dstrain_$(declare -f teardown)"
 
 setup_file() {
 	lean_torch
@@ -15,7 +13,6 @@ setup_file() {
 setup() {
 	dstrain_setup
 	cp "$REPO"/tests/script/*.py .
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
 	cat >recipe.yaml <<-'END'
 		name: tiny
 		hosts: local:2
@@ -32,7 +29,7 @@ teardown() {
 }
 
 assert_learns() { # [RUN]
-	tail -n 1 "${1:-run}/metrics.jsonl" | python3 -c 'import json, sys
+	tail -n 1 "${1:-run}/metrics.jsonl" | python3 -S -c 'import json, sys
 end = json.loads(sys.stdin.read())
 assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 }
@@ -44,7 +41,7 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 }
 
 # Without PyTorch, which takes seconds to start.
-@test "every strategy and every scheme trains a script, here one with NumPy" {
+@test "a NumPy script trains with every strategy and every kind of compression scheme" {
 	for strategy in $(batch_strategies); do
 		[[ $strategy != @(coded_reduce|fedgen|ist) ]] || continue # for built-in models only
 		period=()
@@ -54,7 +51,8 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 			--set sync="$strategy" "${period[@]}" || fail "$strategy"
 		assert_learns "$strategy"
 	done
-	for scheme in $(registry compress); do
+	# Scripts share the schemes with built-in models, for which compress.bats trains them all.
+	for scheme in fp16 qsgd signum topk dgc cat powersgd fedtoe; do
 		train --quiet --run-dir "with-$scheme" --set model.script=arrays.py \
 			--set compress="$scheme" || fail "$scheme"
 		tail -n 1 "with-$scheme/metrics.jsonl" | grep -q '"step":80' || fail "$scheme"
@@ -99,7 +97,7 @@ def few(score):
 	assert_learns
 }
 
-@test "accumulated and skipped gradients hang nobody, and unused parameters stay" {
+@test "accumulated and skipped gradients do not hang, and unused parameters are unchanged" {
 	PREPARE="model.unused = torch.nn.Parameter(torch.ones(3))" EACH="
 assert bool((model.unused == 1).all())
 if run.step % 4 == 1:
@@ -112,7 +110,7 @@ if run.step == 79:
 	assert_learns
 }
 
-@test "why a script fails is said, with its line" {
+@test "a script's failure is reported with its cause and line" {
 	assert_fails() { # MESSAGE PREPARE EACH
 		PREPARE=$2 EACH=$3 run train --quiet --run-dir "$((++runs))" --hosts "local:${ranks:-1}" \
 			--set model.script="$script"
@@ -172,7 +170,7 @@ torch.utils.data.TensorDataset = lambda *_: stream" ""
 }
 
 # Dropout, running statistics, a schedule: each has state of its own.
-@test "stopped anywhere and resumed, it ends as one that never was" {
+@test "a script that is stopped at any step resumes exactly" {
 	export PREPARE="model.insert(1, torch.nn.BatchNorm1d(16)); model.insert(3, torch.nn.Dropout(0.2))"
 	local ranks=0
 	for strategy in bsp local_sgd; do
@@ -189,7 +187,7 @@ torch.utils.data.TensorDataset = lambda *_: stream" ""
 	done
 }
 
-@test "a run goes on with another number of ranks, and dstrain eval evaluates its model as it did" {
+@test "a run resumes on a different number of ranks, and eval reproduces its evaluation" {
 	EACH="seen or torch.optim.lr_scheduler.ConstantLR(optimizer, 1)" train --quiet --hosts local:1 --set train.steps=40
 	grep -r "the learning-rate scheduler is not checkpointed" run/logs
 	./dstrain resume run --quiet --hosts local:2 --set train.steps=80

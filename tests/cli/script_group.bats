@@ -4,15 +4,13 @@
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
 	dstrain_setup
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
 	python=${PYTHON:-/usr/bin/python3}
 }
 
@@ -110,14 +108,14 @@ group() { # FLAGS: runs train.py
 	assert_output --partial "the script exited: None"
 }
 
-@test "a launched program is told to use processors where there is no GPU, unless the user chose" {
+@test "without a GPU, a launched program is told to use the CPU, unless the user has chosen" {
 	local check='import os, sys; assert os.environ["ACCELERATE_USE_CPU"] == sys.argv[1]'
 	[[ -e /dev/nvidiactl || -e /dev/kfd || -e /dev/dri/renderD128 ]] ||
 		./dstrain run --launch --quiet --run-dir run -- python3 -c "$check" true
 	ACCELERATE_USE_CPU=no ./dstrain run --launch --quiet --run-dir own -- python3 -c "$check" no
 }
 
-@test "a launched program that runs for long is not said to get ready" {
+@test "a long-running launched program is not reported as initialising" {
 	run ./dstrain run --launch --run-dir run -- sleep 36
 	assert_success
 	refute_output --partial "has been initialising"

@@ -4,10 +4,9 @@
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
@@ -16,7 +15,7 @@ setup() {
 	fi
 	dstrain_setup
 	cp "$REPO/tests/script/memory.py" .
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache LAYERS=12
+	export LAYERS=8
 	export MALLOC_MMAP_THRESHOLD_=1000000 # freed tensors return to the system
 	cat >recipe.yaml <<-END
 		hosts: local:2

@@ -1,20 +1,18 @@
 #!/usr/bin/env bats
 # dstrain.attach trains as plain PyTorch does, or refuses. PYTHON=... selects another PyTorch.
 # bats file_tags=long
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
 	dstrain_setup
 	cp "$REPO"/tests/script/{oracle,tiny,arrays}.py .
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache OMP_NUM_THREADS=1
 	cat >recipe.yaml <<-END
 		name: oracle
 		hosts: local:2

@@ -5,17 +5,15 @@
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
 	dstrain_setup
 	scripts=$(realpath "$REPO/recipes/scripts")
 	module=$(realpath "$REPO/runtime/script")
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
 	python=${PYTHON:-/usr/bin/python3}
 	"$python" -c 'import transformers, peft' 2>no ||
 		export PYTHONPATH=$REPO/tests/script/packages:$PYTHONPATH
@@ -55,11 +53,12 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 }
 
 @test "pip installs the module from a git URL, with types" {
-	/usr/bin/python3 -m venv --system-site-packages --without-pip env # Debian's will do
+	/usr/bin/python3 -m venv --system-site-packages --without-pip env # pip runs from its wheel
 	mkdir -p clone/runtime && cp -r "$module" clone/runtime/script
 	git -C clone init -q && git -C clone add . && git -C clone -c user.name=a -c user.email=a@b commit -qm all
 	# Debian's hatchling, not PyPI's
-	env/bin/python -m pip install -q --no-index --no-build-isolation "git+file://$PWD/clone#subdirectory=runtime/script"
+	env/bin/python "$(echo /usr/share/python-wheels/pip-*.whl)/pip" install -q --no-index --no-build-isolation \
+		"git+file://$PWD/clone#subdirectory=runtime/script"
 	run env/bin/python -c 'from importlib.metadata import version; print(version("dstrain"))'
 	assert_output "$(./dstrain --version | awk 'NR == 1 { print $2 }')"
 	cd env

@@ -1,19 +1,16 @@
 #!/usr/bin/env bats
 # Loss scalers in scripts. overflow_test covers every scheme and strategy without PyTorch.
-# bats file_tags=long
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
 	dstrain_setup
 	cp "$REPO/tests/script/scaler.py" .
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache
 	python=${PYTHON:-/usr/bin/python3}
 	cat >recipe.yaml <<-END
 		hosts: local:3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # train.seconds: a run ends when its time is over, as if there were no more steps.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 bats_require_minimum_version 1.5.0
 
@@ -30,7 +30,7 @@ assert_ended_whole() { # DIR
 	grep -q '"kind":"eval".*"worst_accuracy"' run/metrics.jsonl
 }
 
-@test "what was trained before counts when a run goes on, and more time is more steps" {
+@test "earlier training time counts after a resume, and more time gives more steps" {
 	local first second
 
 	train --quiet "${endless[@]}" --set train.seconds=1s

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The parameter server: its strategies train, hold what they promise, stop and go on, and refuse.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 bats_require_minimum_version 1.5.0
 
@@ -33,7 +33,7 @@ assert_evaluated_what_was_saved() {
 	END
 }
 
-@test "every strategy trains, and evaluates what it saves" {
+@test "every strategy trains, and evaluates the model that it saves" {
 	for strategy in asp ssp bsp_ps kardam; do
 		serve $strategy
 		assert_evaluated_what_was_saved
@@ -41,7 +41,7 @@ assert_evaluated_what_was_saved() {
 	done
 }
 
-@test "whoever holds the parameters, and computes ahead or not, they train" {
+@test "training works with any placement of the parameters, with and without computing ahead" {
 	serve asp --set sync.servers=[2] --set sync.overlap=no --set sync.dampening=inverse
 	below "$(last_loss run)" 0.7
 	serve ssp --set sync.servers=[3,0] --set sync.bound=1 --set sync.overlap=no
@@ -49,7 +49,7 @@ assert_evaluated_what_was_saved() {
 	below "$(last_loss run)" 0.7
 }
 
-@test "bsp_ps comes to what bsp comes to, also when it was stopped in between" {
+@test "bsp_ps gives the result of bsp, also across a resume" {
 	serve bsp --run-dir whole
 	serve bsp_ps --set train.steps=31
 	./dstrain resume run --quiet --set train.steps=62
@@ -70,7 +70,7 @@ assert_evaluated_what_was_saved() {
 	done
 }
 
-@test "an asynchronous run that was stopped goes on, and its clocks with it" {
+@test "a stopped asynchronous run resumes with its clocks" {
 	serve ssp --set train.steps=31
 	./dstrain resume run --quiet --set train.steps=62
 	assert_evaluated_what_was_saved
@@ -98,7 +98,7 @@ assert_evaluated_what_was_saved() {
 	assert_output --partial "NaN or infinite"
 }
 
-@test "what is pushed is compressed, and what is pulled is not" {
+@test "pushes are compressed, and pulls are not" {
 	serve asp --set compress=int8
 	below "$(last_loss run)" 0.7
 	python3 - <<-'END'
@@ -119,14 +119,14 @@ assert_evaluated_what_was_saved() {
 	assert_output --partial "contains NaN or infinite values"
 }
 
-@test "a compressed run that was stopped goes on with what it owes" {
+@test "a stopped compressed run resumes with its residuals" {
 	serve bsp_ps --set compress=topk --set train.steps=31
 	./dstrain resume run --quiet --set train.steps=124
 	assert_evaluated_what_was_saved
 	below "$(last_loss run)" 0.7
 }
 
-@test "what a parameter server cannot do is refused" {
+@test "settings that a parameter server does not support are refused" {
 	run serve asp --set compress=powersgd
 	assert_failure
 	assert_output --partial "sync.strategy 'asp' does not support low-rank compression, which requires an allreduce"

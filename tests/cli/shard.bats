@@ -56,7 +56,7 @@ both() { # FLAGS: trains the runs `whole` and `sharded`
 	assert_equal "$(digests sharded)" "$(digests whole)"
 }
 
-@test "what needs the whole optimizer state is refused by name" {
+@test "settings that need the whole optimizer state are refused by name" {
 	gpt
 	for case in "sync.strategy=diloco:'diloco'; use bsp" train.optimizer.name=muon:muon \
 		compress.scheme=topk:compress.target=gradients; do

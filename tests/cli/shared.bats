@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Memory that the workers of a host share: chosen by itself, done without where it cannot be.
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 load ../support/dstrain
 
@@ -20,7 +20,7 @@ load ../support/dstrain
 	assert_output ""
 }
 
-@test "a worker that is killed is missed at once by those that share its memory" {
+@test "ranks that share memory with a killed worker notice it immediately" {
 	begin 1 --hosts local:4 "${endless[@]}"
 	kill -9 "$(worker_of 2)"
 	from=$EPOCHREALTIME status=0
@@ -31,7 +31,7 @@ load ../support/dstrain
 	assert_output --partial "rank 2 on 'local' was killed by SIGKILL (9)"
 }
 
-@test "two runs at once do not meet" {
+@test "two concurrent runs do not interfere" {
 	train --hosts local:3 --run-dir a --set train.steps=100 &
 	train --hosts local:3 --run-dir b --set train.steps=100 --set seed=9
 	wait $!

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The solvers mspd, drs and ds_lsr1, and the optimum that every convex solver reaches by default.
+# bats file_tags=long
 
 load ../support/dstrain
 

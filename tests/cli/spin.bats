@@ -33,7 +33,7 @@ verify() { # MODEL DEFINITION...
 	verify aau -DN=4 -DGRAPH=0 -DCYCLES=1
 }
 
-@test "others go on without a rank that stopped, whichever it is" {
+@test "the other ranks continue without any one that has stopped" {
 	verify aau -DN=4 -DGRAPH=0 -DCYCLES=1 -DSTOPPED
 }
 
@@ -46,7 +46,7 @@ verify() { # MODEL DEFINITION...
 	refute_output --partial "errors: 0"
 }
 
-@test "clocks of the parameter server stay within their bound, and nobody waits for ever" {
+@test "the parameter server's clocks stay within their bound, without deadlock" {
 	verify ssp -DBOUND=1 -DSTEPS=2
 	verify ssp -DN=2 -DBOUND=2 -DAHEAD=1
 	verify ssp -DBOUND=1 -DSTOPPED=1
@@ -59,7 +59,7 @@ verify() { # MODEL DEFINITION...
 	refute_output --partial "errors: 0"
 }
 
-@test "survivors of a loss go on together from their newest step, and so do returning workers" {
+@test "survivors of a loss and returning workers continue together from the newest step" {
 	verify view -DSTEPS=1 -DDEATHS=1 -DRETURNS=0 -DFIRST=7
 	verify view -DSTEPS=1 -DDEATHS=1 -DRETURNS=1 -DFIRST=3
 }

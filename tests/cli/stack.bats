@@ -1,11 +1,9 @@
 #!/usr/bin/env bats
 # Scripts that hang: their Python stacks and train.stall_timeout. The memory of scripts in `status`.
 # shellcheck disable=SC2016,SC2154 # programs in single quotes; names of dstrain.bash
-# bats file_tags=long
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup() {
 	dstrain_setup
@@ -66,7 +64,7 @@ uses() { # MIB, at least
 	lean_torch
 	cat >train.py <<-'END'
 		import torch, torch.distributed as dist
-		dist.init_process_group("gloo")
+		dist.init_process_group("gloo"); dist.all_reduce(torch.zeros(1))  # imports modules
 		def stuck():
 		    if dist.get_rank() == 1:
 		        dist.recv(torch.zeros(1), 0)

@@ -1,15 +1,14 @@
 #!/usr/bin/env bats
 # The state of a run is told right: when it ended well after very long, when its disk is full or slow,
 # and when its directory is gone.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; names of dstrain.bash
-# bats file_tags=long
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
 bats_require_minimum_version 1.5.0
 
 load ../support/dstrain
 
 # result.json has more than 1 MiB then.
-@test "after thousands of evaluations a run is done for whoever asks, and its table is short" {
+@test "a run with thousands of evaluations reports completion to every command, with a short table" {
 	train --hosts local:1 --set data.samples=8 --set data.test_samples=1 --set train.batch=8 \
 		--set train.epochs=8000 >out 2>said 3>&- &
 	orchestrator=$!
@@ -53,7 +52,7 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 }
 
 # In a mount namespace of our own, so that no other disk fills up.
-@test "a full disk is what status names, whether its result fits there or not" {
+@test "status reports a full disk, whether or not the result could be written" {
 	unshare -m true || skip "no such hardware: not allowed to mount"
 	mkdir disk
 	unshare -m bash -e <<-'END'

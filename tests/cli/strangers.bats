@@ -40,12 +40,12 @@ assert_refused() { # WHY
 	assert_equal "${#lines[@]}" 1
 }
 
-@test "who connects and says nothing is counted and sent away" {
+@test "silent connections are counted and closed" {
 	run_among silent
 	assert_refused "(had not authenticated|no valid handshake|too many connections|connection closed)"
 }
 
-@test "who sends garbage is counted and sent away" {
+@test "connections that send garbage are counted and closed" {
 	run_among garbage
 	assert_refused ''
 }
@@ -76,7 +76,7 @@ assert_refused() { # WHY
 	assert_output --partial ', 0 of them were answered'
 }
 
-@test "once the ranks have met, nobody listens" {
+@test "the ranks stop listening once they are connected" {
 	begin 2 --set train.epochs=100000 --set "transport.port=$low-${ports[-1]}"
 	run "$tools/stranger" flood 1 "${ports[@]}"
 	assert_output --partial '0 connections were accepted'

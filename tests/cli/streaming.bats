@@ -1,14 +1,10 @@
 #!/usr/bin/env bats
 # Streaming averages and islands in whole runs.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 
 streaming=(--set sync=diloco --set sync.period=6 --set sync.fragments=3 --set sync.delay=5)
-
-has_views() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" = "$1" ]
-}
 
 @test "a run resumes bit for bit with fragments in flight" {
 	for scheme in qsgd powersgd; do
@@ -40,9 +36,9 @@ has_views() { # COUNT
 @test "an elastic run survives a lost worker and a resize" {
 	begin 20 --hosts local:3 --ranks 1..3 "${endless[@]}" "${streaming[@]}" --set compress=qsgd
 	kill -9 "$(worker_of 1)"
-	wait_for 60 has_views 2
+	wait_for 60 has_views run 2
 	./dstrain resize run --hosts local:2
-	wait_for 60 has_views 3
+	wait_for 60 has_views run 3
 	wait_for 60 has_steps run $(($(steps_of run) + 20))
 	./dstrain stop run
 	wait "$orchestrator" || assert_equal $? 143

@@ -1,10 +1,10 @@
 #!/usr/bin/env bats
 # Tables of runs, and runs for each combination of values.
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
 
 load ../support/dstrain
 
-@test "compare shows what differs between runs, and marks the best" {
+@test "compare shows the differences between runs, and marks the best" {
 	train --run-dir runs/a --set train.steps=4 --set train.optimizer.lr=1e-4
 	train --run-dir runs/b --set checkpoint.best=accuracy
 	run --separate-stderr ./dstrain compare runs --sort best
@@ -29,7 +29,7 @@ sweep() { # FLAGS
 	run --separate-stderr ./dstrain sweep recipe.yaml --set train.steps=9 "$@"
 }
 
-@test "a sweep trains each combination, goes on after failures, and then trains only what is missing" {
+@test "a sweep trains each combination, continues after failures, and later trains only the missing ones" {
 	sweep --set train.optimizer.lr=1e30,0.1 --set 'model.hidden=[32],[32,16]'
 	assert_failure 1
 	assert_line --regexp '^\* .* lr=0\.1,hidden=32(-16)? '
@@ -56,7 +56,7 @@ sweep() { # FLAGS
 	[ ! -e runs ]
 }
 
-@test "an interrupted sweep goes on from its checkpoint" {
+@test "an interrupted sweep resumes from its checkpoint" {
 	./dstrain sweep recipe.yaml "${endless[@]}" --set seed=1,2 >out 2>said 3>&- &
 	sweep=$!
 	wait_for 60 has_steps runs/small-sweep/seed=1 100

@@ -82,7 +82,7 @@ test_loss() { # reads the output of --json
 	python3 -c 'import json; assert json.loads(open("run/metrics.jsonl").readline())["exposed_comm_s"] > 0.036'
 }
 
-@test "check refuses what cannot be split" {
+@test "check refuses models and optimizers that cannot be split" {
 	run ! ./dstrain check recipe.yaml --set parallel.tensor=2
 	assert_output --partial 'parallel.tensor: only the built-in models gpt and llama can be split'
 	write_recipe "$QWEN2"

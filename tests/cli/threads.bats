@@ -25,7 +25,7 @@ for line in open(sys.argv[1] + "/metrics.jsonl"):
 	cmp 1/checkpoints/step-20/model.safetensors 3/checkpoints/step-20/model.safetensors
 }
 
-@test "more threads than processors are said to be so; the default never is" {
+@test "more threads than CPUs get a warning, but the default never does" {
 	./dstrain run recipe.yaml --run-dir many --set train.threads=500 --set train.steps=2 --hosts local:1
 	grep -E "train.threads: 1 rank with 500 threads each will oversubscribe [0-9]+ CPU cores?; set it to 0" many/logs/rank-0.log
 	./dstrain run recipe.yaml --run-dir few --set train.steps=2 --hosts local:5

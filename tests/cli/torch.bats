@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
 # PyTorch as the judge: golden figures are still its own, and it reads our checkpoints.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 # shellcheck disable=SC2094  # 'logits' is a command there, and a file here
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 
@@ -27,7 +28,7 @@ samples() {
 		} }'
 }
 
-@test "the golden trajectories are what the installed PyTorch computes" {
+@test "the golden trajectories match the installed PyTorch" {
 	run "$torch/trajectory.py" --check
 	assert_success
 }

@@ -53,7 +53,7 @@ assert_of() { # DIRECTORY EXPRESSION
 }
 
 # Normal noise on 6 tensors in 30 steps is as that on one message that differs by the root of 180 times as much.
-@test "the privacy that a run has spent is told, that before a resume included" {
+@test "the privacy budget spent is reported, including that before a resume" {
 	send run --set compress=dp_sign --set train.steps=20
 	assert_of run 'r["epsilon_spent"] == steps[-1]["epsilon_spent"] and
 		all(a["epsilon_spent"] < b["epsilon_spent"] for a, b in zip(steps, steps[1:]))'
@@ -68,7 +68,7 @@ assert_of() { # DIRECTORY EXPRESSION
 	END
 }
 
-@test "what float32 would have sent is what it sends" {
+@test "the reported float32 traffic equals that of an uncompressed run" {
 	local strategy flags
 
 	while read -r strategy flags; do

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # dstrain export and dstrain sample, for runs with model.pretrained.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 load ../support/dstrain

@@ -1,20 +1,18 @@
 #!/usr/bin/env bats
 # Unchanged DistributedDataParallel scripts: dstrain run -- python train.py.
 # PYTHON selects an interpreter with another PyTorch, and also makes some tests more thorough.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 # bats file_tags=long
 
 load ../support/dstrain
 load ../support/lean
-eval "dstrain_$(declare -f setup)"
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 setup() {
 	dstrain_setup
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache OMP_NUM_THREADS=1
 	python=${PYTHON:-/usr/bin/python3}
 	script=unchanged.py
 	cp "$REPO"/tests/torch/unchanged*.py .
@@ -34,10 +32,6 @@ payload() { # DIR: the bytes of all steps
 	python3 -c 'import json, sys
 print(sum(json.loads(line).get("payload_sent", 0) for line in open(sys.argv[1])
           if json.loads(line)["kind"] == "step"))' "$1/metrics.jsonl"
-}
-
-assert_true() { # EXPRESSION
-	awk "BEGIN { exit !($1) }" || fail "not true: $1"
 }
 
 @test "bsp equals gloo with several buckets and accumulation, and int8 sends under 30 % of its bytes" {
@@ -90,7 +84,7 @@ assert_true() { # EXPRESSION
 	assert_equal "$(printed island weights 1)" "$(printed island weights 0)"
 }
 
-@test "three ranks on slow links are told that the last step was not averaged, and why they wait" {
+@test "three ranks on slow links are warned that the last step was not averaged, and why they wait" {
 	printf 'nic: 100mbit\ndelay: 25ms\nracks: {r1: [h1, h2, h3]}\n' >slow.yaml
 	run adopt run "--hosts local:3 --emulate slow.yaml --set sync=diloco --set sync.period=8
 		--set compress=int8" metric --steps 20
@@ -119,12 +113,14 @@ assert_true() { # EXPRESSION
 }
 
 @test "strategies of every kind train an unchanged script" {
-	local strategies=(ds_sync fedprox adpsgd ssp) strategy
+	local strategies=(ds_sync fedprox adpsgd ssp) strategy ranks=2
 
-	[ ! "${PYTHON:-}" ] ||
-		mapfile -t strategies < <(./dstrain list sync | awk '/^[a-z]/ && $1 !~ /^(fedbcd|fedchain|fedgen|coded_reduce|ist)$/ && $2 != "solver:" { print $1 }')
+	if [ "${PYTHON:-}" ]; then
+		mapfile -t strategies < <(batch_strategies | grep -vxE 'fedchain|fedgen|coded_reduce|ist')
+		ranks=3
+	fi
 	for strategy in "${strategies[@]}"; do
-		adopt "$strategy" "--hosts local:3 --set sync=$strategy" --steps 48 || fail "$strategy"
+		adopt "$strategy" "--hosts local:$ranks --set sync=$strategy" --steps 32 || fail "$strategy"
 		assert_true "$(printed "$strategy" loss 1) < 1"
 	done
 }
@@ -157,7 +153,7 @@ assert_true() { # EXPRESSION
 	assert_output --partial "the ranks have different values of 'embed.weight' after step 10"
 }
 
-@test "what cannot work with a strategy is refused" {
+@test "scripts that cannot work with a strategy are refused" {
 	run adopt hook "--set compress=int8" hook
 	assert_failure
 	assert_output --partial "because the script registers its own DDP communication hook"
@@ -172,7 +168,9 @@ assert_true() { # EXPRESSION
 @test "a script that would bypass dstrain or train alone is refused" {
 	run ./dstrain run --quiet --run-dir isolated -- "$python" -E "$script"
 	assert_failure
-	assert_output --partial "connected to MASTER_PORT instead of dstrain's process group"
+	# Debian 13 builds PyTorch without libuv, so that it cannot connect at all.
+	[[ $output == *"without libuv support"* ]] ||
+		assert_output --partial "connected to MASTER_PORT instead of dstrain's process group"
 	script=alone.py
 	printf 'import torch\ntorch.optim.SGD([torch.ones(1, requires_grad=True)], 1).step()\n' >"$script"
 	run adopt alone ""

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Compression with adaptive optimizers: compress.target.
-# shellcheck disable=SC2030,SC2031 # every test is a shell of its own
+# shellcheck disable=SC2030,SC2031 # each test is a subshell
 
 bats_require_minimum_version 1.5.0
 
@@ -10,15 +10,11 @@ load ../support/lean
 EXACT=(--hosts local:3 --set compress=topk --set compress.count=3 --set compress.collective=gather)
 
 setup_file() {
-	[ "${PYTHON:-}" ] || lean_torch
+	lean_torch
 }
 
 result() { # RUN KEY
 	json "it['$2']" <"$1/result.json"
-}
-
-assert_true() { # EXPRESSION
-	awk "BEGIN { exit !($1) }" || fail "not true: $1"
 }
 
 use_adam() {
@@ -28,7 +24,6 @@ use_adam() {
 
 use_pytorch() {
 	python=${PYTHON:-/usr/bin/python3}
-	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache OMP_NUM_THREADS=1
 	cp "$REPO/tests/script/updates.py" .
 }
 
@@ -72,10 +67,6 @@ use_pytorch() {
 	assert_true "$(result run loss) < $(result whole loss) + 0.02"
 }
 
-has_views() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" -ge "$1" ]
-}
-
 # Prints the digest of each rank's copy of the shared weights.
 shared_weights() { # CHECKPOINT
 	python3 - "$1"/rank-*.safetensors <<-'END'
@@ -88,13 +79,13 @@ shared_weights() { # CHECKPOINT
 	END
 }
 
-# shellcheck disable=SC2154 # names of dstrain.bash
+# shellcheck disable=SC2154 # set by dstrain.bash
 @test "the ranks of an elastic run agree on the shared weights after losing a worker" {
 	sed -i 's/{name: sgd[^}]*}/adamw/' recipe.yaml
 	begin 20 --hosts local:3 --ranks 3..3 "${endless[@]}" --set checkpoint.every=0 \
 		--set fault.compute=5ms --set compress=topk
 	kill -9 "$(worker_of 1)"
-	wait_for 60 has_views 2
+	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(grep -c '"step"' run/metrics.jsonl) + 5))
 	./dstrain stop run
 	wait "$orchestrator" || true

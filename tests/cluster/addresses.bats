@@ -1,13 +1,13 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2154 # pid comes from `begin`
 # Hosts behind NAT, tunnels and MTU black holes connect directly where they can, and otherwise through the relay.
-# bats file_tags=long
 
 load ../support/lab
 
 setup_file() {
 	lab_up sites
 	export DSTRAIN_SSH_CONFIG=$LAB_DIR/sites/ssh_config
+	export DSTRAIN_SLOTS=$BATS_FILE_TMPDIR/slots # other tests use this machine too
 }
 
 train() { # HOSTS [FLAGS]
@@ -97,16 +97,12 @@ step_count() {
 
 @test "a connection that the lower rank dialled at a public address resumes after a reset" {
 	echo 'hosts: {h3: {}, h1: {}}' >hosts.yaml
-	begin run 5 --set fault.compute=10ms --set transport.port=41000
+	begin run 5 --set transport.port=41000
 	until_true reset_connections h1
 	until_true reset_connections h3
 	until_true has_steps run $(($(step_count) + 10))
 	user stop run
 	wait "$pid" || [ $? = 143 ]
-}
-
-has_views() { # COUNT
-	[ "$(grep -c '"members"' run/metrics.jsonl)" -ge "$1" ]
 }
 
 @test "two hosts that can only dial out use the relay, as hosts check and the next view expect" {
@@ -115,9 +111,9 @@ has_views() { # COUNT
 	user hosts check --hosts h1,h3,h4,local:1 >checked 3>&- &
 	check=$!
 	echo 'hosts: {h3: {}, h4: {}, h5: {}}' >hosts.yaml
-	begin run 5 --ranks 2..3 --set fault.compute=10ms --set transport.port=41000
+	begin run 5 --ranks 2..3 --set transport.port=41000
 	user resize run --ranks 2..2
-	until_true has_views 2
+	until_true has_views run 2
 	until_true has_steps run $(($(step_count) + 10))
 	user stop run
 	wait "$pid" || [ $? = 143 ]
@@ -159,7 +155,7 @@ drop_large_packets() { # HOST FROM
 	local status=0
 
 	echo 'hosts: {h1: {}, h2: {}}' >hosts.yaml
-	begin run 5 --set fault.compute=10ms --set transport.timeout=6s --patience 2s
+	begin run 5 --set transport.timeout=6s --patience 2s
 	drop_large_packets h2 10.77.0.1
 	wait "$pid" || status=$?
 	assert_equal $status 3

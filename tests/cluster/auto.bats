@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
-# shellcheck disable=SC2016  # single quotes: what stands in them is expanded elsewhere
-# shellcheck disable=SC2030,SC2031,SC2154 # every test is a shell of its own; pid comes from `begin`
+# shellcheck disable=SC2016  # single-quoted text is expanded elsewhere
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; pid comes from `begin`
 # From links to a plan, and training by it: two racks of two, with a slow way between them.
+# bats file_tags=long
 
 load ../support/lab
 
@@ -58,7 +59,7 @@ plan_label() {
 	json run/plan.json 'it["name"]' | sed 's/1 of all/1 global/; s/rack-major/rack order/; s/own order/searched order/'
 }
 
-@test "strategy auto trains by what the plan chose, and says what it expected" {
+@test "strategy auto follows the chosen plan, and reports its prediction" {
 	planned run --json >result.json 2>said
 	cat said
 	assert [ "$(json run/links.json 'len(it["hosts"])')" = 4 ]
@@ -83,7 +84,7 @@ plan_label() {
 	assert_equal "$(digests whole)" "$(digests run)"
 }
 
-@test "resume says what to do where the plan is gone or is for others" {
+@test "resume suggests a remedy if the plan is missing or is for other hosts" {
 	emulated run --set train.steps=6
 	cp run/plan.json kept
 	rm run/plan.json
@@ -181,7 +182,7 @@ compressed() { # RATE [FLAGS]
 	assert_line "  strategy: bsp"
 }
 
-@test "a named strategy compresses as it is told, with a warning where that loses" {
+@test "a named strategy compresses as configured, with a warning if that is slower" {
 	local much=(--set sync.order=planned --set model.hidden=8000) # to encode takes longer than a ring's messages
 	run compressed 1000gbit "${much[@]}"
 	assert_success
@@ -193,8 +194,8 @@ compressed() { # RATE [FLAGS]
 	assert_line --regexp "^warning: compressing with qsgd"
 }
 
-@test "links are measured where nobody says what they carry" {
-	train run --set sync=auto --set plan.probe_seconds=8s --json >result.json
+@test "links are measured unless their rates are given" {
+	train run --set sync=auto --set plan.probe_seconds=600s --json >result.json
 	assert_equal "$(json run/links.json 'len(it["hosts"])')" 4
 	assert_equal "$(json run/links.json 'all(s > 0 for s in it["compute_s"])')" True
 	assert_equal "$(json run/plan.json 'it["step_s"] > it["comm_s"]')" True
@@ -209,7 +210,7 @@ compressed() { # RATE [FLAGS]
 	cmp before run/plan.json
 }
 
-@test "an interrupt ends the measuring at once, and leaves nothing behind" {
+@test "an interrupt ends the measurement immediately, and leaves nothing behind" {
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
 		--set plan.probe_seconds=600s >out 2>&1 3>&-) &
 	pid=$!
@@ -267,7 +268,7 @@ compressed() { # RATE [FLAGS]
 	export XDG_CACHE_HOME=$BATS_TEST_TMPDIR/cache
 	{ grep -v '^  h' hosts.yaml; grep '^  h[12]:' hosts.yaml | sed 's/{/{slots: 2, /'; } >two.yaml
 	mv two.yaml hosts.yaml
-	begin run 3 --auto --ranks 3..4 --set model.hidden=20000 --set checkpoint.every=0
+	begin run 3 --auto --ranks 3..4 --set model.hidden=20000 --set checkpoint.every=0 --set fault.compute=0s
 	until_true relaxed 1
 	user resize run --ranks 3
 	until_true grep -q '"kind":"decision","step":[0-9]*,"ranks":3' run/metrics.jsonl

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2016,SC2154 # programs of awk; pid comes from `begin`
 # Large checkpoints: hosts with the same weights each send a piece of them.
-# bats file_tags=long
 
 load ../support/lab
 

@@ -26,7 +26,7 @@ cache_of() { # HOST: what is in it
 	on "$1" 'cd /root/.cache/dstrain 2>/dev/null && find . -type f'
 }
 
-@test "everything goes: programs, data, halves of both, sockets, and what it was in" {
+@test "clean removes programs, data, partial files, sockets and their directories" {
 	short one
 	on h1 'mkdir -p .cache/dstrain/data /tmp/dstrain-0 .cache/other
 		f=.cache/dstrain/data/$(printf %064d 7); echo x >$f; echo y >$f.0123456789abcdef

@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # `dstrain run -- COMMAND` with a plan, on hosts over SSH.
-# bats file_tags=long
 
 load ../support/lab
 

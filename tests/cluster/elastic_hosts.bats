@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # An elastic run on SSH hosts loses no step while any worker holds the weights.
 # shellcheck disable=SC2030,SC2031,SC2154 # pid comes from `begin`
-# bats file_tags=long
 
 load ../support/lab
 
@@ -11,14 +10,10 @@ setup_file() {
 }
 
 # No checkpoint is written unless a change of hosts needs one.
-steady=(--set checkpoint.every=0 --set fault.compute=10ms --set train.optimizer=adamw)
-
-has_changes() { # RUN COUNT
-	[ "$(grep -c '"kind":"members"' "$1/metrics.jsonl")" -ge "$2" ]
-}
+steady=(--set checkpoint.every=0 --set train.optimizer=adamw)
 
 trains_after_change() { # RUN COUNT
-	has_changes "$@" && tail -n 1 "$1/metrics.jsonl" | grep -q '"kind":"step"'
+	has_views "$@" && tail -n 1 "$1/metrics.jsonl" | grep -q '"kind":"step"'
 }
 
 # Stops the run, and compares it with an undisturbed one of the same length.
@@ -49,11 +44,20 @@ member_of() { # RUN KEY
 	assert_no_step_lost moved h2
 }
 
+trains_on() { # RUN HOST
+	grep '"kind":"members"' "$1/metrics.jsonl" | tail -n 1 | grep -q "\"host\":\"$2\"" && trains_after_change "$1" 2
+}
+
+# The spare host is added later, because a run starts on whichever host is ready first.
 @test "no step is lost when an owner returns and a spare host takes over" {
-	echo 'hosts: {h1: {owner: {}}, h2: {}}' >hosts.yaml
+	echo 'hosts: {h1: {owner: {}}}' >hosts.yaml
+	echo 'hosts: {h1: {owner: {}}, h2: {}}' >both.yaml
 	begin owned 20 "${steady[@]}" --ranks 1
+	user resize owned --hosts both.yaml
 	lab exec h1 touch /root/.dstrain-busy
-	until_true trains_after_change owned 2
+	# The worker on h1 has the lowest priority, so a busy machine delays its last step.
+	wait_for 300 trains_on owned h2 || { cat owned.out && false; }
+	until_true grep -q "'h1' is reserved for its local user" owned.out
 	lab exec h1 rm /root/.dstrain-busy
 	assert_no_step_lost owned h2
 }

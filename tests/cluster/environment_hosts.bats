@@ -1,11 +1,9 @@
 #!/usr/bin/env bats
 # Python environments on hosts over SSH, which have neither uv nor any of the packages.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # the hosts expand single quotes; names of lab.bash
-# bats file_tags=long
 
 load ../support/lab
 load ../support/environment
-eval "lab_$(declare -f setup)"
 
 # The index listens on the user's side. Hosts reach it at $SHARED, but not at $INDEX.
 setup_file() {

@@ -71,7 +71,7 @@ rejoined() {
 
 @test "an elastic run loses a host with its data, and gets both back" {
 	sites
-	begin run 10 --ranks 1..2 --patience 1s --set fault.compute=10ms --set transport.timeout=3s
+	begin run 10 --ranks 1..2 --patience 1s --set transport.timeout=3s
 	lab link h2 down
 	until_true said "training without the data of host 'h2'"
 	lab link h2 up

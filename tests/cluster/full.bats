@@ -64,7 +64,7 @@ assert_full() { # PLACE BYTES
 	assert_success
 }
 
-@test "no memory: a worker that the kernel killed on a host is said to be" {
+@test "an out-of-memory kill on a host is reported" {
 	room_on_h2 64m # what lies there stays in memory: nothing is read from a disk again and again
 	limit_memory 60M
 	sshd_of h2 >"$group/cgroup.procs"

@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # The choice of kernels for matrix products, on hosts over SSH.
-# bats file_tags=long
 
 load ../support/lab
 

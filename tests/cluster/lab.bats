@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# shellcheck disable=SC2016  # single quotes: what stands in them is expanded elsewhere
+# shellcheck disable=SC2016  # single-quoted text is expanded elsewhere
 # The virtual cluster that other tests stand on.
 # bats file_tags=long
 
@@ -35,15 +35,6 @@ lab_ssh() {
 	on_ctl "$1" ssh -F "$LAB_DIR/$1/ssh_config" "${@:2}"
 }
 
-# until_true COMMAND...: wait for a condition, at most a minute
-until_true() {
-	local deadline=$((SECONDS + 60))
-	until "$@" >/dev/null 2>&1; do
-		[ $SECONDS -lt $deadline ] || fail "never true: $*"
-		sleep 0.02
-	done
-}
-
 # assert_ends PID STATUS
 assert_ends() {
 	local status=0
@@ -57,19 +48,22 @@ measure() {
 	address=$(sed -n "s/^  $to: {address: \([0-9.]*\).*/\1/p" "$LAB_DIR/$lab/hosts.yaml")
 	lab --name "$lab" exec "$to" iperf3 --server --one-off >/dev/null 3>&- &
 	until_true lab --name "$lab" exec "$to" sh -c 'ss -ltn | grep -q :5201'
-	lab --name "$lab" exec "$from" iperf3 --client "$address" --time 2 --format m | awk '/receiver/ { print $7 }'
+	lab --name "$lab" exec "$from" iperf3 --client "$address" --time 2 --format k | awk '/receiver/ { print $7 / 1000 }'
 	wait $!
 }
 
-# assert_rate LAB FROM TO MBIT: within 10 %, in one of six tries: a busy machine only makes it less
-assert_rate() {
-	local try rate
-	for try in 1 2 3 4 5 6; do
-		rate=$(measure "$1" "$2" "$3")
-		awk -v rate="$rate" -v want="$4" 'BEGIN { exit !(rate >= want * 0.9 && rate <= want * 1.1) }' && return
-		echo "try $try: measured $rate Mbit/s, expected $4"
-	done
-	fail "the rate from $2 to $3 is wrong"
+# The rates in these tests are low enough for the kernel to sustain them from its socket buffers on a busy machine.
+# Load can still lower a measurement, so it is repeated, and the rates to tell apart differ by a factor of four.
+has_rate() { # LAB FROM TO MBIT
+	local rate
+
+	rate=$(measure "$1" "$2" "$3")
+	echo "measured $rate Mbit/s from $2 to $3, expected $4"
+	awk -v rate="$rate" -v want="$4" 'BEGIN { exit !(rate >= want * 0.7 && rate <= want * 1.15) }'
+}
+
+assert_rate() { # LAB FROM TO MBIT
+	wait_for 120 has_rate "$@"
 }
 
 # shaped_as WORD: what h1 sends through has WORD in it
@@ -112,7 +106,7 @@ assert_nothing_left() {
 	assert_output --partial 'Host key verification failed'
 }
 
-@test "the RSA key is let in as well" {
+@test "the RSA key is also accepted" {
 	lab up pair
 	lab_ssh pair -i "$LAB_DIR/pair/id_rsa" -o IdentityFile=none h1 true
 }
@@ -160,21 +154,21 @@ hosts:
 }
 
 @test "links carry their rates, also when a rate is changed" {
-	printf 'nic: 100mbit\nhosts: 2\n' >mine.yaml
+	printf 'nic: 20mbit\nhosts: 2\n' >mine.yaml
 	lab up mine.yaml
-	assert_rate mine h1 h2 100
+	assert_rate mine h1 h2 20
 	lab rate h1 none
-	lab rate h2.up 50mbit
-	assert_rate mine h1 h2 100
-	assert_rate mine h2 h1 50
+	lab rate h2.up 5mbit
+	assert_rate mine h1 h2 20
+	assert_rate mine h2 h1 5
 }
 
-@test "an uplink is slower than the way inside a rack" {
-	lab up two-racks
-	assert_rate two-racks h1 h3 200
-	lab rate r2.down 50mbit
-	assert_rate two-racks h1 h3 50
-	assert_rate two-racks h3 h1 200
+@test "an uplink limits the rate between racks, in each direction separately" {
+	printf '%s\n' 'nic: 1gbit' 'uplink: 20mbit' 'racks: {r1: [h1], r2: [h2]}' >mine.yaml
+	lab up mine.yaml
+	lab rate r2.down 5mbit
+	assert_rate mine h1 h2 5
+	assert_rate mine h2 h1 20
 }
 
 @test "play changes links as the file says, over and over, until it is killed" {
@@ -266,7 +260,7 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	until_true lab_ssh pair -o ConnectTimeout=1 h1 true
 }
 
-@test "two labs at once do not meet" {
+@test "two concurrent labs do not interfere" {
 	lab up pair
 	lab up --name pair-2 pair
 	run lab exec h1 true
@@ -349,7 +343,7 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	done
 }
 
-@test "a bad topology file is named, with what is wrong" {
+@test "an invalid topology file is reported with the reason" {
 	expect() {
 		printf '%b' "$1" >bad.yaml
 		run lab up bad.yaml

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # `dstrain run --launch` on hosts over SSH.
 # shellcheck disable=SC2016,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
-# bats file_tags=long
 
 load ../support/lab
 
@@ -46,7 +45,7 @@ both_idle() {
 		print("sum", x.item(), "as", os.environ["LOCAL_RANK"], "on", os.environ["GROUP_RANK"])
 	END2
 	sed -i 's/h2: {/h2: {slots: 2, /' hosts.yaml
-	launch --quiet -- /usr/bin/python3 sum.py
+	launch --quiet -- env USE_LIBUV=0 /usr/bin/python3 sum.py # Debian 13 builds PyTorch without libuv
 	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'sum 6.0 as 0 on 0\nsum 6.0 as 0 on 1\nsum 6.0 as 1 on 1'
 }
 
@@ -88,7 +87,7 @@ both_idle() {
 	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'once more\nonce more'
 }
 
-@test "a resume warns when ranks move to other hosts, and ends what the last start left behind" {
+@test "resume warns when ranks move to other hosts, and ends the previous start's processes" {
 	echo '[ -e started ] || { touch started; setsid sleep 4321 & echo ready; wait; }' >once.sh
 	begin_launched -- sh once.sh
 	kill -9 "$pid"

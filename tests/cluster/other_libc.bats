@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # Hosts on which this program does not run, as their C library is another one.
-# bats file_tags=long
 
 load ../support/lab
 
@@ -44,7 +43,7 @@ setup_file() {
 	[ ! -e "$LAB_DIR/pair/hosts/h2/home/small/root/.cache" ]
 }
 
-@test "GPUs that only another program could use are told of before anything is sent" {
+@test "GPUs that only a script could use are reported before anything is sent" {
 	lab exec h2 touch /root/small/dev/nvidiactl
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set train.device=cuda
 	assert_failure 1

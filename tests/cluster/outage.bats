@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2154 # pid comes from `begin`
 # A link that fails for a while delays the run; one that stays down ends it.
-# bats file_tags=long
 
 load ../support/lab
 
@@ -33,7 +32,7 @@ same_weights() { # RUN
 	[ -n "$(weights "$run")" ]
 }
 
-@test "a run goes on after a link was down, and has the weights of an undisturbed one" {
+@test "a run continues after a link outage, with the weights of an undisturbed run" {
 	begin cut 20 --set fault.compute=5ms --set checkpoint.every=0
 	cut_h1 cut
 	lab link h1 up
@@ -58,11 +57,11 @@ reset_all() {
 	lab exec h1 ss -HKtn state established '( sport = :41000 or dport = :41000 )' | grep -q .
 }
 
-@test "connections that are reset go on where they stopped, and no step is lost" {
+@test "reset connections continue where they stopped, and no step is lost" {
 	local run
 
 	for run in streams=2 encrypt=no; do
-		begin "$run" 20 --set fault.compute=10ms --set transport.port=41000 --set checkpoint.every=0 \
+		begin "$run" 20 --set transport.port=41000 --set checkpoint.every=0 \
 			--set "transport.$run"
 		until_true reset_all
 		until_true reset_all # the new ones

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # The recipe key `outputs`, and restarts of a command, on hosts over SSH.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
-# bats file_tags=long
 
 load ../support/lab
 
@@ -50,7 +49,7 @@ begin_command() { # [FLAGS] -- COMMAND...
 	assert_line --partial 'name them in the recipe key outputs, as in --set outputs=out/'
 }
 
-@test "a stop collects what the program saves, and a resume what a killed run has missed" {
+@test "a stop collects the program's outputs, and resume collects those of a killed run" {
 	cat >work.sh <<-'END'
 		mkdir -p out
 		trap 'echo stopped >>out/log; exit' TERM

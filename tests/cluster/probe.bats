@@ -23,8 +23,13 @@ json() {
 	END
 }
 
-@test "the slots of one host are measured: a row for each ordered pair, a map, and what it took" {
-	run -0 ./dstrain probe -H local:3 --seconds 1 --quiet --pairs-only
+# probe FLAGS...: runs until its measurements are complete, however busy the machine is.
+probe() {
+	./dstrain probe --seconds 600 "$@"
+}
+
+@test "probing one host's slots prints a row for each ordered pair, a map and the cost" {
+	run -0 probe -H local:3 --quiet --pairs-only
 	assert_line --index 0 --regexp '^from +to +rtt ms +Mbit/s +\+-%$'
 	for pair in '0 +local/1' '0 +local/2' '1 +local/0' '1 +local/2' '2 +local/0' '2 +local/1'; do
 		assert_line --regexp "^local/$pair +[0-9.]+ +[0-9.]+ +[0-9.-]+$"
@@ -37,30 +42,30 @@ json() {
 }
 
 @test "other transports are measured, too, and colours are there on request" {
-	run -0 ./dstrain probe -H local:2 --seconds 1 --quiet --set transport.shared_memory=no --color always
+	run -0 probe -H local:2 --quiet --set transport.shared_memory=no --color always
 	assert_output --partial $'\033[48;5;'
-	run -0 ./dstrain probe -H local:2 --seconds 1 --quiet --set transport=inproc --color never
+	run -0 probe -H local:2 --quiet --set transport=inproc --color never
 	refute_output --partial $'\033'
 }
 
-@test "--json is a links file with what it took, and --save writes one that loads again" {
-	./dstrain probe -H local:2 --seconds 1 --json --save saved.json >out 2>said
+@test "--json prints a links file with the cost, and --save writes one that can be loaded" {
+	probe -H local:2 --json --save saved.json >out 2>said
 	json out 'd["hosts"] == ["local/0", "local/1"] and d["exit_status"] == 0 and d["version"]'
 	json out 'd["spent"]["steps"] > 1 and d["spent"]["flows"] > 2 and d["spent"]["bytes"] > 1e5'
 	json out 'mbit("local/0", "local/1") > 0 and d["bytes_per_s"][0][0] is None'
 	json out '0 < d["rtt_min_s"][0][1] <= d["rtt_s"][0][1] < 1 and not "incomplete" in d'
 	json saved.json 'd["hosts"] == ["local/0", "local/1"] and mbit("local/1", "local/0") > 0'
-	./dstrain probe -H local:2 --seconds 1 --pairs-only --json --against saved.json >out 2>said
+	probe -H local:2 --pairs-only --json --against saved.json >out 2>said
 	json out 'isinstance(d["changes"], list)'
 }
 
-@test "an emulated network is found as it is: two racks, and the way between them" {
+@test "probing an emulated network finds its two racks and the link between them" {
 	cat >racks.yaml <<-'END'
 		nic: 80mbit
 		uplink: 16mbit
 		racks: {r1: 2, r2: 2}
 	END
-	./dstrain probe -H local:4 --emulate racks.yaml --quiet --json >out
+	probe -H local:4 --emulate racks.yaml --quiet --json >out
 	json out 'd["bytes_per_s"][0][1] > 2 * d["bytes_per_s"][0][2]'
 	json out '[s for s in d["segments"] if s["bytes_per_s"] * 8e-6 < 30 and len(s["from"]) == 2]'
 }
@@ -72,11 +77,11 @@ json() {
 	json out 'd["streams"] == [[0, 1], [1, 0]] and d["unmeasured"] == [] and d["segments_complete"]'
 }
 
-@test "links that the time limit left out are listed, and nothing is claimed about segments" {
+@test "links that a limit left out are listed, and nothing is claimed about segments" {
 	printf '%s\n' 'hosts: 4' 'nic: 10mbit' 'delay: 25ms' >far.yaml
-	run -0 ./dstrain probe --emulate far.yaml --quiet --seconds 4
+	run -0 probe --emulate far.yaml --quiet --bytes 1KiB
 	assert_line --regexp '^h[1-4] +h[1-4] +[0-9.]+ +- +-$'
-	assert_line --partial 'not measured (allow more time with --seconds): h1 to h'
+	assert_line --partial 'not measured (increase --seconds or --bytes): h1 to h'
 	assert_line --partial 'the search for shared bottlenecks is incomplete'
 }
 
@@ -90,13 +95,13 @@ json() {
 }
 
 @test "the number of streams is reported" {
-	run -0 ./dstrain probe -H local:2 --seconds 1 --quiet --set transport.shared_memory=no \
+	run -0 probe -H local:2 --quiet --set transport.shared_memory=no \
 		--set transport.streams=3
 	assert_line --index 0 --regexp ' streams$'
 	assert_line --regexp '^local/0 +local/1 .* 3$'
 }
 
-@test "a dry run says what it would take, and starts nothing" {
+@test "a dry run estimates the cost, and starts nothing" {
 	run -0 ./dstrain probe -H nowhere1,nowhere2,nowhere3 --dry-run
 	assert_output --regexp '^3 hosts: would measure [0-9]+ flows in [0-9]+ steps, take about [0-9.]+s and send [0-9.]+ [KMG]iB on 1 Gbit/s links$'
 	./dstrain probe -H nowhere1,nowhere2 --dry-run --json >out
@@ -111,7 +116,7 @@ refuses() { # TEXT FLAGS...
 	assert_output --partial "$text"
 }
 
-@test "what cannot be measured is refused with exit status 2" {
+@test "impossible measurements are refused with exit status 2" {
 	refuses 'no hosts given'
 	refuses 'a probe needs at least 2 hosts or slots; add hosts, or use --hosts local:2' -H local:1
 	refuses "'train.batch=3' has no effect on a probe" -H local:2 --set train.batch=3
@@ -131,12 +136,12 @@ refuses() { # TEXT FLAGS...
 }
 
 begin_probe() { # FLAGS...
-	./dstrain probe -H local:3 "$@" >out 2>said 3>&- &
+	./dstrain probe -H local:3 --seconds 600 "$@" >out 2>said 3>&- &
 	probe=$!
 	wait_for 60 grep -q 's elapsed' said || { cat said; return 1; }
 }
 
-@test "a worker that is killed ends it with status 3, who it was, and what was known by then" {
+@test "a killed worker ends the probe with status 3, its name and the partial results" {
 	local status=0
 
 	begin_probe --set transport.shared_memory=no --save part.json --json --verbose
@@ -150,7 +155,7 @@ begin_probe() { # FLAGS...
 	json part.json '"killed" in d["incomplete"] and len(d["hosts"]) == 3'
 }
 
-@test "an interrupt ends it at once, and nothing is left" {
+@test "an interrupt ends the probe immediately, and leaves nothing behind" {
 	local status=0 from
 
 	begin_probe --save part.json
@@ -163,7 +168,7 @@ begin_probe() { # FLAGS...
 	[ ! -e part.json ] && [ ! -s out ]
 }
 
-@test "hosts over SSH: shaped links, and what has changed when one is changed" {
+@test "a probe over SSH measures shaped links, and reports a changed one" {
 	if [ "$(id -u)" -ne 0 ] || ! unshare --net --mount true 2>/dev/null; then
 		skip 'needs root and network namespaces (missing hardware)'
 	fi

@@ -24,7 +24,8 @@ says() { # PATTERN COMMAND...
 	"$@" | grep -E "$pattern"
 }
 
-endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=5000)
+endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=5000
+	--set fault.compute=20ms)
 
 @test "queues of several users share hosts, and a plain run says who uses them" {
 	other add recipe.yaml "${endless[@]}" --hosts hosts.yaml --ranks 3..3
@@ -43,7 +44,7 @@ endless=(--hosts hosts.yaml --quiet --set train.steps=1000000 --set train.eval_e
 @test "a job on hosts keeps training when the server is killed" {
 	local server
 
-	queue add recipe.yaml "${endless[@]}" --ranks 3 --run-dir out --set fault.compute=20ms
+	queue add recipe.yaml "${endless[@]}" --ranks 3 --run-dir out
 	until_true says 'training +3 of 3' queue
 	read -r server _ <state/dstrain/queue/serve.lock.holder
 	kill -9 "$server"

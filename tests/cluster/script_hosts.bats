@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=long
 # shellcheck disable=SC2016 # what stands in single quotes is expanded on the hosts
 # Scripts on hosts: their Python and GPUs, their directory.
 
@@ -41,7 +40,7 @@ interrupt() {
 	interrupt
 }
 
-@test "so does a worker on this machine" {
+@test "a local worker also gets the Python and the GPUs of its host" {
 	echo 'hosts: {here: {local: yes, python: ~/bin/python, gpus: []}}' >hosts.yaml
 	begin run 1
 	worker=$(worker_of 0 run)
@@ -102,7 +101,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	user clean --hosts ../hosts.yaml
 }
 
-@test "what a program writes into its directory stays on the host, and other runs do not see it" {
+@test "files in a program's directory stay on the host, hidden from other runs" {
 	mkdir proj
 	cd proj
 	touch main.py
@@ -130,7 +129,7 @@ copies_on() { # HOST: the directories of runs that it still has
 		[ $RANK = 4 ] || until [ -e by-0 ] && [ -e by-1 ] && [ -e by-2 ] && [ -e by-3 ]; do sleep 0.1; done'
 }
 
-@test "hosts check compares what the script of a recipe finds" {
+@test "hosts check compares the environments that a recipe's script finds" {
 	lab exec h2 sh -c 'mkdir -p /root/new && echo "__version__ = \"2.15.0+cpu\"
 class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" >/root/new/torch.py
 		printf "#!/bin/sh\\nPYTHONPATH=/root/new exec /usr/bin/python3 \"\$@\"\\n" >/root/new/python
@@ -142,9 +141,9 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	run user hosts check --hosts hosts.yaml --recipe script.yaml
 	assert_success
 	assert_line --index 0 --regexp "^host +python +torch +GPUs +/var/lib +$PWD/set$"
-	assert_line --index 1 --regexp '^h1 +3[0-9.]+ +1[0-9.a]+ +none +yes +no$'
+	assert_line --index 1 --regexp '^h1 +3[0-9.]+ +[12][^ ]+ +none +yes +no$'
 	assert_line --index 2 --regexp '^h2 +3[0-9.]+ +2.15.0\+cpu +2 Some GPU +yes +no$'
-	assert_line --regexp "^warning h2: this host has PyTorch 2.15.0\+cpu, but version 1[0-9.a]+ is installed on 'h1'; fix: install the same version"
+	assert_line --regexp "^warning h2: this host has PyTorch 2.15.0\+cpu, but version [12][^ ]+ is installed on 'h1'; fix: install the same version"
 	assert_line "warning h1: '$PWD/set' exists locally but is missing on this host; fix: copy it to this host if the script reads it"
 	assert_equal "${#lines[@]}" 6
 	sed -i 's#~/new/python#~/old/python#; s#h1: {#h1: {env: {PYTHONPATH: /root}, #' hosts.yaml

@@ -123,7 +123,7 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 	assert_failure 1
 }
 
-@test "--hosts slurm starts each process with all processors and GPUs of the job on its host" {
+@test "--hosts slurm starts each process with all of the job's CPUs and GPUs on its host" {
 	job --ntasks-per-node=1 --cpus-per-task=2 --gpus-per-task=2 \
 		"$DSTRAIN" run --launch --quiet --hosts slurm --run-dir run -- \
 		sh -c 'echo $SLURMD_NODENAME $SLURM_CPUS_ON_NODE $CUDA_VISIBLE_DEVICES'
@@ -154,7 +154,7 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 
 @test "a worker that is killed ends the others, with exit 3" {
 	cat >kill.sh <<-'END'
-		"$DSTRAIN" run recipe.yaml --hosts slurm --run-dir run --set train.epochs=1000000 &
+		"$DSTRAIN" run recipe.yaml --hosts slurm --run-dir run --set train.epochs=1000000 --set fault.compute=10ms &
 		until grep -qs '"step"' run/metrics.jsonl; do sleep 0.05; done
 		kill -9 $(pgrep -f "dstrain worker" | tail -n 1)
 		wait $!
@@ -167,7 +167,7 @@ job() { # [FLAGS] -- COMMAND...: on both nodes
 	assert_line --partial 'was killed by SIGKILL'
 }
 
-@test "outside of a job, --hosts slurm is an error that names the way out" {
+@test "outside a job, --hosts slurm is an error with a remedy" {
 	run "$DSTRAIN" run recipe.yaml --hosts slurm
 	assert_failure 2
 	assert_line --partial "'slurm' selects the hosts of the current Slurm job, but dstrain is not running in a job"

@@ -1,18 +1,12 @@
 #!/usr/bin/env bats
 # bats file_tags=long
-# shellcheck disable=SC2016  # single quotes: what stands in them is expanded on the hosts
+# shellcheck disable=SC2016  # single-quoted text is expanded on the hosts
 # dstrain over SSH: a lab of four hosts, each with a real sshd, a host key and a home of its own.
 
 load ../support/lab
 
 setup_file() {
-	if [ "$(id -u)" -ne 0 ] || ! unshare --net --mount true 2>/dev/null; then
-		skip 'needs root and network namespaces (missing hardware)'
-	fi
-	export LAB_DIR="$BATS_FILE_TMPDIR/labs" LAB_NAME=four
-	export PATH="$REPO/tests/lab:$PATH"
-	DSTRAIN=$(realpath "${DSTRAIN:-$REPO/dstrain}")
-	export DSTRAIN
+	lab_up four
 	cat >"$BATS_FILE_TMPDIR/r.yaml" <<-END
 		name: small
 		data: {format: csv, train: $BATS_FILE_TMPDIR/train.csv, test: $BATS_FILE_TMPDIR/test.csv}
@@ -22,7 +16,6 @@ setup_file() {
 	END
 	make_samples 1000 >"$BATS_FILE_TMPDIR/train.csv"
 	make_samples 200 >"$BATS_FILE_TMPDIR/test.csv"
-	lab up four >/dev/null
 }
 
 setup() {
@@ -47,7 +40,7 @@ train() {
 # The same in the background, until it has a checkpoint: $! is dstrain itself.
 train_long() {
 	(exec lab run -- "$DSTRAIN" run "$recipe" --hosts hosts.yaml --run-dir run --set train.epochs=100000 \
-		--set checkpoint.every=200 --set train.eval_every=0 >out 2>&1 3>&-) &
+		--set checkpoint.every=20 --set train.eval_every=0 --set fault.compute=20ms >out 2>&1 3>&-) &
 	pid=$!
 	until_true has_checkpoint || { cat out && return 1; }
 }
@@ -127,9 +120,7 @@ no_worker_anywhere() {
 	assert_equal "$(losses run)" "$(losses whole)"
 }
 
-@test "several slots on a host and hosts written inline as name:slots" {
-	run user run "$recipe" --hosts hosts.yaml --run-dir plain --json
-	assert_success
+@test "a host can have several slots" {
 	sed -i 's/h1: {address: \([0-9.]*\)}/h1: {address: \1, slots: 9}/; /h[34]:/d' hosts.yaml
 	run --separate-stderr user run "$recipe" --hosts hosts.yaml --run-dir slots --json
 	assert_success
@@ -144,7 +135,7 @@ no_worker_anywhere() {
 	assert_equal "$(grep -c reaches <<<"$output")" 12
 }
 
-@test "hosts check names a network that a host is not on, and how to mend it" {
+@test "hosts check names a network that a host is not on, and a remedy" {
 	sed -i 's#^network:.*#network: 10.99.0.0/16#' hosts.yaml
 	run user hosts check --hosts hosts.yaml
 	assert_failure 1
@@ -177,7 +168,7 @@ no_worker_anywhere() {
 	assert_output --partial 'ssh-keygen'
 }
 
-@test "a wrong user, a wrong key and a missing key are told apart from each other" {
+@test "a wrong user, a wrong key and a missing key have distinct messages" {
 	sed -i 's/^user: root/user: nobody/' hosts.yaml
 	run train
 	assert_failure 1
@@ -252,7 +243,7 @@ waits_for_h2() {
 	assert_equal $ended 0
 }
 
-@test "a cache directory that cannot be written is said" {
+@test "an unwritable cache directory is reported" {
 	lab exec h1 sh -c 'rm -rf /root/.cache && touch /root/.cache'
 	run train
 	lab exec h1 sh -c 'rm /root/.cache'
@@ -306,7 +297,7 @@ waits_for_h2() {
 	assert_output --partial "h2: This account is currently not available. (the remote command: exit status 1)"
 }
 
-@test "a cache directory from which no program may run is said" {
+@test "a cache directory mounted with noexec is reported" {
 	lab exec h2 sh -c 'rm -rf /root/.cache; mkdir /root/.cache; mount -t tmpfs -o noexec none /root/.cache'
 	run user hosts check --hosts hosts.yaml
 	lab exec h2 umount /root/.cache
@@ -350,7 +341,7 @@ waits_for_h2() {
 	assert_equal $status 3
 	[ $took -lt 50000000 ] || fail "after $took us"
 	grep -q "'h2'" out
-	no_worker_on h1
+	until_true no_worker_on h1
 }
 
 # Packets between the user and a host are lost for two seconds, and no end of the link is told. $lasted:
@@ -381,7 +372,7 @@ address_of() { # HOST
 	sed -n "s/^  $1: {address: \([0-9.]*\).*/\1/p" hosts.yaml
 }
 
-goes_on_or_ended() { # STEPS
+continues_or_ended() { # STEPS
 	! kill -0 $pid || [ "$(grep -c '"kind":"step"' run/metrics.jsonl)" -gt "$1" ]
 }
 
@@ -390,7 +381,7 @@ goes_on_or_ended() { # STEPS
 		rm -rf run
 		train_long
 		lose_packets h2
-		until_true goes_on_or_ended $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 100))
+		until_true continues_or_ended $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
 		kill -INT $pid || true
 		status=0
 		wait $pid || status=$?
@@ -400,7 +391,7 @@ goes_on_or_ended() { # STEPS
 	assert_equal $status 130
 }
 
-@test "what hangs before its first word is ended too" {
+@test "a worker that hangs before its first message is ended" {
 	train --quiet
 	echo 'connect_timeout: 5s' >>hosts.yaml
 	lab exec h2 sh -c 'for f in /root/.cache/dstrain/bin/*/dstrain; do
@@ -415,7 +406,7 @@ goes_on_or_ended() { # STEPS
 	grep -q "rank 1 on 'h2' did not respond for 5 seconds" said
 }
 
-@test "a copy that crawls ends the run, and leaves nothing on the host" {
+@test "a stalled upload ends the run, and leaves nothing on the host" {
 	lab exec h2 rm -rf /root/.cache
 	lab rate h2 8mbit
 	user run "$recipe" --hosts hosts.yaml --run-dir run >said 2>&1 3>&- &
@@ -453,7 +444,7 @@ no_shell_on() {
 	done
 }
 
-@test "no secret and no address stands in a worker's command line or environment" {
+@test "a worker's command line contains no secret or address" {
 	train_long
 	run lab exec h1 sh -c "tr '\\0' ' ' </proc/$(worker_of 0 run)/cmdline"
 	kill -INT $pid

@@ -54,7 +54,7 @@ forget() {
 	must_have_gone_on_without_h2
 }
 
-@test "what a host has is not sent again" {
+@test "files that a host already has are not sent again" {
 	forget
 	run user run recipe.yaml --hosts hosts.yaml --run-dir cold
 	assert_success
@@ -65,7 +65,7 @@ forget() {
 	refute_output --regexp 'MiB of .* MiB sent'
 }
 
-@test "a checkpoint that cannot come within the grace time is told before there is one" {
+@test "a checkpoint that cannot arrive within the grace period is reported in advance" {
 	sed -i 's/hidden: .32./hidden: [2000, 1100]/; /h[234]:/d' recipe.yaml hosts.yaml
 	lab rate h1.up 4mbit
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --grace 10s >out 2>&1 3>&-) &
@@ -90,7 +90,7 @@ open_ports() { # HOST
 	lab exec "$1" sh -c 'ip rule add pref 0 lookup local; ip rule del pref 100; ip rule del pref 200'
 }
 
-@test "closed ports are said as by hosts check, long before transport.timeout" {
+@test "closed ports are reported as by hosts check, long before transport.timeout" {
 	advice='open the port in the firewall (set a fixed port with transport: {port: ...}), or set `network:` to a network that both hosts share'
 	close_ports h1
 	began=$SECONDS

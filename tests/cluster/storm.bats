@@ -24,7 +24,7 @@ storm() {
 	assert_output --regexp "8 rounds, 0 failures, longest end [0-9.]+ s \(deadline [0-9.]+ s\)"
 }
 
-@test "a storm notices what it is there to notice" {
+@test "a storm detects the faults that it checks for" {
 	# A dstrain that forgets to say who is to blame.
 	# shellcheck disable=SC2016 # for the inner shell
 	printf '#!/bin/sh\n%s "$@" 2>/dev/null; s=$?; echo lost >&2; exit $s\n' "$DSTRAIN" >forgetful
@@ -36,7 +36,7 @@ storm() {
 	assert_output --partial "storm --seed 11 --first 3 --rounds 1"
 }
 
-@test "a run with --ranks goes on after faults of its hosts, and trains what the chain of resumes trains" {
+@test "a run with --ranks survives host faults, and equals the chain of resumes" {
 	run env LAB_DIR="$PWD/labs" SLACK=7 "$REPO/tests/storm/outlive" --program "$DSTRAIN" --seed 2309 --rounds 2
 	assert_success
 	assert_output --partial "the same as the chain of resumes"

@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=long
 # shellcheck disable=SC2154,SC2030,SC2031,SC2086 # pid comes from `begin`; tests are shells of their own
 # Two runs at once, on the same hosts or on this machine: they do not know of each other.
 
@@ -31,7 +30,7 @@ assert_ends() { # PID STATUS
 	assert_equal "$status" "$2"
 }
 
-@test "two runs that begin at once on hosts that have nothing give what each gives alone" {
+@test "two runs that start together on empty hosts give the same results as each alone" {
 	user clean --hosts hosts.yaml
 	finish one --set seed=1
 	one=$!
@@ -57,7 +56,7 @@ assert_ends() { # PID STATUS
 	assert_ends $pid 130
 }
 
-@test "a port that another program listens on is an error that says what to do" {
+@test "a port that is in use is an error with a remedy" {
 	# shellcheck disable=SC2016 # expanded on the host
 	lab exec h1 sh -c 'setsid python3 -c "import socket, time; s = socket.socket()
 s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null 2>&1 & echo $! >listener'
@@ -111,7 +110,7 @@ s.bind((\"0.0.0.0\", 41000)); s.listen(); time.sleep(600)" </dev/null >/dev/null
 	assert_equal "$(grep -h '^seed' runs/*/recipe.yaml | sort -u | wc -l)" 6
 }
 
-@test "a run directory that is in use is nobody else's" {
+@test "a run directory that is in use cannot be taken by another run" {
 	begin one 40
 	run user resume one
 	assert_failure 2

@@ -5,6 +5,7 @@
 #include <float.h>
 #include <math.h>
 
+#include "runtime/data/text/date.h"
 #include "runtime/data/text/numeral.h"
 #include "runtime/data/text/signature.h"
 
@@ -14,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 	struct error err;
 
 	assert(signature_of(bytes, length)->name);
-	numeral_is_date(text);
+	date_matches(text);
 	numeral_decimal(text);
 	for (enum decimal decimal = DECIMAL_AUTO; decimal <= DECIMAL_COMMA; decimal++) {
 		struct numeral_rules rules = { .decimal = decimal };

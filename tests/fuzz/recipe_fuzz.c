@@ -3,7 +3,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "cmd/cli/job_flags.h"
-#include "cmd/train/job_load.h"
+#include "cmd/recipe/job_load.h"
 
 static struct fuzz_file file, again;
 

@@ -53,7 +53,7 @@ void ptx_fail(const char *what, const char *kernel)
 	double_fail(what, kernel);
 }
 
-/* Those of CUDA_VISIBLE_DEVICES, up to the first that is not there. A process sees one instance of
+/* The GPUs of CUDA_VISIBLE_DEVICES, up to the first invalid entry. A process sees one instance of
  * a GPU that is divided (MIG), whatever the list. */
 static int count_devices()
 {
@@ -113,8 +113,9 @@ PUBLIC int cuDeviceGetAttribute(int *value, int attribute, int device)
 	if (attribute != FOREIGN_MAJOR && attribute != FOREIGN_COMPUTE_MODE)
 		return INVALID_VALUE;
 	int major = getenv("GPU_MAJOR") ? atoi(getenv("GPU_MAJOR")) : 9;
+	int mode = getenv("GPU_EXCLUSIVE") ? FOREIGN_EXCLUSIVE : 0;
 
-	*value = attribute == FOREIGN_COMPUTE_MODE ? 0 : getenv("GPU_OLD") && device == 0 ? 3 : major;
+	*value = attribute == FOREIGN_COMPUTE_MODE ? mode : getenv("GPU_OLD") && device == 0 ? 3 : major;
 	return SUCCESS;
 }
 

@@ -21,6 +21,8 @@
 #endif
 
 enum : size_t { ALIGN = 256, GUARD = 256 };
+/* Poisoning the whole workspace would dominate a short run, which uses only its start. */
+enum : size_t { WORKSPACE = 32 << 20, WORKSPACE_POISONED = 1 << 20 };
 char *memory_arena;
 static int key = -1;
 static std::map<char *, size_t> taken; /* bytes of each allocation; GUARD bytes follow */
@@ -116,7 +118,7 @@ char *memory_take(size_t bytes)
 	if (counts_enabled())
 		clear(at, bytes);
 	else
-		memset(at, 0xff, bytes);
+		memset(at, 0xff, bytes == WORKSPACE ? WORKSPACE_POISONED : bytes);
 	counts_event("allocated", memory_size() - memory_available());
 	memset(at + bytes, 0xfd, GUARD);
 	ASAN_POISON_MEMORY_REGION(at + bytes, GUARD);

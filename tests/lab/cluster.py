@@ -24,6 +24,9 @@ USR = UNPACKED if (UNPACKED / "sbin/sshd").exists() else pathlib.Path("/usr")
 DAEMONS = "/run/daemons"  # USR within a host, whose mounts may hide the repository
 SSHD = f"{DAEMONS}/sbin/sshd"
 READY_S = 60  # how long the ssh servers may take to answer
+# Larger labs have static ARP entries. All namespaces share one table of 1,024 dynamic entries, and this machine would
+# have to deliver each host's broadcast for each peer to every host.
+ARP_HOSTS = 24
 MARK = ".dstrain-owned-lab"
 KILL_S = 60  # how long killed processes may take to vanish
 PACKAGES = {"ip": "iproute2", "tc": "iproute2", "unshare": "util-linux", "nsenter": "util-linux",
@@ -218,8 +221,9 @@ class Cluster:
         network, nat = self.topology.network, self.topology.nat
         address = f"{PRIVATE}/24" if host in nat else f"{self.address(host)}/{network.prefixlen}"
         commands = ["link set lo up", "link set eth0 up", f"address add {address} brd + dev eth0"]
+        static = ["ctl", *self.topology.hosts] if len(self.topology.hosts) > ARP_HOSTS else nat
         commands += [f"neigh add {self.address(other)} lladdr {paths.mac(self.number(other))} dev eth0"
-                     for other in nat if other != host]
+                     for other in static if other != host]
         if host in nat:
             commands += [f"route add {network} dev eth0"]
             call("ip", "netns", "exec", self.netns(host), "nft", "-f", "-", text=NAT_RULES.format(

@@ -33,8 +33,9 @@ BEGIN {
 		"runtime/backend\n" \
 		"runtime/worker\n" \
 		"cmd/cli\n" \
+		"cmd/recipe\n" \
 		"cmd/train\n" \
-		"cmd/init cmd/report cmd/queue\n" \
+		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report cmd/trained\n" \
 		"cmd/sweep cmd/simulate\n" \
 		"cmd"
 	count = split(order, lines, "\n")

@@ -145,7 +145,7 @@ def listener(stage, host, rng):
 
 
 def sessions(stage, host, rng):
-    return stage.sshd(host)[1]
+    return [pid for pid in stage.sshd(host)[1] if pid not in stage.old_sessions]
 
 
 def dstrain(stage, victim, rng):

@@ -93,6 +93,7 @@ class Stage:
         self.run_dir = self.dir / "run"
         self.number = 0
         self.child = None
+        self.old_sessions = set()  # of earlier commands, which may still be closing
         self.said = self.dir / "said"
         self.read = {}  # path of a file: its inode, the end and the last line of what was read, and the records
 
@@ -175,6 +176,7 @@ class Stage:
 
     def start(self, *words):
         """Starts dstrain on the user's side, in the background."""
+        self.old_sessions = {pid for host in self.hosts for pid in self.sshd(host)[1]}
         with open(self.said, "wb") as said:
             self.child = subprocess.Popen(
                 ["nsenter", f"--net={cluster.NETNS / self.lab.netns('ctl')}", "--", self.program, *words],

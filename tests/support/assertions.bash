@@ -1,8 +1,8 @@
-# Debian's Python. A version manager may have put a script of its own before it, which starts ten times as slowly.
+# Prefer Debian's Python to a version manager's wrapper, which starts ten times as slowly.
 [ "$(type -P python3)" = /usr/bin/python3 ] || PATH=/usr/bin:$PATH
 
 # shellcheck disable=SC2034 # used by the tests
-REPO=$(realpath "${BASH_SOURCE[0]%/*}/../..")
+REPO=$(cd -P "${BASH_SOURCE[0]%/*}/../.." && pwd)
 
 # bats-support and bats-assert. bats_load_library starts thirty processes for them, before each test.
 # shellcheck shell=bash
@@ -23,16 +23,43 @@ missing() { # NAME
 	return 1
 }
 
+# Retries a command until it succeeds. Fails after SECONDS.
+wait_for() { # SECONDS COMMAND...
+	local - end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
+
+	set +T # bats' tracing of functions costs more than most conditions
+	shift
+	until "$@"; do
+		[ "${EPOCHREALTIME/./}" -lt "$end" ] || return 1
+		[ $((++tries)) != 10 ] || pause=0.2
+		sleep $pause
+	done
+}
+
+# Like wait_for, with a limit of one minute and without the command's output.
+until_true() { # COMMAND...
+	wait_for 60 "$@" >/dev/null 2>&1 || fail "never true: $*"
+}
+
+# Succeeds once an elastic run has had at least COUNT views, including its first.
+has_views() { # DIR COUNT
+	[ "$(grep -c '"kind":"members"' "$1/metrics.jsonl")" -ge "$2" ]
+}
+
+assert_true() { # AWK_EXPRESSION
+	awk "BEGIN { exit !($1) }" || fail "not true: $1"
+}
+
 # Prints the value of a Python expression about `it`, the JSON on standard input.
 json() {
-	python3 -c 'import json, sys
+	python3 -S -c 'import json, sys
 it = json.load(sys.stdin)
 got = eval(sys.argv[1])
 print(*got) if isinstance(got, list) else print(got)' "$1"
 }
 
-# Prints the pid of a rank, of what `dstrain status --json` says on standard input; fails while it is not known. Tests
-# ask again and again, and Python takes ten times as long.
+# Prints the pid of a rank, given `dstrain status --json` on standard input; fails while it is unknown.
+# Tests poll this, so it avoids Python.
 rank_pid() { # RANK
 	awk -v rank="$1," '$1 == "\"rank\":" { here = $2 == rank }
 		here && $1 == "\"pid\":" && $2 + 0 { print $2 + 0; found = 1; exit }

@@ -112,7 +112,7 @@ static inline struct emulator *cluster_emulator(int world)
 	assert(file >= 0);
 	file_close(&file);
 	cluster_must(file_write(path, text.data, text.length, &err), &err);
-	emulator = emulator_new(path, NULL, world, &err);
+	emulator = emulator_new(path, NULL, world, NULL, 0, &err);
 	cluster_must(emulator ? 0 : -1, &err);
 	unlink(path);
 	buf_release(&text);
@@ -228,33 +228,30 @@ static inline void cluster_run(const char *spec, int world, cluster_body *body, 
 	cluster_go(&cluster, body, arg);
 }
 
-/* Runs it on every transport of the registry, and with each of its switches the other way too. All
- * ranks are of different hosts, and then of one. */
+/* Runs the body on every path that a message can take: on each transport with ranks on different
+ * hosts and, if it connects processes, also unencrypted and with all ranks on one host. nccl is
+ * omitted, because it sends messages with the code of tcp. */
 static inline void cluster_run_every(int world, double timeout_s, cluster_body *body, void *arg)
 {
 	for (size_t i = 0; transports.entries[i]; i++) {
 		const struct entry *entry = transports.entries[i];
 		const struct transport *transport = (const struct transport *)(const void *)entry;
-		struct cluster plain = { .spec = entry->name,
+		struct cluster apart = { .spec = entry->name,
 					 .world = world,
 					 .timeout_s = timeout_s };
-		struct cluster one_host = plain;
+		struct cluster one_host = apart, unencrypted = apart;
+		char spec[64];
 
+		if (transport->nccl)
+			continue;
+		cluster_go(&apart, body, arg);
+		if (transport->threads || world == 1)
+			continue;
 		one_host.slots = world;
-		cluster_go(&plain, body, arg);
-		if (!transport->threads && world > 1)
-			cluster_go(&one_host, body, arg);
-		for (const struct opt *o = entry->options; o && o->key; o++) {
-			bool on = o->type == OPT_BOOL && strcmp(o->fallback, "yes") == 0;
-			char *spec = xasprintf("%s %s=%s", entry->name, o->key, on ? "no" : "yes");
-			struct cluster other = { .spec = spec,
-						 .world = world,
-						 .timeout_s = timeout_s };
-
-			if (o->type == OPT_BOOL)
-				cluster_go(&other, body, arg);
-			free(spec);
-		}
+		cluster_go(&one_host, body, arg);
+		snprintf(spec, sizeof(spec), "%s encrypt=no", entry->name);
+		unencrypted.spec = spec;
+		cluster_go(&unencrypted, body, arg);
 	}
 }
 

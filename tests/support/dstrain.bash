@@ -1,12 +1,14 @@
-# Shared by the tests that train: a copy of dstrain of one's own, so that whatever runs it was
-# started by this test, and a recipe that takes a second.
+# Shared by the tests that train on this machine. Each test gets a short recipe, and its own path to
+# dstrain, which identifies the processes that it started.
 # shellcheck shell=bash
 
 load "${BASH_SOURCE[0]%/*}/assertions"
 
-setup() {
+# A file that defines its own setup or teardown calls these two from there.
+dstrain_setup() {
 	cd "$BATS_TEST_TMPDIR" || return
-	cp "${DSTRAIN:-$REPO/dstrain}" dstrain
+	[ -e "$BATS_FILE_TMPDIR/.dstrain" ] || cp "${DSTRAIN:-$REPO/dstrain}" "$BATS_FILE_TMPDIR/.dstrain"
+	ln "$BATS_FILE_TMPDIR/.dstrain" dstrain
 	unset SSH_CONNECTION
 	export XDG_STATE_HOME=$BATS_TEST_TMPDIR/state DSTRAIN_SLOTS=$BATS_TEST_TMPDIR.slots
 	cat >recipe.yaml <<-'END'
@@ -19,8 +21,8 @@ setup() {
 	END
 }
 
-# No test may leave a process behind. (What has lost its orchestrator without noticing ends after 10 s.)
-teardown() {
+# No test may leave a process behind. (A worker that misses the loss of its orchestrator exits after 10 s.)
+dstrain_teardown() {
 	local left
 
 	wait_for 8 nothing_runs && return
@@ -33,9 +35,17 @@ teardown() {
 	return 1
 }
 
-# Everything that executes our copy; the workers among that.
+setup() {
+	dstrain_setup
+}
+
+teardown() {
+	dstrain_teardown
+}
+
+# Prints the pids of the processes that execute this test's dstrain.
 processes() {
-	find /proc/[0-9]*/exe -maxdepth 0 -lname "$PWD/dstrain" -printf '%h\n' 2>/dev/null | sed 's#/proc/##'
+	find /proc/[0-9]*/exe -maxdepth 0 -lname "$PWD/dstrain" -printf '%h\n' 2>/dev/null | cut -d / -f 3
 }
 
 workers() {
@@ -56,20 +66,12 @@ pid_of() { # RANK [RUN]
 	./dstrain status "${2:-run}" --json 2>/dev/null | rank_pid "$1"
 }
 
-nothing_runs() {
-	[ -z "$(processes)" ]
+no_worker() {
+	[ -z "$(workers)" ]
 }
 
-# Try a command again and again; fail if it has not succeeded within so many seconds.
-wait_for() { # SECONDS COMMAND...
-	local end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
-
-	shift
-	until "$@"; do
-		[ "${EPOCHREALTIME/./}" -lt "$end" ] || return 1
-		[ $((++tries)) != 20 ] || pause=0.2
-		sleep $pause
-	done
+nothing_runs() {
+	[ -z "$(processes)" ]
 }
 
 train() { # [FLAGS]: quickly, into the directory `run` unless --run-dir says otherwise
@@ -79,8 +81,8 @@ train() { # [FLAGS]: quickly, into the directory `run` unless --run-dir says oth
 	esac
 }
 
-# Train in the background until so many steps are done: $orchestrator, and its words in `said`. How
-# many more are done meanwhile depends on the machine: what has to be met under way has no end.
+# Starts a run in the background and waits for STEPS steps. Sets $orchestrator; stderr goes to `said`.
+# The run continues at any speed, so a test that needs it to be running must make it endless.
 begin() { # STEPS [FLAGS]
 	local steps=$1
 
@@ -91,12 +93,12 @@ begin() { # STEPS [FLAGS]
 	wait_for 60 has_steps run "$steps" || { cat said; return 1; }
 }
 
-# To preload: ranks begin, and wait for the file `go` before they train.
+# Prints a library for LD_PRELOAD that makes ranks wait for the file `go` before they train.
 held() {
 	gcc -shared -fPIC -O2 -o hold.so "$REPO/tests/support/hold.c" && echo "$PWD/hold.so"
 }
 
-# A run that has a checkpoint and is within a step that lasts until the file `stuck` is gone.
+# Starts a run, waits for a checkpoint, and blocks a step until the file `stuck` is removed.
 begin_stuck() { # [FLAGS]
 	touch go
 	LD_PRELOAD=$(held) begin 1 "${endless[@]}" --set transport.shared_memory=no \
@@ -105,7 +107,7 @@ begin_stuck() { # [FLAGS]
 	touch stuck
 }
 
-# Ranks wait for each other for a minute. Whoever ends well before does not, however busy the machine is.
+# Checks that the ranks did not wait for their timeout of one minute.
 assert_soon() { # TIME, as of EPOCHREALTIME
 	[ "$(seconds_since "$1")" -lt 50 ] || { echo "it took $(seconds_since "$1") s" && false; }
 }
@@ -114,7 +116,7 @@ has_checkpoint() { # DIR
 	[ -e "$(newest "$1")/manifest.json" ]
 }
 
-# Ranks that sleep in each step leave the processors to others.
+# Ranks that sleep in each step leave the CPU to other tests.
 # shellcheck disable=SC2034 # for the tests
 endless=(--set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=50 --set fault.compute=3ms)
 
@@ -138,6 +140,10 @@ is_state() { # RUN STATE
 	[ "$state" = "$2" ] || { echo "$1 is $state" && false; }
 }
 
+status_shows() { # RUN REGEX
+	./dstrain status "$1" | grep -E "$2"
+}
+
 has_steps() { # DIR COUNT
 	[ -e "$1/metrics.jsonl" ] && [ "$(steps_of "$1")" -ge "$2" ]
 }
@@ -152,7 +158,7 @@ losses() { # DIR
 		missing "$1"
 }
 
-# Succeeds if ranks went at their own pace, which no two runs have in common.
+# Succeeds if the ranks ran asynchronously, so that the result is not reproducible.
 is_paced() { # DIR
 	grep -q '"waited_s"' "$1/metrics.jsonl"
 }
@@ -189,8 +195,7 @@ assert_close() { # TOLERANCE REFERENCE RUN...
 }
 
 registry() { # CATEGORY: its names
-	./dstrain list "$1" --json |
-		python3 -c 'import json, sys; [print(e["name"]) for e in json.load(sys.stdin)["'"$1"'"]]'
+	./dstrain list "$1" --json | json "'\\n'.join(entry['name'] for entry in it['$1'])"
 }
 
 batch_strategies() { # the sync strategies that are not solvers, and whose ranks hold whole rows
@@ -201,7 +206,7 @@ seconds_since() { # TIME, as of EPOCHREALTIME
 	echo $(((${EPOCHREALTIME/./} - ${1/./}) / 1000000))
 }
 
-# Processes of users' scripts that runs in this directory have started.
+# Prints the pids of the scripts that runs in this directory have started.
 scripts() {
 	grep -lzs "^DSTRAIN_RANK=" /proc/[0-9]*/environ | cut -d / -f 3 | while read -r pid; do
 		[ "$(readlink "/proc/$pid/cwd")" != "$PWD" ] || echo "$pid"

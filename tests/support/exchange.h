@@ -3,12 +3,10 @@
 #define DSTRAIN_TESTS_SUPPORT_EXCHANGE_H
 
 #include <math.h>
-#include <stdatomic.h>
 
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
-
-#define DIGEST_START 14695981039346656037u
+#include "tests/support/rank_values.h"
 
 /* Of a rank's gradient in a step. */
 static inline float element(int rank, size_t step, size_t i)
@@ -19,27 +17,42 @@ static inline float element(int rank, size_t step, size_t i)
 	return (float)(mixed >> 8) * 0x1p-24f - 0.5f;
 }
 
-static inline uint64_t mix(uint64_t digest, const float *x, size_t count)
+/* Sums the gradient of a step into x: first from `split` on, then the bucket before it, if any. */
+static inline void sum_step(struct exchange *exchange, const struct group *world, size_t step,
+			    float *x, size_t count, size_t split)
 {
-	for (size_t i = 0; i < count; i++) {
-		uint32_t bits;
+	struct error err;
 
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
+	for (size_t i = 0; i < count; i++)
+		x[i] = element(world->index, step, i);
+	cluster_must(exchange_sum(exchange, world, step, split, x + split, count - split, &err),
+		     &err);
+	if (split > 0)
+		cluster_must(exchange_sum(exchange, world, step, 0, x, split, &err), &err);
+}
+
+/* Runs sum_step for each step and checks that all ranks get the same bits. Returns the sum of the
+ * results, which the caller frees. */
+static inline double *sum_steps(struct exchange *exchange, const struct group *world, size_t steps,
+				size_t count, size_t split, _Atomic uint64_t *wanted)
+{
+	double *totals = xcalloc(count, sizeof(*totals));
+	float *x = xmalloc(count * sizeof(*x));
+	uint64_t digest = DIGEST_START;
+
+	for (size_t step = 0; step < steps; step++) {
+		sum_step(exchange, world, step, x, count, split);
+		digest = digest_extend(digest, x, count);
+		for (size_t i = 0; i < count; i++)
+			totals[i] += x[i];
 	}
-	return digest;
+	must_equal(wanted, digest);
+	free(x);
+	return totals;
 }
 
-/* The first rank says what it must be. */
-static inline void must_equal(_Atomic uint64_t *wanted, uint64_t digest)
-{
-	uint64_t none = 0;
-
-	if (!atomic_compare_exchange_strong(wanted, &none, digest))
-		assert(none == digest);
-}
-
-/* Over all steps, what came out and what is still owed is what went in. */
+/* The totals of sum_steps plus all residuals equal the inputs. All ranks have the same totals, so
+ * the first one checks them. */
 static inline void check_totals(struct net *net, const struct group *world, const double *totals,
 				struct exchange *exchange, size_t count, size_t steps)
 {
@@ -49,7 +62,7 @@ static inline void check_totals(struct net *net, const struct group *world, cons
 	if (residual)
 		memcpy(owed, residual, count * sizeof(*owed));
 	cluster_must(coll_allreduce(net, world, COLL_TREE, owed, count, &err), &err);
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = 0; i < count && world->index == 0; i++) {
 		double given = 0;
 
 		for (int r = 0; r < world->count; r++)

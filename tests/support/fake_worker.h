@@ -21,6 +21,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "tests/support/control_file.h"
 
 struct fake {
 	int in, out;

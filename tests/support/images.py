@@ -122,6 +122,7 @@ def broken(root):
         "cut.jpg": jpeg[:-300],
         "cut-progressive.jpg": progressive[:-300],
         "cut.png": plain[:-300],
+        "long-exif.png": plain[:33] + b"\x7f\0\0\0eXIfMM" + plain[33:],
         "hole.jpg": jpeg[:1000] + jpeg[-300:],
         "flipped.png": plain[:500] + bytes([plain[500] ^ 1]) + plain[501:],
         "empty.jpg": b"",

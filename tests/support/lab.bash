@@ -1,6 +1,6 @@
 # Shared by the tests that need hosts: a lab for each file, a directory and a recipe for each test.
 # shellcheck shell=bash
-# shellcheck disable=SC2016  # single quotes: what stands in them is expanded on the hosts
+# shellcheck disable=SC2016  # single-quoted text is expanded on the hosts
 
 bats_require_minimum_version 1.5.0
 
@@ -22,7 +22,7 @@ teardown_file() {
 	[ -z "${LAB_NAME:-}" ] || lab down
 }
 
-setup() {
+lab_setup() {
 	cd "$BATS_TEST_TMPDIR" || return
 	cp "$LAB_DIR/$LAB_NAME/hosts.yaml" hosts.yaml
 	cat >recipe.yaml <<-'END'
@@ -34,19 +34,24 @@ setup() {
 	END
 }
 
-# dstrain on the user's side of the lab
+setup() {
+	lab_setup
+}
+
+# Runs dstrain on the user's side of the lab.
 user() {
 	lab run -- "$DSTRAIN" "$@"
 }
 
-# A run without end, so many steps into it: $pid is dstrain itself. Checkpoints of steps so short would
-# come faster than a slow disk takes them, and whoever stops the run would wait for all of those.
+# Starts an endless run and waits for STEPS steps. Sets $pid. The ranks sleep in each step, which leaves
+# the CPU to other tests.
 begin() { # DIR STEPS [FLAGS]
 	local dir=$1 steps=$2
 
 	shift 2
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir "$dir" \
-		--set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=5000 "$@" >"$dir.out" 2>&1 3>&-) &
+		--set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=5000 --set fault.compute=10ms \
+		"$@" >"$dir.out" 2>&1 3>&-) &
 	# shellcheck disable=SC2034 # for the tests
 	pid=$!
 	until_true has_steps "$dir" "$steps"
@@ -54,15 +59,6 @@ begin() { # DIR STEPS [FLAGS]
 
 has_steps() { # DIR COUNT
 	[ "$(grep -c '"kind":"step"' "$1/metrics.jsonl")" -ge "$2" ]
-}
-
-# until_true COMMAND...: wait for a condition, at most a minute
-until_true() {
-	local deadline=$((SECONDS + 60))
-	until "$@" >/dev/null 2>&1; do
-		[ $SECONDS -lt $deadline ] || fail "never true: $*" || return
-		sleep 0.1 # many a command takes as long
-	done
 }
 
 # The pid on its host of the worker that has a rank, as soon as that is known.
@@ -74,14 +70,14 @@ pid_of() { # RANK RUN
 	"$DSTRAIN" status "$2" --json | rank_pid "$1"
 }
 
-# The pids on a host of what executes our program from its cache.
+# Prints the pids of a host's processes that execute dstrain from its cache.
 workers_on() {
 	lab exec "$1" sh -c 'for p in /proc/[0-9]*; do
 		case $(readlink $p/exe) in */dstrain/bin/*) echo ${p#/proc/};; esac
 	done'
 }
 
-# The first process of a host is its sshd. It has another number inside, where no signal stops it.
+# The first process of a host is its sshd. Prints its pid outside the host, because signals from inside cannot stop it.
 sshd_of() { # HOST
 	local holder
 

@@ -1,17 +1,20 @@
-# PyTorch, for tests that start it often. Debian's loads 500 libraries of OpenCV and FFmpeg, and calls none of them:
-# without these, and with fewer modules, it starts in half the time.
+# Makes PyTorch start and exit faster, for tests that start it often. Debian's build loads 500 libraries of OpenCV
+# and FFmpeg that it never calls; empty ones replace them. tests/torch/lean/sitecustomize.py does the rest.
 # shellcheck shell=bash
 
-lean_torch() { # once in a file
+lean_torch() { # once per file; leaves the PyTorch that PYTHON selects as it is
 	local library lean=$BATS_FILE_TMPDIR/lean
 
+	unset PYTHONDONTWRITEBYTECODE
+	export XDG_CACHE_HOME=$BATS_FILE_TMPDIR/cache # keeps the bytecode of dstrain's package between tests
+	export OMP_NUM_THREADS=1 # idle threads spin for longer than training takes
+	[ ! "${PYTHON:-}" ] || return 0
+	export USE_LIBUV=0 # Debian 13 builds PyTorch without it
 	mkdir "$lean"
-	gcc -shared -x c /dev/null -o "$lean/empty.so"
+	gcc -shared -x c /dev/null -o "$lean/empty"
 	for library in /usr/lib/*/lib{opencv_,avcodec,avformat,avutil,swscale,swresample}*.so.[0-9]*; do
-		ln -sf empty.so "$lean/${library##*/}"
+		[ ! -L "$library" ] || ln -sf empty "$lean/${library##*/}"
 	done
 	cp "$REPO/tests/torch/lean/sitecustomize.py" "$lean"
-	unset PYTHONDONTWRITEBYTECODE
-	export OMP_NUM_THREADS=1 # more of them wait for each other by computing, for four times as long as training takes
 	export LD_LIBRARY_PATH=$lean PYTHONPATH=$lean
 }

@@ -103,7 +103,7 @@ static inline bool answers(int port)
 }
 
 /* An sshd of our own, with more lines for its configuration; returns its port. (SHLVL keeps bash
- * from reading this account's ~/.bashrc, whatever it may do.) */
+ * from reading this account's ~/.bashrc, whatever it may do. The sntrup key exchange is slow.) */
 static inline int start_server(struct process *process, const char *lines)
 {
 	char stay[] = "-De", flag[] = "-f", path[256];
@@ -117,7 +117,8 @@ static inline int start_server(struct process *process, const char *lines)
 	buf_addf(&text,
 		 "Port %d\nListenAddress 127.0.0.1\nPidFile none\nStrictModes no\nUsePAM no\n"
 		 "UseDNS no\nAuthorizedKeysFile %s/authorized\nHostKey %s/host_ed25519\n"
-		 "HostKey %s/host_ecdsa\nSetEnv XDG_CACHE_HOME=%s/cache SHLVL=5\n%s\n",
+		 "HostKey %s/host_ecdsa\nSetEnv XDG_CACHE_HOME=%s/cache SHLVL=5\n%s\n"
+		 "KexAlgorithms -sntrup*\n",
 		 port, directory, directory, directory, directory, lines);
 	assert_int_equal(file_write(path, text.data, text.length, &err), 0);
 	buf_release(&text);

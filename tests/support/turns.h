@@ -70,7 +70,9 @@ static inline int turns_may_step(void *state, size_t step, float *weight, struct
 		}
 		if (++turns.waits > 4 * turns.world)
 			return error_set(err, "%s: all ranks are waiting", turns.real.entry.name);
+		sync_unlock(turns.syncs[turns_rank]);
 		turns_pass();
+		sync_lock(turns.syncs[turns_rank]);
 	}
 	return 0;
 }

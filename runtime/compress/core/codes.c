@@ -31,6 +31,16 @@ float codes_largest(const float *x, size_t count)
 	return fmaxf(-low, high);
 }
 
+float codes_clipped(const float *x, size_t count, double clip)
+{
+	float largest = codes_largest(x, count);
+
+	if (clip == 0)
+		return largest;
+	return (float)fmin(clip * sqrt(kernels()->sum_squares(x, count) / (double)count),
+			   (double)largest);
+}
+
 bool codes_finite(const float *x, size_t count)
 {
 	uint32_t largest = 0;

@@ -32,6 +32,8 @@ void codes_make(const struct codes_plan *plan, const float *x, size_t at, size_t
 float codes_largest(const float *x, size_t count); /* maximum |x|; 0 if count is 0 */
 bool codes_finite(const float *x, size_t count);   /* true if all are finite */
 
+/* Returns `clip` times the root mean square, but at most the maximum |x|; 0: no clipping. */
+float codes_clipped(const float *x, size_t count, double clip);
 /* Packs codes of `width` bits, see runtime/compress/core/bits.h. */
 void codes_encode(const struct codes_plan *plan, const float *x, size_t count, unsigned width,
 		  unsigned char *out);

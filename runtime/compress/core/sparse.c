@@ -21,13 +21,6 @@ size_t sparse_bound(size_t chosen, size_t count)
 	return chosen * sizeof(float) + indices_bound(chosen, count);
 }
 
-/* The values dominate: for all coordinates, indices take a bit each; for fewer, less than the
- * values omitted with them. */
-size_t sparse_bound_any(size_t count)
-{
-	return count * sizeof(float) + (count + 7) / 8;
-}
-
 size_t sparse_encode(const float *x, size_t count, struct selection selection, size_t chosen,
 		     unsigned char *out)
 {
@@ -155,6 +148,27 @@ int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen,
 	memcpy(&word, bytes, SPARSE_HEADER);
 	*chosen = word;
 	return 0;
+}
+
+/* The values dominate: indices take a bit each for nearly all coordinates, and for fewer, less than
+ * the values that are omitted. */
+size_t sparse_bound_upto(size_t most, size_t count)
+{
+	return SPARSE_HEADER +
+	       (most < count ? sparse_bound(most, count) : count * sizeof(float) + (count + 7) / 8);
+}
+
+size_t sparse_encode_any(const float *x, size_t count, struct selection selection, size_t chosen,
+			 unsigned char *out)
+{
+	sparse_put_header(out, chosen);
+	return SPARSE_HEADER + sparse_encode(x, count, selection, chosen, out + SPARSE_HEADER);
+}
+
+size_t sparse_all(const void *params, size_t count)
+{
+	(void)params;
+	return count;
 }
 
 /* Reads the number of coordinates, which has to match the length. */

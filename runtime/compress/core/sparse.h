@@ -15,9 +15,8 @@ struct error;
 /* Returns the number of coordinates for a fraction `share` of `count`. */
 size_t sparse_share(double share, size_t count);
 
-/* Return the maximum payload bytes for `chosen` coordinates, or for any number. */
+/* Returns the maximum payload bytes for `chosen` coordinates. */
 size_t sparse_bound(size_t chosen, size_t count);
-size_t sparse_bound_any(size_t count);
 
 /* Exactly `chosen` elements of x are in `selection`. Returns the number of bytes written. */
 size_t sparse_encode(const float *x, size_t count, struct selection selection, size_t chosen,
@@ -40,10 +39,15 @@ bool sparse_advise(const struct compress_conditions *conditions, struct buf *out
 enum { SPARSE_HEADER = 4 };
 void sparse_put_header(unsigned char *out, size_t chosen);
 int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen, struct error *err);
-/* sparse_decode_add and sparse_unpack for payloads with a header: at most `most` coordinates. */
+/* The functions above for payloads with a header and at most `most` coordinates. */
+size_t sparse_bound_upto(size_t most, size_t count);
+size_t sparse_encode_any(const float *x, size_t count, struct selection selection, size_t chosen,
+			 unsigned char *out);
 int sparse_decode_any(const unsigned char *bytes, size_t length, size_t most, float scale, float *y,
 		      size_t count, struct error *err);
 int sparse_unpack_any(const unsigned char *bytes, size_t length, size_t most, size_t first,
 		      size_t count, struct compress_pairs *pairs, struct error *err);
+/* compress_sparse.chosen for a scheme that may send every coordinate. */
+size_t sparse_all(const void *params, size_t count);
 
 #endif

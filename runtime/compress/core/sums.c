@@ -48,10 +48,8 @@ struct sums sums_of(const struct compressor *compressor, const void *params, con
 
 size_t sums_bound(const struct sums *sums, size_t count)
 {
-	if (!sums->chosen)
-		return width_length(&levels, sums->width, count);
-	return SPARSE_HEADER +
-	       (sums->chosen < count ? sparse_bound(sums->chosen, count) : sparse_bound_any(count));
+	return sums->chosen ? sparse_bound_upto(sums->chosen, count)
+			    : width_length(&levels, sums->width, count);
 }
 
 size_t sums_encode(const struct sums *sums, const struct compress_input *input, unsigned char *out)
@@ -61,9 +59,7 @@ size_t sums_encode(const struct sums *sums, const struct compress_input *input, 
 
 	if (sums->chosen) {
 		selection = select_largest(input->x, input->count, sums->chosen);
-		sparse_put_header(out, sums->chosen);
-		return SPARSE_HEADER + sparse_encode(input->x, input->count, selection,
-						     sums->chosen, out + SPARSE_HEADER);
+		return sparse_encode_any(input->x, input->count, selection, sums->chosen, out);
 	}
 	wide.state = &sums->width;
 	return width_encode(&levels, &wide, out);

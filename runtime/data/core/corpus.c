@@ -16,6 +16,7 @@
 #include "runtime/data/text/json_line.h"
 #include "runtime/data/text/signature.h"
 #include "runtime/data/text/spelling.h"
+#include "runtime/data/text/text_stream.h"
 
 enum { CHUNK = 1 << 20, LISTED_FIELDS = 12 };
 
@@ -29,18 +30,10 @@ struct corpus {
 	size_t forgotten; /* position at which pages were last dropped */
 };
 
-static size_t count_line_ends(const uint8_t *text, size_t length)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < length; i++)
-		count += text[i] == '\n';
-	return count;
-}
-
 size_t corpus_line(const struct corpus_chunk *chunk, size_t at)
 {
-	return chunk->line + (chunk->record ? 0 : count_line_ends(chunk->text, at));
+	return chunk->line +
+	       (chunk->record ? 0 : text_stream_count_lines((const char *)chunk->text, at));
 }
 
 static void corpus_reach(struct corpus *c, size_t at)
@@ -82,11 +75,10 @@ static size_t find_invalid(struct corpus *c)
 /* Replaces the file with a copy in UTF-8. */
 static int convert_file(struct corpus *c, struct error *err)
 {
-	const struct signature *signature = signature_of(c->file.bytes, c->file.length);
 	struct buf copy = { 0 };
 
-	if (!signature->text && signature->kind != FILE_BINARY)
-		return signature_refuse(signature, c->chunk.path, err);
+	if (signature_check(c->file.bytes, c->file.length, true, c->chunk.path, err) < 0)
+		return -1;
 	buf_add(&copy, c->file.bytes, c->file.length);
 	mapped_release(&c->file);
 	if (decode_text(&copy, c->chunk.path, err) < 0) {
@@ -111,7 +103,8 @@ static int check_encoding(struct corpus *c, struct error *err)
 	return error_set(err,
 			 "%s:%zu: invalid UTF-8 at byte %zu of the file; to train on raw bytes, "
 			 "set data.unit to byte",
-			 c->chunk.path, 1 + count_line_ends(c->file.bytes, at), at + 1);
+			 c->chunk.path,
+			 1 + text_stream_count_lines((const char *)c->file.bytes, at), at + 1);
 }
 
 static int visit_text(struct corpus *c, struct error *err)

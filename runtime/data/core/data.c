@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <math.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,17 @@
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/text/tokenizer.h"
 #include "runtime/device/kernels.h"
+
+const char *const data_tasks[] = { "classify", "regress", NULL };
+
+struct stored_schema *stored_of(const struct part *format)
+{
+	const struct data_format *chosen = PART_AS(format, struct data_format);
+
+	if (!chosen || chosen->stored_offset == 0)
+		return NULL;
+	return (struct stored_schema *)(void *)((char *)format->params + chosen->stored_offset);
+}
 
 void data_use_store(const struct part *format, const char *directory)
 {
@@ -85,6 +97,19 @@ double dataset_label_variance(const struct dataset *train, const struct dataset 
 	if (train->classes || test->count < 2)
 		return NAN;
 	return constant_loss(test, test) * dataset_loss_scale(train);
+}
+
+void dataset_note(struct dataset *dataset, const char *format, ...)
+{
+	char *earlier = dataset->notes, *line;
+	va_list args;
+
+	va_start(args, format);
+	line = xvasprintf(format, args);
+	va_end(args);
+	dataset->notes = xasprintf("%s%s\n", earlier ? earlier : "", line);
+	free(earlier);
+	free(line);
 }
 
 void dataset_release(struct dataset *dataset)

@@ -75,8 +75,18 @@ struct dataset {
 /* The splits of a dataset. The test split may be empty (count 0). */
 enum data_part { DATA_TRAIN, DATA_TEST };
 
+enum data_task { TASK_CLASSIFY, TASK_REGRESS };
+extern const char *const data_tasks[]; /* NULL-terminated */
+
+/* Option row for a format whose params struct has an enum data_task as the int `field`. */
+/* clang-format off */
+#define TASK_OPTION(params, field) \
+	{ "task", OPT_CHOICE, offsetof(struct params, field), "classify", \
+	  "classification or regression", .choices = data_tasks }
+/* clang-format on */
+
 /* A member of a format's params, at data_format.stored_offset; see table/stored.h. */
-struct stored {
+struct stored_schema {
 	const struct json *schema; /* borrowed; NULL: derive it from the training files */
 	bool without_train;	   /* the training files must not be read: see stored_load_train */
 	bool agreed; /* hosts agreed on the schema, so a test label must be one of its classes */
@@ -131,8 +141,8 @@ struct data_format {
 	int (*store)(const void *params, const char *path, const struct cache_file *prepared,
 		     const char *directory, struct error *err);
 	void (*use_store)(void *params, const char *directory);
-	bool folders;			/* a folder is one input, not a list of shards */
-	size_t stored_offset;		/* offset of the struct stored in the params; 0: none */
+	bool folders;	      /* a folder is one input, not a list of shards */
+	size_t stored_offset; /* offset of the struct stored_schema in the params; 0: none */
 	const struct rows_source *rows; /* reader of inference inputs; NULL: unsupported */
 	bool parsed;	   /* loading is expensive, so the result is cached and shared */
 	bool standardises; /* the option `standardise` applies to floats as well as bytes */
@@ -140,6 +150,9 @@ struct data_format {
 
 extern const struct registry data_formats;
 
+/* Returns the member of the format's params; NULL for scripts and for formats that read no files.
+ */
+struct stored_schema *stored_of(const struct part *format);
 /* Calls use_store, if there is a format and it has one. */
 void data_use_store(const struct part *format, const char *directory);
 /* Reads the metadata of the training split that is needed to build a model. May load the samples
@@ -155,6 +168,9 @@ double dataset_mean_loss(const struct dataset *train, const struct dataset *test
 /* Variance of the regression targets, in the label's unit; NAN for classification or fewer than two
  * samples. */
 double dataset_label_variance(const struct dataset *train, const struct dataset *test);
+/* Appends a line to dataset->notes. */
+void dataset_note(struct dataset *dataset, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 void dataset_release(struct dataset *dataset);
 /* Adds a file of samples and takes ownership of *file. `start` points to sample `first` within it.
  */

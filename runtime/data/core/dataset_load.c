@@ -19,13 +19,14 @@
 struct conversion {
 	const struct data_format *format;
 	void *params;
+	struct stored_schema stored; /* zeroed if the format has none */
 	uint64_t seed;
 	bool parts[2];		/* splits to convert */
 	struct buf key;		/* without `parts` */
 	struct opt_texts paths; /* files that exist; the strings are borrowed */
 	uint64_t bytes;		/* their total size */
 	bool missing;		/* a file does not exist, which matters only if it is read */
-	bool special;		/* the result is not cached, as when a file has no stamp */
+	bool uncached;		/* on request, or because a file has no stamp */
 	const char *tokenizer;
 };
 
@@ -41,7 +42,7 @@ static void add_paths(struct conversion *c, const struct opt *row)
 
 		buf_addf(&c->key, " %s", found ? "file" : "missing");
 		c->missing |= !found;
-		c->special |= !found && file_exists(paths[i]);
+		c->uncached |= !found && file_exists(paths[i]);
 		if (!found)
 			continue;
 		c->paths.values = xgrow(c->paths.values, c->paths.count, sizeof(*c->paths.values));
@@ -89,17 +90,9 @@ static void add_option(struct conversion *c, const struct opt *row)
 	}
 }
 
-static const struct stored *stored_in(const struct conversion *c)
-{
-	static const struct stored none;
-	size_t offset = c->format->stored_offset;
-
-	return offset ? (const struct stored *)(void *)((char *)c->params + offset) : &none;
-}
-
 static void describe_conversion(struct conversion *c)
 {
-	const struct stored *stored = stored_in(c);
+	const struct stored_schema *stored = &c->stored;
 	char build[DIGEST_HEX];
 
 	build_id(build);
@@ -162,7 +155,7 @@ static int write_image(void *arg, struct cache_writer *writer, struct error *err
 static int load_image(struct conversion *c, struct dataset *const splits[2], struct error *err)
 {
 	char *key = xasprintf("%d%d %s", c->parts[0], c->parts[1], buf_text(&c->key));
-	struct cache_request request = { .key = c->special ? NULL : key,
+	struct cache_request request = { .key = c->uncached ? NULL : key,
 					 .sources = (const char *const *)c->paths.values,
 					 .source_count = c->paths.count,
 					 .write = write_image,
@@ -207,7 +200,7 @@ static int load_parsed(struct conversion *c, struct dataset *const splits[2], st
 	large = c->bytes >= CACHE_SMALL_BYTES;
 	if (!large && !c->format->convert)
 		return load_each(c, splits, err);
-	if (large && !c->missing && !c->special && !stored_in(c)->without_train &&
+	if (large && !c->missing && !c->uncached && !c->stored.without_train &&
 	    !(splits[0] && splits[1])) {
 		c->parts[0] = c->parts[1] = true;
 		if (load_image(c, splits, err) == 0)
@@ -220,41 +213,41 @@ static int load_parsed(struct conversion *c, struct dataset *const splits[2], st
 	return load_image(c, splits, err);
 }
 
-static int load_splits(struct conversion *c, struct dataset *train, struct dataset *test,
-		       struct error *err)
+static int load_splits(const struct part *format, uint64_t seed, bool uncached,
+		       struct dataset *const splits[2], struct error *err)
 {
-	struct dataset *const splits[2] = { train, test };
+	struct conversion c = { .format = PART_AS(format, struct data_format),
+				.params = format->params,
+				.seed = seed,
+				.uncached = uncached };
 	int status;
 
+	if (stored_of(format))
+		c.stored = *stored_of(format);
 	for (size_t i = 0; i < 2; i++)
 		if (splits[i])
 			*splits[i] = (struct dataset){ 0 };
-	status = c->format->parsed ? load_parsed(c, splits, err) : load_each(c, splits, err);
+	status = c.format->parsed ? load_parsed(&c, splits, err) : load_each(&c, splits, err);
 	for (size_t i = 0; i < 2 && status < 0; i++)
 		if (splits[i])
 			dataset_release(splits[i]);
-	buf_release(&c->key);
-	free(c->paths.values);
+	buf_release(&c.key);
+	free(c.paths.values);
 	return status;
 }
 
 int dataset_load(const struct part *format, uint64_t seed, struct dataset *train,
 		 struct dataset *test, struct error *err)
 {
-	struct conversion c = { .format = PART_AS(format, struct data_format),
-				.params = format->params,
-				.seed = seed };
+	struct dataset *const splits[2] = { train, test };
 
-	return load_splits(&c, train, test, err);
+	return load_splits(format, seed, false, splits, err);
 }
 
 int dataset_load_uncached(const struct part *format, uint64_t seed, struct dataset *train,
 			  struct dataset *test, struct error *err)
 {
-	struct conversion c = { .format = PART_AS(format, struct data_format),
-				.params = format->params,
-				.seed = seed,
-				.special = true };
+	struct dataset *const splits[2] = { train, test };
 
-	return load_splits(&c, train, test, err);
+	return load_splits(format, seed, true, splits, err);
 }

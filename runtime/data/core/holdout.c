@@ -1,8 +1,7 @@
-/* Samples held out of the training data for evaluation, where there is no test part. */
+/* Random train/test split, for data without a test file. */
 #include "runtime/data/core/holdout.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
@@ -109,44 +108,22 @@ bool *holdout_choose(size_t count, double share, uint64_t seed, const float *lab
 	return held;
 }
 
-/* Moves a row to the place of an earlier one. */
-static void move_row(struct sparse_rows *rows, size_t to, size_t from)
-{
-	size_t start = rows->start[from], count = rows->start[from + 1] - start;
-	size_t place = rows->start[to];
-
-	memmove(rows->index + place, rows->index + start, count * sizeof(*rows->index));
-	memmove(rows->value + place, rows->value + start, count * sizeof(*rows->value));
-	rows->start[to + 1] = place + count;
-}
-
-void holdout_keep(struct dataset *dataset, const bool *held, enum data_part part)
-{
-	bool sparse = dataset->sparse.start;
-	size_t kept = 0;
-
-	if (!sparse)
-		dataset->rows = xcalloc(dataset->count, sizeof(*dataset->rows));
-	for (size_t i = 0; i < dataset->count; i++) {
-		if (held[i] != (part == DATA_TEST))
-			continue;
-		if (dataset->targets)
-			dataset->targets[kept] = dataset->targets[i];
-		if (sparse)
-			move_row(&dataset->sparse, kept++, i);
-		else
-			dataset->rows[kept++] = (uint32_t)i;
-	}
-	dataset->count = kept;
-}
-
 void holdout_take(struct dataset *dataset, double share, uint64_t seed, enum data_part part)
 {
+	size_t kept = 0;
 	bool *held;
 
 	if (share == 0)
 		return;
 	held = holdout_choose(dataset->count, share, seed, NULL, 0);
-	holdout_keep(dataset, held, part);
+	dataset->rows = xcalloc(dataset->count, sizeof(*dataset->rows));
+	for (size_t i = 0; i < dataset->count; i++) {
+		if (held[i] != (part == DATA_TEST))
+			continue;
+		if (dataset->targets)
+			dataset->targets[kept] = dataset->targets[i];
+		dataset->rows[kept++] = (uint32_t)i;
+	}
+	dataset->count = kept;
 	free(held);
 }

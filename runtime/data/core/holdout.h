@@ -31,9 +31,7 @@ bool *holdout_choose(size_t count, double share, uint64_t seed, const float *lab
  * least one group. */
 bool *holdout_choose_groups(size_t count, double share, uint64_t seed, const uint32_t *groups);
 
-/* Reduces a dataset that holds all samples to one split. */
-void holdout_keep(struct dataset *dataset, const bool *held, enum data_part part);
-/* Draws a split without regard to labels and calls holdout_keep. */
+/* Reduces a dense dataset that holds all samples to one split, drawn without regard to labels. */
 void holdout_take(struct dataset *dataset, double share, uint64_t seed, enum data_part part);
 
 #endif

@@ -15,7 +15,7 @@ enum {
 	RESIDENT = 64 << 20, /* bytes of mapped test samples whose pages are kept */
 };
 
-enum state { IDLE, ASKED, READY };
+enum state { IDLE, REQUESTED, READY };
 
 struct loader {
 	struct loader_env env;
@@ -58,7 +58,8 @@ const struct opt loader_options[] = {
 };
 
 /* Augmentation is independent of the number of ranks. */
-static void gather_changed(struct loader *loader, const uint32_t *index, const struct batch *batch)
+static void gather_augmented(struct loader *loader, const uint32_t *index,
+			     const struct batch *batch)
 {
 	const struct dataset *train = loader->env.train;
 	size_t features = shape_count(&train->shape);
@@ -82,7 +83,7 @@ static void gather_step(struct loader *loader, struct batch *batch, size_t step)
 	batch->step = step;
 	batch->training = true;
 	if (augment_wanted(&loader->env.params->augment))
-		gather_changed(loader, index, batch);
+		gather_augmented(loader, index, batch);
 	else
 		dataset_gather(loader->env.train, index, batch);
 }
@@ -93,7 +94,7 @@ static void *gather_ahead(void *arg)
 
 	pthread_mutex_lock(&loader->lock);
 	while (!loader->ended) {
-		if (loader->state != ASKED) {
+		if (loader->state != REQUESTED) {
 			pthread_cond_wait(&loader->changed, &loader->lock);
 			continue;
 		}
@@ -108,10 +109,10 @@ static void *gather_ahead(void *arg)
 	return NULL;
 }
 
-static void loader_ask(struct loader *loader, size_t step)
+static void loader_request(struct loader *loader, size_t step)
 {
 	loader->step = step;
-	loader->state = ASKED;
+	loader->state = REQUESTED;
 	pthread_cond_broadcast(&loader->changed);
 }
 
@@ -125,14 +126,14 @@ const struct batch *loader_step(struct loader *loader, size_t step)
 	}
 	pthread_mutex_lock(&loader->lock);
 	while (loader->state != READY || loader->step != step) {
-		if (loader->state == ASKED)
+		if (loader->state == REQUESTED)
 			pthread_cond_wait(&loader->changed, &loader->lock);
 		else
-			loader_ask(loader, step);
+			loader_request(loader, step);
 	}
 	batch = &loader->batch[loader->next];
 	loader->next = 1 - loader->next;
-	loader_ask(loader, step + 1);
+	loader_request(loader, step + 1);
 	pthread_mutex_unlock(&loader->lock);
 	return batch;
 }
@@ -140,7 +141,7 @@ const struct batch *loader_step(struct loader *loader, size_t step)
 void loader_share(struct loader *loader, size_t first, size_t count)
 {
 	pthread_mutex_lock(&loader->lock);
-	while (loader->state == ASKED)
+	while (loader->state == REQUESTED)
 		pthread_cond_wait(&loader->changed, &loader->lock);
 	loader->state = IDLE; /* the prefetched batch has the old share */
 	shard_share(loader->env.shard, first, count);
@@ -185,7 +186,7 @@ const struct batch *loader_test(struct loader *loader, size_t first, size_t most
 	return batch;
 }
 
-static void loader_make_room(struct loader *loader, struct batch *batch)
+static void loader_allocate(struct loader *loader, struct batch *batch)
 {
 	const struct dataset *train = loader->env.train;
 
@@ -223,7 +224,7 @@ int loader_new(struct loader **out, const struct loader_env *env, struct error *
 	loader->ahead = is_worth_a_thread(loader) &&
 			pthread_create(&loader->thread, NULL, gather_ahead, loader) == 0;
 	for (size_t i = 0; i < (loader->ahead ? 2 : 1); i++)
-		loader_make_room(loader, &loader->batch[i]);
+		loader_allocate(loader, &loader->batch[i]);
 	return 0;
 }
 

@@ -12,7 +12,7 @@
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
 #include "runtime/data/core/npz_file.h"
-#include "runtime/data/text/text_file.h"
+#include "runtime/data/text/signature.h"
 
 enum { MAGIC = 6, MOST_HEADER = 1 << 16, MOST_CHARACTERS = 1 << 16 };
 
@@ -137,7 +137,7 @@ static int parse(struct npy_file *out, uint64_t bytes, struct error *err)
 	int status;
 
 	if (out->file.length < MAGIC || memcmp(out->file.bytes, "\x93NUMPY", MAGIC) != 0)
-		return text_file_check_binary(out->file.bytes, out->file.length, out->path, err) < 0
+		return signature_check(out->file.bytes, out->file.length, true, out->path, err) < 0
 			       ? -1
 			       : error_set(err, "%s is not a .npy file", out->name);
 	if (out->file.length < MAGIC + 4)

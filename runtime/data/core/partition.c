@@ -105,20 +105,20 @@ static size_t *label_starts(const struct dataset *dataset, const struct labelled
 }
 
 /* Gives each rank without samples one of the rank with the most. */
-static void feed_the_empty(uint32_t *owner, size_t *sizes, size_t world)
+static void fill_empty_ranks(uint32_t *owner, size_t *sizes, size_t world)
 {
 	for (size_t r = 0; r < world; r++) {
-		size_t rich = 0, i = 0;
+		size_t largest = 0, i = 0;
 
 		if (sizes[r])
 			continue;
 		for (size_t other = 1; other < world; other++)
-			if (sizes[other] > sizes[rich])
-				rich = other;
-		while (owner[i] != rich)
+			if (sizes[other] > sizes[largest])
+				largest = other;
+		while (owner[i] != largest)
 			i++;
 		owner[i] = (uint32_t)r;
-		sizes[rich]--;
+		sizes[largest]--;
 		sizes[r]++;
 	}
 }
@@ -243,7 +243,7 @@ static uint32_t *deal(const struct shard_params *params, const struct dataset *d
 	for (size_t i = 0; i < dataset->count; i++)
 		sizes[owner[i]]++;
 	if (enough)
-		feed_the_empty(owner, sizes, world);
+		fill_empty_ranks(owner, sizes, world);
 	return owner;
 }
 

@@ -1,4 +1,4 @@
-/* New samples for a trained model. */
+/* Streaming reader of inference inputs for a trained model. */
 #include "runtime/data/core/rows.h"
 
 #include <stdlib.h>
@@ -58,13 +58,31 @@ static int fit_samples(struct dataset *data, const struct dataset *about, const 
 	return 0;
 }
 
-int rows_open_file(const struct rows_source *source, const void *params, const struct rows_env *env,
-		   struct rows_reader **out, struct error *err)
+static int next_file(struct rows_reader *reader, struct rows **rows, size_t *count,
+		     struct error *err)
+{
+	struct file_rows *r = (struct file_rows *)reader;
+
+	(void)err;
+	*rows = &r->rows;
+	*count = 1;
+	r->ended = !r->ended;
+	return r->ended;
+}
+
+static void close_file(struct rows_reader *reader)
+{
+	rows_release(&((struct file_rows *)reader)->rows);
+}
+
+static int open_file(const struct rows_source *source, const void *params,
+		     const struct rows_env *env, struct rows_reader **out, struct error *err)
 {
 	struct file_rows *r = xcalloc(1, sizeof(*r));
 	int fd, status;
 	char *path = input_path(env->path, &fd, err);
 
+	r->base = (struct rows_reader){ .next = next_file, .close = close_file };
 	*out = &r->base;
 	if (!path)
 		return -1;
@@ -78,22 +96,39 @@ int rows_open_file(const struct rows_source *source, const void *params, const s
 	return status;
 }
 
-int rows_next_file(struct rows_reader *reader, struct rows **rows, size_t *count, struct error *err)
+int rows_open(const struct rows_source *source, const void *params, const struct rows_env *env,
+	      struct rows_reader **out, struct error *err)
 {
-	struct file_rows *r = (struct file_rows *)reader;
-
-	(void)err;
-	*rows = &r->rows;
-	*count = 1;
-	r->ended = !r->ended;
-	return r->ended;
+	return source->load ? open_file(source, params, env, out, err)
+			    : source->open(params, env, out, err);
 }
 
-void rows_close_file(struct rows_reader *reader)
+void rows_close(struct rows_reader *reader)
 {
-	struct file_rows *r = (struct file_rows *)reader;
+	reader->close(reader);
+	buf_release(&reader->names);
+	free(reader);
+}
 
-	if (r)
-		rows_release(&r->rows);
-	free(r);
+void sparse_builder_begin_row(struct sparse_builder *builder)
+{
+	size_t values = builder->value.length / sizeof(float);
+
+	buf_add(&builder->start, &values, sizeof(values));
+}
+
+void sparse_builder_add(struct sparse_builder *builder, size_t index, float value)
+{
+	uint32_t narrow = (uint32_t)index;
+
+	buf_add(&builder->index, &narrow, sizeof(narrow));
+	buf_add(&builder->value, &value, sizeof(value));
+}
+
+struct sparse_rows sparse_builder_take(struct sparse_builder *builder)
+{
+	sparse_builder_begin_row(builder); /* ends the last row */
+	return (struct sparse_rows){ (void *)buf_take(&builder->start),
+				     (void *)buf_take(&builder->index),
+				     (void *)buf_take(&builder->value) };
 }

@@ -43,42 +43,42 @@ struct rows_env {
 
 /* The first member of each format's reader. */
 struct rows_reader {
-	bool labelled;	  /* the input also has labels */
-	struct buf names; /* for ROWS_KEEP_CSV: column names, formatted like a record */
-};
-
-/* Reads a whole file. Metadata that it does not set comes from rows_env.about. */
-typedef int rows_load(const void *params, const char *path, struct dataset *out, bool *labelled,
-		      struct error *err);
-
-struct rows_source {
-	bool tables;	 /* records have columns: supports rows_env.keep */
-	bool named;	 /* records are files, whose names are always kept */
-	rows_load *load; /* for ROWS_OF_FILES */
-	/* On failure, *out is either NULL or must be closed. */
-	int (*open)(const struct rows_source *source, const void *params,
-		    const struct rows_env *env, struct rows_reader **out, struct error *err);
 	/* Sets *rows to the next *count chunks, valid until the next call. Blocks only until some
 	 * samples are available. Returns 0 at the end of the input, or 1 if more may follow. */
 	int (*next)(struct rows_reader *reader, struct rows **rows, size_t *count,
 		    struct error *err);
-	void (*close)(struct rows_reader *reader);
+	void (*close)(struct rows_reader *reader); /* releases the format's own members */
+	bool labelled;				   /* the input also has labels */
+	struct buf names; /* for ROWS_KEEP_CSV: column names, formatted like a record */
 };
 
-void rows_release(struct rows *rows);
+/* A format has either `load` or `open`. */
+struct rows_source {
+	bool tables; /* records have columns: supports rows_env.keep */
+	bool named;  /* records are files, whose names are always kept */
+	/* Maps a whole file. Metadata that it does not set comes from rows_env.about. */
+	int (*load)(const void *params, const char *path, struct dataset *out, bool *labelled,
+		    struct error *err);
+	int (*open)(const void *params, const struct rows_env *env, struct rows_reader **out,
+		    struct error *err);
+};
+
+/* Sparse samples that are added one value at a time. Zeroed is valid and empty. */
+struct sparse_builder {
+	struct buf start, index, value;
+};
+
+/* The caller closes *out, even after a failure. */
+int rows_open(const struct rows_source *source, const void *params, const struct rows_env *env,
+	      struct rows_reader **out, struct error *err);
+void rows_close(struct rows_reader *reader);
 /* Records an invalid record after `samples` valid ones; rows->err holds the reason. */
 void rows_add_bad(struct rows *rows, size_t samples);
+void rows_release(struct rows *rows);
 
-/* Defines the source for a memory-mapped format, which returns all samples as one chunk. */
-#define ROWS_OF_FILES(function)                                                     \
-	{                                                                           \
-		.load = (function), .open = rows_open_file, .next = rows_next_file, \
-		.close = rows_close_file                                            \
-	}
-int rows_open_file(const struct rows_source *source, const void *params, const struct rows_env *env,
-		   struct rows_reader **out, struct error *err);
-int rows_next_file(struct rows_reader *reader, struct rows **rows, size_t *count,
-		   struct error *err);
-void rows_close_file(struct rows_reader *reader); /* may be NULL */
+void sparse_builder_begin_row(struct sparse_builder *builder);
+void sparse_builder_add(struct sparse_builder *builder, size_t index, float value);
+/* Empties the builder. The caller owns the arrays. */
+struct sparse_rows sparse_builder_take(struct sparse_builder *builder);
 
 #endif

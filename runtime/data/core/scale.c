@@ -151,17 +151,15 @@ static char *compare_inputs(const struct dataset *data, size_t samples)
 void scale_note_inputs(struct dataset *data, const char *path)
 {
 	size_t samples = numbers_min(INPUTS, 1 + VALUES / shape_count(&data->shape));
-	char *how, *notes = data->notes;
+	char *how;
 
 	if (!data->floats || !data->scale || data->count == 0)
 		return;
 	how = compare_inputs(data, numbers_min(samples, data->count));
-	if (!how)
-		return;
-	data->notes =
-		xasprintf("%s'%s': %s; check that the file has the same units as the training "
-			  "data, such as 0 to 1 or 0 to 255\n",
-			  notes ? notes : "", path, how);
-	free(notes);
+	if (how)
+		dataset_note(data,
+			     "'%s': %s; check that the file has the same units as the training "
+			     "data, such as 0 to 1 or 0 to 255",
+			     path, how);
 	free(how);
 }

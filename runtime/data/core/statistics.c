@@ -116,6 +116,7 @@ double statistics_deviation(const struct statistics *sum, double count)
 {
 	double deviation = sqrt(sum->squares / count);
 
+	/* The mean of equal numbers has a rounding error. */
 	return deviation > 1e-12 * fabs(sum->mean) ? deviation : 1;
 }
 
@@ -140,11 +141,9 @@ void statistics_add_words(struct vocabulary *sum, const struct json *part)
 {
 	for (size_t i = 0; i < json_size(part); i++) {
 		const char *word = json_text(json_at(json_at(part, i), 0));
-		size_t length = strlen(word);
+		uint32_t id = vocabulary_add(sum, word, strlen(word));
 
-		vocabulary_add(sum, word, length);
-		sum->words[vocabulary_find(sum, word, length)].times +=
-			json_count(json_at(json_at(part, i), 1), 1) - 1;
+		sum->words[id].times += json_count(json_at(json_at(part, i), 1), 1) - 1;
 	}
 }
 

@@ -1,7 +1,9 @@
 /* Decodes PNG with libpng, which reports errors through longjmp. */
 #include "runtime/data/image/decoder.h"
 
+#include <errno.h>
 #include <png.h>
+#include <string.h>
 
 #include "lib/base/memory.h"
 #include "runtime/data/image/exif.h"
@@ -13,10 +15,21 @@ static void on_png_error(png_structp png, const char *text)
 {
 	struct decoder *decoder = png_get_error_ptr(png);
 
-	if (feof(decoder->file))
-		error_set(&decoder->picture->err, "the PNG file is truncated");
-	else
-		error_set(&decoder->picture->err, "invalid PNG file: %s", text);
+	error_set(&decoder->picture->err, "invalid PNG file: %s", text);
+	png_longjmp(png, 1);
+}
+
+/* Rejects a chunk that is longer than the file, before libpng allocates its declared length. */
+static void read_png_bytes(png_structp png, png_bytep bytes, size_t length)
+{
+	struct decoder *decoder = png_get_io_ptr(png);
+	bool header = png_get_io_state(png) & PNG_IO_CHUNK_HDR;
+
+	if (fread(bytes, 1, length, decoder->file) == length &&
+	    !(header && png_get_uint_32(bytes) > decoder->picture->file_bytes))
+		return;
+	error_set(&decoder->picture->err, "%s",
+		  ferror(decoder->file) ? strerror(errno) : "the PNG file is truncated");
 	png_longjmp(png, 1);
 }
 
@@ -64,7 +77,7 @@ static int read_png(struct decoder *decoder, png_structp png, png_infop info)
 	struct picture *picture = decoder->picture;
 	int status;
 
-	png_init_io(png, decoder->file);
+	png_set_read_fn(png, decoder, read_png_bytes);
 	png_set_user_limits(png, PNG_UINT_31_MAX, PNG_UINT_31_MAX); /* decoder_begin checks them */
 	/* Skip text and colour profiles, which may be compressed and large. */
 	png_set_keep_unknown_chunks(png, PNG_HANDLE_CHUNK_NEVER, NULL, -1);

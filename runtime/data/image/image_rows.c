@@ -98,32 +98,8 @@ static void read_chunk(struct image_rows *r, size_t count)
 	free(pictures);
 }
 
-int image_rows_open(int background, const struct rows_env *env, struct rows_reader **out,
-		    struct error *err)
-{
-	struct image_rows *r = xcalloc(1, sizeof(*r));
-	const struct shape *shape = &env->about->shape;
-
-	*r = (struct image_rows){ .env = *env,
-				  .params = { shape->dim[1], shape->dim[0], background },
-				  .single = strcmp(env->path, "-") == 0 || !folder_is(env->path),
-				  .fd = -1 };
-	*out = &r->base;
-	if (shape->rank != 3 || (shape->dim[0] != 1 && shape->dim[0] != 3) ||
-	    shape->dim[1] != shape->dim[2] || shape->dim[1] > PICTURE_MOST_SIZE ||
-	    !env->about->stride)
-		return error_set(err, "the model was not trained on square images of bytes with 1 "
-				      "or 3 channels, so it cannot read image files");
-	buf_addf(&r->base.names, "file,");
-	if (!r->single)
-		return folder_list(&r->files, env->path, err);
-	r->files = (struct folder){ .paths = xcalloc(1, sizeof(*r->files.paths)), .count = 1 };
-	r->files.paths[0] = input_path(env->path, &r->fd, err);
-	return r->files.paths[0] ? 0 : -1;
-}
-
-int image_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
-		    struct error *err)
+static int image_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
+			   struct error *err)
 {
 	struct image_rows *r = (struct image_rows *)reader;
 	size_t left = r->files.count - r->next, most = picture_batch_size(&r->params, r->env.pool);
@@ -145,16 +121,37 @@ int image_rows_next(struct rows_reader *reader, struct rows **rows, size_t *coun
 	return left > 0;
 }
 
-void image_rows_close(struct rows_reader *reader)
+static void image_rows_close(struct rows_reader *reader)
 {
 	struct image_rows *r = (struct image_rows *)reader;
 
-	if (!r)
-		return;
 	rows_release(&r->rows);
 	tally_release(&r->tally);
 	folder_release(&r->files);
-	buf_release(&r->base.names);
 	file_close(&r->fd);
-	free(r);
+}
+
+int image_rows_open(int background, const struct rows_env *env, struct rows_reader **out,
+		    struct error *err)
+{
+	struct image_rows *r = xcalloc(1, sizeof(*r));
+	const struct shape *shape = &env->about->shape;
+
+	*r = (struct image_rows){ .env = *env,
+				  .params = { shape->dim[1], shape->dim[0], background },
+				  .single = strcmp(env->path, "-") == 0 || !folder_is(env->path),
+				  .fd = -1 };
+	r->base = (struct rows_reader){ .next = image_rows_next, .close = image_rows_close };
+	*out = &r->base;
+	if (shape->rank != 3 || (shape->dim[0] != 1 && shape->dim[0] != 3) ||
+	    shape->dim[1] != shape->dim[2] || shape->dim[1] > PICTURE_MOST_SIZE ||
+	    !env->about->stride)
+		return error_set(err, "the model was not trained on square images of bytes with 1 "
+				      "or 3 channels, so it cannot read image files");
+	buf_addf(&r->base.names, "file,");
+	if (!r->single)
+		return folder_list(&r->files, env->path, err);
+	r->files = (struct folder){ .paths = xcalloc(1, sizeof(*r->files.paths)), .count = 1 };
+	r->files.paths[0] = input_path(env->path, &r->fd, err);
+	return r->files.paths[0] ? 0 : -1;
 }

@@ -173,11 +173,11 @@ static bool is_single(const struct ahead *ahead, const struct schema_table *mode
 
 /* Uses the first delimiter that yields the model's columns. */
 static void split_for_model(struct ahead *ahead, const struct table_layout *layout,
-			    const struct buf *text, char told)
+			    const struct buf *text, char declared)
 {
 	char given = ahead_given_delimiter(layout->params),
 	     found = found_delimiter(layout->params, text);
-	const char tried[] = { told, given, found, ',', ';', '\t', '|', ' ' };
+	const char tried[] = { declared, given, found, ',', ';', '\t', '|', ' ' };
 	const char *line = text->data + strspn(text->data, " \r\n");
 
 	for (size_t i = 0; i < sizeof(tried); i++) {
@@ -189,7 +189,7 @@ static void split_for_model(struct ahead *ahead, const struct table_layout *layo
 	}
 	if (!memchr(line, given, strcspn(line, "\n")))
 		given = '\0';
-	ahead_split(ahead, layout, text, told ? told : given ? given : found ? found : ',');
+	ahead_split(ahead, layout, text, declared ? declared : given ? given : found ? found : ',');
 	if (is_single(ahead, layout->model))
 		ahead_split(ahead, layout, text, NO_DELIMITER);
 }
@@ -234,9 +234,9 @@ static struct header model_header(const struct ahead *ahead, const struct table_
 
 /* As for inference inputs, a file after the first need not have the recipe's delimiter. */
 static void split_other_file(struct ahead *ahead, const struct table_layout *layout,
-			     const struct buf *text, char told)
+			     const struct buf *text, char declared)
 {
-	char found = told ? told : found_delimiter(layout->params, text);
+	char found = declared ? declared : found_delimiter(layout->params, text);
 	char given = ahead->delimiter;
 	bool single = header_width(ahead->records, ahead->count) < 2;
 
@@ -248,18 +248,18 @@ static void split_other_file(struct ahead *ahead, const struct table_layout *lay
 }
 
 void ahead_read(struct ahead *ahead, const struct table_layout *layout, const struct buf *text,
-		char told)
+		char declared)
 {
 	char delimiter = ahead_given_delimiter(layout->params);
 
 	if (layout->model) {
-		split_for_model(ahead, layout, text, told);
+		split_for_model(ahead, layout, text, declared);
 	} else {
-		delimiter = delimiter ? delimiter : told;
+		delimiter = delimiter ? delimiter : declared;
 		delimiter = delimiter ? delimiter : found_delimiter(layout->params, text);
 		ahead_split(ahead, layout, text, delimiter ? delimiter : ',');
 		if (layout->params->train && layout->params->version >= 4)
-			split_other_file(ahead, layout, text, told);
+			split_other_file(ahead, layout, text, declared);
 	}
 	if (ahead->count == 0)
 		return;

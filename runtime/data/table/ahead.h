@@ -23,9 +23,9 @@ struct ahead {
 };
 
 /* Replaces the contents with the records, delimiter and header that fit the recipe, or the model if
- * the layout has one. `told` is the delimiter of a "sep=" line, or '\0'. */
+ * the layout has one. `declared` is the delimiter of a "sep=" line, or '\0'. */
 void ahead_read(struct ahead *ahead, const struct table_layout *layout, const struct buf *text,
-		char told);
+		char declared);
 /* True if the recipe or the model has a column of this name. */
 bool ahead_is_wanted(const struct table_layout *layout, const char *name);
 char ahead_given_delimiter(const struct frame_params *params); /* data.delimiter; '\0': auto */

@@ -1,5 +1,4 @@
-/* Columns of a table, by name or place: their kinds, and matching of test columns to training
- * columns. */
+/* Table columns: selects them by name or position, and matches test columns to training columns. */
 #include "runtime/data/table/column.h"
 
 #include <stdint.h>
@@ -9,9 +8,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
-#include "lib/base/units.h"
 #include "lib/base/utf8.h"
+#include "runtime/data/table/column_names.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/table_join.h"
 
@@ -30,59 +28,30 @@ struct column_text column_show(const char *name, size_t index)
 	return out;
 }
 
-static int refuse_name(const struct frame *frame, const char *wanted, struct error *err)
+static struct column_names index_names(const struct frame *frame)
 {
-	const char **names = xcalloc(frame->width, sizeof(*names));
-	const char *near = NULL;
+	struct column_names names = { 0 };
 
 	for (size_t i = 0; i < frame->width; i++)
-		names[i] = frame->columns[i].name;
-	if (names[0])
-		near = suggest(wanted, names, frame->width);
-	if (near)
-		error_set(err, "'%s' has no column '%s'; did you mean '%s'?", frame->path, wanted,
-			  near);
-	else
-		error_set(err, "'%s' has no column '%s' (%zu columns%s)", frame->path, wanted,
-			  frame->width, names[0] ? "" : ", no header found");
-	free(names);
-	return -1;
+		column_names_add(&names, frame->columns[i].name);
+	return names;
 }
 
-/* The column of that name, exactly or else in another spelling, that is not in `used`; SIZE_MAX:
- * none. */
-static size_t find_name(const struct frame *frame, const char *name, const bool *used)
-{
-	size_t folded = SIZE_MAX;
+/* The assignment of roles to the columns of a frame. */
+struct choice {
+	struct frame *frame;
+	struct column_names names;
+	bool *listed; /* [frame->width] the recipe has named the column */
+};
 
-	for (size_t i = 0; frame->columns[0].name && i < frame->width; i++) {
-		if (used && used[i])
-			continue;
-		if (strcmp(frame->columns[i].name, name) == 0)
-			return i;
-		if (folded == SIZE_MAX && suggest_same(frame->columns[i].name, name))
-			folded = i;
-	}
-	return folded;
-}
-
-/* A column by its name or its number from 1. */
-static int find_column(const struct frame *frame, const char *wanted, size_t *column,
+static int find_column(const struct choice *choice, const char *wanted, size_t *column,
 		       struct error *err)
 {
-	uint64_t number;
-
-	*column = find_name(frame, wanted, NULL);
-	if (*column != SIZE_MAX)
-		return 0;
-	if (units_count(&number, wanted, err) < 0 || number < 1 || number > frame->width)
-		return refuse_name(frame, wanted, err);
-	*column = (size_t)number - 1;
-	return 0;
+	return column_names_resolve(&choice->names, choice->frame->path, wanted, column, err);
 }
 
-/* "4-9": the columns 4 to 9, unless that is a name; or one column. */
-static int find_range(const struct frame *frame, const char *wanted, size_t *first, size_t *last,
+/* Finds one column, or a range such as "4-9" unless that is a name. */
+static int find_range(const struct choice *choice, const char *wanted, size_t *first, size_t *last,
 		      struct error *err)
 {
 	const char *dash = strchr(wanted, '-');
@@ -91,50 +60,51 @@ static int find_range(const struct frame *frame, const char *wanted, size_t *fir
 
 	if (!dash || strspn(wanted, "0123456789") != (size_t)(dash - wanted) || dash == wanted ||
 	    !dash[1] || dash[1 + strspn(dash + 1, "0123456789")] ||
-	    find_name(frame, wanted, NULL) != SIZE_MAX) {
-		status = find_column(frame, wanted, first, err);
+	    column_names_find(&choice->names, wanted) != SIZE_MAX) {
+		status = find_column(choice, wanted, first, err);
 		*last = *first;
 		return status;
 	}
 	start = xstrndup(wanted, (size_t)(dash - wanted));
-	status = find_column(frame, start, first, err) < 0
-			 ? -1
-			 : find_column(frame, dash + 1, last, err);
+	status = find_column(choice, start, first, err);
 	free(start);
-	return status == 0 && *last < *first
-		       ? error_set(err,
-				   "'%s': column range %s is reversed; write it from left to right",
-				   frame->path, wanted)
-		       : status;
+	if (status < 0 || find_column(choice, dash + 1, last, err) < 0)
+		return -1;
+	if (*last < *first)
+		return error_set(err,
+				 "'%s': column range %s is reversed; write it from left to right",
+				 choice->frame->path, wanted);
+	return 0;
 }
 
-static int mark_column(struct frame *frame, size_t column, const char *name, enum cell_kind kind,
-		       bool *chosen, struct error *err)
+static int mark_column(struct choice *choice, size_t column, const char *name, enum cell_kind kind,
+		       struct error *err)
 {
+	struct frame *frame = choice->frame;
+
 	if (frame->columns[column].kind == CELL_LABEL)
 		return error_set(err,
 				 "'%s': column '%s' is the label, so it cannot also be listed as a "
 				 "feature or omitted; check data.label",
 				 frame->path, name);
-	if (chosen[column])
+	if (choice->listed[column])
 		return error_set(err, "'%s': column '%s' is listed more than once", frame->path,
 				 name);
 	frame->columns[column].kind = kind;
-	chosen[column] = true;
+	choice->listed[column] = true;
 	return 0;
 }
 
-/* `chosen`: columns already named by the recipe. */
-static int mark_columns(struct frame *frame, const struct opt_texts *names, enum cell_kind kind,
-			bool *chosen, struct error *err)
+static int mark_columns(struct choice *choice, const struct opt_texts *names, enum cell_kind kind,
+			struct error *err)
 {
 	size_t first, last;
 
 	for (size_t i = 0; i < names->count; i++) {
-		if (find_range(frame, names->values[i], &first, &last, err) < 0)
+		if (find_range(choice, names->values[i], &first, &last, err) < 0)
 			return -1;
 		for (size_t column = first; column <= last; column++)
-			if (mark_column(frame, column, names->values[i], kind, chosen, err) < 0)
+			if (mark_column(choice, column, names->values[i], kind, err) < 0)
 				return -1;
 	}
 	return 0;
@@ -142,62 +112,63 @@ static int mark_columns(struct frame *frame, const struct opt_texts *names, enum
 
 int columns_mark_group(struct frame *frame, const char *name, struct error *err)
 {
+	struct column_names names = index_names(frame);
 	size_t column;
+	int status = column_names_resolve(&names, frame->path, name, &column, err);
 
-	if (find_column(frame, name, &column, err) < 0)
-		return -1;
-	frame->columns[column].groups = true;
-	return 0;
-}
-
-static int choose_group(struct frame *frame, const char *name, bool *chosen, struct error *err)
-{
-	size_t column;
-
-	if (find_column(frame, name, &column, err) < 0 ||
-	    mark_column(frame, column, name, CELL_OMITTED, chosen, err) < 0)
-		return -1;
-	frame->columns[column].groups = true;
-	return 0;
+	if (status == 0)
+		frame->columns[column].groups = true;
+	column_names_release(&names);
+	return status;
 }
 
 /* In a join, the ID is read as the group, and as the label if that is on another host. */
-static int choose_keys(struct frame *frame, const struct frame_params *params, bool *chosen,
-		       struct error *err)
+static int choose_keys(struct choice *choice, const struct frame_params *params, struct error *err)
 {
+	struct column *columns = choice->frame->columns;
 	size_t column;
 
 	if (params->join && strcmp(params->label, params->id) == 0)
-		return columns_mark_group(frame, params->id, err);
-	if (params->group && choose_group(frame, params->group, chosen, err) < 0)
-		return -1;
+		return columns_mark_group(choice->frame, params->id, err);
+	if (params->group) {
+		if (find_column(choice, params->group, &column, err) < 0 ||
+		    mark_column(choice, column, params->group, CELL_OMITTED, err) < 0)
+			return -1;
+		columns[column].groups = true;
+	}
 	if (!params->id)
 		return 0;
-	if (find_column(frame, params->id, &column, err) < 0)
+	if (find_column(choice, params->id, &column, err) < 0)
 		return -1;
-	if (frame->columns[column].kind == CELL_OMITTED)
+	if (columns[column].kind == CELL_OMITTED)
 		return 0;
-	return mark_column(frame, column, params->id, CELL_OMITTED, chosen, err);
+	return mark_column(choice, column, params->id, CELL_OMITTED, err);
+}
+
+static int choose_kinds(struct choice *choice, const struct frame_params *params, struct error *err)
+{
+	struct column *columns = choice->frame->columns;
+	size_t label = choice->frame->width - 1;
+
+	while (label > 0 && columns[label].kind == CELL_OMITTED)
+		label--;
+	if (params->label && find_column(choice, params->label, &label, err) < 0)
+		return -1;
+	columns[label].kind = CELL_LABEL;
+	if (mark_columns(choice, &params->categorical, CELL_CATEGORY, err) < 0 ||
+	    mark_columns(choice, &params->text, CELL_TEXT, err) < 0 ||
+	    mark_columns(choice, &params->omit, CELL_OMITTED, err) < 0)
+		return -1;
+	return choose_keys(choice, params, err);
 }
 
 int columns_choose(struct frame *frame, const struct frame_params *params, struct error *err)
 {
-	bool *chosen = xcalloc(frame->width, sizeof(*chosen));
-	size_t label = frame->width - 1;
-	int status = 0;
+	struct choice choice = { frame, index_names(frame), xcalloc(frame->width, sizeof(bool)) };
+	int status = choose_kinds(&choice, params, err);
 
-	while (label > 0 && frame->columns[label].kind == CELL_OMITTED)
-		label--;
-	if (params->label)
-		status = find_column(frame, params->label, &label, err);
-	if (status == 0)
-		frame->columns[label].kind = CELL_LABEL;
-	if (status < 0 ||
-	    mark_columns(frame, &params->categorical, CELL_CATEGORY, chosen, err) < 0 ||
-	    mark_columns(frame, &params->text, CELL_TEXT, chosen, err) < 0 ||
-	    mark_columns(frame, &params->omit, CELL_OMITTED, chosen, err) < 0 ||
-	    choose_keys(frame, params, chosen, err) < 0)
-		status = -1;
+	column_names_release(&choice.names);
+	free(choice.listed);
 	for (size_t i = 0; i < frame->width; i++) {
 		struct column *column = &frame->columns[i];
 
@@ -206,7 +177,6 @@ int columns_choose(struct frame *frame, const struct frame_params *params, struc
 		else if (column->kind == CELL_CATEGORY || column->kind == CELL_TEXT)
 			column->slot = frame->words++;
 	}
-	free(chosen);
 	if (status < 0 || frame->numbers + frame->words > 0)
 		return status;
 	if (params->join)
@@ -224,15 +194,15 @@ static void take_column(struct column *column, const struct column *from)
 	column->unit.fixed = true;
 }
 
-/* Omits test columns that the training part does not have. */
-static void omit_unknown(struct frame *frame, const struct frame *train, const bool *used,
-			 struct buf *notes)
+/* Omits test columns that the training split does not have. */
+static void omit_unknown(struct frame *frame, const struct frame *train,
+			 const struct column_names *found, struct buf *notes)
 {
 	struct buf names = { 0 };
 	size_t count = 0;
 
 	for (size_t i = 0; i < frame->width; i++) {
-		if (used[i] || frame->columns[i].kind == CELL_OMITTED)
+		if (found->columns[i].claimed || frame->columns[i].kind == CELL_OMITTED)
 			continue;
 		frame->columns[i].kind = CELL_OMITTED;
 		if (count++ < LISTED)
@@ -244,30 +214,29 @@ static void omit_unknown(struct frame *frame, const struct frame *train, const b
 	buf_release(&names);
 }
 
-static int match_names(struct frame *frame, const struct frame *train, bool *used,
+static int match_names(struct frame *frame, const struct frame *train, struct column_names *names,
 		       struct buf *notes, struct error *err)
 {
 	for (size_t i = 0; i < train->width; i++) {
 		const struct column *column = &train->columns[i];
-		size_t found = find_name(frame, column->name, used);
+		size_t found = column_names_claim(names, column->name);
 
 		if (found != SIZE_MAX) {
 			take_column(&frame->columns[found], column);
-			used[found] = true;
 		} else if (column->kind != CELL_OMITTED) {
-			if (find_name(frame, column->name, NULL) != SIZE_MAX)
+			if (column_names_find(names, column->name) != SIZE_MAX)
 				return error_set(err, "'%s' has fewer columns named '%s' than '%s'",
 						 frame->path, column->name, train->path);
 			return error_set(err, "'%s' has no column '%s', but '%s' does", frame->path,
 					 column->name, train->path);
 		}
 	}
-	omit_unknown(frame, train, used, notes);
+	omit_unknown(frame, train, names, notes);
 	return 0;
 }
 
-/* Matches by place: all columns, or those that are not omitted. */
-static int match_places(struct frame *frame, const struct frame *train, struct error *err)
+/* Matches by position: all columns, or those that are not omitted. */
+static int match_positions(struct frame *frame, const struct frame *train, struct error *err)
 {
 	size_t kept = 0;
 
@@ -286,10 +255,10 @@ int columns_match(struct frame *frame, const struct frame *train, bool by_positi
 		  struct buf *notes, struct error *err)
 {
 	bool named = frame->columns[0].name != NULL, train_named = train->columns[0].name != NULL;
-	bool *used = xcalloc(frame->width, sizeof(*used));
+	struct column_names names = index_names(frame);
 	int status = named && train_named && !by_position
-			     ? match_names(frame, train, used, notes, err)
-			     : match_places(frame, train, err);
+			     ? match_names(frame, train, &names, notes, err)
+			     : match_positions(frame, train, err);
 
 	if (named != train_named && !by_position)
 		buf_addf(notes,
@@ -297,6 +266,6 @@ int columns_match(struct frame *frame, const struct frame *train, bool by_positi
 			 frame->path, named ? "a" : "no", train->path, named ? "does not" : "does");
 	frame->numbers = train->numbers;
 	frame->words = train->words;
-	free(used);
+	column_names_release(&names);
 	return status;
 }

@@ -1,11 +1,13 @@
-/* Warnings about the labels and words of a table that may not mean what their author intended. */
+/* Warnings about likely mistakes in the labels and columns of a table. */
 #include "runtime/data/table/csv_notes.h"
 
 #include <math.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
@@ -176,8 +178,7 @@ static int find_unknown(struct unknown *unknown, const struct frame *test, size_
 
 	unknown->is_unknown = xcalloc(found->count, sizeof(*unknown->is_unknown));
 	for (size_t i = 0; i < found->count; i++)
-		if (vocabulary_find(unknown->known, found->words[i].text, found->words[i].length) ==
-		    VOCABULARY_NONE)
+		if (!vocabulary_has(unknown->known, found->words[i].text))
 			any = unknown->is_unknown[i] = true;
 	status = any ? frame_each(test, test->numbers + field, count_unknown, unknown, err) : 0;
 	free(unknown->is_unknown);
@@ -204,6 +205,83 @@ int csv_note_unknown(const struct frame *test, const struct cells_code *code, st
 				 "'%s'; they are encoded as all zeros\n",
 				 test->path, show(test, c).text, unknown.times, test->count,
 				 unknown.first);
+	}
+	return 0;
+}
+
+enum { LEAST_SAMPLES = 20 }; /* a quantity may have that few distinct values by chance */
+
+struct numbering {
+	double mean; /* replaces missing values */
+	double least, most, rows, count;
+	uint64_t *seen; /* bit set of the values from `least` on */
+	bool refuted;
+};
+
+static int widen_range(void *arg, double x, struct error *err)
+{
+	struct numbering *numbering = arg;
+	double range;
+
+	(void)err;
+	x = isnan(x) ? numbering->mean : x;
+	numbering->least = fmin(numbering->least, x);
+	numbering->most = fmax(numbering->most, x);
+	range = numbering->most - numbering->least;
+	numbering->refuted =
+		x != floor(x) || range >= 2 * numbering->count || ++numbering->rows > range + 1;
+	return numbering->refuted;
+}
+
+static int find_repeat(void *arg, double x, struct error *err)
+{
+	struct numbering *numbering = arg;
+	size_t index = (size_t)((isnan(x) ? numbering->mean : x) - numbering->least);
+
+	(void)err;
+	numbering->refuted = row_is_member(numbering->seen, index);
+	numbering->seen[index / 64] |= (uint64_t)1 << index % 64;
+	return numbering->refuted;
+}
+
+/* Returns 1 for distinct whole numbers without many gaps, in any order: gaps are samples that were
+ * dropped or held out. Otherwise returns 0 or -1. */
+static int is_numbering(const struct frame *train, size_t slot, double mean, struct error *err)
+{
+	struct numbering numbering = {
+		.mean = mean, .least = INFINITY, .most = -INFINITY, .count = (double)train->count
+	};
+	int status = frame_each(train, slot, widen_range, &numbering, err);
+
+	if (status < 0 || numbering.refuted)
+		return status;
+	numbering.seen = xcalloc(2 * train->count / 64 + 1, sizeof(*numbering.seen));
+	status = frame_each(train, slot, find_repeat, &numbering, err);
+	free(numbering.seen);
+	return status < 0 ? -1 : !numbering.refuted;
+}
+
+int csv_note_row_numbers(const struct frame *train, const double *means, struct buf *notes,
+			 struct error *err)
+{
+	for (size_t i = 0; train->count >= LEAST_SAMPLES && i < train->width; i++) {
+		const struct column *column = &train->columns[i];
+		int found = column->kind == CELL_NUMBER
+				    ? is_numbering(train, column->slot, means[column->slot], err)
+				    : 0;
+
+		if (found < 0)
+			return -1;
+		if (!found)
+			continue;
+		buf_addf(notes,
+			 "'%s': %s looks like a row number, which is not a useful feature; to "
+			 "ignore it, set data.omit: ",
+			 train->path, show(train, i).text);
+		if (column->name && column->name[0])
+			buf_addf(notes, "%s\n", column->name);
+		else
+			buf_addf(notes, "%zu\n", i + 1);
 	}
 	return 0;
 }

@@ -1,4 +1,4 @@
-/* Warnings about likely mistakes in the labels and categories of a table. */
+/* Warnings about likely mistakes in the labels and columns of a table. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
 
@@ -20,5 +20,8 @@ void csv_note_categories(const struct frame *train, const struct cells_code *cod
 			 struct buf *notes);
 int csv_note_unknown(const struct frame *test, const struct cells_code *code, struct buf *notes,
 		     struct error *err);
+/* Reports columns that only number the rows. `means` replace missing values. */
+int csv_note_row_numbers(const struct frame *train, const double *means, struct buf *notes,
+			 struct error *err);
 
 #endif

@@ -15,13 +15,16 @@
 #include "runtime/data/table/table_reader.h"
 #include "runtime/device/thread_pool.h"
 
-/* The samples of one slice of the table. */
+/* The state of the thread that parses one slice of the table. */
 struct slice {
-	size_t count, capacity; /* samples */
-	float *x;		/* [capacity][numbers] */
-	char **word;		/* [capacity][words] */
-	size_t *unknown;	/* [words] line of the first word that the training data lack */
-	const char **strange;	/* [words] that word */
+	float *numbers; /* [table.numbers] of the current record */
+	char **words;	/* [code.words] its categories and texts */
+	struct buf dense;
+	struct sparse_builder sparse;
+	struct unseen {
+		const char *category; /* the first that the training data lack; NULL: none */
+		size_t line;
+	} * unseen; /* [code.words] */
 };
 
 struct csv_rows {
@@ -35,71 +38,38 @@ struct csv_rows {
 	char **keys;  /* [layout->width] unique names of the kept columns; NULL: none are kept */
 	bool decided; /* numbers have shown the decimal separator */
 	bool doubted; /* an unconfirmed decimal separator was reported */
-	bool *told;   /* [words] its unknown words were reported */
+	bool *warned; /* [code.words] an unseen category of the column was reported */
 	struct buf notes;	   /* not yet returned */
-	struct table_slice *texts; /* [slice_room] */
-	struct slice *slices;	   /* [slice_room] */
-	struct rows *rows;	   /* [slice_room] */
-	size_t slice_room;
+	struct table_slice *texts; /* [threads] */
+	struct unseen *unseen;	   /* [threads][code.words] */
+	struct rows *rows;	   /* [threads] */
+	size_t threads;
 };
 
-int csv_rows_open(const struct frame_params *params, const struct rows_env *env,
-		  struct rows_reader **out, struct error *err)
+static void release_rows(struct csv_rows *r)
 {
-	struct csv_rows *r = xcalloc(1, sizeof(*r));
-
-	*out = &r->base;
-	r->env = *env;
-	r->params = params;
-	if (schema_table_read(&r->table, env->schema, params, err) < 0)
-		return -1;
-	r->told = xcalloc(r->table.words, sizeof(*r->told));
-	r->slice_room = thread_pool_threads(env->pool);
-	r->texts = xcalloc(r->slice_room, sizeof(*r->texts));
-	r->slices = xcalloc(r->slice_room, sizeof(*r->slices));
-	r->rows = xcalloc(r->slice_room, sizeof(*r->rows));
-	return 0;
-}
-
-static void slice_release(struct slice *slice)
-{
-	free(slice->x);
-	free(slice->word);
-	free(slice->unknown);
-	free(slice->strange);
-	*slice = (struct slice){ 0 };
-}
-
-static void release_slices(struct csv_rows *r)
-{
-	for (size_t i = 0; i < r->slice_room; i++) {
-		slice_release(&r->slices[i]);
+	for (size_t i = 0; i < r->threads; i++)
 		rows_release(&r->rows[i]);
-	}
 }
 
-void csv_rows_close(struct rows_reader *reader)
+static void csv_rows_close(struct rows_reader *reader)
 {
 	struct csv_rows *r = (struct csv_rows *)reader;
 
-	if (!r)
-		return;
-	release_slices(r);
-	for (size_t i = 0; i < r->slice_room; i++)
+	release_rows(r);
+	for (size_t i = 0; i < r->threads; i++)
 		table_slice_release(&r->texts[i]);
 	free(r->texts);
-	free(r->slices);
+	free(r->unseen);
 	free(r->rows);
-	free(r->told);
+	free(r->warned);
 	buf_release(&r->notes);
-	buf_release(&r->base.names);
 	for (size_t i = 0; r->keys && i < r->layout->width; i++)
 		free(r->keys[i]);
 	free(r->keys);
 	free(r->columns);
 	table_reader_close(r->reader);
 	schema_table_release(&r->table);
-	free(r);
 }
 
 /* Keeps the text of a record's columns. */
@@ -151,44 +121,80 @@ static int rows_read_number(const struct csv_rows *r, size_t at, const char *tex
 	return 0;
 }
 
-/* Remembers the first word of a category that the model does not know. */
-static void watch_word(const struct csv_rows *r, struct slice *slice, size_t slot, char *word,
-		       size_t line)
+static void add_category(const struct cells_code *code, struct slice *slice, size_t slot,
+			 size_t line)
 {
-	if (r->told[slot] || slice->unknown[slot] || r->table.kinds[slot] != CELL_CATEGORY ||
-	    vocabulary_find(&r->table.code.categories[slot], word, strlen(word)) != VOCABULARY_NONE)
+	const char *category = slice->words[slot];
+	uint32_t id = vocabulary_find(&code->categories[slot], category, strlen(category));
+
+	if (id != VOCABULARY_NONE)
+		sparse_builder_add(&slice->sparse, code->first[slot] + id, 1);
+	else if (!slice->unseen[slot].category)
+		slice->unseen[slot] = (struct unseen){ category, line };
+}
+
+/* Adds the counts of the known words in all texts of the record. */
+static void add_texts(const struct csv_rows *r, struct slice *slice)
+{
+	const struct cells_code *code = &r->table.code;
+	cells_next_word *next_word = cells_splitter(r->params->version);
+	struct sparse_builder *out = &slice->sparse;
+	size_t start = out->value.length / sizeof(float), count = 0, length;
+
+	for (size_t i = 0; i < r->table.count; i++) {
+		const struct schema_column *column = &r->table.columns[i];
+		const char *word;
+
+		while (column->kind == CELL_TEXT &&
+		       (word = next_word(&slice->words[column->slot], &length))) {
+			uint32_t id = vocabulary_find(&code->texts, word, length);
+
+			if (id == VOCABULARY_NONE)
+				continue;
+			sparse_builder_add(out, code->columns - code->texts.count + id, 1);
+			count++;
+		}
+	}
+	if (count == 0)
 		return;
-	slice->unknown[slot] = line;
-	slice->strange[slot] = word;
+	count = cells_count_words((uint32_t *)(void *)out->index.data + start,
+				  (float *)(void *)out->value.data + start, count);
+	out->index.length = (start + count) * sizeof(uint32_t);
+	out->value.length = (start + count) * sizeof(float);
+}
+
+static void add_sparse(const struct csv_rows *r, struct slice *slice, size_t line)
+{
+	sparse_builder_begin_row(&slice->sparse);
+	for (size_t i = 0; i < r->table.count; i++) {
+		const struct schema_column *column = &r->table.columns[i];
+
+		if (column->kind == CELL_NUMBER && slice->numbers[column->slot] != 0)
+			sparse_builder_add(&slice->sparse, column->slot,
+					   slice->numbers[column->slot]);
+		else if (column->kind == CELL_CATEGORY)
+			add_category(&r->table.code, slice, column->slot, line);
+	}
+	add_texts(r, slice);
 }
 
 static int add_record(const struct csv_rows *r, struct slice *slice, const struct record *record,
 		      struct error *err)
 {
-	const struct schema_table *table = &r->table;
-
-	if (slice->count == slice->capacity) {
-		slice->capacity = slice->capacity ? 2 * slice->capacity : 16;
-		slice->x = xrealloc(slice->x, slice->capacity, table->numbers * sizeof(*slice->x));
-		slice->word =
-			xrealloc(slice->word, slice->capacity, table->words * sizeof(*slice->word));
-	}
 	for (size_t i = 0; i < record->count; i++) {
 		const struct column *column = &r->columns[i];
-		char *text = record->fields[i];
 
-		if (column->kind == CELL_OMITTED)
-			continue;
-		if (column->kind != CELL_NUMBER) {
-			slice->word[slice->count * table->words + column->slot] = text;
-			watch_word(r, slice, column->slot, text, record->line);
-		} else if (rows_read_number(r, i, text,
-					    &slice->x[slice->count * table->numbers + column->slot],
-					    err) < 0) {
-			return -1;
-		}
+		if (column->kind == CELL_CATEGORY || column->kind == CELL_TEXT)
+			slice->words[column->slot] = record->fields[i];
+		else if (column->kind == CELL_NUMBER &&
+			 rows_read_number(r, i, record->fields[i], &slice->numbers[column->slot],
+					  err) < 0)
+			return error_prefix(err, "%s:%zu", r->layout->name, record->line);
 	}
-	slice->count++;
+	if (r->table.code.words)
+		add_sparse(r, slice, record->line);
+	else
+		buf_add(&slice->dense, slice->numbers, r->table.numbers * sizeof(float));
 	return 0;
 }
 
@@ -201,13 +207,14 @@ static void read_slice(const struct csv_rows *r, struct table_slice *text, struc
 	while ((got = table_slice_next(text, &record, &rows->err)) > 0 || text->invalid) {
 		if (r->env.keep)
 			keep(r, &record, rows);
-		if (got > 0 && add_record(r, slice, &record, &rows->err) < 0)
-			got = error_prefix(&rows->err, "%s:%zu", r->layout->name, record.line);
-		if (got < 0 && !r->env.skips)
+		if (got > 0)
+			got = add_record(r, slice, &record, &rows->err);
+		if (got == 0)
+			rows->data.count++;
+		else if (r->env.skips)
+			rows_add_bad(rows, rows->data.count);
+		else
 			break;
-		if (got < 0)
-			rows_add_bad(rows, slice->count);
-		rows->data.count = slice->count;
 	}
 	rows->failed = got < 0;
 }
@@ -216,29 +223,22 @@ static void read_slice(const struct csv_rows *r, struct table_slice *text, struc
 static void parse_slice(void *arg, size_t i, size_t member)
 {
 	const struct csv_rows *r = arg;
-	const struct schema_table *table = &r->table;
-	struct slice *slice = &r->slices[i];
-	struct rows *rows = &r->rows[i];
-	struct cells cells;
+	size_t words = r->table.code.words;
+	struct slice slice = { .numbers = xcalloc(r->table.numbers, sizeof(*slice.numbers)),
+			       .words = xcalloc(words, sizeof(*slice.words)),
+			       .unseen = r->unseen + i * words };
+	struct dataset *data = &r->rows[i].data;
 
 	(void)member;
-	slice->unknown = xcalloc(table->words, sizeof(*slice->unknown));
-	slice->strange = xcalloc(table->words, sizeof(*slice->strange));
-	read_slice(r, &r->texts[i], slice, rows);
-	rows->data.shape = r->env.about->shape;
-	rows->data.floats = slice->x;
-	slice->x = NULL;
-	if (table->words == 0)
-		return;
-	cells = (struct cells){ .count = slice->count,
-				.numbers = table->numbers,
-				.x = rows->data.floats,
-				.words = table->words,
-				.word = slice->word,
-				.kinds = table->kinds };
-	cells_encode(&cells, &table->code, &rows->data.sparse);
-	free(rows->data.floats);
-	rows->data.floats = NULL;
+	memset(slice.unseen, 0, words * sizeof(*slice.unseen));
+	read_slice(r, &r->texts[i], &slice, &r->rows[i]);
+	data->shape = r->env.about->shape;
+	if (words)
+		data->sparse = sparse_builder_take(&slice.sparse);
+	else
+		data->floats = (void *)buf_take(&slice.dense);
+	free(slice.numbers);
+	free(slice.words);
 }
 
 /* In CSV the first column may stay unnamed, as pandas writes its index. */
@@ -304,34 +304,34 @@ static void find_decimal(struct csv_rows *r)
 	table_slice_release(&copy);
 }
 
-static void note_unknown(struct csv_rows *r, const struct slice *slice, struct buf *notes)
+static void note_unseen(struct csv_rows *r, const struct unseen *unseen)
 {
 	for (size_t i = 0; i < r->table.count; i++) {
 		const struct schema_column *column = &r->table.columns[i];
+		size_t slot = column->slot;
 
-		if (column->kind != CELL_CATEGORY || !slice->unknown[column->slot] ||
-		    r->told[column->slot])
+		if (column->kind != CELL_CATEGORY || !unseen[slot].category || r->warned[slot])
 			continue;
-		r->told[column->slot] = true;
-		buf_addf(notes,
+		r->warned[slot] = true;
+		buf_addf(&r->notes,
 			 "%s:%zu: %s has the unseen category '%s'; unseen categories are encoded "
 			 "as all zeros\n",
-			 r->layout->name, slice->unknown[column->slot],
-			 column_show(column->name, column->place).text,
-			 slice->strange[column->slot]);
+			 r->layout->name, unseen[slot].line,
+			 column_show(column->name, column->place).text, unseen[slot].category);
 	}
 }
 
 /* Skipped rows are reported at the end of the input, when their number is known. */
-int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count, struct error *err)
+static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
+			 struct error *err)
 {
 	struct csv_rows *r = (struct csv_rows *)reader;
 	int got;
 
-	release_slices(r);
+	release_rows(r);
 	if (!r->reader && begin(r, err) < 0)
 		return -1;
-	got = table_reader_next(r->reader, r->texts, r->slice_room, err);
+	got = table_reader_next(r->reader, r->texts, r->threads, err);
 	if (got < 0)
 		return -1;
 	*rows = r->rows;
@@ -347,10 +347,29 @@ int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
 	for (size_t i = 0; i < *count; i++) {
 		if (got > 0) {
 			table_reader_count(r->reader, &r->texts[i]);
-			note_unknown(r, &r->slices[i], &r->notes);
+			note_unseen(r, r->unseen + i * r->table.code.words);
 		}
 		if (r->notes.length)
 			r->rows[i].data.notes = buf_take(&r->notes);
 	}
 	return *count > 0;
+}
+
+int csv_rows_open(const struct frame_params *params, const struct rows_env *env,
+		  struct rows_reader **out, struct error *err)
+{
+	struct csv_rows *r = xcalloc(1, sizeof(*r));
+
+	r->base = (struct rows_reader){ .next = csv_rows_next, .close = csv_rows_close };
+	*out = &r->base;
+	r->env = *env;
+	r->params = params;
+	if (schema_table_read(&r->table, env->schema, params, err) < 0)
+		return -1;
+	r->threads = thread_pool_threads(env->pool);
+	r->texts = xcalloc(r->threads, sizeof(*r->texts));
+	r->rows = xcalloc(r->threads, sizeof(*r->rows));
+	r->unseen = xcalloc(r->threads * r->table.code.words, sizeof(*r->unseen));
+	r->warned = xcalloc(r->table.code.words, sizeof(*r->warned));
+	return 0;
 }

@@ -76,15 +76,10 @@ void csv_writer_cell(struct csv_writer *writer, const char *text, struct buf *ou
 	buf_addf(out, "%s%s", text, quoted ? "\"" : "");
 }
 
-static bool contains(const struct vocabulary *names, const char *name)
-{
-	return vocabulary_find(names, name, strlen(name)) != VOCABULARY_NONE;
-}
-
 /* Adds `name` to the used names, if it is available. */
 static bool claim_name(struct vocabulary *used, const struct vocabulary *reserved, const char *name)
 {
-	if (contains(reserved, name) || contains(used, name))
+	if (vocabulary_has(reserved, name) || vocabulary_has(used, name))
 		return false;
 	vocabulary_add(used, name, strlen(name));
 	return true;
@@ -93,7 +88,7 @@ static bool claim_name(struct vocabulary *used, const struct vocabulary *reserve
 static char *claim_variant(struct vocabulary *used, const struct vocabulary *reserved,
 			   const char *name)
 {
-	const char *prefix = contains(reserved, name) ? "input_" : "";
+	const char *prefix = vocabulary_has(reserved, name) ? "input_" : "";
 	char *variant = xasprintf("%s%s", prefix, name);
 
 	for (size_t i = 1; !claim_name(used, reserved, variant); i++) {

@@ -108,7 +108,7 @@ const char *dialect_name(char delimiter)
 		     : "character from the \"sep=\" line";
 }
 
-bool dialect_told(const char *text, const char **next, char *delimiter)
+bool dialect_declared(const char *text, const char **next, char *delimiter)
 {
 	if (strncasecmp(text, "sep=", 4) != 0 || !text[4] || text[4] == '\n' || text[4] == '\r')
 		return false;

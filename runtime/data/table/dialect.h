@@ -26,6 +26,6 @@ char dialect_delimiter(const char *text, const char *end, bool plain_quotes);
 
 /* Returns true if `text` starts with a spreadsheet's delimiter declaration, such as "sep=;". Then
  * sets *next to the following line and *delimiter to the character. */
-bool dialect_told(const char *text, const char **next, char *delimiter);
+bool dialect_declared(const char *text, const char **next, char *delimiter);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/slice.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/data.h"
@@ -213,7 +214,7 @@ static int encode_rows(struct encoder *encoder, const struct frame_rows *rows, s
 	return status < 0 ? -1 : spool_resize(rows->store.spool, 0, err);
 }
 
-/* Places the arrays of a split from *length on. Sparse arrays get room for the most values that
+/* Places the arrays of a split from *length on. Sparse arrays get space for the most values that
  * the rows can have. */
 static int place_arrays(struct split_writer *split, uint64_t *length, struct error *err)
 {
@@ -233,7 +234,7 @@ static int place_arrays(struct split_writer *split, uint64_t *length, struct err
 	}
 	for (size_t a = 0; a < ARRAYS; a++) {
 		split->start[a] = split->end[a] = *length;
-		*length += (bytes[a] + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
+		*length += slice_round_up(bytes[a], ALIGNMENT);
 	}
 	split->end[ARRAY_STARTS] += sizeof(size_t); /* the first row starts at 0 */
 	return 0;

@@ -131,12 +131,11 @@ static void merge_strings(struct parse *parse, struct frame_slice *slice, size_t
 
 	for (size_t i = 0; i < own->count; i++) {
 		const struct word *word = &own->words[i];
+		size_t known = all->count;
 
-		ids[i] = vocabulary_find(all, word->text, word->length);
-		if (ids[i] != VOCABULARY_NONE)
+		ids[i] = vocabulary_add(all, word->text, word->length);
+		if (ids[i] < known)
 			continue;
-		ids[i] = (uint32_t)all->count;
-		vocabulary_add(all, word->text, word->length);
 		parse->source->conversion->string_bytes += string_bytes(rows, field) + word->length;
 		if (field != FIELD_LABEL)
 			continue;

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/cache_file.h"
+#include "runtime/data/core/statistics.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/label.h"
@@ -198,10 +199,9 @@ int frame_find_deviations(struct frame *train, struct error *err)
 	if (scan_members(train, scan, err) < 0)
 		return -1;
 	for (size_t k = 0; k < train->numbers; k++) {
-		double deviation = sqrt(train->deviation[k] / (double)train->count);
+		struct statistics sums = { .mean = train->mean[k], .squares = train->deviation[k] };
 
-		/* the mean of equal numbers has a rounding error */
-		train->deviation[k] = deviation > 1e-12 * fabs(train->mean[k]) ? deviation : 1;
+		train->deviation[k] = statistics_deviation(&sums, (double)train->count);
 	}
 	return 0;
 }

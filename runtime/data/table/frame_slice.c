@@ -176,16 +176,6 @@ static double parse_target(const struct parser *parser)
 	return 0;
 }
 
-static uint32_t intern(struct vocabulary *strings, const char *text, size_t length)
-{
-	uint32_t id = vocabulary_find(strings, text, length);
-
-	if (id != VOCABULARY_NONE)
-		return id;
-	vocabulary_add(strings, text, length);
-	return (uint32_t)strings->count - 1;
-}
-
 /* Sets *out to the label's field. Returns false if the row is dropped for lack of a label. */
 static bool parse_label(const struct parser *parser, double *out)
 {
@@ -208,7 +198,7 @@ static bool parse_label(const struct parser *parser, double *out)
 		text = "";
 	if (drops && label_missing(text))
 		return false;
-	*out = intern(labels, text, strlen(text));
+	*out = vocabulary_add(labels, text, strlen(text));
 	if (labels->count > known) {
 		slice->label_lines = xgrow(slice->label_lines, known, sizeof(*slice->label_lines));
 		slice->label_lines[known] = parser->line;
@@ -226,7 +216,7 @@ static void parse_text(const struct parser *parser, char *text)
 	while ((word = parser->file->rows->next_word(&text, &length))) {
 		row_block_reserve_words(block, block->word_count + 1);
 		block->words[block->word_count++] =
-			intern(&slice->strings[slice->string_count - 1], word, length);
+			vocabulary_add(&slice->strings[slice->string_count - 1], word, length);
 	}
 }
 
@@ -247,7 +237,8 @@ static void add_row(const struct parser *parser, double label)
 		char *text = parser->fields[i];
 
 		if (column->groups ? !numeral_missing(text) : column->kind == CELL_CATEGORY) {
-			x[field * stride] = intern(&slice->strings[field], text, strlen(text));
+			x[field * stride] =
+				vocabulary_add(&slice->strings[field], text, strlen(text));
 		} else if (column->kind == CELL_TEXT) {
 			x[field * stride] = 0;
 			parse_text(parser, text);
@@ -263,7 +254,7 @@ static void keep_id(const struct parser *parser)
 		const char *text = parser->fields[i];
 
 		if (parser->slice->columns[i].groups && !numeral_missing(text))
-			intern(&parser->slice->strings[FIELD_GROUP], text, strlen(text));
+			vocabulary_add(&parser->slice->strings[FIELD_GROUP], text, strlen(text));
 	}
 }
 

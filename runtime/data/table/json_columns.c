@@ -60,11 +60,6 @@ bool json_columns_needs(const struct table_layout *layout, const char *name)
 	return false;
 }
 
-static bool has_name(const struct vocabulary *names, const char *name)
-{
-	return vocabulary_find(names, name, strlen(name)) != VOCABULARY_NONE;
-}
-
 static void add_name(struct vocabulary *names, const char *name)
 {
 	vocabulary_add(names, name, strlen(name));
@@ -73,11 +68,10 @@ static void add_name(struct vocabulary *names, const char *name)
 /* A new field follows its predecessor in the record, so absent fields do not change the order. */
 static struct field *survey_field(struct survey *s)
 {
-	uint32_t id = vocabulary_find(&s->names, s->name.data, s->name.length);
+	size_t known = s->names.count;
+	uint32_t id = vocabulary_add(&s->names, s->name.data, s->name.length);
 
-	if (id == VOCABULARY_NONE) {
-		id = (uint32_t)s->names.count;
-		vocabulary_add(&s->names, s->name.data, s->name.length);
+	if (id == known) {
 		s->fields = xgrow(s->fields, id, sizeof(*s->fields));
 		s->fields[id] = (struct field){ .next = s->fields[s->last].next };
 		s->fields[s->last].next = id;
@@ -157,7 +151,7 @@ static bool is_ignored(const struct json_columns *columns, const char *name)
 		if (vocabulary_find(&columns->ignored, name, (size_t)(dot - name)) !=
 		    VOCABULARY_NONE)
 			return true;
-	return has_name(&columns->ignored, name);
+	return vocabulary_has(&columns->ignored, name);
 }
 
 static void add_elements(struct survey *s, const char *name, size_t length)
@@ -224,7 +218,7 @@ static void choose_listed(struct survey *s)
 	}
 	for (size_t k = 0; k < ARRAY_SIZE(lists); k++)
 		for (size_t i = 0; i < lists[k]->count; i++)
-			if (!has_name(&s->out->names, lists[k]->values[i]))
+			if (!vocabulary_has(&s->out->names, lists[k]->values[i]))
 				choose_within(s, lists[k]->values[i]);
 	if (params->group && params->group[0])
 		choose_within(s, params->group);
@@ -239,7 +233,7 @@ static bool is_seen(const struct survey *s, const char *name)
 	uint32_t id =
 		dot ? vocabulary_find(&s->names, name, (size_t)(dot - name)) : VOCABULARY_NONE;
 
-	return has_name(&s->names, name) || (id != VOCABULARY_NONE && !s->fields[id].value);
+	return vocabulary_has(&s->names, name) || (id != VOCABULARY_NONE && !s->fields[id].value);
 }
 
 /* Adds the feature columns of a model or a training file. If the first records have none of them,

@@ -67,7 +67,8 @@ void missing_range_merge(struct missing_range *range, const struct missing_range
 			missing_range_add(range, values[i]);
 }
 
-bool missing_is_nines(double value)
+/* True for 99, 999.9, 9999 and so on, with either sign. */
+static bool is_nines(double value)
 {
 	for (double limit = 100; limit < 1e10; limit *= 10)
 		for (double step = 1; step > 0.005; step /= 10)
@@ -76,15 +77,14 @@ bool missing_is_nines(double value)
 	return false;
 }
 
-/* A sentinel lies far outside at least two other numbers, or is the only negative one. 0: none. */
-static double range_sentinel(const struct missing_range *range)
+double missing_range_sentinel(const struct missing_range *range, bool suspect)
 {
 	if (range->low > range->high)
 		return 0;
-	if (range->lowest < 0 && missing_is_nines(range->lowest) &&
+	if (range->lowest < 0 && (suspect || is_nines(range->lowest)) &&
 	    (range->low >= 0 || range->low - range->lowest > range->highest - range->low))
 		return range->lowest;
-	if (range->highest >= 999 && missing_is_nines(range->highest) &&
+	if (range->highest >= 999 && is_nines(range->highest) &&
 	    range->highest - range->high > range->high - range->lowest)
 		return range->highest;
 	return 0;
@@ -98,9 +98,9 @@ void missing_note_sentinels(const struct frame *file, const struct frame_tally *
 		double sentinel = 0;
 
 		if (column->kind == CELL_NUMBER)
-			sentinel = range_sentinel(&tally->ranges[column->slot]);
+			sentinel = missing_range_sentinel(&tally->ranges[column->slot], false);
 		else if (column->kind == CELL_LABEL && regress)
-			sentinel = range_sentinel(&tally->ranges[file->numbers]);
+			sentinel = missing_range_sentinel(&tally->ranges[file->numbers], false);
 		if (sentinel == 0)
 			continue;
 		listed++;

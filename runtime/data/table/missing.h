@@ -36,7 +36,9 @@ static inline void missing_range_add(struct missing_range *range, double x)
 }
 
 void missing_range_merge(struct missing_range *range, const struct missing_range *more);
-bool missing_is_nines(double value); /* 99, 999.9, 9999 and so on, with either sign */
+/* Returns a number such as -9999 that lies far outside at least two others, or is the only negative
+ * one; 0: none. `suspect`: the lowest number qualifies even if it does not consist of nines. */
+double missing_range_sentinel(const struct missing_range *range, bool suspect);
 /* Warns about numbers such as -9999 that lie far outside the others of their column. */
 void missing_note_sentinels(const struct frame *file, const struct frame_tally *tally, bool regress,
 			    struct buf *notes);

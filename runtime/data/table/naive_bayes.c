@@ -27,12 +27,8 @@ static struct feature read_feature(const struct profile *profile, size_t column,
 	for (size_t i = 0; i < samples; i++) {
 		const char *cell = profile_cell(profile, i * step, column);
 
-		if (words) {
-			vocabulary_add(&known, cell, strlen(cell));
-			feature.x[i] = vocabulary_find(&known, cell, strlen(cell));
-		} else {
-			feature.x[i] = profile_number(profile, cell);
-		}
+		feature.x[i] = words ? vocabulary_add(&known, cell, strlen(cell))
+				     : profile_number(profile, cell);
 	}
 	feature.levels = known.count;
 	vocabulary_release(&known);

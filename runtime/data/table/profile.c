@@ -37,7 +37,7 @@ size_t profile_sampled(const struct profile *profile)
 
 /* Takes one record from each of as many equal parts, because files may be sorted by label, and from
  * a random position, because they may be periodic. */
-size_t profile_record(const struct profile *profile, size_t sample)
+static size_t profile_record(const struct profile *profile, size_t sample)
 {
 	size_t sampled = profile_sampled(profile), start = sample * profile->count / sampled;
 	size_t length = (sample + 1) * profile->count / sampled - start;

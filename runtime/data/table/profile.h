@@ -71,7 +71,6 @@ int profile_read_files(struct profile *profile, const struct opt_texts *paths,
 void profile_columns(struct profile *profile);
 /* Returns the size of the subsample, drawn from all records, that most statistics use. */
 size_t profile_sampled(const struct profile *profile);
-size_t profile_record(const struct profile *profile, size_t sample); /* index into records */
 const char *profile_cell(const struct profile *profile, size_t sample, size_t column);
 /* Returns the value of a cell in any unit, or NAN if it is missing or not a number. */
 double profile_number(const struct profile *profile, const char *cell);

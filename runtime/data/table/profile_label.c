@@ -8,8 +8,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
-#include "lib/base/units.h"
 #include "runtime/data/table/column.h"
+#include "runtime/data/table/column_names.h"
 #include "runtime/data/table/label.h"
 #include "runtime/data/table/naive_bayes.h"
 #include "runtime/data/table/profile.h"
@@ -124,39 +124,17 @@ static int guess_label(struct profile *profile, struct error *err)
 	return 0;
 }
 
-static int refuse_label(const struct profile *profile, const char *wanted, struct error *err)
-{
-	const char **names = xcalloc(profile->width, sizeof(*names));
-	const char *near = NULL;
-
-	for (size_t i = 0; i < profile->width; i++)
-		names[i] = profile->columns[i].name;
-	if (names[0])
-		near = suggest(wanted, names, profile->width);
-	if (near)
-		error_set(err, "'%s' has no column '%s'; did you mean '%s'?", profile->path, wanted,
-			  near);
-	else
-		error_set(err, "'%s' has no column '%s' (%zu columns%s)", profile->path, wanted,
-			  profile->width, names[0] ? "" : ", no header found; use a column number");
-	free(names);
-	return -1;
-}
-
 int profile_find(const struct profile *profile, const char *wanted, size_t *column,
 		 struct error *err)
 {
-	uint64_t number;
+	struct column_names names = { 0 };
+	int status;
 
 	for (size_t i = 0; i < profile->width; i++)
-		if (profile->columns[i].name && suggest_same(profile->columns[i].name, wanted)) {
-			*column = i;
-			return 0;
-		}
-	if (units_count(&number, wanted, err) < 0 || number < 1 || number > profile->width)
-		return refuse_label(profile, wanted, err);
-	*column = (size_t)number - 1;
-	return 0;
+		column_names_add(&names, profile->columns[i].name);
+	status = column_names_resolve(&names, profile->path, wanted, column, err);
+	column_names_release(&names);
+	return status;
 }
 
 /* Classes have fewer built-in markers than numbers: among words, "none" is a class. */

@@ -11,6 +11,7 @@
 #include "runtime/data/table/label.h"
 #include "runtime/data/table/missing.h"
 #include "runtime/data/table/profile.h"
+#include "runtime/data/text/date.h"
 
 enum {
 	MAX_MARKERS = 3, /* distinct words in a column that still counts as numeric */
@@ -68,30 +69,15 @@ static struct numeral_unit find_unit(const struct profile *profile, size_t at)
 	return best;
 }
 
-/* The two most extreme distinct numbers at one end of a column's range. */
-struct extremes {
-	double first, second;
-	size_t times; /* of the first */
-};
-
 struct tally {
-	struct extremes low, high; /* `high` holds negated numbers */
+	struct missing_range range;
+	size_t lowest_times, highest_times;
 	double levels[FEW_LEVELS + 1];
 	size_t level_count;
 	char *words[FEW_WORDS];
 	bool is_date[FEW_WORDS], has_unit[FEW_WORDS]; /* of each word */
 	size_t word_count;
 };
-
-static void add_extreme(struct extremes *extremes, double value)
-{
-	if (value < extremes->first)
-		*extremes = (struct extremes){ value, extremes->first, 1 };
-	else if (value == extremes->first)
-		extremes->times++;
-	else if (value < extremes->second)
-		extremes->second = value;
-}
 
 static void count_number(struct column_profile *column, struct tally *tally, const char *cell,
 			 double value)
@@ -106,8 +92,13 @@ static void count_number(struct column_profile *column, struct tally *tally, con
 	else if (!column->decimals[DECIMAL_POINT] && strchr(cell, '.') &&
 		 numeral_decimal(cell) != DECIMAL_AUTO)
 		column->decimals[numeral_decimal(cell)]++;
-	add_extreme(&tally->low, value);
-	add_extreme(&tally->high, -value);
+	tally->lowest_times = value < tally->range.lowest
+				      ? 1
+				      : tally->lowest_times + (value == tally->range.lowest);
+	tally->highest_times = value > tally->range.highest
+				       ? 1
+				       : tally->highest_times + (value == tally->range.highest);
+	missing_range_add(&tally->range, value);
 	if (tally->level_count == ARRAY_SIZE(tally->levels))
 		return;
 	while (i < tally->level_count && tally->levels[i] != value)
@@ -119,7 +110,7 @@ static void count_number(struct column_profile *column, struct tally *tally, con
 static void count_word(struct column_profile *column, struct tally *tally, char *cell,
 		       bool has_unit)
 {
-	bool is_date = numeral_is_date(cell);
+	bool is_date = date_matches(cell);
 
 	column->dates += is_date;
 	column->other_units += has_unit;
@@ -146,24 +137,19 @@ static bool count_known_word(struct column_profile *column, const struct tally *
 	return false;
 }
 
-/* A sentinel lies far outside the other numbers, or is their only negative one. */
+/* Any repeated negative integer, such as -200, may also mark missing values. */
 static void find_sentinel(struct column_profile *column, const struct tally *tally)
 {
-	const struct extremes *low = &tally->low, *high = &tally->high;
-	bool round = low->first <= -9 &&
-		     (low->first == floor(low->first) || missing_is_nines(low->first));
+	const struct missing_range *range = &tally->range;
+	bool repeated = range->lowest <= -9 && range->lowest == floor(range->lowest) &&
+			tally->lowest_times >= 3;
 
 	if (tally->level_count < 3)
 		return;
-	if (round && (missing_is_nines(low->first) || low->times >= 3) &&
-	    (low->second >= 0 || low->second - low->first > -high->first - low->second)) {
-		column->sentinel = low->first;
-		column->sentinels = low->times;
-	} else if (-high->first >= 999 && missing_is_nines(high->first) &&
-		   high->second - high->first > -high->second - low->first) {
-		column->sentinel = -high->first;
-		column->sentinels = high->times;
-	}
+	column->sentinel = missing_range_sentinel(range, repeated);
+	if (column->sentinel != 0)
+		column->sentinels = column->sentinel == range->lowest ? tally->lowest_times
+								      : tally->highest_times;
 }
 
 static void count_cell(const struct profile *profile, struct column_profile *column,
@@ -182,7 +168,7 @@ static void count_cell(const struct profile *profile, struct column_profile *col
 		column->other_units += 2 * column->other_units > column->words;
 		column->words++;
 	} else if (!read_cell(profile, cell, &value, &unit) ||
-		   (unit.text[0] && numeral_is_date(cell))) {
+		   (unit.text[0] && date_matches(cell))) {
 		count_word(column, tally, cell, false);
 	} else if (isnan(value)) {
 		column->missing++;
@@ -195,8 +181,6 @@ static void count_cell(const struct profile *profile, struct column_profile *col
 
 static void count_columns(struct profile *profile, struct tally *tallies)
 {
-	static const struct extremes none = { INFINITY, INFINITY, 0 };
-
 	for (size_t at = 0; at < profile->width; at++) {
 		struct column_profile *column = &profile->columns[at];
 
@@ -206,7 +190,7 @@ static void count_columns(struct profile *profile, struct tally *tallies)
 						   .categories = column->categories,
 						   .unit = find_unit(profile, at),
 						   .whole = true };
-		tallies[at] = (struct tally){ .low = none, .high = none };
+		tallies[at] = (struct tally){ .range = missing_range_empty };
 	}
 	for (size_t i = 0; i < profile->count; i++)
 		for (size_t at = 0; at < profile->width; at++)

@@ -37,7 +37,7 @@ int record_next(struct record_reader *reader, struct error *err);
 const char *record_peek(struct record_reader *reader);
 /* After record_peek: reads one line without splitting it, and removes its line end. */
 char *record_line(struct record_reader *reader, size_t *length);
-void record_reserve(struct record_reader *reader, size_t count); /* room for `count` fields */
+void record_reserve(struct record_reader *reader, size_t count); /* capacity for `count` fields */
 /* Copies the array of fields, but not their text. The caller frees `fields`. */
 struct record record_copy(const struct record *record);
 /* True if all fields are empty, as in the rows that spreadsheets write below a table. */

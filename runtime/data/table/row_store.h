@@ -66,7 +66,7 @@ static inline double *row_field(const struct row_block *block, size_t field)
 	return block->values + field * block->stride;
 }
 
-/* Empties the block, and makes room for `rows` rows. */
+/* Empties the block, and reserves space for `rows` rows. */
 void row_block_reset(struct row_block *block, size_t fields, size_t rows);
 void row_block_reserve_words(struct row_block *block, size_t count);
 void row_block_release(struct row_block *block);

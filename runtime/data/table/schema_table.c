@@ -10,51 +10,40 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/suggest.h"
 #include "lib/base/units.h"
+#include "runtime/data/table/column_names.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/record.h"
 
 enum { NUMBER = 32 };
 
-/* Place of a column in the training file: `column` is its name, or its number from 1. */
-static size_t find_place(const struct json *columns, const struct json *column)
-{
-	const char *name = json_text(column), *other;
-
-	if (!name)
-		return (size_t)json_count(column, 0) - 1;
-	for (size_t i = 0; i < json_size(columns); i++)
-		if ((other = json_text(json_at(columns, i))) && strcmp(name, other) == 0)
-			return i;
-	return SIZE_MAX;
-}
-
-static void table_add_column(struct schema_table *table, const struct json *schema,
-			     const struct json *column, enum cell_kind kind)
+/* `column` is a name among the training file's `names`, or a 1-based number. */
+static struct schema_column *table_add_column(struct schema_table *table,
+					      struct column_names *names, const struct json *column,
+					      enum cell_kind kind)
 {
 	bool word = kind == CELL_CATEGORY || kind == CELL_TEXT;
+	const char *name = json_text(column);
+	struct cells_code *code = &table->code;
 	struct schema_column *added;
 
 	table->columns = xgrow(table->columns, table->count, sizeof(*table->columns));
 	added = &table->columns[table->count++];
 	*added = (struct schema_column){
-		.name = json_text(column) ? xstrdup(json_text(column)) : NULL,
-		.place = find_place(json_get(schema, "columns"), column),
+		.name = name ? xstrdup(name) : NULL,
+		.place = name ? column_names_claim(names, name) : (size_t)json_count(column, 0) - 1,
 		.kind = kind,
-		.slot = word ? table->words : table->numbers,
+		.slot = word ? code->words : table->numbers,
 	};
 	if (added->place != SIZE_MAX && added->place >= table->width)
 		table->width = added->place + 1;
-	if (!word)
-		return;
-	table->kinds = xgrow(table->kinds, table->words, sizeof(*table->kinds));
-	table->code.categories =
-		xgrow(table->code.categories, table->words, sizeof(*table->code.categories));
-	table->code.first = xgrow(table->code.first, table->words, sizeof(*table->code.first));
-	table->kinds[table->words] = kind;
-	table->code.categories[table->words] = (struct vocabulary){ 0 };
-	table->code.first[table->words++] = table->code.columns;
+	if (word) {
+		code->categories = xgrow(code->categories, code->words, sizeof(*code->categories));
+		code->first = xgrow(code->first, code->words, sizeof(*code->first));
+		code->categories[code->words] = (struct vocabulary){ 0 };
+		code->first[code->words++] = code->columns;
+	}
+	return added;
 }
 
 static void add_number(struct schema_table *table, const struct json *input)
@@ -76,7 +65,7 @@ static bool is_last(const struct schema_table *table, const struct json *column)
 	const char *name = json_text(column);
 	const struct schema_column *last;
 
-	if (table->words == 0)
+	if (table->code.words == 0)
 		return false;
 	last = &table->columns[table->count - 1];
 	if (last->kind != CELL_CATEGORY)
@@ -85,7 +74,8 @@ static bool is_last(const struct schema_table *table, const struct json *column)
 		    : !last->name && last->place + 1 == json_count(column, 0);
 }
 
-static void add_inputs(struct schema_table *table, const struct json *schema)
+static void add_inputs(struct schema_table *table, const struct json *schema,
+		       struct column_names *names)
 {
 	const struct json *inputs = json_get(schema, "inputs");
 
@@ -94,17 +84,16 @@ static void add_inputs(struct schema_table *table, const struct json *schema)
 		const char *word = json_get_text(input, "word");
 
 		if (!word) {
-			table_add_column(table, schema, column, CELL_NUMBER);
+			bool percent = json_get_bool(input, "percent", false);
+
+			table_add_column(table, names, column, CELL_NUMBER)->unit =
+				numeral_unit_of(percent ? "%" : json_get_text(input, "unit"));
 			add_number(table, input);
-			table->columns[table->count - 1].unit =
-				numeral_unit_of(json_get_bool(input, "percent", false)
-							? "%"
-							: json_get_text(input, "unit"));
 			continue;
 		}
 		if (column && !is_last(table, column))
-			table_add_column(table, schema, column, CELL_CATEGORY);
-		vocabulary_add(column ? &table->code.categories[table->words - 1]
+			table_add_column(table, names, column, CELL_CATEGORY);
+		vocabulary_add(column ? &table->code.categories[table->code.words - 1]
 				      : &table->code.texts,
 			       word, strlen(word));
 		table->code.columns++;
@@ -113,33 +102,30 @@ static void add_inputs(struct schema_table *table, const struct json *schema)
 
 /* All text columns share their inputs, the last ones. */
 static void add_texts(struct schema_table *table, const struct json *schema,
-		      const struct opt_texts *named)
+		      struct column_names *names, const struct opt_texts *named)
 {
 	const struct json *texts = json_get(schema, "texts");
-	size_t first = table->code.columns - table->code.texts.count, old = table->words;
 
 	if (table->code.texts.count == 0)
 		return;
 	for (size_t i = 0; i < json_size(texts); i++)
-		table_add_column(table, schema, json_at(texts, i), CELL_TEXT);
+		table_add_column(table, names, json_at(texts, i), CELL_TEXT);
 	for (size_t i = 0; !texts && i < named->count; i++) {
 		struct json *name = json_array_new();
 
 		json_add_text(name, NULL, named->values[i]);
-		table_add_column(table, schema, json_at(name, 0), CELL_TEXT);
+		table_add_column(table, names, json_at(name, 0), CELL_TEXT);
 		json_free(name);
 	}
-	for (size_t i = old; i < table->words; i++)
-		table->code.first[i] = first;
 }
 
-/* Two columns of one name and with a common word would be one. */
-/* In a join, a table may contribute only the labels. */
+/* Adjacent categorical columns of one name are read as one, so a common word would be lost. In a
+ * join, a table may contribute only the labels. */
 static int check_words(const struct schema_table *table, bool joins, struct error *err)
 {
 	size_t inputs = table->numbers + table->code.texts.count;
 
-	for (size_t i = 0; i < table->words; i++)
+	for (size_t i = 0; i < table->code.words; i++)
 		inputs += table->code.categories[i].count;
 	if (inputs != table->code.columns || (inputs == 0 && !joins))
 		return error_set(err, "the model file's description of the input data is corrupt "
@@ -171,35 +157,37 @@ bool schema_table_has_label(const struct schema_table *table, const char *text)
 	char number[NUMBER];
 	double value;
 
-	if (vocabulary_find(&table->labels, text, strlen(text)) != VOCABULARY_NONE)
+	if (vocabulary_has(&table->labels, text))
 		return true;
 	if (numeral_read(&value, text, table->dialect.decimal, &ignored) < 0)
 		return false;
 	snprintf(number, sizeof(number), "%.15g", value);
-	return table->labels.count == 0 ||
-	       vocabulary_find(&table->labels, number, strlen(number)) != VOCABULARY_NONE;
+	return table->labels.count == 0 || vocabulary_has(&table->labels, number);
 }
 
 int schema_table_read(struct schema_table *out, const struct json *schema,
 		      const struct frame_params *params, struct error *err)
 {
 	const struct json *label = json_get(json_get(schema, "label"), "column");
-	const struct json *na = json_get(schema, "na_values");
+	const struct json *na = json_get(schema, "na_values"),
+			  *columns = json_get(schema, "columns");
 	const char *decimal = json_get_text(schema, "decimal");
 	const char *delimiter = json_get_text(schema, "delimiter");
 	const char *unit = json_get_text(json_get(schema, "label"), "unit");
+	struct column_names names = { 0 };
 
 	*out = (struct schema_table){ 0 };
-	out->code.next_word = cells_splitter(params->version);
-	add_inputs(out, schema);
-	add_texts(out, schema, &params->text);
-	table_add_column(out, schema, label, CELL_LABEL);
+	for (size_t i = 0; i < json_size(columns); i++)
+		column_names_add(&names, json_text(json_at(columns, i)));
+	add_inputs(out, schema, &names);
+	add_texts(out, schema, &names, &params->text);
+	table_add_column(out, &names, label, CELL_LABEL);
+	column_names_release(&names);
 	if (unit)
 		out->columns[out->count - 1].unit = numeral_unit_of(unit);
 	add_labels(out, json_get(json_get(schema, "label"), "classes"));
-	out->code.words = out->words;
-	if (json_size(json_get(schema, "columns")))
-		out->width = json_size(json_get(schema, "columns"));
+	if (json_size(columns))
+		out->width = json_size(columns);
 	if (decimal)
 		out->dialect.decimal = decimal[0] == ',' ? DECIMAL_COMMA : DECIMAL_POINT;
 	out->dialect.delimiter = delimiter ? delimiter[0] : '\0';
@@ -215,7 +203,6 @@ void schema_table_release(struct schema_table *table)
 {
 	for (size_t i = 0; i < table->count; i++)
 		free(table->columns[i].name);
-	table->code.words = table->words;
 	cells_code_release(&table->code);
 	opt_texts_release(&table->na_values);
 	vocabulary_release(&table->labels);
@@ -223,111 +210,104 @@ void schema_table_release(struct schema_table *table)
 	free(table->missing);
 	free(table->shift);
 	free(table->scale);
-	free(table->kinds);
 	*table = (struct schema_table){ 0 };
 }
 
-/* Index of the name, exactly or else in another spelling, among those not yet used; SIZE_MAX:
- * none. */
-static size_t find_name(const char *wanted, const char *const *names, const bool *used,
-			size_t count)
+bool schema_table_fits(const struct schema_table *table, const struct record *header)
 {
-	size_t near = SIZE_MAX;
+	struct column_names names = { 0 };
+	bool fits = true;
 
-	for (size_t i = 0; i < count; i++) {
-		if (used && used[i])
-			continue;
-		if (strcmp(names[i], wanted) == 0)
-			return i;
-		if (near == SIZE_MAX && suggest_same(names[i], wanted))
-			near = i;
-	}
-	return near;
+	for (size_t i = 0; i < header->count; i++)
+		column_names_add(&names, header->fields[i]);
+	for (size_t i = 0; fits && i + 1 < table->count; i++)
+		fits = table->columns[i].name &&
+		       column_names_find(&names, table->columns[i].name) != SIZE_MAX;
+	column_names_release(&names);
+	return fits;
 }
 
-bool schema_table_fits(const struct schema_table *table, const struct record *names)
+static void take_feature(struct column *column, const struct schema_column *feature)
 {
-	const char *const *fields = (const char *const *)names->fields;
+	column->kind = feature->kind;
+	column->slot = feature->slot;
+	column->unit = feature->unit;
+}
 
-	for (size_t i = 0; i + 1 < table->count; i++)
-		if (!table->columns[i].name ||
-		    find_name(table->columns[i].name, fields, NULL, names->count) == SIZE_MAX)
-			return false;
-	return true;
+static int refuse_absent(const struct column_names *names, const char *name, const char *path,
+			 struct error *err)
+{
+	const char *near = column_names_suggest(names, name);
+
+	if (column_names_find(names, name) != SIZE_MAX)
+		return error_set(err, "'%s' has fewer columns named '%s' than the training data",
+				 path, name);
+	if (near)
+		return error_set(
+			err, "'%s' has no column '%s', which the model needs; did you mean '%s'?",
+			path, name, near);
+	return error_set(
+		err, "'%s' has no column '%s', which the model needs%s", path, name,
+		names->count > 1 ? "" : "; if the file has no header, use --set data.header=no");
 }
 
 static int match_names(const struct schema_table *table, const char *path, struct column *columns,
 		       size_t width, bool *labelled, struct error *err)
 {
-	const char **names = xcalloc(width, sizeof(*names));
-	bool *used = xcalloc(width, sizeof(*used));
-	const char *more = width > 1 ? "" : "; if the file has no header, use --set data.header=no";
+	const struct schema_column *label = &table->columns[table->count - 1];
+	struct column_names names = { 0 };
 	int status = 0;
 
 	for (size_t i = 0; i < width; i++)
-		names[i] = columns[i].name;
-	for (size_t i = 0; status == 0 && i < table->count; i++) {
-		const struct schema_column *column = &table->columns[i];
-		size_t at = find_name(column->name, names, used, width);
-		const char *near = at == SIZE_MAX ? suggest(column->name, names, width) : NULL;
+		column_names_add(&names, columns[i].name);
+	for (const struct schema_column *at = table->columns; status == 0 && at < label; at++) {
+		size_t found = column_names_claim(&names, at->name);
 
-		if (at != SIZE_MAX) {
-			used[at] = true;
-			columns[at].kind = column->kind == CELL_LABEL ? CELL_OMITTED : column->kind;
-			columns[at].slot = column->slot;
-			columns[at].unit = column->unit;
-			*labelled = column->kind == CELL_LABEL;
-		} else if (column->kind != CELL_LABEL &&
-			   find_name(column->name, names, NULL, width) != SIZE_MAX) {
-			status = error_set(
-				err, "'%s' has fewer columns named '%s' than the training data",
-				path, column->name);
-		} else if (column->kind != CELL_LABEL) {
-			status = error_set(err,
-					   "'%s' has no column '%s', which the model needs%s%s%s",
-					   path, column->name, near ? "; did you mean '" : more,
-					   near ? near : "", near ? "'?" : "");
-		}
+		if (found == SIZE_MAX)
+			status = refuse_absent(&names, at->name, path, err);
+		else
+			take_feature(&columns[found], at);
 	}
-	free(names);
-	free(used);
+	*labelled = column_names_claim(&names, label->name) != SIZE_MAX;
+	column_names_release(&names);
 	return status;
 }
 
-/* The file has the columns of the training file, with or without the label, or just those that the
- * model reads. If the training file had one more column than these and the label, a file without
- * the label could as well lack that one. */
-static int match_places(const struct schema_table *table, const char *path, struct column *columns,
-			size_t width, bool *labelled, struct error *err)
+static int compare_places(const void *first, const void *second)
 {
-	size_t used = table->count - 1, label = table->columns[used].place;
-	bool whole = width == table->width, known = table->width > 0;
-	bool bare = width + 1 == table->width && table->width != used + 2;
+	const struct schema_column *a = first, *b = second;
+
+	return (a->place > b->place) - (a->place < b->place);
+}
+
+/* The file has all columns of the training file, or only the features, in their original order. */
+static int match_positions(const struct schema_table *table, const char *path,
+			   struct column *columns, size_t width, bool *labelled, struct error *err)
+{
+	size_t features = table->count - 1;
+	bool whole = width == table->width, known = true;
+	struct schema_column *sorted;
 
 	for (size_t i = 0; i < table->count; i++)
-		known = known && table->columns[i].place != SIZE_MAX;
+		known = known && table->columns[i].place < table->width;
 	if (!known)
 		return error_set(
 			err,
 			"'%s' has no header; the model needs column names to find its features",
 			path);
-	if (!whole && width != used)
+	if (!whole && width != features)
 		return error_set(
 			err,
 			"cannot match the columns of '%s' to the model: the file has %zu columns "
 			"and the training data had %zu; add a header line with the column names",
 			path, width, table->width);
-	for (size_t place = 0, next = 0; place < table->width; place++)
-		for (size_t i = 0; i < used; i++) {
-			size_t at = whole ? place : bare ? place - (place > label) : next;
-
-			if (table->columns[i].place != place || place == label)
-				continue;
-			columns[at].kind = table->columns[i].kind;
-			columns[at].slot = table->columns[i].slot;
-			columns[at].unit = table->columns[i].unit;
-			next++;
-		}
+	sorted = xcalloc(features, sizeof(*sorted));
+	for (size_t i = 0; i < features; i++)
+		sorted[i] = table->columns[i];
+	qsort(sorted, features, sizeof(*sorted), compare_places);
+	for (size_t i = 0; i < features; i++)
+		take_feature(&columns[whole ? sorted[i].place : i], &sorted[i]);
+	free(sorted);
 	*labelled = whole;
 	return 0;
 }
@@ -341,7 +321,6 @@ int schema_table_match(const struct schema_table *table, const char *path, struc
 		named = named && table->columns[i].name;
 	for (size_t i = 0; i < width; i++)
 		columns[i].kind = CELL_OMITTED;
-	*labelled = false;
 	return named ? match_names(table, path, columns, width, labelled, err)
-		     : match_places(table, path, columns, width, labelled, err);
+		     : match_positions(table, path, columns, width, labelled, err);
 }

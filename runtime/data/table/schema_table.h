@@ -30,10 +30,9 @@ struct schema_table {
 	struct schema_column *columns; /* [count]; the label is the last */
 	size_t count;
 	size_t width; /* column count of the training file; 0: unknown */
-	size_t numbers, words;
+	size_t numbers;
 	double *missing;       /* [numbers] imputed values; NAN: none */
 	double *shift, *scale; /* [numbers] */
-	enum cell_kind *kinds; /* [words] */
 	struct cells_code code;
 	struct vocabulary labels; /* class names; empty: regression */
 	struct table_dialect dialect;
@@ -45,9 +44,9 @@ struct schema_table {
  * them. */
 int schema_table_read(struct schema_table *out, const struct json *schema,
 		      const struct frame_params *params, struct error *err);
-/* True if the header `names` contains every feature column. False if the model has no column names.
+/* True if `header` names every feature column. False if the model has no column names.
  */
-bool schema_table_fits(const struct schema_table *table, const struct record *names);
+bool schema_table_fits(const struct schema_table *table, const struct record *header);
 /* True if `text` is a valid label: a known class, or a number for regression. */
 bool schema_table_has_label(const struct schema_table *table, const char *text);
 /* Sets the kind and slot of columns[width], matching by name, or by position if they have no names.

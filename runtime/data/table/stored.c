@@ -14,15 +14,6 @@
 #include "runtime/data/core/rows.h"
 #include "runtime/data/table/schema.h"
 
-struct stored *stored_of(const struct part *format)
-{
-	const struct data_format *chosen = PART_AS(format, struct data_format);
-
-	if (!chosen || chosen->stored_offset == 0)
-		return NULL;
-	return (struct stored *)(void *)((char *)format->params + chosen->stored_offset);
-}
-
 bool stored_fits(const struct part *format, const struct json *schema)
 {
 	const struct data_format *chosen = PART_AS(format, struct data_format);
@@ -41,7 +32,7 @@ int stored_load_train(const struct part *format, uint64_t seed, struct dataset *
 		      struct error *err)
 {
 	const struct data_format *chosen = PART_AS(format, struct data_format);
-	const struct stored *stored = stored_of(format);
+	const struct stored_schema *stored = stored_of(format);
 
 	if (!stored || !stored->without_train)
 		return dataset_load(format, seed, out, NULL, err);
@@ -98,7 +89,7 @@ const char *stored_difference(const struct json *a, const struct json *b)
 	return NULL;
 }
 
-size_t stored_class_count(const struct stored *stored, size_t fallback)
+size_t stored_class_count(const struct stored_schema *stored, size_t fallback)
 {
 	return stored->schema ? json_size(classes_of(stored->schema)) : fallback;
 }

@@ -14,8 +14,6 @@ struct error;
 struct json;
 struct part;
 
-/* Returns NULL for scripts and for formats that read no files. */
-struct stored *stored_of(const struct part *format);
 /* True if the schema has the kind that the format uses: table, tokens or other samples. */
 bool stored_fits(const struct part *format, const struct json *schema);
 /* False for NULL, and for a table schema of an early release that does not list its columns. */
@@ -28,7 +26,7 @@ int stored_load_train(const struct part *format, uint64_t seed, struct dataset *
 		      struct error *err);
 
 /* Returns the number of classes of the schema, or `fallback` if there is no schema. */
-size_t stored_class_count(const struct stored *stored, size_t fallback);
+size_t stored_class_count(const struct stored_schema *stored, size_t fallback);
 
 /* Zeroed is valid and empty. */
 struct stored_labels {

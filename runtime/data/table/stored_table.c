@@ -28,7 +28,6 @@ static void stored_name_columns(struct frame *frame, const struct json *names)
 	}
 }
 
-/* Columns of the same name take their places in order. */
 static int stored_place_columns(struct frame *frame, const struct schema_table *table,
 				struct error *err)
 {
@@ -36,11 +35,7 @@ static int stored_place_columns(struct frame *frame, const struct schema_table *
 		const struct schema_column *column = &table->columns[i];
 		size_t place = column->place;
 
-		while (place < frame->width &&
-		       (frame->columns[place].kind != CELL_OMITTED ||
-			(column->name && strcmp(frame->columns[place].name, column->name) != 0)))
-			place++;
-		if (place >= frame->width)
+		if (place >= frame->width || frame->columns[place].kind != CELL_OMITTED)
 			return error_set(err, "the model file is corrupt: its description of the "
 					      "input data is invalid");
 		frame->columns[place].kind = column->kind;
@@ -48,7 +43,7 @@ static int stored_place_columns(struct frame *frame, const struct schema_table *
 		frame->columns[place].unit = column->unit;
 	}
 	frame->numbers = table->numbers;
-	frame->words = table->words;
+	frame->words = table->code.words;
 	return 0;
 }
 
@@ -91,7 +86,6 @@ int stored_table_read(struct frame *frame, struct cells_code *code, const struct
 		stored_take_statistics(frame, &table, scaled);
 		*code = table.code;
 		table.code = (struct cells_code){ 0 };
-		table.words = 0;
 	}
 	schema_table_release(&table);
 	return status;

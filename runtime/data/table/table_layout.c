@@ -26,7 +26,7 @@ enum comment_guess {
 struct look {
 	struct table_layout *layout;
 	const struct buf *source;
-	char told;	 /* delimiter of a "sep=" line */
+	char declared;	 /* delimiter of a "sep=" line */
 	size_t start;	 /* offset after that line and the comments that follow it */
 	struct buf text; /* the first lines of the source, with blanks in place of comments */
 	struct ahead ahead;
@@ -60,8 +60,8 @@ static void look_read(struct look *look, enum comment_guess guess)
 
 	look->text.length = look->comments = 0;
 	buf_add(&look->text, "", 0);
-	if (!dialect_told(source, &first, &look->told))
-		look->told = '\0';
+	if (!dialect_declared(source, &first, &look->declared))
+		look->declared = '\0';
 	look->start = (size_t)(first - source);
 	for (const char *line = source; line < end && kept < LOOKED; line = next) {
 		size_t length = strcspn(line, "\n");
@@ -82,7 +82,7 @@ static void look_read(struct look *look, enum comment_guess guess)
 		if (strspn(line, "# \t\r") < length)
 			look->comment = line;
 	}
-	ahead_read(&look->ahead, look->layout, &look->text, look->told);
+	ahead_read(&look->ahead, look->layout, &look->text, look->declared);
 }
 
 static void adopt_shape(struct look *look)
@@ -102,8 +102,8 @@ static bool takes_any_line(const struct schema_table *model)
 	return model && model->count == 2 && model->numbers == 0;
 }
 
-/* Comments are told from rows by the shape of the table, so a first pass finds that shape without
- * the likely comments. Returns false if it needs more text. */
+/* Comments are declared from rows by the shape of the table, so a first pass finds that shape
+ * without the likely comments. Returns false if it needs more text. */
 static bool look_past_comments(struct look *look, bool ended)
 {
 	struct table_layout *layout = look->layout;
@@ -234,7 +234,8 @@ static void note_guesses(const struct look *look, struct buf *notes)
 	const struct frame_params *params = layout->params;
 	size_t skipped = look->comments + header->samples - (layout->names != NULL);
 
-	if (!layout->model && !layout->params->delimiter && !look->told && layout->delimiter != ',')
+	if (!layout->model && !layout->params->delimiter && !look->declared &&
+	    layout->delimiter != ',')
 		buf_addf(notes,
 			 "'%s': detected %s as the delimiter; set data.delimiter to confirm or "
 			 "override\n",

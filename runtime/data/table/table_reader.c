@@ -16,7 +16,7 @@
 #include "runtime/data/table/json_table.h"
 #include "runtime/data/table/typed_table.h"
 #include "runtime/data/text/arrow_file.h"
-#include "runtime/data/text/text_file.h"
+#include "runtime/data/text/signature.h"
 #include "runtime/data/text/text_stream.h"
 
 enum {
@@ -106,7 +106,7 @@ static int detect_layout(struct table_reader *reader, struct buf *notes, struct 
 					 TABLE_COLUMNS);
 		return 1;
 	}
-	if (text_file_check(text, layout->name, err) < 0)
+	if (signature_check(text->data, text->length, false, layout->name, err) < 0)
 		return -1;
 	return table_layout_detect(layout, text, reader->ended, &reader->offset, notes, err);
 }
@@ -323,7 +323,7 @@ static int next_piece(struct table_reader *reader, struct table_slice *slice, st
 	return 0;
 }
 
-int table_reader_next(struct table_reader *reader, struct table_slice *slices, size_t room,
+int table_reader_next(struct table_reader *reader, struct table_slice *slices, size_t capacity,
 		      struct error *err)
 {
 	size_t count = 0, wanted = TABLE_SLICE;
@@ -332,9 +332,9 @@ int table_reader_next(struct table_reader *reader, struct table_slice *slices, s
 	if (reader->live) {
 		if (fill_text(reader, 0, err) < 0)
 			return -1;
-		wanted = unread(reader) / room + LEAST_SLICE;
+		wanted = unread(reader) / capacity + LEAST_SLICE;
 	}
-	while (count < room && got > 0) {
+	while (count < capacity && got > 0) {
 		if (reader->sample.count)
 			got = next_piece(reader, &slices[count], err);
 		else if (reader->live)
@@ -372,11 +372,6 @@ int table_reader_record(struct table_reader *reader, struct record *record, stru
 			break;
 	}
 	return got;
-}
-
-bool table_reader_can_continue(const struct table_reader *reader)
-{
-	return reader->current.invalid;
 }
 
 void table_reader_notes(struct table_reader *reader, struct buf *notes)

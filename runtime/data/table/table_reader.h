@@ -38,19 +38,17 @@ int table_reader_open_sample(struct table_reader **out, const char *path,
 			     const struct frame_params *params, size_t bytes, struct buf *notes,
 			     struct error *err);
 /*
- * Fills up to `room` slices, which are zeroed or were filled before, with the next records: about
- * TABLE_SLICE bytes each. On a pipe, waits only for one whole record. Returns the number of slices,
- * 0 at the end, or -1. Only one thread at a time may call this.
+ * Fills up to `capacity` slices, which are zeroed or were filled before, with the next records:
+ * about TABLE_SLICE bytes each. On a pipe, waits only for one whole record. Returns the number of
+ * slices, 0 at the end, or -1. Only one thread at a time may call this.
  */
-int table_reader_next(struct table_reader *reader, struct table_slice *slices, size_t room,
+int table_reader_next(struct table_reader *reader, struct table_slice *slices, size_t capacity,
 		      struct error *err);
 /* Adds a finished slice to the totals for table_reader_notes and table_reader_progress. */
 void table_reader_count(struct table_reader *reader, const struct table_slice *slice);
 /* Sequential alternative to the slice functions: returns 1, 0 at the end, or -1. The record is
  * valid until the next call. */
 int table_reader_record(struct table_reader *reader, struct record *record, struct error *err);
-/* After table_reader_record failed: true if only that row is invalid. */
-bool table_reader_can_continue(const struct table_reader *reader);
 /* Appends a line for each kind of skipped or padded row that has not been reported yet. */
 void table_reader_notes(struct table_reader *reader, struct buf *notes);
 struct table_progress table_reader_progress(const struct table_reader *reader);

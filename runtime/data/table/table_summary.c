@@ -214,7 +214,7 @@ static void compare_words(const struct json *own, const struct json *usual, cons
 	statistics_add_words(&b, usual);
 	for (size_t i = 0; i < a.count && !twin; i++) {
 		word = a.words[i].text;
-		if (vocabulary_find(&b, word, strlen(word)) != VOCABULARY_NONE) {
+		if (vocabulary_has(&b, word)) {
 			shared = true;
 			continue;
 		}

@@ -10,6 +10,7 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/holdout.h"
+#include "runtime/data/core/statistics.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/frame.h"
@@ -114,13 +115,9 @@ int targets_learn_classes(struct targets *targets, struct frame *train, struct b
 	return status;
 }
 
-struct moments {
-	double count, mean, squares;
-};
-
 static int add_to_mean(void *arg, double value, struct error *err)
 {
-	struct moments *moments = arg;
+	struct statistics *moments = arg;
 
 	(void)err;
 	moments->mean += value / moments->count;
@@ -129,7 +126,7 @@ static int add_to_mean(void *arg, double value, struct error *err)
 
 static int add_to_squares(void *arg, double value, struct error *err)
 {
-	struct moments *moments = arg;
+	struct statistics *moments = arg;
 
 	(void)err;
 	moments->squares += pow(value - moments->mean, 2) / moments->count;
@@ -139,7 +136,7 @@ static int add_to_squares(void *arg, double value, struct error *err)
 int targets_learn_scale(struct targets *targets, const struct frame *train, struct buf *notes,
 			struct error *err)
 {
-	struct moments moments = { .count = (double)train->count };
+	struct statistics moments = { .count = (double)train->count };
 	size_t field = train->numbers + FIELD_LABEL;
 
 	if (csv_note_magnitudes(train, notes, err) < 0 ||
@@ -147,9 +144,7 @@ int targets_learn_scale(struct targets *targets, const struct frame *train, stru
 	    frame_each(train, field, add_to_squares, &moments, err) < 0)
 		return -1;
 	targets->shift = moments.mean;
-	targets->scale = sqrt(moments.squares);
-	if (!(targets->scale > 1e-12 * fabs(moments.mean)))
-		targets->scale = 1;
+	targets->scale = statistics_deviation(&moments, 1); /* the squares are a mean already */
 	return 0;
 }
 

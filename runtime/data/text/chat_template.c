@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/utf8.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/clock.h"
@@ -87,25 +88,13 @@ static int read_config(struct chat_template *template, const char *name, struct 
 	return status;
 }
 
-static bool is_text(const struct buf *text)
-{
-	uint32_t code;
-
-	for (size_t at = 0, length; at < text->length; at += length) {
-		length =
-			utf8_next((const unsigned char *)text->data + at, text->length - at, &code);
-		if (length == 0 || code == 0)
-			return false;
-	}
-	return true;
-}
-
 static int read_template(struct chat_template *template, const char *path, struct error *err)
 {
 	struct buf text = { 0 };
 	int status = model_folder_read(&text, path, FILE_BYTES, err);
 
-	if (status == 0 && !is_text(&text))
+	if (status == 0 &&
+	    (strlen(text.data) < text.length || !utf8_is_valid(text.data, text.length)))
 		status = error_set(err, "the chat template '%s' is not UTF-8 text", path);
 	if (status == 0) {
 		json_add_text(template->templates, "default", buf_text(&text));
@@ -204,13 +193,10 @@ struct chat_template *chat_template_open(const char *tokenizer, const char *over
 					 struct error *err)
 {
 	struct chat_template *template = xcalloc(1, sizeof(*template));
-	const char *slash = strrchr(tokenizer, '/');
 	char *own;
 	int status = 0;
 
-	template->folder =
-		slash ? xstrndup(tokenizer, (size_t)(slash - tokenizer) + (slash == tokenizer))
-		      : xstrdup(".");
+	template->folder = path_parent(tokenizer);
 	template->templates = json_object_new();
 	template->tokens = json_object_new();
 	own = path_join(template->folder, "chat_template.jinja");

@@ -14,8 +14,9 @@
 #include "lib/base/shell.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/process_run.h"
 
-enum { READ_BYTES = 1 << 16, POLL_MS = 100, EXIT_S = 5, ERROR_TAIL = 400 };
+enum { POLL_MS = 100, EXIT_S = 5, ERROR_TAIL = 400 };
 
 /* Reads the module from stdin. Python's -I would also hide packages from `pip install --user`. */
 static char loader[] = "import sys\n"
@@ -23,17 +24,6 @@ static char loader[] = "import sys\n"
 		       "import os\n"
 		       "sys.path[:] = [p for p in sys.path if os.path.realpath(p) != os.getcwd()]\n"
 		       "exec(sys.stdin.buffer.read(int(sys.argv[1])))\n";
-
-static void read_pipe(int *fd, struct buf *into)
-{
-	ssize_t got = read(*fd, buf_reserve(into, READ_BYTES), READ_BYTES);
-
-	if (got > 0)
-		into->length += (size_t)got;
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
-		file_close(fd);
-	buf_add(into, "", 0);
-}
 
 int interpreter_start(struct interpreter *interpreter, const char *module, const char *purpose,
 		      const char *package, struct error *err)
@@ -90,9 +80,9 @@ bool interpreter_exchange(struct interpreter *interpreter)
 			buf_release(&interpreter->input);
 	}
 	if (polls[1].revents)
-		read_pipe(&process->out, &interpreter->output);
+		process_read(&process->out, &interpreter->output, PROCESS_READ_BYTES);
 	if (polls[2].revents)
-		read_pipe(&process->err, &interpreter->errors);
+		process_read(&process->err, &interpreter->errors, PROCESS_READ_BYTES);
 	return true;
 }
 

@@ -85,9 +85,9 @@ static void libsvm_add_value(struct libsvm_line *line, uint32_t index, float val
 }
 
 /* Returns the end of the pair; `next` is the smallest valid index. */
-static char *libsvm_read_pair(struct libsvm_line *line, size_t first, char *at, uint64_t *next,
-			      struct error *err)
+static char *libsvm_read_pair(struct libsvm_line *line, char *at, uint64_t *next, struct error *err)
 {
+	size_t first = line->first;
 	char *word = at;
 	uint64_t index = 0;
 	float value;
@@ -143,7 +143,7 @@ static int libsvm_read_sample(struct libsvm_line *line, char *at, struct error *
 		pair = at;
 	}
 	while (*pair && *pair != '\n') {
-		pair = libsvm_read_pair(line, line->first, pair, &next, err);
+		pair = libsvm_read_pair(line, pair, &next, err);
 		if (!pair)
 			return -1;
 		pair = libsvm_skip_blanks(pair);

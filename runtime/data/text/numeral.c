@@ -13,6 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/base/utf8.h"
+#include "runtime/data/text/date.h"
 
 enum { MOST = 64 }; /* bytes of a number in ASCII */
 
@@ -312,61 +313,12 @@ static bool simplify(char *number, char decimal)
 	return strspn(number + 1, "0123456789.eE+-") == strlen(number + 1);
 }
 
-/* True if the word is one of `names`, or at least its first three letters. */
-static bool abbreviates(const char *word, size_t length, const char *names)
-{
-	for (size_t whole; *names; names += whole + (names[whole] != '\0')) {
-		whole = strcspn(names, " ");
-		if (length <= whole && (length == whole || length >= 3) &&
-		    strncasecmp(word, names, length) == 0)
-			return true;
-	}
-	return false;
-}
-
-/* True for dates such as "4 Oct 2024" and "Friday, October 4th, 2024 9:30 pm". */
-static bool has_month(const char *text)
-{
-	static const char months[] = "january february march april may june july august september "
-				     "october november december",
-			  others[] = "monday tuesday wednesday thursday friday saturday sunday "
-				     "st nd rd th of at am pm t z utc gmt cet cest est edt pst pdt";
-	bool month = false;
-
-	for (size_t length; *text; text += length ? length : 1) {
-		for (length = 0; isalpha((unsigned char)text[length]);)
-			length++;
-		if (length && abbreviates(text, length, months))
-			month = true;
-		else if (length ? !abbreviates(text, length, others)
-				: !is_digit(*text) && !strchr(" ,-/:.+'", *text))
-			return false;
-	}
-	return month;
-}
-
-bool numeral_is_date(const char *text)
-{
-	size_t digits = 0, marks = 0, length = strlen(text), first = strspn(text, "0123456789");
-
-	for (const char *at = text; *at; at++) {
-		digits += is_digit(*at);
-		marks += strchr("-/:.", *at) != NULL;
-	}
-	if (first == 4 && strncmp(text + 4, "\u5e74", 3) == 0) /* "year" in Chinese and Japanese */
-		return digits > 4;
-	if (marks == 1 && digits + 1 == length && length == first + 3) /* 2024-10, 9:30 */
-		return first == 4 ? text[4] == '-' : first > 0 && text[first] == ':';
-	return (first && marks > 1 && digits > 3 && digits + marks + 4 >= length) ||
-	       (digits && has_month(text));
-}
-
 static int numeral_refuse(const char *text, const char *number, enum decimal decimal,
 			  struct error *err)
 {
 	bool marks = strspn(number + 1, "0123456789., '") == strlen(number + 1);
 
-	if (numeral_is_date(text))
+	if (date_matches(text))
 		return error_set(
 			err, "'%s' is a date or time, not a number; add its column to data.omit",
 			text);
@@ -566,6 +518,11 @@ static int read_quantity(double *out, const char *text, enum decimal decimal,
 		return 0;
 	if (strstr(why.text, "data.")) /* already names a remedy */
 		return error_set(err, "%s", why.text);
+	if (strcasecmp(text, "yes") == 0 || strcasecmp(text, "no") == 0)
+		return error_set(err,
+				 "%s; write true or false, or train with the column in "
+				 "data.categorical",
+				 why.text);
 	return error_set(err, "%s; %s missing-value markers in data.na_values", why.text,
 			 strpbrk(text, "0123456789")
 				 ? "correct it, or list"

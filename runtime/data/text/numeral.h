@@ -67,9 +67,6 @@ int numeral_read(double *out, const char *text, enum decimal decimal, struct err
  * number. */
 enum decimal numeral_decimal(const char *text);
 
-/* True if `text` looks like a date or time, such as "2024-10-04", "4 Oct 2024" or "9:30". */
-bool numeral_is_date(const char *text);
-
 /* True if `text` denotes a missing value, such as "", "NA", "?" or a spreadsheet error. */
 bool numeral_missing(const char *text);
 

@@ -7,7 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/text/numeral.h"
+#include "runtime/data/text/date.h"
 
 /* All conditions that are set must hold. */
 struct row {
@@ -67,7 +67,7 @@ static bool is_log_line(const char *line, size_t length)
 			return true;
 	length = strcspn(line, " ]\r\n");
 	memcpy(first, line, length < sizeof(first) ? length : 0);
-	return length >= 8 && numeral_is_date(first);
+	return length >= 8 && date_matches(first);
 }
 
 static bool is_log(const char *text)
@@ -245,4 +245,14 @@ int signature_refuse(const struct signature *signature, const char *path, struct
 {
 	return error_set(err, "'%s' is %s%s%s", path, signature->name,
 			 signature->remedy ? "; " : "", signature->remedy ? signature->remedy : "");
+}
+
+int signature_check(const void *head, size_t length, bool markup, const char *path,
+		    struct error *err)
+{
+	const struct signature *found = signature_of(head, length);
+
+	if (found->kind == FILE_TEXT || found->kind == FILE_BINARY || (markup && found->text))
+		return 0;
+	return signature_refuse(found, path, err);
 }

@@ -33,5 +33,9 @@ struct signature {
 const struct signature *signature_of(const void *head, size_t length);
 /* Fails with the name of the format and its remedy. */
 int signature_refuse(const struct signature *signature, const char *path, struct error *err);
+/* Refuses a file of a known format other than plain text; with `markup`, accepts HTML, XML and
+ * JSON too. Unknown binary files pass, so that the decoder can report their first invalid byte. */
+int signature_check(const void *head, size_t length, bool markup, const char *path,
+		    struct error *err);
 
 #endif

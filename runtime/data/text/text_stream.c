@@ -5,8 +5,8 @@
 
 #include "lib/base/error.h"
 #include "lib/system/input.h"
+#include "runtime/data/text/signature.h"
 #include "runtime/data/text/spelling.h"
-#include "runtime/data/text/text_file.h"
 
 enum { READ = 1 << 20 };
 
@@ -46,8 +46,7 @@ static int stream_begin(struct text_stream *stream, struct error *err)
 
 	if (!stream->ended && raw->length < READ && !memchr(raw->data, '\n', raw->length))
 		return 0;
-	if ((stream->markup ? text_file_check_binary(raw->data, raw->length, name, err)
-			    : text_file_check(raw, name, err)) < 0)
+	if (signature_check(raw->data, raw->length, stream->markup, name, err) < 0)
 		return -1;
 	decode_begin(&stream->decoder, raw, stream->ended);
 	stream->begun = true;
@@ -148,4 +147,16 @@ void text_stream_release(struct text_stream *stream)
 	buf_release(&stream->raw);
 	buf_release(&stream->part);
 	*stream = (struct text_stream){ 0 };
+}
+
+int text_stream_read_all(struct buf *text, const char *path, struct error *err)
+{
+	struct text_stream stream;
+	int got = text_stream_open(&stream, path, err) < 0 ? -1 : 1;
+
+	buf_add(text, "", 0);
+	while (got > 0)
+		got = text_stream_read(&stream, text, err);
+	text_stream_release(&stream);
+	return got;
 }

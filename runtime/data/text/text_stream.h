@@ -39,6 +39,8 @@ int text_stream_piece(struct text_stream *stream, size_t offset, size_t length, 
 		      struct error *err);
 void text_stream_release(struct text_stream *stream);
 
+/* Appends the whole text of a file. */
+int text_stream_read_all(struct buf *text, const char *path, struct error *err);
 size_t text_stream_count_lines(const char *text, size_t length); /* counts the newlines */
 
 #endif

@@ -353,19 +353,6 @@ static bool find_added(const struct tokenizer *t, const char *text, uint32_t *to
 	return false;
 }
 
-bool tokenizer_find(const struct tokenizer *t, const char *text, uint32_t *token)
-{
-	if (find_added(t, text, token))
-		return true;
-	/* Search backwards, because a character's own token follows its fallback byte. */
-	for (size_t i = t->bpe.size; text[0] && i-- > 0;)
-		if (strcmp(tokenizer_word(t, i), text) == 0) {
-			*token = (uint32_t)i;
-			return true;
-		}
-	return false;
-}
-
 const char *tokenizer_end_of_text(const struct tokenizer *t)
 {
 	static const char *const names[] = { "<|endoftext|>", "<|end_of_text|>", "</s>", "<eos>" };

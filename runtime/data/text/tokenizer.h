@@ -32,8 +32,6 @@ const char *tokenizer_word(const struct tokenizer *tokenizer, size_t token);
 bool tokenizer_is_special(const struct tokenizer *tokenizer, size_t token);
 /* Returns true for a token that no byte, merge or added token can produce. */
 bool tokenizer_is_unused(const struct tokenizer *tokenizer, size_t token);
-/* Finds the token that decodes to `text`, preferring added tokens. Returns false if none does. */
-bool tokenizer_find(const struct tokenizer *tokenizer, const char *text, uint32_t *token);
 /* Returns the special token that ends a document, such as "<|endoftext|>", or NULL. */
 const char *tokenizer_end_of_text(const struct tokenizer *tokenizer);
 /* Return the tokens that the post-processor puts before a text (BOS) and after it, and their

@@ -2,23 +2,20 @@
 #include "runtime/data/text/vocabulary.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/hash.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/unicode.h"
 
-enum { FIRST_ROOM = 1024 };
+enum { FIRST_CAPACITY = 1024 };
 
-/* FNV-1a */
 static size_t hash(const char *text, size_t length)
 {
-	uint64_t h = 14695981039346656037u;
+	uint64_t h = hash_add(HASH_EMPTY, text, length);
 
-	for (size_t i = 0; i < length; i++)
-		h = (h ^ (unsigned char)text[i]) * 1099511628211u;
 	return (size_t)(h ^ h >> 32);
 }
 
@@ -41,20 +38,20 @@ static void fill_slots(struct vocabulary *v)
 		*slot_of(v, v->words[i].text, v->words[i].length) = (uint32_t)i + 1;
 }
 
-static void vocabulary_make_room(struct vocabulary *v)
+static void vocabulary_grow(struct vocabulary *v)
 {
 	if (2 * (v->count + 1) <= v->capacity)
 		return;
-	v->capacity = v->capacity ? 2 * v->capacity : FIRST_ROOM;
+	v->capacity = v->capacity ? 2 * v->capacity : FIRST_CAPACITY;
 	v->slots = xrealloc(v->slots, v->capacity, sizeof(*v->slots));
 	fill_slots(v);
 }
 
-void vocabulary_add(struct vocabulary *v, const char *text, size_t length)
+uint32_t vocabulary_add(struct vocabulary *v, const char *text, size_t length)
 {
 	uint32_t *slot;
 
-	vocabulary_make_room(v);
+	vocabulary_grow(v);
 	slot = slot_of(v, text, length);
 	if (!*slot) {
 		v->words = xgrow(v->words, v->count, sizeof(*v->words));
@@ -63,6 +60,7 @@ void vocabulary_add(struct vocabulary *v, const char *text, size_t length)
 		*slot = (uint32_t)v->count;
 	}
 	v->words[*slot - 1].times++;
+	return *slot - 1;
 }
 
 static int vocabulary_compare(const void *a, const void *b)
@@ -89,6 +87,11 @@ uint32_t vocabulary_find(const struct vocabulary *v, const char *text, size_t le
 	uint32_t number = v->count ? *slot_of(v, text, length) : 0;
 
 	return number ? number - 1 : VOCABULARY_NONE;
+}
+
+bool vocabulary_has(const struct vocabulary *v, const char *text)
+{
+	return vocabulary_find(v, text, strlen(text)) != VOCABULARY_NONE;
 }
 
 void vocabulary_release(struct vocabulary *v)

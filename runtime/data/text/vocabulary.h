@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_VOCABULARY_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_VOCABULARY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,13 +18,14 @@ struct vocabulary {
 
 #define VOCABULARY_NONE UINT32_MAX
 
-/* Counts an occurrence of a word. */
-void vocabulary_add(struct vocabulary *vocabulary, const char *text, size_t length);
+/* Counts an occurrence of a word, and returns its ID. A new word gets the next ID. */
+uint32_t vocabulary_add(struct vocabulary *vocabulary, const char *text, size_t length);
 /* Assigns IDs by descending frequency, breaking ties by byte order, and keeps the first `most`
  * words. */
 void vocabulary_rank(struct vocabulary *vocabulary, size_t most);
 /* Returns VOCABULARY_NONE for an unknown word. */
 uint32_t vocabulary_find(const struct vocabulary *vocabulary, const char *text, size_t length);
+bool vocabulary_has(const struct vocabulary *vocabulary, const char *text);
 void vocabulary_release(struct vocabulary *vocabulary);
 
 /* Returns the next word, a run of letters and digits in any script, case-folded in place. Returns

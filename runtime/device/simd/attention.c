@@ -7,7 +7,11 @@
 #include "runtime/device/simd/math.h"
 
 /* Queries of a block; positions are padded to multiples of it, widths to half of it. */
-enum { BLOCK = ATTENTION_BLOCK, TILE = REGISTERS == 32 ? 8 : 4, PANEL = 2 * WIDTH };
+enum { BLOCK = ATTENTION_BLOCK, PANEL = 2 * WIDTH };
+/* Rows of a tile. A block consists of TALL_TILES tall tiles, followed by short ones. */
+enum { TALL = REGISTERS == 32 ? 8 : 6, SHORT = 4, TALL_TILES = 4 };
+_Static_assert((BLOCK - TALL_TILES * TALL) % SHORT == 0, "a block consists of whole tiles");
+enum { LINE = 16 }; /* floats of a cache line */
 
 static size_t padded(size_t count, size_t unit)
 {
@@ -27,20 +31,22 @@ struct product {
 	bool add;
 };
 
-INLINE void tile(const struct product *p, size_t a_m, size_t a_k, size_t vectors, size_t i,
-		 size_t j)
+INLINE void tile(const struct product *p, size_t a_m, size_t a_k, size_t rows, size_t vectors,
+		 size_t i, size_t j)
 {
 	const float *a = p->a + i * a_m, *b = p->b + j * p->b_n;
 	float *c = p->c + i * p->c_m + j;
-	vec sum[TILE][2];
+	size_t c_m = p->c_m;
+	vec sum[TALL][2];
 
-	UNROLLED (r, TILE)
+	UNROLLED (r, rows)
 		for (size_t v = 0; v < vectors; v++)
-			sum[r][v] = p->add ? vec_load(c + r * p->c_m + v * WIDTH) : (vec){ 0 };
+			sum[r][v] = p->add ? vec_load(c + r * c_m + v * WIDTH) : (vec){ 0 };
+#pragma GCC unroll 4
 	for (size_t k = 0; k < p->k; k++, b += p->b_k) {
 		vec x0 = vec_load(b), x1 = vectors > 1 ? vec_load(b + WIDTH) : x0;
 
-		UNROLLED (r, TILE) {
+		UNROLLED (r, rows) {
 			vec s = vec_all(a[r * a_m + k * a_k]);
 
 			sum[r][0] += s * x0;
@@ -48,19 +54,30 @@ INLINE void tile(const struct product *p, size_t a_m, size_t a_k, size_t vectors
 				sum[r][1] += s * x1;
 		}
 	}
-	UNROLLED (r, TILE)
+	UNROLLED (r, rows)
 		for (size_t v = 0; v < vectors; v++)
-			vec_store(c + r * p->c_m + v * WIDTH, sum[r][v]);
+			vec_store(c + r * c_m + v * WIDTH, sum[r][v]);
+}
+
+INLINE void tile_column(const struct product *p, size_t a_m, size_t a_k, size_t vectors, size_t j)
+{
+	for (size_t i = 0; i < p->m;)
+		if (i % BLOCK < TALL_TILES * TALL) {
+			tile(p, a_m, a_k, TALL, vectors, i, j);
+			i += TALL;
+		} else {
+			tile(p, a_m, a_k, SHORT, vectors, i, j);
+			i += SHORT;
+		}
 }
 
 INLINE void tiles(const struct product *p, size_t a_m, size_t a_k)
 {
 	for (size_t j = 0; j < p->n; j += PANEL)
-		for (size_t i = 0; i < p->m; i += TILE)
-			if (p->n - j >= PANEL)
-				tile(p, a_m, a_k, 2, i, j);
-			else
-				tile(p, a_m, a_k, 1, i, j);
+		if (p->n - j >= PANEL)
+			tile_column(p, a_m, a_k, 2, j);
+		else
+			tile_column(p, a_m, a_k, 1, j);
 }
 
 static void multiply(const struct product *p)
@@ -126,6 +143,13 @@ static void copy_rows(float *to, size_t to_width, const float *from, size_t step
 			vec_store(to + j, x);
 		}
 	}
+}
+
+/* The rows of one head are too short and too far apart for the hardware prefetcher. */
+INLINE void prefetch_row(const struct attention *a, const float *rows, size_t step, size_t i)
+{
+	for (size_t j = 0; j < a->width && i < a->positions; j += LINE)
+		__builtin_prefetch(rows + i * step + j, 0, 2);
 }
 
 /* Packs columns of B from the rows of its transpose. */
@@ -242,9 +266,12 @@ static void attend(const struct attention *a, const struct temp *r, size_t first
 	float *norm = a->norm + 2 * first;
 
 	against_all(r, r->q, r->k_panels, r->scores, seen);
-	for (size_t i = 0; i < BLOCK && first + i < a->positions; i++)
+	for (size_t i = 0; i < BLOCK && first + i < a->positions; i++) {
+		prefetch_row(a, a->q, a->step, first + BLOCK + i);
+		prefetch_row(a, a->y, a->y_step, first + i);
 		exponentials(r->scores + i * r->scores_step, sight(a, first + i), seen,
 			     norm + 2 * i);
+	}
 	sum_seen(r, r->scores, r->v, r->y, seen);
 	for (size_t i = 0; i < BLOCK && first + i < a->positions; i++) {
 		float *to = a->y + (first + i) * a->y_step;
@@ -302,6 +329,11 @@ static void attend_back(const struct attention *a, const struct temp *r, size_t 
 		static const float nothing[2] = { 0, 0 };
 		bool there = first + i < a->positions;
 
+		prefetch_row(a, a->q, a->step, first + BLOCK + i);
+		prefetch_row(a, a->dy, a->y_step, first + BLOCK + i);
+		prefetch_row(a, a->dq, a->step, first + i);
+		prefetch_row(a, a->dk, a->step, first + i);
+		prefetch_row(a, a->dv, a->step, first + i);
 		score_gradients(r->scores + i * r->scores_step, r->gradients + i * r->scores_step,
 				there ? a->norm + 2 * (first + i) : nothing,
 				there ? sight(a, first + i) : 0, seen);

@@ -23,7 +23,7 @@ INLINE vec load_lanes(const float *from, size_t first, size_t end)
 #endif
 }
 
-/* Those of the WIDTH columns from `at` on that are inside [0, width). */
+/* The range of the WIDTH columns from `at` on that are inside [0, width). */
 struct inside {
 	size_t first, end;
 };
@@ -56,36 +56,49 @@ INLINE vec load_steps(const float *row, ptrdiff_t at, size_t step, size_t width)
 	return x;
 }
 
-/* Copies WIDTH elements of every line, from column x on. Those beyond a line are written again with
- * column 0, as columns are copied from the last to the first. */
-INLINE void copy_column(const struct conv_view *v, const float *planes, ptrdiff_t top,
-			ptrdiff_t left, const size_t step, size_t x, float *copy)
+/* Copies WIDTH elements of every line of a plane, from column x on. Those beyond a line are written
+ * again later, as columns are copied from the last to the first. */
+INLINE void copy_column(const struct conv_view *v, const float *plane, ptrdiff_t y, ptrdiff_t left,
+			const size_t step, size_t x, float *copy)
 {
 	ptrdiff_t at = left + (ptrdiff_t)(x * v->step);
 	struct inside low = inside_of(at, v->width), high = inside_of(at + WIDTH, v->width);
 
 	copy += x;
-	for (size_t c = 0; c < v->channels; c++, planes += v->height * v->width) {
-		ptrdiff_t y = top;
+	for (size_t line = 0; line < v->lines; line++, y += v->row_step, copy += v->pitch) {
+		const float *row = plane + y * (ptrdiff_t)v->width;
+		vec z = { 0 };
 
-		for (size_t line = 0; line < v->lines; line++, y += v->row_step, copy += v->pitch) {
-			const float *row = planes + y * (ptrdiff_t)v->width;
-			vec z = { 0 };
-
-			if (y >= 0 && y < (ptrdiff_t)v->height) {
-				if (step == 1)
-					z = load_lanes(row + at, low.first, low.end);
-				else if (step == 2)
-					z = __builtin_shufflevector(
-						load_lanes(row + at, low.first, low.end),
-						load_lanes(row + at + WIDTH, high.first, high.end),
-						VEC_EVEN);
-				else
-					z = load_steps(row, at, v->step, v->width);
-			}
-			vec_store(copy, z);
+		if ((size_t)y < v->height) {
+			if (step == 1)
+				z = load_lanes(row + at, low.first, low.end);
+			else if (step == 2)
+				z = __builtin_shufflevector(
+					load_lanes(row + at, low.first, low.end),
+					load_lanes(row + at + WIDTH, high.first, high.end),
+					VEC_EVEN);
+			else
+				z = load_steps(row, at, v->step, v->width);
 		}
+		vec_store(copy, z);
 	}
+}
+
+/* Copies one plane at a time, which stays in the L1 cache. `step` is a constant, or 0 for any. */
+INLINE void copy_planes(const struct conv_view *v, const float *planes, const size_t step,
+			float *copy)
+{
+	for (size_t i = 0; i < v->copies_down * v->copies_across; i++) {
+		ptrdiff_t top = v->top + (ptrdiff_t)(i / v->copies_across);
+		ptrdiff_t left = v->left + (ptrdiff_t)(i % v->copies_across);
+
+		for (size_t c = 0; c < v->channels; c++, copy += v->lines * v->pitch)
+			for (size_t x = (v->pitch - 1) / WIDTH + 1; x-- > 0;)
+				copy_column(v, planes + c * v->height * v->width, top, left, step,
+					    x * WIDTH, copy);
+	}
+	for (size_t i = 0; i < LANES; i += WIDTH)
+		vec_store(copy + i, (vec){ 0 });
 }
 
 /* Copies to [down][across][channel][line][pitch], followed by LANES zeros */
@@ -93,23 +106,12 @@ void KERNEL(conv_copy)(const struct conv_view *view, const float *planes, float 
 {
 	const struct conv_view v = *view;
 
-	for (size_t i = 0; i < v.copies_down * v.copies_across; i++) {
-		ptrdiff_t top = v.top + (ptrdiff_t)(i / v.copies_across);
-		ptrdiff_t left = v.left + (ptrdiff_t)(i % v.copies_across);
-
-		for (size_t x = (v.pitch - 1) / WIDTH * WIDTH + WIDTH; x > 0;) {
-			x -= WIDTH;
-			if (v.step == 1)
-				copy_column(&v, planes, top, left, 1, x, copy);
-			else if (v.step == 2)
-				copy_column(&v, planes, top, left, 2, x, copy);
-			else
-				copy_column(&v, planes, top, left, 0, x, copy);
-		}
-		copy += v.channels * v.lines * v.pitch;
-	}
-	for (size_t i = 0; i < LANES; i += WIDTH)
-		vec_store(copy + i, (vec){ 0 });
+	if (v.step == 1)
+		copy_planes(&v, planes, 1, copy);
+	else if (v.step == 2)
+		copy_planes(&v, planes, 2, copy);
+	else
+		copy_planes(&v, planes, 0, copy);
 }
 
 /* Size of a tile, whose sums fill the registers: channels, and vectors of pixels. */

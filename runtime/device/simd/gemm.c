@@ -1,7 +1,8 @@
 /*
  * Matrix products. A tile of the result stays in registers while rows of V are multiplied by single
  * elements of S. Tiles read V from packed panels of their width, which stay in the L2 cache, and S
- * in place. Every sum is added in the order of k, in registers and then block by block.
+ * in place unless its steps are apart. Every sum is added in the order of k, in registers and then
+ * block by block.
  */
 #include "runtime/device/simd/simd.h"
 
@@ -19,7 +20,11 @@ _Static_assert(GEMM_COLUMNS % COLUMNS == 0, "parts consist of whole tiles");
 enum { MOST_ADJOINING = 512, MOST_SCATTERED = 256, MOST_BLOCK = 1 << 17 };
 enum { LINE = 16 }; /* floats of a cache line */
 enum { PACKED_ROWS = (ROWS + WIDTH - 1) / WIDTH * WIDTH };
-enum { PACKED = 96 }; /* columns for which packing S pays */
+enum { PACKED = 48 }; /* columns for which packing S pays */
+/* Rows of tiles whose S is packed in one pass, and the floats between them. The extra line spreads
+ * them over the cache's sets. */
+enum { BAND = 128 / PACKED_ROWS, PACKED_STEP = MOST_SCATTERED * PACKED_ROWS + LINE };
+_Static_assert(BAND *PACKED_STEP >= MOST_ADJOINING * PACKED_ROWS, "a transposed row of tiles fits");
 
 /* On ARM, all tiles read S from packed rows, for vec_element. */
 enum { PACKS = WIDTH == 4 && REGISTERS == 32 };
@@ -36,8 +41,6 @@ struct tile {
 	float beta;
 	const float *bias; /* starts with the tile; may be NULL */
 	bool relu;
-	const float *ahead; /* address in S to prefetch */
-	size_t ahead_step;
 };
 
 static inline size_t at_most(size_t x, size_t most)
@@ -86,8 +89,8 @@ static void end_columns(const struct tile *t, float (*sum)[COLUMNS])
 INLINE void end(const struct tile *t, vec (*sum)[2], size_t rows, size_t vecs)
 {
 	_Alignas(64) float out[ROWS][COLUMNS];
-	vec beta = vec_all(t->beta), bias[2] = { { 0 } };
-	bool add_bias = t->bias != NULL;
+	float *c = t->c;
+	size_t c_y = t->c_y;
 
 	if (t->c_x != 1 || t->columns != vecs * WIDTH) {
 		UNROLLED (i, rows)
@@ -99,66 +102,65 @@ INLINE void end(const struct tile *t, vec (*sum)[2], size_t rows, size_t vecs)
 			end_columns(t, out);
 		return;
 	}
-	UNROLLED (j, vecs)
-		if (add_bias)
-			bias[j] = vec_load(t->bias + j * WIDTH);
-	UNROLLED (i, rows)
-		UNROLLED (j, vecs) {
-			float *c = t->c + i * t->c_y + j * WIDTH;
-
-			if (t->beta != 0)
-				sum[i][j] += beta * vec_load(c);
-			if (add_bias)
-				sum[i][j] += bias[j];
-			if (t->relu)
+	if (t->beta != 0)
+		UNROLLED (i, rows)
+			UNROLLED (j, vecs)
+				sum[i][j] += vec_all(t->beta) * vec_load(c + i * c_y + j * WIDTH);
+	if (t->bias)
+		UNROLLED (i, rows)
+			UNROLLED (j, vecs)
+				sum[i][j] += vec_load(t->bias + j * WIDTH);
+	if (t->relu)
+		UNROLLED (i, rows)
+			UNROLLED (j, vecs)
 				sum[i][j] = vec_pick(sum[i][j] < 0, (vec){ 0 }, sum[i][j]);
-			vec_store(c, sum[i][j]);
-		}
+	UNROLLED (i, rows)
+		UNROLLED (j, vecs)
+			vec_store(c + i * c_y + j * WIDTH, sum[i][j]);
 }
 
 /* `adjoin`: the steps of S are contiguous, else its rows; `copies`: packs V into the panel while
  * reading it. */
 INLINE void multiply(const struct tile *t, size_t rows, size_t vecs, bool adjoin, bool copies)
 {
+	/* Rows of a tall tile share pointers, which occupy registers, too. A short tile has less
+	 * work per step to hide the loop's own instructions. */
+	enum { GROUP = ROWS > 6 ? 3 : 1, UNROLL = ROWS > 6 ? 2 : 4 };
 	vec sum[ROWS][2], v[2];
-	const float *s[(ROWS + 2) / 3]; /* every third row, as pointers occupy registers, too */
-	const float *from = t->v, *ahead = t->ahead;
+	const float *s[(ROWS + GROUP - 1) / GROUP], *from = t->v;
 	float *to = t->panel;
 	size_t s_y = adjoin ? t->s_y : 1, s_k = adjoin ? 1 : t->s_k, v_k = t->v_k;
 
 	if (PACKS && adjoin)
 		__builtin_unreachable(); /* leaves these functions empty */
 	UNROLLED (i, rows) {
-		s[i / 3] = t->s + i / 3 * 3 * s_y;
+		s[i / GROUP] = t->s + i / GROUP * GROUP * s_y;
 		UNROLLED (j, vecs)
 			sum[i][j] = (vec){ 0 };
-		if (t->c_x == 1)
-			__builtin_prefetch(t->c + i * t->c_y, 1);
+		for (size_t j = 0; j < vecs * WIDTH && t->c_x == 1; j += LINE)
+			__builtin_prefetch(t->c + i * t->c_y + j, 1);
 	}
-	for (size_t p = 0; p < t->k; p++) {
+#pragma GCC unroll UNROLL
+	for (size_t p = t->k; p > 0; p--) {
 		UNROLLED (j, vecs) {
 			v[j] = vec_load(from + j * WIDTH);
 			if (copies)
 				vec_store(to + j * WIDTH, v[j]);
 		}
 		UNROLLED (i, rows) {
-			vec x = PACKS ? vec_element(s[0], i) : vec_all(s[i / 3][i % 3 * s_y]);
+			vec x = PACKS ? vec_element(s[0], i)
+				      : vec_all(s[i / GROUP][i % GROUP * s_y]);
 
 			UNROLLED (j, vecs)
 				sum[i][j] += x * v[j];
 		}
-		UNROLLED (i, (rows + 2) / 3) {
+		UNROLLED (i, (rows + GROUP - 1) / GROUP) {
 			s[i] += s_k;
-			__asm__("" : "+r"(s[i])); /* prevents compilers from merging the pointers */
+			if (GROUP > 1) /* prevents compilers from merging the pointers */
+				__asm__("" : "+r"(s[i]));
 		}
 		to += COLUMNS;
 		from += v_k;
-		if (!PACKS &&
-		    (!adjoin || WIDTH == 16)) /* costs more than it brings with few registers */
-			__builtin_prefetch(
-				ahead + (adjoin ? p % LINE * t->ahead_step + p / LINE * LINE : 0),
-				0, 2);
-		ahead += adjoin ? 0 : t->ahead_step;
 	}
 	end(t, sum, rows, vecs);
 }
@@ -299,41 +301,42 @@ static void widen_straight(const struct block *b)
 		}
 }
 
-/* Packs rows of S whose steps are apart: in place, each step would be a cache line of its own, of
- * which few find room in the L1 cache. Vectors may reach into the next steps, but not beyond S. */
-static void pack_rows(struct tile *t, float *to)
+/* Packs S for rows [y[0], y[count]) if its steps are apart, as to[count][PACKED_STEP]. In place,
+ * each step would be a cache line of its own, of which few find room in the L1 cache. Vectors may
+ * reach into the next steps, but not beyond S. */
+static void pack_band(const struct block *b, const size_t *y, size_t count, float *to)
 {
-	size_t short_steps = at_most(t->k, PACKED_ROWS / t->s_k + 1), p = 0;
-	const float *from = t->s;
+	enum { AHEAD = 12 }; /* steps */
+	size_t s_k = b->part->s_k, whole = b->k - at_most(b->k, PACKED_ROWS / s_k + 1), p = 0;
+	const float *from = b->part->s + b->p * s_k;
 
-	for (; p < t->k - short_steps; p++, from += t->s_k, to += PACKED_ROWS)
-		for (size_t i = 0; i < PACKED_ROWS; i += WIDTH)
-			vec_store(to + i, vec_load(from + i));
-	for (; p < t->k; p++, from += t->s_k, to += PACKED_ROWS)
-		memcpy(to, from, t->rows * sizeof(*to));
-	t->s = to - t->k * PACKED_ROWS;
-	t->s_k = PACKED_ROWS;
+	for (; p < whole; p++, from += s_k, to += PACKED_ROWS) {
+		for (size_t i = y[0]; i < y[count] + LINE; i += LINE)
+			__builtin_prefetch(from + AHEAD * s_k + i);
+		for (size_t i = 0; i < count; i++)
+			for (size_t j = 0; j < PACKED_ROWS; j += WIDTH)
+				vec_store(to + i * PACKED_STEP + j, vec_load(from + y[i] + j));
+	}
+	for (; p < b->k; p++, from += s_k, to += PACKED_ROWS)
+		for (size_t i = 0; i < count; i++)
+			memcpy(to + i * PACKED_STEP, from + y[i], (y[i + 1] - y[i]) * sizeof(*to));
 }
 
-/* Computes rows [y, y + t->rows) of C; the caller has set the tile's other members. */
+/* Prefetches rows [first, end) of the S that follows a tile's. */
+static void prefetch_rows(const struct tile *t, size_t first, size_t end)
+{
+	for (size_t i = t->rows + first; i < t->rows + at_most(end, t->rows); i++)
+		for (size_t p = 0; p < t->k; p += LINE)
+			__builtin_prefetch(t->s + i * t->s_y + p, 0, 2);
+}
+
+/* Computes rows [y, y + t->rows) of C; the caller has set the tile's S and its other members. */
 static void run_row(const struct block *b, struct tile *t, size_t y)
 {
-	_Alignas(64) float rows[(PACKS ? MOST_ADJOINING : MOST_SCATTERED) * PACKED_ROWS];
 	const struct gemm_part *part = b->part;
-	bool adjoin = part->s_k == 1, direct = y == 0 && part->v_x == 1 && !part->stored;
+	bool adjoin = t->s_k == 1, direct = y == 0 && part->v_x == 1 && !part->stored;
+	size_t share = pieces(t->rows, pieces(b->width, COLUMNS));
 
-	t->s = part->s + y * part->s_y + b->p * part->s_k;
-	t->s_k = part->s_k;
-	t->ahead = t->s + t->rows * part->s_y;
-	t->ahead_step = adjoin ? part->s_y : part->s_k;
-	if (PACKS && adjoin) {
-		turn_panel(rows, PACKED_ROWS, t->s, part->s_y, t->rows, t->k);
-		t->s = rows;
-		t->s_k = PACKED_ROWS;
-		adjoin = false;
-	} else if (!adjoin && (PACKS || b->width >= PACKED)) {
-		pack_rows(t, rows);
-	}
 	for (size_t j = 0; j < b->width; j += COLUMNS) {
 		size_t x = b->x + j;
 
@@ -347,28 +350,49 @@ static void run_row(const struct block *b, struct tile *t, size_t y)
 			t->v = part->v + x + b->p * part->v_k;
 			t->v_k = part->v_k;
 		}
+		if (adjoin && b->width > COLUMNS)
+			prefetch_rows(t, j / COLUMNS * share, (j / COLUMNS + 1) * share);
 		if (t->columns <= WIDTH)
 			narrow[t->rows - 1][adjoin](t);
 		else if (t->v != t->panel && t->rows < part->y)
 			copying[t->rows - 1][adjoin](t);
 		else
 			wide[t->rows - 1][adjoin](t);
-		t->ahead = t->s; /* prefetches only once */
-		t->ahead_step = 0;
+	}
+}
+
+/* Computes `count` rows of tiles, of which the i-th has rows [y[i], y[i + 1]) of C. */
+static void run_band(const struct block *b, const size_t *y, size_t count)
+{
+	_Alignas(64) float packed[BAND * PACKED_STEP];
+	const struct gemm_part *part = b->part;
+	bool turns = PACKS && part->s_k == 1;
+	bool packs = part->s_k != 1 && (PACKS || b->width >= PACKED);
+	struct tile t = { .k = b->k,
+			  .s_y = part->s_y,
+			  .s_k = turns || packs ? PACKED_ROWS : part->s_k,
+			  .c_y = part->c_y,
+			  .c_x = part->c_x,
+			  .beta = b->first ? part->beta : 1,
+			  .relu = part->relu && b->last };
+
+	if (packs)
+		pack_band(b, y, count, packed);
+	for (size_t i = 0; i < count; i++) {
+		const float *s = part->s + y[i] * part->s_y + b->p * part->s_k;
+
+		t.rows = y[i + 1] - y[i];
+		t.s = turns ? packed : packs ? packed + i * PACKED_STEP : s;
+		if (turns)
+			turn_panel(packed, PACKED_ROWS, s, part->s_y, t.rows, t.k);
+		run_row(b, &t, y[i]);
 	}
 }
 
 static void run_block(const struct block *b)
 {
 	const struct gemm_part *part = b->part;
-	size_t count = pieces(part->y, ROWS);
-	struct tile t = { .k = b->k,
-			  .s_y = part->s_y,
-			  .s_k = part->s_k,
-			  .c_y = part->c_y,
-			  .c_x = part->c_x,
-			  .beta = b->first ? part->beta : 1,
-			  .relu = part->relu && b->last };
+	size_t count = pieces(part->y, ROWS), y[BAND + 1];
 
 	if (!part->stored)
 		fill_panels(b);
@@ -376,11 +400,12 @@ static void run_block(const struct block *b)
 		widen_turned(b);
 	else
 		widen_straight(b);
-	for (size_t i = 0; i < count; i++) {
-		size_t y = cut(part->y, i, count);
+	for (size_t first = 0; first < count; first += BAND) {
+		size_t band = at_most(count - first, BAND);
 
-		t.rows = cut(part->y, i + 1, count) - y;
-		run_row(b, &t, y);
+		for (size_t i = 0; i <= band; i++)
+			y[i] = cut(part->y, first + i, count);
+		run_band(b, y, band);
 	}
 }
 

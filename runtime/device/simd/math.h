@@ -41,9 +41,23 @@ static inline vec vec_abs(vec x)
 	return (vec)((vec_mask)x & 0x7fffffff);
 }
 
+/* Both return y if either operand is NaN. AVX2 would need two instructions for vec_pick. */
 static inline vec vec_max(vec x, vec y)
 {
+#if WIDTH == 8
+	return _mm256_max_ps(x, y);
+#else
 	return vec_pick(x > y, x, y);
+#endif
+}
+
+static inline vec vec_min(vec x, vec y)
+{
+#if WIDTH == 8
+	return _mm256_min_ps(x, y);
+#else
+	return vec_pick(x < y, x, y);
+#endif
 }
 
 /* Sums the lanes in an order that depends only on WIDTH. */
@@ -80,7 +94,7 @@ static inline float vec_largest(vec x)
 static inline vec vec_exp(vec x)
 {
 	const float low = -87.3f, high = 88.3f, shift = 0x1.8p23f;
-	vec in = vec_pick(x < low, vec_all(low), vec_pick(x > high, vec_all(high), x));
+	vec in = vec_max(vec_all(low), vec_min(vec_all(high), x));
 	vec shifted = in * 1.44269504f + shift, power = shifted - shift;
 	vec r = in - power * 0.693359375f + power * 2.12194440e-4f, sum = vec_all(1.9875691500e-4f);
 

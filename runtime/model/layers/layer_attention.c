@@ -65,7 +65,7 @@ static int plan_attention(const void *params, const struct shape *input,
 
 /* Memory kept from forward: q, k and v of all samples, the heads' outputs, and the normalisation of
  * their scores. Backward overwrites all except the last. Where a sequence is extended, q, k and v
- * of its earlier positions lie before them. */
+ * of its earlier positions precede them. */
 struct heads {
 	const struct layer_call *call;
 	size_t rows, positions;

@@ -178,7 +178,7 @@ static int check_size(const struct model *model, const struct safetensors *file,
 	struct buf keys = { 0 };
 	int status = 0;
 
-	if (found.width == 0) /* no GPT: the names will tell */
+	if (found.width == 0) /* not a GPT: the comparison of names reports that */
 		return 0;
 	found.heads = heads ? heads : found.heads;
 	if (found.blocks != wanted.blocks)

@@ -1,4 +1,4 @@
-/* Asynchronous ranks: their progress, and the cuts at which they meet. */
+/* Tracks the progress of asynchronous ranks and schedules their cuts. */
 #include "runtime/sync/core/pace.h"
 
 #include <math.h>

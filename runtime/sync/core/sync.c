@@ -56,14 +56,6 @@ static bool is_done(const struct sync *sync)
 	return !sync->weight && sync->exchanged == sync->batches;
 }
 
-/* Caller holds the lock. Keeps the first error. */
-static void sync_fail(struct sync *sync, const struct error *err)
-{
-	if (!sync->failed)
-		sync->problem = *err;
-	sync->failed = true;
-}
-
 static void *communicate(void *arg)
 {
 	struct sync *sync = arg;
@@ -72,7 +64,6 @@ static void *communicate(void *arg)
 	while (!sync->stop) {
 		struct error err;
 		double took_s;
-		int status;
 
 		if (is_done(sync)) {
 			pthread_cond_wait(&sync->changed, &sync->lock);
@@ -80,11 +71,10 @@ static void *communicate(void *arg)
 		}
 		if (!sync->failed) {
 			pthread_mutex_unlock(&sync->lock);
-			status = exchange_next(sync, &took_s, &err);
+			if (exchange_next(sync, &took_s, &err) < 0)
+				sync_fail(sync, &err);
 			pthread_mutex_lock(&sync->lock);
 			sync->times.comm_s += took_s;
-			if (status < 0)
-				sync_fail(sync, &err);
 		}
 		if (sync->weight)
 			sync->weight = NULL;
@@ -170,10 +160,13 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	sync->firsts = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->firsts));
 	pthread_mutex_init(&sync->lock, NULL);
 	pthread_cond_init(&sync->changed, NULL);
+	pthread_mutex_init(&sync->state_lock, NULL);
+	clock_cond_init(&sync->woken);
 	sync->clock[0] = (float)env->budget.first;
 	if (sync->strategy->async)
 		sync->pace = pace_new(env->net, env->world, &env->budget, sync->strategy->lockstep);
-	if (sync->strategy->init(sync->state, strategy->params, &own, err) < 0)
+	if (sync->strategy->init &&
+	    sync->strategy->init(sync->state, strategy->params, &own, err) < 0)
 		return -1;
 	if (sync->strategy->follows)
 		sync->velocity = velocity_new(&own, !sync->pace);
@@ -200,6 +193,8 @@ static void sync_end(struct sync *sync)
 		sync->strategy->fini(sync->state);
 	velocity_free(sync->velocity);
 	pace_free(sync->pace);
+	pthread_cond_destroy(&sync->woken);
+	pthread_mutex_destroy(&sync->state_lock);
 	pthread_cond_destroy(&sync->changed);
 	pthread_mutex_destroy(&sync->lock);
 	free(sync->mean);
@@ -418,28 +413,23 @@ bool sync_sum(struct sync *sync, float *x, size_t count, bool derivatives)
 	sync->times.comm_s += took_s;
 	sync->times.exposed_s += took_s;
 	sync->times.sums_s += took_s;
+	pthread_mutex_unlock(&sync->lock);
 	if (status < 0)
 		sync_fail(sync, &err);
-	pthread_mutex_unlock(&sync->lock);
 	return status == 0;
 }
 
 int sync_gradients(struct sync *sync, struct error *err)
 {
 	double begin = clock_now();
-	int status = 0;
 
 	assert(sync->final == 0);
 	pthread_mutex_lock(&sync->lock);
 	while (!is_done(sync))
 		pthread_cond_wait(&sync->changed, &sync->lock);
 	sync->times.exposed_s += clock_now() - begin;
-	if (sync->failed) {
-		*err = sync->problem;
-		status = -1;
-	}
 	pthread_mutex_unlock(&sync->lock);
-	return status;
+	return sync_check(sync, err);
 }
 
 int sync_weights(struct sync *sync, size_t step, float *weight, struct error *err)
@@ -476,8 +466,10 @@ struct drift sync_drift(struct sync *sync)
 {
 	struct drift drift = drift_none();
 
+	sync_lock(sync);
 	if (sync->strategy->report)
 		sync->strategy->report(sync->state, &drift);
+	sync_unlock(sync);
 	if (sync->pace)
 		drift.waited_s = sync->times.waited_s;
 	return drift;

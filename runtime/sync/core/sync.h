@@ -87,7 +87,7 @@ struct sync_env {
 	 * weights. NULL if there is none, or if all ranks sample from the same data. */
 	float *velocity;
 	double (*rate)(void *arg, size_t step); /* the learning rate; called with loss_arg */
-	struct sync *sync;			/* argument of sync_send and sync_wake */
+	struct sync *sync;			/* argument of sync_send, sync_lock etc. */
 	const double *share;   /* [world] each rank's initial fraction of a batch; NULL: equal */
 	const size_t *samples; /* [world] size of each rank's shard; NULL: shared data */
 	struct objective *objective; /* for solvers; otherwise NULL */
@@ -170,14 +170,14 @@ struct sync_planning {
 /*
  * Callbacks of an asynchronous strategy, in which every rank trains at its own pace. All ranks
  * pause together only at a cut (sync_cut): to evaluate, to write a checkpoint, or to stop. The
- * callbacks run on the training thread.
+ * callbacks run on the training thread, under sync_lock.
  */
 struct sync_async {
 	/* Optional. Receives the initial weights, which are equal on all ranks, after state() has
 	 * been restored. No rank sends a message until this has returned on all ranks. */
 	int (*begin)(void *state, const float *weight, struct error *err);
-	/* Returns 1 if the next step may start, or 0 to be called again after sync_wake. Called
-	 * after weights(). May change the weights, and may block only for messages in flight. */
+	/* Returns 1 if the next step may start, or 0 to be called again after the next message.
+	 * Called after weights(). May change the weights, but must not block. */
 	int (*may_step)(void *state, size_t step, float *weight, struct error *err);
 	/* Called on all ranks at a cut, once every message has been served. Cancels any wait; a
 	 * pending may_step() is called again afterwards. May run a collective, but must not block
@@ -219,8 +219,9 @@ struct sync_strategy {
 
 	/* Optional. Replaces members of a copy of this struct if the options call for it. */
 	void (*specialise)(const void *params, struct sync_strategy *copy);
+	/* Both are optional. fini is also called after a failed init. */
 	int (*init)(void *state, const void *params, const struct sync_env *env, struct error *err);
-	void (*fini)(void *state); /* optional; also called after a failed init */
+	void (*fini)(void *state);
 
 	/* The three hooks of a step, in order. All are optional. */
 
@@ -249,10 +250,10 @@ struct sync_strategy {
 	 * the strategy's copy of it, otherwise NULL. See sync_aggregate. */
 	float *(*aggregate)(void *state);
 	/* Optional. Handles an unsolicited message, with the tag that was passed to sync_send. Runs
-	 * on the progress thread and must not block. */
+	 * on the progress thread under sync_lock, and must not block. See also sync_fail. */
 	void (*serve)(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
 	/* Optional. Fills in the metrics of the last step that apply to this strategy, except
-	 * waited_s. Runs on the training thread. */
+	 * waited_s. Runs on the training thread, under sync_lock. */
 	void (*report)(void *state, struct drift *drift);
 	/* Optional. Lists the arrays to checkpoint, at most STATE_ARRAYS; returns their number. */
 	size_t (*state)(void *state, struct state_array *arrays);
@@ -300,11 +301,22 @@ int sync_send(struct sync *sync, int peer, uint64_t tag, const void *bytes, size
 /* Like sync_send, for weights and gradients, which are reported as payload traffic. */
 int sync_send_payload(struct sync *sync, int peer, uint64_t tag, const void *bytes, size_t length,
 		      struct error *err);
-/* Requests another call of may_step(), from any thread. Asynchronous strategies must lock their
- * own state, because serve() runs concurrently with the training thread. */
+/* Guard the state that a strategy shares with its serve(). Not recursive. */
+void sync_lock(struct sync *sync);
+void sync_unlock(struct sync *sync);
+/* Under sync_lock, which it releases while it sleeps. Returns 1 once holds(arg) is true, or 0 after
+ * `timeout_s`. Fails if a peer is lost, or after sync_fail. */
+int sync_wait(struct sync *sync, bool (*holds)(const void *arg), const void *arg, double timeout_s,
+	      struct error *err);
+/* Makes sync_wait check its condition, from any thread. */
 void sync_wake(struct sync *sync);
-/* Like sync_wake, at `time` (clock_now), which replaces any earlier request. Call it from
- * may_step(). */
+/* Records an error, from any thread. The training thread reports the first one, and serve()
+ * receives no further messages. */
+void sync_fail(struct sync *sync, const struct error *err);
+/* Calls sync_fail for an invalid message. `activity` is a phrase such as "averaging weights". */
+void sync_reject(struct sync *sync, int peer, const char *activity);
+/* Requests another call of may_step() at `time` (clock_now), which replaces any earlier request.
+ * Call it from may_step(). */
 void sync_wake_at(struct sync *sync, double time);
 /* Adds the time of background communication to the step's comm_s. Call it from weights(). */
 void sync_overlapped(struct sync *sync, double seconds);

@@ -24,10 +24,12 @@ struct sync {
 	bool threaded;
 	size_t replace_at; /* see sync_expect_replace; 0: never */
 
-	struct pace *pace; /* NULL unless ranks are asynchronous */
+	struct pace *pace;	    /* NULL unless ranks are asynchronous */
+	pthread_mutex_t state_lock; /* see sync_lock; taken before `lock` */
+	pthread_cond_t woken;	    /* see sync_wait */
 
 	/* Used by the training thread alone. */
-	size_t final; /* grad[final .. count) is */
+	size_t final; /* grad[final .. count) is final */
 	size_t batch; /* minimum floats of a batch */
 	float scale;  /* factor on gradients */
 	bool begun;   /* the strategy has seen the initial weights */
@@ -51,6 +53,8 @@ struct sync {
 	struct sync_times times;
 };
 
+/* Fails with the first error that was recorded. */
+int sync_check(struct sync *sync, struct error *err);
 /* The net's handler of unsolicited messages; `arg` is the sync. */
 void sync_deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length);
 

@@ -298,10 +298,24 @@ size_t graph_powers(int count)
 	return powers;
 }
 
-const int *graph_ends(const struct graph *graph, int from, int *degree)
+int graph_degree(const struct graph *graph, int from)
 {
 	assert(from >= 0 && from < graph->count);
-	*degree = graph->first[from + 1] - graph->first[from];
+	return graph->first[from + 1] - graph->first[from];
+}
+
+int graph_max_degree(const struct graph *graph)
+{
+	int most = 0;
+
+	for (int v = 0; v < graph->count; v++)
+		most = graph_degree(graph, v) > most ? graph_degree(graph, v) : most;
+	return most;
+}
+
+const int *graph_ends(const struct graph *graph, int from, int *degree)
+{
+	*degree = graph_degree(graph, from);
 	return graph->ends + graph->first[from];
 }
 
@@ -314,15 +328,6 @@ bool graph_has(const struct graph *graph, int from, int to)
 		if (ends[i] == to)
 			return true;
 	return false;
-}
-
-bool graph_is_undirected(const struct graph *graph)
-{
-	for (int i = 0; i < graph->count; i++)
-		for (int e = graph->first[i]; e < graph->first[i + 1]; e++)
-			if (!graph_has(graph, graph->ends[e], i))
-				return false;
-	return true;
 }
 
 /* True if vertex 0 reaches all others. */
@@ -412,10 +417,8 @@ double graph_cycle_mean(const struct graph *graph, const double *weights)
 
 static double mutual_weight(const struct graph *graph, int i, int j)
 {
-	int mine, theirs;
+	int mine = graph_degree(graph, i), theirs = graph_degree(graph, j);
 
-	graph_ends(graph, i, &mine);
-	graph_ends(graph, j, &theirs);
 	return 1 / (1 + (double)(mine > theirs ? mine : theirs));
 }
 
@@ -435,8 +438,5 @@ double graph_metropolis(const struct graph *graph, int i, int j)
 
 double graph_push(const struct graph *graph, int from)
 {
-	int degree;
-
-	graph_ends(graph, from, &degree);
-	return 1 / (1 + (double)degree);
+	return 1 / (1 + (double)graph_degree(graph, from));
 }

@@ -53,8 +53,9 @@ void graph_release(struct graph *graph);
 
 /* Returns the *degree out-neighbours of `from`, ascending. The array is borrowed. */
 const int *graph_ends(const struct graph *graph, int from, int *degree);
+int graph_degree(const struct graph *graph, int from); /* number of out-neighbours */
+int graph_max_degree(const struct graph *graph);
 bool graph_has(const struct graph *graph, int from, int to);
-bool graph_is_undirected(const struct graph *graph);
 /* Returns true if every vertex can reach every other vertex. */
 bool graph_is_connected(const struct graph *graph);
 /* Returns the graph with all edges reversed. */

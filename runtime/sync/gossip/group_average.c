@@ -2,8 +2,6 @@
 #include "runtime/sync/gossip/group_average.h"
 
 #include <assert.h>
-#include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 #include "runtime/device/cpu.h"
+#include "runtime/sync/core/norms.h"
 
 /* Message kinds. A tag is the group's number times KINDS, plus the kind. */
 enum { READY, START, TOKEN, WEIGHTS, KINDS };
@@ -31,10 +30,10 @@ struct group_average {
 	const struct group_rule *rule;
 	int self, world;
 
-	pthread_mutex_t lock; /* guards all below */
-	void *search;	      /* state of the rule; valid with the token only */
-	bool holding;	      /* this rank has the token */
-	int holder;	      /* index of the rank that got the token with group `latest` */
+	/* Guarded by sync_lock. */
+	void *search; /* state of the rule; valid with the token only */
+	bool holding; /* this rank has the token */
+	int holder;   /* index of the rank that got the token with group `latest` */
 	uint64_t latest;
 	int *kept; /* [world] `ready` messages kept until the token arrives */
 	int kept_count;
@@ -50,28 +49,11 @@ struct group_average {
 	float *move; /* [count] scratch */
 	double consensus, staleness;
 	struct buf message;
-
-	bool failed;
-	struct error problem;
 };
-
-static void average_fail(struct group_average *average, const struct error *err)
-{
-	if (!average->failed)
-		average->problem = *err;
-	average->failed = true;
-	sync_wake(average->env.sync);
-}
 
 static void malformed(struct group_average *average, int peer)
 {
-	struct error err;
-
-	error_peer(&err,
-		   "invalid message from rank %d while averaging weights; check that all hosts run "
-		   "the same dstrain version (protocol error)",
-		   average->env.world->ranks[peer]);
-	average_fail(average, &err);
+	sync_reject(average->env.sync, average->env.world->ranks[peer], "averaging weights");
 }
 
 /* Sends average->message. */
@@ -82,7 +64,7 @@ static void average_send(struct group_average *average, int index, uint64_t numb
 	if (sync_send(average->env.sync, average->env.world->ranks[index],
 		      number * KINDS + (uint64_t)kind, average->message.data,
 		      average->message.length, &err) < 0)
-		average_fail(average, &err);
+		sync_fail(average->env.sync, &err);
 }
 
 static struct buf *average_begin_message(struct group_average *average)
@@ -98,7 +80,7 @@ static void send_weights(struct group_average *average, int index)
 	if (sync_send_payload(average->env.sync, average->env.world->ranks[index],
 			      average->number * KINDS + WEIGHTS, average->weight,
 			      average->env.count * sizeof(float), &err) < 0)
-		average_fail(average, &err);
+		sync_fail(average->env.sync, &err);
 }
 
 /* Joins the group of members[count], which includes this rank. */
@@ -126,7 +108,6 @@ static void join_average(struct group_average *average, uint64_t number, const i
 		average->latest = number;
 		average->holder = members[count - 1];
 	}
-	sync_wake(average->env.sync);
 }
 
 static void start_average(struct group_average *average, const int *members, int count)
@@ -202,7 +183,6 @@ static void take_weights(struct group_average *average, int peer, uint64_t numbe
 	memcpy(average->parcels[i].x, bytes, length);
 	average->parcels[i].from = peer;
 	average->parcels[i].number = number;
-	sync_wake(average->env.sync);
 }
 
 int group_average_members(uint64_t tag, const void *bytes, size_t length, int *members, int most,
@@ -251,7 +231,6 @@ void group_average_serve(void *state, int peer, uint64_t tag, const void *bytes,
 	struct wire message = wire_reader(bytes, length);
 	uint32_t index;
 
-	pthread_mutex_lock(&average->lock);
 	switch (tag % KINDS) {
 	case READY:
 		index = wire_get_u32(&message);
@@ -265,7 +244,6 @@ void group_average_serve(void *state, int peer, uint64_t tag, const void *bytes,
 	case TOKEN: take_token(average, from, tag / KINDS, &message); break;
 	default: take_weights(average, from, tag / KINDS, bytes, length);
 	}
-	pthread_mutex_unlock(&average->lock);
 }
 
 static struct parcel *find_parcel(struct group_average *average, int from)
@@ -307,7 +285,7 @@ static void average_mix(struct group_average *average, float *weight)
 		parcel->from = -1;
 	}
 	cpu_add(weight, move, count);
-	average->consensus = sqrt(cpu_sum_squares(move, count) / cpu_sum_squares(weight, count));
+	average->consensus = norms_ratio(move, weight, count);
 	average->staleness = (double)(average->number - average->last - 1);
 	average->last = average->number;
 	average->stage = AVERAGED;
@@ -316,12 +294,11 @@ static void average_mix(struct group_average *average, float *weight)
 static int average_may_step(void *state, size_t step, float *weight, struct error *err)
 {
 	struct group_average *average = average_of(state);
-	int status = 0;
 
 	(void)step;
+	(void)err;
 	if (average->world == 1)
 		return 1;
-	pthread_mutex_lock(&average->lock);
 	if (average->stage == COMPUTING) {
 		average->stage = WAITING;
 		average->weight = weight;
@@ -329,16 +306,10 @@ static int average_may_step(void *state, size_t step, float *weight, struct erro
 	}
 	if (has_all_weights(average))
 		average_mix(average, weight);
-	if (average->stage == AVERAGED) {
-		average->stage = COMPUTING;
-		status = 1;
-	}
-	if (average->failed) {
-		*err = average->problem;
-		status = -1;
-	}
-	pthread_mutex_unlock(&average->lock);
-	return status;
+	if (average->stage != AVERAGED)
+		return 0;
+	average->stage = COMPUTING;
+	return 1;
 }
 
 static void reset(struct group_average *average)
@@ -354,21 +325,15 @@ static void reset(struct group_average *average)
 static int average_settle(void *state, float *weight, struct error *err)
 {
 	struct group_average *average = average_of(state);
-	int status = 0;
 
-	pthread_mutex_lock(&average->lock);
+	(void)err;
 	if (has_all_weights(average))
 		average_mix(average, weight);
-	assert(average->failed || average->stage != AVERAGING);
+	assert(average->stage != AVERAGING);
 	if (average->stage == WAITING)
 		average->stage = COMPUTING;
 	reset(average);
-	if (average->failed) {
-		*err = average->problem;
-		status = -1;
-	}
-	pthread_mutex_unlock(&average->lock);
-	return status;
+	return 0;
 }
 
 const struct sync_async group_average_async = { .may_step = average_may_step,
@@ -379,13 +344,11 @@ void group_average_report(void *state, struct drift *drift)
 {
 	struct group_average *average = average_of(state);
 
-	pthread_mutex_lock(&average->lock);
 	if (average->count > 0) {
 		drift->participants = average->count;
 		drift->consensus = average->consensus;
 		drift->staleness = drift->staleness_most = average->staleness;
 	}
-	pthread_mutex_unlock(&average->lock);
 }
 
 struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
@@ -409,7 +372,6 @@ struct group_average *group_average_new(const struct sync_env *env, const struct
 		average->parcels[i].x = xaligned(env->count * sizeof(float));
 		average->parcels[i].from = -1;
 	}
-	pthread_mutex_init(&average->lock, NULL);
 	reset(average);
 	return average;
 }
@@ -421,7 +383,6 @@ void group_average_free(struct group_average *average)
 	for (int i = 0; i < average->partners; i++)
 		free(average->parcels[i].x);
 	buf_release(&average->message);
-	pthread_mutex_destroy(&average->lock);
 	free(average->kept);
 	free(average->members);
 	free(average->part);

@@ -43,7 +43,7 @@ static struct network network_new(const struct overlay_env *env)
 		if (i / hosts == i % hosts)
 			continue;
 		slowest = fmin(slowest, links_rate(links, i / hosts, i % hosts));
-		longest_s = fmax(longest_s, links->pairs[i].rtt_s);
+		longest_s = fmax(longest_s, links_pair(links, i / hosts, i % hosts)->rtt_s);
 	}
 	for (size_t i = 0; i < count * count; i++)
 		net.rate[i] = INFINITY;
@@ -152,8 +152,8 @@ static void follow_path(const struct graph *path, int *order)
 	int degree;
 
 	order[0] = 0;
-	for (graph_ends(path, 0, &degree); degree > 1;)
-		graph_ends(path, ++order[0], &degree);
+	while (graph_degree(path, order[0]) > 1)
+		order[0]++;
 	for (int i = 1; i < path->count; i++) {
 		const int *ends = graph_ends(path, order[i - 1], &degree);
 

@@ -30,9 +30,9 @@ struct prague_groups {
 };
 
 /*
- * Draws a group for a rank that waits in none: random others without a group that wait or do not
+ * Draws a group for a waiting rank that has none, from ungrouped ranks that wait or do not
  * lag too far. It includes a waiting rank, if there is one: so no two ranks wait without a group,
- * and a rank completes the group that it draws only if it came last. A group of one goes on
+ * and a rank completes the group that it draws only if it came last. A group of one keeps
  * waiting.
  */
 static void prague_groups_draw(struct prague_groups *groups, int index)

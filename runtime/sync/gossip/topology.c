@@ -157,7 +157,8 @@ int topology_undirected(struct graph *graph, const struct topology_params *param
 	}
 }
 
-static struct graph pushed(const struct topology_params *params, const struct sync_env *env)
+struct graph topology_directed(const struct topology_params *params, const struct sync_env *env,
+			       size_t step)
 {
 	int count = env->world->count;
 
@@ -166,31 +167,20 @@ static struct graph pushed(const struct topology_params *params, const struct sy
 	case PUSHED_EXPONENTIAL: return graph_directed_exponential(count);
 	case PUSHED_COMPLETE: return graph_complete(count);
 	case PUSHED_RANDOM: return graph_directed_random(count, params->probability, env->seed);
+	case ONE_PEER: return graph_one_peer(count, step);
 	default: return of_overlay(params, env, true);
 	}
 }
 
-struct graph *topology_directed(const struct topology_params *params, const struct sync_env *env,
-				size_t *count)
+size_t topology_period(const struct topology_params *params, int world)
 {
-	bool varies = params->kind == ONE_PEER;
-	struct graph *graphs;
-
-	*count = varies ? graph_powers(env->world->count) : 1;
-	graphs = xcalloc(*count, sizeof(*graphs));
-	for (size_t i = 0; i < *count; i++)
-		graphs[i] = varies ? graph_one_peer(env->world->count, i) : pushed(params, env);
-	return graphs;
+	return params->kind == ONE_PEER ? graph_powers(world) : 1;
 }
 
 static int most_ends(struct graph *graph)
 {
-	int most = 0, degree;
+	int most = graph_max_degree(graph);
 
-	for (int v = 0; v < graph->count; v++) {
-		graph_ends(graph, v, &degree);
-		most = degree > most ? degree : most;
-	}
 	graph_release(graph);
 	return most;
 }
@@ -214,6 +204,6 @@ int topology_most_pushed(const struct topology_params *params, size_t ranks)
 
 	if (topology_directed_wants_links(params))
 		return (int)numbers_min(2, ranks - 1);
-	graph = pushed(params, &env);
+	graph = topology_directed(params, &env, 0);
 	return most_ends(&graph);
 }

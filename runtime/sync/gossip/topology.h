@@ -55,10 +55,11 @@ void topology_directed_describe(const void *params, const struct sync_env *env, 
  * that are unknown. */
 int topology_undirected(struct graph *graph, const struct topology_params *params,
 			const struct sync_env *env, struct error *err);
-/* Builds the graphs for TOPOLOGY_PUSHED and TOPOLOGY_VARIED. Step t uses graph t % *count. The
- * caller releases the graphs and frees the array. */
-struct graph *topology_directed(const struct topology_params *params, const struct sync_env *env,
-				size_t *count);
+/* Builds the graph of a step for TOPOLOGY_PUSHED and TOPOLOGY_VARIED, which the caller releases.
+ * The graphs repeat after topology_period steps. */
+struct graph topology_directed(const struct topology_params *params, const struct sync_env *env,
+			       size_t step);
+size_t topology_period(const struct topology_params *params, int world);
 
 /* Return the largest degree of a graph for TOPOLOGY_UNDIRECTED and TOPOLOGY_PUSHED, before
  * training. It is an estimate if the graph depends on the links or the seed. */

@@ -283,10 +283,8 @@ static int wait_for_verdict(struct ds_agree *agree, struct error *err)
 		pthread_cond_timedwait(&agree->changed, &agree->lock, &until);
 		if (agree->stage != PROPOSED)
 			break;
-		for (int i = 0; i < agree->world->count; i++)
-			if (i != agree->world->index &&
-			    net_check(agree->net, agree->world->ranks[i], err) < 0)
-				return -1;
+		if (net_check_all(agree->net, err) < 0)
+			return -1;
 		if (clock_now() > deadline)
 			return error_peer(err,
 					  "timed out waiting for rank 0 (%s) to confirm or cancel "

@@ -3,7 +3,7 @@
  * cost model predicts shows that all segments on its paths are as fast as measured; so a segment is
  * at least as fast as the best of the groups that crossed it, and if all of these were slow, its
  * capacity is the sum of their rates. The first windows calibrate the model, and a slowdown of all
- * groups, such as by processors, changes nothing: only a persistent change of a segment relative to
+ * groups, such as by busy CPUs, changes nothing: only a persistent change of a segment relative to
  * the others counts.
  */
 #include "runtime/sync/regroup/ds_watch.h"

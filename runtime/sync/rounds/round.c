@@ -13,26 +13,26 @@
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/round_service.h"
 
-enum { CLIENTS = 2, AUDIENCE };	 /* group ids */
-enum { ALIKE = 16, UNLIKE = 4 }; /* default period: with common samples, and with own ones */
+enum { CLIENTS = 2, AUDIENCE };			 /* group ids */
+enum { PERIOD_SHARED = 16, PERIOD_SHARDED = 4 }; /* defaults */
 
 size_t round_period(const struct round_params *params, const struct sync_env *env)
 {
 	if (params->period > 0)
 		return params->period;
-	return env->samples ? UNLIKE : ALIKE;
+	return env->samples ? PERIOD_SHARDED : PERIOD_SHARED;
 }
 
 void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out)
 {
 	const struct round_params *given = params;
 
-	if (conditions->uneven_labels && given->period > UNLIKE)
+	if (conditions->uneven_labels && given->period > PERIOD_SHARDED)
 		buf_addf(out,
 			 "with sync.period=%zu on non-IID data, ranks diverge and lose accuracy; "
 			 "set sync.period=0 to use the default of %d, which sends %g times as "
 			 "much",
-			 given->period, UNLIKE, (double)given->period / UNLIKE);
+			 given->period, PERIOD_SHARDED, (double)given->period / PERIOD_SHARDED);
 }
 
 bool round_is_open(const struct round_params *params)
@@ -110,13 +110,11 @@ int round_init(struct round *round, const struct round_params *params, const str
 	if (params->clients == 0)
 		round->params.clients = world;
 	round->model = xaligned(env->count * sizeof(*round->model));
-	if (exchange_is_lossy(env->exchange)) {
+	if (exchange_is_lossy(env->exchange))
 		round->residual = xaligned(env->count * sizeof(*round->residual));
-		memset(round->residual, 0, env->count * sizeof(*round->residual));
-	}
 	round->drawn = xcalloc(world, sizeof(*round->drawn));
 	round->not_drawn = xcalloc(world, sizeof(*round->not_drawn));
-	round->hearing = xcalloc(world, sizeof(*round->hearing));
+	round->listeners = xcalloc(world, sizeof(*round->listeners));
 	return round_aggregates(params) ? service_new(round, err) : 0;
 }
 
@@ -166,16 +164,16 @@ static int round_index_of(const int *ranks, int count, int rank)
 static void find_audience(struct round *round, int own)
 {
 	int clients = round->clients.count, others = round->env.world->count - clients;
-	int teller = round->clients.index, count = 0;
+	int sender = round->clients.index, count = 0;
 
-	if (teller < 0)
-		teller = round_index_of(round->not_drawn, others, own) % clients;
-	round->hearing[count++] = round->drawn[teller];
-	for (int i = teller; i < others; i += clients)
-		round->hearing[count++] = round->not_drawn[i];
-	round->audience = (struct group){ .ranks = round->hearing,
+	if (sender < 0)
+		sender = round_index_of(round->not_drawn, others, own) % clients;
+	round->listeners[count++] = round->drawn[sender];
+	for (int i = sender; i < others; i += clients)
+		round->listeners[count++] = round->not_drawn[i];
+	round->audience = (struct group){ .ranks = round->listeners,
 					  .count = count,
-					  .index = round_index_of(round->hearing, count, own),
+					  .index = round_index_of(round->listeners, count, own),
 					  .id = AUDIENCE };
 }
 
@@ -254,6 +252,11 @@ int round_average(struct round *round, size_t step, float *weight, struct error 
 	return 0;
 }
 
+int round_weights(void *state, size_t step, float *weight, struct error *err)
+{
+	return round_ends(state, step) ? round_average(state, step, weight, err) : 0;
+}
+
 void round_report(void *state, struct drift *drift)
 {
 	const struct round *round = state;
@@ -283,6 +286,6 @@ void round_release(void *state)
 	free(round->residual);
 	free(round->drawn);
 	free(round->not_drawn);
-	free(round->hearing);
+	free(round->listeners);
 	*round = (struct round){ 0 };
 }

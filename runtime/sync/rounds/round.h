@@ -66,7 +66,7 @@ struct round {
 	struct group clients;	/* its index is -1 unless this rank is a client */
 	struct group audience;	/* this rank's broadcast group: a client and its receivers */
 	int *drawn, *not_drawn; /* [world] ranks */
-	int *hearing;		/* [world] members of the audience */
+	int *listeners;		/* [world] members of the audience */
 };
 
 /* Returns the period in steps. The default is shorter for ranks with separate shards, because
@@ -92,6 +92,7 @@ bool round_aggregates(const void *params); /* the updates may go to aggregators 
 
 /* Default sync_strategy callbacks, for a `state` that begins with a struct round. */
 int round_begin(void *state, size_t step, const float *weight, struct error *err); /* average */
+int round_weights(void *state, size_t step, float *weight, struct error *err);
 bool round_skips(const void *state, size_t step);
 void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out);
 int round_check(const void *params, struct error *err);

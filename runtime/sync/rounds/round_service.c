@@ -9,7 +9,6 @@
 #include "runtime/sync/rounds/round_service.h"
 
 #include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,8 +26,6 @@
 
 enum { READY, EXPIRED, START, DONE }; /* message tags */
 
-#define POLL_S 0.05 /* seconds between checks for lost peers */
-
 struct service {
 	const struct round *round;
 	struct aggregation plan;
@@ -45,8 +42,7 @@ struct service {
 	size_t updates, discarded;
 	bool warned;
 
-	pthread_mutex_t lock; /* guards all below */
-	pthread_cond_t changed;
+	/* Guarded by sync_lock. */
 	struct aggregator *aggregator;
 	float *vector;	      /* [count] see aggregator_env */
 	unsigned char *roles; /* [world] of the latest START */
@@ -60,30 +56,11 @@ struct service {
 	} result;
 	struct quorum quorum; /* on the coordinator */
 	size_t working;	      /* on the coordinator: ranks that have yet to report DONE */
-	bool failed;
-	struct error problem;
 };
 
 static struct service *service_of(void *state)
 {
 	return ((struct round *)state)->service;
-}
-
-static void service_fail(struct service *service, const struct error *err)
-{
-	if (!service->failed)
-		service->problem = *err;
-	service->failed = true;
-}
-
-static int service_unlock(struct service *service, struct error *err)
-{
-	int status = service->failed ? -1 : 0;
-
-	if (service->failed)
-		*err = service->problem;
-	pthread_mutex_unlock(&service->lock);
-	return status;
 }
 
 static void service_send(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
@@ -96,7 +73,7 @@ static void service_send(void *arg, int peer, uint64_t tag, const void *bytes, s
 			     : sync_send(sync, peer, tag, bytes, length, &err);
 
 	if (status < 0)
-		service_fail(service, &err);
+		sync_fail(sync, &err);
 }
 
 static int plan_rounds(struct aggregation *plan, const struct round *round, struct error *err)
@@ -134,8 +111,6 @@ int service_new(struct round *round, struct error *err)
 		return 0;
 	}
 	service = round->service = xcalloc(1, sizeof(*service));
-	pthread_mutex_init(&service->lock, NULL);
-	clock_cond_init(&service->changed);
 	service->plan = plan;
 	service->round = round;
 	service->rank = net_rank(env->net);
@@ -166,8 +141,6 @@ void service_free(struct service *service)
 	free(service->vector);
 	free(service->roles);
 	free(service->quorum.clients);
-	pthread_cond_destroy(&service->changed);
-	pthread_mutex_destroy(&service->lock);
 	free(service);
 }
 
@@ -178,46 +151,34 @@ static void set_update(struct service *service, const float *weight, const float
 		service->vector[i] = (float)factor * (weight[i] - model[i]);
 }
 
-/* Locked. */
-static void await_round(struct service *service)
+static bool round_is_done(const void *aggregator)
 {
-	struct net *net = service->round->env.net;
-	double deadline = clock_now() + net_timeout(net);
-	struct error err;
-
-	while (aggregator_is_busy(service->aggregator) && !service->failed) {
-		struct timespec until = clock_timespec(clock_now() + POLL_S);
-
-		if (pthread_cond_timedwait(&service->changed, &service->lock, &until) == 0 ||
-		    !aggregator_is_busy(service->aggregator))
-			continue;
-		if (net_check_all(net, &err) < 0) {
-			service_fail(service, &err);
-		} else if (clock_now() > deadline) {
-			error_peer(&err, "a round did not finish within %g s", net_timeout(net));
-			service_fail(service, &err);
-		}
-	}
+	return !aggregator_is_busy(aggregator);
 }
 
 int service_average(struct round *round, const float *weight, float *model, struct error *err)
 {
 	struct service *service = round->service;
+	const struct sync_env *env = &round->env;
+	int done;
 
-	if (!service->met && coll_barrier(round->env.net, round->env.world, err) < 0)
+	if (!service->met && coll_barrier(env->net, env->world, err) < 0)
 		return -1;
 	service->met = true;
-	pthread_mutex_lock(&service->lock);
+	sync_lock(env->sync);
 	memset(service->roles, AGGREGATOR_RECEIVES, (size_t)service->plan.world);
 	for (int i = 0; i < round->clients.count; i++)
 		service->roles[round->clients.ranks[i]] = AGGREGATOR_CONTRIBUTES;
 	set_update(service, weight, model, service->samples[service->rank]);
 	aggregator_load(service->aggregator, model);
 	aggregator_start(service->aggregator, service->roles);
-	await_round(service);
-	if (!service->failed)
-		memcpy(model, service->vector, round->env.count * sizeof(*model));
-	return service_unlock(service, err);
+	done = sync_wait(env->sync, round_is_done, service->aggregator, net_timeout(env->net), err);
+	if (done > 0)
+		memcpy(model, service->vector, env->count * sizeof(*model));
+	sync_unlock(env->sync);
+	if (done == 0)
+		return error_peer(err, "a round did not finish within %g s", net_timeout(env->net));
+	return done < 0 ? -1 : 0;
 }
 
 /* Handles a client's or an aggregator's report, on the coordinator. */
@@ -319,25 +280,17 @@ static bool take_message(struct service *service, int peer, uint64_t tag, const 
 
 void service_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length)
 {
-	struct service *service = service_of(state);
-	struct error err;
+	struct round *round = state;
+	struct service *service = round->service;
 
 	if (!service) /* an allreduce was chosen */
 		return;
-	pthread_mutex_lock(&service->lock);
-	if (!service->failed &&
-	    !take_message(service, peer, tag & ~NET_TAG_UNSOLICITED, bytes, length)) {
-		error_peer(&err,
-			   "invalid message from rank %d while aggregating a round; check that all "
-			   "hosts run the same dstrain version (protocol error)",
-			   peer);
-		service_fail(service, &err);
-	}
-	if (!service->failed && round_is_open(&service->round->params))
+	if (!take_message(service, peer, tag, bytes, length))
+		sync_reject(round->env.sync, peer, "aggregating a round");
+	else if (round_is_open(&round->params))
 		coordinate(service);
-	if (service->failed || !aggregator_is_busy(service->aggregator))
-		pthread_cond_broadcast(&service->changed);
-	pthread_mutex_unlock(&service->lock);
+	else if (!aggregator_is_busy(service->aggregator))
+		sync_wake(round->env.sync);
 }
 
 static int service_begin(void *state, const float *weight, struct error *err)
@@ -410,7 +363,7 @@ static int service_may_step(void *state, size_t step, float *weight, struct erro
 	struct service *service = round->service;
 
 	(void)step;
-	pthread_mutex_lock(&service->lock);
+	(void)err;
 	if (!service->waiting && service->steps >= round->params.period) {
 		double wait_s = round->params.deadline_s;
 
@@ -427,7 +380,7 @@ static int service_may_step(void *state, size_t step, float *weight, struct erro
 	coordinate(service);
 	if (service->result.ready)
 		adopt_result(round, weight);
-	return service_unlock(service, err) < 0 ? -1 : !service->waiting;
+	return !service->waiting;
 }
 
 /* Locked, and no message is in flight. Every rank contributes the steps that it has taken. */
@@ -468,14 +421,9 @@ static int close_round(struct round *round, float *weight, struct error *err)
 
 static int service_settle(void *state, float *weight, struct error *err)
 {
-	struct service *service = service_of(state);
-
-	pthread_mutex_lock(&service->lock);
-	if (service->result.ready)
+	if (service_of(state)->result.ready)
 		adopt_result(state, weight);
-	if (!service->failed && close_round(state, weight, err) < 0)
-		service_fail(service, err);
-	return service_unlock(service, err);
+	return close_round(state, weight, err);
 }
 
 const struct sync_async service_async = { .begin = service_begin,

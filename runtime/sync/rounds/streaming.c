@@ -304,11 +304,6 @@ static void streaming_fini(void *state)
 	free(stream->velocity);
 }
 
-static float *zeros(size_t count)
-{
-	return memset(xaligned(count * sizeof(float)), 0, count * sizeof(float));
-}
-
 static void cut_fragments(struct stream *stream)
 {
 	size_t offset = 0;
@@ -350,6 +345,7 @@ int streaming_init(void *state, const struct streaming_params *params,
 		   const struct streaming_rule *rule, const struct sync_env *env, struct error *err)
 {
 	struct stream *stream = state;
+	size_t bytes = env->count * sizeof(float);
 
 	stream->env = *env;
 	stream->rule = *rule;
@@ -360,12 +356,12 @@ int streaming_init(void *state, const struct streaming_params *params,
 	stream->count = numbers_min(numbers_min(params->fragments, stream->period), env->count);
 	cut_fragments(stream);
 	stream->queue = xcalloc(stream->count, sizeof(*stream->queue));
-	stream->flags = zeros(stream->count + 1);
-	stream->model = zeros(env->count);
-	stream->sent = zeros(env->count);
-	stream->mean = zeros(env->count);
-	stream->error = exchange_is_lossy(env->exchange) ? zeros(env->count) : NULL;
-	stream->velocity = rule->momentum > 0 ? zeros(env->count) : NULL;
+	stream->flags = xcalloc(stream->count + 1, sizeof(*stream->flags));
+	stream->model = xaligned(bytes);
+	stream->sent = xaligned(bytes);
+	stream->mean = xaligned(bytes);
+	stream->error = exchange_is_lossy(env->exchange) ? xaligned(bytes) : NULL;
+	stream->velocity = rule->momentum > 0 ? xaligned(bytes) : NULL;
 	stream->islands = islands_new((enum islands_kind)params->islands, env);
 	if (stream->islands.own.count == 1)
 		sync_skip_gradients(env);

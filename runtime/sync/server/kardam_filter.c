@@ -23,8 +23,7 @@ struct kardam_filter {
 	size_t *taken;		/* [2 f] workers of the last accepted updates, oldest first */
 	size_t taken_count;
 	double *sorted; /* [workers], scratch */
-	uint64_t counts[KARDAM_VERDICTS];
-	uint64_t received, refused_in_row, hatched;
+	uint64_t received, refused_in_row;
 };
 
 struct kardam_filter *kardam_filter_new(const struct kardam_params *params)
@@ -135,10 +134,8 @@ static enum kardam_verdict verdict_on(struct kardam_filter *filter,
 	if (!isfinite(update->norm))
 		return KARDAM_NOT_FINITE;
 	kardam_filter_note(filter, update);
-	if (filter->params.hatch && filter->refused_in_row >= filter->params.workers) {
-		filter->hatched++;
+	if (filter->params.hatch && filter->refused_in_row >= filter->params.workers)
 		return KARDAM_ACCEPTED;
-	}
 	if (!grows_as_usual(filter, update))
 		return KARDAM_GREW;
 	return is_frequent(filter, update->worker) ? KARDAM_FREQUENT : KARDAM_ACCEPTED;
@@ -151,7 +148,6 @@ enum kardam_verdict kardam_filter_judge(struct kardam_filter *filter,
 
 	filter->received++;
 	verdict = verdict_on(filter, update);
-	filter->counts[verdict]++;
 	filter->refused_in_row++;
 	if (verdict == KARDAM_ACCEPTED)
 		kardam_filter_take(filter, update->worker);
@@ -164,16 +160,6 @@ bool kardam_filter_take_late(struct kardam_filter *filter, size_t worker)
 		return false;
 	kardam_filter_take(filter, worker);
 	return true;
-}
-
-uint64_t kardam_filter_count(const struct kardam_filter *filter, enum kardam_verdict verdict)
-{
-	return filter->counts[verdict];
-}
-
-uint64_t kardam_filter_hatched(const struct kardam_filter *filter)
-{
-	return filter->hatched;
 }
 
 void kardam_filter_free(struct kardam_filter *filter)

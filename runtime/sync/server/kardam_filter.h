@@ -55,9 +55,6 @@ enum kardam_verdict kardam_filter_judge(struct kardam_filter *filter,
 /* Accepts an update that failed only the frequency test, if it is now its worker's turn. Returns
  * true if it did. */
 bool kardam_filter_take_late(struct kardam_filter *filter, size_t worker);
-/* Return the number of updates with this verdict, and the number that `hatch` let through. */
-uint64_t kardam_filter_count(const struct kardam_filter *filter, enum kardam_verdict verdict);
-uint64_t kardam_filter_hatched(const struct kardam_filter *filter);
 void kardam_filter_free(struct kardam_filter *filter); /* may be NULL */
 
 #endif

@@ -1,4 +1,4 @@
-/* Clocks of a parameter server: order of updates and of answers. */
+/* Clocks of a parameter server: order of updates and of replies. */
 #include "runtime/sync/server/ledger.h"
 
 enum ledger_entry ledger_enter(struct ledger *ledger, size_t worker, uint64_t clock)
@@ -24,7 +24,7 @@ uint64_t ledger_slowest(const struct ledger *ledger)
 	return least;
 }
 
-/* The answer to step c lets a rank begin step c + 1 + ahead, which its clock then shows. */
+/* The reply to step c lets a rank begin step c + 1 + ahead, which its clock then shows. */
 uint64_t ledger_reply(struct ledger *ledger, size_t worker)
 {
 	uint64_t clock = ledger->pending[worker];

@@ -25,7 +25,7 @@ static void param_shard_note(struct param_shard *shard, double staleness)
 }
 
 /* Updates and staleness are in fractions of a step. A product and a sum, so that the result is the
- * same on every processor. */
+ * same on every CPU. */
 static void apply(struct param_shard *shard, float *update, uint64_t staleness)
 {
 	double missed = (double)staleness / (double)shard->ledger.workers;

@@ -4,18 +4,17 @@
  *
  *	update	u64 clock, u64 version of the values from which it was computed, payload of
  *		exchange_push, f64 report of the witness
- *	answer	u64 clock of the update, u64 version, floats
+ *	reply	u64 clock of the update, u64 version, floats
  *
  * With compression, both ends compute with the compressed update; the rank keeps the error as
  * feedback.
  *
  * At a cut, the values at the holders become every rank's weights. Updates that wait there for
- * other ranks, for an answer or for a round, continue to wait afterwards.
+ * other ranks, for a reply or for a round, continue to wait afterwards.
  */
 #include "runtime/sync/server/server.h"
 
 #include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -49,16 +48,19 @@ struct server {
 	uint64_t *pushed; /* number of updates sent */
 	struct buf out;
 
-	pthread_mutex_t lock; /* guards all below */
+	/* Guarded by sync_lock. */
 	struct param_shard shard;
-	uint64_t *replied; /* [ranks] clock of the last update that each holder answered */
-	uint64_t *version; /* [ranks] version of the values in that answer */
+	uint64_t *replied; /* [ranks] clock of the last update that each holder replied to */
+	uint64_t *version; /* [ranks] version of the values in that reply */
 	float *pulled;	   /* [count] these values */
 	float *incoming;   /* [parameters of this shard] a received update */
 	struct buf reply;
-	bool failed;
-	struct error problem; /* the first error, if failed */
 };
+
+static struct server *server_of(void *memory)
+{
+	return *(struct server **)memory;
+}
 
 static size_t start_of(const struct server *server, size_t rank)
 {
@@ -103,16 +105,17 @@ static void open_param_shard(struct server *server, const struct server_params *
 	param_shard_init(shard);
 }
 
-struct server *server_new(const struct server_params *params, const struct server_rule *rule,
-			  const struct sync_env *env, struct error *err)
+int server_init(void *memory, const struct server_params *params, const struct server_rule *rule,
+		const struct sync_env *env, struct error *err)
 {
 	size_t bytes = env->count * sizeof(float);
 	struct server *server = xcalloc(1, sizeof(*server));
 
 	if (param_map_make(&server->param_map, &params->servers, env, err) < 0) {
 		free(server);
-		return NULL;
+		return -1;
 	}
+	*(struct server **)memory = server;
 	server->env = *env;
 	server->rule = *rule;
 	if (rule->rounds)
@@ -125,8 +128,7 @@ struct server *server_new(const struct server_params *params, const struct serve
 	server->update = xaligned(bytes);
 	server->pulled = xaligned(bytes);
 	server->incoming = xaligned(server->shard.count * sizeof(float));
-	pthread_mutex_init(&server->lock, NULL);
-	return server;
+	return 0;
 }
 
 /* A holder has its shard, an update, a received update, and buffers for a push and a reply. */
@@ -155,22 +157,6 @@ static void take_reply(struct server *server, size_t rank, uint64_t clock, uint6
 	       held_by(server, rank) * sizeof(float));
 }
 
-/* Caller holds the lock. */
-static void server_fail(struct server *server, const struct error *err)
-{
-	if (!server->failed)
-		server->problem = *err;
-	server->failed = true;
-}
-
-/* Caller holds the lock. */
-static int server_check(const struct server *server, struct error *err)
-{
-	if (server->failed)
-		*err = server->problem;
-	return server->failed ? -1 : 0;
-}
-
 /* Caller holds the lock. Ignores errors: a lost peer is detected by the run. */
 static void server_reply(struct server *server, size_t worker, uint64_t clock)
 {
@@ -191,37 +177,16 @@ static void server_reply(struct server *server, size_t worker, uint64_t clock)
 			  server->reply.length, &ignored);
 }
 
-/* Caller holds the lock. Returns whether this rank got an answer that it waited for. */
-static bool take_update(struct server *server, const struct param_shard_update *update)
+/* Caller holds the lock. */
+static void take_update(struct server *server, const struct param_shard_update *update)
 {
-	bool woken;
-
 	param_shard_take(&server->shard, update);
-	woken = server->shard.ledger.pending[server->own] != 0;
 	for (size_t w = 0; w < server->ranks; w++) {
 		uint64_t clock = ledger_reply(&server->shard.ledger, w);
 
 		if (clock != 0)
 			server_reply(server, w, clock);
 	}
-	return woken && server->shard.ledger.pending[server->own] == 0;
-}
-
-static uint64_t version_of(struct server *server, size_t holder)
-{
-	uint64_t version;
-
-	pthread_mutex_lock(&server->lock);
-	version = server->version[holder];
-	pthread_mutex_unlock(&server->lock);
-	return version;
-}
-
-static void push_to_own(struct server *server, const struct param_shard_update *update)
-{
-	pthread_mutex_lock(&server->lock);
-	take_update(server, update);
-	pthread_mutex_unlock(&server->lock);
 }
 
 static int server_push(struct server *server, size_t step, size_t holder, struct error *err)
@@ -230,14 +195,15 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 	struct exchange *exchange = server->env.exchange;
 	size_t start = start_of(server, holder), count = held_by(server, holder), length;
 	struct exchange_update piece = { (int)holder, step, start, server->update + start, count };
-	struct param_shard_update update = { .worker = server->own,
-					     .clock = *server->pushed,
-					     .version = version_of(server, holder),
-					     .own = NAN,
-					     .floats = piece.x };
+	struct param_shard_update update = {
+		.worker = server->own, .clock = *server->pushed, .own = NAN, .floats = piece.x
+	};
 	struct buf *out = &server->out;
 	char *buffer;
 
+	sync_lock(server->env.sync);
+	update.version = server->version[holder];
+	sync_unlock(server->env.sync);
 	out->length = 0;
 	wire_put_u64(out, update.clock);
 	wire_put_u64(out, update.version);
@@ -253,7 +219,9 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 	if (holder != server->own)
 		return sync_send_payload(server->env.sync, (int)holder, TAG_UPDATE, out->data,
 					 out->length, err);
-	push_to_own(server, &update);
+	sync_lock(server->env.sync);
+	take_update(server, &update);
+	sync_unlock(server->env.sync);
 	return 0;
 }
 
@@ -261,7 +229,7 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
  * once. */
 int server_weights(void *memory, size_t step, float *weight, struct error *err)
 {
-	struct server *server = *(struct server **)memory;
+	struct server *server = server_of(memory);
 	const struct server_witness *witness = server->rule.witness;
 
 	for (size_t i = 0; i < server->env.count; i++)
@@ -279,18 +247,16 @@ int server_weights(void *memory, size_t step, float *weight, struct error *err)
 }
 
 /* Caller holds the lock. */
-static int is_ready(const struct server *server, struct error *err)
+static bool is_ready(const struct server *server)
 {
-	if (server_check(server, err) < 0)
-		return -1;
 	for (size_t r = 0; r < server->ranks; r++)
 		if (held_by(server, r) &&
 		    server->replied[r] + server->rule.overlap < *server->pushed)
-			return 0;
-	return 1;
+			return false;
+	return true;
 }
 
-/* Caller holds the lock. Adds to the answer those updates of this rank that it does not include
+/* Caller holds the lock. Adds to the reply those updates of this rank that it does not include
  * yet. */
 static void pull(struct server *server, size_t holder, float *weight)
 {
@@ -301,7 +267,7 @@ static void pull(struct server *server, size_t holder, float *weight)
 		weight[i] += server->shard.scale * server->update[i];
 }
 
-/* Mean number of steps of all ranks whose updates this one has, or adds its own. */
+/* Returns the mean number of steps per rank that this rank's weights include. */
 static double steps_of(const struct server *server)
 {
 	double updates = 0;
@@ -329,18 +295,16 @@ static void server_begin_step(struct server *server, const float *weight)
 
 static int server_may_step(void *memory, size_t step, float *weight, struct error *err)
 {
-	struct server *server = *(struct server **)memory;
-	int may;
+	struct server *server = server_of(memory);
 
 	(void)step;
-	pthread_mutex_lock(&server->lock);
-	may = is_ready(server, err);
-	for (size_t r = 0; r < server->ranks && may > 0; r++)
+	(void)err;
+	if (!is_ready(server))
+		return 0;
+	for (size_t r = 0; r < server->ranks; r++)
 		pull(server, r, weight);
-	if (may > 0)
-		server_begin_step(server, weight);
-	pthread_mutex_unlock(&server->lock);
-	return may;
+	server_begin_step(server, weight);
+	return 1;
 }
 
 static int server_gather(struct server *server, float *weight, struct error *err)
@@ -409,48 +373,42 @@ static int restore_counts(struct server *server, struct error *err)
 /* The shard's values are the weights of the checkpoint. */
 static int server_begin(void *memory, const float *weight, struct error *err)
 {
-	struct server *server = *(struct server **)memory;
+	struct server *server = server_of(memory);
 	int status;
 
-	pthread_mutex_lock(&server->lock);
 	status = restore_counts(server, err);
 	memcpy(server->shard.values, weight + start_of(server, server->own),
 	       server->shard.count * sizeof(*weight));
 	all_have(server, weight);
-	pthread_mutex_unlock(&server->lock);
 	return status;
 }
 
 static int server_settle(void *memory, float *weight, struct error *err)
 {
-	struct server *server = *(struct server **)memory;
+	struct server *server = server_of(memory);
 	int status;
 
-	pthread_mutex_lock(&server->lock);
-	status = server_check(server, err) < 0 ? -1 : server_gather(server, weight, err);
+	status = server_gather(server, weight, err);
 	if (status == 0)
 		all_have(server, weight);
 	for (size_t i = 0; i < server->count_count; i++) {
 		server->record[2 * i] = (float)(server->counts[i] / COUNT_UNIT);
 		server->record[2 * i + 1] = (float)(server->counts[i] % COUNT_UNIT);
 	}
-	pthread_mutex_unlock(&server->lock);
 	return status;
 }
 
 void server_report(void *memory, struct drift *drift)
 {
-	struct server *server = *(struct server **)memory;
+	struct server *server = server_of(memory);
 
-	pthread_mutex_lock(&server->lock);
 	param_shard_report(&server->shard, &drift->staleness, &drift->staleness_most,
 			   &drift->accepted);
-	pthread_mutex_unlock(&server->lock);
 }
 
-/* Caller holds the lock, here and below. Returns -1 and sets err for a malformed update. */
+/* Fails if the update is malformed. */
 static int receive_update(struct server *server, size_t peer, const void *bytes, size_t length,
-			  bool *woken, struct error *err)
+			  struct error *err)
 {
 	struct wire wire = wire_reader(bytes, length), tail;
 	struct param_shard_update update = { .worker = peer };
@@ -466,12 +424,12 @@ static int receive_update(struct server *server, size_t peer, const void *bytes,
 					server->shard.count, err);
 	if (!update.floats)
 		return -1;
-	*woken = take_update(server, &update);
+	take_update(server, &update);
 	return 0;
 }
 
 static int receive_reply(struct server *server, size_t peer, const void *bytes, size_t length,
-			 bool *woken, struct error *err)
+			 struct error *err)
 {
 	struct wire wire = wire_reader(bytes, length);
 	uint64_t clock = wire_get_u64(&wire), version = wire_get_u64(&wire);
@@ -481,33 +439,24 @@ static int receive_reply(struct server *server, size_t peer, const void *bytes, 
 				  "rank %zu sent an invalid reply of %zu bytes (protocol error)",
 				  peer, length);
 	take_reply(server, peer, clock, version, wire.next);
-	*woken = true;
 	return 0;
 }
 
 void server_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length)
 {
-	struct server *server = *(struct server **)memory;
-	size_t from = (size_t)peer;
-	bool woken = false;
+	struct server *server = server_of(memory);
 	struct error err;
-	int status;
+	int status = tag == TAG_UPDATE ? receive_update(server, (size_t)peer, bytes, length, &err)
+				       : receive_reply(server, (size_t)peer, bytes, length, &err);
 
-	pthread_mutex_lock(&server->lock);
-	status = tag == TAG_UPDATE ? receive_update(server, from, bytes, length, &woken, &err)
-				   : receive_reply(server, from, bytes, length, &woken, &err);
 	if (status < 0)
-		server_fail(server, &err);
-	woken = woken || status < 0;
-	pthread_mutex_unlock(&server->lock);
-	if (woken)
-		sync_wake(server->env.sync);
+		sync_fail(server->env.sync, &err);
 }
 
 /* State after settle(): the weights include the holders' values. */
 size_t server_state(void *memory, struct state_array *arrays)
 {
-	struct server *server = *(struct server **)memory;
+	struct server *server = server_of(memory);
 	const struct param_shard *shard = &server->shard;
 
 	arrays[0] = (struct state_array){ "counts", server->record, 2 * server->count_count };
@@ -515,11 +464,12 @@ size_t server_state(void *memory, struct state_array *arrays)
 	return shard->held ? 2 : 1;
 }
 
-void server_free(struct server *server)
+void server_fini(void *memory)
 {
+	struct server *server = server_of(memory);
+
 	if (!server)
 		return;
-	pthread_mutex_destroy(&server->lock);
 	param_shard_release(&server->shard);
 	param_map_release(&server->param_map);
 	buf_release(&server->out);

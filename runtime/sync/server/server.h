@@ -29,8 +29,8 @@ struct server_params {
 	  "ranks that hold parameter shards; empty: all", .max = 65534 }, \
 	{ "rate", OPT_REAL, offsetof(type, member.rate), "1", \
 	  "server learning rate: each update is multiplied by rate / ranks", .min = 0, .max = 1e6 }
-#define SERVER_OVERLAP(type, member, overlap_default) \
-	{ "overlap", OPT_BOOL, offsetof(type, member), overlap_default, \
+#define SERVER_OVERLAP(type, member) \
+	{ "overlap", OPT_BOOL, offsetof(type, member), "yes", \
 	  "overlap the next step's computation with the exchange" }
 /* clang-format on */
 
@@ -58,11 +58,10 @@ struct server_rule {
 	.payload = SYNC_PAYLOAD_UPDATES, .own_samples = true, .async = &server_async, \
 	.weights = server_weights, .report = server_report, .serve = server_serve,    \
 	.state = server_state
-
 extern const struct sync_async server_async;
 
-struct server *server_new(const struct server_params *params, const struct server_rule *rule,
-			  const struct sync_env *env, struct error *err);
+int server_init(void *memory, const struct server_params *params, const struct server_rule *rule,
+		const struct sync_env *env, struct error *err);
 /* These two require params that begin with a struct server_params. */
 struct sync_memory server_memory(const void *params, const struct sync_sizes *sizes);
 /* Returns a holder's fraction of the parameters. */
@@ -74,7 +73,7 @@ static inline double server_shard(const void *params, const struct sync_sizes *s
 }
 
 size_t server_holds(const struct server *server); /* parameters in this rank's shard */
-void server_free(struct server *server);	  /* may be NULL */
+void server_fini(void *memory);
 
 int server_weights(void *memory, size_t step, float *weight, struct error *err);
 void server_report(void *memory, struct drift *drift);

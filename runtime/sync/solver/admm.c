@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "runtime/data/core/data.h"
 
 void admm_init(struct admm *admm, const struct admm_params *params, const struct sync_env *env,
@@ -84,6 +85,15 @@ void admm_solve(struct admm *admm, size_t step, float *x)
 void admm_end(struct admm *admm, size_t step)
 {
 	write_stamp(admm, step + 1, admm->stamp);
+}
+
+/* Every pass but the first can add a pair to the history. */
+struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes)
+{
+	size_t pairs = numbers_min(((const struct admm_params *)params)->passes - 1, ADMM_PAIRS);
+
+	(void)sizes;
+	return (struct sync_memory){ .messages = 2 * (double)pairs };
 }
 
 size_t admm_state(void *memory, struct state_array *arrays)

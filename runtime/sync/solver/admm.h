@@ -58,12 +58,7 @@ enum { ADMM_PAIRS = 8, ADMM_WORK = 2 * ADMM_PAIRS + 4 }; /* L-BFGS history; vect
 enum { ADMM_COPIES = ADMM_WORK - 2 * ADMM_PAIRS + 4 };	 /* without `vectors` and the history */
 
 /* The history becomes resident only as far as the local solver needs it. */
-static inline struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes)
-{
-	(void)params;
-	(void)sizes;
-	return (struct sync_memory){ .messages = 2 * ADMM_PAIRS };
-}
+struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes);
 void admm_solve_smooth(struct admm *admm, float *x);
 void admm_solve_hinge(struct admm *admm, size_t step, float *x);
 

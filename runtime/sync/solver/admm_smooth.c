@@ -3,6 +3,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/solver/admm.h"
 
 static const double SUFFICIENT = 1e-4; /* Armijo constant */
@@ -17,15 +18,6 @@ struct search {
 	size_t pairs;
 	double value, gain; /* gain: the factor of the preconditioner */
 };
-
-static double inner(const float *a, const float *b, size_t count)
-{
-	double sum = 0;
-
-	for (size_t k = 0; k < count; k++)
-		sum += (double)a[k] * b[k];
-	return sum;
-}
 
 static void add_scaled(float *x, double factor, const float *y, size_t count)
 {
@@ -77,14 +69,15 @@ static void find_direction(struct search *search)
 	for (size_t pair = search->pairs; pair-- > oldest;) {
 		size_t i = pair % ADMM_PAIRS;
 
-		alpha[i] = inner(search->moves + i * count, direction, count) / search->products[i];
+		alpha[i] = norms_dot(search->moves + i * count, direction, count) /
+			   search->products[i];
 		add_scaled(direction, -alpha[i], search->changes + i * count, count);
 	}
 	for (size_t k = 0; k < count; k++)
 		direction[k] = (float)(direction[k] * search->gain / diagonal(search->admm, k));
 	for (size_t pair = oldest; pair < search->pairs; pair++) {
 		size_t i = pair % ADMM_PAIRS;
-		double beta = inner(search->changes + i * count, direction, count);
+		double beta = norms_dot(search->changes + i * count, direction, count);
 
 		add_scaled(direction, alpha[i] - beta / search->products[i],
 			   search->moves + i * count, count);
@@ -95,7 +88,7 @@ static void find_direction(struct search *search)
 static bool search_line(struct search *search, const float *x)
 {
 	size_t count = search->count;
-	double slope = inner(search->grad, search->direction, count), length = 1;
+	double slope = norms_dot(search->grad, search->direction, count), length = 1;
 
 	/* The first step is always completed, so that every iteration makes progress. */
 	while (slope > 0 && length > ROUNDING &&
@@ -105,7 +98,7 @@ static bool search_line(struct search *search, const float *x)
 		memcpy(search->trial, x, count * sizeof(*x));
 		add_scaled(search->trial, -length, search->direction, count);
 		value = local_value(search, search->trial, search->trial_grad);
-		end_slope = inner(search->trial_grad, search->direction, count);
+		end_slope = norms_dot(search->trial_grad, search->direction, count);
 		/* By convexity, the slope proves a decrease that rounding hides in the values. */
 		if (end_slope >= 0 || value <= search->value - SUFFICIENT * length * slope) {
 			search->value = value;
@@ -128,7 +121,7 @@ static bool take_step(struct search *search, float *x)
 		x[k] = search->trial[k];
 		search->grad[k] = search->trial_grad[k];
 	}
-	search->products[i] = inner(move, change, count);
+	search->products[i] = norms_dot(move, change, count);
 	if (search->products[i] <= 0)
 		return false;
 	search->gain = search->products[i] / squared_norm(search, change);

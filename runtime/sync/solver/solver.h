@@ -31,4 +31,10 @@ struct solver {
 /* Runs an iteration, in place of the calls from sync_step to sync_weights. */
 int sync_iterate(struct sync *sync, size_t step, float *weight, struct error *err);
 
+/*
+ * Collective. Sets *unit to sqrt(F(0) / mean |x|^2): about the shortest change of the weights that
+ * can move an output by as much as the targets vary. It does not depend on the current weights.
+ */
+int solver_unit(const struct sync_env *env, double *unit, struct error *err);
+
 #endif

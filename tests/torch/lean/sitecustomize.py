@@ -1,7 +1,10 @@
-"""Postpones modules that PyTorch and NumPy import at their start until something uses them; collects garbage rarely."""
+"""Shortens the start and the exit of PyTorch. Modules that it and NumPy import are loaded on first use, and
+garbage is rarely collected."""
+import atexit
 import gc
 import importlib.machinery
 import importlib.util
+import os
 import sys
 
 POSTPONED = {
@@ -9,6 +12,9 @@ POSTPONED = {
     "torch._meta_registrations", "torch.ao", "torch.fx", "torch.hub", "torch.onnx",
     "torch.package", "torch.quantization", "torch.testing",
 }
+# The modules of PyTorch 2 import each other in cycles, which work only in their usual order.
+if os.path.isdir("/usr/lib/python3/dist-packages/torch/_dynamo"):
+    POSTPONED = {name for name in POSTPONED if not name.startswith("torch.")}
 
 
 class Postponing(importlib.machinery.PathFinder):
@@ -18,6 +24,17 @@ class Postponing(importlib.machinery.PathFinder):
         if spec and spec.loader:
             spec.loader = importlib.util.LazyLoader(spec.loader)
         return spec
+
+
+@atexit.register
+def exit_quickly():
+    """Skips the last garbage collections, and the C++ destructors that unregister every operator."""
+    if "torch._C" in sys.modules:
+        import ctypes
+
+        libc = ctypes.CDLL(None)
+        libc.on_exit(libc._exit, None)
+        gc.freeze()
 
 
 sys.meta_path.insert(0, Postponing)

@@ -5,6 +5,7 @@
 
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/links/timings.h"
 #include "lib/plan/plan_layout.h"
 
@@ -85,6 +86,7 @@ static void check(struct network *network, double tolerance, int racks)
 {
 	size_t n = network->truth.hosts;
 	struct timings_round *round;
+	struct segment_index index;
 	struct plan_layout layout;
 	struct timings timings;
 
@@ -101,7 +103,9 @@ static void check(struct network *network, double tolerance, int racks)
 		assert_true(fabs(pair->bytes_per_s / rate - 1) <= tolerance);
 		assert_true(fabs(pair->rtt_s - network->truth.pairs[p].rtt_s) < 1e-6);
 	}
-	layout = plan_layout_new(&network->found, identity, (int)n);
+	index = segment_index_new(&network->found);
+	layout = plan_layout_new(&index, identity, (int)n);
+	segment_index_release(&index);
 	assert_int_equal(layout.racks, racks);
 	plan_layout_release(&layout);
 	timings_release(&timings);

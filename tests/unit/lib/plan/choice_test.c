@@ -163,6 +163,28 @@ static void a_straggler_gets_fewer_samples(void **state)
 	links_release(&site.links);
 }
 
+static void a_choice_that_drops_hosts_keeps_its_shares(void **state)
+{
+	static const size_t expected[] = { 36, 0, 12, 36, 36 };
+	struct buf flags = { 0 };
+	struct site site;
+	struct choice choice;
+
+	(void)state;
+	site_init(&site, switched(5, 10000 * MBIT), 1e-4);
+	site.links.segments[2].bytes_per_s = 0.01 * MBIT; /* h1.up */
+	site.compute_s[2] = 0.3;
+	site.env.batch = 120;
+	site.env.fewest = 4;
+	choice = chosen(&site);
+	choice_flags(&choice, &flags);
+	assert_non_null(strstr(buf_text(&flags), "train.share=measured"));
+	assert_memory_equal(choice.shares, expected, sizeof(expected));
+	buf_release(&flags);
+	choice_release(&choice);
+	links_release(&site.links);
+}
+
 static void check_usable(const struct choice *choice, const struct choice_env *env)
 {
 	struct json *json = choice_json(choice);
@@ -179,7 +201,11 @@ static void check_usable(const struct choice *choice, const struct choice_env *e
 	assert_true(schedule_equal(&read.plan.schedule, &choice->plan.schedule));
 	assert_true(!read.keeps == !choice->keeps);
 	for (int rank = 0; rank < env->world && choice->shares; sum += read.shares[rank++])
-		assert_in_range(read.shares[rank], 1, choice_most_share(env->batch, env->world));
+		if (read.keeps)
+			assert_int_equal(read.shares[rank] > 0, read.keeps[rank]);
+		else
+			assert_in_range(read.shares[rank], 1,
+					choice_most_share(env->batch, env->world));
 	assert_int_equal(sum, choice->shares ? env->batch : 0);
 	job_chosen_release(&with);
 	choice_release(&read);
@@ -383,6 +409,7 @@ int main(void)
 		cmocka_unit_test(a_short_step_goes_to_the_fastest_host_if_that_is_allowed),
 		cmocka_unit_test(a_host_on_a_very_slow_link_is_left_out),
 		cmocka_unit_test(a_straggler_gets_fewer_samples),
+		cmocka_unit_test(a_choice_that_drops_hosts_keeps_its_shares),
 		cmocka_unit_test(every_choice_on_random_networks_is_usable),
 		cmocka_unit_test(noise_changes_nothing),
 		cmocka_unit_test(the_choice_follows_a_link_that_degrades_and_recovers),

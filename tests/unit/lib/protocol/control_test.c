@@ -7,7 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
-#include "lib/protocol/control.h"
+#include "tests/support/control_file.h"
 
 enum { HEADER = 12 };
 

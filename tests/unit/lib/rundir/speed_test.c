@@ -166,6 +166,17 @@ static void the_speed_is_that_of_recent_steps(void **state)
 	assert_true(fabs(speed_samples_per_s(speed) - SAMPLES) < 0.1);
 }
 
+static void the_time_left_grows_during_a_stall(void **state)
+{
+	(void)state;
+	begin(NULL);
+	assert_true(speed_left_s(speed, 100, now) == 0);
+	set_steps(10, BYTES);
+	train_for(600);
+	assert_true(fabs(speed_left_s(speed, 100, now + 9) - 1000) < 1);
+	assert_true(speed_left_s(speed, 100, now + 300) > 5000);
+}
+
 static void queueing_delay_excludes_clock_offset_drift_and_distance(void **state)
 {
 	struct queue_delay *queues = queue_delay_new(WORLD);
@@ -194,6 +205,7 @@ int main(void)
 		cmocka_unit_test(warm_up_evaluations_and_checkpoints_raise_no_alarm),
 		cmocka_unit_test(periodic_averages_raise_no_alarm),
 		cmocka_unit_test(the_speed_is_that_of_recent_steps),
+		cmocka_unit_test(the_time_left_grows_during_a_stall),
 		cmocka_unit_test(queueing_delay_excludes_clock_offset_drift_and_distance),
 	};
 	int failed;

@@ -330,8 +330,8 @@ static void ends_are_reported(void **state)
 /* Connections are served by children of the server that listens, in sessions of their own. */
 static void hang_up(const struct host *host)
 {
-	shell("ss -Htnp state established '( sport = :%u )' | sed 's/.*pid=\\([0-9]*\\).*/\\1/' | "
-	      "xargs -r kill -9",
+	shell("ss -Htnp state established '( sport = :%u )' | grep -o 'pid=[0-9]*' | "
+	      "cut -d = -f 2 | sort -u | xargs -r kill -9 2>/dev/null; true",
 	      (unsigned)host->port);
 }
 
@@ -372,6 +372,7 @@ static void a_server_may_hang_up_after_each_command(void **state)
 	struct ssh *ssh = connect_to(&host);
 
 	(void)state;
+	poll(NULL, 0, 200); /* the idle channel may take the only session */
 	expect_output(ssh, "echo first", "first\n");
 	expect_output(ssh, "echo second", "second\n");
 	for (int i = 0; i < 3; i++) {

@@ -2,8 +2,11 @@
 #include "tests/support/unit.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -124,6 +127,22 @@ static void names_and_taken_ports_are_refused(void **state)
 	assert_string_equal(err.text, "cannot connect: Connection refused");
 }
 
+static void both_ends_of_a_loopback_connection_use_reno(void **state)
+{
+	int ends[2];
+
+	(void)state;
+	connect_pair("127.0.0.1", &ends[0], &ends[1]);
+	for (int i = 0; i < 2; i++) {
+		char name[16] = "";
+		socklen_t length = sizeof(name) - 1;
+
+		getsockopt(ends[i], IPPROTO_TCP, TCP_CONGESTION, name, &length);
+		assert_string_equal(name, "reno");
+		close(ends[i]);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -131,6 +150,7 @@ int main(void)
 		cmocka_unit_test(writing_to_a_closed_peer_fails_without_a_signal),
 		cmocka_unit_test(unsent_bytes_are_known_until_acknowledged),
 		cmocka_unit_test(names_and_taken_ports_are_refused),
+		cmocka_unit_test(both_ends_of_a_loopback_connection_use_reno),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

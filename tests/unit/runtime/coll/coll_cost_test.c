@@ -29,7 +29,7 @@ static void many_ranks_exchange_small_vectors_in_doubling_steps(void **state)
 	(void)state;
 	assert_false(coll_cost_doubles(&lan, 8));  /* 300 us, not 160 */
 	assert_true(coll_cost_doubles(&lan, 128)); /* 700 us, not 1360 */
-	busy.message_s = busy.alpha_s;		   /* ranks that share processors */
+	busy.message_s = busy.alpha_s;		   /* ranks that share CPUs */
 	assert_false(coll_cost_doubles(&busy, 2));
 	for (int n = 4; n <= 64; n++)
 		assert_true(coll_cost_doubles(&busy, n));
@@ -103,8 +103,8 @@ static void the_window_covers_the_round_trip_within_its_cap(void **state)
 		assert_true((double)(coll_depth(&group, segment, SIZE_MAX) * segment) >= product);
 	}
 	cost.beta_s = 1e-11;
-	assert_int_equal(coll_depth(&group, 1 << 20, SIZE_MAX), COLL_WINDOW_MAX >> 20);
-	assert_int_not_equal(coll_cost_best(&cost, 2, COLL_WINDOW_MAX + 4), COLL_FLAT);
+	assert_int_equal(coll_depth(&group, 1 << 20, SIZE_MAX), COST_WINDOW_MAX >> 20);
+	assert_int_not_equal(coll_cost_best(&cost, 2, COST_WINDOW_MAX + 4), COLL_FLAT);
 }
 
 static void a_broadcast_is_a_star_for_latency_and_a_chain_for_bandwidth(void **state)

@@ -6,6 +6,7 @@
 #include "lib/plan/groups.h"
 #include "runtime/coll/coll.h"
 #include "tests/support/cluster.h"
+#include "tests/support/rank_values.h"
 
 /* A vector of LONGEST is too long to be sent to everybody whole. */
 enum { LARGE = SPACING > 1 ? 5003 : 20011, LONGEST = 120000, PARTS = 8 };
@@ -23,7 +24,7 @@ static const struct layout layouts[] = {
 
 struct arena {
 	const struct layout *layout;
-	_Atomic uint64_t digest; /* of what whoever came first got from numbers that round */
+	_Atomic uint64_t digest; /* the first result of an inexact sum */
 };
 
 static int world_of(const struct layout *layout)
@@ -35,24 +36,18 @@ static int world_of(const struct layout *layout)
 	return world;
 }
 
-/* Small whole numbers, so that every order of additions gives the exact sum. */
-static float whole(int rank, size_t i)
-{
-	return (float)((i * 7 + (size_t)rank * 13) % 101) - 50;
-}
-
 static void check_sum(struct net *net, const struct group *group, float *x, size_t count)
 {
 	struct error err;
 
 	for (size_t i = 0; i < count; i++)
-		x[i] = whole(net_rank(net), i);
+		x[i] = rank_integer(net_rank(net), i);
 	cluster_must(coll_allreduce(net, group, COLL_HIERARCHICAL, x, count, &err), &err);
 	for (size_t i = 0; i < count; i++) {
 		float sum = 0;
 
 		for (int rank = 0; rank < group->count; rank++)
-			sum += whole(rank, i);
+			sum += rank_integer(rank, i);
 		assert(x[i] == sum);
 	}
 }
@@ -60,20 +55,12 @@ static void check_sum(struct net *net, const struct group *group, float *x, size
 static void check_bits(struct net *net, const struct group *group, float *x, size_t count,
 		       _Atomic uint64_t *wanted)
 {
-	uint64_t digest = 14695981039346656037u, none = 0;
 	struct error err;
 
 	for (size_t i = 0; i < count; i++)
 		x[i] = 1.0f / (float)(1 + i * 7 % 1009 + (size_t)net_rank(net));
 	cluster_must(coll_allreduce(net, group, COLL_HIERARCHICAL, x, count, &err), &err);
-	for (size_t i = 0; i < count; i++) {
-		uint32_t bits;
-
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
-	}
-	if (!atomic_compare_exchange_strong(wanted, &none, digest))
-		assert(none == digest);
+	must_equal(wanted, digest_floats(x, count));
 }
 
 static void body(int rank, struct net *net, void *arg)

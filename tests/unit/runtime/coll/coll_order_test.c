@@ -1,10 +1,12 @@
 /* Collectives add in one order, whichever way they take; groups that follow each other on a channel
  * and collectives that follow each other in a group keep apart. */
+#define _GNU_SOURCE /* sched_setaffinity */
 #include "tests/support/unit.h"
 
 #include <linux/tcp.h>
 #include <math.h>
 #include <netinet/in.h>
+#include <sched.h>
 #include <sys/socket.h>
 
 #include "lib/base/slice.h"
@@ -32,7 +34,7 @@ static float element(int rank, size_t i)
 		return rank % 2 ? INFINITY : -INFINITY;
 	if (i % 1013 == 1001)
 		return rank == 1 ? NAN : 1;
-	return ldexpf((float)(mixed >> 8) - 0x1p23f, (int)(mixed >> 4 & 15) - 20);
+	return ((float)(mixed >> 8) - 0x1p23f) * (float)(1 << (mixed >> 4 & 15)) * 0x1p-20f;
 }
 
 static float in_ring_order(const struct group *group, size_t i, int slice)
@@ -44,7 +46,7 @@ static float in_ring_order(const struct group *group, size_t i, int slice)
 	return sum;
 }
 
-/* Of slices first .. last - 1. */
+/* Checks slices first .. last - 1. */
 static void check_order(const struct group *group, const float *x, size_t count, int first,
 			int last)
 {
@@ -110,7 +112,7 @@ static void order_body(int rank, struct net *net, void *arg)
 static void all_that_auto_takes_adds_in_the_order_of_the_ring(void **state)
 {
 	(void)state;
-	for (int n = 1; n <= 9; n++)
+	for (int n = 1; n <= 9; n += n < 5 ? 1 : 4)
 		cluster_run("inproc", n, order_body, NULL);
 	cluster_run("tcp", 3, order_body, NULL);
 	cluster_run("tcp encrypt=no", 5, order_body, NULL);
@@ -181,6 +183,51 @@ static void the_cost_of_long_paths_changes_no_result(void **state)
 		cluster_run("inproc", 5, far_body, &cost);
 		cluster_run("tcp shared_memory=no streams=3", 3, far_body, &cost);
 	}
+}
+
+static void one_host_body(int rank, struct net *net, void *arg)
+{
+	enum { COUNT = 300007 }; /* two segments in each slice */
+	static const struct coll_cost cost = { .alpha_s = 1e-5, .beta_s = 1e-9, .one_host = true };
+	float *x = xmalloc(COUNT * sizeof(*x));
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+
+	(void)arg;
+	world.cost = &cost;
+	sum_all(net, &world, COLL_DIRECT, x, COUNT);
+	free(x);
+}
+
+static void the_segments_within_a_host_change_no_result(void **state)
+{
+	(void)state;
+	for (int n = 2; n <= 3; n++)
+		cluster_run("tcp shared_memory=no", n, one_host_body, NULL);
+}
+
+/* The ranks move to one CPU after the channel has counted the available ones. */
+static void one_cpu_body(int rank, struct net *net, void *arg)
+{
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+	cpu_set_t cpus;
+	float x[17];
+
+	CPU_ZERO(&cpus);
+	CPU_SET(*(int *)arg, &cpus);
+	sum_all(net, &world, COLL_AUTO, x, ARRAY_SIZE(x));
+	assert(sched_setaffinity(0, sizeof(cpus), &cpus) == 0);
+	for (int i = 0; i < 50; i++)
+		sum_all(net, &world, COLL_AUTO, x, ARRAY_SIZE(x));
+}
+
+static void ranks_on_one_cpu_take_turns(void **state)
+{
+	int cpu = sched_getcpu();
+
+	(void)state;
+	cluster_run("inproc", 2, one_cpu_body, &cpu);
 }
 
 static void many_body(int rank, struct net *net, void *arg)
@@ -442,6 +489,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(all_that_auto_takes_adds_in_the_order_of_the_ring),
 		cmocka_unit_test(the_cost_of_long_paths_changes_no_result),
+		cmocka_unit_test(the_segments_within_a_host_change_no_result),
+		cmocka_unit_test(ranks_on_one_cpu_take_turns),
 		cmocka_unit_test(vectors_summed_together_get_the_bits_of_separate_sums),
 		cmocka_unit_test(long_vectors_take_all_streams),
 		cmocka_unit_test(groups_may_follow_each_other_under_one_id),

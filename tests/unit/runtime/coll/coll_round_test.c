@@ -71,7 +71,7 @@ static void finish(struct coll_round *round, const struct group *group, enum col
 		for (size_t at = 0; at < length; at++)
 			assert(bytes[at] == byte_of(number, i, same ? 0 : me, at));
 	}
-	/* Of a ring, also those that only have to go on. */
+	/* In a ring, this includes messages that are only forwarded. */
 	for (int i = 0; i < n && way == COLL_SAME_RING; i++) {
 		size_t length;
 

@@ -11,17 +11,11 @@
 #include "runtime/coll/sparse_vector.h"
 #include "runtime/device/rng.h"
 #include "tests/support/cluster.h"
+#include "tests/support/rank_values.h"
 
 static const int worlds[] = { 1, 2, 3, 4, 5, 7, 8 };
 
 enum { SPACE = 2003, KINDS = 8 };
-
-static float real(int rank, size_t i)
-{
-	uint32_t mixed = ((uint32_t)i * 16 + (uint32_t)rank) * UINT32_C(2654435761);
-
-	return (float)(mixed >> 8) * 0x1p-24f - 0.5f;
-}
 
 /* Which coordinates a rank has, and their values, for supports of every kind. */
 static bool has(int kind, int rank, size_t i)
@@ -30,7 +24,7 @@ static bool has(int kind, int rank, size_t i)
 
 	switch (kind) {
 	case 0: return rng_uniform(&rng, i) < 0.01;
-	case 1: return rng_uniform(&rng, i) < 0.4;	    /* of many the sum is dense */
+	case 1: return rng_uniform(&rng, i) < 0.4;	    /* a sum of many is dense */
 	case 2: return i % 50 == 7;			    /* all the same */
 	case 3: return i % 24 == (size_t)rank;		    /* none the same */
 	case 4: return rank % 2 == 0 && i % 11 == 5;	    /* some have nothing */
@@ -42,7 +36,7 @@ static bool has(int kind, int rank, size_t i)
 
 static float value_of(int kind, int rank, size_t i)
 {
-	return kind == 2 ? (rank % 2 ? -1 : 1) * real(0, i) : real(rank, i);
+	return kind == 2 ? (rank % 2 ? -1 : 1) * rank_real(0, i) : rank_real(rank, i);
 }
 
 static void fill(struct sparse_vector *vector, int kind, int rank)
@@ -107,15 +101,11 @@ static void check_vector(const struct sparse_vector *vector, const struct group 
 static uint64_t digest_of(const struct sparse_vector *vector)
 {
 	float *x = xcalloc(SPACE, sizeof(*x));
-	uint64_t digest = 14695981039346656037u;
+	uint64_t digest;
 
-	sparse_vector_add_to(vector, x);
-	for (size_t i = 0; i < SPACE; i++) {
-		uint32_t bits;
-
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
-	}
+	for (size_t k = 0; k < vector->count; k++)
+		x[sparse_vector_is_dense(vector) ? k : vector->indices[k]] += vector->values[k];
+	digest = digest_floats(x, SPACE);
 	free(x);
 	return digest;
 }
@@ -133,16 +123,12 @@ static void check_kinds(struct net *net, const struct group *group, struct ledge
 
 	for (int kind = 0; kind < KINDS; kind++) {
 		for (int algorithm = 0; coll_sparse_names[algorithm]; algorithm++) {
-			uint64_t digest, none = 0;
-
 			fill(&vector, kind, net_rank(net));
 			cluster_must(
 				coll_sparse_allreduce(sparse, net, group, algorithm, &vector, &err),
 				&err);
 			check_vector(&vector, group, kind);
-			digest = digest_of(&vector);
-			if (!atomic_compare_exchange_strong(&ledger->digests[kind], &none, digest))
-				assert(none == digest);
+			must_equal(&ledger->digests[kind], digest_of(&vector));
 		}
 	}
 	sparse_vector_release(&vector);
@@ -163,9 +149,10 @@ static void every_algorithm_gives_the_same_bits_on_all_ranks(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(worlds); i++) {
 		struct ledger ledger = { 0 };
 
-		cluster_run("inproc", worlds[i], world_body, &ledger);
 		if (worlds[i] == 3 || worlds[i] == 4)
 			cluster_run_every(worlds[i], 0, world_body, &ledger);
+		else
+			cluster_run("inproc", worlds[i], world_body, &ledger);
 	}
 }
 
@@ -252,7 +239,7 @@ static void draw(struct sparse_vector *vector, const struct even *even, int rank
 		if (rng_below(&rng, i, even->space - i) >= left)
 			continue;
 		vector->indices[vector->count] = (uint32_t)i;
-		vector->values[vector->count++] = real(rank, i);
+		vector->values[vector->count++] = rank_real(rank, i);
 		left--;
 	}
 }
@@ -398,7 +385,7 @@ static void the_best_is_no_slower_than_either(void **state)
 	}
 }
 
-/* What rank 1 says to rank 0 instead of taking part. */
+/* The message that rank 1 sends to rank 0 instead of taking part. */
 struct lie {
 	unsigned char bytes[64];
 	size_t length;

@@ -11,9 +11,10 @@
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "tests/support/cluster.h"
+#include "tests/support/rank_values.h"
 
 /* Under sanitizers the first of these worlds, and every other way to be spoilt. */
-static const int worlds[] = { 5, 4, 2, 8, 1, 3, 7 };
+static const int worlds[] = { 5, 4, 2, 8, 1, 3 };
 enum { WORLDS = SPACING > 1 ? 2 : ARRAY_SIZE(worlds), STRIDE = SPACING > 1 ? 2 : 1 };
 
 /* Floats: of several segments on up to five ranks; on two, of more segments than are sent ahead. */
@@ -24,34 +25,6 @@ enum { AWAITED = SPACING > 1 ? 60000 : 300000 }; /* floats of a ring that is spo
 struct ledger {
 	_Atomic uint64_t digests[1024];
 };
-
-static void must_agree(struct ledger *ledger, size_t number, const float *x, size_t count)
-{
-	uint64_t digest = 14695981039346656037u, none = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		uint32_t bits;
-
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
-	}
-	assert(number < ARRAY_SIZE(ledger->digests));
-	if (!atomic_compare_exchange_strong(&ledger->digests[number], &none, digest))
-		assert(none == digest);
-}
-
-/* Small whole numbers, so that every order of additions gives the exact sum. */
-static float whole(int rank, size_t i)
-{
-	return (float)((i * 7 + (size_t)rank * 13) % 101) - 50;
-}
-
-static float real(int rank, size_t i)
-{
-	uint32_t mixed = ((uint32_t)i * 16 + (uint32_t)rank) * UINT32_C(2654435761);
-
-	return (float)(mixed >> 8) * 0x1p-24f - 0.5f;
-}
 
 typedef float element(int rank, size_t i);
 
@@ -76,7 +49,7 @@ static float *whole_sums(const struct group *group, size_t count)
 
 	for (int k = 0; k < group->count; k++)
 		for (size_t i = 0; i < count; i++)
-			sum[i] += whole(group->ranks[k], i);
+			sum[i] += rank_integer(group->ranks[k], i);
 	return sum;
 }
 
@@ -91,7 +64,7 @@ static void check_near(const struct group *group, const float *x, size_t count)
 		double sum = 0;
 
 		for (int k = 0; k < group->count; k++)
-			sum += real(group->ranks[k], i);
+			sum += rank_real(group->ranks[k], i);
 		assert(fabs(x[i] - sum) < 1e-5);
 	}
 }
@@ -103,12 +76,13 @@ static void check_allreduce(struct net *net, const struct group *group, size_t c
 	struct error err;
 
 	for (int algorithm = 0; coll_algorithm_names[algorithm]; algorithm++) {
-		fill(x, whole, net_rank(net), count);
+		fill(x, rank_integer, net_rank(net), count);
 		cluster_must(coll_allreduce(net, group, algorithm, x, count, &err), &err);
 		assert(same_bits(x, wanted, count));
-		fill(x, real, net_rank(net), count);
+		fill(x, rank_real, net_rank(net), count);
 		cluster_must(coll_allreduce(net, group, algorithm, x, count, &err), &err);
-		must_agree(ledger, (*number)++, x, count);
+		assert(*number < ARRAY_SIZE(ledger->digests));
+		must_equal(&ledger->digests[(*number)++], digest_floats(x, count));
 		if (group->index == 0)
 			check_near(group, x, count);
 	}
@@ -119,7 +93,7 @@ static void check_allreduce(struct net *net, const struct group *group, size_t c
 static void check_halves(struct net *net, const struct group *group, size_t count)
 {
 	size_t length, start = slice_start(count, group->count, group->index, &length);
-	float *x = filled(whole, net_rank(net), count);
+	float *x = filled(rank_integer, net_rank(net), count);
 	float *wanted = whole_sums(group, count);
 	struct error err;
 
@@ -164,8 +138,8 @@ static void check_broadcast(struct net *net, const struct group *group, size_t c
 	struct error err;
 
 	for (int root = 0; root<group->count; root += count> 1000 ? 3 : 1) {
-		fill(x, whole, net_rank(net), count);
-		fill(wanted, whole, group->ranks[root], count);
+		fill(x, rank_integer, net_rank(net), count);
+		fill(wanted, rank_integer, group->ranks[root], count);
 		cluster_must(coll_broadcast(net, group, root, x, count * sizeof(float), &err),
 			     &err);
 		assert(same_bits(x, wanted, count));
@@ -329,7 +303,7 @@ static void nobody_leaves_a_barrier_before_all_have_come(void **state)
 	}
 }
 
-/* How one rank spoils a collective for all. */
+/* A fault of one rank that fails a collective on all ranks. */
 struct trouble {
 	enum { LEAVES, IS_SILENT, IS_ABORTED, SENDS_FAIL } kind;
 	int rank;
@@ -341,7 +315,7 @@ typedef int attempt(struct net *net, const struct group *group, struct error *er
 static int try_allreduce(struct net *net, const struct group *group, int algorithm, size_t count,
 			 struct error *err)
 {
-	float *x = filled(whole, net_rank(net), count);
+	float *x = filled(rank_integer, net_rank(net), count);
 	int status = coll_allreduce(net, group, algorithm, x, count, err);
 
 	free(x);

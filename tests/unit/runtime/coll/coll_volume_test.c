@@ -1,4 +1,4 @@
-/* What collectives are said to send is what the transport counts. */
+/* The predicted traffic of collectives equals the traffic that the transport counts. */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>
@@ -66,7 +66,7 @@ static void check_group(struct net *net, const struct group *group)
 	}
 }
 
-/* Of all ranks, and of two that meet first. */
+/* Checks all ranks, and a pair that begins with a barrier. */
 static void volume_body(int rank, struct net *net, void *arg)
 {
 	static const struct coll_cost slow = { .alpha_s = 1e-4, .beta_s = 1e-6 };
@@ -113,7 +113,7 @@ static void one_rank_sends_nothing(void **state)
 		assert_int_equal(coll_allreduce_volume(NULL, &alone, a, 1000), 0);
 }
 
-/* How much each rank posted in all collectives, and what came of it. */
+/* The bytes that each rank posted in all collectives, and the results. */
 struct sums {
 	_Atomic uint64_t posted, sent, received;
 };

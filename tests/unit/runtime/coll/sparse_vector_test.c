@@ -54,6 +54,12 @@ static size_t count_union(const struct sparse_vector *x, const struct sparse_vec
 	return count;
 }
 
+static void add_to(const struct sparse_vector *vector, float *x)
+{
+	for (size_t k = 0; k < vector->count; k++)
+		x[sparse_vector_is_dense(vector) ? k : vector->indices[k]] += vector->values[k];
+}
+
 static void check_sum(const struct sparse_vector *x, const struct sparse_vector *y)
 {
 	static float wanted[MOST], got[MOST];
@@ -64,14 +70,14 @@ static void check_sum(const struct sparse_vector *x, const struct sparse_vector 
 
 	memset(wanted, 0, sizeof(wanted));
 	memset(got, 0, sizeof(got));
-	sparse_vector_add_to(x, wanted);
-	sparse_vector_add_to(y, wanted);
+	add_to(x, wanted);
+	add_to(y, wanted);
 	for (int round = 0; round < 2; round++) { /* also into what held something else */
 		sparse_vector_sum(&sum, x, y);
 		check_rising(&sum);
 		assert_int_equal(sum.count, dense ? space : all);
 	}
-	sparse_vector_add_to(&sum, got);
+	add_to(&sum, got);
 	assert_memory_equal(got, wanted, sizeof(got));
 	for (size_t k = 0; k < sum.count && !sparse_vector_is_dense(&sum); k++)
 		assert_true(in[sum.indices[k]]);

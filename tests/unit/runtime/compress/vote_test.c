@@ -34,19 +34,6 @@ static struct exchange *open_exchange(const struct trial *trial, struct net *net
 	return exchange_new(&env);
 }
 
-/* x becomes what comes of this rank's gradient of a step, in two buckets, the later one first. */
-static void exchange_step(struct exchange *exchange, const struct group *world, size_t step,
-			  float *x)
-{
-	const size_t half = BLOCK / 3;
-	struct error err;
-
-	for (size_t i = 0; i < BLOCK; i++)
-		x[i] = element(world->index, step, i);
-	cluster_must(exchange_sum(exchange, world, step, half, x + half, BLOCK - half, &err), &err);
-	cluster_must(exchange_sum(exchange, world, step, 0, x, half, &err), &err);
-}
-
 static bool is_vote(const struct part *part)
 {
 	const struct compressor *scheme = PART_AS(part, struct compressor);
@@ -86,9 +73,9 @@ static void votes_body(int rank, struct net *net, void *arg)
 	struct error err;
 
 	for (size_t step = 0; step < STEPS; step++) {
-		exchange_step(exchange, &world, step, x);
+		sum_step(exchange, &world, step, x, BLOCK, BLOCK / 3);
 		check_votes(trial, &world, step, x);
-		digest = mix(digest, x, BLOCK);
+		digest = digest_extend(digest, x, BLOCK);
 	}
 	cluster_must(exchange_mean(exchange, &world, STEPS, 700, x + 700, BLOCK - 700, &err), &err);
 	check_votes(trial, &world, STEPS - 1, x);

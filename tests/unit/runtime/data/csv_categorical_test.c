@@ -1,6 +1,7 @@
 /* Categorical and text columns of CSV files. */
 #include "tests/support/unit.h"
 
+#include "lib/base/buf.h"
 #include "tests/support/format.h"
 
 /* The columns: the number, the categories by frequency, the words of the texts by frequency. */
@@ -49,11 +50,30 @@ static void invalid_column_lists_are_refused(void **state)
 		"'rows.csv' has no features: its categorical and text columns are empty");
 }
 
+static void a_column_of_ids_is_refused_as_categories(void **state)
+{
+	struct part part = format_part("csv", "train=rows.csv categorical=id");
+	struct buf text = { 0 };
+	struct dataset train;
+	struct error err;
+
+	(void)state;
+	buf_addf(&text, "id,y\n");
+	for (size_t i = 0; i <= 1 << 20; i++)
+		buf_addf(&text, "%zu,1\n", i);
+	scratch_write("rows.csv", text.data, text.length);
+	buf_release(&text);
+	assert_int_equal(format_load(&part, DATA_TRAIN, &train, &err), -1);
+	assert_non_null(strstr(err.text, "'rows.csv': column 'id' has too many distinct values"));
+	part_release(&part);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(words_become_sparse_rows),
 		cmocka_unit_test(invalid_column_lists_are_refused),
+		cmocka_unit_test(a_column_of_ids_is_refused_as_categories),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);

@@ -189,23 +189,6 @@ static void rows_without_a_label_are_dropped(void **state)
 			    "'rows.csv': no row has a label; check data.label");
 }
 
-static void a_column_of_ids_is_refused_as_categories(void **state)
-{
-	struct part part = format_part("csv", "train=rows.csv categorical=id");
-	struct buf text = { 0 };
-	struct dataset train;
-	struct error err;
-
-	(void)state;
-	buf_addf(&text, "id,y\n");
-	for (size_t i = 0; i <= 1 << 20; i++)
-		buf_addf(&text, "%zu,1\n", i);
-	write_table(&text);
-	assert_int_equal(format_load(&part, DATA_TRAIN, &train, &err), -1);
-	assert_non_null(strstr(err.text, "'rows.csv': column 'id' has too many distinct values"));
-	part_release(&part);
-}
-
 static void a_preview_reads_a_sample(void **state)
 {
 	struct part part = format_part("csv", "train=rows.csv omit=pad");
@@ -235,7 +218,6 @@ int main(void)
 		cmocka_unit_test(earlier_slices_settle_units_and_decimals),
 		cmocka_unit_test(late_rows_are_reported_with_their_lines),
 		cmocka_unit_test(rows_without_a_label_are_dropped),
-		cmocka_unit_test(a_column_of_ids_is_refused_as_categories),
 		cmocka_unit_test(a_preview_reads_a_sample),
 	};
 

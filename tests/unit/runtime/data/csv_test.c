@@ -76,7 +76,8 @@ static void the_label_is_found_by_name_or_number(void **state)
 		     "'rows.csv' has no column 'knid'; did you mean 'kind'?");
 	refuses_text("width,kind\n1,2\n", "label=3", "'rows.csv' has no column '3' (2 columns)");
 	refuses_text("1,2\n1,2\n", "label=kind",
-		     "'rows.csv' has no column 'kind' (2 columns, no header found)");
+		     "'rows.csv' has no column 'kind' (2 columns, no header found; use a column "
+		     "number)");
 }
 
 static void words_are_numbered_in_sorted_order(void **state)
@@ -211,6 +212,9 @@ static void broken_files_are_refused_with_line_and_column(void **state)
 		     "rows.csv:2: column 2: 'x' is not a finite number; list non-numeric columns "
 		     "in data.categorical, data.text or data.omit, and missing-value markers in "
 		     "data.na_values");
+	refuses_text("1,true,0\n1,Yes,0\n", "",
+		     "rows.csv:2: column 2: 'Yes' is not a finite number; write true or false, or "
+		     "train with the column in data.categorical");
 	refuses_text("a,b,c\n1,2,0\n1,x,0\n", "",
 		     "rows.csv:3: column 'b': 'x' is not a finite number; list non-numeric columns "
 		     "in data.categorical, data.text or data.omit, and missing-value markers in "

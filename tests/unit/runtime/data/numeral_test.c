@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "runtime/data/text/date.h"
 #include "runtime/data/text/numeral.h"
 #include "tests/support/format.h"
 
@@ -206,10 +207,10 @@ static void dates_are_recognised(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(dates); i++)
-		if (!numeral_is_date(dates[i]))
+		if (!date_matches(dates[i]))
 			fail_msg("%s", dates[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		assert_false(numeral_is_date(others[i]));
+		assert_false(date_matches(others[i]));
 }
 
 int main(void)

@@ -128,19 +128,21 @@ static void test_offsets_refer_to_the_original_text(void **state)
 	tokenizer_free(t);
 }
 
-static void test_tokens_are_found_by_their_text(void **state)
+static void test_tokens_are_special_ordinary_or_unused(void **state)
 {
 	struct error err;
 	struct tokenizer *t = tokenizer_of(GPT2, &err);
-	uint32_t token;
+	size_t unused = 0;
 
 	(void)state;
-	assert_true(tokenizer_find(t, "<|end|>", &token) && token == 300);
-	assert_true(tokenizer_is_special(t, token));
-	assert_true(tokenizer_find(t, " a", &token) && token == 258);
-	assert_false(tokenizer_is_special(t, token) || tokenizer_is_unused(t, token));
-	assert_true(tokenizer_find(t, "unused", &token) && tokenizer_is_unused(t, token));
-	assert_false(tokenizer_find(t, "ba", &token));
+	assert_string_equal(tokenizer_word(t, 300), "<|end|>");
+	assert_true(tokenizer_is_special(t, 300));
+	assert_string_equal(tokenizer_word(t, 258), " a");
+	assert_false(tokenizer_is_special(t, 258) || tokenizer_is_unused(t, 258));
+	for (size_t i = 256; i < 300; i++)
+		if (strcmp(tokenizer_word(t, i), "unused") == 0)
+			unused += tokenizer_is_unused(t, i);
+	assert_int_equal(unused, 1);
 	tokenizer_free(t);
 }
 
@@ -214,7 +216,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_words_are_gpt2s),
 		cmocka_unit_test(test_offsets_refer_to_the_original_text),
-		cmocka_unit_test(test_tokens_are_found_by_their_text),
+		cmocka_unit_test(test_tokens_are_special_ordinary_or_unused),
 		cmocka_unit_test(test_a_stream_gives_the_tokens_of_the_whole_text),
 		cmocka_unit_test(test_other_components_are_refused_by_name),
 	};

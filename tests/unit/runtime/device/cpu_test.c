@@ -196,7 +196,12 @@ static void what_is_not_a_number_stays_visible(void **state)
 
 static void a_thread_pool_changes_no_bit(void **state)
 {
-	static const size_t sizes[][3] = { { 70, 160, 530 }, { 130, 130, 130 }, { 4, 700, 800 } };
+	static const size_t sizes[][3] = {
+		{ 70, 160, 530 },
+		{ 130, 130, 130 },
+		{ 4, 700, 800 },
+		{ 610, 590, 570 }, /* several parts per thread */
+	};
 
 	(void)state;
 	for (size_t layout = 0; layout < 4 * ARRAY_SIZE(sizes); layout++) {

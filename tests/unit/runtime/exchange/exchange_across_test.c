@@ -64,30 +64,16 @@ static void sums_body(int rank, struct net *net, void *arg)
 	struct partition partition = partition_of(trial->layout);
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, net_world(net), rank);
-	double *totals = xcalloc(BLOCK, sizeof(*totals));
-	float *x = xmalloc(BLOCK * sizeof(*x));
-	uint64_t digest = DIGEST_START;
-	struct error err;
+	double *totals;
 
 	world.parts = coll_parts_new(&partition);
-	for (size_t step = 0; step < STEPS; step++) {
-		for (size_t i = 0; i < BLOCK; i++)
-			x[i] = element(rank, step, i);
-		cluster_must(exchange_sum(exchange, &world, step, 999, x + 999, BLOCK - 999, &err),
-			     &err);
-		cluster_must(exchange_sum(exchange, &world, step, 0, x, 999, &err), &err);
-		digest = mix(digest, x, BLOCK);
-		for (size_t i = 0; i < BLOCK; i++)
-			totals[i] += x[i];
-	}
-	must_equal(&trial->digest, digest);
+	totals = sum_steps(exchange, &world, STEPS, BLOCK, 999, &trial->digest);
 	if (exchange_residual(exchange))
 		check_totals(net, &world, totals, exchange, BLOCK, STEPS);
 	coll_parts_free(world.parts);
 	partition_release(&partition);
 	exchange_free(exchange);
 	free(totals);
-	free(x);
 }
 
 static void every_scheme_sums_alike_on_all_ranks_and_with_feedback_loses_nothing(void **state)

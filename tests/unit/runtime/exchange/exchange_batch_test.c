@@ -64,10 +64,10 @@ static void batches_body(int rank, struct net *net, void *arg)
 			cluster_must(exchange_sum_buckets(exchange, &world, step, &batch, &err),
 				     &err);
 		}
-		digest = mix(digest, x, BLOCK);
+		digest = digest_extend(digest, x, BLOCK);
 	}
 	for (size_t i = exchange_state(exchange, arrays); i-- > 0;)
-		digest = mix(digest, arrays[i].x, arrays[i].count);
+		digest = digest_extend(digest, arrays[i].x, arrays[i].count);
 	trial->digests[rank] = digest;
 	coll_parts_free(world.parts);
 	exchange_free(exchange);

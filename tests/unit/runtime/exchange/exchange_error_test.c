@@ -6,7 +6,7 @@
 #include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
 
-enum { BLOCK = 5000 };
+enum { BLOCK = 5000, MOST_RANKS = 8 };
 
 /* An error so much larger than another one, or so small, does no harm. */
 static const double MOST = 1.4, NOTHING = 0.01;
@@ -27,6 +27,8 @@ static float gradient(int rank, size_t i)
 		       rng_normal(&own, 2 * i) * rng_normal(&own, 2 * i + 1) / 2);
 }
 
+static float gradients[MOST_RANKS][BLOCK];
+
 static void body(int rank, struct net *net, void *arg)
 {
 	struct trial *trial = arg;
@@ -42,14 +44,13 @@ static void body(int rank, struct net *net, void *arg)
 	double off = 0, all = 0;
 	struct error err;
 
-	for (size_t i = 0; i < BLOCK; i++)
-		x[i] = gradient(rank, i);
+	memcpy(x, gradients[rank], sizeof(gradients[rank]));
 	cluster_must(exchange_sum(exchange, &world, 0, 0, x, BLOCK, &err), &err);
 	for (size_t i = 0; i < BLOCK && rank == 0; i++) {
 		double sum = 0;
 
 		for (int r = 0; r < world.count; r++)
-			sum += (double)gradient(r, i);
+			sum += (double)gradients[r][i];
 		off += (x[i] - sum) * (x[i] - sum);
 		all += sum * sum;
 	}
@@ -69,9 +70,12 @@ static double error_of(const struct part *part, int world, enum exchange_collect
 
 static void sums_are_hardly_less_exact_than_those_of_whole_messages(void **state)
 {
-	static const int worlds[] = { 2, 3, 5, 8 };
+	static const int worlds[] = { 2, 3, 5, MOST_RANKS };
 
 	(void)state;
+	for (int rank = 0; rank < MOST_RANKS; rank++)
+		for (size_t i = 0; i < BLOCK; i++)
+			gradients[rank][i] = gradient(rank, i);
 	for (size_t i = 0; compressors.entries[i]; i++) {
 		struct part part = part_default(&compressors, compressors.entries[i]->name);
 

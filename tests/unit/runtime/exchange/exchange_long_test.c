@@ -32,25 +32,13 @@ static void sums_body(int rank, struct net *net, void *arg)
 	struct exchange *exchange = open_exchange(trial, net);
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, net_world(net), rank);
-	double *totals = xcalloc(BLOCK, sizeof(*totals));
-	float *x = xmalloc(BLOCK * sizeof(*x));
-	uint64_t digest = DIGEST_START;
-	struct error err;
+	double *totals;
 
 	world.cost = &trial->cost;
-	for (size_t step = 0; step < STEPS; step++) {
-		for (size_t i = 0; i < BLOCK; i++)
-			x[i] = element(rank, step, i);
-		cluster_must(exchange_sum(exchange, &world, step, 0, x, BLOCK, &err), &err);
-		digest = mix(digest, x, BLOCK);
-		for (size_t i = 0; i < BLOCK; i++)
-			totals[i] += x[i];
-	}
-	must_equal(&trial->digest, digest);
+	totals = sum_steps(exchange, &world, STEPS, BLOCK, 0, &trial->digest);
 	if (exchange_residual(exchange))
 		check_totals(net, &world, totals, exchange, BLOCK, STEPS);
 	exchange_free(exchange);
-	free(x);
 	free(totals);
 }
 
@@ -93,7 +81,7 @@ static void average_body(int rank, struct net *net, void *arg)
 		x[i] = element(rank, 0, i);
 	for (size_t step = 0; step < STEPS; step++)
 		cluster_must(exchange_average(exchange, &world, step, x, reference, &err), &err);
-	must_equal(&trial->digest, mix(DIGEST_START, reference, BLOCK));
+	must_equal(&trial->digest, digest_floats(reference, BLOCK));
 	for (size_t i = 0; i < BLOCK; i++) {
 		double mean = ((double)element(0, 0, i) + (double)element(1, 0, i)) / 2;
 

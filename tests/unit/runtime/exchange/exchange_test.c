@@ -46,47 +46,20 @@ static bool has_feedback(const struct trial *trial)
 	return kind == FEEDBACK_CLASSIC || kind == FEEDBACK_MOMENTUM_CORRECTED;
 }
 
-static void must_agree(struct trial *trial, uint64_t digest)
-{
-	must_equal(&trial->digest, digest);
-}
-
-/* x becomes this rank's gradient of a step, sent in two buckets, the later one first. */
-static void exchange_step(struct exchange *exchange, const struct group *world, size_t step,
-			  float *x)
-{
-	const size_t half = BLOCK / 3;
-	struct error err;
-
-	for (size_t i = 0; i < BLOCK; i++)
-		x[i] = element(world->index, step, i);
-	cluster_must(exchange_sum(exchange, world, step, half, x + half, BLOCK - half, &err), &err);
-	cluster_must(exchange_sum(exchange, world, step, 0, x, half, &err), &err);
-}
-
 static void sums_body(int rank, struct net *net, void *arg)
 {
 	struct trial *trial = arg;
 	struct exchange *exchange = open_exchange(trial, net);
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, net_world(net), rank);
-	double *totals = xcalloc(BLOCK, sizeof(*totals));
-	float *x = xmalloc(BLOCK * sizeof(*x));
-	uint64_t digest = DIGEST_START;
+	double *totals;
 
 	assert(!exchange_residual(exchange) == !has_feedback(trial));
-	for (size_t step = 0; step < STEPS; step++) {
-		exchange_step(exchange, &world, step, x);
-		digest = mix(digest, x, BLOCK);
-		for (size_t i = 0; i < BLOCK; i++)
-			totals[i] += x[i];
-	}
-	must_agree(trial, digest);
+	totals = sum_steps(exchange, &world, STEPS, BLOCK, BLOCK / 3, &trial->digest);
 	if (exchange_residual(exchange) || !is_opaque(trial->compressor))
 		check_totals(net, &world, totals, exchange, BLOCK, STEPS);
 	exchange_free(exchange);
 	free(totals);
-	free(x);
 }
 
 /* Every scheme meets every transport in one way at least, every way does with a third of the
@@ -145,8 +118,8 @@ static void residuals_body(int rank, struct net *net, void *arg)
 	float *x = xmalloc(BLOCK * sizeof(*x));
 
 	for (size_t step = 0; step < STEPS; step++)
-		exchange_step(exchange, &world, step, x);
-	trial->residuals[rank] = mix(1, exchange_residual(exchange), BLOCK);
+		sum_step(exchange, &world, step, x, BLOCK, BLOCK / 3);
+	trial->residuals[rank] = digest_floats(exchange_residual(exchange), BLOCK);
 	exchange_free(exchange);
 	free(x);
 }
@@ -271,7 +244,7 @@ static void average_body(int rank, struct net *net, void *arg)
 		x[i] = element(rank, 0, i);
 	for (size_t step = 0; step < STEPS; step++)
 		cluster_must(exchange_average(exchange, &world, step, x, reference, &err), &err);
-	must_agree(trial, mix(DIGEST_START, reference, BLOCK));
+	must_equal(&trial->digest, digest_floats(reference, BLOCK));
 	for (size_t i = 0; i < BLOCK; i++) {
 		double mean = 0;
 
@@ -347,7 +320,7 @@ static void bytes_body(int rank, struct net *net, void *arg)
 	struct group world = group_world(ranks, net_world(net), rank);
 	float *x = xcalloc(BLOCK, sizeof(*x));
 
-	exchange_step(exchange, &world, 0, x);
+	sum_step(exchange, &world, 0, x, BLOCK, BLOCK / 3);
 	atomic_store(&trial->digest, net_bytes(net).payload_sent);
 	exchange_free(exchange);
 	free(x);

@@ -2,7 +2,6 @@
 #include "tests/support/unit.h"
 
 #include <math.h>
-#include <stdatomic.h>
 
 #include "runtime/compress/core/compress.h"
 #include "runtime/compress/core/rules.h"
@@ -10,6 +9,7 @@
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
 #include "tests/support/part.h"
+#include "tests/support/rank_values.h"
 
 enum {
 	ROWS = 24,
@@ -270,20 +270,6 @@ static void factors_wake_up_after_nothing_and_after_less(void **state)
 	close_trial(&trial);
 }
 
-static void must_agree(struct trial *trial, const float *x, size_t count)
-{
-	uint64_t none = 0, digest = 14695981039346656037u;
-
-	for (size_t i = 0; i < count; i++) {
-		uint32_t bits;
-
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
-	}
-	if (!atomic_compare_exchange_strong(&trial->digest, &none, digest))
-		assert(none == digest);
-}
-
 /* What came out, and what is owed, is what went in; whatever travels as it is owes nothing. */
 static void mixed_body(int rank, struct net *net, void *arg)
 {
@@ -300,7 +286,7 @@ static void mixed_body(int rank, struct net *net, void *arg)
 		for (size_t i = 0; i < BLOCK; i++)
 			totals[i] += m->x[i];
 	}
-	must_agree(m->trial, totals, BLOCK);
+	must_equal(&m->trial->digest, digest_floats(totals, BLOCK));
 	cluster_must(coll_allreduce(net, &m->world, COLL_RING, given, BLOCK, &m->err), &m->err);
 	memcpy(all, owed, BLOCK * sizeof(*all));
 	cluster_must(coll_allreduce(net, &m->world, COLL_RING, all, BLOCK, &m->err), &m->err);
@@ -340,7 +326,7 @@ static void feedback_body(int rank, struct net *net, void *arg)
 		normal(m->x, BLOCK, (uint64_t)rank, step);
 		sum(m, step);
 	}
-	must_agree(m->trial, m->x, BLOCK);
+	must_equal(&m->trial->digest, digest_floats(m->x, BLOCK));
 	for (size_t i = 0; i < BLOCK; i++)
 		assert(isfinite(m->x[i]));
 	leave(m);
@@ -496,7 +482,7 @@ static void average_body(int rank, struct net *net, void *arg)
 		cluster_must(
 			exchange_average(m->exchange, &m->world, step, m->x, reference, &m->err),
 			&m->err);
-	must_agree(m->trial, reference, BLOCK);
+	must_equal(&m->trial->digest, digest_floats(reference, BLOCK));
 	assert(squares(m->x, NULL, BIAS) < 0.2 * first);
 	memcpy(after, m->x, sizeof(m->x));
 	cluster_must(coll_allreduce(net, &m->world, COLL_RING, after, BLOCK, &m->err), &m->err);

@@ -8,37 +8,7 @@
 
 enum { MOST = 70, GAP = 5, ROOM = MOST * (MOST + GAP), LONG = GPU_LEAST_SPLIT + 3 };
 
-static struct gpu *gpu;
-
-typedef void multiply(const struct gpu_gemm *g);
-
-/* As hosts without cuBLAS have it. */
-static void by_kernel(const struct gpu_gemm *g)
-{
-	const struct product_call product = { .a = g->a,
-					      .b = g->b,
-					      .bias = g->bias,
-					      .c = g->c,
-					      .a_row = g->ta ? 1 : g->lda,
-					      .a_column = g->ta ? g->lda : 1,
-					      .b_row = g->tb ? 1 : g->ldb,
-					      .b_column = g->tb ? g->ldb : 1,
-					      .c_row = g->ldc,
-					      .m = (uint32_t)g->m,
-					      .n = (uint32_t)g->n,
-					      .k = (uint32_t)g->k,
-					      .relu = g->relu,
-					      .beta = g->beta };
-	uint32_t grid[] = { (uint32_t)(g->n + PRODUCT_TILE - 1) / PRODUCT_TILE,
-			    (uint32_t)(g->m + PRODUCT_TILE - 1) / PRODUCT_TILE, 1 };
-
-	gpu_launch(gpu, GPU_product, grid, PRODUCT_THREADS, &product);
-}
-
-static void with_bfloat16(const struct gpu_gemm *g)
-{
-	gpu_gemm(gpu, g);
-}
+static struct gpu *with_blas, *without_blas; /* bfloat16 factors; our own kernel */
 
 /* To 8 bits, the first of which is implied: the nearest, or the even one of two. */
 static double rounded(double x)
@@ -49,9 +19,9 @@ static double rounded(double x)
 	return ldexp(nearbyint(ldexp(fraction, 8)), exponent - 8);
 }
 
-static double factor(multiply *by, float x)
+static double factor(const struct gpu *gpu, float x)
 {
-	return by == with_bfloat16 ? rounded((double)x) : (double)x;
+	return gpu == with_blas ? rounded((double)x) : (double)x;
 }
 
 static float *numbers(float *x, size_t seed)
@@ -64,7 +34,7 @@ static float *numbers(float *x, size_t seed)
 }
 
 /* Rows are GAP floats further apart than they are long. */
-static void compare(multiply *by, size_t m, size_t n, size_t k, int transposed)
+static void compare(struct gpu *gpu, size_t m, size_t n, size_t k, int transposed)
 {
 	static float a[ROOM], b[ROOM], c[ROOM], got[ROOM];
 	struct gpu_gemm g = { .ta = transposed & 1,
@@ -83,15 +53,15 @@ static void compare(multiply *by, size_t m, size_t n, size_t k, int transposed)
 	g.a = a_there;
 	g.b = g.bias = b_there;
 	g.c = gpu_copied(gpu, numbers(c, 3), sizeof(c));
-	by(&g);
+	gpu_gemm(gpu, &g);
 	gpu_fetched(gpu, got, g.c, sizeof(got));
 	for (size_t i = 0; i < m; i++)
 		for (size_t j = 0; j < n; j++) {
 			double sum = (double)b[j] + 0.5 * (double)c[i * g.ldc + j];
 
 			for (size_t l = 0; l < k; l++)
-				sum += factor(by, a[g.ta ? l * g.lda + i : i * g.lda + l]) *
-				       factor(by, b[g.tb ? j * g.ldb + l : l * g.ldb + j]);
+				sum += factor(gpu, a[g.ta ? l * g.lda + i : i * g.lda + l]) *
+				       factor(gpu, b[g.tb ? j * g.ldb + l : l * g.ldb + j]);
 			if (g.relu && sum < 0)
 				sum = 0;
 			assert_true(fabs((double)got[i * g.ldc + j] - sum) <=
@@ -102,23 +72,27 @@ static void compare(multiply *by, size_t m, size_t n, size_t k, int transposed)
 	gpu_free(gpu, g.c);
 }
 
-static void products_are_those_of_their_definition(void **state)
+static void compare_shapes(struct gpu *gpu)
 {
-	multiply *const ways[] = { by_kernel, with_bfloat16 };
 	struct error err = { "" };
 
-	(void)state;
-	for (size_t way = 0; way < ARRAY_SIZE(ways); way++)
-		for (int transposed = 0; transposed < 4; transposed++) {
-			compare(ways[way], 5, 7, 3, transposed);
-			compare(ways[way], MOST, MOST - 1, MOST - 7, transposed);
-			compare(ways[way], 1, 1, 1, transposed);
-			/* aligned rows, so that a long dimension is split */
-			compare(ways[way], LONG, 3, 11, transposed);
-			compare(ways[way], 3, LONG, 11, transposed);
-			compare(ways[way], 11, 3, LONG, transposed);
-		}
+	for (int transposed = 0; transposed < 4; transposed++) {
+		compare(gpu, 5, 7, 3, transposed);
+		compare(gpu, MOST, MOST - 1, MOST - 7, transposed);
+		compare(gpu, 1, 1, 1, transposed);
+		/* aligned rows, so that a long dimension is split */
+		compare(gpu, LONG, 3, 11, transposed);
+		compare(gpu, 3, LONG, 11, transposed);
+		compare(gpu, 11, 3, LONG, transposed);
+	}
 	assert_int_equal(gpu_check(gpu, &err), 0);
+}
+
+static void products_are_those_of_their_definition(void **state)
+{
+	(void)state;
+	compare_shapes(without_blas);
+	compare_shapes(with_blas);
 }
 
 static void orders_of_threads_and_streams_do_not_matter(void **state)
@@ -128,15 +102,17 @@ static void orders_of_threads_and_streams_do_not_matter(void **state)
 
 static void matrices_that_span_too_many_elements_are_divided(void **state)
 {
-	size_t usual = gpu_blas(gpu)->most_span;
+	size_t usual = gpu_blas(with_blas)->most_span;
 
-	gpu_blas(gpu)->most_span = ROOM / 5;
-	products_are_those_of_their_definition(state);
-	gpu_blas(gpu)->most_span = usual;
+	(void)state;
+	gpu_blas(with_blas)->most_span = ROOM / 5;
+	compare_shapes(with_blas);
+	gpu_blas(with_blas)->most_span = usual;
 }
 
 static void a_factor_that_is_no_number_stays_none(void **state)
 {
+	struct gpu *gpu = with_blas;
 	float nan = NAN, one = 1, result = 0;
 	float *a = gpu_copied(gpu, &nan, sizeof(nan)), *b = gpu_copied(gpu, &one, sizeof(one));
 	float *c = gpu_copied(gpu, NULL, sizeof(result));
@@ -162,7 +138,8 @@ int main(int argc, char **argv)
 
 	(void)argc;
 	gpu_play(argv, "gpu");
-	if (gpu_open(&gpu, 0, GPU_BF16, &err) < 0)
+	if (gpu_open(&with_blas, 0, GPU_BF16, &err) < 0 ||
+	    gpu_open_builtin(&without_blas, 0, GPU_FLOAT32, &err) < 0)
 		fail_msg("%s", err.text);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -495,5 +495,8 @@ int main(void)
 		cmocka_unit_test(not_a_number_is_passed_on),
 	};
 
+#ifdef __SANITIZE_THREAD__
+	cmocka_set_test_filter("any_number_of_*"); /* the other tests have one thread */
+#endif
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -89,22 +89,26 @@ static void costs_add_up_to_those_of_the_whole_model(void **state)
 	bench_release(&whole);
 }
 
+static size_t arena_bytes(size_t in_flight, bool recomputes)
+{
+	struct model_part part = {
+		.stage = 1, .stages = 2, .blocks = no_last_blocks, .in_flight = in_flight
+	};
+	struct bench stage = built(tied_llama, part, recomputes);
+	size_t bytes = model_arena_bytes(stage.model);
+
+	bench_release(&stage);
+	return bytes;
+}
+
 static void a_micro_batch_in_flight_costs_only_its_activations(void **state)
 {
-	struct model_part part = { .stage = 1, .stages = 2, .blocks = no_last_blocks };
-	struct bench one = built(tied_llama, part, false), five, recomputed;
-	size_t slot = stage_slot_bytes(one.model);
+	size_t one = arena_bytes(1, false), slot = arena_bytes(2, false) - one;
 
 	(void)state;
-	part.in_flight = 5;
-	five = built(tied_llama, part, false);
-	recomputed = built(tied_llama, part, true);
-	assert_true(slot < model_arena_bytes(one.model));
-	assert_int_equal(model_arena_bytes(five.model), model_arena_bytes(one.model) + 4 * slot);
-	assert_true(stage_slot_bytes(recomputed.model) < slot / 2);
-	bench_release(&one);
-	bench_release(&five);
-	bench_release(&recomputed);
+	assert_true(slot < one);
+	assert_int_equal(arena_bytes(5, false), one + 4 * slot);
+	assert_true(arena_bytes(2, true) - arena_bytes(1, true) < slot / 2);
 }
 
 static void assert_refused(const char *const *model, size_t stages, const size_t *blocks,

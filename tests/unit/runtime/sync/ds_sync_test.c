@@ -429,7 +429,7 @@ static void random_groups_contract_as_they_should(void **state)
 	(void)state;
 	for (int r = 0; r < WORLD_MAX; r++)
 		before[r] = (float)r;
-	for (size_t c = 0; c < ARRAY_SIZE(cases); c++) {
+	for (size_t c = 0; c < ARRAY_SIZE(cases); c += SPACING) {
 		const char *const options[] = { "schedule", "random", "group", cases[c].text,
 						NULL };
 		struct draws *draws = xcalloc(1, sizeof(*draws));

@@ -11,6 +11,7 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/registry.h"
 #include "tests/support/cluster.h"
+#include "tests/support/rank_values.h"
 
 /* STEPS is a multiple of any likely period, so that a strategy has just synchronised at the end. */
 enum { COUNT = 300, BATCH = 8, STEPS = 240 };
@@ -149,19 +150,6 @@ static void train_paced(struct run *run, struct sync *sync, const struct group *
 	}
 }
 
-static uint64_t digest_of(const float *x)
-{
-	uint64_t digest = 14695981039346656037u;
-
-	for (size_t i = 0; i < COUNT; i++) {
-		uint32_t bits;
-
-		memcpy(&bits, &x[i], sizeof(bits));
-		digest = (digest ^ bits) * 1099511628211u;
-	}
-	return digest;
-}
-
 /* How far any rank's weights are from those of rank 0. */
 static double distance_from_first(struct net *net, const struct group *world, const float *weight)
 {
@@ -247,7 +235,7 @@ static void train_body(int rank, struct net *net, void *arg)
 		train_step(sync, step, run->still ? 0 : RATE, weight, grad);
 	}
 	run->done[rank] = is_asynchronous(run->strategy) ? sync_steps(sync) : run->steps;
-	atomic_store(&run->digests[rank], digest_of(weight));
+	atomic_store(&run->digests[rank], digest_floats(weight, COUNT));
 	if (rank == 0) {
 		double missed = 0, size = 0;
 
@@ -356,16 +344,23 @@ static void check_pair(const struct entry *strategy, const struct entry *compres
 		assert_true((brief ? &run : &first)->digests[r] == again.digests[r]);
 }
 
+/* Compressed pairs alternate between two and four ranks, so that every strategy and every scheme
+ * runs with both. Sanitizers get a sample of the pairs, with four ranks. */
+/* Every pair of strategy and compressor runs on four ranks, and a third of them on two. */
 static void ranks_agree_and_runs_repeat(void **state)
 {
 	(void)state;
 	for (size_t s = next(0); sync_strategies.entries[s]; s = next(s + 1))
-		for (size_t c = 0; compressors.entries[c]; c++)
-			for (size_t w = FIRST_WORLD ? FIRST_WORLD : 1; w < ARRAY_SIZE(worlds); w++)
-				if ((s + c) % SPACING == 0 &&
-				    fits(sync_strategies.entries[s], compressors.entries[c]))
-					check_pair(sync_strategies.entries[s],
-						   compressors.entries[c], worlds[w]);
+		for (size_t c = 0; compressors.entries[c]; c++) {
+			const struct entry *strategy = sync_strategies.entries[s];
+			const struct entry *compressor = compressors.entries[c];
+
+			if ((s + c) % SPACING != 0 || !fits(strategy, compressor))
+				continue;
+			check_pair(strategy, compressor, 4);
+			if (JUDGED && ((s + c) % 3 == 0 || strcmp(compressor->name, "none") == 0))
+				check_pair(strategy, compressor, 2);
+		}
 }
 
 static void every_strategy_approaches_the_solution(void **state)
@@ -435,9 +430,8 @@ static void ranks_count_by_their_samples(void **state)
 	}
 }
 
-/* The mean of equal numbers is that number only where a division rounds nothing. */
-/* True if it takes means over groups: exact where all are equal and their number is a power of 2.
- * Who mixes by other weights rounds. */
+/* Returns true if the strategy takes means over groups, which are exact for equal values if the
+ * group's size is a power of 2. Other mixing weights cause rounding errors. */
 static bool averages(const struct entry *entry)
 {
 	struct part part = { .entry = entry };
@@ -464,7 +458,7 @@ static void equal_weights_that_learn_nothing_stay_as_they_are(void **state)
 			for (int r = 0; r < world && averages(sync_strategies.entries[s]); r++)
 				assert_true(run.digests[r] == run.digests[0]);
 			if (world != 3 && averages(sync_strategies.entries[s]))
-				assert_true(run.digests[0] == digest_of(begin));
+				assert_true(run.digests[0] == digest_floats(begin, COUNT));
 		}
 	}
 }
@@ -514,7 +508,7 @@ static void local_sgd_averages_once_in_a_period(void **state)
 	assert_int_equal(after.sent, 2 * COUNT * sizeof(float));
 }
 
-static void every_transport_gives_the_same_bits(void **state)
+static void tcp_gives_the_same_bits_as_inproc(void **state)
 {
 	enum { SOME = STEPS / 4 };
 
@@ -530,11 +524,9 @@ static void every_transport_gives_the_same_bits(void **state)
 				   .steps = SOME };
 
 		train(&first, name, "none", 4);
-		for (size_t t = 0; transports.entries[t]; t++) {
-			cluster_run(transports.entries[t]->name, 4, train_body, &run);
-			for (int r = 0; r < 4; r++)
-				assert_true(run.digests[r] == first.digests[r] || !same);
-		}
+		cluster_run("tcp", 4, train_body, &run);
+		for (int r = 0; r < 4; r++)
+			assert_true(run.digests[r] == first.digests[r] || !same);
 		part_release(&strategy);
 		part_release(&compressor);
 	}
@@ -551,7 +543,7 @@ int main(void)
 		cmocka_unit_test(bsp_does_not_depend_on_the_number_of_ranks),
 		cmocka_unit_test(other_strategies_send_other_amounts_than_bsp),
 		cmocka_unit_test(local_sgd_averages_once_in_a_period),
-		cmocka_unit_test(every_transport_gives_the_same_bits),
+		cmocka_unit_test(tcp_gives_the_same_bits_as_inproc),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

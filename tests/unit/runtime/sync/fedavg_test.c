@@ -295,7 +295,7 @@ static void each_client_tells_its_part_of_the_others(void **state)
 	(void)state;
 	for (int count = 2; count <= CLUSTER_MAX; count += SPACING) {
 		int ranks[CLUSTER_MAX], drawn[CLUSTER_MAX], not_drawn[CLUSTER_MAX],
-			hearing[CLUSTER_MAX];
+			listeners[CLUSTER_MAX];
 		struct group world = group_world(ranks, count, 0);
 
 		for (int clients = 1; clients <= count; clients++) {
@@ -303,7 +303,7 @@ static void each_client_tells_its_part_of_the_others(void **state)
 					       .env = { .seed = 3 },
 					       .drawn = drawn,
 					       .not_drawn = not_drawn,
-					       .hearing = hearing };
+					       .listeners = listeners };
 			int told[CLUSTER_MAX] = { 0 }, most = (count - 1) / clients;
 
 			for (int own = 0; own < count; own++) {

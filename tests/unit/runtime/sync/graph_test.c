@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/sync/gossip/graph.h"
+#include "tests/support/graph.h"
 
 enum { MOST = 33, SEED = 7 };
 

@@ -181,10 +181,11 @@ static void progress_goes_on_while_f_are_silent(void **state)
 	(void)state;
 	for (size_t f = 1; f <= 3; f++) {
 		struct kardam_filter *filter = open_filter(f, 10, 25);
+		size_t accepted = 0;
 
 		for (size_t i = 0; i < 1000; i++)
-			judge(filter, i % (2 * f + 1), 1, 1, 1);
-		assert_true(kardam_filter_count(filter, KARDAM_ACCEPTED) >= 1000 - 2 * f);
+			accepted += judge(filter, i % (2 * f + 1), 1, 1, 1) == KARDAM_ACCEPTED;
+		assert_true(accepted >= 1000 - 2 * f);
 		kardam_filter_free(filter);
 	}
 }
@@ -215,16 +216,17 @@ static void verdicts_add_up_and_repeat(void **state)
 {
 	enum { UPDATES = 2000 };
 	struct kardam_filter *first = open_filter(1, 8, 5), *second = open_filter(1, 8, 5);
-	uint64_t sum = 0;
+	bool seen[KARDAM_VERDICTS] = { false };
 
 	(void)state;
-	for (uint64_t i = 0; i < UPDATES; i++)
-		assert_int_equal(random_update(first, i), random_update(second, i));
-	for (int v = 0; v < KARDAM_VERDICTS; v++) {
-		assert_true(kardam_filter_count(first, v) > 0);
-		sum += kardam_filter_count(first, v);
+	for (uint64_t i = 0; i < UPDATES; i++) {
+		enum kardam_verdict verdict = random_update(first, i);
+
+		assert_int_equal(verdict, random_update(second, i));
+		seen[verdict] = true;
 	}
-	assert_int_equal(sum, UPDATES);
+	for (int v = 0; v < KARDAM_VERDICTS; v++)
+		assert_true(seen[v]);
 	kardam_filter_free(first);
 	kardam_filter_free(second);
 }
@@ -239,7 +241,6 @@ static void the_hatch_opens_after_as_many_refusals_as_there_are_workers(void **s
 		assert_int_equal(judge(filter, 0, 1, 1e9, 1), KARDAM_GREW);
 	assert_int_equal(judge(filter, 0, 1, 1e9, 1), KARDAM_ACCEPTED);
 	assert_int_equal(judge(filter, 0, 1, 1e9, 1), KARDAM_GREW);
-	assert_int_equal(kardam_filter_hatched(filter), 1);
 	kardam_filter_free(filter);
 }
 

@@ -7,6 +7,7 @@
 #include "lib/links/links.h"
 #include "runtime/device/rng.h"
 #include "runtime/sync/gossip/overlay.h"
+#include "tests/support/graph.h"
 
 enum { MOST = 7 };
 

@@ -15,7 +15,6 @@ enum { COUNT = 3, STEPS = 24, EVAL_EVERY = 6, SAVE_EVERY = 8, CUTS_MOST = 16 };
 struct purse {
 	struct sync_env env;
 	bool waits, was_cut;
-	pthread_mutex_t lock; /* guards all below */
 	size_t coins, answers, handed;
 };
 
@@ -29,7 +28,7 @@ static int purse_init(void *memory, const void *params, const struct sync_env *e
 	(void)err;
 	purse->env = *env;
 	purse->waits = *(const bool *)params;
-	return pthread_mutex_init(&purse->lock, NULL);
+	return 0;
 }
 
 static void hand(struct purse *purse, size_t step, unsigned char hops)
@@ -52,9 +51,9 @@ static int purse_weights(void *memory, size_t step, float *weight, struct error 
 	if (net_world(purse->env.net) == 1)
 		return 0;
 	weight[0] -= 1;
-	pthread_mutex_lock(&purse->lock);
+	sync_lock(purse->env.sync);
 	purse->handed++;
-	pthread_mutex_unlock(&purse->lock);
+	sync_unlock(purse->env.sync);
 	hand(purse, step, 2);
 	return 0;
 }
@@ -66,15 +65,12 @@ static void purse_serve(void *memory, int peer, uint64_t tag, const void *bytes,
 	struct error err;
 
 	assert(length == 1);
-	pthread_mutex_lock(&purse->lock);
 	purse->coins += tag == COIN && hops == 0;
 	purse->answers += tag == ANSWER;
-	pthread_mutex_unlock(&purse->lock);
 	if (tag == COIN && hops == 2)
 		cluster_must(sync_send(purse->env.sync, peer, ANSWER, bytes, 1, &err), &err);
 	if (tag == COIN && hops > 0)
 		hand(purse, hops, (unsigned char)(hops - 1));
-	sync_wake(purse->env.sync);
 }
 
 static int purse_go(void *memory, size_t step, float *weight, struct error *err)
@@ -83,12 +79,10 @@ static int purse_go(void *memory, size_t step, float *weight, struct error *err)
 	int may;
 
 	(void)step, (void)err;
-	pthread_mutex_lock(&purse->lock);
 	weight[0] += (float)purse->coins;
 	purse->coins = 0;
 	may = purse->answers == purse->handed &&
 	      (purse->was_cut || net_rank(purse->env.net) % 2 == 0);
-	pthread_mutex_unlock(&purse->lock);
 	may |= !purse->waits;
 	purse->was_cut &= !may;
 	return may;
@@ -104,11 +98,6 @@ static int purse_settle(void *memory, float *weight, struct error *err)
 	return 0;
 }
 
-static void purse_fini(void *memory)
-{
-	pthread_mutex_destroy(&((struct purse *)memory)->lock);
-}
-
 static const struct sync_async purse_async = { .may_step = purse_go, .settle = purse_settle };
 
 static const struct sync_strategy purse_strategy = {
@@ -119,7 +108,6 @@ static const struct sync_strategy purse_strategy = {
 	.init = purse_init,
 	.weights = purse_weights,
 	.serve = purse_serve,
-	.fini = purse_fini,
 };
 
 struct run {

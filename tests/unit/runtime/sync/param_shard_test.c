@@ -192,8 +192,6 @@ static void replay(struct desk *desk, size_t f)
 	}
 	param_shard_report(&desk->shard, &median, &most, &accepted);
 	assert_int_equal(desk->version, court.count);
-	assert_int_equal(court.count - court.late,
-			 kardam_filter_count(court.filter, KARDAM_ACCEPTED));
 	assert_true(f ? accepted > 0 && accepted < 1 : accepted == 1);
 	if (f)
 		no_worker_comes_twice_in_three(&court);

@@ -37,10 +37,11 @@ static const char recipe[] = "seed: 7\n"
 			     "        optimizer: {name: sgd, lr: 0.02, momentum: 0.9}}\n"
 			     "transport: inproc\n";
 
-/* Job and samples belong to all ranks. */
+static struct dataset train, test; /* loaded by the first test */
+
+/* State that all ranks share. */
 struct contest {
 	struct job job;
-	struct dataset train, test;
 	double accuracy, bsp; /* in percent: of the last run, and of bsp */
 };
 
@@ -153,7 +154,7 @@ static void open_sync(struct worker *worker, struct sync_env *env, struct exchan
 	const struct job *job = &worker->contest->job;
 	struct rank_state *own = &worker->own;
 	const char *name;
-	float *counts = job_count_labels(&worker->contest->train, own->shard, 10);
+	float *counts = job_count_labels(&train, own->shard, 10);
 	struct error err;
 
 	cluster_must(job_head(job, own->model, &env->head, &err), &err);
@@ -183,8 +184,8 @@ static void work(int rank, struct net *net, void *arg)
 	struct contest *contest = arg;
 	struct worker worker = { .contest = contest, .rank = rank };
 	struct backend_env rank_state = { .job = &contest->job,
-					  .train = &contest->train,
-					  .test = &contest->test,
+					  .train = &train,
+					  .test = &test,
 					  .rank = (unsigned)rank,
 					  .world = WORLD,
 					  .ranks_here = WORLD };
@@ -279,19 +280,14 @@ static void contest_open(struct contest *contest, const char *const *settings)
 	}
 	read_recipe(&contest->job, settings);
 	format = PART_AS(&contest->job.data, struct data_format);
-	cluster_must(format->load(contest->job.data.params, DATA_TRAIN, 7, &contest->train, &err),
-		     &err);
-	cluster_must(format->load(contest->job.data.params, DATA_TEST, 7, &contest->test, &err),
-		     &err);
+	if (train.count == 0) {
+		cluster_must(format->load(contest->job.data.params, DATA_TRAIN, 7, &train, &err),
+			     &err);
+		cluster_must(format->load(contest->job.data.params, DATA_TEST, 7, &test, &err),
+			     &err);
+	}
 	contest->bsp = accuracy_of(contest, strategy_named("bsp"));
 	assert_true(contest->bsp > 80 || !JUDGED);
-}
-
-static void contest_release(struct contest *contest)
-{
-	dataset_release(&contest->train);
-	dataset_release(&contest->test);
-	job_release(&contest->job);
 }
 
 /* Returns true if the strategy loses more than its margin plus `extra` points against bsp. */
@@ -314,8 +310,9 @@ static int count_behind(struct contest *contest, double extra)
 	for (const struct entry *const *entry = sync_strategies.entries; *entry; entry++) {
 		const struct sync_strategy *strategy = strategy_named((*entry)->name);
 
-		if (!strategy->chosen_by_plan && !strategy->solver && !strategy->compute &&
-		    !strategy->splits_model && !is_advised_against(*entry, &contest->job))
+		if (strategy != strategy_named("bsp") && !strategy->chosen_by_plan &&
+		    !strategy->solver && !strategy->compute && !strategy->splits_model &&
+		    !is_advised_against(*entry, &contest->job))
 			behind += falls_behind(contest, strategy, extra);
 	}
 	return behind;
@@ -328,7 +325,7 @@ static void every_strategy_is_within_its_margin_of_bsp(void **state)
 	(void)state;
 	contest_open(&contest, NULL);
 	assert_int_equal(count_behind(&contest, 0), 0);
-	contest_release(&contest);
+	job_release(&contest.job);
 }
 
 static void every_strategy_is_near_bsp_on_shards_sorted_by_label(void **state)
@@ -347,7 +344,15 @@ static void every_strategy_is_near_bsp_on_shards_sorted_by_label(void **state)
 	/* The bound is tight enough to fail a strategy that never sends its weights. */
 	silent.weights = NULL;
 	assert_true(falls_behind(&contest, &silent, extra) || !JUDGED);
-	contest_release(&contest);
+	job_release(&contest.job);
+}
+
+static int release_data(void **state)
+{
+	(void)state;
+	dataset_release(&train);
+	dataset_release(&test);
+	return 0;
 }
 
 int main(void)
@@ -357,5 +362,5 @@ int main(void)
 		cmocka_unit_test(every_strategy_is_near_bsp_on_shards_sorted_by_label),
 	};
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, release_data);
 }

@@ -350,7 +350,7 @@ static void serve_body(int rank, struct net *net, void *arg)
 	pthread_mutex_lock(&notes->lock);
 	while (notes->peer < 0)
 		pthread_cond_wait(&notes->changed, &notes->lock);
-	assert(notes->peer == 1 - rank && notes->tag == NET_TAG_UNSOLICITED + 5);
+	assert(notes->peer == 1 - rank && notes->tag == 5);
 	assert(strcmp(notes->message, "hello") == 0);
 	notes->peer = -1; /* for the next transport */
 	pthread_mutex_unlock(&notes->lock);

@@ -230,7 +230,7 @@ static void go(const struct emulated *emulated)
 	struct error err;
 
 	write_text("net", emulated->topology);
-	emulator = emulator_new("net", NULL, emulated->world, &err);
+	emulator = emulator_new("net", NULL, emulated->world, NULL, 0, &err);
 	cluster_must(emulator ? 0 : -1, &err);
 	cluster_prepare(&cluster);
 	net_hub_emulate(cluster.hub, emulator);
@@ -452,12 +452,12 @@ static void a_network_with_too_few_hosts_is_refused(void **state)
 	write_text("net", "hosts: 3\noverrides: {h2: {slots: 2}}\n");
 	assert_int_equal(emulator_slots(&ranks, "net", NULL, &problems, &err), 0);
 	assert_int_equal(ranks, 4);
-	assert_null(emulator_new("net", NULL, 5, &err));
+	assert_null(emulator_new("net", NULL, 5, NULL, 0, &err));
 	assert_string_equal(
 		err.text,
 		"the emulated network's hosts have only 4 slots, but the run has 5 ranks");
 	write_text("net", "hosts: many\nnic: fast\n");
-	assert_null(emulator_new("net", NULL, 1, &err));
+	assert_null(emulator_new("net", NULL, 1, NULL, 0, &err));
 	assert_non_null(strstr(err.text, "net:2:6: invalid rate 'fast'"));
 	problems_release(&problems);
 }

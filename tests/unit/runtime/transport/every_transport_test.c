@@ -1,4 +1,4 @@
-/* What every transport of the registry must do. */
+/* Conformance tests for every transport in the registry. */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>
@@ -37,6 +37,7 @@ static void all_pairs_talk(void **state)
 	run_every(5, 0, ping_body, NULL);
 	run_every(1, 0, ping_body, NULL);
 	cluster_go(&mixed, ping_body, NULL);
+	cluster_run("nccl", 3, ping_body, NULL);
 }
 
 enum { MANY = 200 };
@@ -170,7 +171,7 @@ static void payload_is_counted_to_the_byte(void **state)
 	run_every(2, 0, bytes_body, NULL);
 }
 
-/* What a handler got. */
+/* The messages that a handler has received. */
 struct inbox {
 	atomic_int count, wrong;
 	_Atomic uint64_t next[CLUSTER_MAX];
@@ -310,7 +311,7 @@ static void lost_body(int rank, struct net *net, void *arg)
 		net_post_send(net, 1, 5, text, 4, &requests[0]);
 		must_fail(net, &requests[0], "lost rank 1 (node", "closed");
 		cluster_must(net_notify(net, 1, TELL, text, 4, &err), &err);
-		send_now(net, 2, 6, "yes", 4); /* the others go on */
+		send_now(net, 2, 6, "yes", 4); /* the others continue */
 	} else {
 		receive_now(net, 0, 6, text, 4);
 		assert(strcmp(text, "yes") == 0);

@@ -1,4 +1,4 @@
-/* What a recorded handshake is worth to who replays it, with the very key and the very run. */
+/* Replays of a recorded handshake, with the same key and the same run. */
 #include "tests/support/unit.h"
 
 #include <errno.h>

@@ -332,7 +332,7 @@ static void what_a_dead_run_left_behind_does_not_disturb(void **state)
 	run_release(&run);
 }
 
-/* Where XDG_RUNTIME_DIR cannot be used, the directory in /tmp can. */
+/* If XDG_RUNTIME_DIR is unusable, the directory in /tmp is used. */
 static void a_directory_that_others_can_enter_is_not_used(void **state)
 {
 	char *here = path_absolute("runtime"), *link = path_absolute("link");

@@ -1,4 +1,4 @@
-/* Connections of tcp that are reset while both ranks live go on where they stopped. */
+/* TCP connections that are reset while both ranks live resume where they stopped. */
 #include "tests/support/unit.h"
 
 #include <arpa/inet.h>

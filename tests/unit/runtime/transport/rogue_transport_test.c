@@ -1,4 +1,4 @@
-/* What a peer of tcp may do to us that has the key, but does not play by the rules, or dies. */
+/* TCP peers that have the key, but violate the protocol or die. */
 #include "tests/support/unit.h"
 
 #include <poll.h>

@@ -45,7 +45,7 @@ struct clash {
 	int world;
 	void (*spoil)(struct cluster *c, struct opener *openers, int what);
 	int what;
-	const char *words[3]; /* what each rank must say of it */
+	const char *words[3]; /* expected error text of each rank */
 };
 
 static bool all_say_why(const struct clash *clash, const struct opener *openers)
@@ -298,7 +298,7 @@ struct proxy {
 	int listener;
 	uint16_t port, target;
 	struct buf seen;
-	size_t flip_at; /* of what rank 1 says; 0: nothing */
+	size_t flip_at; /* offset in the output of rank 1; 0: none */
 	pthread_t thread;
 };
 

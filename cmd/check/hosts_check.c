@@ -1,0 +1,205 @@
+/* Preflight check of hosts, for `dstrain hosts check` and `dstrain probe --ssh-only`. */
+#include "cmd/check/hosts_check.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/train_environment.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/table.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/doctor.h"
+#include "lib/provision/provision.h"
+#include "lib/system/file.h"
+#include "lib/system/stop.h"
+#include "lib/system/terminal.h"
+#include "runtime/job/job.h"
+
+enum { MOST_PATHS = 6, SCRIPT_BYTES = 1 << 22 };
+
+static const char *const level_names[] = {
+	[FINDING_OK] = "ok", [FINDING_WARNING] = "warning", [FINDING_PROBLEM] = "problem"
+};
+
+/* True for the beginning of a path that may name data, and not a part of the system. */
+static bool may_be_data(const char *path)
+{
+	static const char *const others[] = {
+		"/bin/", "/dev/", "/etc/", "/proc/", "/sys/", "/usr/"
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+		if (strncmp(path, others[i], strlen(others[i])) == 0)
+			return false;
+	return path[0] == '/' && path[1] && strcmp(path, "/tmp") != 0;
+}
+
+/* Adds absolute paths in a text that exist here, each once. Separators delimit them. */
+static void find_paths(struct json *paths, const char *text, const char *separators)
+{
+	while (*text) {
+		size_t length = strcspn(text, separators);
+		char *path = xstrndup(text, length);
+		bool found = !may_be_data(path) || !file_exists(path);
+
+		for (size_t i = 0; i < json_size(paths); i++)
+			found |= strcmp(json_text(json_at(paths, i)), path) == 0;
+		if (!found && json_size(paths) < MOST_PATHS)
+			json_add_text(paths, NULL, path);
+		free(path);
+		text += length + (text[length] != '\0');
+	}
+}
+
+static struct json *interpreter_words(const struct job *job)
+{
+	const struct opt_texts *python = &job->script.python;
+	const char *program = job_adopts(job) ? job->launch.command.values[0] : "";
+	struct json *words = json_array_new();
+
+	for (size_t i = 0; i < python->count; i++)
+		json_add_text(words, NULL, python->values[i]);
+	if (python->count == 0)
+		json_add_text(words, NULL, strstr(program, "/python") ? program : "python3");
+	return words;
+}
+
+/* The request of doctor.h. */
+static struct json *script_request(const struct job *job)
+{
+	const struct script_params *script = &job->script;
+	struct json *request = json_object_new(), *paths = json_array_new();
+	struct buf text = { 0 };
+	struct error ignored;
+
+	for (size_t i = 0; i < script->arguments.count; i++)
+		find_paths(paths, script->arguments.values[i], "=");
+	for (size_t i = 1; i < job->launch.command.count; i++)
+		find_paths(paths, job->launch.command.values[i], "=");
+	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
+		find_paths(paths, buf_text(&text), "'\"\n");
+	buf_release(&text);
+	if (!job_launches(job)) /* a launched program need not use Python */
+		json_add(request, "python", interpreter_words(job));
+	json_add(request, "paths", paths);
+	return request;
+}
+
+static void print_scripts(const struct json *scripts, const struct json *paths)
+{
+	static const char columns[] = "llllllllll"; /* four, and one for each path */
+	struct table table = { .align = columns + MOST_PATHS - json_size(paths) };
+
+	table_head(&table, (const char *const[]){ "host", "python", "torch", "GPUs", NULL });
+	for (size_t i = 0; i < json_size(paths); i++)
+		table_add(&table, "%s", json_text(json_at(paths, i)));
+	for (size_t i = 0; i < json_size(scripts); i++) {
+		const struct json *script = json_at(scripts, i);
+		const char *python = json_get_text(script, "python"),
+			   *torch = json_get_text(script, "torch");
+		unsigned long long gpus = json_get_count(script, "gpus", 0);
+
+		table_add(&table, "%s", json_get_text(script, "host"));
+		table_add(&table, "%s", python ? python : "none");
+		table_add(&table, "%s", torch ? torch : "none");
+		if (gpus)
+			table_add(&table, "%llu %s", gpus, json_get_text(script, "gpu"));
+		else
+			table_add(&table, "none");
+		for (size_t k = 0; k < json_size(paths); k++)
+			table_add(&table, "%s",
+				  json_get_bool(json_get(script, "paths"),
+						json_text(json_at(paths, k)), false)
+					  ? "yes"
+					  : "no");
+	}
+	output_table(&table);
+}
+
+/* Skips successful checks with --quiet, and those that the table of scripts shows. */
+static void print_findings(const struct findings *findings, const struct flags *flags)
+{
+	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)flags->color);
+	const char *const colors[] = { [FINDING_OK] = style.green,
+				       [FINDING_WARNING] = style.yellow,
+				       [FINDING_PROBLEM] = style.red };
+
+	for (size_t i = 0; i < findings->count; i++) {
+		const struct finding *finding = &findings->entries[i];
+		char level[16];
+
+		if ((flags->quiet || (json_size(findings->scripts) && !finding->is_note)) &&
+		    finding->level == FINDING_OK)
+			continue;
+		snprintf(level, sizeof(level), "%-7s", level_names[finding->level]);
+		terminal_print_styled(colors[finding->level], level);
+		printf(" %s: %s", finding->host, finding->text);
+		printf(finding->fix ? "; fix: %s\n" : "\n", finding->fix);
+	}
+}
+
+static void print_text(const struct findings *findings, const struct json *script,
+		       const struct flags *flags)
+{
+	if (json_size(findings->scripts) && !flags->quiet)
+		print_scripts(findings->scripts, json_get(script, "paths"));
+	print_findings(findings, flags);
+}
+
+static void hosts_check_print_json(const struct findings *findings)
+{
+	struct json *list = json_array_new();
+
+	for (size_t i = 0; i < findings->count; i++) {
+		struct json *entry = json_object_new();
+
+		json_add_text(entry, "level", level_names[findings->entries[i].level]);
+		json_add_text(entry, "host", findings->entries[i].host);
+		json_add_text(entry, "finding", findings->entries[i].text);
+		json_add_text(entry, "fix", findings->entries[i].fix);
+		json_add(list, NULL, entry);
+	}
+	output_json(list);
+	json_free(list);
+}
+
+bool hosts_check_applies(const struct job *job)
+{
+	return job->script.file || job_adopts(job) || job_has_environment(job);
+}
+
+int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t fanout,
+		const struct flags *flags)
+{
+	struct json *script =
+		load && hosts_check_applies(&load->job) ? script_request(&load->job) : NULL;
+	struct provision_files files = { 0 };
+	struct findings findings = { 0 };
+	struct error err;
+	int status;
+
+	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0 ||
+	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0)) {
+		provision_files_release(&files);
+		json_free(script);
+		return output_failure(EXIT_FAILED, &err);
+	}
+	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
+	if (stop_signal())
+		status = 128 + stop_signal(); /* an interrupted check proves nothing */
+	else if (flags->json)
+		hosts_check_print_json(&findings);
+	else
+		print_text(&findings, script, flags);
+	json_free(script);
+	findings_release(&findings);
+	provision_files_release(&files);
+	return status;
+}

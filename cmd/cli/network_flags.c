@@ -1,0 +1,60 @@
+/* Reads the hosts and links that flags name. */
+#include "cmd/cli/network_flags.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+#include "lib/hosts/hosts.h"
+#include "lib/links/links.h"
+#include "lib/links/links_file.h"
+
+static void print_problems(struct problems *problems)
+{
+	fputs(buf_text(&problems->text), stderr);
+	problems_release(problems);
+}
+
+int network_flags_hosts(struct hosts *out, const char *spec, struct error *err)
+{
+	struct problems problems = { 0 };
+	int status = hosts_load(out, spec, &problems, err);
+
+	print_problems(&problems);
+	return status;
+}
+
+int network_flags_links(struct links *out, struct links_script *script, const char *path,
+			const char *rtt, struct error *err)
+{
+	struct problems problems = { 0 };
+	int status = links_load(out, script, path, rtt, &problems, err);
+
+	print_problems(&problems);
+	return status;
+}
+
+int network_flags_classes(struct links *out, struct links_script *script, const char *path,
+			  const char *rtt, struct error *err)
+{
+	struct problems problems = { 0 };
+	int status = links_load_classes(out, script, path, rtt, &problems, err);
+
+	print_problems(&problems);
+	return status;
+}
+
+int network_flags_select(struct links *out, const struct links *all, const struct hosts *hosts,
+			 struct error *err)
+{
+	const char **names = xcalloc(hosts->count, sizeof(*names));
+	int status;
+
+	for (size_t i = 0; i < hosts->count; i++)
+		names[i] = hosts->entries[i].name;
+	status = links_select(out, all, names, hosts->count, err);
+	free(names);
+	return status;
+}

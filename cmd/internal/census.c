@@ -1,0 +1,281 @@
+/*
+ * dstrain census: reports aggregates of a host's own data; not for users. Reads requests and writes
+ * replies as lines of JSON. A request without a schema asks for the summary from which the hosts
+ * agree on one, and a request with a schema asks for the sample counts. If the hosts hold
+ * different columns, a request with a key comes first, and asks for the digests of the IDs.
+ */
+#include "cmd/internal/census.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/internal/commands.h"
+#include "cmd/recipe/file_pattern.h"
+#include "cmd/train/train_census.h"
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/config/setting.h"
+#include "lib/provision/dialogue.h"
+#include "lib/system/core.h"
+#include "lib/system/digest_cache.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "runtime/data/core/dataset_load.h"
+#include "runtime/data/table/stored.h"
+#include "runtime/data/table/table_join.h"
+#include "runtime/job/census.h"
+#include "runtime/job/job.h"
+#include "runtime/job/job_vertical.h"
+
+struct census_files {
+	struct json *list;
+	struct file_pattern_rules rules;
+	int status;
+	struct error *err;
+};
+
+static int census_add_file(struct json *list, const char *key, const char *name, struct error *err)
+{
+	char *path = path_absolute(name), digest[DIGEST_HEX];
+	struct file_stamp stamp;
+	int status = digest_cached(digest, &stamp, path, err);
+
+	if (status == 0) {
+		struct json *file = json_object_new();
+
+		json_add_text(file, "key", key);
+		json_add_text(file, "path", path);
+		json_add_text(file, "sha256", digest);
+		json_add(list, NULL, file);
+	} else {
+		error_prefix(err, "%s", key);
+	}
+	free(path);
+	return status;
+}
+
+static void census_find_row(void *arg, const char *prefix, const struct opt *row, void *params)
+{
+	struct opt_texts *paths = (struct opt_texts *)(void *)((char *)params + row->offset);
+	struct census_files *files = arg;
+	char *key;
+
+	if (strcmp(prefix, "data") != 0 || row->type != OPT_PATHS)
+		return;
+	key = xasprintf("data.%s", row->key);
+	if (files->status == 0 && file_pattern_expand(paths, &files->rules, files->err) < 0)
+		files->status = error_prefix(files->err, "%s", key);
+	for (size_t i = 0; i < paths->count && files->status == 0; i++)
+		files->status = census_add_file(files->list, key, paths->values[i], files->err);
+	free(key);
+}
+
+static int census_enter(struct json *reply, const char *directory, struct error *err)
+{
+	char *path = path_expand(directory ? directory : "."), *entered;
+	int status = chdir(path);
+
+	if (status < 0)
+		error_set(err, "cannot open data_dir '%s': %s", path, strerror(errno));
+	entered = getcwd(NULL, 0);
+	json_add_text(reply, "directory", entered);
+	free(entered);
+	free(path);
+	return status;
+}
+
+static int census_check_size(const struct json *split, const char *name, size_t least,
+			     struct error *err)
+{
+	size_t samples = json_get_count(split, "samples", 0);
+
+	if (samples == 0 || samples >= 2 * least)
+		return 0;
+	return error_set(
+		err,
+		"it has fewer than %zu %s rows, so aggregates could reveal single rows; add "
+		"rows, leave the host out, or lower data.min_count",
+		2 * least, name);
+}
+
+static void census_add_digests(struct json *reply, const struct table_join *join)
+{
+	struct json *digests = json_object_new(), *dropped = json_object_new();
+
+	json_add_text(digests, "train", join->digests[DATA_TRAIN]);
+	json_add_text(digests, "test", join->digests[DATA_TEST]);
+	json_add(reply, "digests", digests);
+	json_add_count(dropped, "train", join->dropped[DATA_TRAIN]);
+	json_add_count(dropped, "test", join->dropped[DATA_TEST]);
+	json_add(reply, "dropped", dropped);
+}
+
+static int census_summarise(struct json *reply, const struct job *job,
+			    const struct table_join *join, const char *known, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	size_t least = job->loader_params.min_count;
+	struct json *summary;
+
+	if (format->summarise(job->data.params, job->params.seed, least, &summary, err) < 0)
+		return census_redact_join(join, json_get(reply, "files"), known, err);
+	if (join->key) {
+		census_add_digests(reply, join);
+		return 0;
+	}
+	json_add(reply, "summary", summary);
+	return census_check_size(summary, "training", least, err);
+}
+
+/* Makes the job read the files that its patterns match here. Sets *out even after a failure. */
+static int census_find_files(struct json **out, struct job *job, struct error *err)
+{
+	struct census_files files = { .list = json_array_new(),
+				      .rules = file_pattern_rules(job),
+				      .err = err };
+
+	job_rows(job, census_find_row, &files);
+	*out = files.list;
+	if (files.status == 0)
+		census_use_files(job, files.list);
+	return files.status;
+}
+
+/* Derives the schema from this table alone, without its rare categories. */
+static int census_own_schema(struct json **out, const struct job *job, struct error *err)
+{
+	const struct data_format *format = PART_AS(&job->data, struct data_format);
+	struct json *summary, *summaries;
+	int status;
+
+	if (format->summarise(job->data.params, job->params.seed, job->loader_params.min_count,
+			      &summary, err) < 0)
+		return -1;
+	summaries = json_object_new();
+	json_add(summaries, "local", summary);
+	status = format->agree(job->data.params, summaries, out, err);
+	json_free(summaries);
+	return status;
+}
+
+int census_check_table(struct job *job, struct error *err)
+{
+	struct table_join join = { .alone = true };
+	struct dataset train = { 0 }, test = { 0 };
+	struct json *files, *schema = NULL;
+	int status = -1;
+
+	stored_of(&job->data)->agreed = true;
+	if (census_find_files(&files, job, err) == 0 && census_join(&join, job, NULL, err) == 0 &&
+	    census_own_schema(&schema, job, err) == 0) {
+		stored_of(&job->data)->schema = schema;
+		status = dataset_load_uncached(&job->data, job->params.seed, &train, &test, err);
+		stored_of(&job->data)->schema = NULL;
+	}
+	if (status == 0) {
+		log_warn_lines(train.notes);
+		log_warn_lines(test.notes);
+		log_info("checked only this host's table, which has %zu rows and %s label column",
+			 train.count + test.count, join.has_label ? "the" : "no");
+		dataset_release(&train);
+		dataset_release(&test);
+	}
+	table_join_release(&join);
+	json_free(schema);
+	json_free(files);
+	return status;
+}
+
+static int census_answer(struct json *reply, struct job *job, struct table_join *join,
+			 const struct json *request, const char *known, struct error *err)
+{
+	struct json *files;
+	size_t least;
+	int status;
+
+	if (!json_get_text(request, "recipe"))
+		return error_set(err, "invalid request (protocol error)");
+	if (job_parse(job, json_get_text(request, "recipe"), err) < 0 ||
+	    census_enter(reply, json_get_text(request, "directory"), err) < 0)
+		return -1;
+	if (!job_data_on_hosts(job))
+		return error_set(err, "invalid request (protocol error)");
+	status = census_find_files(&files, job, err);
+	json_add(reply, "files", files);
+	if (status < 0)
+		return -1;
+	stored_of(&job->data)->schema = json_get(request, "schema");
+	stored_of(&job->data)->agreed = true;
+	join->key = json_get_text(request, "key");
+	if (job_is_vertical(job) && census_join(join, job, json_get(request, "matched"), err) < 0)
+		return census_redact_join(join, files, known, err);
+	if (!json_get(request, "schema"))
+		return census_summarise(reply, job, join, known, err);
+	if (census_count(reply, job, err) < 0)
+		return census_redact_join(join, files, known, err);
+	least = job->loader_params.min_count;
+	if (census_check_size(json_get(reply, "train"), "training", least, err) < 0)
+		return -1;
+	return census_check_size(json_get(reply, "test"), "test", least, err);
+}
+
+/* After an error, only its text is sent, and which of the recipe's columns the host has. */
+static void census_serve(const char *line)
+{
+	struct error err;
+	struct json *request = json_parse(line, strlen(line), &err), *reply = json_object_new();
+	struct buf text = { 0 };
+	struct table_join join = { 0 };
+	struct job job = { 0 };
+
+	if (!request || census_answer(reply, &job, &join, request, line, &err) < 0) {
+		json_free(reply);
+		reply = json_object_new();
+		json_add_text(reply, "error", err.text);
+	}
+	if (join.absent) {
+		json_add_bool(reply, "has_label", join.has_label);
+		json_add(reply, "absent", json_clone(join.absent));
+	}
+	json_print(reply, 0, &text);
+	puts(buf_text(&text));
+	buf_release(&text);
+	job_release(&job);
+	table_join_release(&join);
+	json_free(reply);
+	json_free(request);
+}
+
+static void census_send_status(void *arg, const char *report)
+{
+	(void)arg;
+	fprintf(stderr, DIALOGUE_STATUS "%s\n", report);
+}
+
+static int census_main(const struct flags *flags)
+{
+	char *line = NULL;
+	size_t size = 0;
+
+	(void)flags;
+	core_forbid();
+	log_status_redirect(census_send_status, NULL);
+	puts(CENSUS_GREETING);
+	while (fflush(stdout) == 0 && getline(&line, &size, stdin) > 0)
+		census_serve(line);
+	free(line);
+	return EXIT_DONE;
+}
+
+const struct command census_command = {
+	.name = "census",
+	.operands = "",
+	.summary = "Report aggregates of the data that stays on this host",
+	.hidden = true,
+	.run = census_main,
+};

@@ -1,0 +1,13 @@
+/* The part of a host's census that `dstrain check` repeats there. */
+#ifndef DSTRAIN_CMD_INTERNAL_CENSUS_H
+#define DSTRAIN_CMD_INTERNAL_CENSUS_H
+
+struct error;
+struct job;
+
+/* For hosts that hold different columns: reads the table in the current directory as a run would if
+ * all its rows matched, and logs its warnings. Messages may quote rows. Adapts `job` to the table.
+ */
+int census_check_table(struct job *job, struct error *err);
+
+#endif

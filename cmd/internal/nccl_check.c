@@ -1,0 +1,136 @@
+/*
+ * The NCCL test of `dstrain hosts check`, and its child process `dstrain nccl-check`, which is not
+ * for users. The child reads NCCL's unique ID and prints one line, which is empty on success.
+ */
+#include "cmd/internal/nccl_check.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cmd/internal/commands.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/system/clock.h"
+#include "lib/system/divert.h"
+#include "lib/system/file.h"
+#include "lib/system/process.h"
+#include "runtime/gpu/gpu_ring.h"
+
+#define OPEN_S 60.0 /* time for a child to open its GPU */
+
+enum { STAGES = 4 }; /* waits of gpu_ring_connect */
+
+static int start_child(struct process *out, size_t rank, size_t count,
+		       const unsigned char id[GPU_RING_ID], struct error *err)
+{
+	char program[] = "/proc/self/exe", command[] = "nccl-check", own[24], all[24];
+
+	snprintf(own, sizeof(own), "%zu", rank);
+	snprintf(all, sizeof(all), "%zu", count);
+	if (process_start(out, (char *[]){ program, command, own, all, NULL }, NULL, err) < 0)
+		return -1;
+	if (file_write_all(out->in, id, GPU_RING_ID) < 0)
+		return error_set(err, "GPU %zu: the test crashed", rank);
+	return 0;
+}
+
+/* The child writes its line at once. */
+static int read_result(int fd, size_t rank, struct error *err)
+{
+	char line[sizeof(err->text)];
+	ssize_t length = read(fd, line, sizeof(line));
+
+	if (length <= 0)
+		return error_set(err, "GPU %zu: the test crashed", rank);
+	return length == 1 ? 0 : error_set(err, "GPU %zu: %.*s", rank, (int)length - 1, line);
+}
+
+/* Returns at the first failure, for which the other children would otherwise wait. */
+static int await_children(const struct process *children, size_t count, double deadline,
+			  struct error *err)
+{
+	struct pollfd *polls = xcalloc(count, sizeof(*polls));
+	size_t left = count;
+	int status = 0;
+
+	for (size_t i = 0; i < count; i++)
+		polls[i] = (struct pollfd){ .fd = children[i].out, .events = POLLIN };
+	while (left > 0 && status == 0) {
+		if (poll(polls, count, clock_poll_ms(deadline)) <= 0)
+			status = error_set(err, "NCCL or the driver did not respond");
+		for (size_t i = 0; i < count && status == 0; i++) {
+			if (!polls[i].revents)
+				continue;
+			status = read_result(polls[i].fd, i, err);
+			polls[i].fd = -1;
+			left--;
+		}
+	}
+	free(polls);
+	return status;
+}
+
+int nccl_check(size_t count, struct error *err)
+{
+	struct process *children;
+	unsigned char id[GPU_RING_ID];
+	double timeout_s;
+	int status = 0;
+
+	gpu_ring_use_interface("lo");
+	if (gpu_ring_timeout(&timeout_s, err) < 0 || gpu_ring_id(id, err) < 0)
+		return -1;
+	children = xcalloc(count, sizeof(*children));
+	for (size_t i = 0; i < count && status == 0; i++)
+		status = start_child(&children[i], i, count, id, err);
+	if (status == 0)
+		status = await_children(children, count, clock_now() + OPEN_S + STAGES * timeout_s,
+					err);
+	for (size_t i = 0; i < count; i++)
+		process_release(&children[i]);
+	free(children);
+	return status;
+}
+
+static int connect_gpu(const struct gpu_ring_members *members, struct error *err)
+{
+	unsigned char id[GPU_RING_ID];
+	double timeout_s;
+	struct gpu *gpu;
+
+	if (fread(id, sizeof(id), 1, stdin) != 1)
+		return error_set(err, "cannot read NCCL's unique ID");
+	if (gpu_ring_timeout(&timeout_s, err) < 0 ||
+	    gpu_open_builtin(&gpu, members->rank, GPU_FLOAT32, err) < 0)
+		return -1;
+	return gpu_ring_connect(gpu_ring_new(gpu, members), id, timeout_s, err);
+}
+
+static int nccl_check_main(const struct flags *flags)
+{
+	struct gpu_ring_members members = { 0 };
+	struct error err;
+	int out;
+
+	dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO); /* nothing reads NCCL's log */
+	out = divert_begin();
+	sscanf(flags->operands[0], "%d", &members.rank);
+	sscanf(flags->operands[1], "%d", &members.count);
+	dprintf(out, "%s\n", connect_gpu(&members, &err) < 0 ? err.text : "");
+	while (getchar() != EOF) /* the other GPUs may still need this one's memory */
+		;
+	_exit(EXIT_DONE);
+}
+
+const struct command nccl_check_command = {
+	.name = "nccl-check",
+	.operands = "GPU COUNT",
+	.least = 2,
+	.most = 2,
+	.summary = "Take part in an NCCL test sum among this host's GPUs",
+	.hidden = true,
+	.run = nccl_check_main,
+};

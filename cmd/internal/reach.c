@@ -1,0 +1,205 @@
+/*
+ * dstrain reach: the agent that `dstrain hosts check` starts on every host; not for users. Reads
+ * one line of JSON with hints on the address to listen at, prints one with this host's hardware and
+ * listening address; then, for each line with `targets`, tests the paths to them and prints the
+ * results. A line with `python` asks for what scripts find here, and one with `slots` for a test
+ * of the GPUs. Ends at end of file.
+ */
+#define _DEFAULT_SOURCE /* _SC_PHYS_PAGES, _SC_AVPHYS_PAGES */
+#include <gnu/libc-version.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "cmd/internal/commands.h"
+#include "cmd/internal/reach_gpus.h"
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/system/cache.h"
+#include "lib/system/clock.h"
+#include "lib/system/divert.h"
+#include "lib/system/file.h"
+#include "lib/system/library.h"
+#include "lib/system/limit.h"
+#include "lib/system/process_run.h"
+#include "runtime/worker/address.h"
+#include "runtime/worker/path_check.h"
+
+#define PYTHON_S 170.0 /* a little less than the orchestrator waits */
+
+static void print(struct json *json)
+{
+	struct buf line = { 0 };
+
+	json_print(json, 0, &line);
+	divert_end();
+	puts(buf_text(&line));
+	divert_begin();
+	buf_release(&line);
+	json_free(json);
+}
+
+static struct json *reach_read_line(void)
+{
+	static char line[1 << 16];
+	struct error ignored;
+
+	return fgets(line, sizeof(line), stdin) ? json_parse(line, strlen(line), &ignored) : NULL;
+}
+
+static void add_facts(struct json *facts)
+{
+	struct utsname system;
+	struct statvfs disk;
+	struct error why;
+	char *cache = cache_path("data", "", &why);
+	const char *home = getenv("HOME");
+	struct limit_memory memory = limit_memory();
+
+	uname(&system);
+	json_add_text(facts, "machine", system.machine);
+	json_add_text(facts, "node", system.nodename);
+	json_add_text(facts, "glibc", library_possible() ? gnu_get_libc_version() : NULL);
+	json_add_count(facts, "cores", limit_cpus());
+	json_add_count(facts, "memory_bytes", memory.bytes);
+	json_add_count(facts, "available_bytes", memory.available_bytes);
+	if ((cache && statvfs(cache, &disk) == 0) || statvfs(home ? home : "/", &disk) == 0)
+		json_add_count(facts, "disk_bytes", (uint64_t)disk.f_bavail * disk.f_frsize);
+	free(cache);
+	if (statvfs("/dev/shm", &disk) == 0)
+		json_add_count(facts, "shared_bytes", (uint64_t)disk.f_blocks * disk.f_frsize);
+}
+
+/* The socket stays open until the process ends. */
+static int listen_as(const struct json *wanted, struct json *facts, struct error *err)
+{
+	char *reached = address_reached_by();
+	struct address_hints hints = { .data_addr = json_get_text(wanted, "data_addr"),
+				       .network = json_get_text(wanted, "network"),
+				       .reached_by = reached,
+				       .loopback_allowed =
+					       json_get_bool(wanted, "loopback_allowed", false),
+				       .dialled = json_get_text(wanted, "dialled"),
+				       .towards = json_get_text(wanted, "towards") };
+	char *address = address_pick(&hints, err);
+	int status = address ? path_check_listen(address, facts, err) : -1;
+
+	if (status == 0)
+		json_add_text(facts, "public_address", address_public(&hints, address));
+	free(address);
+	free(reached);
+	return status;
+}
+
+/* Prints one line, the last one, whatever PyTorch may print before. */
+static const char look[] = "import json, sys\n"
+			   "r = {'python': sys.version.split()[0], 'path': sys.executable}\n"
+			   "try:\n"
+			   "    import torch\n"
+			   "    r['gpus'] = torch.cuda.device_count()\n"
+			   "    r['gpu'] = torch.cuda.get_device_name(0) if r['gpus'] else ''\n"
+			   "    r['torch'] = str(torch.__version__)\n"
+			   "except Exception as e:\n"
+			   "    r['problem'] = ' '.join(str(e).split())[:300]\n"
+			   "print('\\n' + json.dumps(r))\n";
+
+/* Parses the last line; NULL if it is not JSON. */
+static struct json *parse_last(struct buf *output, struct error *err)
+{
+	const char *line;
+
+	while (output->length && output->data[output->length - 1] == '\n')
+		output->data[--output->length] = '\0';
+	line = strrchr(buf_text(output), '\n');
+	return json_parse(line ? line : "", line ? strlen(line) : 0, err);
+}
+
+/* Returns the report of this host's Python, or only `problem` if it does not run. */
+static struct json *ask_python(const struct json *words)
+{
+	const char *key = getenv("DSTRAIN_PYTHON");
+	size_t count = key && *key ? 1 : json_size(words);
+	char *program = path_expand(key && *key ? key : json_text(json_at(words, 0)));
+	char **argv = xcalloc(count + 4, sizeof(*argv));
+	struct buf output = { 0 };
+	struct json *answer = NULL;
+	struct error err;
+
+	argv[0] = xstrdup("/usr/bin/env");
+	for (size_t i = 0; i < count; i++)
+		argv[1 + i] = i ? xstrdup(json_text(json_at(words, i))) : program;
+	argv[count + 1] = xstrdup("-c");
+	argv[count + 2] = xstrdup(look);
+	if (process_run(argv, PYTHON_S, &output, &err) == 0)
+		answer = parse_last(&output, &err);
+	if (!answer) {
+		const char *why = strrchr(err.text, ':'); /* env: 'x': No such file or directory */
+		char *problem =
+			xasprintf("cannot start '%s': %s", program, why ? why + 2 : err.text);
+
+		answer = json_object_new();
+		json_add_text(answer, "problem", problem);
+		free(problem);
+	}
+	buf_release(&output);
+	for (size_t i = 0; argv[i]; i++)
+		free(argv[i]);
+	free(argv);
+	return answer;
+}
+
+static void report_script(const struct json *request)
+{
+	struct json *answer = ask_python(json_get(request, "python"));
+	const struct json *paths = json_get(request, "paths");
+	struct json *there = json_object_new();
+
+	for (size_t i = 0; i < json_size(paths); i++) {
+		const char *path = json_text(json_at(paths, i));
+
+		json_add_bool(there, path, file_exists(path));
+	}
+	json_add(answer, "paths", there);
+	print(answer);
+}
+
+static int reach_main(const struct flags *flags)
+{
+	struct json *facts = json_object_new(), *line;
+	struct error err;
+
+	(void)flags;
+	divert_begin();
+	add_facts(facts);
+	line = reach_read_line();
+	json_add_real(facts, "wall_s", clock_wall());
+	if (!line || !json_get_text(line, "network") || !json_get_text(line, "data_addr"))
+		json_add_text(facts, "problem", "internal error: invalid host check request");
+	else if (listen_as(line, facts, &err) < 0)
+		json_add_text(facts, "problem", err.text);
+	print(facts);
+	json_free(line);
+	while ((line = reach_read_line())) {
+		if (json_get(line, "targets"))
+			print(path_check_dial(json_get(line, "targets")));
+		else if (json_get(line, "slots"))
+			print(reach_gpus(line));
+		else if (json_text(json_at(json_get(line, "python"), 0)))
+			report_script(line);
+		json_free(line);
+	}
+	return EXIT_DONE;
+}
+
+const struct command reach_command = {
+	.name = "reach",
+	.operands = "",
+	.summary = "Report this host's hardware and test its connections to other hosts",
+	.hidden = true,
+	.run = reach_main,
+};

@@ -1,0 +1,136 @@
+/* Prints the decision that `--auto` would make on a network, and its alternatives. */
+#include "cmd/plan/plan_auto.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cmd/cli/output.h"
+#include "cmd/train/decisions.h"
+#include "lib/base/buf.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/table.h"
+#include "lib/base/units.h"
+#include "lib/links/links.h"
+#include "lib/plan/choice_search.h"
+#include "lib/plan/speedup.h"
+
+enum { TERM_WIDTH = 16 };
+
+static double relative_time(const struct choices *choices, const struct choice *choice)
+{
+	const struct choice *best = &choices->entries[0];
+
+	return choice_seconds(choice) / choice_seconds(best);
+}
+
+/* Steps after which the loss is expected to equal that of bsp; 0: unknown. */
+static uint64_t equivalent_steps(const struct choice *choice, const struct choice_env *env)
+{
+	return (uint64_t)round((double)env->steps * choice->factor);
+}
+
+/* Returns the choice as in plan.json, without its groups unless `groups` is set. */
+static struct json *candidate_json(const struct choices *choices, size_t i,
+				   const struct choice_env *env, bool groups)
+{
+	const struct choice *choice = &choices->entries[i];
+	struct decision decision = { .choice = *choice,
+				     .hosts = xcalloc((size_t)env->world, sizeof(char *)),
+				     .predicted = true };
+	struct json *json;
+
+	for (int rank = 0; rank < env->world; rank++)
+		decision.hosts[rank] = env->links->names[env->host_of[rank]];
+	json = decision_json(&decision, groups);
+	json_add_real(json, "relative_time", relative_time(choices, choice));
+	if (env->steps)
+		json_add_count(json, "equivalent_steps", equivalent_steps(choice, env));
+	free(decision.hosts);
+	return json;
+}
+
+void plan_auto_add_json(struct json *to, const struct choices *choices,
+			const struct choice_env *env)
+{
+	struct json *others = json_array_new();
+
+	for (size_t i = 1; i < choices->count; i++)
+		json_add(others, NULL, candidate_json(choices, i, env, false));
+	json_add(to, "decision", candidate_json(choices, 0, env, true));
+	json_add(to, "alternatives", others);
+}
+
+void plan_auto_table(struct table *table, const struct choices *choices)
+{
+	table->align = "lrrr";
+	table_head(table, (const char *const[]){ "choice", "step ms", "step factor", "time to loss",
+						 NULL });
+	for (size_t i = 0; i < choices->count; i++) {
+		const struct choice *choice = &choices->entries[i];
+
+		table_add(table, "%s", choice->summary);
+		table_add(table, choice->step_s < 0.1 ? "%.2f" : "%.1f", choice->step_s * 1e3);
+		table_add(table, "%.2f", choice->factor);
+		table_add(table, "%.2f", relative_time(choices, choice));
+	}
+}
+
+static void print_reason(const struct choice *exact)
+{
+	char comm[32], compute[32];
+
+	printf("reason: exchanging uncompressed gradients takes %s per step, compared with %s of "
+	       "compute\n",
+	       units_show_step(comm, sizeof(comm), exact->comm_s),
+	       units_show_step(compute, sizeof(compute), exact->compute_s));
+	printf("%s\n", exact->why);
+}
+
+static void print_quality(const struct choice *choice, const struct choice_env *env)
+{
+	if (choice->factor < CHOICE_FREE) {
+		printf("quality: no loss expected\n");
+		return;
+	}
+	printf("quality: expect about %.0f %% more steps than bsp needs for the same loss",
+	       100 * (choice->factor - 1));
+	if (env->steps)
+		printf("; to make up for it, train for %llu steps instead of %zu",
+		       (unsigned long long)equivalent_steps(choice, env), env->steps);
+	printf("\n");
+}
+
+void plan_auto_print_choice(const struct choices *choices, const struct choice_env *env)
+{
+	const struct choice *choice = &choices->entries[0];
+	struct json *json = candidate_json(choices, 0, env, false);
+	double gain = choice->exact_s / choice_seconds(choice);
+
+	printf("\nchosen: %s", choice->summary);
+	if (isfinite(gain) && gain >= 1.05)
+		printf("\ngain: reaches the same loss %.*f times sooner than uncompressed bsp on "
+		       "all hosts",
+		       gain < 10, gain);
+	printf("\n");
+	print_reason(speedup_baseline(choices));
+	print_quality(choice, env);
+	for (int rank = 0; choice->shares && rank < choice->world; rank++)
+		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
+		       rank + 1 == choice->world ? "\n" : "");
+	printf("to repeat this choice: %s\n", json_get_text(json, "flags"));
+	json_free(json);
+}
+
+void plan_auto_print_legend(void)
+{
+	printf("\nColumns:\n");
+	output_definition(2, TERM_WIDTH, "step ms", "predicted time per training step");
+	output_definition(2, TERM_WIDTH, "step factor",
+			  "expected steps to reach a given loss, relative to bsp");
+	output_definition(2, TERM_WIDTH, "time to loss",
+			  "step time, plus any averages for evaluations, multiplied by step factor "
+			  "and relative to the first row; a safer "
+			  "choice is preferred if it is nearly as fast");
+}

@@ -1,0 +1,105 @@
+/* `dstrain plan` for a recipe with the section `parallel`: prints the place of each rank. */
+#include "cmd/plan/plan_stages.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/layout_text.h"
+#include "cmd/cli/output.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_mesh.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/table.h"
+#include "lib/links/links.h"
+#include "lib/plan/plan.h"
+
+static bool has_speeds(const struct links *links)
+{
+	for (size_t h = 0; h < links->hosts; h++)
+		if (!isnan(links->machines[h].block_flops_per_s))
+			return true;
+	return false;
+}
+
+static void add_table(const struct json *layout, void (*fill)(const struct json *, struct table *),
+		      struct buf *out)
+{
+	struct table table = { 0 };
+
+	fill(layout, &table);
+	table_print(&table, out);
+	buf_addf(out, "\n");
+	table_release(&table);
+}
+
+static void print_layout(const struct json *layout, const struct plan_env *env)
+{
+	struct buf out = { 0 };
+
+	buf_addf(&out, "%d rank%s on %zu host%s, with the speed %s\n\n", env->world,
+		 env->world == 1 ? "" : "s", env->links->hosts, env->links->hosts == 1 ? "" : "s",
+		 has_speeds(env->links) ? "in the links file" : "of this machine");
+	add_table(layout, layout_table, &out);
+	add_table(layout, layout_candidates, &out);
+	buf_addf(&out, "chosen: ");
+	layout_describe(layout, &out);
+	printf("%s\n", buf_text(&out));
+	buf_release(&out);
+}
+
+static void print_layout_json(const struct json *layout, const struct plan_env *env)
+{
+	struct json *result = json_object_new(), *ranks = json_array_new();
+
+	for (int rank = 0; rank < env->world; rank++)
+		json_add_text(ranks, NULL, env->links->names[env->host_of[rank]]);
+	json_add_count(result, "world", (uint64_t)env->world);
+	json_add(result, "ranks", ranks);
+	json_add(result, "layout", json_clone(layout));
+	output_json(result);
+	json_free(result);
+}
+
+/* Like a run, it cuts a given number of stages without timing this machine. */
+static struct json *plan_and_time(struct job_mesh *request, size_t ranks_here, struct error *err)
+{
+	struct job_load *load = request->load;
+	struct json *layout;
+
+	if (job_stages(&load->job) > 0 && !has_speeds(request->links)) {
+		layout = job_mesh_plan(request, err);
+		if (!layout)
+			return NULL;
+		job_mesh_apply(load, layout);
+		json_free(layout);
+	}
+	request->ranks_here = ranks_here;
+	return job_mesh_plan(request, err);
+}
+
+int plan_stages(struct job_load *load, const struct plan_env *env, size_t ranks_here, bool as_json)
+{
+	struct job_mesh request = { .load = load,
+				    .links = env->links,
+				    .host_of = env->host_of,
+				    .world = (size_t)env->world,
+				    .faults = &load->job.fault,
+				    .search_s = env->search_s };
+	struct json *layout = NULL;
+	struct error err;
+
+	if (job_load_fits(load, request.world, &err) == 0)
+		layout = plan_and_time(&request, ranks_here, &err);
+	if (!layout) {
+		job_load_report(load);
+		return output_failure(EXIT_USAGE, &err);
+	}
+	if (as_json)
+		print_layout_json(layout, env);
+	else
+		print_layout(layout, env);
+	json_free(layout);
+	return EXIT_DONE;
+}

@@ -1,0 +1,258 @@
+/* The command that a job runs on each rank: finds it in the operands, names it and checks it. */
+#include "cmd/recipe/command.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cmd/cli/job_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/recipe_file.h"
+#include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/base/shell.h"
+#include "lib/system/file.h"
+
+static bool is_script(const char *word)
+{
+	return path_has_suffix(word, ".py") || path_has_suffix(word, ".sh");
+}
+
+static bool is_executable(const char *path)
+{
+	struct stat about;
+
+	return stat(path, &about) == 0 && S_ISREG(about.st_mode) && access(path, X_OK) == 0;
+}
+
+/* On some file systems, every file is executable. */
+static bool is_program(const char *path)
+{
+	FILE *file = is_executable(path) ? fopen(path, "re") : NULL;
+	char start[4] = "";
+	size_t length = file ? fread(start, 1, sizeof(start), file) : 0;
+
+	if (file)
+		fclose(file);
+	return length == sizeof(start) &&
+	       (memcmp(start, "#!", 2) == 0 || memcmp(start, "\177ELF", 4) == 0);
+}
+
+static bool is_recipe(const char *word)
+{
+	char *path = recipe_file_find(word);
+	bool recipe = file_exists(path) && !is_program(path);
+
+	free(path);
+	if (is_script(word))
+		return false;
+	return recipe || word[0] == '-' || path_has_suffix(word, ".yaml") ||
+	       path_has_suffix(word, ".yml");
+}
+
+size_t command_start(const struct flags *line)
+{
+	return line->plain_count > 0 || (line->operand_count == 1 && is_recipe(line->operands[0]));
+}
+
+void command_set(struct settings *recipe, const char *key, const char *const *words, size_t count,
+		 struct location place)
+{
+	struct setting *command;
+
+	settings_remove(recipe, key);
+	command = settings_add(recipe, key, SETTING_LIST, place);
+	for (size_t i = 0; i < count; i++)
+		setting_add_value(command, words[i], strlen(words[i]));
+}
+
+static void add_words(struct buf *out, const struct opt_texts *command, size_t first)
+{
+	for (size_t i = first; i < command->count; i++) {
+		buf_addf(out, "%s", out->length ? " " : "");
+		shell_add_word(out, command->values[i]);
+	}
+}
+
+char *command_describe(const struct opt_texts *command)
+{
+	struct buf text = { 0 };
+
+	add_words(&text, command, 0);
+	return buf_take(&text);
+}
+
+/* Returns the stem of the first script, or else the module after -m or the program. */
+static char *name_of(const struct setting *command)
+{
+	for (size_t i = 0; i < command->count; i++) {
+		const char *word = path_base(command->values[i]);
+
+		if (is_script(word))
+			return xstrndup(word, strlen(word) - strlen(".py"));
+		if (strcmp(word, "-m") == 0 && i + 1 < command->count)
+			return xstrdup(command->values[i + 1]);
+	}
+	return xstrdup(path_base(command->values[0]));
+}
+
+void command_name_run(struct settings *recipe)
+{
+	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+				    "._-";
+	const struct setting *command = settings_find(recipe, "model.command");
+	char *name;
+
+	if (!command || command->count == 0 || settings_has(recipe, "name"))
+		return;
+	name = name_of(command);
+	if (!strchr(".-", name[0]) && !name[strspn(name, plain)] && strlen(name) < 100)
+		settings_set(recipe, "name", name, command->place);
+	free(name);
+}
+
+static bool is_python(const char *word)
+{
+	return strncmp(path_base(word), "python", strlen("python")) == 0;
+}
+
+static bool is_one_of(const char *word, const char *const *words)
+{
+	while (*words && strcmp(*words, word) != 0)
+		words++;
+	return *words;
+}
+
+/* Returns the number of words that name a launcher at the start of the command; 0: none. */
+static size_t launcher_words(const struct opt_texts *command)
+{
+	static const char *const programs[] = { "torchrun", "deepspeed",  "mpirun",
+						"mpiexec",  "horovodrun", "accelerate-launch",
+						NULL };
+	static const char *const modules[] = { "torch.distributed.run", "torch.distributed.launch",
+					       "accelerate.commands.launch", NULL };
+	char *const *words = command->values;
+	const char *program = path_base(words[0]);
+
+	if (strcmp(program, "accelerate") == 0)
+		return command->count > 1 && strcmp(words[1], "launch") == 0 ? 2 : 0;
+	for (size_t i = 1; is_python(program) && i + 1 < command->count && words[i][0] == '-'; i++)
+		if (strcmp(words[i], "-m") == 0)
+			return is_one_of(words[i + 1], modules) ? i + 2 : 0;
+	return is_one_of(program, programs);
+}
+
+/* Returns the number of processes if `word` is such an option of a launcher, otherwise 0. `next`
+ * is the word after it. */
+static unsigned long processes_of(const char *word, const char *next)
+{
+	static const char *const options[] = { "--nproc_per_node",
+					       "--nproc-per-node",
+					       "--num_processes",
+					       "--num-processes",
+					       "--num_gpus",
+					       "-np",
+					       "-n",
+					       NULL };
+	size_t length = strcspn(word, "=");
+	char *option = xstrndup(word, length);
+	bool counts = is_one_of(option, options);
+	unsigned long count = 0;
+
+	free(option);
+	return counts && sscanf(word[length] ? word + length + 1 : next, "%6lu", &count) == 1
+		       ? count
+		       : 0;
+}
+
+/* Adds the start of a command line with the job's recipe and settings, up to "--". */
+static void add_flags(struct buf *out, const struct job_load *load, const struct job_flags *flags,
+		      unsigned long processes)
+{
+	const struct setting *command = settings_find(&load->given, "model.command");
+
+	buf_addf(out, "dstrain run");
+	if (load->path && command->place.line == 0)
+		buf_addf(out, " %s", shell_path(load->path).text);
+	if (flags->hosts)
+		buf_addf(out, " --hosts %s", shell_quote(flags->hosts).text);
+	else if (flags->emulate)
+		buf_addf(out, " --emulate %s", shell_quote(flags->emulate).text);
+	else if (processes)
+		buf_addf(out, " --hosts local:%lu", processes);
+	if (flags->adapts)
+		buf_addf(out, " --auto");
+	for (size_t i = 0; i < flags->set.count; i++)
+		buf_addf(out, " --set %s", shell_quote(flags->set.values[i]).text);
+	buf_addf(out, " --");
+}
+
+/* Adds the command line that runs the launcher's script, whose options start at word `at`. */
+static void add_without_launcher(struct buf *out, const struct job_load *load,
+				 const struct job_flags *flags, size_t at)
+{
+	const struct opt_texts *command = &load->job.launch.command;
+	char *const *words = command->values;
+	const char *python = is_python(words[0]) ? words[0] : "python3";
+	unsigned long processes = 0;
+	bool module = false;
+
+	for (; at < command->count; at++) {
+		const char *word = words[at];
+
+		if (word[0] != '-' && (module || is_python(word) || is_script(word)))
+			break;
+		module = strcmp(word, "-m") == 0 || strcmp(word, "--module") == 0;
+		if (!processes && at + 1 < command->count)
+			processes = processes_of(word, words[at + 1]);
+	}
+	add_flags(out, load, flags, processes);
+	if (at == command->count)
+		buf_addf(out, " %s SCRIPT", shell_quote(python).text);
+	else if (module || path_has_suffix(words[at], ".py"))
+		buf_addf(out, " %s%s", shell_quote(python).text, module ? " -m" : "");
+	add_words(out, command, at);
+}
+
+/* Returns the text to put before a script that cannot be executed as it is named, or NULL. */
+static const char *missing_prefix(const struct launch_params *launch)
+{
+	const char *word = launch->command.values[0];
+	char *path = word[0] == '/' ? xstrdup(word) : path_join(launch->directory, word);
+	char *in_path = strchr(word, '/') ? NULL : path_find_program(word, getenv("PATH"));
+	const char *prefix = NULL;
+
+	if (!in_path && is_program(path))
+		prefix = strchr(word, '/') ? NULL : "./";
+	else if (!in_path && file_exists(path))
+		prefix = path_has_suffix(word, ".py")	? "python3 "
+			 : path_has_suffix(word, ".sh") ? "sh "
+							: NULL;
+	free(in_path);
+	free(path);
+	return prefix;
+}
+
+void command_check(struct job_load *load, const struct job_flags *flags)
+{
+	const struct launch_params *launch = &load->job.launch;
+	struct location place = settings_find(&load->given, "model.command")->value_location;
+	size_t words = launcher_words(&launch->command);
+	const char *prefix = launch->directory ? missing_prefix(launch) : NULL;
+	struct buf line = { 0 };
+
+	if (words) {
+		add_without_launcher(&line, load, flags, words);
+		problems_add(&load->problems, place,
+			     "dstrain starts the ranks itself, so it replaces '%s'; use: %s",
+			     path_base(launch->command.values[words > 2 ? words - 1 : 0]),
+			     buf_text(&line));
+	} else if (prefix) {
+		add_flags(&line, load, flags, 0);
+		problems_add(&load->problems, place, "cannot execute '%s' directly; use: %s %s%s",
+			     launch->command.values[0], buf_text(&line), prefix, load->command);
+	}
+	buf_release(&line);
+}

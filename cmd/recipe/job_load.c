@@ -1,0 +1,599 @@
+/* Makes a job from a recipe file and flags. */
+#define _DEFAULT_SOURCE /* realpath */
+#include "cmd/recipe/job_load.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/cli/job_flags.h"
+#include "cmd/recipe/command.h"
+#include "cmd/recipe/job_mesh.h"
+#include "cmd/recipe/job_paths.h"
+#include "cmd/recipe/job_pretrained.h"
+#include "cmd/recipe/recipe_file.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/config/recipe.h"
+#include "lib/hosts/allocation.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/file.h"
+#include "runtime/data/core/data.h"
+#include "runtime/job/job_ist.h"
+#include "runtime/job/job_lora.h"
+#include "runtime/job/job_network.h"
+#include "runtime/sync/auto.h"
+#include "runtime/transport/emulate.h"
+#include "runtime/transport/transport.h"
+
+/* One line of the problems. */
+struct line {
+	const char *text;
+	size_t length;
+	int row, column; /* in the recipe; INT_MAX: not in the recipe */
+	size_t order;
+};
+
+static int compare_lines(const void *a, const void *b)
+{
+	const struct line *x = a, *y = b;
+
+	if (x->row != y->row)
+		return x->row < y->row ? -1 : 1;
+	if (x->column != y->column)
+		return x->column < y->column ? -1 : 1;
+	return x->order < y->order ? -1 : 1;
+}
+
+static struct line line_at(const char *text, const char *path, size_t order)
+{
+	struct line line = { .text = text, .row = INT_MAX, .column = INT_MAX, .order = order };
+	size_t skip = strlen(path);
+
+	line.length = strcspn(text, "\n") + 1;
+	if (strncmp(text, path, skip) == 0)
+		sscanf(text + skip, ":%9d:%9d:", &line.row, &line.column);
+	return line;
+}
+
+/* Sorts by position in the recipe; problems without one keep their order at the end. */
+static void sort_problems(struct problems *problems, const char *path)
+{
+	struct line *lines = NULL;
+	struct buf sorted = { 0 };
+	size_t count = 0;
+
+	for (const char *text = buf_text(&problems->text); *text; count++) {
+		lines = xrealloc(lines, count + 1, sizeof(*lines));
+		lines[count] = line_at(text, path, count);
+		text += lines[count].length;
+	}
+	if (count)
+		qsort(lines, count, sizeof(*lines), compare_lines);
+	for (size_t i = 0; i < count; i++)
+		buf_add(&sorted, lines[i].text, lines[i].length);
+	buf_release(&problems->text);
+	problems->text = sorted;
+	free(lines);
+}
+
+/* Drops the options of other transports, which would be unknown keys. */
+static void choose_transport(struct settings *given, const struct entry *chosen)
+{
+	job_expand(given);
+	for (size_t i = 0; transports.entries[i]; i++)
+		for (const struct opt *row = transports.entries[i]->options;
+		     row && row->key && transports.entries[i] != chosen; row++) {
+			char *key = xasprintf("transport.%s", row->key);
+
+			settings_remove(given, key);
+			free(key);
+		}
+	settings_set(given, "transport.name", chosen->name,
+		     (struct location){ .file = "--emulate" });
+}
+
+/* --emulate: runs the ranks as threads on this machine, one for each slot in the network. */
+static void emulate(struct settings *given, const char *path)
+{
+	static const struct location place = { .file = "--emulate" };
+	struct problems ignored = { 0 }; /* reported later */
+	struct error err;
+	size_t ranks;
+
+	for (size_t i = 0; transports.entries[i]; i++) {
+		const struct entry *entry = transports.entries[i];
+
+		if (((const struct transport *)(const void *)entry)->threads)
+			choose_transport(given, entry);
+	}
+	settings_set(given, "transport.emulate", path, place);
+	if (emulator_slots(&ranks, path, NULL, &ignored, &err) == 0) {
+		char *hosts = xasprintf("local:%zu", ranks);
+
+		settings_set(given, "hosts", hosts, place);
+		free(hosts);
+	}
+	problems_release(&ignored);
+}
+
+/* Sets a scalar, because "[2001:db8::5]" is not a list. */
+static void set_hosts(struct settings *given, const char *hosts, const char *source)
+{
+	struct location place = { .file = source };
+
+	settings_remove(given, "hosts");
+	setting_add_value(settings_add(given, "hosts", SETTING_SCALAR, place), hosts,
+			  strlen(hosts));
+}
+
+/* True if the ranks are threads of this process, and cannot run on other hosts. */
+static bool has_threads(const struct settings *given)
+{
+	const struct setting *name = settings_find(given, "transport.name");
+	const struct entry *entry;
+
+	if (!name)
+		name = settings_find(given, "transport");
+	entry = name && name->kind == SETTING_SCALAR ? registry_find(&transports, name->values[0])
+						     : NULL;
+	return (entry && ((const struct transport *)(const void *)entry)->threads) ||
+	       settings_has(given, "transport.emulate");
+}
+
+/* "local" or "local:4" in the recipe, not in a flag. */
+static bool names_here(const struct setting *hosts)
+{
+	const char *text = hosts->kind == SETTING_SCALAR ? hosts->values[0] : "";
+
+	return hosts->place.file[0] != '-' && strncasecmp(text, "local", 5) == 0 &&
+	       (!text[5] || text[5] == ':');
+}
+
+/* Takes the hosts of the batch job that we run in, if there is one, unless others are named. */
+static void use_allocation(struct settings *given)
+{
+	const struct setting *named = settings_find(given, "hosts");
+	bool here = named && names_here(named);
+	char *hosts = NULL;
+
+	if (!has_threads(given) && (here || !settings_has(given, "hosts")))
+		hosts = allocation_hosts(NULL, here);
+	if (hosts)
+		set_hosts(given, hosts, "batch job");
+	free(hosts);
+}
+
+/* True for the hosts that a queue gives the run for now: the recipe keeps those that it was added
+ * with. */
+static bool is_part(const char *hosts)
+{
+	const char *queued = getenv("DSTRAIN_QUEUE_HOSTS");
+
+	return queued && strcmp(hosts, queued) == 0;
+}
+
+/* --auto: replaces the sections `sync` and `compress`. */
+static void set_auto(struct job_load *load, const struct job_flags *flags)
+{
+	static const struct location place = { .file = "--auto" };
+
+	if (flags->launch || settings_has(&load->given, "launch.command")) {
+		problems_add(&load->problems, place,
+			     "cannot be used with --launch, which leaves synchronisation to the "
+			     "program; to let dstrain exchange a PyTorch script's gradients, use: "
+			     "dstrain run --auto -- COMMAND");
+		return;
+	}
+	job_expand(&load->given);
+	if (job_ist_is_given(&load->given)) {
+		problems_add(&load->problems, place,
+			     "cannot be used with sync.strategy 'ist', because it would put the "
+			     "whole model on each rank; remove one of them");
+		return;
+	}
+	if (recipe_is(&load->given, "sync.strategy", "fedbcd")) {
+		problems_add(&load->problems, place,
+			     "cannot replace 'fedbcd', because no other strategy trains on hosts "
+			     "with different columns; remove --auto");
+		return;
+	}
+	load->has_auto_flag = true;
+	settings_set(&load->given, "sync", "auto", place);
+	settings_set(&load->given, "compress", "auto", place);
+}
+
+/* True if a flag has set the key. */
+static bool is_set(const struct settings *given, const char *key)
+{
+	const struct setting *setting = settings_find(given, key);
+
+	return setting && setting->place.file && setting->place.file[0] == '-';
+}
+
+/* Replaces the test samples, and clears the recipe's label files, which do not match them. */
+static void set_test_data(struct settings *given, const char *path)
+{
+	static const char *const pairs[][3] = {
+		{ "data.train.x", "data.test.x", "data.test.y" },
+		{ "data.train.images", "data.test.images", "data.test.labels" },
+	};
+	const struct location place = { .file = "--data" };
+	const char *key = "data.test";
+
+	for (size_t i = 0; i < ARRAY_SIZE(pairs); i++) {
+		if (!settings_find(given, pairs[i][0]))
+			continue;
+		key = pairs[i][1];
+		if (!is_set(given, pairs[i][2]))
+			settings_remove(given, pairs[i][2]);
+	}
+	settings_set(given, key, path, place);
+}
+
+/* Lists the options that `assignment` dropped, if it names the entry that its section already had:
+ * "train.optimizer=adamw" resets train.optimizer.lr. */
+static void find_reset(struct job_load *load, const struct settings *before, const char *assignment)
+{
+	size_t length = strcspn(assignment, "=");
+	char *prefix = xasprintf("%.*s.", (int)length, assignment);
+	struct buf keys = { 0 };
+	bool same = false;
+
+	for (size_t i = 0; i < before->count && assignment[length]; i++) {
+		const char *key = before->entries[i].key, *name = assignment + length + 1;
+
+		if (strncmp(key, prefix, length + 1) != 0 ||
+		    before->entries[i].kind == SETTING_SECTION)
+			continue;
+		same |= recipe_is(before, key, name) && recipe_is(&load->given, key, name);
+		if (!settings_has(&load->given, key))
+			buf_addf(&keys, "%s%s", keys.length ? ", " : "", key);
+	}
+	if (same && keys.length)
+		buf_addf(
+			&load->reset,
+			"--set %s replaces the whole section, so the recipe's values of these keys "
+			"are ignored: %s\n",
+			assignment, buf_text(&keys));
+	buf_release(&keys);
+	free(prefix);
+}
+
+static void apply_sets(struct job_load *load, const struct opt_texts *set)
+{
+	static const struct location place = { .file = "--set" };
+	struct settings before;
+	struct error err;
+
+	if (set->count == 0)
+		return;
+	job_expand(&load->given);
+	before = settings_clone(&load->given);
+	for (size_t i = 0; i < set->count; i++) {
+		if (recipe_set(&load->given, set->values[i], &err) < 0)
+			problems_add(&load->problems, place, "%s", err.text);
+		job_expand(&load->given);
+	}
+	for (size_t i = 0; i < set->count && !load->recorded; i++) /* resume lists all changes */
+		find_reset(load, &before, set->values[i]);
+	settings_release(&before);
+}
+
+static void read_flags(struct job_load *load, const struct job_flags *flags)
+{
+	if (flags->adapts)
+		set_auto(load, flags);
+	apply_sets(load, &flags->set);
+	if (flags->emulate)
+		emulate(&load->given, flags->emulate);
+	if (flags->hosts && !is_part(flags->hosts))
+		set_hosts(&load->given, flags->hosts, "--hosts");
+	if (load->allocated)
+		use_allocation(&load->given);
+	if (flags->ranks && !flags->launch && !settings_has(&load->given, "model.command") &&
+	    !settings_find(&load->given, "checkpoint.every"))
+		settings_set(&load->given, "checkpoint.every", "30s",
+			     (struct location){ .file = "--ranks" });
+	if (flags->data)
+		set_test_data(&load->given, flags->data);
+	if (flags->links)
+		settings_set(&load->given, "plan.links", flags->links,
+			     (struct location){ .file = "--links" });
+}
+
+/* Makes the directory of a launched command absolute, as a run may be resumed from another one. */
+static void settle_directory(struct job_load *load)
+{
+	struct launch_params *launch = &load->job.launch;
+	const char *key = launch->adopted ? "model.directory" : "launch.directory";
+	struct setting *setting = settings_find(&load->resolved, key);
+	char *path = path_expand(launch->directory ? launch->directory : ".");
+	char *inside = path_join(path, "."); /* is an error below a file */
+
+	free(launch->directory);
+	launch->directory = realpath(inside, NULL);
+	if (!launch->directory) {
+		problems_add(&load->problems, setting->value_location, "%s: cannot open '%s': %s",
+			     key, path, strerror(errno));
+	} else {
+		free(setting->values[0]);
+		setting->values[0] = xstrdup(launch->directory);
+	}
+	free(inside);
+	free(path);
+}
+
+/* Samples that data.test_share holds out are for tests only where data.test names no others. A run
+ * keeps its choice, or else it would be tested on samples that it was trained on. */
+static void check_share(struct job_load *load)
+{
+	const struct setting *share = settings_find(&load->resolved, "data.test_share");
+	const struct setting *test = settings_first(&load->given, "data.test");
+
+	if (recipe_real(&load->resolved, "data.test_share", 0) == 0)
+		return;
+	if (load->recorded &&
+	    (is_set(&load->given, "data.test_share") || is_set(&load->given, "seed")))
+		problems_add(&load->problems, share->value_location,
+			     "data.test_share and seed cannot be changed for an existing run: they "
+			     "determine the train/test split, so the new test set would contain "
+			     "training samples");
+	else if (!load->trained && test && (test->kind != SETTING_SCALAR || test->values[0][0]))
+		problems_add(&load->problems, share->value_location,
+			     "data.test_share: data.test already specifies the test set; set only "
+			     "one of them");
+}
+
+static void use_store(struct job_load *load)
+{
+	char *store = path_sibling(load->path, RUNDIR_TOKENS);
+
+	data_use_store(&load->job.data, store);
+	free(store);
+}
+
+static void use_stored_template(struct job_load *load)
+{
+	struct setting *template = settings_find(&load->given, "data.template");
+	char *copy = path_sibling(load->path, RUNDIR_TEMPLATE);
+
+	if (template && template->count == 1 && template->values[0][0] && file_exists(copy)) {
+		free(template->values[0]);
+		template->values[0] = path_absolute(copy);
+	}
+	free(copy);
+}
+
+static void resolve(struct job_load *load)
+{
+	job_read(&load->job, &load->given, &load->resolved, &load->problems);
+	if (job_has_command(&load->job) && !load->command)
+		load->command = command_describe(&load->job.launch.command);
+	if (job_has_command(&load->job))
+		settle_directory(load);
+	if (load->trained)
+		job_begun(&load->job);
+	if (load->recorded && is_set(&load->given, "sync.only"))
+		problems_add(
+			&load->problems, settings_first(&load->given, "sync.only")->value_location,
+			"sync.only cannot be changed for an existing run; start a new run with "
+			"model.init_from");
+	if (load->recorded && load->path)
+		use_store(load);
+	job_paths_resolve(load);
+	check_share(load);
+}
+
+/* Checks the file of the emulated links, if it exists. */
+static void check_emulation(struct job_load *load)
+{
+	const struct job_params *params = &load->job.params;
+	size_t before = load->problems.count;
+	struct error err;
+
+	if (!params->emulate || !file_exists(params->emulate))
+		return;
+	if (emulator_slots(&load->room, params->emulate, params->emulate_rtt, &load->problems,
+			   &err) < 0 &&
+	    load->problems.count == before)
+		job_load_problem(load, "transport.emulate", "transport.emulate: %s", err.text);
+}
+
+static void check_adapter(struct job_load *load)
+{
+	struct error err;
+
+	if (!load->recorded && job_lora_check_adapter(&load->job, &err) < 0)
+		job_load_problem(load, "model.init_from", "%s", err.text);
+}
+
+/* The means and classes of a trained model come from the samples that were not held out, even if
+ * other samples test it: "--set data.test=FILE --set data.test_share=0" sets the first alone. */
+static void keep_share(struct settings *given, const char *recorded)
+{
+	static const char key[] = "data.test_share";
+
+	if (recorded && is_set(given, key) && is_set(given, "data.test") &&
+	    recipe_is(given, key, "0"))
+		settings_set(given, key, recorded, (struct location){ .file = "recipe" });
+}
+
+static int check_recipe(struct job_load *load, const char *path, const struct job_flags *flags)
+{
+	const char *share = recipe_value(&load->given, "data.test_share", NULL);
+	char *recorded = load->recorded && share ? xstrdup(share) : NULL;
+
+	read_flags(load, flags);
+	if (load->recorded)
+		job_mesh_drop_stale(&load->given);
+	keep_share(&load->given, recorded);
+	free(recorded);
+	command_name_run(&load->given);
+	if (job_pretrained_expand(load) < 0)
+		return -1;
+	resolve(load);
+	if (job_adopts(&load->job) && !load->recorded)
+		command_check(load, flags);
+	check_emulation(load);
+	check_adapter(load);
+	sort_problems(&load->problems, path);
+	return load->problems.count ? -1 : 0;
+}
+
+static void resolve_again(struct job_load *load)
+{
+	job_release(&load->unsettled);
+	load->unsettled = load->job;
+	load->job = (struct job){ 0 };
+	settings_release(&load->resolved);
+	resolve(load);
+}
+
+void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
+{
+	job_expand(&load->given);
+	sync_settle(&load->given, plan, keeps);
+	resolve_again(load);
+}
+
+void job_load_set(struct job_load *load, const char *key, const char *value)
+{
+	job_expand(&load->given);
+	settings_set(&load->given, key, value, (struct location){ .file = "plan" });
+	resolve_again(load);
+}
+
+/* A run records every key, so one that lacks a key predates it, and keeps its earlier behaviour. */
+static void keep_earlier_defaults(struct settings *recorded, const char *path)
+{
+	bool text = recipe_is(recorded, "data.format", "text");
+	const struct {
+		bool applies;
+		const char *key, *value;
+	} added[] = {
+		{ true, "version", "1" },
+		{ text, "data.plain", "yes" },
+		{ text, "data.exact_tokens", "no" },
+		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
+		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(added); i++)
+		if (added[i].applies && !settings_find(recorded, added[i].key))
+			settings_set(recorded, added[i].key, added[i].value,
+				     (struct location){ .file = path });
+}
+
+/* Returns -1 if nothing could be parsed. */
+static int read_recipe(struct job_load *load, const char *name)
+{
+	const char *path = load->path = recipe_file_find(name);
+	struct error err;
+
+	if (recipe_load(&load->given, path, &load->problems, &err) < 0) {
+		if (recipe_file_reject(path, &load->problems) < 0)
+			return -1;
+		if (load->problems.count == 0)
+			problems_add(&load->problems, (struct location){ .file = "dstrain: error" },
+				     "%s", err.text);
+		if (load->given.count == 0)
+			return -1;
+	}
+	if (load->recorded) {
+		keep_earlier_defaults(&load->given, path);
+		use_stored_template(load);
+	}
+	return 0;
+}
+
+int job_load(struct job_load *load, const char *name, const struct job_flags *flags)
+{
+	return read_recipe(load, name) < 0 ? -1 : check_recipe(load, load->path, flags);
+}
+
+int job_load_operands(struct job_load *load, const struct flags *line,
+		      const struct job_flags *flags)
+{
+	struct location place = { .file = flags->launch ? "--launch" : "dstrain: error" };
+	size_t first = flags->launch ? 0 : command_start(line);
+
+	if (first > 0 && read_recipe(load, line->operands[0]) < 0)
+		return -1;
+	if (first < line->operand_count)
+		command_set(&load->given, flags->launch ? "launch.command" : "model.command",
+			    line->operands + first, line->operand_count - first, place);
+	return check_recipe(load, first > 0 ? load->path : place.file, flags);
+}
+
+int job_load_text(struct job_load *load, const char *text, const char *name,
+		  const struct job_flags *flags)
+{
+	struct error err;
+
+	if (recipe_parse(&load->given, text, strlen(text), name, &load->problems, &err) < 0)
+		return -1;
+	return check_recipe(load, name, flags);
+}
+
+int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
+{
+	size_t batch = load->job.params.batch; /* 0: it was refused already */
+	size_t replicas = 1;
+
+	if (job_launches(&load->job))
+		return 0;
+	if (load->room && load->room < ranks)
+		return error_set(
+			err, "transport.emulate: '%s' describes only %zu ranks, but %zu are needed",
+			load->job.params.emulate, load->room, ranks);
+	if (job_stages(&load->job) > 0) {
+		if (job_parallel_check_world(&load->job, ranks, err) < 0)
+			return -1;
+		replicas = job_replicas(&load->job, ranks);
+	}
+	if (batch < replicas && batch > 0 && !job_adopts(&load->job))
+		return error_set(err, "train.batch: %zu is smaller than the number of %s (%zu)",
+				 batch, replicas < ranks ? "replicas" : "ranks", replicas);
+	if (job_network_check(&load->job, replicas, err) < 0)
+		return -1;
+	return fault_check(&load->job.fault, ranks, err);
+}
+
+void job_load_problem(struct job_load *load, const char *key, const char *format, ...)
+{
+	va_list args;
+	char *text;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	problems_add(&load->problems, settings_find(&load->resolved, key)->value_location, "%s",
+		     text);
+	free(text);
+}
+
+void job_load_report(const struct job_load *load)
+{
+	fputs(buf_text(&load->problems.text), stderr);
+}
+
+void job_load_release(struct job_load *load)
+{
+	free(load->path);
+	free(load->outline);
+	json_free(load->census);
+	job_release(&load->unsettled);
+	job_release(&load->job);
+	settings_release(&load->given);
+	settings_release(&load->resolved);
+	problems_release(&load->problems);
+	buf_release(&load->reset);
+	free(load->command);
+}

@@ -1,0 +1,12 @@
+/* Recognises training, validation and test data by the names of files and folders. */
+#ifndef DSTRAIN_CMD_RECIPE_SPLIT_NAMES_H
+#define DSTRAIN_CMD_RECIPE_SPLIT_NAMES_H
+
+#include <stddef.h>
+
+enum shard_split { SPLIT_NONE, SPLIT_TRAIN, SPLIT_TEST, SPLIT_VALIDATION, SPLIT_COUNT };
+
+/* Returns the split of each path, ignoring its first `root` bytes. Caller frees. */
+enum shard_split *split_names_find(char *const *paths, size_t count, size_t root);
+
+#endif

@@ -1,0 +1,15 @@
+/* Splits file names, without accessing the file system. */
+#ifndef DSTRAIN_LIB_BASE_PATH_H
+#define DSTRAIN_LIB_BASE_PATH_H
+
+#include <stdbool.h>
+
+const char *path_base(const char *path); /* the part after the last slash; borrowed */
+char *path_parent(const char *path);	 /* "." if there is no slash; caller frees */
+/* Returns the path of `name` in the directory of the file `path`. Caller frees. */
+char *path_sibling(const char *path, const char *name);
+bool path_has_suffix(const char *path, const char *suffix);
+/* True if the path has one of the NULL-terminated suffixes, in any case, after other text. */
+bool path_has_extension(const char *path, const char *const *extensions);
+
+#endif

@@ -1,0 +1,82 @@
+/* Reads and writes the files of a run directory. */
+#include "lib/rundir/run_file.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/config/recipe.h"
+#include "lib/config/setting.h"
+#include "lib/config/yaml.h"
+#include "lib/hosts/hosts.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/decode.h"
+#include "lib/system/file.h"
+
+bool run_file_exists(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+	bool exists = file_exists(path);
+
+	free(path);
+	return exists;
+}
+
+void run_file_remove(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+
+	unlink(path);
+	free(path);
+}
+
+struct json *run_file_json(const char *dir, const char *name)
+{
+	char *path = path_join(dir, name);
+	struct json *json = file_read_json(path, SIZE_MAX / 2);
+
+	free(path);
+	return json;
+}
+
+int run_file_write_json(const char *dir, const char *name, const struct json *json,
+			struct error *err)
+{
+	char *path = path_join(dir, name);
+	struct buf text = { 0 };
+	int status;
+
+	json_print(json, 2, &text);
+	status = file_write(path, text.data, text.length, err);
+	buf_release(&text);
+	free(path);
+	return status;
+}
+
+void run_file_recipe(struct settings *out, const char *dir)
+{
+	char *path = path_join(dir, RUNDIR_RECIPE);
+	struct problems problems = { 0 };
+	struct buf text = { 0 };
+	struct error ignored;
+
+	if (decode_file(&text, path, YAML_BYTES, &ignored) == 0) /* locations borrow the name */
+		recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems, &ignored);
+	problems_release(&problems);
+	buf_release(&text);
+	free(path);
+}
+
+int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err)
+{
+	char *path = path_join(dir, name);
+	struct problems problems = { 0 };
+	int status = hosts_load(out, path, &problems, err);
+
+	problems_release(&problems);
+	free(path);
+	return status;
+}

@@ -1,0 +1,22 @@
+/* Starts background threads. */
+#include "lib/system/thread.h"
+
+#include <signal.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/system/limit.h"
+
+int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg, struct error *err)
+{
+	sigset_t all, before;
+	int reason;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	reason = pthread_create(thread, NULL, run, arg);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (reason == 0)
+		return 0;
+	return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(reason));
+}

@@ -1,0 +1,55 @@
+/* Recognises dates and times in table cells. */
+#include "runtime/data/text/date.h"
+
+#include <ctype.h>
+#include <string.h>
+#include <strings.h>
+
+/* True if the word is one of `names`, or at least its first three letters. */
+static bool abbreviates(const char *word, size_t length, const char *names)
+{
+	for (size_t whole; *names; names += whole + (names[whole] != '\0')) {
+		whole = strcspn(names, " ");
+		if (length <= whole && (length == whole || length >= 3) &&
+		    strncasecmp(word, names, length) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* True for dates such as "4 Oct 2024" and "Friday, October 4th, 2024 9:30 pm". */
+static bool has_month(const char *text)
+{
+	static const char months[] = "january february march april may june july august september "
+				     "october november december",
+			  others[] = "monday tuesday wednesday thursday friday saturday sunday "
+				     "st nd rd th of at am pm t z utc gmt cet cest est edt pst pdt";
+	bool month = false;
+
+	for (size_t length; *text; text += length ? length : 1) {
+		for (length = 0; isalpha((unsigned char)text[length]);)
+			length++;
+		if (length && abbreviates(text, length, months))
+			month = true;
+		else if (length ? !abbreviates(text, length, others)
+				: !isdigit((unsigned char)*text) && !strchr(" ,-/:.+'", *text))
+			return false;
+	}
+	return month;
+}
+
+bool date_matches(const char *text)
+{
+	size_t digits = 0, marks = 0, length = strlen(text), first = strspn(text, "0123456789");
+
+	for (const char *at = text; *at; at++) {
+		digits += isdigit((unsigned char)*at) != 0;
+		marks += strchr("-/:.", *at) != NULL;
+	}
+	if (first == 4 && strncmp(text + 4, "\u5e74", 3) == 0) /* "year" in Chinese and Japanese */
+		return digits > 4;
+	if (marks == 1 && digits + 1 == length && length == first + 3) /* 2024-10, 9:30 */
+		return first == 4 ? text[4] == '-' : first > 0 && text[first] == ':';
+	return (first && marks > 1 && digits > 3 && digits + marks + 4 >= length) ||
+	       (digits && has_month(text));
+}
