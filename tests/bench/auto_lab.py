@@ -12,10 +12,9 @@ import sys
 
 import auto_runs
 import testbed
-from auto_runs import Record, sets
 from markdown_table import head, row
+from runs import DSTRAIN, Record, follow, sets
 from unchanged_runs import (
-    DSTRAIN,
     EXTRA_STEPS,
     HOOKS,
     TOPOLOGIES,
@@ -47,7 +46,7 @@ def time_steps(
     command = [*lab.on_client, "env", f"XDG_CACHE_HOME={cache}", DSTRAIN, "run"]
     command += [auto_runs.write_recipe("mlp", args.directory), "--hosts", lab.hosts_file]
     command += [*sets("fault.compute=50ms"), *words]
-    if not auto_runs.follow(command, args.directory / name, enough, START_LIMIT_S):
+    if not follow(command, args.directory / name, enough, START_LIMIT_S):
         sys.exit(1)
     return times[0], times[-1]
 
@@ -88,10 +87,10 @@ def start(args: argparse.Namespace) -> None:
 
 
 class Contest:
-    """The home-broadband contest of tests/bench/unchanged, with stored results."""
+    """Runs of the Trainer script on home broadband, with stored results."""
 
     def __init__(self, args: argparse.Namespace) -> None:
-        self.args, self.results = args, auto_runs.stored_results(args.directory)
+        self.args, self.results = args, auto_runs.Results(args.directory)
         self.key = {"case": "ddp", **{k: vars(args)[k] for k in ("topology", "width", "steps")}}
 
     def stored(self, name: str) -> Record | None:

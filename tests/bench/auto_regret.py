@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import collections
-import concurrent.futures
 import dataclasses
 import itertools
 import math
@@ -19,15 +18,13 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
 from functools import partial
 
 import auto_networks
 import auto_runs
 from auto_networks import SITUATIONS
-from auto_runs import Record, sets
-from compression_runs import DSTRAIN
 from markdown_table import head, row
+from runs import DSTRAIN, Record, follow, in_parallel, sets
 
 GOAL = 1.25
 COMPUTE_MS = 50  # per step, with equal shares on all hosts
@@ -185,7 +182,7 @@ class Progress:
 class Contest:
     def __init__(self, args: argparse.Namespace) -> None:
         self.args = args
-        self.results = auto_runs.stored_results(args.directory)
+        self.results = auto_runs.Results(args.directory)
         self.starting, self.recording = threading.Lock(), threading.Lock()
         self.cache = args.directory / "cache"
 
@@ -218,7 +215,7 @@ class Contest:
             command = ["env", f"XDG_CACHE_HOME={cache}", *case.command(contestant, seed)]
             with self.starting:
                 time.sleep(STAGGER_S * (case.situation != "office"))
-            ended = auto_runs.follow(command, run_dir, progress, LIMIT_S)
+            ended = follow(command, run_dir, progress, LIMIT_S)
         outcome = progress.outcome if ended else "failed"
         measured = {"outcome": outcome, "seconds": progress.seconds}
         measured.update(evaluations=progress.evaluations, decisions=auto_runs.decisions(run_dir))
@@ -251,8 +248,8 @@ class Contest:
                 autos += runs
             else:
                 finals += runs + [partial(self.final, case, None, seed)] * (only != "auto")
-        in_parallel(searches + autos, jobs)
-        in_parallel(finals, jobs)
+        for tasks in searches + autos, finals:
+            in_parallel(lambda task: task(), tasks, jobs)
 
     def cell(self, case: Case, contestant: str) -> str:
         """Returns the median time, and counts the seeds that have none."""
@@ -308,15 +305,6 @@ class Contest:
         head(*about, "network", "auto's decisions with the first seed")
         for cells in details:
             row(*cells)
-
-
-def in_parallel(tasks: list[Callable[[], None]], jobs: int) -> None:
-    pool = concurrent.futures.ThreadPoolExecutor(jobs)
-    try:
-        for future in [pool.submit(task) for task in tasks]:
-            future.result()
-    finally:
-        pool.shutdown(cancel_futures=True)
 
 
 def regret(args: argparse.Namespace) -> None:

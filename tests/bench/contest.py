@@ -45,9 +45,9 @@ def output_of(command):
     return done.stdout
 
 
-def floors():
+def floors(*arguments):
     """[(name, value, unit)]"""
-    return [line.split() for line in output_of([os.path.join(BUILD, "floors")]).splitlines()]
+    return [line.split() for line in output_of([os.path.join(BUILD, "floors"), *arguments]).splitlines()]
 
 
 def best_of(lines):
@@ -61,18 +61,18 @@ def best_of(lines):
     return best
 
 
-def dstrain_command(hosts, sizes, iterations, settings=()):
+def dstrain_command(hosts, sizes, iterations, settings=(), program=None):
     """`sizes` grow by one factor."""
     factor = sizes[1] // sizes[0] if len(sizes) > 1 else 2
-    command = [DSTRAIN, "bench", "allreduce", "-H", hosts, "-b", str(sizes[0]), "-e", str(sizes[-1]),
-               "-f", str(factor), "-n", str(iterations), "--json"]
+    command = [program or DSTRAIN, "bench", "allreduce", "-H", hosts, "-b", str(sizes[0]),
+               "-e", str(sizes[-1]), "-f", str(factor), "-n", str(iterations), "--json"]
     for setting in settings:
         command += ["--set", setting]
     return command
 
 
-def dstrain(hosts, sizes, iterations, settings=(), prefix=()):
-    command = list(prefix) + dstrain_command(hosts, sizes, iterations, settings)
+def dstrain(hosts, sizes, iterations, settings=(), prefix=(), program=None):
+    command = list(prefix) + dstrain_command(hosts, sizes, iterations, settings, program)
     rows = json.loads(output_of(command))["rows"]
     assert [row["size"] for row in rows] == list(sizes) and not any(r["wrong"] for r in rows)
     return {row["size"]: row["time_us"] for row in rows}

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from claims.experiment import DSTRAIN, Json, Run, dataset
+from claims.experiment import Json, Run
+from runs import DSTRAIN, dataset
 
 Array = Any
 

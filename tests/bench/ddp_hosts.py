@@ -1,16 +1,17 @@
 """Train an MLP with PyTorch's DistributedDataParallel over gloo, one rank in each host of a lab.
 
-usage: ddp_hosts.py SETTINGS, which are JSON: lab, hosts, data, hidden, batch, epochs, lr, momentum, warmup, seed, hook (none, fp16,
-powersgd-RANK or local-PERIOD), and meeting, a directory.
-Prints what dstrain writes to metrics.jsonl: a line of JSON for every step and evaluation. Time begins when all ranks
-are ready. bytes_sent is what left the first rank's NIC, headers and all; compute_s a step without communication, while
-the other ranks compute theirs. local-PERIOD is local SGD from the first step on, and what is tested is the mean of the
-ranks' weights. PyTorch is loaded once, and the ranks are forks of that process.
+usage: ddp_hosts.py SETTINGS --run-dir DIRECTORY
+SETTINGS are JSON: lab, hosts, batch, epochs, lr, momentum, warmup, seed, evaluate, and hook (none, fp16, powersgd-RANK or
+local-PERIOD). Like dstrain, it writes a line to metrics.jsonl for every step and evaluation, and stops on SIGINT. Time begins
+when all ranks are ready. bytes_sent is what left the first rank's NIC, including headers. local-PERIOD is local SGD from the
+first step, and evaluates the mean of the ranks' weights. PyTorch is loaded once, and the ranks are forks of that process.
 """
 import copy
 import json
+import math
 import os
 import pathlib
+import signal
 import sys
 import time
 
@@ -29,20 +30,9 @@ from torch.nn.parallel import DistributedDataParallel  # noqa: E402
 
 import cluster  # noqa: E402
 import processes  # noqa: E402
-import torch_train  # noqa: E402
+import script_train  # noqa: E402
 
-ALONE = 8  # steps without communication
 WHOLE = 2  # steps before PowerSGD begins: its hook wants some
-
-
-def load(settings):
-    def read(name):
-        return torch_train.idx(f"{settings['data']}/{name}-ubyte.gz")
-
-    pictures = [read(name)[:, None] for name in ("train-images-idx3", "t10k-images-idx3")]
-    (train, test), _ = torch_train.standardised(*pictures)
-    return ((train.flatten(1), read("train-labels-idx1").long()),
-            (test.flatten(1), read("t10k-labels-idx1").long()))
 
 
 def sent():
@@ -63,18 +53,6 @@ def accuracy(model, x, y, rank, world):
         right = (model(x[rank::world]).argmax(1) == y[rank::world]).sum()
     dist.all_reduce(right)
     return right.item() / len(y)
-
-
-def alone(model, x, y, share):
-    """Seconds of a step that tells nobody."""
-    took = []
-    for _ in range(ALONE):
-        began = time.perf_counter()
-        with model.no_sync():
-            f.cross_entropy(model(x[:share]), y[:share]).backward()
-        took.append(time.perf_counter() - began)
-    model.zero_grad()
-    return sorted(took)[ALONE // 2]
 
 
 def mean_of(network):
@@ -99,8 +77,8 @@ def attach(model, hook):
 def train(settings, parts, rank):
     world = len(settings["hosts"])
     (x, y), test = parts
-    network = torch_train.modules.make("mlp", inputs=x.shape[1], classes=10, hidden=settings["hidden"])
-    model = DistributedDataParallel(network)
+    network = script_train.MODELS["mlp"]()
+    model = DistributedDataParallel(network, gradient_as_bucket_view=True)
     attach(model, settings["hook"])
     optimizer = torch.optim.SGD(model.parameters(), lr=settings["lr"], momentum=settings["momentum"])
     apart = settings["hook"].startswith("local-")
@@ -109,7 +87,6 @@ def train(settings, parts, rank):
         optimizer = PostLocalSGDOptimizer(optimizer, averagers.PeriodicModelAverager(period))
     share, steps_per_epoch = settings["batch"] // world, len(x) // settings["batch"]
     steps = settings["epochs"] * steps_per_epoch
-    compute = alone(model, x, y, share)
     dist.barrier()
     began, before = time.perf_counter(), sent()
     for step in range(steps):
@@ -117,16 +94,17 @@ def train(settings, parts, rank):
         if at == 0:
             order = torch.randperm(len(x), generator=torch.Generator().manual_seed(settings["seed"] + step))
         index = order[at * settings["batch"]:][rank * share:][:share]
-        for group in optimizer.param_groups:
-            group["lr"] = settings["lr"] * torch_train.factor(settings, step, steps)
+        past = (step - settings["warmup"]) / (steps - settings["warmup"])
+        factor = (step + 1) / settings["warmup"] if past < 0 else (1 + math.cos(math.pi * past)) / 2
+        optimizer.param_groups[0]["lr"] = settings["lr"] * factor
         optimizer.zero_grad()
         f.cross_entropy(model(x[index]), y[index]).backward()
         optimizer.step()
         now = sent()
         if rank == 0:
-            tell("step", began, step=step + 1, bytes_sent=now - before, compute_s=compute)
+            tell("step", began, step=step + 1, bytes_sent=now - before)
         before = now
-        if at + 1 == steps_per_epoch:
+        if settings["evaluate"] and at + 1 == steps_per_epoch:
             right = accuracy(mean_of(network) if apart else network, *test, rank, world)
             if rank == 0:
                 tell("eval", began, step=step + 1, accuracy=right)
@@ -143,19 +121,29 @@ def be_rank(settings, lab, parts, rank, meeting):
 
 
 def main():
-    settings = json.loads(sys.argv[1])
-    settings["schedule"] = {"warmup": settings["warmup"]}
+    settings, run_dir = json.loads(sys.argv[1]), pathlib.Path(sys.argv[3])
+    signal.signal(signal.SIGINT, lambda *_: sys.exit(130))  # a background job starts with it ignored
+    run_dir.mkdir()
+    sys.stdout = open(run_dir / "metrics.jsonl", "w", encoding="ascii")
     torch.set_num_threads(1)
-    lab, parts = cluster.Cluster(settings["lab"]).load(), load(settings)
-    meeting = f"{settings['meeting']}/{os.getpid()}"
-    ranks = []
+    torch.optim.SGD([torch.zeros(1)], 1)  # imports more modules, once for all ranks
+    lab = cluster.Cluster(settings["lab"]).load()
+    parts = [script_train.load(part).tensors for part in ("train", "t10k")]
+    ranks = set()
     for rank in range(len(settings["hosts"])):
-        ranks.append(os.fork())
-        if ranks[-1] == 0:
-            be_rank(settings, lab, parts, rank, meeting)
-            return
-    statuses = [os.waitpid(pid, 0)[1] for pid in ranks]
-    sys.exit(1 if any(statuses) else 0)
+        if not (pid := os.fork()):
+            be_rank(settings, lab, parts, rank, run_dir / "meeting")
+            os._exit(0)
+        ranks.add(pid)
+    try:
+        while ranks:
+            pid, status = os.wait()
+            ranks.remove(pid)
+            if status:
+                sys.exit("a rank failed")
+    finally:
+        for pid in ranks:
+            os.kill(pid, signal.SIGKILL)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 /*
- * What no allreduce on this machine can beat, measured: "NAME VALUE UNIT" a line. Memory figures
- * are for vectors far larger than any cache, and for such that stay in one.
+ * Measures the hardware limits of an allreduce, and prints "NAME VALUE UNIT" lines.
+ *
+ *	floors           memory bandwidth, outside and within the cache, and round trips
+ *	floors THREADS   bytes that so many threads together encrypt and decrypt per second
  */
 #include <openssl/evp.h>
 #include <pthread.h>
@@ -14,19 +16,15 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/units.h"
 #include "lib/system/clock.h"
 
-enum { LARGE = 64 << 20, SMALL = 256 << 10, RECORD = 16 << 10, ROUND_TRIPS = 5000 };
+enum { LARGE = 64 << 20, SMALL = 256 << 10, ROUND_TRIPS = 5000 };
 
-#define MEASURE_S 0.3
-
-static int compare(const void *a, const void *b)
-{
-	double x = *(const double *)a, y = *(const double *)b;
-
-	return (x > y) - (x < y);
-}
+#define MEASURE_S 0.2
 
 static void copy(float *x, const float *y, size_t bytes)
 {
@@ -41,7 +39,7 @@ __attribute__((optimize("O3"))) static void add(float *x, const float *y, size_t
 	__asm__ volatile("" ::"r"(x) : "memory");
 }
 
-/* Bytes of one vector per second, median over a while. */
+/* Returns the median rate, in bytes of one vector per second. */
 static double rate(void (*run)(float *, const float *, size_t), size_t bytes)
 {
 	float *x = xaligned(bytes), *y = xaligned(bytes);
@@ -55,32 +53,63 @@ static double rate(void (*run)(float *, const float *, size_t), size_t bytes)
 		run(x, y, bytes);
 		took[count++] = clock_now() - at;
 	}
-	qsort(took, count, sizeof(*took), compare);
-	median = took[count / 2];
+	median = numbers_median(took, count);
 	free(x);
 	free(y);
 	return (double)bytes / median;
 }
 
-static double encryption(void)
+/* Encrypts and decrypts in place as a single message, which is faster than TLS records. */
+static void seal_and_open(float *x, const float *unused, size_t bytes)
 {
-	static unsigned char in[RECORD], out[RECORD + 16], key[16], iv[12];
+	static const unsigned char key[16], iv[12];
 	EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
-	double began = clock_now();
-	size_t records = 0;
+	unsigned char *text = (unsigned char *)x, tag[16];
 	int length;
 
-	EVP_EncryptInit_ex(cipher, EVP_aes_128_gcm(), NULL, key, iv);
-	for (; clock_now() < began + MEASURE_S; records++) {
-		EVP_EncryptInit_ex(cipher, NULL, NULL, NULL, iv);
-		EVP_EncryptUpdate(cipher, out, &length, in, sizeof(in));
-		EVP_EncryptFinal_ex(cipher, out + length, &length);
-	}
+	(void)unused;
+	if (!EVP_EncryptInit_ex(cipher, EVP_aes_128_gcm(), NULL, key, iv) ||
+	    !EVP_EncryptUpdate(cipher, text, &length, text, (int)bytes) ||
+	    !EVP_EncryptFinal_ex(cipher, tag, &length) ||
+	    !EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, sizeof(tag), tag) ||
+	    !EVP_DecryptInit_ex(cipher, NULL, NULL, NULL, iv) ||
+	    !EVP_DecryptUpdate(cipher, text, &length, text, (int)bytes) ||
+	    !EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, sizeof(tag), tag) ||
+	    !EVP_DecryptFinal_ex(cipher, tag, &length))
+		abort();
 	EVP_CIPHER_CTX_free(cipher);
-	return (double)records * RECORD / (clock_now() - began);
 }
 
-/* Both ends of something that carries eight bytes there and back. */
+struct cipher_thread {
+	pthread_t thread;
+	double bytes_per_s;
+};
+
+static void *measure_cipher(void *arg)
+{
+	struct cipher_thread *self = arg;
+
+	self->bytes_per_s = rate(seal_and_open, SMALL);
+	return NULL;
+}
+
+static double cipher_rate(size_t count)
+{
+	struct cipher_thread *threads = xcalloc(count, sizeof(*threads));
+	double sum = 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (pthread_create(&threads[i].thread, NULL, measure_cipher, &threads[i]) != 0)
+			abort();
+	for (size_t i = 0; i < count; i++) {
+		pthread_join(threads[i].thread, NULL);
+		sum += threads[i].bytes_per_s;
+	}
+	free(threads);
+	return sum;
+}
+
+/* Descriptors at both ends of a round trip. */
 struct ends {
 	int near_in, near_out, far_in, far_out;
 };
@@ -114,8 +143,7 @@ static double round_trip(struct ends ends)
 		took[i] = clock_now() - began;
 	}
 	pthread_join(thread, NULL);
-	qsort(took, ROUND_TRIPS, sizeof(*took), compare);
-	return took[ROUND_TRIPS / 2];
+	return numbers_median(took, ROUND_TRIPS);
 }
 
 static double loopback(void)
@@ -136,15 +164,25 @@ static double loopback(void)
 	return round_trip((struct ends){ near, near, far, far });
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	int there = eventfd(0, 0), back = eventfd(0, 0);
 
+	if (argc > 1) {
+		struct error err;
+		uint64_t threads;
+
+		if (units_count(&threads, argv[1], &err) < 0) {
+			fprintf(stderr, "floors: %s\n", err.text);
+			return 2;
+		}
+		printf("aes-128-gcm %.3f GB/s\n", cipher_rate(threads) * 1e-9);
+		return 0;
+	}
 	printf("memcpy %.2f GB/s\n", rate(copy, LARGE) * 1e-9);
 	printf("memcpy-in-cache %.2f GB/s\n", rate(copy, SMALL) * 1e-9);
 	printf("add %.2f GB/s\n", rate(add, LARGE) * 1e-9);
 	printf("add-in-cache %.2f GB/s\n", rate(add, SMALL) * 1e-9);
-	printf("aes-128-gcm %.2f GB/s\n", encryption() * 1e-9);
 	printf("loopback-round-trip %.1f us\n", loopback() * 1e6);
 	printf("eventfd-round-trip %.1f us\n",
 	       round_trip((struct ends){ back, there, there, back }) * 1e6);

@@ -2,12 +2,13 @@
  * Matrix products of training, by dstrain's kernels and by OpenBLAS: GFLOP/s of the fastest of many
  * calls, and the share of what the processor could do if it only multiplied and added. The matrices
  * stay in the second or third cache. A single thread is measured by its own processor time, which
- * neighbours disturb less. usage: gemm [--quick]
+ * neighbours disturb less. usage: gemm [--one-thread]
  *
  * With DSTRAIN_OPENBLAS=yes also by OpenBLAS in the parts in which dstrain calls it. Variables
  * stand for other processors: DSTRAIN_ISA=plain OPENBLAS_CORETYPE=Sandybridge, or Nehalem.
  */
 #include <cblas.h>
+#include <math.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,11 +28,8 @@ static const char *const passes[PASSES] = { "forward", "dW", "dx" };
 
 /* Layers of a batch: samples, outputs, inputs. */
 static const size_t layers[][3] = {
-	{ 128, 512, 784 },    { 128, 256, 512 },   { 128, 10, 256 },	{ 1024, 384, 128 },
-	{ 1024, 128, 128 },   { 1024, 512, 128 },  { 1024, 128, 512 },	{ 1024, 65, 128 },
-	{ 1024, 1152, 384 },  { 1024, 1536, 384 }, { 1024, 384, 1536 }, { 128, 128, 32 },
-	{ 256, 256, 64 },     { 1, 512, 784 },	   { 128, 1, 784 },	{ 1024, 1024, 1024 },
-	{ 2048, 2048, 2048 },
+	{ 128, 512, 784 }, { 128, 10, 256 }, { 1024, 1536, 384 },
+	{ 1, 512, 784 },   { 128, 1, 784 },  { 2048, 2048, 2048 },
 };
 
 #ifdef __x86_64__
@@ -44,6 +42,8 @@ static const size_t layers[][3] = {
 		wide sum[SUMS] = { { 0 } }, factor = { 0.5f }, addend = { 1 };           \
 		double began = clock_now();                                              \
                                                                                          \
+		for (int j = 0; j < SUMS; j++) /* equal sums would be merged */          \
+			sum[j] += (float)j;                                              \
 		for (int i = 0; i < TIMES; i++)                                          \
 			_Pragma("GCC unroll 12") for (int j = 0; j < SUMS; j++) sum[j] = \
 				sum[j] * factor + addend;                                \
@@ -70,7 +70,19 @@ static double peak(void)
 	}
 	return best;
 }
+
+/* OpenBLAS may return with the upper halves of the registers in use, which makes SSE code several
+ * times slower on recent CPUs. */
+static void leave_avx(void)
+{
+	if (__builtin_cpu_supports("avx"))
+		__asm__ volatile("vzeroupper");
+}
 #else
+static void leave_avx(void)
+{
+}
+
 static double peak(void)
 {
 	return 0;
@@ -115,6 +127,7 @@ static double fastest(int way, const struct cpu_gemm *gemm, double seconds)
 		else
 			cpu_gemm(gemm);
 		took = seconds_used(gemm->pool) - began;
+		leave_avx();
 		best = best == 0 || took < best ? took : best;
 	}
 	return best;
@@ -129,8 +142,7 @@ static float *some_floats(size_t count)
 	return x;
 }
 
-static void measure(const size_t *layer, int pass, struct thread_pool *pool, double seconds,
-		    double most)
+static void measure(const size_t *layer, int pass, struct thread_pool *pool)
 {
 	size_t batch = layer[0], outputs = layer[1], inputs = layer[2];
 	struct cpu_gemm gemm = {
@@ -145,7 +157,7 @@ static void measure(const size_t *layer, int pass, struct thread_pool *pool, dou
 	};
 	float *a = some_floats(gemm.m * gemm.k), *b = some_floats(gemm.n * gemm.k);
 	float *c = some_floats(gemm.m * gemm.n);
-	double took[WAYS] = { 0 };
+	double took[WAYS] = { 0 }, most = 0;
 	double work = 2e-9 * (double)gemm.m * (double)gemm.n * (double)gemm.k;
 
 	gemm.a = a;
@@ -158,7 +170,9 @@ static void measure(const size_t *layer, int pass, struct thread_pool *pool, dou
 		if (way == IN_PARTS && !openblas_takes(gemm.m, gemm.n, gemm.k))
 			continue;
 		gemm.alike = way == OURS;
-		best = fastest(way, &gemm, seconds / ROUNDS);
+		best = fastest(way, &gemm, 0.05);
+		if (way == OURS && !getenv("DSTRAIN_ISA")) /* the clock rate varies */
+			most = fmax(most, peak());
 		took[way] = i < WAYS || best < took[way] ? best : took[way];
 	}
 	printf("| %zu x %zu x %zu | %s | %zu | %.1f | %.1f | %.2f |", gemm.m, gemm.n, gemm.k,
@@ -181,21 +195,19 @@ static void measure(const size_t *layer, int pass, struct thread_pool *pool, dou
 
 int main(int argc, char **argv)
 {
-	bool quick = argc > 1 && strcmp(argv[1], "--quick") == 0;
-	double seconds = quick ? 0.05 : 0.2, most = peak();
+	size_t most_threads = argc > 1 && strcmp(argv[1], "--one-thread") == 0 ? 1 : 2;
 
 	openblas_takes(2048, 2048, 2048); /* loads it, which resets its threads */
-	printf("GFLOP/s with dstrain's %s kernel and OpenBLAS's %s; the peak is %.1f per "
-	       "thread:\n\n",
-	       cpu_kernel(), openblas_get_corename(), most * 1e-9);
+	printf("GFLOP/s with dstrain's %s kernel and OpenBLAS's %s:\n\n", cpu_kernel(),
+	       openblas_get_corename());
 	printf("| m x n x k | pass | threads | dstrain | OpenBLAS | speedup | OpenBLAS, tiled "
 	       "| share of peak |\n|---|---|---|---|---|---|---|---|\n");
-	for (size_t threads = 1; threads <= 2; threads++) {
+	for (size_t threads = 1; threads <= most_threads; threads++) {
 		struct thread_pool *pool = thread_pool_new(threads);
 
 		for (size_t i = 0; i < ARRAY_SIZE(layers); i++)
 			for (int pass = 0; pass < PASSES; pass++)
-				measure(layers[i], pass, pool, seconds, most);
+				measure(layers[i], pass, pool);
 		thread_pool_free(pool);
 	}
 	return 0;

@@ -9,3 +9,11 @@ def head(*headings: str) -> None:
     print()
     row(*headings)
     print("|" + "---|" * len(headings), flush=True)
+
+
+def show(title: str, rows: list[list[object]]) -> None:
+    """Prints a table whose first row has the headings."""
+    print(f"\n{title}:")
+    head(*map(str, rows[0]))
+    for cells in rows[1:]:
+        row(*cells)

@@ -19,9 +19,8 @@ import time
 from pathlib import Path
 
 from markdown_table import head, row
+from runs import DSTRAIN
 
-HERE = Path(__file__).resolve().parent
-DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
 RANKS, VOCABULARY, LIMIT = 4, 50257, 1 << 30
 RECIPE = f"""\
 hosts: local:{RANKS}

@@ -18,9 +18,7 @@ import time
 from pathlib import Path
 
 from markdown_table import head, row
-
-HERE = Path(__file__).resolve().parent
-DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
+from runs import DSTRAIN
 
 GPT = """\
 data: {format: text, train: text.txt, test_share: 0.02, context: 4}

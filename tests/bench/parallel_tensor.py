@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 
 from markdown_table import head, row
-from parallel_stages import DSTRAIN
+from runs import DSTRAIN
 
 
 def measure(members: int) -> None:

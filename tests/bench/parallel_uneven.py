@@ -18,45 +18,14 @@ import shutil
 import statistics
 import subprocess
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 
 import testbed
 from markdown_table import head, row
+from runs import DSTRAIN
 
-ROOT = Path(__file__).resolve().parents[2]
-DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", ROOT / "dstrain"))
 SPEEDS = (1, 1, 0.5, 1)
-SLOW, BLOCKS, MICRO_BATCHES, PERIOD_US = 2, 28, 32, 20_000
-
-
-def processes_of(bed: testbed.Testbed, host: str) -> list[str]:
-    namespace = subprocess.check_output([*bed.on_host(host), "readlink", "/proc/self/ns/net"],
-                                        text=True).strip()
-    found = []
-    for process in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            if os.readlink(process / "ns/net") == namespace:
-                found.append(process.name)
-    return found
-
-
-@contextlib.contextmanager
-def cpu_quota(name: str, share: float) -> Iterator[Path]:
-    """Yields the file through which processes join a new cgroup, of version 1 or 2."""
-    root, quota_us = Path("/sys/fs/cgroup"), round(share * PERIOD_US)
-    is_version_1 = (root / "cpu/cpu.cfs_quota_us").exists()
-    group = (root / "cpu" if is_version_1 else root) / f"dstrain-bench-{os.getpid()}-{name}"
-    group.mkdir()
-    try:
-        if is_version_1:
-            (group / "cpu.cfs_period_us").write_text(str(PERIOD_US))
-            (group / "cpu.cfs_quota_us").write_text(str(quota_us))
-        else:
-            (group / "cpu.max").write_text(f"{quota_us} {PERIOD_US}")
-        yield group / "cgroup.procs"
-    finally:
-        group.rmdir()
+SLOW, BLOCKS, MICRO_BATCHES = 2, 28, 32
 
 
 def train(bed: testbed.Testbed, *settings: str) -> tuple[str, float, float]:
@@ -90,7 +59,6 @@ def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
 
 def write_inputs(steps: int) -> None:
     Path("text.txt").write_text("".join(random.Random(0).choices("abcdefgh ", k=100_000)))
-    Path("hosts.yaml").write_text(f"hosts: {len(SPEEDS)}\nnic: 1gbit\n")
     Path("recipe.yaml").write_text(json.dumps({
         "model": {"preset": "gpt", "layers": BLOCKS, "width": 128, "heads": 4},
         "data": {"format": "text", "train": "text.txt", "context": 128},
@@ -116,12 +84,10 @@ def main() -> None:
         os.chdir(scratch)
         os.environ["XDG_CACHE_HOME"] = f"{scratch}/cache"
         write_inputs(args.steps)
-        groups = [stack.enter_context(cpu_quota(str(i), args.share * speed))
+        groups = [stack.enter_context(testbed.cpu_quota(str(i), args.share * speed))
                   for i, speed in enumerate(SPEEDS)]
-        bed = stack.enter_context(testbed.up(Path("hosts.yaml").resolve()))
+        bed = stack.enter_context(testbed.up(f"hosts: {len(SPEEDS)}\nnic: 1gbit\n"))
         os.environ["DSTRAIN_SSH_CONFIG"] = bed.ssh_config
         for host, group in zip(bed.addresses, groups):
-            for process in processes_of(bed, host):
-                with contextlib.suppress(ProcessLookupError):
-                    group.write_text(process)
+            bed.confine(host, group)
         compare(bed, args.slow_stage or list(range(len(SPEEDS))), args.rounds)

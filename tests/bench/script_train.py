@@ -33,18 +33,6 @@ def dense(*widths):
 MODELS = {
     "linear": lambda: dense(784, 10),
     "mlp": lambda: dense(784, 256, 128, 10),
-    "cnn": lambda: nn.Sequential(
-        nn.Conv2d(1, 16, 3, padding=1),
-        nn.BatchNorm2d(16),
-        nn.ReLU(),
-        nn.MaxPool2d(2),
-        nn.Conv2d(16, 32, 3, padding=1),
-        nn.BatchNorm2d(32),
-        nn.ReLU(),
-        nn.MaxPool2d(2),
-        nn.Flatten(),
-        nn.Linear(32 * 49, 10),
-    ),
     "large": lambda: dense(784, 4096, 4096, 1200, 10),
 }
 

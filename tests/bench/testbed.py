@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pathlib
 import shlex
 import subprocess
+import tempfile
 from collections.abc import Iterator
 
 import yaml
 
 LAB = str(pathlib.Path(__file__).resolve().parent.parent / "lab" / "lab")
+CPU_PERIOD_US = 20_000
 
 
 class Testbed:
     """The files of a running lab, and the command prefixes that enter it."""
 
     def __init__(self, name: str) -> None:
+        self.name = name
         self.lab = [LAB, "--name", name]
         state = subprocess.check_output([*self.lab, "env"], text=True)
         variables = dict(word.split("=", 1) for word in shlex.split(state))
@@ -30,12 +34,47 @@ class Testbed:
     def on_host(self, host: str) -> list[str]:
         return [*self.lab, "exec", host]
 
+    def confine(self, host: str, group: pathlib.Path) -> None:
+        """Moves a host's processes to a group of cpu_quota, which must outlive the lab."""
+        namespace = subprocess.check_output([*self.on_host(host), "readlink", "/proc/self/ns/net"])
+        for process in pathlib.Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError):
+                if os.readlink(process / "ns/net") == namespace.decode().strip():
+                    group.write_text(process.name)
+
+    def client_bytes_sent(self) -> int:
+        command = [*self.on_client, "ip", "-s", "-j", "link", "show", "eth0"]
+        return json.loads(subprocess.check_output(command))[0]["stats64"]["tx"]["bytes"]
+
 
 @contextlib.contextmanager
-def up(topology: pathlib.Path) -> Iterator[Testbed]:
+def up(topology: pathlib.Path | str) -> Iterator[Testbed]:
+    """`topology` is a file, or its text."""
     name = f"bench-{os.getpid()}"
-    subprocess.run([LAB, "--name", name, "up", topology], check=True, stdout=subprocess.DEVNULL)
+    with tempfile.TemporaryDirectory() as scratch:
+        if isinstance(topology, str):
+            text, topology = topology, pathlib.Path(scratch, "topology.yaml")
+            topology.write_text(text)
+        subprocess.run([LAB, "--name", name, "up", topology], check=True, stdout=subprocess.DEVNULL)
     try:
         yield Testbed(name)
     finally:
         subprocess.run([LAB, "down", name], check=True)
+
+
+@contextlib.contextmanager
+def cpu_quota(name: str, share: float) -> Iterator[pathlib.Path]:
+    """Yields the file through which processes join a new cgroup with a share of one core."""
+    root, quota_us = pathlib.Path("/sys/fs/cgroup"), round(share * CPU_PERIOD_US)
+    limits = {"cpu.max": f"{quota_us} {CPU_PERIOD_US}"}
+    if (root / "cpu/cpu.cfs_quota_us").exists():
+        root /= "cpu"
+        limits = {"cpu.cfs_period_us": CPU_PERIOD_US, "cpu.cfs_quota_us": quota_us}
+    group = root / f"dstrain-bench-{os.getpid()}-{name}"
+    group.mkdir()
+    try:
+        for file, value in limits.items():
+            (group / file).write_text(str(value))
+        yield group / "cgroup.procs"
+    finally:
+        group.rmdir()

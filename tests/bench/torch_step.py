@@ -168,7 +168,6 @@ def serve(row, kind, words):
     torch.manual_seed(1)
     timed(trainer({"preset": "mlp"}, torch.nn.Linear(2, 2),
                   [((torch.zeros(1, 2),), torch.zeros(1, dtype=torch.long))]), 0, 5)
-    base = memory("VmRSS")
     forget_peak()
     model, data = prepare(row, kind)
     done = work(row, model, data[0])
@@ -184,7 +183,7 @@ def serve(row, kind, words):
         model.load_state_dict(start)
         print(json.dumps(timed(trainer(row, compiled, data), float(seconds), int(steps))), flush=True)
     peak = memory("VmHWM")
-    print(json.dumps({**done, "peak_kib": peak, "over_base_kib": peak - base}), flush=True)
+    print(json.dumps({**done, "peak_kib": peak}), flush=True)
 
 
 def rate(amount, run):

@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import json
 import math
-import os
 import pathlib
 import shlex
 import shutil
@@ -21,10 +20,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import testbed
+from runs import DSTRAIN
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOPOLOGIES = HERE.parent / "lab" / "topologies"
-DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", HERE.parent.parent / "dstrain"))
 ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
 LIMIT_S = 3600
 EXTRA_STEPS = 2  # a row may take this many times the baseline's steps

@@ -1,4 +1,4 @@
-"""An ordinary Transformers Trainer script for tests/bench/unchanged. It does not import dstrain.
+"""An ordinary Transformers Trainer script for tests/bench/auto. It does not import dstrain.
 
 It trains a small Llama from scratch on the bytes of Debian's licence texts, and validates it on a
 licence that it has not seen. Rank 0 prints a line of JSON for each result.

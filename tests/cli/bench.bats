@@ -177,8 +177,12 @@ benchmark_page() { # COMMAND...
 	printf 'Before.\n<!-- begin: %s -->\nold result\n<!-- end -->\nAfter.\n' "$@" >$page
 	cp $page original
 	git -C repo init -q
+	commit_all
+}
+
+commit_all() {
 	git -C repo add .
-	git -C repo -c user.name=test -c user.email=test@example.org commit -qm 'Add a page'
+	git -C repo -c user.name=test -c user.email=test@example.org commit -qm 'Change files'
 }
 
 @test "publish replaces marked results, stamps them and keeps the prose" {
@@ -190,7 +194,7 @@ benchmark_page() { # COMMAND...
 	refute_output --partial "$PWD"
 	assert_line '| size | time |'
 	assert_line '| ranks | time |'
-	assert_line --regexp "^Measured with .cat table. at commit $(git -C repo rev-parse --short HEAD) \([0-9-]{10}\)\. .+, [0-9]+ cores?; "
+	assert_line --regexp "^Measured with .cat table. at commit $(git -C repo rev-parse --short HEAD) \([0-9-]{10}\) in [0-9]+ s\. .+, [0-9]+ cores?; "
 	assert_equal "$(grep -cxF '| 1 | 2\3 |' $page)" 2
 	assert_equal "$(sed '/<!-- begin/,/<!-- end/d' $page)" "$(sed '/<!-- begin/,/<!-- end/d' original)"
 }
@@ -202,14 +206,15 @@ benchmark_page() { # COMMAND...
 	assert_equal "$(grep -c 'old result' $page) $(grep -cxF '| ranks | time |' $page)" '1 1'
 }
 
-@test "publish leaves a page unchanged after a failed or partial run" {
+@test "publish keeps the old result of a failed or partial run, and updates the others" {
 	# shellcheck disable=SC2016 # expanded by publish
 	for command in 'cat table; exit 3' 'echo nothing' 'head -n 2 table' 'head -c -5 table' 'cat table $UNSET_NAME'; do
 		rm -rf repo
-		benchmark_page 'cat table' "$command"
+		benchmark_page 'cat table' "$command" 'cat ./table'
 		run -1 repo/tests/bench/publish topic
-		assert_output --partial "topic.md is unchanged: '"
-		cmp original $page
+		assert_output --partial "topic.md keeps an old result: '"
+		assert_equal "$(grep -A 1 -xF "<!-- begin: $command -->" $page | tail -n 1)" 'old result'
+		assert_equal "$(grep -c '^Measured with' $page)" 2
 	done
 }
 
@@ -228,14 +233,31 @@ benchmark_page() { # COMMAND...
 	cmp original $page
 }
 
-@test "publish does not reuse the saved results of an earlier run" {
-	# shellcheck disable=SC2016 # expanded by publish
-	benchmark_page 'cat table >>"$BENCH_RESULTS"; cat "$BENCH_RESULTS"'
-	echo '| stale | row |' >results
-	BENCH_RESULTS=$PWD/results repo/tests/bench/publish topic
-	run -0 cat $page
-	assert_line '| size | time |'
-	refute_output --partial stale
+@test "publish discards a result if the code changes during its run" {
+	benchmark_page 'cat table; echo >>Makefile'
+	run -1 repo/tests/bench/publish topic
+	assert_output --partial 'the source code changed'
+	cmp original $page
+}
+
+@test "publish --resume repeats a result only after a change to the product or the benchmarks" {
+	benchmark_page 'echo first >>../ran; cat table' 'echo second >>../ran; cat table'
+	repo/tests/bench/publish --only first
+	mkdir repo/tests/cli
+	touch repo/README.md repo/man/dstrain.1 repo/tests/cli/new.bats repo/tests/bench/README.md
+	commit_all
+	repo/tests/bench/publish --resume
+	assert_equal "$(xargs <ran)" 'first second'
+	for file in main.c tests/bench/new; do
+		touch repo/$file
+		commit_all
+		rm ran
+		repo/tests/bench/publish --resume
+		assert_equal "$(xargs <ran)" 'first second'
+	done
+	sed -i '0,/at commit [0-9a-f]*/s//at commit 0000000/' $page
+	run -0 --separate-stderr repo/tests/bench/publish --resume --list
+	assert_output $'topic\techo first >>../ran; cat table'
 }
 
 @test "every benchmark page is indexed, and its commands and flags exist" {

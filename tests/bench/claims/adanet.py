@@ -6,7 +6,8 @@ import json
 import statistics
 import subprocess
 
-from claims.experiment import DSTRAIN, Json, Outcome, Runs, claim, dataset
+from claims.experiment import Json, Outcome, Runs, claim
+from runs import DSTRAIN, dataset
 
 SEEDS = (1, 2, 3)
 

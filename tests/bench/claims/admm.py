@@ -6,7 +6,8 @@ import math
 from pathlib import Path
 
 import numpy as np
-from claims.experiment import Json, Outcome, Run, Runs, claim, dataset, verdict
+from claims.experiment import Json, Outcome, Run, Runs, claim, verdict
+from runs import dataset
 from sklearn.datasets import load_diabetes, load_digits
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import log_loss

@@ -8,7 +8,8 @@ import math
 import statistics
 
 from claims import workloads
-from claims.experiment import Json, Outcome, Runs, claim, dataset, verdict
+from claims.experiment import Json, Outcome, Runs, claim, verdict
+from runs import dataset
 
 RANKS, STEPS = 4, 300
 MARGIN = 0.5  # accuracies that differ by fewer points count as equal

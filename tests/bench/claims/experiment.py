@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import os
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import yaml
+from runs import DSTRAIN
 
-DSTRAIN = os.environ.get("DSTRAIN", str(Path(__file__).resolve().parents[3] / "dstrain"))
-FASHION = "/usr/share/datasets/fashion-mnist"
 FASTER = 1.2  # a smaller ratio of times counts as none
 
 Json = dict[str, Any]
@@ -83,9 +81,3 @@ def verdict(*parts: bool) -> bool | None:
 def reaches(speedup: float, claimed: float) -> bool | None:
     """Judges a claim that states a factor."""
     return verdict(speedup > FASTER, speedup >= 0.9 * claimed)
-
-
-def dataset(name: str) -> str:
-    if "DATA" not in os.environ:
-        raise SystemExit("set DATA to the directory with the datasets; see tests/bench/README.md")
-    return str(Path(os.environ["DATA"], name))

@@ -3,7 +3,8 @@
 import math
 from pathlib import Path
 
-from claims.experiment import Outcome, Runs, claim, dataset, verdict
+from claims.experiment import Outcome, Runs, claim, verdict
+from runs import dataset
 
 ROWS, FEATURES = 6000, 123
 ROUNDS = 48

@@ -8,7 +8,8 @@ import statistics
 from pathlib import Path
 
 import numpy as np
-from claims.experiment import FASHION, Json, Outcome, Runs, claim, dataset, reaches
+from claims.experiment import Json, Outcome, Runs, claim, reaches
+from runs import FASHION, dataset
 
 SEEDS = (1, 2, 3)
 

@@ -1,4 +1,4 @@
-"""Independent subnet training. The part `ist` of tests/bench/parallel tunes a larger case."""
+"""Independent subnet training."""
 
 from __future__ import annotations
 
@@ -23,10 +23,8 @@ class Setting:
 
 @dataclasses.dataclass
 class Curve:
-    setting: Setting
     accuracies: dict[int, float]  # by step, for the ends of epochs that also end a round
     step_s: float  # on NETWORK, without evaluations
-    step_bytes: float
 
     def seconds(self, target: float) -> float:
         steps = (step for step, accuracy in self.accuracies.items() if accuracy >= target)
@@ -48,16 +46,14 @@ def measure(runs: Runs, setting: Setting, width: int, epochs: int) -> Curve:
     result = runs.train(recipe, training).result
     evaluations = [e for e in result.get("evaluations", []) if e["step"] % setting.period == 0]
     if not evaluations:  # diverged
-        return Curve(setting, {}, math.inf, math.inf)
+        return Curve({}, math.inf)
     untested = {key: value for key, value in recipe["data"].items() if key != "test"}
     timing = f"train.steps={max(setting.period, 4)}"
     run = runs.train({**recipe, "data": untested}, timing, "--emulate", runs.write(NETWORK))
     steps = run.records("step")
     return Curve(
-        setting,
         {each["step"]: each["accuracy"] for each in evaluations},
         steps[-1]["elapsed_s"] / len(steps),
-        sum(step["payload_sent"] for step in steps) / len(steps),
     )
 
 

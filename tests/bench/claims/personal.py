@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from claims.experiment import FASHION, Json, Outcome, Runs, claim
+from claims.experiment import Json, Outcome, Runs, claim
+from runs import FASHION
 
 RECIPE: Json = {
     "hosts": "local:10",

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import subprocess
 
-from claims.experiment import DSTRAIN, Outcome, Runs, claim, dataset, reaches
+from claims.experiment import Outcome, Runs, claim, reaches
+from runs import DSTRAIN, dataset
 
 HOSTS = 'hosts:\n  "node[01-78]": {slots: 8}\n'
 FLAGS = ["--elastic=0.2", "--roaming=0.2", "--lent=92"]

@@ -10,7 +10,8 @@ import tempfile
 from pathlib import Path
 
 import numpy
-from claims.experiment import FASHION, Json, Runs, dataset
+from claims.experiment import Json, Runs
+from runs import FASHION, dataset
 
 RANKS, SAMPLES, SEEDS = 8, 20000, (1, 2, 3)
 RATES = (0.1, 0.3)  # every method and baseline gets the better one
