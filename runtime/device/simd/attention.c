@@ -11,7 +11,6 @@ enum { BLOCK = ATTENTION_BLOCK, PANEL = 2 * WIDTH };
 /* Rows of a tile. A block consists of TALL_TILES tall tiles, followed by short ones. */
 enum { TALL = REGISTERS == 32 ? 8 : 6, SHORT = 4, TALL_TILES = 4 };
 _Static_assert((BLOCK - TALL_TILES * TALL) % SHORT == 0, "a block consists of whole tiles");
-enum { LINE = 16 }; /* floats of a cache line */
 
 static size_t padded(size_t count, size_t unit)
 {

@@ -18,7 +18,6 @@ _Static_assert(GEMM_COLUMNS % COLUMNS == 0, "parts consist of whole tiles");
 /* Maximum steps of k per block, if those of S are contiguous or each on its own page, and maximum
  * floats of V: so that both stay in the L2 cache. */
 enum { MOST_ADJOINING = 512, MOST_SCATTERED = 256, MOST_BLOCK = 1 << 17 };
-enum { LINE = 16 }; /* floats of a cache line */
 enum { PACKED_ROWS = (ROWS + WIDTH - 1) / WIDTH * WIDTH };
 enum { PACKED = 48 }; /* columns for which packing S pays */
 /* Rows of tiles whose S is packed in one pass, and the floats between them. The extra line spreads

@@ -28,6 +28,8 @@
 #define REGISTERS 16
 #endif
 
+enum { LINE = 16 }; /* floats in a cache line */
+
 /* For loops over arrays of vectors that should stay in registers. Sanitizer builds skip the
  * inlining and unrolling, because instrumenting every unrolled iteration takes minutes. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
