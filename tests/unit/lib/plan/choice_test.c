@@ -191,7 +191,7 @@ static void check_usable(const struct choice *choice, const struct choice_env *e
 	struct job job = { 0 }, with;
 	struct choice read;
 	struct error err;
-	size_t sum = 0;
+	size_t sum = 0, kept = 0;
 
 	assert_true(choice->step_s > 0 && isfinite(choice->step_s) && choice->factor >= 1);
 	assert_true(choice->level <= env->most);
@@ -200,12 +200,13 @@ static void check_usable(const struct choice *choice, const struct choice_env *e
 		fail_msg("%s: %s", choice->settings, err.text);
 	assert_true(schedule_equal(&read.plan.schedule, &choice->plan.schedule));
 	assert_true(!read.keeps == !choice->keeps);
+	for (int rank = 0; rank < env->world; rank++)
+		kept += !read.keeps || read.keeps[rank];
 	for (int rank = 0; rank < env->world && choice->shares; sum += read.shares[rank++])
-		if (read.keeps)
-			assert_int_equal(read.shares[rank] > 0, read.keeps[rank]);
+		if (read.keeps && !read.keeps[rank])
+			assert_int_equal(read.shares[rank], 0);
 		else
-			assert_in_range(read.shares[rank], 1,
-					choice_most_share(env->batch, env->world));
+			assert_in_range(read.shares[rank], 1, choice_most_share(env->batch, kept));
 	assert_int_equal(sum, choice->shares ? env->batch : 0);
 	job_chosen_release(&with);
 	choice_release(&read);
