@@ -177,9 +177,10 @@ static void list_classes(struct buf *out, const struct image_folder *folder)
 {
 	for (size_t i = 0; i < folder->class_count && i < SHOWN_CLASSES; i++) {
 		char *name = xstrdup(folder->classes[i]);
+		const char *quote = strchr(name, ',') ? "'" : "";
 
 		utf8_mask_controls(name);
-		buf_addf(out, "%s%s", i ? ", " : "", name);
+		buf_addf(out, "%s%s%s%s", i ? ", " : "", quote, name, quote);
 		free(name);
 	}
 	if (folder->class_count > SHOWN_CLASSES)

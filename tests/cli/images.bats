@@ -114,6 +114,9 @@ other/red/2.jpg,red"
 	mv made/red made/train
 	run -0 ./dstrain init made
 	assert_line 'classes: green, train'
+	mv made/train 'made/red, dark'
+	run -0 ./dstrain init made -o -
+	assert_line "classes: green, 'red, dark'"
 }
 
 @test "init explains folders that it cannot use" {
