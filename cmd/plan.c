@@ -335,7 +335,7 @@ static void print_decision(const struct planning *planning)
 {
 	const struct choice *choice = &planning->choices.entries[0];
 
-	plan_auto_print_choice(&planning->choices, &planning->choice_env);
+	plan_auto_print_choice(&planning->choices, &planning->choice_env, &planning->list);
 	if (choice->plan.schedule.phases && !choice->keeps)
 		print_groups(planning, &choice->plan);
 	if (!planning->flags->common.quiet)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
 #include "cmd/train/decisions.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
@@ -14,9 +15,12 @@
 #include "lib/base/units.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
+#include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
 
 enum { TERM_WIDTH = 16 };
+
+static const double PLANNED_GAIN = 1.5; /* of a planned allreduce, required for a note */
 
 static double relative_time(const struct choices *choices, const struct choice *choice)
 {
@@ -102,7 +106,28 @@ static void print_quality(const struct choice *choice, const struct choice_env *
 	printf("\n");
 }
 
-void plan_auto_print_choice(const struct choices *choices, const struct choice_env *env)
+/* The gain is relative to bsp in the given rank order, which a planned allreduce may beat, too. */
+static void print_planned_bsp(const struct plan_list *plans, double exact_s)
+{
+	const struct plan *best = NULL;
+	char step[32], *label;
+
+	for (const struct plan *plan = plans->plans; plan < plans->plans + plans->count; plan++)
+		if (plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD &&
+		    !plan->compressed && (!best || plan->step_s < best->step_s))
+			best = plan;
+	if (!best || PLANNED_GAIN * best->step_s >= exact_s)
+		return;
+	label = plan_label(best->name);
+	printf("note: uncompressed bsp needs only %s per step with the plan '%s', which --auto "
+	       "does "
+	       "not consider; run plan without --auto to compare\n",
+	       units_show_step(step, sizeof(step), best->step_s), label);
+	free(label);
+}
+
+void plan_auto_print_choice(const struct choices *choices, const struct choice_env *env,
+			    const struct plan_list *plans)
 {
 	const struct choice *choice = &choices->entries[0];
 	struct json *json = candidate_json(choices, 0, env, false);
@@ -114,6 +139,7 @@ void plan_auto_print_choice(const struct choices *choices, const struct choice_e
 		       "all hosts",
 		       gain < 10, gain);
 	printf("\n");
+	print_planned_bsp(plans, choice->exact_s);
 	print_reason(speedup_baseline(choices));
 	print_quality(choice, env);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)

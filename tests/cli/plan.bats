@@ -284,6 +284,17 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 	refused "--auto needs a RECIPE" --links slow.yaml --auto
 }
 
+@test "--auto notes a rank order that makes uncompressed bsp much faster" {
+	# The only fast ring is a, c, b, d.
+	printf '%s\n' x,a,b,c,d a,,0.01,1,1 b,0.01,,1,1 c,1,1,,0.01 d,1,1,0.01, >crossed.csv
+	printf 'data: synthetic\nmodel: mlp\n' >r.yaml
+	set -- r.yaml --links crossed.csv --bytes 16MiB --compute 100ms --auto --search 60s
+	run -0 plan "$@"
+	assert_line --regexp "^note: uncompressed bsp needs only 30[0-9.]+ ms per step with the plan '[a-z_]+, searched order'"
+	run -0 plan "$@" --hosts a,c,b,d
+	refute_output --partial 'note: uncompressed bsp'
+}
+
 @test "plan accepts a topology with more hosts than a matrix, and refuses sizes beyond its limits" {
 	printf 'nic: 1gbit\nracks: {a: 2100, b: 2100}\n' >large.yaml
 	run -0 plan --links large.yaml --hosts h1,h2,h4199,h4200
