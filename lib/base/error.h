@@ -8,6 +8,7 @@ enum error_kind {
 	ERROR_KILLED,	/* a program was killed externally; a retry may succeed */
 	ERROR_DIVERGED, /* the loss or the weights are not finite: the state is not worth saving */
 	ERROR_UNSENDABLE, /* like ERROR_PEER, but this rank cannot encode its non-finite values */
+	ERROR_UNEVEN,	  /* like ERROR_PEER, but the other rank finished after fewer steps */
 };
 
 struct error {

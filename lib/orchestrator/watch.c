@@ -51,13 +51,12 @@ static bool is_rejected(struct watch *w, const struct channel *channel, const ch
 }
 
 /* Keeps the most significant failure: an error, then a host that cannot join or a killed program,
- * then values that cannot be sent, then a lost peer. */
+ * then a rank's reason for leaving, then a lost peer. */
 static void watch_record(struct watch *w, struct channel *channel, uint32_t rank,
 			 const struct control_failure *failure)
 {
 	bool own = !failure->lost_peer && !(failure->killed && w->s->elastic), rejected;
-	bool outranks =
-		failure->killed || !w->peer_failure || (failure->unsendable && !w->explained);
+	bool outranks = failure->killed || !w->peer_failure || (failure->explains && !w->explained);
 	struct error why;
 
 	error_set(&why, "rank %u on '%s': %s", rank, channel->host->name, failure->text);
@@ -71,7 +70,7 @@ static void watch_record(struct watch *w, struct channel *channel, uint32_t rank
 		w->s->elastic->lost_gpu(w->s->elastic->arg, channel->host);
 	w->rejected |= rejected;
 	w->s->diverged |= failure->diverged || (failure->unsendable && w->s->decided);
-	w->explained |= failure->killed || failure->unsendable;
+	w->explained |= failure->killed || failure->explains;
 	w->own_failure |= own && !rejected;
 	w->peer_failure |= !own || rejected;
 	watch_fail(w);

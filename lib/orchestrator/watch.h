@@ -55,7 +55,7 @@ struct watch {
 	bool rejected;		 /* a host cannot join, and the run continues without it */
 	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;	 /* a rank reported that a peer is lost */
-	bool explained;		 /* a rank was killed, or could not send non-finite values */
+	bool explained;		 /* a rank was killed, or reported why it left */
 	bool outlined;		 /* a rank has reported the model of its command */
 	struct buf warned;	 /* warnings of scripts that were shown, each between newlines */
 	struct error failure;	 /* the failure to report */

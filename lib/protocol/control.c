@@ -140,13 +140,10 @@ static const struct field chunk_fields[] = {
 };
 
 static const struct field failure_fields[] = {
-	FIELD(control_failure, lost_peer),
-	FIELD(control_failure, killed),
-	FIELD(control_failure, diverged),
-	FIELD(control_failure, unsendable),
-	FIELD(control_failure, lost_gpu),
-	FIELD(control_failure, text),
-	{ 0 },
+	FIELD(control_failure, lost_peer), FIELD(control_failure, killed),
+	FIELD(control_failure, diverged),  FIELD(control_failure, unsendable),
+	FIELD(control_failure, lost_gpu),  FIELD(control_failure, explains),
+	FIELD(control_failure, text),	   { 0 },
 };
 
 static const struct field beat_fields[] = {

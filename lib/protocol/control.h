@@ -225,6 +225,7 @@ struct control_failure {
 	bool diverged;	 /* the loss or the weights are NaN or infinite */
 	bool unsendable; /* with lost_peer: the rank left because it cannot encode such values */
 	bool lost_gpu;	 /* with killed: its GPU hangs, and its host has none to replace it */
+	bool explains;	 /* with lost_peer: the text also explains why other ranks lost this one */
 	char *text;	 /* owned */
 };
 

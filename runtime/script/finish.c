@@ -139,6 +139,16 @@ int finish_send(struct finish *finish, struct finish_report report, struct error
 	return status;
 }
 
+bool finish_is_uneven(struct finish *finish)
+{
+	bool uneven;
+
+	pthread_mutex_lock(&finish->lock);
+	uneven = finish->needed > finish->least;
+	pthread_mutex_unlock(&finish->lock);
+	return uneven;
+}
+
 bool finish_is_complete(struct finish *finish)
 {
 	return finish->complete;

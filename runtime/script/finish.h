@@ -23,6 +23,7 @@ int finish_new(struct finish **out, struct net *net, struct error *err);
 /* Declares that this rank now needs every other rank to reach `steps` steps with a model. */
 void finish_expect(struct finish *finish, size_t steps);
 int finish_send(struct finish *finish, struct finish_report report, struct error *err);
+bool finish_is_uneven(struct finish *finish);	/* the net was aborted because a rank ended early */
 bool finish_is_complete(struct finish *finish); /* all other ranks have reported */
 /* Waits for all ranks. *all has the most steps, and flags that are true if all ranks' are. */
 int finish_wait(struct finish *finish, struct finish_report *all, struct error *err);

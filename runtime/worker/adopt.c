@@ -269,6 +269,8 @@ void *adopt_main(void *arg)
 	if (status == 0) {
 		rank_await_start(rank);
 		status = supervise(adopted, &err);
+		if (status < 0 && err.kind == ERROR_PEER && finish_is_uneven(adopted->ddp.finish))
+			err.kind = ERROR_UNEVEN;
 	}
 	if (status < 0)
 		rank_fail(rank, adopted->parts.all, &err);

@@ -356,7 +356,9 @@ static int rank_run(struct rank *rank, struct parts *parts, size_t *completed, s
 void rank_fail(const struct rank *rank, struct net *net, struct error *err)
 {
 	bool unsendable = err->kind == ERROR_UNSENDABLE;
-	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER || unsendable,
+	bool explains = unsendable || err->kind == ERROR_UNEVEN;
+	struct control_failure failure = { .lost_peer = err->kind == ERROR_PEER || explains,
+					   .explains = explains,
 					   .unsendable = unsendable,
 					   .killed = err->kind == ERROR_KILLED,
 					   .diverged = err->kind == ERROR_DIVERGED,

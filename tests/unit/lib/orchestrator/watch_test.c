@@ -118,11 +118,45 @@ static void hosts_without_slots_are_told_their_number_of_workers(void **state)
 	}
 }
 
+static void a_reason_for_leaving_outranks_a_lost_peer_in_either_order(void **state)
+{
+	char name[] = "h", plain[] = "plain", lost[] = "lost rank 1", reason[] = "uneven steps";
+	const struct host host = { .name = name };
+	const struct control_failure failures[] = {
+		{ .lost_peer = true, .text = lost },
+		{ .lost_peer = true, .explains = true, .text = reason },
+	};
+
+	(void)state;
+	for (unsigned first = 0; first < 2; first++) {
+		struct channel channel = { .host = &host, .checksum = checksum, .ranks = 2 };
+		struct supervise s = {
+			.channels = &channel, .count = 1, .world = 2, .plan_of = plan_of
+		};
+		struct rank_state rank_states[2] = { 0 };
+		struct watch w = { .s = &s, .rank_states = rank_states };
+		struct control_frame frame;
+		struct error err;
+
+		say_hello(&w, &channel, plain, 1);
+		for (unsigned i = 0; i < 2; i++) {
+			control_put_failure(&channel.reader.in, i ^ first, &failures[i ^ first]);
+			assert_int_equal(control_next(&channel.reader, &frame, &err), 1);
+			assert_int_equal(watch_take(&w, &channel, &frame, &err), 0);
+		}
+		assert_string_equal(w.failure.text, "rank 1 on 'h': uneven steps");
+		assert_false(w.own_failure || s.nonfinite);
+		channel.process.in = channel.process.out = channel.process.err = -1;
+		channel_close(&channel);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(kernels_are_compared_in_whatever_order_hosts_report),
 		cmocka_unit_test(hosts_without_slots_are_told_their_number_of_workers),
+		cmocka_unit_test(a_reason_for_leaving_outranks_a_lost_peer_in_either_order),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

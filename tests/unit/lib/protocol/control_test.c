@@ -238,7 +238,7 @@ static int get_chunk(const struct control_frame *frame, struct error *err)
 
 static void put_failure(struct buf *out)
 {
-	control_put_failure(out, 1, &(struct control_failure){ 1, 1, 1, 1, 1, text });
+	control_put_failure(out, 1, &(struct control_failure){ 1, 1, 1, 1, 1, 1, text });
 }
 
 static int get_failure(const struct control_frame *frame, struct error *err)
@@ -247,7 +247,7 @@ static int get_failure(const struct control_frame *frame, struct error *err)
 
 	if (control_get_failure(&got, frame, err) < 0)
 		return -1;
-	assert_true(got.lost_peer && got.killed && got.unsendable);
+	assert_true(got.lost_peer && got.killed && got.unsendable && got.explains);
 	assert_string_equal(got.text, text);
 	free(got.text);
 	return 0;
