@@ -306,6 +306,18 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_output --partial "column 'price': cannot tell whether '1.102' uses '.'"
 }
 
+@test "amounts with several points or slashes are numbers, not dates" {
+	table rooms,price 'b "," i % 9 + 1 "." i + 100 ".417 EUR"' >houses.csv
+	run ./dstrain init houses.csv
+	assert_line "wrote houses.yaml: regression, 160 training samples, 1 feature"
+	run ./dstrain run houses.yaml --set data.decimal=point
+	assert_failure
+	assert_output --partial "as a number with a decimal point; check data.decimal"
+	table speed,drag 'b + 100 ".5 m/s," a' >wind.csv
+	run ./dstrain init wind.csv
+	assert_line "wrote wind.yaml: regression, 160 training samples, 1 feature"
+}
+
 @test "markers of missing values go into na_values, and sentinels get a warning" {
 	table age,doors,level,y '(i == 9 ? "unknown" : b + 18) "," (i % 3 ? i % 2 * 2 + 2 : "more") "," (i % 20 ? a : -200) "," (i == 5 ? "***" : a / 2)' >survey.csv
 	run ./dstrain init survey.csv

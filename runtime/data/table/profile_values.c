@@ -168,7 +168,7 @@ static void count_cell(const struct profile *profile, struct column_profile *col
 		column->other_units += 2 * column->other_units > column->words;
 		column->words++;
 	} else if (!read_cell(profile, cell, &value, &unit) ||
-		   (unit.text[0] && date_matches(cell))) {
+		   (unit.text[0] && date_in_words(cell))) {
 		count_word(column, tally, cell, false);
 	} else if (isnan(value)) {
 		column->missing++;

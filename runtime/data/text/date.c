@@ -38,6 +38,14 @@ static bool has_month(const char *text)
 	return month;
 }
 
+bool date_in_words(const char *text)
+{
+	/* U+5E74 is "year" in Chinese and Japanese. */
+	if (strspn(text, "0123456789") == 4 && strncmp(text + 4, "\u5e74", 3) == 0)
+		return strpbrk(text + 4, "0123456789") != NULL;
+	return strpbrk(text, "0123456789") && has_month(text);
+}
+
 bool date_matches(const char *text)
 {
 	size_t digits = 0, marks = 0, length = strlen(text), first = strspn(text, "0123456789");
@@ -46,10 +54,8 @@ bool date_matches(const char *text)
 		digits += isdigit((unsigned char)*at) != 0;
 		marks += strchr("-/:.", *at) != NULL;
 	}
-	if (first == 4 && strncmp(text + 4, "\u5e74", 3) == 0) /* "year" in Chinese and Japanese */
-		return digits > 4;
 	if (marks == 1 && digits + 1 == length && length == first + 3) /* 2024-10, 9:30 */
 		return first == 4 ? text[4] == '-' : first > 0 && text[first] == ':';
 	return (first && marks > 1 && digits > 3 && digits + marks + 4 >= length) ||
-	       (digits && has_month(text));
+	       date_in_words(text);
 }

@@ -318,7 +318,7 @@ static int numeral_refuse(const char *text, const char *number, enum decimal dec
 {
 	bool marks = strspn(number + 1, "0123456789., '") == strlen(number + 1);
 
-	if (date_matches(text))
+	if (date_matches(text) && !is_grouped(number + 1, strlen(number + 1)))
 		return error_set(
 			err, "'%s' is a date or time, not a number; add its column to data.omit",
 			text);
