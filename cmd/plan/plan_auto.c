@@ -120,8 +120,7 @@ static void print_planned_bsp(const struct plan_list *plans, double exact_s)
 		return;
 	label = plan_label(best->name);
 	printf("note: uncompressed bsp needs only %s per step with the plan '%s', which --auto "
-	       "does "
-	       "not consider; run plan without --auto to compare\n",
+	       "does not consider; run plan without --auto to compare\n",
 	       units_show_step(step, sizeof(step), best->step_s), label);
 	free(label);
 }

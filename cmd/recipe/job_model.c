@@ -142,9 +142,10 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	bool usable;
 
 	load->sample_bytes = load->census ? 0 : dataset_bytes(data);
+	load->epoch_steps = shard_steps(data->count, batch,
+					job->loader_params.drop_last || job_has_program(job));
 	load->steps =
-		job->params.steps ? job->params.steps : job->params.epochs * data->count / batch;
-	load->epoch_steps = data->count / batch;
+		job->params.steps ? job->params.steps : job->params.epochs * load->epoch_steps;
 	job_set_batch(job, job_rank_batch(job, ranks), &env);
 	env.plan_only = true;
 	load->model_env = env;

@@ -254,6 +254,16 @@ compressing() { # LINKS [FLAGS]
 	done
 }
 
+@test "--auto counts the partial batch of each epoch as a step, unless it is dropped" {
+	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
+	printf 'data: {format: synthetic, samples: 1010}\nmodel: mlp\ntrain: {epochs: 100, batch: 100}\n' >r.yaml
+	set -- r.yaml --links slow.yaml --bytes 1MiB --compute 300ms --auto --set plan.max_level=overlap
+	run plan "$@"
+	assert_line --regexp '^quality: .* steps instead of 1100$'
+	run plan "$@" --set data.drop_last=yes
+	assert_line --regexp '^quality: .* steps instead of 1000$'
+}
+
 @test "--auto shows its decision, the alternatives and the flags; without it, a note gives the gain" {
 	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
 	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
