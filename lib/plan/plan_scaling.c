@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/plan/plan.h"
 
 enum {
@@ -59,18 +60,14 @@ double *plan_scaling_build(const struct plan_scaling *scaling, size_t most, stru
 	double *step_s = xcalloc(most + 1, sizeof(*step_s));
 
 	ranks = ranks < PLANNED ? ranks : PLANNED;
-	for (size_t i = 1, last = 0; i <= ranks; last = i) {
+	for (size_t last = 0, i; last < ranks; last = i) {
+		i = numbers_min(last < DENSE ? last + 1 : 2 * last, ranks);
 		if (plan_step(&step_s[i], scaling, i, err) < 0) {
 			free(step_s);
 			return NULL;
 		}
 		if (last)
 			interpolate(step_s, last, i);
-		if (i == ranks)
-			break;
-		i = i < DENSE ? i + 1 : 2 * i;
-		if (i > ranks)
-			i = ranks;
 	}
 	for (size_t i = ranks + 1; i <= most; i++)
 		step_s[i] = step_s[ranks];
