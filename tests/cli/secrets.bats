@@ -44,6 +44,21 @@ begin_traced() { # STEPS [FLAGS]
 	wait "$orchestrator" || true
 }
 
+@test "the search tolerates a file that is renamed after it was listed" {
+	mkdir -p dir/.step-1.tmp
+	printf 'secret-1' >dir/.step-1.tmp/model
+	# Renames the checkpoint between the listing and the opening of its file.
+	cat >sitecustomize.py <<-'END'
+		import os, sys
+		def rename(event: str, args: tuple[object, ...]) -> None:
+		    if event == "open" and str(args[0]).endswith(".tmp/model"):
+		        os.rename("dir/.step-1.tmp", "dir/step-1")
+		sys.addaudithook(rename)
+	END
+	run -0 env PYTHONPATH="$PWD" "$tools/find" "$(printf 'secret-1' | od -An -tx1 | tr -d ' \n')" dir
+	assert_line 'found in dir/step-1/model'
+}
+
 core_limit() { # PID
 	awk '/^Max core file size/ { print $5 }' "/proc/$1/limits"
 }
