@@ -17,6 +17,7 @@
 #include "lib/provision/upload.h"
 #include "lib/provision/upload_sources.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -370,6 +371,8 @@ int host_session_start(struct host_session *session, const char *command, struct
 	if (session->host->local)
 		return start_local(session, command, out, err);
 	remote = remote_command(session, command);
+	if (clock_now() > session->shell_until)
+		process_release(&session->shell);
 	if (!use_shell(&session->shell, remote, out))
 		status = ssh_start(session->ssh, remote, out, err);
 	free(remote);

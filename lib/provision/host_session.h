@@ -28,6 +28,7 @@ struct host_session {
 	/* A remote shell that waits for a command on stdin, so that the first command needs no new
 	 * channel. Zeroed if the host lacked the binary. */
 	struct process shell;
+	double shell_until; /* clock_now() after which the shell may be about to exit */
 	bool lacks_program, lacks_data, has_gzip, has_openssl,
 		has_workdir; /* see provision_query */
 	uint64_t sent;	     /* bytes uploaded from this machine, after compression */

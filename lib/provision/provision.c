@@ -21,6 +21,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/cache.h"
 #include "lib/system/cache_file.h"
+#include "lib/system/clock.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -28,7 +29,9 @@
 #include "lib/system/program.h"
 #include "lib/system/stop.h"
 
-enum { QUERY_S = 30 };
+/* A host's shell waits WAIT_S for its input. It gets a command only during the first FRESH_S, so
+ * that it does not exit while the command is on its way. */
+enum { QUERY_S = 30, WAIT_S = 30, FRESH_S = 10 };
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
 
@@ -189,8 +192,8 @@ static const char memory_script[] =
  * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
  * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
  * CPUs they are a good part of a start. Then it waits for a command, which gets its
- * environment as it was, hence the names of variables. The shell reads the braces as a whole before
- * it runs them, so that it takes no input of the command.
+ * environment as it was, hence the names of variables. The braces keep a truncated script from
+ * running.
  */
 static void write_query(const struct host *host, const struct provision_files *files,
 			struct buf *script)
@@ -226,10 +229,19 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "true || echo lacks data\n"
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
 		 "echo %s\n"
-		 "IFS= read -r dstrain_c && eval \"$dstrain_c\"\n"
+		 "eval \"$($dstrain_w /bin/sh -c 'IFS= read -r c && printf %%s \"$c\"')\"\n"
 		 "exit\n"
 		 "}\n",
 		 ready);
+}
+
+/* Returns the command that reads and runs a script of `length` bytes. The server may not notice a
+ * lost connection for hours, so $dstrain_w limits each wait for input. Caller frees. */
+static char *query_command(size_t length)
+{
+	return xasprintf("dstrain_w=\"timeout %d\"; $dstrain_w true 2>/dev/null || dstrain_w=; "
+			 "eval \"$($dstrain_w head -c %zu)\"",
+			 WAIT_S, length);
 }
 
 static int check_directory(const struct host *host, const char *path, struct error *err)
@@ -323,9 +335,12 @@ int provision_query(struct host_session *session, const struct provision_files *
 				       .stop = stop_flag(),
 				       .ready = ready,
 				       .running = &session->shell };
+	char *reader;
 	int status;
 
 	write_query(session->host, files, &script);
+	session->shell_until = clock_now() + FRESH_S;
+	command.command = reader = query_command(script.length);
 	command.input = script.data;
 	command.input_length = script.length;
 	status = ssh_run(session->ssh, &command, &reply, err);
@@ -337,5 +352,6 @@ int provision_query(struct host_session *session, const struct provision_files *
 	}
 	buf_release(&script);
 	buf_release(&reply);
+	free(reader);
 	return status;
 }

@@ -54,6 +54,31 @@ forget() {
 	must_have_gone_on_without_h2
 }
 
+shells_on() { # HOST
+	lab exec "$1" ps -A -o args= | grep -E '^/bin/sh -[cs]|^timeout '
+}
+
+no_shell_on() { # HOST
+	[ -z "$(shells_on "$1")" ]
+}
+
+# Neither host learns that the run is over: h2's session stops at login, and h1 has answered the query.
+@test "a shell that waits for its command exits if the connection falls silent" {
+	sed -i '/h[34]:/d' hosts.yaml
+	user run recipe.yaml --hosts hosts.yaml --run-dir warm --quiet
+	lab exec h2 sh -c 'echo "echo \$PPID >/root/stopped; kill -STOP \$PPID" >/root/.bashrc'
+	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run >said 2>&1 3>&-) &
+	pid=$!
+	until_true shells_on h2
+	until_true shells_on h1
+	kill -STOP $pid
+	wait_for 45 no_shell_on h1 && wait_for 15 no_shell_on h2 || true
+	left=$(shells_on h1; shells_on h2; true)
+	kill -KILL $pid
+	lab exec h2 sh -c 'rm /root/.bashrc; kill -CONT $(cat /root/stopped)'
+	assert_equal "$left" ''
+}
+
 @test "files that a host already has are not sent again" {
 	forget
 	run user run recipe.yaml --hosts hosts.yaml --run-dir cold
