@@ -15,6 +15,7 @@
 #include "cmd/train/train_census.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_privacy.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -393,6 +394,7 @@ static int launch_again(struct train *train)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->load->job.params.outputs.count == 0)
 		warn_moved_ranks(train);
+	train_privacy_resume(train);
 	if (!train->flags->dry_run)
 		return resume_train(train);
 	train_dry_run(train);
@@ -476,6 +478,7 @@ static int resume_start(struct train *train)
 		log_info("resuming from step %llu", (unsigned long long)train->restore.step);
 		log_changes(train);
 	}
+	train_privacy_resume(train);
 	return train->flags->dry_run ? show_plan(train) : resume_train(train);
 }
 

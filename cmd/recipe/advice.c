@@ -10,6 +10,7 @@
 #include "runtime/job/feedback.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_privacy.h"
 #include "runtime/job/job_solver.h"
 #include "runtime/transport/transport.h"
 
@@ -144,6 +145,14 @@ static void advise_on_auto(const struct job_load *load)
 			 "will not adapt; any remaining choice is made once, at its start");
 }
 
+static void advise_on_privacy(const struct job *job)
+{
+	if (job_privacy(job) == JOB_SEEDED_NOISE)
+		log_warn("compress.noise=seeded: anyone who knows the seed can reproduce the "
+			 "noise, so no epsilon is reported; for privacy, start a new run with "
+			 "compress.noise=secret");
+}
+
 void job_load_advise(const struct job_load *load, size_t ranks)
 {
 	log_warn_lines(load->reset.data);
@@ -153,6 +162,7 @@ void job_load_advise(const struct job_load *load, size_t ranks)
 	advise_on_solver(load);
 	advise_on_optimizer(&load->job, ranks);
 	advise_on_scheme(load, ranks);
+	advise_on_privacy(&load->job);
 	advise_on_norm(load, ranks);
 	advise_on_transport(&load->job, ranks);
 }

@@ -12,6 +12,7 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/recipe/command.h"
+#include "cmd/recipe/earlier_defaults.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/recipe/job_paths.h"
 #include "cmd/recipe/job_pretrained.h"
@@ -468,27 +469,6 @@ void job_load_set(struct job_load *load, const char *key, const char *value)
 	job_expand(&load->given);
 	settings_set(&load->given, key, value, (struct location){ .file = "plan" });
 	resolve_again(load);
-}
-
-/* A run records every key, so one that lacks a key predates it, and keeps its earlier behaviour. */
-static void keep_earlier_defaults(struct settings *recorded, const char *path)
-{
-	bool text = recipe_is(recorded, "data.format", "text");
-	const struct {
-		bool applies;
-		const char *key, *value;
-	} added[] = {
-		{ true, "version", "1" },
-		{ text, "data.plain", "yes" },
-		{ text, "data.exact_tokens", "no" },
-		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
-		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(added); i++)
-		if (added[i].applies && !settings_find(recorded, added[i].key))
-			settings_set(recorded, added[i].key, added[i].value,
-				     (struct location){ .file = path });
 }
 
 /* Returns -1 if nothing could be parsed. */

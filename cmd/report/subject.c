@@ -17,6 +17,7 @@
 #include "lib/config/opt.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 
@@ -163,6 +164,16 @@ static struct json *figures_json(const struct subject *subject)
 	return json;
 }
 
+/* One step without a guarantee voids the epsilon of the whole run. */
+static struct json *steps_json(const struct metrics_reader *metrics)
+{
+	struct json *json = series_json(&metrics->steps);
+
+	if (!result_has_epsilon(metrics->last_step))
+		json_remove(json, "epsilon_spent");
+	return json;
+}
+
 /* Adds the times of the ranks, the network, the plan and the groups. */
 static void add_cluster(struct json *to, const struct subject *subject)
 {
@@ -200,7 +211,7 @@ struct json *subject_json(const struct subject *subject)
 	for (size_t i = 0; i < ARRAY_SIZE(facts); i++)
 		json_add_real(json, facts[i], json_get_real(subject->run.facts, facts[i], 0));
 	json_add(json, "figures", figures_json(subject));
-	json_add(json, "steps", series_json(&subject->metrics.steps));
+	json_add(json, "steps", steps_json(&subject->metrics));
 	json_add(json, "evals", series_json(&subject->metrics.evals));
 	if (classes)
 		json_add(json, "classes", json_clone(classes));

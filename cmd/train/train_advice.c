@@ -12,6 +12,7 @@
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_privacy.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
 
@@ -48,8 +49,8 @@ static const char *advise(void *arg, const struct control_step *parts,
 	struct train_advice *advice = &train->advice;
 	struct choice_env env = { .steps = (size_t)totals->steps };
 
-	if (advice->text || totals->epsilon > 0 || totals->parameters == 0 ||
-	    !waiting_add(advice->waiting, parts))
+	if (advice->text || job_privacy(&train->load->job) != JOB_NO_NOISE ||
+	    totals->parameters == 0 || !waiting_add(advice->waiting, parts))
 		return advice->text;
 	env.world = (int)hosts_slots(&train->hosts);
 	job_choice_inputs(&train->load->job, (double)totals->parameters * sizeof(float), &env);

@@ -94,6 +94,11 @@ void json_add(struct json *to, const char *key, struct json *value)
 	json_decref(name);
 }
 
+void json_remove(struct json *from, const char *key)
+{
+	json_object_del(inside(from), key);
+}
+
 void json_add_text(struct json *to, const char *key, const char *text)
 {
 	json_add(to, key, outside(text ? text_value(text) : json_null()));

@@ -30,6 +30,7 @@ void json_add_real(struct json *to, const char *key, double value); /* not finit
 void json_add_bool(struct json *to, const char *key, bool value);
 /* Adds a copy of a member of `from` (may be NULL), if it has that member. */
 void json_copy_member(struct json *to, const struct json *from, const char *key);
+void json_remove(struct json *from, const char *key); /* the member may be absent */
 
 /* Borrowed from `json`; NULL, 0, fallback or false if there is no such member of that type. */
 const struct json *json_get(const struct json *json, const char *key);

@@ -71,6 +71,8 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 	json_add_count(json, "world", manifest->world);
 	json_add_real(json, "elapsed_s", manifest->elapsed_s);
 	json_add_text(json, "recipe_sha256", manifest->recipe_digest);
+	if (manifest->is_private)
+		json_add_bool(json, "private", true);
 	best_add_json(json, &manifest->best);
 	add_decisions(json, manifest);
 	for (size_t i = 0; i < manifest->file_count; i++) {
@@ -154,6 +156,7 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 	out->world = (uint32_t)json_get_count(json, "world", 0);
 	out->elapsed_s = json_get_real(json, "elapsed_s", 0);
 	copy_digest(out->recipe_digest, json_get_text(json, "recipe_sha256"));
+	out->is_private = json_get_bool(json, "private", false);
 	out->best = best_get_json(json);
 	if (json_get(json, "decisions"))
 		out->decisions = json_clone(json_get(json, "decisions"));

@@ -25,6 +25,7 @@ struct manifest {
 	uint32_t world;
 	double elapsed_s; /* training time over all resumes */
 	char recipe_digest[DIGEST_HEX];
+	bool is_private;	/* all steps so far used a private scheme with secret noise */
 	struct best best;	/* of the evaluations up to this step */
 	struct json *decisions; /* of `--auto`, owned; only those up to this step are written */
 	struct manifest_file *files;

@@ -8,6 +8,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/progress.h"
+#include "lib/rundir/result.h"
 #include "lib/system/clock.h"
 
 /* Adds the figures of a script that dstrain synchronises, with its mean times per step. */
@@ -33,8 +34,7 @@ static void add_costs(struct json *to, const struct progress_totals *t)
 {
 	json_add_real(to, "elapsed_s", t->elapsed_s);
 	traffic_add_json(to, &t->traffic);
-	if (t->epsilon > 0)
-		json_add_real(to, "epsilon_spent", t->epsilon);
+	result_add_epsilon(to, t->epsilon);
 	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
 		if (!t->command)
 			json_add_real(to, "recent_samples_per_s", t->recent_samples_per_s);

@@ -414,7 +414,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	t->samples_seen += step_samples(&sum, t);
 	t->tokens_seen += step_tokens(&sum);
 	traffic_add(&t->traffic, &sum.traffic);
-	t->epsilon = sum.epsilon;
+	t->epsilon = sum.epsilon = progress->env.unprotected ? 0 : sum.epsilon;
 	progress->drift = sum.drift;
 	speed_step(progress->speed, step_samples(&sum, t), clock_now());
 	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));

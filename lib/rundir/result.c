@@ -72,6 +72,19 @@ struct json *result_model(const struct json *row, bool best)
 	return model;
 }
 
+void result_add_epsilon(struct json *to, double epsilon)
+{
+	if (!(epsilon > 0))
+		return;
+	json_add_real(to, "epsilon_spent", epsilon);
+	json_add_bool(to, "secret_noise", true);
+}
+
+bool result_has_epsilon(const struct json *json)
+{
+	return json_get_bool(json, "secret_noise", false);
+}
+
 static void rename_r2(struct json *json)
 {
 	if (!json_get(json, "r2"))
@@ -126,6 +139,8 @@ void result_upgrade(struct json *result, const char *dir)
 	struct json *upgraded;
 	bool validation;
 
+	if (!result_has_epsilon(result))
+		json_remove(result, "epsilon_spent");
 	if (!json_get(result, "loss") || json_get(result, "batch_loss"))
 		return;
 	json_add_real(result, "batch_loss", json_get_real(result, "loss", NAN));

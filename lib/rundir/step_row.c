@@ -5,6 +5,7 @@
 
 #include "lib/base/json.h"
 #include "lib/rundir/progress.h"
+#include "lib/rundir/result.h"
 
 struct control_step step_merge(const struct control_step *parts, uint32_t count)
 {
@@ -63,8 +64,7 @@ static void add_costs(struct json *json, const struct control_step *sum)
 	traffic_add_json(json, &sum->traffic);
 	if (sum->level > 0)
 		json_add_real(json, "compress_level", sum->level);
-	if (sum->epsilon > 0)
-		json_add_real(json, "epsilon_spent", sum->epsilon);
+	result_add_epsilon(json, sum->epsilon);
 	drift_add_json(json, &sum->drift);
 }
 

@@ -1,25 +1,35 @@
 /*
  * Differentially private signs of x plus normal noise: the Gaussian mechanism (Dwork and Roth,
  * 2014, theorem A.1) on a message whose Euclidean norm is at most `clip`, of which only signs are
- * sent. Each is drawn as one bit with its probability. Two messages differ by 2 clip at most.
+ * sent. Each is drawn as one bit with its probability. Two messages differ by 2 clip at most. The
+ * guarantee holds only if nobody else can reproduce the noise.
  */
 #include "runtime/compress/core/compress.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/config/opt.h"
+#include "lib/system/digest.h"
+#include "lib/system/log.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/privacy.h"
 #include "runtime/compress/core/votes.h"
 #include "runtime/device/cpu.h"
 
+enum noise { NOISE_SECRET, NOISE_SEEDED };
+
 struct dp_sign_params {
 	double clip, epsilon, delta;
 	bool vote;
+	int noise;
 };
 
 #define ROW(field) offsetof(struct dp_sign_params, field)
+
+static const char *const noises[] = { "secret", "seeded", NULL };
 
 static const struct opt options[] = {
 	{ "clip", OPT_REAL, ROW(clip), "0",
@@ -31,6 +41,8 @@ static const struct opt options[] = {
 	  .min = 1e-12, .max = 0.5 },
 	{ "vote", OPT_BOOL, ROW(vote), "yes",
 	  "take a majority vote on each sign; no: sum the scaled signs" },
+	{ "noise", OPT_CHOICE, ROW(noise), "secret",
+	  "source of the noise; seeded: reproducible, but not private", .choices = noises },
 	{ 0 }
 };
 
@@ -77,6 +89,22 @@ static double dp_sign_norm_of(const struct compress_input *input)
 	return input->norm > 0 ? input->norm : sqrt(cpu_sum_squares(input->x, input->count));
 }
 
+/* Replaces the words of the seed, which every rank knows, with words that are never stored. Without
+ * them, no message may leave this rank. */
+static void code_secret_votes(const struct code_rule *rule, const float *x, const uint32_t *seeded,
+			      uint16_t *codes, size_t count)
+{
+	uint32_t words[CODES_BLOCK];
+	struct error err;
+
+	(void)seeded;
+	if (random_bytes(words, count * sizeof(*words), &err) < 0) {
+		log_error("dp_sign: %s", err.text);
+		abort();
+	}
+	kernels()->code_normal_votes(rule, x, words, codes, count);
+}
+
 static size_t dp_sign_encode(const void *params, const struct compress_input *input,
 			     unsigned char *out)
 {
@@ -84,10 +112,12 @@ static size_t dp_sign_encode(const void *params, const struct compress_input *in
 	double norm = dp_sign_norm_of(input);
 	bool as_it_is = norm == 0 || (dp_sign->clip > 0 && norm <= dp_sign->clip);
 	double factor = as_it_is ? 1 : longest(dp_sign) / norm;
-	struct codes_plan plan = { .kernel = kernels()->code_normal_votes,
-				   .rng = &input->rng,
-				   .first = input->first };
+	struct codes_plan plan = { .kernel = code_secret_votes, .first = input->first };
 
+	if (dp_sign->noise == NOISE_SEEDED) {
+		plan.kernel = kernels()->code_normal_votes;
+		plan.rng = &input->rng;
+	}
 	plan.rule.scale = (float)(factor / noise_of(dp_sign));
 	codes_encode(&plan, input->x, input->count, 1, out);
 	return dp_sign_bound(params, input->count);
@@ -106,6 +136,8 @@ static double spent(const void *params, double messages)
 	const struct dp_sign_params *dp_sign = params;
 	double distance = 2 * longest(dp_sign) / noise_of(dp_sign);
 
+	if (dp_sign->noise == NOISE_SEEDED)
+		return INFINITY;
 	return privacy_epsilon(distance * sqrt(messages), dp_sign->delta);
 }
 

@@ -242,7 +242,7 @@ static double epsilon_of(const struct coder *coder)
 
 	for (size_t i = 0; i < coder->scheme_count; i++)
 		epsilon += scheme_epsilon(&coder->schemes[i], coder->step + 1);
-	return epsilon;
+	return isfinite(epsilon) ? epsilon : 0;
 }
 
 struct coder_report coder_report(const struct coder *coder)

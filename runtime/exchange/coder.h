@@ -121,7 +121,7 @@ int coder_pairs(const struct coder *coder, const unsigned char *message, size_t 
 
 /*
  * Running totals: the bytes and coordinates of all messages, the latest level of the first
- * adaptive scheme (0: none), and the privacy loss since training began (0: no private scheme).
+ * adaptive scheme (0: none), and the privacy loss since training began (0: no guarantee).
  */
 struct coder_report {
 	uint64_t bytes, coordinates;

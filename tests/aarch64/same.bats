@@ -20,9 +20,10 @@ both() { # RECIPE [FLAGS]
 }
 
 @test "two ranks train to the same weights with every kind of codec" {
-	for scheme in none int8 natural qsgd terngrad dp_sign; do
+	for scheme in none int8 natural qsgd terngrad; do
 		both synthetic-mlp --set data.samples=1000 --set compress.scheme=$scheme
 	done
+	both synthetic-mlp --set data.samples=1000 --set compress.scheme=dp_sign --set compress.noise=seeded
 }
 
 @test "two ranks train a convolutional network to the same weights" {

@@ -144,14 +144,16 @@ interrupted_again() { # STATUS SIGNAL
 
 # A scheme may depend on the number of steps: both runs are asked for as many.
 @test "every optimizer and compression scheme resumes exactly" {
-	local choice flags=(--quiet --set train.steps=40 --set checkpoint.every=23 --set fault.compute=0s)
+	local choice noise flags=(--quiet --set train.steps=40 --set checkpoint.every=23 --set fault.compute=0s)
 
 	slowly
 	sed -i 's/optimizer: {name: sgd, lr: 0.05, momentum: 0.9}/optimizer: {name: sgd, lr: 0.001}/' recipe.yaml
 	for choice in $(registry optim | sed 's/^/train.optimizer.name=/') \
 		$(registry compress | sed 's/^/compress.scheme=/'); do
 		rm -rf whole run
-		train "${flags[@]}" --set "$choice"
+		noise=()
+		[ "$choice" != compress.scheme=dp_sign ] || noise=(--set compress.noise=seeded)
+		train "${flags[@]}" --set "$choice" "${noise[@]}"
 		cp -r run whole
 		rm -r run/checkpoints/step-40
 		./dstrain resume run >out 2>&1

@@ -2,6 +2,13 @@
 #ifndef DSTRAIN_TESTS_SUPPORT_PART_H
 #define DSTRAIN_TESTS_SUPPORT_PART_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
@@ -28,6 +35,13 @@ static inline struct part part_with(const struct entry *entry, const char *const
 	settings_release(&resolved);
 	problems_release(&problems);
 	return part;
+}
+
+/* The entry's defaults, except that noise comes from the seed, so that results repeat. */
+static inline struct part part_seeded(const struct registry *registry, const char *name)
+{
+	return part_with(registry_find(registry, name),
+			 (const char *const[]){ "noise", "seeded", NULL });
 }
 
 /* Numbers with |x| in [low, 1]: two streams do not share any. */

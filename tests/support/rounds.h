@@ -179,7 +179,7 @@ static inline void trial_body(int rank, struct net *net, void *arg)
 	struct part strategy =
 		part_with(registry_find(&sync_strategies, trial->strategy), trial->options);
 	struct part compressor =
-		part_default(&compressors, trial->compressor ? trial->compressor : "none");
+		part_seeded(&compressors, trial->compressor ? trial->compressor : "none");
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, trial->world, rank);
 	float x[COUNT], *slots[] = { trial->slot[rank] };

@@ -172,7 +172,8 @@ struct compressor {
 	enum vote (*vote)(const void *params); /* optional; the default is VOTE_NO */
 	/* For VOTE_SIZED. Returns this rank's contribution to compress_input.size. */
 	float (*size)(const void *params, const float *x, size_t count);
-	/* For differentially private schemes. Returns the total epsilon of `messages` messages. */
+	/* For differentially private schemes. Returns the total epsilon of `messages` messages, or
+	 * INFINITY if the options give no guarantee. */
 	double (*spent)(const void *params, double messages);
 };
 

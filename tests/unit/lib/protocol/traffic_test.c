@@ -170,7 +170,7 @@ static void what_is_saved_is_what_float32_would_have_sent_beyond(void **state)
 
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 		for (int run = 0; run < 4; run++) {
 			struct trial trial = { .compressor = &part,

@@ -1,4 +1,5 @@
 /* What every compression scheme of the registry must do, and what fp16 must give. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include <math.h>
@@ -81,7 +82,7 @@ typedef void scheme_check(const struct part *part, size_t count);
 static void for_every(scheme_check *check)
 {
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 		for (size_t k = 0; is_encoded(part.entry) && k < ARRAY_SIZE(counts); k++)
 			check(&part, counts[k]);
@@ -442,7 +443,7 @@ static void factors_are_smaller_than_what_they_stand_for(void **state)
 
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 		const struct compressor *compressor = (const struct compressor *)part.entry;
 
 		assert_true(is_encoded(part.entry) == !compressor->rank);

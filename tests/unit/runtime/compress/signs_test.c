@@ -194,17 +194,16 @@ static double normal_below(double x)
 }
 
 /* Of a vector within the clip: plus with probability Phi(x / noise). */
-static void dp_sign_has_the_probability_of_normal_noise(void **state)
+static void assert_normal_noise(const char *noise_source, double deviations)
 {
 	enum { SAME = 40000 };
-	static const char *const options[] = { "vote", "no",	"clip", "100", "epsilon",
-					       "1",    "delta", "0.5",	NULL };
+	const char *const options[] = { "vote",	 "no",	"clip",	 "100",	       "epsilon", "1",
+					"delta", "0.5", "noise", noise_source, NULL };
 	static const float xs[] = { -0.4f, -0.1f, 0, 0.05f, 0.3f, 0.5f };
 	struct part part = scheme("dp_sign", options);
 	double noise = 200 * sqrt(2 * log(2.5));
 	float *x = xcalloc(SAME, sizeof(*x)), *y = xcalloc(SAME, sizeof(*y));
 
-	(void)state;
 	for (size_t k = 0; k < ARRAY_SIZE(xs); k++) {
 		double p = normal_below((double)xs[k] / noise);
 		size_t plus = 0;
@@ -214,12 +213,41 @@ static void dp_sign_has_the_probability_of_normal_noise(void **state)
 		assert_int_equal(decoded(&part, x, SAME, k, y), SAME / 8);
 		for (size_t i = 0; i < SAME; i++)
 			plus += y[i] > 0;
-		assert_true(fabs((double)plus - p * SAME) <= 5 * sqrt(SAME * p * (1 - p)));
+		assert_true(fabs((double)plus - p * SAME) <= deviations * sqrt(SAME * p * (1 - p)));
 		assert_true(fabs((double)fabsf(y[0]) / noise - sqrt(acos(-1) / 2)) < 1e-5);
 	}
 	part_release(&part);
 	free(x);
 	free(y);
+}
+
+/* Secret noise exceeds seven standard deviations once in 10^11 trials. */
+static void dp_sign_has_the_probability_of_normal_noise(void **state)
+{
+	(void)state;
+	assert_normal_noise("seeded", 5);
+	assert_normal_noise("secret", 7);
+}
+
+/* Weak noise leaves the signs of x, and strong noise differs in every block of every message. */
+static void secret_noise_does_not_depend_on_the_seed(void **state)
+{
+	enum { BLOCK = 640, LONG = 3 * BLOCK + 200 };
+	struct part strong = scheme("dp_sign", NULL);
+	struct part weak = scheme("dp_sign", (const char *const[]){ "epsilon", "1e6", NULL });
+	float x[LONG], y[LONG], z[LONG];
+
+	(void)state;
+	for (size_t i = 0; i < LONG; i++)
+		x[i] = i % 3 ? 1 : -1;
+	decoded(&weak, x, LONG, 1, y);
+	assert_memory_equal(x, y, sizeof(x));
+	decoded(&strong, x, LONG, 1, y);
+	decoded(&strong, x, LONG, 1, z);
+	for (size_t at = 0; at < LONG; at += BLOCK)
+		assert_memory_not_equal(y + at, z + at, 200 * sizeof(*y));
+	part_release(&strong);
+	part_release(&weak);
 }
 
 /* The kernel alone, far from zero as well. */
@@ -260,7 +288,8 @@ static void dp_sign_is_the_same_for_what_is_clipped(void **state)
 	(void)state;
 	for (size_t k = 0; k < ARRAY_SIZE(clips); k++) {
 		struct part part =
-			scheme("dp_sign", (const char *const[]){ "clip", clips[k], NULL });
+			scheme("dp_sign",
+			       (const char *const[]){ "clip", clips[k], "noise", "seeded", NULL });
 		float x[64], y[64], other[64], z[64];
 
 		for (size_t i = 0; i < 64; i++) {
@@ -310,13 +339,14 @@ static void scales_that_no_encoder_writes_are_refused(void **state)
 static void votes_are_the_signs_of_what_they_would_be_with_sizes(void **state)
 {
 	static const char *const names[] = { "sign", "signum", "sto_sign", "dp_sign" };
-	static const char *const vote[] = { "vote", "yes", NULL };
+	static const char *const vote[] = { "vote", "yes", "noise", "seeded", NULL };
 	float *x = gradient(COUNT), y[COUNT], z[COUNT];
 
 	(void)state;
 	for (size_t n = 0; n < ARRAY_SIZE(names); n++) {
 		struct part votes = scheme(names[n], vote);
-		struct part sizes = scheme(names[n], (const char *const[]){ "vote", "no", NULL });
+		struct part sizes = scheme(
+			names[n], (const char *const[]){ "vote", "no", "noise", "seeded", NULL });
 
 		for (uint64_t draw = 0; draw < 20; draw++) {
 			assert_int_equal(decoded(&votes, x, COUNT, draw, y), (COUNT + 7) / 8);
@@ -368,7 +398,7 @@ static void a_slice_has_the_bits_of_the_whole(void **state)
 	for (size_t i = 0; i < COUNT; i++)
 		x[i] = i % 3 ? 0.001f : i % 2 ? 1 : -1;
 	for (size_t n = 0; n < ARRAY_SIZE(names); n++) {
-		struct part part = part_default(&compressors, names[n]);
+		struct part part = part_seeded(&compressors, names[n]);
 		const struct compressor *scheme_of = PART_AS(&part, struct compressor);
 		struct compress_input input = { .x = x + AT,
 						.count = REST,
@@ -399,6 +429,7 @@ int main(void)
 		cmocka_unit_test(a_majority_of_sto_signs_is_right_as_often_as_it_should),
 		cmocka_unit_test(dp_sign_has_the_probability_of_normal_noise),
 		cmocka_unit_test(normal_votes_follow_the_normal_distribution),
+		cmocka_unit_test(secret_noise_does_not_depend_on_the_seed),
 		cmocka_unit_test(dp_sign_is_the_same_for_what_is_clipped),
 		cmocka_unit_test(votes_are_the_signs_of_what_they_would_be_with_sizes),
 		cmocka_unit_test(what_is_agreed_on_decides_how_certain_a_vote_is),

@@ -107,7 +107,7 @@ static void neither_the_way_of_votes_nor_who_counts_them_matters(void **state)
 	for (int world = 1; world <= 4; world++) {
 		check_vote(&sign, world);
 		for (size_t i = 0; compressors.entries[i]; i++) {
-			struct part part = part_default(&compressors, compressors.entries[i]->name);
+			struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 			if (is_vote(&part))
 				check_vote(&part, world);

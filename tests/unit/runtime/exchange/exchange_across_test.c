@@ -1,4 +1,5 @@
 /* Sums that are compressed across the parts of a group alone. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include "lib/plan/groups.h"
@@ -81,7 +82,7 @@ static void every_scheme_sums_alike_on_all_ranks_and_with_feedback_loses_nothing
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
 		const char *name = compressors.entries[i]->name;
-		struct part part = part_default(&compressors, name);
+		struct part part = part_seeded(&compressors, name);
 
 		for (size_t k = 0; k < ARRAY_SIZE(layouts); k++)
 			for (int way = EXCHANGE_GATHER; way <= EXCHANGE_SPARSE; way++) {
@@ -146,7 +147,7 @@ static void bytes_body(int rank, struct net *net, void *arg)
 static uint64_t crossing_of(const char *name, uint64_t *encoded)
 {
 	static const struct layout two_fours = { { 0, 2, 4, 6, 1, 3, 5, 7 }, { 4, 4 }, 2, 8 };
-	struct part part = part_default(&compressors, name);
+	struct part part = part_seeded(&compressors, name);
 	struct trial trial = { .compressor = &part, .layout = &two_fours };
 	struct cluster cluster = { .spec = "inproc", .world = two_fours.world };
 	struct transport counted;

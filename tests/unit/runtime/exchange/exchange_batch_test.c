@@ -1,4 +1,5 @@
 /* Batches of buckets: the same bits as single buckets, with one wait for the network. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include "lib/plan/groups.h"
@@ -92,8 +93,8 @@ static void sums_and_residuals_depend_neither_on_batches_nor_on_the_network(void
 {
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct trial trial = { .compressor = part_default(&compressors,
-								  compressors.entries[i]->name) };
+		struct trial trial = { .compressor = part_seeded(&compressors,
+								 compressors.entries[i]->name) };
 
 		for (int way = EXCHANGE_AUTO; way <= EXCHANGE_SPARSE; way++) {
 			if ((i + (size_t)way) % SPACING)

@@ -1,4 +1,5 @@
 /* Errors of sums, compared with those of whole messages, which are encoded once. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include "runtime/compress/core/compress.h"
@@ -77,7 +78,7 @@ static void sums_are_hardly_less_exact_than_those_of_whole_messages(void **state
 		for (size_t i = 0; i < BLOCK; i++)
 			gradients[rank][i] = gradient(rank, i);
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 		for (size_t k = 0; k < ARRAY_SIZE(worlds); k++) {
 			double whole = error_of(&part, worlds[k], EXCHANGE_GATHER);

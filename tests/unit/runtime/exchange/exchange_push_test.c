@@ -1,4 +1,5 @@
 /* Updates for one rank: what is told, what is owed, and what is no update. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include <math.h>
@@ -130,7 +131,7 @@ static void what_a_message_says_is_told_and_the_rest_is_owed(void **state)
 {
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part scheme = part_default(&compressors, compressors.entries[i]->name);
+		struct part scheme = part_seeded(&compressors, compressors.entries[i]->name);
 		struct bench *bench = xcalloc(1, sizeof(*bench));
 
 		bench->scheme = &scheme;

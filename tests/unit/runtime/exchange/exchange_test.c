@@ -1,4 +1,5 @@
 /* The exchange: every compression scheme over every transport. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include "runtime/coll/coll_cost.h"
@@ -70,7 +71,7 @@ static void every_scheme_sums_alike_on_all_ranks_and_with_feedback_loses_nothing
 
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 		for (size_t k = 0; k < ARRAY_SIZE(worlds); k++) {
 			if (worlds[k] != 3 && (i + k) % SPACING != 0)
@@ -129,7 +130,7 @@ static void whole_messages_and_pairs_leave_the_same_residuals(void **state)
 {
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 		struct trial whole = { .compressor = &part,
 				       .params = { .collective = EXCHANGE_GATHER } };
 		struct trial pairs = { .compressor = &part,
@@ -271,7 +272,7 @@ static void averages_by_differences_come_together_at_the_mean(void **state)
 {
 	(void)state;
 	for (size_t i = 0; compressors.entries[i]; i++) {
-		struct part part = part_default(&compressors, compressors.entries[i]->name);
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
 
 		for (int world = 1; world <= 3; world++) {
 			struct trial trial = { .compressor = &part };
@@ -328,7 +329,7 @@ static void bytes_body(int rank, struct net *net, void *arg)
 
 static uint64_t bytes_of(const char *name)
 {
-	struct part part = part_default(&compressors, name);
+	struct part part = part_seeded(&compressors, name);
 	struct trial trial = { .compressor = &part };
 
 	cluster_run("inproc", 2, bytes_body, &trial);

@@ -186,7 +186,7 @@ static struct trial trial_of(const char *strategy, const char *key, const char *
 	return (struct trial){
 		.strategy = part_with(registry_find(&sync_strategies, strategy),
 				      (const char *[]){ key, value, NULL }),
-		.scheme = part_default(&compressors, scheme),
+		.scheme = part_seeded(&compressors, scheme),
 		.params = { .momentum = 0.9 },
 	};
 }

@@ -1,4 +1,5 @@
 /* What every synchronisation strategy of the registry must do, shown on a linear regression. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include <math.h>
@@ -258,7 +259,7 @@ static void train_body(int rank, struct net *net, void *arg)
 static void train(struct run *run, const char *strategy, const char *compressor, int world)
 {
 	struct part parts[] = { part_default(&sync_strategies, strategy),
-				part_default(&compressors, compressor) };
+				part_seeded(&compressors, compressor) };
 
 	run->strategy = &parts[0];
 	run->compressor = &parts[1];

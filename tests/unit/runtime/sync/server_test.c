@@ -1,4 +1,5 @@
 /* A parameter server on the ranks, and the strategies on top of it. */
+#include "tests/support/part.h"
 #include "tests/support/unit.h"
 
 #include <math.h>
@@ -108,7 +109,7 @@ static void body(int rank, struct net *net, void *arg)
 	int ranks[CLUSTER_MAX];
 	struct group world = group_world(ranks, net_world(net), rank);
 	struct part strategy = part_default(&sync_strategies, run->strategy);
-	struct part scheme = part_default(&compressors, run->scheme ? run->scheme : "none");
+	struct part scheme = part_seeded(&compressors, run->scheme ? run->scheme : "none");
 	struct exchange_env exchange_env = { .net = net,
 					     .count = COUNT,
 					     .coder = { .compressor = &scheme, .seed = 42 } };

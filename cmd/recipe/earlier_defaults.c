@@ -1,0 +1,50 @@
+/* Completes the recipe of a run that an earlier version stored. */
+#include "cmd/recipe/earlier_defaults.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/memory.h"
+#include "lib/config/recipe.h"
+#include "lib/config/setting.h"
+
+/* This is not a default of recipe version 1, because a new run must ask for seeded noise. */
+static void keep_seeded_noise(struct settings *recorded, const char *section, const char *path)
+{
+	char *scheme = xasprintf("%s.scheme", section), *noise = xasprintf("%s.noise", section);
+
+	if (recipe_is(recorded, scheme, "dp_sign") && !settings_find(recorded, noise))
+		settings_set(recorded, noise, "seeded", (struct location){ .file = path });
+	free(scheme);
+	free(noise);
+}
+
+void keep_earlier_defaults(struct settings *recorded, const char *path)
+{
+	bool text = recipe_is(recorded, "data.format", "text");
+	const struct {
+		bool applies;
+		const char *key, *value;
+	} added[] = {
+		{ true, "version", "1" },
+		{ text, "data.plain", "yes" },
+		{ text, "data.exact_tokens", "no" },
+		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
+		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(added); i++)
+		if (added[i].applies && !settings_find(recorded, added[i].key))
+			settings_set(recorded, added[i].key, added[i].value,
+				     (struct location){ .file = path });
+	keep_seeded_noise(recorded, "compress", path);
+	for (size_t i = 0;; i++) {
+		char rule[48];
+
+		snprintf(rule, sizeof(rule), "compress.rules.%zu", i);
+		if (!settings_has(recorded, rule))
+			break;
+		keep_seeded_noise(recorded, rule, path);
+	}
+}

@@ -1,0 +1,15 @@
+/* Whether a job's compression schemes give a differential privacy guarantee. */
+#ifndef DSTRAIN_RUNTIME_JOB_JOB_PRIVACY_H
+#define DSTRAIN_RUNTIME_JOB_JOB_PRIVACY_H
+
+struct job;
+
+enum job_privacy {
+	JOB_NO_NOISE,	  /* no scheme is differentially private */
+	JOB_SEEDED_NOISE, /* at least one private scheme has noise that others can reproduce */
+	JOB_SECRET_NOISE,
+};
+
+enum job_privacy job_privacy(const struct job *job);
+
+#endif
